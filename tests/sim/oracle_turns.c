@@ -169,9 +169,11 @@ static void oracle_judge_heir(struct oracle *oracle, int key)
     const char *name = client_key_name(key);
     const struct model_entry *entry = redis_model_find(world->server->model, name, strlen(name));
     const char *value = entry != NULL ? entry->value : "";
-    bool is_new = strcmp(oracle->values[key], value) != 0;
+    if (strcmp(oracle->values[key], value) == 0) {
+        return;
+    }
     snprintf(oracle->values[key], sizeof(oracle->values[key]), "%.95s", value);
-    if (is_new && (world->plan.faults & slow_faults) == 0 && world->plan.trouble == TROUBLE_NONE &&
+    if ((world->plan.faults & slow_faults) == 0 && world->plan.trouble == TROUBLE_NONE &&
         world->now_us - oracle->host_gone_at_us > DEAD_MS * 1000 &&
         !oracle_is_of_the_living(world, value)) {
         world_judge(oracle->world, "turns: %s is passed on to a daemon that is dead", name);

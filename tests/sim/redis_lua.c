@@ -7,6 +7,7 @@
  * texts to strings, nil to false; numbers to integers, tables to lists up to their first nil.
  */
 
+#include "daemon/base/text.h"
 #include "tests/sim/redis_state.h"
 
 #include <assert.h>
@@ -16,6 +17,8 @@
 #include <stdio.h>
 #include <string.h>
 #include <xxhash.h>
+
+enum { MODEL_NUMBER_CAP = 32 };
 
 static void model_push_reply(lua_State *lua, const struct resp_value *reply)
 {
@@ -45,18 +48,27 @@ static void model_push_reply(lua_State *lua, const struct resp_value *reply)
     }
 }
 
+/* Prints a number as Redis does. Nearly all are small integers, for which printf() is slow. */
+static size_t model_print_number(double number, char ret[MODEL_NUMBER_CAP])
+{
+    bool is_plain = number > 0 && number < 1e17 && number == (double)(uint64_t)number;
+    size_t len = is_plain ? text_number((uint64_t)number, ret)
+                          : (size_t)snprintf(ret, MODEL_NUMBER_CAP, "%.17g", number);
+    ret[len] = '\0';
+    return len;
+}
+
 static void model_call_from_lua(lua_State *lua)
 {
     struct redis_model *model = lua_touserdata(lua, lua_upvalueindex(1));
     const char *argv[MODEL_ARGS_MAX];
     size_t argv_len[MODEL_ARGS_MAX];
-    char numbers[MODEL_ARGS_MAX][32];
+    char numbers[MODEL_ARGS_MAX][MODEL_NUMBER_CAP];
     int argc = lua_gettop(lua);
     assert(argc <= MODEL_ARGS_MAX);
     for (int i = 0; i < argc; i++) {
         if (lua_type(lua, i + 1) == LUA_TNUMBER) {
-            argv_len[i] =
-                (size_t)snprintf(numbers[i], sizeof(numbers[i]), "%.17g", lua_tonumber(lua, i + 1));
+            argv_len[i] = model_print_number(lua_tonumber(lua, i + 1), numbers[i]);
             argv[i] = numbers[i];
         } else {
             argv[i] = luaL_checklstring(lua, i + 1, &argv_len[i]);

@@ -495,6 +495,7 @@ void model_run(struct redis_model *model, const struct model_call *call, bool is
     for (size_t i = 0; i < sizeof(model_commands) / sizeof(model_commands[0]); i++) {
         if (model_is_word(call, 0, model_commands[i].name)) {
             command = &model_commands[i];
+            break;
         }
     }
     if (command == NULL) {

@@ -19,13 +19,9 @@
 
 enum { RENEWALS_ARGC_MAX = 3 + 4 * RENEWALS_MAX };
 
-bool renewals_add(struct renewals *renewals, struct op *op)
+static void renewals_insert(struct renewals *renewals, struct op *op)
 {
-    if (!op_is_plain_renewal(op) || op->endpoint->scripts[SCRIPT_RENEW].digest[0] == '\0') {
-        return false;
-    }
     assert(renewals->n < RENEWALS_MAX);
-    assert(renewals->n == 0 || renewals->first->endpoint == op->endpoint);
     bool needs_queue = op_needs_queue(op);
     renewals->n_queues += needs_queue;
     if (needs_queue || renewals->n == 0) {
@@ -37,7 +33,31 @@ bool renewals_add(struct renewals *renewals, struct op *op)
     }
     renewals->last = op->next == NULL ? op : renewals->last;
     renewals->n++;
+}
+
+bool renewals_add(struct renewals *renewals, struct op *op)
+{
+    if (!op_is_plain_renewal(op) || op->endpoint->scripts[SCRIPT_RENEW].digest[0] == '\0') {
+        return false;
+    }
+    renewals_insert(renewals, op);
     return true;
+}
+
+struct renewals renewals_take(struct renewals *renewals, bool has_slots)
+{
+    struct renewals all = *renewals, taken = {0};
+    *renewals = (struct renewals){0};
+    if (!has_slots) {
+        return all;
+    }
+    for (struct op *op = all.first, *next; op != NULL; op = next) {
+        next = op->next;
+        /* A slot can get another master in the middle of a turn. */
+        bool fits = op->name.slot == all.first->name.slot && op->endpoint == all.first->endpoint;
+        renewals_insert(fits ? &taken : renewals, op);
+    }
+    return taken;
 }
 
 int renewals_send(const struct renewals *renewals, reply_fn on_done)

@@ -222,6 +222,33 @@ START_TEST(test_slot_on_its_way)
 }
 END_TEST
 
+/* Locks of two slots of one master need few calls, and are kept when a slot moves. */
+START_TEST(test_renewals_of_a_slot_leave_together)
+{
+    enum { N_LOCKS = 80 };
+    char tag[NODES_KEY_CAP], key[NODES_KEY_CAP + 16];
+    open_scene("[lease]\nttl = 3s\n");
+    struct client *holder = scene_client();
+    for (int i = 0; i < N_LOCKS; i++) {
+        snprintf(key, sizeof(key), "{%s}%d", nodes_key(1, i % 2, tag), i);
+        (void)client_lock(holder, key);
+    }
+    int64_t n_calls = probe_script_calls(nodes.probes[1]), n_renewals = scene_stat("renewals");
+    expect_renewals(N_LOCKS);
+    n_calls = probe_script_calls(nodes.probes[1]) - n_calls;
+    ck_assert_int_lt(n_calls, scene_stat("renewals") - n_renewals - N_LOCKS / 4);
+
+    nodes_begin_move(nodes_slot(key), 1, NODES_SPARE);
+    nodes_move_key(key, 1, NODES_SPARE);
+    expect_renewals(2 * N_LOCKS);
+    move_rest(key, 1, NODES_SPARE);
+    expect_renewals(3 * N_LOCKS);
+    for (int i = 0; i < N_LOCKS; i++) {
+        client_call(holder, "unlock", "{'key':'{%s}%d'}", nodes_key(1, i % 2, tag), i);
+    }
+}
+END_TEST
+
 /* Only its keys wait; then its replica takes over. */
 START_TEST(test_node_is_down)
 {
@@ -418,6 +445,7 @@ Suite *test_cluster_suite(void)
     tcase_add_checked_fixture(tcase, nodes_start, close_all);
     tcase_add_test(tcase, test_keys_of_all_nodes);
     tcase_add_test(tcase, test_slot_on_its_way);
+    tcase_add_test(tcase, test_renewals_of_a_slot_leave_together);
     tcase_add_test(tcase, test_node_is_down);
     tcase_add_test(tcase, test_node_returns_elsewhere);
     tcase_add_test(tcase, test_messages_from_node_to_node);

@@ -18,7 +18,7 @@
 void *alloc_bytes(size_t len) __attribute__((malloc, returns_nonnull));
 void *alloc_zeroed(size_t count, size_t size) __attribute__((malloc, returns_nonnull));
 void *alloc_resize(void *old, size_t len) __attribute__((returns_nonnull));
-/* NUL after it */
+/* Copies `len` bytes and appends a NUL. */
 char *alloc_copy(const char *bytes, size_t len) __attribute__((malloc, returns_nonnull));
 
 /* Ends the process. For the hooks of the libraries. */

@@ -23,9 +23,9 @@ void buf_init(struct buf *buf);
 void buf_deinit(struct buf *buf);
 const char *buf_bytes(const struct buf *buf); /* valid until the next change; not NUL-terminated */
 
-/* at least this much room at the end; see buf_commit */
+/* Returns room for at least `room` more bytes at the end; buf_commit() follows. */
 char *buf_reserve(struct buf *buf, size_t room);
-/* so many bytes were written at the pointer from buf_reserve() */
+/* Adds the `len` bytes that were written at the pointer from buf_reserve(). */
 void buf_commit(struct buf *buf, size_t len);
 void buf_append(struct buf *buf, const char *bytes, size_t len);
 void buf_printf(struct buf *buf, const char *fmt, ...) PRINTF_LIKE(2, 3);

@@ -10,5 +10,5 @@
 #include <stdint.h>
 
 int64_t clock_now_ms(void);
-/* The wall clock, to tell people whose clocks differ: cron(8) starts jobs by it. */
+/* The wall clock, only to report hosts whose clocks differ: cron(8) starts jobs by it. */
 int64_t clock_wall_ms(void);

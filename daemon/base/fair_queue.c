@@ -49,7 +49,7 @@ struct fair_queue_item *fair_queue_pop(struct fair_queue *queue)
     }
     struct fair_queue_lane *lane = item->lane;
     fair_queue_remove(queue, item);
-    if (lane->first != NULL) { /* behind all others */
+    if (lane->first != NULL) { /* this user's next turn comes after all others */
         DL_DELETE(queue->lanes, lane);
         DL_APPEND(queue->lanes, lane);
     }

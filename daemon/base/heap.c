@@ -36,7 +36,7 @@ void heap_deinit(struct heap *heap)
     heap_init(heap);
 }
 
-/* Sequence numbers start again after the last one. */
+/* Sequence numbers wrap around, so their difference is compared. */
 static bool heap_is_before(struct heap_slot a, struct heap_slot b)
 {
     return a.at_ms != b.at_ms ? a.at_ms < b.at_ms : (int32_t)(a.seq - b.seq) < 0;

@@ -31,13 +31,13 @@ struct heap_slot {
 
 struct heap {
     struct heap_slot *slots;
-    struct timer **timers; /* by number */
-    uint32_t *places;      /* of their slots, by number */
+    struct timer **timers; /* indexed by the timer's number */
+    uint32_t *places;      /* each timer's index in `slots`, by its number */
     uint32_t len, cap, next_seq;
 };
 
 void heap_init(struct heap *heap);
-void heap_deinit(struct heap *heap); /* does not touch the timers in it */
+void heap_deinit(struct heap *heap); /* unsets the timers in it, but does not free them */
 
 /* Sets or moves a timer. Setting it to the instant that it already has keeps its turn. */
 void heap_set(struct heap *heap, struct timer *timer, int64_t at_ms);

@@ -20,7 +20,7 @@ struct id_map_slot {
     void *item;
 };
 
-/* All zeroes: it is empty. */
+/* A struct of zeroes is an empty table. */
 struct id_map {
     struct id_map_slot *slots;
     size_t n_slots; /* a power of two, or 0 */
@@ -29,7 +29,7 @@ struct id_map {
 
 void id_map_deinit(struct id_map *id_map); /* does not free the items */
 
-void *id_map_find(const struct id_map *id_map, uint64_t id); /* or NULL */
+void *id_map_find(const struct id_map *id_map, uint64_t id); /* NULL if the id is absent */
 /* The id must not be 0, or in the table already. */
 void id_map_add(struct id_map *id_map, uint64_t id, void *item);
 void id_map_remove(struct id_map *id_map, uint64_t id); /* no-op if it is not there */

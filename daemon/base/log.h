@@ -54,9 +54,9 @@ uint64_t log_dropped(void); /* lines that could not be written since the start *
  * out. */
 enum { LOG_SELDOM_MS = 60000 }; /* the usual `every_ms` */
 struct log_limit {
-    uint32_t burst;   /* that many; 0: one */
-    uint32_t n_said;  /* since then: */
-    int64_t since_ms; /* 0: never */
+    uint32_t burst;   /* lines allowed per interval; 0 means 1 */
+    uint32_t n_said;  /* lines logged in this interval */
+    int64_t since_ms; /* when the interval began; 0: no line yet */
     uint64_t held_back;
 };
 void log_limited(struct log_limit *limit, int64_t every_ms, enum log_level level, const char *fmt,

@@ -46,5 +46,5 @@ void record_read(struct record_input *in, const struct record_field *fields, siz
 #define RECORD_READ(in, fields, to) record_read(in, fields, RECORD_COUNT(fields), to)
 
 int64_t record_read_int(struct record_input *in);
-/* Part of the input; never NULL. */
+/* Returns a pointer into the input, not a copy; never NULL. */
 const char *record_read_bytes(struct record_input *in, size_t *ret_len);

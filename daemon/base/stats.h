@@ -16,7 +16,7 @@ enum { STATS_PARTS_MAX = 16 };
 
 struct stats {
 #define STAT(name, kind, sentence) uint64_t name;
-#define PARTS(name, label, sentence) uint64_t name[STATS_PARTS_MAX]; /* by what is counted */
+#define PARTS(name, label, sentence) uint64_t name[STATS_PARTS_MAX]; /* indexed by the label */
 #define HISTOGRAM(name, sentence) struct histogram name;
 #include "daemon/base/stats.def"
 };

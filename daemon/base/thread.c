@@ -16,7 +16,7 @@ int thread_start(void *(*run)(void *ctx), void *ctx)
     pthread_t thread;
     sigset_t all, before;
     sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before); /* a thread inherits it */
+    pthread_sigmask(SIG_SETMASK, &all, &before); /* the new thread inherits this mask */
     int r = pthread_create(&thread, NULL, run, ctx);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (r == 0) {

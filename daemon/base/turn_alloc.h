@@ -12,4 +12,4 @@
 #include <stddef.h>
 
 void *turn_alloc(size_t len) __attribute__((malloc, returns_nonnull));
-void turn_free(void *bytes); /* what turn_alloc() has returned, or NULL */
+void turn_free(void *bytes); /* accepts a pointer from turn_alloc(), or NULL */

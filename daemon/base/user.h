@@ -50,12 +50,12 @@ struct user {
     struct timer next_timer; /* the place of its earliest timer among those of all users */
 
     /* Sums over all its clients, see clients/account.h. */
-    size_t n_sessions;     /* all, also such as are refused */
-    int64_t n_connections; /* those that count against the limit */
-    int64_t n_detached;    /* the same of locks without a connection */
+    size_t n_sessions;     /* including refused ones */
+    int64_t n_connections; /* connections that count against the limit */
+    int64_t n_detached;    /* detached locks that count against the limit */
     uint64_t n_requests, n_bytes_read;
     uint64_t n_denied; /* requests and connections that were refused for a right or a limit */
-    uint64_t n_delays; /* how often something of it waited while others had their turns */
+    uint64_t n_delays; /* how often the user waited while others had their turns */
     int64_t delays_since_ms;
     uint32_t n_delays_since;
     char *name; /* see account_name(); NULL: nobody has asked */
@@ -68,13 +68,13 @@ struct user {
 
 struct user_set {
     struct user *all;
-    struct user *idle; /* those without sessions, the longest idle first */
+    struct user *idle; /* users without sessions, the longest idle first */
     size_t bytes_max;  /* the limit for one user; may change at any time */
 };
 
 /* Returns the user with that uid and adds a reference; makes it if it is new. */
 struct user *user_open(struct user_set *set, uint32_t id);
-struct user *user_find(const struct user_set *set, uint32_t id); /* or NULL */
+struct user *user_find(const struct user_set *set, uint32_t id); /* NULL if unknown */
 /* Add a reference; remove one. */
 void user_hold(struct user *user);
 void user_close(struct user_set *set, struct user *user);
@@ -83,7 +83,7 @@ void user_close(struct user_set *set, struct user *user);
  * user is forgotten. */
 struct fair_queue_lane *user_lane_to_redis(struct user *user, size_t number);
 
-/* The number of its requests that count against the rule; one more; one less. */
+/* Return, increment and decrement the number of the user's requests under rule `id`. */
 size_t user_quota(const struct user *user, uint32_t id);
 void user_take_quota(struct user *user, uint32_t id);
 void user_give_quota(struct user *user, uint32_t id);
@@ -93,6 +93,5 @@ bool user_charge(const struct user_set *set, struct user *user, size_t n_bytes) 
 /* The same without a limit, for what must be kept in any case, such as a reply. */
 void user_charge_anyway(struct user *user, size_t n_bytes);
 void user_discharge(struct user *user, size_t n_bytes);
-/* For memory that grows and shrinks: now it has n_bytes, and *charged of them are charged so
- * far. */
+/* For memory that grows and shrinks: changes its charge from *charged to n_bytes. */
 void user_recharge(struct user *user, size_t *charged, size_t n_bytes);

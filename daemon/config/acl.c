@@ -30,20 +30,20 @@ static const struct option acl_limits[] = {
      OPTION_NOW},
 };
 
-/* A number for the text, and for those before it. */
+/* Hashes the text, chained to the hash of the texts before it. */
 static int64_t acl_mark(const char *text, uint64_t before)
 {
     return (int64_t)XXH3_64bits_withSeed(text, strlen(text), before);
 }
 
-/* --- who -------------------------------------------------------------------------------------- */
+/* --- users and groups ------------------------------------------------------------------------- */
 
 /* The number of the user, or of the group; -1: there is none of that name. */
 static int64_t acl_find_id(const char *name, bool is_group)
 {
     int64_t id;
     if (value_parse(VALUE_COUNT, name, &id) == 0) {
-        return id < UINT32_MAX ? id : -1; /* the last one means nobody */
+        return id < UINT32_MAX ? id : -1; /* (uid_t)-1 is not a valid id */
     }
     if (is_group) {
         const struct group *group = getgrnam(name);
@@ -146,7 +146,7 @@ static int acl_read_keys(struct acl_rule *rule, const char *word, char ret_fault
     return 0;
 }
 
-/* `rule` has its text, which is cut into words. */
+/* Parses rule->text, and cuts it into words in place. */
 static int acl_read_rule(struct acl_rule *rule, char ret_fault[ACL_FAULT_CAP])
 {
     char *at;

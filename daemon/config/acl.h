@@ -28,7 +28,7 @@ struct acl_who {
 };
 
 struct acl_keys {
-    const char *text; /* without the * */
+    const char *text; /* the word as written; `len` leaves out its * */
     size_t len;
     bool is_prefix;
 };
@@ -37,9 +37,9 @@ struct acl_rule {
     struct acl_who who;
     struct acl_keys *keys;
     size_t n_keys;
-    int64_t max_ttl_ms, max_locks; /* or FOREVER */
+    int64_t max_ttl_ms, max_locks; /* FOREVER: no limit */
     uint32_t id; /* the same as long as WHO and KEYS are written the same way; never 0 */
-    char *text;  /* in which the keys lie */
+    char *text;  /* a copy of the line; `keys` point into it */
 };
 
 struct acl {
@@ -47,7 +47,7 @@ struct acl {
     size_t n_rules; /* 0: everybody may lock every key */
     struct acl_who *admins;
     size_t n_admins;
-    /* the same where the lines say the same; 0: there are none */
+    /* hashes of the lines, by which a reload sees changes; 0: there are no lines */
     int64_t rules_mark, admins_mark;
 };
 
@@ -60,7 +60,7 @@ int acl_allow(struct acl *acl, const char *text, char ret_fault[ACL_FAULT_CAP]) 
 /* Replaces the list of administrators. */
 int acl_set_admins(struct acl *acl, const char *text, char ret_fault[ACL_FAULT_CAP]) MUST_CHECK;
 
-/* Write them as acl_allow() and acl_set_admins() read them. */
+/* Print a rule or the administrators as acl_allow() and acl_set_admins() read them. */
 void acl_print_rule(const struct acl_rule *rule, FILE *out);
 void acl_print_admins(const struct acl *acl, FILE *out);
 

@@ -16,12 +16,12 @@ struct ssl_ctx_st; /* OpenSSL's SSL_CTX */
 
 struct certs {
     char *ca_file, *ca_path;    /* both NULL: the authorities of the system */
-    char *cert_file;            /* NULL: none is shown */
+    char *cert_file;            /* NULL: no client certificate */
     char *key_file;             /* the key of cert_file */
     char *server_name;          /* NULL: the host of the URL */
     char *ciphers;              /* of TLS 1.2; NULL: OpenSSL's choice */
     char *ciphersuites;         /* likewise, of TLS 1.3 */
-    int64_t min_minor;          /* of TLS 1.2 the 2 */
+    int64_t min_minor;          /* the oldest version allowed: 2 for TLS 1.2, 3 for 1.3 */
     struct ssl_ctx_st *context; /* NULL: not loaded */
 };
 
@@ -35,4 +35,4 @@ struct certs_fault {
 /* Loads the files into the context, or sets `fault`. With `is_test`, credentials of the service
  * manager are not read. */
 void certs_load(struct certs *certs, bool is_test, struct certs_fault *fault);
-void certs_deinit(struct certs *certs); /* the texts are the configuration's */
+void certs_deinit(struct certs *certs); /* config_free() frees the strings */

@@ -41,7 +41,7 @@ static const struct option_number {
     [OPTION_DURATION_OR_AUTO] = {DURATION, "auto"},
 };
 
-/* Words instead of numbers: each at its number. */
+/* The words that each kind accepts. A word's index is its value. */
 enum { OPTION_WORDS_MAX = 8 };
 static const char *const option_words[][OPTION_WORDS_MAX] = {
     [OPTION_YES_NO] = {"no", "yes"},
@@ -100,7 +100,7 @@ const char *option_hint(const struct option *option, char ret[OPTION_HINT_CAP])
     return ret;
 }
 
-/* Whether a URL or an address is one. */
+/* Checks the syntax of a URL or an address. Other kinds of text are always valid. */
 static bool option_is_valid(const struct option *option, const char *text)
 {
     struct address address;
@@ -171,7 +171,7 @@ static int option_set_number(const struct option *option, const char *text, int6
     return 0;
 }
 
-/* Where there may be nothing, the word says so as well as no word. */
+/* For an optional value, "none" means the same as an empty text. */
 static bool option_is_none(const struct option *option, const char *text)
 {
     return (option->kind == OPTION_TEXT_OR_NONE || option->kind == OPTION_GROUP ||

@@ -25,17 +25,17 @@ enum option_kind {
     OPTION_TEXT = 1,     /* char * */
     OPTION_TEXT_OR_NONE, /* char *; empty is NULL */
     OPTION_URL,          /* char *, as it was given */
-    OPTION_ADDRESS,      /* char *, likewise; empty is NULL; so far all are texts */
+    OPTION_ADDRESS,      /* char *, as it was given; empty is NULL; the last kind of text */
     OPTION_GROUP,        /* gid_t; empty is -1 */
-    OPTION_YES_NO,       /* int64_t from here on, and first those that are words: 0 or 1 */
+    OPTION_YES_NO,       /* 0 or 1; all kinds from here on are int64_t, words first */
     OPTION_LEVEL,        /* an enum log_level */
     OPTION_TOPOLOGY,     /* an enum topology */
-    OPTION_DESCRIBE,     /* of enum describe */
+    OPTION_DESCRIBE,     /* an enum describe */
     OPTION_TARGET,       /* 1: the journal, whose lines carry priorities */
-    OPTION_TLS_VERSION,  /* of 1.2 the 2 */
-    OPTION_ALLOW,        /* int64_t, a mark; acl.h reads it, ... */
-    OPTION_ADMIN,        /* ... and this one */
-    OPTION_MODE,         /* int64_t from here on, with a range */
+    OPTION_TLS_VERSION,  /* the minor version: 2 for TLS 1.2 */
+    OPTION_ALLOW,        /* a hash of the lines, which acl.h parses */
+    OPTION_ADMIN,        /* like OPTION_ALLOW */
+    OPTION_MODE,         /* all kinds from here on are numbers with a range */
     OPTION_COUNT,
     OPTION_COUNT_OR_UNLIMITED,
     OPTION_COUNT_OR_ALL, /* FOREVER for `all` */
@@ -47,14 +47,13 @@ enum option_kind {
     OPTION_DURATION_OR_AUTO,      /* ... for `auto` */
 };
 
-/* When a value that a reload has changed takes effect. The text of a reload has them in this
- * order. */
+/* When a changed value takes effect. A reload logs its changes in this order. */
 enum option_when {
     OPTION_NOW,
     OPTION_NEXT_REDIS,  /* from the next connection to Redis on */
     OPTION_NEXT_CLIENT, /* for new clients */
     OPTION_NEXT_START,
-    OPTION_NEVER, /* the service manager decides in its place */
+    OPTION_NEVER, /* unused, because the service manager passes the socket */
     N_OPTION_WHENS
 };
 
@@ -62,7 +61,7 @@ struct option {
     const char *section, *key;
     enum option_kind kind;
     size_t offset;      /* of the field in its struct */
-    int64_t min, max;   /* of a text: bytes */
+    int64_t min, max;   /* the range; for a text, its length in bytes */
     const char *normal; /* the default, as text */
     enum option_when when;
 };
@@ -75,10 +74,10 @@ static inline bool option_is_text(const struct option *option)
 
 enum { OPTION_E_VALUE = 1 }; /* not that kind of value, or out of range; the field is untouched */
 
-/* A text that the field held before is freed. */
+/* Parses `text` into the field. Frees the string that the field held before. */
 int option_set(const struct option *option, const char *text, void *field) MUST_CHECK;
 
-/* "a duration from 1ms to 1m, such as 250ms, 10s, 5m or 1h": to follow "must be". */
+/* Describes the allowed values, to follow "must be": "a duration from 1ms to 1m, such as ...". */
 #define OPTION_HINT_CAP 160
 const char *option_hint(const struct option *option, char ret[OPTION_HINT_CAP]);
 

@@ -33,12 +33,12 @@ struct config_place {
 struct config_reading {
     struct config *config;
     struct config_place here;
-    const char *section; /* that `here` is in; NULL: before the first; "": in an unknown one */
-    struct config_place given[N_OPTIONS]; /* where each was given last */
-    const char *derived[N_OPTIONS];       /* or what it comes from, if no file gives it */
+    const char *section; /* the current section; NULL: none yet; "": an unknown one */
+    struct config_place given[N_OPTIONS]; /* where each option was set last */
+    const char *derived[N_OPTIONS];       /* the source of a value that no file sets */
     struct config_place *rules_given;     /* for each rule of [acl] */
-    bool is_test;                         /* by `rlockd -t`: nobody is to be served */
-    FILE *faults;                         /* a line for each, with its file and line number */
+    bool is_test;                         /* `rlockd -t`: the daemon will not start */
+    FILE *faults;                         /* a line per error, with file and line number */
     size_t n_faults;
 };
 

@@ -22,7 +22,7 @@
         (b) = kept;             \
     } while (0)
 
-/* NULL is as good as nothing. */
+/* NULL equals "". */
 static bool reload_is_same(const char *a, const char *b)
 {
     return strcmp(a != NULL ? a : "", b != NULL ? b : "") == 0;
@@ -38,7 +38,7 @@ static bool reload_is_same_server(const struct config_redis *a, const struct con
     return is_same;
 }
 
-/* --- what is said ----------------------------------------------------------------------------- */
+/* --- describing the changes ------------------------------------------------------------------- */
 
 static const char *const reload_captions[N_OPTION_WHENS] = {
     [OPTION_NOW] = "changed: ",
@@ -77,7 +77,7 @@ static const struct option *reload_next_change(const struct config *one, const s
     return (*i)++ == N_OPTIONS && is_other ? &password : NULL;
 }
 
-/* The options that take effect then, behind their caption; nothing if there are none. */
+/* Prints the caption of `when` and its changed options, if any. Returns the length. */
 static size_t reload_tell(const struct config *next, const struct config *current,
                           enum option_when when, char *ret, size_t room)
 {
@@ -94,7 +94,7 @@ static size_t reload_tell(const struct config *next, const struct config *curren
     return len < room ? len : room - 1;
 }
 
-/* All of it: there are few enough options for the room. */
+/* Prints all changes. `ret` has room for the names of all options. */
 static void reload_tell_all(const struct config *next, const struct config *current,
                             char ret[RELOAD_WORDS_CAP])
 {
@@ -110,7 +110,7 @@ static void reload_tell_all(const struct config *next, const struct config *curr
     }
     ret[len] = '\0';
     if (next->redis.certs.context != NULL && reload_is_same_server(&next->redis, &current->redis)) {
-        /* Their names are the same when they are renewed. */
+        /* Renewed certificates keep their file names, so no option shows the change. */
         snprintf(ret + len, RELOAD_WORDS_CAP - len, "%sthe files of [tls] were read again",
                  len > 0 ? "; " : "");
     } else if (len == 0) {
@@ -118,7 +118,7 @@ static void reload_tell_all(const struct config *next, const struct config *curr
     }
 }
 
-/* --- what is done ----------------------------------------------------------------------------- */
+/* --- applying the changes --------------------------------------------------------------------- */
 
 const char *reload_keep_fixed(struct config *next, struct config *current,
                               char ret[RELOAD_WORDS_CAP])

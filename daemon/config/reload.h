@@ -23,7 +23,7 @@ struct option;
  *
  * Returns a text for the log: what has changed, and when that takes effect.
  */
-#define RELOAD_WORDS_CAP 2048 /* of what is returned here and below */
+#define RELOAD_WORDS_CAP 2048 /* the size of `ret` in the next two functions */
 const char *reload_keep_fixed(struct config *next, struct config *current,
                               char ret[RELOAD_WORDS_CAP]);
 

@@ -17,7 +17,7 @@
 
 enum { SHOW_COMMENT_COLUMN = 48 };
 
-/* Ends the line that has `len` bytes. */
+/* Ends an option's line, `len` bytes so far, with the comment about its source. */
 static void show_source(const struct config_reading *reading, size_t i, struct config_place place,
                         long len, FILE *out)
 {

@@ -22,7 +22,7 @@
 
 enum { URL_NAME_MAX = 253 /* as DNS has it */ };
 
-/* A copy with each %XX replaced by its byte; NULL if one is none, or is %00. */
+/* Returns a copy with each %XX replaced by its byte; NULL if an escape is invalid or %00. */
 static char *url_decode(const char *text, size_t len)
 {
     char *decoded = alloc_copy(text, len);
@@ -46,10 +46,10 @@ static char *url_decode(const char *text, size_t len)
     return decoded;
 }
 
-/* user, user:password or :password; `*text` moves behind the @. No @: there are none. */
+/* Reads user, user:password or :password, if there is an @. Moves `*text` behind the @. */
 static int url_take_credentials(const char **text, struct url *url)
 {
-    /* The last @ before the place ends: one in a password may have been left as it is. */
+    /* The last @ before the path counts, since a password may contain an unescaped @. */
     size_t len = strcspn(*text, "/");
     const char *at = memrchr(*text, '@', len);
     if (at == NULL) {

@@ -27,7 +27,7 @@ enum topology { TOPOLOGY_SINGLE = 1, TOPOLOGY_SENTINEL, TOPOLOGY_CLUSTER };
 
 struct url {
     char *unix_path;         /* NULL: TCP */
-    struct host_ports hosts; /* none: unix_path */
+    struct host_ports hosts; /* empty if there is a unix_path */
     bool is_tls;
     int64_t db;
     char *username, *password; /* NULL: none */
@@ -36,7 +36,7 @@ struct url {
 
 enum { URL_E_BAD = 1 };
 
-/* 0, and the caller calls url_deinit(); or URL_E_BAD, and must not. */
+/* Returns 0 or URL_E_BAD. Call url_deinit() only after success. */
 int url_parse(const char *text, struct url *ret) MUST_CHECK;
 void url_deinit(struct url *url); /* wipes the password */
 

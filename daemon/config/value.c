@@ -83,7 +83,7 @@ int value_parse(enum value_kind kind, const char *text, int64_t *ret)
     while (unit->name != NULL && strcmp(end, unit->name) != 0) {
         unit++;
     }
-    bool is_zero = sum == 0 && *end == '\0'; /* which needs no unit */
+    bool is_zero = sum == 0 && *end == '\0'; /* 0 needs no unit */
     if (!is_zero && (unit->name == NULL || __builtin_mul_overflow(sum, unit->factor, &sum))) {
         return VALUE_E_BAD;
     }

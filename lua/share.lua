@@ -95,7 +95,7 @@ elseif mine then
     if at_once > 1 and kept > wanted - at_once then
         kept = wanted - at_once -- the others go back, and it gets all at once
         local hosts = KEYS[3] and redis.pcall('ZRANGE', KEYS[3], 0, -1) or {}
-        -- An offer has ended its place in the queue.
+        -- An offer has ended this host's place in the queue.
         is_first = not string.find(table.concat(hosts, ' '), value, 1, true)
     end
     n_permits = n_permits - mine.permits + kept

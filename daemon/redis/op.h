@@ -27,20 +27,20 @@ struct store;
 enum { OP_TYPE_CAP = 16 };
 
 struct op {
-    struct store *store; /* whose it is */
-    struct op *next;     /* free, or renewed in the same call */
+    struct store *store; /* the owner */
+    struct op *next;     /* in the pool's free list, or among the renewals of one call */
     struct endpoint *endpoint;
     enum effect_kind kind;
     bool has_text;      /* the script is sent with its text, so that Redis cannot have lost it */
-    bool is_asking;     /* the slot has not arrived there yet, but this key has; see redirect.h */
-    bool is_alone;      /* the script needs no key but the lock: likewise */
-    int n_hops;         /* how often it was sent somewhere else */
-    int64_t sent_at_ms; /* read before it left */
+    bool is_asking;     /* send ASKING first: the key has moved before its slot; see redirect.h */
+    bool is_alone;      /* the call names only the lock's key, because its slot is moving */
+    int n_hops;         /* how often the op was redirected */
+    int64_t sent_at_ms; /* the clock just before sending */
     union {
-        struct fx_command command; /* their keys are not used, but for `name` */
+        struct fx_command command; /* use `name`, not the `key` of these two */
         struct fx_query query;
     };
-    char value[LEASE_VALUE_CAP]; /* of a command */
+    char value[LEASE_VALUE_CAP]; /* the lease's value; not set for a query */
     struct op *release; /* ACQUIRE: the release of the same key that goes with it; or NULL */
     struct key_names name;
     /* while its answer is held back */
@@ -55,18 +55,18 @@ struct op_pool {
     size_t n_used;
 };
 
-/* Of that kind, sent for the first time; the other fields are the caller's to fill in. */
+/* Returns an op with `kind` set and its retry state reset. The caller fills in the rest. */
 struct op *op_new(struct op_pool *pool, enum effect_kind kind);
 void op_free(struct op_pool *pool, struct op *op);
 void op_pool_deinit(struct op_pool *pool); /* no op is in use any more */
 
-/* Acquires, renews or releases, and is answered by an outcome; the others are questions. */
+/* Whether the op acquires, renews or releases, and so ends in EV_OUTCOME. Others are queries. */
 bool op_is_command(const struct op *op);
 
-/* It renews or releases, and can do so while the slot of its key is on its way. */
+/* Whether the op is a renewal or release that can be retried with is_alone while a slot moves. */
 bool op_can_go_alone(const struct op *op);
 
-/* Only keeps an exclusive lock for longer, and asks for nothing else. */
+/* Whether the op only extends an exclusive lock, and asks for nothing else. */
 bool op_is_plain_renewal(const struct op *op);
 /* Whether the queue matters: for a renewal, only if a message of a host that waits there may have
  * been missed. */
@@ -74,22 +74,22 @@ bool op_needs_queue(const struct op *op);
 /* For how long Redis keeps the key from now on; 0: it is given back. */
 int64_t op_keep_ms(const struct op *op);
 
-/* Renews a lease that Redis may have forgotten, and sets it again. */
+/* Whether the op sets a lease again that Redis may have forgotten (lua/again.lua). */
 bool op_is_again(const struct op *op);
 
 /* Whether an attempt to lock a key can go in one call with the key's release. */
 bool op_can_join(const struct op *op, const struct op *release);
 
-/* Until replicas have what the answer gives, if it gives anything. */
+/* Whether the answer must be held back until replicas confirm; op_wait() holds it back. */
 bool op_must_wait(const struct op *op, const struct redis_answer *answer);
 void op_wait(struct op *op, const struct redis_answer *answer,
              void (*on_end)(struct replica_ack_waiter *waiter, const char *text));
-/* The answer that it waited with, or what that has become. */
+/* The answer after op_wait(). With an error `text`, a lock or renewal becomes ANSWER_UNKNOWN. */
 struct redis_answer op_answer(const struct op *op, const char *text);
 
-/* Queues it on its route, as link_send() does and with its outcomes; `on_done` gets the op. */
+/* Queues the op on its route. Returns 0 or LINK_E_DOWN; `on_done` gets the op as its ctx. */
 int op_send(struct op *op, reply_fn on_done);
 
 enum script_name op_script_name(const struct op *op);
-/* Redis has lost this script: has it loaded again, for those that come after the op. */
+/* Reloads a script that Redis has lost, for later commands on the op's route. */
 void op_load_script(const struct op *op, enum script_name name);

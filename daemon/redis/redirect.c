@@ -18,7 +18,7 @@
 
 enum { REDIRECT_HOPS_MAX = 5 };
 
-/* "slot host:port"; false: it is not that. */
+/* Parses "slot host:port"; false if the text has another form. */
 static bool redirect_parse(const char *text, unsigned *ret_slot, struct host_port *ret_place)
 {
     char *end;

@@ -39,12 +39,12 @@ struct server;
 
 /* How to go on with the op whose reply is `error`. */
 enum redirect {
-    REDIRECT_NONE = 1, /* nothing: the error is another one */
-    REDIRECT_AGAIN,    /* it is to be sent once more, as it says now */
-    REDIRECT_LATER,    /* it is not known where to, or it went round in circles */
+    REDIRECT_NONE = 1, /* the caller handles the error */
+    REDIRECT_AGAIN,    /* the op was updated: send it again */
+    REDIRECT_LATER,    /* the target is unknown, or there were too many redirects */
 };
 enum redirect redirect_follow(struct server *server, struct op *op, const char *error);
 
-/* Whether the op's answer leaves something open: a release that went alone and found another's
- * value, or none, may have left its own in the queue, and is to be repeated. */
+/* Whether a release must be repeated: it was sent without its queue (is_alone) and did not find our
+ * value at the key, so the value may still be in the queue. */
 bool redirect_is_half(const struct op *op, const struct redis_answer *answer);

@@ -9,7 +9,7 @@
  * The store keeps the values of leases (lease_values.h); the core and the clients never see them.
  * It reads the clock before a command leaves, and returns that instant with the outcome.
  *
- * Every effect except FX_FORGET is answered by exactly one event. If the connection is down, that
+ * Every effect but FX_FORGET and FX_LEAVE is answered by exactly one event. If Redis is down, that
  * event is posted while store_carry_out() or store_flush() still runs, so posting must not call
  * back.
  */
@@ -33,13 +33,13 @@ struct store_config {
 };
 
 struct store *store_new(const struct store_config *config, struct stats *stats);
-/* After the server is closed; takes NULL; returns NULL. */
+/* Call this after the server is closed. Accepts NULL, and returns NULL. */
 struct store *store_free(struct store *store);
 
 /* The server is borrowed. To be called before the first effect. */
 void store_use_server(struct store *store, struct server *server);
 
-/* Carries out one effect of the first kind (FX_ACQUIRE ... FX_FORCE). */
+/* Carries out one effect for Redis (FX_ACQUIRE ... FX_LEAVE). */
 void store_carry_out(struct store *store, const struct effect *effect);
 /* Sends the commands since the last call. Call this once in each turn of the loop. */
 void store_flush(struct store *store);
@@ -53,12 +53,12 @@ struct lease_values *store_values(struct store *store);
 
 /* Which route a key has; for broker_use_routes(), with the store as ctx. */
 uint32_t store_route_id(void *ctx, const char *key, size_t key_len);
-/* Says something to the daemon of another instance, whose name need not end there. `on_heard` comes
- * once, perhaps before this returns, with how many have heard it. */
+/* Publishes a message to another daemon; `instance` need not be NUL-terminated. `on_heard` is
+ * called once, perhaps before this returns, with the number of receivers. */
 void store_publish(struct store *store, const char *instance, const char *text, size_t len,
                    reply_fn on_heard, void *ctx);
-/* Whether that number is complete. A node of a cluster counts its own listeners only, though it
- * passes the message on to the other nodes. */
+/* Whether the number of receivers is complete. A node of a cluster counts its own listeners only,
+ * though it passes the message on to the other nodes. */
 bool store_counts_all(const struct store *store);
-/* A message of a script to this daemon: posts its event (hint.h). Ignores what is not valid. */
+/* Posts the event for a script's message to this daemon (hint.h). Ignores invalid messages. */
 void store_on_message(struct store *store, const char *text, size_t len);

@@ -18,7 +18,7 @@
 struct server;
 
 struct survey_config {
-    struct server *server; /* borrowed, as the texts */
+    struct server *server; /* borrowed, like the strings */
     const char *instance;  /* of this daemon */
     const char *prefix;    /* of every key */
 };
@@ -31,13 +31,13 @@ struct survey {
      * database of the same Redis with the same prefix. It changes when Redis may have forgotten
      * locks. "": Redis does not say. */
     char data[SURVEY_DATA_CAP];
-    char policy[HANDSHAKE_POLICY_CAP]; /* by which it evicts keys; "": it evicts none */
-    const char *error; /* why it cannot be asked, printable; NULL: it has answered */
+    char policy[HANDSHAKE_POLICY_CAP]; /* Redis's eviction policy; "": it evicts no keys */
+    const char *error; /* why Redis cannot be asked, printable; NULL: it has answered */
     bool is_deaf;      /* no message of other daemons arrives here */
     /* The other daemons that use this Redis, with whatever database and prefix. */
     char others[SURVEY_OTHERS_MAX][SURVEY_INSTANCE_CAP];
     size_t n_others;
-    bool has_more; /* ... than these */
+    bool has_more; /* there are more daemons than fit into `others` */
 };
 
 /* Calls on_done once, perhaps before this returns. The survey is valid until the callback

@@ -13,7 +13,7 @@
 
 enum { BACKOFF_SHORT_MS = 200 };
 
-/* From 0 to max. */
+/* A random number from 0 to max, inclusive. */
 static int64_t backoff_random(int64_t max)
 {
     uint64_t number = 0;

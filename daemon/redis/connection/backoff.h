@@ -16,11 +16,11 @@ struct backoff {
     int step;               /* 0: the first pause after a break; n: the n-th after that */
 };
 
-/* Begins: a whole pause follows the first failure. */
+/* The first failure after this call is followed by a full pause. */
 void backoff_init(struct backoff *backoff, int64_t min_ms, int64_t max_ms);
 
-/* A connection broke that had been usable for so long. It counts as good if that is longer than the
- * next pause would be. So a server that accepts and drops connections does not count. */
+/* A connection broke after `used_ms` of use. It counts as good if that is longer than the next
+ * pause would be. So a server that accepts and drops connections does not count. */
 void backoff_set_broken(struct backoff *backoff, int64_t used_ms);
 
 /* Whether the next pause is so short that requests for Redis should wait for it. */

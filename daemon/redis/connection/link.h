@@ -33,11 +33,11 @@ struct stats;
 enum { LINK_STATE_CONNECTING = 1, LINK_STATE_UP, LINK_STATE_DOWN };
 
 /*
- * What the link tells its owner. on_state: whenever the state changes, or the reason for being
+ * The callbacks of a link. on_state: whenever the state changes, or the reason for being
  * down; `text` says why it is down, printable and short, NULL otherwise. The first one,
  * LINK_STATE_CONNECTING, comes in the first turn of the loop. A broken connection is first
  * "connecting" again, with a first try at once or soon; when a try fails it is "down", and stays so
- * until one succeeds. It is "down" too when one broke that had been up for too short a time to be
+ * until one succeeds. It is "down" too when a connection broke too soon after its start to be
  * trusted, and the next try is a long pause away. When a connection breaks, all commands are
  * answered (NULL) before on_state.
  */
@@ -89,7 +89,7 @@ void link_flush(struct link *link);
 
 /* Why link_send() returns LINK_E_DOWN, printable. */
 const char *link_reason(const struct link *link);
-/* The run of the server to which it is connected; "" if it is not up, or may not ask. */
+/* The server's run_id; "" if the link is not up, or Redis does not allow INFO. */
 const char *link_run_id(const struct link *link);
 
 /* Facts about the server, for `rlock doctor`. */
@@ -98,7 +98,7 @@ struct link_facts {
     char version[HANDSHAKE_VERSION_CAP];
     char refused[HANDSHAKE_REFUSED_CAP]; /* see handshake_print_refused() */
     const char *username;                /* NULL: the default user */
-    bool is_down;                        /* and not just on the way up */
+    bool is_down;                        /* false while the link is still connecting */
 };
 void link_describe(const struct link *link, struct link_facts *ret);
 

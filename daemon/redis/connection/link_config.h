@@ -26,7 +26,7 @@ struct link_config {
     /* NULL: the address is known. Otherwise the link waits for link_move(), and this says why, or
      * is "" if the address will soon be known. */
     const char *nowhere;
-    const char *guide; /* the link only asks for a master, and has this name in the log; NULL: no */
+    const char *guide; /* the log's name for a link that only asks for the master; else NULL */
     bool is_cluster;   /* the server must be a node of a cluster */
     bool is_second;    /* another link logs everything about this Redis, or this Sentinel */
     int64_t db;
@@ -39,7 +39,7 @@ struct link_config {
     int64_t keepalive_ms; /* after such a silence the daemon sends a PING; 0: 15 s */
     bool strict;          /* refuse a server that evicts keys */
     const char *channel;  /* the channel to subscribe to; NULL: the connection is for commands */
-    const char *hosts_channel; /* ... and this one, for changes of the list of hosts */
+    const char *hosts_channel; /* a second channel, for changes of the list of hosts */
     struct script *scripts;    /* each handshake loads them, and fills in their digests */
     size_t n_scripts;
 };

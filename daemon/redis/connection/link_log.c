@@ -29,8 +29,8 @@ void link_log_failure(struct link_log *log, const struct link_config *config, bo
                     was_up ? "lost the connection to" : "cannot use", place, reason,
                     was_up || config->guide != NULL ? "" : LINK_LOG_HINT);
     } else if (config->guide == NULL) {
-        /* If both fail, the other one logs a warning. Without this one everything works, but
-         * slower. */
+        /* The link for commands warns if it fails too. Without the subscription everything works,
+         * but slower. */
         log_limited(&log->failure, LOG_SELDOM_MS, is_denied ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO,
                     "redis: not listening to other hosts through %s: %s%s", place, reason,
                     is_denied ? LINK_LOG_HINT : "");

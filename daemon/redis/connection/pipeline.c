@@ -120,15 +120,14 @@ static void pipeline_answer(struct pipeline *pipeline, const struct resp_value *
     if (pipeline_pop(pipeline, &command)) {
         command.on_done(command.ctx, value, NULL);
     } else if (value->kind == RESP_ERROR) {
-        pipeline->on_broken(pipeline->ctx,
-                            /* "ERR max number of clients reached" and similar errors */
-                            value->text);
+        /* "ERR max number of clients reached" and similar errors */
+        pipeline->on_broken(pipeline->ctx, value->text);
     } else {
         pipeline->on_broken(pipeline->ctx, "a reply that nobody had asked for");
     }
 }
 
-/* NULL, or the reason why nothing more will come after this. */
+/* Decrypts the input and feeds it to the parser. Returns NULL, or why TLS has ended. */
 static const char *pipeline_open(struct pipeline *pipeline, size_t n_read)
 {
     ssize_t len;

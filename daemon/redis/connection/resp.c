@@ -38,7 +38,7 @@ struct resp {
     redisReader *reader;       /* NULL: none yet */
     struct resp_block *blocks; /* the newest first; the last one is kept */
     size_t used;               /* memory used by the current reply */
-    size_t value_max;          /* so much may be */
+    size_t value_max;          /* the limit for `used` */
     struct resp_value root;
     bool is_lent;    /* the last reply was returned completely, so its memory may be used again */
     bool is_between; /* the last byte was the end of a reply */

@@ -49,7 +49,7 @@ static inline bool resp_begins(const char *error, const char *with)
  * was a reply, and `text` says how, printable. */
 typedef void (*reply_fn)(void *ctx, const struct resp_value *value, const char *text);
 
-/* For a command that only helps: if it fails, something else finds that out. */
+/* The callback for an optional command, whose failure is noticed in another way. */
 static inline void reply_ignore(void *ctx, const struct resp_value *value, const char *text)
 {
     (void)ctx, (void)value, (void)text;
@@ -62,11 +62,11 @@ enum {
 
 struct resp;
 
-struct resp *resp_new(size_t value_max);   /* of the largest reply; usually RESP_VALUE_MAX */
+struct resp *resp_new(size_t value_max);   /* the largest reply; usually RESP_VALUE_MAX */
 struct resp *resp_free(struct resp *resp); /* returns NULL */
 
 void resp_reset(struct resp *resp);                               /* for a new connection */
-void resp_feed(struct resp *resp, const char *bytes, size_t len); /* copies them */
+void resp_feed(struct resp *resp, const char *bytes, size_t len); /* copies the bytes */
 int resp_next(struct resp *resp, const struct resp_value **ret) MUST_CHECK;
 bool resp_is_between(const struct resp *resp);   /* there is no part of another reply */
 const char *resp_fault(const struct resp *resp); /* the error after RESP_E_BAD; not escaped */

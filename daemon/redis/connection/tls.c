@@ -37,9 +37,9 @@ struct tls {
     SSL *ssl;
     BIO *in, *out; /* from and to the socket; the SSL owns them */
     struct buf sealed;
-    bool has_heard;  /* anything at all */
+    bool has_heard;  /* the server has sent at least one byte */
     bool is_foreign; /* the first input was not TLS */
-    bool is_asked;   /* for a client certificate */
+    bool is_asked;   /* the server has asked for a client certificate */
     bool is_due;     /* TLS itself may have something to write */
     char name[256];
     char fault[TLS_FAULT_CAP];
@@ -95,7 +95,7 @@ struct tls *tls_new(struct ssl_ctx_st *context, const char *name)
     tls->in = BIO_new(BIO_s_mem());
     tls->out = BIO_new(BIO_s_mem());
     if (tls->ssl == NULL || tls->in == NULL || tls->out == NULL || !tls_expect(tls->ssl, name)) {
-        alloc_failed(0); /* there is no other reason */
+        alloc_failed(0); /* these calls fail only for lack of memory */
     }
     BIO_set_mem_eof_return(tls->in, -1); /* empty is not the end */
     SSL_set_bio(tls->ssl, tls->in, tls->out);

@@ -21,7 +21,7 @@
 struct cluster;
 struct link_config;
 
-/* They come from the loop. */
+/* These callbacks are called from the loop. */
 struct cluster_sinks {
     /* Like on_master of sentinel.h, with the master's number: each new master gets the next one.
      * `host` NULL and `text` "": the master has no slots any more. */

@@ -19,7 +19,7 @@ struct sentinel;
 
 struct sentinel_config {
     struct host_ports hosts;
-    const char *master;                              /* its name among them */
+    const char *master;                              /* the Sentinels' name for it */
     const char *username, *password, *password_file; /* the user for the Sentinels; NULL: none */
     /* also for the Sentinels, as in link_config.h */
     struct ssl_ctx_st *tls;

@@ -32,15 +32,15 @@ enum { DAEMON_MESSAGES_ERROR_ROOM = 1024 };
 
 struct question {
     struct daemon_messages *messages;
-    struct daemon_question asked;           /* of its texts, none may be used any more ... */
-    char instance[DAEMON_INSTANCE_LEN + 1]; /* ... but this copy */
+    struct daemon_question asked;           /* its strings and params are not kept */
+    char instance[DAEMON_INSTANCE_LEN + 1]; /* a copy of asked.instance */
     uint64_t number;
     struct timer until;
     int64_t sent_at_ms;
-    size_t n_charged; /* to the user, as Redis may take its time to read the message */
-    bool is_sent;     /* Redis has read it */
+    size_t n_charged; /* bytes charged to the user, as Redis may be slow to read the message */
+    bool is_sent;     /* Redis has read the message */
     bool is_over;     /* nobody waits any more */
-    bool is_too_new;  /* the other daemon may be of a version that does not know it */
+    bool is_too_new;  /* the other daemon may be too old to know the method */
 };
 
 /* --- sending ---------------------------------------------------------------------------------- */
@@ -87,7 +87,7 @@ void daemon_messages_refuse(struct daemon_messages *messages, struct rpc_id id,
     char reply[DAEMON_MESSAGES_ERROR_ROOM];
     struct print print = print_into(reply, sizeof(reply));
     message_print_error(&print, id, error);
-    if (!print.full) { /* or the id is longer than any daemon's */
+    if (!print.full) { /* full: the id is too long to be a daemon's */
         daemon_messages_answer(messages, reply, (size_t)(print.at - reply));
     }
 }
@@ -101,7 +101,7 @@ static void question_free(struct question *question)
     free(question);
 }
 
-/* Ignores what is no reply. */
+/* Ends the question with this reply. Ignores a reply without result or error. */
 static void question_end(struct question *question, const char *reply, size_t len,
                          int64_t behind_ms)
 {
@@ -123,7 +123,7 @@ static void question_end(struct question *question, const char *reply, size_t le
     json_decref(root);
 }
 
-/* Ends it as if the other daemon had replied so. */
+/* Ends the question as if the other daemon had replied with this error. */
 static void question_fail(struct question *question, struct message_error error)
 {
     char reply[DAEMON_MESSAGES_ERROR_ROOM];
@@ -158,8 +158,8 @@ static void daemon_messages_on_timer(uv_timer_t *timer)
     }
 }
 
-/* Redis says how many have heard it; `value` NULL: it could not be asked. A node of a cluster
- * counts its own listeners only, so there nobody is known to be absent. */
+/* Handles the reply to PUBLISH, the number of receivers; NULL: Redis could not be asked. A node of
+ * a cluster counts only its own listeners, so 0 proves nothing there. */
 static void question_on_sent(void *ctx, const struct resp_value *value, const char *text)
 {
     struct question *question = ctx;
@@ -211,12 +211,12 @@ void daemon_messages_ask(struct daemon_messages *messages, const struct daemon_q
     buf_printf(&text,
                "ask " DAEMON_MESSAGES_BEGIN "%s %" PRIu64 "\",\"method\":\"%s\",\"params\":%s}",
                messages->instance, question->number, asked->method, params);
-    turn_free(params); /* made by jansson, as libraries.c has told it to */
+    turn_free(params); /* jansson allocates with turn_alloc(): see libraries.c */
     question_send(question, &text);
     buf_deinit(&text);
 }
 
-/* --- what arrives ----------------------------------------------------------------------------- */
+/* --- receiving -------------------------------------------------------------------------------- */
 
 /* A node of a cluster passes messages on to the others, so the same question comes from each to
  * which this daemon listens. */
@@ -282,7 +282,7 @@ void daemon_messages_take(struct daemon_messages *messages, const char *text, si
     buf_deinit(&today);
 }
 
-/* --- all of it -------------------------------------------------------------------------------- */
+/* --- opening and closing ---------------------------------------------------------------------- */
 
 void daemon_messages_open(struct daemon_messages *messages, uv_loop_t *loop)
 {

@@ -48,11 +48,11 @@ struct daemon_answer {
 };
 
 struct daemon_question {
-    const char *instance; /* of the daemon that is asked; its name need not end there */
+    const char *instance; /* the daemon to ask; need not be NUL-terminated */
     const char *method;
-    const json_t *params; /* an object; borrowed, as the texts */
-    int64_t wait_ms;      /* until there must be an answer */
-    struct user *user;    /* whose request it is: the message is charged to it */
+    const json_t *params; /* an object; borrowed, like the strings */
+    int64_t wait_ms;      /* the timeout for the answer */
+    struct user *user;    /* the user who asks, and is charged for the message */
     /* Called once, perhaps before daemon_messages_ask() returns. */
     void (*on_answer)(void *ctx, uint64_t request_id, const struct daemon_answer *answer);
     void *ctx;
@@ -69,13 +69,13 @@ struct daemon_messages {
     void *ctx;
     uv_timer_t timer;
     struct heap deadlines;
-    struct id_map questions; /* those without an answer, by number */
+    struct id_map questions; /* unanswered questions, by number */
     uint64_t last_number;
     uint64_t taken[64]; /* hashes of the last questions from others */
     size_t n_taken;
 };
 
-/* `messages` is zeroed, with the members before the timer set; what they point to is borrowed. */
+/* The caller zeroes `messages` and sets the members before `timer`. The pointers are borrowed. */
 void daemon_messages_open(struct daemon_messages *messages, uv_loop_t *loop);
 void daemon_messages_close(struct daemon_messages *messages);
 

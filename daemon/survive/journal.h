@@ -21,17 +21,17 @@ struct lease_values;
 struct session_set;
 
 /* The first number in a record. JOURNAL_MASTER was written by version 0.1.0: until when nothing new
- * was granted after a failover. JOURNAL_HOSTS is what core/reclaim.h writes, and
+ * was granted after a failover. JOURNAL_HOSTS is what core/last_run.h writes, and
  * JOURNAL_HISTORY a page of clients/history.h. */
 enum journal_kind { JOURNAL_KEY = 1, JOURNAL_MASTER, JOURNAL_HOSTS, JOURNAL_HISTORY };
 
-/* Embedded in its owner. All of it is borrowed, but for the journal. */
+/* Embedded in its owner. All pointers except `file` are borrowed. */
 struct journal {
     struct journal_file *file; /* NULL: nothing is written */
     struct broker *broker;
     struct lease_values *values;
     struct session_set *sessions;
-    bool is_replaced; /* a program that still ran has left it: it has news of the history only */
+    bool is_replaced; /* this program has replaced a running one: only the history is read */
     struct log_limit full_limit;
     struct buf next; /* the record that is being written; kept, as there will be more */
 };
@@ -47,13 +47,13 @@ struct journal {
 int journal_open(struct journal *journal, const struct config *config, int fd,
                  char *instance) MUST_CHECK;
 void journal_close(struct journal *journal);
-int journal_fd(const struct journal *journal); /* of the journal, or -1 */
+int journal_fd(const struct journal *journal); /* -1 if there is no file */
 
 /* Gives the contents of the journal to the broker, the values of leases and the sessions, before
  * their first step. */
 void journal_take_over(struct journal *journal);
 
-/* Writes what has come to the history since the last call. */
+/* Writes the history's new entries since the last call. */
 void journal_write_history(struct journal *journal);
 
 /* Carries out FX_JOURNAL: the record of a key has changed. */

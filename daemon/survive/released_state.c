@@ -30,7 +30,7 @@ struct released_members {
 struct released_lock {
     struct event event;
     int64_t asked_at_ms;
-    size_t at; /* found anew */
+    size_t at; /* read, but not used */
 };
 static const struct record_field parked_fields[] = {
     LOCK(event.claim.terms.ttl_ms),
@@ -156,7 +156,7 @@ static void released_take_key(struct record_input *in, struct buf *out)
     record_write_int(out, 0); /* no holder is left out */
     released_take_leases(in, out);
     buf_init(&claims);
-    int64_t n_claims = released_take_claims(in, &claims); /* those that wait, and then grants */
+    int64_t n_claims = released_take_claims(in, &claims); /* waiting claims, then grants */
     n_claims += released_take_claims(in, &claims);
     record_write_int(out, n_claims);
     buf_append(out, buf_bytes(&claims), claims.len);
@@ -184,7 +184,7 @@ static void released_take_core(struct record_input *in, struct buf *out)
     enum { N_MULTI_LOCKS = 6 };
     struct released_members broker = released_copy(in, N_MULTI_LOCKS, out);
     for (int64_t n_left = released_copy_int(in, out); n_left > 0 && !in->is_bad; n_left--) {
-        released_copy(in, 1, out); /* what is known of a session */
+        released_copy(in, 1, out); /* the core's record of a session */
         released_copy_bytes(in, out);
     }
     for (int64_t n_left = released_copy_int(in, out); n_left > 0 && !in->is_bad; n_left--) {
@@ -233,7 +233,7 @@ static void released_take_parked(struct record_input *in, struct buf *out)
     }
 }
 
-/* Writes the request if it is of this batch; 0: if it is of none. */
+/* Reads a request, and writes it only if it belongs to `batch`; 0 stands for no batch. */
 static void released_take_request(struct record_input *in, int64_t batch, struct buf *out)
 {
     enum { N_PARTS = 8 };

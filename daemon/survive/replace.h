@@ -34,7 +34,7 @@ enum { REPLACE_VERSION = 3 };
 /* The parts that are handed over; all borrowed. */
 struct replace_parts {
     const char *config_path;      /* NULL: the default one */
-    struct config *const *config; /* what is in effect at the time */
+    struct config *const *config; /* points to the current configuration, across reloads */
     const char *instance;
     struct broker *broker;
     struct main_loop *main_loop;

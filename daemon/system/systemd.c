@@ -50,8 +50,8 @@ static void systemd_send(const char *fmt, ...)
     if (fd < 0) {
         return;
     }
+    /* messages that cannot be sent are lost */
     (void)sendto(fd, text, strlen(text), MSG_NOSIGNAL, (const struct sockaddr *)&address,
-                 /* messages that cannot be sent are lost */
                  (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len));
     close(fd);
 }

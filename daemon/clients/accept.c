@@ -17,7 +17,7 @@
 enum {
     ACCEPT_FOR_ADMIN = 8,  /* connections of administrators beyond limits.connections */
     ACCEPT_FOR_RETURN = 8, /* of a user beyond limits.connections_per_user */
-    ACCEPT_LAST_PART = 10, /* the last tenth */
+    ACCEPT_LAST_PART = 10, /* see accept_is_full() */
     ACCEPT_REFUSAL_CAP = 512,
 };
 
@@ -44,8 +44,7 @@ static bool accept_has_too_many(const struct session_set *sessions, const struct
            sessions->config.connections_per_user_max + spare;
 }
 
-/* Charges one more connection to its user; the name of the limit that does not allow that, or
- * NULL. */
+/* The name of the limit that forbids one more connection of this user, or NULL. */
 static const char *accept_charge(struct session_set *sessions, struct user *user)
 {
     if (accept_is_full(sessions, user)) {

@@ -16,17 +16,17 @@
 
 /* Kinds of log lines about a user's sessions; each kind is limited by itself. */
 enum account_log {
-    ACCOUNT_LOG_LOST,    /* a lock was */
+    ACCOUNT_LOG_LOST,    /* a lock was lost */
     ACCOUNT_LOG_FORCED,  /* a lock was taken away */
-    ACCOUNT_LOG_DENIED,  /* a request was */
-    ACCOUNT_LOG_DROPPED, /* a connection was */
-    ACCOUNT_LOG_REFUSED, /* likewise */
-    ACCOUNT_LOG_DELAYED, /* it asks for more than its share */
+    ACCOUNT_LOG_DENIED,  /* a request was denied */
+    ACCOUNT_LOG_DROPPED, /* a connection was dropped */
+    ACCOUNT_LOG_REFUSED, /* a connection was refused */
+    ACCOUNT_LOG_DELAYED, /* the user asks for more than its share */
     N_ACCOUNT_LOGS,
 };
 static_assert((int)N_ACCOUNT_LOGS <= (int)USER_LOGS_MAX, "each has a limit");
 
-/* The user of a client, which has one more session. */
+/* Finds or creates the user with this uid, and counts one more session for it. */
 struct user *account_open(struct user_set *set, uid_t uid);
 /* The user has one session less. It is kept for a while without sessions: otherwise a user who
  * reconnects would start afresh each time. */

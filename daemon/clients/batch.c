@@ -22,7 +22,6 @@ static size_t batch_parked_len(const struct event *event)
     return sizeof(struct parked) + event->from.key_len + note_len;
 }
 
-/* Allocates memory, and charges the user for it. */
 static void *batch_alloc(struct user *user, size_t len)
 {
     user_charge_anyway(user, len);

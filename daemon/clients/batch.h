@@ -53,7 +53,7 @@ struct batch {
 };
 
 struct batch *batch_new(struct user *user, bool is_serial);
-void batch_free(struct batch *batch); /* with the calls that wait in it */
+void batch_free(struct batch *batch); /* also frees its parked calls */
 
 /* Whether a call on the key would have to wait. */
 bool batch_is_busy(const struct batch *batch, const char *key, size_t key_len);

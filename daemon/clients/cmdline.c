@@ -30,8 +30,8 @@
 
 enum {
     CMDLINE_MAX = 128,       /* bytes that are shown */
-    CMDLINE_END = 48,        /* of these, the last ones of a longer command line */
-    CMDLINE_READ_MAX = 4096, /* of which so much is read */
+    CMDLINE_END = 48,        /* of these, bytes from the end of a longer command line */
+    CMDLINE_READ_MAX = 4096, /* bytes that are read */
     CMDLINE_THREADS_MAX = 8,
     CMDLINE_THREADS_OF_USER_MAX = 2,
     CMDLINE_PATIENCE_MS = 10, /* after this time, another thread is started */
@@ -43,7 +43,7 @@ struct cmdline {
     pid_t pid;
     uid_t uid;
     enum cmdline_state state;
-    struct cmdline *prev, *next; /* in commands.waiting */
+    struct cmdline *prev, *next; /* in cmdlines.waiting */
     char text[CMDLINE_MAX + 1];
 };
 
@@ -65,8 +65,7 @@ static bool cmdline_is_start(char byte)
     return ((unsigned char)byte & 0xc0) != 0x80;
 }
 
-/* Leaves out the middle of a long one: the program is at the beginning, its task often at the
- * end. */
+/* Cuts the middle out of a long command line: the program comes first, its task often last. */
 static void cmdline_cut(const char *text, size_t len, char ret[CMDLINE_MAX + 1])
 {
     static const char ellipsis[] = "…";
@@ -113,7 +112,7 @@ char *cmdline_read_name(pid_t pid)
 
 /* --- threads; the lock is held ---------------------------------------------------------------- */
 
-/* A free place for a process that is being read; NULL if its user has enough of them. */
+/* A free slot in cmdlines.reading; NULL if there is none, or the user has its share of them. */
 static struct cmdline **cmdline_find_place(const struct cmdline *cmdline)
 {
     struct cmdline **place = NULL;

@@ -21,7 +21,7 @@ struct cmdline *cmdline_open(pid_t pid, uid_t uid);
 struct cmdline *cmdline_restore(const char *text, size_t len);
 /* The arguments, separated by blanks; "" if they cannot be read; NULL if they are not known yet. */
 const char *cmdline_text(struct cmdline *cmdline);
-/* Frees it, also while it is being read. NULL is allowed. */
+/* Frees the command line, also while it is being read. NULL is allowed. */
 void cmdline_close(struct cmdline *cmdline);
 
 /* The process's name, which needs no lock; "" if it cannot be seen. The caller frees it. */

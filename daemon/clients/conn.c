@@ -22,17 +22,17 @@
 #include <sys/socket.h>
 
 enum {
-    CONN_TURN_MAX = 64 * 1024,  /* as conn_set_spend() counts: some 80 requests */
+    CONN_TURN_MAX = 64 * 1024, /* as conn_set_spend() counts: some 80 requests */
     /* Some 40 requests. Their replies should fit into 2 KiB: for more, the kernel takes twice the
      * memory, so the socket is full earlier, and the replies stay here. */
     CONN_VISIT_MAX = 30 * 1024,
-    CONN_PARSE_COST = 8,        /* what a byte of a line may cost to parse */
+    CONN_PARSE_COST = 8, /* for parsing one byte of a line */
     CONN_VISIT_COST = 512,
-    CONN_OPEN_COST = 4096, /* also what it takes to close one */
+    CONN_OPEN_COST = 4096, /* for opening or closing a connection */
     CONN_TOLD_TURNS = 8,
 };
 
-/* --- what the loop looks for ------------------------------------------------------------------ */
+/* --- polling ---------------------------------------------------------------------------------- */
 
 static void conn_on_poll(uv_poll_t *poll, int status, int events);
 
@@ -155,7 +155,7 @@ static void conn_take_lines(struct conn *conn);
 
 /* --- the first visit -------------------------------------------------------------------------- */
 
-/* False: it has ended already. */
+/* Starts to poll the socket. False: that failed, and the connection has ended. */
 static bool conn_start(struct conn *conn)
 {
     if (uv_poll_init(conn->set->loop, &conn->poll, conn->fd) < 0) {
@@ -188,7 +188,7 @@ void conn_restore(struct conn *conn, const char *begun, size_t begun_len)
     if (conn_start(conn)) {
         frame_feed(&conn->frame, begun, begun_len);
         conn->set->visit_left = CONN_VISIT_MAX;
-        conn_take_lines(conn); /* keeps it: there is no whole line */
+        conn_take_lines(conn); /* only stores the bytes: they are not a whole line */
         conn_flush_later(conn);
     }
 }
@@ -260,7 +260,7 @@ static void conn_take_lines(struct conn *conn)
  * shut down its sending side. */
 static bool conn_is_hung_up(const struct conn *conn)
 {
-    struct pollfd pollfd = {.fd = conn->fd}; /* POLLHUP needs no asking */
+    struct pollfd pollfd = {.fd = conn->fd}; /* POLLHUP is always reported */
     return poll(&pollfd, 1, /* timeout= */ 0) == 1 && (pollfd.revents & POLLHUP) != 0;
 }
 
@@ -272,7 +272,7 @@ static ssize_t conn_receive(struct conn *conn, size_t read_buf)
     return len > 0 ? recv(conn->fd, bytes, (size_t)len, 0) : len;
 }
 
-/* True: there may be more. */
+/* Reads once, and handles the lines. True: the socket may have more input. */
 static bool conn_read(struct conn *conn)
 {
     struct conn_set *set = conn->set;
@@ -297,7 +297,7 @@ static bool conn_read(struct conn *conn)
     return len == (ssize_t)sizeof(set->read_buf);
 }
 
-/* Whether it is to read before it is read again. */
+/* Whether the client must read its replies before more of its input is read. */
 static bool conn_must_read(const struct conn *conn)
 {
     return !conn->set->is_paused && conn->is_socket_full && !conn->is_hung_up &&
@@ -336,7 +336,7 @@ static void conn_visit(struct conn *conn)
     }
     frame_pause(frame);
     if (frame->failed == FRAME_E_NO_MEMORY) {
-        alloc_failed(frame->line_max); /* or its requests would have no reply */
+        alloc_failed(frame->line_max); /* going on would leave requests unanswered */
     }
     if (has_more || conn->state == CONN_DRAINING || frame_has_rest(frame)) {
         conn_mark_ready(conn); /* behind all others */
@@ -344,7 +344,7 @@ static void conn_visit(struct conn *conn)
     conn->is_ready &= conn->queue_item.lane != NULL;
     conn_watch(conn);
     if (frame_memory(frame) > 0) {
-        conn_flush_later(conn); /* the owner has it charged */
+        conn_flush_later(conn); /* so that on_flushed charges this memory */
     }
 }
 
@@ -366,8 +366,8 @@ static void conn_on_poll(uv_poll_t *poll, int status, int events)
         return;
     }
     if (events & UV_READABLE) {
-        /* It waits since long ago: it need not be told in each turn. To change that takes three
-         * system calls, and more time than to be told some times. */
+        /* Stop polling a connection that has been queued for many turns. Not earlier: the change
+         * takes three system calls, which cost more than a few needless reports. */
         conn->is_ready =
             conn->queue_item.lane != NULL && conn->set->n_turns > conn->ready_at + CONN_TOLD_TURNS;
         conn_watch(conn);
@@ -397,7 +397,7 @@ static void conn_write(struct conn *conn)
 {
     ssize_t len = 0;
     if (conn->is_socket_full) {
-        return; /* conn_on_poll comes back */
+        return; /* conn_on_poll() flushes when there is room */
     }
     if (conn->out->len > 0) {
         len = send(conn->fd, buf_bytes(conn->out), conn->out->len, MSG_NOSIGNAL);

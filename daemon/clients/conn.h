@@ -4,7 +4,7 @@
 
 /*
  * One client connection: lines in, bytes out. It does not know what the lines mean. Its owner, a
- * session, has the output and the user of its user.
+ * session, provides the output buffer and the user.
  *
  * Reading: when the loop reports new bytes, the connection is put into a queue. The queue is served
  * after everything else in that turn. Users take turns, and then the connections of each. Each
@@ -35,7 +35,7 @@
 enum conn_state {
     CONN_NEW = 1, /* accepted; it waits for its first visit */
     CONN_OPEN,
-    CONN_DRAINING,  /* its process or the stream has ended: what it had sent is still read */
+    CONN_DRAINING,  /* its process or the stream has ended: pending input is still read */
     CONN_WRITING,   /* nothing more is read */
     CONN_FINISHING, /* the same, and it ends when the output is written */
     CONN_CLOSED,    /* only its memory is left, until the loop has closed the handle */
@@ -48,23 +48,23 @@ enum conn_end {
     CONN_END_LINE,     /* a line exceeds the limit */
     CONN_END_ERROR,    /* the stream broke, or the client closed both of its sides */
     CONN_END_DIED,     /* the process that connected is dead, whoever else has the socket */
-    CONN_END_OVERFLOW, /* it does not read what we write */
-    CONN_END_MEMORY,   /* more is kept for its user than may be, and something of it is more */
-    CONN_END_RIGHTS,   /* it sends descriptors */
+    CONN_END_OVERFLOW, /* the client does not read its replies */
+    CONN_END_MEMORY,   /* its buffers grew while its user is over the memory limit */
+    CONN_END_RIGHTS,   /* the client sends file descriptors */
     CONN_END_FINISHED, /* after conn_finish(): all was written */
 };
 
 /* Callbacks; each gets the owner. None comes after conn_abort(). */
 struct conn_sinks {
-    void (*on_open)(void *owner); /* it had its first visit */
-    /* The line is good until it returns. False: there is more in it than a visit may cost. Then
-     * on_more comes in the next visit, with the same line, which may lie elsewhere by then. */
+    void (*on_open)(void *owner); /* after the connection's first visit */
+    /* `line` is valid during the call. False: the line needs more work than one visit allows. The
+     * next visit then calls on_more with the same line, possibly at another address. */
     bool (*on_line)(void *owner, const char *line, size_t len);
     bool (*on_more)(void *owner, const char *line);
     void (*on_long_line)(void *owner); /* a line exceeds the limit; on_end comes next */
-    /* So many bytes were read. Late: it had waited while others had their turns. */
+    /* `len` bytes were read. `is_late`: the connection had to wait for others. */
     void (*on_read)(void *owner, size_t len, bool is_late);
-    void (*on_flushed)(void *owner); /* it has written what it could in this turn */
+    void (*on_flushed)(void *owner); /* after this turn's attempt to write */
     void (*on_end)(void *owner, enum conn_end why);
 };
 
@@ -80,13 +80,13 @@ struct conn_set {
     const struct user_set *users;
     size_t line_max, output_max;
     struct fair_queue ready; /* connections that have something to be read */
-    struct conn *dirty;      /* have output to be written, or an end to be made */
-    uv_check_t check;        /* when they are read */
+    struct conn *dirty;      /* connections that have output, or are finishing */
+    uv_check_t check;        /* serves `ready` once a turn */
     uv_idle_t more;          /* active while `ready` waits: keeps the loop from sleeping */
-    size_t n_conns;          /* whose memory is still there */
+    size_t n_conns;          /* connections not yet freed */
     void (*on_empty)(void *ctx);
     void *on_empty_ctx;
-    bool is_paused; /* nothing is read any more but what is left of lines that have come */
+    bool is_paused; /* no new input is read; input already read is still handled */
     uint64_t n_turns;
     size_t turn_left, visit_left; /* see conn_set_spend() */
     char read_buf[CONN_VISIT_LEN];
@@ -95,22 +95,22 @@ struct conn_set {
 struct conn {
     struct conn_set *set;
     void *owner;
-    struct buf *out;                   /* the owner's: what is to be written */
+    struct buf *out;                   /* the owner's output buffer */
     struct user *user;                 /* borrowed until conn_abort() */
     struct fair_queue_item queue_item; /* in set->ready */
-    uint64_t ready_at;                 /* the turn in which it came there */
+    uint64_t ready_at;                 /* the turn in which it was queued */
     uv_poll_t poll;
     int fd;
-    int events; /* what `poll` looks for */
+    int events; /* the events that `poll` waits for */
     enum conn_state state;
     enum conn_end drained; /* DRAINING: why it will end ... */
     size_t last_len;       /* ... and how many bytes are still to be read */
-    bool may_send_fds;     /* it can send descriptors: see unwanted_fds.h */
-    bool is_ready; /* to have something to be read: the loop does not look for that any more */
-    bool is_dirty; /* in set->dirty */
+    bool may_send_fds;     /* the client can send descriptors: unwanted_fds.h */
+    bool is_ready;         /* known to have input, so the loop does not poll for it */
+    bool is_dirty;         /* in set->dirty */
     bool is_socket_full;
-    bool is_paused;   /* it is not read until it reads ... */
-    bool is_hung_up;  /* ... or has left: then all is read that it had sent */
+    bool is_paused;   /* not read until the client reads its replies */
+    bool is_hung_up;  /* the client left while paused: its input is read after all */
     bool is_mid_line; /* the last byte sent did not end a line: `out` begins with its rest */
     struct conn *prev_dirty, *next_dirty;
     struct frame frame;
@@ -126,8 +126,8 @@ bool conn_set_is_spent(const struct conn_set *set);
 struct conn *conn_open(struct conn_set *set, int fd, struct user *user, struct buf *out,
                        void *owner);
 
-/* After conn_open(), for a connection that another run of the daemon had: `begun` is what has come
- * of a line, `out` what is still to be written. */
+/* After conn_open(), for a connection that another run of the daemon had: `begun` is the start of
+ * an incomplete line; `out` already has the unsent output. */
 void conn_restore(struct conn *conn, const char *begun, size_t begun_len);
 
 /* Reads from the connection again. */
@@ -136,8 +136,8 @@ void conn_unpause(struct conn *conn);
 /* Writes `out` at the end of the turn. */
 void conn_flush_later(struct conn *conn);
 
-/* Reads what the client sent until now, and then ends: not what a child of its process sends, which
- * has the socket as well. */
+/* Reads the input that has arrived so far, then ends the connection. Later input is ignored: it may
+ * come from a child process that shares the socket. */
 void conn_drain(struct conn *conn, enum conn_end why);
 
 /* Reads no more lines. */
@@ -149,7 +149,7 @@ void conn_end(struct conn *conn, enum conn_end why);
 /* Closes at once. Memory is freed when the loop has closed the handle. */
 void conn_abort(struct conn *conn);
 
-/* `set` is zeroed, with users, line_max and output_max, which may change at any time. */
+/* `set` is zeroed except for users, line_max and output_max, which may change at any time. */
 void conn_set_init(struct conn_set *set, uv_loop_t *loop, const struct conn_sinks *sinks);
 /* Closes the set's own handles, after its owner has aborted all connections. Calls `on_empty` when
  * the last one is closed, maybe at once. */

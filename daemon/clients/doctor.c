@@ -44,7 +44,7 @@ static void doctor_print_self(struct print *print, const struct session_config *
 
 /* --- asking ----------------------------------------------------------------------------------- */
 
-/* An answer is there: the last one ends the request. */
+/* Counts one answer. After the last, replies to the request. */
 static void doctor_end_part(struct request *request)
 {
     if (--request->n_parts > 0) {

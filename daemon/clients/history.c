@@ -17,7 +17,7 @@
 enum {
     HISTORY_COMMAND_MAX = 500, /* bytes; with the longest key, a record still fits into a page */
     HISTORY_NUMBERS_MAX = 100, /* bytes of a record beside its texts */
-    HISTORY_RECORDS_MAX = HISTORY_PAGE_LEN / 8, /* of a page: none is shorter */
+    HISTORY_RECORDS_MAX = HISTORY_PAGE_LEN / 8, /* in a page: each has 8 bytes or more */
 };
 
 struct history_page {
@@ -148,7 +148,7 @@ void history_save(struct history *history,
     while (!page->is_saved) {
         save(ctx, page->number, buf_bytes(&page->records), page->records.len);
         page->is_saved = true;
-        page = page->prev; /* the last one again, behind the first */
+        page = page->prev; /* wraps from the first page to the last, which is saved */
     }
 }
 

@@ -22,16 +22,16 @@ struct history_page;
 struct history {
     struct history_page *pages; /* the oldest first */
     size_t n;                   /* records */
-    uint64_t saved_from;        /* the oldest page that history_save() has told of; 0: none */
+    uint64_t saved_from;        /* the oldest page that is still saved; 0: none */
 };
 
 /* One lock. The texts are borrowed, and need not end with a NUL. */
 struct history_record {
-    const char *key, *command; /* of the process that had it; command_len 0: not known */
+    const char *key, *command; /* command: the holder's; command_len 0: not known */
     size_t key_len, command_len;
     int64_t fence, uid, pid, ended_at_ms, held_ms, waited_ms;
     int64_t ending;  /* enum ending, or HISTORY_GONE */
-    int64_t permits; /* for how many of a limit it counted; 0: one */
+    int64_t permits; /* permits that the lock took; 0: one */
 };
 
 enum { HISTORY_GONE = 0 }; /* the client has gone without giving the lock back */

@@ -21,22 +21,22 @@ struct key;
 /* The client that has held the key for the longest time; NULL: nobody here. A client that waits
  * for further keys does not know yet that it has this one. `key` may be NULL. */
 const struct claim *holder_find(const struct key *key);
-/* The same as a number (watcher.h). It changes with the note `with_texts`. */
+/* The holder as a `seen` number (watcher.h). If `with_texts`, it also depends on the note. */
 int64_t holder_seen(const struct session_set *sessions, const struct key *key, bool with_texts);
 
 /* The session that holds the key with this fence, if it is the same user's; or NULL. */
 struct session *holder_find_session(const struct session *client, const char *key, size_t key_len,
                                     int64_t fence);
 
-/* Prints these members, without braces. `with_texts`: also command and note. `claim` NULL, or its
- * client has gone: only the host. */
+/* Prints the members shown above, without braces. `with_texts`: also command and note. `claim`
+ * NULL, or its client has gone: only the host. */
 void holder_print(struct print *print, struct session_set *sessions, const struct claim *claim,
                   bool with_texts);
 
-/* The same as an object with all texts. False: it is too long. */
+/* Prints the holder as a JSON object, with command and note. False: it does not fit. */
 enum { HOLDER_OBJECT_MAX = 8192 }; /* bytes */
 bool holder_print_object(const struct claim *claim, struct session_set *sessions,
                          char ret[HOLDER_OBJECT_MAX]);
-/* Prints what lists and descriptions say alike of a client that holds a key or waits for it. */
+/* Prints the members that lists and holder_print() share, for a holder or a waiting client. */
 void holder_print_client(struct print *print, struct session *session, const struct claim *claim,
                          bool with_texts);

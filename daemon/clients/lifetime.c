@@ -72,7 +72,7 @@ void lifetime_leave(struct session *session, bool has_said_bye)
 {
     struct request *request;
     if (session->state != SESSION_CONNECTED) {
-        return; /* it does already */
+        return; /* it is leaving already */
     }
     session_drop_token(session);
     conn_stop_reading(session->conn);
@@ -101,8 +101,8 @@ static void lifetime_forget_return(struct session *session)
     }
 }
 
-/* Keeps what was not sent. The client has a part of the first line if the connection ended there,
- * and the rest would make no sense to it. */
+/* Keeps the unsent output for the client's return. The rest of a partly sent line is dropped, since
+ * the client could not parse it. */
 static void lifetime_keep_unsent(struct session *session, bool is_mid_line)
 {
     struct buf *out = &session->out;
@@ -176,7 +176,7 @@ static void lifetime_on_process_end(void *owner)
 void lifetime_watch(struct session *session, int death_fd)
 {
     if (death_fd == -ESRCH) {
-        lifetime_on_process_end(session); /* it did not wait to be taken */
+        lifetime_on_process_end(session); /* the process has ended already */
     } else if (death_fd >= 0) {
         session->watch = process_watch_open(session->set->timer.loop, death_fd,
                                             lifetime_on_process_end, session);
@@ -185,7 +185,7 @@ void lifetime_watch(struct session *session, int death_fd)
 
 /* --- another connection ----------------------------------------------------------------------- */
 
-/* Lists show the command of the process that had the session, until that of this one is known. */
+/* Lists show the former process's command until the new process's command is known. */
 static void lifetime_take_command(struct process *process, const struct process *former)
 {
     const char *text = former->cmdline != NULL ? cmdline_text(former->cmdline) : NULL;
@@ -195,7 +195,7 @@ static void lifetime_take_command(struct process *process, const struct process 
     }
 }
 
-/* The two change their processes, so that the former one ends with the visitor. */
+/* Swaps the processes of the two sessions, so that the former one is closed with the visitor. */
 static void lifetime_exchange_process(struct session *session, struct session *visitor)
 {
     struct process process = session->process;
@@ -320,7 +320,7 @@ struct session *lifetime_open(struct session_set *set, const struct process *pro
     return session;
 }
 
-/* --- all of them ------------------------------------------------------------------------------ */
+/* --- all sessions ----------------------------------------------------------------------------- */
 
 void lifetime_begin_all(struct session_set *set, uv_loop_t *loop)
 {
@@ -345,7 +345,7 @@ void lifetime_begin_all(struct session_set *set, uv_loop_t *loop)
 void lifetime_reconfigure(struct session_set *set, const struct session_config *config)
 {
     set->config = *config;
-    set->conns.line_max = (size_t)config->line_max; /* of connections to come */
+    set->conns.line_max = (size_t)config->line_max; /* for new connections only */
     set->conns.output_max = (size_t)config->output_max;
     rights_publish(&set->rights, config->acl);
 }

@@ -12,11 +12,10 @@
 
 #include "daemon/clients/session.h"
 
-/* `set` is the owner's memory, zeroed, with config, users, broker, stats, and the functions that it
- * calls. */
+/* `set` is zeroed except for config, users, broker, stats and its callbacks. */
 void lifetime_begin_all(struct session_set *set, uv_loop_t *loop);
 void lifetime_reconfigure(struct session_set *set, const struct session_config *config);
-/* Carries out what is due: call this in each turn, before output is written. */
+/* Handles the timers that are due. Call it in each turn, before output is written. */
 void lifetime_tick(struct session_set *set);
 /* Writes the output of this turn. */
 void lifetime_flush(struct session_set *set);
@@ -27,10 +26,10 @@ void lifetime_end_all(struct session_set *set, void (*on_empty)(void *ctx), void
 /* Makes a session, which takes over the process, and begins it. */
 struct session *lifetime_open(struct session_set *set, const struct process *process,
                               enum session_state state, int fd);
-/* Puts a session without a state into this one. `fd` is its connection, which it takes over; -1: it
- * has none. After an earlier run of the daemon, the caller has to call conn_restore(). */
+/* Gives a new session its first state. `fd` is its connection, which it takes over; -1: it has
+ * none. After an earlier run of the daemon, the caller has to call conn_restore(). */
 void lifetime_begin(struct session *session, enum session_state state, int fd);
-/* Has the session learn when its process ends. `death_fd` is from creds_open_death(). */
+/* Watches for the end of the session's process. `death_fd` is from creds_open_death(). */
 void lifetime_watch(struct session *session, int death_fd);
 
 /* Keeps the client's locks and requests for `grace_ms` after its connection has ended. */

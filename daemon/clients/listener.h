@@ -26,7 +26,7 @@ struct listener_config {
     mode_t mode;
     gid_t group; /* (gid_t)-1: the process's */
     int backlog;
-    /* -1, or a socket that is listened on, of any kind; then what is above says nothing */
+    /* -1, or a listening socket of any kind; then the members above are ignored */
     int passed_fd;
     /* -1, or the socket and the lock that the daemon had before it was replaced */
     int own_fd, lock_fd;

@@ -46,7 +46,7 @@ const char *process_cmdline(struct process *process)
     }
     process_look_up(process);
     const char *text = cmdline_text(process->cmdline);
-    if (text == NULL || text[0] == '\0') { /* it is not known yet, or had ended too soon */
+    if (text == NULL || text[0] == '\0') { /* not read yet, or the process ended first */
         process->name =
             process->name != NULL ? process->name : cmdline_read_name(process->creds.pid);
         text = process->name;

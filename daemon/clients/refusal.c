@@ -33,8 +33,8 @@ enum {
 struct refused_key {
     struct session_set *sessions;
     int64_t asked_at_ms;
-    struct timer due;   /* when its waiters are told nothing, or when it is forgotten */
-    bool is_answered;   /* or the time for an answer is over */
+    struct timer due;   /* ends the wait for the answer; later frees the key */
+    bool is_answered;   /* also set when the wait has timed out */
     char *holder;       /* JSON; NULL: not known */
     struct buf waiting; /* the numbers of the requests that wait for the answer */
     UT_hash_handle hh;  /* in sessions->refused_keys */
@@ -94,7 +94,7 @@ static void refused_key_free(struct refused_key *key)
     free(key);
 }
 
-/* Replies to all that wait. `holder` NULL: it is not known. */
+/* Replies to all waiting requests. `holder` is NULL if it is not known. */
 static void refused_key_answer(struct refused_key *key, const char *holder)
 {
     struct buf waiting = key->waiting;
@@ -106,7 +106,7 @@ static void refused_key_answer(struct refused_key *key, const char *holder)
         uint64_t id;
         memcpy(&id, buf_bytes(&waiting) + at, sizeof(id));
         struct request *request = request_find(&key->sessions->requests, id);
-        if (request != NULL) { /* or its client has gone */
+        if (request != NULL) { /* NULL: its client has gone */
             struct fx_reply refused;
             memcpy(&refused, buf_bytes(&request->parts), sizeof(refused));
             refusal_send(request, &refused, key->holder);
@@ -142,7 +142,7 @@ static struct refused_key *refusal_ask(struct request *request, const struct fx_
     return key;
 }
 
-/* Whether the refusal can wait for the holder's name, and does. */
+/* Delays the refusal until the holder is known. False: the caller must reply now. */
 static bool refusal_waits(struct request *request, const struct fx_reply *refused,
                           struct refused_key *key)
 {

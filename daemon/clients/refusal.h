@@ -24,6 +24,6 @@ void refusal_take_inspected(struct request *request, enum effect_kind kind,
 void refusal_print(struct print *print, struct rpc_id id, const struct fx_reply *refused,
                    const char *holder);
 
-/* The time of a key in session_set.due is over. */
+/* Handles a SESSION_DUE_REFUSAL timer: replies without the holder, or forgets the key. */
 void refusal_end(struct timer *due);
 void refusal_close_all(struct session_set *sessions);

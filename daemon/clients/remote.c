@@ -2,7 +2,7 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * The way between clients and the messages of other daemons.
+ * Connects the requests of clients to daemon_messages.h.
  */
 
 #include "daemon/clients/remote.h"

@@ -21,7 +21,7 @@
 #include <string.h>
 
 enum {
-    REMOTE_HOLDER_MS = 200,       /* until there must be an answer */
+    REMOTE_HOLDER_MS = 200,       /* timeout for the answer */
     REMOTE_HOLDER_LIST_MAX = 100, /* keys that are asked about for one list */
 };
 
@@ -55,7 +55,7 @@ bool remote_holder_ask(struct request *request, const struct fx_reply *reply)
     return true;
 }
 
-/* One key of a list, as if the client had inspected it. */
+/* Asks about one key of a list, as if the client had inspected it. */
 static void remote_holder_ask_part(struct request *list, size_t at)
 {
     struct session *session = list->session;
@@ -85,8 +85,8 @@ bool remote_holder_ask_for_list(struct request *request)
     return request->n_parts > 0;
 }
 
-/* `holder` NULL: it is not known. The list has its turn until it is replied to, so what was found
- * for it is still there, unless the daemon ends. */
+/* Stores the holder of one key of a list; NULL if unknown. The list keeps its turn until it is
+ * answered, so sessions->scan still has its keys, unless the daemon is stopping. */
 static void remote_holder_end_part(struct request *part, const char *holder)
 {
     struct session *session = part->session;
@@ -109,7 +109,7 @@ void remote_holder_take_part(struct request *request, enum effect_kind kind,
     }
 }
 
-/* Members of the answer, if they are what a daemon would send. */
+/* These two copy a member of the answer, if its type and size are valid. */
 static void remote_holder_copy_text(struct print *print, const json_t *result, const char *name)
 {
     const json_t *value = json_object_get(result, name);
@@ -148,7 +148,7 @@ bool remote_holder_copy(const json_t *result, char ret[HOLDER_OBJECT_MAX])
     return !print.full;
 }
 
-/* If there is none, the client gets what Redis has said. */
+/* If the other daemon did not answer, the client gets only the facts from Redis. */
 static void remote_holder_on_answer(struct request *request, const struct daemon_answer *answer)
 {
     char room[HOLDER_OBJECT_MAX];
@@ -161,7 +161,7 @@ static void remote_holder_on_answer(struct request *request, const struct daemon
     struct fx_reply reply;
     memcpy(&reply, buf_bytes(&request->parts), sizeof(reply));
     reply.key = request->key.bytes;
-    reply.type = NULL; /* a string, or nobody would have been asked */
+    reply.type = NULL; /* daemons are only asked about keys of type string */
     struct buf *out = session_open_reply(request);
     status_print_inspect(out, request, &reply, holder,
                          limit > 0 && limit <= MESSAGE_HOLDERS_MAX ? limit : 0);

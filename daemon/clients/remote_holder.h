@@ -28,7 +28,7 @@ bool remote_holder_ask(struct request *request, const struct fx_reply *reply);
 /* The same, for a caller that replies by itself: asks the daemon that `reply` names. */
 bool remote_holder_ask_daemon(struct request *request, const struct fx_reply *reply,
                               remote_answer_fn on_answer);
-/* Prints the holder anew as a JSON object. False: the answer tells of nobody. */
+/* Prints the holder anew as a JSON object. False: the answer names no holder. */
 bool remote_holder_copy(const json_t *result, char ret[HOLDER_OBJECT_MAX]);
 
 /* Asks about the keys that sessions->scan has found for a LIST, once. The list is looked at
@@ -41,6 +41,6 @@ void remote_holder_take_part(struct request *request, enum effect_kind kind,
 /* The key that another daemon asks about; NULL: it cannot be one of ours. */
 const char *remote_holder_read_key(const struct session_set *sessions, const struct rpc_call *call,
                                    size_t *ret_len);
-/* Answers who holds this key here. NULL: nobody wants it. With `seen` if it `is_watched`. */
+/* Answers `holder`. `key` is NULL if nobody here wants it. `is_watched` adds `seen`. */
 void remote_holder_answer(struct session_set *sessions, struct rpc_id id, const struct key *key,
                           bool is_watched);

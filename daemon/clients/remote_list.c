@@ -20,7 +20,7 @@
 #include <unistd.h>
 
 enum {
-    REMOTE_LIST_MS = 500, /* until there must be an answer */
+    REMOTE_LIST_MS = 500, /* timeout for the answer */
     REMOTE_LIST_DEPTH_MAX = 6,
 };
 
@@ -81,7 +81,7 @@ static void remote_list_on_answer(struct request *request, const struct daemon_a
         remote_reply(request, answer);
         return;
     }
-    request->key.len = 0; /* the error is about none */
+    request->key.len = 0; /* a prefix: the error must not name it as a key */
     session_fail(request, code == WIRE_DENIED ? WIRE_DENIED : WIRE_UNAVAILABLE,
                  code == WIRE_METHOD_NOT_FOUND ? REMOTE_LIST_TOO_OLD
                  : code == WIRE_DENIED         ? REMOTE_LIST_SECRET
@@ -108,8 +108,8 @@ static bool remote_list_shares(const struct session_config *config, const json_t
            json_integer_value(json_object_get(space, "database")) == config->database;
 }
 
-/* A session for the other daemon, which sees all keys. It has no client, as that of a detached
- * lock, so its reply goes to the daemon that has asked. It ends after that. */
+/* A session for the other daemon, which sees all keys. Like a detached session it has no client, so
+ * its reply goes to the daemon that has asked. It ends after that. */
 static struct session *remote_list_open(struct session_set *sessions)
 {
     struct process process;

@@ -35,35 +35,35 @@ struct request {
     uint64_t id; /* never reused */
     struct session *session;
     struct batch *batch;           /* NULL: replied to on a line of its own */
-    struct lane *lane;             /* of the batch, if it is about a key there; or NULL */
-    struct parked *parked;         /* it waits in its lane; or NULL */
+    struct lane *lane;             /* its key's lane in the batch, or NULL */
+    struct parked *parked;         /* its event while it waits in the lane, or NULL */
     enum method method;            /* 0: the call was refused, and the reply is `error` */
     enum wire_error error;         /* 0: none; else the reply is this, with `fault` */
     struct rpc_id wire_id;         /* as it stood in the line */
-    struct request_text canonical; /* tells whether two ids are the same; len 0: it has no name */
+    struct request_text canonical; /* the id in comparable form; len 0: not in by_name */
     struct request_text key;       /* also LIST's prefix */
     struct request_text after;     /* LIST */
-    const char *fault;             /* a sentence; NULL: the standard one; WIRE_LIMIT: its name */
-    int64_t limit;                 /* LIST, INSPECT; WATCH: what the client has seen */
+    const char *fault;             /* message, NULL for the default; WIRE_LIMIT: limit's name */
+    int64_t limit;                 /* LIST, INSPECT, HISTORY; WATCH: the parameter `seen` */
     int64_t until_ms;              /* WATCH: when it is replied to at the latest */
     struct watcher *watcher;       /* WATCH: while it waits, see watch.h */
     remote_answer_fn on_answer;    /* while another daemon is asked */
     uint64_t detached_id;          /* the session of the detached lock that it is about; 0: none */
-    uint64_t list_id;    /* asked for that LIST, about the key at `limit`; 0: by a client */
-    size_t n_parts;      /* UNLOCK of several keys, LIST: answers still to come */
-    bool has_failed;     /* one of them was a refusal: `parts` has the reply to it */
-    bool has_asked;      /* LIST: other daemons were asked about its keys */
-    bool has_cancelled;  /* CANCEL: the claim, which had not been begun */
-    bool with_users;     /* STATS */
-    bool for_prometheus; /* STATS */
-    bool for_session;    /* HELLO: a session is asked for ... */
-    bool is_return;      /* ... or resumes one */
-    bool is_remote;      /* another daemon was asked, see remote_token.h */
-    bool is_granted;     /* the detached lock is held, and the client is told its token */
+    uint64_t list_id;              /* the LIST for which it inspects scan.names[limit]; 0: none */
+    size_t n_parts;                /* UNLOCK of several keys, LIST, DOCTOR: answers still to come */
+    bool has_failed;               /* one answer was a refusal: `parts` has the error reply */
+    bool has_asked;                /* LIST: other daemons were asked about its keys */
+    bool has_cancelled;            /* CANCEL: it has cancelled a watch or a parked claim */
+    bool with_users;               /* STATS */
+    bool for_prometheus;           /* STATS */
+    bool for_session;              /* HELLO: asks for a session */
+    bool is_return;                /* HELLO: resumes a session */
+    bool is_remote;                /* another daemon was asked, see remote.h */
+    bool is_granted;               /* the detached lock is held, and the client is told its token */
     /* LOCK, TRY_LOCK: it waits for the holder's name, see refusal.h; `parts` has the refusal */
     bool is_refused;
-    struct buf parts;                  /* those that have come, as they stand in the reply */
-    size_t n_charged;                  /* to the user, for all of this */
+    struct buf parts;                  /* the answers so far as JSON, or a struct fx_reply */
+    size_t n_charged;                  /* bytes charged to the user */
     UT_hash_handle hh_name;            /* in request_table.by_name, by canonical */
     struct request *prev, *next;       /* in request_table.all */
     struct fair_queue_item queue_item; /* LIST: in request_set.lists */
@@ -74,14 +74,14 @@ struct request {
 struct request_table {
     struct user *user;
     struct request *all;
-    struct request *by_name; /* those that have an id */
+    struct request *by_name; /* requests that have an id */
     size_t n_long;           /* see request_may_take_long(); and calls that are parked */
 };
 
 /* The requests of all sessions. */
 struct request_set {
     struct id_map by_id;
-    struct fair_queue lists; /* each LIST */
+    struct fair_queue lists; /* LIST requests for this host */
     uint64_t last_id;
 };
 

@@ -170,7 +170,7 @@ bool rights_may_see(struct rights *rights, const char *key, size_t key_len)
            rights_find(rights, key, key_len).is_allowed;
 }
 
-/* No rule allows it the key. */
+/* Writes the error for a key that no rule allows. Returns false. */
 static bool rights_refuse(const struct rights *rights, char ret_fault[RIGHTS_FAULT_CAP])
 {
     snprintf(ret_fault, RIGHTS_FAULT_CAP,
@@ -179,7 +179,7 @@ static bool rights_refuse(const struct rights *rights, char ret_fault[RIGHTS_FAU
     return false;
 }
 
-/* A `lock`; or a `refresh`, which is allowed of what is held, whatever the rules have become. */
+/* Checks a `lock` or `refresh`. A held key may be refreshed even if no rule allows it now. */
 static bool rights_allow_terms(struct rights *rights, struct message *message,
                                struct rights_quota *ret_quota, char ret_fault[RIGHTS_FAULT_CAP])
 {

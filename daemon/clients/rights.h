@@ -33,12 +33,12 @@ struct rights {
     const struct rights_book *book;
     const struct process *process;
     int fd;           /* of its connection; -1: it has none */
-    uint64_t edition; /* of the rules in which the rest was looked up; 0: it was not yet */
+    uint64_t edition; /* of the book when the members below were set; 0: never */
     bool is_owner;    /* root, or the daemon's own user */
     bool is_admin;
-    uint32_t *rules; /* those that apply to the client, as places in the book */
+    uint32_t *rules; /* indexes of the rules that apply to the client */
     size_t n_rules;
-    size_t n_charged; /* to its user, for them */
+    size_t n_charged; /* bytes charged to the user for `rules` */
 };
 
 /* Puts new rules into effect for all clients. */
@@ -59,7 +59,7 @@ bool rights_may_see(struct rights *rights, const char *key, size_t key_len);
 
 /* The limit of a rule on the number of locks that the user has at the same time. */
 struct rights_quota {
-    uint32_t id; /* 0: against none */
+    uint32_t id; /* of the rule; 0: no limit */
     int64_t max;
 };
 

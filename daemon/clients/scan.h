@@ -21,12 +21,12 @@ struct rights;
 
 /* The name of a key, which may have been freed since. */
 struct scan_name {
-    char *holder; /* who has it on another host, as JSON; NULL: not known */
+    char *holder; /* the holder on another host, as JSON; NULL: not known */
     size_t len;
     char bytes[];
 };
 
-/* All zeroes: of no request. */
+/* All zeroes: no search is under way. */
 struct scan {
     uint64_t request_id;
     size_t n_buckets, n_looked_at; /* of the broker's table */
@@ -50,5 +50,5 @@ bool scan_is_elsewhere(const struct key *key, int64_t now_ms);
 /* For how long the key stays taken at least, because its last holder here has asked for that
  * (at_least_ms); 0: it does not. */
 int64_t scan_at_least_ms(const struct key *key, int64_t now_ms);
-/* Whether a list shows it: somebody has it or wants it, or it stays taken. */
+/* Whether a list shows the key: somebody has it or wants it, or it stays taken. */
 bool scan_is_wanted(const struct key *key);

@@ -18,7 +18,7 @@
 
 enum {
     SESSION_BYTES = sizeof(struct session) + sizeof(struct conn) + sizeof(struct process_watch),
-    SESSION_KEPT_FREE = 8 * 1024, /* may be kept for anybody, so that a user can always give back */
+    SESSION_KEPT_FREE = 8 * 1024, /* buffers always allowed, so that a user can unlock */
     SESSION_HANG_UP_MS = 2000,    /* for the client to read the last output */
 };
 
@@ -72,7 +72,7 @@ static void session_draw_token(char ret[SESSION_TOKEN_LEN])
     static const char hex[] = "0123456789abcdef";
     unsigned char bytes[SESSION_TOKEN_LEN / 2];
     ssize_t len = getrandom(bytes, sizeof(bytes), 0);
-    assert(len == (ssize_t)sizeof(bytes)); /* the daemon has drawn some at its start */
+    assert(len == (ssize_t)sizeof(bytes)); /* getrandom() has worked at the start */
     for (size_t i = 0; i < sizeof(bytes); i++) {
         ret[2 * i] = hex[bytes[i] >> 4];
         ret[2 * i + 1] = hex[bytes[i] & 15];
@@ -199,7 +199,7 @@ static void session_begin_next(struct session *session, struct request *request)
     while (!is_last && (parked = batch_next(request->lane, &is_last)) != NULL) {
         session->requests.n_long--;
         if (session->state == SESSION_LEAVING && parked->event.kind == EV_CLAIM) {
-            assert(parked->request != NULL); /* as a notification it would not be here */
+            assert(parked->request != NULL); /* a `lock` without an id is ignored */
             session_cancel(parked->request);
         } else {
             session_post(session, &parked->event);
@@ -271,8 +271,8 @@ static void session_free_batch(struct session *session, struct batch *batch)
     batch_free(batch);
 }
 
-/* A batch of which all is read and all is replied to leaves as one line; of nothing but
- * notifications, as none. */
+/* Sends a batch's replies as one line, once all its calls are read and answered. A batch with only
+ * notifications sends nothing. */
 static void session_settle_batch(struct session *session, struct batch *batch)
 {
     if (batch->is_open || batch->n_pending > 0) {
@@ -297,7 +297,7 @@ void session_close_batch(struct session *session, struct batch *batch)
 
 void session_count_error(struct session_set *set, enum wire_error error)
 {
-    int part = error > 0 ? (int)error : 0; /* JSON-RPC's own are one: those requests were wrong */
+    int part = error > 0 ? (int)error : 0; /* JSON-RPC's own errors all count as "invalid" */
     assert(part < STATS_PARTS_MAX);
     set->stats->request_errors[part]++;
 }
@@ -316,7 +316,7 @@ struct buf *session_open_reply(struct request *request)
     return &batch->out;
 }
 
-/* The client is back, and has been told how things stand: all that was kept for it follows. */
+/* Sends the output that was kept for the client, after the reply to `resume`. */
 static void session_deliver(struct session *session)
 {
     buf_append(&session->out, buf_bytes(&session->kept), session->kept.len);
@@ -325,7 +325,7 @@ static void session_deliver(struct session *session)
     buf_deinit(&session->lost);
 }
 
-/* A detached lock ends with the last of its keys, and before anybody was told its token. */
+/* Also ends a detached session that has no key left, or whose token no client was told. */
 void session_end_request(struct request *request)
 {
     struct session *session = request->session;

@@ -45,7 +45,7 @@ enum { SESSION_TOKEN_LEN = 32 }; /* 128 random bits, as hexadecimal digits */
 enum session_state {
     SESSION_CONNECTED = 1,
     SESSION_AWAY,     /* its client has no connection, and may come back */
-    SESSION_LEAVING,  /* all is given back; what was asked for is still replied to */
+    SESSION_LEAVING,  /* its locks are given back; open requests are still answered */
     SESSION_DETACHED, /* a lock without a client, see detach.h */
     SESSION_OVER,     /* only its memory is left, until the end of the turn */
 };
@@ -62,16 +62,16 @@ struct session_config {
     bool tells_command;    /* ... and with which command and note */
     int64_t history_max;   /* ended locks that are remembered */
     bool logs_grants;      /* each ended lock is a line of the log */
-    const char *prefix;    /* of every key in Redis; borrowed likewise */
+    const char *prefix;    /* of every key in Redis; borrowed */
     int64_t database;      /* of Redis */
-    const struct acl *acl; /* borrowed until there is another */
+    const struct acl *acl; /* borrowed until the next reload */
 };
 
 /* The kinds of timers in `session_set.due`. */
 enum session_due {
     SESSION_DUE_END,     /* of a session that is away or given up */
-    SESSION_DUE_WATCHER, /* is looked at again, see watch.h */
-    SESSION_DUE_REFUSAL, /* nobody waits for its holder any more, see refusal.h */
+    SESSION_DUE_WATCHER, /* a watcher looks at its key again, see watch.h */
+    SESSION_DUE_REFUSAL, /* a refused key times out, see refusal.h */
 };
 
 struct session_set {
@@ -80,7 +80,7 @@ struct session_set {
     struct conn_set conns;
     struct request_set requests;
     uint64_t list_id; /* the request of the list that was posted last */
-    struct scan scan; /* for it */
+    struct scan scan; /* the search for that list */
     struct history history;
     struct refused_key *refused_keys; /* of other hosts, see refusal.h */
     struct watch_set watches;         /* see watch.h */
@@ -88,7 +88,7 @@ struct session_set {
     size_t n_away;
     struct session *over; /* to be freed at the end of the turn */
     struct heap due;      /* looked at in each turn, see enum session_due */
-    uv_timer_t timer;     /* wakes the loop for it */
+    uv_timer_t timer;     /* wakes the loop for `due` */
     uint64_t last_session_id;
     struct rights_book rights;
     struct broker *broker; /* read only, for the status methods */
@@ -96,9 +96,9 @@ struct session_set {
     int64_t started_at_ms;
     void (*post)(void *ctx, const struct event *event);
     void (*replace)(void *ctx);         /* a client wants another program in place of this one */
-    void *post_ctx;                     /* for both */
+    void *post_ctx;                     /* for post() and replace() */
     struct daemon_messages *messages;   /* the way to other daemons; borrowed */
-    const struct survey_config *survey; /* the way to what Redis knows of itself; borrowed */
+    const struct survey_config *survey; /* for asking Redis about itself; borrowed */
     void (*on_empty)(void *ctx); /* after lifetime_end_all(): the last connection is closed */
     void *on_empty_ctx;
 };
@@ -120,17 +120,17 @@ struct session {
 
     struct request_table requests;
     struct batch *batches;
-    struct rpc unread; /* what is left of a batch that is read with pauses ... */
+    struct rpc unread; /* the rest of a batch that takes several visits to read */
     struct batch *unread_batch;
     size_t n_aside, aside_cap; /* replies that batches collect: their bytes, and their memory */
 
-    struct buf out;   /* what the connection sends next */
-    struct buf kept;  /* what is printed while the client is away, for its return */
+    struct buf out;   /* output that the connection sends next */
+    struct buf kept;  /* output kept for the client while it is away */
     struct buf lost;  /* locks that it has lost meanwhile, for the reply to `resume` */
-    bool is_kept;     /* what is printed goes to `kept`: until the reply to `resume` */
-    size_t n_charged; /* to the user, for all of this output and input */
+    bool is_kept;     /* output goes to `kept`, until the reply to `resume` */
+    size_t n_charged; /* bytes charged to the user for input and output */
 
-    char token[SESSION_TOKEN_LEN + 1]; /* what `resume` asks for; "": the session cannot */
+    char token[SESSION_TOKEN_LEN + 1]; /* for `resume`; "": cannot be resumed */
     int64_t grace_ms;                  /* how long it outlives its connection */
     struct timer until;                /* when it ends, if that is known */
 
@@ -141,13 +141,13 @@ struct session {
 /* Makes a session, takes over the process, and charges the memory to its user. The caller sets its
  * state, and calls session_count(). */
 struct session *session_new(struct session_set *set, uint64_t id, const struct process *process);
-/* Gives back all that it has, except its memory. */
+/* Frees everything that the session owns, but not the struct itself. */
 void session_clear(struct session *session);
-/* One session more, or less. Those of detached locks take no connection away from others. */
+/* Adds `sign` to the session counts. Detached locks do not count as connections. */
 void session_count(const struct session *session, int sign);
 
 struct session *session_find(const struct session_set *set, uint64_t id);
-/* NULL if this user has none with the token. If `user` is NULL, it may belong to any user. */
+/* NULL if this user has no session with the token. `user` NULL matches any user. */
 struct session *session_find_token(const struct session_set *set, const char *token, size_t len,
                                    const struct user *user);
 /* The session can be resumed with this token, or with a new one if `token` is NULL. The token alone
@@ -155,22 +155,22 @@ struct session *session_find_token(const struct session_set *set, const char *to
 void session_set_token(struct session *session, const char *token);
 void session_drop_token(struct session *session);
 
-/* Has the session ended at the end of this turn. */
+/* Schedules the session's end for the end of this turn. */
 void session_give_up(struct session *session);
 /* The same for a detached lock that nobody holds or asks for any more. */
 void session_end_idle(struct session *session);
 
 /* --- events --- */
 
-/* An event of the session is on its way to the main loop ... */
+/* Posts an event of the session to the main loop. */
 void session_post(struct session *session, const struct event *event);
-/* ... or, if it is about a key, as soon as those before it in its batch allow. `batch` NULL: it
- * came on a line of its own; `request` NULL: as a notification. */
+/* Posts the event of a call on a key, as soon as earlier calls of its batch allow. `batch` is NULL
+ * for a call on a line of its own, `request` for a notification. */
 void session_begin_call(struct session *session, struct batch *batch, struct request *request,
                         const struct event *event);
 /* Posts a request that the daemon answers from its own state when its turn comes. */
 void session_post_echo(struct request *request);
-/* Posts a question about a key that the daemon has itself, for that request. */
+/* Posts an EV_INSPECT that the daemon itself needs in order to answer the request. */
 void session_post_inspect(struct request *request, const char *key, size_t key_len);
 /* Posts the next LIST, if none is under way. */
 void session_post_list(struct session_set *set);
@@ -178,13 +178,13 @@ void session_post_list(struct session_set *set);
 void session_make_durable(struct session *session);
 /* Answers a request with an error. `fault` is a constant sentence, or NULL. */
 void session_fail(struct request *request, enum wire_error error, const char *fault);
-/* Answers a claim with `cancelled`; the second one still waits in its batch. */
+/* Both answer with `cancelled`. session_withdraw() is for a request parked in its batch. */
 void session_cancel(struct request *request);
 void session_withdraw(struct request *request);
 
 /* --- replies --- */
 
-/* A batch is read, from its first call to its last. `is_serial`: a call is for several keys. */
+/* A batch is open while its calls are read. `is_serial`: one of them has several keys. */
 struct batch *session_open_batch(struct session *session, bool is_serial);
 void session_close_batch(struct session *session, struct batch *batch);
 /* Counts the replies that a batch collects as output that the client has not read yet. */
@@ -207,7 +207,7 @@ void session_count_error(struct session_set *set, enum wire_error error);
 
 /* Reads nothing more, and ends the connection when the output is written, or after 2 s. */
 void session_hang_up(struct session *session);
-/* Does that for a client that leaves, after the last reply. */
+/* Calls session_hang_up() if the session is leaving and all its requests are answered. */
 void session_finish(struct session *session);
 /* Frees a request without a reply. */
 void session_end_request(struct request *request);

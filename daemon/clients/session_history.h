@@ -12,5 +12,5 @@ struct session;
 
 /* Carries out FX_ENDED. */
 void session_history_add(struct session *session, const struct fx_notice *ended);
-/* The session ends, and with it what it still holds. */
+/* Adds the locks that a session still holds when it ends. */
 void session_history_add_all(struct session *session);

@@ -12,12 +12,12 @@
 
 #include <string.h>
 
-enum { SESSION_RECORD_DETACHED = -1 /* as a grace */ };
+enum { SESSION_RECORD_DETACHED = -1 /* in place of grace_ms */ };
 
 void session_record_write(const struct session *session, struct buf *out)
 {
     record_write_int(out, (int64_t)session->id);
-    record_write_int(out, (int64_t)session->id); /* version 0.1.0 had two, which were the same */
+    record_write_int(out, (int64_t)session->id); /* the format of 0.1.0 has the id twice */
     record_write_int(out, session->process.creds.pid);
     record_write_int(out, session->process.creds.uid);
     record_write_int(out, session->process.creds.gid);

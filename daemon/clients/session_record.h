@@ -16,12 +16,11 @@ struct session *session_record_read(struct session_set *set, struct record_input
 /* Gives a new session without a connection its state: its client is away, or it is a detached lock
  * and has none. */
 void session_record_await(struct session *session);
-/* Does both for the journal. Reading the same session again changes nothing. */
+/* Calls the two functions above, for the journal. A session that exists is skipped. */
 void session_record_restore(struct session_set *set, struct record_input *in);
 
-/* Write the command line of a session's process, if it is known, and read all that were written, up
- * to a 0 or the end: a process may have ended by the next run, and a list shows its command all the
- * same. Older versions neither write nor read this, so it stands behind everything that they
- * know. */
+/* The first writes the command line of a session's process, if known. The second reads all of them,
+ * up to a 0 or the end. So lists can show the command of a process that has ended by the next run.
+ * Older versions neither write nor read this, so it follows all that they know. */
 void session_record_write_command(const struct session *session, struct buf *out);
 void session_record_read_commands(struct session_set *set, struct record_input *in);

@@ -80,8 +80,8 @@ static bool status_print_client(struct print *print, struct session_set *session
 
 /* --- one key ---------------------------------------------------------------------------------- */
 
-/* Prints the first `max` of a list of claims, if there are any. Those that hold the key come
- * first. */
+/* Prints the first `max` of a list of claims, if there are any. The member is "waiting" or
+ * "holders", by their state. */
 static void status_print_claims(struct buf *out, struct session_set *sessions,
                                 const struct claim *claim, size_t max, bool is_for_other)
 {
@@ -122,7 +122,7 @@ static void status_show_lease(struct message_key *shown, const struct key *key, 
     }
 }
 
-/* Another host learns what lease.describe allows, and only the number of those that wait. `shown`
+/* Another host learns what lease.describe allows, and only the number of waiting claims. `shown`
  * has name and state; a key that is held here gets its grants and lease from `key`. */
 static void status_print_key(struct buf *out, struct session_set *sessions, const struct key *key,
                              struct message_key shown, size_t claims_max, bool is_for_other)
@@ -223,7 +223,7 @@ void status_print_inspect(struct buf *out, const struct request *request,
 
 /* --- all keys --------------------------------------------------------------------------------- */
 
-/* How the key is to be shown as far as this host knows by now. */
+/* Describes a key for a list, without asking Redis. */
 static struct message_key status_known(const struct key *key, const struct scan_name *name,
                                        int64_t now_ms)
 {
@@ -257,7 +257,7 @@ void status_print_list(struct buf *out, const struct request *request)
         const struct scan_name *name = scan->names[i];
         const struct key *key = broker_find(sessions->broker, name->bytes, name->len);
         if (key == NULL || !scan_is_wanted(key)) {
-            continue; /* since it was found */
+            continue; /* given back since the scan found it */
         }
         status_print_key(out, sessions, key, status_known(key, name, now_ms),
                          STATUS_LIST_WAITING_MAX, is_for_other);

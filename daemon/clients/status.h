@@ -15,8 +15,8 @@
 /* How a lock ended: enum ending, or HISTORY_GONE. */
 const char *status_ending(int64_t ending);
 
-/* Each function prints a whole response, without the newline. Two parameters are another daemon's
- * words: `holder` is the holder there as JSON that fits into a message, or NULL; `limit` is how
+/* Each function prints a whole response, without the newline. Two parameters come from another
+ * daemon: `holder` is the holder there as JSON that fits into a message, or NULL; `limit` is how
  * many may hold the key at once, or 0. */
 void status_print_inspect(struct buf *out, const struct request *request,
                           const struct fx_reply *reply, const char *holder, int64_t limit);

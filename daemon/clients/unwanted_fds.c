@@ -62,9 +62,9 @@ static bool unwanted_fds_are_refused(int fd)
 }
 
 /*
- * A service manager may have asked the kernel for more beside the bytes, and unwanted_fds_peek()
- * would take that for descriptors. A byte out of band may have descriptors as well, and reading
- * past it would close them; so it is put in line with the others.
+ * A service manager may have asked the kernel for ancillary data, and unwanted_fds_peek() would
+ * take that for descriptors. A byte out of band may have descriptors as well, and reading past it
+ * would close them; so it is put in line with the others.
  */
 bool unwanted_fds_may_come(int fd)
 {
@@ -103,7 +103,7 @@ static bool unwanted_fds_has_unread(int fd)
 
 /* --- threads; the lock is held ---------------------------------------------------------------- */
 
-/* The next one that may be closed, or NULL. */
+/* The next waiting socket whose user has no thread at work, or NULL. */
 static struct leftover *unwanted_fds_next(void)
 {
     struct leftover *leftover, *other;

@@ -29,7 +29,7 @@ enum {
     WATCH_PAUSE_MS_MIN = 4,
     WATCH_PAUSE_MS_MAX = 1000,
     WATCH_REMOTE_MS = 2000, /* how long another daemon waits for a change */
-    WATCH_SPARE_MS = 200,   /* for its answer */
+    WATCH_SPARE_MS = 200,   /* extra time for that daemon's answer to arrive */
     WATCH_QUESTIONS_MAX = 10000,
 };
 
@@ -102,7 +102,7 @@ static void watch_settle(struct request *request, int64_t seen, const char *hold
     session_close_reply(request);
 }
 
-/* False: nobody here holds the key. */
+/* Calls watch_settle() with the holder on this host. False: there is none. */
 static bool watch_settle_here(struct request *request)
 {
     struct session_set *sessions = request->session->set;
@@ -175,7 +175,7 @@ static void watch_take_elsewhere(struct request *request, const struct fx_reply 
     const char *own = request->session->set->config.instance, *other = reply->instance;
     if (other == NULL || strlen(other) != DAEMON_INSTANCE_LEN) { /* a program without rlockd */
         watch_settle_unknown(request, no_daemon);
-    } else if (strcmp(other, own) == 0) { /* it is got or given back just now */
+    } else if (strcmp(other, own) == 0) { /* this daemon is acquiring or releasing it */
         watch_settle(request, WATCHER_NOBODY, "null");
     } else {
         watch_ask(request, other);
@@ -296,7 +296,7 @@ static void watch_answer(struct session_set *sessions, struct watcher *watcher)
     }
 }
 
-/* --- what wakes them -------------------------------------------------------------------------- */
+/* --- waking watchers -------------------------------------------------------------------------- */
 
 void watch_wake(struct session_set *sessions, struct watcher *watcher)
 {
@@ -317,7 +317,7 @@ void watch_changed(struct session_set *sessions, const char *key, size_t key_len
     }
 }
 
-/* Questions of other daemons alone are left. */
+/* The only watchers left by now are questions of other daemons. */
 void watch_close(struct session_set *sessions)
 {
     while (sessions->watches.keys != NULL) {

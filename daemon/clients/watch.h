@@ -22,7 +22,7 @@
 #include "daemon/clients/session.h"
 #include "daemon/core/effect.h"
 
-void watch_close(struct session_set *sessions); /* with the sessions */
+void watch_close(struct session_set *sessions); /* after all sessions have ended */
 
 /* The request waits for a change, until request->until_ms. The caller posts the first EV_INSPECT
  * for it. */
@@ -40,7 +40,7 @@ void watch_cancel(struct request *request);
  * there is something else to tell than what that daemon has seen. */
 void watch_take_question(struct session_set *sessions, const struct rpc_call *call);
 
-/* It is time to look at the key again, or to answer. */
+/* Handles a watcher's timer: looks at the key again, or answers. */
 void watch_wake(struct session_set *sessions, struct watcher *watcher);
 /* The holder of a key on this host may have changed, or its note. */
 void watch_changed(struct session_set *sessions, const char *key, size_t key_len);

@@ -26,7 +26,7 @@ struct watched {
 
 /* Embedded in struct session_set. */
 struct watch_set {
-    struct watched *keys; /* those with watchers, by name */
+    struct watched *keys; /* keys with watchers, by name */
     struct heap *due;     /* borrowed */
     size_t n_questions;
 };
@@ -36,7 +36,7 @@ struct watcher {
     struct watched *key;
     struct request *request; /* of a client here; NULL: another daemon asks */
     int64_t seen;
-    int64_t until_ms;               /* it is answered then in any case */
+    int64_t until_ms;               /* deadline for the answer */
     int64_t looked_at_ms, pause_ms; /* the last look at the key, and the pause after that */
     bool is_looking;                /* EV_INSPECT has no reply yet */
     int64_t free_since_ms;          /* 0: somebody had the key at the last look */
@@ -57,5 +57,5 @@ void watcher_free(struct watcher *watcher); /* NULL is allowed */
  * all runs of all daemons. `fence` 0: the holder is on that host, and nothing else is known.
  */
 int64_t watcher_seen(const char *instance, int64_t fence, const char *note, size_t note_len);
-/* Whether both are about holders on the same host. */
+/* Whether two `seen` numbers stand for holders on the same host. */
 bool watcher_is_same_host(int64_t seen, int64_t other);

@@ -14,7 +14,7 @@ enum { ARGS_MORE_KEYS_MAX = 31 };
 
 struct args {
     const char *operand; /* the key, prefix or method; NULL: not given */
-    char **rest;         /* what follows it: the command with its arguments, up to a NULL */
+    char **rest;         /* further operands, or the command and its arguments; up to a NULL */
     const char *more_keys[ARGS_MORE_KEYS_MAX + 1]; /* up to a NULL */
     size_t n_more_keys;
     const char *note;
@@ -27,7 +27,7 @@ struct args {
     int64_t kill_after_ms;
     int64_t connect_wait_ms; /* how long the daemon may be away */
     int conflict_status;
-    int yield_signo; /* run: what the command is sent when others begin to wait; 0: nothing */
+    int yield_signo; /* run: signal for the command when others begin to wait; 0: none */
     bool is_nested;  /* run: a lock that is held around this process is enough */
     bool on_success; /* run: at_least_ms counts only if the command ends with 0 */
     bool lets_go;    /* run: background processes of the command do not keep the lock */
@@ -45,9 +45,9 @@ struct args {
 
 /* The options and operands of a command. */
 enum args_shape {
-    ARGS_RUN = 1,   /* those about a lock, -k and -c; a key and a command */
-    ARGS_HOLD,      /* those about a lock, and how it ends; a key */
-    ARGS_TAKE,      /* those about a lock, --for and --json; a key */
+    ARGS_RUN = 1,   /* lock options, -k and -c; a key and a command */
+    ARGS_HOLD,      /* lock options, and options for how it ends; a key */
+    ARGS_TAKE,      /* lock options, --for and --json; a key */
     ARGS_TOKEN,     /* -K, --for and --json; a key and a token */
     ARGS_NOTE,      /* --json, a key and a text */
     ARGS_PING,      /* --json, --redis, no operand */
@@ -57,8 +57,8 @@ enum args_shape {
     ARGS_STATS,     /* --json or --prometheus, no operand */
     ARGS_SHOW_ONE,  /* --json, an operand */
     ARGS_SHOW_SOME, /* --json, perhaps an operand */
-    ARGS_FORCE,     /* --json, --any-type, a key */
-    ARGS_CALL       /* -w, --json, which changes nothing, a method and perhaps its parameters */
+    ARGS_FORCE,     /* --json, --any-type, --now, a key */
+    ARGS_CALL       /* -w, --json (no effect); a method and perhaps its parameters */
 };
 
 /* `argv[0]` is the command's name. Returns 0, -1 if --help was given, or EX_USAGE. */

@@ -95,7 +95,7 @@ int child_exit_status(const struct child *child)
     return WIFSIGNALED(child->status) ? 128 + WTERMSIG(child->status) : WEXITSTATUS(child->status);
 }
 
-/* --- what only the command needs -------------------------------------------------------------- */
+/* --- inherited descriptors -------------------------------------------------------------------- */
 
 /* rlock opens its own descriptors as close-on-exec, and an inherited one cannot have that flag,
  * which tells them apart. */

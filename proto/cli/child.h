@@ -16,9 +16,9 @@
 struct child {
     pid_t pid; /* its process group has the same number */
     bool is_stopped;
-    int stop_signo; /* what has stopped it */
+    int stop_signo; /* the signal that stopped it */
     bool has_ended;
-    int status;     /* of an ended one, as wait(2) has it */
+    int status;     /* once it has ended, as from wait(2) */
     bool has_heirs; /* some of its descendants still run, in whatever group */
 };
 

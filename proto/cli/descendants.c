@@ -19,7 +19,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { DESCENDANTS_AGAIN_MS = 5 }; /* processes that were started meanwhile are killed after that */
+enum { DESCENDANTS_AGAIN_MS = 5 }; /* between rounds of KILL, for newly started processes */
 
 struct relative {
     pid_t pid, parent;
@@ -41,7 +41,7 @@ static size_t descendants_read(pid_t pid, const char *name, char *ret, size_t ca
     return len > 0 ? (size_t)len : 0;
 }
 
-/* 0: it has ended. */
+/* The parent's pid; 0 if the process has ended. */
 static pid_t descendants_parent(pid_t pid)
 {
     char text[512];

@@ -10,9 +10,9 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* As kill(2). TERM and HUP also continue those that are stopped, which would not act on them. */
+/* As kill(2). TERM and HUP also continue stopped processes, which would not act on them. */
 void descendants_kill(pid_t pid, int signo);
-/* The same to each descendant, once. `group`: the process group of those that have not left it; 0:
+/* Sends the signal to each descendant, once. `group`: a process group to signal as a whole; 0:
  * none. Processes of other users, such as set-user-id programs, do not get it. */
 void descendants_signal(pid_t group, int signo);
 

@@ -50,7 +50,7 @@ struct doctor {
 
 /* --- printing --------------------------------------------------------------------------------- */
 
-/* A fact, or what is wrong, or the remedy. */
+/* Prints a line of the report: a fact, a problem or its remedy. */
 #define doctor_tell(title, ...) text_line(6, title, __VA_ARGS__)
 
 /* The title of a line that says what is wrong. A line "type" follows it. */
@@ -90,7 +90,7 @@ static void doctor_say_policy(const struct doctor *doctor)
     doctor_tell("", "and write the same into redis.conf");
 }
 
-/* An error, by words in it, and the remedy. */
+/* Remedies, by words that occur in the error. */
 static const struct {
     const char *words, *remedy;
 } doctor_remedies[] = {
@@ -155,7 +155,7 @@ static bool doctor_has_answered(const json_t *daemon)
     return reply_text(daemon, "error")[0] == '\0';
 }
 
-/* Without an answer it is on the list of hosts, so it has the same database. */
+/* Whether the daemon shares our locks. A silent one is on our list of hosts, so it counts. */
 static bool doctor_shares(const struct doctor *doctor, const json_t *daemon)
 {
     return !doctor_has_answered(daemon) ||
@@ -226,7 +226,7 @@ static void doctor_judge_hosts(struct doctor *doctor)
     }
 }
 
-/* --- the whole -------------------------------------------------------------------------------- */
+/* --- the command ------------------------------------------------------------------------------ */
 
 static void doctor_tell_hosts(const struct doctor *doctor)
 {

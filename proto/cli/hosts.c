@@ -28,7 +28,7 @@ static void hosts_add_numbers(json_t *lock, const json_t *other, const char *nam
     }
 }
 
-/* Both have the same key. A host that holds it knows more about it than one that waits. */
+/* Merges two entries for one key. A host that holds it knows more than a host that waits. */
 static void hosts_merge(json_t *lock, json_t *other)
 {
     bool is_known = reply_count_holders(lock) > 0;

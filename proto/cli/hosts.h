@@ -21,16 +21,16 @@ enum hosts_stage { HOSTS_OWN, HOSTS_DOCTOR, HOSTS_OTHERS, HOSTS_DONE };
 
 /* All zeroes: nothing is known yet. */
 struct hosts {
-    enum hosts_stage stage; /* what is asked now */
+    enum hosts_stage stage; /* decides the next request */
     bool has_others;        /* keys of all hosts are wanted */
     const char *prefix;     /* of their names; borrowed */
     json_t *after;          /* the last key of the page before; NULL: the next one is the first */
     json_t *others;         /* the other daemons that can be asked */
-    size_t at;              /* the one that is asked now */
-    size_t n_keys;          /* that the daemon has named */
+    size_t at;              /* index in `others` of the daemon being asked */
+    size_t n_keys;          /* keys that this daemon has listed so far */
     json_t *own;            /* the locks of this host, if no others are wanted */
     json_t *by_key;         /* the locks of all hosts, by key */
-    json_t *missing;        /* sentences: what is missing in them, and why */
+    json_t *missing;        /* sentences that say which keys are missing, and why */
 };
 
 /* Begins anew. */
@@ -38,13 +38,13 @@ void hosts_begin(struct hosts *hosts, const char *prefix, bool has_others);
 /* The next request: its method, and its parameters, which the caller frees; NULL: the prefix is not
  * UTF-8. False: all is known. */
 bool hosts_next(const struct hosts *hosts, const char **ret_method, json_t **ret_params);
-/* Takes its result. */
+/* Takes the result of the request from hosts_next(). */
 void hosts_take(struct hosts *hosts, const json_t *result);
-/* It was refused, for that reason. False: nothing can be listed. Otherwise it was about another
- * host, and the next one follows. */
+/* Takes the refusal of that request. True: it was about another host, which is skipped. False:
+ * nothing can be listed. */
 bool hosts_skip(struct hosts *hosts, const char *why);
 
-/* The locks as `list` describes them, in the order of their names. Those of several hosts are one,
- * and each of `holders` has its `host`. The caller frees the array. */
+/* The locks as `list` describes them, in the order of their names. A key's entries are merged, and
+ * each of `holders` has its `host`. The caller frees the array. */
 json_t *hosts_locks(const struct hosts *hosts);
 void hosts_deinit(struct hosts *hosts);

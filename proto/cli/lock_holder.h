@@ -65,13 +65,13 @@ struct lock_holder {
     int64_t inspected_at_ms; /* when the last one with a reply was sent */
     int64_t ping_id;         /* while waiting: a further `ping` in flight; 0: none */
     bool has_returned;       /* set after a reconnect; the caller clears it */
-    int64_t away_at_ms;      /* when the connection broke; 0: it stands */
-    int64_t ping_at_ms;      /* when its reply, or the next ping, is due */
+    int64_t away_at_ms;      /* when the connection broke; 0: connected */
+    int64_t ping_at_ms;      /* when the reply to ping_id, or the next ping, is due */
     bool is_returning;       /* the unlock has no reply yet */
     pid_t pid;               /* under which the daemon knows this process */
     bool is_nested;          /* a process around this one holds the lock and waits for this one */
     char *shown_holder;      /* the holder as printed last; NULL: none yet */
-    int64_t shown_at_ms;     /* when that was said last */
+    int64_t shown_at_ms;     /* when shown_holder was printed */
 };
 
 /* Connects, and takes over the signals. Returns 0, or an exit status after a message. The caller

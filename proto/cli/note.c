@@ -16,8 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The fence of the lock that is held around this process, or of the only holder; 0, after a
- * message: it is not known. */
+/* Finds the fence of the lock that is held around this process, or of the only holder. Returns 0,
+ * or a code for query_run(). */
 static int note_find_fence(struct query *query, const char *key, int64_t *ret_fence)
 {
     *ret_fence = nested_recall(key);

@@ -138,10 +138,10 @@ struct parent_wait {
     struct parent *parent;
     struct signals *signals;
     struct terminal terminal;
-    bool is_running;     /* the command */
+    bool is_running;     /* the command has started */
     uint32_t sent, told; /* signals as bits: sent to the parent; to the guard */
     int64_t pass_at_ms;  /* when they are passed on */
-    int status;          /* -1: it goes on */
+    int status;          /* the exit status; -1: not known yet */
 };
 
 /* A signal that a process has sent to the parent or to the guard. */

@@ -20,7 +20,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-enum { QUERY_E_SAID = 1 << 20 }; /* no code of the daemon's: see query_fail() */
+enum { QUERY_E_SAID = 1 << 20 }; /* outside the daemon's codes: see query_fail() */
 enum {
     QUERY_MS_MAX = 5000,   /* then the daemon counts as hanging */
     QUERY_PAUSE_MS = 1000, /* between two pings */

@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Says who has a lock that was refused or is waited for. The refusal itself does not name the
- * holder, so the daemon is asked once more.
+ * Says who has a lock that was refused or is waited for. The holder and the state of the key come
+ * from an extra `inspect`.
  */
 
 #include "proto/cli/refusal.h"
@@ -97,7 +97,7 @@ int refusal_say_conflict(struct rlock_client *client, const struct args *args,
     return args->conflict_status;
 }
 
-/* --- while it is waited for ------------------------------------------------------------------- */
+/* --- while rlock waits ------------------------------------------------------------------------ */
 
 static bool refusal_has_pid(const json_t *people, pid_t pid)
 {

@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Reads what the daemon replies about keys, and puts it into words for `show`, `list`, and those
- * who wait for a lock or do not get it.
+ * Reads what the daemon replies about keys, and puts it into words for `show`, `list`, and commands
+ * that wait for a lock or do not get it.
  */
 
 #include "proto/cli/reply.h"

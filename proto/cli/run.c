@@ -44,7 +44,7 @@ enum {
     RUN_PATIENCE_MS_MAX = 1000, /* for the daemon's reply, during which nothing else is handled */
     /* Background processes of most commands end at once, so the parent waits for them this long. */
     RUN_LINGER_MS = 100,
-    RUN_AGAIN_MS = 10,   /* processes that were started meanwhile are killed after that */
+    RUN_AGAIN_MS = 10,   /* between rounds of KILL, for newly started processes */
     RUN_DEATH_MS = 1000, /* a process that cannot be killed is waited for no longer */
 };
 
@@ -327,7 +327,7 @@ static int run_child(struct run *run)
         text_warn("fork: %s", strerror(errno));
         return EX_OSERR;
     }
-    child_leave_descriptors(); /* the command has inherited all of it */
+    child_leave_descriptors(); /* the command has its own copies */
     run_pipe_say(&run->parent.pipe, RUN_PIPE_RUNS, run->child.pid);
     while (!run_is_over(run)) {
         if (run->holder.is_wanted) {

@@ -29,6 +29,6 @@ void run_pipe_pass(const struct run_pipe *pipe, int signo);
 
 /* For the keeper: gives the guard a copy of this descriptor. -1: nothing is left to guard. */
 void run_pipe_entrust(const struct run_pipe *pipe, int fd);
-/* For the guard: 1 after it has replaced *held_fd by that copy (-1: there was none); 0 if nothing
- * is left to guard; -1 if the keeper was killed before it said so. */
+/* For the guard: 1 after it has replaced *held_fd by that copy (*held_fd is -1 at first); 0 if
+ * nothing is left to guard; -1 if the keeper was killed before it said so. */
 int run_pipe_take(int keeper_fd, int *held_fd);

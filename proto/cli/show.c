@@ -70,7 +70,7 @@ static void show_add_row(struct table *table, const json_t *lock, const json_t *
     table_add(table, cells);
 }
 
-/* A row for each that holds it. */
+/* Adds a row for each holder of the key. */
 static void show_add_rows(struct table *table, const json_t *lock, bool has_hosts)
 {
     size_t n = reply_count_holders(lock);
@@ -134,7 +134,7 @@ int show_list(struct query *query, const struct args *args)
 
 /* --- show ------------------------------------------------------------------------------------- */
 
-/* A member of the lock. */
+/* Prints one line of `rlock show`. */
 #define show_line(title, ...) text_line(10, title, __VA_ARGS__)
 
 /* "2.0s", "2.0s, 3 permits", or "2.0s, and for another 59m58s at most". */

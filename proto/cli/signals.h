@@ -30,8 +30,8 @@ void signals_take_terminal(struct signals *signals);
 void signals_close(struct signals *signals);
 
 int signals_next(struct signals *signals); /* the next signal; 0: none */
-/* The same of fd or own_fd, and whether a process has sent it to this very process. Keys such as
- * Ctrl-C send signals through the kernel. */
+/* Reads the next signal from `fd` or `own_fd`; 0: none. *ret_is_sent: a process has sent it, not
+ * the kernel, as it does for Ctrl-C. */
 int signals_read(int fd, bool *ret_is_sent);
 
 /* From now on signals_next() returns the numbers that another process writes to this socket, an int

@@ -4,7 +4,7 @@
 
 /*
  * A table on stdout that fits the terminal, or in 200 columns in a file or pipe. Columns are as
- * wide as their texts. If that is too wide, they are cut in the order that they name. In a file or
+ * wide as their texts. If that is too wide, they are cut in the order given by `cut`. In a file or
  * pipe only TABLE_CUT_FIRST is cut, since scripts read the rest.
  */
 

@@ -21,7 +21,7 @@ struct terminal {
 };
 
 void terminal_open(struct terminal *terminal, pid_t group);
-void terminal_close(struct terminal *terminal); /* and takes it back */
+void terminal_close(struct terminal *terminal); /* takes the terminal back if it is lent */
 
 /* Handles a stop of the command by that signal. True: the command must be continued at once.
  * Otherwise the shell or another process continues it; if it is the shell, this process has been

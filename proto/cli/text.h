@@ -18,7 +18,7 @@ enum { TEXT_AGE_CAP = 32, TEXT_TIME_CAP = 32, TEXT_USER_CAP = 64, TEXT_HOLDER_CA
 /* One line on stderr, with "rlock: " before it, in one write. */
 void text_warn(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 
-/* One line on stdout, after a title that is as wide as all of them. */
+/* One line on stdout, after a title that is padded to `width`. */
 void text_line(int width, const char *title, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
 
@@ -38,7 +38,7 @@ void text_clean(char *text);
 size_t text_width(const char *text); /* in characters */
 /* Cuts the text to that many characters; a cut text ends with an ellipsis. */
 void text_cut(char *text, size_t width);
-/* The same, but what is left out stood in the middle, since a command says most at both ends. */
+/* Like text_cut(), but cuts out the middle, since both ends of a command say most. */
 void text_cut_middle(char *text, size_t width);
 
 /* "0.4s", "12s", "3m20s", "5h12m", "2d3h"; "-" for what is not known (negative). Returns ret. */

@@ -41,7 +41,7 @@ enum top_keys_order {
 
 struct top_keys {
     struct top_key *all;
-    const struct top_key **view; /* what top_keys_sort() has chosen; good until top_keys_take() */
+    const struct top_key **view; /* set by top_keys_sort(); valid until top_keys_take() */
     size_t n_view;
 };
 

@@ -69,8 +69,7 @@ int top_screen_open(void)
                   type != NULL ? type : "");
         return EX_USAGE;
     }
-    del_curterm(
-        cur_term); /* initscr() looks for itself, and ends the process if it finds nothing */
+    del_curterm(cur_term); /* only a test: initscr() would exit on an unknown terminal */
     initscr();
     cbreak();
     noecho();

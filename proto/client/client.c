@@ -33,7 +33,7 @@ int64_t client_wait_until_ms(const struct rlock *lock)
     return wait_ms < 0 ? INT64_MAX : lock->asked_at_ms + wait_ms;
 }
 
-/* ---- may this call go on? ---- */
+/* ---- checks before a call ---- */
 
 int client_check(struct rlock_client *client)
 {
@@ -88,7 +88,7 @@ void rlock_on_event(struct rlock_client *client, rlock_event_fn fn, void *ctx)
     client->ctx = ctx;
 }
 
-/* ---- what a program may ask ---- */
+/* ---- accessors ---- */
 
 int rlock_fd(const struct rlock_client *client)
 {

@@ -288,7 +288,7 @@ int event_take_notice(struct rlock_client *client, const char *method, const jso
     } else if (strcmp(method, "lost") == 0) {
         event.type = RLOCK_EVENT_LOST;
         is_good = event.reason != NULL;
-        if (event.message == NULL) { /* it stands in the reply to `hello` */
+        if (event.message == NULL) { /* a loss from the reply to `hello` */
             event.message = "while the connection was broken";
         }
     } else if (strcmp(method, "wanted") == 0) {

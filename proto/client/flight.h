@@ -25,8 +25,8 @@
  * stack. */
 struct flight_wait {
     size_t n_left;            /* replies that are still to come */
-    json_t *result;           /* of the last one, owned; NULL after an error */
-    struct rlock_error error; /* the first */
+    json_t *result;           /* of the last reply, owned; NULL after an error */
+    struct rlock_error error; /* the first error */
 };
 
 enum flight_kind {
@@ -63,7 +63,7 @@ struct flight *flight_add(struct flights *flights, enum flight_kind kind, struct
                           struct flight_wait *wait);
 /* NULL: there is none with that id. */
 struct flight *flight_find(const struct flights *flights, int64_t id);
-/* The one of that kind for the lock; NULL: there is none. */
+/* The lock's request of that kind; NULL: there is none. */
 struct flight *flight_of(const struct rlock *lock, enum flight_kind kind);
 int64_t flight_id(const struct flight *flight);
 /* Gives the request a new id, since it is sent again. */

@@ -114,9 +114,9 @@ LAYOUTS_OPTIONS(cb8b0c0, RLOCK_0)
 
 /* ---- lists ---- */
 
-/* Makes the holders of a list as short as they were, in their place: each keeps the members before
- * `fence`, and those from the offset `from` to the offset `end`. All infos have their holders in
- * one array, one behind the other. */
+/* Converts the holders of a list to an old layout, in place: each keeps the members before `fence`,
+ * and those from the offset `from` to the offset `end`. All infos have their holders in one array,
+ * one behind the other. */
 static void list_shorten(struct rlock_list *list, size_t from, size_t end)
 {
     const size_t begin = offsetof(struct rlock_holder, fence), size = begin + end - from;

@@ -23,7 +23,7 @@
 
 enum {
     FRAME_CAP_MIN = 256,
-    FRAME_CAP_IDLE = 4096, /* what a frame keeps when nothing is in it: a large line is rare */
+    FRAME_CAP_IDLE = 4096, /* the most that an empty frame keeps: large lines are rare */
 };
 
 void frame_init(struct frame *frame, size_t line_max)
@@ -59,7 +59,7 @@ bool frame_has_rest(const struct frame *frame)
     return frame->line != NULL || frame->fed_len > 0;
 }
 
-/* Appends to what is kept. Grows by doubling. False: no memory. */
+/* Appends to `kept`. Grows by doubling. False: no memory. */
 static bool frame_keep(struct frame *frame, const char *bytes, size_t len)
 {
     size_t needed = frame->kept_len + len;

@@ -12,7 +12,7 @@
  *     frame_feed(&frame, bytes, len);
  *     while ((r = frame_next(&frame)) == 0)
  *         ... frame.line is good until the next call, or a pause ...
- *     r is FRAME_E_MORE: all is consumed; feed the next bytes. Anything else: for good.
+ *     r is FRAME_E_MORE: all is consumed; feed the next bytes. Any other error is final.
  *
  * frame_pause() stops early, also inside a line: the bytes are the caller's again. The rest is
  * kept, and frame_next() goes on with it.
@@ -25,15 +25,15 @@ enum {
     FRAME_E_MORE = 1, /* no whole line left in what was fed */
     /* a line is longer than line_max, its end not counted; the stream cannot be used any more */
     FRAME_E_TOO_LONG,
-    FRAME_E_NO_MEMORY, /* no memory for a line in pieces, or for a pause; likewise */
+    FRAME_E_NO_MEMORY, /* no memory for a line in pieces, or for a pause; also final */
 };
 
 struct frame {
     const char *line; /* without its end, not NUL-terminated, maybe empty; NULL: none */
     size_t line_len;
-    const char *fed; /* what frame_next() has not consumed yet: borrowed, or in `rest` */
+    const char *fed; /* bytes not consumed yet: borrowed, or in `rest` */
     size_t fed_len;
-    char *rest; /* what was left at a pause */
+    char *rest; /* a copy of the bytes left at a pause */
     size_t rest_len;
     char *kept; /* the beginning of a line whose end has not come yet */
     size_t kept_len, kept_cap;
@@ -57,5 +57,5 @@ void frame_pause(struct frame *frame);
 
 /* The beginning of an incomplete line. */
 const char *frame_begun(const struct frame *frame, size_t *ret_len);
-/* How much memory it uses. */
+/* The bytes that the frame has allocated. */
 size_t frame_memory(const struct frame *frame);

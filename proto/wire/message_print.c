@@ -58,7 +58,7 @@ void message_print_result(struct print *print, struct rpc_id id, const char *jso
 
 /* ---- errors ---- */
 
-/* Redis's own words; NULL is left out. */
+/* Prints a text from Redis as a member, cut and escaped; NULL is left out. */
 static void message_print_foreign(struct print *print, const char *name, const char *text)
 {
     if (text != NULL) {

@@ -119,7 +119,7 @@ static bool plain_json_element(struct plain *plain, json_t *array)
     return json_array_append_new(array, plain_json_value(plain)) == 0;
 }
 
-/* `all` is empty, and is freed if this fails. */
+/* Reads members or elements into the empty object or array `all`. Frees it on failure. */
 static json_t *plain_json_all(struct plain *plain, json_t *all, char close,
                               bool (*read_one)(struct plain *, json_t *))
 {

@@ -11,5 +11,5 @@
 
 #include <jansson.h>
 
-/* The same as jansson would make of it; NULL: it is not plain. */
+/* Returns the value that jansson would return; NULL if the text is not plain. */
 json_t *plain_json_load(const char *text, size_t len);

@@ -183,10 +183,8 @@ void print_flag(struct print *print, const char *name, bool value)
 
 /* --- foreign text ----------------------------------------------------------------------------- */
 
-/*
- * The cut may fall into a character. Then the whole text tells that it is well-formed, the cut one
- * that it does not fit, and it is left out.
- */
+/* A character that the cut would split is left out. It is decoded from the whole text, so that it
+ * is not taken for a malformed one. */
 void print_foreign(struct print *print, const char *bytes, size_t len)
 {
     const unsigned char *at = (const unsigned char *)bytes, *end = at + len;

@@ -58,7 +58,7 @@ static inline void print_comma(struct print *print)
         print_literal(print, ",");
     }
 }
-/* The next member of an object, with that comma: its name, which needs no escaping ... */
+/* Prints the name of the next member, after a comma if needed. The name is not escaped. */
 static inline void print_name(struct print *print, const char *name)
 {
     print_comma(print);
@@ -66,13 +66,13 @@ static inline void print_name(struct print *print, const char *name)
     print_bytes(print, name, strlen(name));
     print_literal(print, "\":");
 }
-/* ... and with its value. */
+/* Prints a member with an integer value. */
 static inline void print_number(struct print *print, const char *name, int64_t value)
 {
     print_name(print, name);
     print_int(print, value);
 }
-/* Only if it is more than 0. */
+/* Like print_number(), but only if the value is above 0. */
 static inline void print_positive(struct print *print, const char *name, int64_t value)
 {
     if (value > 0) {

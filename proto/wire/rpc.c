@@ -229,7 +229,7 @@ void rpc_resume(struct rpc *rpc, const char *line)
     rpc->line = line;
 }
 
-/* The next call's value, whose text begins there. The whole line was found good before. */
+/* The value of the next call, which begins at `text`. The whole line is known to be valid. */
 static json_t *rpc_take_value(struct rpc *rpc, const char *text)
 {
     if (rpc->was_paused) {
@@ -248,9 +248,8 @@ static bool rpc_take_id(struct rpc_call *call, const json_t *id, const char *tex
         call->is_notification = true;
         return true;
     }
-    /* A number's canonical text always fits. Every escape is at least as long as what it stands
-     * for, or as what the canonical text has in its place: if that does not fit, neither does the
-     * line's. */
+    /* A number's canonical text always fits. A string's is never longer than its text in the line,
+     * so if the canonical text does not fit, neither does the original. */
     call->canonical_len = rpc_id_canonical(id, call->canonical);
     if (call->canonical_len == 0) {
         return false;

@@ -70,10 +70,10 @@ struct rpc {
  * tables. */
 void rpc_setup(void *(*alloc)(size_t), void (*release)(void *));
 
-/* 0 or an outcome above. `line` must stay until rpc_close(), which is harmless after an outcome. */
+/* 0 or an outcome above. `line` must stay until rpc_close(), which is harmless after a failure. */
 int rpc_open(struct rpc *rpc, const char *line, size_t len);
-/* Any JSON of the daemon, which may have as many values as it likes: a list of locks has. NULL: it
- * is none. */
+/* Parses JSON from the daemon. The number of values is not limited, since a list of locks has many.
+ * NULL: the text is not JSON. */
 json_t *rpc_parse(const char *text, size_t len);
 /* Whether any call of a batch has a parameter of that name. */
 bool rpc_has_param(const struct rpc *rpc, const char *name);
@@ -81,10 +81,8 @@ bool rpc_has_param(const struct rpc *rpc, const char *name);
 bool rpc_next(struct rpc *rpc, struct rpc_call *ret_call);
 void rpc_close(struct rpc *rpc);
 
-/*
- * A batch of which the rest is to wait: until it goes on nothing is kept of it but this and its
- * line, which may lie elsewhere by then.
- */
+/* Pause and resume a batch. In between, only the struct and the line are needed, and the line may
+ * move to another address. */
 void rpc_pause(struct rpc *rpc);
 void rpc_resume(struct rpc *rpc, const char *line);
 

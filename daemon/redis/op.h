@@ -46,7 +46,7 @@ struct op {
     /* while its answer is held back */
     struct replica_ack_waiter waiter;
     struct redis_answer answer;
-    char type[OP_TYPE_CAP];
+    char type[OP_TYPE_CAP], instance[KEY_NAMES_UUID_LEN + 1]; /* the texts of `answer` */
 };
 
 struct op_pool {

@@ -10,6 +10,7 @@
 #include "tests/lib/sentinels.h"
 
 #include <stdio.h>
+#include <unistd.h>
 
 Suite *test_replicas_suite(void);
 
@@ -116,6 +117,31 @@ START_TEST(test_release)
     AWAIT(!probe_has(scene.probe, "held"));
     ck_assert_int_lt(await_now_ms() - began_at_ms, 2000);
     client_expect_nothing(waiter);
+}
+END_TEST
+
+/* The answer to `inspect` waits behind a grant, while later replies of Redis are read. */
+START_TEST(test_inspect_waits)
+{
+    struct rlockd *other_host = rlockd_start(redis_server_socket(sentinels.servers[0]), "");
+    struct client *asker = scene_client();
+    (void)client_lock(client_open(other_host->socket_path), "elsewhere");
+    scene_stop_redis();
+    (void)client_ask_lock(scene_client(), "before");
+    AWAIT(probe_has(scene.probe, "before"));
+    int id = client_ask(asker, "inspect", "{'key':'elsewhere'}");
+    (void)client_ask(asker, "inspect", "{'key':'before'}");
+    (void)client_ask_lock(asker, "after");
+    AWAIT(probe_has(scene.probe, "after"));
+    scene_continue_redis();
+    const json_t *reply;
+    do {
+        reply = client_message(asker);
+    } while (member_int(reply, "id") != id);
+    const json_t *holder = json_object_get(json_object_get(reply, "result"), "elsewhere");
+    ck_assert_int_eq(member_int(holder, "pid"), getpid());
+    client_close_all();
+    rlockd_free(other_host);
 }
 END_TEST
 
@@ -233,8 +259,9 @@ Suite *test_replicas_suite(void)
     }
     add_case(suite, "one", open_one,
              (const TTest *const[]){test_confirmed, test_silent, test_held, test_refused, NULL});
-    add_case(suite, "patient", open_patient,
-             (const TTest *const[]){test_release, test_gone, test_broken, NULL});
+    add_case(
+        suite, "patient", open_patient,
+        (const TTest *const[]){test_release, test_inspect_waits, test_gone, test_broken, NULL});
     add_case(suite, "all", open_all, (const TTest *const[]){test_all, test_joined, NULL});
     add_case(suite, "reload", open_without, (const TTest *const[]){test_reload, NULL});
     return suite;

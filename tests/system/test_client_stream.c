@@ -190,7 +190,7 @@ static const struct {
     {FAKE_DAEMON_LOST("max_hold"), true}, {FAKE_DAEMON_LOST("ttl"), true},
     {FAKE_DAEMON_LOST("shutdown"), true}, {FAKE_DAEMON_LOST("expired"), false},
     {FAKE_DAEMON_LOST("taken"), false},   {FAKE_DAEMON_LOST("deleted"), false},
-    {FAKE_DAEMON_LOST("forced"), false},
+    {FAKE_DAEMON_LOST("forced"), true},
 };
 
 START_TEST(test_freed_after_the_loss)
@@ -271,6 +271,34 @@ START_TEST(test_valid_of_one_that_is_freed_meanwhile)
     fake_daemon_say(&stream.daemon, FAKE_DAEMON_LOST("forced"));
     ck_assert(!rlock_valid(lock));
     ck_assert_int_eq(rlock_dispatch(stream.client), 0);
+}
+END_TEST
+
+/* The address sanitizer tells if the freed lock is used. */
+START_TEST(test_note_of_a_lock_that_is_freed_meanwhile)
+{
+    struct rlock *lock = stream_hold();
+    int status;
+    rlock_on_event(stream.client, stream_free_lost, NULL);
+    fake_daemon_say(&stream.daemon, FAKE_DAEMON_LOST("deleted"));
+    pid_t pid = stream_fork_reply("\"refresh\"", "\"fence\":7");
+    ck_assert_int_eq(rlock_set_note(lock, "n", AWAIT_MS_MAX), 0);
+    ck_assert_int_eq(waitpid(pid, &status, 0), pid);
+}
+END_TEST
+
+/* In a cluster each slot counts its own fences, so two keys can have the same one. */
+START_TEST(test_two_locks_with_one_fence)
+{
+    struct rlock *lock = stream_hold(), *other;
+    ck_assert_int_eq(rlock_lock_start(stream.client, "m", NULL, &other), 0);
+    fake_daemon_reply(&stream.daemon, fake_daemon_hear(&stream.daemon),
+                      "\"result\":{\"key\":\"m\",\"fence\":7,\"ttl_ms\":30000,"
+                      "\"valid_until_ms\":4000000000000000,\"waited_ms\":0}");
+    news_expect(stream.client, stream.news, RLOCK_EVENT_GRANTED);
+    fake_daemon_say(&stream.daemon, FAKE_DAEMON_LOST("deleted"));
+    ck_assert(!rlock_valid(lock));
+    ck_assert(rlock_valid(other));
 }
 END_TEST
 
@@ -478,6 +506,8 @@ Suite *test_client_stream_suite(void)
     tcase_add_loop_test(tcase, test_valid_is_asked_for, 0,
                         sizeof(stream_inspections) / sizeof(stream_inspections[0]));
     tcase_add_test(tcase, test_valid_of_one_that_is_freed_meanwhile);
+    tcase_add_test(tcase, test_note_of_a_lock_that_is_freed_meanwhile);
+    tcase_add_test(tcase, test_two_locks_with_one_fence);
     suite_add_tcase(suite, tcase);
     return suite;
 }

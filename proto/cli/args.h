@@ -70,3 +70,5 @@ bool args_tells_conflicts(const struct args *args);
 
 /* The key on the command line, then those of -K, then NULL. */
 const char *args_key(const struct args *args, size_t at);
+/* How long the daemon may be away while nothing is held. */
+int64_t args_patience_ms(const struct args *args);

@@ -448,6 +448,7 @@ START_TEST(test_take_extend_and_give)
     ck_assert_ptr_nonnull(strstr(said, "[deploy], for another 9m"));
     free(said);
     ck_assert_int_eq(rlock_status("extend", "k", token, "--for", "1h", NULL), 0);
+    ck_assert_int_eq(rlock_status("give", "k", token, "--for", "1h", NULL), 64);
     ck_assert_int_eq(rlock_status("give", "m", token, NULL), 1);
     ck_assert_int_eq(rlock_status("give", "k", token, NULL), 0);
     said = rlock_says(1, "give", "k", token, NULL);
@@ -463,6 +464,20 @@ START_TEST(test_take_extend_and_give)
     command_type(give, token);
     ck_assert_int_eq(command_wait(give), 0);
     ck_assert(!probe_has(scene.probe, "a") && !probe_has(scene.probe, "b"));
+    free(token);
+}
+END_TEST
+
+START_TEST(test_extend_several_keys)
+{
+    char *token = rlock_says(0, "take", "b", "-K", "a", "--for", "1m", NULL);
+    detached_cut(token);
+    ck_assert_int_eq(rlock_status("extend", "-K", "a", "b", token, "--for", "1h", NULL), 0);
+    for (const char *key = "ab"; *key != '\0'; key++) {
+        const json_t *lock = client_call(scene_client(), "inspect", "{'key':'%c'}", *key);
+        ck_assert_int_gt(member_int(json_object_get(lock, "holder"), "max_hold_ms"), 60000);
+    }
+    ck_assert_int_eq(rlock_status("extend", "-K", "c", "b", token, "--for", "1h", NULL), 1);
     free(token);
 }
 END_TEST
@@ -518,6 +533,7 @@ Suite *test_detached_suite(void)
     tcase_add_test(tcase, test_the_other_host_has_another_clock);
     tcase = scene_case(suite, "rlock", scene_open_default);
     tcase_add_test(tcase, test_take_extend_and_give);
+    tcase_add_test(tcase, test_extend_several_keys);
     tcase_add_test(tcase, test_token_is_not_to_be_seen);
     return suite;
 }

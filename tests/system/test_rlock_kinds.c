@@ -364,7 +364,7 @@ static const struct {
      "\"note\":\"n\",\"renewed\":true}"},
     {{"extend", "--for=1h", "-Km", "k", "0123"},
      "refresh",
-     "{\"keys\":[\"k\",\"m\"],\"token\":\"0123\",\"max_hold_ms\":3600000}"},
+     "{\"key\":\"k\",\"token\":\"0123\",\"max_hold_ms\":3600000}"},
     {{"give", "k", "0123"}, "unlock", "{\"key\":\"k\",\"token\":\"0123\"}"},
     {{"list", "k"}, "list", "{\"prefix\":\"k\",\"limit\":1000}"},
 };

@@ -241,6 +241,22 @@ START_TEST(test_daemon_that_starts_later)
 }
 END_TEST
 
+START_TEST(test_take_waits_for_the_daemon)
+{
+    const char *argv[] = {rlock_program(), "take", "--for=1m", "k", NULL};
+    fake_daemon_die(&fake);
+    command = command_start(argv);
+    still_settle(still);
+    reconnect_go(4000);
+    fake_daemon_start_again(&fake);
+    still->now_ms += 100;
+    fake_daemon_accept(&fake);
+    fake_daemon_reply(&fake, fake_daemon_expect(&fake, "\"lock\""), "\"result\":{\"token\":\"t\"}");
+    command_expect(command, "t\n");
+    ck_assert_int_eq(command_wait(command), 0);
+}
+END_TEST
+
 START_TEST(test_no_daemon)
 {
     const char *argv[] = {
@@ -272,6 +288,7 @@ Suite *test_rlock_reconnect_suite(void)
     tcase_add_test(tcase, test_hold_when_nobody_comes_back);
     tcase_add_loop_test(tcase, test_wait_over_a_restart, 0, 2);
     tcase_add_loop_test(tcase, test_wait_when_nobody_comes_back, 0, N_WAITS);
+    tcase_add_test(tcase, test_take_waits_for_the_daemon);
     tcase_add_loop_test(tcase, test_daemon_that_starts_later, 0, 2);
     tcase_add_loop_test(tcase, test_no_daemon, 0, N_WAITS);
     suite_add_tcase(suite, tcase);

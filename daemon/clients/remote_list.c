@@ -60,25 +60,62 @@ static bool remote_list_is_sane(json_t *value, int depth)
     return true;
 }
 
-/* Leaves out the keys that the client may not see. */
-static void remote_list_filter(json_t *locks, struct rights *rights)
+static bool remote_list_may_see(struct request *request, const json_t *key)
 {
-    for (size_t i = json_array_size(locks); i-- > 0;) {
-        const json_t *key = json_object_get(json_array_get(locks, i), "key");
-        if (!json_is_string(key) ||
-            !rights_may_see(rights, json_string_value(key), json_string_length(key))) {
-            json_array_remove(locks, i);
+    return json_is_string(key) && rights_may_see(&request->session->rights, json_string_value(key),
+                                                 json_string_length(key));
+}
+
+static void remote_list_on_answer(struct request *request, const struct daemon_answer *answer);
+
+static void remote_list_ask_page(struct request *request, const char *instance,
+                                 struct request_text after, int64_t limit)
+{
+    const struct session_config *config = &request->session->set->config;
+    json_t *params =
+        json_pack("{s:s%, s:s%, s:I, s:{s:s, s:I}}", "prefix", request->key.bytes, request->key.len,
+                  "after", after.bytes, after.len, "limit", (json_int_t)limit, "space", "prefix",
+                  config->prefix, "database", (json_int_t)config->database);
+    remote_ask(request->session, request, instance, "list", params, REMOTE_LIST_MS,
+               remote_list_on_answer);
+}
+
+/* Passes on the keys that the client may see. `next` must be such a key, too. So if the page has
+ * none, this daemon asks for the next page itself. */
+static void remote_list_take_page(struct request *request, const struct daemon_answer *answer)
+{
+    json_t *locks = json_object_get(answer->result, "locks");
+    const json_t *next = json_object_get(answer->result, "next");
+    bool has_more = json_is_string(next);
+    size_t n_kept = 0;
+    while (n_kept < json_array_size(locks)) {
+        bool is_full = n_kept == (size_t)request->limit;
+        const json_t *key = json_object_get(json_array_get(locks, n_kept), "key");
+        if (!is_full && remote_list_may_see(request, key)) {
+            n_kept++;
+        } else {
+            has_more |= is_full;
+            json_array_remove(locks, n_kept);
         }
     }
+    if (has_more && n_kept == 0) {
+        struct request_text after = {json_string_value(next), json_string_length(next)};
+        remote_list_ask_page(request, answer->instance, after, MESSAGE_LIST_LIMIT_MAX);
+        return;
+    }
+    if (has_more) {
+        json_t *last = json_object_get(json_array_get(locks, n_kept - 1), "key");
+        (void)json_object_set(answer->result, "next", last);
+    }
+    remote_reply(request, answer);
 }
 
 static void remote_list_on_answer(struct request *request, const struct daemon_answer *answer)
 {
-    json_t *locks = json_object_get(answer->result, "locks");
+    const json_t *locks = json_object_get(answer->result, "locks");
     int64_t code = json_integer_value(json_object_get(answer->error, "code"));
     if (json_is_array(locks) && remote_list_is_sane(answer->result, 0)) {
-        remote_list_filter(locks, &request->session->rights);
-        remote_reply(request, answer);
+        remote_list_take_page(request, answer);
         return;
     }
     request->key.len = 0; /* a prefix: the error must not name it as a key */
@@ -90,13 +127,7 @@ static void remote_list_on_answer(struct request *request, const struct daemon_a
 
 void remote_list_ask(struct request *request, const struct message *message)
 {
-    const struct session_config *config = &request->session->set->config;
-    json_t *params =
-        json_pack("{s:s%, s:s%, s:I, s:{s:s, s:I}}", "prefix", message->key, message->key_len,
-                  "after", message->after, message->after_len, "limit", (json_int_t)message->limit,
-                  "space", "prefix", config->prefix, "database", (json_int_t)config->database);
-    remote_ask(request->session, request, message->instance, "list", params, REMOTE_LIST_MS,
-               remote_list_on_answer);
+    remote_list_ask_page(request, message->instance, request->after, request->limit);
 }
 
 /* --- being asked ------------------------------------------------------------------------------ */

@@ -44,20 +44,26 @@ static void hosts_close(void)
     scene_close();
 }
 
-/* The locks of the other host. Its daemon may be late on a busy machine. */
-static json_t *hosts_list(struct client *client)
+/* A page of the other host's list. Its daemon may be late on a busy machine. */
+static json_t *hosts_page(struct client *client, const char *after, int limit)
 {
     for (;;) {
-        int id = client_ask(client, "list", "{'instance':'%s'}", hosts_instance);
+        int id = client_ask(client, "list", "{'instance':'%s','after':'%s','limit':%d}",
+                            hosts_instance, after, limit);
         const json_t *reply = client_message(client);
         ck_assert_int_eq(member_int(reply, "id"), id);
         json_t *result = json_object_get(reply, "result");
         if (result != NULL) {
-            return json_object_get(result, "locks");
+            return result;
         }
         const char *message = member_text(json_object_get(reply, "error"), "message");
         ck_assert_str_eq(message, "the daemon of that host does not answer");
     }
+}
+
+static json_t *hosts_list(struct client *client)
+{
+    return json_object_get(hosts_page(client, "", 100), "locks");
 }
 
 static const json_t *hosts_first(const json_t *locks)
@@ -145,6 +151,31 @@ START_TEST(test_rights)
     const json_t *locks = hosts_list(scene_client_as(OTHER_USER));
     ck_assert_uint_eq(json_array_size(locks), 1);
     ck_assert_str_eq(member_text(json_array_get(locks, 0), "key"), "a/1");
+}
+END_TEST
+
+/* Pages of any size have all keys that the client may see, and `next` names no other key. */
+START_TEST(test_rights_in_pages)
+{
+    static const char *const keys[] = {"0", "1", "2", "a/1", "a/2", "a/3", "b/1", "b/2", "b/3"};
+    struct client *client = scene_client_as(OTHER_USER);
+    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+        client_lock(hosts_client, keys[i]);
+    }
+    for (int limit = 1; limit < 9; limit++) {
+        char after[8] = "", seen[64] = "";
+        do {
+            const json_t *page = hosts_page(client, after, limit);
+            const json_t *locks = json_object_get(page, "locks");
+            ck_assert_uint_le(json_array_size(locks), limit);
+            for (size_t i = 0; i < json_array_size(locks); i++) {
+                strcat(seen, member_text(json_array_get(locks, i), "key"));
+            }
+            strcpy(after, member_is_null(page, "next") ? "" : member_text(page, "next"));
+        } while (after[0] == 'a');
+        ck_assert_str_eq(after, "");
+        ck_assert_str_eq(seen, "a/1a/2a/3");
+    }
 }
 END_TEST
 
@@ -269,6 +300,7 @@ Suite *test_all_hosts_suite(void)
     hosts_add(suite, "prefix", hosts_open_elsewhere, test_other_prefix);
     if (other_user_is_possible("the rights of other users")) {
         hosts_add(suite, "rights", hosts_open_with_rules, test_rights);
+        hosts_add(suite, "pages", hosts_open_with_rules, test_rights_in_pages);
     }
     hosts_add(suite, "left", hosts_open, test_nothing_is_left);
     hosts_add(suite, "table", hosts_open, test_table);

@@ -74,7 +74,7 @@ static void cmdline_cut(const char *text, size_t len, char ret[CMDLINE_MAX + 1])
         n_first = CMDLINE_MAX - CMDLINE_END - strlen(ellipsis);
         at_last = len - CMDLINE_END;
     }
-    while (n_first < len && !cmdline_is_start(text[n_first])) {
+    while (n_first > 0 && n_first < len && !cmdline_is_start(text[n_first])) {
         n_first--;
     }
     while (at_last < len && !cmdline_is_start(text[at_last])) {

@@ -91,7 +91,8 @@ static struct released_members released_read(struct record_input *in)
 {
     struct released_members ret = {.n = record_read_int(in)};
     in->is_bad |= ret.n < 0 || ret.n > RELEASED_MEMBERS_MAX;
-    for (int64_t i = 0; i < ret.n && !in->is_bad; i++) {
+    ret.n = in->is_bad ? 0 : ret.n;
+    for (int64_t i = 0; i < ret.n; i++) {
         ret.at[i] = record_read_int(in);
     }
     return ret;

@@ -196,6 +196,25 @@ static char *show_command(const char *key)
     return command;
 }
 
+/* No character begins in the first part of this command line, so only its end is shown. */
+START_TEST(test_command_that_is_no_text)
+{
+    char name[200] = "";
+    memset(name, 0x80, sizeof(name) - 1);
+    const char *argv[] = {"bash",          "-c", "exec -a \"$0\" \"$1\" run k cat", name,
+                          rlock_program(), NULL};
+    setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
+    struct command *run = command_start(argv);
+    command_type(run, "up\n");
+    command_expect(run, "up");
+    char *shown = NULL;
+    AWAIT((free(shown), shown = show_command("k"), strcmp(shown, "… run k cat") == 0));
+    free(shown);
+    command_close_input(run);
+    ck_assert_int_eq(command_wait(run), 0);
+}
+END_TEST
+
 /* A daemon that starts again shows the command that the one before it has shown, as soon as it has
  * read it. */
 START_TEST(test_command_after_restart)
@@ -440,6 +459,7 @@ Suite *test_rlock_show_suite(void)
     tcase_add_test(tcase, test_what_is_not_utf8);
     tcase_add_test(tcase, test_list_fits_the_terminal);
     tcase_add_test(tcase, test_list_of_a_long_command);
+    tcase_add_test(tcase, test_command_that_is_no_text);
     tcase_add_test(tcase, test_command_after_restart);
     tcase_add_test(tcase, test_show);
     tcase_add_test(tcase, test_stats_and_ping);

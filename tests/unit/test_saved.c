@@ -16,6 +16,7 @@
 #include "daemon/core/key.h"
 #include "daemon/core/pending_reply.h"
 #include "daemon/core/snapshot.h"
+#include "daemon/survive/released_state.h"
 #include "daemon/survive/transfer.h"
 #include "tests/lib/story.h"
 
@@ -362,12 +363,28 @@ START_TEST(test_clients)
 }
 END_TEST
 
+/* Each number in this state of version 0.1.0 is too large, also that of a struct's members. */
+START_TEST(test_damaged_state_of_the_release)
+{
+    struct buf saved = {0}, translated = {0};
+    for (int i = 0; i < 100; i++) {
+        record_write_int(&saved, INT32_MAX);
+    }
+    struct record_input in = {.at = buf_bytes(&saved), .end = buf_bytes(&saved) + saved.len};
+    released_state_translate(&in, &translated);
+    ck_assert(in.is_bad);
+    buf_deinit(&saved);
+    buf_deinit(&translated);
+}
+END_TEST
+
 Suite *test_saved_suite(void)
 {
     Suite *suite = suite_create("saved");
     TCase *tcase = tcase_create("saved");
     tcase_add_test(tcase, test_core);
     tcase_add_test(tcase, test_clients);
+    tcase_add_test(tcase, test_damaged_state_of_the_release);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -10,6 +10,7 @@
 #include "daemon/base/alloc.h"
 #include "daemon/base/log.h"
 #include "daemon/config/address.h"
+#include "daemon/config/secret.h"
 #include "daemon/config/url.h"
 #include "daemon/config/value.h"
 
@@ -124,7 +125,7 @@ static int option_set_text(const struct option *option, const char *text, char *
             return OPTION_E_VALUE;
         }
     }
-    free(*field);
+    secret_free(*field); /* a url may have a password */
     *field = len == 0 && option->kind != OPTION_TEXT ? NULL : alloc_copy(text, len);
     return 0;
 }

@@ -233,6 +233,7 @@ static const struct source_row {
      "username = bob ; PATH:2; reload, for new connections to Redis"},
     {"[acl]\nallow =\nallow = root a\nallow = * b*\n", "allow = root a ; PATH:3; reload"},
     {"[acl]\nallow =\nallow = root a\nallow = * b*\n", "allow = * b* ; PATH:4; reload"},
+    {"[acl]\nallow = root a\nallow =\n", "allow = root a ; PATH:2; reload"},
     {"[listen]\nsocket = /x/y\n", "socket = /x/y ; PATH:2; restart"},
     {"[listen]\nsocket = /x/y\n", "journal = /x/y.journal ; listen.socket; restart"},
     {"", "target = journal ; environment: JOURNAL_STREAM; reload"},

@@ -264,11 +264,11 @@ static bool conn_is_hung_up(const struct conn *conn)
     return poll(&pollfd, 1, /* timeout= */ 0) == 1 && (pollfd.revents & POLLHUP) != 0;
 }
 
-static ssize_t conn_receive(struct conn *conn, size_t read_buf)
+static ssize_t conn_receive(struct conn *conn, size_t len_max)
 {
     char *bytes = conn->set->read_buf;
     ssize_t len =
-        conn->may_send_fds ? unwanted_fds_peek(conn->fd, bytes, read_buf) : (ssize_t)read_buf;
+        conn->may_send_fds ? unwanted_fds_peek(conn->fd, bytes, len_max) : (ssize_t)len_max;
     return len > 0 ? recv(conn->fd, bytes, (size_t)len, 0) : len;
 }
 

@@ -72,10 +72,12 @@ func (c *claim) want() {
 // compare is called after a reconnect with the keys that the daemon has for it.
 func (c *claim) compare(found map[string]*grant, reasons map[string]string) {
 	n := 0
-	for _, each := range found {
-		if held := c.held[each.Key]; held.Fence == each.Fence {
+	for key, held := range c.held {
+		if each := found[key]; each != nil && held.Fence == each.Fence {
 			held.validUntil = each.validUntil
 			n++
+		} else {
+			held.isGone = true
 		}
 	}
 	if n < len(c.keys) {
@@ -98,6 +100,16 @@ func (c *claim) validUntil() time.Duration {
 		}
 	}
 	return first
+}
+
+// isGone says whether the daemon has reported all its keys as lost.
+func (c *claim) isGone() bool {
+	for _, held := range c.held {
+		if !held.isGone {
+			return false
+		}
+	}
+	return true
 }
 
 // why says why it is not held any more.

@@ -301,6 +301,7 @@ func (s *session) notice(m *message) {
 	}
 	switch m.Method {
 	case "lost":
+		claim.held[m.Params.Key].isGone = true
 		claim.lose(m.Params.Reason)
 	case "wanted":
 		claim.want()

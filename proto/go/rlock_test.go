@@ -529,3 +529,12 @@ func TestNoDaemon(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestOtherKeysOfAnExpiredLock(t *testing.T) {
+	c := open(t)
+	l := acquire(t, c, "a", &rlock.Options{Keys: []string{"b"}, TTL: 500 * time.Millisecond})
+	must(t, open(t).Call(ctx, "force_unlock", map[string]any{"key": "a"}, nil))
+	must(t, acquire(t, c, "a", nil).Unlock(ctx)) // when its lease has run out
+	mustBe(t, l.Unlock(ctx), rlock.ErrLockNotHold)
+	must(t, acquire(t, c, "b", nil).Unlock(ctx))
+}

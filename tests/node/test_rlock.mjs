@@ -444,3 +444,13 @@ test("a signal that outlives its locks does not keep them in memory", async () =
   });
   assert(!signal.aborted);
 });
+
+test("the other keys of an expired lock are released", async () => {
+  const l = await lock(["a", "b"], { ttlMs: 500 });
+  const admin = new Client();
+  await admin.call("force_unlock", { key: "a" });
+  await admin.close();
+  await withLock("a", { waitMs }, () => {}); // when its lease has run out
+  await assert.rejects(l.release(), { code: "lost" });
+  assert.notEqual((await call("inspect", { key: "b" })).state, "held");
+});

@@ -256,6 +256,15 @@ class Lock(Case):
                 wait_until(lambda: not l.valid())
                 self.assertTrue(l.at_risk)  # which "a" still is
 
+    def test_other_keys_of_an_expired_lock(self):
+        l = rlock.lock("a", "b", ttl=0.5).acquire()
+        admin = rlock.Client()
+        self.addCleanup(admin.close)
+        admin.call("force_unlock", key="a")
+        with rlock.lock("a", wait=LONG):  # when its lease has run out
+            self.assertRaises(rlock.LostError, l.release)
+        self.assertNotEqual(rlock.call("inspect", key="b")["state"], "held")
+
     def test_close(self):
         client = rlock.Client()
         l = rlock.lock("k", client=client).acquire()

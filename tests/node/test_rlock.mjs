@@ -454,3 +454,13 @@ test("the other keys of an expired lock are released", async () => {
   await assert.rejects(l.release(), { code: "lost" });
   assert.notEqual((await call("inspect", { key: "b" })).state, "held");
 });
+
+test("a lock outlives an event loop that is blocked for its ttl", async () => {
+  await withLock("k", { ttlMs: 1000 }, async (l) => {
+    while (l.valid()); // the renewals are not read meanwhile
+    const endMs = performance.now() + 30; // its timer has a finer clock than valid()
+    while (performance.now() < endMs);
+    await l.refresh();
+    assert(l.valid());
+  });
+});

@@ -538,3 +538,13 @@ func TestOtherKeysOfAnExpiredLock(t *testing.T) {
 	mustBe(t, l.Unlock(ctx), rlock.ErrLockNotHold)
 	must(t, acquire(t, c, "b", nil).Unlock(ctx))
 }
+
+func TestRefusedRest(t *testing.T) {
+	c := open(t)
+	l := acquire(t, c, "k", nil)
+	l.Rest(8 * 24 * time.Hour)
+	if l.Unlock(ctx) == nil {
+		t.Fatal("the refusal was not reported")
+	}
+	must(t, acquire(t, c, "k", nil).Unlock(ctx))
+}

@@ -464,3 +464,10 @@ test("a lock outlives an event loop that is blocked for its ttl", async () => {
     assert(l.valid());
   });
 });
+
+test("a lock whose rest is refused is released", async () => {
+  for (const atLeastMs of [8 * 86_400_000, -1]) {
+    await assert.rejects(withLock("k", (l) => l.rest(atLeastMs)), { code: "invalid_params" });
+    assert.notEqual((await call("inspect", { key: "k" })).state, "held");
+  }
+});

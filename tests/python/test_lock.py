@@ -265,6 +265,13 @@ class Lock(Case):
             self.assertRaises(rlock.LostError, l.release)
         self.assertNotEqual(rlock.call("inspect", key="b")["state"], "held")
 
+    def test_refused_rest(self):
+        for at_least in (8 * 86400, -1):
+            with self.assertRaisesRegex(rlock.Error, "at_least_ms"):
+                with rlock.lock("k") as l:
+                    l.rest(at_least)
+            self.assertNotEqual(rlock.call("inspect", key="k")["state"], "held")
+
     def test_close(self):
         client = rlock.Client()
         l = rlock.lock("k", client=client).acquire()

@@ -471,3 +471,12 @@ test("a lock whose rest is refused is released", async () => {
     assert.notEqual((await call("inspect", { key: "k" })).state, "held");
   }
 });
+
+test("a ttl that is refused does not end the lock", async () => {
+  await withLock("k", async (l) => {
+    for (const ttlMs of [Infinity, 0, -1]) {
+      await assert.rejects(l.refresh({ ttlMs }), { code: "invalid_params" });
+      assert(l.valid());
+    }
+  });
+});

@@ -272,6 +272,12 @@ class Lock(Case):
                     l.rest(at_least)
             self.assertNotEqual(rlock.call("inspect", key="k")["state"], "held")
 
+    def test_refused_ttl(self):
+        with rlock.lock("k") as l:
+            for ttl in (rlock.FOREVER, 0, -1):
+                self.assertRaisesRegex(rlock.Error, "ttl_ms", l.refresh, ttl)
+                self.assertTrue(l.valid())
+
     def test_close(self):
         client = rlock.Client()
         l = rlock.lock("k", client=client).acquire()

@@ -3,6 +3,7 @@
 """Tests the module rlock in threads and processes."""
 
 import os
+import pickle
 import signal
 import socket
 import threading
@@ -277,6 +278,11 @@ class Lock(Case):
             for ttl in (rlock.FOREVER, 0, -1):
                 self.assertRaisesRegex(rlock.Error, "ttl_ms", l.refresh, ttl)
                 self.assertTrue(l.valid())
+
+    def test_errors_pass_between_processes(self):
+        for error in (rlock.WaitTimeoutError("late", "timeout", key="k"), rlock.ArgumentError("x")):
+            other = pickle.loads(pickle.dumps(error))
+            self.assertEqual((repr(other), vars(other)), (repr(error), vars(error)))
 
     def test_close(self):
         client = rlock.Client()

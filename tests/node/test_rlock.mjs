@@ -480,3 +480,18 @@ test("a ttl that is refused does not end the lock", async () => {
     }
   });
 });
+
+test("a client that is closed between two connections ends its session", async (t) => {
+  const grant = { key: "k", fence: 7, valid_until_ms: 4e15 };
+  const results = { hello: FakeDaemon.hello, lock: grant, bye: "bye" };
+  const daemon = await FakeDaemon.open((method) => results[method] && { result: results[method] });
+  t.after(() => daemon.close());
+  await daemon.client.lock("k");
+  results.hello = { ...FakeDaemon.hello, resumed: { held: [grant], lost: [], waiting: [] } };
+  const cut = daemon.client.call("doctor");
+  await daemon.read("doctor");
+  daemon.socket.destroy();
+  await assert.rejects(cut, { code: "unavailable" });
+  await daemon.client.close();
+  await daemon.read("bye");
+});

@@ -284,6 +284,20 @@ class Lock(Case):
             other = pickle.loads(pickle.dumps(error))
             self.assertEqual((repr(other), vars(other)), (repr(error), vars(error)))
 
+    def test_asked_during_close(self):
+        client = rlock.Client()
+        claim = rlock.lock("k", client=client)._begin()
+        may_close = threading.Event()
+        claim.pool.post(may_close.wait)
+        self.addCleanup(may_close.set)
+        with mock.patch("rlock._START", 0):
+            client.close()
+        with self.assertRaises(rlock.UnavailableError):
+            claim.ask()
+            may_close.set()
+            self.assertTrue(claim.granted.wait(LONG))
+            claim.granted.get()
+
     def test_close(self):
         client = rlock.Client()
         l = rlock.lock("k", client=client).acquire()

@@ -180,6 +180,9 @@ func (c *Client) begin(ctx context.Context, t *terms) (*claim, error) {
 		}
 	}
 	if len(c.sessions) == sessionsMax {
+		if t.Wait != nil { // a single attempt
+			return nil, &Error{Reason: "held", Message: "this program has or wants the lock"}
+		}
 		c.queue = append(c.queue, claim)
 		return claim, nil
 	}

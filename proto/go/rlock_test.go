@@ -548,3 +548,14 @@ func TestRefusedRest(t *testing.T) {
 	}
 	must(t, acquire(t, c, "k", nil).Unlock(ctx))
 }
+
+func TestTryLockWhenAllSessionsHaveTheKey(t *testing.T) {
+	c := open(t)
+	for i := 0; i < 256; i++ {
+		acquire(t, c, "k", &rlock.Options{Shared: true})
+	}
+	patience, cancel := context.WithTimeout(ctx, long)
+	defer cancel()
+	_, err := c.TryLock(patience, "k", time.Minute)
+	mustBe(t, err, rlock.ErrFailedToPreemptLock)
+}

@@ -495,3 +495,14 @@ test("a client that is closed between two connections ends its session", async (
   await daemon.client.close();
   await daemon.read("bye");
 });
+
+test("an aborted watch is withdrawn", async (t) => {
+  const daemon = await FakeDaemon.open((name) => name !== "watch" && { result: FakeDaemon.hello });
+  t.after(() => daemon.close());
+  const patience = new AbortController();
+  const next = daemon.client.watch("k", { signal: patience.signal }).next();
+  const { id } = await daemon.read("watch");
+  patience.abort();
+  await assert.rejects(next, { name: "AbortError" });
+  assert.deepEqual((await daemon.read("cancel")).params, { id });
+});

@@ -7,7 +7,7 @@ import random
 import threading
 import unittest
 
-from stage import LONG, Alone, Case, rlock
+from stage import LONG, Alone, Case, FakeDaemon, rlock
 
 
 def run(test):
@@ -57,6 +57,16 @@ class Tasks(Case):
             async for holder in rlock.watch("k"):
                 self.assertEqual(holder["fence"], held.fence)
                 break
+
+    @run
+    async def test_cancelled_watch(self):
+        with FakeDaemon({"hello": ("result", FakeDaemon.HELLO)}.get) as daemon:
+            task = asyncio.ensure_future(rlock.watch("k", daemon.client).__anext__())
+            loop = asyncio.get_running_loop()
+            _, request_id = await loop.run_in_executor(None, daemon.wait_for, "watch")
+            task.cancel()
+            await asyncio.wait([task])
+            self.assertEqual(daemon.wait_for("cancel")[0], {"id": request_id})
 
     @run
     async def test_cancelled_while_it_waits(self):

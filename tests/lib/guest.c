@@ -32,6 +32,9 @@ static void guest_serve(const char *wish)
     } else if (strcmp(wish, "start") == 0) {
         rlockd_spawn(scene.rlockd, NULL);
         ck_assert(rlockd_await_ready(scene.rlockd));
+        struct client *client = client_open(scene.rlockd->socket_path);
+        AWAIT(client_stat(client, "redis_up") == 1); /* before that, `inspect` may fail */
+        client_close(client);
     } else if (strcmp(wish, "pause") == 0) {
         rlockd_signal(scene.rlockd, SIGSTOP);
     } else if (strcmp(wish, "continue") == 0) {

@@ -107,8 +107,8 @@ START_TEST(test_rest)
     struct rlock_client *client = kinds_client();
     struct rlock *lock = NULL;
     ck_assert_int_eq(kinds_take(client, "k", (struct rlock_options){0}, &lock), 0);
-    rlock_rest(lock, 60000);
-    if (_i == 0) {
+    rlock_rest(lock, _i < 2 ? 60000 : INT64_MAX);
+    if (_i % 2 == 0) {
         ck_assert_int_eq(rlock_unlock(lock, AWAIT_MS_MAX), 0);
     } else {
         rlock_free(lock);
@@ -346,7 +346,7 @@ Suite *test_client_kinds_suite(void)
     tcase_add_test(tcase, test_limit);
     tcase_add_loop_test(tcase, test_valid_beside_others, 0, 2);
     tcase_add_test(tcase, test_at_least);
-    tcase_add_loop_test(tcase, test_rest, 0, 2);
+    tcase_add_loop_test(tcase, test_rest, 0, 4);
     tcase_add_test(tcase, test_several_keys);
     tcase_add_test(tcase, test_one_of_several_is_lost);
     tcase_add_test(tcase, test_several_keys_are_withdrawn);

@@ -85,6 +85,7 @@ START_TEST(test_once_if_it_succeeds)
     ck_assert_int_eq(rlock_status("run", "-n", "k", "true", NULL), 1);
     ck_assert_int_eq(rlock_status("run", "-n", "l", "true", NULL), 1);
     ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), 43100000);
+    ck_assert_int_eq(rlock_status("run", "--at-least=8d", "--on-success", "m", "true", NULL), 64);
     ck_assert_int_eq(rlock_status("run", "--on-success", "m", "true", NULL), 64);
     ck_assert_int_eq(rlock_status("run", "-s", "--at-least=1", "--on-success", "m", "true", NULL),
                      64);

@@ -6,8 +6,8 @@
  * programs do it without the daemon: SET NX PX in Redis, a script that compares and deletes to
  * unlock, a retry every 10 ms.
  *
- *     contend awaited|paired|notified one|own SOCKET[,SOCKET...] CLIENTS MS [PID...]
- *     contend direct|piped one|own SOCKET CLIENTS MS [PID...]
+ *     contend awaited|paired|notified one|own SOCKET[,SOCKET...] CLIENTS MS [METER...]
+ *     contend direct|piped one|own SOCKET CLIENTS MS [METER...]
  *
  * Each client is a process with blocking I/O that locks and unlocks as fast as it can, without a
  * pause: all of them "one" key, or each its "own". "awaited" reads the answer to unlock before it
@@ -16,11 +16,11 @@
  * daemon: they wait for the answer to unlock, or send it together with the next lock. With several
  * sockets, one for each host's daemon, the clients are distributed over them in turn.
  *
- * Counting begins after a fifth of a second, when all clients are running. The output is seven
+ * Counting begins when all clients run: after 200 ms, and 1 ms for each socket. The output is seven
  * numbers: grants per second; grants per second to another client than the one before; the longest
  * wait in ms; how often two clients held a key at once; the first socket's share of the grants in
- * percent; the largest and the average number of grants during a wait. Then, for each PID, the µs
- * of processor time per grant.
+ * percent; the largest and the average number of grants during a wait. Then the cost of a grant for
+ * each METER: µs of processor time if it is a pid, calls of scripts if it is the socket of a Redis.
  *
  * The benchmark measures the daemon, so its clients are as cheap as possible: no JSON library.
  */
@@ -44,9 +44,9 @@
 #include <unistd.h>
 
 enum {
-    CONTEND_CLIENTS_MAX = 256,
-    CONTEND_SOCKETS_MAX = 8,
-    CONTEND_PIDS_MAX = 4,
+    CONTEND_CLIENTS_MAX = 1024,
+    CONTEND_SOCKETS_MAX = CONTEND_CLIENTS_MAX,
+    CONTEND_METERS_MAX = 4,
     CONTEND_RETRY_MS = 10,
     CONTEND_RUN_IN_MS = 200,
     CONTEND_START_MS_MAX = 10000
@@ -79,8 +79,8 @@ struct run {
     int n_paths;
     int n_clients;
     int for_ms;
-    clockid_t processors[CONTEND_PIDS_MAX]; /* the processor time of the named processes */
-    int n_processors;
+    char **meters;
+    int n_meters;
 };
 
 struct contender {
@@ -459,12 +459,34 @@ static int contend_start(struct board *board, const struct run *run, pid_t *pids
     return go_fds[1];
 }
 
-static double contend_processor_us(clockid_t processor)
+static double contend_processor_us(pid_t pid)
 {
+    clockid_t processor;
     struct timespec had;
-    return clock_gettime(processor, &had) == 0
-               ? (double)had.tv_sec * 1e6 + (double)had.tv_nsec / 1e3
-               : 0;
+    if (clock_getcpuclockid(pid, &processor) != 0 || clock_gettime(processor, &had) != 0) {
+        contend_fail("processor time");
+    }
+    return (double)had.tv_sec * 1e6 + (double)had.tv_nsec / 1e3;
+}
+
+static double contend_script_calls(const char *path)
+{
+    static const char name[] = "cmdstat_evalsha:calls=";
+    redisContext *redis = redisConnectUnix(path);
+    redisReply *reply = redis && !redis->err ? redisCommand(redis, "INFO commandstats") : NULL;
+    if (!reply || reply->type != REDIS_REPLY_STRING) {
+        contend_fail(path);
+    }
+    const char *at = strstr(reply->str, name);
+    double n_calls = at ? atof(at + strlen(name)) : 0;
+    freeReplyObject(reply);
+    redisFree(redis);
+    return n_calls;
+}
+
+static double contend_read_meter(const char *meter)
+{
+    return meter[0] == '/' ? contend_script_calls(meter) : contend_processor_us(atoi(meter));
 }
 
 static void contend_report(struct board *board, const struct run *run, int64_t start_us,
@@ -484,7 +506,7 @@ static int contend(const struct run *run)
     struct board *board =
         mmap(NULL, sizeof(*board), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     pid_t pids[CONTEND_CLIENTS_MAX];
-    double processor_us[CONTEND_PIDS_MAX];
+    double costs[CONTEND_METERS_MAX];
     int64_t start_us, end_us, grants, handovers;
     bool all_ran;
     if (board == MAP_FAILED) {
@@ -492,9 +514,9 @@ static int contend(const struct run *run)
     }
     atomic_store(&board->last_holder, -1);
     close(contend_start(board, run, pids));
-    (void)poll(NULL, 0, CONTEND_RUN_IN_MS);
-    for (int i = 0; i < run->n_processors; i++) {
-        processor_us[i] = -contend_processor_us(run->processors[i]);
+    (void)poll(NULL, 0, CONTEND_RUN_IN_MS + run->n_paths);
+    for (int i = 0; i < run->n_meters; i++) {
+        costs[i] = -contend_read_meter(run->meters[i]);
     }
     grants = -atomic_load(&board->grants);
     handovers = -atomic_load(&board->handovers);
@@ -504,13 +526,13 @@ static int contend(const struct run *run)
     end_us = contend_now_us();
     grants += atomic_load(&board->grants);
     handovers += atomic_load(&board->handovers);
-    for (int i = 0; i < run->n_processors; i++) {
-        processor_us[i] += contend_processor_us(run->processors[i]);
+    for (int i = 0; i < run->n_meters; i++) {
+        costs[i] += contend_read_meter(run->meters[i]);
     }
     all_ran = contend_stop(pids, run->n_clients);
     contend_report(board, run, start_us, end_us, grants, handovers);
-    for (int i = 0; i < run->n_processors; i++) {
-        printf(" %.2f", processor_us[i] / (double)(grants > 0 ? grants : 1));
+    for (int i = 0; i < run->n_meters; i++) {
+        printf(" %.2f", costs[i] / (double)(grants > 0 ? grants : 1));
     }
     putchar('\n');
     return all_ran && grants > 0 ? 0 : 1;
@@ -532,21 +554,18 @@ static enum manner contend_manner(const char *name)
 int main(int argc, char **argv)
 {
     struct run run = {0};
-    if (argc >= 6 && argc <= 6 + CONTEND_PIDS_MAX) {
+    if (argc >= 6 && argc <= 6 + CONTEND_METERS_MAX) {
         run.manner = contend_manner(argv[1]);
         run.own_keys = strcmp(argv[2], "own") == 0;
         run.n_clients = atoi(argv[4]);
         run.for_ms = atoi(argv[5]);
+        run.meters = argv + 6;
+        run.n_meters = argc - 6;
     }
     if (run.manner == 0 || run.n_clients < 1 || run.n_clients > CONTEND_CLIENTS_MAX) {
-        fprintf(stderr, "usage: contend MANNER one|own SOCKET[,SOCKET...] CLIENTS MS [PID...]\n"
+        fprintf(stderr, "usage: contend MANNER one|own SOCKET[,SOCKET...] CLIENTS MS [METER...]\n"
                         "       MANNER: awaited, paired, notified, direct or piped\n");
         return 64;
-    }
-    for (int i = 6; i < argc; i++) {
-        if (clock_getcpuclockid(atoi(argv[i]), &run.processors[run.n_processors++]) != 0) {
-            contend_fail(argv[i]);
-        }
     }
     contend_find(&run, argv[3]);
     return contend(&run);

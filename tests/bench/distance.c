@@ -21,7 +21,11 @@
 #include <unistd.h>
 #include <utlist.h>
 
-enum { DISTANCE_ENDS_MAX = 2 * 4096, DISTANCE_PIECE_MAX = 1 << 16 };
+enum {
+    DISTANCE_ENDS_MAX = 2 * 4096,
+    DISTANCE_PIECE_MAX = 1 << 16,
+    DISTANCE_AWAKE_NS = 80000, /* a sleeping process may wake up so much too late */
+};
 
 /* Data on its way. Its length 0: the end of the connection. */
 struct piece {
@@ -101,10 +105,10 @@ static void distance_deliver(struct piece *piece)
     free(piece);
 }
 
-/* Waits for data, or until the next piece is due. */
+/* Waits for data, or until shortly before the next piece is due. From then on the loop spins. */
 static void distance_wait(void)
 {
-    int64_t left_ns = pieces != NULL ? pieces->due_ns - distance_now_ns() : 0;
+    int64_t left_ns = pieces != NULL ? pieces->due_ns - DISTANCE_AWAKE_NS - distance_now_ns() : 0;
     struct timespec left = {.tv_sec = left_ns / 1000000000, .tv_nsec = left_ns % 1000000000};
     if ((pieces == NULL || left_ns > 0) &&
         ppoll(ends, n_ends, pieces != NULL ? &left : NULL, NULL) < 0) {

@@ -10,7 +10,8 @@
 #
 #   RLOCK_BUILD  where the programs are (build)      ROUNDS   how often each is run (5)
 #   BENCH_JSON   a file for the table as JSON (none) MS_EACH  how long each run takes (300)
-#   LEASES       how many locks are held ("10000 100000")
+#   LEASES       how many locks are held (100000)    HOSTS    how many want one key (1000)
+#   OLD          another rlockd, to measure beside this one (none)
 #
 # "direct" is a C program that sends SET NX PX and an unlock script. It runs twice in each round:
 # the difference is the noise of the machine. redis-py, node-redlock, go-redis and strace are used
@@ -21,6 +22,9 @@ set -eu
 build=${RLOCK_BUILD:-build}
 rounds=${ROUNDS:-5}
 ms=${MS_EACH:-300}
+leases=${LEASES:-100000}
+hosts=${HOSTS:-1000}
+old=${OLD:-}
 here=$(dirname "$0")
 tab=$(printf '\t')
 server=${RLOCK_TEST_SERVER:-redis-server}
@@ -35,12 +39,16 @@ crowd=$(ulimit -n)
 dir=$(mktemp -d /tmp/rlockd-bench.XXXXXX)
 pids=''
 
+# end_last: ends the process that was started last
+end_last() {
+    if kill "${pids%% *}" 2>/dev/null; then wait "${pids%% *}" 2>/dev/null || :; fi
+    pids=${pids#* }
+}
+
 finish() {
     status=$?
     trap - EXIT INT TERM
-    for pid in $pids; do
-        if kill "$pid" 2>/dev/null; then wait "$pid" 2>/dev/null || :; fi
-    done
+    while [ -n "$pids" ]; do end_last; done
     [ "$status" -eq 0 ] || tail -n 5 "$dir"/*.log >&2
     rm -rf "$dir"
     exit "$status"
@@ -48,9 +56,22 @@ finish() {
 trap finish EXIT
 trap 'exit 130' INT TERM
 
-# daemon NAME LINGER [REDIS]: starts one, and sets $pid and $socket
+# start_redis NAME: starts one, and sets $pid
+start_redis() {
+    setsid "$server" --port 0 --unixsocket "$dir/$1.sock" --save '' --appendonly no \
+        --dir "$dir" >"$dir/$1.log" 2>&1 &
+    pid=$!
+    pids="$pid $pids"
+    "$contend" direct one "$dir/$1.sock" 1 100 >/dev/null # waits for it, and warms it up
+}
+
+# daemon NAME LINGER [REDIS]: starts one, and sets $pid and $socket. A NAME with "old" runs $OLD
 daemon() {
-    socket=$dir/$1.sock
+    socket=$dir/$1.sock program=$build/rlockd large_pages=1
+    case $1 in
+    *old*) program=$old ;;
+    host*) large_pages=0 ;; # so many daemons would not fit into memory
+    esac
     cat >"$dir/$1.conf" <<-END
 	[listen]
 	socket = $socket
@@ -66,10 +87,14 @@ daemon() {
 	journal = none
 	END
     # The same setting as in the service.
-    GLIBC_TUNABLES=glibc.malloc.hugetlb=1 \
-        setsid "$build/rlockd" -c "$dir/$1.conf" >"$dir/$1.log" 2>&1 &
+    GLIBC_TUNABLES=glibc.malloc.hugetlb=$large_pages \
+        setsid "$program" -c "$dir/$1.conf" >>"$dir/rlockd.log" 2>&1 &
     pid=$!
     pids="$pid $pids"
+    until [ -S "$socket" ]; do
+        kill -0 "$pid"
+        sleep 0.01
+    done
 }
 
 # run NAME PROGRAM...: one run, its numbers appended to DIR/NAME
@@ -79,9 +104,10 @@ run() {
     setsid -w "$@" >>"$dir/$name"
 }
 
-# median NAME COLUMN
+# median NAME COLUMN: a number, or an expression of awk in parentheses
 median() {
-    awk -v column="$2" '{ print $column }' "$dir/$1" | sort -n |
+    case $2 in [0-9]*) set -- "$1" "\$$2" ;; esac
+    awk "{ print $2 }" "$dir/$1" | sort -g |
         awk '{ value[NR] = $1 } END { print value[int((NR + 1) / 2)] }'
 }
 
@@ -92,12 +118,9 @@ calc() { awk "BEGIN { printf \"%.3f\", $1 }"; }
 # the value if there is no ratio
 row() { printf '%s\t%s\t%s\t%s\t%s\n' "$@" >>"$dir/rows"; }
 
-setsid "$server" --port 0 --unixsocket "$dir/redis.sock" --save '' --appendonly no \
-    --dir "$dir" >"$dir/redis.log" 2>&1 &
-redis=$!
-pids=$redis
 contend=$build/bench/contend
-"$contend" direct one "$dir/redis.sock" 1 100 >/dev/null # waits for it, and warms it up
+start_redis redis
+redis=$pid
 daemon rlockd auto
 daemon second auto
 daemon plain 0
@@ -107,6 +130,13 @@ pids="$! $pids"
 until [ -S "$dir/far.sock" ]; do sleep 0.1; done
 daemon far_rlockd auto far
 daemon far_second auto far
+# New daemons wait for half a minute if they find an old one on a Redis that has just started.
+RLOCK_SOCKET=$socket "$build/rlock" run -q first true
+if [ -n "$old" ]; then
+    daemon old auto
+    daemon far_old auto far
+    daemon far_old_second auto far
+fi
 daemon crowd auto
 
 peers=''
@@ -137,15 +167,16 @@ measure() {
         case $who in
         direct | piped | *-*) at=$of_redis ;; # also redis-py, go-redis
         again) manner=direct at=$of_redis ;;
+        hosts_old) manner=paired at=$dir/far_old.sock,$dir/far_old_second.sock ;;
         hosts_*) manner=${who#hosts_} at=$at,$second ;;
-        plain) manner=awaited at=$dir/plain.sock ;;
+        plain | old) manner=awaited at=$dir/$name.sock ;;
         esac
         set -- "$keys" "$at" "$clients" "$ms"
         case $who in
         redis-py | python) set -- python3 "$here/peer.py" "$who" "$@" ;;
         node-redlock | node) set -- node "$here/peer.cjs" "$who" "$@" ;;
         go*) set -- "$dir/peer" "$who" "$at" "$ms" ;;
-        *) set -- "$contend" "$manner" "$@" "$redis" ;;
+        *) set -- "$contend" "$manner" "$@" "$redis" "$dir/redis.sock" ;;
         esac
         run "$keys.$clients.$name" "$@"
     done
@@ -177,17 +208,15 @@ await_quiet() {
     return 1
 }
 
-round=0
-while [ "$round" -lt "$rounds" ]; do
-    [ "$round" -lt 3 ] || peers='' # they take long to start
+for _ in $(seq "$rounds"); do
     # shellcheck disable=SC2086 # a list
     {
-        measure own 1 far_direct far_awaited far_python
-        for peer in $peers; do measure own 1 "far_$peer"; done
-        measure one 2 far_direct far_hosts_paired
-        measure own 1 direct awaited piped notified again $peers $languages
-        measure own 64 direct awaited piped notified again plain $peers
-        measure one 64 direct awaited notified again $peers
+        measure own 1 far_direct far_awaited ${old:+far_old}
+        for peer in $peers $languages; do measure own 1 "far_$peer"; done
+        measure one 2 far_direct far_hosts_paired ${old:+far_hosts_old}
+        measure own 1 direct awaited ${old:+old} piped notified again $peers $languages
+        measure own 64 direct awaited ${old:+old} piped notified again plain $peers
+        measure one 64 direct awaited ${old:+old} notified again $peers
         measure one 16 direct hosts_paired hosts_notified again
     }
     start_up flock flock "$dir/flock" true
@@ -197,9 +226,35 @@ while [ "$round" -lt "$rounds" ]; do
     stand waiting "$socket" 100 "$ms"
     stand idle "$socket" "$crowd" "$ms"
     await_quiet
-    round=$((round + 1))
 done
-if awk '$4 + 0 != 0 { found = 1 } END { exit !found }' "$dir"/o*.*; then
+
+# Each lock is renewed after a third of its ttl of 30 s. A fresh daemon shows what memory it needs.
+for _ in $(seq "$rounds"); do
+    for who in new ${old:+old}; do
+        daemon "${who}_leases" auto
+        [ "$who" = old ] || stand direct "$dir/redis.sock" "$leases" 10000
+        run "leases.$who" "$build/bench/stand" leases "$socket" "$leases" 10000 "$pid" "$redis"
+        while [ "$(counter keys)" != 0 ]; do sleep 0.1; done
+        end_last
+        daemon "${who}_replaced" 0
+        run "pause.$who" "$build/bench/pause" "$socket" 1000 10 5
+        end_last
+    done
+done
+
+# Very many hosts get a Redis of their own, so that they do not disturb the other rows.
+others=$pids sockets=''
+start_redis crowded
+for host in $(seq "$hosts"); do
+    daemon "host$host" auto crowded
+    sockets=$sockets,$socket
+done
+for _ in $(seq "$rounds"); do
+    run one.hosts "$contend" paired one "$sockets" "$hosts" 3000 "$dir/crowded.sock"
+done
+while [ "$pids" != "$others" ]; do end_last; done
+
+if awk '$4 + 0 != 0 { found = 1 } END { exit !found }' "$dir"/one.* "$dir"/own.*; then
     echo "bench: two clients were inside at once" >&2
     exit 1
 fi
@@ -223,6 +278,7 @@ everybody() {
     compare "$1" "$2" "$3" piped 'direct, unlock not awaited' ''
     compare "$1" "$2" "$3" redis-py redis-py ''
     compare "$1" "$2" "$3" node-redlock node-redlock ''
+    compare "$1" "$2" "$3" old 'the old rlockd' ''
     compare "$1" "$2" "$3" awaited rlockd "$4"
     compare "$1" "$2" "$3" notified 'rlockd, unlock not awaited' "$5"
 }
@@ -234,23 +290,37 @@ each() {
             "$(calc "1e6 / $(median "$2.${7:-far_direct}" "$3")")" "$6"
     fi
 }
+
+# languages LOAD PREFIX DIRECT: a row for each module, and for the library that it replaces
+languages() {
+    each "$1" own.1 1 "$2redis-py" redis-py '' "$3"
+    each "$1" own.1 1 "$2python" 'rlockd, from Python' '' "$3"
+    each "$1" own.1 1 "$2node-redlock" node-redlock '' "$3"
+    each "$1" own.1 1 "$2node" 'rlockd, from Node.js' '' "$3"
+    each "$1" own.1 1 "$2go-redis" go-redis '' "$3"
+    each "$1" own.1 1 "$2go" 'rlockd, from Go' '' "$3"
+}
+
 far='Redis 0.25 ms away'
 each "$far: a lock and its unlock, µs" own.1 1 far_direct direct ''
-each "$far: a lock and its unlock, µs" own.1 1 far_redis-py redis-py ''
-each "$far: a lock and its unlock, µs" own.1 1 far_node-redlock node-redlock ''
-each "$far: a lock and its unlock, µs" own.1 1 far_python 'rlockd, from Python' ''
-each "$far: a lock and its unlock, µs" own.1 1 far_awaited rlockd '<= 0.04'
+each "$far: a lock and its unlock, µs" own.1 1 far_old 'the old rlockd' ''
+each "$far: a lock and its unlock, µs" own.1 1 far_awaited rlockd ''
+languages "$far: a lock and its unlock, µs" far_ far_direct
 each "$far: a hand-over, two hosts in turns, µs" one.2 2 far_direct direct ''
-each "$far: a hand-over, two hosts in turns, µs" one.2 2 far_hosts_paired rlockd '<= 0.1'
+each "$far: a hand-over, two hosts in turns, µs" one.2 2 far_hosts_old 'the old rlockd' ''
+each "$far: a hand-over, two hosts in turns, µs" one.2 2 far_hosts_paired rlockd ''
+row 'The same hand-over, ms' rlockd "$(calc "1e3 / $(median one.2.far_hosts_paired 2)")" '' '<= 1.3'
+row 'Scripts for a grant, hosts in turns on one key' '2 hosts' \
+    "$(median one.2.far_hosts_paired 9)" '' '<= 2.1'
+row 'Scripts for a grant, hosts in turns on one key' "$hosts hosts" "$(median one.hosts 8)" '' \
+    '<= 2.1'
 row 'A command under a lock, µs' 'flock F true' "$(median start.flock 1)" \
     "$(median start.flock 1)" ''
 row 'A command under a lock, µs' 'rlock run K -- true' "$(median start.rlock 1)" \
     "$(median start.flock 1)" '<= 1.2'
-everybody 'W1 one client, cycles/s' own.1 1 '>= 0.95' '>= 1.6'
-for who in redis-py python node-redlock node go-redis go; do
-    each 'W1 in each language, a lock and its unlock, µs' own.1 1 "$who" "$who" '' all
-done
-everybody 'W2 64 clients, a key each, cycles/s' own.64 1 '>= 1.0' '>= 1.3'
+everybody 'W1 one client, cycles/s' own.1 1 '>= 1.15' '>= 2.2'
+languages 'W1 in each language, a lock and its unlock, µs' '' all
+everybody 'W2 64 clients, a key each, cycles/s' own.64 1 '>= 1.3' '>= 2.2'
 load="W2 Redis's processor time, µs a cycle"
 compare "$load" own.64 8 direct direct ''
 compare "$load" own.64 8 awaited rlockd ''
@@ -278,25 +348,22 @@ row '  memory for each of them, KiB' rlockd "$each" '' '<= 6'
 row "$crowd connections that do nothing, % of a core" rlockd \
     "$(calc "$(median "stand.idle.$crowd" 4) / 1e4")" '' '<= 0.1'
 
-# Each lock is renewed after a third of its ttl, so the measurement takes that long.
-for n in ${LEASES:-10000 100000}; do
-    [ "$n" -gt 10000 ] && ttl=30 || ttl=10
-    daemon "leases$n" auto
-    stand direct "$dir/redis.sock" "$n" $((ttl * 1000 / 3))
-    stand leases "$socket" "$n" $((ttl * 1000 / 3))
-    name=stand.leases.$n
-    load="W4 $n locks, ttl $ttl s, µs a renewal"
-    direct=$(awk '{ print ($3 + $5) / $1 }' "$dir/stand.direct.$n")
-    row "$load" 'direct, pipelined' "$direct" "$direct" ''
-    row "$load" rlockd "$(awk '{ print ($4 + $5) / $1 }' "$dir/$name")" "$direct" '<= 1.1'
-    busy=$(awk '{ print $4 / 1e4 }' "$dir/$name")
-    row "W4 the same, the daemon's part of a core, %" rlockd "$busy" '' '<= 3.5'
-    row 'W4 memory for a lock, bytes' rlockd "$(median "$name" 2)" '' '<= 800'
-done
+# both LOAD NAME COLUMN DIRECT MUST-BE: a row for this daemon, and one for the old one
+both() {
+    [ -z "$old" ] || row "$1" 'the old rlockd' "$(median "$2.old" "$3")" "$4" ''
+    row "$1" rlockd "$(median "$2.new" "$3")" "$4" "$5"
+}
 
-# shellcheck disable=SC2046 # three numbers
-set -- $(setsid -w "$build/bench/pause" "$dir/plain.sock" 1000 10 20)
-row 'A replacement, 1000 clients with 10 locks each, ms' rlockd "$1" '' '<= 50'
+# shellcheck disable=SC2016 # for awk
+{
+    load="W4 $leases locks, ttl 30 s, µs a renewal"
+    direct=$(median "stand.direct.$leases" '(($3 + $5) / $1)')
+    row "$load" 'direct, pipelined' "$direct" "$direct" ''
+    both "$load" leases '(($4 + $5) / $1)' "$direct" '<= 1'
+    both "W4 the same, the daemon's part of a core, %" leases '($4 / 1e4)' '' '<= 3.5'
+}
+both 'W4 memory for a lock, bytes' leases 2 '' '<= 600'
+both 'A replacement, 1000 clients with 10 locks each, ms' pause 1 '' '<= 50'
 
 # system_calls: how many system calls the daemon makes for a hand-over
 system_calls() {

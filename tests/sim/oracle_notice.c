@@ -7,6 +7,8 @@
  */
 
 #include "daemon/core/trace.h"
+#include "daemon/redis/lease_values.h"
+#include "daemon/redis/store.h"
 #include "tests/sim/oracle_state.h"
 
 #include <inttypes.h>
@@ -35,6 +37,19 @@ static bool oracle_is_wanted(const struct oracle *oracle, const struct host *hos
     return false;
 }
 
+/* Whether this is an earlier lease of the host, which came back with older data of Redis. Its
+ * daemon has forgotten the value, so the lease stays until it expires. */
+static bool oracle_has_come_back(const struct host *host, const struct model_entry *entry)
+{
+    const struct model_data *restored = &host->world->server->restored;
+    bool is_old = false;
+    for (size_t i = 0; i < restored->n_entries; i++) {
+        is_old |= strstr(restored->entries[i].value, entry->value) != NULL;
+    }
+    return is_old &&
+           lease_values_find_uuid(store_values(host->store), entry->value, entry->value_len) == 0;
+}
+
 void oracle_judge_release(struct oracle *oracle, const struct ask *unlock)
 {
     const struct host *host = unlock->host;
@@ -61,7 +76,7 @@ void oracle_judge_release(struct oracle *oracle, const struct ask *unlock)
     const struct plan *plan = &oracle->world->plan;
     bool may_offer = plan_has_kinds(plan) || plan_is_forgetful(plan) || plan->n_masters > 1;
     bool is_offer = entry != NULL && may_offer && entry->expire_at_ms <= wall_ms + OFFER_MS;
-    if (entry != NULL && !is_offer) {
+    if (entry != NULL && !is_offer && !oracle_has_come_back(host, entry)) {
         world_judge(oracle->world,
                     "release: host %d says that %s is unlocked, but Redis still has it", host->idx,
                     client_key_name(unlock->key));

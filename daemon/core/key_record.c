@@ -141,6 +141,7 @@ static const struct record_field lease_fields[] = {
     LEASE(handoff.others_wait),
     LEASE(command.at_once),
     LEASE(fences.is_old),
+    LEASE(fences.is_before_doubt),
 };
 
 static const struct record_field pending_reply_fields[] = {

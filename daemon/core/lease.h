@@ -121,6 +121,7 @@ struct lease {
         /* permits came after it: other hosts may have had later fences. A claim for several permits
          * excludes their holders, and needs a new block */
         bool is_old;
+        bool is_before_doubt; /* Redis may have forgotten the lease since the block came */
     } fences;
 
     /* Passing the key on to other hosts, see handoff.h. */

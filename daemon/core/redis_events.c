@@ -73,10 +73,10 @@ static void redis_events_reroute(struct broker *broker, struct key *key)
     }
     key_leave_queue(key);
     if (key->lease != NULL) {
-        reclaim_has_set(key->lease);
+        reclaim_move(broker, key->lease, route);
     }
-    DL_FOREACH (key->releasing, lease) { /* the key may rest */
-        reclaim_has_set(lease);
+    DL_FOREACH (key->releasing, lease) {
+        reclaim_move(broker, lease, route);
     }
     key->route = route;
     key_touch(broker, key);

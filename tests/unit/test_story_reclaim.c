@@ -107,6 +107,21 @@ START_TEST(test_a_held_lease_is_passed_on_during_a_doubt)
 }
 END_TEST
 
+/* After two faults at once, another host may have had the key, with a later fence. */
+START_TEST(test_a_lease_needs_new_fences_after_a_doubt)
+{
+    hold(1, "a");
+    story_claim(story, 2, 2, "a", CLAIM());
+    story_forget(story);
+    story_answer(story, 2, ANSWER_OURS);
+    story_all_set(story);
+    story_unlock(story, 1, 0, "a", 0);
+    story_skip(story);
+    story_answer(story, 3, ANSWER_OURS);
+    story_expect(story, "[   0] 2:2 granted a fence 164 until 988\n");
+}
+END_TEST
+
 START_TEST(test_no_more_permits_are_asked_for_during_a_doubt)
 {
     story_claim(story, 1, 1, "a", CLAIM(.limit = 3));
@@ -121,7 +136,7 @@ START_TEST(test_no_more_permits_are_asked_for_during_a_doubt)
     story_claim(story, 3, 3, "a", CLAIM(.limit = 3));
     story_expect(story, "");
     story_all_set(story);
-    story_expect(story, "[   0] renew a #3 limit 3 permits 2\n");
+    story_expect(story, "[   0] renew a #3 fences 64 limit 3 permits 2\n");
 }
 END_TEST
 
@@ -363,6 +378,7 @@ Suite *test_story_reclaim_suite(void)
     tcase_add_test(tcase, test_locks_are_tried_after_a_long_doubt);
     tcase_add_test(tcase, test_a_try_says_what_it_has_waited_for);
     tcase_add_test(tcase, test_a_held_lease_is_passed_on_during_a_doubt);
+    tcase_add_test(tcase, test_a_lease_needs_new_fences_after_a_doubt);
     tcase_add_test(tcase, test_no_more_permits_are_asked_for_during_a_doubt);
     tcase_add_test(tcase, test_a_lease_that_is_gone_is_lost_only_without_a_doubt);
     tcase_add_test(tcase, test_a_refresh_does_not_hurry_a_lease_that_redis_refuses);

@@ -113,6 +113,21 @@ START_TEST(a_key_follows_its_command)
 }
 END_TEST
 
+/* The old master has not found the lease, and cannot be asked why. The new one decides. */
+START_TEST(a_lease_in_question_changes_sides)
+{
+    story_claim(story, 1, 1, "x", CLAIM());
+    story_answer(story, 1, ANSWER_OURS);
+    story_until(story, 300);
+    story_link_2(story, LINK_CONNECTING, NULL);
+    story_answer(story, 2, ANSWER_GONE);
+    story_skip(story);
+    story_routes(story, "");
+    story_expect(story, "[ 300] 1 lost x fence 100 (deleted)\n"
+                        "[ 300] forget value 1\n");
+}
+END_TEST
+
 Suite *test_story_routes_suite(void)
 {
     Suite *suite = suite_create("story_routes");
@@ -123,6 +138,7 @@ Suite *test_story_routes_suite(void)
     tcase_add_test(tcase, a_key_changes_sides);
     tcase_add_test(tcase, a_key_that_is_waited_for_changes_sides);
     tcase_add_test(tcase, a_key_follows_its_command);
+    tcase_add_test(tcase, a_lease_in_question_changes_sides);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -58,18 +58,27 @@ ask_oracle() {
         sed -n 's/^seed \([0-9]*\): \(.*\)/\1 \2/p' | head -n 1
 }
 
-# Whether a test of a suite fails on the mutant, or hangs. If the suite fails and no test does, the
-# fault is elsewhere.
+# The first test that has failed, by the log that Check writes after each one.
+first_failure() {
+    sed -n 's/^[^ ]*:[FE]:[^:]*:\([^:]*\):.*/\1/p' "$tree/tests.log" | head -n 1
+}
+
+# Whether a test of a suite fails on the mutant, or hangs; the suite is ended then. If the suite
+# fails and no test does, the fault is elsewhere.
 ask_suite() {
     make_it "$1" all && make_it "$1" runner || return 1
     status=0
+    : >"$tree/tests.log"
     (cd "$tree" && CK_DEFAULT_TIMEOUT=30 RLOCK_BUILD=build RLOCK_TEST_ROUNDS=300 \
-        timeout 300 build/runner "$2") >"$tree/suite.log" 2>&1 || status=$?
+        CK_LOG_FILE_NAME=tests.log exec timeout 300 build/runner "$2") >"$tree/suite.log" 2>&1 &
+    while kill -0 $! 2>/dev/null && [ -z "$(first_failure)" ]; do sleep 0.1; done
+    kill $! 2>/dev/null || true
+    wait $! 2>/dev/null || status=$?
     if [ "$status" -eq 0 ]; then
         found="- SURVIVES $2"
         return 1
     fi
-    found=$(sed -n 's/.*:[FE]:[^:]*:\([^:]*\):.*/\1/p' "$tree/suite.log" | head -n 1)
+    found=$(first_failure)
     [ "$status" -ne 124 ] || found='one test after another hangs'
     if [ -z "$found" ]; then
         found="- $2 DOES NOT RUN"

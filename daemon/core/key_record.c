@@ -142,6 +142,7 @@ static const struct record_field lease_fields[] = {
     LEASE(command.at_once),
     LEASE(fences.is_old),
     LEASE(fences.is_before_doubt),
+    LEASE(fences.is_outdated),
 };
 
 static const struct record_field pending_reply_fields[] = {

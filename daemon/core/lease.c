@@ -69,7 +69,9 @@ int32_t lease_fences_wanted(const struct lease *lease)
 
 void lease_take_fences(struct lease *lease, int64_t first, int64_t count)
 {
-    lease->fences.is_before_doubt &= count <= 0;
+    if (count > 0) {
+        lease->fences.is_before_doubt = lease->fences.is_outdated = false;
+    }
     /* Answers may arrive in another order than their commands. Grants may already have fences from
      * the later block, and fences must only grow. */
     if (count <= 0 || first < lease->fences.end) {

@@ -121,7 +121,10 @@ struct lease {
         /* permits came after it: other hosts may have had later fences. A claim for several permits
          * excludes their holders, and needs a new block */
         bool is_old;
-        bool is_before_doubt; /* Redis may have forgotten the lease since the block came */
+        /* a doubt has begun since the block came. After two faults at once, another host may have
+         * had the key, with a later fence */
+        bool is_before_doubt;
+        bool is_outdated; /* that doubt is over: the next grant needs a new block */
     } fences;
 
     /* Passing the key on to other hosts, see handoff.h. */

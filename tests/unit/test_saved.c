@@ -102,7 +102,7 @@ static const struct lease lease_values = {
     /* again_at_ms */ 12, NULL, NULL,
     /* times */ {1, 2, 3, 4, 5, 6, 7},
     /* granted_until_ms */ 13,
-    /* fences */ {1, 2, 3, true, true},
+    /* fences */ {1, 2, 3, true, true, true},
     /* handoff */ {1, 2, 3, true, true, true},
     /* linger */ {true, 1}, NULL, NULL,
 };

@@ -24,6 +24,8 @@
 /* leases that are being given back, in the journal; others run out */
 enum { KEY_RECORD_RELEASING_MAX = 3 };
 
+#define KEY_RECORD_NO_SESSION UINT64_MAX /* an id that no client ever gets */
+
 #define KEY(member) RECORD_FIELD(struct key_record, member)
 #define CLAIM(member) RECORD_FIELD(struct claim_record, claim.member)
 #define TERMS(member) RECORD_FIELD(struct claim_record, terms.member)
@@ -401,6 +403,26 @@ static void key_record_give_back(struct broker *broker, struct lease *lease,
     traffic->release.believed_until_ms = believed_until_ms;
 }
 
+/* Holders without a session shared the lease with those that go on. They may believe in it until
+ * its present end. So long, one revoked grant keeps the lease and their permits taken. */
+static void key_record_keep_others(struct broker *broker, struct key *key)
+{
+    struct lease *lease = key->lease;
+    const struct claim *last = key->grants->prev;
+    struct ev_claim asked = {.terms = {.ttl_ms = lease->ttl_ms, .limit = lease->limit}};
+    asked.terms.permits = lease->limit > 0 ? lease->n_permits - key->n_in_use : 0;
+    struct session_claims *nobody = key_record_get_session(broker, KEY_RECORD_NO_SESSION);
+    struct claim *grant = claim_new(nobody, key, key->user, &asked, last->id, last->asked_at_ms);
+    grant->is_durable = false;
+    grant->state = CLAIM_REVOKED;
+    grant->ending = ENDING_TTL;
+    grant->granted_at_ms = last->granted_at_ms;
+    grant->ttl_until_ms = lease->times.valid_until_ms;
+    grant->fence = last->fence + 1;
+    lease->fences.next = lease->fences.end = timing_max(lease->fences.end, grant->fence + 1);
+    key_record_place_claim(broker, grant, DEADLINE_NEVER);
+}
+
 static void key_record_take(struct broker *broker, bool is_whole, struct record_input *in)
 {
     size_t name_len;
@@ -423,6 +445,8 @@ static void key_record_take(struct broker *broker, bool is_whole, struct record_
     key->is_in_journal = true;
     if (!in->is_bad && key->lease != NULL && key->grants == NULL) {
         key_record_give_back(broker, key->lease, has_others ? key->lease->times.valid_until_ms : 0);
+    } else if (!in->is_bad && key->lease != NULL && has_others) {
+        key_record_keep_others(broker, key);
     }
     if (!in->is_bad && key->acquiring != NULL) {
         key_record_give_back(broker, key->acquiring, 0);

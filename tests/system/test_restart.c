@@ -47,6 +47,29 @@ static struct rlock_client *restart_client(void)
     return client;
 }
 
+/* A holder without a session may not have noticed the crash yet, so its permit is not free. */
+START_TEST(test_permit_without_a_session_stays_taken)
+{
+    struct rlock_client *client = restart_client();
+    struct rlock_options options = {.wait_ms = RLOCK_DEFAULT, .limit = 2};
+    struct rlock *lock = NULL;
+    client_call(scene_client(), "lock", "{'key':'k','limit':2}");
+    ck_assert_int_eq(rlock_lock(client, "k", &options, RESTART_MS, &lock), 0);
+    restart(SIGKILL);
+    struct client *next = scene_client();
+    AWAIT(client_stat(next, "redis_up") == 1);
+    client_expect_error(next, client_ask(next, "try_lock", "{'key':'k','limit':2}"), 1, "held");
+    const json_t *shown = client_call(next, "inspect", "{'key':'k'}");
+    ck_assert_uint_eq(json_array_size(json_object_get(shown, "holders")), 1);
+    ck_assert_int_eq(rlock_unlock(lock, RESTART_MS), 0);
+    client_call(next, "replace", "{}");
+    client_call(next, "list", "{}");
+    client_expect_error(next, client_ask(next, "try_lock", "{'key':'k'}"), 1, "held");
+    client_call(next, "lock", "{'key':'k','limit':2}");
+    rlock_close(client);
+}
+END_TEST
+
 START_TEST(test_locks_outlive_the_daemon)
 {
     struct rlock_client *first = restart_client(), *second = restart_client();
@@ -136,6 +159,7 @@ Suite *test_restart_suite(void)
 {
     Suite *suite = suite_create("restart");
     TCase *tcase = scene_case(suite, "restart", restart_open);
+    tcase_add_test(tcase, test_permit_without_a_session_stays_taken);
     tcase_add_loop_test(tcase, test_locks_outlive_the_daemon, 0, 2);
     tcase_add_loop_test(tcase, test_run_goes_on, 0, 2);
     tcase_add_loop_test(tcase, test_nothing_is_lost_under_load, 0, 2);

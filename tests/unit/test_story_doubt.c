@@ -160,6 +160,24 @@ START_TEST(a_lease_without_holder_is_given_back_by_the_next_run)
 }
 END_TEST
 
+/* Of two readers only one has a session. The other may believe in the lease until its known end. */
+START_TEST(a_reader_without_session_keeps_its_place_in_the_next_run)
+{
+    story_lasts(story, 1);
+    story_claim(story, 1, 1, "a", CLAIM(.limit = FOREVER));
+    story_claim(story, 2, 2, "a", CLAIM(.limit = FOREVER));
+    story_answer(story, 1, ANSWER_OURS);
+    story_restart(story, "a");
+    story_until(story, 100);
+    story_link(story, LINK_UP, NULL);
+    story_answer(story, 1, ANSWER_OURS);
+    story_unlock(story, 1, 3, "a", 0);
+    story_skip(story);
+    story_until(story, 1000);
+    story_expect(story, "[ 988] release a #2 value 1 shared\n");
+}
+END_TEST
+
 /* A request for several keys had got one of them. Its client was told nothing, so that key is given
  * back at once. */
 START_TEST(a_key_of_a_waiting_request_is_given_back_at_once_by_the_next_run)
@@ -452,6 +470,7 @@ Suite *test_story_doubt_suite(void)
     tcase_add_test(tcase, a_lease_is_taken_over_once);
     tcase_add_test(tcase, a_recall_outlives_the_daemon);
     tcase_add_test(tcase, a_lease_without_holder_is_given_back_by_the_next_run);
+    tcase_add_test(tcase, a_reader_without_session_keeps_its_place_in_the_next_run);
     tcase_add_test(tcase, a_key_of_a_waiting_request_is_given_back_at_once_by_the_next_run);
     tcase_add_test(tcase, what_may_have_been_shortened_is_renewed_in_time);
     tcase_add_test(tcase, nobody_is_granted_what_may_be_shortened);

@@ -59,6 +59,7 @@ void oracle_begin(struct oracle *oracle, struct world *world)
     memset(oracle->ends, 0, sizeof(oracle->ends));
     memset(oracle->moved_until_us, 0, sizeof(oracle->moved_until_us));
     memset(oracle->unmet_until_us, 0, sizeof(oracle->unmet_until_us));
+    memset(oracle->flushed_until_us, 0, sizeof(oracle->flushed_until_us));
     oracle_turns_begin(oracle);
 }
 
@@ -145,6 +146,14 @@ int64_t oracle_bound_us(const struct oracle *oracle)
 void oracle_excuse(struct oracle *oracle)
 {
     oracle->excused_until_us = oracle->world->now_us + oracle_bound_us(oracle);
+}
+
+void oracle_cluster_flushed(struct oracle *oracle)
+{
+    oracle_excuse(oracle);
+    for (int key = 0; key < CLIENT_KEYS_MAX; key++) {
+        oracle->flushed_until_us[key] = oracle->rests_until_us[key] + oracle_bound_us(oracle);
+    }
 }
 
 static bool oracle_begins(const struct model_entry *entry, const char *name)
@@ -258,6 +267,7 @@ bool oracle_may_be_forgotten(const struct oracle *oracle, const struct host *hos
 {
     const struct plan *plan = &oracle->world->plan;
     return oracle_is_excused(oracle) || oracle_has_moved(oracle, key) ||
+           oracle->flushed_until_us[key] > oracle->world->now_us ||
            oracle->unmet_until_us[host->idx] > oracle->world->now_us ||
            (plan->trouble != TROUBLE_NONE && (!plan_is_forgetful(plan) || plan->has_stranger));
 }

@@ -202,6 +202,10 @@ void oracle_forgot(struct oracle *oracle)
         oracle_note_moved(oracle, key);
     }
     memset(oracle->ends, 0, sizeof(oracle->ends)); /* a lease that is set again may end earlier */
+    /* Two holders that already have an excuse both set their leases again. */
+    for (size_t i = 0; i < oracle->n_overlaps; i++) {
+        oracle->overlaps[i].due_us = world->now_us + oracle_bound_us(oracle);
+    }
     for (int i = 0; i < world->plan.n_hosts; i++) {
         const struct host *host = &world->hosts[i];
         bool is_known = false, is_unknown = false;

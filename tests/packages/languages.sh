@@ -39,7 +39,10 @@ apt_install git make gcc libc6-dev pkg-config golang-go npm python3-pip python3-
 redis-server --port 0 --unixsocket /tmp/redis.sock --save '' >/tmp/redis.log &
 printf '[listen]\nsocket = %s\n[redis]\nurl = unix:///tmp/redis.sock\n' "$RLOCK_SOCKET" >/tmp/conf
 rlockd -c /tmp/conf 2>/tmp/rlockd.log &
-until [ -S "$RLOCK_SOCKET" ]; do sleep 0.1; done
+until [ -S "$RLOCK_SOCKET" ]; do
+    kill -0 $! # or it has ended
+    sleep 0.1
+done
 cd /tmp
 
 venv() {

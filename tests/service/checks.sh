@@ -7,23 +7,24 @@
 set -u
 cd /root || exit 1
 
-n_failed=0
-
-# check FUNCTION what is to be seen. What it says is shown if it fails.
+# check FUNCTION what is to be seen. What it says is shown if it fails. That ends the run, because
+# later checks would fail for the state that it has left, or wait for ever.
 check() {
-    local function=$1 output status
+    local function=$1 status
     shift
-    # Not in a condition, where bash ignores lines that fail.
-    output=$(set -e; "$function" 2>&1)
+    # systemd limits starts in a row. Those of earlier checks must not count.
+    systemctl reset-failed 'rlockd*'
+    # Not in a condition, where bash ignores lines that fail. Not into a pipe, which background
+    # processes would keep open.
+    (set -e; "$function") >check.log 2>&1
     status=$?
-    if [ "$status" = 0 ]; then
-        echo "  ok      $*"
-    else
+    if [ "$status" != 0 ]; then
         echo "  FAILED  $*"
-        printf '%s\n' "$output" | tail -20 | sed 's/^/          /'
-        systemctl status --no-pager -n 8 rlockd.service | sed 's/^/          /'
-        n_failed=$((n_failed + 1))
+        { tail -20 check.log; systemctl status --no-pager -n 8 rlockd.{service,socket}; } |
+            sed 's/^/          /'
+        exit 1
     fi
+    echo "  ok      $*"
 }
 
 # await COMMAND...: waits until it succeeds.
@@ -179,6 +180,15 @@ gives_up_a_bad_start() {
     [ $(($(n_lines) - n)) -lt 100 ]
     rm /etc/rlockd/rlockd.conf.d/check.conf
     await systemctl restart rlockd # systemd refuses for another second or two
+    [ "$(rlock ping)" = pong ]
+}
+
+# Each attempt to start the daemon opens the socket again, and an administrator may need many.
+opens_its_socket_often() {
+    systemctl stop rlockd.service
+    for _ in $(seq 10); do
+        systemctl restart rlockd.socket
+    done
     [ "$(rlock ping)" = pong ]
 }
 
@@ -363,6 +373,7 @@ check logs_fields "the journal is searched by the fields of a line, such as its 
 check reloads "systemctl reload: the new configuration is in effect when it returns"
 check refuses_a_bad_reload "a bad configuration makes it fail, and the log names every fault"
 check gives_up_a_bad_start "one that cannot start is not tried for ever; clients hear of it"
+check opens_its_socket_often "its socket can be opened again and again"
 check reads_its_credential "the password comes as a credential; rlockd -t accepts it at any time"
 check keeps_another_group "the socket keeps the group that an administrator gave it"
 check runs_another_one "rlockd@jobs: another daemon with a Redis of its own"
@@ -375,4 +386,3 @@ check is_watched "one that hangs is found by the watchdog and started again"
 check upgrades "upgraded: a new program, the same process, the same locks, the configuration kept"
 check stops "stopped and started: the holder goes on, and leaves no lock behind"
 check is_purged "purged: nothing is left"
-[ "$n_failed" = 0 ]

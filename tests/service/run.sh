@@ -17,7 +17,7 @@ build=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 base=$build/service/base
 root=
-failed=0
+limit_s=600 # only ends checks that hang: all of them take half a minute
 
 # shellcheck source=tests/lib/debian_root.sh
 . "$here/../lib/debian_root.sh"
@@ -60,7 +60,7 @@ boot() {
         sleep 0.1
         init_pid=$(pgrep -P "$nspawn_pid" || true)
     done
-    inside systemctl is-system-running --wait >/dev/null || true # degraded will do
+    inside timeout "$limit_s" systemctl is-system-running --wait >/dev/null || true # or degraded
 }
 
 inside() {
@@ -81,5 +81,7 @@ trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 prepare
 boot
-inside bash /root/checks.sh || failed=1
-exit "$failed"
+status=0
+inside timeout --foreground "$limit_s" bash /root/checks.sh || status=$?
+[ "$status" != 124 ] || echo "  FAILED  the next check has not ended within $limit_s seconds"
+[ "$status" = 0 ]

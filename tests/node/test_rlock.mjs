@@ -506,3 +506,20 @@ test("an aborted watch is withdrawn", async (t) => {
   await assert.rejects(next, { name: "AbortError" });
   assert.deepEqual((await daemon.read("cancel")).params, { id });
 });
+
+test("a wait may be longer than the longest timer", async (t) => {
+  const dayMs = 86_400_000;
+  const l = await lock("k");
+  const timers = t.mock.method(globalThis, "setTimeout").mock;
+  const waiting = lock("k", { waitMs: 60 * dayMs });
+  for (let i = 0, passedMs = 0; i < timers.callCount(); i++) {
+    const { arguments: [act, ms], result: timer } = timers.calls[i];
+    passedMs += ms < 2 ** 31 ? ms : 1; // as Node.js does
+    if (passedMs > 59 * dayMs) break;
+    clearTimeout(timer);
+    act();
+  }
+  timers.restore();
+  await l.release();
+  await (await waiting).release();
+});

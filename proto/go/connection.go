@@ -216,6 +216,13 @@ func (s *session) comeBack(told *welcome) {
 	for _, id := range told.Resumed.Waiting {
 		waiting[id] = true
 	}
+	for key, fence := range s.kept {
+		if held[key] != nil && held[key].Fence == fence {
+			delete(held, key)
+		} else {
+			delete(s.kept, key)
+		}
+	}
 	var missing []*claim
 	s.each(func(claim *claim) {
 		found := map[string]*grant{}
@@ -294,6 +301,9 @@ func (s *session) read(line []byte) (bool, error) {
 }
 
 func (s *session) notice(m *message) {
+	if m.Method == "lost" {
+		s.stopKeeping(m.Params.Key, m.Params.Fence)
+	}
 	claim := s.claims[m.Params.Key]
 	if claim == nil || claim.held[m.Params.Key] == nil ||
 		claim.held[m.Params.Key].Fence != m.Params.Fence {

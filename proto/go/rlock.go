@@ -97,14 +97,14 @@ func (c *Client) Acquire(ctx context.Context, key string, options *Options) (*Lo
 }
 
 // Call calls any method of rlock-protocol(7), with its names and units. The result is stored in
-// *result, as by json.Unmarshal, unless that is nil.
+// *result, as by json.Unmarshal, unless that is nil. A lock that is taken in this way survives a
+// restart of the daemon, but nothing reports its loss.
 func (c *Client) Call(ctx context.Context, method string, params map[string]any, result any) error {
 	raw, err := checkCall(method, params)
 	if err != nil {
 		return err
 	}
 	answer := make(chan *reply, 1)
-	request := &call{ctx: ctx, method: method, params: raw, onReply: func(r *reply) { answer <- r }}
 	c.mu.Lock()
 	if c.isClosed {
 		c.mu.Unlock()
@@ -114,6 +114,12 @@ func (c *Client) Call(ctx context.Context, method string, params map[string]any,
 		c.sessions = append(c.sessions, newSession(c))
 	}
 	s := c.sessions[0]
+	ending := s.fencesOf(method, raw)
+	onReply := func(r *reply) { answer <- r }
+	request := &call{ctx: ctx, method: method, params: raw, onReply: func(r *reply) {
+		s.keep(method, ending, r)
+		onReply(r)
+	}}
 	s.ask(request)
 	c.mu.Unlock()
 	select {
@@ -125,11 +131,11 @@ func (c *Client) Call(ctx context.Context, method string, params map[string]any,
 	case <-ctx.Done():
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		request.onReply = func(r *reply) { s.giveBack(method, r) }
+		onReply = func(r *reply) { s.giveBack(method, r) }
 		s.cancel(request.id) // a `watch`, for example
 		select {
 		case r := <-answer: // it came at the same moment
-			request.onReply(r)
+			onReply(r)
 		default:
 		}
 		return ctx.Err()

@@ -376,6 +376,54 @@ func TestRestart(t *testing.T) {
 	}
 }
 
+func TestLocksOfCallSurviveARestart(t *testing.T) {
+	c := open(t)
+	both := map[string]any{"keys": []string{"a", "b"}}
+	must(t, c.Call(ctx, "lock", both, nil))
+	var held struct{ Fence int64 }
+	must(t, c.Call(ctx, "try_lock", map[string]any{"key": "k"}, &held))
+	for name, wrong := range map[string]int64{"fence": held.Fence + 1, "at_least_ms": -1} {
+		if c.Call(ctx, "unlock", map[string]any{"key": "k", name: wrong}, nil) == nil {
+			t.Fatalf("the wrong %s was accepted", name)
+		}
+	}
+	stage(t, "kill", "start")
+	must(t, c.Call(ctx, "ping", nil, nil)) // the session is resumed
+	must(t, c.Call(ctx, "unlock", both, nil))
+	must(t, c.Call(ctx, "unlock", map[string]any{"key": "k", "fence": held.Fence}, nil))
+}
+
+func TestUnlockOfCallIsCarriedOutAfterARestart(t *testing.T) {
+	c := open(t)
+	key := map[string]any{"key": "k"}
+	must(t, c.Call(ctx, "lock", key, nil))
+	stage(t, "pause")
+	sent := &waitedFor{Context: ctx, began: make(chan struct{})}
+	ended := make(chan error)
+	go func() { ended <- c.Call(sent, "unlock", key, nil) }()
+	await(t, sent.began)
+	stage(t, "kill", "start")
+	if <-ended == nil {
+		t.Fatal("there was a reply")
+	}
+	patience, cancel := context.WithTimeout(ctx, long)
+	defer cancel()
+	_, err := open(t).Acquire(patience, "k", nil)
+	must(t, err)
+}
+
+// waitedFor is a context that tells when a call has begun to wait for its reply.
+type waitedFor struct {
+	context.Context
+	began chan struct{}
+	once  sync.Once
+}
+
+func (c *waitedFor) Done() <-chan struct{} {
+	c.once.Do(func() { close(c.began) })
+	return c.Context.Done()
+}
+
 // Some requests end by their context at any moment of a restart.
 func TestRestartsAtWork(t *testing.T) {
 	c := open(t)

@@ -253,6 +253,26 @@ test("the daemon is killed while one holds the lock and another waits", async ()
   await next.release();
 });
 
+test("locks that were taken with call() survive a restart", async () => {
+  await call("lock", { keys: ["a", "b"] });
+  const { fence } = await call("try_lock", { key: "k" });
+  await assert.rejects(call("unlock", { key: "k", fence: fence + 1 }), { code: "not_held" });
+  await assert.rejects(call("unlock", { key: "k", at_least_ms: -1 }), { code: "invalid_params" });
+  await restart();
+  await call("ping"); // the session is resumed
+  await call("unlock", { keys: ["a", "b"] });
+  await call("unlock", { key: "k", fence });
+});
+
+test("an unlock with call() that gets no reply is carried out after the restart", async () => {
+  await call("lock", { key: "k" });
+  await ask("pause");
+  const cut = assert.rejects(call("unlock", { key: "k" }), { code: "unavailable" });
+  await restart();
+  await cut;
+  await waitUntil(async () => (await redis("EXISTS", "k")) === ":0");
+});
+
 test("locks are given up while the daemon is away", async () => {
   const l = await lock("k");
   const patience = new AbortController();

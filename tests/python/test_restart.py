@@ -36,6 +36,31 @@ class Restart(Case):
             self.assertFalse(rlock.try_lock("k"))
         rlock.call("unlock", key="k", token=taken["token"])
 
+    def test_taken_with_call(self):
+        rlock.call("lock", keys=["a", "b"])
+        fence = rlock.call("try_lock", key="k")["fence"]
+        for wrong in ({"fence": fence + 1}, {"at_least_ms": -1}):
+            with self.assertRaises(rlock.Error):
+                rlock.call("unlock", key="k", **wrong)
+        restart()
+        rlock.call("ping")  # the session is resumed
+        rlock.call("unlock", keys=["a", "b"])
+        rlock.call("unlock", key="k", fence=fence)
+
+    def test_unlock_with_call_gets_no_reply(self):
+        """The module unlocks the key after the restart."""
+        client = rlock.Client()
+        self.addCleanup(client.close)
+        client.call("lock", key="k")
+        ask("pause")
+        answer = client._ask("unlock", {"key": "k"})
+        is_sent = threading.Event()
+        client._start().post(is_sent.set)
+        self.assertTrue(is_sent.wait(LONG))
+        restart()
+        self.assertRaises(rlock.UnavailableError, answer.get)
+        wait_until(lambda: redis("EXISTS", "k") == ":0")
+
     def test_asked_while_it_is_away(self):
         rlock.call("ping")
         ask("kill")

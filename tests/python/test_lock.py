@@ -186,6 +186,27 @@ class Lock(Case):
                 with rlock.lock("k"):
                     time.sleep(LONG)
 
+    def test_call_interrupted(self):
+        """The request of call() is withdrawn, too. A grant that comes all the same is unlocked."""
+
+        def interrupt(*_):
+            if any(request["method"] == "lock" for request in daemon.requests):
+                signal.setitimer(signal.ITIMER_REAL, 0)
+                raise Interrupted
+
+        def answer(method):
+            return ("result", FakeDaemon.HELLO) if method == "hello" else None
+
+        self.addCleanup(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, interrupt))
+        with FakeDaemon(answer) as daemon:
+            with self.assertRaises(Interrupted):
+                signal.setitimer(signal.ITIMER_REAL, 0.01, 0.01)
+                daemon.client.call("lock", key="k")
+            _, request_id = daemon.wait_for("lock")
+            self.assertEqual(daemon.wait_for("cancel")[0], {"id": request_id})
+            daemon.reply(request_id, "result", {"key": "k", "fence": 7})
+            self.assertEqual(daemon.wait_for("unlock")[0], {"key": "k", "fence": 7})
+
     def test_no_daemon(self):
         nowhere = rlock.Client("/nowhere/rlockd.sock")
         self.addCleanup(nowhere.close)

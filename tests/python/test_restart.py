@@ -53,12 +53,12 @@ class Restart(Case):
         self.addCleanup(client.close)
         client.call("lock", key="k")
         ask("pause")
-        answer = client._ask("unlock", {"key": "k"})
-        is_sent = threading.Event()
-        client._start().post(is_sent.set)
-        self.assertTrue(is_sent.wait(LONG))
-        restart()
-        self.assertRaises(rlock.UnavailableError, answer.get)
+        with client._ask("unlock", {"key": "k"}) as answer:
+            is_sent = threading.Event()
+            client._start().post(is_sent.set)
+            self.assertTrue(is_sent.wait(LONG))
+            restart()
+            self.assertRaises(rlock.UnavailableError, answer.get)
         wait_until(lambda: redis("EXISTS", "k") == ":0")
 
     def test_asked_while_it_is_away(self):
@@ -92,8 +92,9 @@ class Restart(Case):
             return claim.end
 
         def give_up_call(client):
-            client._ask("lock", {"keys": ["a", "b"]})
-            return lambda: None
+            asking = contextlib.ExitStack()
+            asking.enter_context(client._ask("lock", {"keys": ["a", "b"]}))
+            return asking.close
 
         grants = [{"key": key, "fence": 7, "valid_until_ms": 4 * 10**15} for key in "ab"]
         for begin in (give_up_lock, give_up_call):

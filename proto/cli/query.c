@@ -158,17 +158,24 @@ static int query_await(struct query *query)
     return code;
 }
 
+int query_open(struct query *query)
+{
+    int status = query_connect(&query->client, query->patience_ms, "");
+    if (status != 0) {
+        return query_fail(query, status);
+    }
+    rlock_on_event(query->client, query_on_event, query);
+    return 0;
+}
+
 int query_call_text(struct query *query, const char *method, const char *params)
 {
-    if (query->client == NULL) {
-        int status = query_connect(&query->client, query->patience_ms, "");
-        if (status != 0) {
-            return query_fail(query, status);
-        }
-        rlock_on_event(query->client, query_on_event, query);
+    int code = query->client == NULL ? query_open(query) : 0;
+    if (code != 0) {
+        return code;
     }
     query_forget(query);
-    int code = rlock_call_start(query->client, method, params, &query->call_id);
+    code = rlock_call_start(query->client, method, params, &query->call_id);
     if (code == 0) {
         code = query->timeout_ms >= 0 ? query_wait(query, query->timeout_ms) : query_await(query);
     }

@@ -40,6 +40,8 @@ int query_run(int (*command)(struct query *query, const struct args *args),
               const struct args *args);
 /* Returned by such a command after a message of its own. */
 int query_fail(struct query *query, int status);
+/* Connects now instead of at the first call. Returns 0 or the code of query_fail(). */
+int query_open(struct query *query);
 
 /*
  * Calls a method and waits for the reply. The wait has no limit as long as the daemon answers

@@ -347,9 +347,9 @@ static const struct {
     const char *argv[16];
     const char *method, *params;
 } kinds_requests[] = {
-    {{"take", "--for=1h", "-t20", "-w5", "--limit=3", "--at-least=2", "--note=n", "k"},
+    {{"take", "--for=1h", "-t20", "-wforever", "--limit=3", "--at-least=2", "--note=n", "k"},
      "lock",
-     "{\"key\":\"k\",\"detached\":true,\"max_hold_ms\":3600000,\"ttl_ms\":20000,\"wait_ms\":5000,"
+     "{\"key\":\"k\",\"detached\":true,\"max_hold_ms\":3600000,\"ttl_ms\":20000,\"wait_ms\":null,"
      "\"limit\":3,\"at_least_ms\":2000,\"note\":\"n\"}"},
     {{"take", "--for=1h", "-n", "-s", "-Km", "k"},
      "lock",

@@ -241,9 +241,20 @@ START_TEST(test_daemon_that_starts_later)
 }
 END_TEST
 
+/* The daemon comes after 4.1 s. That time counts towards -w. */
+static const struct {
+    const char *option, *params_end;
+} reconnect_takes[] = {
+    {"-w60", "\"wait_ms\":55900}"},
+    {"-w4.05", "\"wait_ms\":1}"}, /* with 0, the message would be that of -n */
+    {"-wforever", "\"wait_ms\":null}"},
+    {"-x", "\"max_hold_ms\":60000}"},
+};
+
 START_TEST(test_take_waits_for_the_daemon)
 {
-    const char *argv[] = {rlock_program(), "take", "--for=1m", "k", NULL};
+    const char *argv[] = {
+        rlock_program(), "take", "--for=1m", reconnect_takes[_i].option, "k", NULL};
     fake_daemon_die(&fake);
     command = command_start(argv);
     still_settle(still);
@@ -251,7 +262,8 @@ START_TEST(test_take_waits_for_the_daemon)
     fake_daemon_start_again(&fake);
     still->now_ms += 100;
     fake_daemon_accept(&fake);
-    fake_daemon_reply(&fake, fake_daemon_expect(&fake, "\"lock\""), "\"result\":{\"token\":\"t\"}");
+    fake_daemon_reply(&fake, fake_daemon_expect(&fake, reconnect_takes[_i].params_end),
+                      "\"result\":{\"token\":\"t\"}");
     command_expect(command, "t\n");
     ck_assert_int_eq(command_wait(command), 0);
 }
@@ -288,7 +300,8 @@ Suite *test_rlock_reconnect_suite(void)
     tcase_add_test(tcase, test_hold_when_nobody_comes_back);
     tcase_add_loop_test(tcase, test_wait_over_a_restart, 0, 2);
     tcase_add_loop_test(tcase, test_wait_when_nobody_comes_back, 0, N_WAITS);
-    tcase_add_test(tcase, test_take_waits_for_the_daemon);
+    tcase_add_loop_test(tcase, test_take_waits_for_the_daemon, 0,
+                        sizeof(reconnect_takes) / sizeof(reconnect_takes[0]));
     tcase_add_loop_test(tcase, test_daemon_that_starts_later, 0, 2);
     tcase_add_loop_test(tcase, test_no_daemon, 0, N_WAITS);
     suite_add_tcase(suite, tcase);

@@ -44,15 +44,23 @@ const json_t *reply_find_holder(const json_t *lock, size_t at)
     return json_is_array(holders) ? json_array_get(holders, at) : json_object_get(lock, "holder");
 }
 
-const char *reply_kind(const json_t *object, char ret[TEXT_AGE_CAP])
+const char *reply_permits(const json_t *holder, const char *after, char ret[TEXT_AGE_CAP])
 {
-    int64_t limit = reply_int(object, "limit", 0);
-    int64_t permits = reply_int(object, "permits", 1); /* of a client that waits */
+    int64_t permits = reply_int(holder, "permits", 1);
+    snprintf(ret, TEXT_AGE_CAP, "%" PRId64 " permits%s", permits, after);
+    return permits > 1 ? ret : strcpy(ret, "");
+}
+
+const char *reply_kind(const json_t *object, const json_t *holder, char ret[TEXT_AGE_CAP])
+{
+    int64_t limit = reply_int(object, "limit", 0), permits = reply_int(holder, "permits", 1);
     const char *mode = reply_text(object, "mode");
     if (limit > 0 && permits > 1) {
-        snprintf(ret, TEXT_AGE_CAP, "%" PRId64 " of limit %" PRId64, permits, limit);
+        snprintf(ret, TEXT_AGE_CAP, "%u of limit %u", (unsigned)permits, (unsigned)limit);
     } else if (limit > 0) {
         snprintf(ret, TEXT_AGE_CAP, "limit %" PRId64, limit);
+    } else if (permits > 1) { /* a list has no limit for a key that is held on another host */
+        reply_permits(holder, "", ret);
     } else {
         snprintf(ret, TEXT_AGE_CAP, "%s", strcmp(mode, "exclusive") != 0 ? mode : "");
     }

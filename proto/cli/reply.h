@@ -25,9 +25,12 @@ const json_t *reply_find_holder(const json_t *lock, size_t at);
 /* The only holder that is known, on whatever host; NULL: there are none or several. */
 const json_t *reply_only_holder(const json_t *lock);
 
-/* "limit 2" or "shared"; "" for an exclusive lock, the usual case. Also for a `holder` that waits.
- * Returns ret. */
-const char *reply_kind(const json_t *object, char ret[TEXT_AGE_CAP]);
+/* "2 permits" with `after` behind it; "" if the holder has only one. Returns ret. */
+const char *reply_permits(const json_t *holder, const char *after, char ret[TEXT_AGE_CAP]);
+/* "limit 4" or "shared"; "2 of limit 4" if the holder has several permits; "" for an exclusive
+ * lock, the usual case. `object` is a lock, or a holder that waits. `holder` may be NULL. Returns
+ * ret. */
+const char *reply_kind(const json_t *object, const json_t *holder, char ret[TEXT_AGE_CAP]);
 /* The pid with `before` in front of it; "a token" for `rlock take`, whose process may have ended;
  * or REPLY_CONTAINER if the pid means nothing on this host. Returns ret. */
 enum { REPLY_PROCESS_CAP = 32 };

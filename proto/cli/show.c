@@ -63,7 +63,7 @@ static void show_add_row(struct table *table, const json_t *lock, const json_t *
         text_age(held_ms, held),
         reply_left_text(lock, holder, left),
         waiting,
-        reply_kind(lock, kind),
+        reply_kind(lock, holder, kind),
         command,
         reply_text(holder, "note"),
     };
@@ -170,13 +170,19 @@ static void show_until(const json_t *lock, const json_t *holder)
     }
 }
 
+static void show_holder(const json_t *holder)
+{
+    char text[TEXT_HOLDER_CAP], permits[TEXT_AGE_CAP];
+    show_line("holder", "%s%s", reply_permits(holder, ": ", permits), reply_holder(holder, text));
+}
+
 static void show_holders(const json_t *lock)
 {
     char text[TEXT_HOLDER_CAP], held[SHOW_HELD_CAP];
     const json_t *elsewhere = json_object_get(lock, "elsewhere");
     size_t n = reply_count_holders(lock);
     if (n == 1) {
-        show_line("holder", "%s", reply_holder(reply_find_holder(lock, 0), text));
+        show_holder(reply_find_holder(lock, 0));
     }
     for (size_t i = 0; n > 1 && i < n; i++) {
         const json_t *holder = reply_find_holder(lock, i);
@@ -184,7 +190,7 @@ static void show_holders(const json_t *lock)
                   reply_holder(holder, text));
     }
     if (elsewhere != NULL) {
-        show_line("holder", "%s", reply_holder(elsewhere, text));
+        show_holder(elsewhere);
     }
 }
 
@@ -195,7 +201,7 @@ static void show_waiting(const json_t *lock)
     size_t n = json_array_size(waiting);
     for (size_t i = 0; i < n; i++) {
         const json_t *one = json_array_get(waiting, i);
-        reply_kind(one, kind);
+        reply_kind(one, one, kind);
         show_line(i == 0 ? "waiting" : "", "%zu. for %s%s%s: %s", i + 1,
                   text_age(reply_int(one, "waited_ms", -1), age), kind[0] != '\0' ? ", " : "", kind,
                   reply_holder(one, text));
@@ -212,7 +218,7 @@ static void show_kind(const json_t *lock)
     int64_t n_here = reply_int(permits, "here", 0),
             n_elsewhere = reply_int(permits, "elsewhere", -1);
     char kind[TEXT_AGE_CAP], elsewhere[64] = "";
-    reply_kind(lock, kind);
+    reply_kind(lock, /* holder= */ NULL, kind);
     if (n_elsewhere >= 0) {
         snprintf(elsewhere, sizeof(elsewhere), ", %" PRId64 " elsewhere", n_elsewhere);
     }

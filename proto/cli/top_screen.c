@@ -127,6 +127,7 @@ static void top_screen_bars(const struct top_key *key, char *ret)
 static void top_screen_holder(const json_t *lock, char ret[TEXT_HOLDER_CAP])
 {
     char user[REPLY_USER_CAP], process[REPLY_PROCESS_CAP], others[32] = "", left[TEXT_AGE_CAP];
+    char permits[TEXT_AGE_CAP];
     const json_t *holder = reply_find_holder(lock, 0);
     size_t n_holders = reply_count_holders(lock);
     reply_left_text(lock, holder, left);
@@ -139,9 +140,9 @@ static void top_screen_holder(const json_t *lock, char ret[TEXT_HOLDER_CAP])
     if (n_holders > 1) {
         snprintf(others, sizeof(others), "+%zu ", n_holders - 1);
     }
-    snprintf(ret, TEXT_HOLDER_CAP, "%s%s%s%s %s %s", left, unit, others,
-             reply_process(holder, "", process), reply_user(holder, /* with_host= */ true, user),
-             reply_text(holder, "command"));
+    snprintf(ret, TEXT_HOLDER_CAP, "%s%s%s%s%s %s %s", left, unit, others,
+             reply_permits(holder, ": ", permits), reply_process(holder, "", process),
+             reply_user(holder, /* with_host= */ true, user), reply_text(holder, "command"));
 }
 
 /* --- rows ------------------------------------------------------------------------------------- */

@@ -245,6 +245,38 @@ START_TEST(test_top)
 }
 END_TEST
 
+/* Whether rlock prints the text. The status is ignored: the other daemon may be late. */
+static bool hosts_is_shown(const char *name, const char *operand, const char *text)
+{
+    const char *argv[] = {rlock_program(), name, operand, NULL};
+    struct command *command = command_start(argv);
+    command_expect_end(command);
+    bool is_shown = strstr(command->said, text) != NULL;
+    (void)command_wait(command);
+    return is_shown;
+}
+
+/* The only holder has two permits. Its own host and a host that waits both say so. */
+START_TEST(test_permits)
+{
+    const char *argv[] = {rlock_program(), "top", "--all-hosts", NULL};
+    client_call(hosts_client, "lock", "{'key':'k','limit':4,'permits':2}");
+    (void)client_ask(scene_client(), "lock", "{'key':'k','limit':4,'permits':3}");
+    AWAIT(hosts_is_shown("show", "k", ", 3 of limit 4: pid "));
+    AWAIT(hosts_is_shown("show", "k", "holder     2 permits: pid "));
+    AWAIT(hosts_is_shown("list", "k", "  2 permits  "));
+    AWAIT(hosts_is_shown("list", "--all-hosts", "  2 of limit 4  "));
+    setenv("RLOCK_SOCKET", hosts_daemon->socket_path, 1);
+    ck_assert(hosts_is_shown("show", "k", "holder     2 permits: pid "));
+    ck_assert(hosts_is_shown("list", "k", "  2 of limit 4  "));
+    setenv("TERM", "xterm", 1);
+    struct command *top = command_start_on_terminal(argv);
+    command_expect(top, "2 permits: ");
+    command_type(top, "q");
+    ck_assert_int_eq(command_wait(top), 0);
+}
+END_TEST
+
 /* More keys than an answer can have. */
 START_TEST(test_many_keys)
 {
@@ -305,6 +337,7 @@ Suite *test_all_hosts_suite(void)
     hosts_add(suite, "left", hosts_open, test_nothing_is_left);
     hosts_add(suite, "table", hosts_open, test_table);
     hosts_add(suite, "top", hosts_open, test_top);
+    hosts_add(suite, "permits", hosts_open, test_permits);
     hosts_add(suite, "many", hosts_open, test_many_keys);
     hosts_add(suite, "missing", hosts_open, test_missing);
     return suite;

@@ -264,12 +264,12 @@ static const struct {
     {"list",
      "{\"locks\":[" KINDS_PERMITS "," KINDS_RESTING "," KINDS_SHARED "," KINDS_PLAIN
      "],\"next\":null}",
-     "KEY    PID  USER  HELD  LEFT  WAIT  KIND     COMMAND    NOTE\n"
-     "disk    11  root  2.0s           1  limit 5  one        \n"
-     "disk    12  root  1.0s           1  limit 5  other      n\n"
-     "job      -  -        -  1m0s     0           (resting)  \n"
-     "map     14  root  1.0s           0  shared   c          \n"
-     "plain   15  root  1.0s           0           c          \n"},
+     "KEY    PID  USER  HELD  LEFT  WAIT  KIND          COMMAND    NOTE\n"
+     "disk    11  root  2.0s           1  limit 5       one        \n"
+     "disk    12  root  1.0s           1  3 of limit 5  other      n\n"
+     "job      -  -        -  1m0s     0                (resting)  \n"
+     "map     14  root  1.0s           0  shared        c          \n"
+     "plain   15  root  1.0s           0                c          \n"},
     {"list", "{\"locks\":[" KINDS_PLAIN "],\"next\":null}",
      "KEY    PID  USER  HELD  WAIT  COMMAND  NOTE\n"
      "plain   15  root  1.0s     0  c        \n"},

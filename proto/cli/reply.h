@@ -50,7 +50,8 @@ const char *reply_who(const json_t *lock, char ret[TEXT_HOLDER_CAP]);
 /* ", for 4m10s": how long its only holder has had it; "" if that is not known. Returns ret. */
 enum { REPLY_HELD_CAP = TEXT_AGE_CAP + 8 };
 const char *reply_for_how_long(const json_t *lock, char ret[REPLY_HELD_CAP]);
-/* Whether the key was given back, but stays taken because of --at-least. */
+/* Whether nobody holds the key, but it stays taken: because of --at-least, or after a loss. The
+ * daemon does not say which. */
 bool reply_is_resting(const json_t *lock);
 #define REPLY_RESTING "held by nobody, but kept taken by --at-least or after a loss"
 /* How long the key stays taken; -1: not known. `holder` NULL: nobody known holds it. It may be

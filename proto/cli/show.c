@@ -235,7 +235,7 @@ static void show_state(const json_t *lock)
     const char *state = reply_text(lock, "state"), *type = reply_text(lock, "type"),
                *error = reply_text(lock, "last_error");
     if (strcmp(state, "resting") == 0) {
-        show_line("state", "resting: given back, and taken all the same");
+        show_line("state", "resting: " REPLY_RESTING);
     } else if (error[0] != '\0') {
         show_line("state", "%s (%s)", state, error);
     } else if (strcmp(state, "elsewhere") != 0) {

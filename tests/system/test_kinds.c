@@ -7,6 +7,7 @@
  * it.
  */
 
+#include "tests/lib/command.h"
 #include "tests/lib/scene.h"
 
 #include <stdatomic.h>
@@ -231,6 +232,9 @@ START_TEST(test_rest_after_a_loss)
     ck_assert_int_gt(probe_ttl_ms(scene.probe, "crash"), 80000); /* if the whole host fails */
     client_close(here);
     ck_assert_int_gt(kinds_await_rest(there, "crash"), 50000);
+    struct command *show = rlock_start("show", "crash", NULL);
+    command_expect(show, "resting: held by nobody, but kept taken by --at-least or after a loss\n");
+    ck_assert_int_eq(command_wait(show), 0);
 
     here = kinds_client(0);
     client_call(here, "lock", "{'key':'forced'}");

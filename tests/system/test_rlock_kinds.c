@@ -297,7 +297,7 @@ static const struct {
      "kind       limit 5: 0 here, 2 elsewhere\n"},
     {"show", KINDS_RESTING,
      "key        job\n"
-     "state      resting: given back, and taken all the same\n"
+     "state      resting: held by nobody, but kept taken by --at-least or after a loss\n"
      "until      TIME, in 1m0s\n"
      "lease      1m0s left\n"},
     {"show", KINDS_SHARED,

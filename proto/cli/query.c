@@ -93,20 +93,26 @@ static void query_forget(struct query *query)
     query->error = (struct rlock_error){0};
 }
 
+int query_say_failure(struct query *query, int code, const char *what)
+{
+    if (code == 0 || code == QUERY_E_SAID) {
+        return code;
+    }
+    if (code == -ETIMEDOUT) {
+        text_warn("%sthe daemon does not reply", what);
+        return query_fail(query, EX_UNAVAILABLE);
+    }
+    const struct rlock_error *error = &query->error;
+    if (error->code != code && query->client != NULL) {
+        error = rlock_error(query->client);
+    }
+    return query_fail(query, text_warn_failure(code, error->code == code ? error : NULL, what));
+}
+
 int query_run(int (*command)(struct query *query, const struct args *args), const struct args *args)
 {
     struct query query = {.timeout_ms = -1};
-    int code = command(&query, args);
-    if (code == -ETIMEDOUT) {
-        text_warn("the daemon does not reply");
-        query.status = EX_UNAVAILABLE;
-    } else if (code != 0 && code != QUERY_E_SAID) {
-        const struct rlock_error *error = &query.error;
-        if (error->code != code && query.client != NULL) {
-            error = rlock_error(query.client);
-        }
-        query.status = text_warn_failure(code, error->code == code ? error : NULL, "");
-    }
+    int code = query_say_failure(&query, command(&query, args), "");
     if (code == 0 && args->is_json && !args->is_prometheus) {
         text_print_json(query.result);
     }

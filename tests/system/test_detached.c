@@ -482,6 +482,46 @@ START_TEST(test_extend_several_keys)
 }
 END_TEST
 
+/* With --json, each key of several has its reply. One key has the reply alone. */
+START_TEST(test_extend_as_json)
+{
+    char *token = rlock_says(0, "take", "b", "-K", "a", "--for", "1m", NULL);
+    detached_cut(token);
+    char *said = rlock_says(0, "extend", "--json", "-Ka", "b", token, "--for=1h", NULL);
+    json_t *result = json_loads(said, 0, NULL), *grants = json_object_get(result, "grants");
+    ck_assert_msg(json_array_size(grants) == 2, "%s", said);
+    ck_assert_str_eq(member_text(json_array_get(grants, 0), "key"), "b");
+    ck_assert_str_eq(member_text(json_array_get(grants, 1), "key"), "a");
+    json_decref(result);
+    free(said);
+    said = rlock_says(0, "extend", "--json", "b", token, "--for=1h", NULL);
+    ck_assert_ptr_eq(strstr(said, "{\"key\":\"b\","), said);
+    free(said);
+    free(token);
+}
+END_TEST
+
+/* The token has no key "c", so "a" is not tried. */
+START_TEST(test_extend_that_stops)
+{
+    char *token = rlock_says(0, "take", "b", "-K", "a", "--for", "1m", NULL);
+    detached_cut(token);
+    char *said = rlock_says(1, "extend", "-Kc", "-Ka", "b", token, "--for=1h", NULL);
+    ck_assert_msg(strstr(said, "rlock: extended b\nrlock: stopped at c: ") == said, "%s", said);
+    free(said);
+    const json_t *lock = client_call(scene_client(), "inspect", "{'key':'a'}");
+    ck_assert_int_le(member_int(json_object_get(lock, "holder"), "max_hold_ms"), 60000);
+    said = rlock_says(1, "extend", "--json", "-Kc", "b", token, "--for=1h", NULL);
+    ck_assert_msg(strstr(said, "{\"grants\":[{\"key\":\"b\",") != NULL, "%s", said);
+    ck_assert_ptr_null(strstr(said, "\"c\""));
+    free(said);
+    said = rlock_says(1, "extend", "b", "0123", "--for=1h", NULL);
+    ck_assert_str_eq(said, "rlock: the token is unknown, or its lock is over\n");
+    free(said);
+    free(token);
+}
+END_TEST
+
 /* Other users must not see the token in the list of processes. */
 START_TEST(test_token_is_not_to_be_seen)
 {
@@ -534,6 +574,8 @@ Suite *test_detached_suite(void)
     tcase = scene_case(suite, "rlock", scene_open_default);
     tcase_add_test(tcase, test_take_extend_and_give);
     tcase_add_test(tcase, test_extend_several_keys);
+    tcase_add_test(tcase, test_extend_as_json);
+    tcase_add_test(tcase, test_extend_that_stops);
     tcase_add_test(tcase, test_token_is_not_to_be_seen);
     return suite;
 }

@@ -20,13 +20,15 @@
 #include <unistd.h>
 
 enum {
-    REMOTE_LIST_MS = 500, /* timeout for the answer */
+    REMOTE_LIST_MS = 500,         /* timeout for the answer */
+    REMOTE_LIST_PAGES_MAX = 1000, /* for one request: a faulty daemon may never end its pages */
     REMOTE_LIST_DEPTH_MAX = 6,
 };
 
 #define REMOTE_LIST_SECRET "that host does not tell who has its locks (lease.describe)"
 #define REMOTE_LIST_TOO_OLD "the daemon of that host is too old to list its locks"
 #define REMOTE_LIST_SILENT "the daemon of that host does not answer"
+#define REMOTE_LIST_ENDLESS "that host has too many keys that you may not see: use a longer prefix"
 
 /* --- asking ----------------------------------------------------------------------------------- */
 
@@ -80,6 +82,24 @@ static void remote_list_ask_page(struct request *request, const char *instance,
                remote_list_on_answer);
 }
 
+static void remote_list_fail(struct request *request, enum wire_error error, const char *message)
+{
+    request->key.len = 0; /* a prefix: the error must not name it as a key */
+    session_fail(request, error, message);
+}
+
+/* Goes on behind a page that had no key for the client. `parts` has a byte for each such page. */
+static void remote_list_skip_page(struct request *request, const char *instance, const json_t *next)
+{
+    buf_append(&request->parts, "-", 1);
+    if (request->parts.len == REMOTE_LIST_PAGES_MAX) {
+        remote_list_fail(request, WIRE_UNAVAILABLE, REMOTE_LIST_ENDLESS);
+        return;
+    }
+    struct request_text after = {json_string_value(next), json_string_length(next)};
+    remote_list_ask_page(request, instance, after, MESSAGE_LIST_LIMIT_MAX);
+}
+
 /* Passes on the keys that the client may see. `next` must be such a key, too. So if the page has
  * none, this daemon asks for the next page itself. */
 static void remote_list_take_page(struct request *request, const struct daemon_answer *answer)
@@ -99,8 +119,7 @@ static void remote_list_take_page(struct request *request, const struct daemon_a
         }
     }
     if (has_more && n_kept == 0) {
-        struct request_text after = {json_string_value(next), json_string_length(next)};
-        remote_list_ask_page(request, answer->instance, after, MESSAGE_LIST_LIMIT_MAX);
+        remote_list_skip_page(request, answer->instance, next);
         return;
     }
     if (has_more) {
@@ -118,11 +137,10 @@ static void remote_list_on_answer(struct request *request, const struct daemon_a
         remote_list_take_page(request, answer);
         return;
     }
-    request->key.len = 0; /* a prefix: the error must not name it as a key */
-    session_fail(request, code == WIRE_DENIED ? WIRE_DENIED : WIRE_UNAVAILABLE,
-                 code == WIRE_METHOD_NOT_FOUND ? REMOTE_LIST_TOO_OLD
-                 : code == WIRE_DENIED         ? REMOTE_LIST_SECRET
-                                               : REMOTE_LIST_SILENT);
+    remote_list_fail(request, code == WIRE_DENIED ? WIRE_DENIED : WIRE_UNAVAILABLE,
+                     code == WIRE_METHOD_NOT_FOUND ? REMOTE_LIST_TOO_OLD
+                     : code == WIRE_DENIED         ? REMOTE_LIST_SECRET
+                                                   : REMOTE_LIST_SILENT);
 }
 
 void remote_list_ask(struct request *request, const struct message *message)

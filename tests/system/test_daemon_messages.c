@@ -9,6 +9,7 @@
 #include "tests/lib/scene.h"
 
 #include <hiredis/hiredis.h>
+#include <poll.h>
 #include <stdio.h>
 
 Suite *test_daemon_messages_suite(void);
@@ -187,6 +188,31 @@ START_TEST(test_tokens)
 }
 END_TEST
 
+/* Each page has no key to pass on, and says that more follow. The daemon gives up. If the test
+ * answers too late on a busy machine, that ends the list as well. */
+START_TEST(test_list_without_end)
+{
+    enum { PAGES_MAX = 1000 };
+    char question[TEXT_CAP];
+    messages_speak(&dialects[0]);
+    int id = client_ask(messages_client, "list", "{'instance':'%s'}", dialect->instance);
+    struct pollfd fds[] = {{.fd = client_fd(messages_client), .events = POLLIN},
+                           {.fd = messages_subscriber->fd, .events = POLLIN}};
+    int n_pages = 0;
+    while (poll(fds, 2, AWAIT_MS_MAX) > 0 && fds[0].revents == 0) {
+        n_pages++;
+        ck_assert_int_le(n_pages, PAGES_MAX);
+        messages_hear(question);
+        messages_reply(question, "'result':{'locks':[],'next':'k'}}");
+    }
+    const json_t *reply = client_message(messages_client), *error = json_object_get(reply, "error");
+    ck_assert_int_eq(member_int(reply, "id"), id);
+    ck_assert(member_is(json_object_get(error, "data"), "reason", "unavailable"));
+    ck_assert(member_is(error, "message", "the daemon of that host does not answer") ||
+              n_pages == PAGES_MAX);
+}
+END_TEST
+
 /* --- questions to the daemon ------------------------------------------------------------------ */
 
 /* Nonsense gets no answer, and the question behind it does. */
@@ -294,6 +320,7 @@ Suite *test_daemon_messages_suite(void)
     tcase_add_loop_test(tcase, test_answers, 0, N_ANSWERS * N_DIALECTS);
     tcase_add_loop_test(tcase, test_questions_are_understood, 0, N_DIALECTS);
     tcase_add_loop_test(tcase, test_tokens, 0, N_TOKENS * N_DIALECTS);
+    tcase_add_test(tcase, test_list_without_end);
     tcase_add_loop_test(tcase, test_nonsense, 0, N_DIALECTS);
     tcase_add_loop_test(tcase, test_other_names, 0, N_DIALECTS);
     tcase_add_loop_test(tcase, test_question_that_comes_twice, 0, N_DIALECTS);

@@ -219,6 +219,22 @@ START_TEST(test_no_answer)
 }
 END_TEST
 
+/* One of three daemons ends. That is no fault. A killed one stays on the list of hosts for a
+ * while. */
+START_TEST(test_stopped_daemon)
+{
+    doctor_start_other("", "");
+    struct rlockd *third = rlockd_start(redis_server_socket(scene.redis), "");
+    doctor_expect_at(third, NULL); /* its lock means that it is on the list */
+    rlockd_signal(third, _i == 0 ? SIGTERM : SIGKILL);
+    (void)rlockd_wait(third);
+    char *said = doctor_says(scene.rlockd, 0);
+    ck_assert_msg(_i == 0 || strstr(said, " (no answer)") != NULL, "%s", said);
+    free(said);
+    rlockd_free(third);
+}
+END_TEST
+
 /* cron would start the same job on both hosts, and not at the same time. */
 START_TEST(test_another_time)
 {
@@ -301,6 +317,7 @@ Suite *test_doctor_suite(void)
     tcase_add_test(tcase, test_another_prefix);
     tcase_add_test(tcase, test_a_redis_of_its_own);
     tcase_add_test(tcase, test_no_answer);
+    tcase_add_loop_test(tcase, test_stopped_daemon, 0, 2);
     tcase_add_test(tcase, test_another_time);
     tcase_add_loop_test(tcase, test_the_service, 0,
                         sizeof(doctor_services) / sizeof(doctor_services[0]));

@@ -88,11 +88,10 @@ static void remote_list_fail(struct request *request, enum wire_error error, con
     session_fail(request, error, message);
 }
 
-/* Goes on behind a page that had no key for the client. `parts` has a byte for each such page. */
+/* Goes on behind a page that had no key for the client. */
 static void remote_list_skip_page(struct request *request, const char *instance, const json_t *next)
 {
-    buf_append(&request->parts, "-", 1);
-    if (request->parts.len == REMOTE_LIST_PAGES_MAX) {
+    if (++request->n_skipped == REMOTE_LIST_PAGES_MAX) {
         remote_list_fail(request, WIRE_UNAVAILABLE, REMOTE_LIST_ENDLESS);
         return;
     }

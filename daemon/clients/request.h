@@ -51,6 +51,7 @@ struct request {
     uint64_t detached_id;          /* the session of the detached lock that it is about; 0: none */
     uint64_t list_id;              /* the LIST for which it inspects scan.names[limit]; 0: none */
     size_t n_parts;                /* UNLOCK of several keys, LIST, DOCTOR: answers still to come */
+    size_t n_skipped;              /* LIST of another host: pages without a key for the client */
     bool has_failed;               /* one answer was a refusal: `parts` has the error reply */
     bool has_asked;                /* LIST: other daemons were asked about its keys */
     bool has_cancelled;            /* CANCEL: it has cancelled a watch or a parked claim */

@@ -229,7 +229,7 @@ static const struct session away_values = {
 static const struct request request_values = {
     0, NULL, NULL, NULL, NULL, METHOD_UNLOCK, WIRE_HELD, {0}, {0}, {0}, {0}, NULL,
     /* limit, until_ms */ 1, 4, NULL, NULL,
-    /* detached_id, list_id, n_parts, has_failed */ 2, 0, 3, true,
+    /* detached_id, list_id, n_parts, n_skipped, has_failed */ 2, 0, 3, 0, true,
     false, false, /* with_users, for_prometheus, for_session, is_return */ true, true, true, true,
     false, false, false, {0}, 0, {0}, NULL, NULL, {0},
 };

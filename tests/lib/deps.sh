@@ -92,7 +92,7 @@ esac
 # shellcheck disable=SC2086
 {
     $as_root apt-get update -qq
-    $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y \
+    $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y -o DPkg::Lock::Timeout=120 \
         --no-install-recommends $missing
 }
 

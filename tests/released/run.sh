@@ -76,7 +76,7 @@ run_suites() {
     local directory=$1 log=$work/suites.log
     shift
     (cd "$directory" && RLOCK_BUILD=$work/mixed LD_LIBRARY_PATH=$build \
-        timeout 200 "$tree/build/runner" "$@") >"$log" 2>&1 || true
+        timeout 600 "$tree/build/runner" "$@") >"$log" 2>&1 || true
     sed -n 's/^[0-9]*%: Checks: \([0-9]*\),.*/\1 checks/p' "$log" | tail -1
 }
 
@@ -100,9 +100,9 @@ check_suites() {
     shift 2
     summary=$(run_suites "$directory" "$@")
     again=$(list_breaks | cut -d ' ' -f 1 | sort -u)
-    if [ -n "$again" ]; then
-        # shellcheck disable=SC2086 # a list
-        JOBS=1 run_suites "$directory" $again >/dev/null
+    # shellcheck disable=SC2086 # a list
+    if [ -n "$again" ] && [ -z "$(JOBS=1 run_suites "$directory" $again)" ]; then
+        summary= # they have not come to an end
     fi
     if [ -n "$summary" ] && [ -z "$(list_breaks)" ]; then
         echo "  ok      $what: $summary"

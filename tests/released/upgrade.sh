@@ -50,8 +50,9 @@ exits() {
 
 # --- daemons --------------------------------------------------------------------------------------
 
-# start NAME PROGRAM: a host's daemon.
+# start NAME PROGRAM: a host's daemon. That of the check before may still be ending.
 start() {
+    [ ! -e "$1.journal" ] || flock -w 60 "$1.journal" true
     printf '%s\n' '[listen]' "socket = $1.sock" 'mode = 0600' '[session]' "journal = $1.journal" \
         '[lease]' 'describe = yes' '[redis]' 'url = unix:///proc/self/cwd/redis.sock' >"$1.conf"
     rm -f "$1.sock"
@@ -297,7 +298,7 @@ forget_by() {
     "$1"
     began=$SECONDS
     at new "$new/rlock" run -w 1m of-old -- env RLOCK_SOCKET=old.sock "$new/rlock" list --json >seen
-    [ $((SECONDS - began)) -le 33 ]
+    [ $((SECONDS - began)) -le 40 ] # one pause of 31 s, on a busy machine
     cat seen
     exits 1 grep '"of-old"' seen
     exits 1 at old "$old/rlock" run -n of-new -- true

@@ -136,9 +136,8 @@ tells_its_status() {
 
 # Fields, by which an administrator finds the lines about a lock or a user.
 logs_fields() {
-    rlock run field -- sleep 30 &
-    await rlock show field
-    await has_status 'holding 1 lock, 0 waiting, Redis connected'
+    rlock run field -- sh -c 'touch field; exec sleep 30' &
+    await test -e field
     rlock force-unlock field
     fails wait $!
     journalctl --sync

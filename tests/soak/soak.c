@@ -106,9 +106,10 @@ static void soak_start(struct process *process)
     if (process == &soak.redis) {
         process->pid = soak_fork("redis.log");
         if (process->pid == 0) {
+            /* Only the process is killed, so its writes need not wait for a slow disk. */
             execlp(redis_program(), redis_program(), "--port", "0", "--unixsocket", soak.redis_path,
-                   "--save", "", "--appendonly", "yes", "--appendfsync", "always", "--dir",
-                   soak.dir, (char *)NULL);
+                   "--save", "", "--appendonly", "yes", "--appendfsync", "no", "--dir", soak.dir,
+                   (char *)NULL);
             _exit(127);
         }
     } else if (process < soak.clients) {

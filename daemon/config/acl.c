@@ -15,6 +15,7 @@
 #include "daemon/config/option.h"
 #include "daemon/config/value.h"
 
+#include <ctype.h>
 #include <grp.h>
 #include <inttypes.h>
 #include <pwd.h>
@@ -22,6 +23,7 @@
 #include <string.h>
 
 #define ACL_BLANKS " \t"
+#define ACL_RULE_FORM "must be WHO KEYS [max_ttl=60s] [max_locks=100], in this order"
 
 static const struct option acl_limits[] = {
     {"acl", "max_ttl", OPTION_DURATION, offsetof(struct acl_rule, max_ttl_ms), 100, 86400000, "",
@@ -104,24 +106,54 @@ static void acl_free_rule(struct acl_rule *rule)
     free(rule->text);
 }
 
-static int acl_read_limit(struct acl_rule *rule, const char *word, char ret_fault[ACL_FAULT_CAP])
+/* The limit of this name, also in capitals or with a hyphen; NULL: there is none. */
+static const struct option *acl_find_limit(const char *name, size_t len)
 {
-    size_t name_len = strcspn(word, "=");
-    char safe[TEXT_SAFE_CAP], hint[OPTION_HINT_CAP];
     for (size_t i = 0; i < sizeof(acl_limits) / sizeof(acl_limits[0]); i++) {
-        const struct option *limit = &acl_limits[i];
-        if (strlen(limit->key) != name_len || memcmp(limit->key, word, name_len) != 0) {
-            continue;
+        const char *key = acl_limits[i].key;
+        size_t n = 0;
+        while (n < len && (name[n] == '-' ? '_' : tolower((unsigned char)name[n])) == key[n]) {
+            n++;
         }
-        if (option_set(limit, word + name_len + 1, (char *)rule + limit->offset) == 0) {
-            return 0;
+        if (n == len && key[n] == '\0') {
+            return &acl_limits[i];
         }
+    }
+    return NULL;
+}
+
+/* Whether the word is meant as a limit. `rest` is the text behind it. */
+static bool acl_is_limit(const char *word, const char *rest)
+{
+    return acl_find_limit(word, strcspn(word, "=:")) != NULL ||
+           (strncmp(word, "max_", 4) == 0 && strchr(word, '=') != NULL) ||
+           rest[strspn(rest, ACL_BLANKS)] == '=';
+}
+
+/* Reads NAME=VALUE, which begins with `word`. Blanks may stand around the =, as in other lines;
+ * then it takes further words from *at. */
+static int acl_read_limit(struct acl_rule *rule, const char *word, char **at,
+                          char ret_fault[ACL_FAULT_CAP])
+{
+    size_t name_len = strcspn(word, "=:");
+    char safe[TEXT_SAFE_CAP], hint[OPTION_HINT_CAP];
+    const struct option *limit = acl_find_limit(word, name_len);
+    if (limit == NULL) {
+        snprintf(ret_fault, ACL_FAULT_CAP, "there is no \"%s\": must be max_ttl or max_locks",
+                 text_safe(word, name_len, safe));
+        return ACL_E_BAD;
+    }
+    const char *sign = word[name_len] != '\0' ? word + name_len : strtok_r(NULL, ACL_BLANKS, at);
+    if (sign == NULL || sign[0] != '=') {
+        snprintf(ret_fault, ACL_FAULT_CAP, ACL_RULE_FORM);
+        return ACL_E_BAD;
+    }
+    const char *value = sign[1] != '\0' ? sign + 1 : strtok_r(NULL, ACL_BLANKS, at);
+    if (value == NULL || option_set(limit, value, (char *)rule + limit->offset) != 0) {
         snprintf(ret_fault, ACL_FAULT_CAP, "%s must be %s", limit->key, option_hint(limit, hint));
         return ACL_E_BAD;
     }
-    snprintf(ret_fault, ACL_FAULT_CAP, "there is no \"%s\": must be max_ttl or max_locks",
-             text_safe(word, name_len, safe));
-    return ACL_E_BAD;
+    return 0;
 }
 
 static int acl_read_keys(struct acl_rule *rule, const char *word, char ret_fault[ACL_FAULT_CAP])
@@ -129,9 +161,10 @@ static int acl_read_keys(struct acl_rule *rule, const char *word, char ret_fault
     size_t len = strcspn(word, "*");
     bool is_prefix = word[len] == '*';
     char safe[TEXT_SAFE_CAP];
-    if (strchr("\"'", word[0]) != NULL || strchr("\"'", word[strlen(word) - 1]) != NULL) {
-        snprintf(ret_fault, ACL_FAULT_CAP, "\"%s\" must be written without quotes",
-                 text_safe(word, strlen(word), safe));
+    char last = word[strlen(word) - 1];
+    if (strchr("\"'", word[0]) != NULL || strchr("\"',", last) != NULL) {
+        snprintf(ret_fault, ACL_FAULT_CAP, "\"%s\" must be written without %s",
+                 text_safe(word, strlen(word), safe), last == ',' ? "a comma" : "quotes");
         return ACL_E_BAD;
     }
     if (word[len + is_prefix] != '\0') {
@@ -155,17 +188,16 @@ static int acl_read_rule(struct acl_rule *rule, char ret_fault[ACL_FAULT_CAP])
     int r = acl_read_who(word, &rule->who, ret_fault);
     rule->id = (uint32_t)acl_mark(word, 0);
     while (r == 0 && is_in_order && (word = strtok_r(NULL, ACL_BLANKS, &at)) != NULL) {
-        if (strncmp(word, "max_", 4) == 0 && strchr(word, '=') != NULL) {
+        if (acl_is_limit(word, at != NULL ? at : "")) {
             has_limits = true;
-            r = acl_read_limit(rule, word, ret_fault);
+            r = acl_read_limit(rule, word, &at, ret_fault);
         } else {
             is_in_order = !has_limits;
             r = acl_read_keys(rule, word, ret_fault);
         }
     }
     if (r == 0 && (rule->n_keys == 0 || !is_in_order)) {
-        snprintf(ret_fault, ACL_FAULT_CAP,
-                 "must be WHO KEYS [max_ttl=60s] [max_locks=100], in this order");
+        snprintf(ret_fault, ACL_FAULT_CAP, ACL_RULE_FORM);
         return ACL_E_BAD;
     }
     return r;

@@ -117,6 +117,12 @@ static const struct {
     {"* a max_ttl=10s\n* a", {1001, 1001, "a", 60000}, "60000"},
     {"* a\n* a max_ttl=10s", {1001, 1001, "a", 60000}, "60000"},
     {"* a max_ttl=10s\n* b", {1001, 1001, "a", 60000}, TOO_LONG("10000")},
+    /* limits as people type them */
+    {"* a max_ttl = 10s max_locks = 5", {1001, 1001, "a", 0}, "10000 of 5"},
+    {"* a max_ttl= 10s max_locks =5", {1001, 1001, "a", 0}, "10000 of 5"},
+    {"* a max-ttl=10s MAX_LOCKS=5", {1001, 1001, "a", 0}, "10000 of 5"},
+    {"* a max_ttl = 10s", {1001, 1001, "10s", 0}, NO_RULE},
+    {"* max_speed max-ttl/*", {1001, 1001, "max-ttl/a", 0}, "30000"},
     /* how many */
     {"* a max_locks=5", {1001, 1001, "a", 0}, "30000 of 5"},
     {"* a* max_locks=5\n* a max_locks=6", {1001, 1001, "a", 0}, "30000 of 6"},

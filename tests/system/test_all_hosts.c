@@ -277,6 +277,17 @@ START_TEST(test_permits)
 }
 END_TEST
 
+/* Several permits on another host are not several holders. */
+START_TEST(test_permits_are_taken_away)
+{
+    client_call(hosts_client, "lock", "{'key':'k','limit':4,'permits':3}");
+    AWAIT(hosts_is_shown("show", "k", "holder     3 permits: pid "));
+    char *said = rlock_says(0, "force-unlock", "k", NULL);
+    ck_assert_msg(strstr(said, "taken from pid ") && !strstr(said, "and others"), "%s", said);
+    free(said);
+}
+END_TEST
+
 /* More keys than an answer can have. */
 START_TEST(test_many_keys)
 {
@@ -338,6 +349,7 @@ Suite *test_all_hosts_suite(void)
     hosts_add(suite, "table", hosts_open, test_table);
     hosts_add(suite, "top", hosts_open, test_top);
     hosts_add(suite, "permits", hosts_open, test_permits);
+    hosts_add(suite, "taken away", hosts_open, test_permits_are_taken_away);
     hosts_add(suite, "many", hosts_open, test_many_keys);
     hosts_add(suite, "missing", hosts_open, test_missing);
     return suite;

@@ -522,6 +522,22 @@ START_TEST(test_extend_that_stops)
 }
 END_TEST
 
+/* The user has a token and no connection, and may have named several keys. */
+START_TEST(test_key_that_the_token_lacks)
+{
+    char *token = rlock_says(0, "take", "a", "-Kb", "-Kc", "--for", "1m", NULL);
+    detached_cut(token);
+    char *said = rlock_says(1, "give", "-Ktypo", "a", token, NULL);
+    ck_assert_str_eq(said, "rlock: the token does not hold typo\n");
+    ck_assert(!probe_has(scene.probe, "a") && probe_has(scene.probe, "b"));
+    free(said);
+    said = rlock_says(1, "extend", "a", token, "--for=1h", NULL);
+    ck_assert_str_eq(said, "rlock: the token does not hold a any more (released)\n");
+    free(said);
+    free(token);
+}
+END_TEST
+
 /* Other users must not see the token in the list of processes. */
 START_TEST(test_token_is_not_to_be_seen)
 {
@@ -576,6 +592,7 @@ Suite *test_detached_suite(void)
     tcase_add_test(tcase, test_extend_several_keys);
     tcase_add_test(tcase, test_extend_as_json);
     tcase_add_test(tcase, test_extend_that_stops);
+    tcase_add_test(tcase, test_key_that_the_token_lacks);
     tcase_add_test(tcase, test_token_is_not_to_be_seen);
     return suite;
 }

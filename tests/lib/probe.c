@@ -91,11 +91,6 @@ int64_t probe_ttl_ms(struct redisContext *probe, const char *key)
     return probe_do(probe, "PTTL %s", key);
 }
 
-int64_t probe_now_s(struct redisContext *probe)
-{
-    return probe_do(probe, "EVAL %s 0", "return tonumber(redis.call('TIME')[1])");
-}
-
 int64_t probe_n_listening(redisContext *probe)
 {
     return probe_do(probe, "EVAL %s 0", "return #redis.call('PUBSUB', 'CHANNELS', 'rlockd:*-*')");

@@ -36,8 +36,6 @@ char *probe_get(struct redisContext *probe, const char *key);
 bool probe_has(struct redisContext *probe, const char *key);
 int64_t probe_ttl_ms(struct redisContext *probe, const char *key);
 
-int64_t probe_now_s(struct redisContext *probe); /* the server's wall clock */
-
 /* How many daemons are subscribed to their channels. */
 int64_t probe_n_listening(struct redisContext *probe);
 

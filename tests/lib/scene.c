@@ -65,17 +65,13 @@ void scene_open_with_clock(void (*open)(const char *extra), const char *extra)
     shifted_clock_end();
 }
 
+/* Valkey 9.1 reads the wall clock once in a millisecond, so it sees the jump only after that time.
+ * There is no event to wait for: the server may be stopped. */
 void scene_pass_ms(int64_t ms)
 {
     scene.clock->realtime_ms += ms;
     scene.clock->boottime_ms += ms;
-}
-
-void scene_await_redis_clock(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    AWAIT(probe_now_s(scene.probe) >= now.tv_sec + scene.clock->realtime_ms / 1000);
+    (void)nanosleep(&(struct timespec){.tv_nsec = 1100000}, NULL);
 }
 
 int64_t scene_now_ms(void)

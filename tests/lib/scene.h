@@ -49,8 +49,6 @@ struct fault_page *scene_open_on_older_kernel(const char *call, const char *extr
  * be so long that a slow machine does not matter. */
 void scene_open_with_clock(void (*open)(const char *extra), const char *extra);
 void scene_pass_ms(int64_t ms);
-/* Waits until Redis has noticed: Valkey looks at its clock ten times a second. */
-void scene_await_redis_clock(void);
 int64_t scene_now_ms(void);
 
 /* Ends all clients, and stops the daemon, which must exit with 0. Also a fixture. */

@@ -247,7 +247,6 @@ START_TEST(test_late_grant)
     client_ask(client, "lock", "{'key':'m','ttl_ms':10000,'attempt_timeout_ms':60000}");
     AWAIT(probe_has(scene.probe, "m"));
     scene_pass_ms(_i == 0 ? 8000 : 10001);
-    scene_await_redis_clock();
     ck_assert_int_eq(probe_has(scene.probe, "m"), _i == 0);
     network_hold_replies(false);
     valid_until_ms =

@@ -79,7 +79,6 @@ START_TEST(test_renewed_after_one_timed_out)
     AWAIT(scene_stat("renewals") > renewals); /* one without an answer, */
     scene_pass_ms(5000);
     AWAIT(scene_stat("renewals") > renewals + 1); /* and its repetition */
-    scene_await_redis_clock();
     ck_assert_int_lt(probe_ttl_ms(scene.probe, "k"), 20000);
     proxy_hold_requests(scene.proxy, false);
     AWAIT(probe_ttl_ms(scene.probe, "k") > 20000);
@@ -290,7 +289,6 @@ START_TEST(test_lost_expired_silence)
     proxy_hold_requests(scene.proxy, false);
     lease_await_redis();
     scene_pass_ms(LEASE_TTL_MS + 1);
-    scene_await_redis_clock();
     ck_assert(!probe_has(scene.probe, "k0") && !probe_has(scene.probe, "k1") &&
               !probe_has(scene.probe, "k2"));
 }

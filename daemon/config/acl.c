@@ -23,7 +23,6 @@
 #include <string.h>
 
 #define ACL_BLANKS " \t"
-#define ACL_RULE_FORM "must be WHO KEYS [max_ttl=60s] [max_locks=100], in this order"
 
 static const struct option acl_limits[] = {
     {"acl", "max_ttl", OPTION_DURATION, offsetof(struct acl_rule, max_ttl_ms), 100, 86400000, "",
@@ -122,12 +121,14 @@ static const struct option *acl_find_limit(const char *name, size_t len)
     return NULL;
 }
 
-/* Whether the word is meant as a limit. `rest` is the text behind it. */
+/* Whether the word is the beginning of NAME=VALUE. `rest` is the text behind it. */
 static bool acl_is_limit(const char *word, const char *rest)
 {
-    return acl_find_limit(word, strcspn(word, "=:")) != NULL ||
-           (strncmp(word, "max_", 4) == 0 && strchr(word, '=') != NULL) ||
-           rest[strspn(rest, ACL_BLANKS)] == '=';
+    size_t name_len = strcspn(word, "=");
+    if (word[name_len] == '\0') {
+        return rest[strspn(rest, ACL_BLANKS)] == '=';
+    }
+    return strncmp(word, "max_", 4) == 0 || acl_find_limit(word, name_len) != NULL;
 }
 
 /* Reads NAME=VALUE, which begins with `word`. Blanks may stand around the =, as in other lines;
@@ -135,7 +136,7 @@ static bool acl_is_limit(const char *word, const char *rest)
 static int acl_read_limit(struct acl_rule *rule, const char *word, char **at,
                           char ret_fault[ACL_FAULT_CAP])
 {
-    size_t name_len = strcspn(word, "=:");
+    size_t name_len = strcspn(word, "=");
     char safe[TEXT_SAFE_CAP], hint[OPTION_HINT_CAP];
     const struct option *limit = acl_find_limit(word, name_len);
     if (limit == NULL) {
@@ -144,10 +145,6 @@ static int acl_read_limit(struct acl_rule *rule, const char *word, char **at,
         return ACL_E_BAD;
     }
     const char *sign = word[name_len] != '\0' ? word + name_len : strtok_r(NULL, ACL_BLANKS, at);
-    if (sign == NULL || sign[0] != '=') {
-        snprintf(ret_fault, ACL_FAULT_CAP, ACL_RULE_FORM);
-        return ACL_E_BAD;
-    }
     const char *value = sign[1] != '\0' ? sign + 1 : strtok_r(NULL, ACL_BLANKS, at);
     if (value == NULL || option_set(limit, value, (char *)rule + limit->offset) != 0) {
         snprintf(ret_fault, ACL_FAULT_CAP, "%s must be %s", limit->key, option_hint(limit, hint));
@@ -161,10 +158,9 @@ static int acl_read_keys(struct acl_rule *rule, const char *word, char ret_fault
     size_t len = strcspn(word, "*");
     bool is_prefix = word[len] == '*';
     char safe[TEXT_SAFE_CAP];
-    char last = word[strlen(word) - 1];
-    if (strchr("\"'", word[0]) != NULL || strchr("\"',", last) != NULL) {
-        snprintf(ret_fault, ACL_FAULT_CAP, "\"%s\" must be written without %s",
-                 text_safe(word, strlen(word), safe), last == ',' ? "a comma" : "quotes");
+    if (strchr("\"'", word[0]) != NULL || strchr("\"'", word[strlen(word) - 1]) != NULL) {
+        snprintf(ret_fault, ACL_FAULT_CAP, "\"%s\" must be written without quotes",
+                 text_safe(word, strlen(word), safe));
         return ACL_E_BAD;
     }
     if (word[len + is_prefix] != '\0') {
@@ -177,6 +173,16 @@ static int acl_read_keys(struct acl_rule *rule, const char *word, char ret_fault
         (struct acl_keys){.text = word, .len = len, .is_prefix = is_prefix};
     rule->id = (uint32_t)acl_mark(word, rule->id) | 1;
     return 0;
+}
+
+bool acl_is_odd_key(const char *word)
+{
+    bool has_quotes = strncmp(word, "\xe2\x80", 2) == 0; /* typographic ones, in UTF-8 */
+    bool is_list = strpbrk(word, ",;\\") != NULL || word[0] == '@';
+    bool is_limit = strchr(word, '=') != NULL
+                        ? strcasestr(word, "max") != NULL || strcasestr(word, "ttl") != NULL
+                        : acl_find_limit(word, strcspn(word, ":")) != NULL;
+    return has_quotes || is_list || is_limit;
 }
 
 /* Parses rule->text, and cuts it into words in place. */
@@ -197,7 +203,8 @@ static int acl_read_rule(struct acl_rule *rule, char ret_fault[ACL_FAULT_CAP])
         }
     }
     if (r == 0 && (rule->n_keys == 0 || !is_in_order)) {
-        snprintf(ret_fault, ACL_FAULT_CAP, ACL_RULE_FORM);
+        snprintf(ret_fault, ACL_FAULT_CAP,
+                 "must be WHO KEYS [max_ttl=60s] [max_locks=100], in this order");
         return ACL_E_BAD;
     }
     return r;

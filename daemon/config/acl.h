@@ -60,6 +60,10 @@ int acl_allow(struct acl *acl, const char *text, char ret_fault[ACL_FAULT_CAP]) 
 /* Replaces the list of administrators. */
 int acl_set_admins(struct acl *acl, const char *text, char ret_fault[ACL_FAULT_CAP]) MUST_CHECK;
 
+/* Whether a word among the keys of a rule was probably meant as something else: a list, a second
+ * group, a limit. It is a valid name all the same. */
+bool acl_is_odd_key(const char *word);
+
 /* Print a rule or the administrators as acl_allow() and acl_set_admins() read them. */
 void acl_print_rule(const struct acl_rule *rule, FILE *out);
 void acl_print_admins(const struct acl *acl, FILE *out);

@@ -388,6 +388,41 @@ static const struct {
     {"just words\n", ":1"},
 };
 
+/* Earlier versions accept these words as names of keys, so they do not keep the daemon from
+ * starting. */
+static const struct {
+    const char *keys;
+    bool is_odd;
+} life_keys[] = {
+    {"a,b", true},
+    {"a, b", true},
+    {"a; b", true},
+    {"@sys db/*", true},
+    {"\u201ca\u201d b", true},
+    {"a \\", true},
+    {"a ttl=5s", true},
+    {"a max_ttl 5s", true},
+    {"a [max_ttl=60s]", true},
+    {"a max-lock=5", true},
+    {"a max_locks: 5", true},
+    {"env=prod/* max_speed a@b little", false},
+};
+
+START_TEST(test_odd_keys_are_named)
+{
+    char text[128];
+    snprintf(text, sizeof(text), "[acl]\nallow = root %s\n", life_keys[_i].keys);
+    struct rlockd *rlockd = rlockd_prepare_text(text);
+    rlockd_spawn(rlockd, "-t");
+    ck_assert_int_eq(rlockd_wait(rlockd), 0);
+    char *log = rlockd_log(rlockd);
+    ck_assert_msg((strstr(log, ":2: [acl] allow: ") != NULL) == life_keys[_i].is_odd, "%s%s", text,
+                  log);
+    free(log);
+    rlockd_free(rlockd);
+}
+END_TEST
+
 START_TEST(test_config_is_checked)
 {
     for (size_t i = 0; i < sizeof(life_files) / sizeof(life_files[0]); i++) {
@@ -468,6 +503,8 @@ Suite *test_life_suite(void)
     tcase_add_test(tcase, test_reload_says_what_is_later);
     tcase_add_test(tcase, test_manager_knows_about_redis);
     tcase_add_test(tcase, test_config_is_checked);
+    tcase_add_loop_test(tcase, test_odd_keys_are_named, 0,
+                        (int)(sizeof(life_keys) / sizeof(life_keys[0])));
     tcase_add_test(tcase, test_config_must_be_there);
     tcase_add_test(tcase, test_secrets_stay_secret);
     return suite;

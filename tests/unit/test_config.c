@@ -493,6 +493,39 @@ START_TEST(files_are_read_in_the_order_of_their_names)
 }
 END_TEST
 
+/* Without its files, this host may have another Redis or prefix than the others. */
+START_TEST(a_directory_that_cannot_be_read)
+{
+    char error[CONFIG_ERROR_CAP] = "", expected[CONFIG_ERROR_CAP];
+    struct config *config = NULL;
+    write_file(conf_path, "", 0, 0644);
+    ck_assert_int_eq(chmod(dir, 0711), 0);
+    other_user_become(OTHER_USER);
+    int r = config_load(&config, conf_path, error);
+    other_user_return();
+    ck_assert_int_eq(r, CONFIG_E_BAD);
+    snprintf(expected, sizeof(expected), "%s: cannot be opened: Permission denied", more_dir);
+    ck_assert_str_eq(error, expected);
+}
+END_TEST
+
+START_TEST(a_path_is_no_pattern)
+{
+    char error[CONFIG_ERROR_CAP] = "", path[96], path_of_more[96];
+    struct config *config = NULL;
+    snprintf(path, sizeof(path), "%s/[1].conf", dir);
+    snprintf(path_of_more, sizeof(path_of_more), "%s/[1].conf.d", dir);
+    write_file(path, "", 0, 0600);
+    write_more(0, "[redis]\ntimeout = 2s\n");
+    ck_assert_int_eq(symlink(more_dir, path_of_more), 0);
+    ck_assert_msg(config_load(&config, path, error) == 0, "%s", error);
+    ck_assert_int_eq(config->redis.timeout_ms, 2000);
+    config_free(config);
+    unlink(path);
+    unlink(path_of_more);
+}
+END_TEST
+
 START_TEST(faults_name_their_file)
 {
     char sentence[CONFIG_ERROR_CAP];
@@ -917,6 +950,10 @@ Suite *test_config_suite(void)
     tcase_add_checked_fixture(more, setup_more, teardown_more);
     tcase_add_test(more, the_last_file_counts);
     tcase_add_test(more, files_are_read_in_the_order_of_their_names);
+    if (other_user_is_possible("a directory that the daemon may not read")) {
+        tcase_add_test(more, a_directory_that_cannot_be_read);
+    }
+    tcase_add_test(more, a_path_is_no_pattern);
     tcase_add_test(more, faults_name_their_file);
     tcase_add_test(more, rules_are_gathered);
     suite_add_tcase(suite, more);

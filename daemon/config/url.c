@@ -55,6 +55,11 @@ static int url_take_credentials(const char **text, struct url *url)
     if (at == NULL) {
         return 0;
     }
+    /* Some libraries take the password from a query. Its rest would count as the host here. */
+    const char *query = memchr(*text, '?', (size_t)(at - *text));
+    if (query != NULL && memmem(query, (size_t)(at - query), "password=", 9) != NULL) {
+        return URL_E_BAD;
+    }
     const char *colon = memchr(*text, ':', (size_t)(at - *text));
     const char *user_end = colon != NULL ? colon : at;
 

@@ -98,8 +98,8 @@ static const struct {
     {"NOAUTH",
      "write the password of Redis into /etc/rlockd/rlockd.password, and set password_file "
      "as in README.md; then: " DOCTOR_RESTART},
-    {"WRONGPASS",
-     "write the right password into /etc/rlockd/rlockd.password; then: " DOCTOR_RESTART},
+    {"WRONGPASS", "write the right password into /etc/rlockd/rlockd.password, or the file that "
+                  "password_file names; then: " DOCTOR_RESTART},
     {"may have forgotten locks",
      "nothing: new locks are granted when the hosts that do not answer are "
      "back, or their locks have expired"},

@@ -72,6 +72,17 @@ START_TEST(one_newline_is_not_part_of_it)
 }
 END_TEST
 
+START_TEST(saved_on_windows)
+{
+    write_secret("s3cret\r\n", 8, 0600);
+    read_ok(path, "s3cret");
+    write_secret("\ufeffs3cret\r\n", 11, 0600);
+    read_ok(path, "s3cret");
+    write_secret("\ufeff\r\n", 5, 0600);
+    read_bad(path, "must name a file with a password of 1 to 1024 bytes");
+}
+END_TEST
+
 START_TEST(others_must_not_read_or_write_it)
 {
     static const mode_t modes[] = {0604, 0602, 0601, 0620, 0644, 0666};
@@ -163,6 +174,7 @@ Suite *test_secret_suite(void)
     TCase *tcase = tcase_create("read");
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, one_newline_is_not_part_of_it);
+    tcase_add_test(tcase, saved_on_windows);
     tcase_add_loop_test(tcase, others_must_not_read_or_write_it, 0, 6);
     tcase_add_test(tcase, symlinks);
     tcase_add_test(tcase, a_file_of_somebody_else);

@@ -72,6 +72,8 @@ START_TEST(bad_urls_are_refused)
         "redis:///0",
         "redis://:6379",
         "redis://u:p@",
+        "redis://h:6379?password=p@ss",
+        "redis://h:6379?db=1&password=p@ss",
         "REDIS://h",
         "redis://h:",
         "redis://h:0",

@@ -538,6 +538,35 @@ START_TEST(test_key_that_the_token_lacks)
 }
 END_TEST
 
+/* The token was pasted, or comes from a file that was saved on Windows. */
+START_TEST(test_token_with_blanks)
+{
+    char text[128], *token = rlock_says(0, "take", "k", "--for", "1m", NULL);
+    detached_cut(token);
+    snprintf(text, sizeof(text), " %s \r", token);
+    ck_assert_int_eq(rlock_status("extend", "k", text, "--for=1h", NULL), 0);
+    struct command *give = rlock_start("give", "k", "-", NULL);
+    snprintf(text, sizeof(text), "\ufeff%s\r\n", token);
+    command_type(give, text);
+    ck_assert_int_eq(command_wait(give), 0);
+    ck_assert(!probe_has(scene.probe, "k"));
+    free(token);
+}
+END_TEST
+
+/* A request is not sent without such a text. */
+START_TEST(test_text_that_is_not_utf8)
+{
+    ck_assert_int_eq(rlock_status("take", "k", "--for=1m", "--note=\xe4", NULL), 64);
+    char *token = rlock_says(0, "take", "k", "--for", "1m", NULL);
+    detached_cut(token);
+    ck_assert_int_eq(rlock_status("extend", "k", token, "--for=1h", "--note=\xe4", NULL), 64);
+    ck_assert_int_eq(rlock_status("extend", "k", "\xff\xfe", "--for=1h", NULL), 64);
+    ck_assert_int_eq(rlock_status("give", "k", "\xff\xfe", NULL), 64);
+    free(token);
+}
+END_TEST
+
 /* Other users must not see the token in the list of processes. */
 START_TEST(test_token_is_not_to_be_seen)
 {
@@ -593,6 +622,8 @@ Suite *test_detached_suite(void)
     tcase_add_test(tcase, test_extend_as_json);
     tcase_add_test(tcase, test_extend_that_stops);
     tcase_add_test(tcase, test_key_that_the_token_lacks);
+    tcase_add_test(tcase, test_token_with_blanks);
+    tcase_add_test(tcase, test_text_that_is_not_utf8);
     tcase_add_test(tcase, test_token_is_not_to_be_seen);
     return suite;
 }

@@ -301,6 +301,7 @@ START_TEST(test_help_and_version)
     free(help);
     free(version);
     free(rlock_says(0, "run", "--help", NULL));
+    free(rlock_says(64, "run", "-shared", "k", "true", NULL)); /* -h is among its letters */
 }
 END_TEST
 

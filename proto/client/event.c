@@ -183,6 +183,9 @@ static int event_act(struct rlock_client *client, const struct flight *flight, i
     if (flight->kind == FLIGHT_LOCK && result != NULL) {
         return event_granted(client, flight->lock, result);
     }
+    if (flight->kind == FLIGHT_WITHDRAWN && result != NULL) {
+        return send_give_back(client, result);
+    }
     if (flight->kind == FLIGHT_CALL && !is_waited_for) {
         return event_called(client, id, result, error);
     }

@@ -36,6 +36,7 @@ enum flight_kind {
     FLIGHT_INSPECT, /* of a lock's key, to learn how long the lock is valid */
     FLIGHT_CALL,
     FLIGHT_FORGOTTEN, /* the call has timed out; the reply is ignored */
+    FLIGHT_WITHDRAWN, /* a call for a lock has timed out; a grant is given back */
 };
 
 struct flight {

@@ -528,6 +528,22 @@ START_TEST(test_call)
 }
 END_TEST
 
+START_TEST(test_call_of_lock_is_withdrawn)
+{
+    struct rlock_client *holder = client_new(), *client = client_new();
+    struct rlock_list *list = NULL;
+    char *result = NULL;
+    (void)client_hold(holder, "k", (struct rlock_options){0});
+    ck_assert_int_eq(rlock_call(client, "lock", "{\"key\":\"k\",\"wait_ms\":null}", 1, &result),
+                     -ETIMEDOUT);
+    ck_assert_int_eq(rlock_inspect(client, "k", CLIENT_MS, &list), 0);
+    ck_assert_uint_eq(list->locks->n_waiting, 0);
+    rlock_list_free(list);
+    rlock_close(client);
+    rlock_close(holder);
+}
+END_TEST
+
 START_TEST(test_list_and_inspect)
 {
     struct rlock_client *first = client_new(), *second = client_new();
@@ -607,6 +623,7 @@ Suite *test_client_suite(void)
     tcase_add_test(tcase, test_signal_handler_ends_the_waiting);
     tcase_add_test(tcase, test_child_inherits);
     tcase_add_test(tcase, test_call);
+    tcase_add_test(tcase, test_call_of_lock_is_withdrawn);
     tcase_add_test(tcase, test_list_and_inspect);
     tcase = scene_case(suite, "without_sessions", scene_open_without_sessions);
     tcase_add_test(tcase, test_daemon_is_killed);

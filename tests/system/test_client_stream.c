@@ -183,6 +183,38 @@ START_TEST(test_freed_after_a_call)
 }
 END_TEST
 
+/* Grants that cross the `cancel` of rlock_call(), and the unlocks that must follow. */
+static const struct {
+    const char *method, *reply, *unlocks[3];
+} stream_late_grants[] = {
+    {"lock", "\"result\":{\"key\":\"k\",\"fence\":8}", {"{\"key\":\"k\",\"fence\":8}"}},
+    {"try_lock",
+     "\"result\":{\"key\":\"k\",\"fence\":8,\"token\":\"t\"}",
+     {"{\"key\":\"k\",\"fence\":8,\"token\":\"t\"}"}},
+    {"lock",
+     "\"result\":{\"grants\":[{\"key\":\"a\",\"fence\":8},{\"key\":\"k\",\"fence\":9}]}",
+     {"{\"key\":\"a\",\"fence\":8}", "{\"key\":\"k\",\"fence\":9}"}},
+    {"lock", "\"error\":{\"code\":8,\"message\":\"cancelled\"}", {NULL}},
+};
+
+START_TEST(test_call_is_granted_too_late)
+{
+    const char *method = stream_late_grants[_i].method;
+    char *result = NULL, cancelled[64];
+    ck_assert_int_eq(rlock_call(stream.client, method, "{\"key\":\"k\"}", 0, &result), -ETIMEDOUT);
+    int64_t id = fake_daemon_hear(&stream.daemon);
+    (void)snprintf(cancelled, sizeof(cancelled), "{\"id\":%lld}", (long long)id);
+    stream_expect_request("cancel", cancelled);
+    fake_daemon_reply(&stream.daemon, id, stream_late_grants[_i].reply);
+    ck_assert_int_eq(rlock_wait(stream.client, AWAIT_MS_MAX), 0);
+    ck_assert_int_eq(rlock_call_start(stream.client, "ping", NULL, &id), 0);
+    for (const char *const *unlock = stream_late_grants[_i].unlocks; *unlock != NULL; unlock++) {
+        stream_expect_request("unlock", *unlock);
+    }
+    stream_expect_request("ping", "{}");
+}
+END_TEST
+
 static const struct {
     const char *notice;
     bool is_awaited; /* whether the daemon waits for the holder's unlock */
@@ -501,6 +533,8 @@ Suite *test_client_stream_suite(void)
     tcase_add_test(tcase, test_freed_while_it_waits);
     tcase_add_test(tcase, test_freed_while_another_has_the_key);
     tcase_add_test(tcase, test_freed_after_a_call);
+    tcase_add_loop_test(tcase, test_call_is_granted_too_late, 0,
+                        sizeof(stream_late_grants) / sizeof(stream_late_grants[0]));
     tcase_add_loop_test(tcase, test_freed_after_the_loss, 0,
                         sizeof(stream_losses) / sizeof(stream_losses[0]));
     tcase_add_loop_test(tcase, test_valid_is_asked_for, 0,

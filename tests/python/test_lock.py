@@ -207,6 +207,20 @@ class Lock(Case):
             daemon.reply(request_id, "result", {"key": "k", "fence": 7})
             self.assertEqual(daemon.wait_for("unlock")[0], {"key": "k", "fence": 7})
 
+    def test_call_interrupted_after_the_grant(self):
+        """The grant has arrived, but call() has not returned it yet."""
+        wait = rlock._Answer.wait
+
+        def interrupt(answer):
+            wait(answer)
+            raise Interrupted
+
+        for method in ("lock", "try_lock"):
+            for terms in ({"key": "k"}, {"keys": ["a", "k"]}, {"key": "k", "detached": True}):
+                with mock.patch("rlock._Answer.wait", interrupt), self.assertRaises(Interrupted):
+                    rlock.call(method, max_hold_ms=3_600_000, **terms)
+                wait_until(self.is_quiet)
+
     def test_no_daemon(self):
         nowhere = rlock.Client("/nowhere/rlockd.sock")
         self.addCleanup(nowhere.close)

@@ -376,6 +376,25 @@ func TestRestart(t *testing.T) {
 	}
 }
 
+func TestLockOfCallIsWaitedFor(t *testing.T) {
+	c := open(t)
+	key := map[string]any{"key": "k"}
+	must(t, c.Call(ctx, "lock", key, nil))
+	_, err := c.TryLock(ctx, "k", time.Minute)
+	mustBe(t, err, rlock.ErrFailedToPreemptLock)
+	ended := make(chan error, 1)
+	go func() {
+		l, err := c.Acquire(ctx, "k", nil)
+		if err == nil {
+			err = l.Unlock(ctx)
+		}
+		ended <- err
+	}()
+	awaitWaiters(t, c, 1)
+	must(t, c.Call(ctx, "unlock", key, nil))
+	must(t, <-ended)
+}
+
 func TestLocksOfCallSurviveARestart(t *testing.T) {
 	c := open(t)
 	both := map[string]any{"keys": []string{"a", "b"}}

@@ -253,6 +253,17 @@ test("the daemon is killed while one holds the lock and another waits", async ()
   await next.release();
 });
 
+test("a lock that was taken with call() is waited for", async (t) => {
+  const client = new Client();
+  t.after(() => client.close());
+  await client.call("lock", { key: "k" });
+  assert.equal(await client.tryLock("k"), null);
+  const waiting = client.lock("k", { waitMs });
+  await waitUntil(somebodyWaits);
+  await client.call("unlock", { key: "k" });
+  await (await waiting).release();
+});
+
 test("locks that were taken with call() survive a restart", async () => {
   await call("lock", { keys: ["a", "b"] });
   const { fence } = await call("try_lock", { key: "k" });

@@ -403,6 +403,19 @@ class Threads(Case):
                     pass
         wait_until(lambda: rlock.call("stats")["connections"] == n_before + 1)
 
+    def test_lock_of_call_is_waited_for(self):
+        """Its connection is not used for the same key, and is not closed as idle."""
+        client = rlock.Client()
+        self.addCleanup(client.close)
+        client.call("lock", key="k")
+        with mock.patch("rlock._IDLE", 0), ThreadPoolExecutor(1) as threads:
+            self.assertFalse(rlock.try_lock("k", client=client))
+            rlock.lock("other", client=client).acquire().release()
+            waiting = threads.submit(rlock.lock("k", wait=LONG, client=client).acquire)
+            self.wait_for_waiters(1)
+            client.call("unlock", key="k")
+            waiting.result().release()
+
 
 class Kinds(Case):
     def test_shared(self):

@@ -9,7 +9,7 @@
  *     runner --+-- suite --- test --- daemon, Redis, ...
  *              `-- suite --- test
  *
- * What a suite prints is kept until it ends, so that the lines of two never mix.
+ * A suite's output is kept until it ends, so that the lines of two never mix.
  *
  * If a few of several suites fail, these run once more, one by one: the others may have kept the
  * machine busy for longer than a test waits. The summary names them, whatever comes of it.
@@ -130,7 +130,7 @@ static void suite_begin(struct suite *suite)
     }
 }
 
-/* What the suite has printed, without its summary: the runner's own one is for all. */
+/* Prints the suite's output without its summary: the runner's own one is for all. */
 static void suite_print(const struct suite *suite)
 {
     char *line = NULL;

@@ -21,7 +21,7 @@ void grant_head(struct broker *broker, struct key *key);
  *                                 lease is over
  *     EXPIRED, TAKEN, DELETED     the lease is over: its holder is told `lost`, unless it has been
  *
- * One that is REVOKED already is gone for good, whatever the ending.
+ * A grant that is REVOKED already is gone for good, whatever the ending.
  */
 void grant_end(struct broker *broker, struct claim *grant, enum ending ending);
 

@@ -9,16 +9,16 @@
  * attacker (evil.h), and for a moment after the attacker's end. The test fails if
  *
  *     - the good user loses a lock, or is refused one;
- *     - he waits for longer than 50 ms, or one time in a hundred for more than twice the time that
- *       he waits alone;
+ *     - it waits for longer than 50 ms, or one time in a hundred for more than twice the time that
+ *       it waits alone;
  *     - the daemon takes more memory than one user may make it take;
  *     - root, who connects again and again meanwhile, is not answered within 2 s.
  *
  * Waits may also come from the attacker's processes, which need the processor. To tell the two
  * apart, these processes only get a processor when no other process wants it. A bystander runs
- * beside the good user and asks nothing of the daemon. How late he wakes up is due to the machine;
- * the good user is allowed four times that, since so many processes wake one after another until he
- * has his answer.
+ * beside the good user and asks nothing of the daemon. How late it wakes up is due to the machine;
+ * the good user is allowed four times that, since so many processes wake one after another until it
+ * has its answer.
  */
 
 #include "tests/attack/evil.h"

@@ -3,7 +3,7 @@
 #pragma once
 
 /*
- * What the daemon asks a script of Redis for, as a scripted Redis reads it from the call.
+ * The request that the daemon makes of a script, as a scripted Redis reads it from the call.
  */
 
 #include "daemon/redis/connection/script.h"

@@ -45,7 +45,7 @@ while rlock.call("stats")["claims_waiting"] < 2:
     time.sleep(0.001)
 """
 
-# What eventlet.monkey_patch() does to the standard library, where there is no eventlet.
+# Changes the standard library as eventlet.monkey_patch() does, where there is no eventlet.
 EVENTLET = """
 try:
     import eventlet

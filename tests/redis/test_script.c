@@ -639,7 +639,7 @@ START_TEST(test_foreign_holder)
 }
 END_TEST
 
-/* Redis's clock was set back since somebody began to wait: he waits longest all the same. */
+/* Redis's clock was set back since a host began to wait: it waits longest all the same. */
 START_TEST(test_clock_was_set_back)
 {
     call(LOCK, C, 30000, 1);

@@ -89,11 +89,11 @@ static redisReply *step_run(const struct step *step)
 #define RENEWAL_AT_ONCE(n, ...) ((struct step){__VA_ARGS__, true, n})
 
 static const struct step stories[][SHARE_STEPS_MAX] = {
-    /* Readers get in together; a writer waits for all, and readers who come later for him. */
+    /* Readers get in together; a writer waits for all, and later readers wait for it. */
     {STEP(0, 0, 1, 1, 1), STEP(1, 0, 1, 1, 1), STEP(2, -1, 1, 0, 0), RENEWAL(0, 0, 2, 2, 1),
      STEP(0, 0, 0, 1, 0), STEP(1, 0, 0, 1, 0), STEP(2, -1, 1, 2, 0), STEP(0, 0, 1, 0, 0),
      STEP(1, 0, 1, 0, 0), STEP(2, -1, 0, 1, 0),
-     STEP(1, 0, 1, 1, 1), /* it was offered to the first, and he is beside him */
+     STEP(1, 0, 1, 1, 1), /* it was offered to the first, and this one joins it */
      STEP(0, 0, 1, 2, 1)},
     /* Never more permits than there are; those that come free go to who has waited longest. */
     {STEP(0, 2, 2, 1, 2), STEP(1, 2, 2, 0, 0), STEP(2, 2, 1, 0, 0), RENEWAL(0, 2, 1, 2, 1),

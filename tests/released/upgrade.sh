@@ -14,7 +14,7 @@ n_failed=0
 # shellcheck source=tests/lib/stage.sh
 . "$(dirname "$0")/../lib/stage.sh"
 
-# check FUNCTION what is to be seen. What it says is shown if it fails.
+# check FUNCTION DESCRIPTION: runs it, and shows its output if it fails.
 check() {
     local function=$1 status
     shift

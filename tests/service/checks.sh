@@ -7,8 +7,8 @@
 set -u
 cd /root || exit 1
 
-# check FUNCTION what is to be seen. What it says is shown if it fails. That ends the run, because
-# later checks would fail for the state that it has left, or wait for ever.
+# check FUNCTION DESCRIPTION: runs it, and shows its output if it fails. A failure ends the run,
+# because later checks would fail for the state that it has left, or wait for ever.
 check() {
     local function=$1 status
     shift
@@ -371,7 +371,7 @@ check tells_its_status "the status says how many locks are held"
 check logs_fields "the journal is searched by the fields of a line, such as its key"
 check reloads "systemctl reload: the new configuration is in effect when it returns"
 check refuses_a_bad_reload "a bad configuration makes it fail, and the log names every fault"
-check gives_up_a_bad_start "one that cannot start is not tried for ever; clients hear of it"
+check gives_up_a_bad_start "a daemon that cannot start is not tried for ever; clients hear of it"
 check opens_its_socket_often "its socket can be opened again and again"
 check reads_its_credential "the password comes as a credential; rlockd -t accepts it at any time"
 check keeps_another_group "the socket keeps the group that an administrator gave it"
@@ -379,9 +379,9 @@ check runs_another_one "rlockd@jobs: another daemon with a Redis of its own"
 check serves_containers "a container gets the socket, and not the journal beside it"
 check holds_a_lock_for_a_service "a lock from a service's first step to its last, as in rlock(1)"
 check keeps_processes_hidden "processes that the host hides stay hidden (hidepid)"
-check restarts_without_refusing "restarted: who comes meanwhile waits and gets his lock"
+check restarts_without_refusing "restarted: clients that come meanwhile wait and get their locks"
 check is_killed_without_refusing "kill -9, three times: the same"
-check is_watched "one that hangs is found by the watchdog and started again"
+check is_watched "a daemon that hangs is found by the watchdog and started again"
 check upgrades "upgraded: a new program, the same process, the same locks, the configuration kept"
 check stops "stopped and started: the holder goes on, and leaves no lock behind"
 check is_purged "purged: nothing is left"

@@ -52,7 +52,7 @@ make_it() {
     }
 }
 
-# What the oracle says to the worlds from this seed on, so many of them: "SEED WORDS".
+# Runs so many worlds from this seed on, and prints the first finding: "SEED WORDS".
 ask_oracle() {
     timeout 900 "$tree/build/sim" -q -u -s "$1" -n "$2" 2>&1 |
         sed -n 's/^seed \([0-9]*\): \(.*\)/\1 \2/p' | head -n 1

@@ -200,7 +200,7 @@ void oracle_read(struct oracle *oracle, struct host *host, const struct event *e
         return;
     case EV_FORCE:
         oracle_asked(oracle, host, event, &event->force.from);
-        oracle_excuse(oracle); /* it asks nobody whether he has heard */
+        oracle_excuse(oracle); /* it does not wait until the holder has heard */
         return;
     case EV_ECHO:
         oracle_asked(oracle, host, event, &event->echo);

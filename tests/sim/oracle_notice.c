@@ -16,8 +16,8 @@
 
 /* --- what it keeps ---------------------------------------------------------------------------- */
 
-/* Whether anybody on the host has, or waits for, or gives back the key just now; or was told that
- * he lost it, and may not have heard: such a lease runs out by itself. */
+/* Whether a client on the host has, or waits for, or gives back the key just now; or was told that
+ * it lost it, and may not have heard: such a lease runs out by itself. */
 static bool oracle_is_wanted(const struct oracle *oracle, const struct host *host, int key)
 {
     for (size_t i = 0; i < oracle->n_asks; i++) {

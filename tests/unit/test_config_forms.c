@@ -2,7 +2,7 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests that a configuration means the same however it was saved or typed. What is compared is the
+ * Tests that a configuration means the same however it was saved or typed. It compares the
  * output of --show-config, and that output is a configuration with the same meaning.
  */
 

@@ -62,7 +62,7 @@ enum { SAVED_SESSION = 7 };
         }                                                           \
     }
 
-/* What belongs together stands on one line. */
+/* Members that belong together stand on one line. */
 /* clang-format off */
 static const struct broker broker_values = {
     {0}, NULL, /* now_ms */ 1, NULL, {0}, {0}, NULL, NULL, 0, NULL, NULL,
@@ -214,7 +214,7 @@ static const struct conn conn_values = {
     false, false, /* is_mid_line */ true, NULL, NULL, {},
 };
 
-/* One that leaves, and one whose client is away. */
+/* A session that leaves, and one whose client is away. */
 static const struct session leaving_values = {
     0, NULL, SESSION_LEAVING, NULL, {{0}, NULL, NULL, NULL}, NULL, false,
     /* is_shared, closes_for_good, has_spoken */ true, true, true,

@@ -99,7 +99,7 @@ START_TEST(readers_do_not_pass_a_writer_elsewhere)
     story_until(story, 104);
     story_expect(story, "");
     story_until(story, 105);
-    story_answer(story, 3, ANSWER_OURS); /* he has given up */
+    story_answer(story, 3, ANSWER_OURS); /* the client has given up */
     story_expect(story, "[ 105] renew a #3 shared\n"
                         "[ 105] 2:2 granted a fence 101 until 1093\n");
 }

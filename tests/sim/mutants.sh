@@ -29,11 +29,11 @@ failed=0
 
 # Its own copy, in which only what differs is written, so that only that is compiled again.
 list_files() {
-    (cd "$1" && find Makefile daemon lua tests proto -type f)
+    (cd "$1" && find Makefile conf daemon lua tests proto -type f)
 }
 rm -rf "$tree/as-it-is"
 mkdir -p "$tree/as-it-is"
-cp -r Makefile daemon lua tests proto "$tree/as-it-is"
+cp -r Makefile conf daemon lua tests proto "$tree/as-it-is"
 list_files "$tree/as-it-is" | while read -r file; do
     if ! cmp -s "$tree/as-it-is/$file" "$tree/$file"; then
         mkdir -p "$(dirname "$tree/$file")"
@@ -115,11 +115,27 @@ is_wanted() {
     return 1
 }
 
+# A suite that fails in this copy without a mutant would seem to find every one.
+check_suites() {
+    suites=$(sed -n 's/.* suite://p' "$tree/names" | sort -u)
+    [ -n "$suites" ] || return 0
+    make_it "the tree without any" all
+    make_it "the tree without any" runner
+    # shellcheck disable=SC2086 # a list
+    (cd "$tree" && RLOCK_BUILD=build build/runner $suites) >"$tree/suite.log" 2>&1 || {
+        grep '^failed' "$tree/suite.log" >&2
+        echo "mutants: tests fail without a mutant" >&2
+        return 1
+    }
+}
+
+sed -n 's/^mutant //p' "$table" | while read -r mutant seed; do
+    ! is_wanted "$mutant" "$@" || echo "$mutant $seed"
+done >"$tree/names"
 make_it "the tree without any" build/sim
+check_suites
 printf '%-42s %6s  %s\n' MUTANT SEED "WHAT THE ORACLE SAID"
-sed -n 's/^mutant //p' "$table" >"$tree/names"
 while read -r mutant seed; do
-    is_wanted "$mutant" "$@" || continue
     found="- DOES NOT FIT"
     try_mutant "$mutant" "$seed" || failed=1
     printf '%-42s %6s  %s\n' "$mutant" "${found%% *}" "${found#* }"

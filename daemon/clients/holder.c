@@ -47,10 +47,10 @@ struct session *holder_find_session(const struct session *client, const char *ke
 /* While other keys of its request are waited for, hold_until_ms only limits that wait. */
 static int64_t holder_max_hold_ms(const struct claim *claim, int64_t now_ms)
 {
-    return claim->state != CLAIM_GRANTED || claim->multi_lock != NULL ||
-                   claim->hold_until_ms == DEADLINE_NEVER || claim->hold_until_ms <= now_ms
-               ? 0
-               : claim->hold_until_ms - now_ms;
+    int64_t until_ms = claim->deadlines->hold_until_ms;
+    bool is_bound =
+        claim->state == CLAIM_GRANTED && claim->multi_lock == NULL && until_ms != DEADLINE_NEVER;
+    return is_bound && until_ms > now_ms ? until_ms - now_ms : 0;
 }
 
 void holder_print_client(struct print *print, struct session *session, const struct claim *claim,

@@ -23,7 +23,7 @@ enum { SCAN_KEYS_MAX = 2000 /* in a turn: less than a millisecond */ };
 
 bool scan_is_held(const struct key *key)
 {
-    return key != NULL && key_has_lease(key) && !key->lease->linger.is_idle;
+    return key != NULL && key_has_lease(key) && !key->lease->is_idle;
 }
 
 bool scan_is_elsewhere(const struct key *key, int64_t now_ms)

@@ -103,7 +103,7 @@ static void broker_on_settings(struct broker *broker, const struct broker_settin
 static void broker_on_deadline(struct broker *broker, struct timer *timer)
 {
     if (timer->kind == TIMER_CLAIM) {
-        key_time_out_claim(broker, CONTAINER_OF(timer, struct claim, timer));
+        key_time_out_claim(broker, CONTAINER_OF(timer, struct claim_deadlines, timer)->claim);
     } else {
         key_touch(broker, CONTAINER_OF(timer, struct key, timer));
     }

@@ -8,6 +8,8 @@
 
 #include "daemon/core/claim.h"
 
+#include "daemon/core/state.h"
+
 #include <assert.h>
 #include <string.h>
 
@@ -18,6 +20,13 @@ enum {
 };
 
 static_assert((int)ENDING_SHUTDOWN <= (int)ENDING_BITS, "an ending must fit its four bits");
+
+static const struct claim_deadlines claim_no_deadlines = {
+    .timer.kind = TIMER_CLAIM,
+    .hold_until_ms = DEADLINE_NEVER,
+    .ttl_lost_at_ms = DEADLINE_NEVER,
+    .ttl_until_ms = DEADLINE_NEVER,
+};
 
 /* Terms, and how many claims and sessions refer to them. */
 struct shared_terms {
@@ -61,9 +70,10 @@ struct claim *claim_new(struct session_claims *session, struct key *key, struct 
         .request_id = asked->from.request_id,
         .state = CLAIM_WAITING,
         .asked_at_ms = now_ms,
-        .try_at_ms = now_ms,
+        .deadlines = &claim_no_deadlines,
         .is_durable = session->is_durable,
     };
+    claim_deadlines(claim)->try_at_ms = now_ms;
     if (asked->note_len > 0) {
         claim_set_note(claim, asked->note, asked->note_len);
     }
@@ -79,9 +89,37 @@ void claim_set_note(struct claim *claim, const char *note, size_t note_len)
     claim->note_len = (uint16_t)note_len;
 }
 
+struct claim_deadlines *claim_deadlines(struct claim *claim)
+{
+    if (claim->deadlines == &claim_no_deadlines) {
+        struct claim_deadlines *deadlines = alloc_bytes(sizeof(*deadlines));
+        *deadlines = claim_no_deadlines;
+        deadlines->claim = claim;
+        claim->deadlines = deadlines;
+    }
+    return (struct claim_deadlines *)claim->deadlines;
+}
+
+static void claim_free_deadlines(struct claim *claim)
+{
+    assert(!timer_is_set(&claim->deadlines->timer));
+    if (claim->deadlines != &claim_no_deadlines) {
+        free((void *)claim->deadlines);
+        claim->deadlines = &claim_no_deadlines;
+    }
+}
+
+void claim_tidy(struct claim *grant)
+{
+    if (grant->deadlines->hold_until_ms == DEADLINE_NEVER &&
+        grant->deadlines->ttl_until_ms == DEADLINE_NEVER) {
+        claim_free_deadlines(grant);
+    }
+}
+
 struct claim *claim_free(struct claim *claim)
 {
-    assert(!timer_is_set(&claim->timer));
+    claim_free_deadlines(claim);
     DL_DELETE2(claim->session->claims, claim, own_prev, own_next);
     session_claims_drop_terms(claim->terms);
     free(claim->note);

@@ -29,6 +29,23 @@ struct multi_lock;
 
 enum claim_state { CLAIM_WAITING = 1, CLAIM_GRANTED, CLAIM_REVOKED };
 
+/* The times at which something is due for a claim itself. DEADLINE_NEVER: nothing is. */
+struct claim_deadlines {
+    struct claim *claim;
+
+    /* WAITING */
+    int64_t try_at_ms;  /* when the next attempt for it is due */
+    struct timer timer; /* set to the end of wait_ms */
+
+    /* GRANTED, REVOKED */
+    /* the end that max_hold_ms sets, or the wait for the other keys of its request */
+    int64_t hold_until_ms;
+    /* without auto_refresh: when its client is told that it is lost, a little before ... */
+    int64_t ttl_lost_at_ms;
+    int64_t ttl_until_ms;    /* ... the end that its client knows */
+    int64_t ttl_asked_at_ms; /* when a refresh has last set the ttl; 0: none has */
+};
+
 struct claim {
     uint64_t id; /* claims are numbered in their order */
     struct key *key;
@@ -44,22 +61,15 @@ struct claim {
     int64_t asked_at_ms;
     /* the request that wants this and other keys; NULL: none, or it has got them all */
     struct multi_lock *multi_lock;
-
-    /* WAITING */
-    int64_t try_at_ms;  /* when the next attempt for it is due */
-    struct timer timer; /* set to the end of wait_ms */
+    /* Never NULL, and changed through claim_deadlines() only. Most grants last as long as their
+     * lease, and share some that are empty. */
+    const struct claim_deadlines *deadlines;
 
     /* GRANTED, REVOKED */
     int64_t granted_at_ms, fence;
-    /* the end that max_hold_ms sets, or the wait for the other keys of its request */
-    int64_t hold_until_ms;
-    /* without auto_refresh: when its client is told that it is lost, a little before ... */
-    int64_t ttl_lost_at_ms;
-    int64_t ttl_until_ms;    /* ... the end that its client knows; INT64_MAX: none */
-    int64_t ttl_asked_at_ms; /* when a refresh has last set the ttl; 0: none has */
-    bool is_durable;         /* it outlives this run of the daemon, as its session has asked */
-    bool is_warned;          /* its client was told `at_risk`, and not yet `safe` */
-    bool is_wanted;          /* its client was told `wanted`, and somebody still waits */
+    bool is_durable; /* it outlives this run of the daemon, as its session has asked */
+    bool is_warned;  /* its client was told `at_risk`, and not yet `safe` */
+    bool is_wanted;  /* its client was told `wanted`, and somebody still waits */
     uint16_t note_len;
 
     struct claim *prev, *next;         /* in key->waiting or key->grants */
@@ -85,6 +95,10 @@ struct claim *claim_new(struct session_claims *session, struct key *key, struct 
                         const struct ev_claim *asked, uint64_t id, int64_t now_ms);
 void claim_set_terms(struct claim *claim, const struct terms *terms);
 void claim_set_note(struct claim *claim, const char *note, size_t note_len);
+/* The claim's deadlines, to change them. */
+struct claim_deadlines *claim_deadlines(struct claim *claim);
+/* Frees the deadlines of a grant if it has none. */
+void claim_tidy(struct claim *grant);
 /* Frees a claim that is in no queue and has no timer. Returns NULL. */
 struct claim *claim_free(struct claim *claim);
 

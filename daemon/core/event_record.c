@@ -28,17 +28,14 @@ static const struct record_field force_fields[] = {EVENT(force.any_type), EVENT(
 
 static void event_record_write_claim(const struct event *event, struct buf *out)
 {
-    const struct claim claim = {.terms = &event->claim.terms, .quota_id = event->claim.quota_id};
-    key_record_write_claim(&claim, out);
+    key_record_write_asked(&event->claim, out);
     RECORD_WRITE(out, claim_fields, event);
     record_write_bytes(out, event->claim.note, event->claim.note_len);
 }
 
 static void event_record_read_claim(struct event *ret, struct record_input *in)
 {
-    struct claim claim = {0};
-    key_record_read_claim(&claim, &ret->claim.terms, in);
-    ret->claim.quota_id = claim.quota_id;
+    key_record_read_asked(&ret->claim, in);
     RECORD_READ(in, claim_fields, ret);
     ret->claim.note = record_read_bytes(in, &ret->claim.note_len);
 }

@@ -34,8 +34,9 @@ static void grant_refuse_tries(struct broker *broker, struct key *key)
  * its client is told. */
 static void grant_set_end(struct claim *grant, int64_t from_ms, int64_t ttl_ms)
 {
-    grant->ttl_until_ms = timing_min(from_ms + ttl_ms, grant->key->lease->times.valid_until_ms);
-    grant->ttl_lost_at_ms = grant->ttl_until_ms - timing_lead(grant->ttl_until_ms - from_ms);
+    int64_t until_ms = timing_min(from_ms + ttl_ms, grant->key->lease->times.valid_until_ms);
+    claim_deadlines(grant)->ttl_until_ms = until_ms;
+    claim_deadlines(grant)->ttl_lost_at_ms = until_ms - timing_lead(until_ms - from_ms);
 }
 
 /* While several keys are not all granted and safe, each grant ends when the claim for the last key
@@ -49,19 +50,22 @@ static int64_t grant_multi_lock_until(const struct claim *grant)
 
 void grant_set_hold(const struct broker *broker, struct claim *grant, int64_t max_hold_ms)
 {
-    grant->hold_until_ms = grant->multi_lock != NULL ? grant_multi_lock_until(grant)
-                           : max_hold_ms == FOREVER  ? DEADLINE_NEVER
-                                                     : broker->now_ms + max_hold_ms;
+    struct claim_deadlines *deadlines = claim_deadlines(grant);
+    deadlines->hold_until_ms = grant->multi_lock != NULL ? grant_multi_lock_until(grant)
+                               : max_hold_ms == FOREVER  ? DEADLINE_NEVER
+                                                         : broker->now_ms + max_hold_ms;
 }
 
 void grant_set_bounds(struct broker *broker, struct claim *grant)
 {
     const struct terms *terms = grant->terms;
+    struct claim_deadlines *deadlines = claim_deadlines(grant);
     grant_set_hold(broker, grant, terms->max_hold_ms);
-    grant->ttl_lost_at_ms = grant->ttl_until_ms = DEADLINE_NEVER;
+    deadlines->ttl_lost_at_ms = deadlines->ttl_until_ms = DEADLINE_NEVER;
     if (!terms->auto_refresh) {
         grant_set_end(grant, broker->now_ms, terms->ttl_ms);
     }
+    claim_tidy(grant);
     if (terms->at_least_ms > 0 && grant->multi_lock == NULL) {
         struct lease *lease = grant->key->lease;
         /* Redis counts from the command on. That is too early if the answer came late, or if other
@@ -190,7 +194,8 @@ void grant_end(struct broker *broker, struct claim *grant, enum ending ending)
         grant->state = CLAIM_REVOKED;
         grant->ending = ending;
         /* Others may keep the lease alive. */
-        grant->ttl_until_ms = timing_min(grant->ttl_until_ms, key->lease->times.valid_until_ms);
+        claim_deadlines(grant)->ttl_until_ms =
+            timing_min(grant->deadlines->ttl_until_ms, key->lease->times.valid_until_ms);
     } else {
         grant_drop(broker, grant);
     }
@@ -233,12 +238,12 @@ void grant_settle(struct broker *broker, struct claim *grant)
 {
     if (grant->state == CLAIM_REVOKED) {
         /* Its holder knows this end, and does not rely on the lock after it. */
-        if (broker_is_due(broker, grant->ttl_until_ms)) {
+        if (broker_is_due(broker, grant->deadlines->ttl_until_ms)) {
             grant_end(broker, grant, ENDING_TTL);
         }
-    } else if (broker_is_due(broker, grant->hold_until_ms)) {
+    } else if (broker_is_due(broker, grant->deadlines->hold_until_ms)) {
         grant_end(broker, grant, ENDING_MAX_HOLD);
-    } else if (broker_is_due(broker, grant->ttl_lost_at_ms)) {
+    } else if (broker_is_due(broker, grant->deadlines->ttl_lost_at_ms)) {
         grant_end(broker, grant, ENDING_TTL);
     } else if (grant->terms->auto_refresh && !grant->is_warned &&
                broker_is_due(broker, grant->key->lease->times.risk_at_ms)) {
@@ -282,7 +287,7 @@ void grant_confirmed(struct broker *broker, struct claim *grant, const struct ev
     }
     if (!grant->terms->auto_refresh && pending_reply_is_awaited(grant)) {
         /* The ttl may have been asked for while this renewal was under way. */
-        grant_set_end(grant, timing_max(outcome->sent_at_ms, grant->ttl_asked_at_ms),
+        grant_set_end(grant, timing_max(outcome->sent_at_ms, grant->deadlines->ttl_asked_at_ms),
                       timing_min(outcome->ttl_ms, grant->terms->ttl_ms));
     }
     pending_reply_answer_refreshes(broker, grant);
@@ -293,6 +298,6 @@ void grant_set_ttl(const struct broker *broker, struct claim *grant, int64_t ttl
     struct terms terms = *grant->terms;
     terms.ttl_ms = ttl_ms;
     claim_set_terms(grant, &terms);
-    grant->ttl_asked_at_ms = broker->now_ms;
+    claim_deadlines(grant)->ttl_asked_at_ms = broker->now_ms;
     grant_want_ttl(broker, grant->key->lease, ttl_ms);
 }

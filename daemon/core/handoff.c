@@ -42,7 +42,7 @@ void handoff_recall(struct broker *broker, struct key *key)
     if (lease == NULL) {
         return;
     }
-    lease->command.is_recalled = true;
+    lease_traffic(lease)->command.is_recalled = true;
     if (!lease->handoff.is_recalled) {
         lease->handoff.is_recalled = true;
         lease->handoff.last_id = broker->last_claim_id;
@@ -75,7 +75,7 @@ void handoff_heard(struct broker *broker, enum event_kind kind, const struct ev_
     }
     /* A host that only tries does not queue, so a holder keeps the key. But a lease without a
      * holder must not keep other hosts out. */
-    bool is_idle = key_has_lease(key) && key->lease->linger.is_idle;
+    bool is_idle = key_has_lease(key) && key->lease->is_idle;
     if (kind == EV_RECALLED || (kind == EV_TRIED && is_idle)) {
         handoff_recall(broker, key);
     }

@@ -33,7 +33,7 @@ bool key_has_lease(const struct key *key)
 
 bool key_has_attempt(const struct key *key)
 {
-    return key->acquiring != NULL && key->acquiring->command.kind != 0;
+    return key->acquiring != NULL && key->acquiring->traffic->command.kind != 0;
 }
 
 struct key_attempts *key_attempts(struct key *key)
@@ -181,7 +181,7 @@ void key_touch(struct broker *broker, struct key *key)
 
 static size_t claim_size(const struct claim *claim)
 {
-    return sizeof(*claim) + sizeof(*claim->terms) + claim->note_len;
+    return sizeof(*claim) + sizeof(*claim->deadlines) + sizeof(*claim->terms) + claim->note_len;
 }
 
 static struct claim *key_find_among(struct claim *claims, const struct session_claims *session)
@@ -225,7 +225,7 @@ void key_try_all(struct broker *broker, struct key *key)
     struct claim *claim;
     key_try_by(key, broker->now_ms);
     DL_FOREACH (key->waiting, claim) {
-        claim->try_at_ms = broker->now_ms;
+        claim_deadlines(claim)->try_at_ms = broker->now_ms;
     }
 }
 
@@ -245,11 +245,10 @@ void key_add_claim(struct broker *broker, struct key *key, struct claim *claim)
         user_take_quota(claim->user, claim->quota_id);
     }
     broker->stats->claims_waiting++;
-    key_try_by(key, claim->try_at_ms);
-    claim->timer.kind = TIMER_CLAIM;
+    key_try_by(key, claim->deadlines->try_at_ms);
     int64_t bound_ms = claim_bound_ms(claim);
     if (bound_ms != FOREVER) {
-        timers_set(broker, claim->user, &claim->timer, broker->now_ms + bound_ms);
+        timers_set(broker, claim->user, &claim_deadlines(claim)->timer, broker->now_ms + bound_ms);
     }
     key_touch(broker, key);
 }
@@ -258,7 +257,7 @@ void key_dequeue(struct broker *broker, struct claim *claim)
 {
     struct key *key = claim->key;
     assert(claim->state == CLAIM_WAITING);
-    timers_clear(broker, claim->user, &claim->timer);
+    timers_clear(broker, claim->user, &claim_deadlines(claim)->timer);
     const struct claim *first = key->waiting;
     DL_DELETE(key->waiting, claim);
     if (key->waiting != NULL && key->waiting != first &&
@@ -322,7 +321,7 @@ static int64_t key_remaining(const struct broker *broker, const struct key *key)
 static const char *key_error_for(const struct key *key, const struct claim *claim)
 {
     const struct lease *lease = key->lease != NULL ? key->lease : key->acquiring;
-    bool is_asking = lease != NULL && lease->command.kind != 0 && key->grants == NULL;
+    bool is_asking = lease != NULL && lease->traffic->command.kind != 0 && key->grants == NULL;
     if (key->attempts->last_error != NULL) {
         return key->attempts->last_error;
     }

@@ -28,6 +28,7 @@ enum { KEY_RECORD_RELEASING_MAX = 3 };
 
 #define KEY(member) RECORD_FIELD(struct key_record, member)
 #define CLAIM(member) RECORD_FIELD(struct claim_record, claim.member)
+#define DEADLINES(member) RECORD_FIELD(struct claim_record, deadlines.member)
 #define TERMS(member) RECORD_FIELD(struct claim_record, terms.member)
 #define LEASE(member) RECORD_FIELD(struct lease_record, lease.member)
 #define TRAFFIC(member) RECORD_FIELD(struct lease_record, traffic.member)
@@ -40,6 +41,7 @@ struct key_record {
 
 struct claim_record {
     struct claim claim;
+    struct claim_deadlines deadlines;
     struct terms terms;
 };
 
@@ -68,13 +70,13 @@ static const struct record_field claim_fields[] = {
     TERMS(fail_fast),
     TERMS(auto_refresh),
     CLAIM(asked_at_ms),
-    CLAIM(try_at_ms),
+    DEADLINES(try_at_ms),
     CLAIM(n_attempts),
     CLAIM(granted_at_ms),
     CLAIM(fence),
-    CLAIM(hold_until_ms),
-    CLAIM(ttl_lost_at_ms),
-    CLAIM(ttl_until_ms),
+    DEADLINES(hold_until_ms),
+    DEADLINES(ttl_lost_at_ms),
+    DEADLINES(ttl_until_ms),
     CLAIM(is_warned),
     CLAIM(ending),
     TERMS(tells_renewals),
@@ -82,7 +84,7 @@ static const struct record_field claim_fields[] = {
     CLAIM(quota_id),
     TERMS(limit),
     TERMS(at_least_ms),
-    CLAIM(ttl_asked_at_ms),
+    DEADLINES(ttl_asked_at_ms),
     TERMS(tells_wanted),
     CLAIM(is_wanted),
     TERMS(permits),
@@ -93,14 +95,14 @@ static const struct record_field lease_fields[] = {
     LEASE(state),
     LEASE(ttl_ms),
     LEASE(longest_ttl_ms),
-    LEASE(command.kind),
-    LEASE(command.id),
-    LEASE(command.due_ms),
-    LEASE(command.fence_count),
-    LEASE(command.may_shorten),
-    LEASE(command.may_queue),
-    LEASE(command.is_prompted),
-    LEASE(command.is_offered),
+    TRAFFIC(command.kind),
+    TRAFFIC(command.id),
+    TRAFFIC(command.due_ms),
+    TRAFFIC(command.fence_count),
+    TRAFFIC(command.may_shorten),
+    TRAFFIC(command.may_queue),
+    TRAFFIC(command.is_prompted),
+    TRAFFIC(command.is_offered),
     LEASE(again_at_ms),
     TRAFFIC(leftover.may_be_set),
     TRAFFIC(leftover.n_unanswered),
@@ -125,23 +127,23 @@ static const struct record_field lease_fields[] = {
     LEASE(handoff.since_ms),
     TRAFFIC(release.gap_ms),
     TRAFFIC(release.is_gap),
-    LEASE(linger.is_idle),
-    LEASE(linger.since_ms),
+    LEASE(is_idle),
+    LEASE(idle_since_ms),
     TRAFFIC(release.believed_until_ms),
     TRAFFIC(release.over_at_ms),
     TRAFFIC(release.pause_ms),
     LEASE(limit),
     LEASE(n_permits),
-    LEASE(command.n_permits),
-    LEASE(command.gives_back),
+    TRAFFIC(command.n_permits),
+    TRAFFIC(command.gives_back),
     LEASE(at_least_ms),
     LEASE(rests_until_ms),
     LEASE(handoff.got_at_ms),
     LEASE(must_tell_redis),
     LEASE(handoff.is_revoked),
-    LEASE(command.limit),
+    TRAFFIC(command.limit),
     LEASE(handoff.others_wait),
-    LEASE(command.at_once),
+    TRAFFIC(command.at_once),
     LEASE(fences.is_old),
     LEASE(fences.is_before_doubt),
     LEASE(fences.is_outdated),
@@ -155,9 +157,9 @@ static const struct record_field pending_reply_fields[] = {
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
-void key_record_write_claim(const struct claim *claim, struct buf *out)
+void key_record_write_asked(const struct ev_claim *asked, struct buf *out)
 {
-    struct claim_record record = {*claim, *claim->terms};
+    struct claim_record record = {.claim.quota_id = asked->quota_id, .terms = asked->terms};
     RECORD_WRITE(out, claim_fields, &record);
 }
 
@@ -177,9 +179,11 @@ static void key_record_write_claims(const struct claim *claims, bool is_whole, s
             record_write_int(out, (int64_t)claim->session->id); /* version 0.1.0 had two */
             record_write_int(out, claim->user->id);
             record_write_bytes(out, claim->note != NULL ? claim->note : "", claim->note_len);
-            record_write_int(out,
-                             timer_is_set(&claim->timer) ? claim->timer.at_ms : DEADLINE_NEVER);
-            key_record_write_claim(claim, out);
+            record_write_int(out, timer_is_set(&claim->deadlines->timer)
+                                      ? claim->deadlines->timer.at_ms
+                                      : DEADLINE_NEVER);
+            struct claim_record record = {*claim, *claim->deadlines, *claim->terms};
+            RECORD_WRITE(out, claim_fields, &record);
         }
     }
 }
@@ -250,12 +254,21 @@ void key_record_write(const struct key *key, bool is_whole, struct buf *out)
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
-void key_record_read_claim(struct claim *ret, struct terms *ret_terms, struct record_input *in)
+void key_record_read_asked(struct ev_claim *ret, struct record_input *in)
 {
-    struct claim_record record = {.claim = *ret};
+    struct claim_record record = {0};
     RECORD_READ(in, claim_fields, &record);
-    *ret = record.claim;
-    *ret_terms = record.terms;
+    ret->quota_id = record.claim.quota_id;
+    ret->terms = record.terms;
+}
+
+static void key_record_read_claim(struct claim *claim, struct record_input *in)
+{
+    struct claim_record record = {.claim = *claim, .deadlines = *claim->deadlines};
+    RECORD_READ(in, claim_fields, &record);
+    *claim = record.claim;
+    *claim_deadlines(claim) = record.deadlines;
+    claim_set_terms(claim, &record.terms);
 }
 
 static void key_record_read_pending(struct lease *lease, struct record_input *in)
@@ -272,11 +285,11 @@ static void key_record_read_pending(struct lease *lease, struct record_input *in
 static void key_record_forget_commands(struct lease *lease)
 {
     struct lease_traffic *traffic = lease_traffic(lease);
-    lease->command = (struct lease_command){0};
+    lease_end_command(lease);
     traffic->leftover.may_be_set |= traffic->leftover.n_unanswered > 0;
     traffic->leftover.n_unanswered = 0;
     lease->fences.next = lease->fences.end;
-    lease->linger.is_idle = false;
+    lease->is_idle = false;
 }
 
 /* Gives the lease to the key, in the place that its state names. */
@@ -292,7 +305,7 @@ static void key_record_place_lease(struct broker *broker, struct key *key, struc
         id_map_add(&broker->leases, lease->id, lease);
     }
     broker->stats->leases_held += lease->state == LEASE_HELD;
-    broker->n_idle += lease->linger.is_idle;
+    broker->n_idle += lease->is_idle;
     broker->last_lease_id = lease->id > broker->last_lease_id ? lease->id : broker->last_lease_id;
     if (lease->handoff.last_id > broker->last_claim_id) { /* later claims have larger ids */
         broker->last_claim_id = lease->handoff.last_id;
@@ -329,7 +342,7 @@ static void key_record_place_claim(struct broker *broker, struct claim *claim, i
     claim->state = CLAIM_WAITING;
     key_add_claim(broker, key, claim);
     if (until_ms != DEADLINE_NEVER) {
-        timers_set(broker, claim->user, &claim->timer, until_ms);
+        timers_set(broker, claim->user, &claim_deadlines(claim)->timer, until_ms);
     }
     if (state != CLAIM_WAITING) {
         key_dequeue(broker, claim);
@@ -338,6 +351,7 @@ static void key_record_place_claim(struct broker *broker, struct claim *claim, i
         key->n_grants++;
         key->n_in_use += (uint32_t)claim_permits(claim);
         claim->session->n_held++;
+        claim_tidy(claim);
     }
 }
 
@@ -365,8 +379,7 @@ static void key_record_take_claim(struct broker *broker, struct key *key, struct
     if (!in->is_bad) {
         struct session_claims *session = key_record_get_session(broker, session_id);
         struct claim *claim = claim_new(session, key, user, &asked, 0, 0);
-        key_record_read_claim(claim, &asked.terms, in);
-        claim_set_terms(claim, &asked.terms);
+        key_record_read_claim(claim, in);
         key_record_place_claim(broker, claim, until_ms);
         broker->last_claim_id =
             claim->id > broker->last_claim_id ? claim->id : broker->last_claim_id;
@@ -417,7 +430,7 @@ static void key_record_keep_others(struct broker *broker, struct key *key)
     grant->state = CLAIM_REVOKED;
     grant->ending = ENDING_TTL;
     grant->granted_at_ms = last->granted_at_ms;
-    grant->ttl_until_ms = lease->times.valid_until_ms;
+    claim_deadlines(grant)->ttl_until_ms = lease->times.valid_until_ms;
     grant->fence = last->fence + 1;
     lease->fences.next = lease->fences.end = timing_max(lease->fences.end, grant->fence + 1);
     key_record_place_claim(broker, grant, DEADLINE_NEVER);

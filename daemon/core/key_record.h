@@ -14,9 +14,8 @@
 #include "daemon/base/record.h"
 
 struct broker;
-struct claim;
+struct ev_claim;
 struct key;
-struct terms;
 
 void key_record_write(const struct key *key, bool is_whole, struct buf *out);
 
@@ -28,6 +27,6 @@ int key_record_read(struct broker *broker, struct record_input *in) MUST_CHECK;
 /* Reads a whole record. The sessions of its claims must be there. */
 void key_record_read_whole(struct broker *broker, struct record_input *in);
 
-/* The numbers and flags of a claim with its terms, also of one that has not begun. */
-void key_record_write_claim(const struct claim *claim, struct buf *out);
-void key_record_read_claim(struct claim *ret, struct terms *ret_terms, struct record_input *in);
+/* The terms and the quota of a claim that has not begun, in the format of all claims. */
+void key_record_write_asked(const struct ev_claim *asked, struct buf *out);
+void key_record_read_asked(struct ev_claim *ret, struct record_input *in);

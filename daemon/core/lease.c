@@ -50,9 +50,14 @@ struct lease_traffic *lease_traffic(struct lease *lease)
     return (struct lease_traffic *)lease->traffic;
 }
 
+void lease_end_command(struct lease *lease)
+{
+    lease_traffic(lease)->command = (struct lease_command){0};
+}
+
 void lease_tidy(struct lease *lease)
 {
-    if (lease->state == LEASE_HELD && !lease_may_be_known(lease) &&
+    if (lease->traffic->command.kind == 0 && !lease_may_be_known(lease) &&
         lease->traffic->shortening.n_unanswered == 0) {
         lease_free_traffic(lease);
     }
@@ -126,7 +131,7 @@ bool lease_would_shorten(const struct lease *lease)
 
 void lease_mark_sent(struct lease *lease, const struct broker_settings *settings, int64_t now_ms)
 {
-    const struct lease_command *command = &lease->command;
+    const struct lease_command *command = &lease->traffic->command;
     lease->longest_ttl_ms = timing_max(lease->longest_ttl_ms, lease->ttl_ms);
     if (command->kind == COMMAND_ACQUIRE) {
         struct lease_traffic *traffic = lease_traffic(lease);
@@ -170,7 +175,7 @@ static void lease_mark_shortened(struct lease *lease, const struct broker_settin
         traffic->shortening.ttl_ms = traffic->shortening.before_ttl_ms;
     }
     if (outcome->answer == ANSWER_OURS) {
-        if (outcome->op_id == lease->command.id) {
+        if (outcome->op_id == lease->traffic->command.id) {
             lease->longest_ttl_ms = outcome->ttl_ms;
         }
     } else if (traffic->shortening.n_unanswered == 0 || was_unsent) {
@@ -193,17 +198,17 @@ void lease_mark_answered(struct lease *lease, const struct broker_settings *sett
     }
     /* If a key has several holders, a late command can only lengthen the expiry (lua/share.lua). */
     if (lease->limit != 0 && outcome->answer == ANSWER_OURS &&
-        outcome->op_id == lease->command.id && lease->traffic->shortening.n_unanswered > 0) {
+        outcome->op_id == lease->traffic->command.id &&
+        lease->traffic->shortening.n_unanswered > 0) {
         lease_traffic(lease)->shortening = lease_no_traffic.shortening;
     }
-    lease_tidy(lease);
 }
 
 /* --- what follows ----------------------------------------------------------------------------- */
 
 bool lease_may_be_cut(const struct lease *lease, int64_t ttl_ms)
 {
-    return lease->command.kind == 0 && ttl_ms > lease->traffic->shortening.ttl_ms;
+    return lease->traffic->command.kind == 0 && ttl_ms > lease->traffic->shortening.ttl_ms;
 }
 
 int64_t lease_sure_ms(const struct lease *lease)

@@ -56,8 +56,10 @@ struct lease_command {
     bool is_recalled;       /* another host has begun to wait since it was sent */
 };
 
-/* The traces that commands of a lease may have left in Redis, and its release. */
+/* The commands of a lease: the one under way, the traces of earlier ones, and its release. */
 struct lease_traffic {
+    struct lease_command command;
+
     /* Traces that Redis may have of the lease, beside those that it has confirmed. */
     struct {
         uint32_t n_unanswered; /* acquires without an answer */
@@ -96,6 +98,7 @@ struct lease {
     enum ending in_question; /* how it has ended, as Redis says; or 0. A roll call ... */
     /* ... has confirmed that; or has shown that Redis had forgotten it, and in_question is 0 */
     bool is_lost;
+    bool is_idle;      /* HELD: unused, and kept for a while, see linger.h */
     int64_t limit;     /* its kind, see permits.h */
     int64_t n_permits; /* how many grants it allows for certain, if it has a limit */
     int64_t ttl_ms;    /* the ttl for the next command */
@@ -105,16 +108,16 @@ struct lease {
      * for that later; 0: it does not rest */
     int64_t rests_until_ms;
     int64_t longest_ttl_ms; /* the longest ttl that Redis may have for it */
-    struct lease_command command;
-    int64_t again_at_ms; /* the earliest time for a renewal or release after one that failed */
+    int64_t again_at_ms;    /* the earliest time for a renewal or release after one that failed */
     struct pending_reply *pending_replies; /* replies that wait for this lease */
-    /* Never NULL, and changed through lease_traffic() only. HELD leases mostly have none, and share
-     * one that is empty. */
+    /* Never NULL, and changed through lease_traffic() only. Between their renewals, HELD leases
+     * mostly have none, and share one that is empty. */
     const struct lease_traffic *traffic;
 
     /* HELD */
     struct lease_times times;
     int64_t granted_until_ms; /* the end of the last grant; -1: there was none */
+    int64_t idle_since_ms;
     struct {
         int64_t next, end; /* the fences that are left for its grants, end excluded */
         int32_t block;     /* the size of the block when it was new */
@@ -141,12 +144,6 @@ struct lease {
         bool others_wait;
     } handoff;
 
-    /* HELD: unused, and kept for a while, see linger.h. */
-    struct {
-        bool is_idle;
-        int64_t since_ms;
-    } linger;
-
     struct lease *prev, *next; /* in key->releasing */
 };
 
@@ -160,6 +157,8 @@ void lease_free(struct lease *lease);
 
 /* The lease's traffic, to change it. */
 struct lease_traffic *lease_traffic(struct lease *lease);
+/* Its command was answered or given up. */
+void lease_end_command(struct lease *lease);
 /* Frees the traffic of a HELD lease if nothing can come of it any more. */
 void lease_tidy(struct lease *lease);
 

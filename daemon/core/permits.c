@@ -105,13 +105,13 @@ bool permits_are_too_few(const struct key *key)
 int64_t permits_spare(const struct key *key)
 {
     const struct lease *lease = key->lease;
-    return lease->limit <= 0 || lease->linger.is_idle ? 0 : lease->n_permits - key->n_in_use;
+    return lease->limit <= 0 || lease->is_idle ? 0 : lease->n_permits - key->n_in_use;
 }
 
 bool permits_are_settled(const struct key *key)
 {
     const struct lease *lease = key->lease;
     bool is_shared = key->grants != NULL && lease->limit != 0;
-    return lease->linger.is_idle || (is_shared && permits_spare(key) == 0 &&
-                                     !lease->command.gives_back && !lease->must_tell_redis);
+    return lease->is_idle || (is_shared && permits_spare(key) == 0 &&
+                              !lease->traffic->command.gives_back && !lease->must_tell_redis);
 }

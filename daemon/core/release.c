@@ -73,7 +73,7 @@ void release_begin(struct broker *broker, struct lease *lease)
     broker->stats->leases_held -= lease->state == LEASE_HELD;
     linger_end(broker, lease);
     lease->state = LEASE_RELEASING;
-    lease->command = (struct lease_command){0};
+    lease_end_command(lease);
     lease->again_at_ms = broker->now_ms;
     lease_traffic(lease)->release.over_at_ms =
         lease_may_be_known(lease) ? INT64_MAX : release_key_gone_at(broker, lease);
@@ -92,7 +92,7 @@ static void release_done(struct broker *broker, struct lease *lease)
     }
     broker->n_resting += !lease->traffic->release.is_resting;
     lease_traffic(lease)->release.is_resting = true;
-    lease->command = (struct lease_command){0};
+    lease_end_command(lease);
     key_touch(broker, lease->key);
 }
 
@@ -114,7 +114,7 @@ static void release_put_off(struct broker *broker, struct lease *lease)
     struct lease_traffic *traffic = lease_traffic(lease);
     int64_t last_ms = traffic->release.pause_ms;
     int64_t pause_ms = last_ms == 0 ? timing_renew_pause(lease->ttl_ms) : last_ms * 2;
-    lease->command = (struct lease_command){0};
+    lease_end_command(lease);
     if (traffic->release.gap_ms > 0) {
         traffic->release.gap_ms = pause_ms = 0;
     }
@@ -127,7 +127,7 @@ static void release_send(struct broker *broker, struct lease *lease)
 {
     struct lease_traffic *traffic = lease_traffic(lease);
     assert(lease->id != 0);
-    lease->command = (struct lease_command){
+    lease_traffic(lease)->command = (struct lease_command){
         .kind = COMMAND_RELEASE,
         .id = ++broker->last_command_id,
         .due_ms = broker->now_ms + broker->settings.redis_timeout_ms,
@@ -178,8 +178,8 @@ void release_settle(struct broker *broker, struct lease *lease)
         return;
     }
     pending_reply_settle(broker, lease);
-    if (lease->command.kind != 0) {
-        if (broker_is_due(broker, lease->command.due_ms)) {
+    if (lease->traffic->command.kind != 0) {
+        if (broker_is_due(broker, lease->traffic->command.due_ms)) {
             release_put_off(broker, lease);
         }
     } else if (lease->key->route->state == LINK_UP && lease->in_question == 0 &&
@@ -196,7 +196,7 @@ void release_settle(struct broker *broker, struct lease *lease)
  * host that has waited longest. */
 static void release_open_gap(struct broker *broker, struct lease *lease)
 {
-    lease->command = (struct lease_command){0};
+    lease_end_command(lease);
     lease_traffic(lease)->release.is_gap = true;
     lease->again_at_ms = broker->now_ms + lease->traffic->release.gap_ms;
     key_touch(broker, lease->key);
@@ -211,7 +211,7 @@ static void release_failed(struct broker *broker, struct lease *lease,
         lease->traffic->release.over_at_ms == INT64_MAX) {
         lease_traffic(lease)->release.over_at_ms = release_key_gone_at(broker, lease);
     }
-    if (outcome->op_id == lease->command.id) {
+    if (outcome->op_id == lease->traffic->command.id) {
         release_put_off(broker, lease);
         pending_reply_refuse_unlocks(broker, lease, REFUSED_UNAVAILABLE, 0, outcome->text);
     }
@@ -225,7 +225,7 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
     if (outcome->is_again && (is_decided || outcome->is_doubt)) {
         reclaim_has_set(lease);
     } else if (lease->must_set_again && is_decided) { /* Redis may have forgotten the lease since */
-        lease->command = (struct lease_command){0};
+        lease_end_command(lease);
         key_touch(broker, lease->key);
         return;
     }
@@ -245,7 +245,7 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
         /* An unlock wants to know whether it had the lock, or the rest must be set again. */
         if (lease->pending_replies != NULL ||
             (lease_rests(lease, broker->now_ms) && !outcome->is_again)) {
-            lease->command = (struct lease_command){0};
+            lease_end_command(lease);
             reclaim_question(broker, lease, why);
         } else {
             release_forget(broker, lease);

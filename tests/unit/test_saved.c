@@ -88,26 +88,29 @@ static const struct terms terms_values = TERMS;
 static const struct claim claim_values = {
     /* id */ 1, NULL, NULL, NULL, /* request_id */ 3,
     CLAIM_GRANTED, ENDING_SHUTDOWN, /* quota_id, n_attempts */ 4, 7, NULL,
-    /* asked_at_ms */ 5, NULL, /* try_at_ms */ 6, {0},
-    /* granted_at_ms, fence, hold_until_ms */ 8, 9, 10,
-    /* ttl_lost_at_ms, ttl_until_ms, ttl_asked_at_ms */ 11, 12, 13,
+    /* asked_at_ms */ 5, NULL, NULL, /* granted_at_ms, fence */ 8, 9,
     /* is_durable, is_warned, is_wanted, note_len */ true, true, true, 4,
     NULL, NULL, NULL, NULL, NULL,
 };
 
+static const struct claim_deadlines claim_deadlines_values = {
+    NULL, /* try_at_ms */ 6, {0},
+    /* hold_until_ms, ttl_lost_at_ms, ttl_until_ms, ttl_asked_at_ms */ 10, 11, 12, 13,
+};
+
 static const struct lease lease_values = {
-    /* id */ 1, NULL, LEASE_HELD, /* must_tell_redis */ true, false, 0, false,
+    /* id */ 1, NULL, LEASE_HELD, /* must_tell_redis */ true, false, 0, false, /* is_idle */ true,
     /* limit, n_permits, ttl_ms, at_least_ms, rests_until_ms, longest_ttl_ms */ 2, 3, 4, 5, 6, 7,
-    /* command */ {8, 9, 10, 11, 12, 13, COMMAND_RENEW, true, true, true, true, true, false, false},
     /* again_at_ms */ 12, NULL, NULL,
     /* times */ {1, 2, 3, 4, 5, 6, 7},
-    /* granted_until_ms */ 13,
+    /* granted_until_ms, idle_since_ms */ 13, 14,
     /* fences */ {1, 2, 3, true, true, true},
     /* handoff */ {1, 2, 3, true, true, true},
-    /* linger */ {true, 1}, NULL, NULL,
+    NULL, NULL,
 };
 
 static const struct lease_traffic lease_traffic_values = {
+    /* command */ {8, 9, 10, 11, 12, 13, COMMAND_RENEW, true, true, true, true, true, false, false},
     /* leftover */ {1, true, true, true},
     /* shortening */ {1, 2, 3},
     /* release */ {1, 2, 3, 4, true, false},
@@ -163,6 +166,7 @@ START_TEST(test_core)
     PUT(key->lease, lease_values);
     PUT(lease_traffic(key->lease), lease_traffic_values);
     PUT(key->grants, claim_values);
+    PUT(claim_deadlines(key->grants), claim_deadlines_values);
     PUT(key, key_values);
     PUT(session, session_claims_values);
     PUT(before, broker_values);
@@ -181,6 +185,7 @@ START_TEST(test_core)
     key = (struct key *)(uintptr_t)broker_find(after, "a", 1);
     COMPARE(key, key_values);
     COMPARE(key->grants, claim_values);
+    COMPARE(key->grants->deadlines, claim_deadlines_values);
     ck_assert_mem_eq(key->grants->terms, &terms_values, sizeof(terms_values));
     ck_assert_mem_eq(key->grants->note, "note", 4);
     COMPARE(key->lease, lease_values);

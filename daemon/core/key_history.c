@@ -2,9 +2,10 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * A table of fixed size in which each key has one place, by the hash of its name. A new key takes
- * the place of the one that was there. So memory stays bounded although no client is connected that
- * it could be charged to, and forgetting a key costs one trip to Redis at most.
+ * A table of fixed size. The hash of a key's name selects a row of four places, and a new key takes
+ * the one that has been unused for longest. So memory stays bounded although no client is connected
+ * that it could be charged to, and forgetting a key costs one trip to Redis at most. With a single
+ * place, two busy keys could displace each other at every use.
  */
 
 #include "daemon/core/key_history.h"
@@ -12,13 +13,14 @@
 #include "daemon/base/alloc.h"
 
 enum {
-    KEY_HISTORIES_CAP = 4096,
+    KEY_HISTORY_ROWS = 1024,
+    KEY_HISTORY_PLACES = 4, /* in a row */
     KEY_HISTORY_FOREIGN_MS = 5 * 60 * 1000 /* how long a program that cannot queue is remembered */
 };
 
 struct key_history *key_history_new_table(void)
 {
-    return alloc_zeroed(KEY_HISTORIES_CAP, sizeof(struct key_history));
+    return alloc_zeroed((size_t)KEY_HISTORY_ROWS * KEY_HISTORY_PLACES, sizeof(struct key_history));
 }
 
 /* As in broker->keys. */
@@ -27,10 +29,24 @@ static uint32_t key_history_hash(const struct key *key)
     return key->hh.hashv | 1; /* 0: an empty place */
 }
 
+/* The key's place, or else the one that it would take. */
+static struct key_history *key_history_place(struct broker *broker, uint32_t hash)
+{
+    size_t row = hash / 2 % KEY_HISTORY_ROWS;
+    struct key_history *first = &broker->key_histories[row * KEY_HISTORY_PLACES], *oldest = first;
+    for (struct key_history *place = first; place < first + KEY_HISTORY_PLACES; place++) {
+        if (place->hash == hash) {
+            return place;
+        }
+        oldest = place->used_at_ms < oldest->used_at_ms ? place : oldest;
+    }
+    return oldest;
+}
+
 struct key_history *key_history_find(struct broker *broker, const struct key *key)
 {
     uint32_t hash = key_history_hash(key);
-    struct key_history *history = &broker->key_histories[hash / 2 % KEY_HISTORIES_CAP];
+    struct key_history *history = key_history_place(broker, hash);
     return history->hash == hash ? history : NULL;
 }
 
@@ -38,10 +54,11 @@ struct key_history *key_history_find(struct broker *broker, const struct key *ke
 static struct key_history *key_history_get(struct broker *broker, const struct key *key)
 {
     uint32_t hash = key_history_hash(key);
-    struct key_history *history = &broker->key_histories[hash / 2 % KEY_HISTORIES_CAP];
+    struct key_history *history = key_history_place(broker, hash);
     if (history->hash != hash) {
         *history = (struct key_history){.hash = hash};
     }
+    history->used_at_ms = broker->now_ms;
     return history;
 }
 

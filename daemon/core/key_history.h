@@ -12,6 +12,7 @@
 
 struct key_history {
     uint32_t hash;            /* the hash of its name; 0: an empty place */
+    int64_t used_at_ms;       /* when something was last remembered of it */
     int64_t left_at_ms;       /* since when it has been unused here; 0: it is in use */
     int64_t pause_ms;         /* the usual pause until its next use here; 0: not known */
     int64_t foreign_until_ms; /* until then, a program that cannot queue probably wants it, too */

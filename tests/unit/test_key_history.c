@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests which keys the table of histories remembers. The stories test what follows from a history.
+ */
+
+#include "daemon/core/key_history.h"
+
+#include "daemon/core/broker.h"
+#include "daemon/core/key.h"
+
+#include <check.h>
+#include <stdio.h>
+
+Suite *test_key_history_suite(void);
+
+static struct user_set users = {.bytes_max = SIZE_MAX};
+static struct stats stats;
+static struct broker *broker;
+
+static void set_up(void)
+{
+    broker = broker_new(&(struct broker_settings){.linger_ms = LINGER_AUTO}, &users, &stats);
+}
+
+static void tear_down(void)
+{
+    broker = broker_free(broker);
+}
+
+/* Uses the key with this number, a millisecond later. Returns whether it was known. */
+static bool use(int number)
+{
+    char name[16];
+    int name_len = snprintf(name, sizeof(name), "key%d", number);
+    struct user *user = user_open(&users, 0);
+    struct key *key = key_get(broker, user, name, (size_t)name_len);
+    user_close(&users, user);
+    bool is_known = key_history_find(broker, key) != NULL;
+    broker->now_ms++;
+    key_history_remember_left(broker, key);
+    return is_known;
+}
+
+/* Among so many, some hashes lead to the same place. */
+START_TEST(test_keys_in_turns_are_all_known)
+{
+    enum { N_KEYS = 250 };
+    for (int i = 0; i < 2 * N_KEYS; i++) {
+        ck_assert_int_eq(use(i % N_KEYS), i >= N_KEYS);
+    }
+}
+END_TEST
+
+START_TEST(test_keys_that_come_once_displace_each_other)
+{
+    ck_assert(!use(0));
+    for (int i = 1; i < 30000; i++) {
+        ck_assert(!use(i));
+        ck_assert(i % 10 != 0 || use(0));
+    }
+    ck_assert(!use(1));
+}
+END_TEST
+
+Suite *test_key_history_suite(void)
+{
+    Suite *suite = suite_create("key_history");
+    TCase *tcase = tcase_create("key_history");
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_add_test(tcase, test_keys_in_turns_are_all_known);
+    tcase_add_test(tcase, test_keys_that_come_once_displace_each_other);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

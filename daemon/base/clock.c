@@ -10,20 +10,25 @@
 #include <assert.h>
 #include <time.h>
 
-static int64_t clock_read_ms(clockid_t clock)
+static int64_t clock_read_us(clockid_t clock)
 {
     struct timespec now;
     int r = clock_gettime(clock, &now);
     assert(r == 0);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+    return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
 }
 
 int64_t clock_now_ms(void)
 {
-    return clock_read_ms(CLOCK_BOOTTIME);
+    return clock_read_us(CLOCK_BOOTTIME) / 1000;
+}
+
+int64_t clock_awake_us(void)
+{
+    return clock_read_us(CLOCK_MONOTONIC);
 }
 
 int64_t clock_wall_ms(void)
 {
-    return clock_read_ms(CLOCK_REALTIME);
+    return clock_read_us(CLOCK_REALTIME) / 1000;
 }

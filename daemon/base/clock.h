@@ -10,5 +10,7 @@
 #include <stdint.h>
 
 int64_t clock_now_ms(void);
+/* Stands still while the machine sleeps. Only to limit how long the loop polls (busy_poll.h). */
+int64_t clock_awake_us(void);
 /* The wall clock, only to report hosts whose clocks differ: cron(8) starts jobs by it. */
 int64_t clock_wall_ms(void);

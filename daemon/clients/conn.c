@@ -13,6 +13,7 @@
 
 #include "daemon/clients/conn.h"
 
+#include "daemon/base/clock.h"
 #include "daemon/base/table.h"
 #include "daemon/clients/unwanted_fds.h"
 
@@ -286,6 +287,7 @@ static bool conn_read(struct conn *conn)
     }
     if (len > 0) {
         conn_set_spend(set, (size_t)len);
+        busy_poll_asked(&set->busy_poll, conn);
         set->sinks.on_read(conn->owner, (size_t)len, is_late);
         frame_feed(&conn->frame, set->read_buf, (size_t)len);
         conn_take_lines(conn);
@@ -474,12 +476,17 @@ static void conn_set_on_more(uv_idle_t *idle)
 void conn_set_flush(struct conn_set *set)
 {
     struct conn *conn;
+    const struct conn *last = set->dirty != NULL ? set->dirty->prev_dirty : NULL;
     while ((conn = set->dirty) != NULL) {
         DL_DELETE2(set->dirty, conn, prev_dirty, next_dirty);
         conn->is_dirty = false;
         conn_flush(conn);
     }
-    if (fair_queue_peek(&set->ready) != NULL) {
+    int64_t now_us = clock_awake_us();
+    if (last != NULL) {
+        busy_poll_replied(&set->busy_poll, last, now_us);
+    }
+    if (busy_poll_goes_on(&set->busy_poll, now_us) || fair_queue_peek(&set->ready) != NULL) {
         uv_idle_start(&set->more, conn_set_on_more);
     } else {
         uv_idle_stop(&set->more);

@@ -26,6 +26,7 @@
 #include "daemon/base/buf.h"
 #include "daemon/base/err.h"
 #include "daemon/base/user.h"
+#include "daemon/clients/busy_poll.h"
 #include "proto/wire/frame.h"
 
 #include <stdbool.h>
@@ -82,11 +83,12 @@ struct conn_set {
     struct fair_queue ready; /* connections that have something to be read */
     struct conn *dirty;      /* connections that have output, or are finishing */
     uv_check_t check;        /* serves `ready` once a turn */
-    uv_idle_t more;          /* active while `ready` waits: keeps the loop from sleeping */
+    uv_idle_t more;          /* keeps the loop from sleeping */
     size_t n_conns;          /* connections not yet freed */
     void (*on_empty)(void *ctx);
     void *on_empty_ctx;
     bool is_paused; /* no new input is read; input already read is still handled */
+    struct busy_poll busy_poll;
     uint64_t n_turns;
     size_t turn_left, visit_left; /* see conn_set_spend() */
     char read_buf[CONN_VISIT_LEN];

@@ -62,7 +62,7 @@ struct claim {
     /* the request that wants this and other keys; NULL: none, or it has got them all */
     struct multi_lock *multi_lock;
     /* Never NULL, and changed through claim_deadlines() only. Most grants last as long as their
-     * lease, and share some that are empty. */
+     * lease, and share one empty struct. */
     const struct claim_deadlines *deadlines;
 
     /* GRANTED, REVOKED */

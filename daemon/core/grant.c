@@ -65,7 +65,6 @@ void grant_set_bounds(struct broker *broker, struct claim *grant)
     if (!terms->auto_refresh) {
         grant_set_end(grant, broker->now_ms, terms->ttl_ms);
     }
-    claim_tidy(grant);
     if (terms->at_least_ms > 0 && grant->multi_lock == NULL) {
         struct lease *lease = grant->key->lease;
         /* Redis counts from the command on. That is too early if the answer came late, or if other
@@ -236,6 +235,7 @@ void grant_revoke_all(struct broker *broker, struct lease *lease)
 
 void grant_settle(struct broker *broker, struct claim *grant)
 {
+    claim_tidy(grant);
     if (grant->state == CLAIM_REVOKED) {
         /* Its holder knows this end, and does not rely on the lock after it. */
         if (broker_is_due(broker, grant->deadlines->ttl_until_ms)) {

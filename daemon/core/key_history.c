@@ -14,7 +14,7 @@
 
 enum {
     KEY_HISTORY_ROWS = 1024,
-    KEY_HISTORY_PLACES = 4, /* in a row */
+    KEY_HISTORY_PLACES = 4,                /* in a row */
     KEY_HISTORY_FOREIGN_MS = 5 * 60 * 1000 /* how long a program that cannot queue is remembered */
 };
 

@@ -351,7 +351,6 @@ static void key_record_place_claim(struct broker *broker, struct claim *claim, i
         key->n_grants++;
         key->n_in_use += (uint32_t)claim_permits(claim);
         claim->session->n_held++;
-        claim_tidy(claim);
     }
 }
 

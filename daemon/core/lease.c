@@ -57,6 +57,7 @@ void lease_end_command(struct lease *lease)
 
 void lease_tidy(struct lease *lease)
 {
+    assert(lease->state == LEASE_HELD);
     if (lease->traffic->command.kind == 0 && !lease_may_be_known(lease) &&
         lease->traffic->shortening.n_unanswered == 0) {
         lease_free_traffic(lease);

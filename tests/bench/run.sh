@@ -310,6 +310,9 @@ each "$far: a hand-over, two hosts in turns, µs" one.2 2 far_direct direct ''
 each "$far: a hand-over, two hosts in turns, µs" one.2 2 far_hosts_old 'the old rlockd' ''
 each "$far: a hand-over, two hosts in turns, µs" one.2 2 far_hosts_paired rlockd ''
 row 'The same hand-over, ms' rlockd "$(calc "1e3 / $(median one.2.far_hosts_paired 2)")" '' '<= 1.3'
+row 'The same, beside the two trips of a lock and its unlock, µs' rlockd \
+    "$(calc "1e6 / $(median one.2.far_hosts_paired 2)")" \
+    "$(calc "1e6 / $(median own.1.far_direct 1)")" ''
 row 'Scripts for a grant, hosts in turns on one key' '2 hosts' \
     "$(median one.2.far_hosts_paired 9)" '' '<= 2.1'
 row 'Scripts for a grant, hosts in turns on one key' "$hosts hosts" "$(median one.hosts 8)" '' \

@@ -9,6 +9,10 @@
  *
  * The sockets are read and written directly, with libuv's poll handles. libuv's streams read up to
  * 32 times in a row, so a few busy clients could keep the loop for themselves.
+ *
+ * The kernel reports sockets in the order in which their input has come. But a socket that was
+ * reported keeps its place until a poll finds it empty. A client that got its reply before that
+ * poll could ask again, and overtake others. So the loop polls once between reading and writing.
  */
 
 #include "daemon/clients/conn.h"
@@ -287,6 +291,7 @@ static bool conn_read(struct conn *conn)
     }
     if (len > 0) {
         conn_set_spend(set, (size_t)len);
+        set->has_read = true;
         busy_poll_asked(&set->busy_poll, conn);
         set->sinks.on_read(conn->owner, (size_t)len, is_late);
         frame_feed(&conn->frame, set->read_buf, (size_t)len);
@@ -433,12 +438,28 @@ static void conn_flush(struct conn *conn)
 
 /* --- all connections: when each is read and written ------------------------------------------- */
 
-/* The loop has reported all sockets with input, and now they are read. The main loop handles the
- * requests in the prepare phase, before the loop sleeps. */
+void conn_set_write(struct conn_set *set)
+{
+    struct conn *conn;
+    const struct conn *last = set->dirty != NULL ? set->dirty->prev_dirty : NULL;
+    while ((conn = set->dirty) != NULL) {
+        DL_DELETE2(set->dirty, conn, prev_dirty, next_dirty);
+        conn->is_dirty = false;
+        conn_flush(conn);
+    }
+    if (last != NULL) {
+        busy_poll_replied(&set->busy_poll, last, clock_awake_us());
+    }
+}
+
+/* The loop has reported all sockets with input. The replies to the last turn are written, and then
+ * these sockets are read. The main loop handles the requests in the prepare phase. */
 static void conn_set_on_check(uv_check_t *check)
 {
     struct conn_set *set = check->data;
     struct fair_queue_item *item;
+    conn_set_write(set);
+    set->has_read = false;
     set->turn_left = CONN_TURN_MAX;
     set->n_turns++;
     while (set->turn_left > 0 && (item = fair_queue_pop(&set->ready)) != NULL) {
@@ -475,18 +496,11 @@ static void conn_set_on_more(uv_idle_t *idle)
 
 void conn_set_flush(struct conn_set *set)
 {
-    struct conn *conn;
-    const struct conn *last = set->dirty != NULL ? set->dirty->prev_dirty : NULL;
-    while ((conn = set->dirty) != NULL) {
-        DL_DELETE2(set->dirty, conn, prev_dirty, next_dirty);
-        conn->is_dirty = false;
-        conn_flush(conn);
+    if (!set->has_read) {
+        conn_set_write(set);
     }
-    int64_t now_us = clock_awake_us();
-    if (last != NULL) {
-        busy_poll_replied(&set->busy_poll, last, now_us);
-    }
-    if (busy_poll_goes_on(&set->busy_poll, now_us) || fair_queue_peek(&set->ready) != NULL) {
+    if (busy_poll_goes_on(&set->busy_poll, clock_awake_us()) || set->dirty != NULL ||
+        fair_queue_peek(&set->ready) != NULL) {
         uv_idle_start(&set->more, conn_set_on_more);
     } else {
         uv_idle_stop(&set->more);

@@ -13,7 +13,7 @@
  * are first in the next one. New connections wait in the same queue, so that the cost of accepting
  * them is their user's.
  *
- * Writing: output is collected, and written once a turn by conn_set_flush(). A client that does not
+ * Writing: output is collected, and written once a turn by conn_set_write(). A client that does not
  * read its replies is disconnected when they exceed the limit. A client that has closed its side
  * gets a short time to read them. If the client's process has died, all that it had sent is read,
  * and nothing more. If a user has more than half of the memory that is allowed, clients that do not
@@ -88,6 +88,7 @@ struct conn_set {
     void (*on_empty)(void *ctx);
     void *on_empty_ctx;
     bool is_paused; /* no new input is read; input already read is still handled */
+    bool has_read;  /* since the loop has last polled */
     struct busy_poll busy_poll;
     uint64_t n_turns;
     size_t turn_left, visit_left; /* see conn_set_spend() */
@@ -135,7 +136,7 @@ void conn_restore(struct conn *conn, const char *begun, size_t begun_len);
 /* Reads from the connection again. */
 void conn_unpause(struct conn *conn);
 
-/* Writes `out` at the end of the turn. */
+/* Has `out` written after this turn. */
 void conn_flush_later(struct conn *conn);
 
 /* Reads the input that has arrived so far, then ends the connection. Later input is ignored: it may
@@ -156,5 +157,8 @@ void conn_set_init(struct conn_set *set, uv_loop_t *loop, const struct conn_sink
 /* Closes the set's own handles, after its owner has aborted all connections. Calls `on_empty` when
  * the last one is closed, maybe at once. */
 void conn_set_close(struct conn_set *set, void (*on_empty)(void *ctx), void *ctx);
-/* Writes what was printed in this turn, at most one write per client. */
+/* Writes what was printed, at most one write per client. */
+void conn_set_write(struct conn_set *set);
+/* Ends a turn. It writes too, unless clients were read: then the next turn follows at once, and
+ * begins with that. */
 void conn_set_flush(struct conn_set *set);

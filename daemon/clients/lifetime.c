@@ -420,7 +420,7 @@ void lifetime_end_all(struct session_set *set, void (*on_empty)(void *ctx), void
     struct session *session, *next;
     set->on_empty = on_empty;
     set->on_empty_ctx = ctx;
-    conn_set_flush(&set->conns);
+    conn_set_write(&set->conns);
     HASH_ITER (hh, set->all, session, next) {
         lifetime_end(session);
     }

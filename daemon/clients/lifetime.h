@@ -17,7 +17,7 @@ void lifetime_begin_all(struct session_set *set, uv_loop_t *loop);
 void lifetime_reconfigure(struct session_set *set, const struct session_config *config);
 /* Handles the timers that are due. Call it in each turn, before output is written. */
 void lifetime_tick(struct session_set *set);
-/* Writes the output of this turn. */
+/* Ends the turn, and has its output written. */
 void lifetime_flush(struct session_set *set);
 /* Ends all sessions, after writing as much output as the sockets take. Calls on_empty when the last
  * connection is closed, maybe at once. */

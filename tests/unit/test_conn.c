@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests the order in which connections are read. The clients run in this process, so they can act
+ * between any two system calls of the daemon, as they do on a busy machine.
+ */
+
+#include "daemon/clients/conn.h"
+
+#include <check.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+Suite *test_conn_suite(void);
+
+/* A line is one letter. The daemon answers "?", and only records the others. */
+static struct client {
+    int fd;
+    struct conn *conn;
+    struct buf out;
+} first, second;
+
+static uv_loop_t loop;
+static struct conn_set set;
+static struct user_set users = {.bytes_max = SIZE_MAX};
+static char lines[4];
+static size_t n_lines;
+static int n_open;
+
+static void on_open(void *owner)
+{
+    (void)owner;
+    n_open++;
+}
+
+static void on_read(void *owner, size_t len, bool is_late)
+{
+    (void)owner;
+    (void)len;
+    (void)is_late;
+}
+
+static bool on_line(void *owner, const char *line, size_t len)
+{
+    struct client *client = owner;
+    ck_assert_uint_eq(len, 1);
+    lines[n_lines++] = line[0];
+    if (line[0] == '?') {
+        buf_append(&client->out, "!\n", 2);
+        conn_flush_later(client->conn);
+    }
+    return true;
+}
+
+/* The first client has its reply. The second one asks, and then the first one again. */
+static void on_flushed(void *owner)
+{
+    char reply[2];
+    ck_assert_ptr_eq(owner, &first);
+    ck_assert_int_eq(read(first.fd, reply, sizeof(reply)), 2);
+    ck_assert_int_eq(write(second.fd, "a\n", 2), 2);
+    ck_assert_int_eq(write(first.fd, "b\n", 2), 2);
+}
+
+static void open_client(struct client *client, struct user *user)
+{
+    int fds[2];
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+    client->fd = fds[0];
+    client->conn = conn_open(&set, fds[1], user, &client->out, client);
+}
+
+static void turn(void)
+{
+    conn_set_flush(&set);
+    (void)uv_run(&loop, UV_RUN_NOWAIT);
+}
+
+START_TEST(test_a_client_that_was_just_answered_overtakes_nobody)
+{
+    static const struct conn_sinks sinks = {
+        .on_open = on_open, .on_read = on_read, .on_line = on_line, .on_flushed = on_flushed};
+    struct user *user = user_open(&users, 0);
+    ck_assert_int_eq(uv_loop_init(&loop), 0);
+    set = (struct conn_set){.users = &users, .line_max = 100, .output_max = 100};
+    conn_set_init(&set, &loop, &sinks);
+    open_client(&first, user);
+    open_client(&second, user);
+    while (n_open < 2) {
+        turn();
+    }
+    ck_assert_int_eq(write(first.fd, "?\n", 2), 2);
+    while (n_lines < 3) {
+        turn();
+    }
+    ck_assert_str_eq(lines, "?ab");
+}
+END_TEST
+
+Suite *test_conn_suite(void)
+{
+    Suite *suite = suite_create("conn");
+    TCase *tcase = tcase_create("conn");
+    tcase_add_test(tcase, test_a_client_that_was_just_answered_overtakes_nobody);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

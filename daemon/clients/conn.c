@@ -440,15 +440,15 @@ static void conn_flush(struct conn *conn)
 
 void conn_set_write(struct conn_set *set)
 {
-    struct conn *conn;
-    const struct conn *last = set->dirty != NULL ? set->dirty->prev_dirty : NULL;
+    struct conn *conn = set->dirty;
+    const struct conn *only = conn != NULL && conn->next_dirty == NULL ? conn : NULL;
     while ((conn = set->dirty) != NULL) {
         DL_DELETE2(set->dirty, conn, prev_dirty, next_dirty);
         conn->is_dirty = false;
         conn_flush(conn);
     }
-    if (last != NULL) {
-        busy_poll_replied(&set->busy_poll, last, clock_awake_us());
+    if (only != NULL) { /* several clients would need the processor that a poll takes */
+        busy_poll_replied(&set->busy_poll, only, clock_awake_us());
     }
 }
 

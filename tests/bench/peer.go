@@ -29,10 +29,10 @@ func withRedis(path string) func() error {
 	n := 0
 	return func() error {
 		n++
-		if ok, err := client.SetNX("peer.go", n, 30*time.Second).Result(); err != nil || !ok {
+		if ok, err := client.SetNX("peer.go-redis", n, 30*time.Second).Result(); err != nil || !ok {
 			return fmt.Errorf("not locked: %v", err)
 		}
-		return client.Eval(unlock, []string{"peer.go"}, n).Err()
+		return client.Eval(unlock, []string{"peer.go-redis"}, n).Err()
 	}
 }
 

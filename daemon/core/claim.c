@@ -8,8 +8,6 @@
 
 #include "daemon/core/claim.h"
 
-#include "daemon/core/state.h"
-
 #include <assert.h>
 #include <string.h>
 
@@ -22,7 +20,6 @@ enum {
 static_assert((int)ENDING_SHUTDOWN <= (int)ENDING_BITS, "an ending must fit its four bits");
 
 static const struct claim_deadlines claim_no_deadlines = {
-    .timer.kind = TIMER_CLAIM,
     .hold_until_ms = DEADLINE_NEVER,
     .ttl_lost_at_ms = DEADLINE_NEVER,
     .ttl_until_ms = DEADLINE_NEVER,

@@ -246,6 +246,7 @@ void key_add_claim(struct broker *broker, struct key *key, struct claim *claim)
     }
     broker->stats->claims_waiting++;
     key_try_by(key, claim->deadlines->try_at_ms);
+    claim_deadlines(claim)->timer.kind = TIMER_CLAIM;
     int64_t bound_ms = claim_bound_ms(claim);
     if (bound_ms != FOREVER) {
         timers_set(broker, claim->user, &claim_deadlines(claim)->timer, broker->now_ms + bound_ms);

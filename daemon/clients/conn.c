@@ -441,7 +441,7 @@ static void conn_flush(struct conn *conn)
 void conn_set_write(struct conn_set *set)
 {
     struct conn *conn = set->dirty;
-    const struct conn *only = conn != NULL && conn->next_dirty == NULL ? conn : NULL;
+    const struct conn *only = conn != NULL && conn->prev_dirty == conn ? conn : NULL;
     while ((conn = set->dirty) != NULL) {
         DL_DELETE2(set->dirty, conn, prev_dirty, next_dirty);
         conn->is_dirty = false;

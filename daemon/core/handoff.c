@@ -42,7 +42,9 @@ void handoff_recall(struct broker *broker, struct key *key)
     if (lease == NULL) {
         return;
     }
-    lease_traffic(lease)->command.is_recalled = true;
+    if (lease->traffic->command.kind != 0) {
+        lease_traffic(lease)->command.is_recalled = true;
+    }
     if (!lease->handoff.is_recalled) {
         lease->handoff.is_recalled = true;
         lease->handoff.last_id = broker->last_claim_id;

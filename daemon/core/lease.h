@@ -117,7 +117,7 @@ struct lease {
     /* HELD */
     struct lease_times times;
     int64_t granted_until_ms; /* the end of the last grant; -1: there was none */
-    int64_t idle_since_ms;
+    int64_t idle_since_ms;    /* since when is_idle is set */
     struct {
         int64_t next, end; /* the fences that are left for its grants, end excluded */
         int32_t block;     /* the size of the block when it was new */

@@ -127,7 +127,7 @@ static void release_send(struct broker *broker, struct lease *lease)
 {
     struct lease_traffic *traffic = lease_traffic(lease);
     assert(lease->id != 0);
-    lease_traffic(lease)->command = (struct lease_command){
+    traffic->command = (struct lease_command){
         .kind = COMMAND_RELEASE,
         .id = ++broker->last_command_id,
         .due_ms = broker->now_ms + broker->settings.redis_timeout_ms,

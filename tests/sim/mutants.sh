@@ -100,6 +100,9 @@ try_mutant() {
     if [ -z "$found" ]; then
         found="- SURVIVES $seeds seeds"
         return 1
+    elif ! "$tree/sim-as-it-is" -q -u -s "${found%% *}" -n 1 >/dev/null 2>&1; then
+        found="- WORLD ${found%% *} FAILS WITHOUT THE MUTANT"
+        return 1
     elif [ -n "$updates" ]; then
         sed -i "s/^mutant $1\( .*\)\{0,1\}$/mutant $1 ${found%% *}/" "$table"
     fi
@@ -133,6 +136,7 @@ sed -n 's/^mutant //p' "$table" | while read -r mutant seed; do
     ! is_wanted "$mutant" "$@" || echo "$mutant $seed"
 done >"$tree/names"
 make_it "the tree without any" build/sim
+cp "$tree/build/sim" "$tree/sim-as-it-is"
 check_suites
 printf '%-42s %6s  %s\n' MUTANT SEED "WHAT THE ORACLE SAID"
 while read -r mutant seed; do

@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests the order in which connections are read. The clients run in this process, so they can act
- * between any two system calls of the daemon, as they do on a busy machine.
+ * Tests the order in which connections are read and written. The clients run in this process, so
+ * they can act between any two system calls of the daemon, as they do on a busy machine.
  */
 
 #include "daemon/clients/conn.h"
@@ -24,7 +24,7 @@ static struct client {
 static uv_loop_t loop;
 static struct conn_set set;
 static struct user_set users = {.bytes_max = SIZE_MAX};
-static char lines[4];
+static char lines[8];
 static size_t n_lines;
 static int n_open;
 
@@ -77,7 +77,7 @@ static void turn(void)
     (void)uv_run(&loop, UV_RUN_NOWAIT);
 }
 
-START_TEST(test_a_client_that_was_just_answered_overtakes_nobody)
+static void set_up(void)
 {
     static const struct conn_sinks sinks = {
         .on_open = on_open, .on_read = on_read, .on_line = on_line, .on_flushed = on_flushed};
@@ -91,6 +91,10 @@ START_TEST(test_a_client_that_was_just_answered_overtakes_nobody)
         turn();
     }
     ck_assert_int_eq(write(first.fd, "?\n", 2), 2);
+}
+
+START_TEST(test_a_client_that_was_just_answered_overtakes_nobody)
+{
     while (n_lines < 3) {
         turn();
     }
@@ -98,11 +102,25 @@ START_TEST(test_a_client_that_was_just_answered_overtakes_nobody)
 }
 END_TEST
 
+/* Each turn reads, so none of them may write at its end. */
+START_TEST(test_a_client_that_never_pauses_delays_no_reply)
+{
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(write(second.fd, "x\n", 2), 2);
+        turn();
+    }
+    ck_assert_int_eq(lines[0], '?');
+    ck_assert_uint_eq(first.out.len, 0);
+}
+END_TEST
+
 Suite *test_conn_suite(void)
 {
     Suite *suite = suite_create("conn");
     TCase *tcase = tcase_create("conn");
+    tcase_add_checked_fixture(tcase, set_up, NULL);
     tcase_add_test(tcase, test_a_client_that_was_just_answered_overtakes_nobody);
+    tcase_add_test(tcase, test_a_client_that_never_pauses_delays_no_reply);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -107,6 +107,22 @@ START_TEST(test_a_held_lease_is_passed_on_during_a_doubt)
 }
 END_TEST
 
+/* To set a lease again never shortens it, so the renewal that does so stays due. */
+START_TEST(test_a_doubt_does_not_put_off_a_shorter_ttl)
+{
+    hold(1, "a");
+    story_claim(story, 2, 2, "a", CLAIM(.ttl_ms = 300));
+    story_unlock(story, 1, 0, "a", 0);
+    story_until(story, 90);
+    story_forget(story);
+    story_answer(story, 2, ANSWER_OURS);
+    story_all_set(story);
+    story_skip(story);
+    story_until(story, 110);
+    story_expect(story, "[ 100] renew a #3 shorten to 300\n");
+}
+END_TEST
+
 /* After two faults at once, another host may have had the key, with a later fence. */
 START_TEST(test_a_lease_needs_new_fences_after_a_doubt)
 {
@@ -378,6 +394,7 @@ Suite *test_story_reclaim_suite(void)
     tcase_add_test(tcase, test_locks_are_tried_after_a_long_doubt);
     tcase_add_test(tcase, test_a_try_says_what_it_has_waited_for);
     tcase_add_test(tcase, test_a_held_lease_is_passed_on_during_a_doubt);
+    tcase_add_test(tcase, test_a_doubt_does_not_put_off_a_shorter_ttl);
     tcase_add_test(tcase, test_a_lease_needs_new_fences_after_a_doubt);
     tcase_add_test(tcase, test_no_more_permits_are_asked_for_during_a_doubt);
     tcase_add_test(tcase, test_a_lease_that_is_gone_is_lost_only_without_a_doubt);

@@ -107,12 +107,9 @@ static void heap_add(struct heap *heap, struct timer *timer)
         heap->slots = alloc_resize(heap->slots, cap * sizeof(*heap->slots));
         heap->timers = alloc_resize(heap->timers, cap * sizeof(struct timer *));
         heap->places = alloc_resize(heap->places, cap * sizeof(*heap->places));
-        for (uint32_t id = heap->cap; id < cap; id++) {
-            heap->slots[id].id = id;
-        }
         heap->cap = cap;
     }
-    uint32_t id = heap->slots[heap->len].id;
+    uint32_t id = heap->len < heap->n_ids ? heap->slots[heap->len].id : heap->n_ids++;
     heap->timers[id] = timer;
     heap->places[id] = heap->len++;
     timer->pos = id + 1;

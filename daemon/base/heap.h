@@ -33,6 +33,7 @@ struct heap {
     struct heap_slot *slots;
     struct timer **timers; /* indexed by the timer's number */
     uint32_t *places;      /* each timer's index in `slots`, by its number */
+    uint32_t n_ids;        /* numbers that have ever been given */
     uint32_t len, cap, next_seq;
 };
 

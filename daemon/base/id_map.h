@@ -39,3 +39,8 @@ void id_map_reserve(struct id_map *id_map, size_t n_items);
 /* The next item from `*at` on, which is 0 at first; NULL: there are no more. The order is
  * random. */
 void *id_map_next(const struct id_map *id_map, size_t *at);
+/* The id of the item that id_map_next() has just returned. */
+static inline uint64_t id_map_last_id(const struct id_map *id_map, size_t at)
+{
+    return id_map->slots[at - 1].id;
+}

@@ -24,9 +24,3 @@ extern uint64_t table_seed; /* set once, before the first table has its first el
 
 #include <uthash.h>
 #include <utlist.h>
-
-/* Makes room for so many elements in a table that has its first one. Otherwise it grows step by
- * step, and moves all elements each time. */
-#define TABLE_RESERVE(head, n_elements)                            \
-    while ((head)->hh.tbl->num_buckets < (size_t)(n_elements) / 2) \
-    HASH_EXPAND_BUCKETS(hh, (head)->hh.tbl, is_out_of_memory)

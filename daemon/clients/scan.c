@@ -33,10 +33,11 @@ bool scan_is_elsewhere(const struct key *key, int64_t now_ms)
 
 int64_t scan_at_least_ms(const struct key *key, int64_t now_ms)
 {
-    int64_t until_ms = key_has_lease(key) ? key->lease->rests_until_ms : 0;
-    for (const struct lease *lease = key->releasing; lease != NULL; lease = lease->next) {
-        if (lease->traffic->release.is_resting && lease->rests_until_ms > until_ms) {
-            until_ms = lease->rests_until_ms;
+    int64_t until_ms = key_has_lease(key) ? key->lease->traffic->rests_until_ms : 0;
+    const struct lease *lease;
+    KEY_FOREACH_RELEASING (key, lease) {
+        if (lease->traffic->release.is_resting && lease->traffic->rests_until_ms > until_ms) {
+            until_ms = lease->traffic->rests_until_ms;
         }
     }
     return until_ms > now_ms ? until_ms - now_ms : 0;
@@ -46,7 +47,7 @@ static bool scan_is_resting(const struct key *key)
 {
     const struct lease *lease = key->releasing;
     while (lease != NULL && !lease->traffic->release.is_resting) {
-        lease = lease->next;
+        lease = lease->traffic->release.next;
     }
     return lease != NULL;
 }
@@ -135,16 +136,14 @@ void scan_end(struct scan *scan)
 bool scan_continue(struct scan *scan, const struct broker *broker, const struct request *request,
                    struct rights *rights)
 {
-    const struct key *any = broker_next(broker, NULL);
-    const UT_hash_table *table = any != NULL ? any->hh.tbl : NULL;
-    size_t n_buckets = table != NULL ? table->num_buckets : 0, n_keys = 0;
+    const struct key_table *table = broker_keys(broker);
+    size_t n_buckets = table->n_buckets, n_keys = 0;
     if (scan->request_id != request->id || scan->n_buckets != n_buckets) {
         scan_begin(scan, n_buckets, request);
     }
     for (; scan->n_looked_at < n_buckets && n_keys < SCAN_KEYS_MAX; scan->n_looked_at++) {
-        const UT_hash_handle *handle = table->buckets[scan->n_looked_at].hh_head;
-        for (; handle != NULL; handle = handle->hh_next, n_keys++) {
-            const struct key *key = ELMT_FROM_HH(table, handle);
+        const struct key *key = table->buckets[scan->n_looked_at];
+        for (; key != NULL; key = key->next_in_bucket, n_keys++) {
             if (scan_is_listed(key, request, rights)) {
                 scan_add(scan, key);
             }

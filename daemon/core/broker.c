@@ -56,7 +56,7 @@ void broker_use_routes(struct broker *broker,
 static void broker_free_lent(struct broker *broker)
 {
     struct key *key, *next_key;
-    DL_FOREACH_SAFE (broker->ended_keys, key, next_key) {
+    LL_FOREACH_SAFE2 (broker->ended_keys, key, next_key, next_touched) {
         free(key);
     }
     struct text *text, *next_text;
@@ -73,7 +73,7 @@ static void broker_free_lent(struct broker *broker)
 static void broker_on_stop(struct broker *broker)
 {
     broker->is_stopping = true;
-    for (struct key *key = broker->keys; key != NULL; key = key->hh.next) {
+    for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         struct claim *claim, *next;
         DL_FOREACH_SAFE (key->waiting, claim, next) {
             if (!claim->is_durable) {
@@ -93,7 +93,7 @@ static void broker_on_stop(struct broker *broker)
 static void broker_on_settings(struct broker *broker, const struct broker_settings *settings)
 {
     broker->settings = *settings;
-    for (struct key *key = broker->keys; key != NULL; key = key->hh.next) {
+    for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         key_touch(broker, key);
     }
 }
@@ -103,7 +103,7 @@ static void broker_on_settings(struct broker *broker, const struct broker_settin
 static void broker_on_deadline(struct broker *broker, struct timer *timer)
 {
     if (timer->kind == TIMER_CLAIM) {
-        key_time_out_claim(broker, CONTAINER_OF(timer, struct claim_deadlines, timer)->claim);
+        key_time_out_claim(broker, CONTAINER_OF(timer, struct claim_details, timer)->claim);
     } else {
         key_touch(broker, CONTAINER_OF(timer, struct key, timer));
     }
@@ -288,7 +288,12 @@ const struct key *broker_find(const struct broker *broker, const char *name, siz
 
 const struct key *broker_next(const struct broker *broker, const struct key *after)
 {
-    return after != NULL ? after->hh.next : broker->keys;
+    return after != NULL ? after->next : broker->keys.all;
+}
+
+const struct key_table *broker_keys(const struct broker *broker)
+{
+    return &broker->keys;
 }
 
 const struct session_claims *broker_find_session(const struct broker *broker, uint64_t session_id)
@@ -312,7 +317,7 @@ int64_t broker_valid_until(const struct broker *broker, const struct claim *gran
 static bool broker_may_leave(const struct key *key)
 {
     const struct lease *lease;
-    DL_FOREACH (key->releasing, lease) {
+    KEY_FOREACH_RELEASING (key, lease) {
         if (!lease->traffic->release.is_resting) {
             return false;
         }
@@ -322,9 +327,9 @@ static bool broker_may_leave(const struct key *key)
 
 bool broker_is_idle(const struct broker *broker)
 {
-    const struct key *key = broker->keys;
+    const struct key *key = broker->keys.all;
     while (key != NULL && broker_may_leave(key)) {
-        key = key->hh.next;
+        key = key->next;
     }
     return key == NULL;
 }
@@ -334,7 +339,7 @@ bool broker_is_idle(const struct broker *broker)
 static void broker_free_lease(struct lease *lease)
 {
     struct pending_reply *pending, *next;
-    DL_FOREACH_SAFE (lease->pending_replies, pending, next) {
+    DL_FOREACH_SAFE (lease->traffic->pending_replies, pending, next) {
         free(pending);
     }
     lease_free(lease);
@@ -360,9 +365,9 @@ struct broker *broker_free(struct broker *broker)
     id_map_deinit(&broker->sessions);
     id_map_deinit(&broker->leases);
     struct key *key, *next_key;
-    HASH_ITER (hh, broker->keys, key, next_key) {
+    DL_FOREACH_SAFE (broker->keys.all, key, next_key) {
         struct lease *lease, *next_lease;
-        DL_FOREACH_SAFE (key->releasing, lease, next_lease) {
+        KEY_FOREACH_RELEASING_SAFE (key, lease, next_lease) {
             broker_free_lease(lease);
         }
         if (key->lease != NULL) {

@@ -27,6 +27,7 @@ struct broker;
 struct claim;
 struct session_claims;
 struct key;
+struct key_table;
 struct stats;
 struct user_set;
 
@@ -50,6 +51,7 @@ int64_t broker_deadline(const struct broker *broker);
 /* Read access for the status methods. Keys come in no particular order; NULL is the end. */
 const struct key *broker_find(const struct broker *broker, const char *name, size_t name_len);
 const struct key *broker_next(const struct broker *broker, const struct key *after);
+const struct key_table *broker_keys(const struct broker *broker);
 
 /* Whether the session holds a lock or waits for one. */
 bool broker_has_claims(const struct broker *broker, uint64_t session_id);

@@ -19,7 +19,7 @@ enum {
 
 static_assert((int)ENDING_SHUTDOWN <= (int)ENDING_BITS, "an ending must fit its four bits");
 
-static const struct claim_deadlines claim_no_deadlines = {
+static const struct claim_details claim_no_details = {
     .hold_until_ms = DEADLINE_NEVER,
     .ttl_lost_at_ms = DEADLINE_NEVER,
     .ttl_until_ms = DEADLINE_NEVER,
@@ -67,10 +67,10 @@ struct claim *claim_new(struct session_claims *session, struct key *key, struct 
         .request_id = asked->from.request_id,
         .state = CLAIM_WAITING,
         .asked_at_ms = now_ms,
-        .deadlines = &claim_no_deadlines,
+        .details = &claim_no_details,
         .is_durable = session->is_durable,
     };
-    claim_deadlines(claim)->try_at_ms = now_ms;
+    claim_details(claim)->try_at_ms = now_ms;
     if (asked->note_len > 0) {
         claim_set_note(claim, asked->note, asked->note_len);
     }
@@ -81,45 +81,46 @@ struct claim *claim_new(struct session_claims *session, struct key *key, struct 
 
 void claim_set_note(struct claim *claim, const char *note, size_t note_len)
 {
-    free(claim->note);
-    claim->note = note_len > 0 ? alloc_copy(note, note_len) : NULL;
-    claim->note_len = (uint16_t)note_len;
+    free(claim->details->note);
+    claim_details(claim)->note = note_len > 0 ? alloc_copy(note, note_len) : NULL;
+    claim_details(claim)->note_len = (uint16_t)note_len;
 }
 
-struct claim_deadlines *claim_deadlines(struct claim *claim)
+struct claim_details *claim_details(struct claim *claim)
 {
-    if (claim->deadlines == &claim_no_deadlines) {
-        struct claim_deadlines *deadlines = alloc_bytes(sizeof(*deadlines));
-        *deadlines = claim_no_deadlines;
-        deadlines->claim = claim;
-        claim->deadlines = deadlines;
+    if (claim->details == &claim_no_details) {
+        struct claim_details *details = alloc_bytes(sizeof(*details));
+        *details = claim_no_details;
+        details->claim = claim;
+        claim->details = details;
     }
-    return (struct claim_deadlines *)claim->deadlines;
+    return (struct claim_details *)claim->details;
 }
 
-static void claim_free_deadlines(struct claim *claim)
+static void claim_free_details(struct claim *claim)
 {
-    assert(!timer_is_set(&claim->deadlines->timer));
-    if (claim->deadlines != &claim_no_deadlines) {
-        free((void *)claim->deadlines);
-        claim->deadlines = &claim_no_deadlines;
+    assert(!timer_is_set(&claim->details->timer));
+    if (claim->details != &claim_no_details) {
+        free(claim->details->note);
+        free((void *)claim->details);
+        claim->details = &claim_no_details;
     }
 }
 
 void claim_tidy(struct claim *grant)
 {
-    if (grant->deadlines->hold_until_ms == DEADLINE_NEVER &&
-        grant->deadlines->ttl_until_ms == DEADLINE_NEVER) {
-        claim_free_deadlines(grant);
+    const struct claim_details *details = grant->details;
+    if (grant->state == CLAIM_GRANTED && details->multi_lock == NULL && details->note == NULL &&
+        details->hold_until_ms == DEADLINE_NEVER && details->ttl_until_ms == DEADLINE_NEVER) {
+        claim_free_details(grant);
     }
 }
 
 struct claim *claim_free(struct claim *claim)
 {
-    claim_free_deadlines(claim);
+    claim_free_details(claim);
     DL_DELETE2(claim->session->claims, claim, own_prev, own_next);
     session_claims_drop_terms(claim->terms);
-    free(claim->note);
     free(claim);
     return NULL;
 }
@@ -137,7 +138,7 @@ int64_t claim_permits(const struct claim *claim)
 bool claim_is_held(const struct claim *claim)
 {
     return claim->state == CLAIM_GRANTED ||
-           (claim->state == CLAIM_REVOKED && claim->ending == ENDING_SHUTDOWN);
+           (claim->state == CLAIM_REVOKED && claim->details->ending == ENDING_SHUTDOWN);
 }
 
 static uint64_t session_claims_mark(const char *key, size_t key_len)

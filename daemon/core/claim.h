@@ -27,15 +27,20 @@ struct key;
 struct session_claims;
 struct multi_lock;
 
-enum claim_state { CLAIM_WAITING = 1, CLAIM_GRANTED, CLAIM_REVOKED };
+enum __attribute__((packed)) claim_state { CLAIM_WAITING = 1, CLAIM_GRANTED, CLAIM_REVOKED };
 
-/* The times at which something is due for a claim itself. DEADLINE_NEVER: nothing is. */
-struct claim_deadlines {
+/* All that a plain grant does not need. Its times are DEADLINE_NEVER if nothing is due. */
+struct claim_details {
     struct claim *claim;
+    /* the request that wants this and other keys; NULL: none, or it has got them all */
+    struct multi_lock *multi_lock;
+    char *note; /* NULL: none */
+    uint16_t note_len;
 
     /* WAITING */
-    int64_t try_at_ms;  /* when the next attempt for it is due */
-    struct timer timer; /* set to the end of wait_ms */
+    uint32_t n_attempts; /* attempts that were due for it and failed */
+    int64_t try_at_ms;   /* when the next attempt for it is due */
+    struct timer timer;  /* set to the end of wait_ms */
 
     /* GRANTED, REVOKED */
     /* the end that max_hold_ms sets, or the wait for the other keys of its request */
@@ -44,6 +49,7 @@ struct claim_deadlines {
     int64_t ttl_lost_at_ms;
     int64_t ttl_until_ms;    /* ... the end that its client knows */
     int64_t ttl_asked_at_ms; /* when a refresh has last set the ttl; 0: none has */
+    enum ending ending;      /* REVOKED: the reason that its client was told */
 };
 
 struct claim {
@@ -52,29 +58,23 @@ struct claim {
     struct session_claims *session;
     struct user *user;   /* the user whose limits it counts against */
     uint64_t request_id; /* the request that gets the reply */
-    enum claim_state state;
-    enum ending ending;  /* REVOKED: the reason that its client was told */
-    uint32_t quota_id;   /* the rule of [acl] that limits such locks; 0: none */
-    uint32_t n_attempts; /* WAITING: attempts that were due for it and failed */
     /* Changed by claim_set_terms() only: claims of a session that have the same ones share them. */
     const struct terms *terms;
     int64_t asked_at_ms;
-    /* the request that wants this and other keys; NULL: none, or it has got them all */
-    struct multi_lock *multi_lock;
-    /* Never NULL, and changed through claim_deadlines() only. Most grants last as long as their
-     * lease, and share one empty struct. */
-    const struct claim_deadlines *deadlines;
+    /* Never NULL, and changed through claim_details() only. Most grants have none, and share one
+     * empty struct. */
+    const struct claim_details *details;
+    uint32_t quota_id; /* the rule of [acl] that limits such locks; 0: none */
+    enum claim_state state;
 
     /* GRANTED, REVOKED */
-    int64_t granted_at_ms, fence;
     bool is_durable; /* it outlives this run of the daemon, as its session has asked */
     bool is_warned;  /* its client was told `at_risk`, and not yet `safe` */
     bool is_wanted;  /* its client was told `wanted`, and somebody still waits */
-    uint16_t note_len;
+    int64_t granted_at_ms, fence;
 
     struct claim *prev, *next;         /* in key->waiting or key->grants */
     struct claim *own_prev, *own_next; /* in session->claims */
-    char *note;                        /* NULL: none */
 };
 
 /* Everything that the core knows of a session. */
@@ -95,9 +95,9 @@ struct claim *claim_new(struct session_claims *session, struct key *key, struct 
                         const struct ev_claim *asked, uint64_t id, int64_t now_ms);
 void claim_set_terms(struct claim *claim, const struct terms *terms);
 void claim_set_note(struct claim *claim, const char *note, size_t note_len);
-/* The claim's deadlines, to change them. */
-struct claim_deadlines *claim_deadlines(struct claim *claim);
-/* Frees the deadlines of a grant if it has none. */
+/* The claim's details, to change them. */
+struct claim_details *claim_details(struct claim *claim);
+/* Frees the details of a grant if it has none. */
 void claim_tidy(struct claim *grant);
 /* Frees a claim that is in no queue and has no timer. Returns NULL. */
 struct claim *claim_free(struct claim *claim);

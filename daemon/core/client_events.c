@@ -106,8 +106,8 @@ void client_events_cancel(struct broker *broker, const struct ev_cancel *asked)
 {
     const struct ev_request *from = &asked->from;
     struct claim *claim = client_events_find_claim(broker, from);
-    if (claim != NULL && claim->multi_lock != NULL) {
-        claim = multi_lock_last(claim->multi_lock);
+    if (claim != NULL && claim->details->multi_lock != NULL) {
+        claim = multi_lock_last(claim->details->multi_lock);
     }
     bool is_there = claim != NULL && claim->state == CLAIM_WAITING &&
                     claim->request_id == asked->target_request_id;
@@ -124,7 +124,8 @@ static struct claim *client_events_find_grant(struct broker *broker, const struc
                                               int64_t fence)
 {
     struct claim *claim = client_events_find_claim(broker, from);
-    bool is_grant = claim != NULL && claim->state != CLAIM_WAITING && claim->multi_lock == NULL;
+    bool is_grant =
+        claim != NULL && claim->state != CLAIM_WAITING && claim->details->multi_lock == NULL;
     return is_grant && (fence == 0 || fence == claim->fence) ? claim : NULL;
 }
 
@@ -160,7 +161,8 @@ void client_events_unlock(struct broker *broker, const struct ev_unlock *asked)
         pending_reply_add(broker, grant->key->lease, PENDING_UNLOCK, &asked->from);
     pending->fence = grant->fence;
     pending->held_ms = broker->now_ms - grant->granted_at_ms;
-    pending->resting_ms = timing_max(grant->key->lease->rests_until_ms - broker->now_ms, 0);
+    pending->resting_ms =
+        timing_max(grant->key->lease->traffic->rests_until_ms - broker->now_ms, 0);
     broker->stats->unlocks++;
     grant_end(broker, grant, ENDING_RELEASED);
 }
@@ -239,7 +241,8 @@ void client_events_force(struct broker *broker, const struct ev_force *asked)
     pending_reply_answer_unlocks(broker, key->lease);
     pending_reply_add(broker, key->lease, PENDING_FORCE, from);
     key_prompt(broker, key);
-    key->lease->rests_until_ms = 0; /* the key becomes free at once, as for locks of other hosts */
+    /* the key becomes free at once, as for locks of other hosts */
+    lease_traffic(key->lease)->rests_until_ms = 0;
     release_begin(broker, key->lease);
 }
 

@@ -35,8 +35,8 @@ static void grant_refuse_tries(struct broker *broker, struct key *key)
 static void grant_set_end(struct claim *grant, int64_t from_ms, int64_t ttl_ms)
 {
     int64_t until_ms = timing_min(from_ms + ttl_ms, grant->key->lease->times.valid_until_ms);
-    claim_deadlines(grant)->ttl_until_ms = until_ms;
-    claim_deadlines(grant)->ttl_lost_at_ms = until_ms - timing_lead(until_ms - from_ms);
+    claim_details(grant)->ttl_until_ms = until_ms;
+    claim_details(grant)->ttl_lost_at_ms = until_ms - timing_lead(until_ms - from_ms);
 }
 
 /* While several keys are not all granted and safe, each grant ends when the claim for the last key
@@ -44,34 +44,34 @@ static void grant_set_end(struct claim *grant, int64_t from_ms, int64_t ttl_ms)
 static int64_t grant_multi_lock_until(const struct claim *grant)
 {
     int64_t bound_ms = claim_bound_ms(grant);
-    bool is_last = grant->multi_lock->n_claims == grant->multi_lock->asked.n_keys;
+    bool is_last = grant->details->multi_lock->n_claims == grant->details->multi_lock->asked.n_keys;
     return is_last && bound_ms != FOREVER ? grant->asked_at_ms + bound_ms : DEADLINE_NEVER;
 }
 
 void grant_set_hold(const struct broker *broker, struct claim *grant, int64_t max_hold_ms)
 {
-    struct claim_deadlines *deadlines = claim_deadlines(grant);
-    deadlines->hold_until_ms = grant->multi_lock != NULL ? grant_multi_lock_until(grant)
-                               : max_hold_ms == FOREVER  ? DEADLINE_NEVER
-                                                         : broker->now_ms + max_hold_ms;
+    struct claim_details *details = claim_details(grant);
+    details->hold_until_ms = grant->details->multi_lock != NULL ? grant_multi_lock_until(grant)
+                             : max_hold_ms == FOREVER           ? DEADLINE_NEVER
+                                                                : broker->now_ms + max_hold_ms;
 }
 
 void grant_set_bounds(struct broker *broker, struct claim *grant)
 {
     const struct terms *terms = grant->terms;
-    struct claim_deadlines *deadlines = claim_deadlines(grant);
+    struct claim_details *details = claim_details(grant);
     grant_set_hold(broker, grant, terms->max_hold_ms);
-    deadlines->ttl_lost_at_ms = deadlines->ttl_until_ms = DEADLINE_NEVER;
+    details->ttl_lost_at_ms = details->ttl_until_ms = DEADLINE_NEVER;
     if (!terms->auto_refresh) {
         grant_set_end(grant, broker->now_ms, terms->ttl_ms);
     }
-    if (terms->at_least_ms > 0 && grant->multi_lock == NULL) {
+    if (terms->at_least_ms > 0 && grant->details->multi_lock == NULL) {
         struct lease *lease = grant->key->lease;
         /* Redis counts from the command on. That is too early if the answer came late, or if other
          * keys were waited for. */
         lease->must_tell_redis = grant->granted_at_ms < broker->now_ms ||
                                  broker->now_ms - lease->times.sent_at_ms > GRANT_LATE_MS;
-        lease->rests_until_ms = broker->now_ms + terms->at_least_ms;
+        lease_traffic(lease)->rests_until_ms = broker->now_ms + terms->at_least_ms;
     }
     key_touch(broker, grant->key);
 }
@@ -81,11 +81,11 @@ void grant_set_bounds(struct broker *broker, struct claim *grant)
 static void grant_want_ttl(const struct broker *broker, struct lease *lease, int64_t ttl_ms)
 {
     bool is_alone = lease->key->n_grants == 1; /* otherwise the other holders need their ttl, too */
-    lease->ttl_ms = is_alone ? ttl_ms : timing_max(lease->ttl_ms, ttl_ms);
+    lease->ttl_ms = (int32_t)(is_alone ? ttl_ms : timing_max(lease->ttl_ms, ttl_ms));
     if (lease_would_shorten(lease)) {
         int64_t soon_ms = broker->now_ms + ttl_ms / broker->settings.renew_fraction;
         lease->times.renew_at_ms = timing_min(lease->times.renew_at_ms, soon_ms);
-        lease->again_at_ms = timing_min(lease->again_at_ms, soon_ms);
+        lease_try_by(lease, soon_ms);
     }
 }
 
@@ -108,10 +108,10 @@ void grant_head(struct broker *broker, struct key *key)
     broker->stats->handovers += lease->granted_until_ms >= 0;
     grant_want_ttl(broker, lease, claim->terms->ttl_ms);
     pending_reply_answer_unlocks(broker, lease);
-    if (claim->multi_lock == NULL) {
+    if (claim->details->multi_lock == NULL) {
         emit_granted(broker, claim);
     } else {
-        broker_touch_multi_lock(broker, claim->multi_lock);
+        broker_touch_multi_lock(broker, claim->details->multi_lock);
     }
     grant_refuse_tries(broker, key);
 }
@@ -154,7 +154,7 @@ static void grant_lose_for_multi_lock(struct broker *broker, struct claim *grant
 void grant_let_rest(const struct broker *broker, const struct claim *grant)
 {
     int64_t rest_ms = broker->settings.rest_after_loss_ms;
-    bool is_known = grant->multi_lock == NULL; /* to its client */
+    bool is_known = grant->details->multi_lock == NULL; /* to its client */
     if (rest_ms > 0 && is_known) {
         lease_let_rest(grant->key->lease, broker->now_ms + rest_ms);
     }
@@ -179,7 +179,7 @@ void grant_end(struct broker *broker, struct claim *grant, enum ending ending)
         grant_drop(broker, grant);
         return;
     }
-    if (grant->multi_lock != NULL && ending != ENDING_RELEASED) {
+    if (grant->details->multi_lock != NULL && ending != ENDING_RELEASED) {
         grant_lose_for_multi_lock(broker, grant, ending);
         return;
     }
@@ -191,10 +191,10 @@ void grant_end(struct broker *broker, struct claim *grant, enum ending ending)
                                ending);
     if (grant_is_kept(ending)) {
         grant->state = CLAIM_REVOKED;
-        grant->ending = ending;
+        claim_details(grant)->ending = ending;
         /* Others may keep the lease alive. */
-        claim_deadlines(grant)->ttl_until_ms =
-            timing_min(grant->deadlines->ttl_until_ms, key->lease->times.valid_until_ms);
+        claim_details(grant)->ttl_until_ms =
+            timing_min(grant->details->ttl_until_ms, key->lease->times.valid_until_ms);
     } else {
         grant_drop(broker, grant);
     }
@@ -219,7 +219,7 @@ void grant_revoke_all(struct broker *broker, struct lease *lease)
     }
     lease->handoff.is_revoked = true;
     /* the key does not stay taken, like keys of other hosts after `force_unlock` */
-    lease->rests_until_ms = 0;
+    lease_traffic(lease)->rests_until_ms = 0;
     key_touch(broker, lease->key);
     if (lease->state != LEASE_HELD) {
         return; /* it is given back when its command was answered */
@@ -238,12 +238,12 @@ void grant_settle(struct broker *broker, struct claim *grant)
     claim_tidy(grant);
     if (grant->state == CLAIM_REVOKED) {
         /* Its holder knows this end, and does not rely on the lock after it. */
-        if (broker_is_due(broker, grant->deadlines->ttl_until_ms)) {
+        if (broker_is_due(broker, grant->details->ttl_until_ms)) {
             grant_end(broker, grant, ENDING_TTL);
         }
-    } else if (broker_is_due(broker, grant->deadlines->hold_until_ms)) {
+    } else if (broker_is_due(broker, grant->details->hold_until_ms)) {
         grant_end(broker, grant, ENDING_MAX_HOLD);
-    } else if (broker_is_due(broker, grant->deadlines->ttl_lost_at_ms)) {
+    } else if (broker_is_due(broker, grant->details->ttl_lost_at_ms)) {
         grant_end(broker, grant, ENDING_TTL);
     } else if (grant->terms->auto_refresh && !grant->is_warned &&
                broker_is_due(broker, grant->key->lease->times.risk_at_ms)) {
@@ -258,7 +258,7 @@ void grant_tell_wanted(struct broker *broker, struct key *key)
     bool is_wanted = key->n_waiting > key->n_tries || key->lease->handoff.others_wait;
     DL_FOREACH (key->grants, grant) {
         bool is_told = grant->terms->tells_wanted && grant->state == CLAIM_GRANTED &&
-                       grant->multi_lock == NULL;
+                       grant->details->multi_lock == NULL;
         if (is_told && is_wanted && !grant->is_wanted) {
             emit_notice(broker, FX_WANTED, grant, 0);
         }
@@ -275,8 +275,8 @@ void grant_confirmed(struct broker *broker, struct claim *grant, const struct ev
     if (grant->is_warned && broker->now_ms < grant->key->lease->times.risk_at_ms) {
         grant->is_warned = false;
         emit_notice(broker, FX_SAFE, grant, 0);
-        if (grant->multi_lock != NULL) {
-            broker_touch_multi_lock(broker, grant->multi_lock);
+        if (grant->details->multi_lock != NULL) {
+            broker_touch_multi_lock(broker, grant->details->multi_lock);
         }
     }
     if (grant->terms->tells_renewals) {
@@ -287,7 +287,7 @@ void grant_confirmed(struct broker *broker, struct claim *grant, const struct ev
     }
     if (!grant->terms->auto_refresh && pending_reply_is_awaited(grant)) {
         /* The ttl may have been asked for while this renewal was under way. */
-        grant_set_end(grant, timing_max(outcome->sent_at_ms, grant->deadlines->ttl_asked_at_ms),
+        grant_set_end(grant, timing_max(outcome->sent_at_ms, grant->details->ttl_asked_at_ms),
                       timing_min(outcome->ttl_ms, grant->terms->ttl_ms));
     }
     pending_reply_answer_refreshes(broker, grant);
@@ -298,6 +298,6 @@ void grant_set_ttl(const struct broker *broker, struct claim *grant, int64_t ttl
     struct terms terms = *grant->terms;
     terms.ttl_ms = ttl_ms;
     claim_set_terms(grant, &terms);
-    claim_deadlines(grant)->ttl_asked_at_ms = broker->now_ms;
+    claim_details(grant)->ttl_asked_at_ms = broker->now_ms;
     grant_want_ttl(broker, grant->key->lease, ttl_ms);
 }

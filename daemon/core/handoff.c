@@ -47,7 +47,7 @@ void handoff_recall(struct broker *broker, struct key *key)
     }
     if (!lease->handoff.is_recalled) {
         lease->handoff.is_recalled = true;
-        lease->handoff.last_id = broker->last_claim_id;
+        lease_traffic(lease)->last_claim_id = broker->last_claim_id;
     } else if (lease->handoff.others_wait) {
         return;
     }
@@ -85,7 +85,7 @@ void handoff_heard(struct broker *broker, enum event_kind kind, const struct ev_
 
 void handoff_hearing(struct broker *broker, uint32_t route_id)
 {
-    for (struct key *key = broker->keys; key != NULL; key = key->hh.next) {
+    for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         bool is_meant = route_id == ROUTE_ALL || key->route->id == route_id;
         if (is_meant && handoff_may_help(key)) {
             key_prompt(broker, key);
@@ -98,17 +98,17 @@ bool handoff_is_due(const struct key *key)
     const struct lease *lease = key->lease;
     return lease->handoff.is_revoked ||
            (lease->handoff.is_recalled &&
-            (key->waiting == NULL || key->waiting->id > lease->handoff.last_id));
+            (key->waiting == NULL || key->waiting->id > lease->traffic->last_claim_id));
 }
 
 void handoff_begin(struct broker *broker, struct lease *lease, const struct ev_outcome *outcome)
 {
     bool others_wait = outcome->others_wait || lease->handoff.is_recalled;
     lease->handoff.is_recalled = others_wait;
-    lease->handoff.last_id = broker->last_claim_id;
+    lease_traffic(lease)->last_claim_id = broker->last_claim_id;
     lease->handoff.others_wait = others_wait;
     lease->handoff.got_at_ms = broker->now_ms;
-    lease->handoff.since_ms = others_wait || outcome->is_found ? broker->now_ms : -1;
+    lease->handoff.is_in_turns = others_wait || outcome->is_found;
 }
 
 bool handoff_is_long(struct broker *broker, const struct key *key)
@@ -129,12 +129,13 @@ static int64_t handoff_clamp_gap(int64_t gap_ms)
 
 int64_t handoff_gap_ms(struct broker *broker, const struct key *key)
 {
-    int64_t since_ms = key->lease->handoff.since_ms, now_ms = broker->now_ms;
+    int64_t since_ms = key->lease->handoff.got_at_ms, now_ms = broker->now_ms;
     if (handoff_is_long(broker, key)) {
         int part = key_history_has_foreign(broker, key) ? HANDOFF_GAP_PART / 2 : HANDOFF_GAP_PART;
-        return handoff_clamp_gap((now_ms - key->lease->handoff.got_at_ms) / part);
+        return handoff_clamp_gap((now_ms - since_ms) / part);
     }
-    if (since_ms < 0 || since_ms / HANDOFF_GAP_EVERY_MS == now_ms / HANDOFF_GAP_EVERY_MS) {
+    if (!key->lease->handoff.is_in_turns ||
+        since_ms / HANDOFF_GAP_EVERY_MS == now_ms / HANDOFF_GAP_EVERY_MS) {
         return 0;
     }
     return handoff_clamp_gap((now_ms - since_ms) / HANDOFF_GAP_PART);
@@ -146,7 +147,7 @@ bool handoff_is_in_gap(const struct key *key)
     if (key->route->state != LINK_UP) {
         return false;
     }
-    DL_FOREACH (key->releasing, lease) {
+    KEY_FOREACH_RELEASING (key, lease) {
         if (lease->traffic->release.gap_ms > 0) {
             return true;
         }

@@ -21,9 +21,7 @@ static const struct key_attempts key_no_attempts = {.prompt_at_ms = INT64_MAX};
 
 struct key *key_find(const struct broker *broker, const char *name, size_t name_len)
 {
-    struct key *key;
-    HASH_FIND(hh, broker->keys, name, name_len, key);
-    return key;
+    return key_table_find(&broker->keys, name, name_len);
 }
 
 bool key_has_lease(const struct key *key)
@@ -55,11 +53,41 @@ void key_end_attempts(struct key *key)
     }
 }
 
+/* The pointer in key->releasing that leads to the lease; for NULL, the one at the end. */
+static struct lease **key_link_to(struct key *key, const struct lease *lease)
+{
+    struct lease **link = &key->releasing;
+    while (*link != lease) {
+        link = &lease_traffic(*link)->release.next;
+    }
+    return link;
+}
+
+void key_add_releasing(struct key *key, struct lease *lease)
+{
+    *key_link_to(key, NULL) = lease;
+}
+
+void key_remove_releasing(struct key *key, struct lease *lease)
+{
+    *key_link_to(key, lease) = lease->traffic->release.next;
+}
+
+const struct lease *key_latest_releasing(const struct key *key, int n)
+{
+    const struct lease *first = key->releasing, *lease;
+    KEY_FOREACH_RELEASING (key, lease) {
+        first = n-- > 0 ? first : first->traffic->release.next;
+    }
+    return first;
+}
+
 void key_leave_queue(struct key *key)
 {
-    if (key->queue != NULL) {
-        fair_queue_remove(key->queue, &key->queue_item);
-        key->queue = NULL;
+    if (key->turn != NULL) {
+        fair_queue_remove(key->turn->queue, &key->turn->queue_item);
+        free(key->turn);
+        key->turn = NULL;
     }
 }
 
@@ -119,7 +147,7 @@ void key_follow_user(struct broker *broker, struct key *key)
 {
     const struct claim *first = key->grants != NULL ? key->grants : key->waiting;
     if (first != NULL && first->user != key->user) {
-        if (key->queue != NULL) { /* it must queue again, as this user's */
+        if (key->turn != NULL) { /* it must queue again, as this user's */
             key_touch(broker, key);
         }
         user_hold(first->user); /* otherwise the next call could free it */
@@ -140,18 +168,19 @@ struct key *key_get(struct broker *broker, struct user *user, const char *name, 
 
 struct key *key_new(struct broker *broker, struct user *user, const char *name, size_t name_len)
 {
-    struct key *key = alloc_bytes(sizeof(*key) + name_len);
+    size_t size = offsetof(struct key, name) + name_len;
+    assert(name_len <= UINT16_MAX);
+    struct key *key = alloc_bytes(size > sizeof(*key) ? size : sizeof(*key));
     *key = (struct key){
         .route = route_of(broker, name, name_len),
-        .n_bytes = (uint32_t)(sizeof(*key) + sizeof(*key->attempts) + name_len),
+        .n_bytes = (uint32_t)(size + sizeof(*key->attempts) + sizeof(*key->turn)),
         .attempts = &key_no_attempts,
         .timer.kind = TIMER_KEY,
-        .queue_item.kind = QUEUED_KEY,
-        .name_len = (uint32_t)name_len,
+        .name_len = (uint16_t)name_len,
     };
     memcpy(key->name, name, name_len);
     key_set_user(key, user);
-    HASH_ADD_KEYPTR(hh, broker->keys, key->name, key->name_len, key);
+    key_table_add(&broker->keys, key);
     broker->stats->keys++;
     return key;
 }
@@ -161,9 +190,9 @@ void key_end(struct broker *broker, struct key *key)
     assert(key->grants == NULL && !key->is_touched);
     key_end_attempts(key);
     key_leave_user(broker, key);
-    HASH_DEL(broker->keys, key);
+    key_table_remove(&broker->keys, key);
     broker->stats->keys--;
-    DL_APPEND(broker->ended_keys, key);
+    LL_PREPEND2(broker->ended_keys, key, next_touched);
 }
 
 void key_touch(struct broker *broker, struct key *key)
@@ -173,7 +202,9 @@ void key_touch(struct broker *broker, struct key *key)
     }
     key->is_touched = true;
     if (key != broker->settling) { /* this one is looked at again anyway */
-        DL_APPEND(broker->touched, key);
+        *(broker->touched != NULL ? &broker->last_touched->next_touched : &broker->touched) = key;
+        broker->last_touched = key;
+        key->next_touched = NULL;
     }
 }
 
@@ -181,7 +212,8 @@ void key_touch(struct broker *broker, struct key *key)
 
 static size_t claim_size(const struct claim *claim)
 {
-    return sizeof(*claim) + sizeof(*claim->deadlines) + sizeof(*claim->terms) + claim->note_len;
+    return sizeof(*claim) + sizeof(*claim->details) + sizeof(*claim->terms) +
+           claim->details->note_len;
 }
 
 static struct claim *key_find_among(struct claim *claims, const struct session_claims *session)
@@ -225,7 +257,7 @@ void key_try_all(struct broker *broker, struct key *key)
     struct claim *claim;
     key_try_by(key, broker->now_ms);
     DL_FOREACH (key->waiting, claim) {
-        claim_deadlines(claim)->try_at_ms = broker->now_ms;
+        claim_details(claim)->try_at_ms = broker->now_ms;
     }
 }
 
@@ -245,11 +277,11 @@ void key_add_claim(struct broker *broker, struct key *key, struct claim *claim)
         user_take_quota(claim->user, claim->quota_id);
     }
     broker->stats->claims_waiting++;
-    key_try_by(key, claim->deadlines->try_at_ms);
-    claim_deadlines(claim)->timer.kind = TIMER_CLAIM;
+    key_try_by(key, claim->details->try_at_ms);
+    claim_details(claim)->timer.kind = TIMER_CLAIM;
     int64_t bound_ms = claim_bound_ms(claim);
     if (bound_ms != FOREVER) {
-        timers_set(broker, claim->user, &claim_deadlines(claim)->timer, broker->now_ms + bound_ms);
+        timers_set(broker, claim->user, &claim_details(claim)->timer, broker->now_ms + bound_ms);
     }
     key_touch(broker, key);
 }
@@ -258,7 +290,7 @@ void key_dequeue(struct broker *broker, struct claim *claim)
 {
     struct key *key = claim->key;
     assert(claim->state == CLAIM_WAITING);
-    timers_clear(broker, claim->user, &claim_deadlines(claim)->timer);
+    timers_clear(broker, claim->user, &claim_details(claim)->timer);
     const struct claim *first = key->waiting;
     DL_DELETE(key->waiting, claim);
     if (key->waiting != NULL && key->waiting != first &&
@@ -283,7 +315,7 @@ void key_set_note(struct broker *broker, struct claim *claim, const char *note, 
 /* A request for several keys that has lost one claim gives back the others. */
 static void key_leave_multi_lock(struct broker *broker, const struct claim *claim)
 {
-    struct multi_lock *multi_lock = claim->multi_lock;
+    struct multi_lock *multi_lock = claim->details->multi_lock;
     for (size_t i = 0; i < multi_lock->n_claims; i++) {
         if (multi_lock->claims[i] == claim) {
             multi_lock->claims[i] = NULL;
@@ -303,7 +335,7 @@ void key_end_claim(struct broker *broker, struct claim *claim)
     if (claim->quota_id != 0) {
         user_give_quota(user, claim->quota_id);
     }
-    if (claim->multi_lock != NULL) {
+    if (claim->details->multi_lock != NULL) {
         key_leave_multi_lock(broker, claim);
     }
     claim_free(claim);
@@ -326,7 +358,7 @@ static const char *key_error_for(const struct key *key, const struct claim *clai
     if (key->attempts->last_error != NULL) {
         return key->attempts->last_error;
     }
-    return is_asking && claim->n_attempts == 0 ? key_why_unanswered(key) : NULL;
+    return is_asking && claim->details->n_attempts == 0 ? key_why_unanswered(key) : NULL;
 }
 
 /* A copy, since the error may change before the step ends. */
@@ -354,7 +386,8 @@ void key_time_out_claim(struct broker *broker, struct claim *claim)
     const struct key *key = claim->key;
     /* A claim that does not wait was to have another attempt; or it had none, because a holder of
      * this host was followed by claims that came earlier. */
-    bool found_held = claim->n_attempts > 0 || (key->grants != NULL && key->waiting != claim);
+    bool found_held =
+        claim->details->n_attempts > 0 || (key->grants != NULL && key->waiting != claim);
     key_refuse_claim(broker, claim,
                      claim->terms->wait_ms != 0 ? REFUSED_TIMEOUT
                      : found_held               ? REFUSED_HELD

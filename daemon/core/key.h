@@ -26,6 +26,13 @@
 
 #include "daemon/core/state.h"
 
+/* Go through the leases that are being given back, the oldest first. The second allows to remove
+ * them. */
+#define KEY_FOREACH_RELEASING(key, lease) \
+    LL_FOREACH2 ((key)->releasing, lease, traffic->release.next)
+#define KEY_FOREACH_RELEASING_SAFE(key, lease, after) \
+    LL_FOREACH_SAFE2 ((key)->releasing, lease, after, traffic->release.next)
+
 struct key *key_find(const struct broker *broker, const char *name, size_t name_len);
 /* Finds the key, or creates it for the user. */
 struct key *key_get(struct broker *broker, struct user *user, const char *name, size_t name_len);
@@ -67,6 +74,11 @@ bool key_has_attempt(const struct key *key); /* also one that waits for the conn
 
 /* The session's claim on the key, in any state; NULL: there is none. */
 struct claim *key_find_claim(const struct key *key, const struct session_claims *session);
+
+void key_add_releasing(struct key *key, struct lease *lease);
+void key_remove_releasing(struct key *key, struct lease *lease);
+/* The first of the n latest leases that are being given back; NULL: there are none. */
+const struct lease *key_latest_releasing(const struct key *key, int n);
 
 /* The key's attempts, to change them. */
 struct key_attempts *key_attempts(struct key *key);

@@ -23,10 +23,9 @@ struct key_history *key_history_new_table(void)
     return alloc_zeroed((size_t)KEY_HISTORY_ROWS * KEY_HISTORY_PLACES, sizeof(struct key_history));
 }
 
-/* As in broker->keys. */
 static uint32_t key_history_hash(const struct key *key)
 {
-    return key->hh.hashv | 1; /* 0: an empty place */
+    return key_table_hash(key->name, key->name_len) | 1; /* 0: an empty place */
 }
 
 /* The key's place, or else the one that it would take. */

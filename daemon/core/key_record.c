@@ -28,7 +28,7 @@ enum { KEY_RECORD_RELEASING_MAX = 3 };
 
 #define KEY(member) RECORD_FIELD(struct key_record, member)
 #define CLAIM(member) RECORD_FIELD(struct claim_record, claim.member)
-#define DEADLINES(member) RECORD_FIELD(struct claim_record, deadlines.member)
+#define DETAILS(member) RECORD_FIELD(struct claim_record, details.member)
 #define TERMS(member) RECORD_FIELD(struct claim_record, terms.member)
 #define LEASE(member) RECORD_FIELD(struct lease_record, lease.member)
 #define TRAFFIC(member) RECORD_FIELD(struct lease_record, traffic.member)
@@ -41,13 +41,14 @@ struct key_record {
 
 struct claim_record {
     struct claim claim;
-    struct claim_deadlines deadlines;
+    struct claim_details details;
     struct terms terms;
 };
 
 struct lease_record {
     struct lease lease;
     struct lease_traffic traffic;
+    int64_t in_turns_since_ms; /* handoff.got_at_ms if handoff.is_in_turns is set, or else -1 */
 };
 
 static const struct record_field key_fields[] = {
@@ -70,21 +71,21 @@ static const struct record_field claim_fields[] = {
     TERMS(fail_fast),
     TERMS(auto_refresh),
     CLAIM(asked_at_ms),
-    DEADLINES(try_at_ms),
-    CLAIM(n_attempts),
+    DETAILS(try_at_ms),
+    DETAILS(n_attempts),
     CLAIM(granted_at_ms),
     CLAIM(fence),
-    DEADLINES(hold_until_ms),
-    DEADLINES(ttl_lost_at_ms),
-    DEADLINES(ttl_until_ms),
+    DETAILS(hold_until_ms),
+    DETAILS(ttl_lost_at_ms),
+    DETAILS(ttl_until_ms),
     CLAIM(is_warned),
-    CLAIM(ending),
+    DETAILS(ending),
     TERMS(tells_renewals),
     CLAIM(is_durable),
     CLAIM(quota_id),
     TERMS(limit),
     TERMS(at_least_ms),
-    DEADLINES(ttl_asked_at_ms),
+    DETAILS(ttl_asked_at_ms),
     TERMS(tells_wanted),
     CLAIM(is_wanted),
     TERMS(permits),
@@ -103,7 +104,7 @@ static const struct record_field lease_fields[] = {
     TRAFFIC(command.may_queue),
     TRAFFIC(command.is_prompted),
     TRAFFIC(command.is_offered),
-    LEASE(again_at_ms),
+    TRAFFIC(again_at_ms),
     TRAFFIC(leftover.may_be_set),
     TRAFFIC(leftover.n_unanswered),
     TRAFFIC(leftover.may_queue),
@@ -123,12 +124,12 @@ static const struct record_field lease_fields[] = {
     TRAFFIC(shortening.ttl_ms),
     TRAFFIC(shortening.before_ttl_ms),
     LEASE(handoff.is_recalled),
-    LEASE(handoff.last_id),
-    LEASE(handoff.since_ms),
+    TRAFFIC(last_claim_id),
+    RECORD_FIELD(struct lease_record, in_turns_since_ms),
     TRAFFIC(release.gap_ms),
     TRAFFIC(release.is_gap),
     LEASE(is_idle),
-    LEASE(idle_since_ms),
+    TRAFFIC(idle_since_ms),
     TRAFFIC(release.believed_until_ms),
     TRAFFIC(release.over_at_ms),
     TRAFFIC(release.pause_ms),
@@ -137,7 +138,7 @@ static const struct record_field lease_fields[] = {
     TRAFFIC(command.n_permits),
     TRAFFIC(command.gives_back),
     LEASE(at_least_ms),
-    LEASE(rests_until_ms),
+    TRAFFIC(rests_until_ms),
     LEASE(handoff.got_at_ms),
     LEASE(must_tell_redis),
     LEASE(handoff.is_revoked),
@@ -166,8 +167,8 @@ void key_record_write_asked(const struct ev_claim *asked, struct buf *out)
 /* The journal has grants whose client was told, and that are to outlive the daemon. */
 static bool key_record_has(const struct claim *claim, bool is_whole)
 {
-    return is_whole ||
-           (claim->is_durable && claim->state == CLAIM_GRANTED && claim->multi_lock == NULL);
+    return is_whole || (claim->is_durable && claim->state == CLAIM_GRANTED &&
+                        claim->details->multi_lock == NULL);
 }
 
 static void key_record_write_claims(const struct claim *claims, bool is_whole, struct buf *out)
@@ -178,11 +179,11 @@ static void key_record_write_claims(const struct claim *claims, bool is_whole, s
             record_write_int(out, (int64_t)claim->session->id);
             record_write_int(out, (int64_t)claim->session->id); /* version 0.1.0 had two */
             record_write_int(out, claim->user->id);
-            record_write_bytes(out, claim->note != NULL ? claim->note : "", claim->note_len);
-            record_write_int(out, timer_is_set(&claim->deadlines->timer)
-                                      ? claim->deadlines->timer.at_ms
-                                      : DEADLINE_NEVER);
-            struct claim_record record = {*claim, *claim->deadlines, *claim->terms};
+            record_write_bytes(out, claim->details->note != NULL ? claim->details->note : "",
+                               claim->details->note_len);
+            record_write_int(out, timer_is_set(&claim->details->timer) ? claim->details->timer.at_ms
+                                                                       : DEADLINE_NEVER);
+            struct claim_record record = {*claim, *claim->details, *claim->terms};
             RECORD_WRITE(out, claim_fields, &record);
         }
     }
@@ -191,10 +192,11 @@ static void key_record_write_claims(const struct claim *claims, bool is_whole, s
 static void key_record_write_lease(const struct lease *lease, bool is_whole, struct buf *out)
 {
     const struct pending_reply *pending;
-    struct lease_record record = {.lease = *lease, .traffic = *lease->traffic};
+    struct lease_record record = {*lease, *lease->traffic,
+                                  lease->handoff.is_in_turns ? lease->handoff.got_at_ms : -1};
     RECORD_WRITE(out, lease_fields, &record);
     if (is_whole) {
-        DL_FOREACH (lease->pending_replies, pending) {
+        DL_FOREACH (lease->traffic->pending_replies, pending) {
             record_write_int(out, 1);
             RECORD_WRITE(out, pending_reply_fields, pending);
         }
@@ -207,7 +209,7 @@ static void key_record_write_leases(const struct key *key, bool is_whole, struct
     const struct lease *lease;
     int n_releasing, n_left_out = 0;
     bool has_attempt = key->acquiring != NULL && (is_whole || key->acquiring->id != 0);
-    DL_COUNT(key->releasing, lease, n_releasing);
+    LL_COUNT2(key->releasing, lease, n_releasing, traffic->release.next);
     if (!is_whole && n_releasing > KEY_RECORD_RELEASING_MAX) {
         n_left_out = n_releasing - KEY_RECORD_RELEASING_MAX;
     }
@@ -218,7 +220,7 @@ static void key_record_write_leases(const struct key *key, bool is_whole, struct
     if (has_attempt) {
         key_record_write_lease(key->acquiring, is_whole, out);
     }
-    DL_FOREACH (key->releasing, lease) {
+    KEY_FOREACH_RELEASING (key, lease) {
         if (n_left_out-- <= 0) {
             key_record_write_lease(lease, is_whole, out);
         }
@@ -233,7 +235,8 @@ void key_record_write(const struct key *key, bool is_whole, struct buf *out)
     DL_FOREACH (key->grants, grant) {
         bool is_written = key_record_has(grant, is_whole);
         n_claims += is_written;
-        has_others |= !is_written && grant->multi_lock == NULL; /* or its client was not told yet */
+        /* the client of a request for several keys was not told yet */
+        has_others |= !is_written && grant->details->multi_lock == NULL;
     }
     record_write_int(out, key->user->id);
     record_write_bytes(out, key->name, key->name_len);
@@ -264,10 +267,10 @@ void key_record_read_asked(struct ev_claim *ret, struct record_input *in)
 
 static void key_record_read_claim(struct claim *claim, struct record_input *in)
 {
-    struct claim_record record = {.claim = *claim, .deadlines = *claim->deadlines};
+    struct claim_record record = {.claim = *claim, .details = *claim->details};
     RECORD_READ(in, claim_fields, &record);
     *claim = record.claim;
-    *claim_deadlines(claim) = record.deadlines;
+    *claim_details(claim) = record.details;
     claim_set_terms(claim, &record.terms);
 }
 
@@ -276,7 +279,7 @@ static void key_record_read_pending(struct lease *lease, struct record_input *in
     while (record_read_int(in) != 0) {
         struct pending_reply *pending = alloc_zeroed(1, sizeof(*pending));
         RECORD_READ(in, pending_reply_fields, pending);
-        DL_APPEND(lease->pending_replies, pending);
+        DL_APPEND(lease_traffic(lease)->pending_replies, pending);
     }
 }
 
@@ -297,7 +300,7 @@ static void key_record_place_lease(struct broker *broker, struct key *key, struc
 {
     key_charge(key, LEASE_BYTES);
     if (lease->state == LEASE_RELEASING) {
-        DL_APPEND(key->releasing, lease);
+        key_add_releasing(key, lease);
     } else {
         *(lease->state == LEASE_HELD ? &key->lease : &key->acquiring) = lease;
     }
@@ -307,8 +310,8 @@ static void key_record_place_lease(struct broker *broker, struct key *key, struc
     broker->stats->leases_held += lease->state == LEASE_HELD;
     broker->n_idle += lease->is_idle;
     broker->last_lease_id = lease->id > broker->last_lease_id ? lease->id : broker->last_lease_id;
-    if (lease->handoff.last_id > broker->last_claim_id) { /* later claims have larger ids */
-        broker->last_claim_id = lease->handoff.last_id;
+    if (lease->traffic->last_claim_id > broker->last_claim_id) { /* later claims have larger ids */
+        broker->last_claim_id = lease->traffic->last_claim_id;
     }
 }
 
@@ -322,6 +325,7 @@ static void key_record_take_lease(struct broker *broker, struct key *key, bool i
     record.lease.key = key;
     record.lease.traffic = lease->traffic;
     *lease = record.lease;
+    lease->handoff.is_in_turns = record.in_turns_since_ms >= 0;
     if (id_map_find(&broker->leases, lease->id) != NULL) {
         in->is_bad = true;
         lease->id = 0;
@@ -342,7 +346,7 @@ static void key_record_place_claim(struct broker *broker, struct claim *claim, i
     claim->state = CLAIM_WAITING;
     key_add_claim(broker, key, claim);
     if (until_ms != DEADLINE_NEVER) {
-        timers_set(broker, claim->user, &claim_deadlines(claim)->timer, until_ms);
+        timers_set(broker, claim->user, &claim_details(claim)->timer, until_ms);
     }
     if (state != CLAIM_WAITING) {
         key_dequeue(broker, claim);
@@ -427,9 +431,9 @@ static void key_record_keep_others(struct broker *broker, struct key *key)
     struct claim *grant = claim_new(nobody, key, key->user, &asked, last->id, last->asked_at_ms);
     grant->is_durable = false;
     grant->state = CLAIM_REVOKED;
-    grant->ending = ENDING_TTL;
+    claim_details(grant)->ending = ENDING_TTL;
     grant->granted_at_ms = last->granted_at_ms;
-    claim_deadlines(grant)->ttl_until_ms = lease->times.valid_until_ms;
+    claim_details(grant)->ttl_until_ms = lease->times.valid_until_ms;
     grant->fence = last->fence + 1;
     lease->fences.next = lease->fences.end = timing_max(lease->fences.end, grant->fence + 1);
     key_record_place_claim(broker, grant, DEADLINE_NEVER);
@@ -440,7 +444,8 @@ static void key_record_take(struct broker *broker, bool is_whole, struct record_
     size_t name_len;
     struct user *user = user_open(broker->users, (uint32_t)record_read_int(in));
     const char *name = record_read_bytes(in, &name_len);
-    struct key *key = key_get(broker, user, name, name_len);
+    in->is_bad |= name_len > UINT16_MAX;
+    struct key *key = key_get(broker, user, name, in->is_bad ? 0 : name_len);
     user_close(broker->users, user);
     bool has_others = record_read_int(in) != 0;
     for (int64_t n_leases = record_read_int(in); n_leases > 0 && !in->is_bad; n_leases--) {

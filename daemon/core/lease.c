@@ -55,12 +55,23 @@ void lease_end_command(struct lease *lease)
     lease_traffic(lease)->command = (struct lease_command){0};
 }
 
-void lease_tidy(struct lease *lease)
+void lease_tidy(struct lease *lease, int64_t now_ms)
 {
-    assert(lease->state == LEASE_HELD);
-    if (lease->traffic->command.kind == 0 && !lease_may_be_known(lease) &&
-        lease->traffic->shortening.n_unanswered == 0) {
+    const struct lease_traffic *traffic = lease->traffic;
+    assert(lease->state == LEASE_HELD && !traffic->is_lost);
+    bool is_asking = traffic->command.kind != 0 || traffic->pending_replies != NULL ||
+                     traffic->in_question != 0 || traffic->again_at_ms > now_ms;
+    bool is_unsure = lease_may_be_known(lease) || traffic->shortening.n_unanswered > 0;
+    bool is_to_end = lease->is_idle || lease->handoff.is_recalled || traffic->rests_until_ms != 0;
+    if (!is_asking && !is_unsure && !is_to_end) {
         lease_free_traffic(lease);
+    }
+}
+
+void lease_try_by(struct lease *lease, int64_t at_ms)
+{
+    if (lease->traffic->again_at_ms > at_ms) {
+        lease_traffic(lease)->again_at_ms = at_ms;
     }
 }
 
@@ -137,7 +148,7 @@ bool lease_would_shorten(const struct lease *lease)
 void lease_mark_sent(struct lease *lease, const struct broker_settings *settings, int64_t now_ms)
 {
     const struct lease_command *command = &lease->traffic->command;
-    lease->longest_ttl_ms = timing_max(lease->longest_ttl_ms, lease->ttl_ms);
+    lease->longest_ttl_ms = (int32_t)timing_max(lease->longest_ttl_ms, lease->ttl_ms);
     if (command->kind == COMMAND_ACQUIRE) {
         struct lease_traffic *traffic = lease_traffic(lease);
         traffic->leftover.n_unanswered++;
@@ -181,7 +192,7 @@ static void lease_mark_shortened(struct lease *lease, const struct broker_settin
     }
     if (outcome->answer == ANSWER_OURS) {
         if (outcome->op_id == lease->traffic->command.id) {
-            lease->longest_ttl_ms = outcome->ttl_ms;
+            lease->longest_ttl_ms = (int32_t)outcome->ttl_ms;
         }
     } else if (traffic->shortening.n_unanswered == 0 || was_unsent) {
         /* The renewal was not executed, so the times from before are valid again. */
@@ -239,18 +250,18 @@ bool lease_may_be_known(const struct lease *lease)
 void lease_let_rest(struct lease *lease, int64_t until_ms)
 {
     if (lease->limit == 0) {
-        lease->rests_until_ms = timing_max(lease->rests_until_ms, until_ms);
+        lease_traffic(lease)->rests_until_ms = timing_max(lease->traffic->rests_until_ms, until_ms);
     }
 }
 
 bool lease_is_for_one(const struct lease *lease)
 {
-    return lease->at_least_ms != 0 || lease->rests_until_ms != 0;
+    return lease->at_least_ms != 0 || lease->traffic->rests_until_ms != 0;
 }
 
 bool lease_rests(const struct lease *lease, int64_t now_ms)
 {
-    return lease->rests_until_ms > now_ms;
+    return lease->traffic->rests_until_ms > now_ms;
 }
 
 int64_t lease_offer_ms(const struct lease *lease)

@@ -35,7 +35,7 @@
 struct key;
 struct pending_reply;
 
-enum lease_state { LEASE_ACQUIRING = 1, LEASE_HELD, LEASE_RELEASING };
+enum __attribute__((packed)) lease_state { LEASE_ACQUIRING = 1, LEASE_HELD, LEASE_RELEASING };
 
 /* The one command of a lease that is under way: an acquire, a renewal or a release. */
 struct lease_command {
@@ -56,9 +56,21 @@ struct lease_command {
     bool is_recalled;       /* another host has begun to wait since it was sent */
 };
 
-/* The commands of a lease: the one under way, the traces of earlier ones, and its release. */
+/* All that a lease does not need while it is simply held: the command under way, the traces of
+ * earlier ones, the replies that wait for them, and its end. */
 struct lease_traffic {
     struct lease_command command;
+    int64_t again_at_ms; /* the earliest time for a renewal or release after one that failed */
+    struct pending_reply *pending_replies; /* replies that wait for this lease */
+    enum ending in_question; /* how it has ended, as Redis says; or 0. A roll call ... */
+    /* ... has confirmed that; or has shown that Redis had forgotten it, and in_question is 0 */
+    bool is_lost;
+    int64_t idle_since_ms; /* since when the lease's is_idle is set */
+    /* the key stays taken until then: a claim with at_least_ms was granted, or its holder has asked
+     * for that later; 0: it does not rest */
+    int64_t rests_until_ms;
+    /* if the lease is recalled, claims after this one wait until the other host had its turn */
+    uint64_t last_claim_id;
 
     /* Traces that Redis may have of the lease, beside those that it has confirmed. */
     struct {
@@ -85,31 +97,24 @@ struct lease_traffic {
         int64_t gap_ms;   /* how long the key is left free before it is offered; 0: not at all */
         bool is_gap;      /* it was deleted, and the key is free now */
         bool is_resting;  /* it was answered, and Redis keeps the key taken until rests_until_ms */
+        struct lease *next; /* in key->releasing */
     } release;
 };
 
+/* The protocol's limits let permits and durations fit into 32 bits (proto/wire/message.h). */
 struct lease {
     uint64_t id; /* 0: nothing was sent for it yet */
     struct key *key;
     enum lease_state state;
     /* Redis does not know yet that it has fewer permits, or that its key rests */
     bool must_tell_redis;
-    bool must_set_again;     /* HELD: Redis may have forgotten it, see reclaim.h */
-    enum ending in_question; /* how it has ended, as Redis says; or 0. A roll call ... */
-    /* ... has confirmed that; or has shown that Redis had forgotten it, and in_question is 0 */
-    bool is_lost;
-    bool is_idle;      /* HELD: unused, and kept for a while, see linger.h */
-    int64_t limit;     /* its kind, see permits.h */
-    int64_t n_permits; /* how many grants it allows for certain, if it has a limit */
-    int64_t ttl_ms;    /* the ttl for the next command */
-    /* the at_least_ms of the claim that it was acquired for (terms.h) */
-    int64_t at_least_ms;
-    /* the key stays taken until then: a claim with at_least_ms was granted, or its holder has asked
-     * for that later; 0: it does not rest */
-    int64_t rests_until_ms;
-    int64_t longest_ttl_ms; /* the longest ttl that Redis may have for it */
-    int64_t again_at_ms;    /* the earliest time for a renewal or release after one that failed */
-    struct pending_reply *pending_replies; /* replies that wait for this lease */
+    bool must_set_again;    /* HELD: Redis may have forgotten it, see reclaim.h */
+    bool is_idle;           /* HELD: unused, and kept for a while, see linger.h */
+    int32_t limit;          /* its kind, see permits.h */
+    int32_t n_permits;      /* how many grants it allows for certain, if it has a limit */
+    int32_t ttl_ms;         /* the ttl for the next command */
+    int32_t longest_ttl_ms; /* the longest ttl that Redis may have for it */
+    int32_t at_least_ms;    /* that of the claim for which it was acquired (terms.h) */
     /* Never NULL, and changed through lease_traffic() only. Between their renewals, HELD leases
      * mostly have none, and share one that is empty. */
     const struct lease_traffic *traffic;
@@ -117,7 +122,6 @@ struct lease {
     /* HELD */
     struct lease_times times;
     int64_t granted_until_ms; /* the end of the last grant; -1: there was none */
-    int64_t idle_since_ms;    /* since when is_idle is set */
     struct {
         int64_t next, end; /* the fences that are left for its grants, end excluded */
         int32_t block;     /* the size of the block when it was new */
@@ -132,19 +136,14 @@ struct lease {
 
     /* Passing the key on to other hosts, see handoff.h. */
     struct {
-        /* if it is recalled, claims after this one wait until the other host had its turn */
-        uint64_t last_id;
-        /* since when this host has the key; -1: no other host waits or has passed it on */
-        int64_t since_ms;
-        int64_t got_at_ms;
-        bool is_recalled; /* another host waits */
+        int64_t got_at_ms; /* since when this host has the key */
+        bool is_in_turns;  /* another host has passed it on, or waited when it came */
+        bool is_recalled;  /* another host waits */
         /* an administrator has taken it away, so there are no more grants on it */
         bool is_revoked;
         /* another host still waits, as far as is known; is_recalled stays when it has left */
         bool others_wait;
     } handoff;
-
-    struct lease *prev, *next; /* in key->releasing */
 };
 
 /* The memory that a user pays for a lease: the lease with its traffic, its value in the store, and
@@ -160,7 +159,9 @@ struct lease_traffic *lease_traffic(struct lease *lease);
 /* Its command was answered or given up. */
 void lease_end_command(struct lease *lease);
 /* Frees the traffic of a HELD lease if nothing can come of it any more. */
-void lease_tidy(struct lease *lease);
+void lease_tidy(struct lease *lease, int64_t now_ms);
+/* A pause after a failed command ends at that time, if not earlier. */
+void lease_try_by(struct lease *lease, int64_t at_ms);
 
 /* The size of the block of fences that goes with an acquisition, and the largest one. A busy Redis
  * runs about 100,000 lock scripts a second; at 64 fences each they stay behind the 8,192 that a

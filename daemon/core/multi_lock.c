@@ -59,7 +59,7 @@ static void multi_lock_ask_next(struct broker *broker, struct multi_lock *multi_
         broker_touch_multi_lock(broker, multi_lock);
         return;
     }
-    made->multi_lock = multi_lock;
+    claim_details(made)->multi_lock = multi_lock;
     multi_lock->claims[multi_lock->n_claims++] = made;
 }
 
@@ -98,7 +98,7 @@ static void multi_lock_give_back(struct broker *broker, struct multi_lock *multi
         if (claim == NULL) {
             continue;
         }
-        claim->multi_lock = NULL;
+        claim_details(claim)->multi_lock = NULL;
         if (claim->state == CLAIM_WAITING) {
             key_dequeue(broker, claim);
             key_end_claim(broker, claim);
@@ -114,7 +114,7 @@ static void multi_lock_finish(struct broker *broker, struct multi_lock *multi_lo
 {
     for (size_t i = 0; i < multi_lock->n_claims; i++) {
         struct claim *claim = multi_lock->claims[i];
-        claim->multi_lock = NULL;
+        claim_details(claim)->multi_lock = NULL;
         claim_set_terms(claim, &multi_lock->asked.terms);
         grant_set_bounds(broker, claim);
     }
@@ -178,7 +178,7 @@ bool multi_lock_restore(struct broker *broker, const struct ev_claim *asked, int
         if (claim == NULL) {
             return false;
         }
-        claim->multi_lock = multi_lock;
+        claim_details(claim)->multi_lock = multi_lock;
         multi_lock->claims[multi_lock->n_claims++] = claim;
     }
     multi_lock->at = (size_t)(keys.at - from->key);

@@ -53,11 +53,11 @@ static void redis_events_retry_key(struct broker *broker, struct key *key, bool 
         if (!is_same) {
             key->lease->times.renew_at_ms = broker->now_ms;
         }
-        key->lease->again_at_ms = broker->now_ms;
+        lease_try_by(key->lease, broker->now_ms);
     }
-    DL_FOREACH (key->releasing, lease) {
+    KEY_FOREACH_RELEASING (key, lease) {
         lease_traffic(lease)->release.pause_ms = 0;
-        lease->again_at_ms = broker->now_ms;
+        lease_try_by(lease, broker->now_ms);
     }
 }
 
@@ -75,7 +75,7 @@ static void redis_events_reroute(struct broker *broker, struct key *key)
     if (key->lease != NULL) {
         reclaim_move(broker, key->lease, route);
     }
-    DL_FOREACH (key->releasing, lease) {
+    KEY_FOREACH_RELEASING (key, lease) {
         reclaim_move(broker, lease, route);
     }
     key->route = route;
@@ -200,7 +200,7 @@ static void redis_events_route(struct broker *broker, struct route *route,
     if (route->state == LINK_CONNECTING) {
         return; /* nothing more is sent, and each deadline looks at the link itself */
     }
-    for (struct key *key = broker->keys; key != NULL; key = key->hh.next) {
+    for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         if (key->route == route) {
             redis_events_retry_key(broker, key, link->is_same);
         }
@@ -220,7 +220,7 @@ void redis_events_link(struct broker *broker, const struct ev_link *link)
 
 void redis_events_routed(struct broker *broker)
 {
-    for (struct key *key = broker->keys; key != NULL; key = key->hh.next) {
+    for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         redis_events_reroute(broker, key);
     }
 }

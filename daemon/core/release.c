@@ -37,10 +37,10 @@ enum {
 static void release_forget(struct broker *broker, struct lease *lease)
 {
     struct key *key = lease->key;
-    assert(lease->state == LEASE_RELEASING && lease->pending_replies == NULL);
+    assert(lease->state == LEASE_RELEASING && lease->traffic->pending_replies == NULL);
     reclaim_has_set(lease);
     broker->n_resting -= lease->traffic->release.is_resting;
-    DL_DELETE(key->releasing, lease); /* NOLINT(clang-analyzer-core.NullDereference) */
+    key_remove_releasing(key, lease);
     if (lease->id != 0) {
         emit_forget(broker, lease);
         id_map_remove(&broker->leases, lease->id);
@@ -54,7 +54,8 @@ static void release_forget(struct broker *broker, struct lease *lease)
  * only once. */
 static int64_t release_key_gone_at(const struct broker *broker, const struct lease *lease)
 {
-    int64_t rest_ms = timing_max(lease->at_least_ms, lease->rests_until_ms - broker->now_ms);
+    int64_t rest_ms =
+        timing_max(lease->at_least_ms, lease->traffic->rests_until_ms - broker->now_ms);
     int64_t ttl_ms = timing_max(2 * lease->longest_ttl_ms, rest_ms);
     struct lease_times times = timing_confirmed(&broker->settings, broker->now_ms, ttl_ms, 0);
     timing_add_rest(&broker->settings, &times);
@@ -74,10 +75,10 @@ void release_begin(struct broker *broker, struct lease *lease)
     linger_end(broker, lease);
     lease->state = LEASE_RELEASING;
     lease_end_command(lease);
-    lease->again_at_ms = broker->now_ms;
+    lease_traffic(lease)->again_at_ms = broker->now_ms;
     lease_traffic(lease)->release.over_at_ms =
         lease_may_be_known(lease) ? INT64_MAX : release_key_gone_at(broker, lease);
-    DL_APPEND(key->releasing, lease);
+    key_add_releasing(key, lease);
     key_touch(broker, key);
 }
 
@@ -119,7 +120,7 @@ static void release_put_off(struct broker *broker, struct lease *lease)
         traffic->release.gap_ms = pause_ms = 0;
     }
     traffic->release.pause_ms = timing_min(pause_ms, RELEASE_PAUSE_MS_MAX);
-    lease->again_at_ms = broker->now_ms + traffic->release.pause_ms;
+    lease_traffic(lease)->again_at_ms = broker->now_ms + traffic->release.pause_ms;
     key_touch(broker, lease->key);
 }
 
@@ -144,8 +145,9 @@ static void release_send(struct broker *broker, struct lease *lease)
 /* Ends the release after a roll call has shown whether Redis had forgotten the lease. */
 static void release_end(struct broker *broker, struct lease *lease)
 {
-    if (lease->in_question != 0) {
-        pending_reply_refuse_unlocks(broker, lease, REFUSED_NOT_HELD, lease->in_question, NULL);
+    if (lease->traffic->in_question != 0) {
+        pending_reply_refuse_unlocks(broker, lease, REFUSED_NOT_HELD, lease->traffic->in_question,
+                                     NULL);
     } else {
         pending_reply_answer_unlocks(broker, lease);
     }
@@ -156,7 +158,7 @@ static void release_end(struct broker *broker, struct lease *lease)
  * again. */
 static void release_settle_rest(struct broker *broker, struct lease *lease)
 {
-    if (broker_is_due(broker, lease->rests_until_ms) || key_has_lease(lease->key)) {
+    if (broker_is_due(broker, lease->traffic->rests_until_ms) || key_has_lease(lease->key)) {
         release_forget(broker, lease);
     }
 }
@@ -168,7 +170,7 @@ void release_settle(struct broker *broker, struct lease *lease)
         release_settle_rest(broker, lease);
         return;
     }
-    if (lease->is_lost) {
+    if (lease->traffic->is_lost) {
         release_end(broker, lease);
         return;
     }
@@ -182,8 +184,8 @@ void release_settle(struct broker *broker, struct lease *lease)
         if (broker_is_due(broker, lease->traffic->command.due_ms)) {
             release_put_off(broker, lease);
         }
-    } else if (lease->key->route->state == LINK_UP && lease->in_question == 0 &&
-               broker_is_due(broker, lease->again_at_ms) &&
+    } else if (lease->key->route->state == LINK_UP && lease->traffic->in_question == 0 &&
+               broker_is_due(broker, lease->traffic->again_at_ms) &&
                broker_is_due(broker, lease->traffic->release.believed_until_ms) &&
                throttle_may_send(broker, lease->key, THROTTLE_URGENT)) {
         release_send(broker, lease);
@@ -198,7 +200,7 @@ static void release_open_gap(struct broker *broker, struct lease *lease)
 {
     lease_end_command(lease);
     lease_traffic(lease)->release.is_gap = true;
-    lease->again_at_ms = broker->now_ms + lease->traffic->release.gap_ms;
+    lease_traffic(lease)->again_at_ms = broker->now_ms + lease->traffic->release.gap_ms;
     key_touch(broker, lease->key);
 }
 
@@ -243,7 +245,7 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
     case ANSWER_GONE:
         broker->stats->handoffs += outcome->others_wait;
         /* An unlock wants to know whether it had the lock, or the rest must be set again. */
-        if (lease->pending_replies != NULL ||
+        if (lease->traffic->pending_replies != NULL ||
             (lease_rests(lease, broker->now_ms) && !outcome->is_again)) {
             lease_end_command(lease);
             reclaim_question(broker, lease, why);

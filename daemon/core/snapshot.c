@@ -44,8 +44,8 @@ void snapshot_write(const struct broker *broker, struct buf *out)
         record_write_bytes(out, (const char *)session->endings,
                            session->endings_cap * sizeof(*session->endings));
     }
-    record_write_int(out, HASH_COUNT(broker->keys));
-    for (const struct key *key = broker->keys; key != NULL; key = key->hh.next) {
+    record_write_int(out, (int64_t)broker->keys.n_keys);
+    for (const struct key *key = broker->keys.all; key != NULL; key = key->next) {
         key_record_write(key, /* is_whole= */ true, out);
     }
     const struct multi_lock *multi_lock;
@@ -93,15 +93,13 @@ static void snapshot_read_multi_lock(struct broker *broker, struct record_input 
 /* Makes room for so many keys, most of which have a lease. */
 static void snapshot_reserve(struct broker *broker, int64_t n_keys)
 {
-    if (HASH_COUNT(broker->keys) == 1) {
-        TABLE_RESERVE(broker->keys, n_keys);
-    }
+    key_table_reserve(&broker->keys, (size_t)n_keys);
     id_map_reserve(&broker->leases, (size_t)n_keys);
 }
 
 void snapshot_read(struct broker *broker, struct record_input *in)
 {
-    assert(broker->keys == NULL && broker->sessions.n_items == 0);
+    assert(broker->keys.n_keys == 0 && broker->sessions.n_items == 0);
     RECORD_READ(in, broker_fields, broker);
     for (int64_t n_sessions = record_read_int(in); n_sessions > 0 && !in->is_bad; n_sessions--) {
         snapshot_read_session(broker, in);

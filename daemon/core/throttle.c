@@ -54,15 +54,17 @@ bool throttle_may_send(struct broker *broker, struct key *key, enum urgency urge
     struct route *route = key->route;
     bool is_urgent = urgency == THROTTLE_URGENT;
     struct fair_queue *queue = is_urgent ? &route->urgent : &route->patient;
+    const struct fair_queue *own = key->turn != NULL ? key->turn->queue : NULL;
     /* An attempt must not overtake the release of its key. */
-    bool is_free = fair_queue_peek(queue) == NULL && key->queue != &route->urgent;
+    bool is_free = fair_queue_peek(queue) == NULL && own != &route->urgent;
     if (broker->let_through == key || (is_free && throttle_has_room(broker, route))) {
         return true;
     }
-    if (key->queue != &route->urgent && key->queue != queue) {
+    if (own != &route->urgent && own != queue) {
         key_leave_queue(key);
-        key->queue = queue;
-        fair_queue_push(queue, throttle_lane(key->user, route, urgency), &key->queue_item);
+        key->turn = alloc_bytes(sizeof(*key->turn));
+        *key->turn = (struct key_turn){.queue_item.kind = QUEUED_KEY, .queue = queue, .key = key};
+        fair_queue_push(queue, throttle_lane(key->user, route, urgency), &key->turn->queue_item);
     }
     return false;
 }
@@ -151,8 +153,8 @@ bool throttle_let_next(struct broker *broker, struct route *route)
             waiting_query_send(broker, route, CONTAINER_OF(item, struct waiting_query, queue_item));
             continue;
         }
-        broker->let_through = CONTAINER_OF(item, struct key, queue_item);
-        broker->let_through->queue = NULL;
+        broker->let_through = CONTAINER_OF(item, struct key_turn, queue_item)->key;
+        key_leave_queue(broker->let_through);
         key_touch(broker, broker->let_through);
         return true;
     }
@@ -166,7 +168,7 @@ void throttle_deinit(struct broker *broker, struct route *route)
         if (item->kind == QUEUED_QUERY) {
             waiting_query_free(broker, CONTAINER_OF(item, struct waiting_query, queue_item));
         } else {
-            CONTAINER_OF(item, struct key, queue_item)->queue = NULL;
+            key_leave_queue(CONTAINER_OF(item, struct key_turn, queue_item)->key);
         }
     }
 }

@@ -69,6 +69,19 @@ START_TEST(it_comes_back_as_it_was)
 }
 END_TEST
 
+/* Another version may have a wider member in that place. */
+START_TEST(a_number_keeps_its_sign)
+{
+    struct buf buf;
+    buf_init(&buf);
+    record_write(&buf, &thing_fields[1], 1, &things[_i]);
+    struct record_input in = record_input_of(&buf);
+    ck_assert_int_eq(record_read_int(&in), 1);
+    ck_assert_int_eq(record_read_int(&in), things[_i].small);
+    buf_deinit(&buf);
+}
+END_TEST
+
 START_TEST(tables_may_grow)
 {
     struct buf buf;
@@ -111,6 +124,7 @@ Suite *test_record_suite(void)
     Suite *suite = suite_create("record");
     TCase *tcase = tcase_create("record");
     tcase_add_loop_test(tcase, it_comes_back_as_it_was, 0, N_THINGS);
+    tcase_add_loop_test(tcase, a_number_keeps_its_sign, 0, N_THINGS);
     tcase_add_test(tcase, tables_may_grow);
     tcase_add_test(tcase, what_is_cut_off_is_bad);
     suite_add_tcase(suite, tcase);

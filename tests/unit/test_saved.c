@@ -65,9 +65,9 @@ enum { SAVED_SESSION = 7 };
 /* Members that belong together stand on one line. */
 /* clang-format off */
 static const struct broker broker_values = {
-    {0}, NULL, /* now_ms */ 1, NULL, {0}, {0}, NULL, NULL, 0, NULL, NULL,
+    {0}, NULL, /* now_ms */ 1, {0}, {0}, {0}, NULL, NULL, 0, NULL, NULL,
     /* closed_until_ms, fence_end */ 2, 3, false, NULL, 0, {0}, {0}, NULL, NULL, NULL, NULL, NULL,
-    /* n_multi_locks */ 1, NULL, 0, NULL,
+    NULL, /* n_multi_locks */ 1, NULL, 0, NULL,
     /* is_stopping */ true, /* last_claim_id, last_lease_id, last_command_id */ 101, 102, 103,
     0, 0, NULL,
 };
@@ -77,8 +77,8 @@ static const struct session_claims session_claims_values = {
 };
 
 static const struct key key_values = {
-    NULL, NULL, 0, /* name_len */ 1, NULL, NULL, 0, 0, 0, 0, 0, 0, NULL, NULL, NULL,
-    NULL, false, false, /* is_in_journal */ true, 0, {0}, NULL, {0}, {0}, NULL, NULL,
+    NULL, NULL, 0, 0, NULL, NULL, 0, 0, 0, 0, 0, 0, NULL, NULL, NULL, NULL, NULL, {0},
+    NULL, NULL, NULL, NULL, /* name_len */ 1, false, false, /* is_in_journal */ true,
 };
 
 static const struct key_attempts key_attempts_values = {1, 2, 3, true, 4, 5, NULL};
@@ -87,33 +87,33 @@ static const struct terms terms_values = TERMS;
 
 static const struct claim claim_values = {
     /* id */ 1, NULL, NULL, NULL, /* request_id */ 3,
-    CLAIM_GRANTED, ENDING_SHUTDOWN, /* quota_id, n_attempts */ 4, 7, NULL,
-    /* asked_at_ms */ 5, NULL, NULL, /* granted_at_ms, fence */ 8, 9,
-    /* is_durable, is_warned, is_wanted, note_len */ true, true, true, 4,
-    NULL, NULL, NULL, NULL, NULL,
+    NULL, /* asked_at_ms */ 5, NULL, /* quota_id */ 4, CLAIM_GRANTED,
+    /* is_durable, is_warned, is_wanted */ true, true, true, /* granted_at_ms, fence */ 8, 9,
+    NULL, NULL, NULL, NULL,
 };
 
-static const struct claim_deadlines claim_deadlines_values = {
-    NULL, /* try_at_ms */ 6, {0},
+static const struct claim_details claim_details_values = {
+    NULL, NULL, NULL, /* note_len, n_attempts, try_at_ms */ 4, 7, 6, {0},
     /* hold_until_ms, ttl_lost_at_ms, ttl_until_ms, ttl_asked_at_ms */ 10, 11, 12, 13,
+    ENDING_SHUTDOWN,
 };
 
 static const struct lease lease_values = {
-    /* id */ 1, NULL, LEASE_HELD, /* must_tell_redis */ true, false, 0, false, /* is_idle */ true,
-    /* limit, n_permits, ttl_ms, at_least_ms, rests_until_ms, longest_ttl_ms */ 2, 3, 4, 5, 6, 7,
-    /* again_at_ms */ 12, NULL, NULL,
+    /* id */ 1, NULL, LEASE_HELD, /* must_tell_redis */ true, false, /* is_idle */ true,
+    /* limit, n_permits, ttl_ms, longest_ttl_ms, at_least_ms */ 2, 3, 4, 5, 6, NULL,
     /* times */ {1, 2, 3, 4, 5, 6, 7},
-    /* granted_until_ms, idle_since_ms */ 13, 14,
+    /* granted_until_ms */ 13,
     /* fences */ {1, 2, 3, true, true, true},
-    /* handoff */ {1, 2, 3, true, true, true},
-    NULL, NULL,
+    /* handoff */ {1, true, true, true, true},
 };
 
 static const struct lease_traffic lease_traffic_values = {
     /* command */ {8, 9, 10, 11, 12, 13, COMMAND_RENEW, true, true, true, true, true, false, false},
+    /* again_at_ms */ 12, NULL, 0, false, /* idle_since_ms */ 14,
+    /* rests_until_ms, last_claim_id */ 7, 1,
     /* leftover */ {1, true, true, true},
     /* shortening */ {1, 2, 3},
-    /* release */ {1, 2, 3, 4, true, false},
+    /* release */ {1, 2, 3, 4, true, false, NULL},
 };
 
 static const struct pending_reply pending_reply_values = {
@@ -162,11 +162,11 @@ START_TEST(test_core)
     PUT(key_attempts(waited_for), key_attempts_values);
     session_claims_remember(session, "b", 1, ENDING_EXPIRED);
     PUT(before->multi_locks, multi_lock_values);
-    PUT(key->lease->pending_replies, pending_reply_values);
+    PUT(key->lease->traffic->pending_replies, pending_reply_values);
     PUT(key->lease, lease_values);
     PUT(lease_traffic(key->lease), lease_traffic_values);
     PUT(key->grants, claim_values);
-    PUT(claim_deadlines(key->grants), claim_deadlines_values);
+    PUT(claim_details(key->grants), claim_details_values);
     PUT(key, key_values);
     PUT(session, session_claims_values);
     PUT(before, broker_values);
@@ -185,12 +185,12 @@ START_TEST(test_core)
     key = (struct key *)(uintptr_t)broker_find(after, "a", 1);
     COMPARE(key, key_values);
     COMPARE(key->grants, claim_values);
-    COMPARE(key->grants->deadlines, claim_deadlines_values);
+    COMPARE(key->grants->details, claim_details_values);
     ck_assert_mem_eq(key->grants->terms, &terms_values, sizeof(terms_values));
-    ck_assert_mem_eq(key->grants->note, "note", 4);
+    ck_assert_mem_eq(key->grants->details->note, "note", 4);
     COMPARE(key->lease, lease_values);
     COMPARE(key->lease->traffic, lease_traffic_values);
-    COMPARE(key->lease->pending_replies, pending_reply_values);
+    COMPARE(key->lease->traffic->pending_replies, pending_reply_values);
     const struct key_attempts *attempts = broker_find(after, "b", 1)->attempts;
     COMPARE(attempts, key_attempts_values);
     ck_assert_str_eq(attempts->last_error, "error");

@@ -5,6 +5,7 @@
  * Tests how the core changes the ttl of a lease, by `refresh` or from one holder to the next.
  */
 
+#include "daemon/core/state.h"
 #include "tests/lib/story.h"
 
 #include <check.h>
@@ -196,6 +197,23 @@ START_TEST(a_refresh_for_less_that_fails_is_made_up_for_soon)
 }
 END_TEST
 
+/* A lock that is only held needs little memory, also after its ttl was changed. */
+START_TEST(plain_grants_share_their_empty_structs)
+{
+    hold(CLAIM());
+    story_claim(story, 1, 2, "b", CLAIM());
+    story_answer(story, 2, ANSWER_OURS);
+    const struct key *a = broker_find(story_broker(story), "a", 1);
+    const struct key *b = broker_find(story_broker(story), "b", 1);
+    story_refresh(story, 1, 3, "a", 0, 500);
+    ck_assert_ptr_ne(a->lease->traffic, b->lease->traffic);
+    story_answer(story, 3, ANSWER_OURS);
+    ck_assert_ptr_eq(a->lease->traffic, b->lease->traffic);
+    ck_assert_ptr_eq(a->grants->details, b->grants->details);
+    ck_assert_ptr_eq(a->attempts, b->attempts);
+}
+END_TEST
+
 Suite *test_story_ttl_suite(void)
 {
     Suite *suite = suite_create("story_ttl");
@@ -210,6 +228,7 @@ Suite *test_story_ttl_suite(void)
     tcase_add_test(tcase, an_earlier_renewal_does_not_put_off_the_shortening);
     tcase_add_test(tcase, who_has_asked_for_less_is_safe_for_less);
     tcase_add_test(tcase, a_refresh_for_less_that_fails_is_made_up_for_soon);
+    tcase_add_test(tcase, plain_grants_share_their_empty_structs);
     suite_add_tcase(suite, tcase);
     return suite;
 }

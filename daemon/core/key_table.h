@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * The broker's keys: by name, and in the order in which they came.
+ *
+ *      buckets   | - | a | - | c |         all --> a --> b --> c
+ *                      |
+ *                      b
+ *
+ * Other tables by name are uthash's (table.h). That would cost 32 bytes more for each lock.
+ */
+
+#include <stddef.h>
+#include <stdint.h>
+
+struct key;
+
+/* A struct of zeroes is an empty table. A key stays in its bucket while n_buckets stays. */
+struct key_table {
+    struct key *all;      /* the oldest first, linked by `next` */
+    struct key **buckets; /* each is linked by next_in_bucket */
+    size_t n_buckets;     /* a power of two; 0: the table is empty */
+    size_t n_keys;
+};
+
+uint32_t key_table_hash(const char *name, size_t name_len);
+/* NULL: there is no key of that name. */
+struct key *key_table_find(const struct key_table *table, const char *name, size_t name_len);
+/* The table borrows the key, whose name must be new. */
+void key_table_add(struct key_table *table, struct key *key);
+/* With its last key, the table gives its memory back. */
+void key_table_remove(struct key_table *table, struct key *key);
+/* Makes room for so many keys, so that the table need not grow step by step. */
+void key_table_reserve(struct key_table *table, size_t n_keys);

@@ -86,8 +86,8 @@ daemon() {
 	[session]
 	journal = none
 	END
-    # The same setting as in the service.
-    GLIBC_TUNABLES=glibc.malloc.hugetlb=$large_pages \
+    # The same settings as in the service.
+    GLIBC_TUNABLES=glibc.malloc.hugetlb=$large_pages:glibc.malloc.tcache_count=2048 \
         setsid "$program" -c "$dir/$1.conf" >>"$dir/rlockd.log" 2>&1 &
     pid=$!
     pids="$pid $pids"
@@ -312,7 +312,7 @@ each "$far: a hand-over, two hosts in turns, µs" one.2 2 far_hosts_paired rlock
 row 'The same hand-over, ms' rlockd "$(calc "1e3 / $(median one.2.far_hosts_paired 2)")" '' '<= 1.3'
 row 'The same, beside the two trips of a lock and its unlock, µs' rlockd \
     "$(calc "1e6 / $(median one.2.far_hosts_paired 2)")" \
-    "$(calc "1e6 / $(median own.1.far_direct 1)")" ''
+    "$(calc "1e6 / $(median own.1.far_direct 1)")" '<= 1.3'
 row 'Scripts for a grant, hosts in turns on one key' '2 hosts' \
     "$(median one.2.far_hosts_paired 9)" '' '<= 2.1'
 row 'Scripts for a grant, hosts in turns on one key' "$hosts hosts" "$(median one.hosts 8)" '' \

@@ -5,7 +5,7 @@
 /*
  * A table from number to pointer, for objects that the daemon has numbered itself and looks up on
  * every answer of Redis. The number lies beside the pointer, so a search mostly reads one place.
- * Objects with names from outside are in uthash's tables (table.h).
+ * Tables by name are another matter, see table.h.
  *
  *      slots   | 7 -> lease |  -  | 12 -> lease | 3 -> lease |  -  |  ...      at most 4/5 are used
  *                                   home of 12    home of 12,

@@ -29,7 +29,7 @@ struct multi_lock;
 
 enum __attribute__((packed)) claim_state { CLAIM_WAITING = 1, CLAIM_GRANTED, CLAIM_REVOKED };
 
-/* All that a plain grant does not need. Its times are DEADLINE_NEVER if nothing is due. */
+/* The members that a plain grant does not need. A time is DEADLINE_NEVER if nothing is due. */
 struct claim_details {
     struct claim *claim;
     /* the request that wants this and other keys; NULL: none, or it has got them all */

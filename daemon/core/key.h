@@ -26,8 +26,8 @@
 
 #include "daemon/core/state.h"
 
-/* Go through the leases that are being given back, the oldest first. The second allows to remove
- * them. */
+/* Go through the leases that are being given back, the oldest first. With the second, the loop may
+ * remove them. */
 #define KEY_FOREACH_RELEASING(key, lease) \
     LL_FOREACH2 ((key)->releasing, lease, traffic->release.next)
 #define KEY_FOREACH_RELEASING_SAFE(key, lease, after) \

@@ -2,7 +2,7 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * A hash table with chains, and at most two keys for each bucket.
+ * A hash table with chains, which have two keys at most on average.
  */
 
 #include "daemon/core/key_table.h"

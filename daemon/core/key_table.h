@@ -9,7 +9,7 @@
  *                      |
  *                      b
  *
- * Other tables by name are uthash's (table.h). That would cost 32 bytes more for each lock.
+ * Other tables by name are uthash's (table.h). Its links would add 32 bytes to each key.
  */
 
 #include <stddef.h>

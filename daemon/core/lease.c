@@ -124,7 +124,7 @@ void lease_confirm(struct lease *lease, const struct broker_settings *settings,
         times.renew_at_ms =
             lease_times(lease, settings, outcome->sent_at_ms, lease->ttl_ms).renew_at_ms;
     }
-    /* To set a lease again never shortens it, so the renewal that does so stays due. */
+    /* To set a lease again never shortens it, so the renewal for the shorter ttl stays due. */
     if (outcome->is_again && lease_would_shorten(lease)) {
         times.renew_at_ms = timing_min(times.renew_at_ms, lease->times.renew_at_ms);
     }

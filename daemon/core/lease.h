@@ -56,8 +56,8 @@ struct lease_command {
     bool is_recalled;       /* another host has begun to wait since it was sent */
 };
 
-/* All that a lease does not need while it is simply held: the command under way, the traces of
- * earlier ones, the replies that wait for them, and its end. */
+/* The members that a lease does not need while it is simply held: the command under way, the traces
+ * of earlier ones, the replies that wait for them, and its end. */
 struct lease_traffic {
     struct lease_command command;
     int64_t again_at_ms; /* the earliest time for a renewal or release after one that failed */

@@ -107,7 +107,7 @@ START_TEST(test_a_held_lease_is_passed_on_during_a_doubt)
 }
 END_TEST
 
-/* To set a lease again never shortens it, so the renewal that does so stays due. */
+/* To set a lease again never shortens it, so the renewal for the shorter ttl stays due. */
 START_TEST(test_a_doubt_does_not_put_off_a_shorter_ttl)
 {
     hold(1, "a");

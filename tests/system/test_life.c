@@ -60,6 +60,18 @@ START_TEST(test_stop_when_idle_is_at_once)
 }
 END_TEST
 
+/* Redis confirms the unlock in the daemon's last turn. */
+START_TEST(test_stop_sends_the_last_reply)
+{
+    struct client *client = scene_client();
+    (void)client_lock(client, "k");
+    rlockd_signal(scene.rlockd, SIGTERM);
+    life_expect_lost_shutdown(client);
+    client_call(client, "unlock", "{'key':'k'}");
+    ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
+}
+END_TEST
+
 START_TEST(test_second_stop_is_at_once)
 {
     struct client *client = scene_client();
@@ -487,6 +499,7 @@ Suite *test_life_suite(void)
     TCase *tcase = scene_case(suite, "life", life_open);
     tcase_add_test(tcase, test_stop_gives_holders_time_to_unlock);
     tcase_add_test(tcase, test_stop_when_idle_is_at_once);
+    tcase_add_test(tcase, test_stop_sends_the_last_reply);
     tcase_add_test(tcase, test_second_stop_is_at_once);
     tcase_add_test(tcase, test_stop_while_redis_is_down);
     tcase_add_test(tcase, test_crash_leaves_only_what_runs_out);

@@ -10,6 +10,7 @@
 
 #include "daemon/base/alloc.h"
 #include "daemon/core/emit.h"
+#include "daemon/core/key_table.h"
 #include "daemon/core/route.h"
 #include "daemon/core/timers.h"
 

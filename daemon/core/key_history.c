@@ -11,6 +11,7 @@
 #include "daemon/core/key_history.h"
 
 #include "daemon/base/alloc.h"
+#include "daemon/core/key_table.h"
 
 enum {
     KEY_HISTORY_ROWS = 1024,

@@ -7,8 +7,6 @@
 
 #include "daemon/core/key_table.h"
 
-#include "daemon/core/state.h"
-
 #include <string.h>
 
 enum { KEY_TABLE_BUCKETS_MIN = 32, KEY_TABLE_LOAD_MAX = 2 };

@@ -12,18 +12,7 @@
  * Other tables by name are uthash's (table.h). Its links would add 32 bytes to each key.
  */
 
-#include <stddef.h>
-#include <stdint.h>
-
-struct key;
-
-/* A struct of zeroes is an empty table. A key stays in its bucket while n_buckets stays. */
-struct key_table {
-    struct key *all;      /* the oldest first, linked by `next` */
-    struct key **buckets; /* each is linked by next_in_bucket */
-    size_t n_buckets;     /* a power of two; 0: the table is empty */
-    size_t n_keys;
-};
+#include "daemon/core/state.h"
 
 uint32_t key_table_hash(const char *name, size_t name_len);
 /* NULL: there is no key of that name. */

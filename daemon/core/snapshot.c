@@ -14,6 +14,7 @@
 #include "daemon/core/broker.h"
 #include "daemon/core/event_record.h"
 #include "daemon/core/key_record.h"
+#include "daemon/core/key_table.h"
 #include "daemon/core/multi_lock.h"
 #include "daemon/core/route.h"
 

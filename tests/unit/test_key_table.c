@@ -7,7 +7,6 @@
 
 #include "daemon/core/key_table.h"
 
-#include "daemon/core/state.h"
 #include "tests/sim/dice.h"
 
 #include <check.h>

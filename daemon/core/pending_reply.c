@@ -24,10 +24,11 @@ struct pending_reply *pending_reply_add(struct broker *broker, struct lease *lea
         .request_id = from->request_id,
         .by_ms = broker->now_ms + broker->settings.redis_timeout_ms,
     };
-    DL_APPEND(lease_traffic(lease)->pending_replies, pending);
+    struct lease_traffic *traffic = lease_traffic(lease);
+    DL_APPEND(traffic->pending_replies, pending);
     /* If the timeout was shortened, earlier replies wait no longer than this one. */
     for (struct pending_reply *at = pending;
-         at != lease->traffic->pending_replies && at->prev->by_ms > at->by_ms; at = at->prev) {
+         at != traffic->pending_replies && at->prev->by_ms > at->by_ms; at = at->prev) {
         at->prev->by_ms = at->by_ms;
     }
     key_touch(broker, lease->key);

@@ -5,24 +5,15 @@
 /*
  * The link of a simulated host, to the simulated Redis: those functions of
  * daemon/redis/connection/link.h that the store uses, with the states, timeouts and pauses of the
- * real one. It also provides what the store uses of server.h: one route, or in a cluster one to
- * each master.
+ * real one.
  */
 
 #include "daemon/redis/connection/link.h"
 #include "daemon/redis/connection/resp.h"
 #include "daemon/redis/connection/script.h"
-#include "daemon/redis/topology/endpoint.h"
 #include "tests/sim/sim_server.h"
 
 struct host;
-
-struct server {
-    struct host *host;
-    struct endpoint routes[SIM_MASTERS_MAX];
-    int owners[SIM_SLOTS_MAX]; /* the slots as the daemon knows them: the master of each key */
-    struct task task;          /* it is asking for the slots, and will tell the broker */
-};
 
 struct link {
     struct host *host;
@@ -46,14 +37,12 @@ struct link {
 /* `number`: the master; the ctx of the sinks is the link. */
 void sim_link_open(struct link *link, struct host *host, int number,
                    void (*on_state)(void *link, int link_state, const char *text));
-void sim_server_view_begin(struct server *server, struct host *host);
-/* The daemon hears within a second which master has which slot. */
-void sim_server_view_ask(struct server *server);
-/* Sets heard_since_ms of each route. */
-void sim_server_view_heard(struct server *server, int64_t since_ms);
-/* All open commands get NULL; on_state is not called. */
 bool sim_link_is_up(const struct link *link);
+/* All open commands get NULL; on_state is not called. */
 void sim_link_close(struct link *link);
+
+/* Sends the commands that the host has queued for the master with this number. */
+void sim_master_flush(struct host *host, int number);
 
 /* The network calls these: for a reply, and for the end of the connection. */
 void sim_link_take(struct link *link, struct sim_call *call);

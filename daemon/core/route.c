@@ -42,6 +42,9 @@ const char *route_why_silent(const struct route *route)
     if (route->state != LINK_UP) {
         return "not connected in time";
     }
+    if (route->reclaim.state == RECLAIM_CONFIRMING) {
+        return "no replica of Redis has confirmed this daemon yet";
+    }
     return route->reclaim.state == RECLAIM_OPEN || route->reclaim.state == RECLAIM_UNSURE
                ? "no answer in time"
                : "Redis may have forgotten locks: all hosts set theirs again";

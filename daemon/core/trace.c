@@ -136,7 +136,8 @@ static void trace_roll_call(struct buf *out, const struct ev_roll_call *answer)
     if (answer->answer != ANSWER_OURS) {
         buf_printf(out, "%s", trace_answers[answer->answer]);
     } else {
-        buf_printf(out, "%s %" PRId64 "%s", answer->is_doubt ? "doubt" : "clear", answer->version,
+        buf_printf(out, "%s %" PRId64 "%s%s", answer->is_doubt ? "doubt" : "clear", answer->version,
+                   answer->is_intact ? ", intact" : "",
                    answer->is_listed ? "" : ", not on the list");
     }
 }

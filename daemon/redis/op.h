@@ -45,6 +45,7 @@ struct op {
     struct key_names name;
     /* while its answer is held back */
     struct replica_ack_waiter waiter;
+    bool needs_replica; /* false: the answer only keeps its place behind other answers */
     struct redis_answer answer;
     char type[OP_TYPE_CAP], instance[KEY_NAMES_UUID_LEN + 1]; /* the texts of `answer` */
 };
@@ -84,7 +85,7 @@ bool op_can_join(const struct op *op, const struct op *release);
 bool op_must_wait(const struct op *op, const struct redis_answer *answer);
 void op_wait(struct op *op, const struct redis_answer *answer,
              void (*on_end)(struct replica_ack_waiter *waiter, const char *text));
-/* The answer after op_wait(). With an error `text`, a lock or renewal becomes ANSWER_UNKNOWN. */
+/* The answer after op_wait(). With an error `text`, a lease is unconfirmed or ANSWER_UNKNOWN. */
 struct redis_answer op_answer(const struct op *op, const char *text);
 
 /* Queues the op on its route. Returns 0 or LINK_E_DOWN; `on_done` gets the op as its ctx. */

@@ -56,6 +56,7 @@ struct story *story_new(void)
         .tick_fraction = 1000,
         .together = 1,
         .drift_per_10k = 100,
+        .long_ttl_ms = LONG_TTL_MS,
         .redis_timeout_ms = 500,
         .held_per_session_max = 100,
         .waiting_per_session_max = 100,

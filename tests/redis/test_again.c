@@ -11,6 +11,7 @@
 
 #include <check.h>
 #include <hiredis/hiredis.h>
+#include <stdbool.h>
 #include <string.h>
 
 Suite *test_again_suite(void);
@@ -53,6 +54,13 @@ static const struct {
     {"doubt 7 a", OURS, "1", 1, RESTING},
     {"doubt 7 a", THEIRS, "1", 1, THEIRS},
     {"doubt 7 a", "a program", "1", 0, "a program"},
+    {"doubt 7 a", "a program that has a slash as byte37/", "0", 0,
+     "a program that has a slash as byte37/"},
+    {"doubt 7 a b intact", NULL, "0", 1, OURS},
+    {"doubt 7 a b intact", OURS, "0", 1, OURS},
+    {"doubt 7 a b intact", THEIRS, "0", 0, THEIRS},
+    {"doubt 7 a b intact", "rlockd:resting/" THEIRS, "0", 0, "rlockd:resting/" THEIRS},
+    {"doubt 7 a b intact", NULL, "1", 1, RESTING},
 };
 
 static void set(const char *key, const char *value)
@@ -68,7 +76,7 @@ START_TEST(test_a_lease_is_set_again)
     script_table(scripts);
     set("rlockd:history", cases[_i].history);
     set("k", cases[_i].before);
-    redisReply *reply = redisCommand(conn, "EVAL %s 1 k %s 10000 7 0 0 %s rlockd:history",
+    redisReply *reply = redisCommand(conn, "EVAL %s 2 k rlockd:history %s 10000 7 0 0 %s 0",
                                      scripts[SCRIPT_AGAIN].text, OURS, cases[_i].rests);
     ck_assert_int_eq(reply->type, REDIS_REPLY_ARRAY);
     ck_assert_int_eq(reply->element[0]->integer, cases[_i].verdict);
@@ -90,11 +98,57 @@ START_TEST(test_permits_that_were_offered_are_set_again)
     script_table(scripts);
     set("rlockd:history", "doubt 7 a");
     set("k", OURS ":limit");
-    freeReplyObject(redisCommand(conn, "EVAL %s 1 k %s 1000 7 2 99 0 rlockd:history",
+    freeReplyObject(redisCommand(conn, "EVAL %s 1 k %s 1000 7 2 99 0 3 rlockd:history",
                                  scripts[SCRIPT_AGAIN].text, OURS ":limit"));
     redisReply *reply = redisCommand(conn, "GET k");
     ck_assert(strncmp(reply->str, "rlockd:limit " OURS ":limit 2 ",
                       strlen("rlockd:limit " OURS ":limit 2 ")) == 0);
+    freeReplyObject(reply);
+}
+END_TEST
+
+#define THEIR_PERMITS "rlockd:limit " THEIRS ":limit 2 99999999999999 1,"
+
+/* Another daemon has acquired two of three permits while the caller was late. */
+START_TEST(test_a_late_daemon_leaves_its_successors_alone)
+{
+    static const struct {
+        const char *value;
+        int n_permits, rests, limit;
+        long long verdict;
+        bool is_unchanged;
+    } rows[] = {
+        {OURS ":limit", 1, 0, 3, 1, false},
+        {OURS ":limit", 2, 0, 3, 0, true},
+        {OURS ":shared", 1, 0, 0, 0, true},
+        {OURS, 0, 1, 0, 1, true},
+    };
+    struct script scripts[N_SCRIPTS];
+    script_table(scripts);
+    set("rlockd:history", "doubt 7 a b intact");
+    set("k", THEIR_PERMITS);
+    redisReply *reply = redisCommand(conn, "EVAL %s 2 k rlockd:history %s 1000 7 %d 99 %d %d",
+                                     scripts[SCRIPT_AGAIN].text, rows[_i].value, rows[_i].n_permits,
+                                     rows[_i].rests, rows[_i].limit);
+    ck_assert_int_eq(reply->element[0]->integer, rows[_i].verdict);
+    freeReplyObject(reply);
+    reply = redisCommand(conn, "GET k");
+    ck_assert_ptr_eq(strstr(reply->str, THEIR_PERMITS), reply->str);
+    ck_assert_int_eq(strcmp(reply->str, THEIR_PERMITS) == 0, rows[_i].is_unchanged);
+    freeReplyObject(reply);
+}
+END_TEST
+
+/* With shards behind one address, the script cannot tell whether the other value is stale. */
+START_TEST(test_without_a_history_nothing_is_replaced)
+{
+    struct script scripts[N_SCRIPTS];
+    script_table(scripts);
+    set("k", _i == 0 ? NULL : THEIRS);
+    freeReplyObject(
+        redisCommand(conn, "EVAL %s 1 k %s 1000 7 0 0 0 0", scripts[SCRIPT_AGAIN].text, OURS));
+    redisReply *reply = redisCommand(conn, "GET k");
+    ck_assert_str_eq(reply->str, _i == 0 ? OURS : THEIRS);
     freeReplyObject(reply);
 }
 END_TEST
@@ -106,6 +160,8 @@ Suite *test_again_suite(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_loop_test(tcase, test_a_lease_is_set_again, 0, sizeof(cases) / sizeof(cases[0]));
     tcase_add_test(tcase, test_permits_that_were_offered_are_set_again);
+    tcase_add_loop_test(tcase, test_a_late_daemon_leaves_its_successors_alone, 0, 4);
+    tcase_add_loop_test(tcase, test_without_a_history_nothing_is_replaced, 0, 2);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -19,7 +19,7 @@
 
 Suite *test_roll_call_suite(void);
 
-/* Daemons: the instance, and the longest lease in ms. */
+/* Daemons: the instance, and the window in ms. */
 #define A "aaaaaaaa-1111-8111-8111-111111111111 5000"
 #define B "bbbbbbbb-1111-8111-8111-111111111111 5000"
 #define SHORT "cccccccc-1111-8111-8111-111111111111 20"
@@ -36,6 +36,8 @@ static struct answer {
     bool is_listed;
     long long digest;
     char list[512];
+    bool is_intact;
+    long long n_awaited;
 } answer;
 
 static void set_up(void)
@@ -79,6 +81,7 @@ struct roll_call {
     const char *joining, *named;
     long long digest; /* of the list that it knows */
     bool is_alone;    /* nobody else has put it on the list for some seconds */
+    bool is_out_of_date;
 };
 
 static void call(const char *member, struct roll_call with)
@@ -86,12 +89,14 @@ static void call(const char *member, struct roll_call with)
     struct script scripts[N_SCRIPTS];
     script_table(scripts);
     redisReply *reply = redisCommand(
-        conn, "EVAL %s 3 rlockd:history rlockd:hosts rlockd:fence %s %s %lld %d %s %s %lld",
+        conn, "EVAL %s 3 rlockd:history rlockd:hosts rlockd:fence %s %s %lld %d %s %s %lld %d",
         scripts[SCRIPT_HOSTS].text, member, with.version != NULL ? with.version : "0",
         with.fence_end, with.is_alone ? 3 : 0, with.joining != NULL ? with.joining : "",
-        with.named != NULL ? with.named : "", with.digest);
+        with.named != NULL ? with.named : "", with.digest, with.is_out_of_date);
     ck_assert_msg(reply->type == REDIS_REPLY_ARRAY, "%s", reply->str);
-    answer.is_doubt = reply->element[0]->integer == 1;
+    answer.is_doubt = reply->element[0]->integer != 0;
+    answer.is_intact = reply->element[0]->integer == 2;
+    answer.n_awaited = reply->element[7]->integer;
     snprintf(answer.version, sizeof(answer.version), "%lld", reply->element[1]->integer);
     answer.wait_ms = reply->element[2]->integer;
     answer.is_listed = reply->element[3]->integer == 1;
@@ -139,20 +144,16 @@ START_TEST(test_another_history)
 }
 END_TEST
 
-/* Redis has a new history then, but has forgotten nothing. With a daemon of version 0.1.0, a doubt
- * would take 31 s. */
-START_TEST(test_the_first_replica)
+/* Some services report a constant replication id, so a change of either id begins a recovery. */
+START_TEST(test_another_run)
 {
     const char *version = begin_with_both();
-    redisContext *replica = redisConnectUnix(redis_server_socket(server));
-    freeReplyObject(ask(replica, "PSYNC ? -1"));
+    freeReplyObject(redisCommand(conn, "EVAL %s 0",
+                                 "local text = redis.call('GET', 'rlockd:history') "
+                                 "text = string.gsub(text, '^(%a+ %d+ %x+) %x+', '%1 0abc') "
+                                 "return redis.call('SET', 'rlockd:history', text)"));
     call(A, (struct roll_call){.version = version});
-    ck_assert(!answer.is_doubt);
-    redisFree(replica);
-    tell("REPLICAOF 127.0.0.1 1"); /* it may get other data ... */
-    tell("REPLICAOF NO ONE");
-    call(A, (struct roll_call){.version = version});
-    ck_assert(answer.is_doubt);
+    ck_assert(answer.is_doubt && !answer.is_intact);
 }
 END_TEST
 
@@ -161,7 +162,7 @@ START_TEST(test_an_unknown_version)
 {
     (void)begin_with_both();
     call(A, (struct roll_call){.version = "7"});
-    ck_assert(answer.is_doubt);
+    ck_assert(answer.is_doubt && answer.is_intact);
 }
 END_TEST
 
@@ -277,6 +278,60 @@ START_TEST(test_a_new_daemon_waits_for_unknown_ones)
 }
 END_TEST
 
+/* The report of an up-to-date daemon names all daemons that can have leases. */
+START_TEST(test_an_out_of_date_daemon_waits_for_unknown_ones)
+{
+    const char *version = begin_with_both();
+    redisContext *other = listen_as(B);
+    tell("FLUSHALL");
+    call(A, (struct roll_call){.version = version, .is_out_of_date = true});
+    call(A, (struct roll_call){.version = answer.version, .is_out_of_date = true});
+    ck_assert(answer.is_doubt && answer.wait_ms <= 3000);
+    ck_assert_str_eq(answer.list, "others");
+    report(B);
+    ck_assert(!answer.is_doubt);
+    redisFree(other);
+}
+END_TEST
+
+/* Redis has lost nothing, and has given up on SHORT long ago. */
+START_TEST(test_an_intact_recovery_ignores_out_of_date_peers)
+{
+    (void)begin_with_both();
+    call(A, (struct roll_call){.version = "7", .is_out_of_date = true});
+    call(A, (struct roll_call){.version = answer.version, .named = SHORT, .is_out_of_date = true});
+    report(B);
+    ck_assert(!answer.is_doubt);
+}
+END_TEST
+
+/* B still knows A by the window that A had before, for example as a daemon of version 0.2.0. */
+START_TEST(test_a_report_ends_the_wait_for_a_former_window)
+{
+    const char *version = begin_with_both();
+    tell("FLUSHALL");
+    call(B, (struct roll_call){.version = version});
+    call(B, (struct roll_call){.version = answer.version,
+                               .named = "aaaaaaaa-1111-8111-8111-111111111111 108000000"});
+    call(A, (struct roll_call){.version = version});
+    ck_assert(answer.is_doubt && answer.wait_ms > 108000000 - 60000);
+    report(A);
+    ck_assert(!answer.is_doubt);
+}
+END_TEST
+
+START_TEST(test_the_reply_names_the_longest_wait)
+{
+    const char *version = begin_with_both();
+    tell("FLUSHALL");
+    call(A, (struct roll_call){.version = version});
+    call(A, (struct roll_call){.version = answer.version, .named = B "\n" SHORT});
+    ck_assert_str_eq(answer.list, B);
+    ck_assert_int_gt(answer.wait_ms, 1020);
+    ck_assert_int_eq(answer.n_awaited, 2);
+}
+END_TEST
+
 START_TEST(test_old_daemons_are_waited_for)
 {
     const char *version = begin_with_both();
@@ -324,6 +379,32 @@ START_TEST(test_a_new_daemon_is_listed_by_another)
         call(A, (struct roll_call){.version = answer.version, .joining = B});
     }
     ck_assert_ptr_nonnull(strstr(answer.list, B));
+    redisFree(listener);
+}
+END_TEST
+
+/* A pattern subscriber receives the request for a sponsor, but A is gone. */
+START_TEST(test_a_pattern_subscriber_is_no_sponsor)
+{
+    redisContext *monitor = redisConnectUnix(redis_server_socket(server));
+    call(A, (struct roll_call){0});
+    freeReplyObject(ask(monitor, "PSUBSCRIBE *"));
+    call(B, (struct roll_call){0});
+    ck_assert(answer.is_listed);
+    redisFree(monitor);
+}
+END_TEST
+
+START_TEST(test_a_daemon_without_a_sponsor_notifies_the_others)
+{
+    call(A, (struct roll_call){0});
+    redisContext *listener = listen_as("hosts");
+    call(B, (struct roll_call){.is_alone = true});
+    tell("PUBLISH rlockd:hosts end");
+    redisReply *message;
+    ck_assert_int_eq(redisGetReply(listener, (void **)&message), REDIS_OK);
+    ck_assert_str_eq(message->element[2]->str, "hosts");
+    freeReplyObject(message);
     redisFree(listener);
 }
 END_TEST
@@ -383,7 +464,7 @@ Suite *test_roll_call_suite(void)
     TCase *tcase = tcase_create("roll_call");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, test_another_history);
-    tcase_add_test(tcase, test_the_first_replica);
+    tcase_add_test(tcase, test_another_run);
     tcase_add_test(tcase, test_an_unknown_version);
     tcase_add_test(tcase, test_the_counter);
     tcase_add_test(tcase, test_all_on_the_list_are_waited_for);
@@ -393,9 +474,15 @@ Suite *test_roll_call_suite(void)
     tcase_add_loop_test(tcase, test_a_list_without_all_its_daemons_is_not_awaited, 0, 2);
     tcase_add_test(tcase, test_a_missing_daemon_is_given_up);
     tcase_add_test(tcase, test_a_new_daemon_waits_for_unknown_ones);
+    tcase_add_test(tcase, test_an_out_of_date_daemon_waits_for_unknown_ones);
+    tcase_add_test(tcase, test_an_intact_recovery_ignores_out_of_date_peers);
+    tcase_add_test(tcase, test_a_report_ends_the_wait_for_a_former_window);
+    tcase_add_test(tcase, test_the_reply_names_the_longest_wait);
     tcase_add_test(tcase, test_old_daemons_are_waited_for);
     tcase_add_test(tcase, test_old_daemons_are_waited_for_among_very_many);
     tcase_add_loop_test(tcase, test_a_new_daemon_is_listed_by_another, 0, 2);
+    tcase_add_test(tcase, test_a_pattern_subscriber_is_no_sponsor);
+    tcase_add_test(tcase, test_a_daemon_without_a_sponsor_notifies_the_others);
     tcase_add_test(tcase, test_two_daemons_lengthen_their_entries_together);
     tcase_add_loop_test(tcase, test_the_list_is_told_when_it_has_changed, 0, 2);
     tcase_add_test(tcase, test_the_list_changes_without_the_right_to_set_keys);

@@ -39,6 +39,11 @@ unsigned server_first_slot(const struct server *server, const struct endpoint *e
     return endpoint->id;
 }
 
+unsigned server_last_slot(const struct server *server, const struct endpoint *endpoint)
+{
+    return server_first_slot(server, endpoint);
+}
+
 /* Within a second, everything is as it was reported by then. */
 static void server_on_task(void *ctx)
 {

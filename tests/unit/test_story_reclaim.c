@@ -57,7 +57,7 @@ START_TEST(test_the_list_has_the_longest_lease)
 {
     story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = 60000));
     story_expect(story, "[   0] lock a #1 ttl 60000 value 1\n");
-    ck_assert_int_ge(story_broker(story)->routes[0]->reclaim.ttl_ms, 60000);
+    ck_assert_int_ge(story_broker(story)->routes[0]->reclaim.window_ms, 60000);
 }
 END_TEST
 

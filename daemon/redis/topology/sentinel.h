@@ -17,6 +17,11 @@
 
 struct sentinel;
 
+/* The daemon leaves the master after this time without a majority. That is less than Sentinels take
+ * to notice a failed master, so a daemon that is cut off with the old master usually stops renewing
+ * there before another master takes over. */
+enum { SENTINEL_DOUBT_MS = 5000 };
+
 struct sentinel_config {
     struct host_ports hosts;
     const char *master;                              /* the Sentinels' name for it */

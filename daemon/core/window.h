@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * The window: how long a recovery waits for this daemon if the daemon is dead or cut off
+ * (reclaim.h). The window is part of the daemon's entry on each master's list.
+ *
+ *     ttl of a lease     what protects the lease when Redis loses data
+ *     up to lease.ttl    the window
+ *     up to two minutes  the window, which is widened before the lease is acquired
+ *     longer             a replica, which must confirm the lease; the window stays as it is
+ *
+ * A lease in the last row is "long", unless the configuration has a longer lease.ttl or
+ * failover_pause. If long leases widened the window, one dead host could stop all new locks for
+ * hours. A duration in failover_pause replaces the window, which then never widens.
+ *
+ * A window is "secured" when the master's list has the entry and, if the master has a replica, the
+ * replica has confirmed the entry. Only then does the master's successor wait for this daemon.
+ */
+
+#include "daemon/core/route.h"
+
+bool window_is_long(const struct broker_settings *settings, int64_t ttl_ms);
+
+/* Whether the window of an earlier run or configuration is wider than the settings allow. */
+bool window_is_too_wide(const struct broker_settings *settings, int64_t window_ms);
+/* Sets the window for the next roll call, by the settings and the leases that the daemon has. */
+void window_update(const struct broker *broker, struct route *route);
+
+/* Whether a lease with this ttl needs no more than the secured window. */
+bool window_covers(const struct broker *broker, const struct route *route, int64_t ttl_ms);
+/* Widens the window for a lease with this ttl. Returns false if the window is wide enough. */
+bool window_widen(const struct broker *broker, struct route *route, int64_t ttl_ms);
+/* The longest ttl that the secured window protects. */
+int64_t window_covered_ms(const struct broker *broker, const struct route *route);

@@ -39,6 +39,7 @@ enum { ARGS_MAX = 16, SAID_CAP = 256, CALLS_MAX = 24 };
 #define UNLOCK(value) "EVAL unlock" KEYS value " 5000"
 /* how many there are, how many are wanted, when it was sent, 1: may be new */
 #define SHARE(value, numbers) "EVAL share" KEYS value " 10000 64 1 5000 " numbers
+#define IS_REPLICA_ONLINE "EVAL return(redis.call('INFO','replication'):match('state=online')) 0"
 #define A_READS A ":shared"
 #define B_READS B ":shared"
 #define A_COUNTS A ":limit"
@@ -61,6 +62,13 @@ static int64_t model_hears(void *ctx, const struct resp_value *channel,
            memcmp(channel->text, listens_to, channel->len) == 0;
 }
 
+static bool model_lists_channel(void *ctx, size_t number, char ret[MODEL_VALUE_CAP])
+{
+    (void)ctx;
+    snprintf(ret, MODEL_VALUE_CAP, "%s", listens_to);
+    return number == 0;
+}
+
 static void set_up(void)
 {
     server = redis_server_start(NULL);
@@ -73,6 +81,7 @@ static void set_up(void)
     freeReplyObject(reply);
     model = redis_model_new();
     redis_model_set_publish(model, model_hears, NULL);
+    redis_model_set_channels(model, model_lists_channel);
     (void)redis_model_run(model, 3, (const char *[]){"SET", "rlockd:fence", "1"},
                           (const size_t[]){3, 12, 1});
     freeReplyObject(redisCommand(conn, "SET rlockd:fence 1"));
@@ -287,6 +296,9 @@ static const char *const rows[][CALLS_MAX] = {
     {"SET k v", "ZADD k NX 1 a", "ZREM k a", "ZCARD k", "ZRANGE k 0 0", "ZADD z NX 1 a", "GET z",
      "PERSIST z", "SET z v", "GET z", "DEL z", "ZADD z NX 1 a", "ZCARD z", "DEL z", "ZCARD z",
      "PUBLISH nobody x", "PUBLISH rlockd:" B_INSTANCE " x"},
+    /* Subscribers, and a master without a replica. */
+    {"PUBSUB NUMSUB nobody", "PUBSUB NUMSUB rlockd:" B_INSTANCE, "PUBSUB CHANNELS rlockd:*",
+     "PUBSUB CHANNELS other:*", "PUBSUB NONSENSE x", "ROLE", IS_REPLICA_ONLINE},
     /* The queue: who waits, who is passed over, who gets it, and that nothing stays. */
     {LOCK(A), LOCK(B), "ZCARD " QUEUE, "PTTL " QUEUE, LOCK(B), "ZCARD " QUEUE, LOCK(A), UNLOCK(A),
      "GET k", "PTTL k", "ZCARD " QUEUE, LOCK(B), "PTTL k", UNLOCK(B), "EXISTS k", "EXISTS " QUEUE},
@@ -372,6 +384,34 @@ START_TEST(a_replica_refuses)
 }
 END_TEST
 
+/* PUBLISH counts a subscriber to a pattern, but PUBSUB does not. */
+START_TEST(a_pattern_subscriber_is_counted_by_publish_only)
+{
+    redisContext *monitor = redisConnectUnix(redis_server_socket(server));
+    redisReply *reply = redisCommand(monitor, "PSUBSCRIBE *");
+    ck_assert_ptr_nonnull(reply);
+    freeReplyObject(reply);
+    redis_model_quirks(model)->has_pattern_subscriber = true;
+
+    compare("PUBLISH nobody x");
+    compare("PUBLISH rlockd:" B_INSTANCE " x");
+    compare("PUBSUB NUMSUB nobody");
+    compare("PUBSUB NUMSUB rlockd:" B_INSTANCE);
+    compare("PUBSUB CHANNELS *");
+    redisFree(monitor);
+}
+END_TEST
+
+START_TEST(info_can_be_hidden_from_scripts)
+{
+    freeReplyObject(redisCommand(conn, "ACL SETUSER default -info"));
+    redis_model_quirks(model)->hides_info = true;
+
+    compare("EVAL return(type(redis.pcall('INFO','server').err)) 0");
+    compare("EVAL return(redis.call('INFO','server')) 0");
+}
+END_TEST
+
 /* An expired key is gone for every command. */
 START_TEST(what_has_run_out_is_gone)
 {
@@ -421,6 +461,8 @@ Suite *test_sim_redis_suite(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_loop_test(tcase, the_model_answers_as_redis_does, 0, sizeof(rows) / sizeof(rows[0]));
     tcase_add_test(tcase, a_replica_refuses);
+    tcase_add_test(tcase, a_pattern_subscriber_is_counted_by_publish_only);
+    tcase_add_test(tcase, info_can_be_hidden_from_scripts);
     tcase_add_test(tcase, what_has_run_out_is_gone);
     tcase_add_test(tcase, scripts_are_loaded_and_flushed);
     suite_add_tcase(suite, tcase);

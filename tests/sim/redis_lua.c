@@ -8,6 +8,7 @@
  */
 
 #include "daemon/base/text.h"
+#include "daemon/redis/topology/slot.h"
 #include "tests/sim/redis_state.h"
 
 #include <assert.h>
@@ -183,17 +184,44 @@ static void model_set_list(lua_State *lua, const char *name, const struct model_
     lua_setglobal(lua, name);
 }
 
-static void model_run_script(struct redis_model *model, const struct model_script *script,
-                             const struct model_call *call)
+bool model_is_declared(const struct redis_model *model, const char *key, size_t len)
+{
+    const struct model_call *call = model->script_call;
+    for (int i = MODEL_ARG_KEYS; i < MODEL_ARG_KEYS + model->n_script_keys; i++) {
+        if (call->argv_len[i] == len && memcmp(call->argv[i], key, len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool model_is_on_other_shard(const struct redis_model *model, const char *key, size_t len)
+{
+    const struct model_call *call = model->script_call;
+    if (!model->quirks.is_sharded || call == NULL || model->n_script_keys == 0) {
+        return false;
+    }
+    return slot_of(key, len) != slot_of(call->argv[MODEL_ARG_KEYS], call->argv_len[MODEL_ARG_KEYS]);
+}
+
+static bool model_spans_shards(const struct redis_model *model)
+{
+    const struct model_call *call = model->script_call;
+    for (int i = MODEL_ARG_KEYS; i < MODEL_ARG_KEYS + model->n_script_keys; i++) {
+        if (model_is_on_other_shard(model, call->argv[i], call->argv_len[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void model_call_script(struct redis_model *model, const struct model_script *script)
 {
     lua_State *lua = model->lua;
-    int64_t n_keys;
-    if (!model_read(call, 2, &n_keys) || n_keys < 0 || n_keys > call->argc - 3) {
-        model_say(model, RESP_ERROR, "ERR Number of keys can't be greater than number of args");
-        return;
-    }
-    model_set_list(lua, "KEYS", call, 3, 3 + (int)n_keys);
-    model_set_list(lua, "ARGV", call, 3 + (int)n_keys, call->argc);
+    const struct model_call *call = model->script_call;
+    int first_arg = MODEL_ARG_KEYS + model->n_script_keys;
+    model_set_list(lua, "KEYS", call, MODEL_ARG_KEYS, first_arg);
+    model_set_list(lua, "ARGV", call, first_arg, call->argc);
     lua_rawgeti(lua, LUA_REGISTRYINDEX, script->function);
     int r = lua_pcall(lua, 0, 1, 0);
     if (r != 0 && lua_type(lua, -1) != LUA_TTABLE) {
@@ -205,6 +233,24 @@ static void model_run_script(struct redis_model *model, const struct model_scrip
         model_take_result(model);
     }
     lua_pop(lua, 1);
+}
+
+static void model_run_script(struct redis_model *model, const struct model_script *script,
+                             const struct model_call *call)
+{
+    int64_t n_keys;
+    if (!model_read(call, 2, &n_keys) || n_keys < 0 || n_keys > call->argc - 3) {
+        model_say(model, RESP_ERROR, "ERR Number of keys can't be greater than number of args");
+        return;
+    }
+    model->script_call = call;
+    model->n_script_keys = (int)n_keys;
+    if (model_spans_shards(model)) {
+        model_say(model, RESP_ERROR, "CROSSSLOT Keys in request don't hash to the same slot");
+    } else {
+        model_call_script(model, script);
+    }
+    model->script_call = NULL;
 }
 
 static struct model_script *model_find_script(struct redis_model *model, const char *digest)

@@ -44,6 +44,9 @@ static struct model_entry *model_find(struct redis_model *model, const char *key
     if (model->hidden != NULL && model_is_at(model->hidden, model->hidden_len, key, len)) {
         return NULL;
     }
+    if (model_is_on_other_shard(model, key, len)) {
+        return NULL;
+    }
     for (size_t i = 0; i < model->data.n_entries; i++) {
         struct model_entry *entry = &model->data.entries[i];
         if (!model_is_at(entry->key, entry->key_len, key, len)) {
@@ -401,23 +404,47 @@ static void model_zrange(struct redis_model *model, const struct model_call *cal
 
 static void model_publish(struct redis_model *model, const struct model_call *call)
 {
-    int64_t n_heard = 0;
+    int64_t n_heard = model->quirks.has_pattern_subscriber ? 1 : 0;
     if (model->publish != NULL) {
         struct resp_value channel = {
             .kind = RESP_TEXT, .text = call->argv[1], .len = call->argv_len[1]};
         struct resp_value message = {
             .kind = RESP_TEXT, .text = call->argv[2], .len = call->argv_len[2]};
-        n_heard = model->publish(model->publish_ctx, &channel, &message);
+        n_heard += model->publish(model->publish_ctx, &channel, &message);
     }
     model_say_integer(model, n_heard);
 }
 
+/* PUBSUB NUMSUB channel */
+static void model_numsub(struct redis_model *model, const struct model_call *call)
+{
+    char channel[MODEL_VALUE_CAP];
+    int64_t n_subscribers = 0;
+    for (size_t i = 0; model->channel != NULL && model->channel(model->publish_ctx, i, channel);
+         i++) {
+        n_subscribers += model_is_at(channel, strlen(channel), call->argv[2], call->argv_len[2]);
+    }
+    model->items[0] = model_keep_text(model, 0, RESP_TEXT, call->argv[2], call->argv_len[2]);
+    model->items[1] = (struct resp_value){.kind = RESP_INTEGER, .integer = n_subscribers};
+    model->reply = (struct resp_value){.kind = RESP_LIST, .items = model->items, .n_items = 2};
+}
+
+static bool model_has_item(const struct redis_model *model, size_t n_items, const char *text)
+{
+    for (size_t i = 0; i < n_items; i++) {
+        if (strcmp(model->items[i].text, text) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* PUBSUB CHANNELS pattern */
-static void model_pubsub(struct redis_model *model, const struct model_call *call)
+static void model_channels(struct redis_model *model, const struct model_call *call)
 {
     char pattern[MODEL_VALUE_CAP], channel[MODEL_VALUE_CAP];
     size_t n_items = 0;
-    if (!model_is_word(call, 1, "CHANNELS") || call->argv_len[2] >= sizeof(pattern)) {
+    if (call->argv_len[2] >= sizeof(pattern)) {
         model_say(model, RESP_ERROR, "ERR syntax error");
         return;
     }
@@ -425,7 +452,7 @@ static void model_pubsub(struct redis_model *model, const struct model_call *cal
     pattern[call->argv_len[2]] = '\0';
     for (size_t i = 0; model->channel != NULL && model->channel(model->publish_ctx, i, channel);
          i++) {
-        if (fnmatch(pattern, channel, 0) == 0) {
+        if (fnmatch(pattern, channel, 0) == 0 && !model_has_item(model, n_items, channel)) {
             assert(n_items < MODEL_ITEMS_MAX);
             model->items[n_items] =
                 model_keep_text(model, n_items, RESP_TEXT, channel, strlen(channel));
@@ -436,21 +463,70 @@ static void model_pubsub(struct redis_model *model, const struct model_call *cal
         (struct resp_value){.kind = RESP_LIST, .items = model->items, .n_items = n_items};
 }
 
-static void model_info(struct redis_model *model, const struct model_call *call)
+static void model_pubsub(struct redis_model *model, const struct model_call *call)
+{
+    if (model_is_word(call, 1, "CHANNELS")) {
+        model_channels(model, call);
+    } else if (model_is_word(call, 1, "NUMSUB")) {
+        model_numsub(model, call);
+    } else {
+        model_say(model, RESP_ERROR, "ERR unknown subcommand");
+    }
+}
+
+static void model_info_replication(struct redis_model *model)
+{
+    const struct model_identity *identity = &model->identity;
+    const char *replicas = "connected_slaves:0\r\n";
+    uint64_t replid = model->quirks.has_constant_replid ? 1 : identity->history + 1;
+    char text[512];
+    if (identity->has_replica) {
+        replicas = "connected_slaves:1\r\n"
+                   "slave0:ip=127.0.0.1,port=6380,state=online,offset=0,lag=0\r\n";
+    }
+    snprintf(text, sizeof(text), "%smaster_replid:%040" PRIx64 "\r\nmaster_replid2:%040d\r\n",
+             replicas, replid, identity->was_replica);
+    model_say(model, RESP_TEXT, text);
+}
+
+static void model_info_server(struct redis_model *model)
 {
     const struct model_identity *identity = &model->identity;
     char text[512];
-    if (model_is_word(call, 1, "replication")) {
-        snprintf(text, sizeof(text), "master_replid:%040" PRIx64 "\r\nmaster_replid2:%040d\r\n",
-                 identity->history + 1, identity->was_replica);
-    } else {
-        snprintf(text, sizeof(text),
-                 "redis_mode:%s\r\nrun_id:%040" PRIx64 "\r\ntcp_port:%d\r\n"
-                 "uptime_in_seconds:%" PRId64 "\r\n",
-                 identity->is_node ? "cluster" : "standalone", identity->run + 1, identity->port,
-                 (model->wall_us - identity->started_us) / 1000000);
-    }
+    snprintf(text, sizeof(text),
+             "redis_mode:%s\r\nrun_id:%040" PRIx64 "\r\ntcp_port:%d\r\n"
+             "uptime_in_seconds:%" PRId64 "\r\n",
+             identity->is_node ? "cluster" : "standalone", identity->run + 1, identity->port,
+             (model->wall_us - identity->started_us) / 1000000);
     model_say(model, RESP_TEXT, text);
+}
+
+static void model_info(struct redis_model *model, const struct model_call *call)
+{
+    if (model->quirks.hides_info && model->script_call != NULL) {
+        model_say(model, RESP_ERROR, "ERR Unknown Redis command called from script");
+    } else if (model_is_word(call, 1, "replication")) {
+        model_info_replication(model);
+    } else {
+        model_info_server(model);
+    }
+}
+
+/* The reply of a master: {"master", offset, {replica, ...}}. Its replicas are static data. */
+static void model_role(struct redis_model *model, const struct model_call *call)
+{
+    static const struct resp_value address[] = {
+        {.kind = RESP_TEXT, .text = "127.0.0.1", .len = 9},
+        {.kind = RESP_TEXT, .text = "6380", .len = 4},
+        {.kind = RESP_TEXT, .text = "0", .len = 1},
+    };
+    static const struct resp_value replica = {.kind = RESP_LIST, .items = address, .n_items = 3};
+    (void)call;
+    model->items[0] = model_keep_text(model, 0, RESP_TEXT, "master", strlen("master"));
+    model->items[1] = (struct resp_value){.kind = RESP_INTEGER};
+    model->items[2] = (struct resp_value){
+        .kind = RESP_LIST, .items = &replica, .n_items = model->identity.has_replica ? 1 : 0};
+    model->reply = (struct resp_value){.kind = RESP_LIST, .items = model->items, .n_items = 3};
 }
 
 static void model_flushall(struct redis_model *model, const struct model_call *call)
@@ -460,33 +536,40 @@ static void model_flushall(struct redis_model *model, const struct model_call *c
     model_say(model, RESP_STATUS, "OK");
 }
 
+enum model_flag {
+    MODEL_WRITES = 1 << 0,
+    MODEL_HAS_KEY = 1 << 1,   /* the first argument is a key */
+    MODEL_NO_SCRIPT = 1 << 2, /* scripts cannot call the command */
+};
+
 static const struct model_command {
     const char *name;
     void (*run)(struct redis_model *model, const struct model_call *call);
     int argc_min, argc_max;
-    bool is_write, is_plain; /* plain: scripts may call it */
+    unsigned flags;
 } model_commands[] = {
-    {"GET", model_get, 2, 2, false, true},
-    {"SET", model_set, 3, 6, true, true},
-    {"DEL", model_del, 2, 2, true, true},
-    {"PTTL", model_pttl, 2, 2, false, true},
-    {"PEXPIRE", model_pexpire, 3, 4, true, true},
-    {"PERSIST", model_persist, 2, 2, true, true},
-    {"TIME", model_time, 1, 1, false, true},
-    {"EXISTS", model_exists, 2, 2, false, true},
-    {"TYPE", model_type, 2, 2, false, true},
-    {"HSET", model_hset, 4, 4, true, true},
-    {"FLUSHALL", model_flushall, 1, 1, true, true},
-    {"ZADD", model_zadd, 4, 5, true, true},
-    {"ZREM", model_zrem, 3, 3, true, true},
-    {"ZCARD", model_zcard, 2, 2, false, true},
-    {"ZRANGE", model_zrange, 4, 5, false, true},
-    {"PUBLISH", model_publish, 3, 3, false, true},
-    {"PUBSUB", model_pubsub, 3, 3, false, true},
-    {"INFO", model_info, 2, 2, false, true},
-    {"EVALSHA", model_evalsha, 3, MODEL_ARGS_MAX, false, false},
-    {"EVAL", model_eval, 3, MODEL_ARGS_MAX, false, false},
-    {"SCRIPT", model_script, 2, 3, false, false},
+    {"GET", model_get, 2, 2, MODEL_HAS_KEY},
+    {"SET", model_set, 3, 6, MODEL_WRITES | MODEL_HAS_KEY},
+    {"DEL", model_del, 2, 2, MODEL_WRITES | MODEL_HAS_KEY},
+    {"PTTL", model_pttl, 2, 2, MODEL_HAS_KEY},
+    {"PEXPIRE", model_pexpire, 3, 4, MODEL_WRITES | MODEL_HAS_KEY},
+    {"PERSIST", model_persist, 2, 2, MODEL_WRITES | MODEL_HAS_KEY},
+    {"TIME", model_time, 1, 1, 0},
+    {"EXISTS", model_exists, 2, 2, MODEL_HAS_KEY},
+    {"TYPE", model_type, 2, 2, MODEL_HAS_KEY},
+    {"HSET", model_hset, 4, 4, MODEL_WRITES | MODEL_HAS_KEY},
+    {"FLUSHALL", model_flushall, 1, 1, MODEL_WRITES},
+    {"ZADD", model_zadd, 4, 5, MODEL_WRITES | MODEL_HAS_KEY},
+    {"ZREM", model_zrem, 3, 3, MODEL_WRITES | MODEL_HAS_KEY},
+    {"ZCARD", model_zcard, 2, 2, MODEL_HAS_KEY},
+    {"ZRANGE", model_zrange, 4, 5, MODEL_HAS_KEY},
+    {"PUBLISH", model_publish, 3, 3, 0},
+    {"PUBSUB", model_pubsub, 3, 3, 0},
+    {"INFO", model_info, 2, 2, 0},
+    {"ROLE", model_role, 1, 1, MODEL_NO_SCRIPT},
+    {"EVALSHA", model_evalsha, 3, MODEL_ARGS_MAX, MODEL_NO_SCRIPT},
+    {"EVAL", model_eval, 3, MODEL_ARGS_MAX, MODEL_NO_SCRIPT},
+    {"SCRIPT", model_script, 2, 3, MODEL_NO_SCRIPT},
 };
 
 void model_run(struct redis_model *model, const struct model_call *call, bool is_in_script)
@@ -502,9 +585,13 @@ void model_run(struct redis_model *model, const struct model_call *call, bool is
         model_say(model, RESP_ERROR, "ERR unknown command");
     } else if (call->argc < command->argc_min || call->argc > command->argc_max) {
         model_say(model, RESP_ERROR, "ERR wrong number of arguments");
-    } else if (is_in_script && !command->is_plain) {
+    } else if (is_in_script && (command->flags & MODEL_NO_SCRIPT) != 0) {
         model_say(model, RESP_ERROR, "ERR This Redis command is not allowed from script");
-    } else if (command->is_write && model->is_replica) {
+    } else if (is_in_script && (command->flags & MODEL_HAS_KEY) != 0 &&
+               model->quirks.needs_declared_keys &&
+               !model_is_declared(model, call->argv[1], call->argv_len[1])) {
+        model_say(model, RESP_ERROR, "ERR script tried accessing undeclared key");
+    } else if ((command->flags & MODEL_WRITES) != 0 && model->is_replica) {
         model_say(model, RESP_ERROR, "READONLY You can't write against a read only replica.");
     } else {
         command->run(model, call);
@@ -533,6 +620,7 @@ void redis_model_reset(struct redis_model *model)
     model->is_replica = false;
     model->wall_us = 0;
     model->identity = (struct model_identity){0};
+    model->quirks = (struct model_quirks){0};
     for (size_t i = 0; i < model->n_scripts; i++) {
         model->scripts[i].is_loaded = false;
     }
@@ -552,6 +640,11 @@ void redis_model_set_channels(struct redis_model *model, redis_model_channel_fn 
 struct model_identity *redis_model_identity(struct redis_model *model)
 {
     return &model->identity;
+}
+
+struct model_quirks *redis_model_quirks(struct redis_model *model)
+{
+    return &model->quirks;
 }
 
 void redis_model_set_clock(struct redis_model *model, int64_t wall_us)

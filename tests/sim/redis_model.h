@@ -9,7 +9,7 @@
  *
  *     GET SET [NX] [PX] DEL EXISTS TYPE PTTL PEXPIRE PERSIST TIME HSET FLUSHALL
  *     ZADD [NX | XX], ZREM, ZCARD (one member each), ZRANGE FROM TO [WITHSCORES]
- *     PUBLISH, PUBSUB CHANNELS, INFO replication | server
+ *     PUBLISH, PUBSUB CHANNELS | NUMSUB, INFO replication | server, ROLE
  *     EVAL EVALSHA SCRIPT LOAD | FLUSH
  */
 
@@ -18,7 +18,7 @@
 #include <stdbool.h>
 
 enum {
-    MODEL_KEYS_MAX = 32,
+    MODEL_KEYS_MAX = 64,
     MODEL_KEY_CAP = 32,
     MODEL_VALUE_CAP = 96,     /* of one holder */
     MODEL_STRING_CAP = 16384, /* the values of all holders of a key */
@@ -65,7 +65,7 @@ typedef int64_t (*redis_model_publish_fn)(void *ctx, const struct resp_value *ch
                                           const struct resp_value *message);
 void redis_model_set_publish(struct redis_model *model, redis_model_publish_fn publish, void *ctx);
 
-/* The channels with a subscriber, one for each number from 0 on; false: there are no more. */
+/* The channel of each subscription, by its number from 0 on; false: there are no more. */
 typedef bool (*redis_model_channel_fn)(void *ctx, size_t number, char ret[MODEL_VALUE_CAP]);
 void redis_model_set_channels(struct redis_model *model, redis_model_channel_fn channel);
 
@@ -75,10 +75,22 @@ struct model_identity {
     uint64_t history;   /* likewise, and when the first replica comes */
     bool was_replica;   /* it also has an earlier history */
     bool is_node;       /* of a cluster */
+    bool has_replica;   /* one replica is online */
     int port;           /* 0: it listens on none */
     int64_t started_us; /* by its own clock */
 };
 struct model_identity *redis_model_identity(struct redis_model *model);
+
+/* How the server differs from a plain Redis. All are false after redis_model_reset(). */
+struct model_quirks {
+    bool needs_declared_keys; /* a script fails if it accesses a key that is not in KEYS */
+    bool hides_info;          /* scripts cannot call INFO */
+    bool has_constant_replid;
+    /* The keys of a script must share a slot, and the script finds no key of another slot. */
+    bool is_sharded;
+    bool has_pattern_subscriber; /* PUBLISH counts it for every channel; PUBSUB does not */
+};
+struct model_quirks *redis_model_quirks(struct redis_model *model);
 
 void redis_model_set_clock(struct redis_model *model, int64_t wall_us);
 /* refuses writes, and shows all keys */

@@ -16,6 +16,7 @@ enum {
     MODEL_ITEMS_MAX = 256,
     MODEL_TEXT_CAP = MODEL_STRING_CAP,
     MODEL_ARGS_MAX = 24,
+    MODEL_ARG_KEYS = 3, /* the position of the first key in EVAL and EVALSHA */
     MODEL_SCRIPTS_MAX = 16
 };
 
@@ -35,6 +36,9 @@ struct redis_model {
     redis_model_channel_fn channel;
     void *publish_ctx;
     struct model_identity identity;
+    struct model_quirks quirks;
+    const struct model_call *script_call; /* the EVAL or EVALSHA that runs; NULL: none */
+    int n_script_keys;
     lua_State *lua;
     struct model_script scripts[MODEL_SCRIPTS_MAX];
     size_t n_scripts;
@@ -58,6 +62,11 @@ void model_say(struct redis_model *model, enum resp_kind kind, const char *text)
 /* The integer in an argument; false: it is none. */
 bool model_read(const struct model_call *call, int i, int64_t *ret);
 bool model_is_word(const struct model_call *call, int i, const char *word);
+
+/* Whether the running script has this key in KEYS. */
+bool model_is_declared(const struct redis_model *model, const char *key, size_t len);
+/* Whether a shard other than that of the running script has this key. */
+bool model_is_on_other_shard(const struct redis_model *model, const char *key, size_t len);
 
 /* Fills in model->reply. */
 void model_run(struct redis_model *model, const struct model_call *call, bool is_in_script);

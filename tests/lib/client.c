@@ -175,6 +175,12 @@ const char *client_line(struct client *client)
     return line;
 }
 
+bool client_has_input(const struct client *client, int wait_ms)
+{
+    struct pollfd input = {.fd = client->fd, .events = POLLIN};
+    return client->len > 0 || poll(&input, 1, wait_ms) == 1;
+}
+
 json_t *client_message(struct client *client)
 {
     const char *line = client_line(client);

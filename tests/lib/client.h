@@ -29,6 +29,8 @@ void client_send(struct client *client, const char *fmt, ...) __attribute__((for
 /* The next line, without its end, or NULL: the daemon has closed the connection. */
 const char *client_line(struct client *client);
 json_t *client_message(struct client *client); /* the same, parsed; there must be one */
+/* Whether the next line has begun to arrive, or does so within `wait_ms`. */
+bool client_has_input(const struct client *client, int wait_ms);
 
 json_t *client_expect_result(struct client *client, int id); /* the result */
 /* its data */

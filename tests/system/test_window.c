@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests how long a recovery waits for a daemon that is missing: long enough for its ordinary
+ * leases, and no longer because of a long lease.
+ */
+
+#include "tests/lib/fleet.h"
+#include "tests/lib/sentinels.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+Suite *test_window_suite(void);
+
+enum { WINDOW_STALL_MAX_MS = 180000 }; /* for any ttl, unless the configuration asks for more */
+
+/* Kills the daemon, and makes Redis lose its data. Returns the time of the loss. */
+static int64_t lose_host_and_data(struct host *host)
+{
+    host_stop(host, SIGKILL);
+    int64_t lost_at_ms = fleet_now_ms();
+    probe_do(fleet.probe, "FLUSHALL");
+    fleet_await_recovery();
+    return lost_at_ms;
+}
+
+static const struct {
+    const char *lock, *next_method, *next_params;
+} long_leases[] = {
+    {"{'key':'k','ttl_ms':86400000}", "unlock", "{'key':'k'}"},
+    {"{'key':'k','ttl_ms':120001}", "refresh", "{'key':'k'}"},
+    {"{'key':'k'}", "refresh", "{'key':'k','ttl_ms':3600000}"},
+    {"{'key':'k','ttl_ms':3600000,'limit':2}", "refresh", "{'key':'k'}"},
+    {"{'key':'k','at_least_ms':86400000}", "unlock", "{'key':'k'}"},
+};
+
+START_TEST(test_a_long_lease_does_not_lengthen_the_stall)
+{
+    struct host *survivor = fleet_add_host(""), *victim = fleet_add_host("");
+    client_call(victim->client, "lock", "%s", long_leases[_i].lock);
+    client_call(victim->client, long_leases[_i].next_method, "%s", long_leases[_i].next_params);
+    int64_t lost_at_ms = lose_host_and_data(victim);
+    host_await_open(survivor, FLEET_STALL_MS);
+    ck_assert_int_ge(fleet_now_ms() - lost_at_ms, FLEET_WINDOW_MS);
+}
+END_TEST
+
+static const struct {
+    const char *conf;
+    int ttl_ms, stall_max_ms;
+} covered_leases[] = {
+    {"", 60000, WINDOW_STALL_MAX_MS},
+    {"", 120000, WINDOW_STALL_MAX_MS - FLEET_SLACK_MS},
+    {"failover_pause = 4m\n", 240000, 241000},
+    {"[lease]\nttl = 4m\n", 240000, 241000},
+};
+
+START_TEST(test_other_leases_are_waited_for)
+{
+    struct host *survivor = fleet_add_host(""), *victim = fleet_add_host(covered_leases[_i].conf);
+    json_t *grant =
+        client_call(victim->client, "lock", "{'key':'k','ttl_ms':%d}", covered_leases[_i].ttl_ms);
+    int64_t valid_until_ms = member_int(grant, "valid_until_ms");
+    (void)lose_host_and_data(victim);
+    (void)host_lock_within(survivor, "k", covered_leases[_i].stall_max_ms);
+    ck_assert_int_gt(fleet_now_ms(), valid_until_ms);
+}
+END_TEST
+
+START_TEST(test_a_lease_that_a_refresh_has_extended_is_waited_for)
+{
+    struct host *survivor = fleet_add_host(""), *victim = fleet_add_host("");
+    (void)client_lock(victim->client, "k");
+    json_t *grant = client_call(victim->client, "refresh", "{'key':'k','ttl_ms':90000}");
+    int64_t valid_until_ms = member_int(grant, "valid_until_ms");
+    (void)lose_host_and_data(victim);
+    (void)host_lock_within(survivor, "k", WINDOW_STALL_MAX_MS);
+    ck_assert_int_gt(fleet_now_ms(), valid_until_ms);
+}
+END_TEST
+
+/* The long lease is either the dead host's, whose entry must expire, or the survivor's, which must
+ * keep reading the list. */
+START_TEST(test_a_host_that_died_long_ago_is_not_waited_for)
+{
+    struct host *hosts[] = {fleet_add_host(""), fleet_add_host("")};
+    struct host *survivor = hosts[0], *victim = hosts[1];
+    client_call(hosts[_i]->client, "lock", "{'key':'k','ttl_ms':3600000}");
+    host_stop(victim, SIGKILL);
+    fleet_pass_ms(65000);
+    fleet_restart_master();
+    host_await_open(survivor, 0);
+}
+END_TEST
+
+/* The next run of the daemon finds the lease in the journal. */
+START_TEST(test_a_restart_does_not_turn_a_long_lease_into_a_window)
+{
+    struct host *survivor = fleet_add_host(""), *victim = fleet_add_host("");
+    client_call(victim->client, "lock",
+                "{'key':'k','ttl_ms':3600000,'detached':true,'max_hold_ms':3600000}");
+    host_stop(victim, SIGKILL);
+    host_start(victim);
+    host_await_open(victim, 0);
+    host_expect_refused(survivor, "k");
+    (void)lose_host_and_data(victim);
+    host_await_open(survivor, FLEET_STALL_MS);
+}
+END_TEST
+
+/* A daemon may renew leases at a replaced master for five seconds. The test reads the daemon's
+ * entry, because Sentinels stop working if their clock jumps. */
+START_TEST(test_sentinels_add_five_seconds)
+{
+    char conf[512];
+    sentinels_start();
+    struct rlockd *rlockd = rlockd_prepare_text("");
+    snprintf(conf, sizeof(conf),
+             "[listen]\nsocket = %s\n[sentinel]\nmaster = main\n[redis]\nmode = sentinel\n"
+             "url = %s\n",
+             rlockd->socket_path, sentinels.url);
+    rlockd_configure_text(rlockd, conf);
+    rlockd_spawn(rlockd, NULL);
+    ck_assert(rlockd_await_ready(rlockd));
+    struct client *client = client_open(rlockd->socket_path);
+    (void)client_lock(client, "k");
+
+    char member[64];
+    snprintf(member, sizeof(member), "%s %d",
+             member_text(client_query(client, "hello"), "instance"), FLEET_WINDOW_MS + 5000);
+    struct redisContext *master = probe_open(redis_server_socket(sentinels.servers[0]));
+    ck_assert_msg(probe_do(master, "ZSCORE rlockd:hosts %s", member) == 1, "no %s", member);
+    probe_close(master);
+    client_close_all();
+    rlockd_free(rlockd);
+    sentinels_stop();
+}
+END_TEST
+
+Suite *test_window_suite(void)
+{
+    Suite *suite = suite_create("window");
+    TCase *tcase = fleet_case(suite, "stalls", fleet_open);
+    tcase_add_loop_test(tcase, test_a_long_lease_does_not_lengthen_the_stall, 0,
+                        sizeof(long_leases) / sizeof(long_leases[0]));
+    tcase_add_loop_test(tcase, test_other_leases_are_waited_for, 0,
+                        sizeof(covered_leases) / sizeof(covered_leases[0]));
+    tcase_add_test(tcase, test_a_lease_that_a_refresh_has_extended_is_waited_for);
+    tcase_add_loop_test(tcase, test_a_host_that_died_long_ago_is_not_waited_for, 0, 2);
+    tcase_add_test(tcase, test_a_restart_does_not_turn_a_long_lease_into_a_window);
+    if (getenv("RLOCK_TEST_RIGHTS") == NULL) { /* Sentinels need more rights than these */
+        tcase = tcase_create("sentinels");
+        tcase_set_timeout(tcase, 60);
+        tcase_add_test(tcase, test_sentinels_add_five_seconds);
+        suite_add_tcase(suite, tcase);
+    }
+    return suite;
+}

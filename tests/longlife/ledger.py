@@ -12,6 +12,7 @@ The rules are checked after each round, when all servers are idle and all messag
 from clock import NEVER, Clock
 from finding import expect
 from model import LEAD_MS, Hold, Json, Key, Kind, Past, Request, State, can_coexist
+from servers import Daemon
 
 # An idle daemon has sent all renewals that are due, which is after half of the ttl at the latest.
 # With the drift margin, at least this part of the ttl is left.
@@ -141,6 +142,15 @@ class Ledger:
         can keep the key for it until the lease is over."""
         hold.key.may_run_out(self._clock.now)
         self.end(hold, listed_until=hold.key.free_at)
+
+    def on_daemon_end(self, daemon: Daemon) -> None:
+        """A lease that is kept for a holder who has lost the lock is left to expire. Later holders
+        that shared the lease can have extended it."""
+        now = self._clock.now
+        for key in self.keys.values():
+            kept = [hold for hold in key.ended if hold.daemon is daemon and hold.listed_until > now]
+            if any(hold.kind.mode != "exclusive" for hold in kept):
+                key.may_run_out(now)
 
     def close_round(self) -> None:
         for hold in self.holds():

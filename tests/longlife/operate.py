@@ -204,6 +204,7 @@ class Operate(Steps):
         for client in list(self.world.sessions.clients):
             if client.daemon is daemon:
                 self.world.sessions.on_daemon_end(client, was_idle)
+        self.world.oracle.ledger.on_daemon_end(daemon)
         self.world.settle()
 
     def _start_soon(self, daemon: Daemon) -> None:

@@ -95,6 +95,7 @@ static void broker_on_stop(struct broker *broker)
 static void broker_on_settings(struct broker *broker, const struct broker_settings *settings)
 {
     broker->settings = *settings;
+    reclaim_on_settings(broker);
     for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         key_touch(broker, key);
     }

@@ -45,6 +45,7 @@ struct story {
     bool is_doubt;          /* as roll calls are answered ... */
     int64_t version;        /* ... likewise */
     bool is_busy;           /* Redis executes none */
+    bool has_dead_replica;  /* the master's replica confirms nothing */
     bool holds_roll_calls;  /* they get no answer for now */
 };
 
@@ -135,6 +136,7 @@ static struct event story_roll_call_answer(const struct story *story, uint32_t r
                                         .answer = story->is_busy ? ANSWER_TRANSIENT : ANSWER_OURS,
                                         .sent_at_ms = story->now_ms,
                                         .is_listed = true,
+                                        .needs_replica = story->has_dead_replica,
                                         .is_doubt = story->is_doubt,
                                         .version = story->version,
                                         .wait_ms = story->is_doubt ? 30000 : 0,
@@ -237,6 +239,11 @@ void story_busy(struct story *story)
 {
     story->is_busy = true;
     story_step(story, (struct event){.kind = EV_HOSTS});
+}
+
+void story_dead_replica(struct story *story, bool is_dead)
+{
+    story->has_dead_replica = is_dead;
 }
 
 void story_all_set(struct story *story)
@@ -379,7 +386,7 @@ struct story_said {
     int64_t remaining_ms;
     int64_t n_hosts;
     uint32_t n_inquired;
-    bool without_fences, is_found, others_wait, is_told, is_doubt;
+    bool without_fences, is_found, others_wait, is_told, is_doubt, is_unconfirmed;
 };
 
 static void story_outcome(struct story *story, uint64_t op_id, struct story_said said)
@@ -408,6 +415,10 @@ static void story_outcome(struct story *story, uint64_t op_id, struct story_said
                 : said.answer >= ANSWER_TRANSIENT ? "it says no"
                                                   : NULL,
     };
+    if (said.is_unconfirmed) {
+        outcome.is_unconfirmed = true;
+        outcome.text = "no replica has it";
+    }
     if (said.answer == ANSWER_OURS && !said.without_fences && op->fence_count > 0) {
         outcome.fence_first = story->next_fence;
         outcome.fence_count = op->fence_count;
@@ -496,6 +507,13 @@ void story_answer_short(struct story *story, uint64_t op_id, int64_t n_refused)
                                       .remaining_ms = -1,
                                       .n_refused = n_refused,
                                       .others_wait = true});
+}
+
+void story_answer_unconfirmed(struct story *story, uint64_t op_id)
+{
+    story_outcome(
+        story, op_id,
+        (struct story_said){.answer = ANSWER_OURS, .remaining_ms = -1, .is_unconfirmed = true});
 }
 
 void story_answer_found(struct story *story, uint64_t op_id)

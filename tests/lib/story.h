@@ -35,6 +35,8 @@ void story_forget(struct story *story);
 void story_all_set(struct story *story);
 /* From now on, Redis executes no roll call. */
 void story_busy(struct story *story);
+/* Whether the master has a replica that confirms no entry on the list. */
+void story_dead_replica(struct story *story, bool is_dead);
 /* The next roll call of the first route gets its answer only from the second function. */
 void story_hold_roll_call(struct story *story);
 void story_answer_roll_call(struct story *story);
@@ -83,6 +85,8 @@ void story_answer_without_fences(struct story *story, uint64_t op_id);
 void story_answer_wanted(struct story *story, uint64_t op_id);
 /* OURS, but so many of the permits are not available, because others wait, too. */
 void story_answer_short(struct story *story, uint64_t op_id, int64_t n_refused);
+/* OURS, but no replica has confirmed the renewal of the long lease. */
+void story_answer_unconfirmed(struct story *story, uint64_t op_id);
 /* OURS, and the lock was already there. */
 void story_answer_found(struct story *story, uint64_t op_id);
 /* The answer to `force`: the key has been deleted. */

@@ -52,15 +52,6 @@ START_TEST(test_held_leases_are_set_again)
 }
 END_TEST
 
-/* Others wait for so long for this host, if it is away when Redis forgets. */
-START_TEST(test_the_list_has_the_longest_lease)
-{
-    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = 60000));
-    story_expect(story, "[   0] lock a #1 ttl 60000 value 1\n");
-    ck_assert_int_ge(story_broker(story)->routes[0]->reclaim.window_ms, 60000);
-}
-END_TEST
-
 /* The answer to the try comes while the daemon announces the longer ttl of another request. */
 START_TEST(test_a_longer_ttl_does_not_fail_a_try)
 {
@@ -435,7 +426,6 @@ Suite *test_story_reclaim_suite(void)
     TCase *tcase = tcase_create("reclaim");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, test_held_leases_are_set_again);
-    tcase_add_test(tcase, test_the_list_has_the_longest_lease);
     tcase_add_test(tcase, test_a_longer_ttl_does_not_fail_a_try);
     tcase_add_test(tcase, test_a_longer_ttl_does_not_fail_a_try_for_a_permit);
     tcase_add_test(tcase, test_the_first_roll_call_fails_no_request_for_a_permit);

@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests what a daemon says in its roll calls when it is new, has been away, or has been restarted.
+ * The tests answer the roll calls themselves.
+ */
+
+#include "daemon/core/broker.h"
+#include "daemon/core/last_run.h"
+#include "daemon/core/route.h"
+#include "tests/lib/story.h"
+
+#include <check.h>
+
+Suite *test_story_absence_suite(void);
+
+enum { STAY_MS = 50000, VERSION = 1 };
+
+static const char peer[] = "A 30000\n";
+
+static struct story *story;
+static struct broker *broker; /* the story's, or `next` */
+static struct broker *next;
+static struct user_set next_users;
+static struct stats next_stats;
+static int64_t now_ms;
+
+static void set_up(void)
+{
+    story = story_new();
+    story_settings(story)->failover_pause_ms = FAILOVER_PAUSE_AUTO;
+    story_settings(story)->ttl_ms = 30000;
+    story_apply(story);
+    broker = (struct broker *)(uintptr_t)story_broker(story);
+    next = NULL;
+    now_ms = 0;
+}
+
+static void tear_down(void)
+{
+    if (next != NULL) {
+        (void)broker_free(next);
+    }
+    story = story_free(story);
+}
+
+/* Returns the roll call that follows from the event, or NULL. */
+static const struct fx_roll_call *step(struct event event)
+{
+    event.now_ms = now_ms;
+    const struct effects *effects = broker_step(broker, &event);
+    for (size_t i = 0; i < effects->len; i++) {
+        if (effects->list[i].kind == FX_ROLL_CALL) {
+            return &effects->list[i].roll_call;
+        }
+    }
+    return NULL;
+}
+
+static const struct fx_roll_call *connect_at(int64_t at_ms)
+{
+    now_ms = at_ms;
+    (void)step((struct event){.kind = EV_LINK,
+                              .link = {.route_id = ROUTE_ID_MIN, .state = LINK_CONNECTING}});
+    const struct fx_roll_call *call =
+        step((struct event){.kind = EV_LINK, .link = {.route_id = ROUTE_ID_MIN, .state = LINK_UP}});
+    ck_assert_ptr_nonnull(call);
+    return call;
+}
+
+static void answer(struct ev_roll_call said)
+{
+    said.route_id = ROUTE_ID_MIN;
+    said.answer = ANSWER_OURS;
+    said.sent_at_ms = now_ms;
+    said.version = VERSION;
+    ck_assert_ptr_null(step((struct event){.kind = EV_ROLL_CALL, .roll_call = said}));
+}
+
+static const struct fx_roll_call *next_call(void)
+{
+    now_ms = broker_deadline(broker);
+    const struct fx_roll_call *call = step((struct event){.kind = EV_TIME});
+    ck_assert_ptr_nonnull(call);
+    return call;
+}
+
+static void join(void)
+{
+    (void)connect_at(now_ms);
+    answer((struct ev_roll_call){.is_listed = true, .hosts = peer});
+}
+
+static void restart_with(const struct buf *saved)
+{
+    struct record_input in = {.at = buf_bytes(saved), .end = buf_bytes(saved) + saved->len};
+    next_users = (struct user_set){.bytes_max = SIZE_MAX};
+    broker = next = broker_new(story_settings(story), &next_users, &next_stats);
+    last_run_read(next, &in);
+    ck_assert(!in.is_bad && in.at == in.end);
+}
+
+START_TEST(test_a_short_absence_changes_nothing)
+{
+    join();
+    const struct fx_roll_call *call = connect_at(STAY_MS - 1);
+    ck_assert_str_eq(call->version, "1");
+    ck_assert(!call->is_out_of_date);
+}
+END_TEST
+
+START_TEST(test_a_daemon_without_leases_becomes_new_and_keeps_its_peers)
+{
+    join();
+    const struct fx_roll_call *call = connect_at(STAY_MS);
+    ck_assert_str_eq(call->version, "0");
+    ck_assert_pstr_eq(call->named, peer);
+    ck_assert(call->is_out_of_date);
+}
+END_TEST
+
+START_TEST(test_a_daemon_with_a_lease_or_a_rest_is_only_out_of_date)
+{
+    join();
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = 3600000, .at_least_ms = 3600000));
+    story_answer(story, 1, ANSWER_OURS);
+    if (_i == 1) {
+        story_unlock(story, 1, 2, "a", 0);
+        story_answer(story, 2, ANSWER_OURS);
+    }
+    const struct fx_roll_call *call = connect_at(STAY_MS);
+    ck_assert_str_eq(call->version, "1");
+    ck_assert(call->is_out_of_date);
+}
+END_TEST
+
+START_TEST(test_a_clean_stop_keeps_the_peers)
+{
+    struct buf saved;
+    buf_init(&saved);
+    join();
+    (void)step((struct event){.kind = EV_STOP});
+    last_run_write(broker, &saved);
+    restart_with(&saved);
+    const struct fx_roll_call *call = connect_at(1);
+    ck_assert_str_eq(call->version, "0");
+    ck_assert_pstr_eq(call->named, peer);
+    ck_assert(call->is_out_of_date);
+    buf_deinit(&saved);
+}
+END_TEST
+
+/* Version 0.2.0 widened its window for any lease, and saved that window. */
+START_TEST(test_a_window_of_hours_is_not_inherited)
+{
+    struct buf saved;
+    buf_init(&saved);
+    record_write_int(&saved, 1); /* one master */
+    record_write_int(&saved, VERSION);
+    record_write_int(&saved, 0); /* the time of its last roll call */
+    record_write_int(&saved, 108000000);
+    record_write_bytes(&saved, peer, sizeof(peer) - 1);
+    restart_with(&saved);
+    const struct fx_roll_call *call = connect_at(1);
+    ck_assert_str_eq(call->version, "1");
+    ck_assert_int_eq(call->window_ms, 30000);
+    buf_deinit(&saved);
+}
+END_TEST
+
+START_TEST(test_the_wait_for_a_sponsor_begins_after_a_recovery)
+{
+    (void)connect_at(0);
+    while (now_ms < 10000) {
+        answer((struct ev_roll_call){.is_doubt = true, .wait_ms = 30000});
+        ck_assert(!next_call()->lists_itself);
+    }
+    do {
+        answer((struct ev_roll_call){.hosts = peer});
+    } while (!next_call()->lists_itself);
+    ck_assert_int_eq(now_ms, 12500);
+}
+END_TEST
+
+/* A daemon of version 0.2.0 registers itself just after a recovery, and notifies nobody. */
+START_TEST(test_the_list_is_read_again_soon_after_a_recovery)
+{
+    join();
+    (void)next_call();
+    answer((struct ev_roll_call){.is_listed = true, .is_doubt = true, .wait_ms = 3000});
+    (void)next_call();
+    answer((struct ev_roll_call){.is_listed = true, .hosts = peer});
+    int64_t ended_at_ms = now_ms;
+    (void)next_call();
+    ck_assert_int_le(now_ms - ended_at_ms, 200);
+}
+END_TEST
+
+START_TEST(test_roll_calls_are_at_most_ten_seconds_apart)
+{
+    story_settings(story)->ttl_ms = 3600000;
+    story_apply(story);
+    join();
+    ck_assert_int_le(broker_deadline(broker), 10000);
+}
+END_TEST
+
+Suite *test_story_absence_suite(void)
+{
+    Suite *suite = suite_create("story_absence");
+    TCase *tcase = tcase_create("absence");
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_add_test(tcase, test_a_short_absence_changes_nothing);
+    tcase_add_test(tcase, test_a_daemon_without_leases_becomes_new_and_keeps_its_peers);
+    tcase_add_loop_test(tcase, test_a_daemon_with_a_lease_or_a_rest_is_only_out_of_date, 0, 2);
+    tcase_add_test(tcase, test_a_clean_stop_keeps_the_peers);
+    tcase_add_test(tcase, test_a_window_of_hours_is_not_inherited);
+    tcase_add_test(tcase, test_the_wait_for_a_sponsor_begins_after_a_recovery);
+    tcase_add_test(tcase, test_the_list_is_read_again_soon_after_a_recovery);
+    tcase_add_test(tcase, test_roll_calls_are_at_most_ten_seconds_apart);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

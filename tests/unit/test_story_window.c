@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests the window of daemon/core/window.h: which leases widen it, and for how long a renewal
+ * counts while a replica confirms nothing. See tests/lib/story.h for how to read a trace.
+ */
+
+#include "daemon/core/broker.h"
+#include "daemon/core/route.h"
+#include "tests/lib/story.h"
+
+#include <check.h>
+
+Suite *test_story_window_suite(void);
+
+enum { DEFAULT_MS = 30000, MINUTE_MS = 60000, LONG_MS = 300000 };
+
+static struct story *story;
+
+static void set_up(void)
+{
+    story = story_new();
+    story_settings(story)->failover_pause_ms = FAILOVER_PAUSE_AUTO;
+    story_settings(story)->ttl_ms = DEFAULT_MS;
+    story_apply(story);
+    story_link(story, LINK_UP, NULL);
+}
+
+static void tear_down(void)
+{
+    story = story_free(story);
+}
+
+static int64_t window_ms(void)
+{
+    return story_broker(story)->routes[0]->reclaim.secured_window_ms;
+}
+
+static void hold(int64_t ttl_ms, int64_t limit)
+{
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = ttl_ms, .limit = limit));
+    story_answer(story, 1, ANSWER_OURS);
+    story_skip(story);
+}
+
+START_TEST(test_the_window_after_a_lease)
+{
+    static const struct {
+        int64_t default_ms, pause_ms, split_ms, ttl_ms, window_ms;
+    } rows[] = {
+        {DEFAULT_MS, FAILOVER_PAUSE_AUTO, 0, 1000, 30000},
+        {DEFAULT_MS, FAILOVER_PAUSE_AUTO, 0, 120000, 150000},
+        {DEFAULT_MS, FAILOVER_PAUSE_AUTO, 0, 120001, 30000},
+        {DEFAULT_MS, FAILOVER_PAUSE_AUTO, 0, 86400000, 30000},
+        {DEFAULT_MS, FAILOVER_PAUSE_AUTO, 5000, 30000, 35000},
+        {DEFAULT_MS, FAILOVER_PAUSE_AUTO, 5000, 32000, 45000},
+        {LONG_MS, FAILOVER_PAUSE_AUTO, 0, LONG_MS, LONG_MS},
+        {DEFAULT_MS, 7000, 5000, MINUTE_MS, 7000},
+    };
+    story_settings(story)->ttl_ms = rows[_i].default_ms;
+    story_settings(story)->failover_pause_ms = rows[_i].pause_ms;
+    story_settings(story)->split_ms = rows[_i].split_ms;
+    story_apply(story);
+    hold(rows[_i].ttl_ms, 0);
+    ck_assert_uint_eq(story_stats(story)->grants, 1);
+    ck_assert_int_eq(window_ms(), rows[_i].window_ms);
+}
+END_TEST
+
+START_TEST(test_the_window_ends_with_the_setting_that_asked_for_it)
+{
+    story_settings(story)->failover_pause_ms = 86400000;
+    story_apply(story);
+    ck_assert_int_eq(window_ms(), 86400000);
+    story_settings(story)->failover_pause_ms = FAILOVER_PAUSE_AUTO;
+    story_apply(story);
+    ck_assert_int_eq(window_ms(), DEFAULT_MS);
+}
+END_TEST
+
+/* The roll call in flight has the former window, so its answer says nothing about the wider one. */
+START_TEST(test_a_lease_waits_for_the_roll_call_with_its_window)
+{
+    story_hold_roll_call(story);
+    story_hearing(story);
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = MINUTE_MS));
+    story_dead_replica(story, true);
+    story_answer_roll_call(story);
+    story_expect(story, "");
+}
+END_TEST
+
+START_TEST(test_a_wider_window_waits_for_the_replica)
+{
+    story_dead_replica(story, true);
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = MINUTE_MS));
+    story_until(story, 250);
+    story_expect(story, "");
+    story_dead_replica(story, false);
+    story_until(story, 300);
+    story_expect(story, "[ 300] lock a #1 ttl 60000 value 1\n");
+}
+END_TEST
+
+START_TEST(test_a_slow_replica_stops_new_locks_for_a_minute_at_most)
+{
+    story_dead_replica(story, true);
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = MINUTE_MS));
+    story_until(story, MINUTE_MS);
+    story_expect(story, "[60000] lock a #1 ttl 60000 value 1\n");
+}
+END_TEST
+
+START_TEST(test_a_default_lock_does_not_wait_for_the_replica)
+{
+    story_dead_replica(story, true);
+    story_hearing(story);
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = DEFAULT_MS));
+    story_expect(story, "[   0] lock a #1 ttl 30000 value 1\n");
+}
+END_TEST
+
+START_TEST(test_a_refresh_waits_for_a_wider_window)
+{
+    hold(DEFAULT_MS, 0);
+    story_hold_roll_call(story);
+    story_refresh(story, 1, 2, "a", 0, MINUTE_MS);
+    story_expect(story, "");
+    story_answer_roll_call(story);
+    story_answer(story, 2, ANSWER_OURS);
+    story_expect(story, "[   0] renew a #2\n"
+                        "[   0] 1:2 refreshed a ttl 60000 until 59398\n");
+}
+END_TEST
+
+/* The holder keeps its lock, but each renewal counts only for the window that the replica has. */
+START_TEST(test_a_lease_is_renewed_while_its_window_is_unconfirmed)
+{
+    hold(DEFAULT_MS, 0);
+    story_dead_replica(story, true);
+    story_refresh(story, 1, 2, "a", 0, MINUTE_MS);
+    story_until(story, 9300); /* the regular renewal is sent at 9210 */
+    story_answer(story, 2, ANSWER_OURS);
+    story_skip(story);
+    story_link(story, LINK_CONNECTING, NULL);
+    story_until(story, 30000);
+    story_expect(story, "[27210] 1 at_risk a fence 100 lost at 38758\n");
+}
+END_TEST
+
+START_TEST(test_an_unconfirmed_renewal_counts_for_the_window)
+{
+    hold(LONG_MS, 0);
+    story_link(story, LINK_CONNECTING, NULL);
+    story_until(story, 290000);
+    story_link(story, LINK_UP, NULL);
+    story_skip(story);
+    story_answer_unconfirmed(story, 2);
+    story_link(story, LINK_CONNECTING, NULL);
+    story_until(story, 310000);
+    story_expect(story, "[290000] 1 safe a fence 100 until 319698\n"
+                        "[308000] 1 at_risk a fence 100 lost at 319548\n");
+}
+END_TEST
+
+START_TEST(test_an_unconfirmed_refresh_is_refused)
+{
+    hold(DEFAULT_MS, 0);
+    story_refresh(story, 1, 2, "a", 0, LONG_MS);
+    story_answer_unconfirmed(story, 2);
+    story_expect(story, "[   0] renew a #2\n"
+                        "[   0] 1:2 refused a unavailable (no replica has it)\n");
+}
+END_TEST
+
+/* The new holder would share the long validity, which the replica has for one permit only. */
+START_TEST(test_an_unconfirmed_renewal_adds_no_permit)
+{
+    hold(LONG_MS, 3);
+    story_claim(story, 2, 2, "a", CLAIM(.limit = 3));
+    story_skip(story);
+    story_answer_unconfirmed(story, 2);
+    story_expect(story, "");
+}
+END_TEST
+
+/* Redis loses its data and recovers while the answer waits for the replica. */
+START_TEST(test_a_lease_from_before_a_recovery_is_not_granted)
+{
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = LONG_MS));
+    story_forget(story);
+    story_all_set(story);
+    story_answer(story, 1, ANSWER_OURS);
+    ck_assert_uint_eq(story_stats(story)->grants, 0);
+}
+END_TEST
+
+Suite *test_story_window_suite(void)
+{
+    Suite *suite = suite_create("story_window");
+    TCase *tcase = tcase_create("window");
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_add_loop_test(tcase, test_the_window_after_a_lease, 0, 8);
+    tcase_add_test(tcase, test_the_window_ends_with_the_setting_that_asked_for_it);
+    tcase_add_test(tcase, test_a_lease_waits_for_the_roll_call_with_its_window);
+    tcase_add_test(tcase, test_a_wider_window_waits_for_the_replica);
+    tcase_add_test(tcase, test_a_slow_replica_stops_new_locks_for_a_minute_at_most);
+    tcase_add_test(tcase, test_a_default_lock_does_not_wait_for_the_replica);
+    tcase_add_test(tcase, test_a_refresh_waits_for_a_wider_window);
+    tcase_add_test(tcase, test_a_lease_is_renewed_while_its_window_is_unconfirmed);
+    tcase_add_test(tcase, test_an_unconfirmed_renewal_counts_for_the_window);
+    tcase_add_test(tcase, test_an_unconfirmed_refresh_is_refused);
+    tcase_add_test(tcase, test_an_unconfirmed_renewal_adds_no_permit);
+    tcase_add_test(tcase, test_a_lease_from_before_a_recovery_is_not_granted);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

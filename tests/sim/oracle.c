@@ -238,12 +238,14 @@ bool oracle_is_in_doubt(const struct oracle *oracle, int key)
 {
     const struct sim_server *server = oracle->world->server;
     char name[MODEL_KEY_CAP] = KEY_NAMES_HISTORY, run[48];
-    if (oracle->world->plan.n_masters > 1) { /* the one that has the slot */
-        unsigned first_slot = (unsigned)server->slots.list[key].owner + ROUTE_ID_MIN;
-        snprintf(name, sizeof(name), "%s:{%" PRIu32 "}", KEY_NAMES_HISTORY, slot_tag(first_slot));
+    int master = server->slots.list[key].owner;
+    uint64_t run_id = redis_model_identity(server->model)->run + sim_slots_run_offset(master);
+    if (oracle->world->plan.n_masters > 1) {
+        unsigned slot = server->slots.reshard.roll_call_slots[master];
+        snprintf(name, sizeof(name), "%s:{%" PRIu32 "}", KEY_NAMES_HISTORY, slot_tag(slot));
     }
     const struct model_entry *entry = redis_model_find(server->model, name, strlen(name));
-    snprintf(run, sizeof(run), " %040" PRIx64 " ", redis_model_identity(server->model)->run + 1);
+    snprintf(run, sizeof(run), " %040" PRIx64 " ", run_id + 1);
     return entry == NULL || strncmp(entry->value, "clear", 5) != 0 ||
            strstr(entry->value, run) == NULL;
 }

@@ -591,6 +591,10 @@ void model_run(struct redis_model *model, const struct model_call *call, bool is
                model->quirks.needs_declared_keys &&
                !model_is_declared(model, call->argv[1], call->argv_len[1])) {
         model_say(model, RESP_ERROR, "ERR script tried accessing undeclared key");
+    } else if (is_in_script && (command->flags & MODEL_HAS_KEY) != 0 && model->is_local != NULL &&
+               !model->is_local(model->is_local_ctx, call->argv[1], call->argv_len[1])) {
+        model_say(model, RESP_ERROR,
+                  "ERR Script attempted to access a non local key in a cluster node");
     } else if ((command->flags & MODEL_WRITES) != 0 && model->is_replica) {
         model_say(model, RESP_ERROR, "READONLY You can't write against a read only replica.");
     } else {
@@ -661,6 +665,12 @@ void redis_model_hide(struct redis_model *model, const char *key, size_t len)
 {
     model->hidden = key;
     model->hidden_len = len;
+}
+
+void redis_model_set_locality(struct redis_model *model, redis_model_local_fn is_local, void *ctx)
+{
+    model->is_local = is_local;
+    model->is_local_ctx = ctx;
 }
 
 struct model_data *redis_model_data(struct redis_model *model)

@@ -97,6 +97,9 @@ void redis_model_set_clock(struct redis_model *model, int64_t wall_us);
 void redis_model_set_replica(struct redis_model *model, bool is_replica);
 /* Commands do not see this key until the next call; NULL: no key is hidden. Borrowed. */
 void redis_model_hide(struct redis_model *model, const char *key, size_t len);
+/* In a cluster, a script can access only the keys for which `is_local` is true; NULL: all keys. */
+typedef bool (*redis_model_local_fn)(void *ctx, const char *key, size_t len);
+void redis_model_set_locality(struct redis_model *model, redis_model_local_fn is_local, void *ctx);
 /* for saving, replacing and deleting it */
 struct model_data *redis_model_data(struct redis_model *model);
 

@@ -32,6 +32,8 @@ struct redis_model {
     bool is_replica;
     const char *hidden; /* a key of another master; NULL: none */
     size_t hidden_len;
+    redis_model_local_fn is_local;
+    void *is_local_ctx;
     redis_model_publish_fn publish;
     redis_model_channel_fn channel;
     void *publish_ctx;

@@ -23,8 +23,11 @@ static bool server_has_masters(const struct server *server)
 
 struct endpoint *server_endpoint(struct server *server, unsigned slot)
 {
-    int key = server_has_masters(server) ? sim_slots_key(server->host->world, slot) : 0;
-    return &server->routes[server->owners[key]];
+    if (!server_has_masters(server)) {
+        return &server->routes[0];
+    }
+    int key = sim_slots_key(slot);
+    return &server->routes[key >= 0 ? server->owners[key] : server->map.masters[slot]];
 }
 
 struct endpoint *server_route(struct server *server, uint32_t route_id)
@@ -32,16 +35,14 @@ struct endpoint *server_route(struct server *server, uint32_t route_id)
     return &server->routes[route_id - ROUTE_ID_MIN];
 }
 
-/* Any number that no other master has. */
 unsigned server_first_slot(const struct server *server, const struct endpoint *endpoint)
 {
-    (void)server;
-    return endpoint->id;
+    return sim_slot_map_first(&server->map, (int)(endpoint->id - ROUTE_ID_MIN));
 }
 
 unsigned server_last_slot(const struct server *server, const struct endpoint *endpoint)
 {
-    return server_first_slot(server, endpoint);
+    return sim_slot_map_last(&server->map, (int)(endpoint->id - ROUTE_ID_MIN));
 }
 
 /* Within a second, everything is as it was reported by then. */
@@ -60,6 +61,7 @@ static void server_on_task(void *ctx)
         oracle_routed(host->world->oracle, key);
         server->owners[key] = host->world->server->slots.list[key].owner;
     }
+    server->map = host->world->server->slots.reshard.map;
     host_post(host, &(struct event){.kind = EV_ROUTED});
     host_drain(host);
 }
@@ -83,7 +85,7 @@ void sim_server_view_heard(struct server *server, int64_t since_ms)
  * by the same reply, so it cannot report to a master before it knows which keys are there. */
 void sim_server_view_begin(struct server *server, struct host *host)
 {
-    *server = (struct server){.host = host};
+    *server = (struct server){.host = host, .map = host->world->server->slots.reshard.map};
     for (int key = 0; key < SIM_SLOTS_MAX; key++) {
         server->owners[key] = host->world->server->slots.list[key].owner;
     }
@@ -115,7 +117,7 @@ struct endpoint *server_redirect(struct server *server, const struct endpoint *f
                                  const struct host_port *to, bool is_moved)
 {
     struct world *world = server->host->world;
-    int master = to->port - 1;
+    int master = to->port - 1, key = sim_slots_key(slot);
     (void)from;
     assert(master >= 0 && master < SIM_MASTERS_MAX);
     if (is_moved) {
@@ -124,10 +126,11 @@ struct endpoint *server_redirect(struct server *server, const struct endpoint *f
     if (is_moved && world->now_us < world->disturbed_until_us && dice_chance(&world->dice, 200)) {
         return NULL;
     }
-    if (is_moved) {
-        int key = sim_slots_key(world, slot);
+    if (is_moved && key >= 0) {
         oracle_routed(world->oracle, key);
         server->owners[key] = master;
+    } else if (is_moved) {
+        server->map.masters[slot] = (uint8_t)master;
     }
     if (is_moved && !sim_link_is_up(&server->host->links[master])) {
         host_post(server->host, &(struct event){.kind = EV_ROUTED});
@@ -142,5 +145,7 @@ void server_set_moving(struct server *server, unsigned slot)
 
 void server_check_masters(struct server *server)
 {
-    (void)server;
+    if (server->host->world->plan.moves_per_s > 0) {
+        sim_server_view_ask(server);
+    }
 }

@@ -16,8 +16,10 @@ struct host;
 struct server {
     struct host *host;
     struct endpoint routes[SIM_MASTERS_MAX];
-    int owners[SIM_SLOTS_MAX]; /* the slots as the daemon knows them: the master of each key */
-    struct task task;          /* it is asking for the slots, and will tell the broker */
+    /* The slots as the daemon knows them: those of the clients' keys, and all others. */
+    int owners[SIM_SLOTS_MAX];
+    struct sim_slot_map map;
+    struct task task; /* it is asking for the slots, and will tell the broker */
 };
 
 void sim_server_view_begin(struct server *server, struct host *host);

@@ -8,14 +8,20 @@
  * connections and its own keys, which move to another master with their slots:
  *
  *      at rest ---> on its way ---> some keys of the slot there ---> all of them ---> at rest
+ *
+ * This file moves the slots of the clients' keys, and sim_reshard.h moves all other slots.
  */
 
+#include "daemon/base/text.h"
+#include "tests/sim/sim_reshard.h"
 #include "tests/sim/world.h"
 
 #include <stdbool.h>
 
-enum { SIM_MASTERS_MAX = 3, SIM_SLOTS_MAX = 3, SIM_REFUSAL_CAP = 64 };
+enum { SIM_SLOTS_MAX = 3, SIM_REFUSAL_CAP = 64 };
 
+struct redis_model;
+struct resp_value;
 struct sim_call;
 
 /* The slot of one key. */
@@ -30,22 +36,37 @@ struct sim_slot {
 
 struct sim_slots {
     struct sim_slot list[SIM_SLOTS_MAX];
+    struct sim_reshard reshard;
+    char fixed_tags[SIM_MASTERS_MAX][TEXT_NUMBER_CAP];
 };
 
 void sim_slots_begin(struct sim_slots *slots, struct world *world);
 /* Moves that are under way end, and all slots stay where they are. */
 void sim_slots_rest(struct sim_slots *slots);
 
-/* The error with which the master refuses a call of a script; NULL: it executes it. `is_asking`:
+/* The error with which the master refuses a call; NULL: it executes it. `is_asking`:
  * ASKING came before it. */
 const char *sim_slots_refuse(const struct sim_slots *slots, int master, bool is_asking,
                              const struct sim_call *call, char ret[SIM_REFUSAL_CAP]);
 
-/* Whether another master has the lock of this call, so that the call does not find it. */
-bool sim_slots_is_elsewhere(const struct sim_slots *slots, int master, const struct sim_call *call);
+/* What a master adds to the run id of the model, which all masters share. */
+static inline uint64_t sim_slots_run_offset(int master)
+{
+    return (uint64_t)master << 56;
+}
+
+/* Executes a call that the master has not refused. The call sees only that master's keys, and a run
+ * id that no other master has. */
+const struct resp_value *sim_slots_run(struct sim_slots *slots, struct redis_model *model,
+                                       int master, const struct sim_call *call);
 
 /* Whether it is on its way, or some daemon takes another master for its owner. */
 bool sim_slots_is_unsettled(const struct sim_slots *slots, int key);
 
-/* The number of the key that has the slot; 0 if none has. */
-int sim_slots_key(const struct world *world, unsigned slot);
+/* The number of the client's key that has the slot; -1 if none has. */
+int sim_slots_key(unsigned slot);
+
+/* A hash tag, without its braces, whose slot never leaves the master. */
+const char *sim_slots_fixed_tag(const struct sim_slots *slots, int master);
+/* Like sim_reshard_moved_us(). */
+int64_t sim_slots_roll_call_moved_us(const struct sim_slots *slots, int master);

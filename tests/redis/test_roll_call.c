@@ -268,6 +268,23 @@ START_TEST(test_a_missing_daemon_is_given_up)
 }
 END_TEST
 
+/* The recovery began at a time that is now an hour in the future. */
+START_TEST(test_a_clock_that_is_set_back_lengthens_no_wait)
+{
+    const char *version = begin_with_both();
+    tell("DEL rlockd:fence");
+    call(A, (struct roll_call){.version = version});
+    freeReplyObject(redisCommand(conn, "EVAL %s 0",
+                                 "local text = redis.call('GET', 'rlockd:history') "
+                                 "local version, rest = string.match(text, '^doubt (%d+)(.*)') "
+                                 "text = string.format('doubt %.0f%s', version + 3600e6, rest) "
+                                 "return redis.call('SET', 'rlockd:history', text)"));
+    call(A, (struct roll_call){.version = version});
+    ck_assert(answer.is_doubt);
+    ck_assert_int_le(answer.wait_ms, 6000);
+}
+END_TEST
+
 /* Somebody else listens, and may have locks, too. */
 START_TEST(test_a_new_daemon_waits_for_unknown_ones)
 {
@@ -473,6 +490,7 @@ Suite *test_roll_call_suite(void)
     tcase_add_test(tcase, test_a_list_is_named_once);
     tcase_add_loop_test(tcase, test_a_list_without_all_its_daemons_is_not_awaited, 0, 2);
     tcase_add_test(tcase, test_a_missing_daemon_is_given_up);
+    tcase_add_test(tcase, test_a_clock_that_is_set_back_lengthens_no_wait);
     tcase_add_test(tcase, test_a_new_daemon_waits_for_unknown_ones);
     tcase_add_test(tcase, test_an_out_of_date_daemon_waits_for_unknown_ones);
     tcase_add_test(tcase, test_an_intact_recovery_ignores_out_of_date_peers);

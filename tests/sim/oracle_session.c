@@ -128,3 +128,19 @@ void oracle_taken_over(struct oracle *oracle, const struct host *host)
     oracle_excuse_absence(oracle, host);
     oracle_sweep(oracle);
 }
+
+/* No session outlives a power cut, so the locks of all sessions are left to expire. */
+void oracle_lost_power(struct oracle *oracle, const struct host *host)
+{
+    for (uint64_t id = 1; id <= oracle->world->last_session_id; id++) {
+        if (oracle->peers[id].host == host) {
+            oracle->peers[id].is_durable = false;
+        }
+    }
+    for (int key = 0; key < oracle->world->plan.n_keys; key++) {
+        oracle_note_left(oracle, host, key);
+        oracle->heritage[host->idx][key][0] = '\0';
+    }
+    memset(oracle->standings[host->idx], 0, sizeof(oracle->standings[host->idx]));
+    oracle_sweep(oracle);
+}

@@ -17,7 +17,8 @@ struct host;
 
 struct link {
     struct host *host;
-    int number; /* of the master */
+    int number;     /* of the master */
+    bool is_second; /* it waits for the replica, and loads no scripts */
     struct sim_server *server;
     struct link_sinks sinks;
     struct script *scripts;
@@ -40,9 +41,6 @@ void sim_link_open(struct link *link, struct host *host, int number,
 bool sim_link_is_up(const struct link *link);
 /* All open commands get NULL; on_state is not called. */
 void sim_link_close(struct link *link);
-
-/* Sends the commands that the host has queued for the master with this number. */
-void sim_master_flush(struct host *host, int number);
 
 /* The network calls these: for a reply, and for the end of the connection. */
 void sim_link_take(struct link *link, struct sim_call *call);

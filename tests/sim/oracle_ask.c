@@ -181,8 +181,13 @@ static void oracle_asked_for_two(struct oracle *oracle, struct host *host,
 
 void oracle_read(struct oracle *oracle, struct host *host, const struct event *event)
 {
+    oracle_daemon_of(oracle, host);
     switch (event->kind) {
     case EV_CLAIM:
+        if (probe_owns(event->claim.from.session_id)) {
+            return;
+        }
+        oracle_note_ttl(oracle, host, event->claim.terms.ttl_ms);
         if (event->claim.n_keys > 0) {
             oracle_asked_for_two(oracle, host, event);
             return;
@@ -190,9 +195,12 @@ void oracle_read(struct oracle *oracle, struct host *host, const struct event *e
         oracle_asked(oracle, host, event, &event->claim.from);
         return;
     case EV_UNLOCK:
-        oracle_asked(oracle, host, event, &event->unlock.from);
+        if (!probe_owns(event->unlock.from.session_id)) {
+            oracle_asked(oracle, host, event, &event->unlock.from);
+        }
         return;
     case EV_REFRESH:
+        oracle_note_ttl(oracle, host, event->refresh.ttl_ms);
         oracle_asked(oracle, host, event, &event->refresh.from);
         return;
     case EV_CANCEL:
@@ -203,16 +211,24 @@ void oracle_read(struct oracle *oracle, struct host *host, const struct event *e
         return;
     case EV_FORCE:
         oracle_asked(oracle, host, event, &event->force.from);
-        oracle_excuse(oracle); /* it does not wait until the holder has heard */
+        /* The daemon ends its own lease at once. */
+        oracle_except(oracle, oracle_key(event->force.from.key), EXCEPTION_FORCED);
         return;
     case EV_ECHO:
         oracle_asked(oracle, host, event, &event->echo);
         return;
     case EV_SESSION_GONE:
-        oracle_peer_gone(oracle, event->gone.session_id);
+        if (!probe_owns(event->gone.session_id)) {
+            oracle_peer_gone(oracle, event->gone.session_id);
+        }
         return;
     case EV_RECALLED:
-        oracle_recalled(oracle, host, oracle_key(event->hint.key));
+        if (oracle_is_client_key(event->hint.key, event->hint.key_len)) {
+            oracle_recalled(oracle, host, oracle_key(event->hint.key));
+        }
+        return;
+    case EV_JOIN:
+        oracle_heard_join(oracle, host, event->join.member);
         return;
     case EV_SETTINGS:
         oracle_reloaded(oracle, host);

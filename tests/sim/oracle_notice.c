@@ -55,7 +55,7 @@ void oracle_judge_release(struct oracle *oracle, const struct ask *unlock)
     const struct host *host = unlock->host;
     /* Where no CLIENT KILL is allowed, late commands may bring the key back. And who asked after
      * the unlock may have been answered before it, and its attempt be there still. */
-    if (!oracle->world->plan.may_kill || oracle_is_excused(oracle) ||
+    if (!oracle->world->plan.may_kill || oracle_is_excepted(oracle, unlock->key) ||
         oracle_is_in_doubt(oracle, unlock->key) || oracle_is_wanted(oracle, host, unlock->key) ||
         unlock->was_waited_for || host_linger_ms(host) > 0 ||
         oracle->claimed_seq[host->idx][unlock->key] > unlock->seq) {
@@ -93,7 +93,7 @@ static bool oracle_is_tidy(const struct oracle *oracle, const struct host *host,
     bool is_wide = plan->step_back_ms_max > 0 || plan_has_fault(plan, FAULT_REDIS_REFUSES);
     int64_t since_us = is_wide ? world->disturbed_until_us : oracle->hindered_at_us[host->idx];
     return host_is_running(host) && !host->is_stopping && plan->may_kill &&
-           !plan_is_forgetful(plan) && !oracle_is_excused(oracle) &&
+           !plan_is_forgetful(plan) && !oracle_is_excepted(oracle, key) &&
            !oracle_is_in_doubt(oracle, key) && since_us + REPEAT_MS * 1000 < world->now_us;
 }
 
@@ -120,7 +120,7 @@ void oracle_judge_kept(struct oracle *oracle)
             int64_t *wanted_at_us = &oracle->wanted_at_us[i][key];
             oracle_note_offer(oracle, host, key);
             if (!oracle_is_tidy(oracle, host, key) || oracle_is_wanted(oracle, host, key) ||
-                oracle->rests_until_us[key] > world->now_us) {
+                oracle->rests[key].at_most_us > world->now_us) {
                 *wanted_at_us = world->now_us;
             } else if (*wanted_at_us < oracle->kept_until_us[i][key]) {
                 *wanted_at_us = oracle->kept_until_us[i][key];
@@ -167,7 +167,8 @@ static void oracle_lost(struct oracle *oracle, struct host *host, struct tenure 
     const struct plan *plan = &oracle->world->plan;
     int64_t now_ms = host_now_ms(host);
     bool by_other = reason == ENDING_TAKEN || reason == ENDING_DELETED || reason == ENDING_FORCED;
-    if (by_other && !oracle_may_be_forgotten(oracle, host, tenure->key)) {
+    enum exception exception = oracle_tenure_exception(oracle, tenure);
+    if (by_other && exception == EXCEPTION_NONE) {
         world_judge(oracle->world, "notices: fence %" PRId64 " is lost as %s, which cannot be",
                     tenure->fence, trace_ending(reason));
     }
@@ -185,6 +186,9 @@ static void oracle_lost(struct oracle *oracle, struct host *host, struct tenure 
         world_judge(oracle->world, "notices: fence %" PRId64 " has expired, and nothing was wrong",
                     tenure->fence);
     }
+    if (reason == ENDING_EXPIRED) {
+        oracle_judge_expired(oracle, tenure);
+    }
     bool has_paused = oracle_has_paused(oracle, host, now_ms - plan->ttl_ms_max);
     if (reason == ENDING_EXPIRED && !tenure->is_unrenewed && !tenure->is_warned && !has_paused) {
         world_judge(oracle->world, "notices: fence %" PRId64 " has expired without a warning",
@@ -199,6 +203,7 @@ static void oracle_lost(struct oracle *oracle, struct host *host, struct tenure 
     if (!by_other && reason != ENDING_SHUTDOWN) {
         oracle_note_loss(oracle, tenure);
     }
+    tenure->exception = exception; /* a client that stalls believes on */
     tenure->is_lost = true;
     tenure->may_unlock = reason == ENDING_SHUTDOWN;
     oracle_sweep(oracle);

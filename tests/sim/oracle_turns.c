@@ -17,12 +17,7 @@
  * for that, but the longer retry intervals of the worlds are not, so polling cannot hide a missing
  * message.
  */
-enum { IDLE_EVERY_US = 20000, IDLE_GRACE_MS = 150, DEAD_MS = 100, GAP_US = 20000 };
-
-static int64_t oracle_later(int64_t a_us, int64_t b_us)
-{
-    return a_us > b_us ? a_us : b_us;
-}
+enum { IDLE_GRACE_MS = 150, DEAD_MS = 100, GAP_US = 20000 };
 
 /* Since when there are no faults; INT64_MAX: there is always one. */
 static int64_t oracle_fair_since_us(const struct oracle *oracle)
@@ -118,7 +113,7 @@ static bool oracle_is_taken(struct oracle *oracle, int key)
             return true;
         }
     }
-    if (oracle->rests_until_us[key] > world->now_us) {
+    if (oracle->rests[key].at_most_us > world->now_us) {
         return true;
     }
     /* it may be held until another key of the request is there */
@@ -273,13 +268,10 @@ static void oracle_judge_wanted(struct oracle *oracle, const struct tenure *tenu
     }
 }
 
-static void oracle_on_idle(void *ctx)
+void oracle_judge_idle(struct oracle *oracle)
 {
-    struct oracle *oracle = ctx;
     struct world *world = oracle->world;
     int64_t fair_since_us = oracle_fair_since_us(oracle);
-    oracle_judge_leases(oracle);
-    oracle_judge_kept(oracle);
     for (size_t i = 0; i < oracle->n_tenures; i++) {
         if (oracle->tenures[i].host != NULL) {
             oracle_judge_wanted(oracle, &oracle->tenures[i]);
@@ -308,19 +300,6 @@ static void oracle_on_idle(void *ctx)
                         ask->request_id, client_key_name(ask->key));
         }
     }
-    world_at(world, &oracle->idle_task, world->now_us + IDLE_EVERY_US);
-}
-
-void oracle_turns_begin(struct oracle *oracle)
-{
-    oracle->unheard_until_us = 0;
-    memset(oracle->touched_at_us, 0, sizeof(oracle->touched_at_us));
-    memset(oracle->taken_at_us, 0, sizeof(oracle->taken_at_us));
-    memset(oracle->unlinked_at_us, 0, sizeof(oracle->unlinked_at_us));
-    memset(oracle->values, 0, sizeof(oracle->values));
-    oracle->host_gone_at_us = 0;
-    oracle->idle_task = (struct task){.run = oracle_on_idle, .ctx = oracle};
-    world_at(oracle->world, &oracle->idle_task, IDLE_EVERY_US);
 }
 
 void oracle_unheard(struct oracle *oracle, int64_t until_us)

@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Passes each command that the master executes to the parts of the oracle that follow it.
+ */
+
+#include "tests/sim/oracle_state.h"
+
+#include <string.h>
+
+enum { ARG_KEY = 3 };
+enum { ITEM_IS_DELETED = 3 }; /* in the reply of lua/inspect.lua */
+
+/* Zeros at the end are left out, so a call that only inspects the key has no arguments. */
+static bool call_is_force(const struct sim_call *call)
+{
+    return strcmp(call->word, "inspect") == 0 && call->argc > ARG_KEY + 1;
+}
+
+static void oracle_note_force(struct oracle *oracle, const struct sim_call *call, int key)
+{
+    oracle_except(oracle, key, EXCEPTION_FORCED);
+    if (call->reply.kind == RESP_LIST && call->reply.items[ITEM_IS_DELETED].integer == 1) {
+        oracle->deleted_until_us[key] = oracle->world->now_us + oracle_bound_us(oracle);
+    }
+}
+
+/* Older data can have the lock of another program, which `again` does not replace. */
+static void oracle_note_again(struct oracle *oracle, int key)
+{
+    const struct model_entry *entry =
+        redis_model_find(oracle->world->server->model, client_key_name(key), 1);
+    if (entry != NULL && strchr(entry->value, '/') == NULL) {
+        oracle_note_foreign_value(oracle, key);
+    }
+}
+
+void oracle_executed(struct oracle *oracle, const struct sim_call *executed)
+{
+    struct roll_call_note roll_call;
+    if (oracle_read_roll_call(oracle, executed, &roll_call)) {
+        oracle_note_roll_call(oracle, executed, &roll_call);
+        oracle_follow_recovery(oracle, &roll_call);
+        return;
+    }
+    if (executed->argc > ARG_KEY &&
+        oracle_is_client_key(executed->argv[ARG_KEY], executed->argv_len[ARG_KEY])) {
+        int key = oracle_key(executed->argv[ARG_KEY]);
+        if (strcmp(executed->word, "again") == 0) {
+            oracle_note_again(oracle, key);
+        } else if (call_is_force(executed)) {
+            oracle_note_force(oracle, executed, key);
+        }
+    }
+    oracle_judge_executed(oracle, executed);
+}

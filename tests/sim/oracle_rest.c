@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Checks that a key stays locked for at_least_ms, and for rest_after_loss after its holder has lost
+ * it. Durations are converted with a margin of 1%, by which clocks can differ.
+ */
+
+#include "tests/sim/oracle_state.h"
+
+#include <inttypes.h>
+
+static void oracle_begin_rest(struct oracle *oracle, struct daemon_note *daemon, int key,
+                              int64_t at_least_us)
+{
+    struct rest *rest = &oracle->rests[key];
+    rest->at_least_us = at_least_us;
+    rest->daemon = daemon;
+    rest->exception = EXCEPTION_NONE;
+    rest->exception = oracle_rest_exception(oracle, key);
+}
+
+void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)
+{
+    struct rest *rest = &oracle->rests[granted->key];
+    int64_t now_us = oracle->world->now_us;
+    if (now_us + GRACE_MS * 1000 < rest->at_least_us) {
+        enum exception exception = oracle_rest_exception(oracle, granted->key);
+        oracle_count_excuse(oracle, BREACH_EARLY_GRANT, exception);
+        if (exception == EXCEPTION_NONE) {
+            world_judge(oracle->world, "rest: %s is granted %" PRId64 " us before its time",
+                        client_key_name(granted->key), rest->at_least_us - now_us);
+        }
+    }
+    rest->at_least_us = 0; /* the rest has ended for later requests, too */
+    if (granted->terms.at_least_ms > 0) {
+        oracle_begin_rest(oracle, oracle_daemon_of(oracle, granted->host), granted->key,
+                          now_us + granted->terms.at_least_ms * 990);
+        rest->at_most_us =
+            oracle_later(rest->at_most_us, now_us + granted->terms.at_least_ms * 1010);
+    }
+}
+
+/* For how long the lease has been over, for a daemon that notices that late. */
+static int64_t oracle_over_since_ms(const struct oracle *oracle, const struct tenure *tenure)
+{
+    const struct standing *standing = &oracle->standings[tenure->host->idx][tenure->key];
+    int64_t ttl_ms = oracle_earlier(standing->ttl_ms, standing->short_ttl_ms);
+    return oracle_later(host_now_ms(tenure->host) - standing->sent_at_ms - ttl_ms, 0);
+}
+
+void oracle_note_loss(struct oracle *oracle, const struct tenure *tenure)
+{
+    const struct plan *plan = &oracle->world->plan;
+    struct rest *rest = &oracle->rests[tenure->key];
+    int64_t rest_ms = plan->rest_after_loss_ms, now_us = oracle->world->now_us;
+    if (rest_ms == 0 || tenure->limit != 0 || tenure->host == NULL) {
+        return;
+    }
+    /* The clocks can also differ in when the lease was over. */
+    int64_t at_least_us = now_us + rest_ms * 990 - oracle_over_since_ms(oracle, tenure) * 1010 -
+                          plan->ttl_ms_max * 10;
+    if (rest->at_least_us < at_least_us) {
+        oracle_begin_rest(oracle, tenure->daemon, tenure->key, at_least_us);
+        if (rest->exception == EXCEPTION_NONE) {
+            rest->exception = oracle_tenure_exception(oracle, tenure);
+        }
+    }
+    rest->at_most_us =
+        oracle_later(rest->at_most_us, now_us + rest_ms * 1010 + plan->ttl_ms_max * 2000);
+}

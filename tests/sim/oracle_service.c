@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Checks, also during faults, that a daemon which can reach its master serves its clients:
+ *
+ *     stall           a new lock is granted within the longest stall that the manual states
+ *     needless loss   a lock that could have been renewed does not expire
+ */
+
+#include "tests/sim/oracle_state.h"
+#include "tests/sim/sim_link.h"
+
+#include <inttypes.h>
+
+enum {
+    RECONNECT_MS = 2500,   /* the longest pause between two attempts to connect */
+    STALL_MS = 4000,       /* if every daemon can reach the master */
+    STALL_SLACK_MS = 1000, /* for the roll call that learns of the end of a recovery */
+    RENEWAL_MS = 250,      /* for a roll call that is retried, and a renewal */
+};
+
+/* --- who can reach the master ----------------------------------------------------------------- */
+
+void oracle_note_links(struct oracle *oracle)
+{
+    const struct world *world = oracle->world;
+    for (int i = 0; i < world->plan.n_hosts; i++) {
+        const struct host *host = &world->hosts[i];
+        bool is_delayed = !host_is_linked(host);
+        for (int master = 0; master < world->plan.n_masters; master++) {
+            const struct sim_call *oldest = host->links[master].first;
+            is_delayed |= oldest != NULL && oracle_is_slow(host, oldest);
+        }
+        if (is_delayed) {
+            oracle->delayed_at_us[i] = world->now_us + ORACLE_TICK_US;
+        }
+    }
+}
+
+/* After a fault the daemon gets the time to notice a dead connection and to make a new one. Later
+ * breaks of its connection are the daemon's own doing. */
+int64_t oracle_reaches_since_us(const struct oracle *oracle, const struct host *host)
+{
+    int64_t mended_at_us = host_reaches_master_since_us(host);
+    if (mended_at_us == INT64_MAX) {
+        return INT64_MAX;
+    }
+    int64_t reconnect_us = (RECONNECT_MS + 3 * oracle->world->plan.redis_timeout_ms) * 1000;
+    int64_t linked_at_us =
+        oracle_earlier(oracle->delayed_at_us[host->idx], mended_at_us + reconnect_us);
+    return oracle_later(mended_at_us, linked_at_us);
+}
+
+int64_t oracle_listens_since_us(const struct oracle *oracle, const struct host *host)
+{
+    return oracle_later(oracle_reaches_since_us(oracle, host), oracle->unheard_until_us);
+}
+
+/* --- stalls ----------------------------------------------------------------------------------- */
+
+/* Until when the last recovery can keep new locks waiting for the sake of this daemon. */
+static int64_t oracle_awaited_until_us(const struct oracle *oracle,
+                                       const struct daemon_note *daemon, int master)
+{
+    int64_t began_at_us = oracle->masters[master].began_at_us;
+    if (daemon->at[master].remembered_at_us < began_at_us) {
+        return 0;
+    }
+    int64_t wait_ms = oracle_window_max_ms(oracle, daemon) + WAIT_MARGIN_MS;
+    int64_t until_us = began_at_us + wait_ms * 1010 + STALL_SLACK_MS * 1000;
+    int64_t listens_since_us = oracle_listens_since_us(oracle, daemon->host);
+    if (oracle_daemon_is_current(oracle, daemon) && listens_since_us != INT64_MAX) {
+        return oracle_earlier(until_us, listens_since_us + STALL_MS * 1000);
+    }
+    return until_us;
+}
+
+/* A daemon that has started or widened its window waits for a replica that does not respond. */
+static int64_t oracle_confirmed_at_us(const struct oracle *oracle,
+                                      const struct membership *membership)
+{
+    const struct sim_replica *replica = &oracle->world->server->replica;
+    if (membership->joined_at_us < replica->silent_since_us - STALL_MS * 1000) {
+        return 0;
+    }
+    return replica->silent_until_us;
+}
+
+void oracle_judge_stall(struct oracle *oracle, struct host *host, int master, int64_t asked_at_us)
+{
+    const struct world *world = oracle->world;
+    const struct membership *membership = &oracle_daemon_of(oracle, host)->at[master];
+    int64_t since_us = oracle_later(asked_at_us, oracle_reaches_since_us(oracle, host));
+    since_us = oracle_later(since_us, oracle->masters[master].began_at_us);
+    since_us = oracle_later(since_us, oracle->masters[master].lost_at_us);
+    since_us = oracle_later(since_us, membership->joined_at_us);
+    since_us = oracle_later(since_us, oracle_confirmed_at_us(oracle, membership));
+    if (since_us > world->now_us - STALL_MS * 1000) {
+        return;
+    }
+    /* A daemon that is not on the list looks for a sponsor when the recovery has ended. */
+    int64_t joining_us = membership->is_listed ? 0 : UNKNOWN_WAIT_MS * 1000;
+    for (const struct daemon_note *other = oracle->daemons; other != NULL; other = other->next) {
+        if (other != oracle->current[host->idx] &&
+            oracle_awaited_until_us(oracle, other, master) + joining_us >= world->now_us) {
+            return;
+        }
+    }
+    world_judge(oracle->world,
+                "stall: host %d has got no new lock from master %d for %" PRId64 " ms", host->idx,
+                master, (world->now_us - since_us) / 1000);
+}
+
+/* --- needless losses -------------------------------------------------------------------------- */
+
+void oracle_judge_expired(struct oracle *oracle, const struct tenure *tenure)
+{
+    const struct standing *standing = &oracle->standings[tenure->host->idx][tenure->key];
+    int64_t ttl_ms = oracle_later(standing->ttl_ms, tenure->ttl_ms);
+    int64_t needed_us = oracle_later(ttl_ms / 3, RENEWAL_MS) * 1000;
+    if (!tenure->is_unrenewed && oracle_tenure_exception(oracle, tenure) == EXCEPTION_NONE &&
+        oracle_reaches_since_us(oracle, tenure->host) < oracle->world->now_us - needed_us) {
+        world_judge(oracle->world,
+                    "needless loss: fence %" PRId64 " of %s has expired, and host %d could reach "
+                    "its master",
+                    tenure->fence, client_key_name(tenure->key), tenure->host->idx);
+    }
+}

@@ -99,3 +99,10 @@ bool window_widen(const struct broker *broker, struct route *route, int64_t ttl_
     route->reclaim.window_ms = window_widened_for(&broker->settings, ttl_ms);
     return true;
 }
+
+bool window_is_split(const struct broker *broker, const struct lease *lease)
+{
+    const struct reclaim_wait *wait = &lease->key->route->reclaim.wait;
+    return wait->is_recovery &&
+           lease->times.valid_until_ms < wait->since_ms + broker->settings.split_ms;
+}

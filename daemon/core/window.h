@@ -32,5 +32,9 @@ void window_update(const struct broker *broker, struct route *route);
 bool window_covers(const struct broker *broker, const struct route *route, int64_t ttl_ms);
 /* Widens the window for a lease with this ttl. Returns false if the window is wide enough. */
 bool window_widen(const struct broker *broker, struct route *route, int64_t ttl_ms);
+/* Whether the lease can expire on a replaced master while another daemon still uses that master and
+ * can acquire the key there. Until the recovery ends, no renewal makes such a lease last longer. */
+bool window_is_split(const struct broker *broker, const struct lease *lease);
+
 /* The longest ttl that the secured window protects. */
 int64_t window_covered_ms(const struct broker *broker, const struct route *route);

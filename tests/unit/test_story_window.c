@@ -196,6 +196,38 @@ START_TEST(test_a_lease_from_before_a_recovery_is_not_granted)
 }
 END_TEST
 
+/* After a failover, another daemon can use the old master for five more seconds. */
+START_TEST(test_a_lease_near_its_end_waits_for_the_recovery)
+{
+    static const struct {
+        int64_t failover_at_ms;
+        bool ends; /* all daemons have moved to the new master */
+        const char *trace;
+    } rows[] = {
+        {24000, false, ""},
+        {26000, true, ""},
+        {26000, false, "[29548] 1 lost a fence 100 (expired)\n[29548] forget value 1\n"},
+    };
+    story_settings(story)->split_ms = 5000;
+    story_settings(story)->redis_timeout_ms = 5000;
+    story_apply(story);
+    hold(DEFAULT_MS, 0);
+    story_link(story, LINK_CONNECTING, NULL);
+    story_until(story, rows[_i].failover_at_ms);
+    story_forget(story);
+    story_link(story, LINK_UP, NULL);
+    story_answer(story, 2, ANSWER_OURS);
+    if (rows[_i].ends) {
+        story_all_set(story);
+        story_answer(story, 3, ANSWER_OURS);
+    }
+    story_until(story, 29000);
+    story_skip(story);
+    story_until(story, 30000);
+    story_expect(story, rows[_i].trace);
+}
+END_TEST
+
 Suite *test_story_window_suite(void)
 {
     Suite *suite = suite_create("story_window");
@@ -213,6 +245,7 @@ Suite *test_story_window_suite(void)
     tcase_add_test(tcase, test_an_unconfirmed_refresh_is_refused);
     tcase_add_test(tcase, test_an_unconfirmed_renewal_adds_no_permit);
     tcase_add_test(tcase, test_a_lease_from_before_a_recovery_is_not_granted);
+    tcase_add_loop_test(tcase, test_a_lease_near_its_end_waits_for_the_recovery, 0, 3);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -230,7 +230,8 @@ void oracle_note_roll_call(struct oracle *oracle, const struct sim_call *call,
         membership->joined_at_us = now_us;
     }
     if (now_us - membership->called_at_us > (roll_call->window_ms + EXPIRY_MARGIN_MS) * 1020) {
-        membership->is_up_to_date = false;
+        membership->is_up_to_date = false; /* its entry has expired */
+        membership->joined_at_us = now_us;
     }
     if (roll_call->is_listed) {
         membership->window_ms = roll_call->window_ms;

@@ -76,26 +76,28 @@ static int64_t oracle_awaited_until_us(const struct oracle *oracle,
     return until_us;
 }
 
-/* A daemon that has started or widened its window waits for a replica that does not respond. */
-static int64_t oracle_confirmed_at_us(const struct oracle *oracle,
+/* A daemon that has started or widened its window since its last grant waits for the replica. */
+static int64_t oracle_confirmed_at_us(const struct probe *probe,
                                       const struct membership *membership)
 {
-    const struct sim_replica *replica = &oracle->world->server->replica;
-    if (membership->joined_at_us < replica->silent_since_us - STALL_MS * 1000) {
+    const struct host *host = probe->host;
+    if (oracle_later(membership->joined_at_us, host->started_at_us) < probe->granted_at_us - GRACE_MS * 1000) {
         return 0;
     }
-    return replica->silent_until_us;
+    return host->world->server->replica.silent_until_us;
 }
 
-void oracle_judge_stall(struct oracle *oracle, struct host *host, int master, int64_t asked_at_us)
+void oracle_judge_stall(struct oracle *oracle, const struct probe *probe)
 {
+    struct host *host = probe->host;
+    int master = probe->master;
     const struct world *world = oracle->world;
     const struct membership *membership = &oracle_daemon_of(oracle, host)->at[master];
-    int64_t since_us = oracle_later(asked_at_us, oracle_reaches_since_us(oracle, host));
+    int64_t since_us = oracle_later(probe->asked_at_us, oracle_reaches_since_us(oracle, host));
     since_us = oracle_later(since_us, oracle->masters[master].began_at_us);
     since_us = oracle_later(since_us, oracle->masters[master].lost_at_us);
     since_us = oracle_later(since_us, membership->joined_at_us);
-    since_us = oracle_later(since_us, oracle_confirmed_at_us(oracle, membership));
+    since_us = oracle_later(since_us, oracle_confirmed_at_us(probe, membership));
     if (since_us > world->now_us - STALL_MS * 1000) {
         return;
     }

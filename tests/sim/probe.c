@@ -86,7 +86,7 @@ static void probe_on_task(void *ctx)
     struct probe *probe = ctx;
     struct host *host = probe->host;
     if (probe->asked_at_us != 0) {
-        oracle_judge_stall(host->world->oracle, host, probe->master, probe->asked_at_us);
+        oracle_judge_stall(host->world->oracle, probe);
     } else if (host->world->is_calm) {
         return;
     }
@@ -109,6 +109,7 @@ void probes_read(struct probes *probes, const struct host *host, const struct ef
         unlock.from.request_id = 0;
         host_post(probe->host, &(struct event){.kind = EV_UNLOCK, .unlock = unlock});
         probe->asked_at_us = 0;
+        probe->granted_at_us = host->world->now_us;
         probe_wait(probe, PROBE_EVERY_MS);
     }
     host_post(probe->host,

@@ -90,8 +90,17 @@ static void redis_events_reroute(struct broker *broker, struct key *key)
 void redis_events_command(struct broker *broker, const struct ev_outcome *outcome)
 {
     struct lease *lease = id_map_find(&broker->leases, outcome->lease_id);
+    /* A wait for a replica keeps no other command from being sent. */
+    if (outcome->stage != OUTCOME_FINAL) {
+        throttle_answered(broker, outcome->route_id, outcome->sent_at_ms);
+    }
+    if (outcome->stage == OUTCOME_INTERIM) {
+        if (lease != NULL && lease->state == LEASE_HELD && outcome->command == COMMAND_RENEW) {
+            renew_executed(broker, lease, outcome);
+        }
+        return;
+    }
     redis_events_measure(broker, outcome);
-    throttle_answered(broker, outcome->route_id, outcome->sent_at_ms);
     broker->fence_end = timing_max(broker->fence_end, outcome->fence_first + outcome->fence_count);
     if (outcome->is_doubt) {
         reclaim_ask(broker, route_get(broker, outcome->route_id));

@@ -25,3 +25,6 @@ void renew_answered(struct broker *broker, struct lease *lease, const struct ev_
 /* Redis has said that the lease is over, or it was taken away. Ends its grants. Forgets the lease,
  * or gives it back if Redis may still have it. */
 void renew_lose(struct broker *broker, struct key *key, enum ending ending);
+/* The master has executed a renewal, whose answer now waits for a replica. Meanwhile the renewal
+ * counts for the window (window.h), so that a slow or dead replica costs no lock. */
+void renew_executed(struct broker *broker, struct lease *lease, const struct ev_outcome *outcome);

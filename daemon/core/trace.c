@@ -125,6 +125,9 @@ static void trace_outcome(struct buf *out, const struct ev_outcome *outcome)
 {
     buf_printf(out, "answer to #%" PRIu64 " value %" PRIu64 ": %s", outcome->op_id,
                outcome->lease_id, trace_answers[outcome->answer]);
+    if (outcome->stage == OUTCOME_INTERIM) {
+        buf_printf(out, ", waits for a replica");
+    }
     if (outcome->text != NULL) {
         buf_printf(out, " (%s)", outcome->text);
     }

@@ -380,6 +380,7 @@ void story_hearing(struct story *story)
 }
 
 struct story_said {
+    enum outcome_stage stage;
     uint32_t by_route_id;
     enum answer answer;
     int64_t n_refused; /* of the permits that were asked for */
@@ -393,6 +394,7 @@ static void story_outcome(struct story *story, uint64_t op_id, struct story_said
 {
     const struct story_op *op = &story->ops[op_id];
     struct ev_outcome outcome = {
+        .stage = said.stage,
         .lease_id = op->lease_id,
         .op_id = op_id,
         .command = op->kind,
@@ -509,11 +511,18 @@ void story_answer_short(struct story *story, uint64_t op_id, int64_t n_refused)
                                       .others_wait = true});
 }
 
+void story_answer_interim(struct story *story, uint64_t op_id)
+{
+    story_outcome(story, op_id,
+                  (struct story_said){.stage = OUTCOME_INTERIM, .answer = ANSWER_OURS});
+}
+
 void story_answer_unconfirmed(struct story *story, uint64_t op_id)
 {
+    story_answer_interim(story, op_id);
     story_outcome(
         story, op_id,
-        (struct story_said){.answer = ANSWER_OURS, .remaining_ms = -1, .is_unconfirmed = true});
+        (struct story_said){.stage = OUTCOME_FINAL, .answer = ANSWER_OURS, .is_unconfirmed = true});
 }
 
 void story_answer_found(struct story *story, uint64_t op_id)

@@ -38,7 +38,7 @@ static void tear_down(void)
 /* The lease lasts 10 s, and was sent for the doubt with version 7. */
 static const struct {
     const char *history, *before; /* NULL: there is no such key */
-    const char *rests;            /* "1": the key was given back, and rests */
+    const char *rests;            /* "2": the key rests; "1": its rest is about to end */
     long long verdict;
     const char *after;
 } cases[] = {
@@ -53,6 +53,7 @@ static const struct {
     {"doubt 7 a", NULL, "1", 1, RESTING},
     {"doubt 7 a", OURS, "1", 1, RESTING},
     {"doubt 7 a", THEIRS, "1", 1, THEIRS},
+    {"doubt 7 a", THEIRS, "2", 1, RESTING},
     {"doubt 7 a", "a program", "1", 0, "a program"},
     {"doubt 7 a", "a program that has a slash as byte37/", "0", 0,
      "a program that has a slash as byte37/"},
@@ -121,7 +122,7 @@ START_TEST(test_a_late_daemon_leaves_its_successors_alone)
         {OURS ":limit", 1, 0, 3, 1, false},
         {OURS ":limit", 2, 0, 3, 0, true},
         {OURS ":shared", 1, 0, 0, 0, true},
-        {OURS, 0, 1, 0, 1, true},
+        {OURS, 0, 2, 0, 1, true},
     };
     struct script scripts[N_SCRIPTS];
     script_table(scripts);

@@ -164,6 +164,19 @@ START_TEST(test_an_unconfirmed_renewal_counts_for_the_window)
 }
 END_TEST
 
+/* The wait for the replica outlasts the short lease, and would fill the room for commands. */
+START_TEST(test_a_wait_for_the_replica_costs_no_lock)
+{
+    hold(300, 0);
+    story_refresh(story, 1, 0, "a", 0, LONG_MS);
+    story_skip(story);
+    story_answer_interim(story, 2);
+    ck_assert_uint_eq(story_broker(story)->routes[0]->n_under_way, 0);
+    story_until(story, 400);
+    story_expect(story, "");
+}
+END_TEST
+
 START_TEST(test_an_unconfirmed_refresh_is_refused)
 {
     hold(DEFAULT_MS, 0);
@@ -242,6 +255,7 @@ Suite *test_story_window_suite(void)
     tcase_add_test(tcase, test_a_refresh_waits_for_a_wider_window);
     tcase_add_test(tcase, test_a_lease_is_renewed_while_its_window_is_unconfirmed);
     tcase_add_test(tcase, test_an_unconfirmed_renewal_counts_for_the_window);
+    tcase_add_test(tcase, test_a_wait_for_the_replica_costs_no_lock);
     tcase_add_test(tcase, test_an_unconfirmed_refresh_is_refused);
     tcase_add_test(tcase, test_an_unconfirmed_renewal_adds_no_permit);
     tcase_add_test(tcase, test_a_lease_from_before_a_recovery_is_not_granted);

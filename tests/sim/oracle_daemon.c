@@ -244,15 +244,34 @@ void oracle_note_roll_call(struct oracle *oracle, const struct sim_call *call,
 
 /* --- hearing of others ------------------------------------------------------------------------ */
 
-void oracle_heard_list(struct oracle *oracle, const struct host *host, const struct sim_call *call)
+static void oracle_heard_list(struct oracle *oracle, const struct host *host,
+                              const struct sim_call *call)
 {
-    if (!call_is_answered_roll_call(call) || call->reply.items[ITEM_STATE].integer != 0 ||
-        call->reply.items[ITEM_IS_LISTED].integer == 0) {
-        return;
-    }
     for (struct daemon_note *daemon = oracle->daemons; daemon != NULL; daemon = daemon->next) {
         struct membership *membership = &daemon->at[call->conn->master];
         membership->heard_ms[host->idx] = membership->told_ms[host->idx];
+    }
+}
+
+void oracle_heard_roll_call(struct oracle *oracle, const struct host *host,
+                            const struct sim_call *call)
+{
+    struct roll_call_note roll_call;
+    if (!oracle_read_roll_call(oracle, call, &roll_call)) {
+        return;
+    }
+    struct membership *membership = &roll_call.caller->at[roll_call.master];
+    bool was_recovery = membership->recovered_at_us == INT64_MAX;
+    if (roll_call.is_recovery && (!was_recovery || roll_call.is_first)) {
+        membership->recovering_at_us = oracle->world->now_us;
+        membership->recovered_at_us = INT64_MAX;
+    } else if (!roll_call.is_recovery && was_recovery) {
+        membership->recovered_at_us = oracle->world->now_us;
+    }
+    /* The oracle does not see the list of a former master. */
+    if (!roll_call.is_recovery && roll_call.is_listed &&
+        !oracle->world->server->paths[host->idx].is_with_former) {
+        oracle_heard_list(oracle, host, call);
     }
 }
 

@@ -30,6 +30,8 @@ struct membership {
     int64_t awaited_ms;          /* the window that the running recovery must wait for */
     int64_t called_at_us;        /* when its last roll call was executed */
     int64_t restored_at_us;      /* when it last said that it has restored its leases */
+    int64_t recovering_at_us;    /* the first reply of a recovery on its connection */
+    int64_t recovered_at_us;     /* the reply that the recovery had ended; INT64_MAX: none yet */
     int64_t joined_at_us;        /* when it last asked for a new entry, or got one */
     int64_t remembered_at_us;    /* when the list, or a daemon, was last seen to know it */
     bool is_listed;              /* according to its last roll call */
@@ -84,7 +86,8 @@ bool oracle_read_roll_call(struct oracle *oracle, const struct sim_call *call,
 void oracle_note_roll_call(struct oracle *oracle, const struct sim_call *call,
                            const struct roll_call_note *roll_call);
 /* The reply to a roll call arrives. */
-void oracle_heard_list(struct oracle *oracle, const struct host *host, const struct sim_call *call);
+void oracle_heard_roll_call(struct oracle *oracle, const struct host *host,
+                            const struct sim_call *call);
 /* A request to sponsor the member "NAME WINDOW" arrives. */
 void oracle_heard_join(struct oracle *oracle, const struct host *host, const char *member);
 

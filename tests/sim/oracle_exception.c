@@ -25,6 +25,7 @@ const char *exception_name(enum exception exception)
         [EXCEPTION_CLUSTER_FLUSH] = "FLUSHALL in a cluster",
         [EXCEPTION_SHARDS] = "shards behind one address",
         [EXCEPTION_SECOND_LOSS] = "data loss after another exception",
+        [EXCEPTION_SENTINELS] = "lease near its end with Sentinels",
     };
     return names[exception];
 }

@@ -37,6 +37,10 @@ enum exception {
     EXCEPTION_CLUSTER_FLUSH, /* FLUSHALL in a cluster */
     EXCEPTION_SHARDS,        /* shards behind one address lost data */
     EXCEPTION_SECOND_LOSS, /* another exception gave the key to two daemons, and both restore it */
+
+    /* This excuses only an expiry. With Sentinels, a recovery extends no lease that can expire on
+     * the former master while other daemons still use that master. */
+    EXCEPTION_SENTINELS,
     N_EXCEPTIONS,
 };
 

@@ -168,6 +168,9 @@ static void oracle_lost(struct oracle *oracle, struct host *host, struct tenure 
     int64_t now_ms = host_now_ms(host);
     bool by_other = reason == ENDING_TAKEN || reason == ENDING_DELETED || reason == ENDING_FORCED;
     enum exception exception = oracle_tenure_exception(oracle, tenure);
+    if (by_other) {
+        oracle_count_excuse(oracle, BREACH_LOSS, exception);
+    }
     if (by_other && exception == EXCEPTION_NONE) {
         world_judge(oracle->world, "notices: fence %" PRId64 " is lost as %s, which cannot be",
                     tenure->fence, trace_ending(reason));

@@ -81,7 +81,8 @@ static int64_t oracle_confirmed_at_us(const struct probe *probe,
                                       const struct membership *membership)
 {
     const struct host *host = probe->host;
-    if (oracle_later(membership->joined_at_us, host->started_at_us) < probe->granted_at_us - GRACE_MS * 1000) {
+    if (oracle_later(membership->joined_at_us, host->started_at_us) <
+        probe->granted_at_us - GRACE_MS * 1000) {
         return 0;
     }
     return host->world->server->replica.silent_until_us;
@@ -116,13 +117,32 @@ void oracle_judge_stall(struct oracle *oracle, const struct probe *probe)
 
 /* --- needless losses -------------------------------------------------------------------------- */
 
+/* Whether the lease ends within split_ms after its daemon has learned of a recovery, which was still
+ * running at since_us. There are no Sentinels in a cluster. */
+static bool oracle_is_split(const struct oracle *oracle, const struct tenure *tenure,
+                            int64_t since_us)
+{
+    const struct membership *membership = &tenure->daemon->at[0];
+    int64_t split_us = oracle->world->plan.split_ms * 1010;
+    return split_us > 0 && membership->recovered_at_us > since_us &&
+           oracle->world->now_us < membership->recovering_at_us + split_us;
+}
+
 void oracle_judge_expired(struct oracle *oracle, const struct tenure *tenure)
 {
     const struct standing *standing = &oracle->standings[tenure->host->idx][tenure->key];
     int64_t ttl_ms = oracle_later(standing->ttl_ms, tenure->ttl_ms);
     int64_t needed_us = oracle_later(ttl_ms / 3, RENEWAL_MS) * 1000;
-    if (!tenure->is_unrenewed && oracle_tenure_exception(oracle, tenure) == EXCEPTION_NONE &&
-        oracle_reaches_since_us(oracle, tenure->host) < oracle->world->now_us - needed_us) {
+    int64_t since_us = oracle->world->now_us - needed_us;
+    if (tenure->is_unrenewed || oracle_reaches_since_us(oracle, tenure->host) >= since_us) {
+        return;
+    }
+    enum exception exception = oracle_tenure_exception(oracle, tenure);
+    if (exception == EXCEPTION_NONE && oracle_is_split(oracle, tenure, since_us)) {
+        exception = EXCEPTION_SENTINELS;
+    }
+    oracle_count_excuse(oracle, BREACH_LOSS, exception);
+    if (exception == EXCEPTION_NONE) {
         world_judge(oracle->world,
                     "needless loss: fence %" PRId64 " of %s has expired, and host %d could reach "
                     "its master",

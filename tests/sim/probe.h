@@ -24,7 +24,7 @@ struct probe {
     uint64_t n_requests;
     char key[PROBE_KEY_CAP];
     int64_t granted_at_us; /* the last grant */
-    int64_t asked_at_us; /* the first request since the last grant; 0: there was none */
+    int64_t asked_at_us;   /* the first request since the last grant; 0: there was none */
 };
 
 struct probes {

@@ -176,7 +176,9 @@ void grant_let_rest(const struct broker *broker, const struct claim *grant)
     int64_t rest_ms = broker->settings.rest_after_loss_ms;
     bool is_known = grant->details->multi_lock == NULL; /* to its client */
     if (rest_ms > 0 && is_known) {
-        lease_let_rest(grant->key->lease, broker->now_ms + rest_ms);
+        /* A daemon that was stopped notices an expiry late, and the key might have a new holder. */
+        struct lease *lease = grant->key->lease;
+        lease_let_rest(lease, timing_min(broker->now_ms, lease->times.valid_until_ms) + rest_ms);
     }
 }
 

@@ -58,6 +58,7 @@ void client_vanish_all(struct host *host);         /* without a word to the daem
 void client_leave(struct client *client);          /* closes its connection */
 void client_force(struct client *client, int key); /* force_unlock */
 bool client_is_stalled(const struct client *client);
+bool client_is_any_holding(const struct host *host);
 
 /* The client with that connection, or that session; NULL: it has left. */
 struct client *client_find(struct host *host, uint64_t session_id);

@@ -8,6 +8,7 @@
 
 #include "tests/sim/outage.h"
 
+#include "tests/sim/client.h"
 #include "tests/sim/host.h"
 #include "tests/sim/oracle.h"
 #include "tests/sim/sim_server.h"
@@ -202,11 +203,20 @@ static void outage_host_dies(struct outages *outages, struct host *host)
     outage_maybe_restart_redis(outages, outage_draw_long_ms(outages));
 }
 
+/* If Redis runs on that host, the new daemon is often the first to reach it. */
 static void outage_host_reboots(struct outages *outages, struct host *host)
 {
-    int64_t down_ms = outage_draw_ms(outages, 1, 20000);
+    if (dice_chance(&outages->dice, 500)) {
+        int64_t down_ms = outage_draw_ms(outages, 1, 20000);
+        outage_reboot(outages, host, down_ms);
+        outage_maybe_restart_redis(outages, down_ms * 2);
+        return;
+    }
+    int64_t down_ms = outage_draw_ms(outages, 1, outage_window_ms(outages));
     outage_reboot(outages, host, down_ms);
-    outage_maybe_restart_redis(outages, down_ms * 2);
+    outage_restart_redis(outages, down_ms);
+    outage_cut_off(outages, outage_other_hosts(outages, host),
+                   down_ms + outage_draw_ms(outages, 0, 4000));
 }
 
 static void outage_host_away(struct outages *outages, struct host *host)
@@ -242,11 +252,12 @@ static void outage_redis_away(struct outages *outages)
 
 /* --- a daemon starts during a recovery -------------------------------------------------------- */
 
-/* Redis restarts again as soon as the new daemon has granted a lock. */
+/* Redis restarts again as soon as a client of the new daemon holds a lock. The job takes long. */
 static void outage_await_newcomer(struct outages *outages, unsigned newcomer)
 {
-    const struct host *host = outage_draw_host(outages, newcomer);
-    if (host->instance != 0 && host->stats.grants > 0) {
+    struct host *host = outage_draw_host(outages, newcomer);
+    if (client_is_any_holding(host)) {
+        client_stall_all(host, outage_until_us(outages, outage_draw_absence_ms(outages)));
         outage_schedule(outages, outage_draw_ms(outages, 0, 300), outage_restart_before, newcomer);
     } else if (!host->is_dead) {
         outage_schedule(outages, OUTAGE_POLL_MS, outage_await_newcomer, newcomer);
@@ -311,7 +322,7 @@ static void outage_promote(struct outages *outages, unsigned minority)
 
 /* The replica loses the master first. The other hosts of its side do so at once, or only when the
  * replica takes over. */
-static void outage_partition(struct outages *outages, const struct host *host)
+static void outage_partition(struct outages *outages, struct host *host)
 {
     struct world *world = outages->world;
     unsigned others = outage_other_hosts(outages, host);
@@ -327,6 +338,13 @@ static void outage_partition(struct outages *outages, const struct host *host)
     sim_replica_fall_silent(world->server, outage_until_us(outages, failover_ms + 1));
     if (dice_chance(&outages->dice, 500)) {
         outage_cut_off(outages, others & ~minority, failover_ms);
+    }
+    /* The replica misses the entry of a new daemon, or a lease that the window does not cover. */
+    if (dice_chance(&outages->dice, 200)) {
+        outage_reboot(outages, host, outage_draw_ms(outages, 1, failover_ms));
+    }
+    if (world->plan.ttl_ms_max > world->plan.usual_ttl_ms_max) {
+        host->long_jobs_until_us = world->now_us + (failover_ms * 1000);
     }
     outage_schedule(outages, failover_ms, outage_promote, minority);
 }

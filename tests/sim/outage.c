@@ -49,7 +49,11 @@ static int64_t outage_until_us(struct outages *outages, int64_t for_ms)
         for_ms = left_ms;
     }
     world_disturb(world, for_ms + OUTAGE_RECONNECT_MS);
-    return (world->now_us + (for_ms * 1000)) | 1;
+    int64_t until_us = (world->now_us + (for_ms * 1000)) | 1;
+    if (outages->until_us < until_us) {
+        outages->until_us = until_us;
+    }
+    return until_us;
 }
 
 /* About the window of a daemon that has had the usual leases. */
@@ -417,6 +421,14 @@ void outages_begin(struct outages *outages, struct world *world)
           plan->lease_ttl_ms, plan->long_ttl_ms, plan->split_ms, plan->n_masters,
           (int)plan->variant, plan->has_replica ? "a" : "no", plan->is_durable ? "a" : "no");
     if (plan->outages != 0) {
+        outages->plays_alone = dice_chance(&outages->dice, 700);
         outages_schedule_next(outages, OUTAGE_FIRST_MS_MAX);
     }
+}
+
+bool outages_forbid_loss(const struct outages *outages)
+{
+    int64_t recovered_at_us = outages->until_us + (outage_window_ms(outages) * 1000);
+    return outages->plays_alone && outages->until_us != 0 &&
+           outages->world->now_us < recovered_at_us;
 }

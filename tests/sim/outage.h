@@ -13,6 +13,10 @@ struct outages {
     struct world *world;
     struct dice dice;
     struct task next; /* the next outage begins */
+    int64_t until_us; /* when the outages that have begun will be over */
+    bool plays_alone; /* nothing else destroys data during an outage */
 };
 
 void outages_begin(struct outages *outages, struct world *world);
+/* Whether another data loss would spoil an outage that is to run its course. */
+bool outages_forbid_loss(const struct outages *outages);

@@ -35,8 +35,8 @@ bool window_is_too_wide(const struct broker_settings *settings, int64_t window_m
     return window_ms > window_widened_for(settings, window_ttl_max(settings));
 }
 
-/* The window for the leases that the daemon has at this master, and at least that of its last run,
- * so that its entry on the list stays the same. */
+/* The window for the leases that the daemon has at this master. If the last run's entry is still on
+ * the list, the window is at least that entry's, so that the daemon needs no new entry. */
 static int64_t window_needed(const struct broker *broker, const struct route *route)
 {
     const struct broker_settings *settings = &broker->settings;
@@ -53,8 +53,9 @@ static int64_t window_needed(const struct broker *broker, const struct route *ro
     }
     int64_t window_ms = ttl_ms + settings->split_ms;
     for (size_t i = 0; i < broker->n_former; i++) {
-        if (!window_is_too_wide(settings, broker->former[i].window_ms)) {
-            window_ms = timing_max(window_ms, broker->former[i].window_ms);
+        const struct reclaim *former = &broker->former[i];
+        if (!reclaim_is_over(broker, former) && !window_is_too_wide(settings, former->window_ms)) {
+            window_ms = timing_max(window_ms, former->window_ms);
         }
     }
     return window_ms;

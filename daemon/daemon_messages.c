@@ -16,6 +16,7 @@
 #include "daemon/base/table.h"
 #include "daemon/base/turn_alloc.h"
 #include "daemon/base/user.h"
+#include "daemon/redis/channel.h"
 #include "daemon/redis/connection/resp.h"
 #include "daemon/redis/store.h"
 #include "daemon/released_messages.h"
@@ -25,20 +26,27 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { DAEMON_MESSAGES_ERROR_ROOM = 1024 };
+enum {
+    DAEMON_MESSAGES_ERROR_ROOM = 1024,
+    /* After this time without an answer, Redis is asked whether the other daemon listens. */
+    DAEMON_MESSAGES_CHECK_MS = 50,
+};
 
 #define DAEMON_MESSAGES_BEGIN \
     "{\"jsonrpc\":\"2.0\",\"id\":\"" /* then the instance and the number */
+
+#define DAEMON_MESSAGES_ABSENT "the daemon that has the lock is not there"
 
 struct question {
     struct daemon_messages *messages;
     struct daemon_question asked;           /* its strings and params are not kept */
     char instance[DAEMON_INSTANCE_LEN + 1]; /* a copy of asked.instance */
     uint64_t number;
-    struct timer until;
+    struct timer until; /* the check for a subscriber, and then the timeout */
     int64_t sent_at_ms;
     size_t n_charged; /* bytes charged to the user, as Redis may be slow to read the message */
-    bool is_sent;     /* Redis has read the message */
+    bool is_sent;     /* Redis has replied to all commands for the question */
+    bool must_check;  /* `until` is the time of the check */
     bool is_over;     /* nobody waits any more */
     bool is_too_new;  /* the other daemon may be too old to know the method */
 };
@@ -139,6 +147,33 @@ static void question_get_no_answer(struct question *question, const char *why)
     question_fail(question, error);
 }
 
+static void question_on_counted(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct question *question = ctx;
+    int64_t n_subscribers;
+    (void)text;
+    question->is_sent = true;
+    if (question->is_over) {
+        question_free(question);
+    } else if (channel_read_count(value, &n_subscribers) && n_subscribers == 0) {
+        question_get_no_answer(question, DAEMON_MESSAGES_ABSENT);
+    }
+}
+
+/* The receivers that PUBLISH has counted might all be pattern subscribers. Most answers come before
+ * this check. If Redis does not allow it, the question ends with its timeout. */
+static void question_check(struct question *question)
+{
+    struct daemon_messages *messages = question->messages;
+    question->must_check = false;
+    heap_set(&messages->deadlines, &question->until,
+             question->sent_at_ms + question->asked.wait_ms);
+    if (question->is_sent && store_counts_all(messages->store)) {
+        question->is_sent = false;
+        store_count_subscribers(messages->store, question->instance, question_on_counted, question);
+    }
+}
+
 static void daemon_messages_on_timer(uv_timer_t *timer)
 {
     struct daemon_messages *messages = timer->data;
@@ -146,7 +181,9 @@ static void daemon_messages_on_timer(uv_timer_t *timer)
     while (heap_next_ms(&messages->deadlines) <= now_ms) {
         struct question *question =
             CONTAINER_OF(heap_peek(&messages->deadlines), struct question, until);
-        if (question->is_too_new) {
+        if (question->must_check) {
+            question_check(question);
+        } else if (question->is_too_new) {
             question_fail(question, MESSAGE_ERROR(WIRE_METHOD_NOT_FOUND));
         } else {
             question_get_no_answer(question, "the daemon that has the lock does not answer");
@@ -170,7 +207,7 @@ static void question_on_sent(void *ctx, const struct resp_value *value, const ch
     } else if (value == NULL || value->kind != RESP_INTEGER) {
         question_get_no_answer(question, "Redis cannot be reached, or does not allow it");
     } else if (value->integer == 0 && store_counts_all(question->messages->store)) {
-        question_get_no_answer(question, "the daemon that has the lock is not there");
+        question_get_no_answer(question, DAEMON_MESSAGES_ABSENT);
     }
 }
 
@@ -201,9 +238,11 @@ void daemon_messages_ask(struct daemon_messages *messages, const struct daemon_q
     question->is_too_new = !released_messages_can_ask(asked->instance, asked->method);
     user_hold(asked->user);
     id_map_add(&messages->questions, question->number, question);
-    heap_set(&messages->deadlines, &question->until, question->sent_at_ms + asked->wait_ms);
+    question->must_check = asked->wait_ms > DAEMON_MESSAGES_CHECK_MS;
+    int64_t in_ms = question->must_check ? DAEMON_MESSAGES_CHECK_MS : asked->wait_ms;
+    heap_set(&messages->deadlines, &question->until, question->sent_at_ms + in_ms);
     if (heap_peek(&messages->deadlines) == &question->until) {
-        uv_timer_start(&messages->timer, daemon_messages_on_timer, (uint64_t)asked->wait_ms, 0);
+        uv_timer_start(&messages->timer, daemon_messages_on_timer, (uint64_t)in_ms, 0);
     }
     struct buf text;
     char *params = json_dumps(asked->params, JSON_COMPACT);

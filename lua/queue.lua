@@ -27,11 +27,33 @@ local function can_linger(value)
     return string.sub(value, 15, 15) == '8'
 end
 
--- Sends a message about this key to the daemon that has made the value. Returns the number of
--- receivers, or nil without the right to publish.
+local function channel_of(value)
+    return 'rlockd:' .. instance_of(value)
+end
+
+-- Sends a message about this key. Returns the number of receivers, which includes clients with
+-- PSUBSCRIBE, or nil without the right to publish.
+local function send(channel, words)
+    local n_receivers = redis.pcall('PUBLISH', channel, words .. ' ' .. KEYS[1])
+    return type(n_receivers) == 'number' and n_receivers or nil
+end
+
+-- Sends a message to the daemon that has made the value. Returns the number of daemons among the
+-- receivers, or nil without the right to publish. In a cluster this counts the subscribers of this
+-- node, and a daemon subscribes at each master that has one of its values.
 local function publish(value, words)
-    local heard = redis.pcall('PUBLISH', 'rlockd:' .. instance_of(value), words .. ' ' .. KEYS[1])
-    return type(heard) == 'number' and heard or nil
+    local channel = channel_of(value)
+    local n_receivers = send(channel, words)
+    if not n_receivers or n_receivers == 0 then
+        return n_receivers
+    end
+    local n_subscribers = redis.pcall('PUBSUB', 'NUMSUB', channel)[2]
+    if n_subscribers then
+        return n_subscribers
+    end
+    -- PUBSUB is not permitted. Only patterns match a similar channel that no daemon can have.
+    local n_patterns = send(string.sub(channel, 1, -2) .. '-', 'nobody') or 0
+    return math.max(n_receivers - n_patterns, 0)
 end
 
 -- Sends offer, recall, try or revoke to the daemon that has made the value. "revoke" names the
@@ -140,7 +162,9 @@ local function wait_or_try(own, text, remaining_ms, needed, is_first)
         redis.call('PERSIST', KEYS[2])
     end
     if may_queue then
-        tell_holders(text, own, 'recall')
+        each_holder(text, own, function(value)
+            send(channel_of(value), 'recall')
+        end)
     end
     local has_inquiry, is_quiet = (ARGV[8] or '0') ~= '0', may_queue or ARGV[7] == '2'
     local is_told, n_inquired

@@ -38,6 +38,8 @@ struct store *store_free(struct store *store);
 
 /* The server is borrowed. To be called before the first effect. */
 void store_use_server(struct store *store, struct server *server);
+/* Changes the instance. The core must have no leases (EV_CLONED). */
+void store_rename(struct store *store, const char *instance);
 
 /* Carries out one effect for Redis (FX_ACQUIRE ... FX_LEAVE). */
 void store_carry_out(struct store *store, const struct effect *effect);
@@ -57,6 +59,9 @@ uint32_t store_route_id(void *ctx, const char *key, size_t key_len);
  * called once, perhaps before this returns, with the number of receivers. */
 void store_publish(struct store *store, const char *instance, const char *text, size_t len,
                    reply_fn on_heard, void *ctx);
+/* Counts the subscribers of that daemon's channel: see channel_count(). */
+void store_count_subscribers(struct store *store, const char *instance, reply_fn on_counted,
+                             void *ctx);
 /* Whether the number of receivers is complete. A node of a cluster counts its own listeners only,
  * though it passes the message on to the other nodes. */
 bool store_counts_all(const struct store *store);

@@ -18,6 +18,8 @@
  * daemon asks, and its number for the question. clients/call.h has the methods. A daemon
  * that does not know a method replies with -32601, and so is known to be too old.
  *
+ * A daemon also asks on its own channel, to detect a clone: survive/twin.h.
+ *
  * A message may get lost, so a question without an answer ends after a timeout. Daemons of version
  * 0.1.0 get the messages that they know: released_messages.h.
  */

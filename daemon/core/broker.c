@@ -9,6 +9,7 @@
 #include "daemon/core/broker.h"
 
 #include "daemon/core/client_events.h"
+#include "daemon/core/disown.h"
 #include "daemon/core/emit.h"
 #include "daemon/core/grant.h"
 #include "daemon/core/handoff.h"
@@ -261,6 +262,9 @@ static void broker_dispatch(struct broker *broker, const struct event *event)
         break;
     case EV_SETTINGS:
         broker_on_settings(broker, &event->settings);
+        break;
+    case EV_CLONED:
+        disown_all(broker);
         break;
     }
 }

@@ -31,8 +31,7 @@
 
 enum { RELEASE_PAUSE_MS_MAX = 1000 };
 
-/* Ends the lease: no command or answer concerns it any more. */
-static void release_forget(struct broker *broker, struct lease *lease)
+void release_forget(struct broker *broker, struct lease *lease)
 {
     struct key *key = lease->key;
     assert(lease->state == LEASE_RELEASING && lease->traffic->pending_replies == NULL);

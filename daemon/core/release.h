@@ -15,6 +15,8 @@ void release_begin(struct broker *broker, struct lease *lease);
 /* The same for a lease that is over, or was never acquired. If Redis cannot have anything of it, it
  * is forgotten at once. */
 void release_leftover(struct broker *broker, struct lease *lease);
+/* Ends a RELEASING lease without pending replies at once. Later answers about it are ignored. */
+void release_forget(struct broker *broker, struct lease *lease);
 
 /* Ends the lease if nothing of it can be left in Redis. Otherwise sends the release when it is
  * due. */

@@ -67,6 +67,7 @@ static const char *const trace_facts[] = {
     [EV_HEARING] = "hears other hosts from here on",
     [EV_STOP] = "is to stop",
     [EV_SETTINGS] = "has other settings",
+    [EV_CLONED] = "gives up its instance to a clone",
     [EV_TIME] = "time has come",
 };
 static const char *const trace_hints[] = {
@@ -196,6 +197,7 @@ void trace_event(struct buf *out, const struct event *event)
     case EV_HEARING:
     case EV_STOP:
     case EV_SETTINGS:
+    case EV_CLONED:
     case EV_TIME:
         buf_printf(out, "%s", trace_facts[event->kind]);
         break;

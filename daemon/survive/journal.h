@@ -69,6 +69,8 @@ struct journal {
 int journal_open(struct journal *journal, const struct config *config, int fd, char *instance,
                  bool is_replacement) MUST_CHECK;
 void journal_close(struct journal *journal);
+/* Discards the file's content, and begins again under another instance with the present state. */
+void journal_rename(struct journal *journal, const char *instance);
 int journal_fd(const struct journal *journal); /* -1 if there is no file */
 
 /* Carries out FX_JOURNAL. journal_commit() follows the last effect of a step. */

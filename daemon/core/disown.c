@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "daemon/core/disown.h"
+
+#include "daemon/core/grant.h"
+#include "daemon/core/key.h"
+#include "daemon/core/pending_reply.h"
+#include "daemon/core/reclaim.h"
+#include "daemon/core/redis_events.h"
+#include "daemon/core/release.h"
+
+static void disown_key(struct broker *broker, struct key *key)
+{
+    if (key_has_lease(key)) {
+        grant_end_all(broker, key, ENDING_TAKEN);
+        release_begin(broker, key->lease);
+    }
+    if (key->acquiring != NULL) {
+        release_begin(broker, key->acquiring);
+    }
+    while (key->releasing != NULL) {
+        pending_reply_refuse_unlocks(broker, key->releasing, REFUSED_NOT_HELD, ENDING_TAKEN, NULL);
+        release_forget(broker, key->releasing);
+    }
+    key_prompt(broker, key); /* the waiting claims queue again, under the new instance */
+}
+
+void disown_all(struct broker *broker)
+{
+    redis_events_link(broker, &(struct ev_link){.route_id = ROUTE_ALL, .state = LINK_CONNECTING});
+    for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
+        disown_key(broker, key);
+    }
+    reclaim_begin_anew(broker);
+}

@@ -194,6 +194,10 @@ static void lease_mark_shortened(struct lease *lease, const struct broker_settin
         if (outcome->op_id == lease->traffic->command.id) {
             lease->longest_ttl_ms = (int32_t)outcome->ttl_ms;
         }
+        /* The former ttl is gone, even if this renewal does not count (window_is_split()). */
+        if (outcome->sent_at_ms >= lease->times.sent_at_ms) {
+            lease->times.ttl_ms = timing_min(lease->times.ttl_ms, outcome->ttl_ms);
+        }
     } else if (traffic->shortening.n_unanswered == 0 || was_unsent) {
         /* The renewal was not executed, so the times from before are valid again. */
         struct lease_times times =

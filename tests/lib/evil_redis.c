@@ -112,7 +112,8 @@ static void evil_answer_script(struct evil_redis *evil, struct fake_client *clie
     char reply[256];
     int script = evil_called(evil, argc, argv);
     if (script == SCRIPT_HOSTS) { /* this daemon is on the list, and no other */
-        snprintf(reply, sizeof(reply), "*6\r\n:0\r\n:1\r\n:0\r\n:1\r\n:0\r\n$%zu\r\n%s\r\n",
+        snprintf(reply, sizeof(reply),
+                 "*9\r\n:0\r\n:1\r\n:0\r\n:1\r\n:0\r\n$%zu\r\n%s\r\n:0\r\n:0\r\n:1\r\n",
                  strlen(argv[6]), argv[6]);
     } else if (script == SCRIPT_INSPECT) { /* there is nothing */
         snprintf(reply, sizeof(reply), "*4\r\n$4\r\nnone\r\n:-2\r\n:0\r\n:0\r\n");

@@ -8,6 +8,7 @@
 
 #include "tests/lib/redis.h"
 
+#include "tests/lib/probe.h"
 #include "tests/lib/redis_program.h"
 #include "tests/lib/scratch.h"
 
@@ -124,6 +125,13 @@ void redis_server_stop(struct redis_server *server)
         redis_server_kill(server);
         free(server);
     }
+}
+
+void redis_server_mark_used(const struct redis_server *server)
+{
+    struct redisContext *probe = probe_open(server->socket_path);
+    probe_do(probe, "SET rlockd:fence 1");
+    probe_close(probe);
 }
 
 const char *redis_server_socket(const struct redis_server *server)

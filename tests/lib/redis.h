@@ -23,5 +23,9 @@ void redis_server_stop(struct redis_server *server); /* SIGKILL; NULL is allowed
 void redis_server_kill(struct redis_server *server);
 void redis_server_restart(struct redis_server *server);
 
+/* On an empty server with a TCP port, the first daemon waits three seconds for unknown daemons.
+ * This creates the fencing counter, as earlier use would have, so that the daemon does not wait. */
+void redis_server_mark_used(const struct redis_server *server);
+
 const char *redis_server_socket(const struct redis_server *server);
 pid_t redis_server_pid(const struct redis_server *server);

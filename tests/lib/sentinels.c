@@ -58,6 +58,7 @@ static void sentinels_start_servers(void)
     sentinels.server_ports[1] = port_reserve();
     sentinels.servers[0] = sentinels_start_server(0);
     sentinels.servers[1] = sentinels_start_server(1);
+    redis_server_mark_used(sentinels.servers[0]);
     struct redisContext *probe = probe_open(redis_server_socket(sentinels.servers[0]));
     /* Without a write, WAIT also counts replicas that are still loading. A write before there is a
      * replica does not help. */

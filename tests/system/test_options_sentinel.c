@@ -34,8 +34,10 @@ static struct redisContext *sentinel_probe;
 
 static struct redis_server *start_master(const char *port_variable)
 {
-    return redis_server_start("--bind", "127.0.0.1", "--port", effect_reserve_port(port_variable),
-                              NULL);
+    struct redis_server *master = redis_server_start("--bind", "127.0.0.1", "--port",
+                                                     effect_reserve_port(port_variable), NULL);
+    redis_server_mark_used(master);
+    return master;
 }
 
 static void write_sentinel_conf(void)

@@ -71,6 +71,7 @@ static bool start_redis(const char *protocol, const char *wants_certificate)
         getenv("GOOD_CERT"), "--tls-key-file", getenv("GOOD_KEY"), "--tls-ca-cert-file",
         getenv("GOOD_CA"), "--tls-auth-clients", wants_certificate, "--tls-protocols", protocol,
         "--tls-ciphers", "CHACHA20", "--tls-ciphersuites", "TLS_AES_256_GCM_SHA384", NULL);
+    redis_server_mark_used(scene.redis);
     scene.probe = probe_open(redis_server_socket(scene.redis));
     return true;
 }

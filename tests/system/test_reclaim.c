@@ -165,24 +165,16 @@ START_TEST(test_counter_is_mended)
 }
 END_TEST
 
-/* Its own host is the only one that can have locks there, or else others are waited for. Redis
- * tells that only to a user who may use CONFIG. */
-static const struct {
-    const char *config; /* Redis's CONFIG command by that name */
-    bool has_others;
-} fresh_servers[] = {{"CONFIG", false}, {"", true}};
-
+/* Only a server without a TCP port is certain to have no daemons of other hosts. */
 START_TEST(test_first_lock_on_a_fresh_server)
 {
-    bool has_others = fresh_servers[_i].has_others || getenv("RLOCK_TEST_RIGHTS") != NULL;
+    bool has_port = _i == 1;
     char port[8];
-    snprintf(port, sizeof(port), "%d", port_reserve());
-    struct redis_server *redis =
-        redis_server_start("--port", port, "--bind", "127.0.0.1", "--rename-command", "CONFIG",
-                           fresh_servers[_i].config, NULL);
+    snprintf(port, sizeof(port), "%d", has_port ? port_reserve() : 0);
+    struct redis_server *redis = redis_server_start("--port", port, "--bind", "127.0.0.1", NULL);
     struct rlockd *rlockd = rlockd_start(redis_server_socket(redis), "");
     (void)client_lock(client_open(rlockd->socket_path), "k");
-    ck_assert_int_eq(rlockd_log_has(rlockd, "it may have forgotten locks"), has_others);
+    ck_assert_int_eq(rlockd_log_has(rlockd, "it may have forgotten locks"), has_port);
     client_close_all();
     rlockd_free(rlockd);
     redis_server_stop(redis);

@@ -64,8 +64,9 @@ static void replies_succeed(struct fake_client *client, int argc, char **argv)
 static void replies_to_roll_call(struct fake_client *client, const char *member)
 {
     char reply[128];
-    snprintf(reply, sizeof(reply), "*6\r\n:0\r\n:1\r\n:0\r\n:1\r\n:0\r\n$%zu\r\n%s\r\n",
-             strlen(member), member);
+    snprintf(reply, sizeof(reply),
+             "*9\r\n:0\r\n:1\r\n:0\r\n:1\r\n:0\r\n$%zu\r\n%s\r\n:0\r\n:0\r\n:1\r\n", strlen(member),
+             member);
     fake_reply(client, reply);
 }
 

@@ -216,6 +216,7 @@ START_TEST(test_reload)
 {
     const char *master = redis_server_socket(sentinels.servers[0]);
     struct client *client = scene_client();
+    (void)client_lock(client, "before"); /* the replica has the daemon's entry on the list */
     scene_stop_redis();
     (void)client_lock(client, "without");
     rlockd_configure(scene.rlockd, master, "replicas = 1\nreplica_timeout = 50ms\n");

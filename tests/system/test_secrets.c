@@ -35,6 +35,7 @@ static int secrets_start_redis(const char *option)
                                      certificate.cert_path, "--tls-key-file", certificate.key_path,
                                      "--tls-ca-cert-file", authority_path(authority),
                                      "--tls-auth-clients", "no", NULL);
+    redis_server_mark_used(scene.redis);
     struct redisContext *probe = probe_open(redis_server_socket(scene.redis));
     probe_set_user(probe, "probe on nopass ~* &* +@all");
     probe_set_user(probe, "default on resetpass >" SECRETS_PASSWORD " ~* &* +@all");

@@ -111,6 +111,7 @@ static void open_tcp(void)
     char port[8], redis[64];
     snprintf(port, sizeof(port), "%d", port_reserve());
     master = redis_server_start("--bind", "127.0.0.1", "--port", port, NULL);
+    redis_server_mark_used(master);
     snprintf(redis, sizeof(redis), "url = redis://127.0.0.1:%s\n", port);
     start_hosts(redis);
 }
@@ -128,6 +129,7 @@ static void start_tls(const char *clients, const char *protocol)
                                 server.cert_path, "--tls-key-file", server.key_path,
                                 "--tls-ca-cert-file", authority_path(authority),
                                 "--tls-auth-clients", clients, "--tls-protocols", protocol, NULL);
+    redis_server_mark_used(master);
     int len = snprintf(redis, sizeof(redis), "url = rediss://127.0.0.1:%s\n[tls]\nca_file = %s\n",
                        port, authority_path(authority));
     if (strcmp(clients, "yes") == 0) {

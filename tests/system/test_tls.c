@@ -44,6 +44,7 @@ static void tls_start_redis(const char *clients, const char *protocols)
         "--bind", "127.0.0.1", "--tls-port", port, "--tls-cert-file", server_cert.cert_path,
         "--tls-key-file", server_cert.key_path, "--tls-ca-cert-file", authority_path(authority),
         "--tls-auth-clients", clients, "--tls-protocols", protocols, NULL);
+    redis_server_mark_used(scene.redis);
     scene.probe = probe_open(redis_server_socket(scene.redis));
 }
 

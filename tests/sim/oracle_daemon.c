@@ -156,6 +156,22 @@ static void oracle_read_list(struct oracle *oracle, const struct roll_call_note 
     }
 }
 
+void oracle_trace_list(const struct oracle *oracle, int master)
+{
+    const struct model_data *data = redis_model_data(oracle->world->server->model);
+    for (size_t i = 0; i < data->n_members; i++) {
+        int64_t window_ms;
+        const struct daemon_note *daemon =
+            oracle_read_entry(oracle, master, &data->members[i], &window_ms);
+        if (daemon != NULL) {
+            TRACE(oracle->world,
+                  "oracle: the list has %s daemon of host %d, window %" PRId64 ", score %.0f",
+                  oracle_daemon_is_current(oracle, daemon) ? "the" : "a former", daemon->host->idx,
+                  window_ms, data->members[i].score);
+        }
+    }
+}
+
 /* --- roll calls ------------------------------------------------------------------------------- */
 
 static bool call_is_answered_roll_call(const struct sim_call *call)

@@ -91,5 +91,6 @@ void oracle_heard_roll_call(struct oracle *oracle, const struct host *host,
 /* A request to sponsor the member "NAME WINDOW" arrives. */
 void oracle_heard_join(struct oracle *oracle, const struct host *host, const char *member);
 
+void oracle_trace_list(const struct oracle *oracle, int master);
 /* Sets awaited_ms of each daemon to the window of its unexpired entry in the master's data. */
 void oracle_await_listed(struct oracle *oracle, int master);

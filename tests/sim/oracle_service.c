@@ -110,6 +110,7 @@ void oracle_judge_stall(struct oracle *oracle, const struct probe *probe)
             return;
         }
     }
+    oracle_trace_list(oracle, master);
     world_judge(oracle->world,
                 "stall: host %d has got no new lock from master %d for %" PRId64 " ms", host->idx,
                 master, (world->now_us - since_us) / 1000);

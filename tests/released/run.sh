@@ -11,8 +11,9 @@
 #                      +-- today's modules ----------+
 #                      `-- released programs in C ---'
 #
-# upgrade.sh tests the state that a released daemon leaves, and hosts that still run one. Each
-# release has two lists, in the folder that is named after its commit:
+# upgrade.sh tests the state that a released daemon leaves, and hosts that still run one.
+# wide_windows.sh tests that an upgrade ends the long stalls of version 0.2.0. Each release has two
+# lists, in the folder that is named after its commit:
 #
 # suites.txt    The suites to run. Those after "programs" use the released modules and programs in
 #               C, and those after "modules" use today's modules. Single tests in them that
@@ -171,6 +172,7 @@ gcc -I"$tree/proto" "$here/program.c" "$tree/build/librlock.so.0" -o "$work/prog
 
 echo "released: $commit with $("$build/rlockd" --version)"
 timeout 120 "$here/upgrade.sh" "$build" "$tree/build" "$work" || failed=1
+timeout 120 "$here/wide_windows.sh" "$build" "$tree/build" "$work" || failed=1
 check_suites "the released tests, programs and modules" "$work/programs" programs
 check_suites "the released tests of the modules, with those of today" "$work/modules" modules
 exit "$failed"

@@ -95,8 +95,13 @@ static void broker_on_stop(struct broker *broker)
 /* Looks at all keys again, since leases may linger for another time now. */
 static void broker_on_settings(struct broker *broker, const struct broker_settings *settings)
 {
+    bool changes_window = settings->ttl_ms != broker->settings.ttl_ms ||
+                          settings->failover_pause_ms != broker->settings.failover_pause_ms ||
+                          settings->split_ms != broker->settings.split_ms;
     broker->settings = *settings;
-    reclaim_on_settings(broker);
+    if (changes_window) {
+        reclaim_reset_windows(broker);
+    }
     for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         key_touch(broker, key);
     }

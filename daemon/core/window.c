@@ -61,14 +61,12 @@ static int64_t window_needed(const struct broker *broker, const struct route *ro
     return window_ms;
 }
 
-void window_update(const struct broker *broker, struct route *route)
+void window_reset(const struct broker *broker, struct route *route)
 {
-    const struct broker_settings *settings = &broker->settings;
     struct reclaim *reclaim = &route->reclaim;
-    if (window_is_fixed(settings)) {
-        reclaim->window_ms = settings->failover_pause_ms;
-    } else if (reclaim->window_ms < settings->ttl_ms + settings->split_ms ||
-               window_is_too_wide(settings, reclaim->window_ms)) {
+    if (window_is_fixed(&broker->settings)) {
+        reclaim->window_ms = broker->settings.failover_pause_ms;
+    } else {
         reclaim->window_ms = window_needed(broker, route);
     }
 }
@@ -79,11 +77,13 @@ int64_t window_covered_ms(const struct broker *broker, const struct route *route
     if (window_is_fixed(settings)) {
         return timing_max(settings->failover_pause_ms, settings->ttl_ms);
     }
+    /* A narrower window is about to replace the secured one, or the reverse. */
+    int64_t window_ms = timing_min(route->reclaim.secured_window_ms, route->reclaim.window_ms);
     /* Without a secured window, inherited leases are renewed as default leases are. */
-    if (route->reclaim.secured_window_ms <= settings->split_ms) {
+    if (window_ms <= settings->split_ms) {
         return settings->ttl_ms;
     }
-    return route->reclaim.secured_window_ms - settings->split_ms;
+    return window_ms - settings->split_ms;
 }
 
 bool window_covers(const struct broker *broker, const struct route *route, int64_t ttl_ms)

@@ -23,10 +23,10 @@
 
 bool window_is_long(const struct broker_settings *settings, int64_t ttl_ms);
 
-/* Whether the window of an earlier run or configuration is wider than the settings allow. */
+/* Whether the window of an earlier run is wider than the settings allow. */
 bool window_is_too_wide(const struct broker_settings *settings, int64_t window_ms);
-/* Sets the window for the next roll call, by the settings and the leases that the daemon has. */
-void window_update(const struct broker *broker, struct route *route);
+/* Sets the window anew, by the settings and the leases that the daemon has. */
+void window_reset(const struct broker *broker, struct route *route);
 
 /* Whether a lease with this ttl needs no more than the secured window. */
 bool window_covers(const struct broker *broker, const struct route *route, int64_t ttl_ms);

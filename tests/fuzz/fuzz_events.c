@@ -354,6 +354,8 @@ static void world_hear(struct world *world, const struct ev_request *from, uint8
         world_step(world, (struct event){.kind = EV_REVOKED, .revoked_lease_id = how - 244});
     } else if (how >= 240) {
         world_step(world, (struct event){.kind = EV_HEARING});
+    } else if (how >= 238) {
+        world_step(world, (struct event){.kind = EV_CLONED});
     } else if (how >= 200) {
         static const enum event_kind kinds[] = {EV_OFFERED, EV_RECALLED, EV_TRIED, EV_INQUIRY,
                                                 EV_RESPONSE};

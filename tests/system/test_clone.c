@@ -62,6 +62,15 @@ static int64_t count_subscribers(struct name name)
     return probe_do(scene.probe, "PUBLISH rlockd:%s hosts", name.text);
 }
 
+static bool is_logged_before(const struct rlockd *rlockd, const char *first, const char *second)
+{
+    char *log = rlockd_log(rlockd);
+    const char *at = strstr(log, first);
+    bool is_before = at != NULL && strstr(at, second) != NULL;
+    free(log);
+    return is_before;
+}
+
 static const char *with_journal(const char *path, char ret[CONF_CAP])
 {
     (void)snprintf(ret, CONF_CAP, "failover_pause = 0\n[session]\njournal = %s\n", path);
@@ -149,6 +158,7 @@ START_TEST(test_holders_lose_inherited_locks_and_waiters_go_on)
     ck_assert_int_eq(member_int(lost, "fence"), fence);
     ck_assert_str_eq(member_text(lost, "reason"), "taken");
     ck_assert_int_eq(rlockd_log_count(cloned, RENAMED), 1);
+    ck_assert(is_logged_before(cloned, "lost key=", RENAMED)); /* not only at the next renewal */
 
     ck_assert(has_name(scene.rlockd, name));
     client_call(holder, "refresh", "{'key':'k'}");
@@ -195,8 +205,10 @@ START_TEST(test_new_name_and_new_locks_survive_a_restart)
     struct name name = name_of(cloned);
     ck_assert(!has_name(scene.rlockd, name));
 
-    client_call(client, "replace", "{}");
-    ck_assert(rlockd_await_ready(cloned));
+    if (_i == 1) {
+        client_call(client, "replace", "{}");
+        ck_assert(rlockd_await_ready(cloned));
+    }
     restart(cloned);
     client = client_open(cloned->socket_path);
     session_expect_none(client, inherited.text);
@@ -310,7 +322,7 @@ Suite *test_clone_suite(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, test_holders_lose_inherited_locks_and_waiters_go_on);
     tcase_add_loop_test(tcase, test_clone_releases_nothing, 0, 3);
-    tcase_add_test(tcase, test_new_name_and_new_locks_survive_a_restart);
+    tcase_add_loop_test(tcase, test_new_name_and_new_locks_survive_a_restart, 0, 2);
     tcase_add_test(tcase, test_twin_that_answers_late);
     tcase_add_test(tcase, test_both_connect_at_the_same_moment);
     tcase_add_test(tcase, test_daemon_is_not_its_own_twin);

@@ -251,7 +251,6 @@ void oracle_note_roll_call(struct oracle *oracle, const struct sim_call *call,
     }
     if (roll_call->is_listed) {
         membership->window_ms = roll_call->window_ms;
-        membership->is_up_to_date |= !roll_call->is_recovery;
     }
     membership->is_listed = roll_call->is_listed;
     membership->called_window_ms = roll_call->window_ms;

@@ -168,6 +168,10 @@ static void oracle_lost(struct oracle *oracle, struct host *host, struct tenure 
     int64_t now_ms = host_now_ms(host);
     bool by_other = reason == ENDING_TAKEN || reason == ENDING_DELETED || reason == ENDING_FORCED;
     enum exception exception = oracle_tenure_exception(oracle, tenure);
+    /* The notice of a force_unlock can arrive after a lease has acquired the key once more. */
+    if (reason == ENDING_FORCED && oracle->periods[tenure->key][EXCEPTION_FORCED].until_us != 0) {
+        exception = EXCEPTION_FORCED;
+    }
     if (by_other) {
         oracle_count_excuse(oracle, BREACH_LOSS, exception);
     }

@@ -315,4 +315,7 @@ void oracle_follow_recovery(struct oracle *oracle, const struct roll_call_note *
     if (master->loss != LOSS_NONE && !roll_call->is_recovery) {
         oracle_end_recovery(oracle, roll_call->master);
     }
+    if (roll_call->is_listed && !roll_call->is_recovery) {
+        roll_call->caller->at[roll_call->master].is_up_to_date = true;
+    }
 }

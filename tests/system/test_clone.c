@@ -328,6 +328,9 @@ Suite *test_clone_suite(void)
     tcase_add_test(tcase, test_daemon_is_not_its_own_twin);
     suite_add_tcase(suite, tcase);
 
+    if (getenv("RLOCK_TEST_RIGHTS") != NULL) {
+        return suite; /* nodes of a cluster need more rights than these */
+    }
     tcase = tcase_create("cluster");
     tcase_add_checked_fixture(tcase, nodes_start, nodes_stop);
     tcase_add_test(tcase, test_cluster);

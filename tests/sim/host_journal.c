@@ -81,6 +81,18 @@ void host_begin_journal(struct host *host)
     }
 }
 
+void host_copy_journal(struct host *host, const struct host *original)
+{
+    char block[4096];
+    ssize_t len;
+    for (off_t at = 0; (len = pread(original->journal_fd, block, sizeof(block), at)) > 0;
+         at += len) {
+        ssize_t n_written = pwrite(host->journal_fd, block, (size_t)len, at);
+        assert(n_written == len);
+    }
+    assert(len == 0);
+}
+
 void host_end_journal(struct host *host)
 {
     if (host->journal_fd >= 0) {
@@ -175,6 +187,9 @@ void host_take_over(struct host *host)
         return;
     }
     journal_takeover_start(&host->journal);
+    if (host->is_hidden) { /* the clients of a clone still seem to hold their locks */
+        return;
+    }
     host_judge_unused(host);
     oracle_taken_over(host->world->oracle, host);
     host_post(host, &(struct event){.kind = EV_TIME});

@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { HOST_SLOW_TRY_US_MAX = 30000, SUBSCRIPTION_CATCH_UP_US = 50000 };
+enum { HOST_SLOW_TRY_US_MAX = 30000, SUBSCRIPTION_CATCH_UP_US = 50000, WHISPER_TEXT_CAP = 192 };
 
 static void host_on_subscribed(void *ctx)
 {
@@ -35,9 +35,11 @@ static void host_on_subscribed(void *ctx)
         return;
     }
     host->subscription.is_open = true;
+    host->subscription.opened_at_us = host->world->now_us;
     oracle_unheard(host->world->oracle, host->world->now_us + SUBSCRIPTION_CATCH_UP_US);
     host_wake(host);
     sim_server_view_heard(&host->server, host_now_ms(host));
+    host_twin_on_subscribed(host);
     host_post(host, &(struct event){.kind = EV_HEARING, .heard_route_id = ROUTE_ALL});
     host_drain(host);
 }
@@ -71,7 +73,7 @@ struct whisper {
     struct host *host;
     uint64_t instance;
     size_t len;
-    char text[MODEL_VALUE_CAP];
+    char text[WHISPER_TEXT_CAP];
 };
 
 static void whisper_arrives(void *ctx)
@@ -86,7 +88,9 @@ static void whisper_arrives(void *ctx)
         return;
     }
     host_wake(host);
-    store_on_message(host->store, whisper->text, whisper->len);
+    if (!host_twin_on_message(host, whisper->text, whisper->len)) {
+        store_on_message(host->store, whisper->text, whisper->len);
+    }
     host_drain(host);
 }
 
@@ -135,7 +139,7 @@ int64_t host_publish(void *ctx, const struct resp_value *channel, const struct r
     const struct audience *audience = ctx;
     struct world *world = audience->world;
     int64_t n_heard = 0;
-    for (int i = 0; i < world->plan.n_hosts; i++) {
+    for (int i = 0; i < world_count_hosts(world); i++) {
         struct host *host = &world->hosts[i];
         if (!host_is_in_audience(host, audience) || !host_listens(host, channel)) {
             continue;
@@ -152,7 +156,7 @@ bool host_channel(void *ctx, size_t number, char ret[MODEL_VALUE_CAP])
 {
     const struct audience *audience = ctx;
     const struct world *world = audience->world;
-    for (int i = 0; i < world->plan.n_hosts; i++) {
+    for (int i = 0; i < world_count_hosts(world); i++) {
         const struct host *host = &world->hosts[i];
         if (host_is_in_audience(host, audience) && number-- == 0) {
             snprintf(ret, MODEL_VALUE_CAP, KEY_NAMES_CHANNEL "%s", host->instance_name);
@@ -165,7 +169,7 @@ bool host_channel(void *ctx, size_t number, char ret[MODEL_VALUE_CAP])
 void host_flushed(struct world *world)
 {
     const struct resp_value nothing = {.kind = RESP_TEXT, .text = ""};
-    for (int i = 0; i < world->plan.n_hosts; i++) {
+    for (int i = 0; i < world_count_hosts(world); i++) {
         if (world->hosts[i].instance != 0 && world->hosts[i].subscription.is_open) {
             host_whisper(&world->hosts[i], &nothing);
         }

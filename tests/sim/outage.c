@@ -9,6 +9,7 @@
 #include "tests/sim/outage.h"
 
 #include "tests/sim/client.h"
+#include "tests/sim/clone.h"
 #include "tests/sim/host.h"
 #include "tests/sim/oracle.h"
 #include "tests/sim/sim_server.h"
@@ -333,7 +334,7 @@ static void outage_partition(struct outages *outages, struct host *host)
     unsigned minority = 1U << host->idx;
     int64_t failover_ms =
         dice_between(&outages->dice, 500, PARTITION_MS_MAX - world->plan.split_ms);
-    if (world->plan.trouble != TROUBLE_FAILOVER || !world->server->replica.is_online) {
+    if (!world->server->replica.is_online) {
         return;
     }
     if (dice_chance(&outages->dice, 300)) {
@@ -382,6 +383,8 @@ static void outage_play(struct outages *outages, enum outage outage)
         outage_partition(outages, host);
         return;
     case OUTAGE_CLONE:
+        clone_begin(host);
+        return;
     case N_OUTAGES:
         return;
     }

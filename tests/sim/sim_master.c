@@ -32,7 +32,6 @@ static bool sim_master_match(struct link *second_link)
 static void sim_master_on_state(void *ctx, int link_state, const char *text)
 {
     const struct link *link = ctx;
-    struct host *host = link->host;
     struct replica_ack *replica_ack = &sim_master_of(link)->replica_ack;
     if (replica_ack->link != NULL && link_state == LINK_STATE_UP) {
         (void)sim_master_match(replica_ack->link);
@@ -40,10 +39,7 @@ static void sim_master_on_state(void *ctx, int link_state, const char *text)
         link_break(replica_ack->link, "the other connection broke");
         replica_ack_give_up(replica_ack, "the connection to Redis broke");
     }
-    host_post(host, &(struct event){.kind = EV_LINK,
-                                    .link = {.route_id = host->server.routes[link->number].id,
-                                             .state = (enum link_state)link_state,
-                                             .text = text}});
+    host_twin_on_link(link, link_state, text);
 }
 
 static void sim_master_on_second_state(void *ctx, int link_state, const char *text)

@@ -106,6 +106,11 @@ void world_disturb(struct world *world, int64_t for_ms)
     }
 }
 
+int world_count_hosts(const struct world *world)
+{
+    return world->plan.n_hosts + (world->clone != NULL ? 1 : 0);
+}
+
 void *world_alloc(struct world *world, size_t len)
 {
     len = (len + 15) & ~(size_t)15;

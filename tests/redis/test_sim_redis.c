@@ -11,6 +11,8 @@
  */
 
 #include "daemon/redis/connection/script.h"
+#include "tests/lib/await.h"
+#include "tests/lib/port.h"
 #include "tests/lib/probe.h"
 #include "tests/lib/redis.h"
 #include "tests/sim/redis_model.h"
@@ -402,6 +404,44 @@ START_TEST(a_pattern_subscriber_is_counted_by_publish_only)
 }
 END_TEST
 
+static bool real_has_replica(void)
+{
+    redisReply *reply = redisCommand(conn, "INFO replication");
+    ck_assert_ptr_nonnull(reply);
+    bool is_online = strstr(reply->str, "state=online") != NULL;
+    freeReplyObject(reply);
+    return is_online;
+}
+
+/* The addresses and offsets differ, so only the shape of ROLE's reply is compared. */
+START_TEST(a_master_lists_its_replica)
+{
+    char port[8];
+    (void)snprintf(port, sizeof(port), "%d", port_reserve());
+    redisFree(conn);
+    struct redis_server *master = redis_server_start("--port", port, "--bind", "127.0.0.1",
+                                                     "--repl-diskless-sync-delay", "0", NULL);
+    struct redis_server *replica =
+        redis_server_start("--dbfilename", "replica.rdb", "--replicaof", "127.0.0.1", port, NULL);
+    conn = redisConnectUnix(redis_server_socket(master));
+    AWAIT(real_has_replica());
+    redis_model_identity(model)->has_replica = true;
+
+    compare(IS_REPLICA_ONLINE);
+    redisReply *real = redisCommand(conn, "ROLE");
+    const struct resp_value *modelled =
+        redis_model_run(model, 1, (const char *[]){"ROLE"}, (const size_t[]){4});
+    ck_assert_uint_eq(modelled->n_items, real->elements);
+    ck_assert_str_eq(modelled->items[0].text, real->element[0]->str);
+    ck_assert_uint_eq(modelled->items[2].n_items, real->element[2]->elements);
+    ck_assert_uint_eq(modelled->items[2].items[0].n_items, real->element[2]->element[0]->elements);
+
+    freeReplyObject(real);
+    redis_server_stop(replica);
+    redis_server_stop(master);
+}
+END_TEST
+
 START_TEST(info_can_be_hidden_from_scripts)
 {
     freeReplyObject(redisCommand(conn, "ACL SETUSER default -info"));
@@ -462,6 +502,7 @@ Suite *test_sim_redis_suite(void)
     tcase_add_loop_test(tcase, the_model_answers_as_redis_does, 0, sizeof(rows) / sizeof(rows[0]));
     tcase_add_test(tcase, a_replica_refuses);
     tcase_add_test(tcase, a_pattern_subscriber_is_counted_by_publish_only);
+    tcase_add_test(tcase, a_master_lists_its_replica);
     tcase_add_test(tcase, info_can_be_hidden_from_scripts);
     tcase_add_test(tcase, what_has_run_out_is_gone);
     tcase_add_test(tcase, scripts_are_loaded_and_flushed);

@@ -59,6 +59,8 @@ void client_leave(struct client *client);          /* closes its connection */
 void client_force(struct client *client, int key); /* force_unlock */
 bool client_is_stalled(const struct client *client);
 bool client_is_any_holding(const struct host *host);
+/* The clients of the host keep the locks that they hold now until that time. */
+void client_keep_locks(struct host *host, int64_t until_us);
 
 /* The client with that connection, or that session; NULL: it has left. */
 struct client *client_find(struct host *host, uint64_t session_id);

@@ -40,17 +40,24 @@ static int64_t outage_draw_ms(struct outages *outages, int64_t low_ms, int64_t h
     return dice_small(&outages->dice, low_ms, high_ms);
 }
 
-/* The end of something that begins now, and disturbs the world until then. The instant is odd, like
- * the end of every pause (see sim_server_later()). */
-static int64_t outage_until_us(struct outages *outages, int64_t for_ms)
+/* The end of something that begins now, which is the end of the faults at the latest. The instant
+ * is odd, like the end of every pause (see sim_server_later()). */
+static int64_t outage_end_us(const struct outages *outages, int64_t for_ms)
 {
-    struct world *world = outages->world;
+    const struct world *world = outages->world;
     int64_t left_ms = world->plan.run_ms - (world->now_us / 1000);
     if (for_ms > left_ms) {
         for_ms = left_ms;
     }
-    world_disturb(world, for_ms + OUTAGE_RECONNECT_MS);
-    int64_t until_us = (world->now_us + (for_ms * 1000)) | 1;
+    return (world->now_us + (for_ms * 1000)) | 1;
+}
+
+/* The same for a part of an outage, which disturbs the world until then. */
+static int64_t outage_until_us(struct outages *outages, int64_t for_ms)
+{
+    struct world *world = outages->world;
+    int64_t until_us = outage_end_us(outages, for_ms);
+    world_disturb(world, ((until_us - world->now_us) / 1000) + OUTAGE_RECONNECT_MS);
     if (outages->until_us < until_us) {
         outages->until_us = until_us;
     }
@@ -262,7 +269,7 @@ static void outage_await_newcomer(struct outages *outages, unsigned newcomer)
 {
     struct host *host = outage_draw_host(outages, newcomer);
     if (client_is_any_holding(host)) {
-        client_stall_all(host, outage_until_us(outages, outage_draw_absence_ms(outages)));
+        client_keep_locks(host, outage_end_us(outages, outage_draw_absence_ms(outages)));
         outage_schedule(outages, outage_draw_ms(outages, 0, 300), outage_restart_before, newcomer);
     } else if (!host->is_dead) {
         outage_schedule(outages, OUTAGE_POLL_MS, outage_await_newcomer, newcomer);
@@ -356,9 +363,36 @@ static void outage_partition(struct outages *outages, struct host *host)
 
 /* --- choosing --------------------------------------------------------------------------------- */
 
+/* Usually a host that holds a lock. */
+static struct host *outage_draw_victim(struct outages *outages)
+{
+    unsigned holders = 0;
+    for (int i = 0; i < outages->world->plan.n_hosts; i++) {
+        if (client_is_any_holding(&outages->world->hosts[i])) {
+            holders |= 1U << i;
+        }
+    }
+    if (holders != 0 && dice_chance(&outages->dice, 700)) {
+        return outage_draw_host(outages, holders);
+    }
+    return outage_draw_host(outages, outage_living_hosts(outages));
+}
+
+/* The jobs that are running when an outage begins often outlast it. */
+static void outage_prolong_jobs(struct outages *outages)
+{
+    for (int i = 0; i < outages->world->plan.n_hosts; i++) {
+        if (dice_chance(&outages->dice, 400)) {
+            int64_t for_ms = dice_between(&outages->dice, 0, outage_draw_long_ms(outages));
+            client_keep_locks(&outages->world->hosts[i], outage_end_us(outages, for_ms));
+        }
+    }
+}
+
 static void outage_play(struct outages *outages, enum outage outage)
 {
-    struct host *host = outage_draw_host(outages, outage_living_hosts(outages));
+    struct host *host = outage_draw_victim(outages);
+    outage_prolong_jobs(outages);
     TRACE(outages->world, "outage: %s", plan_outage_name(outage));
     switch (outage) {
     case OUTAGE_HOST_DIES:

@@ -35,15 +35,16 @@ bool window_is_too_wide(const struct broker_settings *settings, int64_t window_m
     return window_ms > window_widened_for(settings, window_ttl_max(settings));
 }
 
-/* The window for the leases that the daemon has at this master. If the last run's entry is still on
- * the list, the window is at least that entry's, so that the daemon needs no new entry. */
-static int64_t window_needed(const struct broker *broker, const struct route *route)
+/* The window for the leases that the daemon has at any master, because their slots can move. If the
+ * last run's entry is still on the list, the window is at least that entry's, so that the daemon
+ * needs no new entry. */
+static int64_t window_needed(const struct broker *broker)
 {
     const struct broker_settings *settings = &broker->settings;
     int64_t ttl_ms = settings->ttl_ms;
     for (const struct key *key = broker->keys.all; key != NULL; key = key->next) {
         const struct lease *lease = key->lease;
-        if (key->route != route || lease == NULL) {
+        if (lease == NULL) {
             continue;
         }
         int64_t longest_ms = timing_max(lease->ttl_ms, lease->times.ttl_ms);
@@ -67,7 +68,16 @@ void window_reset(const struct broker *broker, struct route *route)
     if (window_is_fixed(&broker->settings)) {
         reclaim->window_ms = broker->settings.failover_pause_ms;
     } else {
-        reclaim->window_ms = window_needed(broker, route);
+        reclaim->window_ms = window_needed(broker);
+    }
+}
+
+void window_begin(const struct broker *broker, struct route *route)
+{
+    window_reset(broker, route);
+    for (size_t i = 0; i < broker->n_routes; i++) {
+        route->reclaim.window_ms =
+            timing_max(route->reclaim.window_ms, broker->routes[i]->reclaim.window_ms);
     }
 }
 

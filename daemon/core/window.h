@@ -27,6 +27,8 @@ bool window_is_long(const struct broker_settings *settings, int64_t ttl_ms);
 bool window_is_too_wide(const struct broker_settings *settings, int64_t window_ms);
 /* Sets the window anew, by the settings and the leases that the daemon has. */
 void window_reset(const struct broker *broker, struct route *route);
+/* Sets the first window at a master. It is as wide as the window at the other masters. */
+void window_begin(const struct broker *broker, struct route *route);
 
 /* Whether a lease with this ttl needs no more than the secured window. */
 bool window_covers(const struct broker *broker, const struct route *route, int64_t ttl_ms);

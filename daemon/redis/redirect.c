@@ -70,6 +70,11 @@ enum redirect redirect_follow(struct server *server, struct op *op, const char *
     if (resp_begins(error, "MOVED ")) {
         return redirect_turn(server, op, error + 6, /* is_moved= */ true);
     }
+    /* The other master takes no part in this recovery. And if it is down, waiting for it would
+     * hold up the renewal of all other leases. */
+    if (resp_begins(error, "ASK ") && op_is_again(op)) {
+        return REDIRECT_SKIP;
+    }
     if (resp_begins(error, "ASK ")) {
         return redirect_turn(server, op, error + 4, /* is_moved= */ false);
     }

@@ -6,16 +6,33 @@
  * Chooses the slot in which the keys of a master's roll call lie, in a cluster.
  *
  * That is the master's first slot, which daemons of version 0.2.0 use too. But a resharding moves
- * slots from the lowest up, so it takes the keys away again and again. While the first slot keeps
- * moving, roll calls make a detour to the master's last slot. Each switch is an ordinary recovery.
+ * slots from the lowest up, so it takes the keys away again and again. Until the first slot has
+ * been stable for three seconds, roll calls make a detour to the master's last slot. If that slot
+ * is moving too, they try lower ones, in the same order on all hosts.
+ *
+ * A change of the slot is no data loss. The first roll call in another slot therefore carries the
+ * master's last answer and the list of daemons, and lua/hosts.lua continues from there if the
+ * server is still the same. Without a recovery, daemons can use different slots for a moment. A
+ * recovery waits until they agree.
  */
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct endpoint;
 struct server;
 
-/* Sets the endpoint's tag for the next roll call. Returns true if the roll call makes a detour. */
+/* Sets the endpoint's tag for the next roll call. Returns false if the master has no slots. */
 bool roll_call_slot_choose(const struct server *server, struct endpoint *endpoint);
-/* The cluster has redirected a roll call, so the next roll call tries the other slot. */
-void roll_call_slot_redirected(struct endpoint *endpoint, bool was_detour);
+/* Whether this error of a roll call means that its slot is moving or has moved. */
+bool roll_call_slot_has_moved(const char *error);
+/* Sets the tag for another try after such an error. Returns false if no slot is left to try. */
+bool roll_call_slot_choose_next(const struct server *server, struct endpoint *endpoint);
+bool roll_call_slot_is_detour(const struct endpoint *endpoint);
+
+/* Records the answer of a roll call with the endpoint's tag. */
+void roll_call_slot_remember(struct endpoint *endpoint, bool is_doubt, int64_t version,
+                             int64_t server_id);
+/* Writes ARGV[9] of lua/hosts.lua. That is "" unless the slot has changed since the last answer. */
+enum { ROLL_CALL_SLOT_CARRIED_CAP = 64 };
+void roll_call_slot_carry(const struct endpoint *endpoint, char ret[ROLL_CALL_SLOT_CARRIED_CAP]);

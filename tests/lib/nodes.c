@@ -73,11 +73,6 @@ static bool nodes_can_follow(void)
     return can_follow;
 }
 
-static int nodes_first_slot(int master)
-{
-    return master * NODES_SLOTS / NODES_MASTERS;
-}
-
 /* Gives a node the slots from `first` to before `end`. ADDSLOTSRANGE is younger than Redis 6. */
 static void nodes_add_slots(int node, int first, int end)
 {
@@ -94,12 +89,19 @@ static void nodes_add_slots(int node, int first, int end)
 
 void nodes_start(void)
 {
+    nodes_start_with(NODES_SLOTS / 3, 2 * NODES_SLOTS / 3);
+}
+
+void nodes_start_with(int second_from, int third_from)
+{
+    const int first_slots[] = {0, second_from, third_from, NODES_SLOTS};
+    memcpy(nodes.first_slots, first_slots, sizeof(nodes.first_slots));
     for (int i = 0; i < NODES; i++) {
         nodes.ports[i] = port_reserve_with(NODES_BUS);
         nodes_start_one(i);
         probe_do(nodes.probes[i], "CLUSTER SET-CONFIG-EPOCH %d", i + 1);
         if (i < NODES_MASTERS) {
-            nodes_add_slots(i, nodes_first_slot(i), nodes_first_slot(i + 1));
+            nodes_add_slots(i, first_slots[i], first_slots[i + 1]);
         }
         if (i > 0) {
             probe_do(nodes.probes[i], "CLUSTER MEET 127.0.0.1 %d", nodes.ports[0]);
@@ -161,7 +163,7 @@ const char *nodes_key(int master, int i, char ret[NODES_KEY_CAP])
     for (int number = 0; n_found < i; number++) {
         snprintf(ret, NODES_KEY_CAP, "key-%d", number);
         slot = nodes_slot(ret);
-        n_found += slot >= nodes_first_slot(master) && slot < nodes_first_slot(master + 1);
+        n_found += slot >= nodes.first_slots[master] && slot < nodes.first_slots[master + 1];
     }
     return ret;
 }
@@ -175,6 +177,15 @@ void nodes_begin_move(int slot, int from, int to)
 void nodes_move_key(const char *key, int from, int to)
 {
     probe_do(nodes.probes[from], "MIGRATE 127.0.0.1 %d %s 0 5000", nodes.ports[to], key);
+}
+
+void nodes_move_keys(int slot, int from, int to)
+{
+    redisReply *keys = redisCommand(nodes.probes[from], "CLUSTER GETKEYSINSLOT %d 100", slot);
+    for (size_t i = 0; i < keys->elements; i++) {
+        nodes_move_key(keys->element[i]->str, from, to);
+    }
+    freeReplyObject(keys);
 }
 
 static int64_t nodes_epoch(int node)
@@ -195,6 +206,14 @@ void nodes_end_move(int slot, int from, int to)
     for (int i = 0; i < NODES_MASTERS; i++) {
         AWAIT(nodes_epoch(i) == nodes_epoch(to));
     }
+}
+
+bool nodes_has_blocked_client(int node)
+{
+    redisReply *info = redisCommand(nodes.probes[node], "INFO clients");
+    bool has_blocked = strstr(info->str, "\nblocked_clients:0") == NULL;
+    freeReplyObject(info);
+    return has_blocked;
 }
 
 void nodes_stop_process(int node)

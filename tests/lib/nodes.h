@@ -18,12 +18,15 @@ extern struct nodes {
     struct redisContext *probes[NODES];
     int ports[NODES];
     char ids[NODES][41];
+    int first_slots[NODES_MASTERS + 1]; /* of each master at the start, and the number of slots */
     char url[160]; /* names some of the nodes, and first one that does not exist */
 } nodes;
 
 /* Fixtures. */
 void nodes_start(void);
 void nodes_stop(void);
+/* Like nodes_start(), with the first slots of the second and the third master. */
+void nodes_start_with(int second_from, int third_from);
 /* Another cluster: one node that has all slots and accepts only TLS. The certificate is the
  * caller's. */
 struct certificate;
@@ -42,8 +45,12 @@ int nodes_slot(const char *key);
  * themselves. */
 void nodes_begin_move(int slot, int from, int to);
 void nodes_move_key(const char *key, int from, int to);
+void nodes_move_keys(int slot, int from, int to); /* all that are left in the slot */
 /* It has arrived. */
 void nodes_end_move(int slot, int from, int to);
+
+/* Whether a command waits at the node, as it does during CLIENT PAUSE. */
+bool nodes_has_blocked_client(int node);
 
 void nodes_stop_process(int node); /* SIGSTOP; it has stopped when this returns */
 void nodes_continue_process(int node);

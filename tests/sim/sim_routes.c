@@ -35,14 +35,10 @@ struct endpoint *server_route(struct server *server, uint32_t route_id)
     return &server->routes[route_id - ROUTE_ID_MIN];
 }
 
-unsigned server_first_slot(const struct server *server, const struct endpoint *endpoint)
+/* Roll calls never use the slot of a client's key here. */
+bool server_has_slot(const struct server *server, const struct endpoint *endpoint, unsigned slot)
 {
-    return sim_slot_map_first(&server->map, (int)(endpoint->id - ROUTE_ID_MIN));
-}
-
-unsigned server_last_slot(const struct server *server, const struct endpoint *endpoint)
-{
-    return sim_slot_map_last(&server->map, (int)(endpoint->id - ROUTE_ID_MIN));
+    return server->map.masters[slot] == endpoint->id - ROUTE_ID_MIN;
 }
 
 /* Within a second, everything is as it was reported by then. */

@@ -63,6 +63,12 @@ static void stop_daemon(struct rlockd *rlockd)
     rlockd_free(rlockd);
 }
 
+static void expect_last_error(const json_t *data, const char *part)
+{
+    const char *text = member_text(data, "last_error");
+    ck_assert_msg(strstr(text, part) != NULL, "expected \"%s\" in \"%s\"", part, text);
+}
+
 /* Some masters have replicas, some have none. A silent replica confirms nothing. */
 static void expect_confirmation(void)
 {
@@ -76,12 +82,12 @@ static void expect_confirmation(void)
     json_t *data = client_expect_error(
         client, client_ask(client, "try_lock", "{'key':'%s'}", nodes_key(1, 0, key)), 4,
         "unavailable");
-    ck_assert_ptr_nonnull(strstr(member_text(data, "last_error"), "0 of 1 replicas"));
+    expect_last_error(data, "0 of 1 replicas");
     nodes_stop_process(NODES_REPLICA);
     data = client_expect_error(client,
                                client_ask(client, "try_lock", "{'key':'%s'}", nodes_key(0, 1, key)),
                                4, "unavailable");
-    ck_assert_ptr_nonnull(strstr(member_text(data, "last_error"), "0 of 1 replicas"));
+    expect_last_error(data, "0 of 1 replicas");
     nodes_continue_process(NODES_REPLICA);
 }
 
@@ -89,11 +95,7 @@ static void expect_confirmation(void)
 static void move_rest(const char *key, int from, int to)
 {
     int slot = nodes_slot(key);
-    redisReply *keys = redisCommand(nodes.probes[from], "CLUSTER GETKEYSINSLOT %d 100", slot);
-    for (size_t i = 0; i < keys->elements; i++) {
-        nodes_move_key(keys->element[i]->str, from, to);
-    }
-    freeReplyObject(keys);
+    nodes_move_keys(slot, from, to);
     nodes_end_move(slot, from, to);
 }
 
@@ -209,7 +211,7 @@ START_TEST(test_slot_on_its_way)
 
     json_t *data = client_expect_error(
         waiter, client_ask(waiter, "try_lock", "{'key':'%s'}", wanted), 4, "unavailable");
-    ck_assert_ptr_nonnull(strstr(member_text(data, "last_error"), "TRYAGAIN"));
+    expect_last_error(data, "TRYAGAIN");
     int id = client_ask_lock(waiter, wanted);
     AWAIT(rlockd_log_has(scene.rlockd, "is on its way to another master"));
     move_rest(held, 1, NODES_SPARE);
@@ -368,21 +370,25 @@ START_TEST(test_try_waits_for_each_daemon)
 }
 END_TEST
 
-/* The lock has moved to a node to which its daemon is not connected, so nobody listens there. The
- * daemon hears through another node that the lock is taken away, and its holder may still work: the
- * key must not be free before that has ended. */
+/* The lock has moved to a node to which its daemon has not connected yet, so nobody listens there.
+ * The daemon hears through another node that the lock is taken away, and its holder may still work:
+ * the key must not be free before that has ended. */
 START_TEST(test_forced_where_nobody_listens)
 {
     char key[NODES_KEY_CAP];
     open_scene("");
     struct client *holder = scene_client();
     (void)client_lock(holder, nodes_key(1, 0, key));
+    rlockd_signal(scene.rlockd, SIGSTOP);
     nodes_begin_move(nodes_slot(key), 1, NODES_SPARE);
     move_rest(key, 1, NODES_SPARE);
     struct rlockd *other_host = start_daemon("");
     struct client *there = client_open(other_host->socket_path);
-    client_expect_error(there, client_ask(there, "try_lock", "{'key':'%s'}", key), 1, "held");
+    client_expect_error(
+        there, client_ask(there, "try_lock", "{'key':'%s','attempt_timeout_ms':30000}", key), 1,
+        "held");
     client_call(there, "force_unlock", "{'key':'%s'}", key);
+    rlockd_signal(scene.rlockd, SIGCONT);
     (void)client_expect_notice(holder, "lost");
     ck_assert(probe_has(nodes.probes[NODES_SPARE], key));
     client_close(holder);

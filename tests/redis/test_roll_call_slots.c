@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests what the script of the roll call does when a daemon changes to another slot of a master
+ * (daemon/redis/roll_call_slot.h). The script sees a slot only as the hash tag of its keys, so a
+ * single server will do.
+ */
+
+#include "daemon/redis/connection/script.h"
+#include "tests/lib/probe.h"
+#include "tests/lib/redis.h"
+
+#include <check.h>
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+#include <string.h>
+
+Suite *test_roll_call_slots_suite(void);
+
+/* Daemons: the instance, and the window in ms. */
+#define A "aaaaaaaa-1111-8111-8111-111111111111 600000"
+#define B "bbbbbbbb-1111-8111-8111-111111111111 600000"
+#define C "cccccccc-1111-8111-8111-111111111111 600000"
+
+enum { CLEAR, RECOVERY, INTACT_RECOVERY };
+enum { WAIT_MS = 601000 };
+
+static struct redis_server *server;
+static redisContext *conn;
+
+struct answer {
+    long long state, version, wait_ms, is_listed, server_id;
+    char members[512];
+};
+
+struct roll_call {
+    int slot;
+    const char *caller;
+    long long version;            /* in which the caller has restored its leases; 0: it is new */
+    const char *peers;            /* NULL: none */
+    const struct answer *carried; /* from another slot; NULL: none */
+};
+
+static void set_up(void)
+{
+    server = redis_server_start(NULL);
+    conn = probe_open(redis_server_socket(server));
+}
+
+static void tear_down(void)
+{
+    probe_close(conn);
+    redis_server_stop(server);
+}
+
+static struct answer call(struct roll_call with)
+{
+    struct script scripts[N_SCRIPTS];
+    char carried[64] = "";
+    script_table(scripts);
+    if (with.carried != NULL) {
+        snprintf(carried, sizeof(carried), "%s %lld %lld",
+                 with.carried->state == CLEAR ? "clear" : "doubt", with.carried->version,
+                 with.carried->server_id);
+    }
+    redisReply *reply =
+        redisCommand(conn,
+                     "EVAL %s 3 rlockd:history:{%d} rlockd:hosts:{%d} rlockd:fence:{%d} %s %lld 0 "
+                     "0 %s %s 0 0 %s",
+                     scripts[SCRIPT_HOSTS].text, with.slot, with.slot, with.slot, with.caller,
+                     with.version, "", with.peers != NULL ? with.peers : "", carried);
+    ck_assert_msg(reply->type == REDIS_REPLY_ARRAY, "%s", reply->str);
+    struct answer answer = {
+        .state = reply->element[0]->integer,
+        .version = reply->element[1]->integer,
+        .wait_ms = reply->element[2]->integer,
+        .is_listed = reply->element[3]->integer,
+        .server_id = reply->element[8]->integer,
+    };
+    snprintf(answer.members, sizeof(answer.members), "%s", reply->element[5]->str);
+    freeReplyObject(reply);
+    return answer;
+}
+
+/* A is alone on the list in that slot. */
+static struct answer begin_in(int slot)
+{
+    struct answer answer = call((struct roll_call){.slot = slot, .caller = A});
+    ck_assert_int_eq(answer.state, CLEAR);
+    return answer;
+}
+
+/* A changes to the slot, and knows B. */
+static struct answer change_to(int slot, const struct answer *last)
+{
+    return call((struct roll_call){
+        .slot = slot, .caller = A, .version = last->version, .peers = B, .carried = last});
+}
+
+static void expect_continued(const struct answer *answer, const struct answer *last)
+{
+    ck_assert_int_eq(answer->state, CLEAR);
+    ck_assert_int_eq(answer->version, last->version);
+    ck_assert(answer->is_listed && strstr(answer->members, B) != NULL);
+}
+
+START_TEST(test_a_change_is_no_recovery)
+{
+    struct answer first = begin_in(1), second = change_to(2, &first);
+    expect_continued(&second, &first);
+    struct answer of_peer =
+        call((struct roll_call){.slot = 2, .caller = B, .version = first.version});
+    expect_continued(&of_peer, &first);
+    struct answer back = change_to(1, &second);
+    expect_continued(&back, &first);
+}
+END_TEST
+
+START_TEST(test_a_change_after_a_restart_is_a_recovery)
+{
+    struct answer before = begin_in(1);
+    probe_close(conn);
+    redis_server_kill(server);
+    redis_server_restart(server);
+    conn = probe_open(redis_server_socket(server));
+    struct answer after = change_to(2, &before);
+    ck_assert_int_eq(after.state, RECOVERY);
+    ck_assert_int_gt(after.wait_ms, WAIT_MS / 2);
+}
+END_TEST
+
+/* The slot has arrived from another master, in the middle of a recovery there. */
+START_TEST(test_keys_of_another_master_are_replaced)
+{
+    struct answer first = begin_in(1);
+    probe_do(conn, "SET rlockd:history:{2} %s", "doubt 9000000000000000 0abc 0def 7");
+    probe_do(conn, "ZADD rlockd:hosts:{2} 3000 others 601000 %s", C);
+    struct answer second = change_to(2, &first);
+    expect_continued(&second, &first);
+    ck_assert_int_eq(probe_do(conn, "ZCARD rlockd:hosts:{2}"), 2);
+}
+END_TEST
+
+START_TEST(test_an_older_version_is_replaced_and_a_newer_one_is_not)
+{
+    struct answer older = begin_in(1), newer = begin_in(2);
+    ck_assert_int_eq(change_to(2, &older).state, INTACT_RECOVERY);
+    struct answer answer = change_to(1, &newer);
+    expect_continued(&answer, &newer);
+}
+END_TEST
+
+/* The caller might not know the daemon that the recovery waits for. */
+START_TEST(test_a_running_recovery_is_joined)
+{
+    struct answer recovery =
+        call((struct roll_call){.slot = 2, .caller = C, .version = 7, .peers = B});
+    struct answer first = begin_in(1), second = change_to(2, &first);
+    ck_assert_int_eq(second.state, RECOVERY);
+    ck_assert_int_eq(second.version, recovery.version);
+}
+END_TEST
+
+START_TEST(test_a_change_does_not_prolong_a_recovery)
+{
+    enum { WAITED_MS = 400000 };
+    struct answer first =
+        call((struct roll_call){.slot = 1, .caller = A, .version = 7, .peers = B});
+    ck_assert_int_eq(first.state, RECOVERY);
+    first.version -= WAITED_MS * 1000LL;
+    struct answer second = change_to(2, &first);
+    ck_assert_int_eq(second.state, RECOVERY);
+    ck_assert_int_le(second.wait_ms, WAIT_MS - WAITED_MS);
+    ck_assert_int_gt(second.wait_ms, (WAIT_MS - WAITED_MS) / 2);
+}
+END_TEST
+
+/* Any slot that has had a lock has a counter, so a counter without a history proves nothing. */
+START_TEST(test_a_counter_does_not_skip_the_recovery)
+{
+    probe_do(conn, "SET rlockd:fence:{1} 5");
+    ck_assert_int_eq(call((struct roll_call){.slot = 1, .caller = A, .peers = B}).state, RECOVERY);
+}
+END_TEST
+
+Suite *test_roll_call_slots_suite(void)
+{
+    Suite *suite = suite_create("roll_call_slots");
+    TCase *tcase = tcase_create("slots");
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_add_test(tcase, test_a_change_is_no_recovery);
+    tcase_add_test(tcase, test_a_change_after_a_restart_is_a_recovery);
+    tcase_add_test(tcase, test_keys_of_another_master_are_replaced);
+    tcase_add_test(tcase, test_an_older_version_is_replaced_and_a_newer_one_is_not);
+    tcase_add_test(tcase, test_a_running_recovery_is_joined);
+    tcase_add_test(tcase, test_a_change_does_not_prolong_a_recovery);
+    tcase_add_test(tcase, test_a_counter_does_not_skip_the_recovery);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

@@ -323,6 +323,16 @@ START_TEST(test_abandoned_moves)
 }
 END_TEST
 
+/* The script takes a lone daemon off the list for a moment, and then cannot create the key again. */
+static void expect_detour_after_a_failed_script(void)
+{
+    AWAIT(!is_listed(&hosts[1], 30000, 0, 0));
+    nodes_begin_move(0, 0, 1);
+    ask_for_roll_calls();
+    AWAIT(is_listed(&hosts[0], 30000, 0, SECOND_FROM - 1));
+    ck_assert(!rlockd_log_has(hosts[0].rlockd, "non local key"));
+}
+
 /* Redis loses a lock, and the slot of the recovery moves before the lock is restored. */
 START_TEST(test_move_between_roll_call_and_again)
 {
@@ -333,6 +343,7 @@ START_TEST(test_move_between_roll_call_and_again)
         return;
     }
     stop_host(&hosts[1]);
+    expect_detour_after_a_failed_script();
     (void)lock_in_slot(&hosts[0], "held", SLOT);
     rlockd_signal(hosts[0].rlockd, SIGSTOP);
     probe_do(master, "FLUSHALL");
@@ -369,6 +380,21 @@ START_TEST(test_recovery_while_a_target_is_down)
 }
 END_TEST
 
+static bool is_refreshed(const struct host *host, const char *name, int slot)
+{
+    char key[NAME_CAP];
+    (void)client_ask(host->client, "refresh", "{'key':'%s'}", name_in_slot(name, slot, key));
+    return json_object_get(client_message(host->client), "result") != NULL;
+}
+
+/* No roll call can succeed, not even the first one of a new connection. */
+static void expect_renewal_while_the_only_slot_moves(int slot, int from, int to)
+{
+    abandon_move(slot, from, to);
+    probe_do(nodes.probes[from], "CLIENT KILL TYPE normal");
+    AWAIT(is_refreshed(&hosts[0], "held", slot));
+}
+
 /* --- the lists -------------------------------------------------------------------------------- */
 
 /* A lock's slot can move to any master, and its replica can be promoted at any time. */
@@ -395,6 +421,7 @@ START_TEST(test_listed_at_every_master)
     AWAIT(is_listed(&hosts[1], 30000, NODES_SPARE, 8000));
     call_in_slot(&hosts[0], "refresh", "held", 8000);
     ck_assert(!is_listed(&hosts[0], 75000, NODES_SPARE, 8000));
+    expect_renewal_while_the_only_slot_moves(8000, NODES_SPARE, 2);
 }
 END_TEST
 

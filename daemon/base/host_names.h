@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * A directory of the other daemons' host names, by instance. It lets messages name a host that can
+ * no longer be asked. introductions.h fills it.
+ *
+ * As text, the directory has a line "INSTANCE HOST" for each daemon. HOST is empty if that daemon
+ * does not disclose it. The size is bounded: the daemon that was mentioned least recently is
+ * dropped first.
+ */
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct buf;
+struct host_name;
+
+enum {
+    HOST_NAMES_INSTANCE_LEN = 36,
+    HOST_NAMES_HOST_MAX = 64,        /* bytes; a longer name is cut */
+    HOST_NAMES_MAX = 4096,           /* daemons */
+    HOST_NAMES_TEXT_MAX = 96 * 1024, /* bytes of the text, which must fit into one message */
+};
+
+/* All zeroes: an empty directory. */
+struct host_names {
+    struct host_name *all; /* the least recently mentioned first */
+    bool is_changed;       /* a name was added or changed; whoever saves the names resets this */
+};
+
+void host_names_deinit(struct host_names *names);
+
+/* The host name of the daemon; NULL: unknown or not disclosed. It is foreign text, but has no ASCII
+ * control characters. Valid until the directory changes. */
+const char *host_names_find(const struct host_names *names, const char *instance);
+
+/* Whether `instance` is that of a daemon that has never been mentioned. */
+bool host_names_is_stranger(const struct host_names *names, const char *instance);
+
+/* Appends the line of one daemon. */
+void host_names_write_line(struct buf *out, const char *instance, const char *host);
+/* Appends the lines of as many daemons as fit, the most recently mentioned last. */
+void host_names_write(const struct host_names *names, struct buf *out);
+
+enum host_names_source {
+    HOST_NAMES_FIRST_HAND,  /* from the daemon itself: replaces a known name */
+    HOST_NAMES_SECOND_HAND, /* possibly outdated: only fills gaps */
+};
+/* Adds the lines of the text, and ignores those that are malformed. */
+void host_names_read(struct host_names *names, const char *text, size_t len,
+                     enum host_names_source source);
+
+/* Notes that the daemon exists, and that its name is wanted unless it is known. Ignores text that
+ * does not begin with an instance. */
+void host_names_want(struct host_names *names, const char *text, size_t len);
+/* Returns the most recently mentioned daemon whose name is wanted, and stops wanting it. False:
+ * there is none. */
+bool host_names_pop_wanted(struct host_names *names, char ret[HOST_NAMES_INSTANCE_LEN + 1]);

@@ -25,6 +25,8 @@ static struct world {
         const char *reply; /* NULL: none */
         struct fake_client *listener;
         int n_asked;
+        const char *count_reply; /* to SENTINEL MASTER; NULL: an empty list */
+        int n_asked_for_count;
     } fakes[N_FAKES];
     struct sentinel *sentinel;
     char told[128]; /* the master, or why there is none */
@@ -58,8 +60,13 @@ static bool on_command(void *ctx, struct fake_client *client, int argc, char **a
         return false;
     }
     ck_assert_int_eq(argc, 3);
-    ck_assert_str_eq(argv[1], "get-master-addr-by-name");
     ck_assert_str_eq(argv[2], "main");
+    if (strcmp(argv[1], "master") == 0) {
+        fake->n_asked_for_count++;
+        fake_reply(client, fake->count_reply != NULL ? fake->count_reply : "*0\r\n");
+        return true;
+    }
+    ck_assert_str_eq(argv[1], "get-master-addr-by-name");
     fake->n_asked++;
     if (fake->reply != NULL) {
         fake_reply(client, fake->reply);
@@ -178,6 +185,24 @@ START_TEST(without_a_majority_the_master_is_left_after_a_while)
 }
 END_TEST
 
+#define OTHERS(n) "*4\r\n$4\r\nname\r\n$4\r\nmain\r\n$19\r\nnum-other-sentinels\r\n$1\r\n" n "\r\n"
+
+/* A Sentinel that has just started knows fewer than there are. */
+START_TEST(the_largest_count_of_sentinels_is_believed)
+{
+    world.fakes[0].count_reply = OTHERS("0");
+    world.fakes[1].count_reply = OTHERS("4");
+    world.fakes[2].count_reply = "-NOPERM this user has no permissions\r\n";
+    open_all(MASTER_A, MASTER_A, MASTER_A);
+    UNTIL(world.fakes[1].n_asked > 1 && world.fakes[2].n_asked > 1);
+    struct sentinel_census census = sentinel_count(world.sentinel);
+    ck_assert_uint_eq(census.n_named, N_FAKES);
+    ck_assert_uint_eq(census.n_watching, 5);
+    ck_assert(census.is_refused);
+    ck_assert_int_eq(world.fakes[2].n_asked_for_count, 1);
+}
+END_TEST
+
 Suite *test_votes_suite(void)
 {
     Suite *suite = suite_create("votes");
@@ -186,6 +211,7 @@ Suite *test_votes_suite(void)
     tcase_add_loop_test(tcase, a_majority_is_believed, 0, sizeof(rows) / sizeof(rows[0]));
     tcase_add_test(tcase, another_master_needs_a_majority_too);
     tcase_add_test(tcase, without_a_majority_the_master_is_left_after_a_while);
+    tcase_add_test(tcase, the_largest_count_of_sentinels_is_believed);
     suite_add_tcase(suite, tcase);
     return suite;
 }

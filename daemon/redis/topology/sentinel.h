@@ -13,6 +13,8 @@
 
 #include "daemon/base/host_port.h"
 
+#include <stdbool.h>
+#include <stddef.h>
 #include <uv.h>
 
 struct sentinel;
@@ -47,6 +49,15 @@ void sentinel_reconfigure(struct sentinel *sentinel, const struct sentinel_confi
 /* After this, no sink is called. The memory is freed when the loop has closed the handles. Accepts
  * NULL. */
 void sentinel_close(struct sentinel *sentinel);
+
+/* How many Sentinels there are. A majority of the named ones is not necessarily a majority of all,
+ * so a daemon whose url omits some might stay with a master that has been replaced. */
+struct sentinel_census {
+    size_t n_named;    /* by the url */
+    size_t n_watching; /* the largest number that one of them reports; 0: none has reported */
+    bool is_refused;   /* a Sentinel does not allow the question */
+};
+struct sentinel_census sentinel_count(const struct sentinel *sentinel);
 
 /* The master may have changed: asks at once. Accepts NULL. */
 void sentinel_ask(struct sentinel *sentinel);

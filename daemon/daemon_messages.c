@@ -104,8 +104,10 @@ void daemon_messages_refuse(struct daemon_messages *messages, struct rpc_id id,
 
 static void question_free(struct question *question)
 {
-    user_discharge(question->asked.user, question->n_charged);
-    user_close(question->messages->users, question->asked.user);
+    if (question->asked.user != NULL) {
+        user_discharge(question->asked.user, question->n_charged);
+        user_close(question->messages->users, question->asked.user);
+    }
     free(question);
 }
 
@@ -215,7 +217,7 @@ static void question_send(struct question *question, const struct buf *text)
 {
     struct user *user = question->asked.user;
     size_t n_bytes = sizeof(*question) + text->len;
-    if (user_charge(question->messages->users, user, n_bytes)) {
+    if (user == NULL || user_charge(question->messages->users, user, n_bytes)) {
         question->n_charged = n_bytes;
         daemon_messages_send(question->messages, question->asked.instance, text, question_on_sent,
                              question);
@@ -236,7 +238,9 @@ void daemon_messages_ask(struct daemon_messages *messages, const struct daemon_q
     question->number = ++messages->last_number;
     question->sent_at_ms = clock_now_ms();
     question->is_too_new = !released_messages_can_ask(asked->instance, asked->method);
-    user_hold(asked->user);
+    if (asked->user != NULL) {
+        user_hold(asked->user);
+    }
     id_map_add(&messages->questions, question->number, question);
     question->must_check = asked->wait_ms > DAEMON_MESSAGES_CHECK_MS;
     int64_t in_ms = question->must_check ? DAEMON_MESSAGES_CHECK_MS : asked->wait_ms;

@@ -11,6 +11,7 @@
  *     inquiry ID INSTANCE KEY                            the same for a try, see core/tries.h
  *     response ID INSTANCE KEY                           its response; INSTANCE is the sender
  *     join MEMBER, hosts                                 about the list of daemons; lua/hosts.lua
+ *     name INSTANCE HOST                                 to all daemons; introductions.h
  *     ask CALL                                           a question
  *     answer NOW REPLY                                   its answer, and the sender's clock
  *
@@ -56,7 +57,7 @@ struct daemon_question {
     const char *method;
     const json_t *params; /* an object; borrowed, like the strings */
     int64_t wait_ms;      /* the timeout for the answer */
-    struct user *user;    /* the user who asks, and is charged for the message */
+    struct user *user;    /* is charged for the message; NULL: the daemon itself asks */
     /* Called once, perhaps before daemon_messages_ask() returns. */
     void (*on_answer)(void *ctx, uint64_t request_id, const struct daemon_answer *answer);
     void *ctx;

@@ -38,7 +38,9 @@ struct main_loop_parts {
     struct journal *journal;
     struct session_set *sessions;
     void (*flush)(void *ctx); /* writes all output; may call main_loop_stop() */
-    void *flush_ctx;
+    /* Called after the broker has handled the answer to a roll call. */
+    void (*on_roll_call)(void *ctx, const struct ev_roll_call *answer);
+    void *ctx;
 };
 
 /* 0 or -errno. */

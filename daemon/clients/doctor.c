@@ -25,21 +25,24 @@ enum {
     DOCTOR_DATABASE_MAX = INT_MAX,
 };
 
-/* Prints what this daemon tells about itself. */
+const char *doctor_own_host(const struct session_config *config, char ret[DOCTOR_HOST_CAP])
+{
+    if (!config->tells_holder || gethostname(ret, DOCTOR_HOST_CAP) != 0) {
+        ret[0] = '\0';
+    }
+    return ret;
+}
+
+/* Prints what this daemon tells about itself, without the braces. */
 static void doctor_print_self(struct print *print, const struct session_config *config)
 {
-    char host[HOST_NAME_MAX + 1] = "";
-    if (config->tells_holder) {
-        (void)gethostname(host, sizeof(host) - 1);
-    }
-    print_literal(print, "{");
+    char host[DOCTOR_HOST_CAP];
     print_optional(print, "instance", config->instance);
-    print_optional(print, "host", host);
+    print_optional(print, "host", doctor_own_host(config, host));
     print_optional(print, "version", config->version);
     print_member(print, "prefix", config->prefix, strlen(config->prefix));
     print_number(print, "database", config->database);
     print_number(print, "time_ms", clock_wall_ms());
-    print_literal(print, "}");
 }
 
 /* --- asking ----------------------------------------------------------------------------------- */
@@ -107,19 +110,58 @@ static void doctor_on_answer(struct request *request, const struct daemon_answer
     doctor_end_part(request);
 }
 
-static void doctor_print_redis(struct print *print, const struct survey *survey)
+/* Prints the members that every master has, without the braces. */
+static void doctor_print_master(struct buf *out, const struct survey_master *master)
 {
-    const struct link_facts *redis = &survey->redis;
-    print_literal(print, ",\"redis\":{");
-    print_member(print, "address", redis->place, strlen(redis->place));
-    print_optional(print, "version", redis->version);
-    print_optional(print, "user", redis->username);
-    print_optional(print, "data", survey->data);
-    print_optional(print, "evicts", survey->policy);
-    print_optional(print, "refused", redis->refused);
-    print_optional(print, "error", survey->error);
-    print_flag(print, "is_connecting", survey->error != NULL && !redis->is_down);
-    print_flag(print, "is_deaf", survey->is_deaf);
+    const struct link_facts *link = &master->link;
+    struct print print = print_buf_open(out, PRINT_ROOM);
+    print_member(&print, "address", link->place, strlen(link->place));
+    print_optional(&print, "version", link->version);
+    print_optional(&print, "user", link->username);
+    print_optional(&print, "evicts", master->policy);
+    print_optional(&print, "refused", link->refused);
+    print_optional(&print, "error", master->error);
+    print_flag(&print, "is_connecting", master->error[0] != '\0' && !link->is_down);
+    print_flag(&print, "hides_info", master->hides_info);
+    print_flag(&print, "is_sharded", master->is_sharded);
+    print_flag(&print, "refuses_wait", master->refuses_wait);
+    print_buf_close(out, &print);
+}
+
+static void doctor_print_redis(struct buf *out, const struct survey *survey)
+{
+    print_buf_text(out, ",\"redis\":{");
+    doctor_print_master(out, &survey->masters[0]);
+    struct print print = print_buf_open(out, PRINT_ROOM);
+    print_optional(&print, "data", survey->data);
+    print_flag(&print, "is_deaf", survey->is_deaf);
+    print_literal(&print, "}");
+    print_buf_close(out, &print);
+}
+
+static void doctor_print_more_masters(struct buf *out, const struct survey *survey)
+{
+    if (survey->n_masters == 1) {
+        return;
+    }
+    print_buf_text(out, ",\"more_masters\":[");
+    for (size_t i = 1; i < survey->n_masters; i++) {
+        print_buf_text(out, i > 1 ? ",{" : "{");
+        doctor_print_master(out, &survey->masters[i]);
+        print_buf_text(out, "}");
+    }
+    print_buf_text(out, "]");
+}
+
+static void doctor_print_sentinels(struct print *print, const struct sentinel_census *census)
+{
+    if (census->n_named == 0) {
+        return;
+    }
+    print_literal(print, ",\"sentinels\":{");
+    print_number(print, "named", (int64_t)census->n_named);
+    print_positive(print, "watching", (int64_t)census->n_watching);
+    print_flag(print, "is_refused", census->is_refused);
     print_literal(print, "}");
 }
 
@@ -133,9 +175,14 @@ static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey
         return; /* its client has gone */
     }
     struct print print = print_buf_open(&request->parts, PRINT_ROOM);
-    print_literal(&print, "{\"server\":");
+    print_literal(&print, "{\"server\":{");
     doctor_print_self(&print, &sessions->config);
-    doctor_print_redis(&print, survey);
+    print_literal(&print, "}");
+    print_buf_close(&request->parts, &print);
+    doctor_print_redis(&request->parts, survey);
+    doctor_print_more_masters(&request->parts, survey);
+    print = print_buf_open(&request->parts, PRINT_ROOM);
+    doctor_print_sentinels(&print, &survey->sentinels);
     print_flag(&print, "has_more", survey->has_more);
     print_literal(&print, ",\"others\":[");
     print_buf_close(&request->parts, &print);
@@ -157,9 +204,22 @@ void doctor_begin(struct request *request)
 
 void doctor_take_question(struct session_set *sessions, const struct rpc_call *call)
 {
-    char json[PRINT_ROOM];
-    struct print print = print_into(json, sizeof(json));
+    struct buf names;
+    struct buf json;
+    buf_init(&names);
+    buf_init(&json);
+    if (json_is_true(json_object_get(call->params, "names"))) {
+        host_names_write(&sessions->host_names, &names);
+    }
+    struct print print = print_buf_open(&json, PRINT_ROOM + 6 * names.len);
+    print_literal(&print, "{");
     doctor_print_self(&print, &sessions->config);
-    print_literal(&print, "\0");
-    remote_answer(sessions, call->id, json);
+    if (names.len > 0) {
+        print_member(&print, "names", buf_bytes(&names), names.len);
+    }
+    print_literal(&print, "}\0");
+    print_buf_close(&json, &print);
+    remote_answer(sessions, call->id, buf_bytes(&json));
+    buf_deinit(&json);
+    buf_deinit(&names);
 }

@@ -16,6 +16,7 @@
 #include "daemon/clients/holder.h"
 #include "daemon/clients/print_buf.h"
 #include "daemon/clients/remote_holder.h"
+#include "daemon/clients/stall.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/key.h"
 #include "daemon/core/trace.h"
@@ -43,10 +44,18 @@ struct refused_key {
 
 /* --- printing --------------------------------------------------------------------------------- */
 
-void refusal_print(struct print *print, struct rpc_id id, const struct fx_reply *refused,
+void refusal_print(struct buf *out, const struct request *request, const struct fx_reply *refused,
                    const char *holder)
 {
     struct message_error error = MESSAGE_ERROR((enum wire_error)refused->refusal);
+    size_t room = REFUSAL_ROOM + 6 * refused->key_len + request->wire_id.len +
+                  (holder != NULL ? strlen(holder) : 0);
+    struct stall_texts texts;
+    if (refused->last_error != NULL && request_is_claim(request)) {
+        struct stall stall = stall_of_key(request->session->set, refused->key, refused->key_len);
+        error.stall = stall_describe(&stall, &texts);
+        room += STALL_PRINT_ROOM;
+    }
     error.key = refused->key;
     error.key_len = refused->key_len;
     if (refused->refusal == REFUSED_NOT_HELD) {
@@ -60,18 +69,15 @@ void refusal_print(struct print *print, struct rpc_id id, const struct fx_reply 
         error.type = refused->type;
         error.message = "what the key holds is no lock (any_type deletes it all the same)";
     }
-    message_print_error(print, id, &error);
+    struct print print = print_buf_open(out, room);
+    message_print_error(&print, request->wire_id, &error);
+    print_buf_close(out, &print);
 }
 
 static void refusal_send(struct request *request, const struct fx_reply *refused,
                          const char *holder)
 {
-    size_t room = REFUSAL_ROOM + 6 * refused->key_len + request->wire_id.len +
-                  (holder != NULL ? strlen(holder) : 0);
-    struct buf *out = session_open_reply(request);
-    struct print print = print_buf_open(out, room);
-    refusal_print(&print, request->wire_id, refused, holder);
-    print_buf_close(out, &print);
+    refusal_print(session_open_reply(request), request, refused, holder);
     session_close_reply(request);
 }
 

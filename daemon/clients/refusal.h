@@ -20,8 +20,8 @@ void refusal_reply(struct request *request, const struct fx_reply *refused);
 void refusal_take_inspected(struct request *request, enum effect_kind kind,
                             const struct fx_reply *reply);
 
-/* Prints the error. `holder`: a JSON object, or NULL. */
-void refusal_print(struct print *print, struct rpc_id id, const struct fx_reply *refused,
+/* Appends the error, with the stall that caused it, if any. `holder`: a JSON object, or NULL. */
+void refusal_print(struct buf *out, const struct request *request, const struct fx_reply *refused,
                    const char *holder);
 
 /* Handles a SESSION_DUE_REFUSAL timer: replies without the holder, or forgets the key. */

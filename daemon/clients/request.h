@@ -60,6 +60,7 @@ struct request {
     bool has_cancelled;            /* CANCEL: it has cancelled a watch or a parked claim */
     bool with_users;               /* STATS */
     bool for_prometheus;           /* STATS */
+    bool with_stall;               /* STATS */
     bool for_session;              /* HELLO: asks for a session */
     bool is_return;                /* HELLO: resumes a session */
     bool is_remote;                /* another daemon was or will be asked, see remote.h */

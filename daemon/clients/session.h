@@ -15,6 +15,7 @@
  * sessions begin and end.
  */
 
+#include "daemon/base/host_names.h"
 #include "daemon/clients/batch.h"
 #include "daemon/clients/conn.h"
 #include "daemon/clients/history.h"
@@ -83,6 +84,7 @@ struct session_set {
     uint64_t list_id; /* the request of the list that was posted last */
     struct scan scan; /* the search for that list */
     struct history history;
+    struct host_names host_names;     /* of the other daemons */
     struct refused_key *refused_keys; /* of other hosts, see refusal.h */
     struct watch_set watches;         /* see watch.h */
     struct session *all, *by_token;

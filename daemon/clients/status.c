@@ -14,6 +14,7 @@
 #include "daemon/clients/holder.h"
 #include "daemon/clients/metrics.h"
 #include "daemon/clients/print_buf.h"
+#include "daemon/clients/stall.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/claim.h"
 #include "daemon/core/key.h"
@@ -132,6 +133,12 @@ static void status_print_key(struct buf *out, struct session_set *sessions, cons
     struct print print = print_into(holder, sizeof(holder));
     shown.last_error =
         key != NULL && !scan_is_held(key) && !is_for_other ? key_why_waiting(key) : NULL;
+    /* A list explains a stall only for the keys that wait because of it. */
+    struct stall_texts texts;
+    if (shown.stall == NULL && shown.last_error != NULL) {
+        struct stall stall = stall_of_key(sessions, shown.key, shown.key_len);
+        shown.stall = stall_describe(&stall, &texts);
+    }
     if (key != NULL && key_has_lease(key)) {
         status_show_lease(&shown, key, now_ms);
         if (key->n_grants == 1) {
@@ -227,6 +234,9 @@ void status_print_inspect(struct buf *out, const struct request *request,
     } else {
         shown.state = key != NULL && key->waiting != NULL ? "acquiring" : "free";
     }
+    struct stall stall = stall_of_key(sessions, reply->key, reply->key_len);
+    struct stall_texts texts;
+    shown.stall = stall_describe(&stall, &texts);
     status_open_result(out, request);
     status_print_key(out, sessions, key, shown, (size_t)request->limit, /* is_for_other= */ false);
     print_buf_text(out, "}");
@@ -390,6 +400,15 @@ static void status_print_users(struct print *print, const struct session_set *se
     print_literal(print, "]");
 }
 
+static void status_print_stall(struct print *print, const struct session_set *sessions)
+{
+    struct stall stall = stall_longest(sessions);
+    struct stall_texts texts;
+    if (stall_describe(&stall, &texts) != NULL) {
+        print_json(print, "stall", texts.object);
+    }
+}
+
 /* Prints the counters for Prometheus: the whole text as one string. */
 static void status_print_metrics(struct buf *out, const struct request *request)
 {
@@ -421,6 +440,9 @@ void status_print_stats(struct buf *out, const struct request *request)
 #include "daemon/base/stats.def"
     if (request->with_users) {
         status_print_users(&print, sessions, status_asker(request));
+    }
+    if (request->with_stall) {
+        status_print_stall(&print, sessions);
     }
     print_literal(&print, "}");
     rpc_print_close(&print);

@@ -18,6 +18,7 @@
 #include "daemon/redis/topology/endpoint.h"
 #include "daemon/redis/topology/key_names.h"
 #include "daemon/redis/topology/server.h"
+#include "daemon/redis/topology/slot.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -30,10 +31,24 @@ static_assert(HANDSHAKE_REFUSED_CAP >= TEXT_SAFE_CAP, "room for an error of Redi
 struct surveyor {
     struct survey survey;
     const struct survey_config *config;
-    size_t n_sent, n_answered;
+    size_t n_pending; /* commands without a reply, and one more while commands are being sent */
     uint64_t request_id;
     survey_fn on_done;
     void *ctx;
+};
+
+/* A command in flight. */
+struct survey_call {
+    struct surveyor *surveyor;
+    struct survey_master *master;
+    const struct survey_question *question;
+};
+
+struct survey_question {
+    const char *words[5]; /* of the command, and NULL */
+    bool has_key;         /* the second word is the name of a key */
+    bool takes_errors;    /* take() also gets an error reply */
+    void (*take)(const struct survey_call *call, const struct resp_value *value);
 };
 
 static void survey_add(struct surveyor *surveyor, const char *instance, size_t len)
@@ -60,8 +75,9 @@ static void survey_add(struct surveyor *surveyor, const char *instance, size_t l
 
 /* The key has "STATE VERSION ...", see lua/hosts.lua. VERSION is an instant in microseconds, so no
  * two databases have the same one. */
-static void survey_take_history(struct surveyor *surveyor, const struct resp_value *value)
+static void survey_take_history(const struct survey_call *call, const struct resp_value *value)
 {
+    struct surveyor *surveyor = call->surveyor;
     const char *version = value->kind == RESP_TEXT ? strchr(value->text, ' ') : NULL;
     if (version != NULL) {
         struct buf whole;
@@ -74,17 +90,18 @@ static void survey_take_history(struct surveyor *surveyor, const struct resp_val
     }
 }
 
-static void survey_take_hosts(struct surveyor *surveyor, const struct resp_value *value)
+static void survey_take_hosts(const struct survey_call *call, const struct resp_value *value)
 {
     for (size_t i = 0; value->kind == RESP_LIST && i < value->n_items; i++) {
         if (value->items[i].kind == RESP_TEXT) {
-            survey_add(surveyor, value->items[i].text, value->items[i].len);
+            survey_add(call->surveyor, value->items[i].text, value->items[i].len);
         }
     }
 }
 
-static void survey_take_channels(struct surveyor *surveyor, const struct resp_value *value)
+static void survey_take_channels(const struct survey_call *call, const struct resp_value *value)
 {
+    struct surveyor *surveyor = call->surveyor;
     const size_t begin_len = strlen(KEY_NAMES_CHANNEL);
     surveyor->survey.is_deaf = value->kind == RESP_LIST;
     for (size_t i = 0; value->kind == RESP_LIST && i < value->n_items; i++) {
@@ -97,53 +114,67 @@ static void survey_take_channels(struct surveyor *surveyor, const struct resp_va
     }
 }
 
-static void survey_take_memory(struct surveyor *surveyor, const struct resp_value *value)
+static void survey_take_memory(const struct survey_call *call, const struct resp_value *value)
 {
     if (value->kind == RESP_TEXT) {
-        handshake_read_policy(value, surveyor->survey.policy);
+        handshake_read_policy(value, call->master->policy);
     }
 }
 
-static const struct survey_question {
-    const char *words[5]; /* of the command, and NULL */
-    bool has_key;         /* the second word is the name of a key */
-    void (*take)(struct surveyor *surveyor, const struct resp_value *value);
-} survey_questions[] = {
-    {{"GET", KEY_NAMES_HISTORY}, true, survey_take_history},
-    {{"ZRANGE", KEY_NAMES_HOSTS, "0", "-1"}, true, survey_take_hosts},
-    {{"PUBSUB", "CHANNELS", KEY_NAMES_CHANNEL "*"}, false, survey_take_channels},
-    {{"INFO", "memory"}, false, survey_take_memory},
-};
-enum { N_SURVEY_QUESTIONS = sizeof(survey_questions) / sizeof(survey_questions[0]) };
-
-static void survey_end(struct surveyor *surveyor)
+static void survey_take_wait(const struct survey_call *call, const struct resp_value *value)
 {
+    call->master->refuses_wait = value->kind == RESP_ERROR;
+}
+
+static void survey_end_call(struct surveyor *surveyor)
+{
+    if (--surveyor->n_pending > 0) {
+        return;
+    }
     surveyor->on_done(surveyor->ctx, surveyor->request_id, &surveyor->survey);
+    free(surveyor->survey.masters);
     free(surveyor);
 }
 
-/* The survey leaves out what Redis does not allow, and keeps the first such error. */
+/* Whether the error only says that the slot of the question's key is moving. */
+static bool survey_is_redirect(const char *error)
+{
+    return resp_begins(error, "MOVED ") || resp_begins(error, "ASK ") ||
+           resp_begins(error, "TRYAGAIN");
+}
+
+/* The survey leaves out what a master does not allow, and keeps the first such error. */
 static void survey_on_reply(void *ctx, const struct resp_value *value, const char *text)
 {
-    struct surveyor *surveyor = ctx;
-    const struct survey_question *question = &survey_questions[surveyor->n_answered++];
-    char *refused = surveyor->survey.redis.refused;
-    if (value != NULL && value->kind == RESP_ERROR && refused[0] == '\0') {
+    struct survey_call *call = ctx;
+    char *refused = call->master->link.refused;
+    if (value == NULL) {
+        snprintf(call->master->error, sizeof(call->master->error), "%s", text);
+    } else if (value->kind != RESP_ERROR || call->question->takes_errors) {
+        call->question->take(call, value);
+    } else if (refused[0] == '\0' && !survey_is_redirect(value->text)) {
         (void)text_safe(value->text, value->len, refused);
-    } else if (value != NULL) {
-        question->take(surveyor, value);
-    } else {
-        surveyor->survey.error = text;
     }
-    if (surveyor->n_answered == surveyor->n_sent) {
-        survey_end(surveyor);
-    }
+    survey_end_call(call->surveyor);
+    free(call);
 }
 
 /* --- commands --------------------------------------------------------------------------------- */
 
-static int survey_ask(struct surveyor *surveyor, const struct endpoint *endpoint,
-                      const struct survey_question *question)
+static const struct survey_question survey_history = {
+    .words = {"GET", KEY_NAMES_HISTORY}, .has_key = true, .take = survey_take_history};
+static const struct survey_question survey_hosts = {
+    .words = {"ZRANGE", KEY_NAMES_HOSTS, "0", "-1"}, .has_key = true, .take = survey_take_hosts};
+static const struct survey_question survey_channels = {
+    .words = {"PUBSUB", "CHANNELS", KEY_NAMES_CHANNEL "*"}, .take = survey_take_channels};
+static const struct survey_question survey_memory = {.words = {"INFO", "memory"},
+                                                     .take = survey_take_memory};
+/* It waits for no replica, so it returns at once and delays no command behind it. */
+static const struct survey_question survey_wait = {
+    .words = {"WAIT", "0", "1"}, .takes_errors = true, .take = survey_take_wait};
+
+static void survey_ask(struct surveyor *surveyor, struct survey_master *master,
+                       const struct endpoint *endpoint, const struct survey_question *question)
 {
     struct survey_question asked = *question;
     char key[ROLL_CALL_NAME_CAP];
@@ -151,25 +182,76 @@ static int survey_ask(struct surveyor *surveyor, const struct endpoint *endpoint
         roll_call_name(endpoint, asked.words[1], key);
         asked.words[1] = key;
     }
-    return link_ask(endpoint->link, asked.words, survey_on_reply, surveyor);
+    struct survey_call *call = alloc_bytes(sizeof(*call));
+    *call = (struct survey_call){.surveyor = surveyor, .master = master, .question = question};
+    if (link_ask(endpoint->link, asked.words, survey_on_reply, call) == 0) {
+        surveyor->n_pending++;
+    } else {
+        snprintf(master->error, sizeof(master->error), "%s", link_reason(endpoint->link));
+        free(call);
+    }
+}
+
+static void survey_ask_master(struct surveyor *surveyor, struct survey_master *master,
+                              const struct endpoint *endpoint)
+{
+    link_describe(endpoint->link, &master->link);
+    master->hides_info = endpoint->hides_info;
+    master->is_sharded = endpoint->is_sharded;
+    if (master == &surveyor->survey.masters[0]) {
+        survey_ask(surveyor, master, endpoint, &survey_history);
+        survey_ask(surveyor, master, endpoint, &survey_hosts);
+        survey_ask(surveyor, master, endpoint, &survey_channels);
+    }
+    survey_ask(surveyor, master, endpoint, &survey_memory);
+    if (endpoint->has_replica) {
+        survey_ask(surveyor, master, endpoint, &survey_wait);
+    }
+}
+
+/* Returns the masters that have slots, in the order of their first slots. The caller frees the
+ * array. */
+static const struct endpoint **survey_find_masters(struct server *server, size_t *ret_n)
+{
+    const struct endpoint **endpoints = NULL;
+    const struct endpoint *previous = NULL;
+    size_t n = 0;
+    for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
+        const struct endpoint *endpoint = server_endpoint(server, slot);
+        bool is_known = endpoint == previous;
+        for (size_t i = 0; i < n && !is_known; i++) {
+            is_known = endpoints[i] == endpoint;
+        }
+        if (!is_known) {
+            endpoints = alloc_resize(endpoints, (n + 1) * sizeof(const struct endpoint *));
+            endpoints[n++] = endpoint;
+        }
+        previous = endpoint;
+    }
+    *ret_n = n;
+    return endpoints;
 }
 
 void survey_begin(const struct survey_config *config, uint64_t request_id, survey_fn on_done,
                   void *ctx)
 {
     struct surveyor *surveyor = alloc_zeroed(1, sizeof(*surveyor));
-    const struct endpoint *endpoint = server_endpoint(config->server, 0);
+    struct survey *survey = &surveyor->survey;
     surveyor->config = config;
     surveyor->request_id = request_id;
     surveyor->on_done = on_done;
     surveyor->ctx = ctx;
-    link_describe(endpoint->link, &surveyor->survey.redis);
-    while (surveyor->n_sent < N_SURVEY_QUESTIONS &&
-           survey_ask(surveyor, endpoint, &survey_questions[surveyor->n_sent]) == 0) {
-        surveyor->n_sent++;
+    surveyor->n_pending = 1;
+
+    const struct sentinel *sentinel = server_sentinel(config->server);
+    if (sentinel != NULL) {
+        survey->sentinels = sentinel_count(sentinel);
     }
-    if (surveyor->n_sent == 0) {
-        surveyor->survey.error = link_reason(endpoint->link);
-        survey_end(surveyor);
+    const struct endpoint **endpoints = survey_find_masters(config->server, &survey->n_masters);
+    survey->masters = alloc_zeroed(survey->n_masters, sizeof(*survey->masters));
+    for (size_t i = 0; i < survey->n_masters; i++) {
+        survey_ask_master(surveyor, &survey->masters[i], endpoints[i]);
     }
+    free(endpoints);
+    survey_end_call(surveyor);
 }

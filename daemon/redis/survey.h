@@ -4,13 +4,15 @@
 
 /*
  * Asks Redis what people want to know when hosts do not exclude each other: whose data it has,
- * whether it may evict locks, and which daemons use it.
+ * which daemons use it, and whether it is set up in a way that makes locks unsafe.
  *
- * All commands leave at once. In a cluster, the master of slot 0 answers for all.
+ * All commands leave at once. In a cluster, every master is asked about its own setup, and the
+ * master of slot 0 answers the other questions.
  */
 
 #include "daemon/redis/connection/handshake.h"
 #include "daemon/redis/connection/link.h"
+#include "daemon/redis/topology/sentinel.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -25,15 +27,24 @@ struct survey_config {
 
 enum { SURVEY_DATA_CAP = 10, SURVEY_INSTANCE_CAP = 37, SURVEY_OTHERS_MAX = 200 };
 
+struct survey_master {
+    struct link_facts link;
+    char error[TEXT_REASON_CAP];       /* why it cannot be asked, printable; "": it has answered */
+    char policy[HANDSHAKE_POLICY_CAP]; /* its eviction policy; "": it evicts no keys */
+    bool hides_info;                   /* scripts cannot call INFO, so they miss a failover */
+    bool is_sharded;                   /* several servers share this address */
+    bool refuses_wait;                 /* it has a replica, but does not allow WAIT */
+};
+
 struct survey {
-    struct link_facts redis;
+    struct survey_master *masters; /* at least one; the master of slot 0 is the first */
+    size_t n_masters;
+    struct sentinel_census sentinels; /* all zeroes without Sentinels */
     /* A name for the locks, such as "3f9c-12ab": daemons have the same one if they use the same
      * database of the same Redis with the same prefix. It changes when Redis may have forgotten
      * locks. "": Redis does not say. */
     char data[SURVEY_DATA_CAP];
-    char policy[HANDSHAKE_POLICY_CAP]; /* Redis's eviction policy; "": it evicts no keys */
-    const char *error; /* why Redis cannot be asked, printable; NULL: it has answered */
-    bool is_deaf;      /* no message of other daemons arrives here */
+    bool is_deaf; /* no message of other daemons arrives here */
     /* The other daemons that use this Redis, with whatever database and prefix. */
     char others[SURVEY_OTHERS_MAX][SURVEY_INSTANCE_CAP];
     size_t n_others;

@@ -34,6 +34,7 @@ enum journal_kind {
     JOURNAL_HOSTS,       /* core/last_run.h */
     JOURNAL_HISTORY,     /* a page of clients/history.h */
     JOURNAL_CLOSED,      /* from 0.1.0: until when nothing new is granted after a failover */
+    JOURNAL_NAMES,       /* the text of base/host_names.h */
 };
 
 /* The id of a record is its kind, followed by the number of its session, lease, claim or page. */
@@ -79,7 +80,7 @@ void journal_commit(struct journal *journal);
 /* Writes the records of all sessions, leases and grants, without a commit. */
 void journal_write_all(struct journal *journal);
 
-/* Writes and commits the history's new entries since the last call. */
+/* Writes and commits the history's new entries and the new host names since the last call. */
 void journal_write_history(struct journal *journal);
 
 /* Does a bounded amount of upkeep between two steps: writes missing records, and shrinks the file.

@@ -14,7 +14,7 @@
 
 struct journal_takeover {
     struct journal *journal;
-    bool is_replacement; /* only the history is read */
+    bool is_replacement; /* only the history and the host names are read */
     struct journal_record_reader reader;
     struct buf copies;      /* version 1: the id and bytes of each record that is only copied */
     struct id_map obsolete; /* ids of sessions, leases and grants, until they are found in use */
@@ -51,7 +51,7 @@ static bool journal_takeover_record(struct journal_takeover *takeover, enum jour
                                     uint64_t number, struct record_input *in)
 {
     struct journal *journal = takeover->journal;
-    if (takeover->is_replacement && kind != JOURNAL_HISTORY) {
+    if (takeover->is_replacement && kind != JOURNAL_HISTORY && kind != JOURNAL_NAMES) {
         return true;
     }
     switch (kind) {
@@ -68,6 +68,10 @@ static bool journal_takeover_record(struct journal_takeover *takeover, enum jour
         return !in->is_bad;
     case JOURNAL_HISTORY:
         history_restore(&journal->sessions->history, number, in->at, (size_t)(in->end - in->at));
+        return true;
+    case JOURNAL_NAMES:
+        host_names_read(&journal->sessions->host_names, in->at, (size_t)(in->end - in->at),
+                        HOST_NAMES_SECOND_HAND);
         return true;
     case JOURNAL_CLOSED:
         reclaim_close_until(journal->broker, record_read_int(in));

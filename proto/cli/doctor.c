@@ -14,6 +14,7 @@
 #include "proto/cli/no_daemon.h"
 #include "proto/cli/query.h"
 #include "proto/cli/reply.h"
+#include "proto/cli/stall.h"
 #include "proto/cli/text.h"
 
 #include <inttypes.h>
@@ -27,7 +28,9 @@ enum {
     DOCTOR_CONNECT_MS = 5000,
     DOCTOR_REDIS_MS = 3000, /* until the daemon must have connected to Redis */
     DOCTOR_PAUSE_MS = 50,
-    DOCTOR_LOCK_MS = 2000,
+    DOCTOR_STALL_MS = 1500,    /* a shorter stall is not reported */
+    DOCTOR_HARMLESS_MS = 3000, /* a stall that ends within this time is no finding */
+    DOCTOR_LOCK_MS = DOCTOR_HARMLESS_MS + 1000,
     DOCTOR_CLOCK_MS = 5000, /* by which clocks may differ */
     DOCTOR_LINE_CAP = 2048,
     DOCTOR_PLACE_CAP = 512,
@@ -37,14 +40,20 @@ enum {
 #define DOCTOR_RIGHTS                                                                            \
     "'~*' resetchannels '&rlockd:*' '&__redis__:invalidate' +eval +evalsha '+script|load' +get " \
     "+set +del +pttl +type +pexpire +persist +time +zadd +zrem +zrange +zcard +publish "         \
-    "+subscribe +ping +info +role +select +pubsub '+client|id' '+client|setname' "               \
+    "+subscribe +ping +info +role +wait +select +pubsub '+client|id' '+client|setname' "         \
     "'+client|kill' '+client|tracking'"
 #define DOCTOR_CONFIG "/etc/rlockd/rlockd.conf.d/local.conf"
 #define DOCTOR_RESTART "sudo systemctl restart rlockd"
+#define DOCTOR_PATIENCE                                                                        \
+    "nothing: new locks are granted when the hosts that do not answer are back, or when that " \
+    "time is over"
 
 struct doctor {
     const json_t *self, *redis, *others; /* of the daemon's reply */
-    char redis_cli[DOCTOR_PLACE_CAP];    /* the command for this Redis */
+    bool has_several_masters;
+    const json_t *master;             /* the one that is being judged */
+    char name[DOCTOR_PLACE_CAP];      /* of `master` in a sentence */
+    char redis_cli[DOCTOR_PLACE_CAP]; /* the command for `master` */
     int n_findings;
 };
 
@@ -64,9 +73,15 @@ static const char *doctor_wrong(struct doctor *doctor)
 /* --- Redis ------------------------------------------------------------------------------------ */
 
 /* The address is HOST:PORT or the path of a socket. */
-static void doctor_name_redis_cli(struct doctor *doctor)
+static void doctor_select_master(struct doctor *doctor, const json_t *master)
 {
-    const char *address = reply_text(doctor->redis, "address"), *port = strrchr(address, ':');
+    const char *address = reply_text(master, "address"), *port = strrchr(address, ':');
+    doctor->master = master;
+    if (doctor->has_several_masters) {
+        snprintf(doctor->name, DOCTOR_PLACE_CAP, "Redis at %s", address);
+    } else {
+        strcpy(doctor->name, "Redis");
+    }
     if (address[0] == '/') {
         snprintf(doctor->redis_cli, DOCTOR_PLACE_CAP, "redis-cli -s %s", address);
     } else if (port != NULL) {
@@ -77,11 +92,16 @@ static void doctor_name_redis_cli(struct doctor *doctor)
     }
 }
 
+static void doctor_say_acl(const struct doctor *doctor, const char *rights)
+{
+    const char *user = reply_text(doctor->master, "user");
+    doctor_tell("type", "%s ACL SETUSER %s %s", doctor->redis_cli,
+                user[0] != '\0' ? user : "default", rights);
+}
+
 static void doctor_say_rights(const struct doctor *doctor)
 {
-    const char *user = reply_text(doctor->redis, "user");
-    doctor_tell("type", "%s ACL SETUSER %s " DOCTOR_RIGHTS, doctor->redis_cli,
-                user[0] != '\0' ? user : "default");
+    doctor_say_acl(doctor, DOCTOR_RIGHTS);
 }
 
 static void doctor_say_policy(const struct doctor *doctor)
@@ -100,9 +120,7 @@ static const struct {
      "as in README.md; then: " DOCTOR_RESTART},
     {"WRONGPASS", "write the right password into /etc/rlockd/rlockd.password, or the file that "
                   "password_file names; then: " DOCTOR_RESTART},
-    {"may have forgotten locks",
-     "nothing: new locks are granted when the hosts that do not answer are "
-     "back, or their locks have expired"},
+    {"may have forgotten locks", DOCTOR_PATIENCE},
     {"LOADING", "nothing: Redis will soon have read its data"},
     {"[redis] mode", "set the mode of [redis] in " DOCTOR_CONFIG "; then: " DOCTOR_RESTART},
     {"", "start Redis, or correct [redis] url in " DOCTOR_CONFIG "; then: " DOCTOR_RESTART},
@@ -123,29 +141,101 @@ static void doctor_say_remedy(const struct doctor *doctor, const char *error)
     }
 }
 
-static void doctor_judge_redis(struct doctor *doctor)
+static bool doctor_has(const json_t *object, const char *flag)
 {
-    const char *error = reply_text(doctor->redis, "error");
-    const char *evicts = reply_text(doctor->redis, "evicts");
-    const char *refused = reply_text(doctor->redis, "refused");
+    return json_is_true(json_object_get(object, flag));
+}
+
+/* Judges whether the daemon can use the master. */
+static void doctor_judge_access(struct doctor *doctor)
+{
+    const char *error = reply_text(doctor->master, "error");
+    const char *refused = reply_text(doctor->master, "refused");
     if (error[0] != '\0') {
-        doctor_tell(doctor_wrong(doctor), "the daemon cannot use Redis: %s", error);
+        doctor_tell(doctor_wrong(doctor), "the daemon cannot use %s: %s", doctor->name, error);
         doctor_say_remedy(doctor, error);
     }
-    if (evicts[0] != '\0') {
-        doctor_tell(doctor_wrong(doctor),
-                    "Redis may evict locks when its memory is full: maxmemory-policy is %s",
-                    evicts);
-        doctor_say_policy(doctor);
-    }
     if (refused[0] != '\0') {
-        doctor_tell(doctor_wrong(doctor), "Redis does not allow %s", refused);
+        doctor_tell(doctor_wrong(doctor), "%s does not allow %s", doctor->name, refused);
         doctor_say_rights(doctor);
-    } else if (json_is_true(json_object_get(doctor->redis, "is_deaf"))) {
+    } else if (doctor_has(doctor->master, "is_deaf")) {
         doctor_tell(doctor_wrong(doctor),
                     "messages of other hosts do not arrive, so locks are passed on late");
         doctor_say_rights(doctor);
     }
+}
+
+/* Reports the setups of the master in which a lock can be granted twice. */
+static void doctor_judge_safety(struct doctor *doctor)
+{
+    const char *evicts = reply_text(doctor->master, "evicts");
+    if (evicts[0] != '\0') {
+        doctor_tell(doctor_wrong(doctor),
+                    "%s may evict locks when its memory is full: maxmemory-policy is %s",
+                    doctor->name, evicts);
+        doctor_say_policy(doctor);
+    }
+    if (doctor_has(doctor->master, "hides_info")) {
+        doctor_tell(doctor_wrong(doctor),
+                    "scripts cannot call INFO in %s: a failover behind a proxy can give a lock to "
+                    "two hosts, and every new connection stalls new locks",
+                    doctor->name);
+        doctor_say_acl(doctor, "+info");
+        doctor_tell("", "or, if the service hides INFO from scripts, use another Redis");
+    }
+    if (doctor_has(doctor->master, "is_sharded")) {
+        doctor_tell(doctor_wrong(doctor),
+                    "several shards share the address of %s (CROSSSLOT): a shard that loses data "
+                    "can give a lock to two hosts",
+                    doctor->name);
+        doctor_tell("type", "the url of a database with one shard in [redis], or mode = cluster "
+                            "if the service offers the cluster protocol, in " DOCTOR_CONFIG
+                            "; then: " DOCTOR_RESTART);
+    }
+    if (doctor_has(doctor->master, "refuses_wait")) {
+        doctor_tell(doctor_wrong(doctor),
+                    "%s has a replica, but does not allow WAIT: a network partition can give a "
+                    "lock to two hosts",
+                    doctor->name);
+        doctor_say_acl(doctor, "+wait");
+    }
+}
+
+static void doctor_judge_master(struct doctor *doctor, const json_t *master)
+{
+    doctor_select_master(doctor, master);
+    doctor_judge_access(doctor);
+    doctor_judge_safety(doctor);
+}
+
+static void doctor_judge_sentinels(struct doctor *doctor, const json_t *sentinels)
+{
+    int64_t n_named = reply_int(sentinels, "named", 0);
+    int64_t n_watching = reply_int(sentinels, "watching", 0);
+    if (n_watching > n_named) {
+        doctor_tell(doctor_wrong(doctor),
+                    "[redis] url names only %" PRId64 " of the %" PRId64
+                    " Sentinels: a network partition can give a lock to two hosts",
+                    n_named, n_watching);
+        doctor_tell("type", "all Sentinels in [redis] url, separated by commas, in " DOCTOR_CONFIG
+                            "; then: " DOCTOR_RESTART);
+        doctor_tell("", "or, if some have been removed for good, SENTINEL RESET '*' at each of "
+                        "the others, 30 seconds apart");
+    } else if (n_watching == 0 && doctor_has(sentinels, "is_refused")) {
+        doctor_tell("note", "cannot check whether [redis] url names all Sentinels: their user "
+                            "lacks +sentinel|master");
+    }
+}
+
+static void doctor_judge_redis(struct doctor *doctor, const json_t *facts)
+{
+    const json_t *more_masters = json_object_get(facts, "more_masters");
+    doctor_judge_sentinels(doctor, json_object_get(facts, "sentinels"));
+    doctor_judge_master(doctor, doctor->redis);
+    for (size_t i = 0; i < json_array_size(more_masters); i++) {
+        doctor_judge_master(doctor, json_array_get(more_masters, i));
+    }
+    doctor_select_master(doctor, doctor->redis);
 }
 
 /* --- other hosts ------------------------------------------------------------------------------ */
@@ -284,12 +374,42 @@ static int doctor_try_lock(struct query *query, struct doctor *doctor)
     return code > 0 ? 0 : code;
 }
 
+/* Reports a stall, and tests a lock unless the stall can outlast the test. */
+static int doctor_judge_new_locks(struct query *query, struct doctor *doctor)
+{
+    const json_t *stall = NULL;
+    char text[TEXT_HOLDER_CAP];
+    int code = stall_ask(query, DOCTOR_STALL_MS, &stall);
+    if (code != 0) {
+        return code;
+    }
+    if (stall == NULL) {
+        return doctor_try_lock(query, doctor);
+    }
+    if (reply_int(stall, "remaining_ms", 0) <= DOCTOR_HARMLESS_MS) {
+        doctor_tell("stall", "%s", reply_stall(stall, text));
+        return doctor_try_lock(query, doctor);
+    }
+    doctor_tell(doctor_wrong(doctor), "%s", reply_stall(stall, text));
+    if (strcmp(reply_text(stall, "reason"), "replica") == 0) {
+        doctor_tell("type", "%s INFO replication", doctor->redis_cli);
+        doctor_tell("", "and repair or stop the replica that lags");
+    } else {
+        doctor_tell("type", DOCTOR_PATIENCE);
+    }
+    return 0;
+}
+
 /* Whether the daemon has just started, and is still connecting. */
 static bool doctor_is_early(const json_t *facts)
 {
     const json_t *redis = json_object_get(facts, "redis");
-    return json_is_true(json_object_get(redis, "is_connecting")) ||
-           json_is_true(json_object_get(redis, "is_deaf"));
+    const json_t *more_masters = json_object_get(facts, "more_masters");
+    bool is_early = doctor_has(redis, "is_connecting") || doctor_has(redis, "is_deaf");
+    for (size_t i = 0; i < json_array_size(more_masters); i++) {
+        is_early |= doctor_has(json_array_get(more_masters, i), "is_connecting");
+    }
+    return is_early;
 }
 
 static int doctor_ask(struct query *query)
@@ -307,14 +427,14 @@ static int doctor_examine(struct query *query, const json_t *facts)
 {
     struct doctor doctor = {.self = json_object_get(facts, "server"),
                             .redis = json_object_get(facts, "redis"),
-                            .others = json_object_get(facts, "others")};
+                            .others = json_object_get(facts, "others"),
+                            .has_several_masters = json_object_get(facts, "more_masters") != NULL};
     int code = 0;
-    doctor_name_redis_cli(&doctor);
     doctor_tell_facts(&doctor);
-    doctor_judge_redis(&doctor);
+    doctor_judge_redis(&doctor, facts);
     doctor_judge_hosts(&doctor);
     if (reply_text(doctor.redis, "error")[0] == '\0') {
-        code = doctor_try_lock(query, &doctor);
+        code = doctor_judge_new_locks(query, &doctor);
     }
     query->status = doctor.n_findings > 0 ? EXIT_FAILURE : EXIT_SUCCESS;
     return code;

@@ -41,6 +41,7 @@ static void hosts_merge(json_t *lock, json_t *other)
         json_object_del(other, "grants");
         json_object_del(lock, "elsewhere");
         json_object_del(lock, "last_error");
+        json_object_del(lock, "stall");
         json_object_update(lock, other);
     }
 }

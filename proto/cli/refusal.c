@@ -144,6 +144,13 @@ struct refusal_holder refusal_find_holder(const json_t *lock, pid_t self)
         .is_own = refusal_has_pid(json_object_get(lock, "holders"), self),
         .is_nested = refusal_is_nested(lock, self),
     };
+    const json_t *stall = json_object_get(lock, "stall");
+    if (stall != NULL && reply_count_holders(lock) == 0) {
+        /* The phrase must not count down: it is printed again whenever it changes. */
+        snprintf(holder.phrase, sizeof(holder.phrase), "because %s", reply_text(stall, "text"));
+        (void)reply_stall_bound(stall, holder.held);
+        return holder;
+    }
     (void)reply_who(lock, holder.phrase);
     (void)reply_for_how_long(lock, holder.held);
     return holder;

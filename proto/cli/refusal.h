@@ -36,7 +36,8 @@ struct refusal_holder {
     bool is_own;    /* the process itself: of several keys, it has got this one */
     bool is_nested; /* a process from which it descends: it waits for itself */
     char phrase[TEXT_HOLDER_CAP];
-    char held[REPLY_HELD_CAP]; /* for how long; "": not known */
+    /* For how long it has held the key, or how long a stall can last; "": not known. */
+    char held[REPLY_BOUND_CAP];
 };
 /* `lock`: the reply to `inspect`. */
 struct refusal_holder refusal_find_holder(const json_t *lock, pid_t self);

@@ -196,3 +196,19 @@ const char *reply_left_text(const json_t *lock, const json_t *holder, char ret[T
              left.ms >= 0 && left.is_least ? "+" : "");
     return ret;
 }
+
+const char *reply_stall_bound(const json_t *stall, char ret[REPLY_BOUND_CAP])
+{
+    char age[TEXT_AGE_CAP];
+    int64_t whole_seconds = (reply_int(stall, "remaining_ms", 0) + 999) / 1000;
+    snprintf(ret, REPLY_BOUND_CAP, ", for %s at most", text_age(whole_seconds * 1000, age));
+    return ret;
+}
+
+const char *reply_stall(const json_t *stall, char ret[TEXT_HOLDER_CAP])
+{
+    char bound[REPLY_BOUND_CAP];
+    snprintf(ret, TEXT_HOLDER_CAP, "%s%s", reply_text(stall, "text"),
+             reply_stall_bound(stall, bound));
+    return ret;
+}

@@ -67,3 +67,9 @@ struct reply_left reply_find_left(const json_t *lock, const json_t *holder);
 int64_t reply_left_ms(const json_t *lock);
 /* For a column: "59m3s", or "59m3s+" if it may be longer; "": not known. Returns ret. */
 const char *reply_left_text(const json_t *lock, const json_t *holder, char ret[TEXT_AGE_CAP]);
+
+/* How long a stall of new locks can last: ", for 27s at most". Returns ret. */
+enum { REPLY_BOUND_CAP = TEXT_AGE_CAP + 16 };
+const char *reply_stall_bound(const json_t *stall, char ret[REPLY_BOUND_CAP]);
+/* What new locks wait for, and reply_stall_bound(). Returns ret. */
+const char *reply_stall(const json_t *stall, char ret[TEXT_HOLDER_CAP]);

@@ -11,6 +11,7 @@
 #include "proto/cli/hosts.h"
 #include "proto/cli/query.h"
 #include "proto/cli/reply.h"
+#include "proto/cli/stall.h"
 #include "proto/cli/table.h"
 #include "proto/cli/text.h"
 
@@ -21,7 +22,10 @@
 #include <string.h>
 #include <sysexits.h>
 
-enum { SHOW_HELD_CAP = 4 * TEXT_AGE_CAP };
+enum {
+    SHOW_HELD_CAP = 4 * TEXT_AGE_CAP,
+    SHOW_STALL_MS = 500, /* `ping` reports no shorter stall */
+};
 
 /* --- list ------------------------------------------------------------------------------------- */
 
@@ -236,7 +240,7 @@ static void show_state(const json_t *lock)
                *error = reply_text(lock, "last_error");
     if (strcmp(state, "resting") == 0) {
         show_line("state", "resting: " REPLY_RESTING);
-    } else if (error[0] != '\0') {
+    } else if (error[0] != '\0' && json_object_get(lock, "stall") == NULL) {
         show_line("state", "%s (%s)", state, error);
     } else if (strcmp(state, "elsewhere") != 0) {
         show_line("state", "%s", state);
@@ -248,6 +252,14 @@ static void show_state(const json_t *lock)
         show_line("state", REPLY_ABANDONED);
     } else {
         show_line("state", "held on another host");
+    }
+}
+
+static void show_stall(const json_t *stall)
+{
+    char text[TEXT_HOLDER_CAP];
+    if (stall != NULL) {
+        show_line("stall", "%s", reply_stall(stall, text));
     }
 }
 
@@ -272,6 +284,7 @@ static void show_lock(const json_t *lock)
     int64_t held_ms = reply_int(lock, "held_ms", reply_int(holder, "held_ms", -1));
     show_line("key", "%s", reply_text(lock, "key"));
     show_state(lock);
+    show_stall(json_object_get(lock, "stall"));
     if (fence > 0) {
         show_line("fence", "%" PRId64, fence);
     }
@@ -360,13 +373,26 @@ int show_stats(struct query *query, const struct args *args)
     return code;
 }
 
-int show_ping(struct query *query, const struct args *args)
+/* A stall is no failure: held locks are still renewed, and all hosts stall at once, so a readiness
+ * probe must not take them out of service. */
+static int show_check_redis(struct query *query)
 {
-    int code = args->with_redis ? query_ask(query, "stats", NULL) : 0;
-    if (code == 0 && args->with_redis && reply_int(query->result, "redis_up", 0) != 1) {
+    const json_t *stall = NULL;
+    char text[TEXT_HOLDER_CAP];
+    int code = stall_ask(query, SHOW_STALL_MS, &stall);
+    if (code == 0 && reply_int(query->result, "redis_up", 0) != 1) {
         text_warn("the daemon is there, but not connected to Redis; its log says why");
         return query_fail(query, EX_UNAVAILABLE);
     }
+    if (stall != NULL) {
+        text_warn("%s", reply_stall(stall, text));
+    }
+    return code;
+}
+
+int show_ping(struct query *query, const struct args *args)
+{
+    int code = args->with_redis ? show_check_redis(query) : 0;
     code = code == 0 ? query_ask(query, "ping", NULL) : code;
     if (code == 0 && !args->is_json) {
         puts("pong");

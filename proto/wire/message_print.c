@@ -69,6 +69,20 @@ static void message_print_foreign(struct print *print, const char *name, const c
     }
 }
 
+/* Prints `last_error` and `stall`. The sentence of a stall says more than the last error. */
+static void message_print_obstacle(struct print *print, const char *last_error,
+                                   const struct message_stall *stall)
+{
+    if (stall == NULL) {
+        message_print_foreign(print, "last_error", last_error);
+        return;
+    }
+    if (last_error != NULL) {
+        print_optional(print, "last_error", stall->sentence);
+    }
+    print_json(print, "stall", stall->object);
+}
+
 /* What each limit counts and where it is set, by its name in data.limit. */
 static const struct {
     const char *name, *text;
@@ -130,7 +144,7 @@ void message_print_error(struct print *print, struct rpc_id id, const struct mes
     }
     print_optional(print, "why", error->why);
     print_optional(print, "limit", error->limit);
-    message_print_foreign(print, "last_error", error->last_error);
+    message_print_obstacle(print, error->last_error, error->stall);
     if (error->remaining_ms >= 0) {
         print_number(print, "remaining_ms", error->remaining_ms);
     }
@@ -180,7 +194,7 @@ void message_print_key_open(struct print *print, const struct message_key *key)
     print_literal(print, "{");
     print_member(print, "key", key->key, key->key_len);
     print_optional(print, "state", key->state);
-    message_print_foreign(print, "last_error", key->last_error);
+    message_print_obstacle(print, key->last_error, key->stall);
     if (key->fence != 0) {
         print_number(print, "fence", key->fence);
         print_number(print, "held_ms", key->held_ms);

@@ -176,10 +176,10 @@ class Oracle:
     def _has_outwaited_rejoin(self, request: Request) -> bool:
         """A daemon that slept for longer than its leases grants nothing until it is on Redis's list
         again, which can take three seconds. An attempt that times out meanwhile has failed."""
-        error = request.reply["error"]["data"].get("last_error", "")
+        data = request.reply["error"]["data"]
         timeout = request.params.get("attempt_timeout_ms", SECOND)
         return (
-            "forgotten" in error
+            ("stall" in data or "forgotten" in data.get("last_error", ""))
             and request.sent_at <= self._clock.woke_at + 3 * SECOND
             and self._clock.now >= request.sent_at + timeout
         )

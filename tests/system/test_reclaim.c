@@ -127,8 +127,8 @@ START_TEST(test_a_host_that_stands_still_is_waited_for)
     client_expect_error(other, client_ask(other, "try_lock", "{'key':'k'}"), 4, "unavailable");
     int id = client_ask(other, "lock", "{'key':'k','wait_ms':60000}");
     struct client *asker = client_open(other_host->socket_path);
-    ck_assert_str_eq(member_text(client_call(asker, "inspect", "{'key':'k'}"), "last_error"),
-                     "Redis may have forgotten locks: all hosts set theirs again");
+    const char *why = member_text(client_call(asker, "inspect", "{'key':'k'}"), "last_error");
+    ck_assert_msg(strstr(why, "Redis may have forgotten locks: new locks wait ") == why, "%s", why);
     AWAIT(rlockd_log_has(other_host, "new locks wait for hosts that do not answer"));
     rlockd_signal(scene.rlockd, SIGCONT);
     client_tell(other, "cancel", "{'id':%d}", id);

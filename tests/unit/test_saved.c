@@ -204,7 +204,7 @@ END_TEST
 #define TOKEN "0123456789abcdef0123456789abcdef"
 /* clang-format off */
 static const struct session_set set_values = {
-    {0}, NULL, {0}, /* requests */ {{0}, {0}, {0}, /* last_id */ 101}, 0, {0}, {0}, NULL, {0},
+    {0}, NULL, {0}, /* requests */ {{0}, {0}, {0}, /* last_id */ 101}, 0, {0}, {0}, {0}, NULL, {0},
     NULL, NULL, 0, NULL, {0}, {0}, /* last_session_id */ 102, {0}, NULL, NULL,
     /* started_at_ms */ 1,
     NULL, NULL, NULL, NULL, NULL, NULL, NULL,
@@ -237,7 +237,8 @@ static const struct request request_values = {
     0, NULL, NULL, NULL, NULL, METHOD_UNLOCK, WIRE_HELD, {0}, {0}, {0}, {0}, {0}, NULL,
     /* limit, until_ms */ 1, 4, NULL, NULL, NULL,
     /* detached_id, list_id, n_parts, n_skipped, has_failed */ 2, 0, 3, 0, true,
-    false, false, /* with_users, for_prometheus, for_session, is_return */ true, true, true, true,
+    false, false, /* with_users, for_prometheus, with_stall */ true, true, true,
+    /* for_session, is_return */ true, true,
     false, false, false, {0}, 0, {0}, NULL, NULL, {0},
 };
 

@@ -97,7 +97,7 @@ struct link_facts {
     char place[TEXT_SAFE_CAP]; /* its address; "": it is not known */
     char version[HANDSHAKE_VERSION_CAP];
     char refused[HANDSHAKE_REFUSED_CAP]; /* see handshake_print_refused() */
-    const char *username;                /* NULL: the default user */
+    char username[TEXT_SAFE_CAP];        /* "": the default user */
     bool is_down;                        /* false while the link is still connecting */
 };
 void link_describe(const struct link *link, struct link_facts *ret);

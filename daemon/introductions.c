@@ -1,0 +1,223 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "daemon/introductions.h"
+
+#include "daemon/base/host_names.h"
+#include "daemon/clients/doctor.h"
+#include "daemon/clients/session.h"
+#include "daemon/core/route.h"
+#include "daemon/daemon_messages.h"
+#include "daemon/redis/connection/link.h"
+#include "daemon/redis/roll_call.h"
+#include "daemon/redis/topology/endpoint.h"
+#include "daemon/redis/topology/key_names.h"
+#include "daemon/redis/topology/server.h"
+
+#include <string.h>
+
+#define INTRODUCTIONS_TYPE "name "
+
+enum {
+    INTRODUCTIONS_ANSWER_MS = 500,
+    INTRODUCTIONS_PAUSE_MS = 20, /* between two questions */
+};
+
+static void introductions_write_self(const struct introductions *introductions, struct buf *out)
+{
+    const struct session_config *config = &introductions->sessions->config;
+    char host[DOCTOR_HOST_CAP];
+    host_names_write_line(out, config->instance, doctor_own_host(config, host));
+}
+
+static bool introductions_is_closed(const struct introductions *introductions)
+{
+    return uv_is_closing((const uv_handle_t *)&introductions->timer) != 0;
+}
+
+/* --- announcements ---------------------------------------------------------------------------- */
+
+static void introductions_on_announced(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct introductions *introductions = ctx;
+    (void)text;
+    if (value == NULL && !introductions_is_closed(introductions)) {
+        buf_clear(&introductions->announced); /* it is repeated after the next roll call */
+    }
+}
+
+static void introductions_announce(struct introductions *introductions, struct link *link)
+{
+    struct buf *announced = &introductions->announced;
+    struct buf message;
+    buf_init(&message);
+    buf_printf(&message, INTRODUCTIONS_TYPE);
+    introductions_write_self(introductions, &message);
+    buf_append(&message, "", 1);
+    bool is_news = announced->len == 0 || strcmp(buf_bytes(announced), buf_bytes(&message)) != 0;
+    const char *words[] = {"PUBLISH", KEY_NAMES_HOSTS, buf_bytes(&message), NULL};
+    if (is_news && link_ask(link, words, introductions_on_announced, introductions) == 0) {
+        buf_clear(announced);
+        buf_append(announced, buf_bytes(&message), message.len);
+    }
+    buf_deinit(&message);
+}
+
+bool introductions_take(struct introductions *introductions, const char *text, size_t len)
+{
+    struct session_set *sessions = introductions->sessions;
+    const size_t type_len = strlen(INTRODUCTIONS_TYPE);
+    if (strncmp(text, INTRODUCTIONS_TYPE, type_len) != 0) {
+        return false;
+    }
+    const char *line = text + type_len;
+    if (strncmp(line, sessions->config.instance, HOST_NAMES_INSTANCE_LEN) != 0) {
+        host_names_read(&sessions->host_names, line, len - type_len, HOST_NAMES_FIRST_HAND);
+    }
+    return true;
+}
+
+/* --- questions -------------------------------------------------------------------------------- */
+
+static void introductions_on_timer(uv_timer_t *timer);
+
+static void introductions_ask_in(struct introductions *introductions, uint64_t in_ms)
+{
+    uv_timer_t *timer = &introductions->timer;
+    if (!introductions->is_asking && !introductions_is_closed(introductions) &&
+        uv_is_active((uv_handle_t *)timer) == 0) {
+        uv_timer_start(timer, introductions_on_timer, in_ms, /* repeat= */ 0);
+    }
+}
+
+static void introductions_take_result(struct host_names *names, const char *instance,
+                                      const json_t *result)
+{
+    const char *host = json_string_value(json_object_get(result, "host"));
+    const json_t *others = json_object_get(result, "names");
+    struct buf line;
+    buf_init(&line);
+    host_names_write_line(&line, instance, host != NULL ? host : "");
+    host_names_read(names, buf_bytes(&line), line.len, HOST_NAMES_FIRST_HAND);
+    host_names_read(names, json_string_value(others), json_string_length(others),
+                    HOST_NAMES_SECOND_HAND);
+    buf_deinit(&line);
+}
+
+/* A daemon that does not answer is asked again when the list changes. */
+static void introductions_on_answer(void *ctx, uint64_t request_id,
+                                    const struct daemon_answer *answer)
+{
+    struct introductions *introductions = ctx;
+    (void)request_id;
+    if (json_is_object(answer->result)) {
+        introductions_take_result(&introductions->sessions->host_names, answer->instance,
+                                  answer->result);
+    }
+    introductions->is_asking = false;
+    introductions_ask_in(introductions, INTRODUCTIONS_PAUSE_MS);
+}
+
+static void introductions_on_timer(uv_timer_t *timer)
+{
+    struct introductions *introductions = timer->data;
+    struct session_set *sessions = introductions->sessions;
+    char instance[HOST_NAMES_INSTANCE_LEN + 1];
+    /* No answer can arrive without a subscription. A roll call follows each new subscription. */
+    if (server_route(introductions->server, introductions->route_id)->heard_since_ms == INT64_MAX) {
+        return;
+    }
+    if (!host_names_pop_wanted(&sessions->host_names, instance)) {
+        return;
+    }
+    json_t *params = json_pack("{s:b}", "names", 1);
+    introductions->is_asking = true;
+    daemon_messages_ask(sessions->messages, &(struct daemon_question){
+                                                .instance = instance,
+                                                .method = "doctor",
+                                                .params = params,
+                                                .wait_ms = INTRODUCTIONS_ANSWER_MS,
+                                                .on_answer = introductions_on_answer,
+                                                .ctx = introductions,
+                                            });
+    json_decref(params);
+}
+
+/* --- lists of daemons ------------------------------------------------------------------------- */
+
+/* A daemon of version 0.1.0, whose entry ends with "old", cannot be asked. */
+static void introductions_want(struct introductions *introductions, const char *member, size_t len)
+{
+    struct session_set *sessions = introductions->sessions;
+    bool is_own = strncmp(member, sessions->config.instance, HOST_NAMES_INSTANCE_LEN) == 0;
+    if (!is_own && memmem(member, len, " old", strlen(" old")) == NULL) {
+        host_names_want(&sessions->host_names, member, len);
+    }
+}
+
+static void introductions_on_list(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct introductions *introductions = ctx;
+    (void)text;
+    if (value == NULL || value->kind != RESP_LIST) {
+        return;
+    }
+    for (size_t i = 0; i < value->n_items; i++) {
+        if (value->items[i].kind == RESP_TEXT) {
+            introductions_want(introductions, value->items[i].text, value->items[i].len);
+        }
+    }
+    introductions_ask_in(introductions, 0);
+}
+
+/* Roll calls return no list during a recovery. A daemon that starts then reads the list itself, to
+ * find others that can name the awaited daemon. */
+static void introductions_read_list(struct introductions *introductions,
+                                    const struct endpoint *endpoint)
+{
+    char key[ROLL_CALL_NAME_CAP];
+    roll_call_name(endpoint, KEY_NAMES_HOSTS, key);
+    const char *words[] = {"ZRANGE", key, "0", "-1", NULL};
+    (void)link_ask(endpoint->link, words, introductions_on_list, introductions);
+}
+
+void introductions_on_roll_call(struct introductions *introductions,
+                                const struct ev_roll_call *answer)
+{
+    if (answer->answer != ANSWER_OURS) {
+        return;
+    }
+    struct session_set *sessions = introductions->sessions;
+    const struct endpoint *endpoint = server_route(introductions->server, answer->route_id);
+    introductions->route_id = answer->route_id;
+    introductions_announce(introductions, endpoint->link);
+
+    const char *member = answer->hosts;
+    while (member != NULL && *member != '\0') {
+        size_t len = strcspn(member, "\n");
+        introductions_want(introductions, member, len);
+        member += len + (member[len] == '\n');
+    }
+    const char *awaited = route_get(sessions->broker, answer->route_id)->reclaim.wait.awaited;
+    if (host_names_is_stranger(&sessions->host_names, awaited)) {
+        host_names_want(&sessions->host_names, awaited, strlen(awaited));
+        introductions_read_list(introductions, endpoint);
+        return;
+    }
+    introductions_ask_in(introductions, 0);
+}
+
+/* --- opening and closing ---------------------------------------------------------------------- */
+
+void introductions_open(struct introductions *introductions, uv_loop_t *loop)
+{
+    buf_init(&introductions->announced);
+    uv_timer_init(loop, &introductions->timer);
+    introductions->timer.data = introductions;
+}
+
+void introductions_close(struct introductions *introductions)
+{
+    uv_close((uv_handle_t *)&introductions->timer, NULL);
+    buf_deinit(&introductions->announced);
+}

@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Learns the host names of the other daemons while they are alive (base/host_names.h).
+ *
+ *   - A daemon announces "name INSTANCE HOST" to all others after its first roll call, and again
+ *     only if its name changes. Daemons of older versions ignore the message.
+ *   - If Redis's list has daemons whose names are unknown, they are asked one at a time, with the
+ *     question `doctor`. The answer has all names that the other daemon knows, so one question is
+ *     usually enough. A daemon of version 0.2.0 answers with its own name only.
+ *
+ * So the start of a daemon costs Redis three commands, and an unchanged list costs nothing. A name
+ * is only for people to read: nothing depends on its arrival.
+ */
+
+#include "daemon/base/buf.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <uv.h>
+
+struct ev_roll_call;
+struct server;
+struct session_set;
+
+/* Embedded in its owner. */
+struct introductions {
+    struct session_set *sessions; /* has the directory, this daemon's name and the messages */
+    struct server *server;
+    uv_timer_t timer;     /* for the next question */
+    struct buf announced; /* the last announcement, NUL-terminated; empty: none */
+    uint32_t route_id;    /* of the last answered roll call */
+    bool is_asking;       /* a question is in flight */
+};
+
+/* The caller zeroes `introductions` and sets the members before `timer`, which are borrowed. */
+void introductions_open(struct introductions *introductions, uv_loop_t *loop);
+void introductions_close(struct introductions *introductions);
+
+/* Call this after the core has handled the answer. */
+void introductions_on_roll_call(struct introductions *introductions,
+                                const struct ev_roll_call *answer);
+
+/* Handles a message to this daemon. False: it is not an announcement. */
+bool introductions_take(struct introductions *introductions, const char *text, size_t len);

@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests that the log and `rlock doctor` name each setup of Redis in which a lock can be granted
+ * twice. There is one daemon, so `rlock doctor` always has another finding: the tests compare its
+ * text. test_doctor.c tests that any finding makes it fail.
+ */
+
+#include "tests/lib/command.h"
+#include "tests/lib/nodes.h"
+#include "tests/lib/scene.h"
+#include "tests/lib/sentinels.h"
+
+#include <stdio.h>
+
+Suite *test_unsafe_redis_suite(void);
+
+/* A new daemon need not wait for unknown daemons. */
+#define NO_PAUSE "[redis]\nfailover_pause = 0\n"
+
+static void start_daemon(const char *mode, const char *url, const char *extra)
+{
+    char text[512];
+    scene.rlockd = rlockd_prepare_text("");
+    snprintf(text, sizeof(text), "[listen]\nsocket = %s\n[redis]\nmode = %s\nurl = %s\n%s" NO_PAUSE,
+             scene.rlockd->socket_path, mode, url, extra);
+    rlockd_configure_text(scene.rlockd, text);
+    rlockd_spawn(scene.rlockd, NULL);
+    ck_assert(rlockd_await_ready(scene.rlockd));
+    (void)client_lock(scene_client(), "a lock means that a roll call was answered");
+}
+
+static void start_single(const struct redis_server *server)
+{
+    char url[SCRATCH_PATH_CAP + 8];
+    snprintf(url, sizeof(url), "unix://%s", redis_server_socket(server));
+    start_daemon("single", url, "");
+}
+
+/* Expects a finding that begins with `cause`, and whose next line has `remedy`. */
+static void expect_finding(const char *cause, const char *remedy)
+{
+    char *said = rlock_says(1, "doctor", NULL);
+    char wanted[256];
+    snprintf(wanted, sizeof(wanted), "\nwrong  %s", cause);
+    char *finding = strstr(said, wanted);
+    ck_assert_msg(finding != NULL, "%s", said);
+    char *next_line = strchr(finding + 1, '\n') + 1;
+    next_line[strcspn(next_line, "\n")] = '\0';
+    ck_assert_msg(strstr(next_line, remedy) != NULL, "%s", said);
+    free(said);
+}
+
+static void expect_no_word(const char *word)
+{
+    char *said = rlock_says(1, "doctor", NULL);
+    ck_assert_msg(strstr(said, word) == NULL, "%s", said);
+    free(said);
+}
+
+/* --- Sentinels -------------------------------------------------------------------------------- */
+
+static void close_sentinels(void)
+{
+    scene_close();
+    sentinels_stop();
+}
+
+static void start_with_sentinels(int n_named)
+{
+    char url[128] = "redis://";
+    for (int i = 0; i < n_named; i++) {
+        size_t len = strlen(url);
+        snprintf(url + len, sizeof(url) - len, "%s127.0.0.1:%d", i > 0 ? "," : "",
+                 sentinels.ports[i]);
+    }
+    start_daemon("sentinel", url, "[sentinel]\nmaster = main\n");
+}
+
+static void stop_daemon(void)
+{
+    client_close_all();
+    rlockd_signal(scene.rlockd, SIGTERM);
+    ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
+    rlockd_free(scene.rlockd);
+}
+
+START_TEST(test_a_url_that_omits_sentinels)
+{
+    for (int n_named = 1; n_named < SENTINELS; n_named++) {
+        char cause[64];
+        snprintf(cause, sizeof(cause), "[redis] url names only %d of the 3 Sentinels", n_named);
+        start_with_sentinels(n_named);
+        expect_finding(cause, "all Sentinels in [redis] url");
+        ck_assert_int_eq(rlockd_log_count(scene.rlockd, cause), 1);
+        stop_daemon();
+    }
+    start_with_sentinels(SENTINELS);
+    expect_no_word("Sentinels");
+    ck_assert(!rlockd_log_has(scene.rlockd, "url names only"));
+    if (!probe_is_at_least(sentinels.asked[0], 700, "rights for subcommands")) {
+        return;
+    }
+
+    /* The rights that version 0.2.0 needed are still enough for locks. */
+    stop_daemon();
+    probe_do(sentinels.asked[0], "ACL SETUSER default -sentinel|master");
+    start_with_sentinels(1);
+    char *said = rlock_says(1, "doctor", NULL);
+    ck_assert_msg(strstr(said, "note   cannot check whether [redis] url") != NULL, "%s", said);
+    free(said);
+}
+END_TEST
+
+/* --- one server ------------------------------------------------------------------------------- */
+
+START_TEST(test_scripts_without_info)
+{
+    scene.redis = redis_server_start(NULL);
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    start_single(scene.redis);
+    expect_no_word("INFO");
+    ck_assert(!rlockd_log_has(scene.rlockd, "INFO"));
+
+    /* The connection was made with INFO, as it is through a proxy that answers INFO itself. */
+    probe_do(scene.probe, "ACL SETUSER default -info");
+    probe_do(scene.probe, "PUBLISH rlockd:hosts hosts");
+    AWAIT(rlockd_log_has(scene.rlockd, "redis: scripts cannot call INFO"));
+    expect_finding("scripts cannot call INFO in Redis", " ACL SETUSER default +info");
+
+    probe_do(scene.probe, "ACL SETUSER default +info");
+    int64_t n_calls = probe_script_calls(scene.probe);
+    probe_do(scene.probe, "PUBLISH rlockd:hosts hosts");
+    AWAIT(probe_script_calls(scene.probe) > n_calls);
+    expect_no_word("INFO");
+}
+END_TEST
+
+START_TEST(test_a_replica_without_wait)
+{
+    sentinels_start_pair();
+    scene.redis = sentinels.servers[0];
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    probe_do(scene.probe, "ACL SETUSER default -wait");
+    start_single(scene.redis);
+    (void)client_call(scene_client(), "lock", "{'key':'long','ttl_ms':600000}");
+    ck_assert(rlockd_log_has(scene.rlockd, "add +wait"));
+    expect_finding("Redis has a replica, but does not allow WAIT", " ACL SETUSER default +wait");
+
+    probe_do(scene.probe, "ACL SETUSER default +wait");
+    expect_no_word("WAIT");
+    redis_server_stop(sentinels.servers[1]);
+}
+END_TEST
+
+START_TEST(test_wait_is_not_needed_without_a_replica)
+{
+    scene.redis = redis_server_start(NULL);
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    probe_do(scene.probe, "ACL SETUSER default -wait");
+    start_single(scene.redis);
+    expect_no_word("WAIT");
+    expect_no_word("does not allow");
+}
+END_TEST
+
+/* --- several servers -------------------------------------------------------------------------- */
+
+static void close_nodes(void)
+{
+    scene_close();
+    nodes_stop();
+}
+
+START_TEST(test_shards_behind_one_address)
+{
+    nodes_start_service();
+    start_single(nodes.servers[0]);
+    ck_assert_int_eq(rlockd_log_count(scene.rlockd, "redis: several shards share"), 1);
+    expect_finding("several shards share the address of Redis", "a database with one shard");
+}
+END_TEST
+
+/* The remedy must go to the master that has the fault. */
+START_TEST(test_every_master_of_a_cluster)
+{
+    char cause[128];
+    char remedy[128];
+    nodes_start();
+    probe_do(nodes.probes[2], "CONFIG SET maxmemory 100mb");
+    probe_do(nodes.probes[2], "CONFIG SET maxmemory-policy volatile-lru");
+    start_daemon("cluster", nodes.url, "");
+    AWAIT(rlockd_log_has(scene.rlockd, "maxmemory-policy is volatile-lru"));
+    snprintf(cause, sizeof(cause), "Redis at 127.0.0.1:%d may evict locks", nodes.ports[2]);
+    snprintf(remedy, sizeof(remedy), "-p %d CONFIG SET maxmemory-policy", nodes.ports[2]);
+    expect_finding(cause, remedy);
+
+    probe_do(nodes.probes[2], "CONFIG SET maxmemory-policy noeviction");
+    expect_no_word("Redis at");
+
+    nodes_stop_process(1);
+    snprintf(cause, sizeof(cause), "the daemon cannot use Redis at 127.0.0.1:%d", nodes.ports[1]);
+    expect_finding(cause, "start Redis");
+    nodes_continue_process(1);
+}
+END_TEST
+
+Suite *test_unsafe_redis_suite(void)
+{
+    Suite *suite = suite_create("unsafe_redis");
+    TCase *tcase = tcase_create("sentinels");
+    tcase_add_checked_fixture(tcase, sentinels_start, close_sentinels);
+    tcase_add_test(tcase, test_a_url_that_omits_sentinels);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("one server");
+    tcase_add_checked_fixture(tcase, NULL, scene_close);
+    tcase_add_test(tcase, test_scripts_without_info);
+    tcase_add_test(tcase, test_a_replica_without_wait);
+    tcase_add_test(tcase, test_wait_is_not_needed_without_a_replica);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("several servers");
+    tcase_add_checked_fixture(tcase, NULL, close_nodes);
+    tcase_add_test(tcase, test_shards_behind_one_address);
+    tcase_add_test(tcase, test_every_master_of_a_cluster);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

@@ -23,13 +23,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not reach Redis: locks that are held will be lost at the end of their ttl"
 
+      # With the default ttl, a recovery waits for a dead host for 31 seconds, or 36 with Sentinels.
+      - alert: RlockdLongRecovery
+        expr: rlockd_recovering == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: Redis might have lost data, and new locks have been waiting for a minute; `rlock doctor` names the missing host"
+
       # The expression stays true for two minutes after the last refusal, and `for` includes these.
       - alert: RlockdFencesUnusable
         expr: increase(rlockd_fences_unusable_total[2m]) > 0
         for: 4m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: Redis might have lost data, and has refused new locks for more than two minutes"
+          summary: "{{ $labels.instance }}: Redis has refused new locks for more than two minutes, because its counter of fencing tokens is repeatedly lost"
 
       - alert: RlockdLocksLost
         expr: increase(rlockd_lost_total{reason=~"expired|taken|deleted"}[5m]) > 0

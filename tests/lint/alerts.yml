@@ -26,6 +26,16 @@ tests:
         eval_time: 30s
         exp_samples: [{labels: '{alertname="RlockdRedisDown", instance="bad"}', value: 1}]
 
+  # A recovery of a minute and a half. Or two of 45 seconds, and one that ends with a restart.
+  - interval: 15s
+    input_series:
+      - {series: 'rlockd_recovering{instance="bad"}', values: 0 1x6 0x10}
+      - {series: 'rlockd_recovering{instance="good"}', values: 0 1x3 0 1x3 0 1x2 stale}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (max_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="RlockdLongRecovery", instance="bad"}', value: 1}]
+
   # Refusals for three minutes, and for a minute and a half.
   - interval: 15s
     input_series:

@@ -58,7 +58,7 @@ static void clone_rename(void *ctx)
                   &(struct event){.kind = EV_SESSION_GONE, .gone.session_id = list[i].session_id});
     }
     host_drain(host);
-    if (host->stats.leases_held != 0) {
+    if (!broker_is_idle(host->broker)) {
         world_judge(host->world, "clones: host %d keeps a lease of its original", host->idx);
     }
     host_rename(host);

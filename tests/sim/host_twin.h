@@ -3,8 +3,8 @@
 #pragma once
 
 /*
- * Runs the real detection of twins (daemon/survive/twin.h) on a simulated host, as twin_watch.c does
- * in the daemon. Only the worlds in which hosts are cloned use it.
+ * Runs the real detection of twins (daemon/survive/twin.h) on a simulated host, as twin_watch.c
+ * does in the daemon. Only the worlds in which hosts are cloned use it.
  */
 
 #include "daemon/survive/twin.h"

@@ -3,7 +3,7 @@
 
 /*
  * Opens the links of a host to one master. The link for commands decides: when it breaks, the
- * second link is dropped too, and the second link counts as up only if both lead to the same server.
+ * second link is dropped too, and the second link counts as up only if both lead to one server.
  */
 
 #include "tests/sim/sim_master.h"

@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-enum { ARG_KEY = 3 };
+enum { ARG_N_KEYS = 2, ARG_KEY };
 enum { ITEM_IS_DELETED = 3 }; /* in the reply of lua/inspect.lua */
 
 /* Zeros at the end are left out, so a call that only inspects the key has no arguments. */
@@ -26,13 +26,21 @@ static void oracle_note_force(struct oracle *oracle, const struct sim_call *call
     }
 }
 
-/* Older data can have the lock of another program, which `again` does not replace. */
-static void oracle_note_again(struct oracle *oracle, int key)
+/* Older data can have a value that `again` does not replace: that of another program or, with
+ * shards, any other value. */
+static void oracle_note_again(struct oracle *oracle, const struct sim_call *call, int key)
 {
     const struct model_entry *entry =
         redis_model_find(oracle->world->server->model, client_key_name(key), 1);
-    if (entry != NULL && strchr(entry->value, '/') == NULL) {
+    int value_at = ARG_KEY + call->argv[ARG_N_KEYS][0] - '0';
+    if (entry == NULL || memmem(entry->value, entry->value_len, call->argv[value_at],
+                                call->argv_len[value_at]) != NULL) {
+        return;
+    }
+    if (strchr(entry->value, '/') == NULL) {
         oracle_note_foreign_value(oracle, key);
+    } else if (oracle->world->plan.variant == VARIANT_SHARDED) {
+        oracle_except(oracle, key, EXCEPTION_SHARDS);
     }
 }
 
@@ -48,7 +56,7 @@ void oracle_executed(struct oracle *oracle, const struct sim_call *executed)
         oracle_is_client_key(executed->argv[ARG_KEY], executed->argv_len[ARG_KEY])) {
         int key = oracle_key(executed->argv[ARG_KEY]);
         if (strcmp(executed->word, "again") == 0) {
-            oracle_note_again(oracle, key);
+            oracle_note_again(oracle, executed, key);
         } else if (call_is_force(executed)) {
             oracle_note_force(oracle, executed, key);
         }

@@ -68,10 +68,12 @@ void oracle_clock_stepped(struct oracle *oracle)
 
 void oracle_cluster_flushed(struct oracle *oracle)
 {
+    bool is_sharded = oracle->world->plan.variant == VARIANT_SHARDED;
+    enum exception exception = is_sharded ? EXCEPTION_SHARDS : EXCEPTION_CLUSTER_FLUSH;
     for (int key = 0; key < oracle->world->plan.n_keys; key++) {
-        oracle_except(oracle, key, EXCEPTION_CLUSTER_FLUSH);
+        oracle_except(oracle, key, exception);
         /* A holder that got in before the daemons noticed loses the key to a restored rest. */
-        struct exception_period *period = &oracle->periods[key][EXCEPTION_CLUSTER_FLUSH];
+        struct exception_period *period = &oracle->periods[key][exception];
         period->until_us =
             oracle_later(period->until_us, oracle->rests[key].at_most_us + oracle_bound_us(oracle));
     }

@@ -35,7 +35,7 @@ enum exception {
     EXCEPTION_FAST_CLOCK,    /* Redis's clock runs faster than lease.drift allows */
     EXCEPTION_MOVING_SLOT,   /* a master lost data while the key's slot moved */
     EXCEPTION_CLUSTER_FLUSH, /* FLUSHALL in a cluster */
-    EXCEPTION_SHARDS,        /* shards behind one address lost data */
+    EXCEPTION_SHARDS,        /* shards behind one address: FLUSHALL, or a stale value */
     EXCEPTION_SECOND_LOSS, /* another exception gave the key to two daemons, and both restore it */
 
     /* This excuses only an expiry. With Sentinels, a recovery extends no lease that can expire on

@@ -69,9 +69,6 @@ static void oracle_note_data_loss(struct oracle *oracle, enum loss loss)
             oracle_except(oracle, key, EXCEPTION_SECOND_LOSS);
             oracle->is_doubled[key] = true;
         }
-        if (plan->variant == VARIANT_SHARDED) {
-            oracle_except(oracle, key, EXCEPTION_SHARDS);
-        }
         oracle_except_if_moving(oracle, key);
     }
     for (size_t i = 0; i < oracle->n_tenures; i++) {

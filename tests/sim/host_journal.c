@@ -6,6 +6,7 @@
  * file in memory. It belongs to the host, and stays when a daemon is killed.
  */
 
+#include "daemon/clients/session.h"
 #include "daemon/clients/session_record.h"
 #include "daemon/config/config.h"
 #include "daemon/core/journal_record.h"
@@ -102,12 +103,14 @@ void host_end_journal(struct host *host)
 
 void host_open_notes(struct host *host)
 {
+    static struct session_set no_sessions; /* the journal only sets flags in it */
     const struct config config = {.session.journal = (char[]){"journal"}};
     host->journal = (struct journal){0};
     if (host->journal_fd >= 0) {
         int r = journal_open(&host->journal, &config, dup(host->journal_fd), host->instance_name,
                              /* is_replacement= */ false);
         assert(r == 0 && host->journal.file != NULL);
+        host->journal.sessions = &no_sessions;
     }
 }
 

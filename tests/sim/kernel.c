@@ -42,11 +42,12 @@ void log_limited(struct log_limit *limit, int64_t every_ms, enum log_level level
     (void)limit, (void)every_ms, (void)level, (void)fmt;
 }
 
-/* These are only about a journal that cannot be opened, or a record that cannot be read. */
+/* Lines about Redis report what the world has set up. All others are about a journal that cannot be
+ * opened, or a record that cannot be read. */
 void log_line(enum log_level level, const char *fmt, ...)
 {
-    (void)level, (void)fmt;
-    assert(false && "the daemon's notes are no good");
+    (void)level;
+    assert(strncmp(fmt, "redis: ", strlen("redis: ")) == 0 && "the daemon's notes are no good");
 }
 
 ssize_t getrandom(void *bytes, size_t len, unsigned flags)

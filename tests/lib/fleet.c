@@ -19,6 +19,8 @@
 
 enum {
     FLEET_STEP_MS = 500,
+    FLEET_LONG_STEP_MS = 2000, /* used while the end of a wait is far away */
+    FLEET_FAR_MS = 12000,
     FLEET_UNKNOWN_WAIT_MS = 3000, /* the first daemon on a server waits for unknown daemons */
 };
 
@@ -212,6 +214,12 @@ int64_t fleet_now_ms(void)
     return await_now_ms() + fleet.clock->boottime_ms;
 }
 
+void fleet_skip_ms(int64_t ms)
+{
+    fleet.clock->realtime_ms += ms;
+    fleet.clock->boottime_ms += ms;
+}
+
 /* Returns when each daemon that can reach Redis has made a round trip. */
 static void fleet_let_daemons_work(void)
 {
@@ -223,10 +231,10 @@ static void fleet_let_daemons_work(void)
     }
 }
 
-static void fleet_step(void)
+static void fleet_step_towards(int64_t end_ms)
 {
-    fleet.clock->realtime_ms += FLEET_STEP_MS;
-    fleet.clock->boottime_ms += FLEET_STEP_MS;
+    int64_t step_ms = end_ms - fleet_now_ms() > FLEET_FAR_MS ? FLEET_LONG_STEP_MS : FLEET_STEP_MS;
+    fleet_skip_ms(step_ms);
     fleet_let_daemons_work();
 }
 
@@ -234,7 +242,7 @@ void fleet_pass_ms(int64_t ms)
 {
     int64_t end_ms = fleet_now_ms() + ms;
     while (fleet_now_ms() < end_ms) {
-        fleet_step();
+        fleet_step_towards(end_ms);
     }
 }
 
@@ -244,7 +252,7 @@ void fleet_await_message(struct client *client, int64_t limit_ms)
     fleet_let_daemons_work();
     while (!client_has_input(client, 1)) {
         ck_assert_msg(fleet_now_ms() < end_ms, "no reply within %lld ms", (long long)limit_ms);
-        fleet_step();
+        fleet_step_towards(end_ms);
     }
 }
 

@@ -60,6 +60,8 @@ struct host *fleet_add_host(const char *extra);
 /* --- time ------------------------------------------------------------------------------------- */
 
 int64_t fleet_now_ms(void);
+/* Advances the clock at once. */
+void fleet_skip_ms(int64_t ms);
 /* Advances the clock in steps, and lets the running daemons do their work after each step. */
 void fleet_pass_ms(int64_t ms);
 /* Advances the clock until the client has a message. Fails the test after `limit_ms`. */

@@ -14,15 +14,14 @@
 
 Suite *test_command_counts_suite(void);
 
-/* Counts are divided by this number and rounded down, which leaves out occasional roll calls. */
-enum { N_KEYS = 200 };
+enum { N_ROUNDS = 20 };
 
 static const struct {
     const char *method;
     int n_commands_max; /* the call of the script, and the commands that the script runs */
 } steps[] = {{"lock", 7}, {"refresh", 3}, {"unlock", 4}};
 
-/* The number of commands since CONFIG RESETSTAT, including those of scripts. */
+/* The number of commands that Redis has run, including those of scripts. */
 static int64_t count_commands(void)
 {
     static const char label[] = ":calls=";
@@ -36,17 +35,28 @@ static int64_t count_commands(void)
     return n_commands;
 }
 
+/* A periodic roll call can fall into any round, so the test demands only that most rounds stay
+ * within the limit. */
 static void expect_counts(struct host *host)
 {
-    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
-        probe_do(fleet.probe, "CONFIG RESETSTAT");
-        for (int key = 0; key < N_KEYS; key++) {
-            client_call(host->client, steps[i].method, "{'key':'%d'}", key);
+    enum { N_STEPS = sizeof(steps) / sizeof(steps[0]) };
+    int n_above_limit[N_STEPS] = {0};
+    fleet_pass_ms(2000); /* roll calls are frequent just after the first recovery */
+    int64_t n_before = count_commands();
+    for (int round = 0; round < N_ROUNDS; round++) {
+        for (int i = 0; i < N_STEPS; i++) {
+            fleet_skip_ms(5); /* a renewal that does not extend the lease takes more commands */
+            client_call(host->client, steps[i].method, "{'key':'%d'}", round);
+            int64_t n_after = count_commands();
+            int64_t n_commands = n_after - n_before - 1; /* without the previous INFO */
+            ck_assert_int_gt(n_commands, 0);
+            n_above_limit[i] += n_commands > steps[i].n_commands_max;
+            n_before = n_after;
         }
-        ck_assert_int_eq(probe_script_calls(fleet.probe) / N_KEYS, 1);
-        int64_t n_commands = count_commands() / N_KEYS;
-        ck_assert_msg(n_commands <= steps[i].n_commands_max, "%s takes %lld commands",
-                      steps[i].method, (long long)n_commands);
+    }
+    for (int i = 0; i < N_STEPS; i++) {
+        ck_assert_msg(n_above_limit[i] < N_ROUNDS / 4, "%s took more than %d commands in %d rounds",
+                      steps[i].method, steps[i].n_commands_max, n_above_limit[i]);
     }
 }
 

@@ -54,8 +54,8 @@ static const struct {
 } covered_leases[] = {
     {"", 60000, WINDOW_STALL_MAX_MS},
     {"", 120000, WINDOW_STALL_MAX_MS - FLEET_SLACK_MS},
-    {"failover_pause = 4m\n", 240000, 241000},
-    {"[lease]\nttl = 4m\n", 240000, 241000},
+    {"failover_pause = 3m\n", 180000, 181000},
+    {"[lease]\nttl = 3m\n", 180000, 181000},
 };
 
 START_TEST(test_other_leases_are_waited_for)

@@ -74,6 +74,8 @@ static void expect_confirmation(void)
 {
     char key[NODES_KEY_CAP];
     struct client *client = scene_client();
+    client_lock(client, nodes_key(1, 0, key)); /* waits for a recovery, which a try does not */
+    client_call(client, "unlock", "{'key':'%s'}", key);
     configure(scene.rlockd, "replicas = 1\n");
     rlockd_reload(scene.rlockd);
     client_lock(client, nodes_key(0, 0, key));

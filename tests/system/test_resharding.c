@@ -323,7 +323,7 @@ START_TEST(test_abandoned_moves)
 }
 END_TEST
 
-/* The script takes a lone daemon off the list for a moment, and then cannot create the key again. */
+/* The script takes a lone daemon off the list for a moment, and then cannot create the list. */
 static void expect_detour_after_a_failed_script(void)
 {
     AWAIT(!is_listed(&hosts[1], 30000, 0, 0));

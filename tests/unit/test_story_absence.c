@@ -9,6 +9,7 @@
 #include "daemon/core/broker.h"
 #include "daemon/core/last_run.h"
 #include "daemon/core/route.h"
+#include "daemon/core/snapshot.h"
 #include "tests/lib/story.h"
 
 #include <check.h>
@@ -135,6 +136,29 @@ START_TEST(test_a_daemon_with_a_lease_or_a_rest_is_only_out_of_date)
 }
 END_TEST
 
+START_TEST(test_the_next_run_with_a_rest_is_only_out_of_date)
+{
+    struct buf keys, masters;
+    buf_init(&keys);
+    buf_init(&masters);
+    join();
+    story_claim(story, 1, 1, "a", CLAIM(.at_least_ms = 3600000));
+    story_answer(story, 1, ANSWER_OURS);
+    story_unlock(story, 1, 2, "a", 0);
+    story_answer(story, 2, ANSWER_OURS);
+    snapshot_write(broker, &keys);
+    last_run_write(broker, &masters);
+    restart_with(&masters);
+    struct record_input in = {.at = buf_bytes(&keys), .end = buf_bytes(&keys) + keys.len};
+    snapshot_read(broker, &in);
+    const struct fx_roll_call *call = connect_at(STAY_MS);
+    ck_assert_str_eq(call->version, "1");
+    ck_assert(call->is_out_of_date);
+    buf_deinit(&keys);
+    buf_deinit(&masters);
+}
+END_TEST
+
 START_TEST(test_a_clean_stop_keeps_the_peers)
 {
     struct buf saved;
@@ -214,6 +238,7 @@ Suite *test_story_absence_suite(void)
     tcase_add_test(tcase, test_a_short_absence_changes_nothing);
     tcase_add_test(tcase, test_a_daemon_without_leases_becomes_new_and_keeps_its_peers);
     tcase_add_loop_test(tcase, test_a_daemon_with_a_lease_or_a_rest_is_only_out_of_date, 0, 2);
+    tcase_add_test(tcase, test_the_next_run_with_a_rest_is_only_out_of_date);
     tcase_add_test(tcase, test_a_clean_stop_keeps_the_peers);
     tcase_add_test(tcase, test_a_window_of_hours_is_not_inherited);
     tcase_add_test(tcase, test_the_wait_for_a_sponsor_begins_after_a_recovery);

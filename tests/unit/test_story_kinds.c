@@ -500,6 +500,19 @@ START_TEST(nothing_rests_after_an_unlock)
 }
 END_TEST
 
+/* The daemon was stopped until the rest had ended in Redis, so the key might have a new holder. */
+START_TEST(no_rest_begins_when_an_expiry_is_noticed)
+{
+    rest_after_loss();
+    story_claim(story, 1, 1, "a", CLAIM());
+    story_answer(story, 1, ANSWER_OURS);
+    story_skip(story);
+    story_sleep_until(story, 5000);
+    story_expect(story, "[5000] 1 lost a fence 100 (expired)\n"
+                        "[5000] forget value 1\n");
+}
+END_TEST
+
 /* The holder has heard that its time is over, but what it sent before may still arrive. */
 START_TEST(a_key_rests_after_a_loss)
 {
@@ -544,6 +557,7 @@ Suite *test_story_kinds_suite(void)
     tcase_add_test(tcase, a_key_rests_after_a_crash);
     tcase_add_test(tcase, nothing_rests_after_a_loss_while_others_are_waited_for);
     tcase_add_test(tcase, nothing_rests_after_an_unlock);
+    tcase_add_test(tcase, no_rest_begins_when_an_expiry_is_noticed);
     tcase_add_test(tcase, a_key_rests_after_a_loss);
     suite_add_tcase(suite, tcase);
     return suite;

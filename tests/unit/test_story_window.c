@@ -79,6 +79,15 @@ START_TEST(test_the_window_ends_with_the_setting_that_asked_for_it)
 }
 END_TEST
 
+START_TEST(test_a_long_lease_is_no_part_of_the_next_window)
+{
+    hold(MINUTE_MS * 2 + 1, 0);
+    story_settings(story)->ttl_ms = DEFAULT_MS + 1000;
+    story_apply(story);
+    ck_assert_int_eq(window_ms(), DEFAULT_MS + 1000);
+}
+END_TEST
+
 /* The roll call in flight has the former window, so its answer says nothing about the wider one. */
 START_TEST(test_a_lease_waits_for_the_roll_call_with_its_window)
 {
@@ -248,6 +257,7 @@ Suite *test_story_window_suite(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_loop_test(tcase, test_the_window_after_a_lease, 0, 8);
     tcase_add_test(tcase, test_the_window_ends_with_the_setting_that_asked_for_it);
+    tcase_add_test(tcase, test_a_long_lease_is_no_part_of_the_next_window);
     tcase_add_test(tcase, test_a_lease_waits_for_the_roll_call_with_its_window);
     tcase_add_test(tcase, test_a_wider_window_waits_for_the_replica);
     tcase_add_test(tcase, test_a_slow_replica_stops_new_locks_for_a_minute_at_most);

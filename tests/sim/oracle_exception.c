@@ -24,7 +24,7 @@ const char *exception_name(enum exception exception)
         [EXCEPTION_MOVING_SLOT] = "data loss while the slot moves",
         [EXCEPTION_CLUSTER_FLUSH] = "FLUSHALL in a cluster",
         [EXCEPTION_SHARDS] = "shards behind one address",
-        [EXCEPTION_SECOND_LOSS] = "data loss after another exception",
+        [EXCEPTION_SECOND_LOSS] = "recovery after another exception",
         [EXCEPTION_SENTINELS] = "lease near its end with Sentinels",
     };
     return names[exception];

@@ -58,17 +58,26 @@ static bool oracle_is_doubled(const struct oracle *oracle, int key)
             return true;
         }
     }
-    return oracle_has_overlap(oracle, key);
+    int64_t now_us = oracle->world->now_us;
+    return oracle_has_overlap(oracle, key) ||
+           now_us < oracle->periods[key][EXCEPTION_FORCED].until_us ||
+           now_us < oracle->periods[key][EXCEPTION_CLOCK_STEP].until_us;
+}
+
+/* Both daemons restore the key, and the later command wins. */
+static void oracle_except_if_doubled(struct oracle *oracle, int key)
+{
+    if (oracle_is_doubled(oracle, key)) {
+        oracle_except(oracle, key, EXCEPTION_SECOND_LOSS);
+        oracle->is_doubled[key] = true;
+    }
 }
 
 static void oracle_note_data_loss(struct oracle *oracle, enum loss loss)
 {
     const struct plan *plan = &oracle->world->plan;
     for (int key = 0; key < plan->n_keys; key++) {
-        if (oracle_is_doubled(oracle, key)) {
-            oracle_except(oracle, key, EXCEPTION_SECOND_LOSS);
-            oracle->is_doubled[key] = true;
-        }
+        oracle_except_if_doubled(oracle, key);
         oracle_except_if_moving(oracle, key);
     }
     for (size_t i = 0; i < oracle->n_tenures; i++) {
@@ -228,16 +237,20 @@ void oracle_before_call(struct oracle *oracle, int number)
     }
 }
 
+/* Whether the roll call must assume a data loss, because it finds another server. Without INFO, each
+ * connection might lead to another server. */
+static bool oracle_seems_loss(const struct oracle *oracle, const struct roll_call_note *roll_call)
+{
+    return oracle_is_other_server(oracle, &oracle->masters[roll_call->master]) ||
+           (roll_call->is_first && oracle->world->plan.variant == VARIANT_NO_INFO);
+}
+
 /* Whether the manual names a reason for a recovery that begins with this roll call. */
 static bool oracle_is_cause(const struct oracle *oracle, const struct roll_call_note *roll_call)
 {
     const struct master_note *master = &oracle->masters[roll_call->master];
     if ((master->loss != LOSS_NONE && !master->is_loss_noticed) ||
-        oracle_is_other_server(oracle, master)) {
-        return true;
-    }
-    /* Without INFO, each connection might lead to another server. */
-    if (roll_call->is_first && oracle->world->plan.variant == VARIANT_NO_INFO) {
+        oracle_seems_loss(oracle, roll_call)) {
         return true;
     }
     /* A recovery begins anew when the roll calls change to another slot. */
@@ -281,13 +294,24 @@ static void oracle_end_recovery(struct oracle *oracle, int number)
             oracle_give_up(oracle, daemon, number);
         }
     }
+    oracle->masters[number].loss = LOSS_NONE;
+}
+
+/* The exception for a key that two daemons restore lasts for one lease after the recovery. */
+static void oracle_follow_doubled(struct oracle *oracle, const struct roll_call_note *roll_call)
+{
     for (int key = 0; key < oracle->world->plan.n_keys; key++) {
-        if (oracle->is_doubled[key] && oracle_master_of(oracle, key) == number) {
+        if (oracle_master_of(oracle, key) != roll_call->master) {
+            continue;
+        }
+        if (oracle_seems_loss(oracle, roll_call)) {
+            oracle_except_if_doubled(oracle, key);
+        }
+        if (oracle->is_doubled[key]) {
             oracle_except(oracle, key, EXCEPTION_SECOND_LOSS);
-            oracle->is_doubled[key] = false;
+            oracle->is_doubled[key] = roll_call->is_recovery;
         }
     }
-    oracle->masters[number].loss = LOSS_NONE;
 }
 
 void oracle_follow_recovery(struct oracle *oracle, const struct roll_call_note *roll_call)
@@ -295,6 +319,7 @@ void oracle_follow_recovery(struct oracle *oracle, const struct roll_call_note *
     struct master_note *master = &oracle->masters[roll_call->master];
     const struct model_identity *identity = redis_model_identity(oracle->world->server->model);
     int64_t now_us = oracle->world->now_us;
+    oracle_follow_doubled(oracle, roll_call);
     if (oracle_is_cause(oracle, roll_call)) {
         master->began_at_us = now_us;
     }

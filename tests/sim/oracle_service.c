@@ -118,8 +118,8 @@ void oracle_judge_stall(struct oracle *oracle, const struct probe *probe)
 
 /* --- needless losses -------------------------------------------------------------------------- */
 
-/* Whether the lease ends within split_ms after its daemon has learned of a recovery, which was still
- * running at since_us. There are no Sentinels in a cluster. */
+/* Whether the lease ends within split_ms after its daemon has learned of a recovery, which was
+ * still running at since_us. There are no Sentinels in a cluster. */
 static bool oracle_is_split(const struct oracle *oracle, const struct tenure *tenure,
                             int64_t since_us)
 {

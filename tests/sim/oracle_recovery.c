@@ -237,8 +237,8 @@ void oracle_before_call(struct oracle *oracle, int number)
     }
 }
 
-/* Whether the roll call must assume a data loss, because it finds another server. Without INFO, each
- * connection might lead to another server. */
+/* Whether the roll call must assume a data loss, because it finds another server. Without INFO,
+ * each connection might lead to another server. */
 static bool oracle_seems_loss(const struct oracle *oracle, const struct roll_call_note *roll_call)
 {
     return oracle_is_other_server(oracle, &oracle->masters[roll_call->master]) ||

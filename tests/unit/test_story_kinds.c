@@ -508,7 +508,7 @@ START_TEST(no_rest_begins_when_an_expiry_is_noticed)
     story_answer(story, 1, ANSWER_OURS);
     story_skip(story);
     story_sleep_until(story, 5000);
-    story_until(story, 5000);
+    story_hearing(story);
     story_expect(story, "[5000] 1 lost a fence 100 (expired)\n"
                         "[5000] forget value 1\n");
 }

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Walks through the keys of a route, and marks their leases as lost or as ones to restore.
+ */
+
+#include "daemon/core/restore.h"
+
+#include "daemon/core/key.h"
+
+bool restore_is_needed(const struct broker *broker)
+{
+    for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
+        struct lease *lease;
+        if (key_has_lease(key)) {
+            return true;
+        }
+        KEY_FOREACH_RELEASING (key, lease) {
+            if (lease_rests(lease, broker->now_ms)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Ends the releases of the key for which Redis has said that there was nothing to give back. It had
+ * forgotten those that it has not confirmed since the last doubt. */
+static void restore_end_releases(struct broker *broker, struct key *key)
+{
+    const struct reclaim *reclaim = &key->route->reclaim;
+    struct lease *lease;
+    KEY_FOREACH_RELEASING (key, lease) {
+        if (lease->traffic->in_question != 0) {
+            if (reclaim->doubt != 0 && lease->times.sent_at_ms <= reclaim->doubt_at_ms) {
+                lease_traffic(lease)->in_question = 0;
+            }
+            lease_traffic(lease)->is_lost = true;
+            key_touch(broker, key);
+        }
+    }
+}
+
+static void restore_mark_lease(struct broker *broker, struct lease *lease, bool must_set_again)
+{
+    lease->must_set_again = must_set_again;
+    lease->fences.is_before_doubt |= must_set_again;
+    if (lease->traffic->in_question != 0) { /* or all leases would get a traffic at once */
+        lease_traffic(lease)->in_question = 0;
+    }
+    lease->key->route->reclaim.n_to_set += must_set_again;
+    key_touch(broker, lease->key);
+}
+
+void restore_mark_leases(struct broker *broker, struct route *route, bool must_set_again)
+{
+    route->reclaim.n_to_set = 0;
+    for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
+        struct lease *lease;
+        if (key->route != route) {
+            continue;
+        }
+        if (key_has_lease(key)) {
+            restore_mark_lease(broker, key->lease, must_set_again);
+        }
+        KEY_FOREACH_RELEASING (key, lease) {
+            if (lease->must_set_again || lease_rests(lease, broker->now_ms)) {
+                restore_mark_lease(broker, lease, must_set_again);
+            }
+        }
+        if (must_set_again) {
+            restore_end_releases(broker, key);
+        }
+    }
+}
+
+void restore_resolve(struct broker *broker, struct route *route)
+{
+    struct reclaim *reclaim = &route->reclaim;
+    for (struct key *key = broker->keys.all; key != NULL && reclaim->has_questions;
+         key = key->next) {
+        if (key->route == route && key_has_lease(key) && key->lease->traffic->in_question != 0) {
+            lease_traffic(key->lease)->is_lost = true;
+            key_touch(broker, key);
+        }
+        if (key->route == route) {
+            restore_end_releases(broker, key);
+        }
+    }
+    reclaim->has_questions = false;
+}
+
+void restore_outdate_fences(const struct broker *broker, const struct route *route)
+{
+    for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
+        if (key->route == route && key_has_lease(key)) {
+            key->lease->fences.is_outdated = key->lease->fences.is_before_doubt;
+        }
+    }
+}

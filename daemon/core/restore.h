@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Applies the result of a roll call (reclaim.h) to the leases of a master. renew.c and release.c
+ * then send the commands that restore the marked leases.
+ */
+
+#include "daemon/core/route.h"
+
+/* Whether the daemon has a lease or a rest that it would have to restore after a data loss. */
+bool restore_is_needed(const struct broker *broker);
+/* Marks the held leases and the rests of the route as ones to restore, or removes the marks. */
+void restore_mark_leases(struct broker *broker, struct route *route, bool must_set_again);
+/* The roll call found no data loss, so leases that Redis reported as missing are really lost. */
+void restore_resolve(struct broker *broker, struct route *route);
+/* The next grant on a restored lease needs a new block of fencing tokens. */
+void restore_outdate_fences(const struct broker *broker, const struct route *route);

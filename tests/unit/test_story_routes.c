@@ -128,6 +128,15 @@ START_TEST(a_lease_in_question_changes_sides)
 }
 END_TEST
 
+/* The second master has left the cluster. A recovery at the first must not wait for this daemon. */
+START_TEST(a_stop_leaves_the_list_of_each_master_that_is_up)
+{
+    story_link_2(story, LINK_CONNECTING, NULL);
+    story_stop(story);
+    story_expect(story, "[   0] leave the list\n");
+}
+END_TEST
+
 Suite *test_story_routes_suite(void)
 {
     Suite *suite = suite_create("story_routes");
@@ -139,6 +148,7 @@ Suite *test_story_routes_suite(void)
     tcase_add_test(tcase, a_key_that_is_waited_for_changes_sides);
     tcase_add_test(tcase, a_key_follows_its_command);
     tcase_add_test(tcase, a_lease_in_question_changes_sides);
+    tcase_add_test(tcase, a_stop_leaves_the_list_of_each_master_that_is_up);
     suite_add_tcase(suite, tcase);
     return suite;
 }

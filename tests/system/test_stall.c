@@ -315,6 +315,18 @@ START_TEST(test_unknown_daemons)
 }
 END_TEST
 
+/* The only daemon that could register the new one stands still. */
+START_TEST(test_a_sponsor_that_does_not_answer)
+{
+    rlockd_signal(scene.rlockd, SIGSTOP);
+    struct rlockd *late = spawn_host(rlockd_prepare(redis_server_socket(scene.redis), ""), "late");
+    await_stall(late, "text", "new locks wait for another daemon to register this daemon");
+    rlockd_signal(scene.rlockd, SIGCONT);
+    await_registration(late, "k");
+    await_stall(late, "reason", "");
+}
+END_TEST
+
 START_TEST(test_a_replica_that_does_not_confirm)
 {
     static const char text[] = "new locks wait for a replica of Redis to confirm this daemon, for ";
@@ -398,6 +410,7 @@ Suite *test_stall_suite(void)
     tcase_add_test(tcase, test_a_daemon_that_starts_during_the_recovery);
     tcase_add_test(tcase, test_a_daemon_that_starts_later);
     tcase_add_loop_test(tcase, test_names_outlive_the_daemon, 0, 2);
+    tcase_add_test(tcase, test_a_sponsor_that_does_not_answer);
     suite_add_tcase(suite, tcase);
 
     tcase = tcase_create("other stalls");

@@ -56,6 +56,9 @@ void refusal_print(struct buf *out, const struct request *request, const struct 
         error.stall = stall_describe(&stall, &texts);
         room += STALL_PRINT_ROOM;
     }
+    if (error.stall != NULL && refused->refusal == REFUSED_UNAVAILABLE) {
+        error.message = "no new locks are granted at the moment";
+    }
     error.key = refused->key;
     error.key_len = refused->key_len;
     if (refused->refusal == REFUSED_NOT_HELD) {

@@ -140,6 +140,20 @@ START_TEST(test_a_late_daemon_leaves_its_successors_alone)
 }
 END_TEST
 
+/* An error would keep the daemon from reporting, and from renewing its other leases. */
+START_TEST(test_a_rest_that_has_just_ended)
+{
+    struct script scripts[N_SCRIPTS];
+    script_table(scripts);
+    set("rlockd:history", "doubt 7 a");
+    redisReply *reply = redisCommand(conn, "EVAL %s 2 k rlockd:history %s 0 7 0 0 1 0",
+                                     scripts[SCRIPT_AGAIN].text, OURS);
+    ck_assert_int_eq(reply->type, REDIS_REPLY_ARRAY);
+    ck_assert_int_eq(reply->element[0]->integer, 1);
+    freeReplyObject(reply);
+}
+END_TEST
+
 /* With shards behind one address, the script cannot tell whether the other value is stale. */
 START_TEST(test_without_a_history_nothing_is_replaced)
 {
@@ -163,6 +177,7 @@ Suite *test_again_suite(void)
     tcase_add_test(tcase, test_permits_that_were_offered_are_set_again);
     tcase_add_loop_test(tcase, test_a_late_daemon_leaves_its_successors_alone, 0, 4);
     tcase_add_loop_test(tcase, test_without_a_history_nothing_is_replaced, 0, 2);
+    tcase_add_test(tcase, test_a_rest_that_has_just_ended);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -416,9 +416,17 @@ Suite *test_stall_suite(void)
     tcase_add_test(tcase, test_a_sponsor_that_does_not_answer);
     suite_add_tcase(suite, tcase);
 
-    tcase = tcase_create("other stalls");
+    tcase = tcase_create("an empty Redis");
     tcase_add_checked_fixture(tcase, NULL, close_scene);
     tcase_add_test(tcase, test_unknown_daemons);
+    suite_add_tcase(suite, tcase);
+
+    if (getenv("RLOCK_TEST_RIGHTS") != NULL) {
+        fprintf(stderr, "left out, as they need more rights: replicas and clusters\n");
+        return suite;
+    }
+    tcase = tcase_create("replica");
+    tcase_add_checked_fixture(tcase, NULL, close_scene);
     tcase_add_test(tcase, test_a_replica_that_does_not_confirm);
     suite_add_tcase(suite, tcase);
 

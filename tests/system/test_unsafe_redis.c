@@ -209,16 +209,24 @@ END_TEST
 Suite *test_unsafe_redis_suite(void)
 {
     Suite *suite = suite_create("unsafe_redis");
-    TCase *tcase = tcase_create("sentinels");
-    tcase_add_checked_fixture(tcase, sentinels_start, close_sentinels);
-    tcase_add_test(tcase, test_a_url_that_omits_sentinels);
-    suite_add_tcase(suite, tcase);
-
-    tcase = tcase_create("one server");
+    TCase *tcase = tcase_create("one server");
     tcase_add_checked_fixture(tcase, NULL, scene_close);
     tcase_add_test(tcase, test_scripts_without_info);
-    tcase_add_test(tcase, test_a_replica_without_wait);
     tcase_add_test(tcase, test_wait_is_not_needed_without_a_replica);
+    suite_add_tcase(suite, tcase);
+
+    if (getenv("RLOCK_TEST_RIGHTS") != NULL) {
+        fprintf(stderr, "left out, as they need more rights: replicas, Sentinels and clusters\n");
+        return suite;
+    }
+    tcase = tcase_create("replica");
+    tcase_add_checked_fixture(tcase, NULL, scene_close);
+    tcase_add_test(tcase, test_a_replica_without_wait);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("sentinels");
+    tcase_add_checked_fixture(tcase, sentinels_start, close_sentinels);
+    tcase_add_test(tcase, test_a_url_that_omits_sentinels);
     suite_add_tcase(suite, tcase);
 
     tcase = tcase_create("several servers");

@@ -401,24 +401,41 @@ static int doctor_judge_new_locks(struct query *query, struct doctor *doctor)
 }
 
 /* Whether the daemon has just started, and is still connecting. */
-static bool doctor_is_early(const json_t *facts)
+static bool doctor_is_early(const json_t *facts, bool is_up)
 {
     const json_t *redis = json_object_get(facts, "redis");
     const json_t *more_masters = json_object_get(facts, "more_masters");
     bool is_early = doctor_has(redis, "is_connecting") || doctor_has(redis, "is_deaf");
+    bool has_error = reply_text(redis, "error")[0] != '\0';
     for (size_t i = 0; i < json_array_size(more_masters); i++) {
-        is_early |= doctor_has(json_array_get(more_masters, i), "is_connecting");
+        const json_t *master = json_array_get(more_masters, i);
+        is_early |= doctor_has(master, "is_connecting");
+        has_error |= reply_text(master, "error")[0] != '\0';
     }
-    return is_early;
+    return is_early || (!is_up && !has_error);
+}
+
+/* The facts are complete only after the first roll call, which `redis_up` waits for. */
+static int doctor_ask_once(struct query *query, bool *ret_is_early)
+{
+    int code = query_ask(query, "stats", NULL);
+    if (code != 0) {
+        return code;
+    }
+    bool is_up = reply_int(query->result, "redis_up", 0) == 1;
+    code = query_ask(query, "doctor", NULL);
+    *ret_is_early = code == 0 && doctor_is_early(query->result, is_up);
+    return code;
 }
 
 static int doctor_ask(struct query *query)
 {
     int64_t end_ms = clock_now_ms() + DOCTOR_REDIS_MS;
-    int code = query_ask(query, "doctor", NULL);
-    while (code == 0 && clock_now_ms() < end_ms && doctor_is_early(query->result)) {
+    bool is_early = false;
+    int code = doctor_ask_once(query, &is_early);
+    while (code == 0 && is_early && clock_now_ms() < end_ms) {
         (void)poll(NULL, 0, DOCTOR_PAUSE_MS);
-        code = query_ask(query, "doctor", NULL);
+        code = doctor_ask_once(query, &is_early);
     }
     return code;
 }

@@ -168,6 +168,20 @@ START_TEST(test_without_a_history_nothing_is_replaced)
 }
 END_TEST
 
+/* Reading a key of another type fails, as does reading a key whose slot has left the master. */
+START_TEST(test_an_unreadable_history_asks_for_a_roll_call)
+{
+    struct script scripts[N_SCRIPTS];
+    script_table(scripts);
+    freeReplyObject(redisCommand(conn, "HSET history field value"));
+    redisReply *reply = redisCommand(conn, "EVAL %s 1 k %s 1000 7 0 0 0 0 history",
+                                     scripts[SCRIPT_AGAIN].text, OURS);
+    ck_assert_int_eq(reply->type, REDIS_REPLY_ARRAY);
+    ck_assert_int_eq(reply->element[0]->integer, -1);
+    freeReplyObject(reply);
+}
+END_TEST
+
 Suite *test_again_suite(void)
 {
     Suite *suite = suite_create("again");
@@ -178,6 +192,7 @@ Suite *test_again_suite(void)
     tcase_add_loop_test(tcase, test_a_late_daemon_leaves_its_successors_alone, 0, 4);
     tcase_add_loop_test(tcase, test_without_a_history_nothing_is_replaced, 0, 2);
     tcase_add_test(tcase, test_a_rest_that_has_just_ended);
+    tcase_add_test(tcase, test_an_unreadable_history_asks_for_a_roll_call);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -145,6 +145,19 @@ START_TEST(test_another_history)
 END_TEST
 
 /* Some services report a constant replication id, so a change of either id begins a recovery. */
+/* A server that was a replica for a while has the same run id, and another replication id. */
+START_TEST(test_another_replication_id)
+{
+    const char *version = begin_with_both();
+    freeReplyObject(redisCommand(conn, "EVAL %s 0",
+                                 "local text = redis.call('GET', 'rlockd:history') "
+                                 "text = string.gsub(text, '^(%a+ %d+) %x+', '%1 0abc') "
+                                 "return redis.call('SET', 'rlockd:history', text)"));
+    call(A, (struct roll_call){.version = version});
+    ck_assert(answer.is_doubt && !answer.is_intact);
+}
+END_TEST
+
 START_TEST(test_another_run)
 {
     const char *version = begin_with_both();
@@ -481,6 +494,7 @@ Suite *test_roll_call_suite(void)
     TCase *tcase = tcase_create("roll_call");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, test_another_history);
+    tcase_add_test(tcase, test_another_replication_id);
     tcase_add_test(tcase, test_another_run);
     tcase_add_test(tcase, test_an_unknown_version);
     tcase_add_test(tcase, test_the_counter);

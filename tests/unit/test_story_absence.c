@@ -159,6 +159,27 @@ START_TEST(test_the_next_run_with_a_rest_is_only_out_of_date)
 }
 END_TEST
 
+/* In an intact recovery, another host might have had the key, and larger fencing tokens. */
+START_TEST(test_a_late_daemon_hands_no_lock_over_with_its_old_tokens)
+{
+    bool is_intact = _i == 1;
+    join();
+    story_claim(story, 1, 1, "a", CLAIM());
+    story_answer(story, 1, ANSWER_OURS);
+    story_claim(story, 2, 2, "a", CLAIM());
+    (void)connect_at(0);
+    (void)step((struct event){.kind = EV_ROLL_CALL,
+                              .roll_call = {.route_id = ROUTE_ID_MIN,
+                                            .answer = ANSWER_OURS,
+                                            .version = VERSION + 1,
+                                            .is_listed = true,
+                                            .is_doubt = true,
+                                            .is_intact = is_intact}});
+    story_unlock(story, 1, 3, "a", 0);
+    ck_assert_uint_eq(story_stats(story)->grants, is_intact ? 1 : 2);
+}
+END_TEST
+
 START_TEST(test_a_clean_stop_keeps_the_peers)
 {
     struct buf saved;
@@ -239,6 +260,7 @@ Suite *test_story_absence_suite(void)
     tcase_add_test(tcase, test_a_daemon_without_leases_becomes_new_and_keeps_its_peers);
     tcase_add_loop_test(tcase, test_a_daemon_with_a_lease_or_a_rest_is_only_out_of_date, 0, 2);
     tcase_add_test(tcase, test_the_next_run_with_a_rest_is_only_out_of_date);
+    tcase_add_loop_test(tcase, test_a_late_daemon_hands_no_lock_over_with_its_old_tokens, 0, 2);
     tcase_add_test(tcase, test_a_clean_stop_keeps_the_peers);
     tcase_add_test(tcase, test_a_window_of_hours_is_not_inherited);
     tcase_add_test(tcase, test_the_wait_for_a_sponsor_begins_after_a_recovery);

@@ -125,6 +125,13 @@ static void release_send(struct broker *broker, struct lease *lease)
 {
     struct lease_traffic *traffic = lease_traffic(lease);
     assert(lease->id != 0);
+    /* A rest is restored at once, since the report waits for it. It replaces the lease, so it must
+     * last as long as a holder might rely on the lease. */
+    if (lease->must_set_again && broker->now_ms < traffic->release.believed_until_ms) {
+        int64_t for_ms =
+            timing_ttl_until(&broker->settings, broker->now_ms, traffic->release.believed_until_ms);
+        lease_let_rest(lease, broker->now_ms + for_ms);
+    }
     traffic->command = (struct lease_command){
         .kind = COMMAND_RELEASE,
         .id = ++broker->last_command_id,
@@ -183,7 +190,8 @@ void release_settle(struct broker *broker, struct lease *lease)
         }
     } else if (lease->key->route->state == LINK_UP && lease->traffic->in_question == 0 &&
                broker_is_due(broker, lease->traffic->again_at_ms) &&
-               broker_is_due(broker, lease->traffic->release.believed_until_ms) &&
+               (lease->must_set_again ||
+                broker_is_due(broker, lease->traffic->release.believed_until_ms)) &&
                throttle_may_send(broker, lease->key, THROTTLE_URGENT)) {
         release_send(broker, lease);
     }

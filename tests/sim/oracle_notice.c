@@ -39,7 +39,7 @@ static bool oracle_is_wanted(const struct oracle *oracle, const struct host *hos
 
 /* Whether this is an earlier lease of the host, which came back with older data of Redis. Its
  * daemon has forgotten the value, so the lease stays until it expires. */
-static bool oracle_has_come_back(const struct host *host, const struct model_entry *entry)
+bool oracle_has_come_back(const struct host *host, const struct model_entry *entry)
 {
     const struct model_data *restored = &host->world->server->restored;
     bool is_old = false;

@@ -99,6 +99,7 @@ static void oracle_excuse_absence(struct oracle *oracle, const struct host *host
                        strcmp(oracle->ends[key].value, entry->value) == 0;
         bool is_left = entry != NULL && !is_kept && !is_late && !oracle_is_held(host, key) &&
                        entry->expire_at_ms > now_ms + OFFER_MS; /* else it may be an offer */
+        is_left = is_left && !oracle_has_come_back(host, entry);
         snprintf(heritage, MODEL_VALUE_CAP, "%.95s", is_left ? entry->value : "");
         if (is_kept) {
             oracle_note_left(oracle, host, key);

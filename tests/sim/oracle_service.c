@@ -85,7 +85,19 @@ static int64_t oracle_confirmed_at_us(const struct probe *probe,
         probe->granted_at_us - GRACE_MS * 1000) {
         return 0;
     }
-    return host->world->server->replica.silent_until_us;
+    /* With Sentinels, a replica that has just gone might have been promoted. The daemon learns of
+     * that by its next roll call, and then waits for as long as it can stay with the old master. */
+    const struct sim_replica *replica = &host->world->server->replica;
+    int64_t split_ms = host->world->plan.split_ms;
+    if (split_ms > 0 && replica->changed_at_us > 0) {
+        int64_t missed_us = (split_ms + WAIT_MARGIN_MS) * 1010;
+        int64_t until_us =
+            oracle_earlier(replica->changed_at_us +
+                               (replica->is_online ? 0 : ROLL_CALL_EVERY_MS * 1010 + missed_us),
+                           membership->joined_at_us + missed_us);
+        return oracle_later(replica->silent_until_us, until_us);
+    }
+    return replica->silent_until_us;
 }
 
 void oracle_judge_stall(struct oracle *oracle, const struct probe *probe)

@@ -25,6 +25,7 @@ static void sim_replica_set_online(struct sim_server *server, bool is_online)
     struct sim_replica *replica = &server->replica;
     TRACE(server->world, "redis: the replica is %s", is_online ? "online" : "offline");
     replica->is_online = is_online;
+    replica->changed_at_us = server->world->now_us;
     redis_model_identity(server->model)->has_replica = is_online;
     if (replica->silent_until_us > server->world->now_us) {
         replica->silent_until_us = server->world->now_us;

@@ -25,7 +25,8 @@ struct sim_call;
 struct sim_server;
 
 struct sim_replica {
-    bool is_online; /* the master lists it, whether it responds or not */
+    bool is_online;        /* the master lists it, whether it responds or not */
+    int64_t changed_at_us; /* when it last came online or went offline */
     /* the last period in which it received and confirmed nothing */
     int64_t silent_since_us, silent_until_us;
     struct task timeout; /* the master drops the silent replica */

@@ -65,8 +65,11 @@ static int64_t window_needed(const struct broker *broker)
 void window_reset(const struct broker *broker, struct route *route)
 {
     struct reclaim *reclaim = &route->reclaim;
-    if (window_is_fixed(&broker->settings)) {
-        reclaim->window_ms = broker->settings.failover_pause_ms;
+    const struct broker_settings *settings = &broker->settings;
+    if (settings->failover_pause_ms == 0) { /* nobody waits for this daemon */
+        reclaim->window_ms = 0;
+    } else if (window_is_fixed(settings)) {
+        reclaim->window_ms = settings->failover_pause_ms + settings->split_ms;
     } else {
         reclaim->window_ms = window_needed(broker);
     }

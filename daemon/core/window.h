@@ -13,7 +13,7 @@
  *
  * A lease in the last row is "long", unless the configuration has a longer lease.ttl or
  * failover_pause. If long leases widened the window, one dead host could stop all new locks for
- * hours. A duration in failover_pause replaces the window, which then never widens.
+ * hours. A duration in failover_pause replaces lease.ttl in the window, which then never widens.
  *
  * A window is "secured" when the master's list has the entry and, if the master has a replica, the
  * replica has confirmed the entry. Only then does the master's successor wait for this daemon.

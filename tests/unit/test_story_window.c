@@ -56,7 +56,7 @@ START_TEST(test_the_window_after_a_lease)
         {DEFAULT_MS, FAILOVER_PAUSE_AUTO, 5000, 30000, 35000},
         {DEFAULT_MS, FAILOVER_PAUSE_AUTO, 5000, 32000, 45000},
         {LONG_MS, FAILOVER_PAUSE_AUTO, 0, LONG_MS, LONG_MS},
-        {DEFAULT_MS, 7000, 5000, MINUTE_MS, 7000},
+        {DEFAULT_MS, 7000, 5000, MINUTE_MS, 12000},
     };
     story_settings(story)->ttl_ms = rows[_i].default_ms;
     story_settings(story)->failover_pause_ms = rows[_i].pause_ms;

@@ -79,7 +79,8 @@ static bool clone_has_listened_since(const struct host *host, int64_t since_us)
 {
     const struct subscription *subscription = &host->subscription;
     return host_reaches_master_since_us(host) <= since_us && subscription->is_open &&
-           subscription->opened_at_us <= since_us && subscription->deaf_until_us <= since_us;
+           subscription->opened_at_us <= since_us && subscription->deaf_until_us <= since_us &&
+           subscription->in_us <= host->world->now_us; /* no message is still delayed */
 }
 
 /* Whether no fault has stood between the twins. */

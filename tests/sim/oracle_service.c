@@ -64,7 +64,12 @@ static int64_t oracle_awaited_until_us(const struct oracle *oracle,
                                        const struct daemon_note *daemon, int master)
 {
     int64_t began_at_us = oracle->masters[master].began_at_us;
-    if (daemon->at[master].remembered_at_us < began_at_us) {
+    /* A restarted daemon names the peers that it knew at any master. */
+    int64_t remembered_at_us = 0;
+    for (int i = 0; i < oracle->world->plan.n_masters; i++) {
+        remembered_at_us = oracle_later(remembered_at_us, daemon->at[i].remembered_at_us);
+    }
+    if (remembered_at_us < began_at_us) {
         return 0;
     }
     int64_t wait_ms = oracle_window_max_ms(oracle, daemon) + WAIT_MARGIN_MS;

@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { REPLICA_AGE_US_MAX = 16000000, WAIT_ARG_TIMEOUT = 2 };
+enum { REPLICA_AGE_US_MAX = 16000000, REPLICA_NOTICED_US = 10100000, WAIT_ARG_TIMEOUT = 2 };
 
 static bool sim_replica_is_silent(const struct sim_server *server)
 {
@@ -92,6 +92,14 @@ bool sim_replica_can_take_over(const struct sim_server *server)
 {
     int64_t age_us = server->world->now_us - server->replica.silent_since_us;
     return sim_replica_is_silent(server) && age_us <= REPLICA_AGE_US_MAX;
+}
+
+bool sim_replica_was_known(const struct sim_server *server)
+{
+    const struct sim_replica *replica = &server->replica;
+    return server->world->plan.has_replica &&
+           (replica->changed_at_us == 0 ||
+            replica->changed_at_us + REPLICA_NOTICED_US <= replica->silent_since_us);
 }
 
 /* A replaced master has no replica, although it might still list one. */

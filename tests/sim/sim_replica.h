@@ -43,6 +43,8 @@ void sim_replica_time_out(struct sim_server *server, int64_t at_us);
 void sim_replica_disconnect(struct sim_server *server, int64_t until_us);
 /* Whether the replica is silent, and recent enough for a failover to choose it. */
 bool sim_replica_can_take_over(const struct sim_server *server);
+/* Whether the daemons' roll calls had shown them the replica when it fell silent. */
+bool sim_replica_was_known(const struct sim_server *server);
 
 /* For a call of WAIT: until when it blocks, and then how many replicas have confirmed. */
 int64_t sim_replica_blocks_until_us(const struct sim_server *server, struct sim_call *wait);

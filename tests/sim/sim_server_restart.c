@@ -84,7 +84,7 @@ void sim_server_promote(struct sim_server *server, unsigned staying)
 {
     struct world *world = server->world;
     TRACE(world, "nemesis: a replica takes over");
-    oracle_promoted(world->oracle, world->plan.has_replica);
+    oracle_promoted(world->oracle, sim_replica_was_known(server));
     sim_server_end_former(server);
     if (staying != 0) {
         struct redis_model *former = server->model;

@@ -25,8 +25,8 @@ bool restore_is_needed(const struct broker *broker)
     return false;
 }
 
-/* Ends the releases of the key for which Redis has said that there was nothing to give back. It had
- * forgotten those that it has not confirmed since the last doubt. */
+/* Ends the key's releases for which Redis had no lease. That is no failure for a lease that Redis
+ * has not confirmed since the last recovery, because Redis can have lost it. */
 static void restore_end_releases(struct broker *broker, struct key *key)
 {
     const struct reclaim *reclaim = &key->route->reclaim;

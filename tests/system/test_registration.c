@@ -8,6 +8,9 @@
 
 #include "tests/lib/fleet.h"
 
+#include <signal.h>
+#include <string.h>
+
 Suite *test_registration_suite(void);
 
 /* The widest window that the replica's list has for the host; 0: the host is not on that list. */
@@ -37,6 +40,20 @@ static void expect_lock_to_wait(struct host *host, int ttl_ms)
     (void)client_expect_result(host->client, id);
     ck_assert_int_ge(window_in_replica(host), ttl_ms);
 }
+
+/* Redis can refuse the lock because it is full, but the daemon must not blame the replica. */
+START_TEST(test_a_full_master_delays_no_registration)
+{
+    struct host *host = fleet_add_host("");
+    host_stop(host, SIGTERM);
+    (void)probe_do(fleet.probe, "CONFIG SET maxmemory 1");
+    host_start(host);
+    json_t *error = client_expect_error(
+        host->client, client_ask(host->client, "try_lock", "{'key':'k'}"), 4, "unavailable");
+    ck_assert_ptr_nonnull(strstr(member_text(error, "last_error"), "OOM"));
+    ck_assert(!rlockd_log_has(host->rlockd, "wait for a replica"));
+}
+END_TEST
 
 START_TEST(test_the_first_daemon_waits_for_the_replica)
 {
@@ -93,6 +110,7 @@ Suite *test_registration_suite(void)
     Suite *suite = suite_create("registration");
     TCase *tcase = fleet_case(suite, "replica", fleet_open_with_replica);
     tcase_add_test(tcase, test_the_first_daemon_waits_for_the_replica);
+    tcase_add_test(tcase, test_a_full_master_delays_no_registration);
     tcase_add_test(tcase, test_a_further_daemon_waits_for_the_replica);
     tcase_add_test(tcase, test_a_wider_window_waits_for_the_replica);
     tcase = fleet_case(suite, "sponsor", fleet_open);

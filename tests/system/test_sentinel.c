@@ -68,6 +68,19 @@ START_TEST(test_failover)
 }
 END_TEST
 
+/* The master loses its replica as it does in a failover, and the daemon still uses that master. */
+START_TEST(test_a_promoted_replica_is_missed)
+{
+    start_daemon("main", "");
+    struct client *client = scene_client();
+    (void)client_lock(client, "first");
+    redis_server_kill(sentinels.servers[1]);
+    int id = client_ask(client, "try_lock", "{'key':'long','ttl_ms':600000}");
+    client_expect_error(client, id, 4, "unavailable");
+    client_call(client, "try_lock", "{'key':'default'}");
+}
+END_TEST
+
 /* The Sentinels need a user and password, and Redis does not. */
 START_TEST(test_user_of_the_sentinels)
 {
@@ -155,6 +168,7 @@ Suite *test_sentinel_suite(void)
     tcase = tcase_create("sentinel");
     tcase_add_checked_fixture(tcase, sentinels_start, close_all);
     tcase_add_test(tcase, test_failover);
+    tcase_add_test(tcase, test_a_promoted_replica_is_missed);
     tcase_add_test(tcase, test_user_of_the_sentinels);
     tcase_add_test(tcase, test_minority);
     tcase_add_test(tcase, test_master_is_killed);

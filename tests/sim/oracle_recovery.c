@@ -260,6 +260,13 @@ static bool oracle_is_cause(const struct oracle *oracle, const struct roll_call_
         !oracle_has_passed(oracle, moved_us, SWITCH_MS)) {
         return true;
     }
+    /* A daemon that starts while slots move has the version of another slot in its journal. */
+    int64_t started_at_us = roll_call->caller->host->started_at_us;
+    if (roll_call->is_first && roll_call->version != master->version && moved_us != 0 &&
+        moved_us + SWITCH_MS * 1000 > started_at_us &&
+        !oracle_has_passed(oracle, started_at_us, SWITCH_MS)) {
+        return true;
+    }
     /* The caller has missed the last recovery. */
     return !master->is_recovering && !roll_call->is_new &&
            roll_call->caller->at[roll_call->master].restored_at_us < master->began_at_us;

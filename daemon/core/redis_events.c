@@ -95,7 +95,8 @@ void redis_events_command(struct broker *broker, const struct ev_outcome *outcom
         throttle_answered(broker, outcome->route_id, outcome->sent_at_ms);
     }
     if (outcome->stage == OUTCOME_INTERIM) {
-        if (lease != NULL && lease->state == LEASE_HELD && outcome->command == COMMAND_RENEW) {
+        bool is_renewed = outcome->command == COMMAND_RENEW && outcome->answer == ANSWER_OURS;
+        if (is_renewed && lease != NULL && lease->state == LEASE_HELD) {
             renew_executed(broker, lease, outcome);
         }
         return;

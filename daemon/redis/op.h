@@ -85,7 +85,7 @@ bool op_can_join(const struct op *op, const struct op *release);
 /* Whether the answer must be held back until replicas confirm; op_wait() holds it back. */
 bool op_must_wait(const struct op *op, const struct redis_answer *answer);
 /* Whether the core also gets an answer that must wait at once, as OUTCOME_INTERIM. */
-bool op_has_interim(const struct op *op, const struct redis_answer *answer);
+bool op_has_interim(const struct op *op);
 void op_wait(struct op *op, const struct redis_answer *answer,
              void (*on_end)(struct replica_ack_waiter *waiter, const char *text));
 /* The answer after op_wait(). With an error `text`, a lease is unconfirmed or ANSWER_UNKNOWN. */

@@ -9,10 +9,13 @@
 
 #include "daemon/core/key.h"
 
-bool restore_is_needed(const struct broker *broker)
+bool restore_is_needed(const struct broker *broker, const struct route *route)
 {
     for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         struct lease *lease;
+        if (route != NULL && key->route != route) {
+            continue;
+        }
         if (key_has_lease(key)) {
             return true;
         }

@@ -9,8 +9,9 @@
 
 #include "daemon/core/route.h"
 
-/* Whether the daemon has a lease or a rest that it would have to restore after a data loss. */
-bool restore_is_needed(const struct broker *broker);
+/* Whether the daemon has a lease or a rest that it would have to restore after a data loss: at the
+ * route's master, or at any master if `route` is NULL. */
+bool restore_is_needed(const struct broker *broker, const struct route *route);
 /* Marks the held leases and the rests of the route as ones to restore, or removes the marks. */
 void restore_mark_leases(struct broker *broker, struct route *route, bool must_set_again);
 /* The roll call found no data loss, so leases that Redis reported as missing are really lost. */

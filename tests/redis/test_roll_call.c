@@ -179,6 +179,15 @@ START_TEST(test_an_unknown_version)
 }
 END_TEST
 
+/* The daemon has restarted with the versions of other masters, and has nothing to restore here. */
+START_TEST(test_an_unknown_version_without_leases)
+{
+    (void)begin_with_both();
+    call(A, (struct roll_call){.version = "7 0"});
+    ck_assert(!answer.is_doubt && answer.is_listed);
+}
+END_TEST
+
 /* --- nobody gets a new lock ------------------------------------------------------------------- */
 
 /* Scripts that take a lock need the counter. It goes on behind the largest fence, whatever the
@@ -497,6 +506,7 @@ Suite *test_roll_call_suite(void)
     tcase_add_test(tcase, test_another_replication_id);
     tcase_add_test(tcase, test_another_run);
     tcase_add_test(tcase, test_an_unknown_version);
+    tcase_add_test(tcase, test_an_unknown_version_without_leases);
     tcase_add_test(tcase, test_the_counter);
     tcase_add_test(tcase, test_all_on_the_list_are_waited_for);
     tcase_add_test(tcase, test_callers_are_waited_for);

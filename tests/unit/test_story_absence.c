@@ -208,7 +208,7 @@ START_TEST(test_a_window_of_hours_is_not_inherited)
     record_write_bytes(&saved, peer, sizeof(peer) - 1);
     restart_with(&saved);
     const struct fx_roll_call *call = connect_at(1);
-    ck_assert_str_eq(call->version, "1");
+    ck_assert_str_eq(call->version, "1 0");
     ck_assert_int_eq(call->window_ms, 30000);
     buf_deinit(&saved);
 }

@@ -360,7 +360,7 @@ START_TEST(test_the_next_run_is_the_same_daemon)
     const struct effects *effects = broker_step(next, &up);
     ck_assert_uint_eq(effects->len, 1);
     ck_assert_int_eq(effects->list[0].kind, FX_ROLL_CALL);
-    ck_assert_str_eq(effects->list[0].roll_call.version, "1");
+    ck_assert_str_eq(effects->list[0].roll_call.version, "1 0");
     ck_assert_str_eq(effects->list[0].roll_call.named, "A 2000\nB 2000\n");
     buf_deinit(&saved);
     (void)broker_free(next);

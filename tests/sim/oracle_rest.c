@@ -26,6 +26,10 @@ void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)
     int64_t now_us = oracle->world->now_us;
     if (now_us + GRACE_MS * 1000 < rest->at_least_us) {
         enum exception exception = oracle_rest_exception(oracle, granted->key);
+        if (exception == EXCEPTION_NONE) { /* the grant can be on a lease that Redis has lost */
+            const struct daemon_note *granter = oracle_daemon_of(oracle, granted->host);
+            exception = oracle_lease_exception(oracle, granter, granted->key);
+        }
         oracle_count_excuse(oracle, BREACH_EARLY_GRANT, exception);
         if (exception == EXCEPTION_NONE) {
             world_judge(oracle->world, "rest: %s is granted %" PRId64 " us before its time",

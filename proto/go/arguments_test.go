@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"sort"
 	"strconv"
 	"sync"
 	"testing"
@@ -103,7 +104,14 @@ func (tap *wiretap) expect(t *testing.T, method string, wanted ...sentParams) {
 	must(t, err)
 	var normal []sentParams
 	must(t, json.Unmarshal(text, &normal))
-	if sent := tap.take(method); !reflect.DeepEqual(sent, normal) {
+	// The keys of one lock are released in any order.
+	sent := tap.take(method)
+	sort.SliceStable(sent, func(i, j int) bool {
+		a, _ := sent[i]["key"].(string)
+		b, _ := sent[j]["key"].(string)
+		return a < b
+	})
+	if !reflect.DeepEqual(sent, normal) {
 		t.Fatalf("%s: sent %v, and not %s", method, sent, text)
 	}
 }

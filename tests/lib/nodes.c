@@ -76,7 +76,7 @@ static bool nodes_can_follow(void)
 /* Gives a node the slots from `first` to before `end`. ADDSLOTSRANGE is younger than Redis 6. */
 static void nodes_add_slots(int node, int first, int end)
 {
-    static char slots[NODES_SLOTS][8];
+    static char slots[NODES_SLOTS][12];
     static const char *argv[NODES_SLOTS + 2] = {"CLUSTER", "ADDSLOTS"};
     for (int slot = first; slot < end; slot++) {
         snprintf(slots[slot], sizeof(slots[slot]), "%d", slot);

@@ -196,11 +196,26 @@ static bool oracle_has_passed(const struct oracle *oracle, int64_t since_us, int
     return oracle->world->now_us - since_us >= ms * 990;
 }
 
-/* The recovery has ended without this daemon. */
-static void oracle_give_up(struct oracle *oracle, struct daemon_note *daemon, int number)
+/* While the first slot moves, daemons can make their roll calls in different slots, and then each
+ * slot has a recovery of its own. */
+static bool oracle_may_be_apart(const struct oracle *oracle, int number)
 {
+    int64_t moved_us = sim_slots_roll_call_moved_us(&oracle->world->server->slots, number);
+    return moved_us != 0 && moved_us + SWITCH_MS * 1000 > oracle->masters[number].lost_at_us;
+}
+
+/* The roll call has ended the recovery without this daemon. */
+static void oracle_give_up(struct oracle *oracle, struct daemon_note *daemon,
+                           const struct roll_call_note *roll_call)
+{
+    int number = roll_call->master;
     const struct master_note *master = &oracle->masters[number];
     const struct membership *membership = &daemon->at[number];
+    if (oracle_may_be_apart(oracle, number) &&
+        membership->heard_ms[roll_call->caller->host->idx] == 0) {
+        oracle_expose_at(oracle, daemon, number, EXCEPTION_UNKNOWN_HOLDER);
+    }
+
     /* Nothing excuses a recovery that has not waited for a daemon that it knew. */
     if (!oracle_has_passed(oracle, master->noticed_at_us, membership->awaited_ms)) {
         return;
@@ -293,12 +308,13 @@ static void oracle_note_report(struct oracle *oracle, const struct roll_call_not
     }
 }
 
-static void oracle_end_recovery(struct oracle *oracle, int number)
+static void oracle_end_recovery(struct oracle *oracle, const struct roll_call_note *roll_call)
 {
+    int number = roll_call->master;
     TRACE(oracle->world, "oracle: master %d has recovered from its data loss", number);
     for (struct daemon_note *daemon = oracle->daemons; daemon != NULL; daemon = daemon->next) {
         if (daemon->at[number].is_absent) {
-            oracle_give_up(oracle, daemon, number);
+            oracle_give_up(oracle, daemon, roll_call);
         }
     }
     oracle->masters[number].loss = LOSS_NONE;
@@ -342,7 +358,7 @@ void oracle_follow_recovery(struct oracle *oracle, const struct roll_call_note *
         oracle_note_report(oracle, roll_call);
     }
     if (master->loss != LOSS_NONE && !roll_call->is_recovery) {
-        oracle_end_recovery(oracle, roll_call->master);
+        oracle_end_recovery(oracle, roll_call);
     }
     if (roll_call->is_listed && !roll_call->is_recovery) {
         roll_call->caller->at[roll_call->master].is_up_to_date = true;

@@ -235,7 +235,8 @@ static void oracle_drop_asks(struct oracle *oracle, const struct host *host, uin
 void oracle_note_left(struct oracle *oracle, const struct host *host, int key)
 {
     const struct plan *plan = &oracle->world->plan;
-    oracle_note_kept(oracle, host, key, plan->ttl_ms_max * 2000 + plan->rest_after_loss_ms * 1010);
+    /* A late renewal can arrive for as long as the key exists, also during its rest. */
+    oracle_note_kept(oracle, host, key, plan->ttl_ms_max * 2000 + plan->rest_after_loss_ms * 2020);
 }
 
 void oracle_peer_gone(struct oracle *oracle, uint64_t session_id)

@@ -74,7 +74,7 @@ class UseQueries(Steps):
 
     def stats(self) -> None:
         client = self.any_client()
-        params = self.dice.some(0.4, users=True, prometheus=True)
+        params = self.dice.some(0.4, users=True, prometheus=True, stall=True)
         result = self.world.ask(client, "stats", **params)
         expect(isinstance(result, str) == ("prometheus" in params), "stats has the wrong format")
         if params.keys() == {"users"} and not is_administrator(client):

@@ -44,7 +44,9 @@ struct lease_note {
     int64_t acquired_at_us; /* when the command that acquired it was sent */
     int64_t long_until_us;  /* until when it lasts by commands with a long ttl */
     bool is_exposed_to[N_EXCEPTIONS];
-    bool is_displaced; /* another daemon has acquired the key during such an exception */
+    bool is_displaced;       /* another daemon has acquired the key during such an exception */
+    int64_t displaced_at_us; /* when that last happened */
+    enum exception displaced_by;
 };
 
 struct daemon_note {

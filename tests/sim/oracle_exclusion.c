@@ -171,8 +171,14 @@ void oracle_ran_out(struct oracle *oracle, const char *key, size_t key_len)
 static enum exception oracle_fence_exception(struct oracle *oracle, const struct ask *granted)
 {
     int key = granted->key;
-    enum exception exception =
-        oracle_lease_exception(oracle, oracle_daemon_of(oracle, granted->host), key);
+    const struct daemon_note *daemon = oracle_daemon_of(oracle, granted->host);
+    const struct lease_note *lease = &daemon->leases[key];
+    /* A request for two keys has had the first key and its token since before the exception. */
+    if (granted->is_one_of_two && lease->acquired_at_us < lease->displaced_at_us &&
+        granted->asked_at_us < lease->displaced_at_us) {
+        return lease->displaced_by;
+    }
+    enum exception exception = oracle_lease_exception(oracle, daemon, key);
     int64_t overtaken_us = oracle->world->now_us - oracle->fence_max_at_us[key];
     if (exception == EXCEPTION_FAST_CLOCK && overtaken_us >= oracle_bound_us(oracle)) {
         return EXCEPTION_NONE;

@@ -166,7 +166,10 @@ void oracle_note_acquired(struct oracle *oracle, const struct daemon_note *daemo
         if (other != NULL && other != daemon && !other->host->is_dead &&
             oracle_lease_exception(oracle, other, key) != EXCEPTION_NONE &&
             other->at[oracle_master_of(oracle, key)].is_absent) {
-            other->leases[key].is_displaced = true;
+            struct lease_note *lease = &other->leases[key];
+            lease->is_displaced = true;
+            lease->displaced_at_us = oracle->world->now_us;
+            lease->displaced_by = oracle_lease_exception(oracle, other, key);
         }
     }
 }

@@ -23,7 +23,8 @@ void last_run_read(struct broker *broker, struct record_input *in);
 void last_run_age(struct broker *broker, bool has_leases);
 /* The version for a roll call: the master's, or all of the last run if it is not known again
  * yet. Those are followed by 0 if the daemon has nothing to restore at this master. */
-void last_run_write_version(const struct broker *broker, const struct route *route, struct buf *out);
+void last_run_write_version(const struct broker *broker, const struct route *route,
+                            struct buf *out);
 /* Adds all daemons that the last run knew. It may have set all its leases without having reported
  * that; then the first roll call of this run is the report, and the doubt must wait for them. */
 void last_run_name_known(const struct broker *broker, char **list);

@@ -271,18 +271,13 @@ static bool oracle_is_cause(const struct oracle *oracle, const struct roll_call_
         oracle_seems_loss(oracle, roll_call)) {
         return true;
     }
-    /* A recovery begins anew when the roll calls change to another slot. */
+    /* The roll calls have changed to another slot since the caller's last report, or just before
+     * it. That slot can have another version than the caller. */
     int64_t moved_us =
         sim_slots_roll_call_moved_us(&oracle->world->server->slots, roll_call->master);
-    if (master->is_recovering && roll_call->version != master->version && moved_us != 0 &&
-        !oracle_has_passed(oracle, moved_us, SWITCH_MS)) {
-        return true;
-    }
-    /* A daemon that starts while slots move has the version of another slot in its journal. */
-    int64_t started_at_us = roll_call->caller->host->started_at_us;
-    if (roll_call->is_first && roll_call->version != master->version && moved_us != 0 &&
-        moved_us + SWITCH_MS * 1000 > started_at_us &&
-        !oracle_has_passed(oracle, started_at_us, SWITCH_MS)) {
+    int64_t restored_at_us = roll_call->caller->at[roll_call->master].restored_at_us;
+    if (roll_call->version != master->version && moved_us != 0 &&
+        moved_us + SWITCH_MS * 1000 > restored_at_us) {
         return true;
     }
     /* The caller has missed the last recovery. */

@@ -199,10 +199,13 @@ static int64_t nodes_epoch(int node)
 
 void nodes_end_move(int slot, int from, int to)
 {
+    /* The new owner of a slot takes the epoch after the highest one that it knows. If another node
+     * already had that epoch, both would be right, and the slot might be sent back. */
+    for (int i = 0; i < NODES; i++) {
+        AWAIT(nodes_epoch(to) >= nodes_epoch(i));
+    }
     probe_do(nodes.probes[to], "CLUSTER SETSLOT %d NODE %s", slot, nodes.ids[to]);
     probe_do(nodes.probes[from], "CLUSTER SETSLOT %d NODE %s", slot, nodes.ids[to]);
-    /* The new owner of a slot takes the next epoch. If two nodes had the same one, both would be
-     * right, and a third node, or they themselves, might send the slot back. */
     for (int i = 0; i < NODES_MASTERS; i++) {
         AWAIT(nodes_epoch(i) == nodes_epoch(to));
     }

@@ -343,6 +343,7 @@ void oracle_follow_recovery(struct oracle *oracle, const struct roll_call_note *
     oracle_follow_doubled(oracle, roll_call);
     if (oracle_is_cause(oracle, roll_call)) {
         master->began_at_us = now_us;
+        master->set_back_us = 0;
     }
     if (master->loss != LOSS_NONE && !master->is_loss_noticed) {
         master->is_loss_noticed = true;

@@ -59,6 +59,18 @@ int64_t oracle_listens_since_us(const struct oracle *oracle, const struct host *
 
 /* --- stalls ----------------------------------------------------------------------------------- */
 
+/* A recovery measures its wait by the clock of Redis. At worst the wait begins again. */
+void oracle_clock_set_back(struct oracle *oracle, int64_t by_ms)
+{
+    for (int i = 0; i < oracle->world->plan.n_masters; i++) {
+        struct master_note *master = &oracle->masters[i];
+        int64_t waited_us = oracle->world->now_us - master->began_at_us;
+        if (master->is_recovering) {
+            master->set_back_us = oracle_earlier(by_ms * 1000, waited_us + STALL_SLACK_MS * 1000);
+        }
+    }
+}
+
 /* Until when the last recovery can keep new locks waiting for the sake of this daemon. */
 static int64_t oracle_awaited_until_us(const struct oracle *oracle,
                                        const struct daemon_note *daemon, int master)
@@ -73,7 +85,8 @@ static int64_t oracle_awaited_until_us(const struct oracle *oracle,
         return 0;
     }
     int64_t wait_ms = oracle_window_max_ms(oracle, daemon) + WAIT_MARGIN_MS;
-    int64_t until_us = began_at_us + wait_ms * 1010 + STALL_SLACK_MS * 1000;
+    int64_t until_us =
+        began_at_us + oracle->masters[master].set_back_us + wait_ms * 1010 + STALL_SLACK_MS * 1000;
     int64_t listens_since_us = oracle_listens_since_us(oracle, daemon->host);
     if (oracle_daemon_is_current(oracle, daemon) && listens_since_us != INT64_MAX) {
         return oracle_earlier(until_us, listens_since_us + STALL_MS * 1000);

@@ -329,9 +329,9 @@ void grant_confirmed(struct broker *broker, struct claim *grant, const struct ev
         grant->is_warned = false;
         emit_journal_grant(broker, grant);
         emit_notice(broker, FX_SAFE, grant, 0);
-        if (grant->details->multi_lock != NULL) {
-            broker_touch_multi_lock(broker, grant->details->multi_lock);
-        }
+    }
+    if (grant->details->multi_lock != NULL) { /* see multi_lock_is_sound() */
+        broker_touch_multi_lock(broker, grant->details->multi_lock);
     }
     if (grant->terms->tells_renewals) {
         emit_notice(broker, FX_RENEWED, grant, 0);

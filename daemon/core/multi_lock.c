@@ -123,13 +123,18 @@ static void multi_lock_finish(struct broker *broker, struct multi_lock *multi_lo
     multi_lock_free(broker, multi_lock);
 }
 
-/* A request is not granted while a lease is at risk: the lease is renewed first, or lost. This
- * checks the time itself, because the key's own deadline may not have had its turn if many are due
- * at once. */
+/* Whether all leases are good enough for the grant. If not, the request waits for a renewal. */
 static bool multi_lock_is_sound(const struct broker *broker, const struct multi_lock *multi_lock)
 {
     for (size_t i = 0; i < multi_lock->n_claims; i++) {
-        if (broker->now_ms >= multi_lock->claims[i]->key->lease->times.risk_at_ms) {
+        const struct lease *lease = multi_lock->claims[i]->key->lease;
+        /* The time is checked here, because the key's own deadline might not have had its turn if
+         * many are due at once. */
+        if (broker->now_ms >= lease->times.risk_at_ms) {
+            return false;
+        }
+        /* The last renewal counts only for the window, because no replica has confirmed it. */
+        if (lease_sure_ms(lease) < multi_lock->asked.terms.ttl_ms) {
             return false;
         }
     }

@@ -207,6 +207,28 @@ START_TEST(test_an_unconfirmed_renewal_adds_no_permit)
 }
 END_TEST
 
+/* Key a is valid for the window only, which is far less than the request has asked for. */
+START_TEST(test_several_keys_wait_for_a_confirmed_renewal)
+{
+    story_claim_keys(story, 1, 1, "ab", CLAIM(.ttl_ms = LONG_MS));
+    story_answer(story, 1, ANSWER_OURS);
+    story_answer_taken(story, 2, LONG_MS);
+    story_link(story, LINK_CONNECTING, NULL);
+    story_until(story, 290000);
+    story_skip(story);
+    story_link(story, LINK_UP, NULL);
+    story_answer_unconfirmed(story, 3);
+    story_answer(story, 4, ANSWER_OURS);
+    story_until(story, 299300);
+    story_answer(story, 5, ANSWER_OURS);
+    story_expect(story,
+                 "[290000] renew a #3\n"
+                 "[290000] lock b #4 ttl 300000 value 2\n"
+                 "[299220] renew a #5\n"
+                 "[299300] 1:1 granted a, a fence 100 until 596218, b fence 164 until 586998\n");
+}
+END_TEST
+
 /* Redis loses its data and recovers while the answer waits for the replica. */
 START_TEST(test_a_lease_from_before_a_recovery_is_not_granted)
 {
@@ -215,6 +237,28 @@ START_TEST(test_a_lease_from_before_a_recovery_is_not_granted)
     story_all_set(story);
     story_answer(story, 1, ANSWER_OURS);
     ck_assert_uint_eq(story_stats(story)->grants, 0);
+}
+END_TEST
+
+/* The restored lease of b is renewed while the long lease of a delays the report, but never beyond
+ * the time for which the recovery waits for this daemon. */
+START_TEST(test_a_slow_restore_costs_no_other_lock)
+{
+    static const struct {
+        int64_t ttl_ms;
+        const char *trace;
+    } rows[] = {{3000, "[ 756] renew b #5\n"}, {DEFAULT_MS, ""}};
+    story_settings(story)->redis_timeout_ms = 20000;
+    story_apply(story);
+    hold(LONG_MS, 0);
+    story_claim(story, 2, 2, "b", CLAIM(.ttl_ms = rows[_i].ttl_ms));
+    story_answer(story, 2, ANSWER_OURS);
+    story_forget(story);
+    story_answer_interim(story, 3);
+    story_answer(story, 4, ANSWER_OURS);
+    story_skip(story);
+    story_until(story, rows[_i].ttl_ms / 3);
+    story_expect(story, rows[_i].trace);
 }
 END_TEST
 
@@ -268,7 +312,9 @@ Suite *test_story_window_suite(void)
     tcase_add_test(tcase, test_a_wait_for_the_replica_costs_no_lock);
     tcase_add_test(tcase, test_an_unconfirmed_refresh_is_refused);
     tcase_add_test(tcase, test_an_unconfirmed_renewal_adds_no_permit);
+    tcase_add_test(tcase, test_several_keys_wait_for_a_confirmed_renewal);
     tcase_add_test(tcase, test_a_lease_from_before_a_recovery_is_not_granted);
+    tcase_add_loop_test(tcase, test_a_slow_restore_costs_no_other_lock, 0, 2);
     tcase_add_loop_test(tcase, test_a_lease_near_its_end_waits_for_the_recovery, 0, 3);
     suite_add_tcase(suite, tcase);
     return suite;

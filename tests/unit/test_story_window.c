@@ -100,6 +100,20 @@ START_TEST(test_a_lease_waits_for_the_roll_call_with_its_window)
 }
 END_TEST
 
+/* The request for a has one retry, which is due after a second. */
+START_TEST(test_a_wider_window_uses_up_no_retry)
+{
+    story_claim(story, 1, 1, "a", CLAIM(.retry_interval_ms = 1000, .retry_max = 1));
+    story_answer_taken(story, 1, 5000);
+    story_skip(story);
+    story_claim(story, 2, 2, "b", CLAIM(.ttl_ms = MINUTE_MS));
+    story_answer_taken(story, 2, 5000);
+    story_answer_taken(story, 3, 5000);
+    story_expect(story, "[   0] lock a #2 ttl 1000 value 1\n"
+                        "[   0] lock b #3 ttl 60000 value 2\n");
+}
+END_TEST
+
 START_TEST(test_a_wider_window_waits_for_the_replica)
 {
     story_dead_replica(story, true);
@@ -303,6 +317,7 @@ Suite *test_story_window_suite(void)
     tcase_add_test(tcase, test_the_window_ends_with_the_setting_that_asked_for_it);
     tcase_add_test(tcase, test_a_long_lease_is_no_part_of_the_next_window);
     tcase_add_test(tcase, test_a_lease_waits_for_the_roll_call_with_its_window);
+    tcase_add_test(tcase, test_a_wider_window_uses_up_no_retry);
     tcase_add_test(tcase, test_a_wider_window_waits_for_the_replica);
     tcase_add_test(tcase, test_a_slow_replica_stops_new_locks_for_a_minute_at_most);
     tcase_add_test(tcase, test_a_default_lock_does_not_wait_for_the_replica);

@@ -7,6 +7,7 @@
  */
 
 #include "tests/lib/port.h"
+#include "tests/lib/preload.h"
 #include "tests/lib/scene.h"
 
 #include <hiredis/hiredis.h>
@@ -195,13 +196,24 @@ START_TEST(test_messages_about_the_list_are_heard)
 }
 END_TEST
 
-/* Else another program could take the key until the next renewal, here after 200 seconds. */
+/* Otherwise another program could take the key until the next roll call. Regular ones are at least
+ * 7.5 seconds apart, except in the first second after a recovery. */
 START_TEST(test_flushall_is_heard)
 {
+    struct clock_page *host_clock = shifted_clock_begin();
     scene_open("[lease]\nttl = 10m\n");
+    shifted_clock_end();
     (void)client_lock(scene_client(), "k");
+    int64_t called_after_ms = await_now_ms();
+    host_clock->boottime_ms += 1000;
+    for (int i = 0; i < 2; i++) { /* the second one has seen the answer to the first */
+        int64_t n_calls = probe_script_calls(scene.probe);
+        probe_do(scene.probe, "PUBLISH rlockd:hosts hosts");
+        AWAIT(probe_script_calls(scene.probe) > n_calls);
+    }
     probe_do(scene.probe, "FLUSHALL");
     AWAIT(probe_has(scene.probe, "k"));
+    ck_assert_int_lt(await_now_ms() - called_after_ms, 7000);
     client_close_all();
     scene_close();
 }

@@ -44,9 +44,25 @@ static void oracle_note_again(struct oracle *oracle, const struct sim_call *call
     }
 }
 
+/* A command has the remaining time of a rest, so the rest ends later if the command is delayed. */
+static void oracle_note_delay(struct oracle *oracle, const struct sim_call *call, int key)
+{
+    const struct world *world = oracle->world;
+    const struct host *host = &world->hosts[call->conn->host];
+    const struct model_entry *entry = oracle_has_in_redis(oracle, host, key);
+    struct rest *rest = &oracle->rests[key];
+    if (entry != NULL && rest->at_most_us > world->now_us && oracle_is_slow(host, call)) {
+        int64_t ends_at_us = clock_when_us(&world->server->wall, entry->expire_at_ms + 1);
+        rest->at_most_us = oracle_later(rest->at_most_us, ends_at_us);
+    }
+}
+
 void oracle_executed(struct oracle *oracle, const struct sim_call *executed)
 {
     struct roll_call_note roll_call;
+    if (executed->is_orphan) { /* its daemon can have died long ago */
+        oracle->host_gone_at_us = oracle->world->now_us;
+    }
     if (oracle_read_roll_call(oracle, executed, &roll_call)) {
         oracle_note_roll_call(oracle, executed, &roll_call);
         oracle_follow_recovery(oracle, &roll_call);
@@ -60,6 +76,7 @@ void oracle_executed(struct oracle *oracle, const struct sim_call *executed)
         } else if (call_is_force(executed)) {
             oracle_note_force(oracle, executed, key);
         }
+        oracle_note_delay(oracle, executed, key);
     }
     oracle_judge_executed(oracle, executed);
 }

@@ -140,6 +140,18 @@ enum exception oracle_tenure_exception(const struct oracle *oracle, const struct
     return oracle_exposure(oracle, &tenure->daemon->leases[tenure->key]);
 }
 
+enum exception oracle_surplus_exception(const struct oracle *oracle, const struct tenure *tenure)
+{
+    static const enum exception causes[] = {EXCEPTION_MOVING_SLOT, EXCEPTION_CLUSTER_FLUSH,
+                                            EXCEPTION_SHARDS, EXCEPTION_SECOND_LOSS};
+    for (size_t i = 0; i < sizeof(causes) / sizeof(causes[0]); i++) {
+        if (tenure->acquired_at_us < oracle->periods[tenure->key][causes[i]].until_us) {
+            return causes[i];
+        }
+    }
+    return EXCEPTION_NONE;
+}
+
 enum exception oracle_rest_exception(const struct oracle *oracle, int key)
 {
     const struct rest *rest = &oracle->rests[key];
@@ -152,4 +164,14 @@ enum exception oracle_rest_exception(const struct oracle *oracle, int key)
         return EXCEPTION_LOST_REST;
     }
     return exception;
+}
+
+enum exception oracle_exception_since(const struct oracle *oracle, int key, int64_t since_us)
+{
+    for (enum exception exception = EXCEPTION_NONE; exception < N_EXCEPTIONS; exception++) {
+        if (oracle->periods[key][exception].began_at_us > since_us) {
+            return exception;
+        }
+    }
+    return EXCEPTION_NONE;
 }

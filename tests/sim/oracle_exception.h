@@ -61,7 +61,11 @@ void oracle_expose(struct oracle *oracle, struct daemon_note *daemon, int key,
 enum exception oracle_lease_exception(const struct oracle *oracle, const struct daemon_note *daemon,
                                       int key);
 enum exception oracle_tenure_exception(const struct oracle *oracle, const struct tenure *tenure);
+/* For the holder of a permit. Permits that were restored beyond the limit stay with their leases. */
+enum exception oracle_surplus_exception(const struct oracle *oracle, const struct tenure *tenure);
 enum exception oracle_rest_exception(const struct oracle *oracle, int key);
+/* An exception for the key that has begun after that time, even if it has ended. */
+enum exception oracle_exception_since(const struct oracle *oracle, int key, int64_t since_us);
 
 /* Whether an exception that is not tied to one daemon applies to some lease of the key. */
 bool oracle_is_excepted(const struct oracle *oracle, int key);

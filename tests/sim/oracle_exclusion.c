@@ -68,6 +68,9 @@ static enum exception oracle_overlap_exception(const struct oracle *oracle,
             exception = oracle_tenure_exception(oracle, third);
         }
     }
+    if (exception == EXCEPTION_NONE && oracle_is_of_one_kind(earlier, later)) {
+        exception = oracle_surplus_exception(oracle, later);
+    }
     /* A gentle force_unlock lets the holder end first, unless no daemon listened to tell it. */
     if (exception == EXCEPTION_FORCED && oracle->world->plan.is_gentle &&
         oracle->world->now_us >= oracle->deleted_until_us[later->key]) {

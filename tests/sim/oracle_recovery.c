@@ -263,21 +263,24 @@ static bool oracle_seems_loss(const struct oracle *oracle, const struct roll_cal
            (roll_call->is_first && oracle->world->plan.variant == VARIANT_NO_INFO);
 }
 
+/* Whether the roll calls have changed to another slot since the caller's last report, or just
+ * before it. That slot can have another version than the caller, or no history at all. */
+static bool oracle_is_other_slot(const struct oracle *oracle,
+                                 const struct roll_call_note *roll_call)
+{
+    int64_t moved_us =
+        sim_slots_roll_call_moved_us(&oracle->world->server->slots, roll_call->master);
+    int64_t restored_at_us = roll_call->caller->at[roll_call->master].restored_at_us;
+    return roll_call->version != oracle->masters[roll_call->master].version && moved_us != 0 &&
+           moved_us + SWITCH_MS * 1000 > restored_at_us;
+}
+
 /* Whether the manual names a reason for a recovery that begins with this roll call. */
 static bool oracle_is_cause(const struct oracle *oracle, const struct roll_call_note *roll_call)
 {
     const struct master_note *master = &oracle->masters[roll_call->master];
     if ((master->loss != LOSS_NONE && !master->is_loss_noticed) ||
-        oracle_seems_loss(oracle, roll_call)) {
-        return true;
-    }
-    /* The roll calls have changed to another slot since the caller's last report, or just before
-     * it. That slot can have another version than the caller. */
-    int64_t moved_us =
-        sim_slots_roll_call_moved_us(&oracle->world->server->slots, roll_call->master);
-    int64_t restored_at_us = roll_call->caller->at[roll_call->master].restored_at_us;
-    if (roll_call->version != master->version && moved_us != 0 &&
-        moved_us + SWITCH_MS * 1000 > restored_at_us) {
+        oracle_seems_loss(oracle, roll_call) || oracle_is_other_slot(oracle, roll_call)) {
         return true;
     }
     /* The caller has missed the last recovery. */
@@ -325,7 +328,7 @@ static void oracle_follow_doubled(struct oracle *oracle, const struct roll_call_
         if (oracle_master_of(oracle, key) != roll_call->master) {
             continue;
         }
-        if (oracle_seems_loss(oracle, roll_call)) {
+        if (oracle_seems_loss(oracle, roll_call) || oracle_is_other_slot(oracle, roll_call)) {
             oracle_except_if_doubled(oracle, key);
         }
         if (oracle->is_doubled[key]) {

@@ -49,8 +49,14 @@ void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)
 static int64_t oracle_over_since_ms(const struct oracle *oracle, const struct tenure *tenure)
 {
     const struct standing *standing = &oracle->standings[tenure->host->idx][tenure->key];
-    int64_t ttl_ms = oracle_earlier(standing->ttl_ms, standing->short_ttl_ms);
-    return oracle_later(host_now_ms(tenure->host) - standing->sent_at_ms - ttl_ms, 0);
+    int64_t sent_at_ms = standing->sent_at_ms, ttl_ms = standing->ttl_ms;
+    /* Renewals that would not survive a failover have not extended the lease. */
+    if (oracle_has_paused(oracle, tenure->host, sent_at_ms)) {
+        sent_at_ms = standing->counted_at_ms;
+        ttl_ms = standing->counted_ttl_ms;
+    }
+    ttl_ms = oracle_earlier(ttl_ms, standing->short_ttl_ms);
+    return oracle_later(host_now_ms(tenure->host) - sent_at_ms - ttl_ms, 0);
 }
 
 void oracle_note_loss(struct oracle *oracle, const struct tenure *tenure)
@@ -68,6 +74,10 @@ void oracle_note_loss(struct oracle *oracle, const struct tenure *tenure)
         oracle_begin_rest(oracle, tenure->daemon, tenure->key, at_least_us);
         if (rest->exception == EXCEPTION_NONE) {
             rest->exception = oracle_tenure_exception(oracle, tenure);
+        }
+        /* A daemon that was down reports the loss late, and the rest can have been cut since. */
+        if (rest->exception == EXCEPTION_NONE && tenure->host->started_at_us == now_us) {
+            rest->exception = oracle_exception_since(oracle, tenure->key, tenure->acquired_at_us);
         }
     }
     rest->at_most_us =

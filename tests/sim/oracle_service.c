@@ -71,6 +71,11 @@ void oracle_clock_set_back(struct oracle *oracle, int64_t by_ms)
     }
 }
 
+static int64_t oracle_waits_since_us(const struct master_note *master)
+{
+    return master->began_at_us + master->set_back_us;
+}
+
 /* Until when the last recovery can keep new locks waiting for the sake of this daemon. */
 static int64_t oracle_awaited_until_us(const struct oracle *oracle,
                                        const struct daemon_note *daemon, int master)
@@ -86,7 +91,7 @@ static int64_t oracle_awaited_until_us(const struct oracle *oracle,
     }
     int64_t wait_ms = oracle_window_max_ms(oracle, daemon) + WAIT_MARGIN_MS;
     int64_t until_us =
-        began_at_us + oracle->masters[master].set_back_us + wait_ms * 1010 + STALL_SLACK_MS * 1000;
+        oracle_waits_since_us(&oracle->masters[master]) + wait_ms * 1010 + STALL_SLACK_MS * 1000;
     int64_t listens_since_us = oracle_listens_since_us(oracle, daemon->host);
     if (oracle_daemon_is_current(oracle, daemon) && listens_since_us != INT64_MAX) {
         return oracle_earlier(until_us, listens_since_us + STALL_MS * 1000);
@@ -109,10 +114,10 @@ static int64_t oracle_confirmed_at_us(const struct probe *probe,
     int64_t split_ms = host->world->plan.split_ms;
     if (split_ms > 0 && replica->changed_at_us > 0) {
         int64_t missed_us = (split_ms + WAIT_MARGIN_MS) * 1010;
-        int64_t until_us =
-            oracle_earlier(replica->changed_at_us +
-                               (replica->is_online ? 0 : ROLL_CALL_EVERY_MS * 1010 + missed_us),
-                           membership->joined_at_us + missed_us);
+        int64_t noticed_at_us =
+            oracle_earlier(replica->changed_at_us + ROLL_CALL_EVERY_MS * 1010,
+                           oracle_later(replica->changed_at_us, membership->joined_at_us));
+        int64_t until_us = replica->is_online ? replica->changed_at_us : noticed_at_us + missed_us;
         return oracle_later(replica->silent_until_us, until_us);
     }
     return replica->silent_until_us;
@@ -125,7 +130,7 @@ void oracle_judge_stall(struct oracle *oracle, const struct probe *probe)
     const struct world *world = oracle->world;
     const struct membership *membership = &oracle_daemon_of(oracle, host)->at[master];
     int64_t since_us = oracle_later(probe->asked_at_us, oracle_reaches_since_us(oracle, host));
-    since_us = oracle_later(since_us, oracle->masters[master].began_at_us);
+    since_us = oracle_later(since_us, oracle_waits_since_us(&oracle->masters[master]));
     since_us = oracle_later(since_us, oracle->masters[master].lost_at_us);
     since_us = oracle_later(since_us, membership->joined_at_us);
     since_us = oracle_later(since_us, oracle_confirmed_at_us(probe, membership));

@@ -202,6 +202,9 @@ void oracle_judge_try(struct oracle *oracle, const struct ask *refused)
         (!is_alone && !is_paused)) {
         return;
     }
+    if (refused->asked_at_us < oracle->rests[refused->key].at_most_us) {
+        return; /* the key stays locked after its last holder was lost */
+    }
     for (int i = 0; i < world->plan.n_hosts; i++) {
         const struct host *host = &world->hosts[i];
         if (oracle->kept_until_us[i][refused->key] > world->now_us + ORPHAN_US ||

@@ -520,7 +520,21 @@ START_TEST(what_is_taken_away_is_free_when_its_holder_has_ended)
 }
 END_TEST
 
-/* ... or when the time is over that the holder was told. */
+/* The reply to the unlock waits for the renewal that the next claim needs. */
+START_TEST(an_unlock_is_answered_when_its_lease_is_taken_away)
+{
+    hold(CLAIM());
+    story_claim(story, 2, 2, "a", CLAIM(.auto_refresh = false, .ttl_ms = 900));
+    story_unlock(story, 1, 3, "a", 0);
+    story_skip(story);
+    story_force(story, 9, 9, "a");
+    story_expect(story, "[   0] 1:3 unlocked a after 0\n"
+                        "[   0] release a #3 value 1\n"
+                        "[   0] lock a #4 ttl 900 value 2\n");
+}
+END_TEST
+
+/* The key is free when the time is over that the holder was told, at the latest. */
 START_TEST(what_is_taken_away_runs_out_if_its_holder_does_not_answer)
 {
     hold(CLAIM());
@@ -933,6 +947,7 @@ Suite *test_story_leases_suite(void)
     tcase_add_test(tcase, without_a_link_attempts_wait_or_fail);
     tcase_add_test(tcase, the_daemon_stops);
     tcase_add_test(tcase, force_unlock_takes_it_from_a_local_holder);
+    tcase_add_test(tcase, an_unlock_is_answered_when_its_lease_is_taken_away);
     tcase_add_loop_test(tcase, what_is_taken_away_is_free_when_its_holder_has_ended, 0, 2);
     tcase_add_test(tcase, what_is_taken_away_runs_out_if_its_holder_does_not_answer);
     tcase_add_test(tcase, what_is_taken_away_from_oneself_is_free_at_once);

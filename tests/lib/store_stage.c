@@ -92,6 +92,7 @@ void store_stage_open_server(const char *path)
 {
     const struct store_config store_config = {.prefix = "pre:",
                                               .instance = STORE_STAGE_INSTANCE,
+                                              .is_cluster = store_stage.follows_redirects,
                                               .post = store_stage_post,
                                               .post_ctx = &store_stage};
     const struct server_config server_config = {.link = {.unix_path = path,

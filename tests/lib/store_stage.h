@@ -29,7 +29,7 @@ struct store_stage_seen {
 
 struct store_stage_command {
     int argc;
-    char argv[16][STORE_STAGE_TEXT_CAP];
+    char argv[20][STORE_STAGE_TEXT_CAP];
 };
 
 extern struct store_stage {
@@ -40,6 +40,7 @@ extern struct store_stage {
     struct server *server;
     struct store *store;
     struct stats stats;
+    bool follows_redirects; /* set before opening: the store behaves as in a cluster */
     /* The replies to commands, and to EVAL (NULL: the same). "": no reply. */
     const char *reply, *second_reply;
     struct store_stage_command commands[STORE_STAGE_COMMANDS_MAX];

@@ -245,7 +245,8 @@ void oracle_peer_gone(struct oracle *oracle, uint64_t session_id)
     for (size_t i = 0; i < oracle->n_tenures; i++) {
         struct tenure *tenure = &oracle->tenures[i];
         if (tenure->session_id == session_id && tenure->host != NULL) {
-            if (!tenure->is_given_back) {
+            bool has_successor = tenure->is_lost && oracle->fence_max[tenure->key] > tenure->fence;
+            if (!tenure->is_given_back && !has_successor) {
                 oracle_note_loss(oracle, tenure);
             }
             tenure->is_given_back = true;

@@ -92,6 +92,7 @@ static bool oracle_is_tidy(const struct oracle *oracle, const struct host *host,
     const struct plan *plan = &world->plan;
     bool is_wide = plan->step_back_ms_max > 0 || plan_has_fault(plan, FAULT_REDIS_REFUSES);
     int64_t since_us = is_wide ? world->disturbed_until_us : oracle->hindered_at_us[host->idx];
+    since_us = oracle_later(since_us, oracle_unconfirmed_until_us(oracle, host, key));
     return host_is_running(host) && !host->is_stopping && plan->may_kill &&
            !plan_is_forgetful(plan) && !oracle_is_excepted(oracle, key) &&
            !oracle_is_in_doubt(oracle, key) && since_us + REPEAT_MS * 1000 < world->now_us;

@@ -59,7 +59,7 @@ static bool oracle_is_doubled(const struct oracle *oracle, int key)
         }
     }
     int64_t now_us = oracle->world->now_us;
-    return oracle_has_overlap(oracle, key) ||
+    return oracle_has_overlap(oracle, key) || oracle_has_cut_rest(oracle, key) ||
            now_us < oracle->periods[key][EXCEPTION_FORCED].until_us ||
            now_us < oracle->periods[key][EXCEPTION_CLOCK_STEP].until_us;
 }

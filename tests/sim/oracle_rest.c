@@ -14,10 +14,20 @@ static void oracle_begin_rest(struct oracle *oracle, struct daemon_note *daemon,
                               int64_t at_least_us)
 {
     struct rest *rest = &oracle->rests[key];
+    if (rest->exception != EXCEPTION_NONE) {
+        rest->former_until_us = rest->at_most_us;
+    }
     rest->at_least_us = at_least_us;
     rest->daemon = daemon;
     rest->exception = EXCEPTION_NONE;
     rest->exception = oracle_rest_exception(oracle, key);
+}
+
+bool oracle_has_cut_rest(const struct oracle *oracle, int key)
+{
+    const struct rest *rest = &oracle->rests[key];
+    int64_t until_us = rest->exception != EXCEPTION_NONE ? rest->at_most_us : rest->former_until_us;
+    return oracle->world->now_us < until_us;
 }
 
 void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)

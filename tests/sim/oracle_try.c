@@ -58,6 +58,10 @@ static bool oracle_still_lingers(const struct oracle *oracle, const struct ask *
         oracle->touched_at_us[ask->key] != ask->asked_at_us) {
         return false;
     }
+    const struct key *there = oracle_find_key(host, ask->key);
+    if (there != NULL && there->grants != NULL) {
+        return false; /* it was granted in the same microsecond as the try was made */
+    }
     const struct model_entry *entry = oracle_has_in_redis(oracle, host, ask->key);
     return entry != NULL && strcmp(entry->value, ask->lingering.value) == 0;
 }

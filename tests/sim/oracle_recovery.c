@@ -321,6 +321,25 @@ static void oracle_end_recovery(struct oracle *oracle, const struct roll_call_no
     oracle->masters[number].loss = LOSS_NONE;
 }
 
+/* A former master can still end the recovery from an earlier data loss, and then gives up on the
+ * daemons that have been away for their whole window. */
+void oracle_executed_by_former(struct oracle *oracle, const struct sim_call *executed)
+{
+    struct roll_call_note roll_call;
+    if (!oracle_read_roll_call(oracle, executed, &roll_call) || roll_call.is_recovery ||
+        oracle->masters[roll_call.master].loss != LOSS_OF_ANYTHING) {
+        return;
+    }
+    for (struct daemon_note *daemon = oracle->daemons; daemon != NULL; daemon = daemon->next) {
+        const struct membership *membership = &daemon->at[roll_call.master];
+        if (membership->is_absent && daemon != roll_call.caller &&
+            oracle_has_passed(oracle, membership->called_at_us, membership->window_ms)) {
+            oracle_expose_at(oracle, daemon, roll_call.master, EXCEPTION_LOST_REST);
+            oracle_expose_at(oracle, daemon, roll_call.master, EXCEPTION_LONG_LEASE);
+        }
+    }
+}
+
 /* The exception for a key that two daemons restore lasts for one lease after the recovery. */
 static void oracle_follow_doubled(struct oracle *oracle, const struct roll_call_note *roll_call)
 {

@@ -7,6 +7,7 @@
  */
 
 #include "daemon/redis/connection/script.h"
+#include "tests/lib/await.h"
 #include "tests/lib/redis.h"
 
 #include <check.h>
@@ -333,6 +334,30 @@ START_TEST(test_an_out_of_date_daemon_waits_for_unknown_ones)
 }
 END_TEST
 
+/* SHORT restores its leases and is cut off before its report. Those leases outlast the recovery. */
+START_TEST(test_a_daemon_without_a_report_stays_on_the_list)
+{
+    char version[sizeof(answer.version)];
+    (void)begin_with_both();
+    call(SHORT, (struct roll_call){0});
+    strcpy(version, answer.version);
+    tell("FLUSHALL");
+    call(SHORT, (struct roll_call){.version = version});
+    AWAIT((report(A), !answer.is_doubt));
+    ck_assert_ptr_nonnull(strstr(answer.list, SHORT));
+}
+END_TEST
+
+START_TEST(test_a_report_leaves_one_entry)
+{
+    const char *version = begin_with_both();
+    tell("FLUSHALL");
+    call(A, (struct roll_call){.version = version});
+    report(A);
+    ck_assert_str_eq(answer.list, A);
+}
+END_TEST
+
 /* Redis has lost nothing, and has given up on SHORT long ago. */
 START_TEST(test_an_intact_recovery_ignores_out_of_date_peers)
 {
@@ -517,6 +542,8 @@ Suite *test_roll_call_suite(void)
     tcase_add_test(tcase, test_a_clock_that_is_set_back_lengthens_no_wait);
     tcase_add_test(tcase, test_a_new_daemon_waits_for_unknown_ones);
     tcase_add_test(tcase, test_an_out_of_date_daemon_waits_for_unknown_ones);
+    tcase_add_test(tcase, test_a_daemon_without_a_report_stays_on_the_list);
+    tcase_add_test(tcase, test_a_report_leaves_one_entry);
     tcase_add_test(tcase, test_an_intact_recovery_ignores_out_of_date_peers);
     tcase_add_test(tcase, test_a_report_ends_the_wait_for_a_former_window);
     tcase_add_test(tcase, test_the_reply_names_the_longest_wait);

@@ -86,7 +86,11 @@ static bool clone_has_listened_since(const struct host *host, int64_t since_us)
 /* Whether no fault has stood between the twins. */
 static bool clone_could_reach_original(const struct clone *clone)
 {
-    return clone->was_original_linked &&
+    enum { SLOW_MS = 100 };
+    const struct sim_call *oldest = clone->original->links[0].first;
+    bool is_answer_delayed =
+        oldest != NULL && host_now_ms(clone->original) - oldest->sent_at_ms > SLOW_MS;
+    return clone->was_original_linked && !is_answer_delayed &&
            clone_has_listened_since(clone->original, clone->cloned_at_us) &&
            host_reaches_master_since_us(clone->host) <= clone->cloned_at_us;
 }

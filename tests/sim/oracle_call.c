@@ -44,23 +44,28 @@ static void oracle_note_again(struct oracle *oracle, const struct sim_call *call
     }
 }
 
-/* A command has the remaining time of a rest, so the rest ends later if the command is delayed. */
+/* A command carries the remaining length of a rest, so its delay makes the rest end later. */
 static void oracle_note_delay(struct oracle *oracle, const struct sim_call *call, int key)
 {
     const struct world *world = oracle->world;
     const struct host *host = &world->hosts[call->conn->host];
     const struct model_entry *entry = oracle_has_in_redis(oracle, host, key);
     struct rest *rest = &oracle->rests[key];
-    if (entry != NULL && rest->at_most_us > world->now_us && oracle_is_slow(host, call)) {
+    int64_t sent_at_us = clock_when_us(&host->clock, call->sent_at_ms);
+    if (entry != NULL && rest->at_most_us > sent_at_us && oracle_is_slow(host, call)) {
         int64_t ends_at_us = clock_when_us(&world->server->wall, entry->expire_at_ms + 1);
-        rest->at_most_us = oracle_later(rest->at_most_us, ends_at_us);
+        int64_t delayed_us = rest->at_most_us + world->now_us - sent_at_us;
+        rest->at_most_us = oracle_later(rest->at_most_us, oracle_earlier(ends_at_us, delayed_us));
     }
 }
 
 void oracle_executed(struct oracle *oracle, const struct sim_call *executed)
 {
     struct roll_call_note roll_call;
-    if (executed->is_orphan) { /* its daemon can have died long ago */
+    const struct host *sender = &oracle->world->hosts[executed->conn->host];
+    bool is_outlived = sender->instance == 0 ||
+                       clock_when_us(&sender->clock, executed->sent_at_ms) < sender->started_at_us;
+    if (executed->is_orphan && is_outlived) { /* a dead daemon has acted */
         oracle->host_gone_at_us = oracle->world->now_us;
     }
     if (oracle_read_roll_call(oracle, executed, &roll_call)) {

@@ -41,8 +41,9 @@ struct membership {
 
 /* A daemon's latest lease of one key. */
 struct lease_note {
-    int64_t acquired_at_us; /* when the command that acquired it was sent */
-    int64_t long_until_us;  /* until when it lasts by commands with a long ttl */
+    int64_t acquired_at_us;  /* when the command that acquired it was sent */
+    int64_t long_until_us;   /* until when it lasts by commands with a long ttl */
+    int64_t long_sent_at_us; /* when the last such command was sent; 0: never */
     bool is_exposed_to[N_EXCEPTIONS];
     bool is_displaced;       /* another daemon has acquired the key during such an exception */
     int64_t displaced_at_us; /* when that last happened */

@@ -39,6 +39,12 @@ int64_t oracle_bound_us(const struct oracle *oracle)
     return ttl_us + ttl_us / 100 + 10000;
 }
 
+bool exception_restores_twice(enum exception exception)
+{
+    return exception == EXCEPTION_MOVING_SLOT || exception == EXCEPTION_CLUSTER_FLUSH ||
+           exception == EXCEPTION_SHARDS || exception == EXCEPTION_SECOND_LOSS;
+}
+
 /* --- events ----------------------------------------------------------------------------------- */
 
 void oracle_except(struct oracle *oracle, int key, enum exception exception)
@@ -138,18 +144,6 @@ enum exception oracle_tenure_exception(const struct oracle *oracle, const struct
         return exception;
     }
     return oracle_exposure(oracle, &tenure->daemon->leases[tenure->key]);
-}
-
-enum exception oracle_surplus_exception(const struct oracle *oracle, const struct tenure *tenure)
-{
-    static const enum exception causes[] = {EXCEPTION_MOVING_SLOT, EXCEPTION_CLUSTER_FLUSH,
-                                            EXCEPTION_SHARDS, EXCEPTION_SECOND_LOSS};
-    for (size_t i = 0; i < sizeof(causes) / sizeof(causes[0]); i++) {
-        if (tenure->acquired_at_us < oracle->periods[tenure->key][causes[i]].until_us) {
-            return causes[i];
-        }
-    }
-    return EXCEPTION_NONE;
 }
 
 enum exception oracle_rest_exception(const struct oracle *oracle, int key)

@@ -50,6 +50,8 @@ struct exception_period {
 };
 
 const char *exception_name(enum exception exception);
+/* Whether a lease can be restored while another daemon has the key in Redis. */
+bool exception_restores_twice(enum exception exception);
 
 /* Begins an exception for the key, which lasts as long as the longest lease. */
 void oracle_except(struct oracle *oracle, int key, enum exception exception);
@@ -61,8 +63,6 @@ void oracle_expose(struct oracle *oracle, struct daemon_note *daemon, int key,
 enum exception oracle_lease_exception(const struct oracle *oracle, const struct daemon_note *daemon,
                                       int key);
 enum exception oracle_tenure_exception(const struct oracle *oracle, const struct tenure *tenure);
-/* For the holder of a permit. Permits that were restored beyond the limit stay with their leases. */
-enum exception oracle_surplus_exception(const struct oracle *oracle, const struct tenure *tenure);
 enum exception oracle_rest_exception(const struct oracle *oracle, int key);
 /* An exception for the key that has begun after that time, even if it has ended. */
 enum exception oracle_exception_since(const struct oracle *oracle, int key, int64_t since_us);

@@ -68,8 +68,11 @@ static enum exception oracle_overlap_exception(const struct oracle *oracle,
             exception = oracle_tenure_exception(oracle, third);
         }
     }
-    if (exception == EXCEPTION_NONE && oracle_is_of_one_kind(earlier, later)) {
-        exception = oracle_surplus_exception(oracle, later);
+    /* Permits that were restored beyond the limit stay with their leases. */
+    const struct surplus *surplus = &oracle->surpluses[later->key];
+    if (exception == EXCEPTION_NONE && oracle_is_of_one_kind(earlier, later) &&
+        later->acquired_at_us < surplus->seen_at_us) {
+        exception = surplus->exception;
     }
     /* A gentle force_unlock lets the holder end first, unless no daemon listened to tell it. */
     if (exception == EXCEPTION_FORCED && oracle->world->plan.is_gentle &&
@@ -95,6 +98,10 @@ void oracle_judge_exclusion(struct oracle *oracle, const struct tenure *tenure)
             return;
         }
         oracle_count_excuse(oracle, BREACH_OVERLAP, exception);
+        if (oracle_is_of_one_kind(tenure, other) && exception_restores_twice(exception) &&
+            oracle_is_excepted(oracle, tenure->key)) {
+            oracle->surpluses[tenure->key] = (struct surplus){exception, oracle->world->now_us};
+        }
         /* Two holders of one kind can stay when a third one leaves. */
         if (!oracle_is_of_one_kind(tenure, other) && oracle->n_overlaps < ORACLE_LIST_MAX) {
             oracle->overlaps[oracle->n_overlaps++] =

@@ -107,6 +107,11 @@ void oracle_forgot(struct oracle *oracle)
 
 void oracle_promoted(struct oracle *oracle, bool was_confirming)
 {
+    for (int i = 0; i < oracle->world->plan.n_masters; i++) {
+        struct master_note *master = &oracle->masters[i];
+        master->is_former_recovering = master->loss == LOSS_OF_ANYTHING;
+        master->former_noticed_at_us = master->noticed_at_us;
+    }
     oracle_note_data_loss(oracle, was_confirming ? LOSS_OF_UNCONFIRMED : LOSS_OF_ANYTHING);
 }
 
@@ -326,13 +331,18 @@ static void oracle_end_recovery(struct oracle *oracle, const struct roll_call_no
 void oracle_executed_by_former(struct oracle *oracle, const struct sim_call *executed)
 {
     struct roll_call_note roll_call;
-    if (!oracle_read_roll_call(oracle, executed, &roll_call) || roll_call.is_recovery ||
-        oracle->masters[roll_call.master].loss != LOSS_OF_ANYTHING) {
+    if (!oracle_read_roll_call(oracle, executed, &roll_call) || roll_call.is_recovery) {
         return;
     }
+    struct master_note *master = &oracle->masters[roll_call.master];
+    if (!master->is_former_recovering) {
+        return;
+    }
+    master->is_former_recovering = false;
     for (struct daemon_note *daemon = oracle->daemons; daemon != NULL; daemon = daemon->next) {
         const struct membership *membership = &daemon->at[roll_call.master];
-        if (membership->is_absent && daemon != roll_call.caller &&
+        if (membership->is_absent &&
+            oracle_has_passed(oracle, master->former_noticed_at_us, membership->window_ms) &&
             oracle_has_passed(oracle, membership->called_at_us, membership->window_ms)) {
             oracle_expose_at(oracle, daemon, roll_call.master, EXCEPTION_LOST_REST);
             oracle_expose_at(oracle, daemon, roll_call.master, EXCEPTION_LONG_LEASE);
@@ -347,7 +357,11 @@ static void oracle_follow_doubled(struct oracle *oracle, const struct roll_call_
         if (oracle_master_of(oracle, key) != roll_call->master) {
             continue;
         }
-        if (oracle_seems_loss(oracle, roll_call) || oracle_is_other_slot(oracle, roll_call)) {
+        /* Without a data loss, only a lock that was deleted without notice is restored twice. */
+        bool is_deleted = oracle->world->now_us < oracle->deleted_until_us[key] ||
+                          oracle_has_overlap(oracle, key) || oracle_has_cut_rest(oracle, key);
+        if (oracle_seems_loss(oracle, roll_call) ||
+            (is_deleted && oracle_is_other_slot(oracle, roll_call))) {
             oracle_except_if_doubled(oracle, key);
         }
         if (oracle->is_doubled[key]) {

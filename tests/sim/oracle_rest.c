@@ -14,9 +14,6 @@ static void oracle_begin_rest(struct oracle *oracle, struct daemon_note *daemon,
                               int64_t at_least_us)
 {
     struct rest *rest = &oracle->rests[key];
-    if (rest->exception != EXCEPTION_NONE) {
-        rest->former_until_us = rest->at_most_us;
-    }
     rest->at_least_us = at_least_us;
     rest->daemon = daemon;
     rest->exception = EXCEPTION_NONE;
@@ -26,8 +23,7 @@ static void oracle_begin_rest(struct oracle *oracle, struct daemon_note *daemon,
 bool oracle_has_cut_rest(const struct oracle *oracle, int key)
 {
     const struct rest *rest = &oracle->rests[key];
-    int64_t until_us = rest->exception != EXCEPTION_NONE ? rest->at_most_us : rest->former_until_us;
-    return oracle->world->now_us < until_us;
+    return oracle->world->now_us < rest->cut_until_us && !rest->cut_daemon->host->is_dead;
 }
 
 void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)
@@ -45,6 +41,8 @@ void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)
             world_judge(oracle->world, "rest: %s is granted %" PRId64 " us before its time",
                         client_key_name(granted->key), rest->at_least_us - now_us);
         }
+        rest->cut_until_us = rest->at_most_us;
+        rest->cut_daemon = rest->daemon;
     }
     rest->at_least_us = 0; /* the rest has ended for later requests, too */
     if (granted->terms.at_least_ms > 0) {

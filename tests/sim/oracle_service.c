@@ -66,7 +66,8 @@ void oracle_clock_set_back(struct oracle *oracle, int64_t by_ms)
         struct master_note *master = &oracle->masters[i];
         int64_t waited_us = oracle->world->now_us - master->began_at_us;
         if (master->is_recovering) {
-            master->set_back_us = oracle_earlier(by_ms * 1000, waited_us + STALL_SLACK_MS * 1000);
+            master->set_back_us = oracle_earlier(master->set_back_us + by_ms * 1000,
+                                                 waited_us + STALL_SLACK_MS * 1000);
         }
     }
 }

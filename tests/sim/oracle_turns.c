@@ -203,7 +203,7 @@ void oracle_judge_try(struct oracle *oracle, const struct ask *refused)
         return;
     }
     if (refused->asked_at_us < oracle->rests[refused->key].at_most_us) {
-        return; /* the key stays locked after its last holder was lost */
+        return; /* the key stays locked without a holder */
     }
     for (int i = 0; i < world->plan.n_hosts; i++) {
         const struct host *host = &world->hosts[i];

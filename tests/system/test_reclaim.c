@@ -206,7 +206,7 @@ START_TEST(test_flushall_is_heard)
     (void)client_lock(scene_client(), "k");
     int64_t called_after_ms = await_now_ms();
     host_clock->boottime_ms += 1000;
-    for (int i = 0; i < 2; i++) { /* the second one has seen the answer to the first */
+    for (int i = 0; i < 2; i++) { /* the second roll call shows that the first was answered */
         int64_t n_calls = probe_script_calls(scene.probe);
         probe_do(scene.probe, "PUBLISH rlockd:hosts hosts");
         AWAIT(probe_script_calls(scene.probe) > n_calls);

@@ -534,7 +534,7 @@ START_TEST(an_unlock_is_answered_when_its_lease_is_taken_away)
 }
 END_TEST
 
-/* The key is free when the time is over that the holder was told, at the latest. */
+/* At the latest, the key is free when the validity that its holder knows has expired. */
 START_TEST(what_is_taken_away_runs_out_if_its_holder_does_not_answer)
 {
     hold(CLAIM());

@@ -79,6 +79,9 @@ static void oracle_note_data_loss(struct oracle *oracle, enum loss loss)
     for (int key = 0; key < plan->n_keys; key++) {
         oracle_except_if_doubled(oracle, key);
         oracle_except_if_moving(oracle, key);
+        if (oracle->rests[key].is_abandoned) {
+            oracle->rests[key].exception = EXCEPTION_LOST_REST;
+        }
     }
     for (size_t i = 0; i < oracle->n_tenures; i++) {
         if (oracle->tenures[i].host == NULL) {

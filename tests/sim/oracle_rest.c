@@ -16,6 +16,7 @@ static void oracle_begin_rest(struct oracle *oracle, struct daemon_note *daemon,
     struct rest *rest = &oracle->rests[key];
     rest->at_least_us = at_least_us;
     rest->daemon = daemon;
+    rest->is_abandoned = false;
     rest->exception = EXCEPTION_NONE;
     rest->exception = oracle_rest_exception(oracle, key);
 }
@@ -90,4 +91,18 @@ void oracle_note_loss(struct oracle *oracle, const struct tenure *tenure)
     }
     rest->at_most_us =
         oracle_later(rest->at_most_us, now_us + rest_ms * 1010 + plan->ttl_ms_max * 2000);
+}
+
+void oracle_note_abandoned(struct oracle *oracle, const struct tenure *tenure)
+{
+    struct rest *rest = &oracle->rests[tenure->key];
+    int64_t before_us = rest->at_least_us;
+    oracle_note_loss(oracle, tenure);
+    /* Without a journal, the next daemon is a new one, and a recovery waits for the dead one. */
+    if (oracle->world->plan.is_durable && rest->at_least_us != before_us) {
+        rest->is_abandoned = true;
+        if (oracle_is_in_doubt(oracle, tenure->key)) {
+            rest->exception = EXCEPTION_LOST_REST;
+        }
+    }
 }

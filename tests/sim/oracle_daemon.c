@@ -233,6 +233,10 @@ void oracle_note_roll_call(struct oracle *oracle, const struct sim_call *call,
     struct membership *membership = &roll_call->caller->at[roll_call->master];
     char *list_name = oracle->masters[roll_call->master].list_name;
     int64_t now_us = oracle->world->now_us;
+    if (strlen(list_name) != call->argv_len[ARG_LIST] ||
+        memcmp(list_name, call->argv[ARG_LIST], call->argv_len[ARG_LIST]) != 0) {
+        oracle->masters[roll_call->master].renamed_at_us = now_us;
+    }
     (void)snprintf(list_name, MODEL_KEY_CAP, "%.*s", (int)call->argv_len[ARG_LIST],
                    call->argv[ARG_LIST]);
     oracle_read_list(oracle, roll_call);

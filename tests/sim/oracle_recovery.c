@@ -279,8 +279,13 @@ static bool oracle_is_other_slot(const struct oracle *oracle,
     int64_t moved_us =
         sim_slots_roll_call_moved_us(&oracle->world->server->slots, roll_call->master);
     int64_t restored_at_us = roll_call->caller->at[roll_call->master].restored_at_us;
-    return roll_call->version != oracle->masters[roll_call->master].version && moved_us != 0 &&
-           moved_us + SWITCH_MS * 1000 > restored_at_us;
+    const struct master_note *master = &oracle->masters[roll_call->master];
+    if (roll_call->version == master->version || moved_us == 0) {
+        return false;
+    }
+    /* A delayed report can be executed in the former slot long after the move. */
+    return moved_us + SWITCH_MS * 1000 > restored_at_us ||
+           (roll_call->is_first && master->renamed_at_us == oracle->world->now_us);
 }
 
 /* Whether the manual names a reason for a recovery that begins with this roll call. */

@@ -84,9 +84,12 @@ void oracle_note_loss(struct oracle *oracle, const struct tenure *tenure)
         if (rest->exception == EXCEPTION_NONE) {
             rest->exception = oracle_tenure_exception(oracle, tenure);
         }
-        /* A daemon that was down reports the loss late, and the rest can have been cut since. */
-        if (rest->exception == EXCEPTION_NONE && tenure->host->started_at_us == now_us) {
-            rest->exception = oracle_exception_since(oracle, tenure->key, tenure->acquired_at_us);
+        /* A daemon that was down or cut off has missed the events since its last renewal. */
+        if (rest->exception == EXCEPTION_NONE) {
+            int64_t sent_at_ms = oracle->standings[tenure->host->idx][tenure->key].sent_at_ms;
+            int64_t renewed_at_us = oracle_later(clock_when_us(&tenure->host->clock, sent_at_ms),
+                                                 tenure->acquired_at_us);
+            rest->exception = oracle_exception_since(oracle, tenure->key, renewed_at_us);
         }
     }
     rest->at_most_us =

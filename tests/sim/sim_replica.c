@@ -97,7 +97,7 @@ bool sim_replica_can_take_over(const struct sim_server *server)
 bool sim_replica_was_known(const struct sim_server *server)
 {
     const struct sim_replica *replica = &server->replica;
-    return server->world->plan.has_replica &&
+    return server->world->plan.has_replica && server->world->plan.variant != VARIANT_NO_INFO &&
            (replica->changed_at_us == 0 ||
             replica->changed_at_us + REPLICA_NOTICED_US <= replica->silent_since_us);
 }

@@ -33,6 +33,7 @@ struct membership {
     int64_t recovering_at_us;    /* the first reply of a recovery on its connection */
     int64_t recovered_at_us;     /* the reply that the recovery had ended; INT64_MAX: none yet */
     int64_t joined_at_us;        /* when it last asked for a new entry, or got one */
+    int64_t confirmed_at_us;     /* when it last learned of its entry outside a recovery */
     int64_t remembered_at_us;    /* when the list, or a daemon, was last seen to know it */
     bool is_listed;              /* according to its last roll call */
     bool is_up_to_date;          /* it has read the list, and its entry has not expired since */

@@ -112,7 +112,7 @@ void oracle_promoted(struct oracle *oracle, bool was_confirming)
 {
     for (int i = 0; i < oracle->world->plan.n_masters; i++) {
         struct master_note *master = &oracle->masters[i];
-        master->is_former_recovering = master->loss == LOSS_OF_ANYTHING;
+        master->former_loss = master->loss;
         master->former_noticed_at_us = master->noticed_at_us;
     }
     oracle_note_data_loss(oracle, was_confirming ? LOSS_OF_UNCONFIRMED : LOSS_OF_ANYTHING);
@@ -343,17 +343,19 @@ void oracle_executed_by_former(struct oracle *oracle, const struct sim_call *exe
         return;
     }
     struct master_note *master = &oracle->masters[roll_call.master];
-    if (!master->is_former_recovering) {
+    enum loss loss = master->former_loss;
+    if (loss == LOSS_NONE) {
         return;
     }
-    master->is_former_recovering = false;
+    master->former_loss = LOSS_NONE;
     for (struct daemon_note *daemon = oracle->daemons; daemon != NULL; daemon = daemon->next) {
         const struct membership *membership = &daemon->at[roll_call.master];
         if (membership->is_absent &&
-            oracle_has_passed(oracle, master->former_noticed_at_us, membership->window_ms) &&
-            oracle_has_passed(oracle, membership->called_at_us, membership->window_ms)) {
+            oracle_has_passed(oracle, master->former_noticed_at_us, membership->window_ms)) {
             oracle_expose_at(oracle, daemon, roll_call.master, EXCEPTION_LOST_REST);
-            oracle_expose_at(oracle, daemon, roll_call.master, EXCEPTION_LONG_LEASE);
+            if (loss == LOSS_OF_ANYTHING) {
+                oracle_expose_at(oracle, daemon, roll_call.master, EXCEPTION_LONG_LEASE);
+            }
         }
     }
 }

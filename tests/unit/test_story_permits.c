@@ -224,6 +224,22 @@ START_TEST(test_force_on_a_revoked_lease_asks_redis)
 }
 END_TEST
 
+/* The message of a force_unlock was lost, so a renewal finds the key taken. The release that gives
+ * up the place in the queue would also free the permit of a holder that is still at work. */
+START_TEST(test_a_taken_permit_is_not_released_under_its_holder)
+{
+    story_claim(story, 1, 1, "a", OF_FOUR(1));
+    story_answer(story, 1, ANSWER_OURS);
+    story_claim(story, 2, 2, "a", OF_FOUR(4));
+    story_answer_short(story, 2, 4);
+    story_until(story, 100);
+    story_skip(story);
+    story_answer(story, 3, ANSWER_TAKEN);
+    story_expect(story, "[ 100] 1 lost a fence 100 (taken)\n"
+                        "[ 100] lock a #4 ttl 1000 value 2 limit 4 permits 4, 4 at once\n");
+}
+END_TEST
+
 /* Claims of another kind behind it are not in Redis's queue yet. */
 START_TEST(test_the_first_of_another_kind_gives_up)
 {
@@ -270,6 +286,7 @@ Suite *test_story_permits_suite(void)
     tcase_add_test(tcase, test_taken_away);
     tcase_add_loop_test(tcase, test_force_on_a_revoked_lease_asks_redis, 0, 2);
     tcase_add_loop_test(tcase, test_a_try_for_a_revoked_key_is_refused_at_once, 0, 2);
+    tcase_add_test(tcase, test_a_taken_permit_is_not_released_under_its_holder);
     tcase_add_test(tcase, test_the_first_of_another_kind_gives_up);
     tcase_add_test(tcase, test_a_restart);
     suite_add_tcase(suite, tcase);

@@ -6,6 +6,7 @@
  * granted before all hosts have done so. See tests/lib/story.h for how to read a trace.
  */
 
+#include "daemon/base/buf.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/host_list.h"
 #include "daemon/core/last_run.h"
@@ -49,6 +50,27 @@ START_TEST(test_held_leases_are_set_again)
     story_unlock(story, 1, 3, "a", 0);
     story_expect(story, "[   0] release a #3 value 1\n");
     ck_assert_uint_eq(story_stats(story)->doubts, 1);
+}
+END_TEST
+
+/* A final 0 tells a master with another version that no recovery is needed for this daemon. */
+START_TEST(test_a_restarted_daemon_says_whether_it_has_leases)
+{
+    bool has_lease = _i == 1;
+    struct reclaim last_run = {.version = 7};
+    struct buf versions;
+    if (has_lease) {
+        hold(1, "a");
+    }
+    struct broker restarted = *story_broker(story);
+    restarted.former = &last_run;
+    restarted.n_former = 1;
+    struct route *route = restarted.routes[0];
+    route->reclaim.version = 0;
+    buf_init(&versions);
+    last_run_write_version(&restarted, route, &versions);
+    ck_assert_str_eq(buf_bytes(&versions), has_lease ? "7" : "7 0");
+    buf_deinit(&versions);
 }
 END_TEST
 
@@ -426,6 +448,7 @@ Suite *test_story_reclaim_suite(void)
     TCase *tcase = tcase_create("reclaim");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, test_held_leases_are_set_again);
+    tcase_add_loop_test(tcase, test_a_restarted_daemon_says_whether_it_has_leases, 0, 2);
     tcase_add_test(tcase, test_a_longer_ttl_does_not_fail_a_try);
     tcase_add_test(tcase, test_a_longer_ttl_does_not_fail_a_try_for_a_permit);
     tcase_add_test(tcase, test_the_first_roll_call_fails_no_request_for_a_permit);

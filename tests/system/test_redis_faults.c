@@ -18,6 +18,8 @@ static void faults_open(void)
 {
     scene_open_with_clock(scene_open,
                           "timeout = 60s\nreconnect_min = 10ms\nreconnect_max = 50ms\n");
+    /* The subscription causes a roll call, which must not be the first to meet a test's fault. */
+    AWAIT(probe_n_listening(scene.probe) == 1);
 }
 
 /* Everybody but this probe. */
@@ -339,7 +341,8 @@ START_TEST(test_replica_is_refused)
     struct client *client = scene_client();
     client_call(client, "lock", "{'key':'k','ttl_ms':60000}");
     probe_do(scene.probe, "REPLICAOF 127.0.0.1 1"); /* a free port: no server listens there */
-    faults_expect_unavailable("other", "READONLY");
+    /* The error of Redis, or the daemon's own words if a roll call has noticed the change first. */
+    faults_expect_unavailable("other", "replica");
     client_expect_nothing(client); /* a reply of a replica does not confirm a lease */
     faults_kill_connections();
     AWAIT(scene_stat("redis_failures") >= 3);

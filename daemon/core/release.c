@@ -24,6 +24,7 @@
 #include "daemon/core/linger.h"
 #include "daemon/core/pending_reply.h"
 #include "daemon/core/reclaim.h"
+#include "daemon/core/restore.h"
 #include "daemon/core/route.h"
 #include "daemon/core/throttle.h"
 
@@ -112,6 +113,7 @@ static void release_put_off(struct broker *broker, struct lease *lease)
     struct lease_traffic *traffic = lease_traffic(lease);
     int64_t last_ms = traffic->release.pause_ms;
     int64_t pause_ms = last_ms == 0 ? timing_renew_pause(lease->ttl_ms) : last_ms * 2;
+    pause_ms = restore_pause_ms(broker, lease, &traffic->command, pause_ms);
     lease_end_command(lease);
     if (traffic->release.gap_ms > 0) {
         traffic->release.gap_ms = pause_ms = 0;

@@ -52,6 +52,9 @@ static void restore_mark_lease(struct broker *broker, struct lease *lease, bool 
     if (lease->traffic->in_question != 0) { /* or all leases would get a traffic at once */
         lease_traffic(lease)->in_question = 0;
     }
+    if (must_set_again) { /* all hosts wait for this lease */
+        lease_try_by(lease, broker->now_ms);
+    }
     lease->key->route->reclaim.n_to_set += must_set_again;
     key_touch(broker, lease->key);
 }
@@ -76,6 +79,20 @@ void restore_mark_leases(struct broker *broker, struct route *route, bool must_s
             restore_end_releases(broker, key);
         }
     }
+}
+
+int64_t restore_pause_ms(const struct broker *broker, const struct lease *lease,
+                         const struct lease_command *failed, int64_t usual_ms)
+{
+    if (!lease->must_set_again) {
+        return usual_ms;
+    }
+    /* The command was sent before the recovery, so the restoring has not been tried yet. */
+    if (!failed->is_again) {
+        return 0;
+    }
+    /* The report waits for this lease, and renewals with the default ttl wait for the report. */
+    return timing_min(usual_ms, timing_renew_pause(broker->settings.ttl_ms));
 }
 
 void restore_resolve(struct broker *broker, struct route *route)

@@ -14,6 +14,10 @@
 bool restore_is_needed(const struct broker *broker, const struct route *route);
 /* Marks the held leases and the rests of the route as ones to restore, or removes the marks. */
 void restore_mark_leases(struct broker *broker, struct route *route, bool must_set_again);
+/* The pause after a command of the lease that did not succeed. That is `usual_ms`, unless the lease
+ * has yet to be restored. */
+int64_t restore_pause_ms(const struct broker *broker, const struct lease *lease,
+                         const struct lease_command *failed, int64_t usual_ms);
 /* The roll call found no data loss, so leases that Redis reported as missing are really lost. */
 void restore_resolve(struct broker *broker, struct route *route);
 /* The next grant on a restored lease needs a new block of fencing tokens. */

@@ -241,6 +241,62 @@ START_TEST(test_a_refresh_does_not_hurry_a_lease_that_redis_refuses)
 }
 END_TEST
 
+/* Leaves a command of the key "a" in flight, for a lease whose pauses last a second: the renewal of
+ * a held lease, or the release of a key that rests. */
+static void send_for_slow_lease(bool is_rest)
+{
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = 60000, .at_least_ms = is_rest ? 90000 : 0));
+    story_answer(story, 1, ANSWER_OURS);
+    if (is_rest) {
+        story_unlock(story, 1, 0, "a", 0);
+    } else {
+        story_refresh(story, 1, 0, "a", 0, 0);
+    }
+    story_skip(story);
+}
+
+static const char *const restoring_commands[] = {
+    "[   0] renew a #3 again\n",
+    "[   0] release a #3 value 1 again rests 90000\n",
+};
+
+/* All hosts wait for the report, and the report waits for this lease. */
+START_TEST(test_a_pause_from_before_does_not_delay_the_restoring)
+{
+    send_for_slow_lease(/* is_rest= */ _i == 1);
+    story_answer(story, 2, ANSWER_TRANSIENT);
+    story_skip(story);
+    story_forget(story);
+    story_expect(story, restoring_commands[_i]);
+}
+END_TEST
+
+START_TEST(test_a_failure_from_before_does_not_delay_the_restoring)
+{
+    send_for_slow_lease(/* is_rest= */ _i == 1);
+    story_forget(story);
+    story_answer(story, 2, ANSWER_TRANSIENT);
+    story_expect(story, restoring_commands[_i]);
+}
+END_TEST
+
+/* Until the report, a lease with the default ttl of two seconds cannot be renewed. */
+START_TEST(test_the_restoring_is_retried_at_the_pace_of_the_default_ttl)
+{
+    static const char *const retries[] = {
+        "[  66] renew a #4 again\n",
+        "[  66] release a #4 value 1 again rests 89934\n",
+    };
+    send_for_slow_lease(/* is_rest= */ _i == 1);
+    story_answer(story, 2, ANSWER_OURS);
+    story_forget(story);
+    story_answer(story, 3, ANSWER_TRANSIENT);
+    story_skip(story);
+    story_until(story, 100);
+    story_expect(story, retries[_i]);
+}
+END_TEST
+
 /* The renewal for the refresh was sent before the doubt, and says nothing about it. */
 START_TEST(test_a_refresh_outlasts_a_renewal_that_finds_nothing)
 {
@@ -255,7 +311,7 @@ START_TEST(test_a_refresh_outlasts_a_renewal_that_finds_nothing)
     story_answer(story, 4, ANSWER_OURS);
     story_all_set(story);
     story_answer(story, 5, ANSWER_OURS);
-    story_expect(story, "[  33] renew a #4 again\n"
+    story_expect(story, "[   0] renew a #4 again\n"
                         "[  50] renew a #5\n"
                         "[  50] 1:3 refreshed a ttl 1000 until 1038\n");
 }
@@ -461,6 +517,9 @@ Suite *test_story_reclaim_suite(void)
     tcase_add_test(tcase, test_no_more_permits_are_asked_for_during_a_doubt);
     tcase_add_test(tcase, test_a_lease_that_is_gone_is_lost_only_without_a_doubt);
     tcase_add_test(tcase, test_a_refresh_does_not_hurry_a_lease_that_redis_refuses);
+    tcase_add_loop_test(tcase, test_a_pause_from_before_does_not_delay_the_restoring, 0, 2);
+    tcase_add_loop_test(tcase, test_a_failure_from_before_does_not_delay_the_restoring, 0, 2);
+    tcase_add_loop_test(tcase, test_the_restoring_is_retried_at_the_pace_of_the_default_ttl, 0, 2);
     tcase_add_test(tcase, test_a_refresh_outlasts_a_renewal_that_finds_nothing);
     tcase_add_test(tcase, test_a_lease_that_is_gone_in_a_doubt_is_set_again);
     tcase_add_test(tcase, test_a_refresh_waits_until_the_lease_is_there);

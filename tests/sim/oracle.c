@@ -265,9 +265,10 @@ void oracle_peer_gone(struct oracle *oracle, uint64_t session_id)
 void oracle_host_gone(struct oracle *oracle, const struct host *host)
 {
     for (size_t i = 0; i < oracle->n_tenures; i++) {
-        const struct tenure *tenure = &oracle->tenures[i];
-        if (tenure->host == host && !tenure->is_given_back &&
+        struct tenure *tenure = &oracle->tenures[i];
+        if (tenure->host == host && !tenure->is_given_back && !tenure->is_abandoned &&
             !oracle->peers[tenure->session_id].is_durable) { /* it is left to run out */
+            tenure->is_abandoned = true;
             oracle_note_left(oracle, host, tenure->key);
             if (!tenure->is_lost) {
                 oracle_note_abandoned(oracle, tenure);

@@ -296,9 +296,12 @@ static bool oracle_is_cause(const struct oracle *oracle, const struct roll_call_
         oracle_seems_loss(oracle, roll_call) || oracle_is_other_slot(oracle, roll_call)) {
         return true;
     }
-    /* The caller has missed the last recovery. */
-    return !master->is_recovering && !roll_call->is_new &&
-           roll_call->caller->at[roll_call->master].restored_at_us < master->began_at_us;
+    /* The caller has missed the last recovery, or has attended one in another slot. */
+    const struct membership *membership = &roll_call->caller->at[roll_call->master];
+    bool has_missed =
+        membership->restored_at_us < master->began_at_us ||
+        (membership->restored_version != master->version && roll_call->version != master->version);
+    return !master->is_recovering && !roll_call->is_new && has_missed;
 }
 
 /* The recovery must now wait for the daemons that the reporter has heard of. */
@@ -307,6 +310,7 @@ static void oracle_note_report(struct oracle *oracle, const struct roll_call_not
     int number = roll_call->master;
     struct daemon_note *reporter = roll_call->caller;
     reporter->at[number].restored_at_us = oracle->world->now_us;
+    reporter->at[number].restored_version = roll_call->version;
     oracle_note_return(oracle, reporter, number);
     if (oracle->masters[number].loss == LOSS_NONE) {
         return;

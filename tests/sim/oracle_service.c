@@ -130,16 +130,16 @@ void oracle_judge_stall(struct oracle *oracle, const struct probe *probe)
     int master = probe->master;
     const struct world *world = oracle->world;
     const struct membership *membership = &oracle_daemon_of(oracle, host)->at[master];
+    /* A daemon that is not on the list looks for a sponsor when the recovery has ended. */
+    int64_t joining_us = membership->is_listed ? 0 : UNKNOWN_WAIT_MS * 1000;
     int64_t since_us = oracle_later(probe->asked_at_us, oracle_reaches_since_us(oracle, host));
-    since_us = oracle_later(since_us, oracle_waits_since_us(&oracle->masters[master]));
+    since_us = oracle_later(since_us, oracle_waits_since_us(&oracle->masters[master]) + joining_us);
     since_us = oracle_later(since_us, oracle->masters[master].lost_at_us);
     since_us = oracle_later(since_us, membership->joined_at_us);
     since_us = oracle_later(since_us, oracle_confirmed_at_us(probe, membership));
     if (since_us > world->now_us - STALL_MS * 1000) {
         return;
     }
-    /* A daemon that is not on the list looks for a sponsor when the recovery has ended. */
-    int64_t joining_us = membership->is_listed ? 0 : UNKNOWN_WAIT_MS * 1000;
     for (const struct daemon_note *other = oracle->daemons; other != NULL; other = other->next) {
         if (other != oracle->current[host->idx] &&
             oracle_awaited_until_us(oracle, other, master) + joining_us >= world->now_us) {

@@ -233,4 +233,5 @@ void redis_events_routed(struct broker *broker)
     for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         redis_events_reroute(broker, key);
     }
+    reclaim_on_slots_moved(broker);
 }

@@ -6,6 +6,7 @@
  * the other. See tests/lib/story.h for how to read a trace.
  */
 
+#include "daemon/core/route.h"
 #include "tests/lib/story.h"
 
 #include <check.h>
@@ -137,6 +138,18 @@ START_TEST(a_stop_leaves_the_list_of_each_master_that_is_up)
 }
 END_TEST
 
+/* The slot of the roll calls might have changed, and a recovery might wait for this daemon there. */
+START_TEST(a_roll_call_follows_within_a_second_when_slots_move)
+{
+    story_until(story, 2000);
+    story_routes(story, "xy");
+    story_until(story, 3000);
+    for (size_t i = 0; i < story_broker(story)->n_routes; i++) {
+        ck_assert_int_eq(story_broker(story)->routes[i]->reclaim.answered_at_ms, 3000);
+    }
+}
+END_TEST
+
 Suite *test_story_routes_suite(void)
 {
     Suite *suite = suite_create("story_routes");
@@ -149,6 +162,7 @@ Suite *test_story_routes_suite(void)
     tcase_add_test(tcase, a_key_follows_its_command);
     tcase_add_test(tcase, a_lease_in_question_changes_sides);
     tcase_add_test(tcase, a_stop_leaves_the_list_of_each_master_that_is_up);
+    tcase_add_test(tcase, a_roll_call_follows_within_a_second_when_slots_move);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -232,7 +232,7 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
     enum ending why = outcome->answer == ANSWER_TAKEN ? ENDING_TAKEN : ENDING_DELETED;
     bool is_decided = outcome->answer <= ANSWER_GONE;
     if (outcome->is_again && (is_decided || outcome->is_doubt)) {
-        reclaim_has_set(lease);
+        reclaim_on_restored(lease, outcome->op_id);
     } else if (lease->must_set_again && is_decided) { /* Redis may have forgotten the lease since */
         lease_end_command(lease);
         key_touch(broker, lease->key);

@@ -45,6 +45,16 @@ static void restore_end_releases(struct broker *broker, struct key *key)
     }
 }
 
+/* All hosts wait for this lease. So its pause ends, and a renewal in flight is given up, because
+ * that renewal might wait for a replica. */
+static void restore_hurry(const struct broker *broker, struct lease *lease)
+{
+    lease_try_by(lease, broker->now_ms);
+    if (lease->traffic->command.kind == COMMAND_RENEW) {
+        lease_traffic(lease)->command.due_ms = broker->now_ms;
+    }
+}
+
 static void restore_mark_lease(struct broker *broker, struct lease *lease, bool must_set_again)
 {
     lease->must_set_again = must_set_again;
@@ -52,8 +62,8 @@ static void restore_mark_lease(struct broker *broker, struct lease *lease, bool 
     if (lease->traffic->in_question != 0) { /* or all leases would get a traffic at once */
         lease_traffic(lease)->in_question = 0;
     }
-    if (must_set_again) { /* all hosts wait for this lease */
-        lease_try_by(lease, broker->now_ms);
+    if (must_set_again) {
+        restore_hurry(broker, lease);
     }
     lease->key->route->reclaim.n_to_set += must_set_again;
     key_touch(broker, lease->key);

@@ -268,11 +268,53 @@ START_TEST(test_a_slow_restore_costs_no_other_lock)
     story_claim(story, 2, 2, "b", CLAIM(.ttl_ms = rows[_i].ttl_ms));
     story_answer(story, 2, ANSWER_OURS);
     story_forget(story);
-    story_answer_interim(story, 3);
     story_answer(story, 4, ANSWER_OURS);
     story_skip(story);
     story_until(story, rows[_i].ttl_ms / 3);
     story_expect(story, rows[_i].trace);
+}
+END_TEST
+
+static enum reclaim_state recovery_state(void)
+{
+    return story_broker(story)->routes[0]->reclaim.state;
+}
+
+/* A silent replica would delay the report, and the renewals that wait for it, by up to a second. */
+START_TEST(test_the_report_does_not_wait_for_the_replica)
+{
+    hold(LONG_MS, 0);
+    story_forget(story);
+    ck_assert_int_eq(recovery_state(), RECLAIM_AGAIN);
+    story_answer_interim(story, 2);
+    ck_assert_int_eq(recovery_state(), RECLAIM_REPORTED);
+}
+END_TEST
+
+START_TEST(test_the_restoring_does_not_wait_for_the_replica)
+{
+    hold(LONG_MS, 0);
+    story_refresh(story, 1, 0, "a", 0, 0);
+    story_answer_interim(story, 2);
+    story_skip(story);
+    story_forget(story);
+    story_expect(story, "[   0] renew a #3 again\n");
+}
+END_TEST
+
+/* Redis loses data again while the final answer to the first restoring waits for the replica. */
+START_TEST(test_an_earlier_restoring_does_not_count_for_the_next_recovery)
+{
+    hold(LONG_MS, 0);
+    story_forget(story);
+    story_until(story, 500); /* the first command has timed out, and is repeated */
+    story_answer(story, 2, ANSWER_OURS);
+    story_all_set(story);
+    story_forget(story);
+    story_answer(story, 3, ANSWER_OURS);
+    ck_assert_int_eq(recovery_state(), RECLAIM_AGAIN);
+    story_answer(story, 4, ANSWER_OURS);
+    ck_assert_int_eq(recovery_state(), RECLAIM_REPORTED);
 }
 END_TEST
 
@@ -330,6 +372,9 @@ Suite *test_story_window_suite(void)
     tcase_add_test(tcase, test_several_keys_wait_for_a_confirmed_renewal);
     tcase_add_test(tcase, test_a_lease_from_before_a_recovery_is_not_granted);
     tcase_add_loop_test(tcase, test_a_slow_restore_costs_no_other_lock, 0, 2);
+    tcase_add_test(tcase, test_the_report_does_not_wait_for_the_replica);
+    tcase_add_test(tcase, test_the_restoring_does_not_wait_for_the_replica);
+    tcase_add_test(tcase, test_an_earlier_restoring_does_not_count_for_the_next_recovery);
     tcase_add_loop_test(tcase, test_a_lease_near_its_end_waits_for_the_recovery, 0, 3);
     suite_add_tcase(suite, tcase);
     return suite;

@@ -233,12 +233,14 @@ static void oracle_give_up(struct oracle *oracle, struct daemon_note *daemon,
     }
 
     /* The daemon was away for its whole window. A replica must have had its long leases. */
-    if (oracle_has_passed(oracle, master->noticed_at_us, membership->window_ms) ||
-        oracle_has_passed(oracle, membership->called_at_us, membership->window_ms)) {
+    bool has_waited = oracle_has_passed(oracle, master->noticed_at_us, membership->window_ms);
+    if (has_waited || oracle_has_passed(oracle, membership->called_at_us, membership->window_ms)) {
         oracle_expose_at(oracle, daemon, number, EXCEPTION_LOST_REST);
         if (master->loss == LOSS_OF_ANYTHING) {
             oracle_expose_at(oracle, daemon, number, EXCEPTION_LONG_LEASE);
         }
+    }
+    if (has_waited) {
         return;
     }
 

@@ -101,8 +101,11 @@ void oracle_note_abandoned(struct oracle *oracle, const struct tenure *tenure)
     struct rest *rest = &oracle->rests[tenure->key];
     int64_t before_us = rest->at_least_us;
     oracle_note_loss(oracle, tenure);
+    /* Each grant replaces the rest, so the rest of the key's last grant is this holder's. */
+    bool is_holders = rest->at_least_us != before_us ||
+                      (before_us != 0 && tenure->fence == oracle->fence_max[tenure->key]);
     /* Without a journal, the next daemon is a new one, and a recovery waits for the dead one. */
-    if (oracle->world->plan.is_durable && rest->at_least_us != before_us) {
+    if (oracle->world->plan.is_durable && is_holders) {
         rest->is_abandoned = true;
         if (oracle_is_in_doubt(oracle, tenure->key)) {
             rest->exception = EXCEPTION_LOST_REST;

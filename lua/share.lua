@@ -94,6 +94,11 @@ if is_late then
     wanted = mine.permits
 elseif mine then
     local kept = math.min(wanted, mine.permits)
+    if is_new then
+        -- These permits can come from old data, and other hosts can have restored theirs since.
+        local n_of_others = n_permits - mine.permits
+        kept = math.min(kept, math.max(n_all - n_of_others, 0))
+    end
     if at_once > 1 and kept > wanted - at_once then
         kept = wanted - at_once -- the others go back, and it gets all at once
         local hosts = KEYS[3] and redis.pcall('ZRANGE', KEYS[3], 0, -1) or {}

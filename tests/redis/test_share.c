@@ -156,12 +156,34 @@ START_TEST(test_story)
 }
 END_TEST
 
+/* Redis has gone back to old data, in which host 1 has two of four permits, or an offer of them.
+ * Host 0 has restored its own permits, and host 1 is still waiting. */
+START_TEST(test_old_permits_do_not_exceed_the_limit)
+{
+    static const struct {
+        int n_restored, old_sent_ms, at_once;
+        long long n_permits;
+    } rows[] = {{4, 0, 1, 0}, {4, 1, 1, 0}, {3, 0, 1, 1}, {3, 1, 2, 0}, {2, 1, 2, 2}};
+    char restorer[96], waiter[96], text[256];
+    snprintf(text, sizeof(text), "rlockd:limit %s %d 99999999999999 1, %s 2 99999999999999 %d,",
+             value_of(0, ":limit", restorer), rows[_i].n_restored, value_of(1, ":limit", waiter),
+             rows[_i].old_sent_ms);
+    freeReplyObject(redisCommand(conn, "SET k %s PX 5000", text));
+    sent_ms = 1;
+    redisReply *reply = step_run(&AT_ONCE(rows[_i].at_once, 1, 4, 2, 0, 0));
+    bool is_granted = reply->element[0]->integer != 0;
+    ck_assert_int_eq(is_granted ? reply->element[3]->integer : 0, rows[_i].n_permits);
+    freeReplyObject(reply);
+}
+END_TEST
+
 Suite *test_share_suite(void)
 {
     Suite *suite = suite_create("share");
     TCase *tcase = tcase_create("share");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_loop_test(tcase, test_story, 0, sizeof(stories) / sizeof(stories[0]));
+    tcase_add_loop_test(tcase, test_old_permits_do_not_exceed_the_limit, 0, 5);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -138,7 +138,7 @@ START_TEST(a_stop_leaves_the_list_of_each_master_that_is_up)
 }
 END_TEST
 
-/* The slot of the roll calls might have changed, and a recovery might wait for this daemon there. */
+/* The roll calls might have another slot now, in which a recovery waits for this daemon. */
 START_TEST(a_roll_call_follows_within_a_second_when_slots_move)
 {
     story_until(story, 2000);

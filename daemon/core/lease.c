@@ -81,7 +81,14 @@ int32_t lease_fences_wanted(const struct lease *lease)
     if (left * 2 > lease->fences.block) {
         return 0;
     }
-    return (int32_t)timing_min(lease->fences.block * 4, LEASE_FENCES_MAX);
+    int64_t block = timing_max(lease->fences.block * 4, LEASE_FENCES_MIN);
+    return (int32_t)timing_min(block, LEASE_FENCES_MAX);
+}
+
+void lease_drop_fences(struct lease *lease)
+{
+    lease->fences.next = lease->fences.end;
+    lease->fences.block = 0;
 }
 
 void lease_take_fences(struct lease *lease, int64_t first, int64_t count)

@@ -175,6 +175,10 @@ enum { LEASE_FENCES_MIN = 64, LEASE_FENCES_MAX = 1 << 20 };
  * else four times as many as last time. */
 int32_t lease_fences_wanted(const struct lease *lease);
 
+/* Discards the unused fences. The next block has the smallest size again: if blocks grew without
+ * being used, the counter in Redis would outrun the clock that it restarts from. */
+void lease_drop_fences(struct lease *lease);
+
 /* Takes over a block of fences that came with a confirmation, unless the lease has a newer one. */
 void lease_take_fences(struct lease *lease, int64_t first, int64_t count);
 

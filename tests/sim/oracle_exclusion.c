@@ -196,6 +196,19 @@ static enum exception oracle_fence_exception(struct oracle *oracle, const struct
     return exception;
 }
 
+/* If Redis and all daemons lose their state, the tokens continue from the clock (lua/fence.lua). So
+ * the tokens must not outrun the clock. */
+static void oracle_judge_fence_lead(struct oracle *oracle, int64_t fence)
+{
+    const int64_t year_2020_ms = INT64_C(1577836800000), fences_per_ms = 8192, lead_ms_max = 100;
+    int64_t wall_ms = (sim_server_wall_us(oracle->world->server) + oracle->set_back_us) / 1000;
+    int64_t lead_ms = fence / fences_per_ms - (wall_ms - year_2020_ms);
+    if (lead_ms > lead_ms_max) {
+        world_judge(oracle->world, "fences: %" PRId64 " is %" PRId64 " ms ahead of the clock",
+                    fence, lead_ms);
+    }
+}
+
 /* A later grant that excludes an earlier one has the larger fence. */
 void oracle_judge_fence(struct oracle *oracle, const struct ask *granted, int64_t fence)
 {
@@ -208,6 +221,7 @@ void oracle_judge_fence(struct oracle *oracle, const struct ask *granted, int64_
     if (fence <= 0 || fence >= INT64_C(1) << 53) {
         world_judge(oracle->world, "fences: %" PRId64 " is no fence", fence);
     }
+    oracle_judge_fence_lead(oracle, fence);
     for (size_t i = 0; i < oracle->n_fences[key] && i < FENCES_KEPT; i++) {
         if (oracle->fences[key][i] == fence) {
             world_judge(oracle->world, "fences: %s is granted with fence %" PRId64 " twice",

@@ -40,7 +40,7 @@ START_TEST(test_claims_keep_their_order)
                         "[   0] renew a #2 fences 64 limit 4 permits 5, 3 at once\n");
     story_unlock(story, 1, 4, "a", 0);
     story_answer(story, 3, ANSWER_OURS);
-    story_expect(story, "[   0] renew a #3 fences 256 limit 4 permits 3, 3 at once\n"
+    story_expect(story, "[   0] renew a #3 fences 64 limit 4 permits 3, 3 at once\n"
                         "[   0] 1:4 unlocked a after 0\n"
                         "[   0] 2:2 granted a fence 228 until 988\n"
                         "[   0] renew a #4 limit 4 permits 4\n");
@@ -60,7 +60,7 @@ START_TEST(test_the_last_permit_is_given_back)
     story_skip(story);
     story_unlock(story, 1, 3, "a", 0);
     story_answer_taken(story, 3, 900);
-    story_expect(story, "[   0] renew a #3 fences 256 limit 4 permits 4, 4 at once\n"
+    story_expect(story, "[   0] renew a #3 fences 64 limit 4 permits 4, 4 at once\n"
                         "[   0] 1:3 unlocked a after 0\n");
     story_until(story, 100);
     story_answer_taken(story, 4, 900);
@@ -90,7 +90,7 @@ START_TEST(test_the_last_permit_is_gone)
     story_unlock(story, 1, 3, "a", 0);
     story_answer(story, 3, ANSWER_GONE);
     story_answer(story, 4, ANSWER_OURS);
-    story_expect(story, "[   0] renew a #3 fences 256 limit 4 permits 4, 4 at once\n"
+    story_expect(story, "[   0] renew a #3 fences 64 limit 4 permits 4, 4 at once\n"
                         "[   0] 1:3 unlocked a after 0\n"
                         "[   0] lock a #4 ttl 1000 value 1 limit 4 permits 4, 4 at once\n"
                         "[   0] 2:2 granted a fence 228 until 988\n");

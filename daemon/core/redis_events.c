@@ -87,6 +87,20 @@ static void redis_events_reroute(struct broker *broker, struct key *key)
 
 /* --- commands --------------------------------------------------------------------------------- */
 
+/* The master has executed the command, and the final answer waits for a replica. */
+static void redis_events_executed(struct broker *broker, struct lease *lease,
+                                  const struct ev_outcome *outcome)
+{
+    if (outcome->command != COMMAND_RENEW || lease == NULL || lease->state != LEASE_HELD) {
+        return;
+    }
+    if (outcome->answer == ANSWER_OURS) {
+        renew_executed(broker, lease, outcome);
+    } else if (outcome->is_again) { /* the report waits for this lease, which is lost */
+        renew_answered(broker, lease, outcome);
+    }
+}
+
 void redis_events_command(struct broker *broker, const struct ev_outcome *outcome)
 {
     struct lease *lease = id_map_find(&broker->leases, outcome->lease_id);
@@ -95,10 +109,7 @@ void redis_events_command(struct broker *broker, const struct ev_outcome *outcom
         throttle_answered(broker, outcome->route_id, outcome->sent_at_ms);
     }
     if (outcome->stage == OUTCOME_INTERIM) {
-        bool is_renewed = outcome->command == COMMAND_RENEW && outcome->answer == ANSWER_OURS;
-        if (is_renewed && lease != NULL && lease->state == LEASE_HELD) {
-            renew_executed(broker, lease, outcome);
-        }
+        redis_events_executed(broker, lease, outcome);
         return;
     }
     redis_events_measure(broker, outcome);

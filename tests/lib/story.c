@@ -517,6 +517,12 @@ void story_answer_interim(struct story *story, uint64_t op_id)
                   (struct story_said){.stage = OUTCOME_INTERIM, .answer = ANSWER_OURS});
 }
 
+void story_answer_taken_interim(struct story *story, uint64_t op_id)
+{
+    story_outcome(story, op_id,
+                  (struct story_said){.stage = OUTCOME_INTERIM, .answer = ANSWER_TAKEN});
+}
+
 void story_answer_unconfirmed(struct story *story, uint64_t op_id)
 {
     story_answer_interim(story, op_id);

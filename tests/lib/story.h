@@ -87,6 +87,8 @@ void story_answer_wanted(struct story *story, uint64_t op_id);
 void story_answer_short(struct story *story, uint64_t op_id, int64_t n_refused);
 /* OURS, and the answer waits for a replica. */
 void story_answer_interim(struct story *story, uint64_t op_id);
+/* TAKEN, and the answer waits behind one that waits for a replica. */
+void story_answer_taken_interim(struct story *story, uint64_t op_id);
 /* OURS, but no replica has confirmed the renewal of the long lease. */
 void story_answer_unconfirmed(struct story *story, uint64_t op_id);
 /* OURS, and the lock was already there. */

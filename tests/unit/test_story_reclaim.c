@@ -297,6 +297,38 @@ START_TEST(test_the_restoring_is_retried_at_the_pace_of_the_default_ttl)
 }
 END_TEST
 
+/* The host has given up its only permit in exchange for two at once, and has no answer yet. Other
+ * hosts can have all permits, so none is restored, and none is granted to the next claim. */
+START_TEST(test_a_lease_without_permits_is_not_restored)
+{
+    story_claim(story, 1, 1, "a", CLAIM(.limit = 2));
+    story_answer(story, 1, ANSWER_OURS);
+    story_claim(story, 2, 2, "a", CLAIM(.limit = 2, .permits = 2, .wait_ms = 50));
+    story_claim(story, 3, 3, "a", CLAIM(.limit = 2));
+    story_answer_short(story, 2, 2);
+    story_unlock(story, 1, 0, "a", 0);
+    story_until(story, 50);
+    story_skip(story);
+    story_forget(story);
+    story_expect(story, "[  50] release a #4 value 1 limit 2 permits 0\n");
+    ck_assert_int_eq(story_broker(story)->routes[0]->reclaim.state, RECLAIM_REPORTED);
+}
+END_TEST
+
+/* The holder is still at work, so the key stays locked, but only until the lease's present end. */
+START_TEST(test_a_revoked_lease_is_restored_and_not_extended)
+{
+    hold(1, "a");
+    story_take_away(story, 2, 2, "a");
+    story_until(story, 500);
+    story_forget(story);
+    story_answer(story, 2, ANSWER_OURS);
+    ck_assert_int_eq(story_broker(story)->routes[0]->reclaim.state, RECLAIM_REPORTED);
+    story_until(story, 1000);
+    ck_assert_uint_eq(story_stats(story)->leases_held, 0);
+}
+END_TEST
+
 /* The renewal for the refresh was sent before the doubt, and says nothing about it. */
 START_TEST(test_a_refresh_outlasts_a_renewal_that_finds_nothing)
 {
@@ -520,6 +552,8 @@ Suite *test_story_reclaim_suite(void)
     tcase_add_loop_test(tcase, test_a_pause_from_before_does_not_delay_the_restoring, 0, 2);
     tcase_add_loop_test(tcase, test_a_failure_from_before_does_not_delay_the_restoring, 0, 2);
     tcase_add_loop_test(tcase, test_the_restoring_is_retried_at_the_pace_of_the_default_ttl, 0, 2);
+    tcase_add_test(tcase, test_a_lease_without_permits_is_not_restored);
+    tcase_add_test(tcase, test_a_revoked_lease_is_restored_and_not_extended);
     tcase_add_test(tcase, test_a_refresh_outlasts_a_renewal_that_finds_nothing);
     tcase_add_test(tcase, test_a_lease_that_is_gone_in_a_doubt_is_set_again);
     tcase_add_test(tcase, test_a_refresh_waits_until_the_lease_is_there);

@@ -7,6 +7,7 @@
  */
 
 #include "daemon/core/broker.h"
+#include "daemon/core/key.h"
 #include "daemon/core/route.h"
 #include "tests/lib/story.h"
 
@@ -318,6 +319,36 @@ START_TEST(test_an_earlier_restoring_does_not_count_for_the_next_recovery)
 }
 END_TEST
 
+START_TEST(test_a_failed_restoring_does_not_wait_for_the_replica)
+{
+    hold(LONG_MS, 0);
+    story_forget(story);
+    story_answer_taken_interim(story, 2);
+    ck_assert_int_eq(recovery_state(), RECLAIM_REPORTED);
+    ck_assert_uint_eq(story_stats(story)->leases_held, 0);
+}
+END_TEST
+
+/* The long renewal is lost with the data, and the lease is restored for the ttl that the holder has
+ * asked for since. */
+START_TEST(test_a_renewal_from_before_the_recovery_does_not_count)
+{
+    bool is_executed_before = _i == 1;
+    hold(DEFAULT_MS, 0);
+    story_refresh(story, 1, 0, "a", 0, LONG_MS);
+    if (is_executed_before) {
+        story_answer_interim(story, 2);
+    }
+    story_refresh(story, 1, 0, "a", 0, DEFAULT_MS);
+    story_until(story, 100);
+    story_forget(story);
+    const struct lease *lease = story_broker(story)->keys.all->lease;
+    int64_t valid_until_ms = lease->times.valid_until_ms;
+    story_answer(story, 2, ANSWER_OURS);
+    ck_assert_int_eq(lease->times.valid_until_ms, valid_until_ms);
+}
+END_TEST
+
 /* After a failover, another daemon can use the old master for five more seconds. */
 START_TEST(test_a_lease_near_its_end_waits_for_the_recovery)
 {
@@ -372,6 +403,8 @@ Suite *test_story_window_suite(void)
     tcase_add_test(tcase, test_several_keys_wait_for_a_confirmed_renewal);
     tcase_add_test(tcase, test_a_lease_from_before_a_recovery_is_not_granted);
     tcase_add_loop_test(tcase, test_a_slow_restore_costs_no_other_lock, 0, 2);
+    tcase_add_test(tcase, test_a_failed_restoring_does_not_wait_for_the_replica);
+    tcase_add_loop_test(tcase, test_a_renewal_from_before_the_recovery_does_not_count, 0, 2);
     tcase_add_test(tcase, test_the_report_does_not_wait_for_the_replica);
     tcase_add_test(tcase, test_the_restoring_does_not_wait_for_the_replica);
     tcase_add_test(tcase, test_an_earlier_restoring_does_not_count_for_the_next_recovery);

@@ -242,7 +242,7 @@ void oracle_note_left(struct oracle *oracle, const struct host *host, int key)
     /* A late renewal can arrive for as long as the key exists, also during its rest. */
     int64_t left_us = plan->ttl_ms_max * 2000 + plan->rest_after_loss_ms * 2020;
     /* A clock that is set back delays the expiry by as much. */
-    oracle_note_kept(oracle, host, key, left_us + plan->step_back_ms_max * 1010);
+    oracle_note_kept(oracle, host, key, left_us + oracle->set_back_us * 101 / 100);
 }
 
 void oracle_peer_gone(struct oracle *oracle, uint64_t session_id)

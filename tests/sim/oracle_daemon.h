@@ -48,7 +48,7 @@ struct lease_note {
     int64_t long_sent_at_us; /* when the last such command was sent; 0: never */
     bool is_exposed_to[N_EXCEPTIONS];
     bool is_displaced;       /* another daemon has acquired the key during such an exception */
-    int64_t displaced_at_us; /* when that last happened */
+    int64_t displaced_at_us; /* when another daemon last acquired or granted the key then */
     enum exception displaced_by;
 };
 

@@ -222,6 +222,7 @@ void oracle_judge_fence(struct oracle *oracle, const struct ask *granted, int64_
         world_judge(oracle->world, "fences: %" PRId64 " is no fence", fence);
     }
     oracle_judge_fence_lead(oracle, fence);
+    oracle_note_granted(oracle, oracle_daemon_of(oracle, granted->host), key);
     for (size_t i = 0; i < oracle->n_fences[key] && i < FENCES_KEPT; i++) {
         if (oracle->fences[key][i] == fence) {
             world_judge(oracle->world, "fences: %s is granted with fence %" PRId64 " twice",

@@ -167,7 +167,9 @@ void oracle_note_returns(struct oracle *oracle)
     }
 }
 
-void oracle_note_acquired(struct oracle *oracle, const struct daemon_note *daemon, int key)
+/* The daemon has acquired a new lease of the key, or has granted a lock on its old lease. */
+static void oracle_overtake(struct oracle *oracle, const struct daemon_note *daemon, int key,
+                            bool is_new_lease)
 {
     for (int i = 0; i < oracle->world->plan.n_hosts; i++) {
         struct daemon_note *other = oracle->current[i];
@@ -175,11 +177,21 @@ void oracle_note_acquired(struct oracle *oracle, const struct daemon_note *daemo
             oracle_lease_exception(oracle, other, key) != EXCEPTION_NONE &&
             other->at[oracle_master_of(oracle, key)].is_absent) {
             struct lease_note *lease = &other->leases[key];
-            lease->is_displaced = true;
+            lease->is_displaced |= is_new_lease;
             lease->displaced_at_us = oracle->world->now_us;
             lease->displaced_by = oracle_lease_exception(oracle, other, key);
         }
     }
+}
+
+void oracle_note_acquired(struct oracle *oracle, const struct daemon_note *daemon, int key)
+{
+    oracle_overtake(oracle, daemon, key, /* is_new_lease= */ true);
+}
+
+void oracle_note_granted(struct oracle *oracle, const struct daemon_note *daemon, int key)
+{
+    oracle_overtake(oracle, daemon, key, /* is_new_lease= */ false);
 }
 
 void oracle_note_foreign_value(struct oracle *oracle, int key)

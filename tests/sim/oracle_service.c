@@ -59,10 +59,17 @@ int64_t oracle_listens_since_us(const struct oracle *oracle, const struct host *
 
 /* --- stalls ----------------------------------------------------------------------------------- */
 
-/* A recovery measures its wait by the clock of Redis. At worst the wait begins again. */
+/* Leases expire later, and a recovery waits longer. At worst its wait begins again. */
 void oracle_clock_set_back(struct oracle *oracle, int64_t by_ms)
 {
     oracle->set_back_us += by_ms * 1000;
+    for (int i = 0; i < HOSTS_MAX; i++) {
+        for (int key = 0; key < CLIENT_KEYS_MAX; key++) {
+            if (oracle->kept_until_us[i][key] > oracle->world->now_us) {
+                oracle->kept_until_us[i][key] += by_ms * 1010;
+            }
+        }
+    }
     for (int i = 0; i < oracle->world->plan.n_masters; i++) {
         struct master_note *master = &oracle->masters[i];
         int64_t waited_us = oracle->world->now_us - master->began_at_us;

@@ -297,9 +297,15 @@ static bool oracle_is_other_slot(const struct oracle *oracle,
     if (roll_call->version == master->version || moved_us == 0) {
         return false;
     }
-    /* A delayed report can be executed in the former slot long after the move. */
-    return moved_us + SWITCH_MS * 1000 > restored_at_us ||
-           (roll_call->is_first && master->renamed_at_us == oracle->world->now_us);
+    if (moved_us + SWITCH_MS * 1000 > restored_at_us) {
+        return true;
+    }
+    /* A delayed report can be executed in the former slot long after the move. And a daemon that
+     * was away during the move makes its detour when it has returned. */
+    int64_t now_us = oracle->world->now_us;
+    bool has_returned =
+        oracle_reaches_since_us(oracle, roll_call->caller->host) > now_us - SWITCH_MS * 1000;
+    return master->renamed_at_us == now_us && (roll_call->is_first || has_returned);
 }
 
 /* Whether the manual names a reason for a recovery that begins with this roll call. */

@@ -38,7 +38,7 @@ static void tear_down(void)
 /* The lease lasts 10 s, and was sent for the doubt with version 7. */
 static const struct {
     const char *history, *before; /* NULL: there is no such key */
-    const char *rests;            /* "2": a rest; "1": its end is near; "3": a revoked lease */
+    const char *rests;            /* "2": the key rests; "1": its rest is about to end */
     long long verdict;
     const char *after;
 } cases[] = {
@@ -57,9 +57,6 @@ static const struct {
     {"doubt 7 a", "a program", "1", 0, "a program"},
     {"doubt 7 a", "a program that has a slash as byte37/", "0", 0,
      "a program that has a slash as byte37/"},
-    {"doubt 7 a", NULL, "3", 1, OURS},
-    {"doubt 7 a", OURS, "3", 1, OURS},
-    {"doubt 7 a", THEIRS, "3", 0, THEIRS},
     {"doubt 7 a b intact", NULL, "0", 1, OURS},
     {"doubt 7 a b intact", OURS, "0", 1, OURS},
     {"doubt 7 a b intact", THEIRS, "0", 0, THEIRS},

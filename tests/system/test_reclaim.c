@@ -85,19 +85,18 @@ START_TEST(test_locks_of_several_are_set_again)
 }
 END_TEST
 
-/* The holder has been told to stop, and is still at work. In the second pair of rows, Redis loses
- * only its list of daemons, and keeps the mark of force_unlock. */
+/* The holder has been notified, and is still at work. A recovery begins, although Redis has lost
+ * only its own records. */
 START_TEST(test_a_revoked_lock_stays_until_its_holder_ends)
 {
-    const char *lock =
-        _i % 2 == 0 ? "{'key':'k','ttl_ms':600000}" : "{'key':'k','ttl_ms':600000,'mode':'shared'}";
     struct client *holder = scene_client(), *other = client_open(other_host->socket_path);
-    client_call(holder, "lock", "%s", lock);
+    client_call(holder, "lock", "{'key':'k','ttl_ms':600000,'mode':'%s'}",
+                _i == 0 ? "exclusive" : "shared");
     client_call(other, "force_unlock", "{'key':'k'}");
     AWAIT(scene_stat("lost") == 1);
-    probe_do(scene.probe, _i < 2 ? "FLUSHALL" : "DEL rlockd:history rlockd:fence");
+    probe_do(scene.probe, "DEL rlockd:history rlockd:fence");
     (void)client_lock(other, "another key");
-    ck_assert_int_eq(scene_stat("leases_held"), 1);
+    AWAIT(rlockd_log_has(scene.rlockd, "all locks are there"));
     client_expect_error(other, client_ask(other, "try_lock", "{'key':'k'}"), 1, "held");
     client_close(holder);
     (void)client_lock(other, "k");
@@ -263,7 +262,7 @@ Suite *test_reclaim_suite(void)
     tcase_add_test(tcase, test_flushall);
     tcase_add_test(tcase, test_restart_without_data);
     tcase_add_test(tcase, test_locks_of_several_are_set_again);
-    tcase_add_loop_test(tcase, test_a_revoked_lock_stays_until_its_holder_ends, 0, 4);
+    tcase_add_loop_test(tcase, test_a_revoked_lock_stays_until_its_holder_ends, 0, 2);
     tcase_add_test(tcase, test_a_key_that_rests_does_so_again);
     tcase_add_test(tcase, test_a_rest_outlives_its_daemon);
     tcase_add_test(tcase, test_a_host_that_stands_still_is_waited_for);

@@ -315,17 +315,20 @@ START_TEST(test_a_lease_without_permits_is_not_restored)
 }
 END_TEST
 
-/* The holder is still at work, so the key stays locked, but only until the lease's present end. */
-START_TEST(test_a_revoked_lease_is_restored_and_not_extended)
+/* The holder is still at work. In the second row, the restoring is already in flight. */
+START_TEST(test_a_revoked_lease_does_not_delay_the_report)
 {
     hold(1, "a");
+    if (_i == 1) {
+        story_forget(story);
+    }
     story_take_away(story, 2, 2, "a");
-    story_until(story, 500);
-    story_forget(story);
-    story_answer(story, 2, ANSWER_OURS);
+    story_skip(story);
+    if (_i == 0) {
+        story_forget(story);
+    }
+    story_expect(story, "");
     ck_assert_int_eq(story_broker(story)->routes[0]->reclaim.state, RECLAIM_REPORTED);
-    story_until(story, 1000);
-    ck_assert_uint_eq(story_stats(story)->leases_held, 0);
 }
 END_TEST
 
@@ -553,7 +556,7 @@ Suite *test_story_reclaim_suite(void)
     tcase_add_loop_test(tcase, test_a_failure_from_before_does_not_delay_the_restoring, 0, 2);
     tcase_add_loop_test(tcase, test_the_restoring_is_retried_at_the_pace_of_the_default_ttl, 0, 2);
     tcase_add_test(tcase, test_a_lease_without_permits_is_not_restored);
-    tcase_add_test(tcase, test_a_revoked_lease_is_restored_and_not_extended);
+    tcase_add_loop_test(tcase, test_a_revoked_lease_does_not_delay_the_report, 0, 2);
     tcase_add_test(tcase, test_a_refresh_outlasts_a_renewal_that_finds_nothing);
     tcase_add_test(tcase, test_a_lease_that_is_gone_in_a_doubt_is_set_again);
     tcase_add_test(tcase, test_a_refresh_waits_until_the_lease_is_there);

@@ -143,7 +143,7 @@ static void journal_record_forget_commands(struct lease_record *record)
     traffic->command = (struct lease_command){0};
     traffic->leftover.may_be_set |= traffic->leftover.n_unanswered > 0;
     traffic->leftover.n_unanswered = 0;
-    record->lease.fences.next = record->lease.fences.end;
+    lease_drop_fences(&record->lease);
     record->lease.is_idle = false;
 }
 

@@ -265,7 +265,7 @@ START_TEST(test_a_restart)
     story_link(story, LINK_UP, NULL);
     story_claim(story, 2, 2, "a", OF_FOUR(1));
     story_claim(story, 3, 3, "a", CLAIM(.limit = 4, .permits = 2, .wait_ms = 0));
-    story_expect(story, "[   0] renew a #1 fences 256 limit 4 permits 3\n"
+    story_expect(story, "[   0] renew a #1 fences 64 limit 4 permits 3\n"
                         "[   0] 3:3 refused a held remaining 988\n");
 }
 END_TEST

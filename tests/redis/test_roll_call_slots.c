@@ -184,6 +184,23 @@ START_TEST(test_a_counter_does_not_skip_the_recovery)
 }
 END_TEST
 
+/* The daemons had left slot 1 during a recovery, which still waits for B. */
+START_TEST(test_a_resumed_recovery_is_announced)
+{
+    call((struct roll_call){.slot = 1, .caller = A, .version = 7, .peers = B});
+    struct answer later = begin_in(2);
+    redisContext *listener = probe_open(redis_server_socket(server));
+    freeReplyObject(redisCommand(listener, "SUBSCRIBE rlockd:hosts"));
+    ck_assert_int_eq(change_to(1, &later).state, RECOVERY);
+
+    /* The reply to PING follows any message that has been published. */
+    redisReply *first = redisCommand(listener, "PING");
+    ck_assert_str_eq(first->element[0]->str, "message");
+    freeReplyObject(first);
+    probe_close(listener);
+}
+END_TEST
+
 Suite *test_roll_call_slots_suite(void)
 {
     Suite *suite = suite_create("roll_call_slots");
@@ -196,6 +213,7 @@ Suite *test_roll_call_slots_suite(void)
     tcase_add_test(tcase, test_a_running_recovery_is_joined);
     tcase_add_test(tcase, test_a_change_does_not_prolong_a_recovery);
     tcase_add_test(tcase, test_a_counter_does_not_skip_the_recovery);
+    tcase_add_test(tcase, test_a_resumed_recovery_is_announced);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -312,7 +312,11 @@ START_TEST(test_an_earlier_restoring_does_not_count_for_the_next_recovery)
     story_answer(story, 2, ANSWER_OURS);
     story_all_set(story);
     story_forget(story);
-    story_answer(story, 3, ANSWER_OURS);
+    if (_i == 0) {
+        story_answer(story, 3, ANSWER_OURS);
+    } else {
+        story_answer_doubt(story, 3); /* the first recovery was over when the command arrived */
+    }
     ck_assert_int_eq(recovery_state(), RECLAIM_AGAIN);
     story_answer(story, 4, ANSWER_OURS);
     ck_assert_int_eq(recovery_state(), RECLAIM_REPORTED);
@@ -407,7 +411,8 @@ Suite *test_story_window_suite(void)
     tcase_add_loop_test(tcase, test_a_renewal_from_before_the_recovery_does_not_count, 0, 2);
     tcase_add_test(tcase, test_the_report_does_not_wait_for_the_replica);
     tcase_add_test(tcase, test_the_restoring_does_not_wait_for_the_replica);
-    tcase_add_test(tcase, test_an_earlier_restoring_does_not_count_for_the_next_recovery);
+    tcase_add_loop_test(tcase, test_an_earlier_restoring_does_not_count_for_the_next_recovery, 0,
+                        2);
     tcase_add_loop_test(tcase, test_a_lease_near_its_end_waits_for_the_recovery, 0, 3);
     suite_add_tcase(suite, tcase);
     return suite;

@@ -270,6 +270,25 @@ START_TEST(test_a_restart)
 }
 END_TEST
 
+/* The second attempt has returned one of the two permits, and has timed out or failed before the
+ * answer to the first attempt arrives. */
+START_TEST(test_an_answer_before_a_failed_attempt_does_not_count)
+{
+    story_claim(story, 1, 1, "a",
+                CLAIM(.limit = 2, .permits = 2, .wait_ms = 50, .attempt_timeout_ms = 50));
+    story_claim(story, 2, 2, "a", CLAIM(.limit = 2, .attempt_timeout_ms = 20));
+    story_claim(story, 3, 3, "a", CLAIM(.limit = 2, .permits = 2));
+    story_until(story, 50);
+    if (_i == 0) {
+        story_until(story, 70);
+    } else {
+        story_answer(story, 2, ANSWER_UNKNOWN);
+    }
+    story_answer(story, 1, ANSWER_OURS);
+    ck_assert_uint_eq(story_stats(story)->grants, 0);
+}
+END_TEST
+
 Suite *test_story_permits_suite(void)
 {
     Suite *suite = suite_create("story_permits");
@@ -289,6 +308,7 @@ Suite *test_story_permits_suite(void)
     tcase_add_test(tcase, test_a_taken_permit_is_not_released_under_its_holder);
     tcase_add_test(tcase, test_the_first_of_another_kind_gives_up);
     tcase_add_test(tcase, test_a_restart);
+    tcase_add_loop_test(tcase, test_an_answer_before_a_failed_attempt_does_not_count, 0, 2);
     suite_add_tcase(suite, tcase);
     return suite;
 }

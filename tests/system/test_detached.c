@@ -567,24 +567,29 @@ START_TEST(test_text_that_is_not_utf8)
 }
 END_TEST
 
-/* Other users must not see the token in the list of processes. */
-START_TEST(test_token_is_not_to_be_seen)
+static bool detached_command_line_has(pid_t pid, const char *words)
 {
     char path[64], text[512];
+    (void)snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
+    FILE *file = fopen(path, "re");
+    ck_assert_ptr_nonnull(file);
+    size_t len = fread(text, 1, sizeof(text) - 1, file);
+    fclose(file);
+    text[len] = '\0';
+    for (size_t i = 0; i < len; i++) {
+        text[i] = text[i] != '\0' ? text[i] : ' ';
+    }
+    return strstr(text, words) != NULL;
+}
+
+/* Other users must not see the token in the list of processes. The daemon is stopped first, so that
+ * the command cannot end before the test has looked. */
+START_TEST(test_token_is_not_to_be_seen)
+{
     scene_stop_redis();
-    struct command *give = rlock_start("give", "k", "0123456789abcdef", NULL);
     rlockd_signal(scene.rlockd, SIGSTOP);
-    (void)snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)give->pid);
-    do {
-        FILE *file = fopen(path, "re");
-        size_t len = file != NULL ? fread(text, 1, sizeof(text) - 1, file) : 0;
-        ck_assert_ptr_nonnull(file);
-        fclose(file);
-        text[len] = '\0';
-        for (size_t i = 0; i < len; i++) {
-            text[i] = text[i] != '\0' ? text[i] : ' ';
-        }
-    } while (strstr(text, "give k ****************") == NULL);
+    struct command *give = rlock_start("give", "k", "0123456789abcdef", NULL);
+    AWAIT(detached_command_line_has(give->pid, "give k ****************"));
     rlockd_signal(scene.rlockd, SIGCONT);
     scene_continue_redis();
     ck_assert_int_eq(command_wait(give), 1);

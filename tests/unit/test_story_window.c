@@ -337,8 +337,9 @@ END_TEST
  * asked for since. */
 START_TEST(test_a_renewal_from_before_the_recovery_does_not_count)
 {
-    bool is_executed_before = _i == 1;
+    bool is_executed_before = _i == 1, is_executed_after = _i == 2;
     hold(DEFAULT_MS, 0);
+    story_until(story, 50); /* so that the renewal would extend the lease */
     story_refresh(story, 1, 0, "a", 0, LONG_MS);
     if (is_executed_before) {
         story_answer_interim(story, 2);
@@ -348,6 +349,9 @@ START_TEST(test_a_renewal_from_before_the_recovery_does_not_count)
     story_forget(story);
     const struct lease *lease = story_broker(story)->keys.all->lease;
     int64_t valid_until_ms = lease->times.valid_until_ms;
+    if (is_executed_after) {
+        story_answer_interim(story, 2);
+    }
     story_answer(story, 2, ANSWER_OURS);
     ck_assert_int_eq(lease->times.valid_until_ms, valid_until_ms);
 }
@@ -408,7 +412,7 @@ Suite *test_story_window_suite(void)
     tcase_add_test(tcase, test_a_lease_from_before_a_recovery_is_not_granted);
     tcase_add_loop_test(tcase, test_a_slow_restore_costs_no_other_lock, 0, 2);
     tcase_add_test(tcase, test_a_failed_restoring_does_not_wait_for_the_replica);
-    tcase_add_loop_test(tcase, test_a_renewal_from_before_the_recovery_does_not_count, 0, 2);
+    tcase_add_loop_test(tcase, test_a_renewal_from_before_the_recovery_does_not_count, 0, 3);
     tcase_add_test(tcase, test_the_report_does_not_wait_for_the_replica);
     tcase_add_test(tcase, test_the_restoring_does_not_wait_for_the_replica);
     tcase_add_loop_test(tcase, test_an_earlier_restoring_does_not_count_for_the_next_recovery, 0,

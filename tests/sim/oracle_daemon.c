@@ -287,6 +287,9 @@ void oracle_heard_roll_call(struct oracle *oracle, const struct host *host,
     } else if (!roll_call.is_recovery && was_recovery) {
         membership->recovered_at_us = oracle->world->now_us;
     }
+    if (roll_call.is_recovery && !roll_call.has_restored) {
+        membership->notified_at_ms = host_now_ms(host);
+    }
     if (!roll_call.is_recovery && roll_call.is_listed) {
         membership->confirmed_at_us = oracle->world->now_us;
     }

@@ -32,6 +32,7 @@ struct membership {
     int64_t restored_at_us;      /* when it last said that it has restored its leases */
     int64_t restored_version;    /* the version in which it said so */
     int64_t recovering_at_us;    /* the first reply of a recovery on its connection */
+    int64_t notified_at_ms;      /* when it was last asked to restore, by its host's clock */
     int64_t recovered_at_us;     /* the reply that the recovery had ended; INT64_MAX: none yet */
     int64_t joined_at_us;        /* when it last asked for a new entry, or got one */
     int64_t confirmed_at_us;     /* when it last learned of its entry outside a recovery */

@@ -171,7 +171,7 @@ void lease_mark_sent(struct lease *lease, const struct broker_settings *settings
     }
 }
 
-static void lease_mark_acquired(struct lease *lease, enum answer answer)
+void lease_mark_acquired(struct lease *lease, enum answer answer)
 {
     struct lease_traffic *traffic = lease_traffic(lease);
     assert(traffic->leftover.n_unanswered > 0);
@@ -215,12 +215,10 @@ static void lease_mark_shortened(struct lease *lease, const struct broker_settin
     }
 }
 
-void lease_mark_answered(struct lease *lease, const struct broker_settings *settings,
+void lease_mark_executed(struct lease *lease, const struct broker_settings *settings,
                          const struct ev_outcome *outcome)
 {
-    if (outcome->command == COMMAND_ACQUIRE) {
-        lease_mark_acquired(lease, outcome->answer);
-    } else if (outcome->may_shorten && lease->state == LEASE_HELD) {
+    if (outcome->may_shorten && lease->state == LEASE_HELD) {
         lease_mark_shortened(lease, settings, outcome);
     }
     /* If a key has several holders, a late command can only lengthen the expiry (lua/share.lua). */

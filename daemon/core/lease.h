@@ -194,11 +194,14 @@ void lease_set_found(struct lease *lease);
  * expiry. */
 bool lease_would_shorten(const struct lease *lease);
 
-/* Its command is about to be sent; one was answered, in any state of the lease. Between the two, a
- * renewal that may shorten the expiry limits the lease to the shorter time. */
+/* The lease's command is about to be sent. A renewal that can shorten the expiry limits the lease
+ * to the shorter time until lease_mark_executed(). */
 void lease_mark_sent(struct lease *lease, const struct broker_settings *settings, int64_t now_ms);
-void lease_mark_answered(struct lease *lease, const struct broker_settings *settings,
+/* A command has its first outcome, in any state of the lease. A replica might still be awaited. */
+void lease_mark_executed(struct lease *lease, const struct broker_settings *settings,
                          const struct ev_outcome *outcome);
+/* An acquire has its last outcome, in any state of the lease. */
+void lease_mark_acquired(struct lease *lease, enum answer answer);
 
 /* The ttl that is certain: the confirmed one, or a shorter one that is under way. */
 int64_t lease_sure_ms(const struct lease *lease);

@@ -108,6 +108,10 @@ void redis_events_command(struct broker *broker, const struct ev_outcome *outcom
     if (outcome->stage != OUTCOME_FINAL) {
         throttle_answered(broker, outcome->route_id, outcome->sent_at_ms);
     }
+    if (outcome->stage != OUTCOME_FINAL && lease != NULL) {
+        lease_mark_executed(lease, &broker->settings, outcome);
+        key_touch(broker, lease->key);
+    }
     if (outcome->stage == OUTCOME_INTERIM) {
         redis_events_executed(broker, lease, outcome);
         return;
@@ -124,7 +128,9 @@ void redis_events_command(struct broker *broker, const struct ev_outcome *outcom
         redis_events_reroute(broker, lease->key); /* the lease is where this master can forget it */
     }
     key_touch(broker, lease->key);
-    lease_mark_answered(lease, &broker->settings, outcome);
+    if (outcome->command == COMMAND_ACQUIRE) {
+        lease_mark_acquired(lease, outcome->answer);
+    }
     switch (lease->state) {
     case LEASE_ACQUIRING:
         if (outcome->command != COMMAND_ACQUIRE) {

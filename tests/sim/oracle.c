@@ -280,12 +280,6 @@ void oracle_host_gone(struct oracle *oracle, const struct host *host)
     oracle_drop_asks(oracle, host, 0);
     oracle_sweep(oracle);
     oracle->host_gone_at_us = oracle->world->now_us;
-    for (int key = 0; key < oracle->world->plan.n_keys; key++) {
-        struct standing *standing = &oracle->standings[host->idx][key];
-        if (oracle->world->now_us < standing->waiting_at_us + 2 * REPLICA_WAIT_MS * 1010) {
-            standing->assumed_ttl_ms = standing->waiting_ttl_ms;
-        }
-    }
     if (!oracle->world->plan.is_durable) {
         memset(oracle->standings[host->idx], 0, sizeof(oracle->standings[host->idx]));
     }

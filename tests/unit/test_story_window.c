@@ -201,6 +201,22 @@ START_TEST(test_a_wait_for_the_replica_costs_no_lock)
 }
 END_TEST
 
+/* The master has executed the shorter renewal, which therefore cannot overtake the longer one. */
+START_TEST(test_a_shorter_renewal_that_waits_for_the_replica_limits_no_refresh)
+{
+    hold(2 * LONG_MS, 0);
+    story_refresh(story, 1, 0, "a", 0, LONG_MS);
+    story_answer_interim(story, 2);
+    story_until(story, 9300); /* the renewal is given up, and repeated */
+    story_answer(story, 3, ANSWER_OURS);
+    story_skip(story);
+    story_refresh(story, 1, 2, "a", 0, 2 * LONG_MS);
+    story_answer(story, 4, ANSWER_OURS);
+    story_expect(story, "[9300] renew a #4\n"
+                        "[9300] 1:2 refreshed a ttl 600000 until 603298\n");
+}
+END_TEST
+
 START_TEST(test_an_unconfirmed_refresh_is_refused)
 {
     hold(DEFAULT_MS, 0);
@@ -406,6 +422,7 @@ Suite *test_story_window_suite(void)
     tcase_add_test(tcase, test_a_lease_is_renewed_while_its_window_is_unconfirmed);
     tcase_add_test(tcase, test_an_unconfirmed_renewal_counts_for_the_window);
     tcase_add_test(tcase, test_a_wait_for_the_replica_costs_no_lock);
+    tcase_add_test(tcase, test_a_shorter_renewal_that_waits_for_the_replica_limits_no_refresh);
     tcase_add_test(tcase, test_an_unconfirmed_refresh_is_refused);
     tcase_add_test(tcase, test_an_unconfirmed_renewal_adds_no_permit);
     tcase_add_test(tcase, test_several_keys_wait_for_a_confirmed_renewal);

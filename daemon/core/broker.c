@@ -289,7 +289,7 @@ const struct effects *broker_step(struct broker *broker, const struct event *eve
             settle_touched(broker);
         }
     }
-    if (broker->is_stopping && !broker->has_left && broker->leases.n_items == broker->n_resting) {
+    if (broker->is_stopping && !broker->has_left && broker->leases.n_items == 0) {
         reclaim_leave(broker);
     }
     reclaim_settle(broker);

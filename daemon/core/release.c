@@ -37,7 +37,6 @@ void release_forget(struct broker *broker, struct lease *lease)
     struct key *key = lease->key;
     assert(lease->state == LEASE_RELEASING && lease->traffic->pending_replies == NULL);
     reclaim_has_set(lease);
-    broker->n_resting -= lease->traffic->release.is_resting;
     key_remove_releasing(key, lease);
     if (lease->id != 0) {
         emit_forget(broker, lease);
@@ -89,7 +88,6 @@ static void release_done(struct broker *broker, struct lease *lease)
         release_forget(broker, lease);
         return;
     }
-    broker->n_resting += !lease->traffic->release.is_resting;
     lease_traffic(lease)->release.is_resting = true;
     lease_end_command(lease);
     key_touch(broker, lease->key);

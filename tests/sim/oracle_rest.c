@@ -16,7 +16,7 @@ static void oracle_begin_rest(struct oracle *oracle, struct daemon_note *daemon,
     struct rest *rest = &oracle->rests[key];
     rest->at_least_us = at_least_us;
     rest->daemon = daemon;
-    rest->is_abandoned = false;
+    rest->is_requested = rest->is_abandoned = false;
     rest->exception = EXCEPTION_NONE;
     rest->exception = oracle_rest_exception(oracle, key);
 }
@@ -49,8 +49,25 @@ void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)
     if (granted->terms.at_least_ms > 0) {
         oracle_begin_rest(oracle, oracle_daemon_of(oracle, granted->host), granted->key,
                           now_us + granted->terms.at_least_ms * 990);
+        rest->is_requested = true;
         rest->at_most_us =
             oracle_later(rest->at_most_us, now_us + granted->terms.at_least_ms * 1010);
+    }
+}
+
+/* A recovery does not wait for a daemon that has left, although its journal can restore a rest. */
+void oracle_leaves(struct oracle *oracle, struct host *host)
+{
+    const struct world *world = oracle->world;
+    for (int key = 0; key < world->plan.n_keys; key++) {
+        const struct rest *rest = &oracle->rests[key];
+        bool is_running = world->now_us + GRACE_MS * 1000 < rest->at_least_us;
+        if (is_running && rest->is_requested && !rest->is_abandoned &&
+            rest->daemon == oracle_daemon_of(oracle, host) &&
+            oracle_rest_exception(oracle, key) == EXCEPTION_NONE) {
+            world_judge(oracle->world, "rest: host %d leaves the list during its rest of %s",
+                        host->idx, client_key_name(key));
+        }
     }
 }
 

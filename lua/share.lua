@@ -16,6 +16,7 @@
 -- ARGV[9]  how many permits there are on all hosts; 0: any number
 -- ARGV[10] when this was sent, by the clock of its host
 -- ARGV[11] N: the last N of the wanted permits are for one holder, which gets all of them or none
+-- ARGV[12] in a renewal: how many of the wanted permits this host does not have yet
 --
 -- There is one queue for all kinds of locks. The first host in the queue gets permits if it wants
 -- this kind, and new hosts queue behind it. So no reader overtakes a waiting writer. If it needs
@@ -36,7 +37,8 @@ end
 local offer_ms, keep_ms = tonumber(ARGV[2] or 0), tonumber(ARGV[3] or 0)
 local wanted, count, limit = tonumber(ARGV[4]), tonumber(ARGV[5]), tonumber(ARGV[9])
 local is_new, kind, sent_ms = ARGV[6] == '1', string.sub(value, 74), tonumber(ARGV[10])
-local at_once, n_all = tonumber(ARGV[11] or 1), limit == 0 and math.huge or limit
+local at_once, n_all = math.max(tonumber(ARGV[11] or 0), 1), limit == 0 and math.huge or limit
+local n_held = is_new and 0 or wanted - tonumber(ARGV[12] or 0)
 if not is_new and KEYS[2] then
     -- A write that changes nothing. A replica refuses it, so every answer comes from a master. And
     -- after a write, Redis ignores full memory, so no lock is lost for that.
@@ -93,12 +95,10 @@ local is_first = false -- it has been offered permits, and is still the first if
 if is_late then
     wanted = mine.permits
 elseif mine then
-    local kept = math.min(wanted, mine.permits)
-    if is_new then
-        -- These permits can come from old data, and other hosts can have restored theirs since.
-        local n_of_others = n_permits - mine.permits
-        kept = math.min(kept, math.max(n_all - n_of_others, 0))
-    end
+    -- Permits that the host does not hold yet can come from old data, or from an offer during a
+    -- recovery. Other hosts can have restored theirs since.
+    local n_of_others = n_permits - mine.permits
+    local kept = math.min(wanted, mine.permits, math.max(n_all - n_of_others, n_held))
     if at_once > 1 and kept > wanted - at_once then
         kept = wanted - at_once -- the others go back, and it gets all at once
         local hosts = KEYS[3] and redis.pcall('ZRANGE', KEYS[3], 0, -1) or {}

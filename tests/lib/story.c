@@ -26,7 +26,7 @@ struct story_op {
     uint64_t lease_id;
     uint32_t route_id;
     int64_t sent_at_ms, ttl_ms, fence_count;
-    int64_t n_permits;
+    int64_t n_permits, n_more;
     uint64_t inquiry_id;
     bool may_shorten, is_again;
 };
@@ -108,6 +108,7 @@ static void story_note_command(struct story *story, enum effect_kind kind,
         .may_shorten = command->may_shorten,
         .is_again = command->doubt != 0,
         .n_permits = command->n_permits,
+        .n_more = command->n_more,
         .inquiry_id = command->inquiry_id,
     };
 }
@@ -523,6 +524,11 @@ void story_answer_taken_interim(struct story *story, uint64_t op_id)
                   (struct story_said){.stage = OUTCOME_INTERIM, .answer = ANSWER_TAKEN});
 }
 
+void story_answer_confirmed(struct story *story, uint64_t op_id)
+{
+    story_outcome(story, op_id, (struct story_said){.stage = OUTCOME_FINAL, .answer = ANSWER_OURS});
+}
+
 void story_answer_unconfirmed(struct story *story, uint64_t op_id)
 {
     story_answer_interim(story, op_id);
@@ -566,6 +572,16 @@ void story_expect_nothing_left(struct story *story)
     ck_assert_uint_eq(story->stats.leases_held, 0);
     ck_assert_uint_eq(story->stats.claims_waiting, 0);
     ck_assert_uint_eq(story->stats.keys, 0);
+}
+
+int64_t story_command_ttl_ms(const struct story *story, uint64_t op_id)
+{
+    return story->ops[op_id].ttl_ms;
+}
+
+int64_t story_command_n_more(const struct story *story, uint64_t op_id)
+{
+    return story->ops[op_id].n_more;
 }
 
 const struct stats *story_stats(const struct story *story)

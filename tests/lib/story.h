@@ -89,6 +89,8 @@ void story_answer_short(struct story *story, uint64_t op_id, int64_t n_refused);
 void story_answer_interim(struct story *story, uint64_t op_id);
 /* TAKEN, and the answer waits behind one that waits for a replica. */
 void story_answer_taken_interim(struct story *story, uint64_t op_id);
+/* OURS, after the interim answer: a replica has confirmed the command. */
+void story_answer_confirmed(struct story *story, uint64_t op_id);
 /* OURS, but no replica has confirmed the renewal of the long lease. */
 void story_answer_unconfirmed(struct story *story, uint64_t op_id);
 /* OURS, and the lock was already there. */
@@ -135,6 +137,9 @@ void story_skip(struct story *story);
 /* Fails unless the core is empty: no key, no lease, no claim. */
 void story_expect_nothing_left(struct story *story);
 
+/* The ttl of command number `op_id`, and how many additional permits it asks for. */
+int64_t story_command_ttl_ms(const struct story *story, uint64_t op_id);
+int64_t story_command_n_more(const struct story *story, uint64_t op_id);
 const struct stats *story_stats(const struct story *story);
 /* change these before story_apply() */
 struct broker_settings *story_settings(struct story *story);

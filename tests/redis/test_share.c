@@ -177,6 +177,26 @@ START_TEST(test_old_permits_do_not_exceed_the_limit)
 }
 END_TEST
 
+/* Host 1 has one of four permits. It was offered another before host 0 had restored its own. */
+START_TEST(test_a_renewal_accepts_an_offer_only_within_the_limit)
+{
+    static const struct {
+        int n_restored;
+        long long n_permits;
+    } rows[] = {{2, 2}, {3, 1}, {4, 1}};
+    char restorer[96], waiter[96], text[256];
+    (void)snprintf(
+        text, sizeof(text), "rlockd:limit %s %d 99999999999999 1, %s 2 99999999999999 1,",
+        value_of(0, ":limit", restorer), rows[_i].n_restored, value_of(1, ":limit", waiter));
+    freeReplyObject(redisCommand(conn, "SET k %s PX 5000", text));
+    redisReply *reply =
+        redisCommand(conn, "EVAL %s 3 k rlockd:fence queue %s 1000 5000 2 0 0 1 0 4 2 0 1",
+                     scripts[SCRIPT_SHARE].text, waiter);
+    ck_assert_int_eq(reply->element[3]->integer, rows[_i].n_permits);
+    freeReplyObject(reply);
+}
+END_TEST
+
 Suite *test_share_suite(void)
 {
     Suite *suite = suite_create("share");
@@ -184,6 +204,7 @@ Suite *test_share_suite(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_loop_test(tcase, test_story, 0, sizeof(stories) / sizeof(stories[0]));
     tcase_add_loop_test(tcase, test_old_permits_do_not_exceed_the_limit, 0, 5);
+    tcase_add_loop_test(tcase, test_a_renewal_accepts_an_offer_only_within_the_limit, 0, 3);
     suite_add_tcase(suite, tcase);
     return suite;
 }

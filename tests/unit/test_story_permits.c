@@ -289,6 +289,20 @@ START_TEST(test_an_answer_before_a_failed_attempt_does_not_count)
 }
 END_TEST
 
+/* Redis can list permits for this host that it never received, and must check only those. */
+START_TEST(test_a_renewal_tells_held_permits_from_additional_ones)
+{
+    story_claim(story, 1, 1, "a", CLAIM(.limit = 5));
+    story_answer(story, 1, ANSWER_OURS);
+    story_claim(story, 2, 2, "a", CLAIM(.limit = 5, .permits = 2));
+    ck_assert_int_eq(story_command_n_more(story, 2), 2);
+    story_answer(story, 2, ANSWER_OURS);
+    story_refresh(story, 1, 0, "a", 0, 0);
+    ck_assert_int_eq(story_command_ttl_ms(story, 3), 1000);
+    ck_assert_int_eq(story_command_n_more(story, 3), 0);
+}
+END_TEST
+
 Suite *test_story_permits_suite(void)
 {
     Suite *suite = suite_create("story_permits");
@@ -309,6 +323,7 @@ Suite *test_story_permits_suite(void)
     tcase_add_test(tcase, test_the_first_of_another_kind_gives_up);
     tcase_add_test(tcase, test_a_restart);
     tcase_add_loop_test(tcase, test_an_answer_before_a_failed_attempt_does_not_count, 0, 2);
+    tcase_add_test(tcase, test_a_renewal_tells_held_permits_from_additional_ones);
     suite_add_tcase(suite, tcase);
     return suite;
 }

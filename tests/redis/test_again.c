@@ -46,6 +46,8 @@ static const struct {
     {"doubt 7 a", OURS, "0", 1, OURS},
     {"doubt 7 a", THEIRS, "0", 1, OURS},
     {"doubt 7 a", RESTING, "0", 1, OURS},
+    {"doubt 7 a", "rlockd:resting " OURS, "0", 0, "rlockd:resting " OURS},
+    {"doubt 7 a", "rlockd:resting " THEIRS, "0", 1, OURS},
     {"doubt 7 a", "a program", "0", 0, "a program"},
     {"clear 7 a", THEIRS, "0", -1, THEIRS},
     {"doubt 8 a", THEIRS, "0", -1, THEIRS},
@@ -140,6 +142,25 @@ START_TEST(test_a_late_daemon_leaves_its_successors_alone)
 }
 END_TEST
 
+#define OUR_PERMITS OURS ":limit 1 99999999999999 1,"
+
+/* The key keeps the mark of a force_unlock, which protects the other holder, and our later end. */
+START_TEST(test_nothing_that_redis_has_of_our_permits_is_undone)
+{
+    static const char *const texts[] = {"rlockd:resting " THEIR_PERMITS " " OUR_PERMITS,
+                                        THEIR_PERMITS " " OUR_PERMITS};
+    struct script scripts[N_SCRIPTS];
+    script_table(scripts);
+    set("rlockd:history", "doubt 7 a");
+    set("k", texts[_i]);
+    freeReplyObject(redisCommand(conn, "EVAL %s 2 k rlockd:history %s 1000 7 1 1 0 3",
+                                 scripts[SCRIPT_AGAIN].text, OURS ":limit"));
+    redisReply *reply = redisCommand(conn, "GET k");
+    ck_assert_str_eq(reply->str, texts[_i]);
+    freeReplyObject(reply);
+}
+END_TEST
+
 /* An error would keep the daemon from reporting, and from renewing its other leases. */
 START_TEST(test_a_rest_that_has_just_ended)
 {
@@ -190,6 +211,7 @@ Suite *test_again_suite(void)
     tcase_add_loop_test(tcase, test_a_lease_is_set_again, 0, sizeof(cases) / sizeof(cases[0]));
     tcase_add_test(tcase, test_permits_that_were_offered_are_set_again);
     tcase_add_loop_test(tcase, test_a_late_daemon_leaves_its_successors_alone, 0, 4);
+    tcase_add_loop_test(tcase, test_nothing_that_redis_has_of_our_permits_is_undone, 0, 2);
     tcase_add_loop_test(tcase, test_without_a_history_nothing_is_replaced, 0, 2);
     tcase_add_test(tcase, test_a_rest_that_has_just_ended);
     tcase_add_test(tcase, test_an_unreadable_history_asks_for_a_roll_call);

@@ -260,6 +260,23 @@ START_TEST(test_several_keys_wait_for_a_confirmed_renewal)
 }
 END_TEST
 
+/* A daemon that was replaced during a recovery has no secured window, so key a is restored for the
+ * default ttl only. */
+START_TEST(test_several_keys_do_not_wait_for_a_regular_renewal)
+{
+    story_claim_keys(story, 1, 1, "ab", CLAIM(.ttl_ms = MINUTE_MS));
+    story_answer(story, 1, ANSWER_OURS);
+    story_answer_taken(story, 2, MINUTE_MS);
+    story_broker(story)->routes[0]->reclaim.secured_window_ms = 0;
+    story_forget(story);
+    story_answer(story, 3, ANSWER_OURS);
+    story_skip(story);
+    story_all_set(story);
+    story_expect(story, "[   0] renew a #4\n"
+                        "[   0] lock b #5 ttl 60000 value 2\n");
+}
+END_TEST
+
 /* Redis loses its data and recovers while the answer waits for the replica. */
 START_TEST(test_a_lease_from_before_a_recovery_is_not_granted)
 {
@@ -426,6 +443,7 @@ Suite *test_story_window_suite(void)
     tcase_add_test(tcase, test_an_unconfirmed_refresh_is_refused);
     tcase_add_test(tcase, test_an_unconfirmed_renewal_adds_no_permit);
     tcase_add_test(tcase, test_several_keys_wait_for_a_confirmed_renewal);
+    tcase_add_test(tcase, test_several_keys_do_not_wait_for_a_regular_renewal);
     tcase_add_test(tcase, test_a_lease_from_before_a_recovery_is_not_granted);
     tcase_add_loop_test(tcase, test_a_slow_restore_costs_no_other_lock, 0, 2);
     tcase_add_test(tcase, test_a_failed_restoring_does_not_wait_for_the_replica);

@@ -158,6 +158,7 @@ void lease_mark_sent(struct lease *lease, const struct broker_settings *settings
     lease->longest_ttl_ms = (int32_t)timing_max(lease->longest_ttl_ms, lease->ttl_ms);
     if (command->kind == COMMAND_ACQUIRE) {
         struct lease_traffic *traffic = lease_traffic(lease);
+        traffic->leftover.last_acquire_id = command->id;
         traffic->leftover.n_unanswered++;
         traffic->leftover.may_queue |= command->may_queue;
     }
@@ -219,6 +220,9 @@ void lease_mark_executed(struct lease *lease, const struct broker_settings *sett
                          const struct ev_outcome *outcome)
 {
     if (outcome->may_shorten && lease->state == LEASE_HELD) {
+        if (outcome->answer == ANSWER_OURS && lease->shortened_by_id < outcome->op_id) {
+            lease->shortened_by_id = outcome->op_id;
+        }
         lease_mark_shortened(lease, settings, outcome);
     }
     /* If a key has several holders, a late command can only lengthen the expiry (lua/share.lua). */

@@ -76,9 +76,10 @@ struct lease_traffic {
 
     /* Traces that Redis may have of the lease, beside those that it has confirmed. */
     struct {
-        uint32_t n_unanswered; /* acquires without an answer */
-        bool may_be_set;       /* an acquire was never answered, or too late */
-        bool may_queue;        /* an acquire was to leave its value in Redis's queue ... */
+        uint64_t last_acquire_id; /* of the acquire that was sent last */
+        uint32_t n_unanswered;    /* acquires without an answer */
+        bool may_be_set;          /* an acquire was never answered, or too late */
+        bool may_queue;           /* an acquire was to leave its value in Redis's queue ... */
         /* ... and has found the key taken, so it may wait there. HELD: for more permits */
         bool is_queued;
     } leftover;
@@ -123,6 +124,7 @@ struct lease {
 
     /* HELD */
     struct lease_times times;
+    uint64_t shortened_by_id; /* the last executed renewal that could shorten it; 0: none */
     int64_t granted_until_ms; /* the end of the last grant; -1: there was none */
     struct {
         int64_t next, end; /* the fences that are left for its grants, end excluded */

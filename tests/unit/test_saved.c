@@ -103,7 +103,7 @@ static const struct lease lease_values = {
     /* id */ 1, NULL, LEASE_HELD, /* must_tell_redis */ true, false, /* is_idle */ true,
     /* limit, n_permits, ttl_ms, longest_ttl_ms, at_least_ms */ 2, 3, 4, 5, 6, NULL,
     /* times */ {1, 2, 3, 4, 5, 6, 7},
-    /* granted_until_ms */ 13,
+    0, /* granted_until_ms */ 13,
     /* fences */ {1, 2, 3, true, true, true},
     /* handoff */ {1, true, true, true, true, true},
 };
@@ -113,7 +113,7 @@ static const struct lease_traffic lease_traffic_values = {
                    false, 0},
     /* again_at_ms */ 12, NULL, 0, false, /* idle_since_ms */ 14,
     /* rests_until_ms, last_claim_id */ 7, 1,
-    /* leftover */ {1, true, true, true},
+    /* leftover */ {0, 1, true, true, true},
     /* shortening */ {1, 2, 3},
     /* release */ {1, 2, 3, 4, true, false, NULL},
 };

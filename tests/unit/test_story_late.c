@@ -103,6 +103,18 @@ START_TEST(test_the_late_answer_to_the_last_attempt_counts)
 }
 END_TEST
 
+/* Redis stays slower than the attempts follow each other. */
+START_TEST(test_no_attempt_outdates_every_answer)
+{
+    story_claim(story, 1, 1, "a", CLAIM(.limit = 2, .attempt_timeout_ms = 50));
+    story_until(story, 200);
+    story_answer(story, 1, ANSWER_OURS);
+    story_until(story, 350);
+    story_answer(story, 2, ANSWER_OURS);
+    ck_assert_uint_eq(story_stats(story)->grants, 1);
+}
+END_TEST
+
 /* A replacement in place stops new commands in this way, and waits for the answers. */
 START_TEST(test_a_try_survives_an_answer_while_the_link_connects)
 {
@@ -126,6 +138,7 @@ Suite *test_story_late_suite(void)
     tcase_add_test(tcase, test_a_lease_is_restored_for_as_long_as_it_can_count);
     tcase_add_loop_test(tcase, test_a_restored_lease_survives_news_from_before, 0, 2);
     tcase_add_test(tcase, test_the_late_answer_to_the_last_attempt_counts);
+    tcase_add_test(tcase, test_no_attempt_outdates_every_answer);
     tcase_add_test(tcase, test_a_try_survives_an_answer_while_the_link_connects);
     suite_add_tcase(suite, tcase);
     return suite;

@@ -161,6 +161,21 @@ START_TEST(test_nothing_that_redis_has_of_our_permits_is_undone)
 }
 END_TEST
 
+/* Old data has the mark of a force_unlock, with an offer to this host that has long expired. The
+ * host has acquired its permit after that. */
+START_TEST(test_an_old_mark_takes_no_permit_from_a_successor)
+{
+    struct script scripts[N_SCRIPTS];
+    script_table(scripts);
+    set("rlockd:history", "doubt 7 a");
+    set("k", "rlockd:resting " THEIR_PERMITS " " OURS ":limit 1 1000 0,");
+    redisReply *reply = redisCommand(conn, "EVAL %s 2 k rlockd:history %s 1000 7 1 1 0 3",
+                                     scripts[SCRIPT_AGAIN].text, OURS ":limit");
+    ck_assert_int_eq(reply->element[0]->integer, 1);
+    freeReplyObject(reply);
+}
+END_TEST
+
 /* An error would keep the daemon from reporting, and from renewing its other leases. */
 START_TEST(test_a_rest_that_has_just_ended)
 {
@@ -212,6 +227,7 @@ Suite *test_again_suite(void)
     tcase_add_test(tcase, test_permits_that_were_offered_are_set_again);
     tcase_add_loop_test(tcase, test_a_late_daemon_leaves_its_successors_alone, 0, 4);
     tcase_add_loop_test(tcase, test_nothing_that_redis_has_of_our_permits_is_undone, 0, 2);
+    tcase_add_test(tcase, test_an_old_mark_takes_no_permit_from_a_successor);
     tcase_add_loop_test(tcase, test_without_a_history_nothing_is_replaced, 0, 2);
     tcase_add_test(tcase, test_a_rest_that_has_just_ended);
     tcase_add_test(tcase, test_an_unreadable_history_asks_for_a_roll_call);

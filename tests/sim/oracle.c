@@ -260,6 +260,9 @@ void oracle_peer_gone(struct oracle *oracle, uint64_t session_id)
             oracle_note_kept(oracle, tenure->host, tenure->key, ORPHAN_US);
         }
     }
+    for (int key = 0; key < oracle->world->plan.n_keys; key++) {
+        oracle_note_given_back(oracle, session_id, key);
+    }
     oracle_drop_asks(oracle, NULL, session_id);
     oracle_sweep(oracle);
 }
@@ -277,6 +280,7 @@ void oracle_host_gone(struct oracle *oracle, const struct host *host)
             }
         }
     }
+    oracle_abandon_revoked(oracle, host);
     oracle_drop_asks(oracle, host, 0);
     oracle_sweep(oracle);
     oracle->host_gone_at_us = oracle->world->now_us;

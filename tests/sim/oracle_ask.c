@@ -86,6 +86,7 @@ static void oracle_note_unlock(struct oracle *oracle, struct ask *ask,
     }
     ask->fence = tenure->fence;
     tenure->is_given_back = true;
+    oracle_note_given_back(oracle, ask->session_id, ask->key);
     if (ask->request_id == 0) { /* nobody will say so */
         oracle_judge_hold(oracle, tenure, ask->asked_at_ms, ENDING_RELEASED);
         tenure->is_unlocked = true;

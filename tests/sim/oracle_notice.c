@@ -211,6 +211,9 @@ static void oracle_lost(struct oracle *oracle, struct host *host, struct tenure 
     if (!by_other && reason != ENDING_SHUTDOWN) {
         oracle_note_loss(oracle, tenure);
     }
+    if (!by_other && reason != ENDING_EXPIRED) {
+        oracle_note_revoked(oracle, tenure);
+    }
     tenure->exception = exception; /* a client that stalls believes on */
     tenure->is_lost = true;
     tenure->may_unlock = reason == ENDING_SHUTDOWN;

@@ -16,6 +16,7 @@ static void oracle_begin_rest(struct oracle *oracle, struct daemon_note *daemon,
     struct rest *rest = &oracle->rests[key];
     rest->at_least_us = at_least_us;
     rest->daemon = daemon;
+    rest->lost_session_id = 0;
     rest->is_requested = rest->is_abandoned = false;
     rest->exception = EXCEPTION_NONE;
     rest->exception = oracle_rest_exception(oracle, key);
@@ -113,6 +114,19 @@ void oracle_note_loss(struct oracle *oracle, const struct tenure *tenure)
         oracle_later(rest->at_most_us, now_us + rest_ms * 1010 + plan->ttl_ms_max * 2000);
 }
 
+/* The journal does not have the key's rest. Without a journal, the next daemon is a new one, and a
+ * recovery waits for the dead one. */
+static void oracle_abandon_rest(struct oracle *oracle, int key)
+{
+    struct rest *rest = &oracle->rests[key];
+    if (oracle->world->plan.is_durable) {
+        rest->is_abandoned = true;
+        if (oracle_is_in_doubt(oracle, key)) {
+            rest->exception = EXCEPTION_LOST_REST;
+        }
+    }
+}
+
 void oracle_note_abandoned(struct oracle *oracle, const struct tenure *tenure)
 {
     struct rest *rest = &oracle->rests[tenure->key];
@@ -121,11 +135,32 @@ void oracle_note_abandoned(struct oracle *oracle, const struct tenure *tenure)
     /* Each grant replaces the rest, so the rest of the key's last grant is this holder's. */
     bool is_holders = rest->at_least_us != before_us ||
                       (before_us != 0 && tenure->fence == oracle->fence_max[tenure->key]);
-    /* Without a journal, the next daemon is a new one, and a recovery waits for the dead one. */
-    if (oracle->world->plan.is_durable && is_holders) {
-        rest->is_abandoned = true;
-        if (oracle_is_in_doubt(oracle, tenure->key)) {
-            rest->exception = EXCEPTION_LOST_REST;
+    if (is_holders) {
+        oracle_abandon_rest(oracle, tenure->key);
+    }
+}
+
+void oracle_note_revoked(struct oracle *oracle, const struct tenure *tenure)
+{
+    if (tenure->fence == oracle->fence_max[tenure->key] &&
+        !oracle->peers[tenure->session_id].is_durable) {
+        oracle->rests[tenure->key].lost_session_id = tenure->session_id;
+    }
+}
+
+void oracle_note_given_back(struct oracle *oracle, uint64_t session_id, int key)
+{
+    if (oracle->rests[key].lost_session_id == session_id) {
+        oracle->rests[key].lost_session_id = 0;
+    }
+}
+
+void oracle_abandon_revoked(struct oracle *oracle, const struct host *host)
+{
+    for (int key = 0; key < oracle->world->plan.n_keys; key++) {
+        const struct rest *rest = &oracle->rests[key];
+        if (rest->lost_session_id != 0 && rest->is_requested && rest->daemon->host == host) {
+            oracle_abandon_rest(oracle, key);
         }
     }
 }

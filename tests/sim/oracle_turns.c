@@ -70,7 +70,7 @@ void oracle_recalled(struct oracle *oracle, const struct host *host, int key)
     if (entry != NULL && strcmp(value, entry->value) != 0) {
         snprintf(value, MODEL_VALUE_CAP, "%.95s", entry->value);
         oracle->recalls[host->idx][key].heard_at_ms = host_now_ms(host);
-        oracle->recalls[host->idx][key].last_seq = 0;
+        oracle->recalls[host->idx][key].has_overtaken = false;
     }
 }
 
@@ -79,8 +79,9 @@ void oracle_recalled(struct oracle *oracle, const struct host *host, int key)
 void oracle_recall_answered(struct oracle *oracle, const struct host *host, int key,
                             int64_t sent_at_ms)
 {
-    bool has_overtaken = oracle->recalls[host->idx][key].heard_at_ms > sent_at_ms;
-    oracle->recalls[host->idx][key].last_seq = has_overtaken ? oracle->last_seq : 0;
+    oracle->recalls[host->idx][key].has_overtaken =
+        oracle->recalls[host->idx][key].heard_at_ms > sent_at_ms;
+    oracle->recalls[host->idx][key].last_seq = 0;
 }
 
 /* A client that came after the other host's request for the key waits until that host has had it.
@@ -88,12 +89,15 @@ void oracle_recall_answered(struct oracle *oracle, const struct host *host, int 
 void oracle_judge_recall(struct oracle *oracle, const struct ask *granted)
 {
     const int host = granted->host->idx, key = granted->key;
-    if (plan_has_kinds(&oracle->world->plan)) {
+    if (plan_has_kinds(&oracle->world->plan) || !oracle->recalls[host][key].has_overtaken ||
+        strcmp(oracle->recalls[host][key].value, oracle->standings[host][key].value) != 0) {
         return;
     }
-    if (oracle->recalls[host][key].last_seq != 0 &&
-        strcmp(oracle->recalls[host][key].value, oracle->standings[host][key].value) == 0 &&
-        granted->seq > oracle->recalls[host][key].last_seq) {
+    /* The lease begins with its first grant, because Redis's answer can have waited behind another
+     * one that a replica had to confirm. */
+    if (oracle->recalls[host][key].last_seq == 0) {
+        oracle->recalls[host][key].last_seq = oracle->last_seq;
+    } else if (granted->seq > oracle->recalls[host][key].last_seq) {
         world_judge(oracle->world,
                     "turns: #%" PRIu64 " is served by a lease of %s that was recalled",
                     granted->request_id, client_key_name(key));

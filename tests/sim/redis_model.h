@@ -22,7 +22,7 @@ enum {
     MODEL_KEY_CAP = 32,
     MODEL_VALUE_CAP = 96,     /* of one holder */
     MODEL_STRING_CAP = 16384, /* the values of all holders of a key */
-    MODEL_MEMBERS_MAX = 512,
+    MODEL_MEMBERS_MAX = 1024,
     MODEL_DIGEST_LEN = 40,
 };
 

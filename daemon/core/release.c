@@ -170,7 +170,9 @@ static void release_settle_rest(struct broker *broker, struct lease *lease)
 void release_settle(struct broker *broker, struct lease *lease)
 {
     assert(lease->state == LEASE_RELEASING);
-    if (lease->traffic->release.is_resting && !lease->must_set_again) {
+    /* A rest that force_unlock has ended is not restored. */
+    bool must_restore = lease->must_set_again && lease->traffic->rests_until_ms != 0;
+    if (lease->traffic->release.is_resting && !must_restore) {
         release_settle_rest(broker, lease);
         return;
     }

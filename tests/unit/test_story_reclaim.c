@@ -413,6 +413,21 @@ START_TEST(test_a_key_that_rests_does_so_again)
 }
 END_TEST
 
+/* An administrator ends the rest while it is being restored. */
+START_TEST(test_a_revoked_rest_does_not_delay_the_report)
+{
+    story_claim(story, 1, 1, "a", CLAIM(.at_least_ms = 5000));
+    story_answer(story, 1, ANSWER_OURS);
+    story_unlock(story, 1, 2, "a", 0);
+    story_answer(story, 2, ANSWER_OURS);
+    story_forget(story);
+    story_skip(story);
+    story_revoked(story, 1);
+    story_expect(story, "[   0] forget value 1\n");
+    ck_assert_int_eq(story_broker(story)->routes[0]->reclaim.state, RECLAIM_REPORTED);
+}
+END_TEST
+
 /* If Redis loses data before the next daemon has started, the recovery must wait for it. */
 START_TEST(test_a_daemon_with_a_rest_stays_on_the_list)
 {
@@ -576,6 +591,7 @@ Suite *test_story_reclaim_suite(void)
     tcase_add_test(tcase, test_a_refresh_waits_until_the_lease_is_there);
     tcase_add_test(tcase, test_a_lease_that_a_program_has_taken_is_lost);
     tcase_add_test(tcase, test_a_key_that_rests_does_so_again);
+    tcase_add_test(tcase, test_a_revoked_rest_does_not_delay_the_report);
     tcase_add_test(tcase, test_a_daemon_with_a_rest_stays_on_the_list);
     tcase_add_test(tcase, test_an_attempt_that_finds_no_counter_is_made_again);
     tcase_add_test(tcase, test_a_new_connection_begins_with_a_roll_call);

@@ -467,6 +467,23 @@ START_TEST(a_key_rests_after_a_crash)
 }
 END_TEST
 
+/* The journal has the lease only because a session waits for it. The next daemon releases the lease
+ * when its holder no longer relies on it. */
+START_TEST(a_key_rests_after_a_crash_of_the_daemon)
+{
+    rest_after_loss();
+    story_claim(story, 1, 1, "a", CLAIM());
+    story_answer(story, 1, ANSWER_OURS);
+    story_lasts(story, 2);
+    story_claim(story, 2, 2, "a", CLAIM());
+    story_restart(story);
+    story_skip(story);
+    story_link(story, LINK_UP, NULL);
+    story_until(story, 988);
+    story_expect(story, "[ 988] release a #1 value 1 rests 500\n");
+}
+END_TEST
+
 /* The client does not know that it had the first key. So that is given back, and does not rest. */
 START_TEST(nothing_rests_after_a_loss_while_others_are_waited_for)
 {
@@ -556,6 +573,7 @@ Suite *test_story_kinds_suite(void)
     tcase_add_test(tcase, what_is_forced_does_not_rest);
     tcase_add_test(tcase, nothing_rests_for_who_did_not_get_all);
     tcase_add_test(tcase, a_key_rests_after_a_crash);
+    tcase_add_test(tcase, a_key_rests_after_a_crash_of_the_daemon);
     tcase_add_test(tcase, nothing_rests_after_a_loss_while_others_are_waited_for);
     tcase_add_test(tcase, nothing_rests_after_an_unlock);
     tcase_add_test(tcase, no_rest_begins_when_an_expiry_is_noticed);

@@ -13,7 +13,7 @@
 
 Suite *test_story_late_suite(void);
 
-enum { SHORT_MS = 3000, DEFAULT_MS = 30000, MINUTE_MS = 60000, LONG_MS = 300000 };
+enum { SHORT_MS = 3000, DEFAULT_MS = 30000, LONG_MS = 300000 };
 
 static struct story *story;
 

@@ -13,6 +13,7 @@
 #include <hiredis/hiredis.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 Suite *test_share_suite(void);
@@ -197,6 +198,26 @@ START_TEST(test_a_renewal_accepts_an_offer_only_within_the_limit)
 }
 END_TEST
 
+/* A renewal that names its additional permits sends 0 for "one at a time". Repeating it must not
+ * record in the queue that the host needs no permit. */
+START_TEST(test_a_renewal_waits_in_the_queue_for_one_permit)
+{
+    char holder[96], waiter[96], text[256];
+    (void)snprintf(text, sizeof(text), "rlockd:limit %s 1 99999999999999 1, %s 1 99999999999999 1,",
+                   value_of(0, ":limit", holder), value_of(1, ":limit", waiter));
+    freeReplyObject(redisCommand(conn, "SET k %s PX 5000", text));
+    for (int i = 0; i < 2; i++) {
+        freeReplyObject(
+            redisCommand(conn, "EVAL %s 3 k rlockd:fence queue %s 1000 5000 2 0 0 1 0 2 2 0 1",
+                         scripts[SCRIPT_SHARE].text, waiter));
+    }
+    redisReply *reply = redisCommand(conn, "ZSCORE queue %s", waiter);
+    ck_assert_int_eq(reply->type, REDIS_REPLY_STRING);
+    ck_assert_int_gt(strtoll(reply->str, NULL, 10), 0); /* still the time since which it waits */
+    freeReplyObject(reply);
+}
+END_TEST
+
 Suite *test_share_suite(void)
 {
     Suite *suite = suite_create("share");
@@ -205,6 +226,7 @@ Suite *test_share_suite(void)
     tcase_add_loop_test(tcase, test_story, 0, sizeof(stories) / sizeof(stories[0]));
     tcase_add_loop_test(tcase, test_old_permits_do_not_exceed_the_limit, 0, 5);
     tcase_add_loop_test(tcase, test_a_renewal_accepts_an_offer_only_within_the_limit, 0, 3);
+    tcase_add_test(tcase, test_a_renewal_waits_in_the_queue_for_one_permit);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -134,10 +134,18 @@ void fleet_thaw_replica(void)
 
 /* --- hosts ------------------------------------------------------------------------------------ */
 
-/* Whether the daemon gets an answer from Redis. It sends the query after all commands that were
- * due, so these have been answered, too. */
+/*
+ * Whether the daemon can use Redis, and has the answers to all commands that were due: it sends the
+ * query after them.
+ *
+ * The query alone is not enough. It is answered as soon as a new connection is up, whereas the
+ * first roll call waits for the probe for a twin, whose timer does not follow the fleet's clock.
+ */
 static bool host_reaches_redis(struct host *host)
 {
+    if (client_stat(host->pacer, "redis_up") == 0) {
+        return false;
+    }
     (void)client_ask(host->pacer, "inspect", "{'key':'never locked'}");
     return json_object_get(client_message(host->pacer), "result") != NULL;
 }

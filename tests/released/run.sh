@@ -35,7 +35,7 @@ work=$tree.work
 unversioned=2fac411
 failed=0
 
-unset MAKEFLAGS MFLAGS MAKELEVEL
+unset MAKEFLAGS MFLAGS MAKELEVEL WERROR
 export CK_TIMEOUT_MULTIPLIER="${CK_TIMEOUT_MULTIPLIER:-5}"
 
 # --- the released version -------------------------------------------------------------------------

@@ -6,15 +6,16 @@
  * programs do it without the daemon: SET NX PX in Redis, a script that compares and deletes to
  * unlock, a retry every 10 ms.
  *
- *     contend awaited|paired|notified one|own SOCKET[,SOCKET...] CLIENTS MS [METER...]
- *     contend direct|piped one|own SOCKET CLIENTS MS [METER...]
+ *     contend awaited|paired|notified one|own|new SOCKET[,SOCKET...] CLIENTS MS [METER...]
+ *     contend direct|piped one|own|new SOCKET CLIENTS MS [METER...]
  *
  * Each client is a process with blocking I/O that locks and unlocks as fast as it can, without a
- * pause: all of them "one" key, or each its "own". "awaited" reads the answer to unlock before it
- * goes on; "paired" sends unlock and the next lock in one write; "notified" does the same with
- * unlock as a notification, which has no answer. "direct" and "piped" are programs without the
- * daemon: they wait for the answer to unlock, or send it together with the next lock. With several
- * sockets, one for each host's daemon, the clients are distributed over them in turn.
+ * pause: all of them "one" key, each its "own" key, or a "new" key each time. "awaited" reads the
+ * answer to unlock before it goes on; "paired" sends unlock and the next lock in one write;
+ * "notified" does the same with unlock as a notification, which has no answer. "direct" and "piped"
+ * are programs without the daemon: they wait for the answer to unlock, or send it together with the
+ * next lock. With several sockets, one for each host's daemon, the clients are distributed over
+ * them in turn.
  *
  * Counting begins when all clients run: after 200 ms, and 1 ms for each socket. The output is seven
  * numbers: grants per second; grants per second to another client than the one before; the longest
@@ -57,6 +58,7 @@ enum {
     "end"
 
 enum manner { MANNER_AWAITED = 1, MANNER_PAIRED, MANNER_NOTIFIED, MANNER_DIRECT, MANNER_PIPED };
+enum keys { KEYS_ONE = 1, KEYS_OWN, KEYS_NEW };
 
 /* Memory that all processes share. Members that only the holder writes need not be atomic. */
 struct board {
@@ -74,7 +76,7 @@ struct board {
 
 struct run {
     enum manner manner;
-    bool own_keys;
+    enum keys keys;
     char *paths[CONTEND_SOCKETS_MAX]; /* the sockets of the daemons or of Redis */
     int n_paths;
     int n_clients;
@@ -87,13 +89,15 @@ struct contender {
     struct board *board;
     int self;
     enum manner manner;
-    bool own_key;
+    enum keys keys;
+    long n_new_keys;
     int fd;                                            /* to the daemon */
     char lock[128], unlock[128], unlock_and_lock[256]; /* what is said to it */
     char bytes[4096];
     size_t len;
     redisContext *redis;
-    char key[32], value[32], digest[41];
+    char key[48], value[32], digest[41];
+    char held_key[48]; /* the key to unlock; differs from `key` when a new key has been chosen */
 };
 
 static int64_t contend_now_us(void)
@@ -160,18 +164,23 @@ static void contender_request(char *text, size_t size, const char *id, const cha
              method, key, more);
 }
 
-static void contender_open_here(struct contender *contender, const char *path)
+static void contender_write_requests(struct contender *contender)
 {
     const char *unlock_id = contender->manner == MANNER_NOTIFIED ? "" : "\"id\":2,";
-    if ((contender->fd = contend_connect(path)) < 0) {
-        contend_fail("connect");
-    }
     contender_request(contender->lock, sizeof(contender->lock), "\"id\":1,", "lock", contender->key,
                       ",\"wait_ms\":null");
     contender_request(contender->unlock, sizeof(contender->unlock), unlock_id, "unlock",
-                      contender->key, "");
+                      contender->held_key, "");
     snprintf(contender->unlock_and_lock, sizeof(contender->unlock_and_lock), "%s%s",
              contender->unlock, contender->lock);
+}
+
+static void contender_open_here(struct contender *contender, const char *path)
+{
+    if ((contender->fd = contend_connect(path)) < 0) {
+        contend_fail("connect");
+    }
+    contender_write_requests(contender);
 }
 
 static void contender_lock_here(struct contender *contender, bool is_first)
@@ -229,8 +238,8 @@ static void contender_open_direct(struct contender *contender, const char *path)
 
 static void contender_send_unlock(struct contender *contender)
 {
-    redisAppendCommand(contender->redis, "EVALSHA %s 1 %s %s", contender->digest, contender->key,
-                       contender->value);
+    redisAppendCommand(contender->redis, "EVALSHA %s 1 %s %s", contender->digest,
+                       contender->held_key, contender->value);
 }
 
 static void contender_lock_direct(struct contender *contender, bool is_first)
@@ -260,13 +269,37 @@ static void contender_unlock_direct(struct contender *contender)
 
 /* -- all of them -- */
 
+/* The pid keeps the key apart from those that the killed clients of earlier runs have left. */
+static void contender_name_new_key(struct contender *contender)
+{
+    static pid_t pid;
+    if (pid == 0) {
+        pid = getpid();
+    }
+    snprintf(contender->key, sizeof(contender->key), "order/%d.%ld", (int)pid,
+             contender->n_new_keys++);
+}
+
+/* Chooses the key of the next lock, while the present one is held. */
+static void contender_choose_new_key(struct contender *contender)
+{
+    strcpy(contender->held_key, contender->key);
+    contender_name_new_key(contender);
+    if (contender->redis == NULL) {
+        contender_write_requests(contender);
+    }
+}
+
 static void contender_open(struct contender *contender, const char *path)
 {
     bool is_direct = contender->manner == MANNER_DIRECT || contender->manner == MANNER_PIPED;
     int n = snprintf(contender->key, sizeof(contender->key), is_direct ? "direct" : "bench");
-    if (contender->own_key) {
+    if (contender->keys == KEYS_OWN) {
         snprintf(contender->key + n, sizeof(contender->key) - (size_t)n, ".%d", contender->self);
+    } else if (contender->keys == KEYS_NEW) {
+        contender_name_new_key(contender);
     }
+    strcpy(contender->held_key, contender->key);
     if (is_direct) {
         contender_open_direct(contender, path);
     } else {
@@ -296,7 +329,7 @@ static void contender_unlock(struct contender *contender)
 static void contender_be_inside(struct contender *contender)
 {
     struct board *board = contender->board;
-    if (atomic_fetch_add(&board->inside, 1) != 0 && !contender->own_key) {
+    if (atomic_fetch_add(&board->inside, 1) != 0 && contender->keys == KEYS_ONE) {
         atomic_fetch_add(&board->overlaps, 1);
     }
     atomic_fetch_add(&board->grants, 1);
@@ -342,6 +375,9 @@ static _Noreturn void contender_run(struct contender *contender, const char *pat
             contender_count(contender, contend_now_us() - asked_at_us, n_grants);
         }
         atomic_store(since_us, 0);
+        if (contender->keys == KEYS_NEW) {
+            contender_choose_new_key(contender);
+        }
         contender_unlock(contender);
     }
 }
@@ -444,7 +480,7 @@ static int contend_start(struct board *board, const struct run *run, pid_t *pids
         pids[i] = fork();
         if (pids[i] == 0) {
             struct contender contender = {
-                .board = board, .self = i, .manner = run->manner, .own_key = run->own_keys};
+                .board = board, .self = i, .manner = run->manner, .keys = run->keys};
             (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
             close(go_fds[1]);
             contender_run(&contender, run->paths[i % run->n_paths], go_fds[0]);
@@ -551,20 +587,34 @@ static enum manner contend_manner(const char *name)
     return (enum manner)manner;
 }
 
+/* Returns 0 for an unknown name. */
+static enum keys contend_keys(const char *name)
+{
+    static const char *const names[] = {[KEYS_ONE] = "one", [KEYS_OWN] = "own", [KEYS_NEW] = "new"};
+    for (enum keys keys = KEYS_ONE; keys <= KEYS_NEW; keys++) {
+        if (strcmp(name, names[keys]) == 0) {
+            return keys;
+        }
+    }
+    return 0;
+}
+
 int main(int argc, char **argv)
 {
     struct run run = {0};
     if (argc >= 6 && argc <= 6 + CONTEND_METERS_MAX) {
         run.manner = contend_manner(argv[1]);
-        run.own_keys = strcmp(argv[2], "own") == 0;
+        run.keys = contend_keys(argv[2]);
         run.n_clients = atoi(argv[4]);
         run.for_ms = atoi(argv[5]);
         run.meters = argv + 6;
         run.n_meters = argc - 6;
     }
-    if (run.manner == 0 || run.n_clients < 1 || run.n_clients > CONTEND_CLIENTS_MAX) {
-        fprintf(stderr, "usage: contend MANNER one|own SOCKET[,SOCKET...] CLIENTS MS [METER...]\n"
-                        "       MANNER: awaited, paired, notified, direct or piped\n");
+    if (run.manner == 0 || run.keys == 0 || run.n_clients < 1 ||
+        run.n_clients > CONTEND_CLIENTS_MAX) {
+        fprintf(stderr,
+                "usage: contend MANNER one|own|new SOCKET[,SOCKET...] CLIENTS MS [METER...]\n"
+                "       MANNER: awaited, paired, notified, direct or piped\n");
         return 64;
     }
     contend_find(&run, argv[3]);

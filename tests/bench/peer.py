@@ -4,13 +4,14 @@
 """redis-py's Lock or the module of rlockd, with their defaults, in processes that lock and unlock
 as fast as they can:
 
-    peer.py redis-py|python one|own SOCKET CLIENTS MS
+    peer.py redis-py|python one|own|new SOCKET CLIENTS MS
 
 Prints grants per second, grants per second to another client than the one before, and the longest
 wait in ms, as contend.c does.
 """
 
 import importlib
+import itertools
 import mmap
 import os
 import sys
@@ -19,22 +20,28 @@ import time
 RUN_IN_S = 0.5
 
 
-def open_redis(redis, path, key):
-    """Returns a function that takes the lock within a time, or returns None."""
+def open_redis(redis, path, keys):
+    """Returns a function that locks the next key within a time, or returns None."""
     client = redis.Redis(unix_socket_path=path)
     client.ping()
 
     def take(timeout):
-        lock = client.lock(key, timeout=30)
+        lock = client.lock(next(keys), timeout=30)
         return lock if lock.acquire(blocking_timeout=timeout) else None
 
     return take
 
 
-def open_daemon(rlock, path, key):
+def open_daemon(rlock, path, keys):
     client = rlock.Client(path)
     client.call("ping")
-    return lambda timeout: rlock.lock(key, client=client).acquire()
+    return lambda timeout: rlock.lock(next(keys), client=client).acquire()
+
+
+def keys_of(kind, client):
+    if kind == "new":
+        return map(f"order/{os.getpid()}.{{}}".format, itertools.count())
+    return itertools.repeat("bench" if kind == "one" else f"peer.{client}")
 
 
 def work(take, self, board, start, end):
@@ -64,8 +71,7 @@ def main():
     start = time.monotonic() + RUN_IN_S + n * 0.01
     for i in range(n):
         if os.fork() == 0:
-            key = "bench" if keys == "one" else f"peer.{i}"
-            work(connect(module, path, key), i, board, start, start + seconds)
+            work(connect(module, path, keys_of(keys, i)), i, board, start, start + seconds)
             os._exit(0)
     for _ in range(n):
         os.wait()

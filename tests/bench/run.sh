@@ -16,7 +16,8 @@
 # "direct" is a C program that sends SET NX PX and an unlock script. It runs twice in each round:
 # the difference is the noise of the machine. redis-py, node-redlock, go-redis and strace are used
 # if they are installed, as are the languages of our modules. Two daemons on that Redis stand for
-# two hosts. "far" is the same Redis behind distance.c, a quarter of a millisecond away.
+# two hosts. "far" is the same Redis behind distance.c, a quarter of a millisecond away; the table
+# calls it remote. A cycle is a lock and its unlock.
 set -eu
 
 build=${RLOCK_BUILD:-build}
@@ -37,6 +38,7 @@ crowd=$(ulimit -n)
 [ "$crowd" != unlimited ] && [ "$crowd" -lt 30200 ] && crowd=$(((crowd - 200) / 3)) || crowd=10000
 
 dir=$(mktemp -d /tmp/rlockd-bench.XXXXXX)
+journals=$(mktemp -d /dev/shm/rlockd-bench.XXXXXX) # in tmpfs, as with the service
 pids=''
 
 # end_last: ends the process that was started last
@@ -50,7 +52,7 @@ finish() {
     trap - EXIT INT TERM
     while [ -n "$pids" ]; do end_last; done
     [ "$status" -eq 0 ] || tail -n 5 "$dir"/*.log >&2
-    rm -rf "$dir"
+    rm -rf "$dir" "$journals"
     exit "$status"
 }
 trap finish EXIT
@@ -67,10 +69,11 @@ start_redis() {
 
 # daemon NAME LINGER [REDIS]: starts one, and sets $pid and $socket. A NAME with "old" runs $OLD
 daemon() {
-    socket=$dir/$1.sock program=$build/rlockd large_pages=1
+    socket=$dir/$1.sock program=$build/rlockd journal=$journals/$1 large_pages=1
+    rm -f "$journal"
     case $1 in
     *old*) program=$old ;;
-    host*) large_pages=0 ;; # so many daemons would not fit into memory
+    host*) journal=none large_pages=0 ;; # so many daemons would not fit into memory
     esac
     cat >"$dir/$1.conf" <<-END
 	[listen]
@@ -84,7 +87,7 @@ daemon() {
 	connections_per_user = $((crowd + 10))
 	memory_per_user = 1g
 	[session]
-	journal = none
+	journal = $journal
 	END
     # The same settings as in the service.
     GLIBC_TUNABLES=glibc.malloc.hugetlb=$large_pages:glibc.malloc.tcache_count=2048 \
@@ -175,7 +178,7 @@ measure() {
         case $who in
         redis-py | python) set -- python3 "$here/peer.py" "$who" "$@" ;;
         node-redlock | node) set -- node "$here/peer.cjs" "$who" "$@" ;;
-        go*) set -- "$dir/peer" "$who" "$at" "$ms" ;;
+        go*) set -- "$dir/peer" "$who" "$keys" "$at" "$ms" ;;
         *) set -- "$contend" "$manner" "$@" "$redis" "$dir/redis.sock" ;;
         esac
         run "$keys.$clients.$name" "$@"
@@ -211,8 +214,13 @@ await_quiet() {
 for _ in $(seq "$rounds"); do
     # shellcheck disable=SC2086 # a list
     {
-        measure own 1 far_direct far_awaited ${old:+far_old}
-        for peer in $peers $languages; do measure own 1 "far_$peer"; done
+        for kind in new own; do
+            measure $kind 1 far_direct far_awaited ${old:+far_old}
+            for peer in $peers $languages; do measure $kind 1 "far_$peer"; done
+        done
+        measure new 64 far_direct far_awaited ${old:+far_old}
+        measure new 1 direct awaited ${old:+old} again
+        measure new 64 direct awaited ${old:+old} again
         measure one 2 far_direct far_hosts_paired ${old:+far_hosts_old}
         measure own 1 direct awaited ${old:+old} piped notified again $peers $languages
         measure own 64 direct awaited ${old:+old} piped notified again plain $peers
@@ -260,7 +268,7 @@ if awk '$4 + 0 != 0 { found = 1 } END { exit !found }' "$dir"/one.* "$dir"/own.*
 fi
 
 # The others are compared with the median of all runs of direct.
-for name in own.1 own.64 one.64 one.16; do
+for name in new.1 new.64 own.1 own.64 one.64 one.16; do
     cat "$dir/$name.direct" "$dir/$name.again" >"$dir/$name.all"
 done
 
@@ -291,24 +299,37 @@ each() {
     fi
 }
 
-# languages LOAD PREFIX DIRECT: a row for each module, and for the library that it replaces
+# languages LOAD NAME PREFIX DIRECT: a row for each module, and for the library that it replaces
 languages() {
-    each "$1" own.1 1 "$2redis-py" redis-py '' "$3"
-    each "$1" own.1 1 "$2python" 'rlockd, from Python' '' "$3"
-    each "$1" own.1 1 "$2node-redlock" node-redlock '' "$3"
-    each "$1" own.1 1 "$2node" 'rlockd, from Node.js' '' "$3"
-    each "$1" own.1 1 "$2go-redis" go-redis '' "$3"
-    each "$1" own.1 1 "$2go" 'rlockd, from Go' '' "$3"
+    each "$1" "$2" 1 "$3redis-py" redis-py '' "$4"
+    each "$1" "$2" 1 "$3python" 'rlockd, from Python' '' "$4"
+    each "$1" "$2" 1 "$3node-redlock" node-redlock '' "$4"
+    each "$1" "$2" 1 "$3node" 'rlockd, from Node.js' '' "$4"
+    each "$1" "$2" 1 "$3go-redis" go-redis '' "$4"
+    each "$1" "$2" 1 "$3go" 'rlockd, from Go' '' "$4"
 }
 
-far='Redis 0.25 ms away'
-each "$far: a lock and its unlock, µs" own.1 1 far_direct direct ''
-each "$far: a lock and its unlock, µs" own.1 1 far_old 'the old rlockd' ''
-each "$far: a lock and its unlock, µs" own.1 1 far_awaited rlockd ''
-languages "$far: a lock and its unlock, µs" far_ far_direct
-each "$far: a hand-over, two hosts in turns, µs" one.2 2 far_direct direct ''
-each "$far: a hand-over, two hosts in turns, µs" one.2 2 far_hosts_old 'the old rlockd' ''
-each "$far: a hand-over, two hosts in turns, µs" one.2 2 far_hosts_paired rlockd ''
+# distant LOAD NAME: rows in µs for a lock and its unlock, with Redis at a distance
+distant() {
+    each "$1" "$2" 1 far_direct direct ''
+    each "$1" "$2" 1 far_old 'the old rlockd' ''
+    each "$1" "$2" 1 far_awaited rlockd ''
+    languages "$1" "$2" far_ far_direct
+}
+
+distant 'New keys, one client, remote Redis: µs a cycle' new.1
+distant 'New keys, 64 clients, remote Redis: µs a cycle' new.64
+everybody 'New keys, one client, local Redis: cycles/s' new.1 1 '' ''
+everybody 'New keys, 64 clients, local Redis: cycles/s' new.64 1 '' ''
+load="New keys, 64 clients: Redis's processor time, µs a cycle"
+compare "$load" new.64 8 direct direct ''
+compare "$load" new.64 8 awaited rlockd ''
+
+distant 'Same key, one client, remote Redis: µs a cycle' own.1
+load='Two hosts in turns, remote Redis: µs a hand-over'
+each "$load" one.2 2 far_direct direct ''
+each "$load" one.2 2 far_hosts_old 'the old rlockd' ''
+each "$load" one.2 2 far_hosts_paired rlockd ''
 row 'The same hand-over, ms' rlockd "$(calc "1e3 / $(median one.2.far_hosts_paired 2)")" '' '<= 1.3'
 row 'The same, beside the two trips of a lock and its unlock, µs' rlockd \
     "$(calc "1e6 / $(median one.2.far_hosts_paired 2)")" \
@@ -321,23 +342,23 @@ row 'A command under a lock, µs' 'flock F true' "$(median start.flock 1)" \
     "$(median start.flock 1)" ''
 row 'A command under a lock, µs' 'rlock run K -- true' "$(median start.rlock 1)" \
     "$(median start.flock 1)" '<= 1.2'
-everybody 'W1 one client, cycles/s' own.1 1 '>= 1.15' '>= 2.2'
-languages 'W1 in each language, a lock and its unlock, µs' '' all
-everybody 'W2 64 clients, a key each, cycles/s' own.64 1 '>= 1.3' '>= 2.2'
-load="W2 Redis's processor time, µs a cycle"
+everybody 'Same key, one client, local Redis: cycles/s' own.1 1 '>= 1.15' '>= 2.2'
+languages 'Same key, each language, local Redis: µs a cycle' own.1 '' all
+everybody 'Same key for each of 64 clients, local Redis: cycles/s' own.64 1 '>= 1.3' '>= 2.2'
+load="The same: Redis's processor time, µs a cycle"
 compare "$load" own.64 8 direct direct ''
 compare "$load" own.64 8 awaited rlockd ''
 compare "$load" own.64 8 plain 'rlockd, linger = 0' '<= 0.25'
-everybody 'W3 64 clients, one key, hand-overs/s' one.64 2 '>= 4' '>= 4'
-everybody 'W3 the longest wait, ms' one.64 3 '<= 0.2' '<= 0.2'
+everybody 'One key, 64 clients, local Redis: hand-overs/s' one.64 2 '>= 4' '>= 4'
+everybody 'The same: the longest wait, ms' one.64 3 '<= 0.2' '<= 0.2'
 
-load='W5 two hosts, 8 clients each, one key, hand-overs/s'
+load='One key, two hosts with 8 clients each: hand-overs/s'
 compare "$load" one.16 2 direct direct ''
 compare "$load" one.16 2 again 'direct, once more' ''
 compare "$load" one.16 2 hosts_paired rlockd '>= 8'
 compare "$load" one.16 2 hosts_notified 'rlockd, unlock not awaited' '>= 8'
-row "W5 the first host's share, %" rlockd "$(median one.16.hosts_paired 5)" '' ''
-row 'W5 the longest wait, in grants to others, beside the mean' rlockd \
+row "The same: the first host's share, %" rlockd "$(median one.16.hosts_paired 5)" '' ''
+row 'The same: the longest wait in grants, beside the mean' rlockd \
     "$(median one.16.hosts_paired 6)" "$(median one.16.hosts_paired 7)" '<= 4'
 
 # most NAME COLUMN: memory grows but once
@@ -359,13 +380,13 @@ both() {
 
 # shellcheck disable=SC2016 # for awk
 {
-    load="W4 $leases locks, ttl 30 s, µs a renewal"
+    load="$leases held locks, ttl 30 s: µs a renewal"
     direct=$(median "stand.direct.$leases" '(($3 + $5) / $1)')
     row "$load" 'direct, pipelined' "$direct" "$direct" ''
     both "$load" leases '(($4 + $5) / $1)' "$direct" '<= 1'
-    both "W4 the same, the daemon's part of a core, %" leases '($4 / 1e4)' '' '<= 3.5'
+    both "The same: the daemon's part of a core, %" leases '($4 / 1e4)' '' '<= 3.5'
 }
-both 'W4 memory for a lock, bytes' leases 2 '' '<= 600'
+both 'The same: memory for a lock, bytes' leases 2 '' '<= 600'
 both 'A replacement, 1000 clients with 10 locks each, ms' pause 1 '' '<= 50'
 
 # system_calls: how many system calls the daemon makes for a hand-over

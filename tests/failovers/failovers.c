@@ -7,7 +7,7 @@
  * Tests that no lock has two holders, and that none is lost, while Redis forgets locks again and
  * again. There are a master with two replicas, three Sentinels, two daemons, and the clients of the
  * soak test at both. With -c the servers are a cluster, and no node is flushed: locks do not stand
- * that there (rlockd-operations(7)).
+ * that there (rlockd-guarantees(7)).
  *
  * In turn, a replica takes over by command, or because the master was killed or stopped; the master
  * starts again without data, or with an old snapshot; and it is flushed. Meanwhile one more process

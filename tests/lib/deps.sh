@@ -18,7 +18,7 @@ if [ "${1-}" = --name ]; then
     name_only=yes
     shift
 else
-    packages="$packages socat python3"
+    packages="$packages socat python3 lowdown"
     [ "$server" != redis-server ] || packages="$packages redis-server"
 fi
 

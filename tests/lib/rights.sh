@@ -6,4 +6,4 @@
 # with them: RLOCK_TEST_RIGHTS=$(tests/lib/rights.sh) make TESTS=system check
 set -eu
 cd "$(dirname "$0")/../.."
-sed -n 's/^ACL SETUSER rlockd \(on >PASSWORD \)\{0,1\}//p' daemon/rlockd-operations.7 | xargs
+sed -n 's/^ACL SETUSER rlockd \(on >PASSWORD \)\{0,1\}//p' daemon/docs/operations.md | xargs

@@ -32,11 +32,9 @@ complain() {
 [ "$(wc -l <<<"$rows")" = "$(grep -cE '^[A-Z_]+\(' daemon/base/stats.def)" ] ||
     complain "a row of stats.def has another form"
 
-# In the manual page a metric is an item, with its sentence in the next line.
-page=daemon/rlockd-metrics.7
-explained=$(
-    sed -nE '/^\.It Ic rlockd_/ { s/^\.It Ic (\w+).*/\1/; N; s/\n(.*)\.$/ \l\1/; p }' "$page"
-)
+# In the manual, a metric is a row of a table. Its first sentence is the one in stats.def.
+page=daemon/docs/metrics.md
+explained=$(sed -nE 's/^\| .(rlockd_\w+). \| ([^.]*)\..*/\1 \l\2/p' "$page")
 while IFS= read -r row; do
     complain "$page and stats.def disagree: $row"
 done < <(sort <(sort -u <<<"$rows") <(sort -u <<<"$explained") | uniq -u)
@@ -50,7 +48,7 @@ for file in conf/rlockd.rules.yml conf/rlockd.dashboard.json; do
         sed -E 's/(_seconds)_(bucket|sum|count)$/\1/' | sort -u)
 done
 while read -r alert; do
-    grep -qx "\.It Ic $alert" "$page" || complain "$page does not explain the alert $alert"
+    grep -q "^| .$alert. |" "$page" || complain "$page does not explain the alert $alert"
     grep -q "alertname=\"$alert\"" tests/lint/alerts.yml || complain "no test for the alert $alert"
 done < <(sed -nE 's/^ *- alert: //p' conf/rlockd.rules.yml)
 if command -v promtool >/dev/null; then

@@ -3,10 +3,9 @@
 # SPDX-FileCopyrightText: The rlockd authors
 #
 # Checks that conf/rlockd.conf has every row of daemon/config/options.def in its section: the
-# sentence as a comment, then the option with its default behind a ;. It must have no other options,
-# and rlockd.conf(5) must name them all. Each option also needs a row in a suite
-# tests/system/test_options_*.c, which tests its effect at the start and after a reload.
-# arguments.py demands the same of the arguments of the libraries.
+# sentence as a comment, then the option with its default behind a ;. It must have no other options.
+# Each option also needs a row in a suite tests/system/test_options_*.c, which tests its effect at
+# the start and after a reload. arguments.py demands the same of the arguments of the libraries.
 set -eu
 
 failed=0
@@ -33,12 +32,6 @@ while IFS= read -r line; do
     grep -qxF -- "$line" <<<"$wanted" ||
         complain "conf/rlockd.conf has no such option: $line"
 done < <(grep '^\[[a-z]*\] ;' <<<"$shown")
-
-if [ -e conf/rlockd.conf.5 ]; then
-    while read -r key; do
-        grep -qwF -- "$key" conf/rlockd.conf.5 || complain "conf/rlockd.conf.5 lacks: $key"
-    done < <(sed -nE 's/^OPTION\(\w+, (\w+),.*/\1/p' daemon/config/options.def)
-fi
 
 tested=$(sed -nE 's/^ *\{"(\w+\.\w+)",.*/\1/p' tests/system/test_options_*.c)
 while read -r option; do

@@ -15,7 +15,7 @@ values=$(/usr/bin/python3 "$(dirname "$0")/manifest.py" "$release")
 declare -a init_as_root init_as_daemon liveness readiness secret_mode secret_group
 eval "$values"
 grep -qF "build -t rlockd:$release " conf/Containerfile
-grep -qF "build -t rlockd:$release " daemon/rlockd-operations.7
+grep -qF "build -t rlockd:$release " daemon/docs/operations.md
 grep -q "^ARG BASE=.*:$(sed -n 's/^VERSION_CODENAME=//p' "$2/etc/os-release")" "$1/Containerfile"
 
 if ! command -v podman >/dev/null || ! command -v runc >/dev/null; then

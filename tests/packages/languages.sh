@@ -54,7 +54,9 @@ venv "git+file://$checkout#subdirectory=proto/python"
 works 'Python, pip install git+file:' venv/bin/python "$examples/client.py"
 venv "$(ls "$build"/rlock-*.whl)"
 works 'Python, the wheel' venv/bin/python "$examples/client.py"
+grep -qF '# rlock for Python' venv/lib/*/site-packages/rlock-*.dist-info/METADATA
 apt_install "$build"/python3-rlock_*.deb
+ls /usr/share/doc/python3-rlock/README.md* >/dev/null
 works 'Python, apt install python3-rlock' python3 "$examples/client.py"
 
 node_project() {
@@ -68,9 +70,11 @@ works 'Node.js, npm install FOLDER' node project/client.mjs
 npm pack --silent "$checkout/proto/node" >/dev/null
 node_project "$(ls /tmp/rlock-*.tgz)"
 works 'Node.js, the tarball of npm pack' node project/client.mjs
+test -e project/node_modules/rlock/README.md
 apt_install "$build"/node-rlock_*.deb
 node_project /usr/share/nodejs/rlock
 works 'Node.js, apt install node-rlock' node project/client.mjs
+test -e project/node_modules/rlock/README.md
 
 mkdir go
 cp "$examples/client.go" go
@@ -84,6 +88,7 @@ END
 works 'Go, require and replace' go/client
 
 apt_install "$build"/librlock-dev_*.deb
+ls /usr/share/doc/librlock-dev/README.md* >/dev/null
 rm /usr/include/jansson*.h # which a program does not need
 # shellcheck disable=SC2046 # flags
 {

@@ -47,6 +47,11 @@ as() {
     runuser -u "$user" -- "$@"
 }
 
+# runs NAME: whether a process has this name. This system has no pgrep.
+runs() {
+    grep -qsx "$1" /proc/[0-9]*/comm
+}
+
 main_pid() {
     systemctl show -P MainPID rlockd
 }
@@ -58,6 +63,11 @@ is_new() {
 
 configure() {
     printf '%s\n' "$@" >/etc/rlockd/rlockd.conf.d/check.conf
+}
+
+# example NAME: prints that example of the manual; see tests/manual/examples.py.
+example() {
+    cat "/root/examples/$1"
 }
 
 n_lines() {
@@ -276,8 +286,7 @@ upgrade_follows_no_link() {
 
 # The service of rlock(1), word for word, with a backup that looks for its lock.
 holds_a_lock_for_a_service() {
-    zcat /usr/share/man/man1/rlock.1.gz | sed -n '/^\[Service\]/,/^\.Ed/{/^\./!p}' \
-        >/run/systemd/system/backup.service
+    example take-service >/run/systemd/system/backup.service
     printf '#!/bin/sh\nredis-cli exists disk >/root/seen; stat -c %%a /run/backup >>/root/seen\n' \
         >/usr/local/bin/backup
     chmod +x /usr/local/bin/backup
@@ -386,6 +395,7 @@ stops() {
 
 # Only the log and the user stay; another user must not get its number.
 is_purged() {
+    runs rlockd
     local left
     systemctl start rlockd
     systemctl -q is-active rlockd@jobs
@@ -396,7 +406,7 @@ is_purged() {
     left+=$(systemctl list-units --all --plain --no-legend 'rlockd*')
     echo "$left"
     [ -z "$left" ]
-    [ -z "$(pgrep rlockd)" ]
+    fails runs rlockd
 }
 
 await redis-cli ping

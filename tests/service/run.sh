@@ -41,6 +41,7 @@ prepare() {
     root=$(mktemp -d "$build/service/run.XXXXXX")
     cp -a --reflink=auto "$base/." "$root"
     cp "$build"/rlockd_*.deb "$build"/librlock0_*.deb "$here/checks.sh" "$root/root"
+    python3 -B "$here/../manual/examples.py" "$root/root/examples"
 }
 
 # --- its life -------------------------------------------------------------------------------------

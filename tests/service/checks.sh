@@ -70,6 +70,11 @@ example() {
     cat "/root/examples/$1"
 }
 
+# Runs the commands on standard input. This system has no sudo, and its packages were made outside.
+type_in() {
+    bash -ec "sudo() { \"\$@\"; }; make() { test \"\$1\" = deb; }; $(cat)" </dev/null
+}
+
 n_lines() {
     journalctl -u rlockd.service -u rlockd.socket -o cat | wc -l
 }
@@ -409,6 +414,57 @@ is_purged() {
     fails runs rlockd
 }
 
+# --- the manual, word for word --------------------------------------------------------------------
+
+follows_the_readme() {
+    local report
+    mkdir build
+    cp librlock0_*.deb rlockd_*.deb build
+    echo '127.0.0.1 redis.example.net' >>/etc/hosts
+    redis-cli config set requirepass s3cret
+    example install | type_in
+    (umask 077 && echo s3cret >/etc/rlockd/rlockd.password)
+    example install-conf >/etc/rlockd/rlockd.conf.d/local.conf
+    # The doctor finds one problem: there is no second host.
+    report=$(example install-check | type_in) || [ "$(grep -c ^wrong <<<"$report")" = 1 ]
+    grep 'prefix "locks:"' <<<"$report"
+    grep 'no other host' <<<"$report"
+    [ "$(as alice rlock run k redis-cli --no-auth-warning -a s3cret exists locks:k)" = 1 ]
+}
+
+runs_the_timer_recipe() {
+    example timer-service >/etc/systemd/system/backup.service
+    example timer >/etc/systemd/system/backup.timer
+    printf '#!/bin/sh\necho "$@" >>/root/backups\n' >/usr/local/bin/backup
+    chmod +x /usr/local/bin/backup
+    example timer-start | type_in
+    systemctl show -P NextElapseUSecRealtime backup.timer | grep 03:00:00
+    systemctl start backup.service
+    systemctl start backup.service
+    [ "$(cat backups)" = --all ]
+}
+
+runs_the_leader_recipe() {
+    local rival
+    example leader-service >/etc/systemd/system/scheduler.service
+    printf '#!/bin/sh\nsleep 86400\n' >/usr/local/bin/scheduler
+    chmod +x /usr/local/bin/scheduler
+    example leader-start | type_in
+    await runs scheduler
+    rlock hold -w forever --pidfile rival.pid scheduler/leader </dev/null &
+    rival=$!
+    await eval 'rlock show scheduler/leader | grep ^waiting'
+    rlock force-unlock scheduler/leader
+    await test -s rival.pid
+    fails runs scheduler
+    await eval 'rlock show scheduler/leader | grep ^waiting'
+    kill "$rival"
+    await runs scheduler
+    systemctl stop scheduler
+    fails systemctl is-failed scheduler
+    rlock run -n scheduler/leader true
+}
+
 await redis-cli ping
 check installs "installed: enabled, started, and nobody but its group may connect"
 check has_notices "the packages have the notices of the libraries that their programs contain"
@@ -436,3 +492,6 @@ check is_watched "a daemon that hangs is found by the watchdog and started again
 check upgrades "upgraded: a new program, the same process, the same locks, the configuration kept"
 check stops "stopped and started: the holder goes on, and leaves no lock behind"
 check is_purged "purged: nothing is left"
+check follows_the_readme "installed and configured with the commands of README.md"
+check runs_the_timer_recipe "the recipe with a timer runs its job once"
+check runs_the_leader_recipe "the recipe for a leader steps down, queues again and stops cleanly"

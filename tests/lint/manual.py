@@ -1,0 +1,146 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Checks the Markdown files against each other and against the source. Run it at the top.
+
+- Every link leads to a file and a heading that exist.
+- The manual has an entry for each option, command and C function, and for no other options.
+- Every code block of README.md and of the recipes has a name, by which a test runs it.
+
+metrics.sh checks the metrics and alerts.
+"""
+
+import os
+import re
+import sys
+from pathlib import Path
+
+DOCS = Path("daemon/docs")
+CODE_BLOCK = re.compile(r"^ *```.*?^ *```$", re.MULTILINE | re.DOTALL)
+
+
+def read(path):
+    return Path(path).read_text("utf-8")
+
+
+def find(pattern, path):
+    return re.findall(pattern, read(path), re.MULTILINE)
+
+
+def compare(what, in_source, in_page, page):
+    if not in_source:
+        yield f"cannot find the {what}s in the source"
+    for name in sorted(set(in_source) - set(in_page)):
+        yield f"{page} has no entry for the {what} {name}"
+    for name in sorted(set(in_page) - set(in_source)):
+        yield f"{page} describes the {what} {name}, which does not exist"
+
+
+# --- links ----------------------------------------------------------------------------------------
+
+
+def prose_of(page):
+    return CODE_BLOCK.sub("", read(page))
+
+
+def anchors_of(page):
+    """The anchors that code-hosting sites give to the headings."""
+    headings = re.findall(r"^#+ (.+)$", prose_of(page), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def check_links(page):
+    prose = re.sub(r"`[^`\n]*`", "", prose_of(page))
+    for target in re.findall(r"\]\(([^)\s]+)\)", prose):
+        if "://" in target:
+            continue
+        name, _, anchor = target.partition("#")
+        path = Path(os.path.normpath(page.parent / name)) if name else page
+        if not path.exists():
+            yield f"{page}: the link to {target} leads to no file"
+        elif anchor and anchor not in anchors_of(path):
+            yield f"{page}: the link to {target} leads to no heading"
+    for label in re.findall(r"^(\[.+\]): ", prose, re.MULTILINE):
+        if prose.count(label) < 2:
+            yield f"{page}: nothing uses the link {label}"
+
+
+# --- entries --------------------------------------------------------------------------------------
+
+
+def check_configuration():
+    page = DOCS / "configuration.md"
+    rows = find(r'^OPTION\((\w+), (\w+), .*?, "(.*?)", "', "daemon/config/options.def")
+    defaults = {f"{section}.{key}": default for section, key, default in rows}
+    described = {}
+    for section, text in find(r"^### \[(\w+)\]\n((?:(?!#).*\n)*)", page):
+        for key, default in re.findall(r"^\| `(\w+)` \| (.+?) \| .+ \|$", text, re.MULTILINE):
+            described[f"{section}.{key}"] = default
+    yield from compare("option", defaults, described, page)
+    for name, default in defaults.items():
+        if default and name in described and described[name] != f"`{default}`":
+            yield f"{page}: the default of {name} is {default}"
+
+
+def flags_in_tables(page):
+    first_cells = " ".join(find(r"^\| (`-.*?) \|", page))
+    return re.findall(r"`(--?[\w-]+)`", first_cells)
+
+
+def check_rlock():
+    page = DOCS / "rlock.md"
+    flags = ["-V", "--version"]  # main.c handles these
+    for name, letter in find(r"^ +\{(?:\"([\w-]+)\"|NULL), (?:'(.)'|0),", "proto/cli/args.c"):
+        flags += [flag for flag in [f"--{name}", f"-{letter}"] if flag.strip("-")]
+    yield from compare("option", flags, flags_in_tables(page), page)
+    commands = find(r'^ +\{"([\w-]+)", ARGS_', "proto/cli/main.c")
+    yield from compare("command", commands, find(r"^### rlock ([\w-]+)", page), page)
+
+
+def check_rlockd():
+    page = DOCS / "rlockd.md"
+    long_flags = [f"--{name}" for name in find(r'\{"([\w-]+)", \w+_argument', "daemon/main.c")]
+    described = [flag for flag in flags_in_tables(page) if flag.startswith("--")]
+    yield from compare("option", long_flags, described, page)
+
+
+def check_c_library():
+    page = Path("proto/client/README.md")
+    functions = find(r"^RLOCK_(?:API|MUST_CHECK) .*?\b(rlock_\w+)\(", "proto/rlock.h")
+    yield from compare("function", functions, find(r"`(rlock_\w+)`", page), page)
+
+
+# --- examples -------------------------------------------------------------------------------------
+
+
+def check_examples(page, must_all_be_named):
+    tested = find(r"^[^#\n]*\bexample ([\w-]+)", "tests/service/checks.sh")
+    for test in Path("tests/manual").glob("test_*.py"):
+        tested += find(r'\bexample\("([\w-]+)', test)
+    for name in find(r"^<!-- example: (\S+) -->$", page):
+        if name not in tested:
+            yield f"{page}: no test runs the example {name}"
+    for line_before, language in find(r"^(.*)\n```(\w+)$", page):
+        if must_all_be_named and language != "text" and "<!-- example: " not in line_before:
+            yield f"{page}: a block of {language} has no name; see tests/manual/examples.py"
+
+
+def check_all():
+    readme = Path("README.md")
+    folders = [Path(name) for name in ["daemon", "proto", "tests"]]
+    pages = [readme] + [page for folder in folders for page in sorted(folder.rglob("*.md"))]
+    for page in pages:
+        if "node_modules" not in page.parts:
+            yield from check_links(page)
+            yield from check_examples(page, page in [readme, DOCS / "recipes.md"])
+    yield from check_configuration()
+    yield from check_rlock()
+    yield from check_rlockd()
+    yield from check_c_library()
+
+
+if __name__ == "__main__":
+    complaints = list(check_all())
+    for complaint in complaints:
+        print("manual:", complaint, file=sys.stderr)
+    sys.exit(1 if complaints else 0)

@@ -1,0 +1,153 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""A private Redis and two hosts for the tests of the manual. A host is a daemon of its own.
+tests/system/test_manual.c runs the tests."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+from contextlib import suppress
+from pathlib import Path
+
+from examples import TOP
+
+sys.path.insert(0, str(TOP / "proto/python"))
+
+import rlock  # noqa: E402
+
+BUILD = (TOP / os.environ.get("RLOCK_BUILD", "build")).resolve()
+LONG = 60  # seconds, which a good run never needs
+
+
+def wait_until(condition):
+    end = time.monotonic() + LONG
+    while not condition():
+        assert time.monotonic() < end, "never became true"
+        time.sleep(0.005)
+
+
+def end_process_group(process):
+    with suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGKILL)
+    process.wait()
+    for pipe in filter(None, [process.stdin, process.stdout]):
+        pipe.close()
+
+
+class Host:
+    def __init__(self, stage, name, redis_url, configuration=""):
+        self._stage = stage
+        self._conf = stage.directory / f"{name}.conf"
+        self.socket = str(stage.directory / f"{name}.sock")
+        self.configure(redis_url, configuration)
+        self.start_daemon()
+        self.await_locks()
+
+    def configure(self, redis_url, configuration=""):
+        self._conf.write_text(
+            f"[listen]\nsocket = {self.socket}\n[redis]\nurl = {redis_url}\n{configuration}"
+        )
+
+    def start_daemon(self):
+        self.daemon = self.start(f"exec rlockd -c {self._conf} 2>>{self._conf}.log")
+
+    def await_locks(self):
+        self.run("rlock run -q -w 60 --connect-wait 60 ready true")
+
+    def start(self, script):
+        """Starts a shell script whose commands use this host's daemon."""
+        return self._stage.start(script, RLOCK_SOCKET=self.socket)
+
+    def run(self, script, status=0):
+        """Returns the output of the script, which must exit with the status."""
+        return self._stage.finish(self.start(script), status)
+
+    def lock(self, key):
+        return rlock.lock(key, client=rlock.Client(self.socket))
+
+    def inspect(self, key):
+        return json.loads(self.run(f"rlock show --json {key}"))
+
+    def await_waiters(self, key, count):
+        wait_until(lambda: self.inspect(key).get("waiting_count") == count)
+
+
+class Stage(unittest.TestCase):
+    def setUp(self):
+        self.directory = Path(tempfile.mkdtemp(prefix="rlockd-manual."))
+        self.addCleanup(shutil.rmtree, self.directory)
+        server = shutil.which(os.environ.get("RLOCK_TEST_SERVER", "redis-server"))
+        self.provide("redis-server", f'exec {server} "$@"')
+        self.provide("python3", f'exec {sys.executable} -B "$@"')
+
+    def provide(self, name, script):
+        """Creates a program that the examples call. It is in $PATH and in their directory."""
+        path = self.directory / name
+        path.write_text(f"#!/bin/sh\n{script}\n")
+        path.chmod(0o755)
+
+    def provide_job(self, name):
+        """The job prints its name and arguments, and works until the test closes its input."""
+        self.provide(name, f'echo {name} "$@"; cat')
+
+    def start(self, script, **variables):
+        environment = {
+            **os.environ,
+            "PATH": f"{self.directory}:{BUILD}:{os.environ['PATH']}",
+            "PYTHONPATH": str(TOP / "proto/python"),
+            "TMPDIR": str(self.directory),
+            **variables,
+        }
+        process = subprocess.Popen(
+            ["setpriv", "--pdeathsig", "KILL", "sh", "-ec", script],
+            cwd=self.directory,
+            env=environment,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            start_new_session=True,
+        )
+        self.addCleanup(end_process_group, process)
+        return process
+
+    def finish(self, process, status=0):
+        """Closes the input of the process, and returns the rest of its output."""
+        process.stdin.close()
+        output = process.stdout.read()
+        self.assertEqual(process.wait(LONG), status, output)
+        return output
+
+    def expect_line(self, process, expected):
+        """Skips the lines in which rlock reports that it waits."""
+        line = process.stdout.readline()
+        while line.startswith("rlock: waiting"):
+            line = process.stdout.readline()
+        self.assertEqual(line, expected + "\n")
+
+    def start_redis(self, name="redis", options="--port 0"):
+        """Returns the process and its URL."""
+        socket = self.directory / f"{name}.sock"
+        process = self.start(
+            f"exec redis-server {options} --unixsocket {socket} --save '' "
+            f"--dbfilename {name}.rdb --logfile {name}.log"
+        )
+        wait_until(socket.exists)
+        return process, f"unix://{socket}"
+
+    def start_hosts(self, configuration=""):
+        self.redis, url = self.start_redis()
+        self.one = Host(self, "one", url, configuration)
+        self.two = Host(self, "two", url, configuration)
+
+    def run_python(self, host, code, **names):
+        """Runs the code in this process, as a program on the host. Returns its global names."""
+        os.environ["RLOCK_SOCKET"] = host.socket
+        exec(code, names)
+        return names

@@ -1,0 +1,79 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Runs the examples of README.md. Those that install the service are in tests/service/checks.sh."""
+
+import re
+import shutil
+import signal
+import unittest
+
+from examples import TOP, example
+from hosts import BUILD, LONG, Stage
+
+
+def without_particulars(output):
+    """Removes what differs between two runs: numbers, users and hosts."""
+    output = re.sub(r"\(\S+\)( on \S+)?", "(USER)", output)
+    return re.sub(r"\d[\d.]*(ms|s)?", "N", output)
+
+
+class TestReadme(Stage):
+    def test_deploys_take_turns(self):
+        self.start_hosts()
+        self.provide_job("deploy")
+        first = self.one.start(example("first-run"))
+        self.expect_line(first, "deploy production")
+        second = self.two.start(example("first-run"))
+        self.two.await_waiters("deploy/web", 1)
+
+        prompt, printed = example("first-show").split("\n", 1)
+        shown = self.two.run(prompt.partition("$ ")[2])
+        self.assertEqual(without_particulars(shown), without_particulars(printed))
+
+        self.finish(first)
+        self.expect_line(second, "deploy production")
+        self.finish(second)
+
+    def test_python_holds_the_lock_in_its_block(self):
+        self.start_hosts()
+        states = []
+
+        def ship_order(number):
+            states.append(self.two.inspect(f"order/{number}")["state"])
+
+        self.run_python(self.one, example("first-python"), ship_order=ship_order)
+        self.assertEqual(states, ["elsewhere"])
+        self.two.run("rlock run -n order/42 true")
+
+    def provide_make(self, options):
+        """make uses the programs under test, and neither installs nor builds anything."""
+        build = self.directory / "build"
+        build.mkdir()
+        for program in ["rlock", "rlockd"]:
+            (build / program).symlink_to(BUILD / program)
+        make = f"{shutil.which('make')} -s -o deps -o all"
+        self.provide(
+            "make", f"MAKEFLAGS= exec {make} -C {TOP} MAKE='{make}' BUILD={build} {options} \"$@\""
+        )
+
+    def test_make_run_prints_commands_that_work(self):
+        self.provide_make("")
+        self.provide("sleep", f'test "$1" = 10 || exec {shutil.which("sleep")} "$1"')
+        make = self.start("exec " + example("two-commands").splitlines()[0])
+        while "Type in a second terminal" not in (line := make.stdout.readline()):
+            self.assertNotEqual(line, "", "make run has ended")
+        commands = "".join(make.stdout.readline() for _ in range(3))
+        self.assertIn("rlock run", commands)
+        self.finish(self.start(commands))
+        make.send_signal(signal.SIGTERM)
+        make.stdout.read()
+        make.wait(LONG)
+
+    def test_make_check_starts_the_runner(self):
+        """This test is itself a part of `make check`, so it asks make only what it would do."""
+        self.provide_make("--dry-run")
+        plan = self.finish(self.start(example("two-commands").splitlines()[1]))
+        self.assertRegex(plan, r"RLOCK_BUILD=\S+ JOBS=\S* \S+/runner")
+
+
+unittest.main()

@@ -1,0 +1,199 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Runs the examples of daemon/docs/recipes.md on two hosts, and checks what the text says about
+them. The systemd units are in tests/service/checks.sh."""
+
+import os
+import shutil
+import sqlite3
+import subprocess
+import sys
+import unittest
+
+from examples import example
+from hosts import Stage
+
+
+def command_of(crontab_line):
+    return crontab_line.split(maxsplit=5)[5]
+
+
+class TestScheduledJob(Stage):
+    def setUp(self):
+        super().setUp()
+        self.start_hosts()
+
+    def test_one_host_runs_it(self):
+        self.provide_job("backup")
+        command = command_of(example("cron"))
+        first = self.one.start(command)
+        self.expect_line(first, "backup --all")
+        self.assertEqual(self.two.run(command), "")
+        self.finish(first)
+        self.assertEqual(self.two.run(command), "", "a late host has run the job again")
+
+    def test_a_failure_of_redis_is_reported(self):
+        self.redis.kill()
+        self.redis.wait()
+        self.assertIn("nightly-backup", self.one.run(command_of(example("cron")), status=69))
+
+    def test_only_a_failed_job_is_retried(self):
+        command = command_of(example("cron-retry"))
+        self.provide("backup", "exit 3")
+        self.one.run(command, status=3)
+        self.provide_job("backup")
+        self.assertEqual(self.two.run(command), "backup --all\n")
+        self.assertEqual(self.one.run(command), "")
+
+
+class TestCommands(Stage):
+    def setUp(self):
+        super().setUp()
+        self.start_hosts()
+
+    def test_clients_follow_the_leader(self):
+        self.provide_job("scheduler")
+        watcher = self.two.start(example("leader-watch"))
+        self.expect_line(watcher, "the leader is on -")
+        leader = self.one.start("rlock run scheduler/leader scheduler")
+        line = watcher.stdout.readline()
+        while line == "the leader is on ?\n":
+            line = watcher.stdout.readline()
+        self.assertEqual(line, f"the leader is on {os.uname().nodename}\n")
+        self.finish(leader)
+
+    def test_deploys_run_in_order(self):
+        self.provide_job("deploy")
+        deploys = []
+        for version, host in enumerate([self.one, self.two, self.two]):
+            deploys.append(host.start(f"VERSION={version}\n" + example("deploy")))
+            if version == 0:
+                self.expect_line(deploys[0], "deploy 0")
+            else:
+                host.await_waiters("deploy/web", version)
+        self.assertIn("release 0", self.one.run(example("deploy-show")))
+        for version in [1, 2]:
+            self.finish(deploys[version - 1])
+            self.expect_line(deploys[version], f"deploy {version}")
+        self.finish(deploys[2])
+        self.assertIn("released", self.one.run(example("deploy-show")))
+
+    def test_a_pipeline_holds_its_lock_across_steps_and_hosts(self):
+        self.one.run(example("ci-take"))
+        self.assertEqual((self.directory / "staging.token").stat().st_mode & 0o777, 0o600)
+        self.two.run("rlock run -n staging true", status=1)
+        self.two.run(example("ci-extend"))
+        self.assertGreater(self.one.inspect("staging")["holder"]["max_hold_ms"], 3600000)
+        self.two.run(example("ci-give"))
+        self.two.run("rlock run -n staging true")
+
+    def test_a_pipeline_learns_of_a_lost_lock(self):
+        self.one.run(example("ci-take"))
+        self.one.run("rlock force-unlock staging")
+        self.one.run(example("ci-extend"), status=1)
+        self.one.run(example("ci-give"), status=1)
+
+    def test_the_semaphore_has_four_permits(self):
+        self.provide_job("train")
+        large = self.one.start(example("semaphore-permits"))
+        self.expect_line(large, "train large-model")
+        for host in [self.one, self.two]:
+            self.expect_line(host.start(example("semaphore")), "train small-model")
+        fifth = self.two.start(example("semaphore"))
+        self.two.await_waiters("gpus", 1)
+        self.finish(large)
+        self.expect_line(fifth, "train small-model")
+
+
+class TestPrograms(Stage):
+    def setUp(self):
+        super().setUp()
+        self.start_hosts()
+
+    def test_an_order_is_charged_once(self):
+        charged = []
+        names = {"is_paid": charged.__contains__, "charge": charged.append}
+        pay = self.run_python(self.one, example("order"), **names)["pay"]
+        with self.two.lock("order/7"):
+            self.assertEqual([pay(7), pay(8)], [409, 200])
+        self.assertEqual([pay(7), pay(7)], [200, 200])
+        self.assertEqual(charged, [8, 7])
+        self.redis.kill()
+        self.redis.wait()
+        self.assertEqual(pay(9), 503)
+
+    def test_the_database_rejects_a_late_writer(self):
+        db = sqlite3.connect(":memory:")
+        self.addCleanup(db.close)
+        db.execute(example("fence-table"))
+        db.execute("INSERT INTO stock (item, amount) VALUES ('nail', 0)")
+
+        def lose_the_lock_and_count(item):
+            self.two.run(f"rlock force-unlock --now stock/{item}")
+            successor = self.run_python(self.two, example("fence-code"), count_on_shelf=lambda _: 2)
+            successor["recount"](db, item)
+            return 1
+
+        code = example("fence-code")
+        late = self.run_python(self.one, code, count_on_shelf=lose_the_lock_and_count)
+        with self.assertRaisesRegex(RuntimeError, "taken it over"):
+            late["recount"](db, "nail")
+        self.assertEqual(db.execute("SELECT amount FROM stock").fetchall(), [(2,)])
+
+
+class TestTesting(Stage):
+    def setUp(self):
+        super().setUp()
+        (self.directory / "with-rlockd").write_text(example("with-rlockd"))
+
+    def test_the_tests_of_an_application_pass(self):
+        (self.directory / "test_loss.py").write_text(example("test-lost"))
+        self.assertIn("Ran 1 test", self.finish(self.start(example("with-rlockd-use"))))
+        self.assertEqual(list(self.directory.glob("tmp.*")), [])
+
+    def test_the_status_of_the_tests_is_kept(self):
+        self.finish(self.start("sh with-rlockd sh -c 'exit 3'"), status=3)
+
+
+def python_with_redis_py():
+    for python in filter(shutil.which, [sys.executable, "/usr/bin/python3"]):
+        if subprocess.run([python, "-c", "import redis"], capture_output=True).returncode == 0:
+            return python
+    return None
+
+
+class TestMigration(Stage):
+    def setUp(self):
+        super().setUp()
+        self.start_hosts(example("migrate-conf"))
+        self.redis_socket = self.directory / "redis.sock"
+
+    def test_the_lock_has_the_key_of_the_library(self):
+        client = shutil.which("redis-cli") or shutil.which("valkey-cli")
+        self.provide("redis-cli", f'shift 2; exec {client} -s {self.redis_socket} "$@"')
+        self.assertEqual(self.one.run(example("migrate-check")), "1\n")
+
+    def test_old_and_new_programs_exclude_each_other(self):
+        python = python_with_redis_py()
+        if python is None:
+            self.skipTest("redis-py is not installed")
+        preamble = (
+            "import redis, rlock, sys\n"
+            f"redis_client = redis.Redis(unix_socket_path='{self.redis_socket}')\n"
+            "def ship(order): print('ship', order, flush=True); sys.stdin.read()\n"
+        )
+        (self.directory / "old.py").write_text(preamble + example("migrate-before"))
+        (self.directory / "new.py").write_text(preamble + example("migrate-after"))
+        old = self.one.start(f"{python} -B old.py")
+        self.expect_line(old, "ship 7")
+        new = self.two.start(f"{python} -B new.py")
+        self.two.await_waiters("order/7", 1)
+        self.finish(old)
+        self.expect_line(new, "ship 7")
+        try_lock = "print(redis_client.lock('shop:order/7').acquire(blocking=False))"
+        (self.directory / "try.py").write_text(preamble + try_lock)
+        self.assertEqual(self.one.run(f"{python} -B try.py"), "False\n")
+        self.finish(new)
+
+
+unittest.main()

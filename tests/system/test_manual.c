@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Runs the tests of the manual. Each test file in tests/manual is a program that starts its own
+ * servers.
+ */
+
+#include "tests/lib/command.h"
+
+#include <check.h>
+#include <glob.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+Suite *test_manual_suite(void);
+
+enum { MANUAL_LIMIT_S = 300 };
+
+static glob_t manual_tests;
+
+START_TEST(test_manual)
+{
+    const char *path = manual_tests.gl_pathv[_i];
+    struct command *command = command_start((const char *[]){"python3", "-B", path, NULL});
+    command->silence_ms_max = MANUAL_LIMIT_S * 1000;
+    command_expect_end(command);
+    char *said = strdup(command->said != NULL ? command->said : "");
+    int status = command_wait(command);
+    if (status != 0) {
+        fputs(said, stderr);
+    } else if (strstr(said, "skipped=") != NULL) {
+        fprintf(stderr, "left out, as redis-py is not installed: a test of %s\n", path);
+    }
+    free(said);
+    ck_assert_msg(status == 0, "%s: status %d, see above", path, status);
+}
+END_TEST
+
+Suite *test_manual_suite(void)
+{
+    Suite *suite = suite_create("manual");
+    TCase *tcase = tcase_create("manual");
+    (void)glob("tests/manual/test_*.py", 0, NULL, &manual_tests);
+    tcase_set_timeout(tcase, MANUAL_LIMIT_S);
+    tcase_add_loop_test(tcase, test_manual, 0, (int)manual_tests.gl_pathc);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

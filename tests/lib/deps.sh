@@ -38,11 +38,17 @@ has_libraries() {
         echo '#include <uthash.h>' | ${CC:-cc} -E - >/dev/null 2>&1
 }
 
+has_programs() {
+    for program in "$@"; do
+        command -v "$program" >/dev/null || return 1
+    done
+}
+
 if [ -n "$name_only" ] && has_libraries; then
     exit 0
 fi
 if ! is_debian; then
-    if has_libraries && command -v "$server" >/dev/null; then
+    if has_libraries && has_programs "$server" lowdown python3; then
         exit 0
     fi
     echo "deps: this is neither Debian nor Ubuntu; please install the counterparts of these" \

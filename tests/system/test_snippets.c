@@ -123,6 +123,16 @@ static void snippet_install(void)
     snippet_shell("grep -rqF \"\\\"$(make -s version)\\\"\" $INSTALLED/usr/share/nodejs");
 }
 
+/* After `sudo make install`, the user cannot write to the files that it has generated. */
+START_TEST(test_install_after_root)
+{
+    snippet_install();
+    snippet_shell("cd $RLOCK_BUILD; chmod a-w man/* gen/unit gen/rlock.pc");
+    snippet_shell("test $(id -u) != 0 || set setpriv --bounding-set=-dac_override; "
+                  "\"$@\" make -o all install BUILD=$RLOCK_BUILD DESTDIR=$INSTALLED PREFIX=/usr");
+}
+END_TEST
+
 #define SNIPPET_PKG_CONFIG "PKG_CONFIG_LIBDIR=$INSTALLED/usr/lib/pkgconfig pkg-config"
 
 START_TEST(test_with_the_library)
@@ -259,6 +269,7 @@ Suite *test_snippets_suite(void)
     tcase_add_loop_test(tcase, test_in_other_languages, 0,
                         sizeof(snippet_rows) / sizeof(snippet_rows[0]));
     tcase_add_test(tcase, test_with_the_library);
+    tcase_add_test(tcase, test_install_after_root);
     tcase_add_test(tcase, test_static);
     tcase_add_test(tcase, test_no_memory);
     if (other_user_is_possible("a program that acts as another user")) {

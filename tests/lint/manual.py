@@ -116,13 +116,18 @@ def check_c_library():
 def check_examples(page, must_all_be_named):
     tested = find(r"^[^#\n]*\bexample ([\w-]+)", "tests/service/checks.sh")
     for test in Path("tests/manual").glob("test_*.py"):
-        tested += find(r'\bexample\("([\w-]+)', test)
+        tested += find(r'^[^#\n]*\bexample\("([\w-]+)', test)
     for name in find(r"^<!-- example: (\S+) -->$", page):
         if name not in tested:
             yield f"{page}: no test runs the example {name}"
-    for line_before, language in find(r"^(.*)\n```(\w+)$", page):
-        if must_all_be_named and language != "text" and "<!-- example: " not in line_before:
-            yield f"{page}: a block of {language} has no name; see tests/manual/examples.py"
+    if not must_all_be_named:
+        return
+    for block in CODE_BLOCK.finditer(read(page)):
+        lines_before = block.string[: block.start()].splitlines()
+        is_drawing = block[0].startswith("```text")
+        if not is_drawing and not lines_before[-1].startswith("<!-- example: "):
+            line = len(lines_before) + 1
+            yield f"{page}:{line}: this block has no name; see tests/manual/examples.py"
 
 
 def check_all():

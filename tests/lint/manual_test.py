@@ -29,6 +29,7 @@ MISTAKES = [
     (MANUAL, "daemon/main.c", '{"show-config",', '{"dump",', "--dump"),
     (MANUAL, "proto/client/README.md", "`rlock_inherit`", "", "rlock_inherit"),
     (MANUAL, "daemon/docs/recipes.md", "<!-- example: cron -->\n", "", "no name"),
+    (MANUAL, "README.md", "## Speed\n", "## Speed\n\n  ```\n  true\n  ```\n", "no name"),
     (MANUAL, "daemon/docs/recipes.md", "example: cron -->", "example: at -->", "example at"),
     (METRICS, "daemon/base/stats.def", "STAT(grants,", "STAT(gifts,", "rlockd_gifts_total"),
     (METRICS, "daemon/docs/metrics.md", "`RlockdLate`", "`RlockdSlow`", "RlockdLate"),

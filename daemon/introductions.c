@@ -4,8 +4,8 @@
 #include "daemon/introductions.h"
 
 #include "daemon/base/host_names.h"
-#include "daemon/clients/doctor.h"
 #include "daemon/clients/session.h"
+#include "daemon/clients/status/doctor.h"
 #include "daemon/core/route.h"
 #include "daemon/daemon_messages.h"
 #include "daemon/redis/connection/link.h"

@@ -14,7 +14,7 @@
  *   2. the broker gets the events in their order, and its effects go to the store, the journal and
  *      the clients,
  *   3. everything is written that came of it: one write per client and one to Redis. If clients
- *      were read, their output waits for one more poll, without sleep (clients/conn.c).
+ *      were read, their output waits for one more poll, without sleep (clients/socket/conn.c).
  *
  * If an effect fails at once, that is an event for the next turn. Nothing recurses, so no object is
  * freed while its caller still uses it.

@@ -50,7 +50,7 @@ struct user {
     struct heap timers;
     struct timer next_timer; /* the place of its earliest timer among those of all users */
 
-    /* Sums over all its clients, see clients/account.h. */
+    /* Sums over all its clients, see clients/peer/account.h. */
     size_t n_sessions;     /* including refused ones */
     int64_t n_connections; /* connections that count against the limit */
     int64_t n_away;        /* sessions that wait for their client to return */

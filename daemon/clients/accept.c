@@ -8,7 +8,7 @@
 #include "daemon/clients/accept.h"
 
 #include "daemon/base/stats.h"
-#include "daemon/clients/unwanted_fds.h"
+#include "daemon/clients/socket/unwanted_fds.h"
 
 #include <assert.h>
 #include <sys/socket.h>

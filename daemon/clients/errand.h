@@ -10,7 +10,7 @@
  * fill the connection to Redis, or keep another daemon from answering other users.
  */
 
-#include "daemon/clients/conn.h"
+#include "daemon/clients/socket/conn.h"
 
 struct errand;
 struct errand_queue;

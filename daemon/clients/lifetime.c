@@ -11,10 +11,10 @@
 #include "daemon/base/clock.h"
 #include "daemon/base/stats.h"
 #include "daemon/clients/call.h"
-#include "daemon/clients/cmdline.h"
-#include "daemon/clients/refusal.h"
-#include "daemon/clients/session_history.h"
-#include "daemon/clients/watch.h"
+#include "daemon/clients/peer/cmdline.h"
+#include "daemon/clients/status/refusal.h"
+#include "daemon/clients/status/session_history.h"
+#include "daemon/clients/status/watch.h"
 
 #include <assert.h>
 #include <errno.h>

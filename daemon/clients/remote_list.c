@@ -14,7 +14,7 @@
 #include "daemon/base/name.h"
 #include "daemon/clients/call.h"
 #include "daemon/clients/lifetime.h"
-#include "daemon/clients/remote.h"
+#include "daemon/clients/status/remote.h"
 
 #include <jansson.h>
 #include <string.h>

@@ -10,7 +10,7 @@
 #include "daemon/clients/scan.h"
 
 #include "daemon/base/name.h"
-#include "daemon/clients/rights.h"
+#include "daemon/clients/peer/rights.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/key.h"
 #include "daemon/core/key_order.h"

@@ -17,12 +17,12 @@
 
 #include "daemon/base/host_names.h"
 #include "daemon/clients/batch.h"
-#include "daemon/clients/conn.h"
 #include "daemon/clients/history.h"
-#include "daemon/clients/process.h"
+#include "daemon/clients/peer/process.h"
+#include "daemon/clients/peer/rights.h"
 #include "daemon/clients/request.h"
-#include "daemon/clients/rights.h"
 #include "daemon/clients/scan.h"
+#include "daemon/clients/socket/conn.h"
 #include "daemon/clients/watcher.h"
 
 struct broker;

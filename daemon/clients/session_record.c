@@ -7,8 +7,8 @@
 
 #include "daemon/clients/session_record.h"
 
-#include "daemon/clients/cmdline.h"
 #include "daemon/clients/lifetime.h"
+#include "daemon/clients/peer/cmdline.h"
 
 #include <string.h>
 

@@ -9,8 +9,8 @@
  *     admin = WHO...
  *
  * WHO is a user's name or uid, @group or @gid, or * for everybody. KEYS are names, or prefixes that
- * end in *. Names of users and groups are looked up when the line is read. clients/rights.h applies
- * the rules to a client.
+ * end in *. Names of users and groups are looked up when the line is read. clients/peer/rights.h
+ * applies the rules to a client.
  */
 
 #include "daemon/base/err.h"

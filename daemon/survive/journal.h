@@ -6,8 +6,8 @@
  * Keeps leases and the locks of sessions for the next start of the daemon, also after a crash.
  *
  * The journal (journal_file.h) has a record for each session, each lease and each grant of a
- * session; core/journal_record.h says which leases need none. The records of one step of the core
- * are committed together, before anything that follows from the step leaves the process.
+ * session; core/save/journal_record.h says which leases need none. The records of one step of the
+ * core are committed together, before anything that follows from the step leaves the process.
  *
  * If the file cannot grow, locks go on working. The log says so, and the missing records are
  * written as soon as there is room. Only then can a crash leave a part of a step's records; the

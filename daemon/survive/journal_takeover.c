@@ -5,9 +5,9 @@
 
 #include "daemon/clients/session_record.h"
 #include "daemon/core/effect.h"
-#include "daemon/core/journal_record.h"
 #include "daemon/core/last_run.h"
 #include "daemon/core/reclaim.h"
+#include "daemon/core/save/journal_record.h"
 #include "daemon/redis/lease_values.h"
 #include "daemon/survive/journal_file.h"
 #include "daemon/survive/released_journal.h"

@@ -10,7 +10,8 @@
 
 /* The first number of a record, and what follows it. */
 enum released_journal_kind {
-    /* sessions, values of leases, the key (core/journal_record.h), commands of detached locks */
+    /* sessions, values of leases, the key (core/save/journal_record.h), commands of detached
+     * locks */
     RELEASED_JOURNAL_KEY = 1,
     RELEASED_JOURNAL_CLOSED,  /* 0.1.0: until when nothing new is granted after a failover */
     RELEASED_JOURNAL_HOSTS,   /* what core/last_run.h writes */

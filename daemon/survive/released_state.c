@@ -7,7 +7,7 @@
  *
  *      a key:       its claims are in one list, and its attempts come last
  *      a session:   it begins with its record in the journal
- *      a request for a lock that has no claim yet: core/event_record.h
+ *      a request for a lock that has no claim yet: core/save/event_record.h
  *
  * Sessions had two ids, which were the same. One of them is left out. Development versions after
  * 0.1.0 wrote the same format, with more members at the end of some tables.
@@ -16,7 +16,7 @@
 #include "daemon/survive/released_state.h"
 
 #include "daemon/core/event.h"
-#include "daemon/core/event_record.h"
+#include "daemon/core/save/event_record.h"
 
 /* The members of a struct, as base/record.h writes them. Those that were not written are 0. */
 enum { RELEASED_MEMBERS_MAX = 64 };

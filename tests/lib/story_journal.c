@@ -5,7 +5,7 @@
 
 #include "daemon/base/alloc.h"
 #include "daemon/core/effect.h"
-#include "daemon/core/journal_record.h"
+#include "daemon/core/save/journal_record.h"
 
 #include <check.h>
 #include <stdlib.h>

@@ -9,7 +9,7 @@
 #include "daemon/clients/session.h"
 #include "daemon/clients/session_record.h"
 #include "daemon/config/config.h"
-#include "daemon/core/journal_record.h"
+#include "daemon/core/save/journal_record.h"
 #include "daemon/core/state.h"
 #include "daemon/survive/journal_file.h"
 #include "daemon/survive/journal_takeover.h"

@@ -7,8 +7,8 @@
  * with real processes.
  */
 
-#include "daemon/clients/process.h"
-#include "daemon/clients/rights.h"
+#include "daemon/clients/peer/process.h"
+#include "daemon/clients/peer/rights.h"
 #include "daemon/config/acl.h"
 #include "proto/wire/message.h"
 

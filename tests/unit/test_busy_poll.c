@@ -5,7 +5,7 @@
  * Tests when the loop stays awake after a reply, in virtual time.
  */
 
-#include "daemon/clients/busy_poll.h"
+#include "daemon/clients/socket/busy_poll.h"
 
 #include <check.h>
 

@@ -6,7 +6,7 @@
  * they can act between any two system calls of the daemon, as they do on a busy machine.
  */
 
-#include "daemon/clients/conn.h"
+#include "daemon/clients/socket/conn.h"
 
 #include <check.h>
 #include <sys/socket.h>

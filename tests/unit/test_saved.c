@@ -15,7 +15,7 @@
 #include "daemon/config/acl.h"
 #include "daemon/core/key.h"
 #include "daemon/core/pending_reply.h"
-#include "daemon/core/snapshot.h"
+#include "daemon/core/save/snapshot.h"
 #include "daemon/survive/released_state.h"
 #include "daemon/survive/transfer.h"
 #include "tests/lib/story.h"

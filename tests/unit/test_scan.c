@@ -8,8 +8,8 @@
 
 #include "daemon/clients/scan.h"
 
-#include "daemon/clients/process.h"
-#include "daemon/clients/rights.h"
+#include "daemon/clients/peer/process.h"
+#include "daemon/clients/peer/rights.h"
 #include "daemon/config/acl.h"
 #include "daemon/core/key_table.h"
 #include "tests/sim/dice.h"

@@ -9,7 +9,7 @@
 #include "daemon/core/broker.h"
 #include "daemon/core/last_run.h"
 #include "daemon/core/route.h"
-#include "daemon/core/snapshot.h"
+#include "daemon/core/save/snapshot.h"
 #include "tests/lib/story.h"
 
 #include <check.h>

@@ -7,7 +7,7 @@
  */
 
 #include "daemon/base/user.h"
-#include "daemon/clients/account.h"
+#include "daemon/clients/peer/account.h"
 
 #include <check.h>
 #include <string.h>

@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Collects what Redis and the other daemons say, and prints it in the order in which it comes.
+ *
+ * Everybody who may publish in Redis can send anything here. So only values of the right type and
+ * length reach a client, and they are printed anew.
+ */
+
+#include "daemon/clients/status/doctor.h"
+
+#include "daemon/base/clock.h"
+#include "daemon/clients/print_buf.h"
+#include "daemon/clients/status/remote.h"
+#include "daemon/redis/survey.h"
+
+#include <jansson.h>
+#include <limits.h>
+#include <unistd.h>
+
+enum {
+    DOCTOR_MS = 500, /* until the other daemons must have answered */
+    DOCTOR_VERSION_MAX = 64,
+    DOCTOR_DATABASE_MAX = INT_MAX,
+};
+
+const char *doctor_own_host(const struct session_config *config, char ret[DOCTOR_HOST_CAP])
+{
+    if (!config->tells_holder || gethostname(ret, DOCTOR_HOST_CAP) != 0) {
+        ret[0] = '\0';
+    }
+    return ret;
+}
+
+/* Prints what this daemon tells about itself, without the braces. */
+static void doctor_print_self(struct print *print, const struct session_config *config)
+{
+    char host[DOCTOR_HOST_CAP];
+    print_optional(print, "instance", config->instance);
+    print_optional(print, "host", doctor_own_host(config, host));
+    print_optional(print, "version", config->version);
+    print_member(print, "prefix", config->prefix, strlen(config->prefix));
+    print_number(print, "database", config->database);
+    print_number(print, "time_ms", clock_wall_ms());
+}
+
+/* --- asking ----------------------------------------------------------------------------------- */
+
+/* Counts one answer. After the last, replies to the request. */
+static void doctor_end_part(struct request *request)
+{
+    if (--request->n_parts > 0) {
+        return;
+    }
+    buf_append(&request->parts, "]}", sizeof("]}"));
+    struct buf *out = session_open_reply(request);
+    struct print print = print_buf_open(out, PRINT_ROOM + request->parts.len);
+    message_print_result(&print, request->wire_id, buf_bytes(&request->parts));
+    print_buf_close(out, &print);
+    session_close_reply(request);
+}
+
+static void doctor_copy_text(struct print *print, const json_t *result, const char *name,
+                             size_t len_max)
+{
+    const json_t *value = json_object_get(result, name);
+    print_optional(print, name,
+                   json_string_length(value) <= len_max ? json_string_value(value) : NULL);
+}
+
+/* The other clock was read at some time between the question and now. */
+static void doctor_copy_answer(struct print *print, const json_t *result, int64_t took_ms)
+{
+    int64_t database = json_integer_value(json_object_get(result, "database"));
+    int64_t time_ms = json_integer_value(json_object_get(result, "time_ms"));
+    const json_t *prefix = json_object_get(result, "prefix");
+    size_t prefix_len = json_string_length(prefix);
+    doctor_copy_text(print, result, "host", HOST_NAME_MAX);
+    doctor_copy_text(print, result, "version", DOCTOR_VERSION_MAX);
+    print_member(print, "prefix", json_string_value(prefix),
+                 prefix_len <= MESSAGE_KEY_MAX ? prefix_len : 0);
+    print_number(print, "database",
+                 database >= 0 && database <= DOCTOR_DATABASE_MAX ? database : 0);
+    if (time_ms > 0 && time_ms < MESSAGE_FENCE_MAX) {
+        int64_t now_ms = clock_wall_ms(), ahead_ms = 0;
+        if (time_ms > now_ms) {
+            ahead_ms = time_ms - now_ms;
+        } else if (time_ms < now_ms - took_ms) {
+            ahead_ms = time_ms - (now_ms - took_ms);
+        }
+        print_number(print, "clock_ahead_ms", ahead_ms);
+    }
+}
+
+static void doctor_on_answer(struct request *request, const struct daemon_answer *answer)
+{
+    struct print print = print_buf_open(&request->parts, PRINT_ROOM);
+    print_comma(&print);
+    print_literal(&print, "{");
+    print_optional(&print, "instance", answer->instance);
+    if (json_is_object(answer->result)) {
+        doctor_copy_answer(&print, answer->result, answer->took_ms);
+    } else {
+        int64_t code = json_integer_value(json_object_get(answer->error, "code"));
+        print_optional(&print, "error", code == WIRE_METHOD_NOT_FOUND ? "too_old" : "no_answer");
+    }
+    print_literal(&print, "}");
+    print_buf_close(&request->parts, &print);
+    doctor_end_part(request);
+}
+
+/* Prints the members that every master has, without the braces. */
+static void doctor_print_master(struct buf *out, const struct survey_master *master)
+{
+    const struct link_facts *link = &master->link;
+    struct print print = print_buf_open(out, PRINT_ROOM);
+    print_member(&print, "address", link->place, strlen(link->place));
+    print_optional(&print, "version", link->version);
+    print_optional(&print, "user", link->username);
+    print_optional(&print, "evicts", master->policy);
+    print_optional(&print, "refused", link->refused);
+    print_optional(&print, "error", master->error);
+    print_flag(&print, "is_connecting", master->error[0] != '\0' && !link->is_down);
+    print_flag(&print, "hides_info", master->hides_info);
+    print_flag(&print, "is_sharded", master->is_sharded);
+    print_flag(&print, "refuses_wait", master->refuses_wait);
+    print_buf_close(out, &print);
+}
+
+static void doctor_print_redis(struct buf *out, const struct survey *survey)
+{
+    print_buf_text(out, ",\"redis\":{");
+    doctor_print_master(out, &survey->masters[0]);
+    struct print print = print_buf_open(out, PRINT_ROOM);
+    print_optional(&print, "data", survey->data);
+    print_flag(&print, "is_deaf", survey->is_deaf);
+    print_literal(&print, "}");
+    print_buf_close(out, &print);
+}
+
+static void doctor_print_more_masters(struct buf *out, const struct survey *survey)
+{
+    if (survey->n_masters == 1) {
+        return;
+    }
+    print_buf_text(out, ",\"more_masters\":[");
+    for (size_t i = 1; i < survey->n_masters; i++) {
+        print_buf_text(out, i > 1 ? ",{" : "{");
+        doctor_print_master(out, &survey->masters[i]);
+        print_buf_text(out, "}");
+    }
+    print_buf_text(out, "]");
+}
+
+static void doctor_print_sentinels(struct print *print, const struct sentinel_census *census)
+{
+    if (census->n_named == 0) {
+        return;
+    }
+    print_literal(print, ",\"sentinels\":{");
+    print_number(print, "named", (int64_t)census->n_named);
+    print_positive(print, "watching", (int64_t)census->n_watching);
+    print_flag(print, "is_refused", census->is_refused);
+    print_literal(print, "}");
+}
+
+/* The request waits for one answer more than there are other daemons, so that it does not end
+ * before all are asked. */
+static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey *survey)
+{
+    struct session_set *sessions = ctx;
+    struct request *request = request_find(&sessions->requests, request_id);
+    if (request == NULL) {
+        return; /* its client has gone */
+    }
+    struct print print = print_buf_open(&request->parts, PRINT_ROOM);
+    print_literal(&print, "{\"server\":{");
+    doctor_print_self(&print, &sessions->config);
+    print_literal(&print, "}");
+    print_buf_close(&request->parts, &print);
+    doctor_print_redis(&request->parts, survey);
+    doctor_print_more_masters(&request->parts, survey);
+    print = print_buf_open(&request->parts, PRINT_ROOM);
+    doctor_print_sentinels(&print, &survey->sentinels);
+    print_flag(&print, "has_more", survey->has_more);
+    print_literal(&print, ",\"others\":[");
+    print_buf_close(&request->parts, &print);
+    request->n_parts = survey->n_others + 1;
+    for (size_t i = 0; i < survey->n_others; i++) {
+        remote_ask(request->session, request, survey->others[i], "doctor", json_object(), DOCTOR_MS,
+                   doctor_on_answer);
+    }
+    doctor_end_part(request);
+}
+
+void doctor_begin(struct request *request)
+{
+    struct session_set *sessions = request->session->set;
+    survey_begin(sessions->survey, request->id, doctor_on_survey, sessions);
+}
+
+/* --- being asked ------------------------------------------------------------------------------ */
+
+void doctor_take_question(struct session_set *sessions, const struct rpc_call *call)
+{
+    struct buf names;
+    struct buf json;
+    buf_init(&names);
+    buf_init(&json);
+    if (json_is_true(json_object_get(call->params, "names"))) {
+        host_names_write(&sessions->host_names, &names);
+    }
+    struct print print = print_buf_open(&json, PRINT_ROOM + 6 * names.len);
+    print_literal(&print, "{");
+    doctor_print_self(&print, &sessions->config);
+    if (names.len > 0) {
+        print_member(&print, "names", buf_bytes(&names), names.len);
+    }
+    print_literal(&print, "}\0");
+    print_buf_close(&json, &print);
+    remote_answer(sessions, call->id, buf_bytes(&json));
+    buf_deinit(&json);
+    buf_deinit(&names);
+}

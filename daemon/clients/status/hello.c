@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Answers `hello`: version, defaults and limits of the daemon, and the client's session.
+ *
+ * A client that resumes its session also learns which locks it still holds, which were lost
+ * meanwhile, and which of its requests still wait.
+ */
+
+#include "daemon/clients/status/hello.h"
+
+#include "daemon/base/clock.h"
+#include "daemon/clients/print_buf.h"
+#include "daemon/core/broker.h"
+#include "daemon/core/key.h"
+
+/* ,"session":{...} */
+static void hello_print_session(struct buf *out, const struct session *session)
+{
+    struct print print = print_buf_open(out, PRINT_ROOM);
+    print_literal(&print, ",\"session\":{");
+    print_optional(&print, "token", session->token);
+    print_number(&print, "grace_ms", session->grace_ms);
+    print_literal(&print, "}");
+    print_buf_close(out, &print);
+}
+
+static void hello_print_still_held(struct buf *out, const struct broker *broker,
+                                   const struct session_claims *claims)
+{
+    const struct claim *claim = claims != NULL ? claims->claims : NULL;
+    for (; claim != NULL; claim = claim->own_next) {
+        if (claim_is_reported(claim) && claim->state == CLAIM_GRANTED) {
+            struct message_lock lock = {
+                .key = claim->key->name,
+                .key_len = claim->key->name_len,
+                .fence = claim->fence,
+                .ttl_ms = claim->terms->ttl_ms,
+                .valid_until_ms = broker_valid_until(broker, claim),
+            };
+            struct print print = print_buf_open(out, PRINT_ROOM);
+            message_print_lock(&print, &lock);
+            print_buf_close(out, &print);
+        }
+    }
+}
+
+static void hello_print_still_waiting(struct buf *out, const struct session *session)
+{
+    const struct request *request;
+    DL_FOREACH (session->requests.all, request) {
+        if (request_is_claim(request)) {
+            struct print print = print_buf_open(out, PRINT_ROOM);
+            print_comma(&print);
+            print_bytes(&print, request->wire_id.text != NULL ? request->wire_id.text : "null",
+                        request->wire_id.text != NULL ? request->wire_id.len : 4);
+            print_buf_close(out, &print);
+        }
+    }
+}
+
+/* Prints which locks the session still has, which were lost, and which requests wait. */
+static void hello_print_return(struct buf *out, const struct session *session)
+{
+    const struct broker *broker = session->set->broker;
+    print_buf_text(out, ",\"resumed\":{\"held\":[");
+    hello_print_still_held(out, broker, broker_find_session(broker, session->id));
+    print_buf_text(out, "],\"lost\":[");
+    buf_append(out, buf_bytes(&session->lost), session->lost.len);
+    print_buf_text(out, "],\"waiting\":[");
+    hello_print_still_waiting(out, session);
+    print_buf_text(out, "]}");
+}
+
+/* A number, or null if there is no bound. */
+static void hello_print_bound(struct print *print, const char *name, int64_t value)
+{
+    print_name(print, name);
+    if (value == FOREVER) {
+        print_literal(print, "null");
+    } else {
+        print_int(print, value);
+    }
+}
+
+void hello_print(struct buf *out, const struct request *request)
+{
+    const struct session *session = request->session;
+    const struct session_set *sessions = session->set;
+    const struct session_config *config = &sessions->config;
+    const struct terms *defaults = &config->defaults;
+    struct print print = print_buf_open(out, PRINT_ROOM);
+    rpc_print_open(&print, request->wire_id, "result");
+    print_literal(&print, "{\"server\":\"rlockd\"");
+    print_optional(&print, "version", config->version);
+    print_number(&print, "protocol", 1);
+    print_optional(&print, "instance", config->instance);
+    print_literal(&print, ",\"defaults\":{");
+    print_number(&print, "ttl_ms", defaults->ttl_ms);
+    hello_print_bound(&print, "wait_ms", defaults->wait_ms);
+    print_number(&print, "retry_interval_ms", defaults->retry_interval_ms);
+    hello_print_bound(&print, "retry_max", defaults->retry_max);
+    print_number(&print, "attempt_timeout_ms", defaults->attempt_timeout_ms);
+    hello_print_bound(&print, "max_hold_ms", defaults->max_hold_ms);
+    /* released clients accept new members here, but not in the result itself */
+    print_number(&print, "now_ms", clock_now_ms());
+    print_literal(&print, "},\"limits\":{");
+    print_number(&print, "connections", config->connections_max);
+    print_number(&print, "connections_per_user", config->connections_per_user_max);
+    print_number(&print, "held_per_connection", config->held_per_connection_max);
+    print_number(&print, "waiting_per_connection", config->waiting_per_connection_max);
+    print_number(&print, "locks_per_user", config->locks_per_user_max);
+    print_number(&print, "line", config->line_max);
+    print_number(&print, "output_buffer", config->output_max);
+    print_number(&print, "memory_per_user", (int64_t)sessions->users->bytes_max);
+    print_literal(&print, "}");
+    print_buf_close(out, &print);
+    if (session->token[0] != '\0' && (request->for_session || request->is_return)) {
+        hello_print_session(out, session);
+    }
+    if (request->is_return) {
+        hello_print_return(out, session);
+    }
+    print = print_buf_open(out, PRINT_ROOM);
+    print_literal(&print, "}");
+    rpc_print_close(&print);
+    print_buf_close(out, &print);
+}

@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Writes all counters as Prometheus text.
+ *
+ * Each row of stats.def becomes the lines of one metric. Clients cannot increase the number of
+ * lines: only some users have lines of their own, and all others are added up in one.
+ */
+
+#include "daemon/clients/status/metrics.h"
+
+#include "daemon/base/clock.h"
+#include "daemon/base/log.h"
+#include "daemon/clients/session.h"
+#include "daemon/clients/status/stall.h"
+#include "daemon/core/trace.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+enum { METRICS_USERS_MAX = 10 };
+
+enum metrics_kind { METRICS_COUNTER = 1, METRICS_GAUGE, METRICS_TIME };
+
+/* The counters of one user, or of several together. */
+struct metrics_user {
+#define OF_USER(name, sentence) int64_t name;
+#include "daemon/base/stats.def"
+};
+
+/* The users that are shown, followed by the sum of all others if the asker may see them. */
+struct metrics_users {
+    size_t len;
+    char uids[METRICS_USERS_MAX + 1][16];
+    struct metrics_user list[METRICS_USERS_MAX + 1];
+};
+
+struct stats metrics_now(const struct session_set *sessions)
+{
+    struct stats stats = *sessions->stats;
+    stats.uptime_ms = (uint64_t)(clock_now_ms() - sessions->started_at_ms);
+    stats.log_dropped = log_dropped();
+    stats.recovering = stall_has_recovery(sessions);
+    stats.stalled = stall_longest(sessions).reason != STALL_NONE;
+    return stats;
+}
+
+/* --- users ------------------------------------------------------------------------------------ */
+
+static void metrics_add_user(struct metrics_user *sum, const struct user *user, int sign)
+{
+    sum->connections += sign * user->n_connections;
+    sum->locks += sign * (int64_t)user->n_claims;
+    sum->memory_bytes += sign * (int64_t)user->n_bytes;
+}
+
+static void metrics_gather_users(struct metrics_users *users, const struct session_set *sessions,
+                                 const struct user *asker)
+{
+    const struct user *shown[METRICS_USERS_MAX];
+    const struct user_set *set = sessions->users;
+    *users = (struct metrics_users){0};
+    users->len = account_show(set, asker, shown, METRICS_USERS_MAX);
+    struct metrics_user *others = &users->list[users->len];
+    for (size_t i = 0; i < users->len; i++) {
+        snprintf(users->uids[i], sizeof(users->uids[i]), "%" PRIu32, (uint32_t)shown[i]->id);
+        metrics_add_user(&users->list[i], shown[i], 1);
+        metrics_add_user(others, shown[i], -1);
+    }
+    if (asker == NULL) {
+        for (const struct user *user = set->all; user != NULL; user = user->hh.next) {
+            metrics_add_user(others, user, 1);
+        }
+        strcpy(users->uids[users->len++], "other");
+    }
+}
+
+static void metrics_print_users(struct buf *out, const struct metrics_users *users,
+                                const char *name, const char *sentence, size_t offset)
+{
+    buf_printf(out, "# HELP rlockd_user_%s %s\n# TYPE rlockd_user_%s gauge\n", name, sentence,
+               name);
+    for (size_t i = 0; i < users->len; i++) {
+        int64_t value = *(const int64_t *)((const char *)&users->list[i] + offset);
+        buf_printf(out, "rlockd_user_%s{uid=\"%s\"} %" PRId64 "\n", name, users->uids[i], value);
+    }
+}
+
+/* --- counters --------------------------------------------------------------------------------- */
+
+/* The suffix of a counter: "_total", unless its name already ends with that. */
+static const char *metrics_ending(const char *name)
+{
+    static const char total[] = "_total";
+    size_t len = strlen(name), total_len = sizeof(total) - 1;
+    return len > total_len && strcmp(name + len - total_len, total) == 0 ? "" : total;
+}
+
+static void metrics_print_stat(struct buf *out, enum metrics_kind kind, const char *name,
+                               const char *sentence, uint64_t value)
+{
+    bool is_time = kind == METRICS_TIME;
+    int len = (int)(strlen(name) - (is_time ? strlen("_ms") : 0));
+    const char *ending = is_time ? "_seconds" : kind == METRICS_COUNTER ? metrics_ending(name) : "";
+    buf_printf(out, "# HELP rlockd_%.*s%s %s\n# TYPE rlockd_%.*s%s %s\nrlockd_%.*s%s ", len, name,
+               ending, sentence, len, name, ending, kind == METRICS_COUNTER ? "counter" : "gauge",
+               len, name, ending);
+    if (is_time) {
+        buf_printf(out, "%" PRIu64 ".%03d\n", value / 1000, (int)(value % 1000));
+    } else {
+        buf_printf(out, "%" PRIu64 "\n", value);
+    }
+}
+
+/* The label of a part, or NULL if there is none with that number. */
+static const char *metrics_part_of_lost(int part)
+{
+    return part >= ENDING_EXPIRED && part <= ENDING_SHUTDOWN ? trace_ending((enum ending)part)
+                                                             : NULL;
+}
+
+static const char *metrics_part_of_request_errors(int part)
+{
+    return part == 0 ? "invalid" : rpc_error(part).reason;
+}
+
+static void metrics_print_parts(struct buf *out, const char *name, const char *label,
+                                const char *sentence, const uint64_t parts[STATS_PARTS_MAX],
+                                const char *(*name_of)(int part))
+{
+    buf_printf(out, "# HELP rlockd_%s_total %s\n# TYPE rlockd_%s_total counter\n", name, sentence,
+               name);
+    for (int i = 0; i < STATS_PARTS_MAX; i++) {
+        if (name_of(i) != NULL) {
+            buf_printf(out, "rlockd_%s_total{%s=\"%s\"} %" PRIu64 "\n", name, label, name_of(i),
+                       parts[i]);
+        }
+    }
+}
+
+/* --- histograms ------------------------------------------------------------------------------- */
+
+static void metrics_print_histogram(struct buf *out, const char *name, const char *sentence,
+                                    const struct histogram *histogram)
+{
+    uint64_t n_so_far = 0;
+    buf_printf(out, "# HELP rlockd_%s_seconds %s\n# TYPE rlockd_%s_seconds histogram\n", name,
+               sentence, name);
+    for (int i = 0; i < HISTOGRAM_BUCKETS - 1; i++) {
+        int end_ms = 1 << i;
+        n_so_far += histogram->counts[i];
+        buf_printf(out, "rlockd_%s_seconds_bucket{le=\"%d.%03d\"} %" PRIu64 "\n", name,
+                   end_ms / 1000, end_ms % 1000, n_so_far);
+    }
+    n_so_far += histogram->counts[HISTOGRAM_BUCKETS - 1];
+    buf_printf(out, "rlockd_%s_seconds_bucket{le=\"+Inf\"} %" PRIu64 "\n", name, n_so_far);
+    buf_printf(out, "rlockd_%s_seconds_sum %" PRIu64 ".%03d\nrlockd_%s_seconds_count %" PRIu64 "\n",
+               name, histogram->sum_ms / 1000, (int)(histogram->sum_ms % 1000), name, n_so_far);
+}
+
+void metrics_print(struct buf *out, const struct session_set *sessions, const struct user *asker)
+{
+    struct stats stats = metrics_now(sessions);
+    struct metrics_users users;
+    metrics_gather_users(&users, sessions, asker);
+#define STAT(name, kind, sentence) \
+    metrics_print_stat(out, METRICS_##kind, #name, sentence, stats.name);
+#define PARTS(name, label, sentence) \
+    metrics_print_parts(out, #name, #label, sentence, stats.name, metrics_part_of_##name);
+#define HISTOGRAM(name, sentence) metrics_print_histogram(out, #name, sentence, &stats.name);
+#define OF_USER(name, sentence) \
+    metrics_print_users(out, &users, #name, sentence, offsetof(struct metrics_user, name));
+#include "daemon/base/stats.def"
+}
+
+void metrics_print_all(void *sessions, struct buf *out)
+{
+    metrics_print(out, sessions, /* asker= */ NULL);
+}

@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Replies to refused lock requests, and finds out who has the key.
+ *
+ *     claim refused --> inspect, in the core --> question to the other daemon --> reply
+ *                                                                           '--> kept for a second
+ *
+ * The first refused claim of a key asks; others that are refused meanwhile wait for its answer.
+ */
+
+#include "daemon/clients/status/refusal.h"
+
+#include "daemon/base/clock.h"
+#include "daemon/clients/print_buf.h"
+#include "daemon/clients/status/holder.h"
+#include "daemon/clients/status/remote_holder.h"
+#include "daemon/clients/status/stall.h"
+#include "daemon/core/broker.h"
+#include "daemon/core/key.h"
+#include "daemon/core/trace.h"
+
+#include <string.h>
+
+enum {
+    REFUSAL_ROOM = 1280,    /* for all of an error but its key, id and holder */
+    REFUSAL_WAIT_MS = 200,  /* how long an error may wait for the holder's name */
+    REFUSAL_KEPT_MS = 1000, /* how long the name is used again */
+    REFUSAL_KEYS_MAX = 1000,
+};
+
+/* A key that another host has, and the holder as its daemon has described it. */
+struct refused_key {
+    struct session_set *sessions;
+    int64_t asked_at_ms;
+    struct timer due;   /* ends the wait for the answer; later frees the key */
+    bool is_answered;   /* also set when the wait has timed out */
+    char *holder;       /* JSON; NULL: not known */
+    struct buf waiting; /* the numbers of the requests that wait for the answer */
+    UT_hash_handle hh;  /* in sessions->refused_keys */
+    char name[];
+};
+
+/* --- printing --------------------------------------------------------------------------------- */
+
+void refusal_print(struct buf *out, const struct request *request, const struct fx_reply *refused,
+                   const char *holder)
+{
+    struct message_error error = MESSAGE_ERROR((enum wire_error)refused->refusal);
+    size_t room = REFUSAL_ROOM + 6 * refused->key_len + request->wire_id.len +
+                  (holder != NULL ? strlen(holder) : 0);
+    struct stall_texts texts;
+    if (refused->last_error != NULL && request_is_claim(request)) {
+        struct stall stall = stall_of_key(request->session->set, refused->key, refused->key_len);
+        error.stall = stall_describe(&stall, &texts);
+        room += STALL_PRINT_ROOM;
+    }
+    if (error.stall != NULL && refused->refusal == REFUSED_UNAVAILABLE) {
+        error.message = "no new locks are granted at the moment";
+    }
+    error.key = refused->key;
+    error.key_len = refused->key_len;
+    if (refused->refusal == REFUSED_NOT_HELD) {
+        error.why = trace_ending(refused->why);
+    }
+    error.limit = refused->limit;
+    error.last_error = refused->last_error;
+    error.remaining_ms = refused->remaining_ms;
+    error.holder = holder;
+    if (refused->type != NULL) {
+        error.type = refused->type;
+        error.message = "what the key holds is no lock (any_type deletes it all the same)";
+    }
+    struct print print = print_buf_open(out, room);
+    message_print_error(&print, request->wire_id, &error);
+    print_buf_close(out, &print);
+}
+
+static void refusal_send(struct request *request, const struct fx_reply *refused,
+                         const char *holder)
+{
+    refusal_print(session_open_reply(request), request, refused, holder);
+    session_close_reply(request);
+}
+
+/* --- keys of other hosts ---------------------------------------------------------------------- */
+
+static struct refused_key *refused_key_find(const struct session_set *sessions, const char *name,
+                                            size_t len)
+{
+    struct refused_key *key;
+    HASH_FIND(hh, sessions->refused_keys, name, len, key);
+    return key;
+}
+
+static void refused_key_free(struct refused_key *key)
+{
+    HASH_DEL(key->sessions->refused_keys, key);
+    heap_clear(&key->sessions->due, &key->due);
+    buf_deinit(&key->waiting);
+    free(key->holder);
+    free(key);
+}
+
+/* Replies to all waiting requests. `holder` is NULL if it is not known. */
+static void refused_key_answer(struct refused_key *key, const char *holder)
+{
+    struct buf waiting = key->waiting;
+    key->holder = holder != NULL ? alloc_copy(holder, strlen(holder)) : NULL;
+    key->is_answered = true;
+    heap_set(&key->sessions->due, &key->due, key->asked_at_ms + REFUSAL_KEPT_MS);
+    buf_init(&key->waiting);
+    for (size_t at = 0; at < waiting.len; at += sizeof(uint64_t)) {
+        uint64_t id;
+        memcpy(&id, buf_bytes(&waiting) + at, sizeof(id));
+        struct request *request = request_find(&key->sessions->requests, id);
+        if (request != NULL) { /* NULL: its client has gone */
+            struct fx_reply refused;
+            memcpy(&refused, buf_bytes(&request->parts), sizeof(refused));
+            refusal_send(request, &refused, key->holder);
+        }
+    }
+    buf_deinit(&waiting);
+}
+
+void refusal_end(struct timer *due)
+{
+    struct refused_key *key = CONTAINER_OF(due, struct refused_key, due);
+    if (key->is_answered) {
+        refused_key_free(key);
+    } else {
+        refused_key_answer(key, NULL);
+    }
+}
+
+/* --- asking ----------------------------------------------------------------------------------- */
+
+static struct refused_key *refusal_ask(struct request *request, const struct fx_reply *refused)
+{
+    struct session_set *sessions = request->session->set;
+    struct refused_key *key = alloc_zeroed(1, sizeof(*key) + refused->key_len + 1);
+    key->sessions = sessions;
+    key->asked_at_ms = clock_now_ms();
+    buf_init(&key->waiting);
+    memcpy(key->name, refused->key, refused->key_len);
+    key->due.kind = SESSION_DUE_REFUSAL;
+    heap_set(&sessions->due, &key->due, key->asked_at_ms + REFUSAL_WAIT_MS);
+    HASH_ADD_KEYPTR(hh, sessions->refused_keys, key->name, refused->key_len, key);
+    session_post_inspect(request, key->name, refused->key_len);
+    return key;
+}
+
+/* Delays the refusal until the holder is known. False: the caller must reply now. */
+static bool refusal_waits(struct request *request, const struct fx_reply *refused,
+                          struct refused_key *key)
+{
+    const struct session *session = request->session;
+    if ((key != NULL && key->is_answered) || session->state == SESSION_LEAVING ||
+        (key == NULL && HASH_COUNT(session->set->refused_keys) >= REFUSAL_KEYS_MAX)) {
+        return false;
+    }
+    key = key != NULL ? key : refusal_ask(request, refused);
+    struct fx_reply kept = *refused;
+    kept.key = key->name;
+    buf_append(&request->parts, (const char *)&kept, sizeof(kept));
+    buf_append(&key->waiting, (const char *)&request->id, sizeof(request->id));
+    request->is_refused = true;
+    request->is_remote = true;
+    return true;
+}
+
+/* Whether a holder is the reason, and not Redis or the client itself. */
+static bool refusal_has_holder(const struct fx_reply *refused)
+{
+    return refused->refusal == REFUSED_HELD ||
+           (refused->refusal == REFUSED_TIMEOUT && refused->last_error == NULL);
+}
+
+void refusal_reply(struct request *request, const struct fx_reply *refused)
+{
+    struct session_set *sessions = request->session->set;
+    const struct key *key = broker_find(sessions->broker, refused->key, refused->key_len);
+    if (!refusal_has_holder(refused)) {
+        refusal_send(request, refused, NULL);
+    } else if (key != NULL && key_has_lease(key)) {
+        char holder[HOLDER_OBJECT_MAX];
+        bool is_told = key->grants != NULL && holder_print_object(key->grants, sessions, holder);
+        refusal_send(request, refused, is_told ? holder : NULL);
+    } else {
+        struct refused_key *other = refused_key_find(sessions, refused->key, refused->key_len);
+        if (!refusal_waits(request, refused, other)) {
+            refusal_send(request, refused, other != NULL ? other->holder : NULL);
+        }
+    }
+}
+
+static void refusal_on_answer(struct request *request, const struct daemon_answer *answer)
+{
+    struct session_set *sessions = request->session->set;
+    char holder[HOLDER_OBJECT_MAX];
+    struct fx_reply refused;
+    memcpy(&refused, buf_bytes(&request->parts), sizeof(refused));
+    struct refused_key *key = refused_key_find(sessions, refused.key, refused.key_len);
+    refused_key_answer(key, remote_holder_copy(answer->result, holder) ? holder : NULL);
+}
+
+void refusal_take_inspected(struct request *request, enum effect_kind kind,
+                            const struct fx_reply *reply)
+{
+    if (kind != FX_INSPECTED || !remote_holder_ask_daemon(request, reply, refusal_on_answer)) {
+        refusal_on_answer(request, &(struct daemon_answer){0});
+    }
+}
+
+void refusal_close_all(struct session_set *sessions)
+{
+    struct refused_key *key, *next;
+    HASH_ITER (hh, sessions->refused_keys, key, next) {
+        refused_key_free(key);
+    }
+}

@@ -1,0 +1,383 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Writes a key as bytes, and reads it back:
+ *
+ *      user, name, 0, leases with their pending replies, claims and grants, attempts
+ *
+ * New members go to the end of their table (see record.h). Pointers, lists and timers are not
+ * stored, but made anew from the rest.
+ */
+
+#include "daemon/core/save/key_record.h"
+
+#include "daemon/core/charge.h"
+#include "daemon/core/key.h"
+#include "daemon/core/pending_reply.h"
+#include "daemon/core/timers.h"
+
+#include <string.h>
+
+#define KEY(member) RECORD_FIELD(struct key_record, member)
+#define CLAIM(member) RECORD_FIELD(struct claim_record, claim.member)
+#define DETAILS(member) RECORD_FIELD(struct claim_record, details.member)
+#define TERMS(member) RECORD_FIELD(struct claim_record, terms.member)
+#define LEASE(member) RECORD_FIELD(struct lease_record, lease.member)
+#define TRAFFIC(member) RECORD_FIELD(struct lease_record, traffic.member)
+#define PENDING_REPLY(member) RECORD_FIELD(struct pending_reply, member)
+
+struct key_record {
+    struct key_attempts attempts;
+    bool is_in_journal; /* has a meaning only for 0.1.0 and 0.2.0, but keeps its place */
+};
+
+static const struct record_field key_fields[] = {
+    KEY(attempts.at_ms),      KEY(attempts.prompt_at_ms),   KEY(attempts.prompt_pause_ms),
+    KEY(attempts.is_offered), KEY(attempts.own_gone_at_ms), KEY(attempts.other_until_ms),
+    KEY(is_in_journal),
+};
+
+static const struct record_field claim_fields[] = {
+    CLAIM(id),
+    CLAIM(request_id), /* twice: this place had the session's id, which is saved before */
+    CLAIM(request_id),
+    CLAIM(state),
+    TERMS(ttl_ms),
+    TERMS(wait_ms),
+    TERMS(retry_interval_ms),
+    TERMS(retry_max),
+    TERMS(attempt_timeout_ms),
+    TERMS(max_hold_ms),
+    TERMS(fail_fast),
+    TERMS(auto_refresh),
+    CLAIM(asked_at_ms),
+    DETAILS(try_at_ms),
+    DETAILS(n_attempts),
+    CLAIM(granted_at_ms),
+    CLAIM(fence),
+    DETAILS(hold_until_ms),
+    DETAILS(ttl_lost_at_ms),
+    DETAILS(ttl_until_ms),
+    CLAIM(is_warned),
+    DETAILS(ending),
+    TERMS(tells_renewals),
+    CLAIM(is_durable),
+    CLAIM(quota_id),
+    TERMS(limit),
+    TERMS(at_least_ms),
+    DETAILS(ttl_asked_at_ms),
+    TERMS(tells_wanted),
+    CLAIM(is_wanted),
+    TERMS(permits),
+};
+
+static const struct record_field lease_fields[] = {
+    LEASE(id),
+    LEASE(state),
+    LEASE(ttl_ms),
+    LEASE(longest_ttl_ms),
+    TRAFFIC(command.kind),
+    TRAFFIC(command.id),
+    TRAFFIC(command.due_ms),
+    TRAFFIC(command.fence_count),
+    TRAFFIC(command.may_shorten),
+    TRAFFIC(command.may_queue),
+    TRAFFIC(command.is_prompted),
+    TRAFFIC(command.is_offered),
+    TRAFFIC(again_at_ms),
+    TRAFFIC(leftover.may_be_set),
+    TRAFFIC(leftover.n_unanswered),
+    TRAFFIC(leftover.may_queue),
+    TRAFFIC(leftover.is_queued),
+    LEASE(times.sent_at_ms),
+    LEASE(times.ttl_ms),
+    LEASE(times.renew_at_ms),
+    LEASE(times.risk_at_ms),
+    LEASE(times.lost_at_ms),
+    LEASE(times.valid_until_ms),
+    LEASE(times.gone_at_ms),
+    LEASE(granted_until_ms),
+    LEASE(fences.next),
+    LEASE(fences.end),
+    LEASE(fences.block),
+    TRAFFIC(shortening.n_unanswered),
+    TRAFFIC(shortening.ttl_ms),
+    TRAFFIC(shortening.before_ttl_ms),
+    LEASE(handoff.is_recalled),
+    TRAFFIC(last_claim_id),
+    RECORD_FIELD(struct lease_record, in_turns_since_ms),
+    TRAFFIC(release.gap_ms),
+    TRAFFIC(release.is_gap),
+    LEASE(is_idle),
+    TRAFFIC(idle_since_ms),
+    TRAFFIC(release.believed_until_ms),
+    TRAFFIC(release.over_at_ms),
+    TRAFFIC(release.pause_ms),
+    LEASE(limit),
+    LEASE(n_permits),
+    TRAFFIC(command.n_permits),
+    TRAFFIC(command.gives_back),
+    LEASE(at_least_ms),
+    TRAFFIC(rests_until_ms),
+    LEASE(handoff.got_at_ms),
+    LEASE(must_tell_redis),
+    LEASE(handoff.is_revoked),
+    TRAFFIC(command.limit),
+    LEASE(handoff.others_wait),
+    TRAFFIC(command.at_once),
+    LEASE(fences.is_old),
+    LEASE(fences.is_before_doubt),
+    LEASE(fences.is_outdated),
+    LEASE(handoff.may_linger),
+};
+
+static const struct record_field pending_reply_fields[] = {
+    PENDING_REPLY(kind),    PENDING_REPLY(session_id), PENDING_REPLY(request_id),
+    PENDING_REPLY(by_ms),   PENDING_REPLY(fence),      PENDING_REPLY(held_ms),
+    PENDING_REPLY(is_sent), PENDING_REPLY(resting_ms),
+};
+
+/* --- writing ---------------------------------------------------------------------------------- */
+
+void key_record_write_asked(const struct ev_claim *asked, struct buf *out)
+{
+    struct claim_record record = {.claim.quota_id = asked->quota_id, .terms = asked->terms};
+    RECORD_WRITE(out, claim_fields, &record);
+}
+
+void key_record_write_claim(const struct claim *claim, struct buf *out)
+{
+    const struct claim_details *details = claim->details;
+    struct claim_record record = {.claim = *claim, .details = *details, .terms = *claim->terms};
+    record_write_int(out, (int64_t)claim->session->id);
+    record_write_int(out, (int64_t)claim->session->id); /* version 0.1.0 had two */
+    record_write_int(out, claim->user->id);
+    record_write_bytes(out, details->note != NULL ? details->note : "", details->note_len);
+    record_write_int(out, timer_is_set(&details->timer) ? details->timer.at_ms : DEADLINE_NEVER);
+    RECORD_WRITE(out, claim_fields, &record);
+}
+
+static void key_record_write_claims(const struct claim *claims, struct buf *out)
+{
+    const struct claim *claim;
+    DL_FOREACH (claims, claim) {
+        key_record_write_claim(claim, out);
+    }
+}
+
+void key_record_write_lease(const struct lease *lease, struct buf *out)
+{
+    struct lease_record record = {*lease, *lease->traffic,
+                                  lease->handoff.is_in_turns ? lease->handoff.got_at_ms : -1};
+    RECORD_WRITE(out, lease_fields, &record);
+}
+
+static void key_record_write_with_pending(const struct lease *lease, struct buf *out)
+{
+    const struct pending_reply *pending;
+    key_record_write_lease(lease, out);
+    DL_FOREACH (lease->traffic->pending_replies, pending) {
+        record_write_int(out, 1);
+        RECORD_WRITE(out, pending_reply_fields, pending);
+    }
+    record_write_int(out, 0);
+}
+
+static void key_record_write_leases(const struct key *key, struct buf *out)
+{
+    const struct lease *lease;
+    int n_releasing;
+    LL_COUNT2(key->releasing, lease, n_releasing, traffic->release.next);
+    record_write_int(out, (key->lease != NULL) + (key->acquiring != NULL) + n_releasing);
+    if (key->lease != NULL) {
+        key_record_write_with_pending(key->lease, out);
+    }
+    if (key->acquiring != NULL) {
+        key_record_write_with_pending(key->acquiring, out);
+    }
+    KEY_FOREACH_RELEASING (key, lease) {
+        key_record_write_with_pending(lease, out);
+    }
+}
+
+void key_record_write(const struct key *key, struct buf *out)
+{
+    struct key_record record = {.attempts = *key->attempts};
+    const char *error = record.attempts.last_error != NULL ? record.attempts.last_error : "";
+    record_write_int(out, key->user->id);
+    record_write_bytes(out, key->name, key->name_len);
+    record_write_int(out, 0); /* a member of the journal of version 1, which shared this format */
+    key_record_write_leases(key, out);
+    record_write_int(out, key->n_waiting + key->n_grants);
+    key_record_write_claims(key->waiting, out);
+    key_record_write_claims(key->grants, out);
+    RECORD_WRITE(out, key_fields, &record);
+    record_write_bytes(out, error, strlen(error));
+}
+
+/* --- reading ---------------------------------------------------------------------------------- */
+
+void key_record_read_asked(struct ev_claim *ret, struct record_input *in)
+{
+    struct claim_record record = {0};
+    RECORD_READ(in, claim_fields, &record);
+    ret->quota_id = record.claim.quota_id;
+    ret->terms = record.terms;
+}
+
+static void key_record_read_pending(struct lease *lease, struct record_input *in)
+{
+    while (record_read_int(in) != 0) {
+        struct pending_reply *pending = alloc_zeroed(1, sizeof(*pending));
+        RECORD_READ(in, pending_reply_fields, pending);
+        DL_APPEND(lease_traffic(lease)->pending_replies, pending);
+    }
+}
+
+/* Gives the lease to the key, in the place that its state names. */
+static void key_record_place_lease(struct broker *broker, struct key *key, struct lease *lease)
+{
+    key_charge(key, charge_for_lease(key));
+    if (lease->state == LEASE_RELEASING) {
+        key_add_releasing(key, lease);
+    } else {
+        *(lease->state == LEASE_HELD ? &key->lease : &key->acquiring) = lease;
+    }
+    if (lease->id != 0) {
+        id_map_add(&broker->leases, lease->id, lease);
+    }
+    broker->stats->leases_held += lease->state == LEASE_HELD;
+    broker->n_idle += lease->is_idle;
+    broker->last_lease_id = lease->id > broker->last_lease_id ? lease->id : broker->last_lease_id;
+    if (lease->traffic->last_claim_id > broker->last_claim_id) { /* later claims have larger ids */
+        broker->last_claim_id = lease->traffic->last_claim_id;
+    }
+}
+
+void key_record_read_lease(struct lease_record *ret, struct record_input *in)
+{
+    *ret = (struct lease_record){0};
+    RECORD_READ(in, lease_fields, ret);
+    ret->lease.handoff.is_in_turns = ret->in_turns_since_ms >= 0;
+}
+
+struct lease *key_record_add_lease(struct broker *broker, struct key *key,
+                                   const struct lease_record *record)
+{
+    struct lease *lease = lease_new(key);
+    struct lease_traffic *traffic = lease_traffic(lease);
+    *traffic = record->traffic;
+    *lease = record->lease;
+    lease->key = key;
+    lease->traffic = traffic;
+    key_record_place_lease(broker, key, lease);
+    return lease;
+}
+
+/* Adds the claim to the list that its state names. */
+static void key_record_place_claim(struct broker *broker, struct claim *claim, int64_t until_ms)
+{
+    struct key *key = claim->key;
+    enum claim_state state = claim->state;
+    claim->state = CLAIM_WAITING;
+    key_add_claim(broker, key, claim);
+    if (until_ms != DEADLINE_NEVER) {
+        timers_set(broker, claim->user, &claim_details(claim)->timer, until_ms);
+    }
+    if (state != CLAIM_WAITING) {
+        key_dequeue(broker, claim);
+        key_add_grant(claim, state);
+    }
+}
+
+/* The journal does not say what else the core knew of a session. */
+static struct session_claims *key_record_get_session(struct broker *broker,
+                                                     const struct claim_record *record)
+{
+    uint64_t id = record->session_id;
+    struct session_claims *session = id_map_find(&broker->sessions, id);
+    if (session == NULL) {
+        session = alloc_zeroed(1, sizeof(*session));
+        *session = (struct session_claims){.id = id, .is_durable = record->claim.is_durable};
+        id_map_add(&broker->sessions, id, session);
+    }
+    return session;
+}
+
+void key_record_read_claim(struct claim_record *ret, struct record_input *in)
+{
+    *ret = (struct claim_record){.session_id = (uint64_t)record_read_int(in)};
+    (void)record_read_int(in);
+    ret->user_id = (uint32_t)record_read_int(in);
+    ret->note = record_read_bytes(in, &ret->note_len);
+    ret->timer_at_ms = record_read_int(in);
+    RECORD_READ(in, claim_fields, ret);
+    in->is_bad |= ret->session_id == 0;
+}
+
+void key_record_add_claim(struct broker *broker, struct key *key, const struct claim_record *record)
+{
+    struct session_claims *session = key_record_get_session(broker, record);
+    struct user *user = user_open(broker->users, record->user_id);
+    struct ev_claim asked = {
+        .terms = record->terms, .note = record->note, .note_len = record->note_len};
+    struct claim *claim = claim_new(session, key, user, &asked, 0, 0);
+    /* The new claim has its pointers, and gets the saved members from the record. */
+    struct claim_record whole = {.claim = *claim, .details = *claim->details};
+    record_copy(&whole, claim_fields, RECORD_COUNT(claim_fields), record);
+    *claim = whole.claim;
+    *claim_details(claim) = whole.details;
+
+    key_record_place_claim(broker, claim, record->timer_at_ms);
+    broker->last_claim_id = claim->id > broker->last_claim_id ? claim->id : broker->last_claim_id;
+    user_close(broker->users, user);
+}
+
+/* A key that is held, and for which nobody waits, needs none. */
+static void key_record_take_attempts(struct key *key, struct record_input *in)
+{
+    struct key_record record = {0};
+    size_t error_len;
+    RECORD_READ(in, key_fields, &record);
+    const char *error = record_read_bytes(in, &error_len);
+    if (key->lease == NULL || key->waiting != NULL) {
+        bool has_error = error_len > 0 && error_len < LAST_ERROR_CAP;
+        record.attempts.last_error = has_error ? alloc_copy(error, error_len) : NULL;
+        *key_attempts(key) = record.attempts;
+    }
+}
+
+static void key_record_take_lease(struct broker *broker, struct key *key, struct record_input *in)
+{
+    struct lease_record record;
+    key_record_read_lease(&record, in);
+    if (id_map_find(&broker->leases, record.lease.id) != NULL) {
+        in->is_bad = true;
+        record.lease.id = 0;
+    }
+    key_record_read_pending(key_record_add_lease(broker, key, &record), in);
+}
+
+void key_record_read(struct broker *broker, struct record_input *in)
+{
+    size_t name_len;
+    struct user *user = user_open(broker->users, (uint32_t)record_read_int(in));
+    const char *name = record_read_bytes(in, &name_len);
+    in->is_bad |= name_len > UINT16_MAX;
+    struct key *key = key_get(broker, user, name, in->is_bad ? 0 : name_len);
+    user_close(broker->users, user);
+    (void)record_read_int(in);
+    for (int64_t n_leases = record_read_int(in); n_leases > 0 && !in->is_bad; n_leases--) {
+        key_record_take_lease(broker, key, in);
+    }
+    for (int64_t n_claims = record_read_int(in); n_claims > 0 && !in->is_bad; n_claims--) {
+        struct claim_record record;
+        key_record_read_claim(&record, in);
+        if (!in->is_bad) {
+            key_record_add_claim(broker, key, &record);
+        }
+    }
+    key_touch(broker, key);
+    key_record_take_attempts(key, in);
+}

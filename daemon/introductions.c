@@ -198,7 +198,7 @@ void introductions_on_roll_call(struct introductions *introductions,
         introductions_want(introductions, member, len);
         member += len + (member[len] == '\n');
     }
-    const char *awaited = route_get(sessions->broker, answer->route_id)->reclaim.wait.awaited;
+    const char *awaited = route_get(sessions->broker, answer->route_id)->recovery.wait.awaited;
     if (host_names_is_stranger(&sessions->host_names, awaited)) {
         host_names_want(&sessions->host_names, awaited, strlen(awaited));
         introductions_read_list(introductions, endpoint);

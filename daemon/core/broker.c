@@ -19,7 +19,7 @@
 #include "daemon/core/last_run.h"
 #include "daemon/core/multi_lock.h"
 #include "daemon/core/pending_reply.h"
-#include "daemon/core/reclaim.h"
+#include "daemon/core/recovery.h"
 #include "daemon/core/redis_events.h"
 #include "daemon/core/route.h"
 #include "daemon/core/settle.h"
@@ -100,7 +100,7 @@ static void broker_on_settings(struct broker *broker, const struct broker_settin
                           settings->split_ms != broker->settings.split_ms;
     broker->settings = *settings;
     if (changes_window) {
-        reclaim_reset_windows(broker);
+        recovery_reset_windows(broker);
     }
     for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         key_touch(broker, key);
@@ -177,7 +177,7 @@ static void broker_on_redis(struct broker *broker, const struct event *event)
     } else if (event->kind == EV_LINK) {
         redis_events_link(broker, &event->link);
     } else if (event->kind == EV_ROLL_CALL) {
-        reclaim_answered(broker, &event->roll_call);
+        recovery_answered(broker, &event->roll_call);
     } else {
         redis_events_routed(broker);
     }
@@ -186,9 +186,9 @@ static void broker_on_redis(struct broker *broker, const struct event *event)
 static void broker_on_other_host(struct broker *broker, const struct event *event)
 {
     if (event->kind == EV_JOIN) {
-        reclaim_on_join(broker, &event->join);
+        recovery_on_join(broker, &event->join);
     } else if (event->kind == EV_HOSTS) {
-        reclaim_ask_all(broker);
+        recovery_ask_all(broker);
     } else if (event->kind == EV_REVOKED) {
         grant_revoke_all(broker, id_map_find(&broker->leases, event->revoked_lease_id));
     } else if (event->kind == EV_INQUIRY) {
@@ -260,7 +260,7 @@ static void broker_dispatch(struct broker *broker, const struct event *event)
         break;
     case EV_HEARING:
         handoff_hearing(broker, event->heard_route_id);
-        reclaim_ask_all(broker);
+        recovery_ask_all(broker);
         break;
     case EV_STOP:
         broker_on_stop(broker);
@@ -290,15 +290,15 @@ const struct effects *broker_step(struct broker *broker, const struct event *eve
         }
     }
     if (broker->is_stopping && !broker->has_left && broker->leases.n_items == 0) {
-        reclaim_leave(broker);
+        recovery_leave(broker);
     }
-    reclaim_settle(broker);
+    recovery_settle(broker);
     return &broker->effects;
 }
 
 int64_t broker_deadline(const struct broker *broker)
 {
-    return timing_min(timers_next(broker), reclaim_deadline(broker));
+    return timing_min(timers_next(broker), recovery_deadline(broker));
 }
 
 const struct key *broker_find(const struct broker *broker, const char *name, size_t name_len)
@@ -420,7 +420,7 @@ struct broker *broker_free(struct broker *broker)
     heap_deinit(&broker->users_due);
     broker_free_lent(broker);
     for (size_t i = 0; i < broker->n_routes; i++) {
-        reclaim_deinit(&broker->routes[i]->reclaim);
+        recovery_deinit(&broker->routes[i]->recovery);
         free(broker->routes[i]);
     }
     free(broker->routes);

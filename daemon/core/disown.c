@@ -6,7 +6,7 @@
 #include "daemon/core/grant.h"
 #include "daemon/core/key.h"
 #include "daemon/core/pending_reply.h"
-#include "daemon/core/reclaim.h"
+#include "daemon/core/recovery.h"
 #include "daemon/core/redis_events.h"
 #include "daemon/core/release.h"
 
@@ -32,5 +32,5 @@ void disown_all(struct broker *broker)
     for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         disown_key(broker, key);
     }
-    reclaim_begin_anew(broker);
+    recovery_begin_anew(broker);
 }

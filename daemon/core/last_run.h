@@ -4,7 +4,7 @@
 
 /*
  * Remembers what the last run of this daemon had set at each master, so that the next one goes on
- * as the same daemon (reclaim.h).
+ * as the same daemon (recovery.h).
  *
  * The next run does not know which of its routes is which master of the last one. The version
  * tells: no two masters have the same. So the first roll call at each master names all versions,
@@ -30,7 +30,7 @@ void last_run_write_version(const struct broker *broker, const struct route *rou
 void last_run_name_known(const struct broker *broker, char **list);
 /* Takes over what the last run has set at the master that has given this answer. If it has none of
  * the versions, it has forgotten its own: then any daemon of the last run may be missing. */
-void last_run_recognise(struct broker *broker, struct reclaim *reclaim,
+void last_run_recognise(struct broker *broker, struct recovery *recovery,
                         const struct ev_roll_call *answer);
 
 void last_run_forget(struct broker *broker);

@@ -94,7 +94,7 @@ void lease_drop_fences(struct lease *lease)
 void lease_take_fences(struct lease *lease, int64_t first, int64_t count)
 {
     if (count > 0) {
-        lease->fences.is_before_doubt = lease->fences.is_outdated = false;
+        lease->fences.is_before_recovery = lease->fences.is_outdated = false;
     }
     /* Answers may arrive in another order than their commands. Grants may already have fences from
      * the later block, and fences must only grow. */

@@ -111,7 +111,7 @@ struct lease {
     enum lease_state state;
     /* Redis does not know yet that it has fewer permits, or that its key rests */
     bool must_tell_redis;
-    bool must_set_again;    /* HELD: Redis may have forgotten it, see reclaim.h */
+    bool must_set_again;    /* HELD: Redis may have forgotten it, see recovery.h */
     bool is_idle;           /* HELD: unused, and kept for a while, see linger.h */
     int32_t limit;          /* its kind, see permits.h */
     int32_t n_permits;      /* how many grants it allows for certain, if it has a limit */
@@ -134,7 +134,7 @@ struct lease {
         bool is_old;
         /* a doubt has begun since the block came. After two faults at once, another host may have
          * had the key, with a later fence */
-        bool is_before_doubt;
+        bool is_before_recovery;
         bool is_outdated; /* that doubt is over: the next grant needs a new block */
     } fences;
 

@@ -11,7 +11,7 @@
 #include "daemon/core/acquire.h"
 #include "daemon/core/emit.h"
 #include "daemon/core/key.h"
-#include "daemon/core/reclaim.h"
+#include "daemon/core/recovery.h"
 #include "daemon/core/release.h"
 #include "daemon/core/renew.h"
 #include "daemon/core/route.h"
@@ -73,10 +73,10 @@ static void redis_events_reroute(struct broker *broker, struct key *key)
     }
     key_leave_queue(key);
     if (key->lease != NULL) {
-        reclaim_move(broker, key->lease, route);
+        recovery_move(broker, key->lease, route);
     }
     KEY_FOREACH_RELEASING (key, lease) {
-        reclaim_move(broker, lease, route);
+        recovery_move(broker, lease, route);
     }
     key->route = route;
     key_touch(broker, key);
@@ -118,8 +118,8 @@ void redis_events_command(struct broker *broker, const struct ev_outcome *outcom
     }
     redis_events_measure(broker, outcome);
     broker->fence_end = timing_max(broker->fence_end, outcome->fence_first + outcome->fence_count);
-    if (outcome->is_doubt) {
-        reclaim_ask(broker, route_get(broker, outcome->route_id));
+    if (outcome->needs_roll_call) {
+        recovery_ask(broker, route_get(broker, outcome->route_id));
     }
     if (lease == NULL) {
         return; /* the lease has ended before its last answer came */
@@ -223,7 +223,7 @@ static void redis_events_route(struct broker *broker, struct route *route,
     size_t len = link->text != NULL ? strnlen(link->text, LAST_ERROR_CAP - 1) : 0;
     memcpy(route->error, len > 0 ? link->text : "", len);
     route->error[len] = '\0';
-    reclaim_on_link(broker, route);
+    recovery_on_link(broker, route);
     if (route->state == LINK_CONNECTING) {
         return; /* nothing more is sent, and each deadline looks at the link itself */
     }
@@ -250,5 +250,5 @@ void redis_events_routed(struct broker *broker)
     for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         redis_events_reroute(broker, key);
     }
-    reclaim_on_slots_moved(broker);
+    recovery_on_slots_moved(broker);
 }

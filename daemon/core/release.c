@@ -13,7 +13,7 @@
  *                                    Redis says that this daemon has no right to give it up
  *
  * A key that rests (at_least_ms) stays taken after its release. The lease is kept until that is
- * over, so that the rest can be set again if Redis forgets it (reclaim.h).
+ * over, so that the rest can be set again if Redis forgets it (recovery.h).
  */
 
 #include "daemon/core/release.h"
@@ -23,7 +23,7 @@
 #include "daemon/core/key.h"
 #include "daemon/core/linger.h"
 #include "daemon/core/pending_reply.h"
-#include "daemon/core/reclaim.h"
+#include "daemon/core/recovery.h"
 #include "daemon/core/restore.h"
 #include "daemon/core/route.h"
 #include "daemon/core/throttle.h"
@@ -36,7 +36,7 @@ void release_forget(struct broker *broker, struct lease *lease)
 {
     struct key *key = lease->key;
     assert(lease->state == LEASE_RELEASING && lease->traffic->pending_replies == NULL);
-    reclaim_has_set(lease);
+    recovery_has_set(lease);
     key_remove_releasing(key, lease);
     if (lease->id != 0) {
         emit_forget(broker, lease);
@@ -67,7 +67,7 @@ void release_begin(struct broker *broker, struct lease *lease)
     assert(*place == lease && (lease->state == LEASE_ACQUIRING || key->grants == NULL));
     *place = NULL;
     if (!lease_rests(lease, broker->now_ms)) { /* otherwise it must still be set again */
-        reclaim_has_set(lease);
+        recovery_has_set(lease);
     }
     broker->stats->leases_held -= lease->state == LEASE_HELD;
     linger_end(broker, lease);
@@ -231,8 +231,8 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
 {
     enum ending why = outcome->answer == ANSWER_TAKEN ? ENDING_TAKEN : ENDING_DELETED;
     bool is_decided = outcome->answer <= ANSWER_GONE;
-    if (outcome->is_again && (is_decided || outcome->is_doubt)) {
-        reclaim_on_restored(lease, outcome->op_id);
+    if (outcome->is_again && (is_decided || outcome->needs_roll_call)) {
+        recovery_on_restored(lease, outcome->op_id);
     } else if (lease->must_set_again && is_decided) { /* Redis may have forgotten the lease since */
         lease_end_command(lease);
         key_touch(broker, lease->key);
@@ -255,7 +255,7 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
         if (lease->traffic->pending_replies != NULL ||
             (lease_rests(lease, broker->now_ms) && !outcome->is_again)) {
             lease_end_command(lease);
-            reclaim_question(broker, lease, why);
+            recovery_question(broker, lease, why);
         } else {
             release_forget(broker, lease);
         }

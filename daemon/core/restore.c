@@ -32,11 +32,12 @@ bool restore_is_needed(const struct broker *broker, const struct route *route)
  * has not confirmed since the last recovery, because Redis can have lost it. */
 static void restore_end_releases(struct broker *broker, struct key *key)
 {
-    const struct reclaim *reclaim = &key->route->reclaim;
+    const struct recovery *recovery = &key->route->recovery;
     struct lease *lease;
     KEY_FOREACH_RELEASING (key, lease) {
         if (lease->traffic->in_question != 0) {
-            if (reclaim->doubt != 0 && lease->times.sent_at_ms <= reclaim->doubt_at_ms) {
+            if (recovery->restored_version != 0 &&
+                lease->times.sent_at_ms <= recovery->restoring_since_ms) {
                 lease_traffic(lease)->in_question = 0;
             }
             lease_traffic(lease)->is_lost = true;
@@ -58,20 +59,20 @@ static void restore_hurry(const struct broker *broker, struct lease *lease)
 static void restore_mark_lease(struct broker *broker, struct lease *lease, bool must_set_again)
 {
     lease->must_set_again = must_set_again;
-    lease->fences.is_before_doubt |= must_set_again;
+    lease->fences.is_before_recovery |= must_set_again;
     if (lease->traffic->in_question != 0) { /* or all leases would get a traffic at once */
         lease_traffic(lease)->in_question = 0;
     }
     if (must_set_again) {
         restore_hurry(broker, lease);
     }
-    lease->key->route->reclaim.n_to_set += must_set_again;
+    lease->key->route->recovery.n_to_set += must_set_again;
     key_touch(broker, lease->key);
 }
 
 void restore_mark_leases(struct broker *broker, struct route *route, bool must_set_again)
 {
-    route->reclaim.n_to_set = 0;
+    route->recovery.n_to_set = 0;
     for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         struct lease *lease;
         if (key->route != route) {
@@ -107,8 +108,8 @@ int64_t restore_pause_ms(const struct broker *broker, const struct lease *lease,
 
 void restore_resolve(struct broker *broker, struct route *route)
 {
-    struct reclaim *reclaim = &route->reclaim;
-    for (struct key *key = broker->keys.all; key != NULL && reclaim->has_questions;
+    struct recovery *recovery = &route->recovery;
+    for (struct key *key = broker->keys.all; key != NULL && recovery->has_questions;
          key = key->next) {
         if (key->route == route && key_has_lease(key) && key->lease->traffic->in_question != 0) {
             lease_traffic(key->lease)->is_lost = true;
@@ -118,14 +119,14 @@ void restore_resolve(struct broker *broker, struct route *route)
             restore_end_releases(broker, key);
         }
     }
-    reclaim->has_questions = false;
+    recovery->has_questions = false;
 }
 
 void restore_outdate_fences(const struct broker *broker, const struct route *route)
 {
     for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         if (key->route == route && key_has_lease(key)) {
-            key->lease->fences.is_outdated = key->lease->fences.is_before_doubt;
+            key->lease->fences.is_outdated = key->lease->fences.is_before_recovery;
         }
     }
 }

@@ -3,7 +3,7 @@
 #pragma once
 
 /*
- * Applies the result of a roll call (reclaim.h) to the leases of a master. renew.c and release.c
+ * Applies the result of a roll call (recovery.h) to the leases of a master. renew.c and release.c
  * then send the commands that restore the marked leases.
  */
 

@@ -34,7 +34,7 @@ struct route *route_of(struct broker *broker, const char *name, size_t name_len)
 
 bool route_is_open(const struct route *route)
 {
-    return route->state == LINK_UP && route->reclaim.state == RECLAIM_OPEN;
+    return route->state == LINK_UP && route->recovery.state == RECOVERY_OPEN;
 }
 
 const char *route_why_silent(const struct route *route)
@@ -42,10 +42,10 @@ const char *route_why_silent(const struct route *route)
     if (route->state != LINK_UP) {
         return "not connected in time";
     }
-    if (route->reclaim.state == RECLAIM_CONFIRMING) {
+    if (route->recovery.state == RECOVERY_CONFIRMING) {
         return "no replica of Redis has confirmed this daemon yet";
     }
-    return route->reclaim.state == RECLAIM_OPEN || route->reclaim.state == RECLAIM_UNSURE
+    return route->recovery.state == RECOVERY_OPEN || route->recovery.state == RECOVERY_UNSURE
                ? "no answer in time"
                : "Redis may have forgotten locks: all hosts set theirs again";
 }
@@ -58,7 +58,7 @@ bool route_all_up(const struct broker *broker)
             return false;
         }
         n_up += broker->routes[i]->state == LINK_UP &&
-                broker->routes[i]->reclaim.state != RECLAIM_UNSURE;
+                broker->routes[i]->recovery.state != RECOVERY_UNSURE;
     }
     return n_up > 0;
 }

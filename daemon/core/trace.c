@@ -140,8 +140,8 @@ static void trace_roll_call(struct buf *out, const struct ev_roll_call *answer)
     if (answer->answer != ANSWER_OURS) {
         buf_printf(out, "%s", trace_answers[answer->answer]);
     } else {
-        buf_printf(out, "%s %" PRId64 "%s%s", answer->is_doubt ? "doubt" : "clear", answer->version,
-                   answer->is_intact ? ", intact" : "",
+        buf_printf(out, "%s %" PRId64 "%s%s", answer->is_recovering ? "recovery" : "clear",
+                   answer->version, answer->is_intact ? ", intact" : "",
                    answer->is_listed ? "" : ", not on the list");
     }
 }
@@ -241,7 +241,7 @@ static void trace_command(struct buf *out, enum effect_kind kind, const struct f
     if (command->is_quiet) {
         buf_printf(out, " quiet");
     }
-    if (command->doubt != 0) {
+    if (command->recovery_version != 0) {
         buf_printf(out, " again");
     }
     if (command->may_shorten) {

@@ -54,8 +54,8 @@ static int64_t window_needed(const struct broker *broker)
     }
     int64_t window_ms = ttl_ms + settings->split_ms;
     for (size_t i = 0; i < broker->n_former; i++) {
-        const struct reclaim *former = &broker->former[i];
-        if (!reclaim_is_over(broker, former) && !window_is_too_wide(settings, former->window_ms)) {
+        const struct recovery *former = &broker->former[i];
+        if (!recovery_is_over(broker, former) && !window_is_too_wide(settings, former->window_ms)) {
             window_ms = timing_max(window_ms, former->window_ms);
         }
     }
@@ -64,14 +64,14 @@ static int64_t window_needed(const struct broker *broker)
 
 void window_reset(const struct broker *broker, struct route *route)
 {
-    struct reclaim *reclaim = &route->reclaim;
+    struct recovery *recovery = &route->recovery;
     const struct broker_settings *settings = &broker->settings;
     if (settings->failover_pause_ms == 0) { /* nobody waits for this daemon */
-        reclaim->window_ms = 0;
+        recovery->window_ms = 0;
     } else if (window_is_fixed(settings)) {
-        reclaim->window_ms = settings->failover_pause_ms + settings->split_ms;
+        recovery->window_ms = settings->failover_pause_ms + settings->split_ms;
     } else {
-        reclaim->window_ms = window_needed(broker);
+        recovery->window_ms = window_needed(broker);
     }
 }
 
@@ -79,8 +79,8 @@ void window_begin(const struct broker *broker, struct route *route)
 {
     window_reset(broker, route);
     for (size_t i = 0; i < broker->n_routes; i++) {
-        route->reclaim.window_ms =
-            timing_max(route->reclaim.window_ms, broker->routes[i]->reclaim.window_ms);
+        route->recovery.window_ms =
+            timing_max(route->recovery.window_ms, broker->routes[i]->recovery.window_ms);
     }
 }
 
@@ -91,7 +91,7 @@ int64_t window_covered_ms(const struct broker *broker, const struct route *route
         return timing_max(settings->failover_pause_ms, settings->ttl_ms);
     }
     /* A narrower window is about to replace the secured one, or the reverse. */
-    int64_t window_ms = timing_min(route->reclaim.secured_window_ms, route->reclaim.window_ms);
+    int64_t window_ms = timing_min(route->recovery.secured_window_ms, route->recovery.window_ms);
     /* Without a secured window, inherited leases are renewed as default leases are. */
     if (window_ms <= settings->split_ms) {
         return settings->ttl_ms;
@@ -107,16 +107,16 @@ bool window_covers(const struct broker *broker, const struct route *route, int64
 
 bool window_widen(const struct broker *broker, struct route *route, int64_t ttl_ms)
 {
-    if (ttl_ms + broker->settings.split_ms <= route->reclaim.window_ms) {
+    if (ttl_ms + broker->settings.split_ms <= route->recovery.window_ms) {
         return false;
     }
-    route->reclaim.window_ms = window_widened_for(&broker->settings, ttl_ms);
+    route->recovery.window_ms = window_widened_for(&broker->settings, ttl_ms);
     return true;
 }
 
 bool window_is_split(const struct broker *broker, const struct lease *lease)
 {
-    const struct reclaim_wait *wait = &lease->key->route->reclaim.wait;
+    const struct recovery_wait *wait = &lease->key->route->recovery.wait;
     return wait->is_recovery &&
            lease->times.valid_until_ms < wait->since_ms + broker->settings.split_ms;
 }

@@ -4,7 +4,7 @@
 
 /*
  * The window: how long a recovery waits for this daemon if the daemon is dead or cut off
- * (reclaim.h). The window is part of the daemon's entry on each master's list.
+ * (recovery.h). The window is part of the daemon's entry on each master's list.
  *
  *     ttl of a lease     what protects the lease when Redis loses data
  *     up to lease.ttl    the window

@@ -103,16 +103,17 @@ bool roll_call_slot_choose_next(const struct server *server, struct endpoint *en
 
 /* --- carrying --------------------------------------------------------------------------------- */
 
-void roll_call_slot_remember(struct endpoint *endpoint, bool is_doubt, int64_t version,
+void roll_call_slot_remember(struct endpoint *endpoint, bool is_recovering, int64_t version,
                              int64_t server_id)
 {
     struct endpoint_slot *slot = &endpoint->slot;
-    bool is_same_wait = is_doubt && slot->answer.is_doubt && server_id == slot->answer.server_id;
+    bool is_same_wait =
+        is_recovering && slot->answer.is_recovering && server_id == slot->answer.server_id;
     if (!is_same_wait) {
         slot->answer.version = version;
     }
     slot->answer.tag = endpoint->tag;
-    slot->answer.is_doubt = is_doubt;
+    slot->answer.is_recovering = is_recovering;
     slot->answer.server_id = server_id;
 }
 
@@ -122,7 +123,7 @@ void roll_call_slot_carry(const struct endpoint *endpoint, char ret[ROLL_CALL_SL
     ret[0] = '\0';
     if (slot->has_slots && slot->answer.server_id != 0 && slot->answer.tag != endpoint->tag) {
         snprintf(ret, ROLL_CALL_SLOT_CARRIED_CAP, "%s %" PRId64 " %" PRId64,
-                 slot->answer.is_doubt ? "doubt" : "clear", slot->answer.version,
+                 slot->answer.is_recovering ? "doubt" : "clear", slot->answer.version,
                  slot->answer.server_id);
     }
 }

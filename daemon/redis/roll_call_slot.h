@@ -31,7 +31,7 @@ bool roll_call_slot_choose_next(const struct server *server, struct endpoint *en
 bool roll_call_slot_is_detour(const struct endpoint *endpoint);
 
 /* Records the answer of a roll call with the endpoint's tag. */
-void roll_call_slot_remember(struct endpoint *endpoint, bool is_doubt, int64_t version,
+void roll_call_slot_remember(struct endpoint *endpoint, bool is_recovering, int64_t version,
                              int64_t server_id);
 /* Writes ARGV[9] of lua/hosts.lua. That is "" unless the slot has changed since the last answer. */
 enum { ROLL_CALL_SLOT_CARRIED_CAP = 64 };

@@ -6,7 +6,7 @@
 #include "daemon/clients/session_record.h"
 #include "daemon/core/effect.h"
 #include "daemon/core/last_run.h"
-#include "daemon/core/reclaim.h"
+#include "daemon/core/recovery.h"
 #include "daemon/core/save/journal_record.h"
 #include "daemon/redis/lease_values.h"
 #include "daemon/survive/journal_file.h"
@@ -74,7 +74,7 @@ static bool journal_takeover_record(struct journal_takeover *takeover, enum jour
                         HOST_NAMES_SECOND_HAND);
         return true;
     case JOURNAL_CLOSED:
-        reclaim_close_until(journal->broker, record_read_int(in));
+        recovery_close_until(journal->broker, record_read_int(in));
         return !in->is_bad;
     }
     return false;

@@ -62,7 +62,7 @@ struct world {
     int64_t next_fence;
     uint64_t inquiry_id; /* the latest inquiry that the core has sent */
     bool must_answer;    /* a roll call */
-    bool is_doubt;       /* as roll calls are answered */
+    bool is_recovering;  /* as roll calls are answered */
     int64_t version;
 };
 
@@ -208,7 +208,7 @@ static void world_step(struct world *world, struct event event)
                                                        .answer = ANSWER_OURS,
                                                        .sent_at_ms = world->now_ms,
                                                        .is_listed = true,
-                                                       .is_doubt = world->is_doubt,
+                                                       .is_recovering = world->is_recovering,
                                                        .version = world->version + 1,
                                                        .hosts = ""}});
     }
@@ -314,7 +314,7 @@ static void world_answer(struct world *world, int which, uint8_t how)
         .command = kinds[op->kind],
         .route_id = op->command.route_id,
         .may_shorten = op->command.may_shorten,
-        .is_again = op->command.doubt != 0,
+        .is_again = op->command.recovery_version != 0,
         .answer = (enum answer)(how % 7 + 1),
         .sent_at_ms = op->sent_at_ms,
         .ttl_ms = op->command.ttl_ms,
@@ -365,8 +365,8 @@ static void world_hear(struct world *world, const struct ev_request *from, uint8
         world->settings.linger_ms = how % 2 == 0 ? 40 : 0;
         world_step(world, (struct event){.kind = EV_SETTINGS, .settings = world->settings});
     } else if (how >= 180) {
-        world->is_doubt = !world->is_doubt;
-        world->version += world->is_doubt;
+        world->is_recovering = !world->is_recovering;
+        world->version += world->is_recovering;
         world_step(world, (struct event){.kind = EV_HOSTS});
     } else {
         world_step(world, (struct event){.kind = EV_LINK,
@@ -461,7 +461,7 @@ static void world_end(struct world *world)
     world_step(world, (struct event){.kind = EV_SETTINGS, .settings = world->settings});
     world_step(world, (struct event){.kind = EV_LINK,
                                      .link = {.route_id = ROUTE_ID_MIN, .state = LINK_UP}});
-    world->is_doubt = false;
+    world->is_recovering = false;
     world_step(world, (struct event){.kind = EV_HOSTS});
     for (int round = 0; round < N_ROUNDS && !world_is_over(world); round++) {
         world_answer_forces(world);

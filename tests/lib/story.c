@@ -42,7 +42,7 @@ struct story {
     int64_t next_fence;
     struct story_op ops[STORY_OPS_MAX];
     const char *of_route_2; /* first letters of keys */
-    bool is_doubt;          /* as roll calls are answered ... */
+    bool is_recovering;     /* as roll calls are answered ... */
     int64_t version;        /* ... likewise */
     bool is_busy;           /* Redis executes none */
     bool has_dead_replica;  /* the master's replica confirms nothing */
@@ -106,7 +106,7 @@ static void story_note_command(struct story *story, enum effect_kind kind,
         .ttl_ms = command->ttl_ms,
         .fence_count = command->fence_count,
         .may_shorten = command->may_shorten,
-        .is_again = command->doubt != 0,
+        .is_again = command->recovery_version != 0,
         .n_permits = command->n_permits,
         .n_more = command->n_more,
         .inquiry_id = command->inquiry_id,
@@ -138,9 +138,9 @@ static struct event story_roll_call_answer(const struct story *story, uint32_t r
                                         .sent_at_ms = story->now_ms,
                                         .is_listed = true,
                                         .needs_replica = story->has_dead_replica,
-                                        .is_doubt = story->is_doubt,
+                                        .is_recovering = story->is_recovering,
                                         .version = story->version,
-                                        .wait_ms = story->is_doubt ? 30000 : 0,
+                                        .wait_ms = story->is_recovering ? 30000 : 0,
                                         .hosts = ""}};
 }
 
@@ -231,7 +231,7 @@ static struct ev_request story_from(uint64_t session_id, uint64_t request_id, co
 
 void story_forget(struct story *story)
 {
-    story->is_doubt = true;
+    story->is_recovering = true;
     story->version++;
     story_step(story, (struct event){.kind = EV_HOSTS});
 }
@@ -249,7 +249,7 @@ void story_dead_replica(struct story *story, bool is_dead)
 
 void story_all_set(struct story *story)
 {
-    story->is_doubt = false;
+    story->is_recovering = false;
     story_step(story, (struct event){.kind = EV_HOSTS});
 }
 
@@ -388,7 +388,7 @@ struct story_said {
     int64_t remaining_ms;
     int64_t n_hosts;
     uint32_t n_inquired;
-    bool without_fences, is_found, others_wait, is_told, is_doubt, is_unconfirmed;
+    bool without_fences, is_found, others_wait, is_told, needs_roll_call, is_unconfirmed;
 };
 
 static void story_outcome(struct story *story, uint64_t op_id, struct story_said said)
@@ -408,7 +408,7 @@ static void story_outcome(struct story *story, uint64_t op_id, struct story_said
         .remaining_ms = said.remaining_ms,
         .n_hosts = said.n_hosts,
         .is_found = said.is_found,
-        .is_doubt = said.is_doubt,
+        .needs_roll_call = said.needs_roll_call,
         .is_again = op->is_again,
         .is_told = said.is_told,
         .n_inquired = said.n_inquired,
@@ -458,14 +458,14 @@ void story_answer_queued(struct story *story, uint64_t op_id, int64_t n_hosts)
 
 void story_answer_doubt(struct story *story, uint64_t op_id)
 {
-    story_outcome(
-        story, op_id,
-        (struct story_said){.answer = ANSWER_TRANSIENT, .remaining_ms = -1, .is_doubt = true});
+    story_outcome(story, op_id,
+                  (struct story_said){
+                      .answer = ANSWER_TRANSIENT, .remaining_ms = -1, .needs_roll_call = true});
 }
 
 void story_answer_forgotten(struct story *story, uint64_t op_id)
 {
-    story->is_doubt = true;
+    story->is_recovering = true;
     story->version++;
     story_answer(story, op_id, ANSWER_GONE);
 }

@@ -3,7 +3,7 @@
 
 /*
  * Tests the script of the roll call in a real Redis: when a doubt begins, whom it waits for, and
- * when it ends. Each test breaks if one rule of daemon/core/reclaim.h is left out (mutants.txt).
+ * when it ends. Each test breaks if one rule of daemon/core/recovery.h is left out (mutants.txt).
  */
 
 #include "daemon/redis/connection/script.h"
@@ -31,7 +31,7 @@ static redisContext *conn;
 
 /* The last answer. */
 static struct answer {
-    bool is_doubt;
+    bool is_recovering;
     char version[32];
     long long wait_ms;
     bool is_listed;
@@ -95,7 +95,7 @@ static void call(const char *member, struct roll_call with)
         with.fence_end, with.is_alone ? 3 : 0, with.joining != NULL ? with.joining : "",
         with.named != NULL ? with.named : "", with.digest, with.is_out_of_date);
     ck_assert_msg(reply->type == REDIS_REPLY_ARRAY, "%s", reply->str);
-    answer.is_doubt = reply->element[0]->integer != 0;
+    answer.is_recovering = reply->element[0]->integer != 0;
     answer.is_intact = reply->element[0]->integer == 2;
     answer.n_awaited = reply->element[7]->integer;
     snprintf(answer.version, sizeof(answer.version), "%lld", reply->element[1]->integer);
@@ -117,7 +117,8 @@ static const char *begin_with_both(void)
     static char version[sizeof(answer.version)];
     call(A, (struct roll_call){0});
     call(B, (struct roll_call){0});
-    ck_assert(!answer.is_doubt && strstr(answer.list, A) != NULL && strstr(answer.list, B) != NULL);
+    ck_assert(!answer.is_recovering && strstr(answer.list, A) != NULL &&
+              strstr(answer.list, B) != NULL);
     return strcpy(version, answer.version);
 }
 
@@ -140,7 +141,7 @@ START_TEST(test_another_history)
     snprintf(history, sizeof(history), "clear %s 0abc", version);
     freeReplyObject(redisCommand(conn, "SET rlockd:history %s", history));
     call(A, (struct roll_call){.version = version});
-    ck_assert(answer.is_doubt);
+    ck_assert(answer.is_recovering);
     ck_assert_str_ne(answer.version, version);
 }
 END_TEST
@@ -155,7 +156,7 @@ START_TEST(test_another_replication_id)
                                  "text = string.gsub(text, '^(%a+ %d+) %x+', '%1 0abc') "
                                  "return redis.call('SET', 'rlockd:history', text)"));
     call(A, (struct roll_call){.version = version});
-    ck_assert(answer.is_doubt && !answer.is_intact);
+    ck_assert(answer.is_recovering && !answer.is_intact);
 }
 END_TEST
 
@@ -167,7 +168,7 @@ START_TEST(test_another_run)
                                  "text = string.gsub(text, '^(%a+ %d+ %x+) %x+', '%1 0abc') "
                                  "return redis.call('SET', 'rlockd:history', text)"));
     call(A, (struct roll_call){.version = version});
-    ck_assert(answer.is_doubt && !answer.is_intact);
+    ck_assert(answer.is_recovering && !answer.is_intact);
 }
 END_TEST
 
@@ -176,7 +177,7 @@ START_TEST(test_an_unknown_version)
 {
     (void)begin_with_both();
     call(A, (struct roll_call){.version = "7"});
-    ck_assert(answer.is_doubt && answer.is_intact);
+    ck_assert(answer.is_recovering && answer.is_intact);
 }
 END_TEST
 
@@ -185,7 +186,7 @@ START_TEST(test_an_unknown_version_without_leases)
 {
     (void)begin_with_both();
     call(A, (struct roll_call){.version = "7 0"});
-    ck_assert(!answer.is_doubt && answer.is_listed);
+    ck_assert(!answer.is_recovering && answer.is_listed);
 }
 END_TEST
 
@@ -200,7 +201,7 @@ START_TEST(test_the_counter)
     call(A, (struct roll_call){.version = version, .fence_end = 8000000000000000});
     expect_text("rlockd:fence", "doubt 8000000000000000");
     report(A);
-    ck_assert(!answer.is_doubt);
+    ck_assert(!answer.is_recovering);
     expect_text("rlockd:fence", "8000000000000000");
 }
 END_TEST
@@ -213,9 +214,9 @@ START_TEST(test_all_on_the_list_are_waited_for)
     tell("DEL rlockd:fence");
     call(A, (struct roll_call){.version = version});
     report(A);
-    ck_assert(answer.is_doubt && answer.wait_ms > 0 && answer.wait_ms <= 6000);
+    ck_assert(answer.is_recovering && answer.wait_ms > 0 && answer.wait_ms <= 6000);
     report(B);
-    ck_assert(!answer.is_doubt);
+    ck_assert(!answer.is_recovering);
 }
 END_TEST
 
@@ -225,12 +226,12 @@ START_TEST(test_callers_are_waited_for)
     const char *version = begin_with_both();
     tell("FLUSHALL");
     call(A, (struct roll_call){.version = version});
-    ck_assert(answer.is_doubt);
+    ck_assert(answer.is_recovering);
     call(B, (struct roll_call){.version = version});
     report(A);
-    ck_assert(answer.is_doubt);
+    ck_assert(answer.is_recovering);
     report(B);
-    ck_assert(!answer.is_doubt);
+    ck_assert(!answer.is_recovering);
 }
 END_TEST
 
@@ -240,9 +241,9 @@ START_TEST(test_named_daemons_are_waited_for)
     tell("FLUSHALL");
     call(A, (struct roll_call){.version = version});
     call(A, (struct roll_call){.version = answer.version, .named = B});
-    ck_assert(answer.is_doubt && strstr(answer.list, B) != NULL);
+    ck_assert(answer.is_recovering && strstr(answer.list, B) != NULL);
     report(B);
-    ck_assert(!answer.is_doubt);
+    ck_assert(!answer.is_recovering);
 }
 END_TEST
 
@@ -253,12 +254,12 @@ START_TEST(test_a_list_is_named_once)
     long long digest = answer.digest;
     tell("FLUSHALL");
     call(A, (struct roll_call){.version = version, .digest = digest});
-    ck_assert(answer.is_doubt && answer.digest == 0);
+    ck_assert(answer.is_recovering && answer.digest == 0);
     call(A, (struct roll_call){.version = answer.version, .named = B, .digest = digest});
     call(B, (struct roll_call){.version = version, .digest = digest});
-    ck_assert(answer.is_doubt && answer.digest == digest);
+    ck_assert(answer.is_recovering && answer.digest == digest);
     report(B);
-    ck_assert(!answer.is_doubt && answer.digest == digest);
+    ck_assert(!answer.is_recovering && answer.digest == digest);
 }
 END_TEST
 
@@ -272,7 +273,7 @@ START_TEST(test_a_list_without_all_its_daemons_is_not_awaited)
     }
     tell("DEL rlockd:fence");
     call(A, (struct roll_call){.version = version, .digest = answer.digest});
-    ck_assert(answer.is_doubt);
+    ck_assert(answer.is_recovering);
     ck_assert_int_eq(answer.digest != 0, _i == 0);
 }
 END_TEST
@@ -284,10 +285,10 @@ START_TEST(test_a_missing_daemon_is_given_up)
     tell("FLUSHALL");
     call(A, (struct roll_call){.version = version});
     call(A, (struct roll_call){.version = answer.version, .named = SHORT});
-    ck_assert(answer.is_doubt && answer.wait_ms > 0 && answer.wait_ms <= 1020);
+    ck_assert(answer.is_recovering && answer.wait_ms > 0 && answer.wait_ms <= 1020);
     (void)usleep((useconds_t)(answer.wait_ms + 1) * 1000);
     report(A);
-    ck_assert(!answer.is_doubt);
+    ck_assert(!answer.is_recovering);
 }
 END_TEST
 
@@ -303,7 +304,7 @@ START_TEST(test_a_clock_that_is_set_back_lengthens_no_wait)
                                  "text = string.format('doubt %.0f%s', version + 3600e6, rest) "
                                  "return redis.call('SET', 'rlockd:history', text)"));
     call(A, (struct roll_call){.version = version});
-    ck_assert(answer.is_doubt);
+    ck_assert(answer.is_recovering);
     ck_assert_int_le(answer.wait_ms, 6000);
 }
 END_TEST
@@ -313,7 +314,7 @@ START_TEST(test_a_new_daemon_waits_for_unknown_ones)
 {
     redisContext *other = listen_as(B);
     call(A, (struct roll_call){0});
-    ck_assert(answer.is_doubt && answer.wait_ms > 2000 && answer.wait_ms <= 3000);
+    ck_assert(answer.is_recovering && answer.wait_ms > 2000 && answer.wait_ms <= 3000);
     redisFree(other);
 }
 END_TEST
@@ -326,10 +327,10 @@ START_TEST(test_an_out_of_date_daemon_waits_for_unknown_ones)
     tell("FLUSHALL");
     call(A, (struct roll_call){.version = version, .is_out_of_date = true});
     call(A, (struct roll_call){.version = answer.version, .is_out_of_date = true});
-    ck_assert(answer.is_doubt && answer.wait_ms <= 3000);
+    ck_assert(answer.is_recovering && answer.wait_ms <= 3000);
     ck_assert_str_eq(answer.list, "others");
     report(B);
-    ck_assert(!answer.is_doubt);
+    ck_assert(!answer.is_recovering);
     redisFree(other);
 }
 END_TEST
@@ -343,7 +344,7 @@ START_TEST(test_a_daemon_without_a_report_stays_on_the_list)
     strcpy(version, answer.version);
     tell("FLUSHALL");
     call(SHORT, (struct roll_call){.version = version});
-    AWAIT((report(A), !answer.is_doubt));
+    AWAIT((report(A), !answer.is_recovering));
     ck_assert_ptr_nonnull(strstr(answer.list, SHORT));
 }
 END_TEST
@@ -365,7 +366,7 @@ START_TEST(test_an_intact_recovery_ignores_out_of_date_peers)
     call(A, (struct roll_call){.version = "7", .is_out_of_date = true});
     call(A, (struct roll_call){.version = answer.version, .named = SHORT, .is_out_of_date = true});
     report(B);
-    ck_assert(!answer.is_doubt);
+    ck_assert(!answer.is_recovering);
 }
 END_TEST
 
@@ -378,9 +379,9 @@ START_TEST(test_a_report_ends_the_wait_for_a_former_window)
     call(B, (struct roll_call){.version = answer.version,
                                .named = "aaaaaaaa-1111-8111-8111-111111111111 108000000"});
     call(A, (struct roll_call){.version = version});
-    ck_assert(answer.is_doubt && answer.wait_ms > 108000000 - 60000);
+    ck_assert(answer.is_recovering && answer.wait_ms > 108000000 - 60000);
     report(A);
-    ck_assert(!answer.is_doubt);
+    ck_assert(!answer.is_recovering);
 }
 END_TEST
 
@@ -403,7 +404,7 @@ START_TEST(test_old_daemons_are_waited_for)
     tell("FLUSHALL");
     call(A, (struct roll_call){.version = version});
     report(A);
-    ck_assert(answer.is_doubt && answer.wait_ms > 30000 && answer.wait_ms <= 31000);
+    ck_assert(answer.is_recovering && answer.wait_ms > 30000 && answer.wait_ms <= 31000);
     redisFree(old);
 }
 END_TEST
@@ -419,7 +420,7 @@ START_TEST(test_old_daemons_are_waited_for_among_very_many)
         conn, "EVAL %s 0",
         "for i = 1, 10000 do redis.call('ZADD', 'rlockd:hosts', 9e12, i .. ' 5000') end"));
     report(A);
-    ck_assert(answer.is_doubt);
+    ck_assert(answer.is_recovering);
     redisFree(old);
 }
 END_TEST
@@ -517,7 +518,7 @@ START_TEST(test_the_list_changes_without_the_right_to_set_keys)
     freeReplyObject(redisCommand(conn, "ZREM rlockd:hosts %s", B));
     tell("ACL SETUSER default -set");
     call(A, (struct roll_call){.version = version, .digest = answer.digest});
-    ck_assert(!answer.is_doubt);
+    ck_assert(!answer.is_recovering);
     ck_assert_str_eq(answer.list, A);
 }
 END_TEST

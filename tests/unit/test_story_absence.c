@@ -173,7 +173,7 @@ START_TEST(test_a_late_daemon_hands_no_lock_over_with_its_old_tokens)
                                             .answer = ANSWER_OURS,
                                             .version = VERSION + 1,
                                             .is_listed = true,
-                                            .is_doubt = true,
+                                            .is_recovering = true,
                                             .is_intact = is_intact}});
     story_unlock(story, 1, 3, "a", 0);
     ck_assert_uint_eq(story_stats(story)->grants, is_intact ? 1 : 2);
@@ -218,7 +218,7 @@ START_TEST(test_the_wait_for_a_sponsor_begins_after_a_recovery)
 {
     (void)connect_at(0);
     while (now_ms < 10000) {
-        answer((struct ev_roll_call){.is_doubt = true, .wait_ms = 30000});
+        answer((struct ev_roll_call){.is_recovering = true, .wait_ms = 30000});
         ck_assert(!next_call()->lists_itself);
     }
     do {
@@ -233,7 +233,7 @@ START_TEST(test_the_list_is_read_again_soon_after_a_recovery)
 {
     join();
     (void)next_call();
-    answer((struct ev_roll_call){.is_listed = true, .is_doubt = true, .wait_ms = 3000});
+    answer((struct ev_roll_call){.is_listed = true, .is_recovering = true, .wait_ms = 3000});
     (void)next_call();
     answer((struct ev_roll_call){.is_listed = true, .hosts = peer});
     int64_t ended_at_ms = now_ms;

@@ -145,7 +145,7 @@ START_TEST(a_roll_call_follows_within_a_second_when_slots_move)
     story_routes(story, "xy");
     story_until(story, 3000);
     for (size_t i = 0; i < story_broker(story)->n_routes; i++) {
-        ck_assert_int_eq(story_broker(story)->routes[i]->reclaim.answered_at_ms, 3000);
+        ck_assert_int_eq(story_broker(story)->routes[i]->recovery.answered_at_ms, 3000);
     }
 }
 END_TEST

@@ -35,7 +35,7 @@ static void tear_down(void)
 
 static int64_t window_ms(void)
 {
-    return story_broker(story)->routes[0]->reclaim.secured_window_ms;
+    return story_broker(story)->routes[0]->recovery.secured_window_ms;
 }
 
 static void hold(int64_t ttl_ms, int64_t limit)
@@ -267,7 +267,7 @@ START_TEST(test_several_keys_do_not_wait_for_a_regular_renewal)
     story_claim_keys(story, 1, 1, "ab", CLAIM(.ttl_ms = MINUTE_MS));
     story_answer(story, 1, ANSWER_OURS);
     story_answer_taken(story, 2, MINUTE_MS);
-    story_broker(story)->routes[0]->reclaim.secured_window_ms = 0;
+    story_broker(story)->routes[0]->recovery.secured_window_ms = 0;
     story_forget(story);
     story_answer(story, 3, ANSWER_OURS);
     story_skip(story);
@@ -309,9 +309,9 @@ START_TEST(test_a_slow_restore_costs_no_other_lock)
 }
 END_TEST
 
-static enum reclaim_state recovery_state(void)
+static enum recovery_state recovery_state(void)
 {
-    return story_broker(story)->routes[0]->reclaim.state;
+    return story_broker(story)->routes[0]->recovery.state;
 }
 
 /* A silent replica would delay the report, and the renewals that wait for it, by up to a second. */
@@ -319,9 +319,9 @@ START_TEST(test_the_report_does_not_wait_for_the_replica)
 {
     hold(LONG_MS, 0);
     story_forget(story);
-    ck_assert_int_eq(recovery_state(), RECLAIM_AGAIN);
+    ck_assert_int_eq(recovery_state(), RECOVERY_AGAIN);
     story_answer_interim(story, 2);
-    ck_assert_int_eq(recovery_state(), RECLAIM_REPORTED);
+    ck_assert_int_eq(recovery_state(), RECOVERY_REPORTED);
 }
 END_TEST
 
@@ -350,9 +350,9 @@ START_TEST(test_an_earlier_restoring_does_not_count_for_the_next_recovery)
     } else {
         story_answer_doubt(story, 3); /* the first recovery was over when the command arrived */
     }
-    ck_assert_int_eq(recovery_state(), RECLAIM_AGAIN);
+    ck_assert_int_eq(recovery_state(), RECOVERY_AGAIN);
     story_answer(story, 4, ANSWER_OURS);
-    ck_assert_int_eq(recovery_state(), RECLAIM_REPORTED);
+    ck_assert_int_eq(recovery_state(), RECOVERY_REPORTED);
 }
 END_TEST
 
@@ -361,7 +361,7 @@ START_TEST(test_a_failed_restoring_does_not_wait_for_the_replica)
     hold(LONG_MS, 0);
     story_forget(story);
     story_answer_taken_interim(story, 2);
-    ck_assert_int_eq(recovery_state(), RECLAIM_REPORTED);
+    ck_assert_int_eq(recovery_state(), RECOVERY_REPORTED);
     ck_assert_uint_eq(story_stats(story)->leases_held, 0);
 }
 END_TEST

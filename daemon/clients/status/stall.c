@@ -54,7 +54,7 @@ static struct stall stall_between(enum stall_reason reason, int64_t since_ms, in
 }
 
 static struct stall stall_of_recovery(const struct session_set *sessions,
-                                      const struct reclaim_wait *wait)
+                                      const struct recovery_wait *wait)
 {
     struct stall stall = stall_between(STALL_HOST, wait->since_ms, wait->until_ms);
     if (wait->awaited[0] == '\0') {
@@ -74,23 +74,23 @@ static struct stall stall_of_recovery(const struct session_set *sessions,
 
 static struct stall stall_of_route(const struct session_set *sessions, const struct route *route)
 {
-    const struct reclaim *reclaim = &route->reclaim;
-    int64_t since_ms = reclaim->entered_at_ms;
+    const struct recovery *recovery = &route->recovery;
+    int64_t since_ms = recovery->entered_at_ms;
     int64_t closed_until_ms = sessions->broker->closed_until_ms;
     /* Without a connection or an answer to the roll call, Redis's own error says more. */
-    if (route->state != LINK_UP || reclaim->state == RECLAIM_UNSURE) {
+    if (route->state != LINK_UP || recovery->state == RECOVERY_UNSURE) {
         return (struct stall){0};
     }
-    if (reclaim->wait.is_recovery) {
-        return stall_of_recovery(sessions, &reclaim->wait);
+    if (recovery->wait.is_recovery) {
+        return stall_of_recovery(sessions, &recovery->wait);
     }
-    if (reclaim->state == RECLAIM_JOINING) {
-        return stall_between(STALL_REGISTRATION, since_ms, since_ms + RECLAIM_ALONE_MS);
+    if (recovery->state == RECOVERY_JOINING) {
+        return stall_between(STALL_REGISTRATION, since_ms, since_ms + RECOVERY_ALONE_MS);
     }
-    if (reclaim->state == RECLAIM_CONFIRMING) {
-        return stall_between(STALL_REPLICA, since_ms, since_ms + RECLAIM_CONFIRMING_MS_MAX);
+    if (recovery->state == RECOVERY_CONFIRMING) {
+        return stall_between(STALL_REPLICA, since_ms, since_ms + RECOVERY_CONFIRMING_MS_MAX);
     }
-    if (reclaim->state == RECLAIM_REPORTED && clock_now_ms() < closed_until_ms) {
+    if (recovery->state == RECOVERY_REPORTED && clock_now_ms() < closed_until_ms) {
         return stall_between(STALL_PAUSE, since_ms, closed_until_ms);
     }
     return (struct stall){0};
@@ -116,7 +116,7 @@ struct stall stall_longest(const struct session_set *sessions)
 bool stall_has_recovery(const struct session_set *sessions)
 {
     for (size_t i = 0; i < sessions->broker->n_routes; i++) {
-        if (sessions->broker->routes[i]->reclaim.wait.is_recovery) {
+        if (sessions->broker->routes[i]->recovery.wait.is_recovery) {
             return true;
         }
     }

@@ -4,7 +4,7 @@
 
 /*
  * Explains a stall: a time in which the daemon is connected to a master, but grants no new lock
- * there. core/reclaim.h has the rules; this file only reads the core's state, and puts it into
+ * there. core/recovery.h has the rules; this file only reads the core's state, and puts it into
  * words for replies and for the log.
  */
 

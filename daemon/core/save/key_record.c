@@ -127,7 +127,7 @@ static const struct record_field lease_fields[] = {
     LEASE(handoff.others_wait),
     TRAFFIC(command.at_once),
     LEASE(fences.is_old),
-    LEASE(fences.is_before_doubt),
+    LEASE(fences.is_before_recovery),
     LEASE(fences.is_outdated),
     LEASE(handoff.may_linger),
 };

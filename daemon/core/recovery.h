@@ -5,7 +5,7 @@
 /*
  * Keeps locks when Redis loses data: in a failover, in a restart without data or with old data, and
  * by FLUSHALL. The daemons together know every lock that is held. So they restore their leases, and
- * until then no host is granted a new lock. This is a recovery, which the code also calls a doubt.
+ * until then no host is granted a new lock. This is a recovery. Values in Redis call it "doubt".
  *
  * Each master stores a list of all daemons, and its own identity, which changes with each restart
  * and each failover. If the stored identity is missing or wrong, a recovery begins. It ends when
@@ -76,50 +76,51 @@
 #include "daemon/core/route.h"
 
 /* Whether the key's lease may be renewed now; or must be set again, which is a renewal as well. */
-bool reclaim_may_renew(const struct key *key);
+bool recovery_may_renew(const struct key *key);
 /* Whether a renewal with this ttl would outlast the entry of a daemon that has yet to report. */
-bool reclaim_outlasts_entry(const struct broker *broker, const struct route *route, int64_t ttl_ms);
+bool recovery_outlasts_entry(const struct broker *broker, const struct route *route,
+                             int64_t ttl_ms);
 /* Whether the window allows a lease with this ttl. If not, the window is widened. */
-bool reclaim_covers(struct broker *broker, struct route *route, int64_t ttl_ms);
+bool recovery_covers(struct broker *broker, struct route *route, int64_t ttl_ms);
 
 /* The route's link is up, or is not any more. */
-void reclaim_on_link(struct broker *broker, struct route *route);
+void recovery_on_link(struct broker *broker, struct route *route);
 /* A lock was refused since Redis may have forgotten others: nothing is asked for before a roll
  * call. */
-void reclaim_doubt(struct broker *broker, struct route *route);
+void recovery_suspect(struct broker *broker, struct route *route);
 /* Something may have happened: a roll call is made soon. */
-void reclaim_ask(struct broker *broker, struct route *route);
-void reclaim_ask_all(struct broker *broker);
+void recovery_ask(struct broker *broker, struct route *route);
+void recovery_ask_all(struct broker *broker);
 /* Slots of a cluster have moved, so the other daemons might make their roll calls in another slot
  * now (redis/roll_call_slot.h). */
-void reclaim_on_slots_moved(struct broker *broker);
+void recovery_on_slots_moved(struct broker *broker);
 /* The settings from which the windows follow have changed. */
-void reclaim_reset_windows(struct broker *broker);
+void recovery_reset_windows(struct broker *broker);
 /* Another daemon is new, and asks to be put on the list. */
-void reclaim_on_join(struct broker *broker, const struct ev_join *join);
+void recovery_on_join(struct broker *broker, const struct ev_join *join);
 /* The answer to a roll call, or the lack of one. */
-void reclaim_answered(struct broker *broker, const struct ev_roll_call *answer);
+void recovery_answered(struct broker *broker, const struct ev_roll_call *answer);
 
 /* Redis says that a held lease is gone, or is another's. The next roll call tells whether that is
  * believed. */
-void reclaim_question(struct broker *broker, struct lease *lease, enum ending ending);
+void recovery_question(struct broker *broker, struct lease *lease, enum ending ending);
 /* The lease's key is about to get another route, whose roll call decides an open question. */
-void reclaim_move(struct broker *broker, struct lease *lease, struct route *to);
+void recovery_move(struct broker *broker, struct lease *lease, struct route *to);
 /* The master has executed a command that restores the lease, successfully or not. */
-void reclaim_on_restored(struct lease *lease, uint64_t command_id);
+void recovery_on_restored(struct lease *lease, uint64_t command_id);
 /* The lease was set again, or has ended: no report waits for it. */
-void reclaim_has_set(struct lease *lease);
+void recovery_has_set(struct lease *lease);
 
 /* Makes the roll calls that are due; at the end of each step. */
-void reclaim_settle(struct broker *broker);
+void recovery_settle(struct broker *broker);
 /* The next instant at which one is due; DEADLINE_NEVER if there is none. */
-int64_t reclaim_deadline(const struct broker *broker);
+int64_t recovery_deadline(const struct broker *broker);
 /* The daemon stops, and has neither leases nor rests: nobody has to wait for it. */
-void reclaim_leave(struct broker *broker);
+void recovery_leave(struct broker *broker);
 /* The daemon has no leases, and gets another instance: it is new to every master. */
-void reclaim_begin_anew(struct broker *broker);
+void recovery_begin_anew(struct broker *broker);
 
 /* Nothing new is granted until then: a daemon of version 0.1.0 had said so. */
-void reclaim_close_until(struct broker *broker, int64_t until_ms);
+void recovery_close_until(struct broker *broker, int64_t until_ms);
 
-void reclaim_deinit(struct reclaim *reclaim);
+void recovery_deinit(struct recovery *recovery);

@@ -15,7 +15,7 @@
 
 #include <check.h>
 
-Suite *test_story_reclaim_suite(void);
+Suite *test_story_recovery_suite(void);
 
 static struct story *story;
 
@@ -57,7 +57,7 @@ END_TEST
 START_TEST(test_a_restarted_daemon_says_whether_it_has_leases)
 {
     bool has_lease = _i == 1;
-    struct reclaim last_run = {.version = 7};
+    struct recovery last_run = {.version = 7};
     struct buf versions;
     if (has_lease) {
         hold(1, "a");
@@ -66,7 +66,7 @@ START_TEST(test_a_restarted_daemon_says_whether_it_has_leases)
     restarted.former = &last_run;
     restarted.n_former = 1;
     struct route *route = restarted.routes[0];
-    route->reclaim.version = 0;
+    route->recovery.version = 0;
     buf_init(&versions);
     last_run_write_version(&restarted, route, &versions);
     ck_assert_str_eq(buf_bytes(&versions), has_lease ? "7" : "7 0");
@@ -311,7 +311,7 @@ START_TEST(test_a_lease_without_permits_is_not_restored)
     story_skip(story);
     story_forget(story);
     story_expect(story, "[  50] release a #4 value 1 limit 2 permits 0\n");
-    ck_assert_int_eq(story_broker(story)->routes[0]->reclaim.state, RECLAIM_REPORTED);
+    ck_assert_int_eq(story_broker(story)->routes[0]->recovery.state, RECOVERY_REPORTED);
 }
 END_TEST
 
@@ -328,7 +328,7 @@ START_TEST(test_a_revoked_lease_does_not_delay_the_report)
         story_forget(story);
     }
     story_expect(story, "");
-    ck_assert_int_eq(story_broker(story)->routes[0]->reclaim.state, RECLAIM_REPORTED);
+    ck_assert_int_eq(story_broker(story)->routes[0]->recovery.state, RECOVERY_REPORTED);
 }
 END_TEST
 
@@ -424,7 +424,7 @@ START_TEST(test_a_revoked_rest_does_not_delay_the_report)
     story_skip(story);
     story_revoked(story, 1);
     story_expect(story, "[   0] forget value 1\n");
-    ck_assert_int_eq(story_broker(story)->routes[0]->reclaim.state, RECLAIM_REPORTED);
+    ck_assert_int_eq(story_broker(story)->routes[0]->recovery.state, RECOVERY_REPORTED);
 }
 END_TEST
 
@@ -494,7 +494,7 @@ START_TEST(test_the_next_run_is_the_same_daemon)
     struct event up = {.kind = EV_LINK, .link = {.route_id = ROUTE_ID_MIN, .state = LINK_UP}};
     struct buf saved;
     buf_init(&saved);
-    host_list_set(&story_broker(story)->routes[0]->reclaim.known, "A 2000\nB 2000");
+    host_list_set(&story_broker(story)->routes[0]->recovery.known, "A 2000\nB 2000");
     last_run_write(story_broker(story), &saved);
     struct record_input in = {.at = buf_bytes(&saved), .end = buf_bytes(&saved) + saved.len};
     last_run_read(next, &in);
@@ -556,16 +556,16 @@ START_TEST(test_a_report_names_those_for_whom_the_doubt_may_not_wait)
     const struct fx_roll_call *call = call_after((struct event){.kind = EV_HOSTS});
     ck_assert_int_eq(call->digest, rows[_i].has_added ? 0 : DIGEST);
     call = call_after(answer_of((struct ev_roll_call){
-        .answer = ANSWER_OURS, .is_doubt = true, .version = 2, .digest = rows[_i].awaited}));
+        .answer = ANSWER_OURS, .is_recovering = true, .version = 2, .digest = rows[_i].awaited}));
     ck_assert_str_eq(call->version, "2");
     ck_assert_pstr_eq(call->named, rows[_i].named);
 }
 END_TEST
 
-Suite *test_story_reclaim_suite(void)
+Suite *test_story_recovery_suite(void)
 {
-    Suite *suite = suite_create("story_reclaim");
-    TCase *tcase = tcase_create("reclaim");
+    Suite *suite = suite_create("story_recovery");
+    TCase *tcase = tcase_create("recovery");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, test_held_leases_are_set_again);
     tcase_add_loop_test(tcase, test_a_restarted_daemon_says_whether_it_has_leases, 0, 2);

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-Suite *test_reclaim_suite(void);
+Suite *test_recovery_suite(void);
 
 static struct rlockd *other_host;
 
@@ -253,10 +253,10 @@ START_TEST(test_a_new_host_beside_one_that_stands_still)
 }
 END_TEST
 
-Suite *test_reclaim_suite(void)
+Suite *test_recovery_suite(void)
 {
-    Suite *suite = suite_create("reclaim");
-    TCase *tcase = tcase_create("reclaim");
+    Suite *suite = suite_create("recovery");
+    TCase *tcase = tcase_create("recovery");
     tcase_add_checked_fixture(tcase, open_hosts, close_hosts);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_flushall);

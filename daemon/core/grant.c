@@ -108,7 +108,7 @@ static void grant_want_ttl(const struct broker *broker, struct lease *lease, int
     if (lease_would_shorten(lease)) {
         int64_t soon_ms = broker->now_ms + ttl_ms / broker->settings.renew_fraction;
         lease->times.renew_at_ms = timing_min(lease->times.renew_at_ms, soon_ms);
-        lease_try_by(lease, soon_ms);
+        lease_retry_by(lease, soon_ms);
     }
 }
 

@@ -60,7 +60,7 @@ void lease_tidy(struct lease *lease, int64_t now_ms)
     const struct lease_traffic *traffic = lease->traffic;
     assert(lease->state == LEASE_HELD && !traffic->is_lost);
     bool is_asking = traffic->command.kind != 0 || traffic->pending_replies != NULL ||
-                     traffic->in_question != 0 || traffic->again_at_ms > now_ms;
+                     traffic->in_question != 0 || traffic->retry_at_ms > now_ms;
     bool is_unsure = lease_may_be_known(lease) || traffic->shortening.n_unanswered > 0;
     bool is_to_end = lease->is_idle || lease->handoff.is_recalled || traffic->rests_until_ms != 0;
     if (!is_asking && !is_unsure && !is_to_end) {
@@ -68,10 +68,10 @@ void lease_tidy(struct lease *lease, int64_t now_ms)
     }
 }
 
-void lease_try_by(struct lease *lease, int64_t at_ms)
+void lease_retry_by(struct lease *lease, int64_t at_ms)
 {
-    if (lease->traffic->again_at_ms > at_ms) {
-        lease_traffic(lease)->again_at_ms = at_ms;
+    if (lease->traffic->retry_at_ms > at_ms) {
+        lease_traffic(lease)->retry_at_ms = at_ms;
     }
 }
 
@@ -132,7 +132,7 @@ void lease_confirm(struct lease *lease, const struct broker_settings *settings,
             lease_times(lease, settings, outcome->sent_at_ms, lease->ttl_ms).renew_at_ms;
     }
     /* To set a lease again never shortens it, so the renewal for the shorter ttl stays due. */
-    if (outcome->is_again && lease_would_shorten(lease)) {
+    if (outcome->is_restore && lease_would_shorten(lease)) {
         times.renew_at_ms = timing_min(times.renew_at_ms, lease->times.renew_at_ms);
     }
     timing_extend(&lease->times, &times);

@@ -52,7 +52,7 @@ struct lease_command {
     bool may_queue;         /* if the key is taken, it leaves its value in Redis's queue */
     bool is_prompted;       /* it was sent before the claims' intervals were over ... */
     bool is_offered;        /* ... because another host has passed the key on to this one */
-    bool is_again;          /* RENEW: it sets the lease again if Redis has forgotten it */
+    bool is_restore;        /* RENEW: it sets the lease again if Redis has forgotten it */
     bool is_recalled;       /* another host has begun to wait since it was sent */
     bool is_quiet;          /* the key's holders have had an inquiry, and are not notified again */
     uint64_t inquiry_id;    /* the inquiry for the key's holders, see tries.h; 0: none */
@@ -62,7 +62,7 @@ struct lease_command {
  * of earlier ones, the replies that wait for them, and its end. */
 struct lease_traffic {
     struct lease_command command;
-    int64_t again_at_ms; /* the earliest time for a renewal or release after one that failed */
+    int64_t retry_at_ms; /* the earliest time for a renewal or release after one that failed */
     struct pending_reply *pending_replies; /* replies that wait for this lease */
     enum ending in_question; /* how it has ended, as Redis says; or 0. A roll call ... */
     /* ... has confirmed that; or has shown that Redis had forgotten it, and in_question is 0 */
@@ -111,7 +111,7 @@ struct lease {
     enum lease_state state;
     /* Redis does not know yet that it has fewer permits, or that its key rests */
     bool must_tell_redis;
-    bool must_set_again;    /* HELD: Redis may have forgotten it, see recovery.h */
+    bool must_restore;      /* HELD: Redis may have forgotten it, see recovery.h */
     bool is_idle;           /* HELD: unused, and kept for a while, see linger.h */
     int32_t limit;          /* its kind, see permits.h */
     int32_t n_permits;      /* how many grants it allows for certain, if it has a limit */
@@ -166,7 +166,7 @@ void lease_end_command(struct lease *lease);
 /* Frees the traffic of a HELD lease if nothing can come of it any more. */
 void lease_tidy(struct lease *lease, int64_t now_ms);
 /* A pause after a failed command ends at that time, if not earlier. */
-void lease_try_by(struct lease *lease, int64_t at_ms);
+void lease_retry_by(struct lease *lease, int64_t at_ms);
 
 /* The size of the block of fences that goes with an acquisition, and the largest one. A busy Redis
  * runs about 100,000 lock scripts a second; at 64 fences each they stay behind the 8,192 that a

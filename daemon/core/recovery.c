@@ -46,7 +46,7 @@ bool recovery_may_renew(const struct key *key)
     case RECOVERY_CONFIRMING:
     case RECOVERY_REPORTED:
     case RECOVERY_JOINING:
-    case RECOVERY_AGAIN:
+    case RECOVERY_RESTORING:
         return true;
     case RECOVERY_UNSURE:
         return false;
@@ -59,7 +59,7 @@ bool recovery_may_renew(const struct key *key)
 bool recovery_outlasts_entry(const struct broker *broker, const struct route *route, int64_t ttl_ms)
 {
     const struct recovery *recovery = &route->recovery;
-    return recovery->state == RECOVERY_AGAIN &&
+    return recovery->state == RECOVERY_RESTORING &&
            broker->now_ms + ttl_ms > recovery->answered_at_ms + window_covered_ms(broker, route);
 }
 
@@ -90,11 +90,11 @@ bool recovery_covers(struct broker *broker, struct route *route, int64_t ttl_ms)
     return false;
 }
 
-void recovery_has_set(struct lease *lease)
+void recovery_unmark(struct lease *lease)
 {
-    if (lease->must_set_again) {
-        lease->must_set_again = false;
-        lease->key->route->recovery.n_to_set--;
+    if (lease->must_restore) {
+        lease->must_restore = false;
+        lease->key->route->recovery.n_to_restore--;
     }
 }
 
@@ -102,7 +102,7 @@ void recovery_has_set(struct lease *lease)
 void recovery_on_restored(struct lease *lease, uint64_t command_id)
 {
     if (command_id > lease->key->route->recovery.last_stale_command_id) {
-        recovery_has_set(lease);
+        recovery_unmark(lease);
     }
 }
 
@@ -115,7 +115,7 @@ void recovery_question(struct broker *broker, struct lease *lease, enum ending e
 
 void recovery_move(struct broker *broker, struct lease *lease, struct route *to)
 {
-    recovery_has_set(lease);
+    recovery_unmark(lease);
     if (lease->traffic->in_question != 0) {
         to->recovery.has_questions = true;
         recovery_ask(broker, to);
@@ -134,7 +134,7 @@ static void recovery_resume_key(struct broker *broker, struct key *key)
         return;
     }
     struct lease *lease = key->lease;
-    lease_try_by(lease, broker->now_ms); /* see window_is_split() */
+    lease_retry_by(lease, broker->now_ms); /* see window_is_split() */
     /* A request for several keys needs more than a renewal that has counted only for the window. */
     if (key->n_unreported > 0 && lease_sure_ms(lease) < lease->ttl_ms) {
         lease->times.renew_at_ms = broker->now_ms;
@@ -165,8 +165,8 @@ static void recovery_enter(struct broker *broker, struct route *route, enum reco
 void recovery_on_link(struct broker *broker, struct route *route)
 {
     struct recovery *recovery = &route->recovery;
-    if (recovery->n_to_set > 0) {
-        restore_mark_leases(broker, route, /* must_set_again= */ false);
+    if (recovery->n_to_restore > 0) {
+        restore_mark_leases(broker, route, /* must_restore= */ false);
     }
     recovery->state = RECOVERY_UNSURE;
     recovery->has_called = false;
@@ -333,8 +333,8 @@ static void recovery_note_wait(const struct broker *broker, struct recovery *rec
     memcpy(wait->awaited, answer->awaited, sizeof(wait->awaited));
 }
 
-static void recovery_begin_again(struct broker *broker, struct route *route,
-                                 const struct ev_roll_call *answer)
+static void recovery_begin_restoring(struct broker *broker, struct route *route,
+                                     const struct ev_roll_call *answer)
 {
     struct recovery *recovery = &route->recovery;
     broker->stats->doubts++;
@@ -342,8 +342,8 @@ static void recovery_begin_again(struct broker *broker, struct route *route,
     recovery->restoring_since_ms = broker->now_ms;
     recovery->last_stale_command_id = broker->last_command_id;
     recovery->awaited_digest = answer->digest;
-    recovery_enter(broker, route, RECOVERY_AGAIN);
-    restore_mark_leases(broker, route, /* must_set_again= */ true);
+    recovery_enter(broker, route, RECOVERY_RESTORING);
+    restore_mark_leases(broker, route, /* must_restore= */ true);
     if (answer->is_intact) {
         /* This daemon might be the late one, and other hosts might have had its keys meanwhile. */
         restore_outdate_fences(broker, route);
@@ -368,7 +368,7 @@ static void recovery_take_running(struct broker *broker, struct route *route,
         /* No sponsor is asked during a recovery, so the wait for a sponsor begins afterwards. */
         recovery->entered_at_ms = broker->now_ms;
     } else if (answer->version != recovery->version) {
-        recovery_begin_again(broker, route, answer);
+        recovery_begin_restoring(broker, route, answer);
     } else {
         recovery_take_version(broker, route, answer);
         recovery_enter(broker, route, RECOVERY_REPORTED);
@@ -486,7 +486,7 @@ void recovery_answered(struct broker *broker, const struct ev_roll_call *answer)
 static bool recovery_may_call(const struct broker *broker, const struct route *route)
 {
     const struct recovery *recovery = &route->recovery;
-    return route->state == LINK_UP && !recovery->is_calling && recovery->n_to_set == 0 &&
+    return route->state == LINK_UP && !recovery->is_calling && recovery->n_to_restore == 0 &&
            !broker->has_left;
 }
 
@@ -498,7 +498,8 @@ void recovery_settle(struct broker *broker)
         if (!recovery_may_call(broker, route)) {
             continue;
         }
-        if (recovery->state == RECOVERY_AGAIN && recovery->version != recovery->restored_version) {
+        if (recovery->state == RECOVERY_RESTORING &&
+            recovery->version != recovery->restored_version) {
             recovery->version = recovery->restored_version; /* all leases are set */
             recovery->must_report = true;
             recovery_call(broker, route);
@@ -545,7 +546,7 @@ void recovery_begin_anew(struct broker *broker)
     last_run_forget(broker);
     for (size_t i = 0; i < broker->n_routes; i++) {
         struct recovery *recovery = &broker->routes[i]->recovery;
-        assert(recovery->n_to_set == 0);
+        assert(recovery->n_to_restore == 0);
         host_list_set(&recovery->joining, NULL);
         *recovery = (struct recovery){.is_calling = recovery->is_calling, .known = recovery->known};
     }

@@ -20,13 +20,13 @@
  *   new connection -> UNSURE ------------------- no recovery -------------------> ^ |
  *                     |                                                           | | recovery
  *                     |             all leases restored           recovery over   | |
- *                     '- recovery -> AGAIN ------------> REPORTED ----------------' |
+ *                     '- recovery -> RESTORING --------> REPORTED ----------------' |
  *                                      ^                                            |
  *                                      '--------------------------------------------'
  *
  * Leases are acquired in OPEN only, renewed in every state but UNSURE, and released in every state.
- * In AGAIN, a renewal must end within a window of the last roll call. CONFIRMING is skipped if the
- * master has no replica.
+ * In RESTORING, a renewal must end within a window of the last roll call. CONFIRMING is skipped if
+ * the master has no replica.
  *
  * A key that rests (at_least_ms) has no holder. The daemon that began the rest restores it like a
  * lease.
@@ -67,10 +67,10 @@
  *     does not restore the rest of a nightly job.
  *   - A daemon that stops with a rest stays on the list. Redis and A restart together, and B runs
  *     the job again before A is back.
- *   - A lease that force_unlock has marked is not restored (lua/again.lua). B has missed the
+ *   - A lease that force_unlock has marked is not restored (lua/restore.lua). B has missed the
  *     message and removes the mark, and A's permits are granted while their holder is still ending.
  *   - A daemon that missed a recovery begins an intact one, in which no value of another daemon is
- *     replaced (lua/again.lua). A returns after its window, and takes K away from B.
+ *     replaced (lua/restore.lua). A returns after its window, and takes K away from B.
  */
 
 #include "daemon/core/route.h"
@@ -109,7 +109,7 @@ void recovery_move(struct broker *broker, struct lease *lease, struct route *to)
 /* The master has executed a command that restores the lease, successfully or not. */
 void recovery_on_restored(struct lease *lease, uint64_t command_id);
 /* The lease was set again, or has ended: no report waits for it. */
-void recovery_has_set(struct lease *lease);
+void recovery_unmark(struct lease *lease);
 
 /* Makes the roll calls that are due; at the end of each step. */
 void recovery_settle(struct broker *broker);

@@ -53,11 +53,11 @@ static void redis_events_retry_key(struct broker *broker, struct key *key, bool 
         if (!is_same) {
             key->lease->times.renew_at_ms = broker->now_ms;
         }
-        lease_try_by(key->lease, broker->now_ms);
+        lease_retry_by(key->lease, broker->now_ms);
     }
     KEY_FOREACH_RELEASING (key, lease) {
         lease_traffic(lease)->release.pause_ms = 0;
-        lease_try_by(lease, broker->now_ms);
+        lease_retry_by(lease, broker->now_ms);
     }
 }
 
@@ -96,7 +96,7 @@ static void redis_events_executed(struct broker *broker, struct lease *lease,
     }
     if (outcome->answer == ANSWER_OURS) {
         renew_executed(broker, lease, outcome);
-    } else if (outcome->is_again) { /* the report waits for this lease, which is lost */
+    } else if (outcome->is_restore) { /* the report waits for this lease, which is lost */
         renew_answered(broker, lease, outcome);
     }
 }

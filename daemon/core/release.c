@@ -36,7 +36,7 @@ void release_forget(struct broker *broker, struct lease *lease)
 {
     struct key *key = lease->key;
     assert(lease->state == LEASE_RELEASING && lease->traffic->pending_replies == NULL);
-    recovery_has_set(lease);
+    recovery_unmark(lease);
     key_remove_releasing(key, lease);
     if (lease->id != 0) {
         emit_forget(broker, lease);
@@ -67,13 +67,13 @@ void release_begin(struct broker *broker, struct lease *lease)
     assert(*place == lease && (lease->state == LEASE_ACQUIRING || key->grants == NULL));
     *place = NULL;
     if (!lease_rests(lease, broker->now_ms)) { /* otherwise it must still be set again */
-        recovery_has_set(lease);
+        recovery_unmark(lease);
     }
     broker->stats->leases_held -= lease->state == LEASE_HELD;
     linger_end(broker, lease);
     lease->state = LEASE_RELEASING;
     lease_end_command(lease);
-    lease_traffic(lease)->again_at_ms = broker->now_ms;
+    lease_traffic(lease)->retry_at_ms = broker->now_ms;
     lease_traffic(lease)->release.over_at_ms =
         lease_may_be_known(lease) ? INT64_MAX : release_key_gone_at(broker, lease);
     key_add_releasing(key, lease);
@@ -117,7 +117,7 @@ static void release_put_off(struct broker *broker, struct lease *lease)
         traffic->release.gap_ms = pause_ms = 0;
     }
     traffic->release.pause_ms = timing_min(pause_ms, RELEASE_PAUSE_MS_MAX);
-    lease_traffic(lease)->again_at_ms = broker->now_ms + traffic->release.pause_ms;
+    lease_traffic(lease)->retry_at_ms = broker->now_ms + traffic->release.pause_ms;
     key_touch(broker, lease->key);
 }
 
@@ -127,7 +127,7 @@ static void release_send(struct broker *broker, struct lease *lease)
     assert(lease->id != 0);
     /* A rest is restored at once, since the report waits for it. It replaces the lease, so it must
      * last as long as a holder might rely on the lease. */
-    if (lease->must_set_again && broker->now_ms < traffic->release.believed_until_ms) {
+    if (lease->must_restore && broker->now_ms < traffic->release.believed_until_ms) {
         int64_t for_ms =
             timing_ttl_until(&broker->settings, broker->now_ms, traffic->release.believed_until_ms);
         lease_let_rest(lease, broker->now_ms + for_ms);
@@ -136,7 +136,7 @@ static void release_send(struct broker *broker, struct lease *lease)
         .kind = COMMAND_RELEASE,
         .id = ++broker->last_command_id,
         .due_ms = broker->now_ms + broker->settings.redis_timeout_ms,
-        .is_again = lease->must_set_again,
+        .is_restore = lease->must_restore,
     };
     if (traffic->release.is_gap) {
         traffic->release.is_gap = false;
@@ -171,8 +171,8 @@ void release_settle(struct broker *broker, struct lease *lease)
 {
     assert(lease->state == LEASE_RELEASING);
     /* A rest that force_unlock has ended is not restored. */
-    bool must_restore = lease->must_set_again && lease->traffic->rests_until_ms != 0;
-    if (lease->traffic->release.is_resting && !must_restore) {
+    bool has_rest_to_restore = lease->must_restore && lease->traffic->rests_until_ms != 0;
+    if (lease->traffic->release.is_resting && !has_rest_to_restore) {
         release_settle_rest(broker, lease);
         return;
     }
@@ -191,8 +191,8 @@ void release_settle(struct broker *broker, struct lease *lease)
             release_put_off(broker, lease);
         }
     } else if (lease->key->route->state == LINK_UP && lease->traffic->in_question == 0 &&
-               broker_is_due(broker, lease->traffic->again_at_ms) &&
-               (lease->must_set_again ||
+               broker_is_due(broker, lease->traffic->retry_at_ms) &&
+               (lease->must_restore ||
                 broker_is_due(broker, lease->traffic->release.believed_until_ms)) &&
                throttle_may_send(broker, lease->key, THROTTLE_URGENT)) {
         release_send(broker, lease);
@@ -207,7 +207,7 @@ static void release_open_gap(struct broker *broker, struct lease *lease)
 {
     lease_end_command(lease);
     lease_traffic(lease)->release.is_gap = true;
-    lease_traffic(lease)->again_at_ms = broker->now_ms + lease->traffic->release.gap_ms;
+    lease_traffic(lease)->retry_at_ms = broker->now_ms + lease->traffic->release.gap_ms;
     key_touch(broker, lease->key);
 }
 
@@ -231,9 +231,9 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
 {
     enum ending why = outcome->answer == ANSWER_TAKEN ? ENDING_TAKEN : ENDING_DELETED;
     bool is_decided = outcome->answer <= ANSWER_GONE;
-    if (outcome->is_again && (is_decided || outcome->needs_roll_call)) {
+    if (outcome->is_restore && (is_decided || outcome->needs_roll_call)) {
         recovery_on_restored(lease, outcome->op_id);
-    } else if (lease->must_set_again && is_decided) { /* Redis may have forgotten the lease since */
+    } else if (lease->must_restore && is_decided) { /* Redis may have forgotten the lease since */
         lease_end_command(lease);
         key_touch(broker, lease->key);
         return;
@@ -253,7 +253,7 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
         broker->stats->handoffs += outcome->others_wait;
         /* An unlock wants to know whether it had the lock, or the rest must be set again. */
         if (lease->traffic->pending_replies != NULL ||
-            (lease_rests(lease, broker->now_ms) && !outcome->is_again)) {
+            (lease_rests(lease, broker->now_ms) && !outcome->is_restore)) {
             lease_end_command(lease);
             recovery_question(broker, lease, why);
         } else {

@@ -50,43 +50,43 @@ static void restore_end_releases(struct broker *broker, struct key *key)
  * that renewal might wait for a replica. */
 static void restore_hurry(const struct broker *broker, struct lease *lease)
 {
-    lease_try_by(lease, broker->now_ms);
+    lease_retry_by(lease, broker->now_ms);
     if (lease->traffic->command.kind == COMMAND_RENEW) {
         lease_traffic(lease)->command.due_ms = broker->now_ms;
     }
 }
 
-static void restore_mark_lease(struct broker *broker, struct lease *lease, bool must_set_again)
+static void restore_mark_lease(struct broker *broker, struct lease *lease, bool must_restore)
 {
-    lease->must_set_again = must_set_again;
-    lease->fences.is_before_recovery |= must_set_again;
+    lease->must_restore = must_restore;
+    lease->fences.is_before_recovery |= must_restore;
     if (lease->traffic->in_question != 0) { /* or all leases would get a traffic at once */
         lease_traffic(lease)->in_question = 0;
     }
-    if (must_set_again) {
+    if (must_restore) {
         restore_hurry(broker, lease);
     }
-    lease->key->route->recovery.n_to_set += must_set_again;
+    lease->key->route->recovery.n_to_restore += must_restore;
     key_touch(broker, lease->key);
 }
 
-void restore_mark_leases(struct broker *broker, struct route *route, bool must_set_again)
+void restore_mark_leases(struct broker *broker, struct route *route, bool must_restore)
 {
-    route->recovery.n_to_set = 0;
+    route->recovery.n_to_restore = 0;
     for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
         struct lease *lease;
         if (key->route != route) {
             continue;
         }
         if (key_has_lease(key)) {
-            restore_mark_lease(broker, key->lease, must_set_again);
+            restore_mark_lease(broker, key->lease, must_restore);
         }
         KEY_FOREACH_RELEASING (key, lease) {
-            if (lease->must_set_again || lease_rests(lease, broker->now_ms)) {
-                restore_mark_lease(broker, lease, must_set_again);
+            if (lease->must_restore || lease_rests(lease, broker->now_ms)) {
+                restore_mark_lease(broker, lease, must_restore);
             }
         }
-        if (must_set_again) {
+        if (must_restore) {
             restore_end_releases(broker, key);
         }
     }
@@ -95,11 +95,11 @@ void restore_mark_leases(struct broker *broker, struct route *route, bool must_s
 int64_t restore_pause_ms(const struct broker *broker, const struct lease *lease,
                          const struct lease_command *failed, int64_t usual_ms)
 {
-    if (!lease->must_set_again) {
+    if (!lease->must_restore) {
         return usual_ms;
     }
     /* The command was sent before the recovery, so the restoring has not been tried yet. */
-    if (!failed->is_again) {
+    if (!failed->is_restore) {
         return 0;
     }
     /* The report waits for this lease, and renewals with the default ttl wait for the report. */

@@ -13,7 +13,7 @@
  * route's master, or at any master if `route` is NULL. */
 bool restore_is_needed(const struct broker *broker, const struct route *route);
 /* Marks the held leases and the rests of the route as ones to restore, or removes the marks. */
-void restore_mark_leases(struct broker *broker, struct route *route, bool must_set_again);
+void restore_mark_leases(struct broker *broker, struct route *route, bool must_restore);
 /* The pause after a command of the lease that did not succeed. That is `usual_ms`, unless the lease
  * has yet to be restored. */
 int64_t restore_pause_ms(const struct broker *broker, const struct lease *lease,

@@ -242,7 +242,7 @@ static void trace_command(struct buf *out, enum effect_kind kind, const struct f
         buf_printf(out, " quiet");
     }
     if (command->recovery_version != 0) {
-        buf_printf(out, " again");
+        buf_printf(out, " restore");
     }
     if (command->may_shorten) {
         buf_printf(out, " shorten to %" PRId64, command->ttl_ms);

@@ -57,7 +57,7 @@ static enum redirect redirect_turn(struct server *server, struct op *op, const c
     }
     op->endpoint = endpoint;
     op->is_asking = !is_moved;
-    return REDIRECT_AGAIN;
+    return REDIRECT_RETRY;
 }
 
 bool redirect_is_half(const struct op *op, const struct redis_answer *answer)
@@ -72,7 +72,7 @@ enum redirect redirect_follow(struct server *server, struct op *op, const char *
     }
     /* The other master takes no part in this recovery. And if it is down, waiting for it would
      * hold up the renewal of all other leases. */
-    if (resp_begins(error, "ASK ") && op_is_again(op)) {
+    if (resp_begins(error, "ASK ") && op_is_restore(op)) {
         return REDIRECT_SKIP;
     }
     if (resp_begins(error, "ASK ")) {
@@ -84,7 +84,7 @@ enum redirect redirect_follow(struct server *server, struct op *op, const char *
             op->endpoint = server_endpoint(server, op->name.slot);
             op->is_asking = false;
         }
-        return REDIRECT_AGAIN;
+        return REDIRECT_RETRY;
     }
     if (resp_begins(error, "TRYAGAIN") && op->kind == FX_ACQUIRE) {
         server_set_moving(server, op->name.slot);

@@ -40,7 +40,7 @@ struct server;
 /* How to go on with the op whose reply is `error`. */
 enum redirect {
     REDIRECT_NONE = 1, /* the caller handles the error */
-    REDIRECT_AGAIN,    /* the op was updated: send it again */
+    REDIRECT_RETRY,    /* the op was updated: send it again */
     REDIRECT_LATER,    /* the target is unknown, or there were too many redirects */
     REDIRECT_SKIP,     /* the op was to restore a lease, whose key is another master's concern */
 };

@@ -314,7 +314,7 @@ static void world_answer(struct world *world, int which, uint8_t how)
         .command = kinds[op->kind],
         .route_id = op->command.route_id,
         .may_shorten = op->command.may_shorten,
-        .is_again = op->command.recovery_version != 0,
+        .is_restore = op->command.recovery_version != 0,
         .answer = (enum answer)(how % 7 + 1),
         .sent_at_ms = op->sent_at_ms,
         .ttl_ms = op->command.ttl_ms,

@@ -28,7 +28,7 @@ struct story_op {
     int64_t sent_at_ms, ttl_ms, fence_count;
     int64_t n_permits, n_more;
     uint64_t inquiry_id;
-    bool may_shorten, is_again;
+    bool may_shorten, is_restore;
 };
 
 struct story {
@@ -106,7 +106,7 @@ static void story_note_command(struct story *story, enum effect_kind kind,
         .ttl_ms = command->ttl_ms,
         .fence_count = command->fence_count,
         .may_shorten = command->may_shorten,
-        .is_again = command->recovery_version != 0,
+        .is_restore = command->recovery_version != 0,
         .n_permits = command->n_permits,
         .n_more = command->n_more,
         .inquiry_id = command->inquiry_id,
@@ -409,7 +409,7 @@ static void story_outcome(struct story *story, uint64_t op_id, struct story_said
         .n_hosts = said.n_hosts,
         .is_found = said.is_found,
         .needs_roll_call = said.needs_roll_call,
-        .is_again = op->is_again,
+        .is_restore = op->is_restore,
         .is_told = said.is_told,
         .n_inquired = said.n_inquired,
         .others_wait = said.others_wait,

@@ -10,10 +10,10 @@
 
 #include <stdlib.h>
 
-enum verb { VERB_LOCK, VERB_UNLOCK, VERB_REFRESH, VERB_INSPECT, VERB_HOSTS, VERB_AGAIN, N_VERBS };
+enum verb { VERB_LOCK, VERB_UNLOCK, VERB_REFRESH, VERB_INSPECT, VERB_HOSTS, VERB_RESTORE, N_VERBS };
 
 static const char *const verb_names[N_VERBS] = {"lock",    "unlock", "refresh",
-                                                "inspect", "hosts",  "again"};
+                                                "inspect", "hosts",  "restore"};
 
 /* Number `arg` of the call's ARGV, see lua/lock.lua; zeros at the end are left out. */
 static inline long long verb_number(int argc, char *const *argv, int arg)
@@ -29,8 +29,8 @@ static inline enum verb verb_of(enum script_name script, int argc, char *const *
         return VERB_INSPECT;
     case SCRIPT_HOSTS:
         return VERB_HOSTS;
-    case SCRIPT_AGAIN:
-        return VERB_AGAIN;
+    case SCRIPT_RESTORE:
+        return VERB_RESTORE;
     case SCRIPT_RENEW:
         return VERB_REFRESH;
     default:

@@ -126,9 +126,9 @@ int timerfd_settime(int fd, int flags, const struct itimerspec *new, struct itim
     }
     page->n_timers++;
     /* If it is set to the same instant again, it fires in time. */
-    bool is_again = new->it_value.tv_sec == timer.it_value.tv_sec &&new->it_value.tv_nsec ==
-                    timer.it_value.tv_nsec;
-    timer_early_ms = is_again ? 0 : (int64_t)page->early_ms;
+    bool is_restore = new->it_value.tv_sec == timer.it_value.tv_sec &&new->it_value.tv_nsec ==
+                      timer.it_value.tv_nsec;
+    timer_early_ms = is_restore ? 0 : (int64_t)page->early_ms;
     timer_fd = fd;
     timer = *new;
     return timer_set();

@@ -28,7 +28,7 @@ static void oracle_note_force(struct oracle *oracle, const struct sim_call *call
 
 /* Older data can have a value that `again` does not replace: that of another program or, with
  * shards, any other value. */
-static void oracle_note_again(struct oracle *oracle, const struct sim_call *call, int key)
+static void oracle_note_restore(struct oracle *oracle, const struct sim_call *call, int key)
 {
     const struct model_entry *entry =
         redis_model_find(oracle->world->server->model, client_key_name(key), 1);
@@ -76,8 +76,8 @@ void oracle_executed(struct oracle *oracle, const struct sim_call *executed)
     if (executed->argc > ARG_KEY &&
         oracle_is_client_key(executed->argv[ARG_KEY], executed->argv_len[ARG_KEY])) {
         int key = oracle_key(executed->argv[ARG_KEY]);
-        if (strcmp(executed->word, "again") == 0) {
-            oracle_note_again(oracle, executed, key);
+        if (strcmp(executed->word, "restore") == 0) {
+            oracle_note_restore(oracle, executed, key);
         } else if (call_is_force(executed)) {
             oracle_note_force(oracle, executed, key);
         }

@@ -111,7 +111,7 @@ static const struct lease lease_values = {
 static const struct lease_traffic lease_traffic_values = {
     /* command */ {8, 9, 10, 11, 12, 13, COMMAND_RENEW, true, true, true, true, true, false, false,
                    false, 0},
-    /* again_at_ms */ 12, NULL, 0, false, /* idle_since_ms */ 14,
+    /* retry_at_ms */ 12, NULL, 0, false, /* idle_since_ms */ 14,
     /* rests_until_ms, last_claim_id */ 7, 1,
     /* leftover */ {0, 1, true, true, true},
     /* shortening */ {1, 2, 3},

@@ -44,7 +44,7 @@ START_TEST(test_held_leases_are_set_again)
 {
     hold(1, "a");
     story_forget(story);
-    story_expect(story, "[   0] renew a #2 again\n");
+    story_expect(story, "[   0] renew a #2 restore\n");
     story_answer(story, 2, ANSWER_OURS);
     story_all_set(story);
     story_unlock(story, 1, 3, "a", 0);
@@ -235,9 +235,9 @@ START_TEST(test_a_refresh_does_not_hurry_a_lease_that_redis_refuses)
     story_forget(story);
     story_refresh(story, 1, 3, "a", 0, 0);
     story_answer(story, 2, ANSWER_TRANSIENT);
-    story_expect(story, "[   0] renew a #2 again\n");
+    story_expect(story, "[   0] renew a #2 restore\n");
     story_until(story, 50);
-    story_expect(story, "[  33] renew a #3 again\n");
+    story_expect(story, "[  33] renew a #3 restore\n");
 }
 END_TEST
 
@@ -256,8 +256,8 @@ static void send_for_slow_lease(bool is_rest)
 }
 
 static const char *const restoring_commands[] = {
-    "[   0] renew a #3 again\n",
-    "[   0] release a #3 value 1 again rests 90000\n",
+    "[   0] renew a #3 restore\n",
+    "[   0] release a #3 value 1 restore rests 90000\n",
 };
 
 /* All hosts wait for the report, and the report waits for this lease. */
@@ -284,8 +284,8 @@ END_TEST
 START_TEST(test_the_restoring_is_retried_at_the_pace_of_the_default_ttl)
 {
     static const char *const retries[] = {
-        "[  66] renew a #4 again\n",
-        "[  66] release a #4 value 1 again rests 89934\n",
+        "[  66] renew a #4 restore\n",
+        "[  66] release a #4 value 1 restore rests 89934\n",
     };
     send_for_slow_lease(/* is_rest= */ _i == 1);
     story_answer(story, 2, ANSWER_OURS);
@@ -346,7 +346,7 @@ START_TEST(test_a_refresh_outlasts_a_renewal_that_finds_nothing)
     story_answer(story, 4, ANSWER_OURS);
     story_all_set(story);
     story_answer(story, 5, ANSWER_OURS);
-    story_expect(story, "[   0] renew a #4 again\n"
+    story_expect(story, "[   0] renew a #4 restore\n"
                         "[  50] renew a #5\n"
                         "[  50] 1:3 refreshed a ttl 1000 until 1038\n");
 }
@@ -358,7 +358,7 @@ START_TEST(test_a_lease_that_is_gone_in_a_doubt_is_set_again)
     story_until(story, 400);
     story_skip(story);
     story_answer_forgotten(story, 2);
-    story_expect(story, "[ 400] renew a #3 again\n");
+    story_expect(story, "[ 400] renew a #3 restore\n");
     story_answer(story, 3, ANSWER_OURS);
     story_expect(story, "");
 }
@@ -377,7 +377,7 @@ START_TEST(test_a_refresh_waits_until_the_lease_is_there)
     story_link(story, LINK_UP, NULL);
     story_answer(story, 2, ANSWER_OURS);
     story_answer(story, 3, ANSWER_OURS);
-    story_expect(story, "[   0] renew a #2 again\n"
+    story_expect(story, "[   0] renew a #2 restore\n"
                         "[   0] renew a #3 shorten to 500\n"
                         "[   0] 1:2 refreshed a ttl 500 until 493\n");
 }
@@ -404,7 +404,7 @@ START_TEST(test_a_key_that_rests_does_so_again)
     story_skip(story);
     story_until(story, 1000);
     story_forget(story);
-    story_expect(story, "[1000] release a #3 value 1 again rests 4000\n");
+    story_expect(story, "[1000] release a #3 value 1 restore rests 4000\n");
     story_answer(story, 3, ANSWER_OURS);
     story_all_set(story);
     story_skip(story);
@@ -459,7 +459,7 @@ START_TEST(test_a_new_connection_begins_with_a_roll_call)
     story_forget(story);
     story_expect(story, "");
     story_link(story, LINK_UP, NULL);
-    story_expect(story, "[   0] renew a #2 again\n");
+    story_expect(story, "[   0] renew a #2 restore\n");
 }
 END_TEST
 

@@ -319,7 +319,7 @@ START_TEST(test_the_report_does_not_wait_for_the_replica)
 {
     hold(LONG_MS, 0);
     story_forget(story);
-    ck_assert_int_eq(recovery_state(), RECOVERY_AGAIN);
+    ck_assert_int_eq(recovery_state(), RECOVERY_RESTORING);
     story_answer_interim(story, 2);
     ck_assert_int_eq(recovery_state(), RECOVERY_REPORTED);
 }
@@ -332,7 +332,7 @@ START_TEST(test_the_restoring_does_not_wait_for_the_replica)
     story_answer_interim(story, 2);
     story_skip(story);
     story_forget(story);
-    story_expect(story, "[   0] renew a #3 again\n");
+    story_expect(story, "[   0] renew a #3 restore\n");
 }
 END_TEST
 
@@ -350,7 +350,7 @@ START_TEST(test_an_earlier_restoring_does_not_count_for_the_next_recovery)
     } else {
         story_answer_doubt(story, 3); /* the first recovery was over when the command arrived */
     }
-    ck_assert_int_eq(recovery_state(), RECOVERY_AGAIN);
+    ck_assert_int_eq(recovery_state(), RECOVERY_RESTORING);
     story_answer(story, 4, ANSWER_OURS);
     ck_assert_int_eq(recovery_state(), RECOVERY_REPORTED);
 }

@@ -85,7 +85,7 @@ static const struct record_field lease_fields[] = {
     TRAFFIC(command.may_queue),
     TRAFFIC(command.is_prompted),
     TRAFFIC(command.is_offered),
-    TRAFFIC(again_at_ms),
+    TRAFFIC(retry_at_ms),
     TRAFFIC(leftover.may_be_set),
     TRAFFIC(leftover.n_unanswered),
     TRAFFIC(leftover.may_queue),

@@ -14,7 +14,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-Suite *test_again_suite(void);
+Suite *test_restore_suite(void);
 
 #define OURS "11111111-1111-4111-8111-111111111111/aaaaaaaa-aaaa-4aaa-8aaa-aaaaaaaaaaaa"
 #define THEIRS "22222222-1111-4111-8111-111111111111/bbbbbbbb-aaaa-4aaa-8aaa-aaaaaaaaaaaa"
@@ -80,7 +80,7 @@ START_TEST(test_a_lease_is_set_again)
     set("rlockd:history", cases[_i].history);
     set("k", cases[_i].before);
     redisReply *reply = redisCommand(conn, "EVAL %s 2 k rlockd:history %s 10000 7 0 0 %s 0",
-                                     scripts[SCRIPT_AGAIN].text, OURS, cases[_i].rests);
+                                     scripts[SCRIPT_RESTORE].text, OURS, cases[_i].rests);
     ck_assert_int_eq(reply->type, REDIS_REPLY_ARRAY);
     ck_assert_int_eq(reply->element[0]->integer, cases[_i].verdict);
     freeReplyObject(reply);
@@ -102,7 +102,7 @@ START_TEST(test_permits_that_were_offered_are_set_again)
     set("rlockd:history", "doubt 7 a");
     set("k", OURS ":limit");
     freeReplyObject(redisCommand(conn, "EVAL %s 1 k %s 1000 7 2 99 0 3 rlockd:history",
-                                 scripts[SCRIPT_AGAIN].text, OURS ":limit"));
+                                 scripts[SCRIPT_RESTORE].text, OURS ":limit"));
     redisReply *reply = redisCommand(conn, "GET k");
     ck_assert(strncmp(reply->str, "rlockd:limit " OURS ":limit 2 ",
                       strlen("rlockd:limit " OURS ":limit 2 ")) == 0);
@@ -131,8 +131,8 @@ START_TEST(test_a_late_daemon_leaves_its_successors_alone)
     set("rlockd:history", "doubt 7 a b intact");
     set("k", THEIR_PERMITS);
     redisReply *reply = redisCommand(conn, "EVAL %s 2 k rlockd:history %s 1000 7 %d 99 %d %d",
-                                     scripts[SCRIPT_AGAIN].text, rows[_i].value, rows[_i].n_permits,
-                                     rows[_i].rests, rows[_i].limit);
+                                     scripts[SCRIPT_RESTORE].text, rows[_i].value,
+                                     rows[_i].n_permits, rows[_i].rests, rows[_i].limit);
     ck_assert_int_eq(reply->element[0]->integer, rows[_i].verdict);
     freeReplyObject(reply);
     reply = redisCommand(conn, "GET k");
@@ -154,7 +154,7 @@ START_TEST(test_nothing_that_redis_has_of_our_permits_is_undone)
     set("rlockd:history", "doubt 7 a");
     set("k", texts[_i]);
     freeReplyObject(redisCommand(conn, "EVAL %s 2 k rlockd:history %s 1000 7 1 1 0 3",
-                                 scripts[SCRIPT_AGAIN].text, OURS ":limit"));
+                                 scripts[SCRIPT_RESTORE].text, OURS ":limit"));
     redisReply *reply = redisCommand(conn, "GET k");
     ck_assert_str_eq(reply->str, texts[_i]);
     freeReplyObject(reply);
@@ -170,7 +170,7 @@ START_TEST(test_an_old_mark_takes_no_permit_from_a_successor)
     set("rlockd:history", "doubt 7 a");
     set("k", "rlockd:resting " THEIR_PERMITS " " OURS ":limit 1 1000 0,");
     redisReply *reply = redisCommand(conn, "EVAL %s 2 k rlockd:history %s 1000 7 1 1 0 3",
-                                     scripts[SCRIPT_AGAIN].text, OURS ":limit");
+                                     scripts[SCRIPT_RESTORE].text, OURS ":limit");
     ck_assert_int_eq(reply->element[0]->integer, 1);
     freeReplyObject(reply);
 }
@@ -183,7 +183,7 @@ START_TEST(test_a_rest_that_has_just_ended)
     script_table(scripts);
     set("rlockd:history", "doubt 7 a");
     redisReply *reply = redisCommand(conn, "EVAL %s 2 k rlockd:history %s 0 7 0 0 1 0",
-                                     scripts[SCRIPT_AGAIN].text, OURS);
+                                     scripts[SCRIPT_RESTORE].text, OURS);
     ck_assert_int_eq(reply->type, REDIS_REPLY_ARRAY);
     ck_assert_int_eq(reply->element[0]->integer, 1);
     freeReplyObject(reply);
@@ -197,7 +197,7 @@ START_TEST(test_without_a_history_nothing_is_replaced)
     script_table(scripts);
     set("k", _i == 0 ? NULL : THEIRS);
     freeReplyObject(
-        redisCommand(conn, "EVAL %s 1 k %s 1000 7 0 0 0 0", scripts[SCRIPT_AGAIN].text, OURS));
+        redisCommand(conn, "EVAL %s 1 k %s 1000 7 0 0 0 0", scripts[SCRIPT_RESTORE].text, OURS));
     redisReply *reply = redisCommand(conn, "GET k");
     ck_assert_str_eq(reply->str, _i == 0 ? OURS : THEIRS);
     freeReplyObject(reply);
@@ -211,17 +211,17 @@ START_TEST(test_an_unreadable_history_asks_for_a_roll_call)
     script_table(scripts);
     freeReplyObject(redisCommand(conn, "HSET history field value"));
     redisReply *reply = redisCommand(conn, "EVAL %s 1 k %s 1000 7 0 0 0 0 history",
-                                     scripts[SCRIPT_AGAIN].text, OURS);
+                                     scripts[SCRIPT_RESTORE].text, OURS);
     ck_assert_int_eq(reply->type, REDIS_REPLY_ARRAY);
     ck_assert_int_eq(reply->element[0]->integer, -1);
     freeReplyObject(reply);
 }
 END_TEST
 
-Suite *test_again_suite(void)
+Suite *test_restore_suite(void)
 {
-    Suite *suite = suite_create("again");
-    TCase *tcase = tcase_create("again");
+    Suite *suite = suite_create("restore");
+    TCase *tcase = tcase_create("restore");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_loop_test(tcase, test_a_lease_is_set_again, 0, sizeof(cases) / sizeof(cases[0]));
     tcase_add_test(tcase, test_permits_that_were_offered_are_set_again);

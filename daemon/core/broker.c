@@ -15,7 +15,7 @@
 #include "daemon/core/handoff.h"
 #include "daemon/core/inquiry.h"
 #include "daemon/core/key.h"
-#include "daemon/core/key_history.h"
+#include "daemon/core/key_usage.h"
 #include "daemon/core/last_run.h"
 #include "daemon/core/multi_lock.h"
 #include "daemon/core/pending_reply.h"
@@ -43,7 +43,7 @@ struct broker *broker_new(const struct broker_settings *settings, struct user_se
     broker->settings = *settings;
     broker->users = users;
     broker->stats = stats;
-    broker->key_histories = key_history_new_table();
+    broker->key_usages = key_usage_new_table();
     heap_init(&broker->users_due);
     return broker;
 }
@@ -426,7 +426,7 @@ struct broker *broker_free(struct broker *broker)
     free(broker->routes);
     last_run_forget(broker);
     free(broker->effects.list);
-    free(broker->key_histories);
+    free(broker->key_usages);
     free(broker);
     return NULL;
 }

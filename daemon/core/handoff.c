@@ -17,7 +17,7 @@
 #include "daemon/core/handoff.h"
 
 #include "daemon/core/key.h"
-#include "daemon/core/key_history.h"
+#include "daemon/core/key_usage.h"
 #include "daemon/core/route.h"
 
 enum {
@@ -119,7 +119,7 @@ bool handoff_is_long(struct broker *broker, const struct key *key)
     if (every_ms == 0 || lease->limit != 0 || kept_ms < every_ms / HANDOFF_FOREIGN_TIMES) {
         return false;
     }
-    return kept_ms >= every_ms || key_history_has_foreign(broker, key);
+    return kept_ms >= every_ms || key_usage_has_foreign(broker, key);
 }
 
 static int64_t handoff_clamp_gap(int64_t gap_ms)
@@ -131,7 +131,7 @@ int64_t handoff_gap_ms(struct broker *broker, const struct key *key)
 {
     int64_t since_ms = key->lease->handoff.got_at_ms, now_ms = broker->now_ms;
     if (handoff_is_long(broker, key)) {
-        int part = key_history_has_foreign(broker, key) ? HANDOFF_GAP_PART / 2 : HANDOFF_GAP_PART;
+        int part = key_usage_has_foreign(broker, key) ? HANDOFF_GAP_PART / 2 : HANDOFF_GAP_PART;
         return handoff_clamp_gap((now_ms - since_ms) / part);
     }
     if (!key->lease->handoff.is_in_turns ||

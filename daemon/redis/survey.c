@@ -75,7 +75,7 @@ static void survey_add(struct surveyor *surveyor, const char *instance, size_t l
 
 /* The key has "STATE VERSION ...", see lua/hosts.lua. VERSION is an instant in microseconds, so no
  * two databases have the same one. */
-static void survey_take_history(const struct survey_call *call, const struct resp_value *value)
+static void survey_take_recovery(const struct survey_call *call, const struct resp_value *value)
 {
     struct surveyor *surveyor = call->surveyor;
     const char *version = value->kind == RESP_TEXT ? strchr(value->text, ' ') : NULL;
@@ -161,8 +161,8 @@ static void survey_on_reply(void *ctx, const struct resp_value *value, const cha
 
 /* --- commands --------------------------------------------------------------------------------- */
 
-static const struct survey_question survey_history = {
-    .words = {"GET", KEY_NAMES_HISTORY}, .has_key = true, .take = survey_take_history};
+static const struct survey_question survey_recovery = {
+    .words = {"GET", KEY_NAMES_RECOVERY}, .has_key = true, .take = survey_take_recovery};
 static const struct survey_question survey_hosts = {
     .words = {"ZRANGE", KEY_NAMES_HOSTS, "0", "-1"}, .has_key = true, .take = survey_take_hosts};
 static const struct survey_question survey_channels = {
@@ -199,7 +199,7 @@ static void survey_ask_master(struct surveyor *surveyor, struct survey_master *m
     master->hides_info = endpoint->hides_info;
     master->is_sharded = endpoint->is_sharded;
     if (master == &surveyor->survey.masters[0]) {
-        survey_ask(surveyor, master, endpoint, &survey_history);
+        survey_ask(surveyor, master, endpoint, &survey_recovery);
         survey_ask(surveyor, master, endpoint, &survey_hosts);
         survey_ask(surveyor, master, endpoint, &survey_channels);
     }

@@ -64,7 +64,7 @@ void oracle_judge_rest(struct oracle *oracle)
     for (size_t i = 0; i < data->n_entries; i++) {
         const struct model_entry *entry = &data->entries[i];
         bool is_own = oracle_begins(entry, KEY_NAMES_FENCES) ||
-                      oracle_begins(entry, KEY_NAMES_HISTORY) ||
+                      oracle_begins(entry, KEY_NAMES_RECOVERY) ||
                       oracle_begins(entry, KEY_NAMES_HOSTS);
         if (!is_own && strstr(entry->value, "resting") == NULL) {
             world_judge(world, "the end: %.*s is left in Redis", (int)entry->key_len, entry->key);

@@ -25,7 +25,7 @@ enum {
     RESHARD_PAUSE_MS_MAX = 20000,
 };
 
-static const char *const reshard_keys[] = {KEY_NAMES_HISTORY, KEY_NAMES_HOSTS, KEY_NAMES_FENCES};
+static const char *const reshard_keys[] = {KEY_NAMES_RECOVERY, KEY_NAMES_HOSTS, KEY_NAMES_FENCES};
 enum { RESHARD_N_KEYS = sizeof(reshard_keys) / sizeof(reshard_keys[0]) };
 
 /* --- the map ---------------------------------------------------------------------------------- */

@@ -353,7 +353,7 @@ START_TEST(test_move_between_roll_call_and_again)
     AWAIT(nodes_has_blocked_client(1));
     rlockd_signal(hosts[0].rlockd, SIGSTOP);
     probe_do(master, "CLIENT UNPAUSE");
-    AWAIT(probe_has(master, name_in_slot(KEY_NAMES_HISTORY, SECOND_FROM, history)));
+    AWAIT(probe_has(master, name_in_slot(KEY_NAMES_RECOVERY, SECOND_FROM, history)));
     move_slot(SECOND_FROM, 1, 2);
     rlockd_signal(hosts[0].rlockd, SIGCONT);
     (void)lock_in_slot(&hosts[0], "other", SLOT);
@@ -371,7 +371,7 @@ START_TEST(test_recovery_while_a_target_is_down)
     abandon_move(STUCK_SLOT, 1, NODES_SPARE);
     nodes_stop_process(NODES_SPARE);
     int64_t n_recoveries = count_recoveries();
-    probe_do(nodes.probes[1], "DEL %s", name_in_slot(KEY_NAMES_HISTORY, SECOND_FROM, history));
+    probe_do(nodes.probes[1], "DEL %s", name_in_slot(KEY_NAMES_RECOVERY, SECOND_FROM, history));
     ask_for_roll_calls();
     AWAIT(count_recoveries() >= n_recoveries + N_HOSTS);
     take_turns(SLOT);

@@ -18,7 +18,7 @@
 
 /* The keys of roll calls: whether Redis may have forgotten locks, and the list of all daemons,
  * which is also the name of a channel. In a cluster each master has its own. */
-#define KEY_NAMES_HISTORY KEY_NAMES_OWN "history"
+#define KEY_NAMES_RECOVERY KEY_NAMES_OWN "history"
 #define KEY_NAMES_HOSTS KEY_NAMES_OWN "hosts"
 
 enum { KEY_NAMES_UUID_LEN = 36, KEY_NAMES_FENCES_CAP = 32 };

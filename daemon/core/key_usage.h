@@ -10,7 +10,7 @@
 
 #include "daemon/core/state.h"
 
-struct key_history {
+struct key_usage {
     uint32_t hash;            /* the hash of its name; 0: an empty place */
     int64_t used_at_ms;       /* when something was last remembered of it */
     int64_t left_at_ms;       /* since when it has been unused here; 0: it is in use */
@@ -21,22 +21,22 @@ struct key_history {
 };
 
 /* Longer pauses count as unknown, so an automatic linger is never longer. */
-enum { KEY_HISTORY_PAUSE_MS_MAX = 100 };
+enum { KEY_USAGE_PAUSE_MS_MAX = 100 };
 
-/* Returns the table for broker->key_histories. The caller frees it with free(). */
-struct key_history *key_history_new_table(void);
+/* Returns the table for broker->key_usages. The caller frees it with free(). */
+struct key_usage *key_usage_new_table(void);
 
 /* Returns NULL if nothing is known of the key. */
-struct key_history *key_history_find(struct broker *broker, const struct key *key);
+struct key_usage *key_usage_find(struct broker *broker, const struct key *key);
 
 /* The lease is given up because another host asked for the key. */
-void key_history_remember_recall(struct broker *broker, const struct key *key);
+void key_usage_remember_recall(struct broker *broker, const struct key *key);
 /* The last local claim has ended: a pause begins. */
-void key_history_remember_left(struct broker *broker, const struct key *key);
+void key_usage_remember_left(struct broker *broker, const struct key *key);
 /* A local client wants the key again: the pause is over. */
-void key_history_remember_return(struct broker *broker, struct key *key);
+void key_usage_remember_return(struct broker *broker, struct key *key);
 
 /* Redis says that a program which cannot queue has the key. */
-void key_history_remember_foreign(struct broker *broker, const struct key *key);
+void key_usage_remember_foreign(struct broker *broker, const struct key *key);
 /* Whether such a program had it in the last minutes. */
-bool key_history_has_foreign(struct broker *broker, const struct key *key);
+bool key_usage_has_foreign(struct broker *broker, const struct key *key);

@@ -2,10 +2,10 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests which keys the table of histories remembers. The stories test what follows from a history.
+ * Tests which keys the table of usages remembers. The stories test what follows from a usage.
  */
 
-#include "daemon/core/key_history.h"
+#include "daemon/core/key_usage.h"
 
 #include "daemon/core/broker.h"
 #include "daemon/core/key.h"
@@ -13,7 +13,7 @@
 #include <check.h>
 #include <stdio.h>
 
-Suite *test_key_history_suite(void);
+Suite *test_key_usage_suite(void);
 
 static struct user_set users = {.bytes_max = SIZE_MAX};
 static struct stats stats;
@@ -37,9 +37,9 @@ static bool use(int number)
     struct user *user = user_open(&users, 0);
     struct key *key = key_get(broker, user, name, (size_t)name_len);
     user_close(&users, user);
-    bool is_known = key_history_find(broker, key) != NULL;
+    bool is_known = key_usage_find(broker, key) != NULL;
     broker->now_ms++;
-    key_history_remember_left(broker, key);
+    key_usage_remember_left(broker, key);
     return is_known;
 }
 
@@ -64,10 +64,10 @@ START_TEST(test_keys_that_come_once_displace_each_other)
 }
 END_TEST
 
-Suite *test_key_history_suite(void)
+Suite *test_key_usage_suite(void)
 {
-    Suite *suite = suite_create("key_history");
-    TCase *tcase = tcase_create("key_history");
+    Suite *suite = suite_create("key_usage");
+    TCase *tcase = tcase_create("key_usage");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, test_keys_in_turns_are_all_known);
     tcase_add_test(tcase, test_keys_that_come_once_displace_each_other);

@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * A table of fixed size. The hash of a key's name selects a row of four places, and a new key takes
+ * the one that has been unused for longest. So memory stays bounded although no client is connected
+ * that it could be charged to, and forgetting a key costs one trip to Redis at most. With a single
+ * place, two busy keys could displace each other at every use.
+ */
+
+#include "daemon/core/key_usage.h"
+
+#include "daemon/base/alloc.h"
+#include "daemon/core/key_table.h"
+
+enum {
+    KEY_USAGE_ROWS = 1024,
+    KEY_USAGE_PLACES = 4,                /* in a row */
+    KEY_USAGE_FOREIGN_MS = 5 * 60 * 1000 /* how long a program that cannot queue is remembered */
+};
+
+struct key_usage *key_usage_new_table(void)
+{
+    return alloc_zeroed((size_t)KEY_USAGE_ROWS * KEY_USAGE_PLACES, sizeof(struct key_usage));
+}
+
+static uint32_t key_usage_hash(const struct key *key)
+{
+    return key_table_hash(key->name, key->name_len) | 1; /* 0: an empty place */
+}
+
+/* The key's place, or else the one that it would take. */
+static struct key_usage *key_usage_place(struct broker *broker, uint32_t hash)
+{
+    size_t row = hash / 2 % KEY_USAGE_ROWS;
+    struct key_usage *first = &broker->key_usages[row * KEY_USAGE_PLACES], *oldest = first;
+    for (struct key_usage *place = first; place < first + KEY_USAGE_PLACES; place++) {
+        if (place->hash == hash) {
+            return place;
+        }
+        oldest = place->used_at_ms < oldest->used_at_ms ? place : oldest;
+    }
+    return oldest;
+}
+
+struct key_usage *key_usage_find(struct broker *broker, const struct key *key)
+{
+    uint32_t hash = key_usage_hash(key);
+    struct key_usage *usage = key_usage_place(broker, hash);
+    return usage->hash == hash ? usage : NULL;
+}
+
+/* A new one takes the place of another key. */
+static struct key_usage *key_usage_get(struct broker *broker, const struct key *key)
+{
+    uint32_t hash = key_usage_hash(key);
+    struct key_usage *usage = key_usage_place(broker, hash);
+    if (usage->hash != hash) {
+        *usage = (struct key_usage){.hash = hash};
+    }
+    usage->used_at_ms = broker->now_ms;
+    return usage;
+}
+
+void key_usage_remember_recall(struct broker *broker, const struct key *key)
+{
+    if (broker->settings.linger_ms != 0) {
+        key_usage_get(broker, key)->was_recalled = true;
+    }
+}
+
+void key_usage_remember_foreign(struct broker *broker, const struct key *key)
+{
+    key_usage_get(broker, key)->foreign_until_ms = broker->now_ms + KEY_USAGE_FOREIGN_MS;
+}
+
+bool key_usage_has_foreign(struct broker *broker, const struct key *key)
+{
+    const struct key_usage *usage = key_usage_find(broker, key);
+    return usage != NULL && usage->foreign_until_ms > broker->now_ms;
+}
+
+void key_usage_remember_return(struct broker *broker, struct key *key)
+{
+    struct key_usage *usage = key_usage_find(broker, key);
+    if (usage == NULL || usage->left_at_ms == 0) {
+        return;
+    }
+    int64_t pause_ms = broker->now_ms - usage->left_at_ms + 1; /* 0: none is known */
+    usage->left_at_ms = 0;
+    key->n_granted = usage->n_granted;
+    if (pause_ms > KEY_USAGE_PAUSE_MS_MAX) {
+        usage->pause_ms = 0;
+    } else {
+        usage->pause_ms = usage->pause_ms == 0 ? pause_ms : (3 * usage->pause_ms + pause_ms) / 4;
+    }
+}
+
+void key_usage_remember_left(struct broker *broker, const struct key *key)
+{
+    if (broker->settings.linger_ms == LINGER_AUTO) {
+        struct key_usage *usage = key_usage_get(broker, key);
+        usage->left_at_ms = broker->now_ms;
+        usage->n_granted = key->n_granted;
+    }
+}

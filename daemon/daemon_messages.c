@@ -19,7 +19,7 @@
 #include "daemon/redis/channel.h"
 #include "daemon/redis/connection/resp.h"
 #include "daemon/redis/store.h"
-#include "daemon/released_messages.h"
+#include "daemon/v0_1_messages.h"
 #include "proto/wire/message.h"
 
 #include <inttypes.h>
@@ -58,7 +58,7 @@ static void daemon_messages_send(struct daemon_messages *messages, const char *i
 {
     struct buf released;
     buf_init(&released);
-    bool is_old = released_messages_write(instance, buf_bytes(text), text->len, &released);
+    bool is_old = v0_1_messages_write(instance, buf_bytes(text), text->len, &released);
     const struct buf *sent = is_old ? &released : text;
     store_publish(messages->store, instance, buf_bytes(sent), sent->len, on_sent, ctx);
     buf_deinit(&released);
@@ -237,7 +237,7 @@ void daemon_messages_ask(struct daemon_messages *messages, const struct daemon_q
     memcpy(question->instance, asked->instance, DAEMON_INSTANCE_LEN);
     question->number = ++messages->last_number;
     question->sent_at_ms = clock_now_ms();
-    question->is_too_new = !released_messages_can_ask(asked->instance, asked->method);
+    question->is_too_new = !v0_1_messages_can_ask(asked->instance, asked->method);
     if (asked->user != NULL) {
         user_hold(asked->user);
     }
@@ -312,7 +312,7 @@ void daemon_messages_take(struct daemon_messages *messages, const char *text, si
 {
     struct buf today;
     buf_init(&today);
-    if (released_messages_read(text, len, &today)) {
+    if (v0_1_messages_read(text, len, &today)) {
         text = buf_bytes(&today);
         len = today.len - 1; /* without its NUL */
     }

@@ -14,7 +14,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-enum { JOURNAL_HEAD_VERSION_RELEASED = 1, JOURNAL_HEAD_VERSION = 2 };
+enum { JOURNAL_HEAD_VERSION_V0_1 = 1, JOURNAL_HEAD_VERSION = 2 };
 
 static const char journal_head_magic[8] = "rlockd\n";
 
@@ -53,9 +53,9 @@ static enum journal_head_format journal_head_format(const struct journal_head *h
         head->sum == journal_head_sum(head, offsetof(struct journal_head, boot))) {
         return JOURNAL_HEAD_CURRENT;
     }
-    if (head->version == JOURNAL_HEAD_VERSION_RELEASED &&
+    if (head->version == JOURNAL_HEAD_VERSION_V0_1 &&
         head->released_sum == journal_head_sum(head, 0)) {
-        return JOURNAL_HEAD_RELEASED;
+        return JOURNAL_HEAD_V0_1;
     }
     return JOURNAL_HEAD_UNUSABLE;
 }

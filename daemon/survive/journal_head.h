@@ -27,7 +27,7 @@ struct journal_head {
 
 enum journal_head_format {
     JOURNAL_HEAD_UNUSABLE, /* new, damaged, of an earlier boot, or of an unknown version */
-    JOURNAL_HEAD_RELEASED, /* version 1 */
+    JOURNAL_HEAD_V0_1,     /* version 1 */
     JOURNAL_HEAD_CURRENT,  /* version 2 */
 };
 

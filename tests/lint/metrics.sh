@@ -6,8 +6,8 @@
 #
 # Checks that rlockd-metrics(7) has all metrics with their sentences, and no others, and that the
 # alerts and the dashboard use only metrics that exist. Each row of daemon/base/stats.def is a
-# metric; daemon/clients/status/metrics.h has the rules for its name. If promtool is installed, it tests
-# the alerts with alerts.yml. --list: only prints all metrics, as "name sentence".
+# metric; daemon/clients/status/metrics.h has the rules for its name. If promtool is installed, it
+# tests the alerts with alerts.yml. --list: only prints all metrics, as "name sentence".
 set -eu
 
 rows=$(sed -nE '

@@ -10,7 +10,7 @@
 #include "daemon/survive/journal_file.h"
 #include "daemon/survive/journal_head.h"
 #include "daemon/survive/journal_space.h"
-#include "daemon/survive/released_journal.h"
+#include "daemon/survive/v0_1_journal.h"
 #include "tests/lib/scratch.h"
 
 #include <check.h>
@@ -478,9 +478,9 @@ static void released_expect(void)
 {
     char text[64] = "";
     size_t len;
-    const char *released = journal_file_released(file, &len);
+    const char *released = journal_file_v0_1(file, &len);
     ck_assert_ptr_nonnull(released);
-    released_journal_each(released, len, released_take, text);
+    v0_1_journal_each(released, len, released_take, text);
     ck_assert_str_eq(text, "A,B,");
     ck_assert_str_eq(instance, INSTANCE);
 }
@@ -498,7 +498,7 @@ START_TEST(version_1_stays_until_the_first_commit)
     compact();
     ck_assert_uint_eq(file_len(), JOURNAL_SPACE_START_LEN);
     reopen();
-    ck_assert_ptr_null(journal_file_released(file, &len));
+    ck_assert_ptr_null(journal_file_v0_1(file, &len));
     ck_assert_str_eq(instance, INSTANCE);
     ck_assert_int_eq(find(), 1);
 }

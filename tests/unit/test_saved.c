@@ -16,8 +16,8 @@
 #include "daemon/core/key.h"
 #include "daemon/core/pending_reply.h"
 #include "daemon/core/save/snapshot.h"
-#include "daemon/survive/released_state.h"
 #include "daemon/survive/transfer.h"
+#include "daemon/survive/v0_1_state.h"
 #include "tests/lib/story.h"
 
 #include <check.h>
@@ -379,7 +379,7 @@ START_TEST(test_damaged_state_of_the_release)
         record_write_int(&saved, INT32_MAX);
     }
     struct record_input in = {.at = buf_bytes(&saved), .end = buf_bytes(&saved) + saved.len};
-    released_state_translate(&in, &translated);
+    v0_1_state_translate(&in, &translated);
     ck_assert(in.is_bad);
     buf_deinit(&saved);
     buf_deinit(&translated);

@@ -21,9 +21,9 @@ struct buf;
 
 /* Appends today's form of a message of 0.1.0, and a NUL; false: it is none of these. `text` is
  * NUL-terminated after its `len` bytes. */
-bool released_messages_read(const char *text, size_t len, struct buf *out);
+bool v0_1_messages_read(const char *text, size_t len, struct buf *out);
 /* Appends the 0.1.0 form of a message, if `instance` needs it; false: send it unchanged. */
-bool released_messages_write(const char *instance, const char *text, size_t len, struct buf *out);
+bool v0_1_messages_write(const char *instance, const char *text, size_t len, struct buf *out);
 
 /* Whether the daemon `instance` is sure to know the method. */
-bool released_messages_can_ask(const char *instance, const char *method);
+bool v0_1_messages_can_ask(const char *instance, const char *method);

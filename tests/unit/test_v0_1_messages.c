@@ -6,12 +6,12 @@
  */
 
 #include "daemon/base/buf.h"
-#include "daemon/released_messages.h"
+#include "daemon/v0_1_messages.h"
 
 #include <check.h>
 #include <string.h>
 
-Suite *test_released_messages_suite(void);
+Suite *test_v0_1_messages_suite(void);
 
 #define OLD_INSTANCE "22222222-2222-4222-8222-222222222222"
 #define NEW_INSTANCE "22222222-2222-8222-8222-222222222222"
@@ -37,16 +37,16 @@ START_TEST(test_both_ways)
     const char *today = rows[_i].today, *released = rows[_i].released;
     struct buf out;
     buf_init(&out);
-    ck_assert(!released_messages_write(NEW_INSTANCE, today, strlen(today), &out));
-    ck_assert(!released_messages_read(today, strlen(today), &out));
+    ck_assert(!v0_1_messages_write(NEW_INSTANCE, today, strlen(today), &out));
+    ck_assert(!v0_1_messages_read(today, strlen(today), &out));
     ck_assert_uint_eq(out.len, 0);
-    ck_assert_int_eq(released_messages_write(OLD_INSTANCE, today, strlen(today), &out),
+    ck_assert_int_eq(v0_1_messages_write(OLD_INSTANCE, today, strlen(today), &out),
                      released != NULL);
     if (released != NULL) {
         ck_assert_uint_eq(out.len, strlen(released));
         ck_assert_mem_eq(buf_bytes(&out), released, out.len);
         buf_clear(&out);
-        ck_assert(released_messages_read(released, strlen(released), &out));
+        ck_assert(v0_1_messages_read(released, strlen(released), &out));
         ck_assert_str_eq(buf_bytes(&out), today);
     }
     buf_deinit(&out);
@@ -55,16 +55,16 @@ END_TEST
 
 START_TEST(test_who_knows_a_question)
 {
-    ck_assert(released_messages_can_ask(OLD_INSTANCE, "holder"));
-    ck_assert(!released_messages_can_ask(OLD_INSTANCE, "weather"));
-    ck_assert(released_messages_can_ask(NEW_INSTANCE, "weather"));
+    ck_assert(v0_1_messages_can_ask(OLD_INSTANCE, "holder"));
+    ck_assert(!v0_1_messages_can_ask(OLD_INSTANCE, "weather"));
+    ck_assert(v0_1_messages_can_ask(NEW_INSTANCE, "weather"));
 }
 END_TEST
 
-Suite *test_released_messages_suite(void)
+Suite *test_v0_1_messages_suite(void)
 {
-    Suite *suite = suite_create("released_messages");
-    TCase *tcase = tcase_create("released_messages");
+    Suite *suite = suite_create("v0_1_messages");
+    TCase *tcase = tcase_create("v0_1_messages");
     tcase_add_loop_test(tcase, test_both_ways, 0, N_ROWS);
     tcase_add_test(tcase, test_who_knows_a_question);
     suite_add_tcase(suite, tcase);

@@ -13,21 +13,21 @@
  * 0.1.0 wrote the same format, with more members at the end of some tables.
  */
 
-#include "daemon/survive/released_state.h"
+#include "daemon/survive/v0_1_state.h"
 
 #include "daemon/core/event.h"
 #include "daemon/core/save/event_record.h"
 
 /* The members of a struct, as base/record.h writes them. Those that were not written are 0. */
-enum { RELEASED_MEMBERS_MAX = 64 };
-struct released_members {
+enum { V0_1_MEMBERS_MAX = 64 };
+struct v0_1_members {
     int64_t n;
-    int64_t at[RELEASED_MEMBERS_MAX];
+    int64_t at[V0_1_MEMBERS_MAX];
 };
 
 /* A request for a lock, as it was saved: a call that waits in its batch ... */
-#define LOCK(member) RECORD_FIELD(struct released_lock, member)
-struct released_lock {
+#define LOCK(member) RECORD_FIELD(struct v0_1_lock, member)
+struct v0_1_lock {
     struct event event;
     int64_t asked_at_ms;
     size_t at; /* read, but not used */
@@ -73,24 +73,24 @@ static const struct record_field multi_lock_fields[] = {
 
 /* --- parts that are the same ------------------------------------------------------------------ */
 
-static int64_t released_copy_int(struct record_input *in, struct buf *out)
+static int64_t v0_1_copy_int(struct record_input *in, struct buf *out)
 {
     int64_t value = record_read_int(in);
     record_write_int(out, value);
     return value;
 }
 
-static void released_copy_bytes(struct record_input *in, struct buf *out)
+static void v0_1_copy_bytes(struct record_input *in, struct buf *out)
 {
     size_t len;
     const char *bytes = record_read_bytes(in, &len);
     record_write_bytes(out, bytes, len);
 }
 
-static struct released_members released_read(struct record_input *in)
+static struct v0_1_members v0_1_read(struct record_input *in)
 {
-    struct released_members ret = {.n = record_read_int(in)};
-    in->is_bad |= ret.n < 0 || ret.n > RELEASED_MEMBERS_MAX;
+    struct v0_1_members ret = {.n = record_read_int(in)};
+    in->is_bad |= ret.n < 0 || ret.n > V0_1_MEMBERS_MAX;
     ret.n = in->is_bad ? 0 : ret.n;
     for (int64_t i = 0; i < ret.n; i++) {
         ret.at[i] = record_read_int(in);
@@ -99,8 +99,7 @@ static struct released_members released_read(struct record_input *in)
 }
 
 /* Writes all members except the one at `left_out`; -1: all. */
-static void released_write(const struct released_members *members, int64_t left_out,
-                           struct buf *out)
+static void v0_1_write(const struct v0_1_members *members, int64_t left_out, struct buf *out)
 {
     record_write_int(out, members->n - (left_out >= 0));
     for (int64_t i = 0; i < members->n; i++) {
@@ -110,65 +109,64 @@ static void released_write(const struct released_members *members, int64_t left_
     }
 }
 
-static struct released_members released_copy(struct record_input *in, int64_t left_out,
-                                             struct buf *out)
+static struct v0_1_members v0_1_copy(struct record_input *in, int64_t left_out, struct buf *out)
 {
-    struct released_members members = released_read(in);
-    released_write(&members, left_out, out);
+    struct v0_1_members members = v0_1_read(in);
+    v0_1_write(&members, left_out, out);
     return members;
 }
 
 /* --- the core --------------------------------------------------------------------------------- */
 
-static int64_t released_take_claims(struct record_input *in, struct buf *out)
+static int64_t v0_1_take_claims(struct record_input *in, struct buf *out)
 {
     int64_t n_claims = record_read_int(in);
     for (int64_t n_left = n_claims; n_left > 0 && !in->is_bad; n_left--) {
-        int64_t session_id = released_copy_int(in, out);
+        int64_t session_id = v0_1_copy_int(in, out);
         record_write_int(out, session_id);
-        released_copy_int(in, out); /* user */
-        released_copy_bytes(in, out);
-        released_copy_int(in, out); /* timer */
-        released_copy(in, -1, out);
+        v0_1_copy_int(in, out); /* user */
+        v0_1_copy_bytes(in, out);
+        v0_1_copy_int(in, out); /* timer */
+        v0_1_copy(in, -1, out);
     }
     return n_claims;
 }
 
-static void released_take_leases(struct record_input *in, struct buf *out)
+static void v0_1_take_leases(struct record_input *in, struct buf *out)
 {
-    for (int64_t n_leases = released_copy_int(in, out); n_leases > 0 && !in->is_bad; n_leases--) {
-        released_copy(in, -1, out);
+    for (int64_t n_leases = v0_1_copy_int(in, out); n_leases > 0 && !in->is_bad; n_leases--) {
+        v0_1_copy(in, -1, out);
         for (int64_t n_pending = record_read_int(in); n_pending > 0 && !in->is_bad; n_pending--) {
             record_write_int(out, 1);
-            released_copy(in, -1, out);
+            v0_1_copy(in, -1, out);
         }
         record_write_int(out, 0);
     }
 }
 
-static void released_take_key(struct record_input *in, struct buf *out)
+static void v0_1_take_key(struct record_input *in, struct buf *out)
 {
     struct buf claims;
     size_t error_len;
-    released_copy_int(in, out); /* user */
-    released_copy_bytes(in, out);
+    v0_1_copy_int(in, out); /* user */
+    v0_1_copy_bytes(in, out);
     const char *error = record_read_bytes(in, &error_len);
-    struct released_members attempts = released_read(in);
+    struct v0_1_members attempts = v0_1_read(in);
     record_write_int(out, 0); /* no holder is left out */
-    released_take_leases(in, out);
+    v0_1_take_leases(in, out);
     buf_init(&claims);
-    int64_t n_claims = released_take_claims(in, &claims); /* waiting claims, then grants */
-    n_claims += released_take_claims(in, &claims);
+    int64_t n_claims = v0_1_take_claims(in, &claims); /* waiting claims, then grants */
+    n_claims += v0_1_take_claims(in, &claims);
     record_write_int(out, n_claims);
     buf_append(out, buf_bytes(&claims), claims.len);
     buf_deinit(&claims);
-    released_write(&attempts, -1, out);
+    v0_1_write(&attempts, -1, out);
     record_write_bytes(out, error, error_len);
 }
 
-static void released_take_multi_lock(struct record_input *in, struct buf *out)
+static void v0_1_take_multi_lock(struct record_input *in, struct buf *out)
 {
-    struct released_lock lock = {.event.kind = EV_CLAIM};
+    struct v0_1_lock lock = {.event.kind = EV_CLAIM};
     struct ev_claim *claim = &lock.event.claim;
     int64_t n_claims = record_read_int(in);
     claim->from.user_id = (uint32_t)record_read_int(in);
@@ -180,39 +178,39 @@ static void released_take_multi_lock(struct record_input *in, struct buf *out)
     record_write_int(out, n_claims);
 }
 
-static void released_take_core(struct record_input *in, struct buf *out)
+static void v0_1_take_core(struct record_input *in, struct buf *out)
 {
     enum { N_MULTI_LOCKS = 6 };
-    struct released_members broker = released_copy(in, N_MULTI_LOCKS, out);
-    for (int64_t n_left = released_copy_int(in, out); n_left > 0 && !in->is_bad; n_left--) {
-        released_copy(in, 1, out); /* the core's record of a session */
-        released_copy_bytes(in, out);
+    struct v0_1_members broker = v0_1_copy(in, N_MULTI_LOCKS, out);
+    for (int64_t n_left = v0_1_copy_int(in, out); n_left > 0 && !in->is_bad; n_left--) {
+        v0_1_copy(in, 1, out); /* the core's record of a session */
+        v0_1_copy_bytes(in, out);
     }
-    for (int64_t n_left = released_copy_int(in, out); n_left > 0 && !in->is_bad; n_left--) {
-        released_take_key(in, out);
+    for (int64_t n_left = v0_1_copy_int(in, out); n_left > 0 && !in->is_bad; n_left--) {
+        v0_1_take_key(in, out);
     }
     record_write_int(out, broker.at[N_MULTI_LOCKS]);
     for (int64_t n_left = broker.at[N_MULTI_LOCKS]; n_left > 0 && !in->is_bad; n_left--) {
-        released_take_multi_lock(in, out);
+        v0_1_take_multi_lock(in, out);
     }
 }
 
-static void released_take_values(struct record_input *in, struct buf *out)
+static void v0_1_take_values(struct record_input *in, struct buf *out)
 {
-    while (released_copy_int(in, out) != 0) {
-        released_copy_int(in, out); /* whether its release was sent */
-        released_copy_bytes(in, out);
+    while (v0_1_copy_int(in, out) != 0) {
+        v0_1_copy_int(in, out); /* whether its release was sent */
+        v0_1_copy_bytes(in, out);
     }
 }
 
 /* --- clients ---------------------------------------------------------------------------------- */
 
-static void released_take_parked(struct record_input *in, struct buf *out)
+static void v0_1_take_parked(struct record_input *in, struct buf *out)
 {
     enum { KIND, USER_ID, SESSION_ID, SAME_SESSION_ID, REQUEST_ID };
-    struct released_lock lock = {0};
+    struct v0_1_lock lock = {0};
     struct event *event = &lock.event;
-    struct released_members from = released_read(in);
+    struct v0_1_members from = v0_1_read(in);
     event->kind = (enum event_kind)from.at[KIND];
     event->from = (struct ev_request){.user_id = (uint32_t)from.at[USER_ID],
                                       .session_id = (uint64_t)from.at[SESSION_ID],
@@ -224,10 +222,10 @@ static void released_take_parked(struct record_input *in, struct buf *out)
         event_record_write(event, out);
         return;
     }
-    released_write(&from, SAME_SESSION_ID, out);
+    v0_1_write(&from, SAME_SESSION_ID, out);
     record_write_bytes(out, event->from.key, event->from.key_len);
     if (event->kind == EV_REFRESH || event->kind == EV_UNLOCK || event->kind == EV_FORCE) {
-        released_copy(in, -1, out);
+        v0_1_copy(in, -1, out);
     }
     if (event->kind == EV_REFRESH) {
         record_write_int(out, 0); /* no note */
@@ -235,38 +233,38 @@ static void released_take_parked(struct record_input *in, struct buf *out)
 }
 
 /* Reads a request, and writes it only if it belongs to `batch`; 0 stands for no batch. */
-static void released_take_request(struct record_input *in, int64_t batch, struct buf *out)
+static void v0_1_take_request(struct record_input *in, int64_t batch, struct buf *out)
 {
     enum { N_PARTS = 8 };
     size_t len = out->len;
     record_write_int(out, 1);
-    struct released_members request = released_copy(in, -1, out);
+    struct v0_1_members request = v0_1_copy(in, -1, out);
     bool is_wanted = record_read_int(in) == batch;
-    released_copy_bytes(in, out); /* id, in two forms */
-    released_copy_bytes(in, out);
-    released_copy_bytes(in, out); /* key */
-    if (released_copy_int(in, out) != 0) {
-        released_copy_bytes(in, out); /* lane */
+    v0_1_copy_bytes(in, out); /* id, in two forms */
+    v0_1_copy_bytes(in, out);
+    v0_1_copy_bytes(in, out); /* key */
+    if (v0_1_copy_int(in, out) != 0) {
+        v0_1_copy_bytes(in, out); /* lane */
     }
     if (request.at[N_PARTS] > 0) {
-        released_copy_bytes(in, out);
+        v0_1_copy_bytes(in, out);
     }
     out->len = is_wanted ? out->len : len;
 }
 
 /* Returns the input behind all requests. */
-static struct record_input released_take_requests(struct record_input in, int64_t batch,
-                                                  struct buf *out)
+static struct record_input v0_1_take_requests(struct record_input in, int64_t batch,
+                                              struct buf *out)
 {
     while (record_read_int(&in) != 0) {
-        released_take_request(&in, batch, out);
+        v0_1_take_request(&in, batch, out);
     }
     record_write_int(out, 0);
     return in;
 }
 
 /* All batches came first, then all requests, and then the calls that are parked in each batch. */
-static void released_take_calls(struct record_input *in, struct buf *out)
+static void v0_1_take_calls(struct record_input *in, struct buf *out)
 {
     struct record_input batches = *in;
     size_t len;
@@ -274,25 +272,25 @@ static void released_take_calls(struct record_input *in, struct buf *out)
         (void)record_read_bytes(in, &len);
     }
     const struct record_input requests = *in;
-    *in = released_take_requests(requests, 0, out);
-    for (int64_t batch = 1; released_copy_int(&batches, out) != 0; batch++) {
-        released_copy_bytes(&batches, out);
-        (void)released_take_requests(requests, batch, out);
-        while (released_copy_int(in, out) != 0) {
-            released_take_parked(in, out);
-            released_copy_int(in, out); /* request */
+    *in = v0_1_take_requests(requests, 0, out);
+    for (int64_t batch = 1; v0_1_copy_int(&batches, out) != 0; batch++) {
+        v0_1_copy_bytes(&batches, out);
+        (void)v0_1_take_requests(requests, batch, out);
+        while (v0_1_copy_int(in, out) != 0) {
+            v0_1_take_parked(in, out);
+            v0_1_copy_int(in, out); /* request */
         }
     }
 }
 
-static void released_take_session(struct record_input *in, struct buf *out)
+static void v0_1_take_session(struct record_input *in, struct buf *out)
 {
     enum { PID, UID, GID, HAS_CONN = 4, FD, HAS_SPOKEN, IS_LEAVING = 8, IS_SHARED };
     enum { DEATH_FD = 10, IS_MID_LINE, CLOSES_FOR_GOOD };
     int64_t id = record_read_int(in), grace_ms = 0, until_ms = 0;
     size_t token_len = 0, kept_len = 0, lost_len = 0;
     const char *token = "", *kept = "", *lost = "";
-    struct released_members was = released_read(in);
+    struct v0_1_members was = v0_1_read(in);
     if (record_read_int(in) != 0) {
         token = record_read_bytes(in, &token_len);
         grace_ms = record_read_int(in);
@@ -300,7 +298,7 @@ static void released_take_session(struct record_input *in, struct buf *out)
         kept = record_read_bytes(in, &kept_len);
         lost = record_read_bytes(in, &lost_len);
     }
-    const struct released_members session = {
+    const struct v0_1_members session = {
         .n = 4, .at = {was.at[HAS_SPOKEN], was.at[IS_SHARED], was.at[CLOSES_FOR_GOOD], until_ms}};
     record_write_int(out, id);
     record_write_int(out, id);
@@ -309,36 +307,36 @@ static void released_take_session(struct record_input *in, struct buf *out)
     record_write_int(out, was.at[GID]);
     record_write_int(out, grace_ms);
     record_write_bytes(out, token, token_len);
-    released_write(&session, -1, out);
+    v0_1_write(&session, -1, out);
     record_write_int(out, was.at[HAS_CONN] != 0 ? was.at[FD] : -1);
     record_write_int(out, was.at[IS_LEAVING]);
     record_write_bytes(out, kept, kept_len);
     record_write_bytes(out, lost, lost_len);
-    released_take_calls(in, out);
+    v0_1_take_calls(in, out);
     record_write_int(out, was.at[HAS_CONN] != 0 ? was.at[DEATH_FD] : -1);
     record_write_int(out, was.at[IS_MID_LINE]);
-    released_copy_bytes(in, out); /* a line that has come in part */
-    released_copy_bytes(in, out); /* output */
+    v0_1_copy_bytes(in, out); /* a line that has come in part */
+    v0_1_copy_bytes(in, out); /* output */
 }
 
-static void released_take_clients(struct record_input *in, struct buf *out)
+static void v0_1_take_clients(struct record_input *in, struct buf *out)
 {
-    released_copy(in, -1, out); /* last ids */
-    while (released_copy_int(in, out) != 0) {
-        released_copy_int(in, out); /* user */
-        released_copy(in, -1, out);
+    v0_1_copy(in, -1, out); /* last ids */
+    while (v0_1_copy_int(in, out) != 0) {
+        v0_1_copy_int(in, out); /* user */
+        v0_1_copy(in, -1, out);
     }
-    while (released_copy_int(in, out) != 0) {
-        released_take_session(in, out);
+    while (v0_1_copy_int(in, out) != 0) {
+        v0_1_take_session(in, out);
     }
 }
 
-void released_state_translate(struct record_input *in, struct buf *out)
+void v0_1_state_translate(struct record_input *in, struct buf *out)
 {
     size_t len;
-    released_take_core(in, out);
-    released_take_values(in, out);
-    released_take_clients(in, out);
+    v0_1_take_core(in, out);
+    v0_1_take_values(in, out);
+    v0_1_take_clients(in, out);
     (void)record_read_bytes(in, &len); /* the place of the last master ... */
     (void)record_read_bytes(in, &len); /* ... and which run of Redis it was */
     if (in->at == in->end) {

@@ -11,8 +11,8 @@
 #include "daemon/base/buf.h"
 #include "daemon/base/record.h"
 
-enum { RELEASED_STATE_VERSION = 2 };
+enum { V0_1_STATE_VERSION = 2 };
 
 /* Reads what follows the counters, and writes it as today's programs do (replace.c). Input that is
  * not valid sets in->is_bad. */
-void released_state_translate(struct record_input *in, struct buf *out);
+void v0_1_state_translate(struct record_input *in, struct buf *out);

@@ -23,7 +23,7 @@ enum { SCAN_SORTED_MAX = 1000, SCAN_VISITED_MAX = 2000 };
 
 bool scan_is_held(const struct key *key)
 {
-    return key != NULL && key_has_lease(key) && !key->lease->is_idle;
+    return key != NULL && key_has_lease(key) && key->lease->use != USE_LINGERING;
 }
 
 bool scan_is_elsewhere(const struct key *key, int64_t now_ms)
@@ -33,11 +33,11 @@ bool scan_is_elsewhere(const struct key *key, int64_t now_ms)
 
 int64_t scan_at_least_ms(const struct key *key, int64_t now_ms)
 {
-    int64_t until_ms = key_has_lease(key) ? key->lease->traffic->rests_until_ms : 0;
+    int64_t until_ms = key_has_lease(key) ? key->lease->rests_until_ms : 0;
     const struct lease *lease;
     KEY_FOREACH_RELEASING (key, lease) {
-        if (lease->traffic->release.is_resting && lease->traffic->rests_until_ms > until_ms) {
-            until_ms = lease->traffic->rests_until_ms;
+        if (lease->release->stage == RELEASE_RESTING && lease->rests_until_ms > until_ms) {
+            until_ms = lease->rests_until_ms;
         }
     }
     return until_ms > now_ms ? until_ms - now_ms : 0;
@@ -46,8 +46,8 @@ int64_t scan_at_least_ms(const struct key *key, int64_t now_ms)
 static bool scan_is_resting(const struct key *key)
 {
     const struct lease *lease = key->releasing;
-    while (lease != NULL && !lease->traffic->release.is_resting) {
-        lease = lease->traffic->release.next;
+    while (lease != NULL && lease->release->stage != RELEASE_RESTING) {
+        lease = lease->release->next;
     }
     return lease != NULL;
 }

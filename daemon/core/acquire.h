@@ -30,8 +30,9 @@ void acquire_refuse_closed(struct broker *broker, struct key *key);
  * may have worked. Does nothing while an attempt is under way, since a new claim may take it
  * over. */
 void acquire_give_up(struct broker *broker, struct key *key);
-/* A HELD lease without grants had too few permits for the first claim. It has given them back, and
- * waits for enough. */
+/* A held lease without grants has returned its permits, because they were too few for the first
+ * claim, and Redis has issued no others. The lease becomes ACQUIRING again. `renewal` is NULL if
+ * the answer is late. */
 void acquire_resume(struct broker *broker, struct lease *lease, const struct lease_command *renewal,
                     const struct ev_outcome *outcome);
 /* The answer to an acquire of a lease that is ACQUIRING. */

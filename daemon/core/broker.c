@@ -84,7 +84,7 @@ static void broker_on_stop(struct broker *broker)
             }
         }
         DL_FOREACH_SAFE (key->grants, claim, next) {
-            if (claim->state == CLAIM_GRANTED && !claim->is_durable) {
+            if (claim_is_active(claim) && !claim->is_durable) {
                 grant_end(broker, claim, ENDING_SHUTDOWN);
             }
         }
@@ -112,7 +112,7 @@ static void broker_on_settings(struct broker *broker, const struct broker_settin
 static void broker_on_deadline(struct broker *broker, struct timer *timer)
 {
     if (timer->kind == TIMER_CLAIM) {
-        key_time_out_claim(broker, CONTAINER_OF(timer, struct claim_details, timer)->claim);
+        key_time_out_claim(broker, CONTAINER_OF(timer, struct claim_wait, timer)->claim);
     } else {
         key_touch(broker, CONTAINER_OF(timer, struct key, timer));
     }
@@ -336,10 +336,10 @@ int64_t broker_needs_session_until(const struct broker *broker, uint64_t session
         return 0;
     }
     DL_FOREACH2 (session->claims, claim, own_next) {
-        if (claim->state != CLAIM_REVOKED) {
+        if (!claim_is_taken_away(claim)) {
             return DEADLINE_NEVER;
         }
-        until_ms = timing_max(until_ms, claim->details->ttl_until_ms);
+        until_ms = timing_max(until_ms, claim->ttl_until_ms);
     }
     return until_ms;
 }
@@ -355,7 +355,7 @@ static bool broker_may_leave(const struct key *key)
 {
     const struct lease *lease;
     KEY_FOREACH_RELEASING (key, lease) {
-        if (!lease->traffic->release.is_resting) {
+        if (lease->release->stage != RELEASE_RESTING) {
             return false;
         }
     }
@@ -376,7 +376,7 @@ bool broker_is_idle(const struct broker *broker)
 static void broker_free_lease(struct lease *lease)
 {
     struct pending_reply *pending, *next;
-    DL_FOREACH_SAFE (lease->traffic->pending_replies, pending, next) {
+    DL_FOREACH_SAFE (lease->pending_replies, pending, next) {
         free(pending);
     }
     lease_free(lease);

@@ -28,8 +28,8 @@ int64_t charge_for_lease(const struct key *key)
 
 size_t charge_for_claim(const struct claim *claim)
 {
-    size_t note_len = claim->details->note_len;
-    size_t n_bytes = sizeof(*claim) + sizeof(*claim->details) + sizeof(*claim->terms) + note_len;
+    size_t note_len = claim->note_len;
+    size_t n_bytes = sizeof(*claim) + sizeof(struct claim_wait) + note_len;
     if (claim->is_durable) {
         n_bytes += CHARGE_GRANT_RECORD + charge_for_recorded_text(note_len);
     }
@@ -43,5 +43,5 @@ size_t charge_for_rest(const struct key *key)
 
 size_t charge_for_rest_after(const struct claim *claim)
 {
-    return claim->terms->at_least_ms > 0 ? charge_for_rest(claim->key) : 0;
+    return claim->terms.at_least_ms > 0 ? charge_for_rest(claim->key) : 0;
 }

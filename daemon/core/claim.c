@@ -19,41 +19,6 @@ enum {
 
 static_assert((int)ENDING_SHUTDOWN <= (int)ENDING_BITS, "an ending must fit its four bits");
 
-static const struct claim_details claim_no_details = {
-    .hold_until_ms = DEADLINE_NEVER,
-    .ttl_lost_at_ms = DEADLINE_NEVER,
-    .ttl_until_ms = DEADLINE_NEVER,
-};
-
-/* Terms, and how many claims and sessions refer to them. */
-struct shared_terms {
-    struct terms terms;
-    size_t n_refs;
-};
-
-void session_claims_drop_terms(const struct terms *terms)
-{
-    struct shared_terms *shared = CONTAINER_OF(terms, struct shared_terms, terms);
-    if (terms != NULL && --shared->n_refs == 0) {
-        free(shared);
-    }
-}
-
-/* A program mostly asks for all its locks on the same terms. */
-void claim_set_terms(struct claim *claim, const struct terms *terms)
-{
-    struct session_claims *session = claim->session;
-    if (session->terms == NULL || memcmp(session->terms, terms, sizeof(*terms)) != 0) {
-        struct shared_terms *shared = alloc_bytes(sizeof(*shared));
-        *shared = (struct shared_terms){.terms = *terms, .n_refs = 1};
-        session_claims_drop_terms(session->terms);
-        session->terms = &shared->terms;
-    }
-    CONTAINER_OF(session->terms, struct shared_terms, terms)->n_refs++;
-    session_claims_drop_terms(claim->terms);
-    claim->terms = session->terms;
-}
-
 struct claim *claim_new(struct session_claims *session, struct key *key, struct user *user,
                         const struct ev_claim *asked, uint64_t id, int64_t now_ms)
 {
@@ -65,85 +30,56 @@ struct claim *claim_new(struct session_claims *session, struct key *key, struct 
         .user = user,
         .quota_id = asked->quota_id,
         .request_id = asked->from.request_id,
+        .terms = asked->terms,
         .state = CLAIM_WAITING,
         .asked_at_ms = now_ms,
-        .details = &claim_no_details,
+        .wait = alloc_bytes(sizeof(*claim->wait)),
         .is_durable = session->is_durable,
+        .hold_until_ms = DEADLINE_NEVER,
+        .ttl_until_ms = DEADLINE_NEVER,
+        .ttl_lost_at_ms = DEADLINE_NEVER,
     };
-    claim_details(claim)->try_at_ms = now_ms;
+    *claim->wait = (struct claim_wait){.claim = claim, .try_at_ms = now_ms};
     if (asked->note_len > 0) {
         claim_set_note(claim, asked->note, asked->note_len);
     }
     DL_APPEND2(session->claims, claim, own_prev, own_next);
-    claim_set_terms(claim, &asked->terms);
     return claim;
 }
 
 void claim_set_note(struct claim *claim, const char *note, size_t note_len)
 {
-    free(claim->details->note);
-    claim_details(claim)->note = note_len > 0 ? alloc_copy(note, note_len) : NULL;
-    claim_details(claim)->note_len = (uint16_t)note_len;
+    free(claim->note);
+    claim->note = note_len > 0 ? alloc_copy(note, note_len) : NULL;
+    claim->note_len = (uint16_t)note_len;
 }
 
-struct claim_details *claim_details(struct claim *claim)
+void claim_end_wait(struct claim *claim, enum claim_state state)
 {
-    if (claim->details == &claim_no_details) {
-        struct claim_details *details = alloc_bytes(sizeof(*details));
-        *details = claim_no_details;
-        details->claim = claim;
-        claim->details = details;
-    }
-    return (struct claim_details *)claim->details;
-}
-
-static void claim_free_details(struct claim *claim)
-{
-    assert(!timer_is_set(&claim->details->timer));
-    if (claim->details != &claim_no_details) {
-        free(claim->details->note);
-        free((void *)claim->details);
-        claim->details = &claim_no_details;
-    }
-}
-
-void claim_tidy(struct claim *grant)
-{
-    const struct claim_details *details = grant->details;
-    if (grant->state == CLAIM_GRANTED && details->multi_lock == NULL && details->note == NULL &&
-        details->hold_until_ms == DEADLINE_NEVER && details->ttl_until_ms == DEADLINE_NEVER) {
-        claim_free_details(grant);
-    }
+    assert(claim->state == CLAIM_WAITING && !timer_is_set(&claim->wait->timer));
+    free(claim->wait);
+    claim->wait = NULL;
+    claim->state = state;
 }
 
 struct claim *claim_free(struct claim *claim)
 {
-    claim_free_details(claim);
+    assert(claim->wait == NULL || !timer_is_set(&claim->wait->timer));
     DL_DELETE2(claim->session->claims, claim, own_prev, own_next);
-    session_claims_drop_terms(claim->terms);
+    free(claim->wait);
+    free(claim->note);
     free(claim);
     return NULL;
 }
 
 int64_t claim_bound_ms(const struct claim *claim)
 {
-    return claim->terms->wait_ms != 0 ? claim->terms->wait_ms : claim->terms->attempt_timeout_ms;
+    return claim->terms.wait_ms != 0 ? claim->terms.wait_ms : claim->terms.attempt_timeout_ms;
 }
 
 int64_t claim_permits(const struct claim *claim)
 {
-    return claim->terms->permits > 0 ? claim->terms->permits : 1;
-}
-
-bool claim_is_reported(const struct claim *claim)
-{
-    return claim->state != CLAIM_WAITING && claim->details->multi_lock == NULL;
-}
-
-bool claim_is_held(const struct claim *claim)
-{
-    return claim->state == CLAIM_GRANTED ||
-           (claim->state == CLAIM_REVOKED && claim->details->ending == ENDING_SHUTDOWN);
+    return claim->terms.permits > 0 ? claim->terms.permits : 1;
 }
 
 static uint64_t session_claims_mark(const char *key, size_t key_len)

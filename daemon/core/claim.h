@@ -10,11 +10,16 @@
  * one to the end of the session. A session has at most one claim on a key. The core remembers how
  * its last grants ended, so that the reply to a late unlock can say why there is nothing to unlock.
  *
- *                      granted                 told lost, may not have heard it
- *      CLAIM_WAITING -----------> CLAIM_GRANTED -------------------------------> CLAIM_REVOKED
- *            |                         |                                             |
- *            +--- refused, left: o     +--- unlocked, lost with its lease: o         +--- heard, or
- *                                                                                    lease over: o
+ *                         granted                    max_hold, ttl or force_unlock
+ *      CLAIM_WAITING ----------------> CLAIM_GRANTED -----------------------------> CLAIM_REVOKED
+ *            |                           ^       |
+ *            | granted, as one of        |       | the daemon stops
+ *            | several keys              |       v
+ *            '--> CLAIM_RESERVED --------'    CLAIM_CLOSING
+ *                              all keys are granted
+ *
+ * A claim in any state is freed when its session ends. A waiting claim is also freed when it is
+ * refused, and a grant when it is unlocked or its lease ends.
  */
 
 #include "daemon/base/heap.h"
@@ -27,7 +32,18 @@ struct key;
 struct session_claims;
 struct multi_lock;
 
-enum __attribute__((packed)) claim_state { CLAIM_WAITING = 1, CLAIM_GRANTED, CLAIM_REVOKED };
+/* The first three numbers are saved (save/key_record.h). */
+enum __attribute__((packed)) claim_state {
+    CLAIM_WAITING = 1,
+    CLAIM_GRANTED,
+    /* The client was sent `lost`, but might still be working. The grant keeps other claims out
+     * until the client responds, or until ttl_until_ms. */
+    CLAIM_REVOKED,
+    /* The client does not know of the grant yet, see multi_lock.h. */
+    CLAIM_RESERVED,
+    /* Like CLAIM_REVOKED, but the lock is still valid, so an unlock succeeds. */
+    CLAIM_CLOSING,
+};
 
 enum __attribute__((packed)) try_stage { TRY_NEW, TRY_FIRST, TRY_WAITING, TRY_LAST };
 
@@ -41,50 +57,43 @@ struct claim_try {
     enum try_stage stage;
 };
 
-/* The members that a plain grant does not need. A time is DEADLINE_NEVER if nothing is due. */
-struct claim_details {
+/* The data of a waiting claim. */
+struct claim_wait {
     struct claim *claim;
-    /* the request that wants this and other keys; NULL: none, or it has got them all */
-    struct multi_lock *multi_lock;
-    char *note; /* NULL: none */
-    uint16_t note_len;
-
-    /* WAITING */
-    uint32_t n_attempts; /* attempts that were due for it and failed */
-    int64_t try_at_ms;   /* when the next attempt for it is due */
-    struct timer timer;  /* set to the end of wait_ms */
+    struct timer timer;  /* set to the claim's timeout, unless it waits for ever */
+    int64_t try_at_ms;   /* when the next attempt for the claim is due */
+    uint32_t n_attempts; /* failed attempts that count for the claim */
     struct claim_try trying;
-
-    /* GRANTED, REVOKED */
-    /* the end that max_hold_ms sets, or the wait for the other keys of its request */
-    int64_t hold_until_ms;
-    /* without auto_refresh: when its client is told that it is lost, a little before ... */
-    int64_t ttl_lost_at_ms;
-    int64_t ttl_until_ms;    /* ... the end that its client knows */
-    int64_t ttl_asked_at_ms; /* when a refresh has last set the ttl; 0: none has */
-    enum ending ending;      /* REVOKED: the reason that its client was told */
 };
 
 struct claim {
     uint64_t id; /* claims are numbered in their order */
     struct key *key;
     struct session_claims *session;
-    struct user *user;   /* the user whose limits it counts against */
+    struct user *user;   /* the user whose limits the claim counts against */
     uint64_t request_id; /* the request that gets the reply */
-    /* Changed by claim_set_terms() only: claims of a session that have the same ones share them. */
-    const struct terms *terms;
+    struct terms terms;
     int64_t asked_at_ms;
-    /* Never NULL, and changed through claim_details() only. Most grants have none, and share one
-     * empty struct. */
-    const struct claim_details *details;
-    uint32_t quota_id; /* the rule of [acl] that limits such locks; 0: none */
+    struct claim_wait *wait;       /* NULL unless the claim is WAITING */
+    struct multi_lock *multi_lock; /* the unanswered request for this and other keys, or NULL */
+    char *note;                    /* NULL: none */
+    uint32_t quota_id;             /* the rule of [acl] that limits such locks; 0: none */
+    uint16_t note_len;
     enum claim_state state;
+    bool is_durable; /* the claim outlives this run of the daemon, as its session has asked */
 
-    /* GRANTED, REVOKED */
-    bool is_durable; /* it outlives this run of the daemon, as its session has asked */
-    bool is_warned;  /* its client was told `at_risk`, and not yet `safe` */
-    bool is_wanted;  /* its client was told `wanted`, and somebody still waits */
+    /* For grants, which are the claims in all states but WAITING. */
+    bool is_warned;     /* the client was sent `at_risk`, and not yet `safe` */
+    bool is_wanted;     /* the client was sent `wanted`, and another claim or host still waits */
+    enum ending ending; /* REVOKED, CLOSING: the reason that the client was sent */
     int64_t granted_at_ms, fence;
+    /* The end that max_hold_ms sets, or DEADLINE_NEVER. RESERVED: the timeout of the request. */
+    int64_t hold_until_ms;
+    /* The end of the lock as the client knows it; DEADLINE_NEVER while the daemon renews the
+     * lock. */
+    int64_t ttl_until_ms;
+    int64_t ttl_lost_at_ms;  /* when the client is sent `lost`, shortly before ttl_until_ms */
+    int64_t ttl_asked_at_ms; /* when a refresh has last set the ttl; 0: never */
 
     struct claim *prev, *next;         /* in key->waiting or key->grants */
     struct claim *own_prev, *own_next; /* in session->claims */
@@ -95,8 +104,7 @@ struct session_claims {
     uint64_t id;
     struct claim *claims; /* its claims and grants, the oldest first */
     size_t n_waiting, n_held;
-    const struct terms *terms; /* of its last claim; NULL: there was none */
-    bool is_durable;           /* locks that it takes from now on outlive this run of the daemon */
+    bool is_durable; /* locks that it takes from now on outlive this run of the daemon */
     /* How its last grants ended, as a ring. The low four bits are the ending, the others are from
      * the key's hash. */
     uint64_t *endings;
@@ -106,12 +114,9 @@ struct session_claims {
 /* Creates a claim in the session's list. It is not yet in the key's queue. `user` is borrowed. */
 struct claim *claim_new(struct session_claims *session, struct key *key, struct user *user,
                         const struct ev_claim *asked, uint64_t id, int64_t now_ms);
-void claim_set_terms(struct claim *claim, const struct terms *terms);
 void claim_set_note(struct claim *claim, const char *note, size_t note_len);
-/* The claim's details, to change them. */
-struct claim_details *claim_details(struct claim *claim);
-/* Frees the details of a grant if it has none. */
-void claim_tidy(struct claim *grant);
+/* Ends the state WAITING. The claim's timer must not be set. */
+void claim_end_wait(struct claim *claim, enum claim_state state);
 /* Frees a claim that is in no queue and has no timer. Returns NULL. */
 struct claim *claim_free(struct claim *claim);
 
@@ -122,16 +127,29 @@ int64_t claim_bound_ms(const struct claim *claim);
 /* For how many holders it counts against its limit. */
 int64_t claim_permits(const struct claim *claim);
 
-/* Whether the claim was granted, and the grant was reported to the client. The first keys of a
- * request for several are not reported before the last one is granted. */
-bool claim_is_reported(const struct claim *claim);
+/* Whether the claim is a grant that has not been taken away. */
+static inline bool claim_is_active(const struct claim *claim)
+{
+    return claim->state == CLAIM_RESERVED || claim->state == CLAIM_GRANTED;
+}
 
-/* Whether its holder relies on it. After a shutdown was announced, the holder has a moment left to
- * unlock. */
-bool claim_is_held(const struct claim *claim);
+/* Whether the claim is a grant whose client was sent `lost`. */
+static inline bool claim_is_taken_away(const struct claim *claim)
+{
+    return claim->state == CLAIM_REVOKED || claim->state == CLAIM_CLOSING;
+}
 
-/* One claim or session less refers to these terms, which may be NULL. */
-void session_claims_drop_terms(const struct terms *terms);
+/* Whether the claim is a grant of which its client was notified. */
+static inline bool claim_is_reported(const struct claim *claim)
+{
+    return claim->state == CLAIM_GRANTED || claim_is_taken_away(claim);
+}
+
+/* Whether the claim is a valid lock. */
+static inline bool claim_is_held(const struct claim *claim)
+{
+    return claim_is_active(claim) || claim->state == CLAIM_CLOSING;
+}
 
 void session_claims_remember(struct session_claims *session, const char *key, size_t key_len,
                              enum ending ending);

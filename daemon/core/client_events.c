@@ -82,8 +82,8 @@ static bool client_events_is_taken(const struct key *key, const struct terms *te
         return false;
     }
     /* Earlier tries for permits might wait for another host, which can have enough for all. */
-    uint32_t n_beside = key->lease->limit > 0 ? key->n_tries : 0;
-    return key->n_waiting > n_beside || permits_are_closed(key, terms);
+    uint32_t n_beside = lease_is_counted(key->lease) ? key->n_tries : 0;
+    return key->n_waiting > n_beside || permits_exclude(key, terms);
 }
 
 struct claim *client_events_claim(struct broker *broker, const struct ev_claim *asked)
@@ -98,7 +98,7 @@ struct claim *client_events_claim(struct broker *broker, const struct ev_claim *
     struct key *key = key_get(broker, user, from->key, from->key_len);
     key_touch(broker, key);
     struct claim *mine = key_find_claim(key, session);
-    if (mine != NULL && mine->state == CLAIM_REVOKED) {
+    if (mine != NULL && claim_is_taken_away(mine)) {
         grant_end(broker, mine, ENDING_RELEASED); /* its client has heard of the loss */
         mine = NULL;
     }
@@ -124,8 +124,8 @@ void client_events_cancel(struct broker *broker, const struct ev_cancel *asked)
 {
     const struct ev_request *from = &asked->from;
     struct claim *claim = client_events_find_claim(broker, from);
-    if (claim != NULL && claim->details->multi_lock != NULL) {
-        claim = multi_lock_last(claim->details->multi_lock);
+    if (claim != NULL && claim->multi_lock != NULL) {
+        claim = multi_lock_last(claim->multi_lock);
     }
     bool is_there = claim != NULL && claim->state == CLAIM_WAITING &&
                     claim->request_id == asked->target_request_id;
@@ -137,13 +137,12 @@ void client_events_cancel(struct broker *broker, const struct ev_cancel *asked)
 
 /* --- grants ----------------------------------------------------------------------------------- */
 
-/* The grant, maybe REVOKED, that a request is about, unless its fence says another; NULL: none. */
+/* The reported grant that a request is about, unless the fence names another; NULL: none. */
 static struct claim *client_events_find_grant(struct broker *broker, const struct ev_request *from,
                                               int64_t fence)
 {
     struct claim *claim = client_events_find_claim(broker, from);
-    bool is_grant =
-        claim != NULL && claim->state != CLAIM_WAITING && claim->details->multi_lock == NULL;
+    bool is_grant = claim != NULL && claim_is_reported(claim);
     return is_grant && (fence == 0 || fence == claim->fence) ? claim : NULL;
 }
 
@@ -166,11 +165,11 @@ static void client_events_refuse_not_held(struct broker *broker, const struct ev
 static bool client_events_can_rest_after(const struct broker *broker, const struct claim *grant)
 {
     /* A lock with at_least_ms was counted when it was asked for. */
-    if (grant->terms->at_least_ms > 0) {
+    if (grant->terms.at_least_ms > 0) {
         return true;
     }
     /* Keys with several holders ignore at_least_ms. */
-    if (grant->terms->limit != 0) {
+    if (!lease_is_exclusive(grant->key->lease)) {
         return true;
     }
     return client_events_can_rest(broker, grant->user, grant->key);
@@ -201,8 +200,7 @@ void client_events_unlock(struct broker *broker, const struct ev_unlock *asked)
         pending_reply_add(broker, grant->key->lease, PENDING_UNLOCK, &asked->from);
     pending->fence = grant->fence;
     pending->held_ms = broker->now_ms - grant->granted_at_ms;
-    pending->resting_ms =
-        timing_max(grant->key->lease->traffic->rests_until_ms - broker->now_ms, 0);
+    pending->resting_ms = timing_max(grant->key->lease->rests_until_ms - broker->now_ms, 0);
     grant_end(broker, grant, ENDING_RELEASED);
 }
 
@@ -244,7 +242,7 @@ static bool client_events_is_known_here(const struct key *key)
     if (key == NULL || !key_has_lease(key)) {
         return false;
     }
-    return key->lease->limit == 0 || (key->lease->limit < 0 && key->grants != NULL);
+    return lease_is_exclusive(key->lease) || (lease_is_shared(key->lease) && key->grants != NULL);
 }
 
 void client_events_inspect(struct broker *broker, const struct ev_request *from)
@@ -277,7 +275,7 @@ static void client_events_free_at_once(struct broker *broker, struct key *key)
     grant_end_all(broker, key, ENDING_FORCED);
     pending_reply_answer_unlocks(broker, key->lease);
     key_prompt(broker, key);
-    lease_traffic(key->lease)->rests_until_ms = 0; /* as for locks of other hosts */
+    key->lease->rests_until_ms = 0; /* as for locks of other hosts */
     release_begin(broker, key->lease);
 }
 
@@ -286,14 +284,14 @@ void client_events_force(struct broker *broker, const struct ev_force *asked)
     const struct ev_request *from = &asked->from;
     struct key *key = key_find(broker, from->key, from->key_len);
     /* Other hosts might hold the key, alone or together with this one. */
-    if (key == NULL || !key_has_lease(key) || key->lease->limit != 0) {
+    if (key == NULL || !key_has_lease(key) || !lease_is_exclusive(key->lease)) {
         throttle_query(broker, FX_FORCE, asked);
         return;
     }
     struct lease *lease = key->lease;
     bool waits_for_holder = !asked->now && client_events_is_at_work(broker, from);
     /* An earlier force_unlock might have deleted this lease, so another host can have the key. */
-    if (lease->handoff.is_revoked) {
+    if (lease->use == USE_REVOKED) {
         throttle_query(broker, FX_FORCE, asked);
         if (!waits_for_holder) {
             client_events_free_at_once(broker, key);
@@ -337,7 +335,6 @@ void client_events_gone(struct broker *broker, const struct ev_gone *gone)
     }
     emit_journal_session(broker, session);
     id_map_remove(&broker->sessions, session->id);
-    session_claims_drop_terms(session->terms);
     free(session->endings);
     free(session);
 }

@@ -9,6 +9,7 @@
 
 #include "daemon/core/emit.h"
 #include "daemon/core/key.h"
+#include "daemon/core/linger.h"
 #include "daemon/core/pending_reply.h"
 #include "daemon/core/permits.h"
 
@@ -24,7 +25,7 @@ static void grant_refuse_tries(struct broker *broker, struct key *key)
         return;
     }
     DL_FOREACH_SAFE (key->waiting, claim, next) {
-        if (claim->terms->wait_ms == 0 && permits_are_closed(key, claim->terms)) {
+        if (claim->terms.wait_ms == 0 && permits_exclude(key, &claim->terms)) {
             key_refuse_claim(broker, claim, REFUSED_HELD);
         }
     }
@@ -33,16 +34,15 @@ static void grant_refuse_tries(struct broker *broker, struct key *key)
 /* When the grant ends by itself, whatever becomes of its lease. */
 static int64_t grant_due_at_ms(const struct claim *grant)
 {
-    if (grant->state == CLAIM_REVOKED) {
-        return grant->details->ttl_until_ms;
+    if (claim_is_taken_away(grant)) {
+        return grant->ttl_until_ms;
     }
-    return timing_min(grant->details->hold_until_ms, grant->details->ttl_lost_at_ms);
+    return timing_min(grant->hold_until_ms, grant->ttl_lost_at_ms);
 }
 
 void grant_changed(struct broker *broker, struct claim *grant)
 {
     struct key *key = grant->key;
-    claim_tidy(grant);
     key->grants_due_at_ms = timing_min(key->grants_due_at_ms, grant_due_at_ms(grant));
     emit_journal_grant(broker, grant);
     key_touch(broker, key);
@@ -55,8 +55,8 @@ static void grant_set_end(const struct broker *broker, struct claim *grant, int6
 {
     int64_t until_ms = timing_min(timing_sure_until(&broker->settings, from_ms, ttl_ms),
                                   grant->key->lease->times.valid_until_ms);
-    claim_details(grant)->ttl_until_ms = until_ms;
-    claim_details(grant)->ttl_lost_at_ms = until_ms - timing_lead(until_ms - from_ms);
+    grant->ttl_until_ms = until_ms;
+    grant->ttl_lost_at_ms = until_ms - timing_lead(until_ms - from_ms);
 }
 
 /* While several keys are not all granted and safe, each grant ends when the claim for the last key
@@ -64,34 +64,36 @@ static void grant_set_end(const struct broker *broker, struct claim *grant, int6
 static int64_t grant_multi_lock_until(const struct claim *grant)
 {
     int64_t bound_ms = claim_bound_ms(grant);
-    bool is_last = grant->details->multi_lock->n_claims == grant->details->multi_lock->asked.n_keys;
+    bool is_last = grant->multi_lock->n_claims == grant->multi_lock->asked.n_keys;
     return is_last && bound_ms != FOREVER ? grant->asked_at_ms + bound_ms : DEADLINE_NEVER;
 }
 
 void grant_set_hold(const struct broker *broker, struct claim *grant, int64_t max_hold_ms)
 {
-    struct claim_details *details = claim_details(grant);
-    details->hold_until_ms = grant->details->multi_lock != NULL ? grant_multi_lock_until(grant)
-                             : max_hold_ms == FOREVER           ? DEADLINE_NEVER
-                                                                : broker->now_ms + max_hold_ms;
+    if (grant->state == CLAIM_RESERVED) {
+        grant->hold_until_ms = grant_multi_lock_until(grant);
+    } else if (max_hold_ms == FOREVER) {
+        grant->hold_until_ms = DEADLINE_NEVER;
+    } else {
+        grant->hold_until_ms = broker->now_ms + max_hold_ms;
+    }
 }
 
 void grant_set_bounds(struct broker *broker, struct claim *grant)
 {
-    const struct terms *terms = grant->terms;
-    struct claim_details *details = claim_details(grant);
+    const struct terms *terms = &grant->terms;
     grant_set_hold(broker, grant, terms->max_hold_ms);
-    details->ttl_lost_at_ms = details->ttl_until_ms = DEADLINE_NEVER;
+    grant->ttl_lost_at_ms = grant->ttl_until_ms = DEADLINE_NEVER;
     if (!terms->auto_refresh) {
         grant_set_end(broker, grant, broker->now_ms, terms->ttl_ms);
     }
-    if (terms->at_least_ms > 0 && grant->details->multi_lock == NULL) {
+    if (terms->at_least_ms > 0 && grant->state == CLAIM_GRANTED) {
         struct lease *lease = grant->key->lease;
         /* Redis counts from the command on. That is too early if the answer came late, or if other
          * keys were waited for. */
         lease->must_tell_redis = grant->granted_at_ms < broker->now_ms ||
                                  broker->now_ms - lease->times.sent_at_ms > GRANT_LATE_MS;
-        lease_traffic(lease)->rests_until_ms = broker->now_ms + terms->at_least_ms;
+        lease->rests_until_ms = broker->now_ms + terms->at_least_ms;
     }
     if (grant->key->wanted == KEY_WANTED_YES) {
         grant->key->wanted = KEY_WANTED_UNKNOWN; /* this grant has not learned it */
@@ -116,21 +118,21 @@ void grant_head(struct broker *broker, struct key *key)
 {
     struct claim *claim = key->waiting;
     struct lease *lease = key->lease;
-    assert(claim != NULL && key_has_lease(key) && permits_are_free(key));
+    assert(claim != NULL && key_has_lease(key) && permits_admit_head(key));
     assert(lease->fences.next < lease->fences.end);
     key_dequeue(broker, claim);
-    key_add_grant(claim, CLAIM_GRANTED);
+    key_add_grant(claim, claim->multi_lock != NULL ? CLAIM_RESERVED : CLAIM_GRANTED);
     key->n_granted++;
     claim->fence = lease->fences.next++;
     claim->granted_at_ms = broker->now_ms;
     grant_set_bounds(broker, claim);
-    broker->stats->handovers += lease->granted_until_ms >= 0;
-    grant_want_ttl(broker, lease, claim->terms->ttl_ms);
+    broker->stats->handovers += lease_has_served(lease);
+    grant_want_ttl(broker, lease, claim->terms.ttl_ms);
     pending_reply_answer_unlocks(broker, lease);
-    if (claim->details->multi_lock == NULL) {
+    if (claim->state == CLAIM_GRANTED) {
         emit_granted(broker, claim);
     } else {
-        broker_touch_multi_lock(broker, claim->details->multi_lock);
+        broker_touch_multi_lock(broker, claim->multi_lock);
     }
     grant_refuse_tries(broker, key);
 }
@@ -162,9 +164,9 @@ static void grant_lose_for_multi_lock(struct broker *broker, struct claim *grant
                                       enum ending ending)
 {
     bool is_late = ending == ENDING_MAX_HOLD;
-    enum refusal refusal = ending == ENDING_SHUTDOWN               ? REFUSED_SHUTTING_DOWN
-                           : is_late && grant->terms->wait_ms != 0 ? REFUSED_TIMEOUT
-                                                                   : REFUSED_UNAVAILABLE;
+    enum refusal refusal = ending == ENDING_SHUTDOWN              ? REFUSED_SHUTTING_DOWN
+                           : is_late && grant->terms.wait_ms != 0 ? REFUSED_TIMEOUT
+                                                                  : REFUSED_UNAVAILABLE;
     emit_refused_claim(broker, grant, refusal)->last_error =
         is_late ? "Redis did not confirm all keys in time"
                 : "the key was lost while others were waited for";
@@ -174,8 +176,7 @@ static void grant_lose_for_multi_lock(struct broker *broker, struct claim *grant
 void grant_let_rest(const struct broker *broker, const struct claim *grant)
 {
     int64_t rest_ms = broker->settings.rest_after_loss_ms;
-    bool is_known = grant->details->multi_lock == NULL; /* to its client */
-    if (rest_ms > 0 && is_known) {
+    if (rest_ms > 0 && claim_is_reported(grant)) {
         /* A daemon that was stopped notices an expiry late, and the key might have a new holder. */
         struct lease *lease = grant->key->lease;
         lease_let_rest(lease, timing_min(broker->now_ms, lease->times.valid_until_ms) + rest_ms);
@@ -198,11 +199,11 @@ void grant_end(struct broker *broker, struct claim *grant, enum ending ending)
         session_claims_remember(grant->session, key->name, key->name_len, ending);
         emit_notice(broker, FX_ENDED, grant, ending);
     }
-    if (grant->state == CLAIM_REVOKED) {
+    if (claim_is_taken_away(grant)) {
         grant_drop(broker, grant);
         return;
     }
-    if (grant->details->multi_lock != NULL && ending != ENDING_RELEASED) {
+    if (grant->state == CLAIM_RESERVED && ending != ENDING_RELEASED) {
         grant_lose_for_multi_lock(broker, grant, ending);
         return;
     }
@@ -213,11 +214,10 @@ void grant_end(struct broker *broker, struct claim *grant, enum ending ending)
                                ending == ENDING_SHUTDOWN ? REFUSED_SHUTTING_DOWN : REFUSED_NOT_HELD,
                                ending);
     if (grant_is_kept(ending)) {
-        grant->state = CLAIM_REVOKED;
-        claim_details(grant)->ending = ending;
+        grant->state = ending == ENDING_SHUTDOWN ? CLAIM_CLOSING : CLAIM_REVOKED;
+        grant->ending = ending;
         /* Others may keep the lease alive. */
-        claim_details(grant)->ttl_until_ms =
-            timing_min(grant->details->ttl_until_ms, key->lease->times.valid_until_ms);
+        grant->ttl_until_ms = timing_min(grant->ttl_until_ms, key->lease->times.valid_until_ms);
         grant_changed(broker, grant);
     } else {
         grant_drop(broker, grant);
@@ -230,7 +230,7 @@ void grant_end_all(struct broker *broker, struct key *key, enum ending ending)
     while ((grant = key->grants) != NULL) {
         /* A grant without auto_refresh has reached the end that its holder was told. It stays until
          * the holder has heard of it, and so is ended twice. */
-        bool is_told = claim_is_held(grant) && !grant->terms->auto_refresh;
+        bool is_told = claim_is_held(grant) && !grant->terms.auto_refresh;
         grant_end(broker, grant, ending == ENDING_EXPIRED && is_told ? ENDING_TTL : ending);
     }
 }
@@ -241,15 +241,16 @@ void grant_revoke_all(struct broker *broker, struct lease *lease)
     if (lease == NULL) {
         return;
     }
-    lease->handoff.is_revoked = true;
+    linger_end(broker, lease);
+    lease->use = USE_REVOKED;
     /* the key does not stay taken, like keys of other hosts after `force_unlock` */
-    lease_traffic(lease)->rests_until_ms = 0;
+    lease->rests_until_ms = 0;
     key_touch(broker, lease->key);
     if (lease->state != LEASE_HELD) {
         return; /* it is given back when its command was answered */
     }
     DL_FOREACH_SAFE (lease->key->grants, grant, next) {
-        if (grant->state == CLAIM_GRANTED) {
+        if (claim_is_active(grant)) {
             grant_end(broker, grant, ENDING_FORCED);
         }
     }
@@ -260,16 +261,16 @@ void grant_revoke_all(struct broker *broker, struct lease *lease)
 
 static void grant_settle(struct broker *broker, struct claim *grant)
 {
-    if (grant->state == CLAIM_REVOKED) {
+    if (claim_is_taken_away(grant)) {
         /* Its holder knows this end, and does not rely on the lock after it. */
-        if (broker_is_due(broker, grant->details->ttl_until_ms)) {
+        if (broker_is_due(broker, grant->ttl_until_ms)) {
             grant_end(broker, grant, ENDING_TTL);
         }
-    } else if (broker_is_due(broker, grant->details->hold_until_ms)) {
+    } else if (broker_is_due(broker, grant->hold_until_ms)) {
         grant_end(broker, grant, ENDING_MAX_HOLD);
-    } else if (broker_is_due(broker, grant->details->ttl_lost_at_ms)) {
+    } else if (broker_is_due(broker, grant->ttl_lost_at_ms)) {
         grant_end(broker, grant, ENDING_TTL);
-    } else if (grant->terms->auto_refresh && !grant->is_warned &&
+    } else if (grant->terms.auto_refresh && !grant->is_warned &&
                broker_is_due(broker, grant->key->lease->times.risk_at_ms)) {
         grant->is_warned = true;
         emit_journal_grant(broker, grant);
@@ -292,7 +293,6 @@ void grant_settle_all(struct broker *broker, struct key *key)
     }
     key->grants_due_at_ms = DEADLINE_NEVER;
     DL_FOREACH (key->grants, grant) {
-        claim_tidy(grant); /* it can have come from another run of the daemon */
         key->grants_due_at_ms = timing_min(key->grants_due_at_ms, grant_due_at_ms(grant));
     }
 }
@@ -307,8 +307,7 @@ void grant_tell_wanted(struct broker *broker, struct key *key)
     }
     key->wanted = wanted;
     DL_FOREACH (key->grants, grant) {
-        bool is_told = grant->terms->tells_wanted && grant->state == CLAIM_GRANTED &&
-                       grant->details->multi_lock == NULL;
+        bool is_told = grant->terms.tells_wanted && grant->state == CLAIM_GRANTED;
         if (is_told && is_wanted && !grant->is_wanted) {
             emit_notice(broker, FX_WANTED, grant, 0);
         }
@@ -322,7 +321,7 @@ void grant_tell_wanted(struct broker *broker, struct key *key)
 void grant_confirmed(struct broker *broker, struct claim *grant, const struct ev_outcome *outcome,
                      bool is_current)
 {
-    if (grant->state != CLAIM_GRANTED) {
+    if (!claim_is_active(grant)) {
         return;
     }
     if (grant->is_warned && broker->now_ms < grant->key->lease->times.risk_at_ms) {
@@ -330,20 +329,19 @@ void grant_confirmed(struct broker *broker, struct claim *grant, const struct ev
         emit_journal_grant(broker, grant);
         emit_notice(broker, FX_SAFE, grant, 0);
     }
-    if (grant->details->multi_lock != NULL) { /* see multi_lock_is_sound() */
-        broker_touch_multi_lock(broker, grant->details->multi_lock);
+    if (grant->state == CLAIM_RESERVED) { /* see multi_lock_is_sound() */
+        broker_touch_multi_lock(broker, grant->multi_lock);
     }
-    if (grant->terms->tells_renewals) {
+    if (grant->terms.tells_renewals) {
         emit_notice(broker, FX_RENEWED, grant, 0);
     }
     if (!is_current) {
         return;
     }
-    if (!grant->terms->auto_refresh && pending_reply_is_awaited(grant)) {
+    if (!grant->terms.auto_refresh && pending_reply_is_awaited(grant)) {
         /* The ttl may have been asked for while this renewal was under way. */
-        grant_set_end(broker, grant,
-                      timing_max(outcome->sent_at_ms, grant->details->ttl_asked_at_ms),
-                      timing_min(outcome->ttl_ms, grant->terms->ttl_ms));
+        grant_set_end(broker, grant, timing_max(outcome->sent_at_ms, grant->ttl_asked_at_ms),
+                      timing_min(outcome->ttl_ms, grant->terms.ttl_ms));
         grant_changed(broker, grant);
     }
     pending_reply_answer_refreshes(broker, grant);
@@ -351,9 +349,7 @@ void grant_confirmed(struct broker *broker, struct claim *grant, const struct ev
 
 void grant_set_ttl(const struct broker *broker, struct claim *grant, int64_t ttl_ms)
 {
-    struct terms terms = *grant->terms;
-    terms.ttl_ms = ttl_ms;
-    claim_set_terms(grant, &terms);
-    claim_details(grant)->ttl_asked_at_ms = broker->now_ms;
+    grant->terms.ttl_ms = ttl_ms;
+    grant->ttl_asked_at_ms = broker->now_ms;
     grant_want_ttl(broker, grant->key->lease, ttl_ms);
 }

@@ -16,12 +16,12 @@ void grant_head(struct broker *broker, struct key *key);
  * A grant ends, or is taken away, and that is remembered as `ending`:
  *
  *     RELEASED                    given back, or its session has gone: nobody is told
- *     MAX_HOLD, TTL, FORCED,      its holder is told `lost`. It stays, as REVOKED: nobody else may
- *     SHUTDOWN                    get the key until the holder is known to have heard of it, or the
- *                                 lease is over
+ *     MAX_HOLD, TTL, FORCED,      its holder is told `lost`. It stays, as REVOKED or CLOSING: no
+ *     SHUTDOWN                    other claim gets the key until the holder has responded, or the
+ *                                 lease has ended
  *     EXPIRED, TAKEN, DELETED     the lease is over: its holder is told `lost`, unless it has been
  *
- * A grant that is REVOKED already is gone for good, whatever the ending.
+ * A grant that was taken away already is freed, whatever the ending.
  */
 void grant_end(struct broker *broker, struct claim *grant, enum ending ending);
 

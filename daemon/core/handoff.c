@@ -42,12 +42,12 @@ void handoff_recall(struct broker *broker, struct key *key)
     if (lease == NULL) {
         return;
     }
-    if (lease->traffic->command.kind != 0) {
-        lease_traffic(lease)->command.is_recalled = true;
+    if (lease->command != NULL) {
+        lease->command->saw_recall = true;
     }
     if (!lease->handoff.is_recalled) {
         lease->handoff.is_recalled = true;
-        lease_traffic(lease)->last_claim_id = broker->last_claim_id;
+        lease->handoff.last_claim_id = broker->last_claim_id;
     } else if (lease->handoff.others_wait) {
         return;
     }
@@ -59,7 +59,8 @@ void handoff_recall(struct broker *broker, struct key *key)
  * attempt under way is answered. */
 static bool handoff_may_help(const struct key *key)
 {
-    bool is_open = !key_has_lease(key) || key->lease->limit != 0; /* it may get more permits */
+    bool is_open =
+        !key_has_lease(key) || !lease_is_exclusive(key->lease); /* it may get more permits */
     return is_open && (key->waiting != NULL || key_has_attempt(key));
 }
 
@@ -77,8 +78,8 @@ void handoff_heard(struct broker *broker, enum event_kind kind, const struct ev_
     }
     /* A host that only tries does not queue, so a holder keeps the key. But a lease without a
      * holder must not keep other hosts out. */
-    bool is_idle = key_has_lease(key) && key->lease->is_idle;
-    if (kind == EV_RECALLED || (kind == EV_TRIED && is_idle)) {
+    bool lingers = key_has_lease(key) && key->lease->use == USE_LINGERING;
+    if (kind == EV_RECALLED || (kind == EV_TRIED && lingers)) {
         handoff_recall(broker, key);
     }
 }
@@ -96,16 +97,16 @@ void handoff_hearing(struct broker *broker, uint32_t route_id)
 bool handoff_is_due(const struct key *key)
 {
     const struct lease *lease = key->lease;
-    return lease->handoff.is_revoked ||
+    return lease->use == USE_REVOKED ||
            (lease->handoff.is_recalled &&
-            (key->waiting == NULL || key->waiting->id > lease->traffic->last_claim_id));
+            (key->waiting == NULL || key->waiting->id > lease->handoff.last_claim_id));
 }
 
 void handoff_begin(struct broker *broker, struct lease *lease, const struct ev_outcome *outcome)
 {
     bool others_wait = outcome->others_wait || lease->handoff.is_recalled;
     lease->handoff.is_recalled = others_wait;
-    lease_traffic(lease)->last_claim_id = broker->last_claim_id;
+    lease->handoff.last_claim_id = broker->last_claim_id;
     lease->handoff.others_wait = others_wait;
     lease->handoff.got_at_ms = broker->now_ms;
     lease->handoff.is_in_turns = others_wait || outcome->is_found;
@@ -116,7 +117,7 @@ bool handoff_is_long(struct broker *broker, const struct key *key)
     const struct lease *lease = key->lease;
     int64_t every_ms = broker->settings.free_every_ms;
     int64_t kept_ms = broker->now_ms - lease->handoff.got_at_ms;
-    if (every_ms == 0 || lease->limit != 0 || kept_ms < every_ms / HANDOFF_FOREIGN_TIMES) {
+    if (every_ms == 0 || !lease_is_exclusive(lease) || kept_ms < every_ms / HANDOFF_FOREIGN_TIMES) {
         return false;
     }
     return kept_ms >= every_ms || key_usage_has_foreign(broker, key);
@@ -148,7 +149,7 @@ bool handoff_is_in_gap(const struct key *key)
         return false;
     }
     KEY_FOREACH_RELEASING (key, lease) {
-        if (lease->traffic->release.gap_ms > 0) {
+        if (lease->release->gap_ms > 0) {
             return true;
         }
     }

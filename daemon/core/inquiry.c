@@ -44,8 +44,8 @@ static bool inquiry_is_releasing(const struct broker *broker, const struct key *
 {
     const struct lease *lease;
     KEY_FOREACH_RELEASING (key, lease) {
-        bool is_confirmed = lease->traffic->release.is_resting || lease->traffic->release.is_gap;
-        bool is_relied_on = broker->now_ms < lease->traffic->release.believed_until_ms;
+        bool is_confirmed = lease->release->stage != RELEASE_PENDING;
+        bool is_relied_on = broker->now_ms < lease->release->believed_until_ms;
         if (!is_confirmed && !is_relied_on) {
             return true;
         }
@@ -57,17 +57,17 @@ static bool inquiry_is_releasing(const struct broker *broker, const struct key *
 static bool inquiry_has_spare_permits(const struct key *key)
 {
     const struct lease *lease = key->lease;
-    if (lease == NULL || lease->limit <= 0) {
+    if (lease == NULL || !lease_is_counted(lease)) {
         return false;
     }
-    return permits_spare(key) > 0 || lease->traffic->command.gives_back || lease->must_tell_redis;
+    return permits_spare(key) > 0 || lease_is_returning_permits(lease);
 }
 
 /* Whether Redis might have something of this host that is about to be released. */
 static bool inquiry_must_wait(const struct broker *broker, const struct key *key)
 {
     /* An exclusive holder keeps the key, whatever becomes of older leases. */
-    if (key->grants != NULL && key->lease->limit == 0) {
+    if (key->grants != NULL && lease_is_exclusive(key->lease)) {
         return false;
     }
     /* The attempt in flight might get a lease that nobody wants any more. */
@@ -89,7 +89,7 @@ void inquiry_settle(struct broker *broker, struct key *key)
     if (key->inquiries == NULL) {
         return;
     }
-    if (key_has_lease(key) && key->lease->is_idle) {
+    if (key_has_lease(key) && key->lease->use == USE_LINGERING) {
         handoff_recall(broker, key);
         return;
     }

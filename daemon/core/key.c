@@ -38,7 +38,7 @@ uint32_t key_n_reported(const struct key *key)
 
 bool key_has_attempt(const struct key *key)
 {
-    return key->acquiring != NULL && key->acquiring->traffic->command.kind != 0;
+    return key->acquiring != NULL && key->acquiring->command != NULL;
 }
 
 struct key_attempts *key_attempts(struct key *key)
@@ -65,7 +65,7 @@ static struct lease **key_link_to(struct key *key, const struct lease *lease)
 {
     struct lease **link = &key->releasing;
     while (*link != lease) {
-        link = &lease_traffic(*link)->release.next;
+        link = &(*link)->release->next;
     }
     return link;
 }
@@ -77,7 +77,7 @@ void key_add_releasing(struct key *key, struct lease *lease)
 
 void key_remove_releasing(struct key *key, struct lease *lease)
 {
-    *key_link_to(key, lease) = lease->traffic->release.next;
+    *key_link_to(key, lease) = lease->release->next;
 }
 
 void key_leave_queue(struct key *key)
@@ -119,12 +119,12 @@ static bool key_is_resting(const struct key *key)
 {
     const struct lease *lease;
     KEY_FOREACH_RELEASING (key, lease) {
-        if (lease->traffic->rests_until_ms != 0) {
+        if (lease->rests_until_ms != 0) {
             return true;
         }
     }
     /* The holder has ended in this step, and its lease is about to be released. */
-    return key->grants == NULL && key_has_lease(key) && key->lease->traffic->rests_until_ms != 0;
+    return key->grants == NULL && key_has_lease(key) && key->lease->rests_until_ms != 0;
 }
 
 /* Call this while the key still belongs to its last holder, before it follows the next user. */
@@ -289,7 +289,7 @@ void key_try_all(struct broker *broker, struct key *key)
     struct claim *claim;
     key_try_by(key, broker->now_ms);
     DL_FOREACH (key->waiting, claim) {
-        claim_details(claim)->try_at_ms = broker->now_ms;
+        claim->wait->try_at_ms = broker->now_ms;
     }
 }
 
@@ -298,23 +298,23 @@ void key_add_claim(struct broker *broker, struct key *key, struct claim *claim)
     assert(claim->state == CLAIM_WAITING && claim->key == key);
     DL_APPEND(key->waiting, claim);
     key->n_waiting++;
-    key->n_tries += claim->terms->wait_ms == 0;
+    key->n_tries += claim->terms.wait_ms == 0;
     claim->session->n_waiting++;
     user_hold(claim->user);
     user_charge_anyway(claim->user, charge_for_claim(claim));
     claim->user->n_rest_bytes += charge_for_rest_after(claim);
     claim->user->n_claims++;
     key->n_durable += claim->is_durable;
-    key->n_telling += claim->terms->tells_wanted;
+    key->n_telling += claim->terms.tells_wanted;
     if (claim->quota_id != 0) {
         user_take_quota(claim->user, claim->quota_id);
     }
     broker->stats->claims_waiting++;
-    key_try_by(key, claim->details->try_at_ms);
-    claim_details(claim)->timer.kind = TIMER_CLAIM;
+    key_try_by(key, claim->wait->try_at_ms);
+    claim->wait->timer.kind = TIMER_CLAIM;
     int64_t bound_ms = claim_bound_ms(claim);
     if (bound_ms != FOREVER) {
-        timers_set(broker, claim->user, &claim_details(claim)->timer, broker->now_ms + bound_ms);
+        timers_set(broker, claim->user, &claim->wait->timer, broker->now_ms + bound_ms);
     }
     key_touch(broker, key);
 }
@@ -323,7 +323,7 @@ void key_dequeue(struct broker *broker, struct claim *claim)
 {
     struct key *key = claim->key;
     assert(claim->state == CLAIM_WAITING);
-    timers_clear(broker, claim->user, &claim_details(claim)->timer);
+    timers_clear(broker, claim->user, &claim->wait->timer);
     const struct claim *first = key->waiting;
     DL_DELETE(key->waiting, claim);
     if (key->waiting != NULL && key->waiting != first &&
@@ -331,7 +331,7 @@ void key_dequeue(struct broker *broker, struct claim *claim)
         key_prompt(broker, key); /* Redis was asked for that claim only, or for those before it */
     }
     key->n_waiting--;
-    key->n_tries -= claim->terms->wait_ms == 0;
+    key->n_tries -= claim->terms.wait_ms == 0;
     claim->session->n_waiting--;
     broker->stats->claims_waiting--;
     key_touch(broker, key);
@@ -340,7 +340,7 @@ void key_dequeue(struct broker *broker, struct claim *claim)
 void key_add_grant(struct claim *claim, enum claim_state state)
 {
     struct key *key = claim->key;
-    claim->state = state;
+    claim_end_wait(claim, state);
     DL_APPEND(key->grants, claim);
     key->n_grants++;
     key->n_unreported += !claim_is_reported(claim);
@@ -350,14 +350,16 @@ void key_add_grant(struct claim *claim, enum claim_state state)
 
 void key_set_multi_lock(struct claim *claim, struct multi_lock *multi_lock)
 {
-    assert((claim->details->multi_lock == NULL) != (multi_lock == NULL));
-    claim_details(claim)->multi_lock = multi_lock;
+    assert((claim->multi_lock == NULL) != (multi_lock == NULL));
+    claim->multi_lock = multi_lock;
     if (claim->state == CLAIM_WAITING) {
         return;
     }
     if (multi_lock != NULL) {
+        claim->state = CLAIM_RESERVED;
         claim->key->n_unreported++;
     } else {
+        claim->state = CLAIM_GRANTED;
         claim->key->n_unreported--;
     }
 }
@@ -372,7 +374,7 @@ void key_set_note(struct claim *claim, const char *note, size_t note_len)
 /* A request for several keys that has lost one claim gives back the others. */
 static void key_leave_multi_lock(struct broker *broker, const struct claim *claim)
 {
-    struct multi_lock *multi_lock = claim->details->multi_lock;
+    struct multi_lock *multi_lock = claim->multi_lock;
     for (size_t i = 0; i < multi_lock->n_claims; i++) {
         if (multi_lock->claims[i] == claim) {
             multi_lock->claims[i] = NULL;
@@ -389,11 +391,11 @@ void key_end_claim(struct broker *broker, struct claim *claim)
     user->n_rest_bytes -= charge_for_rest_after(claim);
     user->n_claims--;
     claim->key->n_durable -= claim->is_durable;
-    claim->key->n_telling -= claim->terms->tells_wanted;
+    claim->key->n_telling -= claim->terms.tells_wanted;
     if (claim->quota_id != 0) {
         user_give_quota(user, claim->quota_id);
     }
-    if (claim->details->multi_lock != NULL) {
+    if (claim->multi_lock != NULL) {
         key_leave_multi_lock(broker, claim);
     }
     claim_free(claim);
@@ -412,11 +414,11 @@ static int64_t key_remaining(const struct broker *broker, const struct key *key)
 static const char *key_error_for(const struct key *key, const struct claim *claim)
 {
     const struct lease *lease = key->lease != NULL ? key->lease : key->acquiring;
-    bool is_asking = lease != NULL && lease->traffic->command.kind != 0 && key->grants == NULL;
+    bool is_asking = lease != NULL && lease->command != NULL && key->grants == NULL;
     if (key->attempts->last_error != NULL) {
         return key->attempts->last_error;
     }
-    return is_asking && claim->details->n_attempts == 0 ? key_why_unanswered(key) : NULL;
+    return is_asking && claim->wait->n_attempts == 0 ? key_why_unanswered(key) : NULL;
 }
 
 /* A copy, since the error may change before the step ends. */
@@ -444,19 +446,18 @@ void key_time_out_claim(struct broker *broker, struct claim *claim)
     const struct key *key = claim->key;
     /* A claim that does not wait was to have another attempt; or it had none, because a holder of
      * this host was followed by claims that came earlier. */
-    bool found_held =
-        claim->details->n_attempts > 0 || (key->grants != NULL && key->waiting != claim);
+    bool found_held = claim->wait->n_attempts > 0 || (key->grants != NULL && key->waiting != claim);
     key_refuse_claim(broker, claim,
-                     claim->terms->wait_ms != 0 ? REFUSED_TIMEOUT
-                     : found_held               ? REFUSED_HELD
-                                                : REFUSED_UNAVAILABLE);
+                     claim->terms.wait_ms != 0 ? REFUSED_TIMEOUT
+                     : found_held              ? REFUSED_HELD
+                                               : REFUSED_UNAVAILABLE);
 }
 
 void key_refuse_fail_fast(struct broker *broker, struct key *key)
 {
     struct claim *claim, *next;
     DL_FOREACH_SAFE (key->waiting, claim, next) {
-        if (claim->terms->fail_fast || claim->terms->wait_ms == 0) {
+        if (claim->terms.fail_fast || claim->terms.wait_ms == 0) {
             key_refuse_claim(broker, claim, REFUSED_UNAVAILABLE);
         }
     }

@@ -28,10 +28,9 @@
 
 /* Go through the leases that are being given back, the oldest first. With the second, the loop may
  * remove them. */
-#define KEY_FOREACH_RELEASING(key, lease) \
-    LL_FOREACH2 ((key)->releasing, lease, traffic->release.next)
+#define KEY_FOREACH_RELEASING(key, lease) LL_FOREACH2 ((key)->releasing, lease, release->next)
 #define KEY_FOREACH_RELEASING_SAFE(key, lease, after) \
-    LL_FOREACH_SAFE2 ((key)->releasing, lease, after, traffic->release.next)
+    LL_FOREACH_SAFE2 ((key)->releasing, lease, after, release->next)
 
 struct key *key_find(const struct broker *broker, const char *name, size_t name_len);
 /* Finds the key, or creates it for the user. */

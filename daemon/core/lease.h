@@ -3,29 +3,34 @@
 #pragma once
 
 /*
- * A lease: one acquisition of a key in Redis, from the first attempt until no answer about it can
- * come any more.
+ * A lease is this host's hold on one key in Redis. It exists from the first attempt to acquire the
+ * key until no answer of Redis about it can arrive. The locks of local clients are grants on the
+ * lease, and requests that wait for the key are claims. A lease can serve many grants in turn.
  *
- *      first attempt                   confirmed in time
- *   o ---------------> LEASE_ACQUIRING -----------------> LEASE_HELD -----> over, taken, deleted: o
- *                        |      |                             |
- *      certainly not     |      | nobody wants it any more,   | nobody wants it
- *      set: o <----------+      | and it may be set           | any more
- *                               v                             v
- *                            LEASE_RELEASING <----------------+
- *                               |
- *                               +--> Redis has answered the release, or nothing can be left: o
+ *                                       confirmed in time
+ *      first attempt --> LEASE_ACQUIRING -----------------> LEASE_HELD
+ *                           |        ^                        |    |
+ *          no claim waits,  |        '------------------------'    |  given up, expired
+ *          or the answer    |         a counted lease has returned |  or lost
+ *          came too late    |         all permits, and got none    |
+ *                           v                                      |
+ *                        LEASE_RELEASING <-------------------------'
+ *                           |
+ *                           '--> freed: Redis has confirmed the release, or has nothing to release
  *
- * A HELD lease without grants that has too few permits for the next claim gives them back, and
- * becomes ACQUIRING again (permits.h).
+ * acquire.c, renew.c and release.c each drive one state. renew.c says when a held lease is renewed,
+ * resized and given up.
  *
- * A lease that was held and is lost becomes RELEASING, too, if an acquire of it has not been
- * answered yet.
+ * A lease has one value in Redis, and all of its attempts use that value. So an attempt recognises
+ * an earlier attempt whose answer was lost. The value is never used again after a release was sent:
+ * a RELEASING lease does not come back, and the key gets a new lease.
  *
- * A lease has one value in Redis, which the store finds by the lease's id. All attempts of a lease
- * use that value, so the next attempt recognises one whose answer was lost. After a release was
- * sent, the value is never used again: a RELEASING lease does not come back, the key gets a new
- * one.
+ * There are three kinds of lease:
+ *
+ *      exclusive   one grant at a time, and no other host has the key
+ *      shared      any number of grants (readers), on any number of hosts
+ *      counted     a part of a semaphore. The lease has n_permits of the semaphore's `limit`, and
+ *                  each grant uses one permit or several
  */
 
 #include "daemon/base/table.h"
@@ -35,196 +40,314 @@
 struct key;
 struct pending_reply;
 
+/* The numbers are saved (save/key_record.h). */
 enum __attribute__((packed)) lease_state { LEASE_ACQUIRING = 1, LEASE_HELD, LEASE_RELEASING };
 
-/* The one command of a lease that is under way: an acquire, a renewal or a release. */
+/*
+ * Whether a held lease is available to claims.
+ *
+ *                  no grant and no claim is left
+ *      USE_ACTIVE -------------------------------> USE_LINGERING --> given up when its time is over
+ *          |      <-------------------------------      |
+ *          |              a claim arrives               |
+ *          '-------> USE_REVOKED <----------------------'
+ *     force_unlock        '--> given up when its holders have stopped
+ */
+enum __attribute__((packed)) lease_use {
+    USE_ACTIVE = 0,
+    USE_LINGERING, /* the lease is kept for a moment, for the next local claim (linger.h) */
+    USE_REVOKED,   /* the lease gets no more grants and no more renewals */
+};
+
+/*
+ * What is known about the lease after Redis has reported it as missing. Such a report can also mean
+ * that Redis has lost its data, so only the next roll call decides (recovery.h).
+ *
+ *                     Redis reports the key                     the roll call finds
+ *                     as gone or taken                          no data loss
+ *    PRESENCE_ASSUMED --------------------> PRESENCE_QUESTIONED ------------------> PRESENCE_LOST
+ *           ^                                  |         |
+ *           '--- data loss, or a new connection         '--- data loss explains why a release
+ *                                                             found nothing --> PRESENCE_FORGOTTEN
+ */
+enum __attribute__((packed)) lease_presence {
+    PRESENCE_ASSUMED = 0,
+    PRESENCE_QUESTIONED, /* the lease gets no grant, renewal or release until the roll call */
+    PRESENCE_LOST,       /* the holders and pending unlocks are notified of the loss */
+    PRESENCE_FORGOTTEN,  /* RELEASING only: pending unlocks succeed */
+};
+
+/*
+ * Whether a data loss in Redis has made the lease's fencing tokens unsafe. After two faults at
+ * once, another host might have had the key, with a later token. Redis issues no tokens during a
+ * recovery, so the old block is used until the recovery has ended.
+ *
+ *                    a recovery begins                      it ends
+ *     FENCES_CURRENT -----------------> FENCES_IN_RECOVERY --------> FENCES_OUTDATED
+ *           ^                                   |                           |
+ *           '--------- a new block arrives -----'---------------------------'
+ */
+enum __attribute__((packed)) fences_age { FENCES_CURRENT = 0, FENCES_IN_RECOVERY, FENCES_OUTDATED };
+
+/*
+ * The progress of a release.
+ *
+ *                      confirmed, and gap_ms is set
+ *      RELEASE_PENDING ----------------------------> RELEASE_GAP
+ *        |      |      <----------------------------
+ *        |      |       gap_ms later, a second release offers the key to the next host
+ *        |      |
+ *        |      '--- confirmed, and the key rests --> RELEASE_RESTING --> freed at rests_until_ms
+ *        '--- confirmed otherwise --> freed
+ */
+enum release_stage {
+    RELEASE_PENDING = 0, /* the release is due or in flight */
+    RELEASE_GAP,         /* the key is free, for programs that cannot queue (handoff.h) */
+    RELEASE_RESTING,     /* the key stays locked in Redis without a holder */
+};
+
+/* What a command does to the key's expiry in Redis, if the key stays locked. */
+enum expiry_change {
+    EXPIRY_EXTEND = 0, /* never sets an earlier expiry */
+    EXPIRY_SHORTEN,    /* sets the expiry even if the present expiry is later */
+    EXPIRY_RESTORE,    /* like EXPIRY_EXTEND, but creates the key if Redis has lost it */
+};
+
+/* A command whose answer the lease awaits: an acquire, a renewal or a release. */
 struct lease_command {
-    uint64_t id;       /* 0: an acquire that waits for the connection */
-    int64_t due_ms;    /* after this time it counts as unanswered */
-    int64_t n_permits; /* how many grants the lease must allow from now on, see permits.h */
-    /* RENEW: the limit of the claim that needs more permits; 0: none does */
-    int64_t limit;
-    int64_t at_once;     /* so many of them are for one claim: all or none; 0: one for each claim */
-    int32_t fence_count; /* how many fences it reserves */
-    enum command_kind kind; /* 0: none */
-    bool gives_back;        /* n_permits is smaller than before */
-    bool may_shorten;       /* RENEW: it may shorten the expiry */
-    bool may_queue;         /* if the key is taken, it leaves its value in Redis's queue */
-    bool is_prompted;       /* it was sent before the claims' intervals were over ... */
-    bool is_offered;        /* ... because another host has passed the key on to this one */
-    bool is_restore;        /* RENEW: it sets the lease again if Redis has forgotten it */
-    bool is_recalled;       /* another host has begun to wait since it was sent */
-    bool is_quiet;          /* the key's holders have had an inquiry, and are not notified again */
-    uint64_t inquiry_id;    /* the inquiry for the key's holders, see tries.h; 0: none */
+    enum command_kind kind;
+    enum expiry_change expiry;
+    uint64_t id;         /* see lease_command_is_sent() */
+    int64_t due_ms;      /* the timeout: after this time the command counts as unanswered */
+    int32_t fence_count; /* how many fencing tokens the command reserves */
+    int64_t n_permits;   /* how many permits the lease asks to have in total */
+    bool gives_back;     /* the command returns permits, or repeats an unconfirmed return */
+    bool saw_recall;     /* another host has begun to wait while the command was in flight */
+
+    /* The request for the key, or for more permits, on behalf of the waiting claims. */
+    struct {
+        int64_t limit;       /* renewals: the limit of the first claim; 0: nothing is requested */
+        int64_t at_once;     /* permits that one claim needs together; 0: each claim needs one */
+        uint64_t inquiry_id; /* the inquiry for the key's holders, see tries.h; 0: none */
+        bool is_quiet;       /* the key's holders have had an inquiry, and get no other message */
+        bool may_queue;      /* if the request fails, the lease joins the queue of hosts in Redis */
+        bool is_prompted;    /* the request is made before the claims' retry intervals are over */
+        bool is_offered;     /* another host has passed the key on to this host */
+    } ask;
 };
 
-/* The members that a lease does not need while it is simply held: the command under way, the traces
- * of earlier ones, the replies that wait for them, and its end. */
-struct lease_traffic {
-    struct lease_command command;
-    int64_t retry_at_ms; /* the earliest time for a renewal or release after one that failed */
-    struct pending_reply *pending_replies; /* replies that wait for this lease */
-    enum ending in_question; /* how it has ended, as Redis says; or 0. A roll call ... */
-    /* ... has confirmed that; or has shown that Redis had forgotten it, and in_question is 0 */
-    bool is_lost;
-    int64_t idle_since_ms; /* since when the lease's is_idle is set */
-    /* the key stays taken until then: a claim with at_least_ms was granted, or its holder has asked
-     * for that later; 0: it does not rest */
-    int64_t rests_until_ms;
-    /* if the lease is recalled, claims after this one wait until the other host had its turn */
-    uint64_t last_claim_id;
-
-    /* Traces that Redis may have of the lease, beside those that it has confirmed. */
-    struct {
-        uint64_t last_acquire_id; /* of the acquire that was sent last */
-        uint32_t n_unanswered;    /* acquires without an answer */
-        bool may_be_set;          /* an acquire was never answered, or too late */
-        bool may_queue;           /* an acquire was to leave its value in Redis's queue ... */
-        /* ... and has found the key taken, so it may wait there. HELD: for more permits */
-        bool is_queued;
-    } leftover;
-
-    /* HELD: renewals that may shorten the expiry, see renew.c. */
-    struct {
-        size_t n_unanswered;
-        int64_t ttl_ms;        /* the shortest ttl of them; INT64_MAX: there are none */
-        int64_t before_ttl_ms; /* the same without the last one */
-    } shortening;
-
-    /* RELEASING */
-    struct {
-        int64_t believed_until_ms; /* it has run out, but a holder may rely on it until then */
-        /* when nothing of it can be left in Redis; INT64_MAX: not known */
-        int64_t over_at_ms;
-        int64_t pause_ms; /* the pause after the last release that failed; 0: none has */
-        int64_t gap_ms;   /* how long the key is left free before it is offered; 0: not at all */
-        bool is_gap;      /* it was deleted, and the key is free now */
-        bool is_resting;  /* it was answered, and Redis keeps the key taken until rests_until_ms */
-        struct lease *next; /* in key->releasing */
-    } release;
+/* The data of a RELEASING lease. */
+struct lease_release {
+    enum release_stage stage;
+    /* A holder might rely on the lease until this time, so the release is not sent earlier. */
+    int64_t believed_until_ms;
+    /* When nothing of the lease can be left in Redis; DEADLINE_NEVER: unknown. */
+    int64_t over_at_ms;
+    int64_t pause_ms;   /* the pause after the last failed release; 0: no release has failed */
+    int64_t gap_ms;     /* how long the key is left free before it is offered; 0: no gap */
+    struct lease *next; /* in key->releasing */
 };
+
+#define LEASE_NOT_GRANTED (-1)        /* for granted_until_ms */
+#define LEASE_NOT_SHORTENED INT32_MAX /* for the ttls in `shortening` */
 
 /* The protocol's limits let permits and durations fit into 32 bits (proto/wire/message.h). */
 struct lease {
-    uint64_t id; /* 0: nothing was sent for it yet */
+    uint64_t id; /* 0: no command has been sent yet */
     struct key *key;
     enum lease_state state;
-    /* Redis does not know yet that it has fewer permits, or that its key rests */
-    bool must_tell_redis;
-    bool must_restore;      /* HELD: Redis may have forgotten it, see recovery.h */
-    bool is_idle;           /* HELD: unused, and kept for a while, see linger.h */
-    int32_t limit;          /* its kind, see permits.h */
-    int32_t n_permits;      /* how many grants it allows for certain, if it has a limit */
+    enum lease_use use;
+    enum lease_presence presence;
+    bool must_restore;      /* a recovery waits until this daemon has restored the lease */
+    bool must_tell_redis;   /* Redis has yet to learn of returned permits, or of a rest */
+    enum ending loss;       /* QUESTIONED, LOST: whether Redis reported the key as gone or taken */
+    int32_t limit;          /* as in terms.h; see lease_is_exclusive() and its neighbours */
+    int32_t n_permits;      /* the permits that a counted lease has for certain */
     int32_t ttl_ms;         /* the ttl for the next command */
-    int32_t longest_ttl_ms; /* the longest ttl that Redis may have for it */
-    int32_t at_least_ms;    /* that of the claim for which it was acquired (terms.h) */
-    /* Never NULL, and changed through lease_traffic() only. Between their renewals, HELD leases
-     * mostly have none, and share one that is empty. */
-    const struct lease_traffic *traffic;
+    int32_t longest_ttl_ms; /* the longest ttl that Redis might have for the key */
+    int32_t at_least_ms;    /* that term of the claim for which the lease was acquired */
 
-    /* HELD */
-    struct lease_times times;
-    uint64_t shortened_by_id; /* the last executed renewal that could shorten it; 0: none */
-    int64_t granted_until_ms; /* the end of the last grant; -1: there was none */
+    struct lease_command *command;         /* NULL: no answer is awaited */
+    struct lease_release *release;         /* NULL unless the lease is RELEASING */
+    struct pending_reply *pending_replies; /* unlocks and refreshes that wait for Redis */
+
+    struct lease_times times;   /* when to renew, warn and give up, see timing.h */
+    int64_t retry_at_ms;        /* the end of the pause after a failed renewal or release */
+    int64_t granted_until_ms;   /* when the last grant has ended, or LEASE_NOT_GRANTED */
+    int64_t lingering_since_ms; /* when USE_LINGERING began */
+    /* The key rests: it stays locked until this time even after the release (at_least_ms,
+     * rest_after_loss). 0: the key does not rest. */
+    int64_t rests_until_ms;
+
+    /* What Redis might have of the lease, apart from what Redis has confirmed. */
     struct {
-        int64_t next, end; /* the fences that are left for its grants, end excluded */
+        uint64_t last_acquire_id; /* the acquire that was sent last */
+        uint32_t n_unanswered;    /* acquires in flight, including those that have timed out */
+        bool may_be_set;          /* an acquire was never answered, or too late */
+        bool may_queue;           /* an acquire was sent with ask.may_queue */
+        bool is_queued; /* the lease might be in the queue of hosts, for the key or for permits */
+    } leftover;
+
+    /* Renewals with EXPIRY_SHORTEN. Such a renewal can arrive after a later renewal, so the lease
+     * counts only for the shorter ttl until the answer is known. */
+    struct {
+        uint64_t last_executed_id; /* 0: Redis has executed none */
+        uint32_t n_unanswered;
+        int32_t ttl_ms;        /* the shortest ttl of the unanswered renewals */
+        int32_t before_ttl_ms; /* the value of ttl_ms before the last renewal was sent */
+    } shortening;
+
+    /* The block of fencing tokens from which each grant takes the next. */
+    struct {
+        int64_t next, end; /* the unused tokens, `end` excluded */
         int32_t block;     /* the size of the block when it was new */
-        /* permits came after it: other hosts may have had later fences. A claim for several permits
-         * excludes their holders, and needs a new block */
-        bool is_old;
-        /* a doubt has begun since the block came. After two faults at once, another host may have
-         * had the key, with a later fence */
-        bool is_before_recovery;
-        bool is_outdated; /* that doubt is over: the next grant needs a new block */
+        enum fences_age age;
+        /* The lease got more permits after this block. Their former holders might have had later
+         * tokens, so a claim for several permits needs a new block. */
+        bool predates_permits;
     } fences;
 
     /* Passing the key on to other hosts, see handoff.h. */
     struct {
-        int64_t got_at_ms; /* since when this host has the key */
-        bool is_in_turns;  /* another host has passed it on, or waited when it came */
-        bool is_recalled;  /* another host waits */
-        /* an administrator has taken it away, so there are no more grants on it */
-        bool is_revoked;
-        /* another host still waits, as far as is known; is_recalled stays when it has left */
-        bool others_wait;
-        bool may_linger; /* its value tells other hosts that it can linger, see linger.h */
+        int64_t got_at_ms;      /* when this host acquired the key */
+        uint64_t last_claim_id; /* if recalled: the last claim that this lease still serves */
+        bool is_recalled;       /* another host has asked for the key, and gets the next turn */
+        bool others_wait;       /* another host still waits, according to the latest news */
+        bool is_in_turns;       /* the key came from another host, or another host waited then */
+        bool may_linger;        /* the lease's value tells other hosts that it can linger */
     } handoff;
 };
 
-/* The memory that a user pays for a lease: the lease with its traffic, its value in the store, and
- * the tables around both. */
-enum { LEASE_BYTES = sizeof(struct lease) + sizeof(struct lease_traffic) + 128 };
+/* The memory that a user pays for a lease. The last term is for the lease's value in the store, and
+ * for the entries in tables. */
+enum {
+    LEASE_BYTES =
+        sizeof(struct lease) + sizeof(struct lease_command) + sizeof(struct lease_release) + 128
+};
 
-/* Creates a lease, which is ACQUIRING until its owner says otherwise. */
+/* Creates a lease in the state ACQUIRING. */
 struct lease *lease_new(struct key *key);
 void lease_free(struct lease *lease);
+/* Makes a held lease ACQUIRING again. It keeps its value and its place in the queue of hosts. */
+void lease_start_over(struct lease *lease);
 
-/* The lease's traffic, to change it. */
-struct lease_traffic *lease_traffic(struct lease *lease);
-/* Its command was answered or given up. */
+/* --- states ----------------------------------------------------------------------------------- */
+
+static inline bool lease_is_exclusive(const struct lease *lease)
+{
+    return lock_kind_of(lease->limit) == LOCK_EXCLUSIVE;
+}
+
+static inline bool lease_is_shared(const struct lease *lease)
+{
+    return lock_kind_of(lease->limit) == LOCK_SHARED;
+}
+
+static inline bool lease_is_counted(const struct lease *lease)
+{
+    return lock_kind_of(lease->limit) == LOCK_COUNTED;
+}
+
+/* Whether a counted lease has returned all of its permits, in order to ask for enough at once. */
+static inline bool lease_has_no_permits(const struct lease *lease)
+{
+    return lease_is_counted(lease) && lease->n_permits == 0;
+}
+
+/* Whether a grant on the lease has ended. */
+static inline bool lease_has_served(const struct lease *lease)
+{
+    return lease->granted_until_ms != LEASE_NOT_GRANTED;
+}
+
+/* Whether Redis has reported the lease as gone or taken, and no data loss explains that so far. */
+static inline bool lease_is_missing(const struct lease *lease)
+{
+    return lease->presence == PRESENCE_QUESTIONED || lease->presence == PRESENCE_LOST;
+}
+
+/* Whether an acquire might have set the key without a confirmation, or might still do so. */
+bool lease_may_be_set(const struct lease *lease);
+/* Whether Redis might have anything unconfirmed of the lease: the key, or a place in the queue. */
+bool lease_may_be_known(const struct lease *lease);
+
+/* --- commands --------------------------------------------------------------------------------- */
+
+/* Gives the lease a command of this kind, and returns it. The lease must have no command. */
+struct lease_command *lease_begin_command(struct lease *lease, enum command_kind kind);
+/* The lease's command, if any, was answered or has timed out. */
 void lease_end_command(struct lease *lease);
-/* Frees the traffic of a HELD lease if nothing can come of it any more. */
-void lease_tidy(struct lease *lease, int64_t now_ms);
-/* A pause after a failed command ends at that time, if not earlier. */
+
+/* An acquire can wait for the connection or for its turn. It gets its id when it is sent. */
+static inline bool lease_command_is_sent(const struct lease_command *command)
+{
+    return command->id != 0;
+}
+
+/* Whether the outcome belongs to the lease's command, not to an earlier command that timed out. */
+static inline bool lease_awaits(const struct lease *lease, const struct ev_outcome *outcome)
+{
+    return lease->command != NULL && lease->command->id == outcome->op_id;
+}
+
+/* Whether the lease has returned permits, and Redis has not confirmed that yet. */
+bool lease_is_returning_permits(const struct lease *lease);
+
+/* Ends the pause after a failed command at `at_ms`, unless the pause ends earlier. */
 void lease_retry_by(struct lease *lease, int64_t at_ms);
 
-/* The size of the block of fences that goes with an acquisition, and the largest one. A busy Redis
- * runs about 100,000 lock scripts a second; at 64 fences each they stay behind the 8,192 that a
- * millisecond of the fence clock brings, so that fences grow even if Redis forgets the counter. */
-enum { LEASE_FENCES_MIN = 64, LEASE_FENCES_MAX = 1 << 20 };
+/* Records that the lease's command is about to be sent. */
+void lease_mark_sent(struct lease *lease, const struct broker_settings *settings, int64_t now_ms);
+/* Records the first outcome of a command, in any state. A replica might still be awaited. */
+void lease_mark_executed(struct lease *lease, const struct broker_settings *settings,
+                         const struct ev_outcome *outcome);
+/* Records the last outcome of an acquire, in any state. */
+void lease_mark_acquired(struct lease *lease, enum answer answer);
 
-/* How many fences the next renewal should reserve: 0 while more than half of the block is left,
- * else four times as many as last time. */
-int32_t lease_fences_wanted(const struct lease *lease);
+/* --- times ------------------------------------------------------------------------------------ */
 
-/* Discards the unused fences. The next block has the smallest size again: if blocks grew without
- * being used, the counter in Redis would outrun the clock that it restarts from. */
-void lease_drop_fences(struct lease *lease);
-
-/* Takes over a block of fences that came with a confirmation, unless the lease has a newer one. */
-void lease_take_fences(struct lease *lease, int64_t first, int64_t count);
-
-/* Redis has confirmed that the key is ours: computes the lease's times anew. */
+/* Computes the lease's times from a command that Redis has confirmed. */
 void lease_confirm(struct lease *lease, const struct broker_settings *settings,
                    const struct ev_outcome *outcome);
 
-/* The key already had our value, perhaps since another host has passed it on. Then Redis may keep
- * it for less than our ttl. */
+/* Records that an acquire found the lease's own value, for example because another host had offered
+ * the key. The key might then have the expiry of the offer. */
 void lease_set_found(struct lease *lease);
 
-/* Whether Redis would keep the key for longer than ttl_ms if the renewal did not shorten its
- * expiry. */
+/* Whether Redis might have a longer ttl than ttl_ms, so that a renewal needs EXPIRY_SHORTEN. */
 bool lease_would_shorten(const struct lease *lease);
 
-/* The lease's command is about to be sent. A renewal that can shorten the expiry limits the lease
- * to the shorter time until lease_mark_executed(). */
-void lease_mark_sent(struct lease *lease, const struct broker_settings *settings, int64_t now_ms);
-/* A command has its first outcome, in any state of the lease. A replica might still be awaited. */
-void lease_mark_executed(struct lease *lease, const struct broker_settings *settings,
-                         const struct ev_outcome *outcome);
-/* An acquire has its last outcome, in any state of the lease. */
-void lease_mark_acquired(struct lease *lease, enum answer answer);
-
-/* The ttl that is certain: the confirmed one, or a shorter one that is under way. */
+/* The ttl that is certain: the confirmed ttl, or that of an unanswered shorter renewal. */
 int64_t lease_sure_ms(const struct lease *lease);
-/* The ttl from which the pauses between retries follow: the certain one, or the next one if that is
- * shorter. */
+/* The ttl from which timeouts and pauses follow: the certain ttl, or ttl_ms if that is shorter. */
 int64_t lease_pace_ms(const struct lease *lease);
-/* Whether the lease can never be good for ttl_ms, since a shorter renewal was never answered. */
+/* Whether the lease can never be certain for ttl_ms, because a shorter renewal has timed out. */
 bool lease_may_be_cut(const struct lease *lease, int64_t ttl_ms);
 
-/* Whether an acquire of it may still set the key. Then it must be released. */
-bool lease_may_be_set(const struct lease *lease);
-/* Whether anything of it may be in Redis, perhaps only its place in the queue. Then it must be
- * released. */
-bool lease_may_be_known(const struct lease *lease);
+/* How long Redis keeps the key for another host to which the key is offered. */
+int64_t lease_offer_ms(const struct lease *lease);
 
-/* The key stays taken until then, at least. Keys with several holders do not rest. */
+/* Keeps the key locked until `until_ms` at least. Only the key of an exclusive lease can rest. */
 void lease_let_rest(struct lease *lease, int64_t until_ms);
-/* Whether it is for one grant only, after which the key rests. */
+/* Whether the lease serves only one grant, because the key rests afterwards. */
 bool lease_is_for_one(const struct lease *lease);
-/* Whether the key stays taken after a release. */
+/* Whether the key would stay locked after a release at this time. */
 bool lease_rests(const struct lease *lease, int64_t now_ms);
 
-/* How long Redis keeps the key for another host to which it is offered. */
-int64_t lease_offer_ms(const struct lease *lease);
+/* --- fencing tokens --------------------------------------------------------------------------- */
+
+/* The size of the block that an acquire reserves, and of the largest block. A busy Redis runs about
+ * 100,000 lock scripts a second. At 64 tokens each, they use fewer than the 8,192 that the clock
+ * adds in each millisecond, so tokens grow even if Redis loses the counter. */
+enum { LEASE_FENCES_MIN = 64, LEASE_FENCES_MAX = 1 << 20 };
+
+/* How many tokens the next renewal should reserve: 0 while more than half of the block is left,
+ * otherwise four times as many as last time. */
+int32_t lease_fences_wanted(const struct lease *lease);
+
+/* Discards the unused tokens. The next block has the smallest size again: if blocks grew without
+ * being used, the counter in Redis would outrun the clock that it restarts from. */
+void lease_drop_fences(struct lease *lease);
+
+/* Adopts a block that came with a confirmation, unless the lease has a newer block. */
+void lease_take_fences(struct lease *lease, int64_t first, int64_t count);

@@ -115,7 +115,7 @@ static void multi_lock_finish(struct broker *broker, struct multi_lock *multi_lo
     for (size_t i = 0; i < multi_lock->n_claims; i++) {
         struct claim *claim = multi_lock->claims[i];
         key_set_multi_lock(claim, NULL);
-        claim_set_terms(claim, &multi_lock->asked.terms);
+        claim->terms = multi_lock->asked.terms;
         grant_set_bounds(broker, claim);
         claim->granted_at_ms = broker->now_ms;
     }
@@ -181,7 +181,7 @@ bool multi_lock_restore(struct broker *broker, const struct ev_claim *asked, int
         (void)record_read_int(&keys);
         const struct key *key = key_find(broker, name, name_len);
         struct claim *claim = key != NULL ? key_find_claim(key, session) : NULL;
-        if (claim == NULL || claim->details->multi_lock != NULL) {
+        if (claim == NULL || claim->multi_lock != NULL || claim_is_taken_away(claim)) {
             return false;
         }
         key_set_multi_lock(claim, multi_lock);

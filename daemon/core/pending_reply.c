@@ -24,11 +24,10 @@ struct pending_reply *pending_reply_add(struct broker *broker, struct lease *lea
         .request_id = from->request_id,
         .by_ms = broker->now_ms + broker->settings.redis_timeout_ms,
     };
-    struct lease_traffic *traffic = lease_traffic(lease);
-    DL_APPEND(traffic->pending_replies, pending);
+    DL_APPEND(lease->pending_replies, pending);
     /* If the timeout was shortened, earlier replies wait no longer than this one. */
     for (struct pending_reply *at = pending;
-         at != traffic->pending_replies && at->prev->by_ms > at->by_ms; at = at->prev) {
+         at != lease->pending_replies && at->prev->by_ms > at->by_ms; at = at->prev) {
         at->prev->by_ms = at->by_ms;
     }
     key_touch(broker, lease->key);
@@ -37,7 +36,7 @@ struct pending_reply *pending_reply_add(struct broker *broker, struct lease *lea
 
 static void pending_reply_free(struct lease *lease, struct pending_reply *pending)
 {
-    DL_DELETE(lease_traffic(lease)->pending_replies, pending);
+    DL_DELETE(lease->pending_replies, pending);
     free(pending);
 }
 
@@ -57,7 +56,7 @@ void pending_reply_settle(struct broker *broker, struct lease *lease)
 {
     const struct route *route = lease->key->route;
     struct pending_reply *pending, *next;
-    DL_FOREACH_SAFE (lease->traffic->pending_replies, pending, next) {
+    DL_FOREACH_SAFE (lease->pending_replies, pending, next) {
         if (route->state == LINK_DOWN) {
             pending_reply_refuse(broker, lease, pending, REFUSED_UNAVAILABLE, 0, route->error);
         } else if (broker_is_due(broker, pending->by_ms)) {
@@ -85,7 +84,7 @@ static void pending_reply_answer_unlock(struct broker *broker, const struct key 
 void pending_reply_answer_unlocks(struct broker *broker, struct lease *lease)
 {
     struct pending_reply *pending, *next;
-    DL_FOREACH_SAFE (lease->traffic->pending_replies, pending, next) {
+    DL_FOREACH_SAFE (lease->pending_replies, pending, next) {
         if (pending->kind != PENDING_REFRESH) {
             pending_reply_answer_unlock(broker, lease->key, pending);
             pending_reply_free(lease, pending);
@@ -97,7 +96,7 @@ void pending_reply_refuse_unlocks(struct broker *broker, struct lease *lease, en
                                   enum ending why, const char *last_error)
 {
     struct pending_reply *pending, *next;
-    DL_FOREACH_SAFE (lease->traffic->pending_replies, pending, next) {
+    DL_FOREACH_SAFE (lease->pending_replies, pending, next) {
         if (pending->kind != PENDING_REFRESH) {
             pending_reply_refuse(broker, lease, pending, refusal, why, last_error);
         }
@@ -111,14 +110,14 @@ void pending_reply_refuse_unlocks(struct broker *broker, struct lease *lease, en
 bool pending_reply_has_unsent(const struct lease *lease)
 {
     const struct pending_reply *last =
-        lease->traffic->pending_replies != NULL ? lease->traffic->pending_replies->prev : NULL;
+        lease->pending_replies != NULL ? lease->pending_replies->prev : NULL;
     return last != NULL && last->kind == PENDING_REFRESH && !last->is_sent;
 }
 
 void pending_reply_mark_sent(struct lease *lease, bool is_sent)
 {
     struct pending_reply *pending;
-    DL_FOREACH (lease->traffic->pending_replies, pending) {
+    DL_FOREACH (lease->pending_replies, pending) {
         pending->is_sent = pending->kind == PENDING_REFRESH && is_sent;
     }
 }
@@ -131,7 +130,7 @@ static bool pending_reply_awaits(const struct pending_reply *pending, const stru
 
 bool pending_reply_is_awaited(const struct claim *grant)
 {
-    const struct pending_reply *pending = grant->key->lease->traffic->pending_replies;
+    const struct pending_reply *pending = grant->key->lease->pending_replies;
     while (pending != NULL && !pending_reply_awaits(pending, grant)) {
         pending = pending->next;
     }
@@ -142,7 +141,7 @@ void pending_reply_answer_refreshes(struct broker *broker, const struct claim *g
 {
     struct lease *lease = grant->key->lease;
     struct pending_reply *pending, *next;
-    DL_FOREACH_SAFE (lease->traffic->pending_replies, pending, next) {
+    DL_FOREACH_SAFE (lease->pending_replies, pending, next) {
         if (pending_reply_awaits(pending, grant)) {
             emit_refreshed(broker, grant, pending->session_id, pending->request_id);
             pending_reply_free(lease, pending);
@@ -153,7 +152,7 @@ void pending_reply_answer_refreshes(struct broker *broker, const struct claim *g
 void pending_reply_refuse_sent(struct broker *broker, struct lease *lease, const char *last_error)
 {
     struct pending_reply *pending, *next;
-    DL_FOREACH_SAFE (lease->traffic->pending_replies, pending, next) {
+    DL_FOREACH_SAFE (lease->pending_replies, pending, next) {
         if (pending->is_sent) {
             pending_reply_refuse(broker, lease, pending, REFUSED_UNAVAILABLE, 0, last_error);
         }
@@ -165,7 +164,7 @@ void pending_reply_refuse_grant(struct broker *broker, const struct claim *grant
 {
     struct lease *lease = grant->key->lease;
     struct pending_reply *pending, *next;
-    DL_FOREACH_SAFE (lease->traffic->pending_replies, pending, next) {
+    DL_FOREACH_SAFE (lease->pending_replies, pending, next) {
         if (pending->kind == PENDING_REFRESH && pending->fence == grant->fence) {
             pending_reply_refuse(broker, lease, pending, refusal, why, NULL);
         }

@@ -2,61 +2,87 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Decides how many claims may hold a key at once, and how many permits to ask Redis for.
+ * Compares the claims of a key with the permits of its lease. No function here changes anything.
  */
 
 #include "daemon/core/permits.h"
 
 #include "daemon/core/handoff.h"
 
-/* permits at a time, since each time the waiting claims are counted */
+/* The most permits that one command asks for. Each command counts the waiting claims anew. */
 enum { PERMITS_ASKED_MAX = 64 };
 
-/* Returns 0, 1 or -1 for the three kinds. */
-static int permits_kind(int64_t limit)
+static bool permits_have_kind(const struct lease *lease, const struct terms *terms)
 {
-    return limit == FOREVER ? -1 : limit > 0;
+    return lock_kind_of(lease->limit) == lock_kind_of(terms->limit);
 }
 
 bool permits_fit(const struct lease *lease, const struct claim *claim)
 {
-    bool is_used = lease_is_for_one(lease) && lease->granted_until_ms >= 0;
-    bool has_grants = lease->state == LEASE_HELD && lease->key->grants != NULL;
-    int64_t limit = claim->terms->limit;
-    return (has_grants ? permits_kind(lease->limit) == permits_kind(limit)
-                       : lease->limit == limit) &&
-           lease->at_least_ms == claim->terms->at_least_ms && !is_used;
+    /* Redis must know from the start how long the key stays locked, in case this daemon dies. */
+    if (lease->at_least_ms != claim->terms.at_least_ms) {
+        return false;
+    }
+    /* The key rests after the grant that has ended. */
+    if (lease_is_for_one(lease) && lease_has_served(lease)) {
+        return false;
+    }
+    /* The holders need the lease, so a claim with another limit asks for its permits on it. */
+    if (lease->state == LEASE_HELD && lease->key->grants != NULL) {
+        return permits_have_kind(lease, &claim->terms);
+    }
+    return lease->limit == claim->terms.limit;
 }
 
-bool permits_are_free(const struct key *key)
+bool permits_admit_head(const struct key *key)
 {
     const struct lease *lease = key->lease;
     const struct claim *head = key->waiting;
-    if (lease->limit == 0) {
+    /* An exclusive lease without a grant is released first if another host has its turn. */
+    if (lease_is_exclusive(lease)) {
         return key->grants == NULL;
     }
-    /* Permits for one limit say nothing about another. */
-    return head != NULL && head->terms->limit == lease->limit && !handoff_is_due(key) &&
-           (lease->limit == FOREVER || key->n_in_use + claim_permits(head) <= lease->n_permits);
+    if (head == NULL) {
+        return false;
+    }
+    /* Permits that were issued under one limit say nothing about another limit. */
+    if (head->terms.limit != lease->limit) {
+        return false;
+    }
+    /* Another host has its turn. New holders would keep it out for as long as they overlap. */
+    if (handoff_is_due(key)) {
+        return false;
+    }
+    /* Readers are not counted. */
+    if (lease_is_shared(lease)) {
+        return true;
+    }
+    return key->n_in_use + claim_permits(head) <= lease->n_permits;
 }
 
-bool permits_are_closed(const struct key *key, const struct terms *terms)
+bool permits_exclude(const struct key *key, const struct terms *terms)
 {
-    int64_t limit = terms->limit, n_needed = timing_max(terms->permits, 1);
     const struct lease *lease = key->lease;
     if (key->grants == NULL) {
         return false;
     }
-    /* After force_unlock, nobody gets in until the former holders have stopped. */
-    if (lease->handoff.is_revoked) {
+    /* After force_unlock, no claim is granted until the former holders have stopped. */
+    if (lease->use == USE_REVOKED) {
         return true;
     }
-    /* An exclusive holder shares with nobody, and other holders only with their own kind. */
-    if (lease->limit == 0 || permits_kind(lease->limit) != permits_kind(limit)) {
+    /* An exclusive holder shares with no other, and other holders only with their own kind. */
+    if (lease_is_exclusive(lease) || !permits_have_kind(lease, terms)) {
         return true;
     }
-    return limit > 0 && key->n_in_use + n_needed > limit;
+    /* Readers never exclude a reader. */
+    if (lease_is_shared(lease)) {
+        return false;
+    }
+    /* The holders on this host alone leave too few permits. */
+    return key->n_in_use + timing_max(terms->permits, 1) > terms->limit;
 }
+
+/* --- asking for permits ----------------------------------------------------------------------- */
 
 int64_t permits_at_once(const struct key *key)
 {
@@ -64,64 +90,112 @@ int64_t permits_at_once(const struct key *key)
     return n_needed > 1 ? n_needed : 0;
 }
 
-int64_t permits_wanted(const struct key *key)
+/* Counts the claims from the head on that have the head's limit and need one permit each. */
+static int64_t permits_count_alike(const struct claim *head)
 {
-    const struct claim *claim, *head = key->waiting;
-    bool has_some = key->lease != NULL && permits_fit(key->lease, head);
-    int64_t limit = head->terms->limit;
-    if (limit <= 0) { /* readers are not counted: a larger number only asks for one more */
-        return 1 + (has_some ? key->lease->n_permits : 0);
-    }
-    int64_t n_asked = 0, n_in_use = has_some ? key->n_in_use : 0;
-    if (permits_at_once(key) > 0) { /* maybe more than there are: it waits for holders here, too */
-        return n_in_use + permits_at_once(key);
-    }
+    const struct claim *claim;
+    int64_t n_alike = 0;
     DL_FOREACH (head, claim) {
-        if (n_asked == PERMITS_ASKED_MAX || claim->terms->limit != limit ||
+        if (n_alike == PERMITS_ASKED_MAX || claim->terms.limit != head->terms.limit ||
             claim_permits(claim) > 1) {
             break;
         }
-        n_asked++;
+        n_alike++;
     }
-    return timing_min(n_in_use + n_asked, limit);
+    return n_alike;
 }
 
-bool permits_are_short(const struct key *key)
+int64_t permits_wanted(const struct key *key)
 {
-    return key->waiting != NULL && key->lease->limit != 0 &&
-           permits_kind(key->waiting->terms->limit) == permits_kind(key->lease->limit) &&
-           !permits_are_free(key) && permits_wanted(key) > key->lease->n_permits;
+    const struct claim *head = key->waiting;
+    bool extends_lease = key->lease != NULL && permits_fit(key->lease, head);
+    /* Only semaphores count permits. For readers, any larger number asks to let new readers in. */
+    if (lock_kind_of(head->terms.limit) != LOCK_COUNTED) {
+        return extends_lease ? key->lease->n_permits + 1 : 1;
+    }
+    int64_t n_in_use = extends_lease ? key->n_in_use : 0;
+    /* The sum can exceed the limit. The head then waits for the holders on this host, too. */
+    if (permits_at_once(key) > 0) {
+        return n_in_use + permits_at_once(key);
+    }
+    return timing_min(n_in_use + permits_count_alike(head), head->terms.limit);
 }
 
-/* Whether the lease may go on waiting for its first claim. */
-static bool permits_keep_place(const struct lease *lease)
+bool permits_need_more(const struct key *key)
 {
-    return !lease->handoff.is_revoked &&
-           (lease->traffic->leftover.is_queued || !handoff_is_due(lease->key));
+    const struct lease *lease = key->lease;
+    /* An exclusive lease cannot grow. */
+    if (key->waiting == NULL || lease_is_exclusive(lease)) {
+        return false;
+    }
+    /* The head needs another lease, not more permits. */
+    if (!permits_have_kind(lease, &key->waiting->terms)) {
+        return false;
+    }
+    if (permits_admit_head(key)) {
+        return false;
+    }
+    /* A lease that has the whole limit can only wait for its own holders. */
+    return permits_wanted(key) > lease->n_permits;
 }
 
-bool permits_are_swapped(const struct key *key)
-{
-    return key->waiting != NULL && claim_permits(key->waiting) > 1 &&
-           permits_keep_place(key->lease);
-}
-
-bool permits_are_too_few(const struct key *key)
-{
-    return key->grants == NULL && key->waiting != NULL && key->lease->limit > 0 &&
-           claim_permits(key->waiting) > key->lease->n_permits && permits_keep_place(key->lease);
-}
+/* --- returning permits ------------------------------------------------------------------------ */
 
 int64_t permits_spare(const struct key *key)
 {
     const struct lease *lease = key->lease;
-    return lease->limit <= 0 || lease->is_idle ? 0 : lease->n_permits - key->n_in_use;
+    if (!lease_is_counted(lease) || lease->use == USE_LINGERING) {
+        return 0;
+    }
+    return lease->n_permits - key->n_in_use;
 }
 
-bool permits_are_settled(const struct key *key)
+/* Whether the lease can ask for the head's permits without overtaking another host. */
+static bool permits_keep_place(const struct key *key)
+{
+    /* A revoked lease gets no more permits. */
+    if (key->lease->use == USE_REVOKED) {
+        return false;
+    }
+    /* The queue in Redis decides which host is next. */
+    if (key->lease->leftover.is_queued) {
+        return true;
+    }
+    /* If another host has its turn, the lease must first return its permits, and then queue. */
+    return !handoff_is_due(key);
+}
+
+bool permits_head_keeps_turn(const struct key *key)
+{
+    if (key->waiting == NULL || claim_permits(key->waiting) == 1) {
+        return false;
+    }
+    return permits_keep_place(key);
+}
+
+bool permits_head_keeps_lease(const struct key *key)
+{
+    if (key->grants != NULL || key->waiting == NULL || !lease_is_counted(key->lease)) {
+        return false;
+    }
+    /* The head has nothing to collect, and would only overtake the other host. */
+    if (claim_permits(key->waiting) <= key->lease->n_permits) {
+        return false;
+    }
+    return permits_keep_place(key);
+}
+
+bool permits_complete_unlocks(const struct key *key)
 {
     const struct lease *lease = key->lease;
-    bool is_shared = key->grants != NULL && lease->limit != 0;
-    return lease->is_idle || (is_shared && permits_spare(key) == 0 &&
-                              !lease->traffic->command.gives_back && !lease->must_tell_redis);
+    /* A lingering lease is released as soon as another host asks for the key. */
+    if (lease->use == USE_LINGERING) {
+        return true;
+    }
+    /* The next grant or the release answers the unlocks. */
+    if (key->grants == NULL || lease_is_exclusive(lease)) {
+        return false;
+    }
+    /* The lease stays for other holders. Each freed permit must be in use again, or in Redis. */
+    return permits_spare(key) == 0 && !lease_is_returning_permits(lease);
 }

@@ -38,7 +38,7 @@ enum {
 bool recovery_may_renew(const struct key *key)
 {
     const struct recovery *recovery = &key->route->recovery;
-    if (key->route->state != LINK_UP || key->lease->traffic->in_question != 0) {
+    if (key->route->state != LINK_UP || lease_is_missing(key->lease)) {
         return false;
     }
     switch (recovery->state) {
@@ -108,7 +108,8 @@ void recovery_on_restored(struct lease *lease, uint64_t command_id)
 
 void recovery_question(struct broker *broker, struct lease *lease, enum ending ending)
 {
-    lease_traffic(lease)->in_question = ending;
+    lease->presence = PRESENCE_QUESTIONED;
+    lease->loss = ending;
     lease->key->route->recovery.has_questions = true;
     recovery_ask(broker, lease->key->route);
 }
@@ -116,7 +117,7 @@ void recovery_question(struct broker *broker, struct lease *lease, enum ending e
 void recovery_move(struct broker *broker, struct lease *lease, struct route *to)
 {
     recovery_unmark(lease);
-    if (lease->traffic->in_question != 0) {
+    if (lease_is_missing(lease)) {
         to->recovery.has_questions = true;
         recovery_ask(broker, to);
     }

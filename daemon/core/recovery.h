@@ -75,7 +75,7 @@
 
 #include "daemon/core/route.h"
 
-/* Whether the key's lease may be renewed now; or must be set again, which is a renewal as well. */
+/* Whether the key's lease can be renewed or restored now. */
 bool recovery_may_renew(const struct key *key);
 /* Whether a renewal with this ttl would outlast the entry of a daemon that has yet to report. */
 bool recovery_outlasts_entry(const struct broker *broker, const struct route *route,
@@ -108,7 +108,7 @@ void recovery_question(struct broker *broker, struct lease *lease, enum ending e
 void recovery_move(struct broker *broker, struct lease *lease, struct route *to);
 /* The master has executed a command that restores the lease, successfully or not. */
 void recovery_on_restored(struct lease *lease, uint64_t command_id);
-/* The lease was set again, or has ended: no report waits for it. */
+/* The lease was restored, or has ended: no report waits for it. */
 void recovery_unmark(struct lease *lease);
 
 /* Makes the roll calls that are due; at the end of each step. */

@@ -14,6 +14,7 @@
 #include "daemon/core/recovery.h"
 #include "daemon/core/release.h"
 #include "daemon/core/renew.h"
+#include "daemon/core/renew_answer.h"
 #include "daemon/core/route.h"
 #include "daemon/core/throttle.h"
 
@@ -25,7 +26,7 @@ static void redis_events_measure(struct broker *broker, const struct ev_outcome 
 {
     struct stats *stats = broker->stats;
     int64_t took_ms = broker->now_ms - outcome->sent_at_ms;
-    if (outcome->answer >= ANSWER_UNKNOWN) {
+    if (!answer_is_from_redis(outcome->answer)) {
         return;
     }
     if (outcome->command == COMMAND_ACQUIRE) {
@@ -56,7 +57,7 @@ static void redis_events_retry_key(struct broker *broker, struct key *key, bool 
         lease_retry_by(key->lease, broker->now_ms);
     }
     KEY_FOREACH_RELEASING (key, lease) {
-        lease_traffic(lease)->release.pause_ms = 0;
+        lease->release->pause_ms = 0;
         lease_retry_by(lease, broker->now_ms);
     }
 }
@@ -95,9 +96,9 @@ static void redis_events_executed(struct broker *broker, struct lease *lease,
         return;
     }
     if (outcome->answer == ANSWER_OURS) {
-        renew_executed(broker, lease, outcome);
+        renew_answer_interim(broker, lease, outcome);
     } else if (outcome->is_restore) { /* the report waits for this lease, which is lost */
-        renew_answered(broker, lease, outcome);
+        renew_answer_final(broker, lease, outcome);
     }
 }
 
@@ -143,7 +144,7 @@ void redis_events_command(struct broker *broker, const struct ev_outcome *outcom
         acquire_answered(broker, lease, outcome);
         break;
     case LEASE_HELD:
-        renew_answered(broker, lease, outcome);
+        renew_answer_final(broker, lease, outcome);
         break;
     case LEASE_RELEASING:
         /* Answers to commands from before the release say nothing, since Redis executes the release
@@ -204,7 +205,7 @@ void redis_events_query(struct broker *broker, const struct ev_queried *queried)
     throttle_answered(broker, queried->route_id, queried->sent_at_ms);
     const struct key *key = key_find(broker, queried->from.key, queried->from.key_len);
     bool is_known = !queried->was_force && key != NULL && key_has_lease(key);
-    if (queried->answer > ANSWER_GONE && !is_known) {
+    if (!answer_is_verdict(queried->answer) && !is_known) {
         emit_refused(broker, &queried->from, REFUSED_UNAVAILABLE)->last_error = queried->text;
     } else if (queried->was_force) {
         redis_events_forced(broker, queried);

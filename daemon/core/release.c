@@ -13,7 +13,7 @@
  *                                    Redis says that this daemon has no right to give it up
  *
  * A key that rests (at_least_ms) stays taken after its release. The lease is kept until that is
- * over, so that the rest can be set again if Redis forgets it (recovery.h).
+ * over, so that the rest can be restored after a data loss (recovery.h).
  */
 
 #include "daemon/core/release.h"
@@ -35,7 +35,7 @@ enum { RELEASE_PAUSE_MS_MAX = 1000 };
 void release_forget(struct broker *broker, struct lease *lease)
 {
     struct key *key = lease->key;
-    assert(lease->state == LEASE_RELEASING && lease->traffic->pending_replies == NULL);
+    assert(lease->state == LEASE_RELEASING && lease->pending_replies == NULL);
     recovery_unmark(lease);
     key_remove_releasing(key, lease);
     if (lease->id != 0) {
@@ -52,8 +52,7 @@ void release_forget(struct broker *broker, struct lease *lease)
  * only once. */
 static int64_t release_key_gone_at(const struct broker *broker, const struct lease *lease)
 {
-    int64_t rest_ms =
-        timing_max(lease->at_least_ms, lease->traffic->rests_until_ms - broker->now_ms);
+    int64_t rest_ms = timing_max(lease->at_least_ms, lease->rests_until_ms - broker->now_ms);
     int64_t ttl_ms = timing_max(2 * lease->longest_ttl_ms, rest_ms);
     struct lease_times times = timing_confirmed(&broker->settings, broker->now_ms, ttl_ms, 0);
     timing_add_rest(&broker->settings, &times);
@@ -66,16 +65,20 @@ void release_begin(struct broker *broker, struct lease *lease)
     struct lease **place = lease->state == LEASE_HELD ? &key->lease : &key->acquiring;
     assert(*place == lease && (lease->state == LEASE_ACQUIRING || key->grants == NULL));
     *place = NULL;
-    if (!lease_rests(lease, broker->now_ms)) { /* otherwise it must still be set again */
+    if (!lease_rests(lease, broker->now_ms)) { /* a rest must still be restored */
         recovery_unmark(lease);
     }
     broker->stats->leases_held -= lease->state == LEASE_HELD;
     linger_end(broker, lease);
     lease->state = LEASE_RELEASING;
     lease_end_command(lease);
-    lease_traffic(lease)->retry_at_ms = broker->now_ms;
-    lease_traffic(lease)->release.over_at_ms =
-        lease_may_be_known(lease) ? INT64_MAX : release_key_gone_at(broker, lease);
+    lease->retry_at_ms = broker->now_ms;
+    lease->release = alloc_bytes(sizeof(*lease->release));
+    *lease->release =
+        (struct lease_release){.stage = RELEASE_PENDING, .over_at_ms = DEADLINE_NEVER};
+    if (!lease_may_be_known(lease)) {
+        lease->release->over_at_ms = release_key_gone_at(broker, lease);
+    }
     key_add_releasing(key, lease);
     key_touch(broker, key);
 }
@@ -88,14 +91,15 @@ static void release_done(struct broker *broker, struct lease *lease)
         release_forget(broker, lease);
         return;
     }
-    lease_traffic(lease)->release.is_resting = true;
+    lease->release->stage = RELEASE_RESTING;
     lease_end_command(lease);
     key_touch(broker, lease->key);
 }
 
-void release_leftover(struct broker *broker, struct lease *lease)
+void release_leftover(struct broker *broker, struct lease *lease, int64_t believed_until_ms)
 {
     release_begin(broker, lease);
+    lease->release->believed_until_ms = believed_until_ms;
     if (!lease_may_be_known(lease)) {
         release_done(broker, lease);
     }
@@ -108,92 +112,104 @@ void release_leftover(struct broker *broker, struct lease *lease)
  * follows at once and offers the key. */
 static void release_put_off(struct broker *broker, struct lease *lease)
 {
-    struct lease_traffic *traffic = lease_traffic(lease);
-    int64_t last_ms = traffic->release.pause_ms;
+    int64_t last_ms = lease->release->pause_ms;
     int64_t pause_ms = last_ms == 0 ? timing_renew_pause(lease->ttl_ms) : last_ms * 2;
-    pause_ms = restore_pause_ms(broker, lease, &traffic->command, pause_ms);
+    pause_ms = restore_pause_ms(broker, lease, lease->command, pause_ms);
     lease_end_command(lease);
-    if (traffic->release.gap_ms > 0) {
-        traffic->release.gap_ms = pause_ms = 0;
+    if (lease->release->gap_ms > 0) {
+        lease->release->gap_ms = pause_ms = 0;
     }
-    traffic->release.pause_ms = timing_min(pause_ms, RELEASE_PAUSE_MS_MAX);
-    lease_traffic(lease)->retry_at_ms = broker->now_ms + traffic->release.pause_ms;
+    lease->release->pause_ms = timing_min(pause_ms, RELEASE_PAUSE_MS_MAX);
+    lease->retry_at_ms = broker->now_ms + lease->release->pause_ms;
     key_touch(broker, lease->key);
 }
 
 static void release_send(struct broker *broker, struct lease *lease)
 {
-    struct lease_traffic *traffic = lease_traffic(lease);
     assert(lease->id != 0);
     /* A rest is restored at once, since the report waits for it. It replaces the lease, so it must
      * last as long as a holder might rely on the lease. */
-    if (lease->must_restore && broker->now_ms < traffic->release.believed_until_ms) {
+    if (lease->must_restore && broker->now_ms < lease->release->believed_until_ms) {
         int64_t for_ms =
-            timing_ttl_until(&broker->settings, broker->now_ms, traffic->release.believed_until_ms);
+            timing_ttl_until(&broker->settings, broker->now_ms, lease->release->believed_until_ms);
         lease_let_rest(lease, broker->now_ms + for_ms);
     }
-    traffic->command = (struct lease_command){
-        .kind = COMMAND_RELEASE,
-        .id = ++broker->last_command_id,
-        .due_ms = broker->now_ms + broker->settings.redis_timeout_ms,
-        .is_restore = lease->must_restore,
-    };
-    if (traffic->release.is_gap) {
-        traffic->release.is_gap = false;
-        traffic->release.gap_ms = 0;
+    struct lease_command *command = lease_begin_command(lease, COMMAND_RELEASE);
+    command->id = ++broker->last_command_id;
+    command->due_ms = broker->now_ms + broker->settings.redis_timeout_ms;
+    command->expiry = lease->must_restore ? EXPIRY_RESTORE : EXPIRY_EXTEND;
+    /* The gap is over, so this release offers the key to the next host. */
+    if (lease->release->stage == RELEASE_GAP) {
+        lease->release->stage = RELEASE_PENDING;
+        lease->release->gap_ms = 0;
     }
     emit_command(broker, lease);
     key_touch(broker, lease->key);
-}
-
-/* Ends the release after a roll call has shown whether Redis had forgotten the lease. */
-static void release_end(struct broker *broker, struct lease *lease)
-{
-    if (lease->traffic->in_question != 0) {
-        pending_reply_refuse_unlocks(broker, lease, REFUSED_NOT_HELD, lease->traffic->in_question,
-                                     NULL);
-    } else {
-        pending_reply_answer_unlocks(broker, lease);
-    }
-    release_forget(broker, lease);
 }
 
 /* A key that rests needs nothing more until the rest is over, or until this host has the key
  * again. */
 static void release_settle_rest(struct broker *broker, struct lease *lease)
 {
-    if (broker_is_due(broker, lease->traffic->rests_until_ms) || key_has_lease(lease->key)) {
+    if (broker_is_due(broker, lease->rests_until_ms) || key_has_lease(lease->key)) {
         release_forget(broker, lease);
     }
+}
+
+/* Whether the release can be sent now. */
+static bool release_is_due(struct broker *broker, const struct lease *lease)
+{
+    if (lease->key->route->state != LINK_UP) {
+        return false;
+    }
+    /* Redis has answered the last release, and the roll call decides what that answer means. */
+    if (lease->presence == PRESENCE_QUESTIONED) {
+        return false;
+    }
+    /* The gap, or the pause after a failure, is not over. */
+    if (!broker_is_due(broker, lease->retry_at_ms)) {
+        return false;
+    }
+    /* The recovery waits for this release, which leaves the key locked. */
+    if (lease->must_restore) {
+        return true;
+    }
+    return broker_is_due(broker, lease->release->believed_until_ms);
 }
 
 void release_settle(struct broker *broker, struct lease *lease)
 {
     assert(lease->state == LEASE_RELEASING);
     /* A rest that force_unlock has ended is not restored. */
-    bool has_rest_to_restore = lease->must_restore && lease->traffic->rests_until_ms != 0;
-    if (lease->traffic->release.is_resting && !has_rest_to_restore) {
+    bool has_rest_to_restore = lease->must_restore && lease->rests_until_ms != 0;
+    if (lease->release->stage == RELEASE_RESTING && !has_rest_to_restore) {
         release_settle_rest(broker, lease);
         return;
     }
-    if (lease->traffic->is_lost) {
-        release_end(broker, lease);
+    /* The release found nothing, because the lock had been lost before. */
+    if (lease->presence == PRESENCE_LOST) {
+        pending_reply_refuse_unlocks(broker, lease, REFUSED_NOT_HELD, lease->loss, NULL);
+        release_forget(broker, lease);
         return;
     }
-    if (broker_is_due(broker, lease->traffic->release.over_at_ms)) {
+    /* The release found nothing because of a data loss, during which the lock was safe. */
+    if (lease->presence == PRESENCE_FORGOTTEN) {
+        pending_reply_answer_unlocks(broker, lease);
+        release_forget(broker, lease);
+        return;
+    }
+    /* The key has expired in Redis. */
+    if (broker_is_due(broker, lease->release->over_at_ms)) {
         pending_reply_refuse_unlocks(broker, lease, REFUSED_UNAVAILABLE, 0, "no answer in time");
         release_forget(broker, lease);
         return;
     }
     pending_reply_settle(broker, lease);
-    if (lease->traffic->command.kind != 0) {
-        if (broker_is_due(broker, lease->traffic->command.due_ms)) {
+    if (lease->command != NULL) {
+        if (broker_is_due(broker, lease->command->due_ms)) {
             release_put_off(broker, lease);
         }
-    } else if (lease->key->route->state == LINK_UP && lease->traffic->in_question == 0 &&
-               broker_is_due(broker, lease->traffic->retry_at_ms) &&
-               (lease->must_restore ||
-                broker_is_due(broker, lease->traffic->release.believed_until_ms)) &&
+    } else if (release_is_due(broker, lease) &&
                throttle_may_send(broker, lease->key, THROTTLE_URGENT)) {
         release_send(broker, lease);
     }
@@ -206,8 +222,8 @@ void release_settle(struct broker *broker, struct lease *lease)
 static void release_open_gap(struct broker *broker, struct lease *lease)
 {
     lease_end_command(lease);
-    lease_traffic(lease)->release.is_gap = true;
-    lease_traffic(lease)->retry_at_ms = broker->now_ms + lease->traffic->release.gap_ms;
+    lease->release->stage = RELEASE_GAP;
+    lease->retry_at_ms = broker->now_ms + lease->release->gap_ms;
     key_touch(broker, lease->key);
 }
 
@@ -217,10 +233,10 @@ static void release_failed(struct broker *broker, struct lease *lease,
     /* The administrator may give the right back. But a place in the queue is not worth waiting for
      * that without end. */
     if (outcome->answer == ANSWER_REFUSED && !lease_may_be_set(lease) &&
-        lease->traffic->release.over_at_ms == INT64_MAX) {
-        lease_traffic(lease)->release.over_at_ms = release_key_gone_at(broker, lease);
+        lease->release->over_at_ms == DEADLINE_NEVER) {
+        lease->release->over_at_ms = release_key_gone_at(broker, lease);
     }
-    if (outcome->op_id == lease->traffic->command.id) {
+    if (lease_awaits(lease, outcome)) {
         release_put_off(broker, lease);
         pending_reply_refuse_unlocks(broker, lease, REFUSED_UNAVAILABLE, 0, outcome->text);
     }
@@ -230,7 +246,7 @@ static void release_failed(struct broker *broker, struct lease *lease,
 void release_answered(struct broker *broker, struct lease *lease, const struct ev_outcome *outcome)
 {
     enum ending why = outcome->answer == ANSWER_TAKEN ? ENDING_TAKEN : ENDING_DELETED;
-    bool is_decided = outcome->answer <= ANSWER_GONE;
+    bool is_decided = answer_is_verdict(outcome->answer);
     if (outcome->is_restore && (is_decided || outcome->needs_roll_call)) {
         recovery_on_restored(lease, outcome->op_id);
     } else if (lease->must_restore && is_decided) { /* Redis may have forgotten the lease since */
@@ -242,7 +258,7 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
     case ANSWER_OURS:
         broker->stats->handoffs += outcome->others_wait;
         pending_reply_answer_unlocks(broker, lease);
-        if (lease->traffic->release.gap_ms > 0) {
+        if (lease->release->gap_ms > 0) {
             release_open_gap(broker, lease);
         } else {
             release_done(broker, lease);
@@ -251,8 +267,8 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
     case ANSWER_TAKEN:
     case ANSWER_GONE:
         broker->stats->handoffs += outcome->others_wait;
-        /* An unlock wants to know whether it had the lock, or the rest must be set again. */
-        if (lease->traffic->pending_replies != NULL ||
+        /* An unlock wants to know whether it had the lock, or the rest must be restored. */
+        if (lease->pending_replies != NULL ||
             (lease_rests(lease, broker->now_ms) && !outcome->is_restore)) {
             lease_end_command(lease);
             recovery_question(broker, lease, why);

@@ -12,9 +12,11 @@
 /* Gives back a lease without grants. Its value is not used again. Its pending replies wait for the
  * release. */
 void release_begin(struct broker *broker, struct lease *lease);
-/* The same for a lease that is over, or was never acquired. If Redis cannot have anything of it, it
- * is forgotten at once. */
-void release_leftover(struct broker *broker, struct lease *lease);
+/* The same for a lease that has ended or was never acquired. It is freed at once if Redis has
+ * nothing unconfirmed of it. Otherwise the release is sent at `believed_until_ms`, until which a
+ * former holder might rely on the lease. */
+enum { RELEASE_AT_ONCE = 0 };
+void release_leftover(struct broker *broker, struct lease *lease, int64_t believed_until_ms);
 /* Ends a RELEASING lease without pending replies at once. Later answers about it are ignored. */
 void release_forget(struct broker *broker, struct lease *lease);
 

@@ -3,28 +3,23 @@
 #pragma once
 
 /*
- * Keeps a lease: renews it in time, warns its holders, and ends it. All functions are for a key
- * whose lease is HELD.
+ * Decides when a held lease is renewed, resized or ended. The opening comment of renew.c has the
+ * rules, and renew_answer.h handles the answers of Redis. All functions need a key with a lease.
  */
 
 #include "daemon/core/state.h"
 
-/* Handles everything that has run out: the lease, the time limits of its grants, a renewal without
- * an answer. The key may have no lease any more when this returns. */
+/* Handles everything that has expired: the lease, its grants, and a renewal without an answer.
+ * The key might have no lease afterwards. */
 void renew_settle(struct broker *broker, struct key *key);
-/* Sends a renewal if one is needed and none is under way. */
+/* Sends a renewal if one is due. */
 void renew_pursue(struct broker *broker, struct key *key);
 
-/* Whether the first claim in the queue may be granted on the lease as it is: the lease is not at
- * risk, has a fence left, and lasts as long as the claim asks for. */
-bool renew_is_sound(const struct broker *broker, const struct key *key);
+/* Whether the lease is good enough for the first waiting claim without another renewal. */
+bool renew_allows_grant(const struct broker *broker, const struct key *key);
 
-/* The answer to an acquire or a renewal, while the lease is HELD. */
-void renew_answered(struct broker *broker, struct lease *lease, const struct ev_outcome *outcome);
+/* The renewal has failed or timed out, so the next renewal must repeat its changes. */
+void renew_repeat_changes(struct lease *lease, const struct lease_command *renewal);
 
-/* Redis has said that the lease is over, or it was taken away. Ends its grants. Forgets the lease,
- * or gives it back if Redis may still have it. */
+/* Ends the lease and its grants, because the key was deleted or belongs to another holder. */
 void renew_lose(struct broker *broker, struct key *key, enum ending ending);
-/* The master has executed a renewal, whose answer now waits for a replica. Meanwhile the renewal
- * counts for the window (window.h), so that a slow or dead replica costs no lock. */
-void renew_executed(struct broker *broker, struct lease *lease, const struct ev_outcome *outcome);

@@ -35,12 +35,10 @@ static void restore_end_releases(struct broker *broker, struct key *key)
     const struct recovery *recovery = &key->route->recovery;
     struct lease *lease;
     KEY_FOREACH_RELEASING (key, lease) {
-        if (lease->traffic->in_question != 0) {
-            if (recovery->restored_version != 0 &&
-                lease->times.sent_at_ms <= recovery->restoring_since_ms) {
-                lease_traffic(lease)->in_question = 0;
-            }
-            lease_traffic(lease)->is_lost = true;
+        if (lease_is_missing(lease)) {
+            bool is_explained = recovery->restored_version != 0 &&
+                                lease->times.sent_at_ms <= recovery->restoring_since_ms;
+            lease->presence = is_explained ? PRESENCE_FORGOTTEN : PRESENCE_LOST;
             key_touch(broker, key);
         }
     }
@@ -51,17 +49,20 @@ static void restore_end_releases(struct broker *broker, struct key *key)
 static void restore_hurry(const struct broker *broker, struct lease *lease)
 {
     lease_retry_by(lease, broker->now_ms);
-    if (lease->traffic->command.kind == COMMAND_RENEW) {
-        lease_traffic(lease)->command.due_ms = broker->now_ms;
+    if (lease->command != NULL && lease->command->kind == COMMAND_RENEW) {
+        lease->command->due_ms = broker->now_ms;
     }
 }
 
 static void restore_mark_lease(struct broker *broker, struct lease *lease, bool must_restore)
 {
     lease->must_restore = must_restore;
-    lease->fences.is_before_recovery |= must_restore;
-    if (lease->traffic->in_question != 0) { /* or all leases would get a traffic at once */
-        lease_traffic(lease)->in_question = 0;
+    if (must_restore && lease->fences.age == FENCES_CURRENT) {
+        lease->fences.age = FENCES_IN_RECOVERY;
+    }
+    /* The next command shows again whether Redis has the lease. */
+    if (lease->presence == PRESENCE_QUESTIONED) {
+        lease->presence = PRESENCE_ASSUMED;
     }
     if (must_restore) {
         restore_hurry(broker, lease);
@@ -99,7 +100,7 @@ int64_t restore_pause_ms(const struct broker *broker, const struct lease *lease,
         return usual_ms;
     }
     /* The command was sent before the recovery, so the restoring has not been tried yet. */
-    if (!failed->is_restore) {
+    if (failed->expiry != EXPIRY_RESTORE) {
         return 0;
     }
     /* The report waits for this lease, and renewals with the default ttl wait for the report. */
@@ -111,8 +112,8 @@ void restore_resolve(struct broker *broker, struct route *route)
     struct recovery *recovery = &route->recovery;
     for (struct key *key = broker->keys.all; key != NULL && recovery->has_questions;
          key = key->next) {
-        if (key->route == route && key_has_lease(key) && key->lease->traffic->in_question != 0) {
-            lease_traffic(key->lease)->is_lost = true;
+        if (key->route == route && key_has_lease(key) && lease_is_missing(key->lease)) {
+            key->lease->presence = PRESENCE_LOST;
             key_touch(broker, key);
         }
         if (key->route == route) {
@@ -125,8 +126,9 @@ void restore_resolve(struct broker *broker, struct route *route)
 void restore_outdate_fences(const struct broker *broker, const struct route *route)
 {
     for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
-        if (key->route == route && key_has_lease(key)) {
-            key->lease->fences.is_outdated = key->lease->fences.is_before_recovery;
+        if (key->route == route && key_has_lease(key) &&
+            key->lease->fences.age == FENCES_IN_RECOVERY) {
+            key->lease->fences.age = FENCES_OUTDATED;
         }
     }
 }

@@ -318,7 +318,7 @@ static void trace_notice(struct buf *out, enum effect_kind kind, const struct fx
     buf_printf(out, " fence %" PRId64, notice->fence);
     if (kind == FX_AT_RISK) {
         buf_printf(out, " lost at %" PRId64, notice->lost_at_ms);
-    } else if (kind < FX_WANTED) {
+    } else if (kind == FX_SAFE || kind == FX_RENEWED) {
         buf_printf(out, " until %" PRId64, notice->valid_until_ms);
     } else if (kind == FX_LOST || kind == FX_ENDED) {
         buf_printf(out, " (%s)", trace_endings[notice->reason]);

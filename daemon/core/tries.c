@@ -17,7 +17,7 @@ enum {
 
 bool tries_is_try(const struct claim *claim)
 {
-    return claim->terms->wait_ms == 0;
+    return claim->terms.wait_ms == 0;
 }
 
 /* Command ids begin anew after a restart, when responses to the last run might still arrive. */
@@ -29,26 +29,26 @@ static uint64_t tries_inquiry_id(const struct broker *broker, const struct lease
 /* When the last attempt of a try in TRY_WAITING is due. */
 static int64_t tries_last_attempt_at(const struct claim *claim)
 {
-    const struct claim_try *trying = &claim->details->trying;
+    const struct claim_try *trying = &claim->wait->trying;
     if (trying->n_responses >= trying->n_inquired) {
         return trying->not_before_ms;
     }
-    int64_t bound_ms = claim->asked_at_ms + claim->terms->attempt_timeout_ms / TRIES_WAIT_PART;
+    int64_t bound_ms = claim->asked_at_ms + claim->terms.attempt_timeout_ms / TRIES_WAIT_PART;
     return timing_max(trying->not_before_ms, bound_ms);
 }
 
 void tries_on_sent(struct broker *broker, struct key *key, struct lease_command *attempt)
 {
     bool has_inquired = false;
-    attempt->inquiry_id = 0;
+    attempt->ask.inquiry_id = 0;
     for (struct claim *claim = key->waiting; claim != NULL && tries_is_try(claim);
          claim = claim->next) {
-        struct claim_try *trying = &claim_details(claim)->trying;
+        struct claim_try *trying = &claim->wait->trying;
         switch (trying->stage) {
         case TRY_NEW:
         case TRY_FIRST: /* the earlier attempt was not answered, or served other claims */
-            attempt->inquiry_id = tries_inquiry_id(broker, attempt);
-            *trying = (struct claim_try){.stage = TRY_FIRST, .inquiry_id = attempt->inquiry_id};
+            attempt->ask.inquiry_id = tries_inquiry_id(broker, attempt);
+            *trying = (struct claim_try){.stage = TRY_FIRST, .inquiry_id = attempt->ask.inquiry_id};
             break;
         case TRY_WAITING:
             /* An attempt that is made earlier, for another reason, must not refuse this try. */
@@ -61,7 +61,7 @@ void tries_on_sent(struct broker *broker, struct key *key, struct lease_command 
         }
         has_inquired |= trying->n_inquired > 0;
     }
-    attempt->is_quiet = has_inquired && attempt->inquiry_id == 0;
+    attempt->ask.is_quiet = has_inquired && attempt->ask.inquiry_id == 0;
 }
 
 /* How long a daemon that does not respond needs to release a lingering lease; 0: there is no such
@@ -79,15 +79,15 @@ static int64_t tries_estimate_ms(const struct broker *broker, const struct ev_ou
 static bool tries_begin_waiting(const struct broker *broker, struct claim *claim,
                                 const struct ev_outcome *outcome)
 {
-    struct claim_details *details = claim_details(claim);
+    struct claim_wait *wait = claim->wait;
     int64_t estimate_ms = tries_estimate_ms(broker, outcome);
     if (outcome->n_inquired == 0 && estimate_ms == 0) {
         return false;
     }
-    details->trying.stage = TRY_WAITING;
-    details->trying.n_inquired = outcome->n_inquired;
-    details->trying.not_before_ms = broker->now_ms + estimate_ms;
-    details->try_at_ms = tries_last_attempt_at(claim);
+    wait->trying.stage = TRY_WAITING;
+    wait->trying.n_inquired = outcome->n_inquired;
+    wait->trying.not_before_ms = broker->now_ms + estimate_ms;
+    wait->try_at_ms = tries_last_attempt_at(claim);
     return true;
 }
 
@@ -95,16 +95,16 @@ static bool tries_begin_waiting(const struct broker *broker, struct claim *claim
 static bool tries_may_go_on(const struct broker *broker, struct claim *claim,
                             const struct ev_outcome *outcome)
 {
-    claim_details(claim)->n_attempts++;
-    switch (claim->details->trying.stage) {
+    claim->wait->n_attempts++;
+    switch (claim->wait->trying.stage) {
     case TRY_NEW:
         /* The attempt is older than the try, and the key might have been unlocked in between. */
-        claim_details(claim)->try_at_ms = broker->now_ms;
+        claim->wait->try_at_ms = broker->now_ms;
         return true;
     case TRY_FIRST:
         return tries_begin_waiting(broker, claim, outcome);
     case TRY_WAITING:
-        claim_details(claim)->try_at_ms = tries_last_attempt_at(claim);
+        claim->wait->try_at_ms = tries_last_attempt_at(claim);
         return true;
     case TRY_LAST:
         break;
@@ -131,7 +131,7 @@ int64_t tries_due_at(const struct key *key)
     int64_t due_at_ms = DEADLINE_NEVER;
     for (const struct claim *claim = key->waiting; claim != NULL && tries_is_try(claim);
          claim = claim->next) {
-        due_at_ms = timing_min(due_at_ms, claim->details->try_at_ms);
+        due_at_ms = timing_min(due_at_ms, claim->wait->try_at_ms);
     }
     return due_at_ms;
 }
@@ -145,14 +145,14 @@ void tries_on_response(struct broker *broker, const struct ev_hint *response)
     }
     for (struct claim *claim = key->waiting; claim != NULL && tries_is_try(claim);
          claim = claim->next) {
-        struct claim_details *details = claim_details(claim);
-        if (details->trying.inquiry_id != response->inquiry_id) {
+        struct claim_wait *wait = claim->wait;
+        if (wait->trying.inquiry_id != response->inquiry_id) {
             continue;
         }
-        details->trying.n_responses++;
-        if (details->trying.stage == TRY_WAITING) {
-            details->try_at_ms = tries_last_attempt_at(claim);
-            key_attempts(key)->at_ms = timing_min(key->attempts->at_ms, details->try_at_ms);
+        wait->trying.n_responses++;
+        if (wait->trying.stage == TRY_WAITING) {
+            wait->try_at_ms = tries_last_attempt_at(claim);
+            key_attempts(key)->at_ms = timing_min(key->attempts->at_ms, wait->try_at_ms);
             key_touch(broker, key);
         }
     }

@@ -141,7 +141,7 @@ static bool host_has_holder(const struct lease *lease)
 {
     const struct claim *grant;
     DL_FOREACH (lease->key->grants, grant) {
-        if (lease->state == LEASE_HELD && grant->details->multi_lock == NULL) {
+        if (lease->state == LEASE_HELD && grant->multi_lock == NULL) {
             return true;
         }
     }

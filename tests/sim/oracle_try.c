@@ -26,7 +26,7 @@ static const struct key *oracle_find_key(const struct host *host, int key)
 static bool oracle_lingers(const struct host *host, int key)
 {
     const struct key *found = oracle_find_key(host, key);
-    return found != NULL && key_has_lease(found) && found->lease->is_idle;
+    return found != NULL && key_has_lease(found) && found->lease->use == USE_LINGERING;
 }
 
 void oracle_note_try(const struct oracle *oracle, struct ask *ask)

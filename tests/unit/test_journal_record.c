@@ -132,7 +132,7 @@ START_TEST(a_short_record_frees_no_key)
         journal_record_finish(&reader);
         const struct lease *lease = id_map_find(&reader.broker->leases, held->lease->id);
         ck_assert(lease == NULL ||
-                  lease->traffic->release.believed_until_ms == held->lease->times.valid_until_ms);
+                  lease->release->believed_until_ms == held->lease->times.valid_until_ms);
         broker_free(reader.broker);
         reader.broker = broker_new(story_settings(story), &users, &stats);
     }

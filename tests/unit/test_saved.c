@@ -15,6 +15,7 @@
 #include "daemon/config/acl.h"
 #include "daemon/core/key.h"
 #include "daemon/core/pending_reply.h"
+#include "daemon/core/release.h"
 #include "daemon/core/save/snapshot.h"
 #include "daemon/survive/transfer.h"
 #include "daemon/survive/v0_1_state.h"
@@ -54,12 +55,9 @@ static void saved_compare(const char *name, const void *got, const void *expecte
 
 enum { SAVED_SESSION = 7 };
 
-#define TERMS                                                       \
-    {                                                               \
-        11, 12, 13, 14, 15, 16, 17, 18, 19, true, true, true, true, \
-        {                                                           \
-            0                                                       \
-        }                                                           \
+#define TERMS                                                      \
+    {                                                              \
+        11, 12, 13, 14, 15, 16, 17, 18, 19, true, true, true, true \
     }
 
 /* Members that belong together stand on one line. */
@@ -73,7 +71,7 @@ static const struct broker broker_values = {
 };
 
 static const struct session_claims session_claims_values = {
-    SAVED_SESSION, NULL, 0, 0, NULL, /* is_durable */ true, NULL, 0, 0, 0,
+    SAVED_SESSION, NULL, 0, 0, /* is_durable */ true, NULL, 0, 0, 0,
 };
 
 static const struct key key_values = {
@@ -84,39 +82,37 @@ static const struct key key_values = {
 
 static const struct key_attempts key_attempts_values = {1, 2, 3, true, 4, 5, NULL};
 
-static const struct terms terms_values = TERMS;
-
 static const struct claim claim_values = {
-    /* id */ 1, NULL, NULL, NULL, /* request_id */ 3,
-    NULL, /* asked_at_ms */ 5, NULL, /* quota_id */ 4, CLAIM_GRANTED,
-    /* is_durable, is_warned, is_wanted */ true, true, true, /* granted_at_ms, fence */ 8, 9,
+    /* id */ 1, NULL, NULL, NULL, /* request_id */ 3, TERMS, /* asked_at_ms */ 5, NULL, NULL, NULL,
+    /* quota_id, note_len */ 4, 4, 0,
+    /* is_durable, is_warned, is_wanted */ true, true, true, ENDING_SHUTDOWN,
+    /* granted_at_ms, fence */ 8, 9,
+    /* hold_until_ms, ttl_until_ms, ttl_lost_at_ms, ttl_asked_at_ms */ 10, 11, 12, 13,
     NULL, NULL, NULL, NULL,
 };
 
-static const struct claim_details claim_details_values = {
-    NULL, NULL, NULL, /* note_len, n_attempts, try_at_ms */ 4, 7, 6, {0}, {0},
-    /* hold_until_ms, ttl_lost_at_ms, ttl_until_ms, ttl_asked_at_ms */ 10, 11, 12, 13,
-    ENDING_SHUTDOWN,
+static const struct claim_wait claim_wait_values = {
+    NULL, {0}, /* try_at_ms, n_attempts */ 6, 7, {0},
 };
 
 static const struct lease lease_values = {
-    /* id */ 1, NULL, LEASE_HELD, /* must_tell_redis */ true, false, /* is_idle */ true,
-    /* limit, n_permits, ttl_ms, longest_ttl_ms, at_least_ms */ 2, 3, 4, 5, 6, NULL,
+    /* id */ 1, NULL, LEASE_HELD, 0, 0, false, /* must_tell_redis */ true, 0,
+    /* limit, n_permits, ttl_ms, longest_ttl_ms, at_least_ms */ 2, 3, 4, 5, 6, NULL, NULL, NULL,
     /* times */ {1, 2, 3, 4, 5, 6, 7},
-    0, /* granted_until_ms */ 13,
-    /* fences */ {1, 2, 3, true, true, true},
-    /* handoff */ {1, true, true, true, true, true},
+    /* retry_at_ms, granted_until_ms, lingering_since_ms, rests_until_ms */ 12, 13, 14, 7,
+    /* leftover */ {0, 1, true, true, true},
+    /* shortening */ {0, 1, 2, 3},
+    /* fences */ {1, 2, 3, 0, true},
+    /* handoff */ {1, 2, true, true, true, true},
 };
 
-static const struct lease_traffic lease_traffic_values = {
-    /* command */ {8, 9, 10, 11, 12, 13, COMMAND_RENEW, true, true, true, true, true, false, false,
-                   false, 0},
-    /* retry_at_ms */ 12, NULL, 0, false, /* idle_since_ms */ 14,
-    /* rests_until_ms, last_claim_id */ 7, 1,
-    /* leftover */ {0, 1, true, true, true},
-    /* shortening */ {1, 2, 3},
-    /* release */ {1, 2, 3, 4, true, false, NULL},
+static const struct lease_command lease_command_values = {
+    COMMAND_RENEW, EXPIRY_SHORTEN, /* id, due_ms, fence_count, n_permits */ 8, 9, 10, 11,
+    /* gives_back */ true, false,
+    /* ask */ {12, 13, 0, false, true, true, true},
 };
+
+static const struct lease_release lease_release_values = {RELEASE_GAP, 1, 2, 3, 4, NULL};
 
 static const struct pending_reply pending_reply_values = {
     PENDING_REFRESH, /* session_id, request_id */ 1, 2,
@@ -145,6 +141,17 @@ static struct story *saved_begin_story(void)
     return story;
 }
 
+/* These states are saved in another form than they have in memory. */
+static const struct {
+    enum claim_state claim;
+    enum lease_use use;
+    enum fences_age age;
+} saved_states[] = {
+    {CLAIM_GRANTED, USE_ACTIVE, FENCES_CURRENT},
+    {CLAIM_CLOSING, USE_LINGERING, FENCES_IN_RECOVERY},
+    {CLAIM_CLOSING, USE_REVOKED, FENCES_OUTDATED},
+};
+
 START_TEST(test_core)
 {
     /* Neither broker is freed: their numbers do not fit together. */
@@ -158,17 +165,22 @@ START_TEST(test_core)
     struct session_claims *session = id_map_find(&before->sessions, SAVED_SESSION);
     struct key *key = (struct key *)(uintptr_t)broker_find(before, "a", 1);
     (void)pending_reply_add(before, key->lease, PENDING_REFRESH, &(struct ev_request){0});
-    before->touched = NULL; /* it is written as it is, not settled */
     struct key *waited_for = (struct key *)(uintptr_t)broker_find(before, "b", 1);
     key_set_error(waited_for, "error");
     PUT(key_attempts(waited_for), key_attempts_values);
     session_claims_remember(session, "b", 1, ENDING_EXPIRED);
     PUT(before->multi_locks, multi_lock_values);
-    PUT(key->lease->traffic->pending_replies, pending_reply_values);
+    PUT(key->lease->pending_replies, pending_reply_values);
     PUT(key->lease, lease_values);
-    PUT(lease_traffic(key->lease), lease_traffic_values);
+    PUT(lease_begin_command(key->lease, COMMAND_RENEW), lease_command_values);
     PUT(key->grants, claim_values);
-    PUT(claim_details(key->grants), claim_details_values);
+    PUT(waited_for->waiting->wait, claim_wait_values);
+    release_begin(before, waited_for->acquiring);
+    PUT(waited_for->releasing->release, lease_release_values);
+    before->touched = NULL; /* the keys are written as they are, not settled */
+    key->grants->state = saved_states[_i].claim;
+    key->lease->use = saved_states[_i].use;
+    key->lease->fences.age = saved_states[_i].age;
     PUT(key, key_values);
     PUT(session, session_claims_values);
     PUT(before, broker_values);
@@ -187,13 +199,17 @@ START_TEST(test_core)
     key = (struct key *)(uintptr_t)broker_find(after, "a", 1);
     COMPARE(key, key_values);
     COMPARE(key->grants, claim_values);
-    COMPARE(key->grants->details, claim_details_values);
-    ck_assert_mem_eq(key->grants->terms, &terms_values, sizeof(terms_values));
-    ck_assert_mem_eq(key->grants->details->note, "note", 4);
+    ck_assert_int_eq(key->grants->state, saved_states[_i].claim);
+    ck_assert_mem_eq(key->grants->note, "note", 4);
     COMPARE(key->lease, lease_values);
-    COMPARE(key->lease->traffic, lease_traffic_values);
-    COMPARE(key->lease->traffic->pending_replies, pending_reply_values);
-    const struct key_attempts *attempts = broker_find(after, "b", 1)->attempts;
+    ck_assert_int_eq(key->lease->use, saved_states[_i].use);
+    ck_assert_int_eq(key->lease->fences.age, saved_states[_i].age);
+    COMPARE(key->lease->command, lease_command_values);
+    COMPARE(key->lease->pending_replies, pending_reply_values);
+    const struct key *waited_for_after = broker_find(after, "b", 1);
+    const struct key_attempts *attempts = waited_for_after->attempts;
+    COMPARE(waited_for_after->waiting->wait, claim_wait_values);
+    COMPARE(waited_for_after->releasing->release, lease_release_values);
     COMPARE(attempts, key_attempts_values);
     ck_assert_str_eq(attempts->last_error, "error");
 }
@@ -390,7 +406,7 @@ Suite *test_saved_suite(void)
 {
     Suite *suite = suite_create("saved");
     TCase *tcase = tcase_create("saved");
-    tcase_add_test(tcase, test_core);
+    tcase_add_loop_test(tcase, test_core, 0, sizeof(saved_states) / sizeof(saved_states[0]));
     tcase_add_test(tcase, test_clients);
     tcase_add_test(tcase, test_damaged_state_of_the_release);
     suite_add_tcase(suite, tcase);

@@ -198,7 +198,7 @@ START_TEST(a_refresh_for_less_that_fails_is_made_up_for_soon)
 END_TEST
 
 /* A lock that is only held needs little memory, also after its ttl was changed. */
-START_TEST(plain_grants_share_their_empty_structs)
+START_TEST(a_held_lock_has_no_side_structs)
 {
     hold(CLAIM());
     story_claim(story, 1, 2, "b", CLAIM());
@@ -206,10 +206,11 @@ START_TEST(plain_grants_share_their_empty_structs)
     const struct key *a = broker_find(story_broker(story), "a", 1);
     const struct key *b = broker_find(story_broker(story), "b", 1);
     story_refresh(story, 1, 3, "a", 0, 500);
-    ck_assert_ptr_ne(a->lease->traffic, b->lease->traffic);
+    ck_assert_ptr_nonnull(a->lease->command);
     story_answer(story, 3, ANSWER_OURS);
-    ck_assert_ptr_eq(a->lease->traffic, b->lease->traffic);
-    ck_assert_ptr_eq(a->grants->details, b->grants->details);
+    ck_assert_ptr_null(a->lease->command);
+    ck_assert_ptr_null(a->lease->release);
+    ck_assert_ptr_null(a->grants->wait);
     ck_assert_ptr_eq(a->attempts, b->attempts);
 }
 END_TEST
@@ -228,7 +229,7 @@ Suite *test_story_ttl_suite(void)
     tcase_add_test(tcase, an_earlier_renewal_does_not_put_off_the_shortening);
     tcase_add_test(tcase, who_has_asked_for_less_is_safe_for_less);
     tcase_add_test(tcase, a_refresh_for_less_that_fails_is_made_up_for_soon);
-    tcase_add_test(tcase, plain_grants_share_their_empty_structs);
+    tcase_add_test(tcase, a_held_lock_has_no_side_structs);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -31,12 +31,12 @@ static void hello_print_still_held(struct buf *out, const struct broker *broker,
 {
     const struct claim *claim = claims != NULL ? claims->claims : NULL;
     for (; claim != NULL; claim = claim->own_next) {
-        if (claim_is_reported(claim) && claim->state == CLAIM_GRANTED) {
+        if (claim->state == CLAIM_GRANTED) {
             struct message_lock lock = {
                 .key = claim->key->name,
                 .key_len = claim->key->name_len,
                 .fence = claim->fence,
-                .ttl_ms = claim->terms->ttl_ms,
+                .ttl_ms = claim->terms.ttl_ms,
                 .valid_until_ms = broker_valid_until(broker, claim),
             };
             struct print print = print_buf_open(out, PRINT_ROOM);

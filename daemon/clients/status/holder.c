@@ -18,7 +18,7 @@
 const struct claim *holder_find(const struct key *key)
 {
     const struct claim *grant = key != NULL ? key->grants : NULL;
-    while (grant != NULL && (!claim_is_held(grant) || grant->details->multi_lock != NULL)) {
+    while (grant != NULL && !(claim_is_held(grant) && claim_is_reported(grant))) {
         grant = grant->next;
     }
     return grant;
@@ -27,10 +27,9 @@ const struct claim *holder_find(const struct key *key)
 int64_t holder_seen(const struct session_set *sessions, const struct key *key, bool with_texts)
 {
     const struct claim *grant = holder_find(key);
-    return grant != NULL
-               ? watcher_seen(sessions->config.instance, grant->fence, grant->details->note,
-                              with_texts ? grant->details->note_len : 0)
-               : WATCHER_NOBODY;
+    return grant != NULL ? watcher_seen(sessions->config.instance, grant->fence, grant->note,
+                                        with_texts ? grant->note_len : 0)
+                         : WATCHER_NOBODY;
 }
 
 struct session *holder_find_session(const struct session *client, const char *key, size_t key_len,
@@ -48,9 +47,8 @@ struct session *holder_find_session(const struct session *client, const char *ke
 /* While other keys of its request are waited for, hold_until_ms only limits that wait. */
 static int64_t holder_max_hold_ms(const struct claim *claim, int64_t now_ms)
 {
-    int64_t until_ms = claim->details->hold_until_ms;
-    bool is_bound = claim->state == CLAIM_GRANTED && claim->details->multi_lock == NULL &&
-                    until_ms != DEADLINE_NEVER;
+    int64_t until_ms = claim->hold_until_ms;
+    bool is_bound = claim->state == CLAIM_GRANTED && until_ms != DEADLINE_NEVER;
     return is_bound && until_ms > now_ms ? until_ms - now_ms : 0;
 }
 
@@ -59,11 +57,11 @@ void holder_print_client(struct print *print, struct session *session, const str
 {
     print_positive(print, "pid", session->process.creds.pid);
     print_positive(print, "max_hold_ms", holder_max_hold_ms(claim, clock_now_ms()));
-    print_positive(print, "permits", claim->terms->permits > 1 ? claim->terms->permits : 0);
+    print_positive(print, "permits", claim->terms.permits > 1 ? claim->terms.permits : 0);
     print_flag(print, "detached", session->state == SESSION_DETACHED);
     if (with_texts) {
         print_optional(print, "command", process_cmdline(&session->process));
-        print_optional(print, "note", claim->details->note);
+        print_optional(print, "note", claim->note);
     }
 }
 

@@ -237,7 +237,7 @@ void remote_holder_answer(struct session_set *sessions, struct rpc_id id, const 
 {
     bool tells_holder = sessions->config.tells_holder,
          has_lease = key != NULL && key_has_lease(key);
-    int64_t limit = has_lease && key->lease->limit > 0 ? key->lease->limit : 0;
+    int64_t limit = has_lease && lease_is_counted(key->lease) ? key->lease->limit : 0;
     char json[PRINT_ROOM];
     struct print print = print_into(json, sizeof(json));
     if (limit == 0 && !(tells_holder && (has_lease || is_watched))) {

@@ -95,9 +95,7 @@ void session_history_add(struct session *session, const struct fx_notice *ended)
 static bool session_history_ends(const struct session_set *set, const struct claim *claim)
 {
     bool is_stopping = set->on_empty != NULL;
-    return claim->state == CLAIM_REVOKED ? claim->details->ending == ENDING_SHUTDOWN
-                                         : claim->state == CLAIM_GRANTED &&
-                                               claim->details->multi_lock == NULL && !is_stopping;
+    return claim->state == CLAIM_CLOSING || (claim->state == CLAIM_GRANTED && !is_stopping);
 }
 
 void session_history_add_all(struct session *session)
@@ -108,16 +106,15 @@ void session_history_add_all(struct session *session)
     DL_FOREACH2 (claims != NULL ? claims->claims : NULL, claim, own_next) {
         if (session_history_ends(session->set, claim)) {
             session_history_keep(
-                session,
-                &(struct history_record){
-                    .key = claim->key->name,
-                    .key_len = claim->key->name_len,
-                    .fence = claim->fence,
-                    .held_ms = now_ms - claim->granted_at_ms,
-                    .waited_ms = claim->granted_at_ms - claim->asked_at_ms,
-                    .ending = claim->state == CLAIM_REVOKED ? claim->details->ending : HISTORY_GONE,
-                    .permits = claim->terms->permits,
-                });
+                session, &(struct history_record){
+                             .key = claim->key->name,
+                             .key_len = claim->key->name_len,
+                             .fence = claim->fence,
+                             .held_ms = now_ms - claim->granted_at_ms,
+                             .waited_ms = claim->granted_at_ms - claim->asked_at_ms,
+                             .ending = claim->state == CLAIM_CLOSING ? claim->ending : HISTORY_GONE,
+                             .permits = claim->terms.permits,
+                         });
         }
     }
 }

@@ -70,10 +70,10 @@ static bool status_print_client(struct print *print, struct session_set *session
         print_number(print, "fence", claim->fence);
         print_number(print, "held_ms", now_ms - claim->granted_at_ms);
     }
-    if (claim->state == CLAIM_WAITING && claim->terms->limit < 0) {
+    if (claim->state == CLAIM_WAITING && lock_kind_of(claim->terms.limit) == LOCK_SHARED) {
         print_optional(print, "mode", "shared");
-    } else if (claim->state == CLAIM_WAITING && claim->terms->limit > 0) {
-        print_number(print, "limit", claim->terms->limit);
+    } else if (claim->state == CLAIM_WAITING && lock_kind_of(claim->terms.limit) == LOCK_COUNTED) {
+        print_number(print, "limit", claim->terms.limit);
     }
     print_literal(print, "}");
     return true;
@@ -114,12 +114,12 @@ static void status_show_lease(struct message_key *shown, const struct key *key, 
     if (shown->lease_remaining_ms < 0) {
         shown->lease_remaining_ms = 0;
     }
-    if (lease->limit > 0) {
+    if (lease_is_counted(lease)) {
         shown->limit = lease->limit;
         shown->has_permits = true;
         shown->permits_here = key->n_in_use;
     } else {
-        shown->mode = lease->limit == 0 ? "exclusive" : "shared";
+        shown->mode = lease_is_exclusive(lease) ? "exclusive" : "shared";
     }
 }
 

@@ -395,7 +395,7 @@ static void watch_look_read_hosts(struct look *look, const char *instances)
 static bool watch_look_may_be_shared(const struct watched *watched)
 {
     const struct key *key = watch_look_find_key(watched);
-    return key != NULL && key_has_lease(key) && key->lease->limit != 0;
+    return key != NULL && key_has_lease(key) && !lease_is_exclusive(key->lease);
 }
 
 void watch_look_take(struct watch_set *set, enum effect_kind kind, const struct fx_reply *reply)

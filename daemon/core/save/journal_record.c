@@ -34,7 +34,7 @@ static bool journal_record_needs_lease(const struct lease *lease)
 
 static bool journal_record_needs_grant(const struct claim *grant)
 {
-    return grant->is_durable && grant->state == CLAIM_GRANTED && claim_is_reported(grant);
+    return grant->is_durable && grant->state == CLAIM_GRANTED;
 }
 
 const struct lease *journal_record_find_lease(const struct broker *broker,
@@ -139,12 +139,14 @@ static bool journal_record_is_new(const struct broker *broker, const struct key 
  * known, so the next grant takes later ones. */
 static void journal_record_forget_commands(struct lease_record *record)
 {
-    struct lease_traffic *traffic = &record->traffic;
-    traffic->command = (struct lease_command){0};
-    traffic->leftover.may_be_set |= traffic->leftover.n_unanswered > 0;
-    traffic->leftover.n_unanswered = 0;
-    lease_drop_fences(&record->lease);
-    record->lease.is_idle = false;
+    struct lease *lease = &record->lease;
+    record->command = (struct lease_command){0};
+    lease->leftover.may_be_set |= lease->leftover.n_unanswered > 0;
+    lease->leftover.n_unanswered = 0;
+    lease_drop_fences(lease);
+    if (lease->use == USE_LINGERING) {
+        lease->use = USE_ACTIVE;
+    }
 }
 
 /* Reads a lease, and adds it to its key. Returns NULL if it has no value or makes no sense; in the
@@ -257,9 +259,8 @@ static void journal_record_release(struct broker *broker, struct lease *lease,
         lease_let_rest(lease, believed_until_ms + broker->settings.rest_after_loss_ms);
     }
     release_begin(broker, lease);
-    struct lease_traffic *traffic = lease_traffic(lease);
-    traffic->release.over_at_ms = INT64_MAX; /* the broker does not know the time yet */
-    traffic->release.believed_until_ms = believed_until_ms;
+    lease->release->over_at_ms = DEADLINE_NEVER; /* the broker does not know the time yet */
+    lease->release->believed_until_ms = believed_until_ms;
 }
 
 /* Holders that have no record shared the lease with the grants that go on, and rely on it until its
@@ -272,18 +273,20 @@ static void journal_record_keep_others(struct broker *broker, struct key *key)
         .session_id = JOURNAL_RECORD_NO_SESSION,
         .user_id = key->user->id,
         .timer_at_ms = DEADLINE_NEVER,
-        .claim = {.id = last->id,
-                  .state = CLAIM_REVOKED,
-                  .asked_at_ms = last->asked_at_ms,
-                  .granted_at_ms = last->granted_at_ms,
-                  .fence = last->fence + 1},
-        .details = {.hold_until_ms = DEADLINE_NEVER,
-                    .ttl_lost_at_ms = DEADLINE_NEVER,
-                    .ttl_until_ms = lease->times.valid_until_ms,
-                    .ending = ENDING_TTL},
+    };
+    others.claim = (struct claim){
+        .id = last->id,
+        .state = CLAIM_REVOKED,
+        .ending = ENDING_TTL,
         .terms = {.ttl_ms = lease->ttl_ms,
                   .limit = lease->limit,
-                  .permits = lease->limit > 0 ? lease->n_permits - key->n_in_use : 0},
+                  .permits = lease_is_counted(lease) ? lease->n_permits - key->n_in_use : 0},
+        .asked_at_ms = last->asked_at_ms,
+        .granted_at_ms = last->granted_at_ms,
+        .fence = last->fence + 1,
+        .hold_until_ms = DEADLINE_NEVER,
+        .ttl_lost_at_ms = DEADLINE_NEVER,
+        .ttl_until_ms = lease->times.valid_until_ms,
     };
     lease->fences.next = lease->fences.end = timing_max(lease->fences.end, last->fence + 2);
     key_record_add_claim(broker, key, &others);

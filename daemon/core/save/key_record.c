@@ -21,10 +21,12 @@
 
 #define KEY(member) RECORD_FIELD(struct key_record, member)
 #define CLAIM(member) RECORD_FIELD(struct claim_record, claim.member)
-#define DETAILS(member) RECORD_FIELD(struct claim_record, details.member)
-#define TERMS(member) RECORD_FIELD(struct claim_record, terms.member)
+#define WAIT(member) RECORD_FIELD(struct claim_record, wait.member)
+#define TERMS(member) RECORD_FIELD(struct claim_record, claim.terms.member)
 #define LEASE(member) RECORD_FIELD(struct lease_record, lease.member)
-#define TRAFFIC(member) RECORD_FIELD(struct lease_record, traffic.member)
+#define COMMAND(member) RECORD_FIELD(struct lease_record, command.member)
+#define RELEASE(member) RECORD_FIELD(struct lease_record, release.member)
+#define SAVED(member) RECORD_FIELD(struct lease_record, saved.member)
 #define PENDING_REPLY(member) RECORD_FIELD(struct pending_reply, member)
 
 struct key_record {
@@ -52,21 +54,21 @@ static const struct record_field claim_fields[] = {
     TERMS(fail_fast),
     TERMS(auto_refresh),
     CLAIM(asked_at_ms),
-    DETAILS(try_at_ms),
-    DETAILS(n_attempts),
+    WAIT(try_at_ms),
+    WAIT(n_attempts),
     CLAIM(granted_at_ms),
     CLAIM(fence),
-    DETAILS(hold_until_ms),
-    DETAILS(ttl_lost_at_ms),
-    DETAILS(ttl_until_ms),
+    CLAIM(hold_until_ms),
+    CLAIM(ttl_lost_at_ms),
+    CLAIM(ttl_until_ms),
     CLAIM(is_warned),
-    DETAILS(ending),
+    CLAIM(ending),
     TERMS(tells_renewals),
     CLAIM(is_durable),
     CLAIM(quota_id),
     TERMS(limit),
     TERMS(at_least_ms),
-    DETAILS(ttl_asked_at_ms),
+    CLAIM(ttl_asked_at_ms),
     TERMS(tells_wanted),
     CLAIM(is_wanted),
     TERMS(permits),
@@ -77,19 +79,19 @@ static const struct record_field lease_fields[] = {
     LEASE(state),
     LEASE(ttl_ms),
     LEASE(longest_ttl_ms),
-    TRAFFIC(command.kind),
-    TRAFFIC(command.id),
-    TRAFFIC(command.due_ms),
-    TRAFFIC(command.fence_count),
-    TRAFFIC(command.may_shorten),
-    TRAFFIC(command.may_queue),
-    TRAFFIC(command.is_prompted),
-    TRAFFIC(command.is_offered),
-    TRAFFIC(retry_at_ms),
-    TRAFFIC(leftover.may_be_set),
-    TRAFFIC(leftover.n_unanswered),
-    TRAFFIC(leftover.may_queue),
-    TRAFFIC(leftover.is_queued),
+    COMMAND(kind),
+    COMMAND(id),
+    COMMAND(due_ms),
+    COMMAND(fence_count),
+    SAVED(may_shorten),
+    COMMAND(ask.may_queue),
+    COMMAND(ask.is_prompted),
+    COMMAND(ask.is_offered),
+    LEASE(retry_at_ms),
+    LEASE(leftover.may_be_set),
+    LEASE(leftover.n_unanswered),
+    LEASE(leftover.may_queue),
+    LEASE(leftover.is_queued),
     LEASE(times.sent_at_ms),
     LEASE(times.ttl_ms),
     LEASE(times.renew_at_ms),
@@ -101,34 +103,34 @@ static const struct record_field lease_fields[] = {
     LEASE(fences.next),
     LEASE(fences.end),
     LEASE(fences.block),
-    TRAFFIC(shortening.n_unanswered),
-    TRAFFIC(shortening.ttl_ms),
-    TRAFFIC(shortening.before_ttl_ms),
+    LEASE(shortening.n_unanswered),
+    SAVED(shortening_ttl_ms),
+    SAVED(shortening_before_ttl_ms),
     LEASE(handoff.is_recalled),
-    TRAFFIC(last_claim_id),
-    RECORD_FIELD(struct lease_record, in_turns_since_ms),
-    TRAFFIC(release.gap_ms),
-    TRAFFIC(release.is_gap),
-    LEASE(is_idle),
-    TRAFFIC(idle_since_ms),
-    TRAFFIC(release.believed_until_ms),
-    TRAFFIC(release.over_at_ms),
-    TRAFFIC(release.pause_ms),
+    LEASE(handoff.last_claim_id),
+    SAVED(in_turns_since_ms),
+    RELEASE(gap_ms),
+    SAVED(is_gap),
+    SAVED(is_lingering),
+    LEASE(lingering_since_ms),
+    RELEASE(believed_until_ms),
+    RELEASE(over_at_ms),
+    RELEASE(pause_ms),
     LEASE(limit),
     LEASE(n_permits),
-    TRAFFIC(command.n_permits),
-    TRAFFIC(command.gives_back),
+    COMMAND(n_permits),
+    COMMAND(gives_back),
     LEASE(at_least_ms),
-    TRAFFIC(rests_until_ms),
+    LEASE(rests_until_ms),
     LEASE(handoff.got_at_ms),
     LEASE(must_tell_redis),
-    LEASE(handoff.is_revoked),
-    TRAFFIC(command.limit),
+    SAVED(is_revoked),
+    COMMAND(ask.limit),
     LEASE(handoff.others_wait),
-    TRAFFIC(command.at_once),
-    LEASE(fences.is_old),
-    LEASE(fences.is_before_recovery),
-    LEASE(fences.is_outdated),
+    COMMAND(ask.at_once),
+    LEASE(fences.predates_permits),
+    SAVED(has_fences_in_recovery),
+    SAVED(has_outdated_fences),
     LEASE(handoff.may_linger),
 };
 
@@ -142,19 +144,32 @@ static const struct record_field pending_reply_fields[] = {
 
 void key_record_write_asked(const struct ev_claim *asked, struct buf *out)
 {
-    struct claim_record record = {.claim.quota_id = asked->quota_id, .terms = asked->terms};
+    struct claim_record record = {.claim.quota_id = asked->quota_id, .claim.terms = asked->terms};
     RECORD_WRITE(out, claim_fields, &record);
+}
+
+/* The format has three states. The others follow from the claim's request and from its ending. */
+static enum claim_state key_record_saved_state(const struct claim *claim)
+{
+    if (claim_is_active(claim)) {
+        return CLAIM_GRANTED;
+    }
+    return claim_is_taken_away(claim) ? CLAIM_REVOKED : CLAIM_WAITING;
 }
 
 void key_record_write_claim(const struct claim *claim, struct buf *out)
 {
-    const struct claim_details *details = claim->details;
-    struct claim_record record = {.claim = *claim, .details = *details, .terms = *claim->terms};
+    struct claim_record record = {.claim = *claim};
+    const struct timer *timer = &record.wait.timer;
+    record.claim.state = key_record_saved_state(claim);
+    if (claim->wait != NULL) {
+        record.wait = *claim->wait;
+    }
     record_write_int(out, (int64_t)claim->session->id);
     record_write_int(out, (int64_t)claim->session->id); /* version 0.1.0 had two */
     record_write_int(out, claim->user->id);
-    record_write_bytes(out, details->note != NULL ? details->note : "", details->note_len);
-    record_write_int(out, timer_is_set(&details->timer) ? details->timer.at_ms : DEADLINE_NEVER);
+    record_write_bytes(out, claim->note != NULL ? claim->note : "", claim->note_len);
+    record_write_int(out, timer_is_set(timer) ? timer->at_ms : DEADLINE_NEVER);
     RECORD_WRITE(out, claim_fields, &record);
 }
 
@@ -166,10 +181,29 @@ static void key_record_write_claims(const struct claim *claims, struct buf *out)
     }
 }
 
+static int64_t key_record_saved_ttl(int32_t ttl_ms)
+{
+    return ttl_ms == LEASE_NOT_SHORTENED ? INT64_MAX : ttl_ms;
+}
+
 void key_record_write_lease(const struct lease *lease, struct buf *out)
 {
-    struct lease_record record = {*lease, *lease->traffic,
-                                  lease->handoff.is_in_turns ? lease->handoff.got_at_ms : -1};
+    struct lease_record record = {.lease = *lease};
+    if (lease->command != NULL) {
+        record.command = *lease->command;
+    }
+    if (lease->release != NULL) {
+        record.release = *lease->release;
+    }
+    record.saved.may_shorten = record.command.expiry == EXPIRY_SHORTEN;
+    record.saved.is_gap = record.release.stage == RELEASE_GAP;
+    record.saved.is_lingering = lease->use == USE_LINGERING;
+    record.saved.is_revoked = lease->use == USE_REVOKED;
+    record.saved.has_fences_in_recovery = lease->fences.age != FENCES_CURRENT;
+    record.saved.has_outdated_fences = lease->fences.age == FENCES_OUTDATED;
+    record.saved.shortening_ttl_ms = key_record_saved_ttl(lease->shortening.ttl_ms);
+    record.saved.shortening_before_ttl_ms = key_record_saved_ttl(lease->shortening.before_ttl_ms);
+    record.saved.in_turns_since_ms = lease->handoff.is_in_turns ? lease->handoff.got_at_ms : -1;
     RECORD_WRITE(out, lease_fields, &record);
 }
 
@@ -177,7 +211,7 @@ static void key_record_write_with_pending(const struct lease *lease, struct buf 
 {
     const struct pending_reply *pending;
     key_record_write_lease(lease, out);
-    DL_FOREACH (lease->traffic->pending_replies, pending) {
+    DL_FOREACH (lease->pending_replies, pending) {
         record_write_int(out, 1);
         RECORD_WRITE(out, pending_reply_fields, pending);
     }
@@ -188,7 +222,7 @@ static void key_record_write_leases(const struct key *key, struct buf *out)
 {
     const struct lease *lease;
     int n_releasing;
-    LL_COUNT2(key->releasing, lease, n_releasing, traffic->release.next);
+    LL_COUNT2(key->releasing, lease, n_releasing, release->next);
     record_write_int(out, (key->lease != NULL) + (key->acquiring != NULL) + n_releasing);
     if (key->lease != NULL) {
         key_record_write_with_pending(key->lease, out);
@@ -223,7 +257,7 @@ void key_record_read_asked(struct ev_claim *ret, struct record_input *in)
     struct claim_record record = {0};
     RECORD_READ(in, claim_fields, &record);
     ret->quota_id = record.claim.quota_id;
-    ret->terms = record.terms;
+    ret->terms = record.claim.terms;
 }
 
 static void key_record_read_pending(struct lease *lease, struct record_input *in)
@@ -231,7 +265,7 @@ static void key_record_read_pending(struct lease *lease, struct record_input *in
     while (record_read_int(in) != 0) {
         struct pending_reply *pending = alloc_zeroed(1, sizeof(*pending));
         RECORD_READ(in, pending_reply_fields, pending);
-        DL_APPEND(lease_traffic(lease)->pending_replies, pending);
+        DL_APPEND(lease->pending_replies, pending);
     }
 }
 
@@ -248,29 +282,50 @@ static void key_record_place_lease(struct broker *broker, struct key *key, struc
         id_map_add(&broker->leases, lease->id, lease);
     }
     broker->stats->leases_held += lease->state == LEASE_HELD;
-    broker->n_idle += lease->is_idle;
+    broker->n_lingering += lease->use == USE_LINGERING;
     broker->last_lease_id = lease->id > broker->last_lease_id ? lease->id : broker->last_lease_id;
-    if (lease->traffic->last_claim_id > broker->last_claim_id) { /* later claims have larger ids */
-        broker->last_claim_id = lease->traffic->last_claim_id;
+    if (lease->handoff.last_claim_id > broker->last_claim_id) { /* later claims have larger ids */
+        broker->last_claim_id = lease->handoff.last_claim_id;
     }
 }
 
 void key_record_read_lease(struct lease_record *ret, struct record_input *in)
 {
+    struct lease *lease = &ret->lease;
     *ret = (struct lease_record){0};
     RECORD_READ(in, lease_fields, ret);
-    ret->lease.handoff.is_in_turns = ret->in_turns_since_ms >= 0;
+    ret->command.expiry = ret->saved.may_shorten ? EXPIRY_SHORTEN : EXPIRY_EXTEND;
+    ret->release.stage = ret->saved.is_gap ? RELEASE_GAP : RELEASE_PENDING;
+    if (ret->saved.is_revoked) {
+        lease->use = USE_REVOKED;
+    } else if (ret->saved.is_lingering) {
+        lease->use = USE_LINGERING;
+    }
+    if (ret->saved.has_outdated_fences) {
+        lease->fences.age = FENCES_OUTDATED;
+    } else if (ret->saved.has_fences_in_recovery) {
+        lease->fences.age = FENCES_IN_RECOVERY;
+    }
+    lease->shortening.ttl_ms =
+        (int32_t)timing_min(ret->saved.shortening_ttl_ms, LEASE_NOT_SHORTENED);
+    lease->shortening.before_ttl_ms =
+        (int32_t)timing_min(ret->saved.shortening_before_ttl_ms, LEASE_NOT_SHORTENED);
+    lease->handoff.is_in_turns = ret->saved.in_turns_since_ms >= 0;
 }
 
 struct lease *key_record_add_lease(struct broker *broker, struct key *key,
                                    const struct lease_record *record)
 {
     struct lease *lease = lease_new(key);
-    struct lease_traffic *traffic = lease_traffic(lease);
-    *traffic = record->traffic;
     *lease = record->lease;
     lease->key = key;
-    lease->traffic = traffic;
+    if (record->command.kind != 0) {
+        *lease_begin_command(lease, record->command.kind) = record->command;
+    }
+    if (lease->state == LEASE_RELEASING) {
+        lease->release = alloc_bytes(sizeof(*lease->release));
+        *lease->release = record->release;
+    }
     key_record_place_lease(broker, key, lease);
     return lease;
 }
@@ -283,7 +338,10 @@ static void key_record_place_claim(struct broker *broker, struct claim *claim, i
     claim->state = CLAIM_WAITING;
     key_add_claim(broker, key, claim);
     if (until_ms != DEADLINE_NEVER) {
-        timers_set(broker, claim->user, &claim_details(claim)->timer, until_ms);
+        timers_set(broker, claim->user, &claim->wait->timer, until_ms);
+    }
+    if (state == CLAIM_REVOKED && claim->ending == ENDING_SHUTDOWN) {
+        state = CLAIM_CLOSING;
     }
     if (state != CLAIM_WAITING) {
         key_dequeue(broker, claim);
@@ -321,13 +379,13 @@ void key_record_add_claim(struct broker *broker, struct key *key, const struct c
     struct session_claims *session = key_record_get_session(broker, record);
     struct user *user = user_open(broker->users, record->user_id);
     struct ev_claim asked = {
-        .terms = record->terms, .note = record->note, .note_len = record->note_len};
+        .terms = record->claim.terms, .note = record->note, .note_len = record->note_len};
     struct claim *claim = claim_new(session, key, user, &asked, 0, 0);
     /* The new claim has its pointers, and gets the saved members from the record. */
-    struct claim_record whole = {.claim = *claim, .details = *claim->details};
+    struct claim_record whole = {.claim = *claim, .wait = *claim->wait};
     record_copy(&whole, claim_fields, RECORD_COUNT(claim_fields), record);
     *claim = whole.claim;
-    *claim_details(claim) = whole.details;
+    *claim->wait = whole.wait;
 
     key_record_place_claim(broker, claim, record->timer_at_ms);
     broker->last_claim_id = claim->id > broker->last_claim_id ? claim->id : broker->last_claim_id;

@@ -16,14 +16,22 @@ void key_record_write(const struct key *key, struct buf *out);
 /* The sessions of the key's claims must have been read. */
 void key_record_read(struct broker *broker, struct record_input *in);
 
-/* A lease or a claim that was read, and is not yet part of a broker. Only the members that are
- * saved have a value. */
+/* A lease as it is saved. Only the members that key_record.c lists have a value after reading, and
+ * no pointer is valid. */
 struct lease_record {
     struct lease lease;
-    struct lease_traffic traffic;
-    int64_t in_turns_since_ms; /* handoff.got_at_ms if handoff.is_in_turns is set, or else -1 */
+    struct lease_command command; /* kind 0: the lease has none */
+    struct lease_release release;
+    /* The members that are saved in another form than they have in memory. */
+    struct {
+        bool may_shorten, is_gap, is_lingering, is_revoked;
+        bool has_fences_in_recovery, has_outdated_fences;
+        int64_t shortening_ttl_ms, shortening_before_ttl_ms; /* INT64_MAX: LEASE_NOT_SHORTENED */
+        int64_t in_turns_since_ms; /* handoff.got_at_ms if handoff.is_in_turns, otherwise -1 */
+    } saved;
 };
 
+/* The same for a claim. Its state is WAITING, GRANTED or REVOKED. */
 struct claim_record {
     uint64_t session_id;
     uint32_t user_id;
@@ -31,8 +39,7 @@ struct claim_record {
     size_t note_len;
     int64_t timer_at_ms; /* DEADLINE_NEVER: the claim's timer is not set */
     struct claim claim;
-    struct claim_details details;
-    struct terms terms;
+    struct claim_wait wait;
 };
 
 void key_record_write_lease(const struct lease *lease, struct buf *out);

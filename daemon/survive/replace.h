@@ -21,8 +21,8 @@
 
 struct broker;
 struct config;
-struct main_loop;
 struct listener;
+struct event;
 struct journal;
 struct session_set;
 struct server;
@@ -37,13 +37,14 @@ struct replace_parts {
     struct config *const *config; /* points to the current configuration, across reloads */
     const char *instance;
     struct broker *broker;
-    struct main_loop *main_loop;
     struct listener *listener;
     struct journal *journal;
     struct session_set *sessions;
     struct server *server;
     struct stats *stats;
     struct store *store;
+    void (*post)(void *ctx, const struct event *event); /* queues an event for the broker */
+    void *post_ctx;
 };
 
 /* The output of `rlockd --can-take-over=VERSION` if it can read the state of that version. */
@@ -73,9 +74,9 @@ void replace_cancel(struct replace *replace);
 /* Begins a replacement. Reasons why it is not possible are logged. */
 void replace_begin(struct replace *replace);
 
-/* Call this at the end of each turn of the loop. It does not return if the program is replaced
- * now. */
-void replace_tick(struct replace *replace);
+/* Call this at the end of each turn of the loop. `has_events`: the broker has yet to handle posted
+ * events. The call does not return if the program is replaced now. */
+void replace_tick(struct replace *replace, bool has_events);
 
 /* Whether news about the connections to Redis must be held back for now. */
 bool replace_holds_links(const struct replace *replace);

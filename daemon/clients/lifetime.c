@@ -97,7 +97,7 @@ static void lifetime_forget_return(struct session *session)
 {
     struct request *request, *next;
     DL_FOREACH_SAFE (session->requests.all, request, next) {
-        if (request->is_return) {
+        if (request_resumes(request)) {
             session_end_request(request);
         }
     }
@@ -422,6 +422,7 @@ static void lifetime_on_empty(void *ctx)
 void lifetime_end_all(struct session_set *set, void (*on_empty)(void *ctx), void *ctx)
 {
     struct session *session, *next;
+    set->is_stopping = true;
     set->on_empty = on_empty;
     set->on_empty_ctx = ctx;
     conn_set_write(&set->conns);

@@ -14,6 +14,7 @@
  */
 
 #include "daemon/base/buf.h"
+#include "proto/wire/message.h"
 #include "proto/wire/print.h"
 
 #include <assert.h>
@@ -37,4 +38,20 @@ static inline void print_buf_close(struct buf *out, const struct print *print)
 static inline void print_buf_text(struct buf *out, const char *text)
 {
     buf_append(out, text, strlen(text));
+}
+
+/* The room for a message about one key, apart from its id. JSON needs up to six bytes for a
+ * byte. */
+static inline size_t print_buf_room(size_t key_len)
+{
+    const size_t without_key = 1280;
+    return without_key + 6 * key_len;
+}
+
+/* Appends a lock as the next element of an array. */
+static inline void print_buf_lock(struct buf *out, const struct message_lock *lock)
+{
+    struct print print = print_buf_open(out, print_buf_room(lock->key_len));
+    message_print_lock(&print, lock);
+    print_buf_close(out, &print);
 }

@@ -79,8 +79,8 @@ static void remote_list_ask_page(struct request *request, struct request_text af
         json_pack("{s:s%, s:s%, s:I, s:{s:s, s:I}}", "prefix", request->key.bytes, request->key.len,
                   "after", after.bytes, after.len, "limit", (json_int_t)limit, "space", "prefix",
                   config->prefix, "database", (json_int_t)config->database);
-    remote_ask(request->session, request, request->instance.bytes, "list", params, REMOTE_LIST_MS,
-               remote_list_on_answer);
+    remote_ask(request->session, request, request->list.instance.bytes, "list", params,
+               REMOTE_LIST_MS, remote_list_on_answer);
 }
 
 static void remote_list_fail(struct request *request, enum wire_error error, const char *message)
@@ -122,10 +122,11 @@ static bool remote_list_skip_page(struct request *request, const json_t *next)
         }
         name_len = remote_list_name_before(keys, name);
     }
-    if (++request->n_skipped == REMOTE_LIST_PAGES_MAX) {
+    if (++request->list.n_skipped == REMOTE_LIST_PAGES_MAX) {
         remote_list_fail(request, WIRE_UNAVAILABLE, REMOTE_LIST_ENDLESS);
     } else if (name_len > 0 && name_compare(name, name_len, after.bytes, after.len) > 0) {
-        remote_list_ask_page(request, (struct request_text){name, name_len}, request->limit);
+        remote_list_ask_page(request, (struct request_text){name, name_len},
+                             request->list.page_len);
     } else {
         remote_list_ask_page(request, after, MESSAGE_LIST_LIMIT_MAX);
     }
@@ -141,7 +142,7 @@ static void remote_list_take_page(struct request *request, const struct daemon_a
     bool has_more = json_is_string(next);
     size_t n_kept = 0;
     while (n_kept < json_array_size(locks)) {
-        bool is_full = n_kept == (size_t)request->limit;
+        bool is_full = n_kept == (size_t)request->list.page_len;
         const json_t *key = json_object_get(json_array_get(locks, n_kept), "key");
         if (!is_full && remote_list_may_see(request, key)) {
             n_kept++;
@@ -179,7 +180,7 @@ static void remote_list_on_answer(struct request *request, const struct daemon_a
 void remote_list_ask(void *ctx)
 {
     struct request *request = ctx;
-    remote_list_ask_page(request, request->after, request->limit);
+    remote_list_ask_page(request, request->list.after, request->list.page_len);
 }
 
 /* --- being asked ------------------------------------------------------------------------------ */

@@ -34,10 +34,25 @@ bool request_is_claim(const struct request *request)
     return request->method == METHOD_LOCK || request->method == METHOD_TRY_LOCK;
 }
 
+bool request_awaits_holder(const struct request *request)
+{
+    return request_is_claim(request) && request->lock.refused_key != NULL;
+}
+
+bool request_resumes(const struct request *request)
+{
+    return request->method == METHOD_HELLO && request->hello.resumes;
+}
+
+bool request_is_watching(const struct request *request)
+{
+    return request->method == METHOD_WATCH && request->watch.watcher != NULL;
+}
+
 struct request *request_next_list(const struct request_set *set)
 {
     struct fair_queue_item *item = fair_queue_peek(&set->lists);
-    return item != NULL ? CONTAINER_OF(item, struct request, queue_item) : NULL;
+    return item != NULL ? CONTAINER_OF(item, struct request, list.queue_item) : NULL;
 }
 
 /* Lists of this host take turns. Those of other hosts are made there. */
@@ -52,16 +67,25 @@ static void request_remove_list(struct request_set *set, struct request *request
     if (request == request_next_list(set)) {
         fair_queue_pop(&set->lists);
     } else {
-        fair_queue_remove(&set->lists, &request->queue_item);
+        fair_queue_remove(&set->lists, &request->list.queue_item);
     }
+}
+
+/* An initializer would be required to zero only the first member of the union. */
+void request_init(struct request *request, enum method method)
+{
+    memset(request, 0, sizeof(*request));
+    request->method = method;
 }
 
 struct request *request_new(struct request_set *set, struct request_table *table,
                             struct session *session, const struct request *from)
 {
     size_t fault_len = from->fault != NULL ? strlen(from->fault) + 1 : 0; /* with its NUL */
-    size_t text_len = from->wire_id.len + from->canonical.len + from->key.len + from->after.len +
-                      from->instance.len + fault_len;
+    size_t text_len = from->wire_id.len + from->canonical.len + from->key.len + fault_len;
+    if (from->method == METHOD_LIST) {
+        text_len += from->list.after.len + from->list.instance.len;
+    }
     struct request *request = alloc_bytes(sizeof(*request) + text_len);
     *request = *from;
     request->id = ++set->last_id;
@@ -71,9 +95,12 @@ struct request *request_new(struct request_set *set, struct request_table *table
     request->wire_id.text = request_keep(&at, from->wire_id.text, from->wire_id.len);
     request->canonical.bytes = request_keep(&at, from->canonical.bytes, from->canonical.len);
     request->key.bytes = request_keep(&at, from->key.bytes, from->key.len);
-    request->after.bytes = request_keep(&at, from->after.bytes, from->after.len);
-    request->instance.bytes = request_keep(&at, from->instance.bytes, from->instance.len);
     request->fault = request_keep(&at, from->fault, fault_len);
+    if (from->method == METHOD_LIST) {
+        struct request_list *list = &request->list;
+        list->after.bytes = request_keep(&at, list->after.bytes, list->after.len);
+        list->instance.bytes = request_keep(&at, list->instance.bytes, list->instance.len);
+    }
     id_map_add(&set->by_id, request->id, request);
     if (request->canonical.len > 0) {
         HASH_ADD_KEYPTR(hh_name, table->by_name, request->canonical.bytes, request->canonical.len,
@@ -82,9 +109,31 @@ struct request *request_new(struct request_set *set, struct request_table *table
     DL_APPEND(table->all, request);
     table->n_long += request_may_take_long(request->method);
     if (request_takes_turn(request)) {
-        fair_queue_push(&set->lists, &table->user->listing, &request->queue_item);
+        fair_queue_push(&set->lists, &table->user->listing, &request->list.queue_item);
     }
     return request;
+}
+
+/* Frees what the method's member of the union owns. */
+static void request_deinit_method(struct request *request)
+{
+    switch (request->method) {
+    case METHOD_UNLOCK:
+        buf_deinit(&request->unlock.json);
+        break;
+    case METHOD_LIST:
+        errand_free(request->list.errand);
+        break;
+    case METHOD_DOCTOR:
+        errand_free(request->doctor.errand);
+        buf_deinit(&request->doctor.json);
+        break;
+    case METHOD_WATCH:
+        watcher_free(request->watch.watcher);
+        break;
+    default:
+        break;
+    }
 }
 
 void request_free(struct request_set *set, struct request_table *table, struct request *request)
@@ -98,10 +147,8 @@ void request_free(struct request_set *set, struct request_table *table, struct r
     if (request_takes_turn(request)) {
         request_remove_list(set, request);
     }
-    watcher_free(request->watcher);
-    errand_free(request->errand);
+    request_deinit_method(request);
     user_recharge(table->user, &request->n_charged, 0);
-    buf_deinit(&request->parts);
     free(request);
 }
 

@@ -70,11 +70,11 @@ static void scan_begin(struct scan *scan, const struct key_table *table,
                        const struct request *request)
 {
     const struct request_text *prefix = &request->key;
-    const struct request_text *after = &request->after;
+    const struct request_text *after = &request->list.after;
     scan_end(scan);
     scan->request_id = request->id;
     scan->n_to_sort = key_table_count_unsorted(table);
-    scan->names = alloc_zeroed((size_t)request->limit, sizeof(struct scan_name *));
+    scan->names = alloc_zeroed((size_t)request->list.page_len, sizeof(struct scan_name *));
     if (name_compare(after->bytes, after->len, prefix->bytes, prefix->len) < 0) {
         scan_set_from(scan, prefix->bytes, prefix->len);
     } else {
@@ -129,7 +129,7 @@ static bool scan_walk(struct scan *scan, const struct key_order *order,
             }
             cursor = key_order_seek(order, next.text, next.len);
         } else if (scan_is_wanted(key)) {
-            if (scan->len == (size_t)request->limit) {
+            if (scan->len == (size_t)request->list.page_len) {
                 scan->is_cut = true;
                 return true;
             }

@@ -239,7 +239,7 @@ bool session_charge(struct session *session)
 void session_printed(struct session *session)
 {
     struct session_set *set = session->set;
-    if (session->state == SESSION_DETACHED) { /* another daemon has asked */
+    if (session_replies_to_daemon(session)) {
         daemon_messages_answer(set->messages, buf_bytes(&session->kept), session->kept.len);
         buf_clear(&session->kept);
         return;
@@ -316,7 +316,7 @@ struct buf *session_open_reply(struct request *request)
     struct session *session = request->session;
     struct batch *batch = request->batch;
     if (batch == NULL) {
-        return request->is_return ? &session->out : session_out(session);
+        return request_resumes(request) ? &session->out : session_out(session);
     }
     session_count_aside(session, batch, -1); /* counted anew when it has grown */
     if (batch->out.len > 0) {
@@ -341,7 +341,7 @@ void session_end_request(struct request *request)
     struct session_set *set = session->set;
     struct session *detached =
         request->detached_id != 0 ? session_find(set, request->detached_id) : NULL;
-    bool is_untold = request_is_claim(request) && !request->is_granted;
+    bool is_untold = request_is_claim(request) && !request->lock.has_sent_token;
     request_free(&set->requests, &session->requests, request);
     if (detached != NULL && is_untold) {
         session_give_up(detached);
@@ -398,7 +398,7 @@ void session_close_reply(struct request *request)
 {
     struct session *session = request->session;
     struct batch *batch = request->batch;
-    bool is_return = request->is_return;
+    bool resumes = request_resumes(request);
     if (request->lane != NULL) {
         session_begin_next(session, request);
     }
@@ -409,9 +409,9 @@ void session_close_reply(struct request *request)
         batch->n_pending--;
         session_settle_batch(session, batch);
     } else {
-        buf_append(is_return ? &session->out : session_out(session), "\n", 1);
+        buf_append(resumes ? &session->out : session_out(session), "\n", 1);
     }
-    if (is_return) {
+    if (resumes) {
         session_deliver(session);
     }
     session_finish(session);

@@ -102,6 +102,7 @@ struct session_set {
     void *post_ctx;                     /* for post() and replace() */
     struct daemon_messages *messages;   /* the way to other daemons; borrowed */
     const struct survey_config *survey; /* for asking Redis about itself; borrowed */
+    bool is_stopping;                   /* lifetime_end_all() has been called */
     void (*on_empty)(void *ctx); /* after lifetime_end_all(): the last connection is closed */
     void *on_empty_ctx;
 };
@@ -148,6 +149,14 @@ struct session *session_new(struct session_set *set, uint64_t id, const struct p
 void session_clear(struct session *session);
 /* Adds `sign` to the session counts. Detached locks do not count as connections. */
 void session_count(const struct session *session, int sign);
+
+/* Whether the session's requests come from other daemons. A detached session has no client that
+ * could call. It is either a lock whose token was used on another host (remote_token.h), or it
+ * exists only to answer one `list` (remote_list.h). */
+static inline bool session_replies_to_daemon(const struct session *session)
+{
+    return session->state == SESSION_DETACHED;
+}
 
 struct session *session_find(const struct session_set *set, uint64_t id);
 /* NULL if this user has no session with the token. `user` NULL matches any user. */

@@ -226,6 +226,27 @@ START_TEST(test_no_answer)
 }
 END_TEST
 
+/* While the daemon waits for the holder's daemon, Redis answers other questions. The reply must
+ * describe its own key, not a key of those answers. */
+START_TEST(test_other_answers_do_not_change_the_reply)
+{
+    struct client *other = client_open(remote_other->socket_path);
+    probe_do(scene.probe, "SET p:m " FAKE_INSTANCE "/%s PX 600000",
+             member_text(client_query(other, "hello"), "instance"));
+    client_lock(scene_client(), "k");
+    rlockd_signal(scene.rlockd, SIGSTOP);
+    int id = client_ask(remote_asker, "inspect", "{'key':'k'}");
+    for (int i = 0; i < 20; i++) {
+        ck_assert(member_bool(client_call(other, "inspect", "{'key':'m'}"), "abandoned"));
+    }
+    const json_t *result = client_expect_result(remote_asker, id);
+    ck_assert_str_eq(member_text(result, "state"), "elsewhere");
+    ck_assert_ptr_null(json_object_get(result, "abandoned"));
+    rlockd_signal(scene.rlockd, SIGCONT);
+    client_close(other);
+}
+END_TEST
+
 /* For a list, the daemons of all listed keys are asked. Keys whose daemon does not answer are shown
  * without a holder. A client that leaves meanwhile delays nobody. */
 START_TEST(test_list)
@@ -295,6 +316,7 @@ Suite *test_remote_holder_suite(void)
     tcase_add_test(tcase, test_not_told);
     tcase_add_test(tcase, test_limit);
     tcase_add_loop_test(tcase, test_no_answer, 0, 2);
+    tcase_add_test(tcase, test_other_answers_do_not_change_the_reply);
     tcase_add_test(tcase, test_list);
     tcase_add_test(tcase, test_rlock_says_it);
     tcase_add_test(tcase, test_refusal_names_holder);

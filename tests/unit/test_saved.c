@@ -223,7 +223,7 @@ static const struct session_set set_values = {
     {0}, NULL, {0}, /* requests */ {{0}, {0}, {0}, /* last_id */ 101}, 0, {0}, {0}, {0}, NULL, {0},
     NULL, NULL, 0, NULL, {0}, {0}, /* last_session_id */ 102, {0}, NULL, NULL,
     /* started_at_ms */ 1,
-    NULL, NULL, NULL, NULL, NULL, NULL, NULL,
+    NULL, NULL, NULL, NULL, NULL, false, NULL, NULL,
 };
 
 static const struct user user_values = {
@@ -249,13 +249,21 @@ static const struct session away_values = {
     TOKEN, /* grace_ms, until */ 1, {2, 0, 0}, {0}, {0}, NULL,
 };
 
-static const struct request request_values = {
-    0, NULL, NULL, NULL, NULL, METHOD_UNLOCK, WIRE_HELD, {0}, {0}, {0}, {0}, {0}, NULL,
-    /* limit, until_ms */ 1, 4, NULL, NULL, NULL,
-    /* detached_id, list_id, n_parts, n_skipped, has_failed */ 2, 0, 3, 0, true,
-    false, false, /* with_users, for_prometheus, with_stall */ true, true, true,
-    /* for_session, is_return */ true, true,
-    false, false, false, {0}, 0, {0}, NULL, NULL, {0},
+/* A request of each method whose member of the union is saved. */
+#define REQUEST(method, ...) {                                             \
+    0, NULL, method, {0}, {0}, {0}, /* detached_id */ 2, NULL, NULL, NULL, \
+    WIRE_HELD, NULL, false, NULL, {__VA_ARGS__}, 0, {0}, NULL, NULL}
+static const struct request unlock_values = REQUEST(METHOD_UNLOCK, .unlock = {3, true, {0}});
+static const struct request inspect_values = REQUEST(METHOD_INSPECT, .inspect = {1, 0, 0, 0, 0, 0});
+static const struct request list_values =
+    REQUEST(METHOD_LIST, .list = {{0}, 1, {0}, false, 0, {0}, NULL, 0});
+static const struct request history_values = REQUEST(METHOD_HISTORY, .history = {1});
+static const struct request stats_values = REQUEST(METHOD_STATS, .stats = {true, true, true});
+static const struct request hello_values = REQUEST(METHOD_HELLO, .hello = {true, true});
+static const struct request watch_values = REQUEST(METHOD_WATCH, .watch = {1, 4, NULL});
+static const struct request *const request_values[] = {
+    &unlock_values, &inspect_values, &list_values, &history_values, &stats_values, &hello_values,
+    &watch_values,
 };
 
 /* Calls that wait in their batch. */
@@ -302,14 +310,18 @@ static struct session *saved_add_session(struct session_set *set)
 }
 
 /* One call of a batch is under way, for the key "k"; the others wait for it. */
-static void saved_add_batch(struct session *session)
+static void saved_add_batch(struct session *session, const struct request *values)
 {
     struct batch *batch = session_open_batch(session, true);
+    struct request from = *values;
+    from.batch = batch;
+    from.wire_id = (struct rpc_id){"1", 1};
+    from.key = (struct request_text){"k", 1};
     struct request *request =
-        request_new(&session->set->requests, &session->requests, session,
-                    &(struct request){.batch = batch, .wire_id = {"1", 1}, .key = {"k", 1}});
-    PUT(request, request_values);
-    buf_append(&request->parts, "parts", 5);
+        request_new(&session->set->requests, &session->requests, session, &from);
+    if (request->method == METHOD_UNLOCK) {
+        buf_append(&request->unlock.json, "parts", 5);
+    }
     buf_append(&batch->out, "out", 3);
     struct event first = {.kind = EV_UNLOCK, .from = {.key = "k", .key_len = 1}};
     ck_assert(batch_begin(batch, request, &first));
@@ -319,17 +331,19 @@ static void saved_add_batch(struct session *session)
     saved_park(batch, (struct event){.kind = EV_FORCE, .force = ev_force_values});
 }
 
-static void saved_compare_batch(const struct session *session)
+static void saved_compare_batch(const struct session *session, const struct request *values)
 {
     const struct batch *batch = session->batches;
     const struct request *request = session->requests.all;
     const struct parked *parked = batch->lanes->waiting;
     ck_assert(batch->is_serial);
     ck_assert_mem_eq(buf_bytes(&batch->out), "out", 3);
-    COMPARE(request, request_values);
+    COMPARE(request, *values);
     ck_assert_mem_eq(request->wire_id.text, "1", 1);
     ck_assert_mem_eq(request->key.bytes, "k", 1);
-    ck_assert_mem_eq(buf_bytes(&request->parts), "parts", 5);
+    if (request->method == METHOD_UNLOCK) {
+        ck_assert_mem_eq(buf_bytes(&request->unlock.json), "parts", 5);
+    }
     COMPARE(&parked->event.claim, ev_claim_values);
     ck_assert_mem_eq(parked->event.claim.note, "note", 4);
     parked = parked->next;
@@ -355,7 +369,7 @@ START_TEST(test_clients)
     lifetime_begin(session, SESSION_LEAVING, fds[0]);
     session_set_token(away, TOKEN);
     session_record_await(away);
-    saved_add_batch(session);
+    saved_add_batch(session, request_values[_i]);
     PUT(session, leaving_values);
     PUT(session->conn, conn_values);
     PUT(session->process.user, user_values);
@@ -379,7 +393,7 @@ START_TEST(test_clients)
     ck_assert_int_eq(session->process.creds.uid, 1);
     ck_assert_int_eq(session->process.creds.gid, 2);
     COMPARE(session->process.user, user_values);
-    saved_compare_batch(session);
+    saved_compare_batch(session, request_values[_i]);
     away = session_find(&after, away->id);
     COMPARE(away, away_values);
     ck_assert_mem_eq(buf_bytes(&away->kept), "kept", 4);
@@ -407,7 +421,7 @@ Suite *test_saved_suite(void)
     Suite *suite = suite_create("saved");
     TCase *tcase = tcase_create("saved");
     tcase_add_loop_test(tcase, test_core, 0, sizeof(saved_states) / sizeof(saved_states[0]));
-    tcase_add_test(tcase, test_clients);
+    tcase_add_loop_test(tcase, test_clients, 0, sizeof(request_values) / sizeof(request_values[0]));
     tcase_add_test(tcase, test_damaged_state_of_the_release);
     suite_add_tcase(suite, tcase);
     return suite;

@@ -89,8 +89,8 @@ static int stage_list(const char *prefix, void (*each_turn)(void), int ret_found
     do {
         const struct request request = {.id = ++stage.last_request_id,
                                         .key = {prefix, strlen(prefix)},
-                                        .after = {after, strlen(after)},
-                                        .limit = PAGE_LEN};
+                                        .list.after = {after, strlen(after)},
+                                        .list.page_len = PAGE_LEN};
         bool is_done = false;
         while (!is_done) {
             if (each_turn != NULL) {

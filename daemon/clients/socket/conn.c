@@ -64,7 +64,7 @@ static void conn_watch(struct conn *conn)
 
 static void conn_mark_ready(struct conn *conn)
 {
-    if (conn->queue_item.lane == NULL && conn->state < CONN_WRITING) {
+    if (conn->queue_item.lane == NULL && conn_state_reads(conn->state)) {
         conn->ready_at = conn->set->n_turns;
         fair_queue_push(&conn->set->ready, &conn->user->reading, &conn->queue_item);
     }
@@ -115,7 +115,7 @@ void conn_abort(struct conn *conn)
 
 void conn_stop_reading(struct conn *conn)
 {
-    if (conn->state >= CONN_WRITING) {
+    if (!conn_state_reads(conn->state)) {
         return;
     }
     conn->state = CONN_WRITING;
@@ -125,7 +125,7 @@ void conn_stop_reading(struct conn *conn)
 
 void conn_finish(struct conn *conn)
 {
-    if (conn->state >= CONN_FINISHING) {
+    if (conn->state == CONN_FINISHING || conn->state == CONN_CLOSED) {
         return;
     }
     conn_stop_reading(conn);
@@ -147,7 +147,7 @@ void conn_end(struct conn *conn, enum conn_end why)
 void conn_drain(struct conn *conn, enum conn_end why)
 {
     int len;
-    if (conn->state >= CONN_WRITING) {
+    if (!conn_state_reads(conn->state)) {
         conn_end(conn, why);
         return;
     }
@@ -256,7 +256,7 @@ static void conn_take_lines(struct conn *conn)
         if (r == 0 && conn_take_line(conn, was_begun)) {
             frame->line = NULL;
         }
-        if (conn->state >= CONN_WRITING) {
+        if (!conn_state_reads(conn->state)) {
             return;
         }
     }
@@ -343,7 +343,7 @@ static void conn_visit(struct conn *conn)
     if (conn->state == CONN_CLOSED) {
         conn_set_spend(conn->set, CONN_OPEN_COST);
     }
-    if (conn->state >= CONN_WRITING) {
+    if (!conn_state_reads(conn->state)) {
         return;
     }
     frame_pause(frame);

@@ -42,6 +42,12 @@ enum conn_state {
     CONN_CLOSED,    /* only its memory is left, until the loop has closed the handle */
 };
 
+/* Whether a connection in this state can still receive input. */
+static inline bool conn_state_reads(enum conn_state state)
+{
+    return state == CONN_NEW || state == CONN_OPEN || state == CONN_DRAINING;
+}
+
 /* Why a connection ended. After the first two, nothing more is read, but output is still sent: the
  * owner calls conn_finish() after the last reply. After the others, it calls conn_abort(). */
 enum conn_end {

@@ -50,13 +50,13 @@ static void doctor_print_self(struct print *print, const struct session_config *
 /* Counts one answer. After the last, replies to the request. */
 static void doctor_end_part(struct request *request)
 {
-    if (--request->n_parts > 0) {
+    if (--request->doctor.n_awaited > 0) {
         return;
     }
-    buf_append(&request->parts, "]}", sizeof("]}"));
+    buf_append(&request->doctor.json, "]}", sizeof("]}"));
     struct buf *out = session_open_reply(request);
-    struct print print = print_buf_open(out, PRINT_ROOM + request->parts.len);
-    message_print_result(&print, request->wire_id, buf_bytes(&request->parts));
+    struct print print = print_buf_open(out, PRINT_ROOM + request->doctor.json.len);
+    message_print_result(&print, request->wire_id, buf_bytes(&request->doctor.json));
     print_buf_close(out, &print);
     session_close_reply(request);
 }
@@ -95,7 +95,7 @@ static void doctor_copy_answer(struct print *print, const json_t *result, int64_
 
 static void doctor_on_answer(struct request *request, const struct daemon_answer *answer)
 {
-    struct print print = print_buf_open(&request->parts, PRINT_ROOM);
+    struct print print = print_buf_open(&request->doctor.json, PRINT_ROOM);
     print_comma(&print);
     print_literal(&print, "{");
     print_optional(&print, "instance", answer->instance);
@@ -106,7 +106,7 @@ static void doctor_on_answer(struct request *request, const struct daemon_answer
         print_optional(&print, "error", code == WIRE_METHOD_NOT_FOUND ? "too_old" : "no_answer");
     }
     print_literal(&print, "}");
-    print_buf_close(&request->parts, &print);
+    print_buf_close(&request->doctor.json, &print);
     doctor_end_part(request);
 }
 
@@ -174,19 +174,19 @@ static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey
     if (request == NULL) {
         return; /* its client has gone */
     }
-    struct print print = print_buf_open(&request->parts, PRINT_ROOM);
+    struct print print = print_buf_open(&request->doctor.json, PRINT_ROOM);
     print_literal(&print, "{\"server\":{");
     doctor_print_self(&print, &sessions->config);
     print_literal(&print, "}");
-    print_buf_close(&request->parts, &print);
-    doctor_print_redis(&request->parts, survey);
-    doctor_print_more_masters(&request->parts, survey);
-    print = print_buf_open(&request->parts, PRINT_ROOM);
+    print_buf_close(&request->doctor.json, &print);
+    doctor_print_redis(&request->doctor.json, survey);
+    doctor_print_more_masters(&request->doctor.json, survey);
+    print = print_buf_open(&request->doctor.json, PRINT_ROOM);
     doctor_print_sentinels(&print, &survey->sentinels);
     print_flag(&print, "has_more", survey->has_more);
     print_literal(&print, ",\"others\":[");
-    print_buf_close(&request->parts, &print);
-    request->n_parts = survey->n_others + 1;
+    print_buf_close(&request->doctor.json, &print);
+    request->doctor.n_awaited = survey->n_others + 1;
     for (size_t i = 0; i < survey->n_others; i++) {
         remote_ask(request->session, request, survey->others[i], "doctor", json_object(), DOCTOR_MS,
                    doctor_on_answer);

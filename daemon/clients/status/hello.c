@@ -116,10 +116,10 @@ void hello_print(struct buf *out, const struct request *request)
     print_number(&print, "memory_per_user", (int64_t)sessions->users->bytes_max);
     print_literal(&print, "}");
     print_buf_close(out, &print);
-    if (session->token[0] != '\0' && (request->for_session || request->is_return)) {
+    if (session->token[0] != '\0' && (request->hello.wants_session || request->hello.resumes)) {
         hello_print_session(out, session);
     }
-    if (request->is_return) {
+    if (request->hello.resumes) {
         hello_print_return(out, session);
     }
     print = print_buf_open(out, PRINT_ROOM);

@@ -39,6 +39,7 @@ struct refused_key {
     char *holder;       /* JSON; NULL: not known */
     struct buf waiting; /* the numbers of the requests that wait for the answer */
     UT_hash_handle hh;  /* in sessions->refused_keys */
+    size_t name_len;
     char name[];
 };
 
@@ -116,8 +117,12 @@ static void refused_key_answer(struct refused_key *key, const char *holder)
         memcpy(&id, buf_bytes(&waiting) + at, sizeof(id));
         struct request *request = request_find(&key->sessions->requests, id);
         if (request != NULL) { /* NULL: its client has gone */
-            struct fx_reply refused;
-            memcpy(&refused, buf_bytes(&request->parts), sizeof(refused));
+            struct fx_reply refused = {
+                .key = key->name,
+                .key_len = key->name_len,
+                .refusal = request->lock.refusal,
+                .remaining_ms = request->lock.remaining_ms,
+            };
             refusal_send(request, &refused, key->holder);
         }
     }
@@ -144,6 +149,7 @@ static struct refused_key *refusal_ask(struct request *request, const struct fx_
     key->asked_at_ms = clock_now_ms();
     buf_init(&key->waiting);
     memcpy(key->name, refused->key, refused->key_len);
+    key->name_len = refused->key_len;
     key->due.kind = SESSION_DUE_REFUSAL;
     heap_set(&sessions->due, &key->due, key->asked_at_ms + REFUSAL_WAIT_MS);
     HASH_ADD_KEYPTR(hh, sessions->refused_keys, key->name, refused->key_len, key);
@@ -161,11 +167,10 @@ static bool refusal_waits(struct request *request, const struct fx_reply *refuse
         return false;
     }
     key = key != NULL ? key : refusal_ask(request, refused);
-    struct fx_reply kept = *refused;
-    kept.key = key->name;
-    buf_append(&request->parts, (const char *)&kept, sizeof(kept));
     buf_append(&key->waiting, (const char *)&request->id, sizeof(request->id));
-    request->is_refused = true;
+    request->lock.refused_key = key;
+    request->lock.refusal = refused->refusal;
+    request->lock.remaining_ms = refused->remaining_ms;
     request->is_remote = true;
     return true;
 }
@@ -195,14 +200,12 @@ void refusal_reply(struct request *request, const struct fx_reply *refused)
     }
 }
 
+/* The key outlives the request, because all waiting requests are answered before it is freed. */
 static void refusal_on_answer(struct request *request, const struct daemon_answer *answer)
 {
-    struct session_set *sessions = request->session->set;
     char holder[HOLDER_OBJECT_MAX];
-    struct fx_reply refused;
-    memcpy(&refused, buf_bytes(&request->parts), sizeof(refused));
-    struct refused_key *key = refused_key_find(sessions, refused.key, refused.key_len);
-    refused_key_answer(key, remote_holder_copy(answer->result, holder) ? holder : NULL);
+    refused_key_answer(request->lock.refused_key,
+                       remote_holder_copy(answer->result, holder) ? holder : NULL);
 }
 
 void refusal_take_inspected(struct request *request, enum effect_kind kind,

@@ -69,12 +69,10 @@ bool remote_holder_ask_daemon(struct request *request, const struct fx_reply *re
 
 bool remote_holder_ask(struct request *request, const struct fx_reply *reply)
 {
-    buf_append(&request->parts, (const char *)reply, sizeof(*reply));
-    if (!remote_holder_ask_daemon(request, reply, remote_holder_on_answer)) {
-        buf_clear(&request->parts);
-        return false;
-    }
-    return true;
+    request->inspect.holding = reply->holding;
+    request->inspect.remaining_ms = reply->remaining_ms;
+    request->inspect.n_permits = reply->n_permits;
+    return remote_holder_ask_daemon(request, reply, remote_holder_on_answer);
 }
 
 /* Asks about one key of a list, as if the client had inspected it. */
@@ -82,11 +80,12 @@ static void remote_holder_ask_part(struct request *list, size_t at)
 {
     struct session *session = list->session;
     const struct scan_name *name = session->set->scan.names[at];
-    struct request from = {
-        .method = METHOD_INSPECT, .key = {name->bytes, name->len}, .limit = (int64_t)at};
+    struct request from;
+    request_init(&from, METHOD_INSPECT);
+    from.key = (struct request_text){name->bytes, name->len};
+    from.inspect = (struct request_inspect){.list_id = list->id, .list_index = at};
     struct request *part = request_new(&session->set->requests, &session->requests, session, &from);
-    part->list_id = list->id;
-    list->n_parts++;
+    list->list.n_awaited++;
     session_post_inspect(part, part->key.bytes, part->key.len);
 }
 
@@ -95,16 +94,16 @@ bool remote_holder_ask_for_list(struct request *request)
     const struct session_set *sessions = request->session->set;
     const struct scan *scan = &sessions->scan;
     int64_t now_ms = clock_now_ms();
-    for (size_t i = 0; !request->has_asked && i < scan->len; i++) {
+    for (size_t i = 0; !request->list.has_asked && i < scan->len; i++) {
         const struct key *key =
             broker_find(sessions->broker, scan->names[i]->bytes, scan->names[i]->len);
         if (key != NULL && scan_is_elsewhere(key, now_ms) &&
-            request->n_parts < REMOTE_HOLDER_LIST_MAX) {
+            request->list.n_awaited < REMOTE_HOLDER_LIST_MAX) {
             remote_holder_ask_part(request, i);
         }
     }
-    request->has_asked = true;
-    return request->n_parts > 0;
+    request->list.has_asked = true;
+    return request->list.n_awaited > 0;
 }
 
 /* Stores the holder of one key of a list; NULL if unknown. The list keeps its turn until it is
@@ -113,12 +112,12 @@ static void remote_holder_end_part(struct request *part, const char *holder)
 {
     struct session *session = part->session;
     struct session_set *sessions = session->set;
-    struct request *list = request_find(&sessions->requests, part->list_id);
-    if (holder != NULL && sessions->scan.request_id == part->list_id) {
-        sessions->scan.names[part->limit]->holder = alloc_copy(holder, strlen(holder));
+    struct request *list = request_find(&sessions->requests, part->inspect.list_id);
+    if (holder != NULL && sessions->scan.request_id == part->inspect.list_id) {
+        sessions->scan.names[part->inspect.list_index]->holder = alloc_copy(holder, strlen(holder));
     }
     request_free(&sessions->requests, &session->requests, part);
-    if (list != NULL && --list->n_parts == 0) {
+    if (list != NULL && --list->list.n_awaited == 0) {
         session_post_echo(list);
     }
 }
@@ -201,15 +200,19 @@ static void remote_holder_on_answer(struct request *request, const struct daemon
 {
     char room[HOLDER_OBJECT_MAX];
     const char *holder = remote_holder_copy(answer->result, room) ? room : NULL;
-    if (request->list_id != 0) {
+    if (request->inspect.list_id != 0) {
         remote_holder_end_part(request, holder);
         return;
     }
     int64_t limit = json_integer_value(json_object_get(answer->result, "limit"));
-    struct fx_reply reply;
-    memcpy(&reply, buf_bytes(&request->parts), sizeof(reply));
-    reply.key = request->key.bytes;
-    reply.type = NULL; /* daemons are only asked about keys of type string */
+    struct fx_reply reply = {
+        .key = request->key.bytes,
+        .key_len = request->key.len,
+        .elsewhere = true,
+        .holding = request->inspect.holding,
+        .remaining_ms = request->inspect.remaining_ms,
+        .n_permits = request->inspect.n_permits,
+    };
     struct buf *out = session_open_reply(request);
     status_print_inspect(out, request, &reply, holder,
                          limit > 0 && limit <= MESSAGE_HOLDERS_MAX ? limit : 0);

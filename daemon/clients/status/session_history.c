@@ -94,8 +94,7 @@ void session_history_add(struct session *session, const struct fx_notice *ended)
  * has not taken away go on in its next run. */
 static bool session_history_ends(const struct session_set *set, const struct claim *claim)
 {
-    bool is_stopping = set->on_empty != NULL;
-    return claim->state == CLAIM_CLOSING || (claim->state == CLAIM_GRANTED && !is_stopping);
+    return claim->state == CLAIM_CLOSING || (claim->state == CLAIM_GRANTED && !set->is_stopping);
 }
 
 void session_history_add_all(struct session *session)

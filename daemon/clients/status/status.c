@@ -238,7 +238,8 @@ void status_print_inspect(struct buf *out, const struct request *request,
     struct stall_texts texts;
     shown.stall = stall_describe(&stall, &texts);
     status_open_result(out, request);
-    status_print_key(out, sessions, key, shown, (size_t)request->limit, /* is_for_other= */ false);
+    status_print_key(out, sessions, key, shown, (size_t)request->inspect.claims_max,
+                     /* is_for_other= */ false);
     print_buf_text(out, "}");
 }
 
@@ -266,7 +267,7 @@ static struct message_key status_known(const struct key *key, const struct scan_
 void status_print_list(struct buf *out, const struct request *request)
 {
     struct session_set *sessions = request->session->set;
-    bool is_for_other = request->session->state == SESSION_DETACHED;
+    bool is_for_other = session_replies_to_daemon(request->session);
     const struct scan *scan = &sessions->scan;
     int64_t now_ms = clock_now_ms();
     size_t start_len = out->len, i;
@@ -351,8 +352,9 @@ void status_print_history(struct buf *out, const struct request *request)
     size_t start_len = out->len;
     status_open_result(out, request);
     print_buf_text(out, "{\"grants\":[");
-    for (int64_t i = 0; i < request->limit && !status_is_long(out, start_len, session->set) &&
-                        history_next(&wanted.search, &record);
+    for (int64_t i = 0;
+         i < request->history.records_max && !status_is_long(out, start_len, session->set) &&
+         history_next(&wanted.search, &record);
          i++) {
         struct print print = print_buf_open(out, PRINT_ROOM);
         status_print_record(&print, &record);
@@ -427,7 +429,7 @@ static void status_print_metrics(struct buf *out, const struct request *request)
 void status_print_stats(struct buf *out, const struct request *request)
 {
     const struct session_set *sessions = request->session->set;
-    if (request->for_prometheus) {
+    if (request->stats.for_prometheus) {
         status_print_metrics(out, request);
         return;
     }
@@ -438,10 +440,10 @@ void status_print_stats(struct buf *out, const struct request *request)
 #define STAT(name, kind, sentence) print_number(&print, #name, (int64_t)stats.name);
 #define PARTS(name, label, sentence) print_number(&print, #name, (int64_t)stats_sum(stats.name));
 #include "daemon/base/stats.def"
-    if (request->with_users) {
+    if (request->stats.with_users) {
         status_print_users(&print, sessions, status_asker(request));
     }
-    if (request->with_stall) {
+    if (request->stats.with_stall) {
         status_print_stall(&print, sessions);
     }
     print_literal(&print, "}");

@@ -143,7 +143,8 @@ static void watch_decide(struct watcher *watcher)
     const struct sighting *sighting = &key->sighting;
     bool is_current = watch_look_here(key) || sighting->look_id > watcher->since_id;
     int64_t seen_now = watch_seen_now(watcher);
-    bool is_due = clock_now_ms() >= watcher->request->until_ms || watch_is_news(watcher, seen_now);
+    bool is_due =
+        clock_now_ms() >= watcher->request->watch.until_ms || watch_is_news(watcher, seen_now);
     if (is_due && is_current) {
         watch_reply_sighting(watcher->request, sighting, seen_now);
         return;
@@ -167,29 +168,29 @@ static void watch_decide(struct watcher *watcher)
 void watch_begin(struct request *request)
 {
     struct session *session = request->session;
-    request->watcher = watcher_new(&session->set->watches, request->key.bytes, request->key.len,
-                                   session->requests.user);
-    request->watcher->request = request;
-    request->watcher->seen = request->limit;
-    watch_look_join(request->watcher->interest);
+    request->watch.watcher = watcher_new(&session->set->watches, request->key.bytes,
+                                         request->key.len, session->requests.user);
+    request->watch.watcher->request = request;
+    request->watch.watcher->seen = request->watch.seen;
+    watch_look_join(request->watch.watcher->interest);
 }
 
 /* From now on, the watcher is woken at its deadline, and only later looks count for it. */
 static void watch_set_bounds(struct request *request)
 {
     struct session_set *sessions = request->session->set;
-    request->watcher->since_id = sessions->requests.last_id;
-    watch_set_timer(&sessions->watches, &request->watcher->timer, WATCH_DUE_WATCHER,
-                    request->until_ms);
+    request->watch.watcher->since_id = sessions->requests.last_id;
+    watch_set_timer(&sessions->watches, &request->watch.watcher->timer, WATCH_DUE_WATCHER,
+                    request->watch.until_ms);
 }
 
 void watch_start(struct request *request)
 {
-    if (request->watcher == NULL) {
+    if (request->watch.watcher == NULL) {
         return; /* it was cancelled */
     }
     watch_set_bounds(request);
-    watch_decide(request->watcher);
+    watch_decide(request->watch.watcher);
 }
 
 void watch_resume(struct request *request)
@@ -197,25 +198,25 @@ void watch_resume(struct request *request)
     watch_begin(request);
     if (request->parked == NULL) {
         watch_set_bounds(request);
-        watcher_move(request->watcher, WATCHER_WOKEN);
+        watcher_move(request->watch.watcher, WATCHER_WOKEN);
     }
 }
 
 void watch_hurry(struct request *request)
 {
-    if (request->watcher == NULL) {
+    if (!request_is_watching(request)) {
         return;
     }
-    request->until_ms = 0;
-    if (request->watcher->state != WATCHER_NEW) {
-        watcher_move(request->watcher, WATCHER_WOKEN);
+    request->watch.until_ms = 0;
+    if (request->watch.watcher->state != WATCHER_NEW) {
+        watcher_move(request->watch.watcher, WATCHER_WOKEN);
     }
 }
 
 void watch_cancel(struct request *request)
 {
-    watcher_free(request->watcher);
-    request->watcher = NULL;
+    watcher_free(request->watch.watcher);
+    request->watch.watcher = NULL;
     if (request->parked != NULL) {
         session_withdraw(request);
     } else {

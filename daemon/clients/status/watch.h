@@ -26,7 +26,8 @@ void watch_close(struct session_set *sessions); /* after all sessions have ended
 /* Creates the request's watcher. The caller posts an event for the request, whose reply shows that
  * its turn has come, and leads to watch_start(). */
 void watch_begin(struct request *request);
-/* The request now waits for a change, until request->until_ms. It might be replied to at once. */
+/* The request now waits for a change, until request->watch.until_ms. It might be replied to at
+ * once. */
 void watch_start(struct request *request);
 /* Begins a request again after a replacement of the program, and starts it unless it is parked. */
 void watch_resume(struct request *request);

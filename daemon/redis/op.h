@@ -5,8 +5,6 @@
 /*
  * One command on its way to Redis: its script and its arguments. It has all that is needed to send
  * it a second time, so the lease may be forgotten meanwhile.
- *
- * Ops are used again, with the memory of their names, so that a command costs no allocation.
  */
 
 #include "daemon/core/effect.h"
@@ -28,7 +26,7 @@ enum { OP_TYPE_CAP = 16 };
 
 struct op {
     struct store *store; /* the owner */
-    struct op *next;     /* in the pool's free list, or among the renewals of one call */
+    struct op *next;     /* among the renewals of one call */
     struct endpoint *endpoint;
     enum effect_kind kind;
     bool has_text;      /* the script is sent with its text, so that Redis cannot have lost it */
@@ -51,16 +49,9 @@ struct op {
     char type[OP_TYPE_CAP], instance[KEY_NAMES_UUID_LEN + 1]; /* the texts of `answer` */
 };
 
-struct op_pool {
-    struct op *free;
-    size_t n_free;
-    size_t n_used;
-};
-
-/* Returns an op with `kind` set and its retry state reset. The caller fills in the rest. */
-struct op *op_new(struct op_pool *pool, enum effect_kind kind);
-void op_free(struct op_pool *pool, struct op *op);
-void op_pool_deinit(struct op_pool *pool); /* no op is in use any more */
+/* Returns an op whose other members are zero. The caller fills them in. */
+struct op *op_new(enum effect_kind kind);
+void op_free(struct op *op);
 
 /* Whether the op acquires, renews or releases, and so ends in EV_OUTCOME. Others are queries. */
 bool op_is_command(const struct op *op);

@@ -4,12 +4,8 @@
 /*
  * Reads replies of Redis with hiredis's redisReader, and writes commands.
  *
- * redisReader calls back for each part of a reply. The parts are put together in one block of
- * memory, which the next reply uses again, so that a reply costs no allocation:
- *
- *     used                 value_max in all, then the reader is told that memory is out
- *     |------------>
- *     [ items of a list ][ text ][ text ][ items ] ...     first block; larger replies have more
+ * redisReader calls back for each part of a reply. The callbacks replace those of hiredis, which
+ * allocate whatever a list's header announces: they refuse a reply that needs more than value_max.
  *
  * Commands are written directly into the output, because hiredis's formatter would allocate memory
  * for each.
@@ -26,56 +22,47 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { RESP_BLOCK = 4096, RESP_HEADER_MAX = 24 };
+enum { RESP_HEADER_MAX = 24 };
 
-struct resp_block {
-    struct resp_block *next;
-    size_t used, cap;
+/* A text of the current reply, or the items of one of its lists. */
+struct resp_part {
+    struct resp_part *next;
     alignas(max_align_t) char bytes[];
 };
 
 struct resp {
-    redisReader *reader;       /* NULL: none yet */
-    struct resp_block *blocks; /* the newest first; the last one is kept */
-    size_t used;               /* memory used by the current reply */
-    size_t value_max;          /* the limit for `used` */
+    redisReader *reader;     /* NULL: none yet */
+    struct resp_part *parts; /* the newest first */
+    size_t used;             /* memory used by the current reply */
+    size_t value_max;        /* the limit for `used` */
     struct resp_value root;
-    bool is_lent;    /* the last reply was returned completely, so its memory may be used again */
+    bool is_lent;    /* the last reply was returned completely, so its memory can be freed */
     bool is_between; /* the last byte was the end of a reply */
     bool is_bad, is_too_large;
 };
 
-/* Allocates memory for the current reply; NULL if it would be too much. */
+/* Allocates memory for the current reply; NULL if the reply would be too large. */
 static void *resp_room(struct resp *resp, size_t len)
 {
-    struct resp_block *block = resp->blocks;
     len = (len + alignof(max_align_t) - 1) & ~(alignof(max_align_t) - 1);
     if (len > resp->value_max - resp->used) {
         resp->is_too_large = true;
         return NULL;
     }
-    if (block == NULL || len > block->cap - block->used) {
-        size_t cap = len > RESP_BLOCK ? len : RESP_BLOCK;
-        block = alloc_bytes(sizeof(*block) + cap);
-        *block = (struct resp_block){.next = resp->blocks, .cap = cap};
-        resp->blocks = block;
-    }
-    void *room = block->bytes + block->used;
-    block->used += len;
+    struct resp_part *part = alloc_bytes(sizeof(*part) + len);
+    part->next = resp->parts;
+    resp->parts = part;
     resp->used += len;
-    return room;
+    return part->bytes;
 }
 
-/* Frees the memory of the former reply. */
-static void resp_recycle(struct resp *resp)
+/* Frees the memory of the last reply. */
+static void resp_free_parts(struct resp *resp)
 {
-    while (resp->blocks != NULL && resp->blocks->next != NULL) {
-        struct resp_block *next = resp->blocks->next;
-        free(resp->blocks);
-        resp->blocks = next;
-    }
-    if (resp->blocks != NULL) {
-        resp->blocks->used = 0;
+    while (resp->parts != NULL) {
+        struct resp_part *next = resp->parts->next;
+        free(resp->parts);
+        resp->parts = next;
     }
     resp->used = 0;
 }
@@ -178,7 +165,7 @@ static void *resp_on_bool(const redisReadTask *task, int value)
 
 static void resp_on_free(void *reply)
 {
-    (void)reply; /* its memory is freed with the block */
+    (void)reply; /* resp_free_parts() frees it */
 }
 
 static redisReplyObjectFunctions resp_functions = {
@@ -204,8 +191,7 @@ struct resp *resp_new(size_t value_max)
 struct resp *resp_free(struct resp *resp)
 {
     if (resp != NULL) {
-        resp_recycle(resp);
-        free(resp->blocks);
+        resp_free_parts(resp);
         redisReaderFree(resp->reader);
         free(resp);
     }
@@ -217,7 +203,7 @@ void resp_reset(struct resp *resp)
     if (resp->reader != NULL) {
         redisReaderFree(resp->reader);
     }
-    resp_recycle(resp);
+    resp_free_parts(resp);
     resp->is_lent = resp->is_bad = resp->is_too_large = false;
     resp->is_between = true;
     resp->reader = redisReaderCreateWithFunctions(&resp_functions);
@@ -242,7 +228,7 @@ int resp_next(struct resp *resp, const struct resp_value **ret)
     if (resp->is_lent) {
         resp->is_lent = false;
         resp->is_between = resp->reader->pos == resp->reader->len;
-        resp_recycle(resp);
+        resp_free_parts(resp);
     }
     if (resp->is_between) {
         return RESP_E_MORE;

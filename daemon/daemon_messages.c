@@ -14,7 +14,6 @@
 #include "daemon/base/buf.h"
 #include "daemon/base/clock.h"
 #include "daemon/base/table.h"
-#include "daemon/base/turn_alloc.h"
 #include "daemon/base/user.h"
 #include "daemon/redis/channel.h"
 #include "daemon/redis/connection/resp.h"
@@ -254,7 +253,7 @@ void daemon_messages_ask(struct daemon_messages *messages, const struct daemon_q
     buf_printf(&text,
                "ask " DAEMON_MESSAGES_BEGIN "%s %" PRIu64 "\",\"method\":\"%s\",\"params\":%s}",
                messages->instance, question->number, asked->method, params);
-    turn_free(params); /* jansson allocates with turn_alloc(): see libraries.c */
+    free(params);
     question_send(question, &text);
     buf_deinit(&text);
 }

@@ -10,7 +10,6 @@
 #include "daemon/base/alloc.h"
 #include "daemon/base/log.h"
 #include "daemon/base/table.h"
-#include "daemon/base/turn_alloc.h"
 #include "proto/wire/rpc.h"
 
 #include <assert.h>
@@ -33,7 +32,7 @@ int libraries_init(void)
     (void)mallopt(M_MMAP_THRESHOLD, LIBRARIES_HEAP_BLOCK);
     int r = uv_replace_allocator(alloc_bytes, alloc_resize, alloc_zeroed, free);
     assert(r == 0);
-    rpc_setup(turn_alloc, turn_free);
+    rpc_setup(alloc_bytes, free);
     if (table_seed != 0) {
         return 0; /* the seed of the program that this one replaces */
     }

@@ -7,7 +7,6 @@
 
 #include "daemon/clients/status/remote.h"
 
-#include "daemon/base/turn_alloc.h"
 #include "daemon/clients/print_buf.h"
 
 #include <jansson.h>
@@ -51,7 +50,7 @@ void remote_reply(struct request *request, const struct daemon_answer *answer)
     print_text(&print, text);
     rpc_print_close(&print);
     print_buf_close(out, &print);
-    turn_free(text); /* made by jansson, as libraries.c has told it to */
+    free(text);
     session_close_reply(request);
 }
 

@@ -7,7 +7,7 @@
 set -eu
 
 mapfile -t product < <(find daemon proto -name '*.[ch]' | sort)
-mapfile -t written < <(find .ci Makefile conf daemon lua proto tests -type f |
+mapfile -t written < <(find .ci Makefile conf daemon lua proto systemd tests -type f |
     grep -E '\.([ch]|lua|mk|[cm]?[jt]s|py|sh|bash|bash-completion)$|^Makefile$|^\.ci/run$' | sort)
 
 wc -l "${product[@]}" | awk '$2 != "total" && $1 > 500 {

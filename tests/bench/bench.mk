@@ -1,0 +1,23 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# Builds and runs the benchmarks. The Makefile includes this file.
+
+BENCH_SRC := $(sort $(wildcard tests/bench/*.c))
+BENCH_BIN := $(patsubst tests/bench/%.c,$(BUILD)/bench/%,$(BENCH_SRC))
+
+.PHONY: bench costs
+
+# OLD=PATH: measures that rlockd in the same run.
+bench: all $(BENCH_BIN) ## compare the speed with programs that lock directly: 10 minutes
+	@RLOCK_BUILD=$(BUILD) tests/bench/run.sh
+
+# ROWS="history readers": only the groups of rows whose quantity has one of these words.
+# OLD=PATH: measures that rlockd instead.
+costs: all ## measure each method at its usual size and at ten times that size: 2 minutes
+	@python3 -B tests/bench/costs.py $(or $(OLD),$(BUILD)/rlockd) $(ROWS)
+
+$(BUILD)/bench/%: $(BUILD)/obj/tests/bench/%.o $(INNER_OBJ)
+	@mkdir -p $(@D)
+	$(call say,LINK)
+	$(Q)$(LINK) $(PKG_LIBS)

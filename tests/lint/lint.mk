@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# Checks and formats the source. The Makefile includes this file.
+
+SCRIPTS    := .ci/run conf/rlock.bash-completion \
+    $(sort $(wildcard tests/*/*.sh systemd/debian/*.p*))
+ALL_C      := $(sort $(wildcard daemon/*.[ch] daemon/*/*.[ch] daemon/*/*/*.[ch] proto/*.[ch] \
+    proto/*/*.[ch] tests/*.[ch] tests/*/*.[ch]))
+LINTERS := clang-format clang-tidy shellcheck mandoc black mypy gofmt flake8 eslint luacheck
+TIDY_FLAGS = -std=gnu11 $(ALL_CPPFLAGS) -Iproto $(PKG_CFLAGS)
+
+.PHONY: lint lint-new format
+
+# FILES="tests/unit/test_a.c lua/b.lua": only these.
+lint-new: $(LUA_H) $(BUILD)/gen/version.h $(BUILD)/gen/suites.h ## lint the files added since 0.2.0
+	@BUILD=$(BUILD) TIDY_FLAGS='$(TIDY_FLAGS) $(TEST_CFLAGS)' tests/lint/new_files.sh $(FILES)
+
+lint: all man ## check the structure, the documents, and all code with its linters
+	@missing=$$(for tool in $(LINTERS); do command -v $$tool >/dev/null || echo $$tool; done) && \
+	  test -z "$$missing" || { echo "lint: please install" $$missing >&2; exit 1; }
+	@tests/lint/layers.sh $(BUILD)/obj
+	@tests/lint/options.sh
+	@tests/lint/metrics.sh
+	@tests/lint/examples.sh
+	@tests/lint/manual.py
+	@tests/lint/manual_test.py
+	@tests/lint/walk.sh
+	@tests/lint/circles.sh $(BUILD)
+	@tests/lint/sizes.sh
+	@tests/lint/units.sh
+	@tests/lint/notices.sh $(CLI_LIBS) $(PKG_LIBS)
+	@tests/lint/style.sh $(ALL_C)
+	shellcheck $(SCRIPTS)
+	mandoc -T lint -W warning $(MAN_PAGES:%=$(BUILD)/man/%)
+	black --quiet --check --line-length 100 proto/python tests/python
+	mypy --strict --cache-dir /dev/null proto/python/rlock
+	! gofmt -l proto tests | grep .
+	cd tests/go && GOCACHE=$(abspath $(BUILD))/go go vet . rlock
+	@tests/lint/new_files_test.sh
+	@+$(MAKE) --no-print-directory lint-new FILES=
+	printf '%s\n' $(filter %.c,$(filter-out tests/%,$(ALL_C))) | grep -xFf tests/lint/old_files.txt | \
+	  xargs -P 2 -I FILE clang-tidy --quiet FILE -- $(TIDY_FLAGS) 2>/dev/null
+
+format: ## format all C files
+	@tests/lint/style.sh --fix $(ALL_C)

@@ -1,0 +1,178 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# Builds and runs the tests. The Makefile includes this file, and README.md describes the tests.
+
+# The commits of the releases, 0.1.0 and 0.2.0. Programs for them must go on working: see
+# check-released. Each has a folder in tests/released/.
+RELEASED := cb8b0c0 746c12a3
+
+# How long `make fuzz` runs each fuzzer.
+FUZZ_SECONDS ?= 60
+# TESTS="frame link": `make check` runs only these suites. The name of a folder means all in it.
+TESTS  ?=
+# How many suites run at the same time; the default is three for each core.
+JOBS   ?=
+
+# ----------------------------------------------------------------------------------------- sources
+
+LIB_SRC    := $(wildcard tests/lib/*.c)
+# Suites begin in this order, the long ones first.
+SUITE_SRC  := $(foreach dir,sim system redis unit alone,$(sort $(wildcard tests/$(dir)/test_*.c)))
+FUZZERS    := $(sort $(patsubst tests/fuzz/fuzz_%.c,%,$(wildcard tests/fuzz/fuzz_*.c)))
+REPLAYS    := $(FUZZERS:%=$(BUILD)/fuzz/replay_%)
+SIM_SRC    := $(sort $(filter-out tests/sim/test_%,$(wildcard tests/sim/*.c)))
+PRELOADS   := $(sort \
+    $(patsubst tests/programs/preload_%.c,%,$(wildcard tests/programs/preload_*.c)))
+SOAK_SRC   := $(sort $(wildcard tests/soak/*.c))
+FAILOVERS_SRC := $(sort $(wildcard tests/failovers/*.c)) tests/lib/port.c \
+    $(filter-out tests/soak/soak.c,$(SOAK_SRC))
+ATTACK_SRC := $(sort $(wildcard tests/attack/*.c))
+# The simulator: the core, the store and the scripts, without libuv, hiredis and clocks.
+SIM_OBJ   := $(call obj,$(wildcard daemon/core/*.c daemon/core/*/*.c) $(SIM_SRC) \
+    $(filter-out daemon/base/clock.c daemon/base/log.c,$(wildcard daemon/base/*.c)) \
+    $(addprefix daemon/redis/,answer.c channel.c hint.c lease_values.c op.c redirect.c renewals.c \
+      roll_call.c roll_call_slot.c store.c connection/script.c \
+      topology/key_names.c topology/replica_ack.c topology/slot.c) \
+    $(wildcard daemon/survive/journal*.c) daemon/survive/v0_1_journal.c \
+    daemon/survive/twin.c)
+
+# ------------------------------------------------------------------------------------------- flags
+
+TEST_PACKAGES := check lua5.1
+TEST_CFLAGS = $(eval TEST_CFLAGS := $$(shell pkg-config --cflags $(TEST_PACKAGES)))$(TEST_CFLAGS)
+SIM_LIBS   = $(eval SIM_LIBS := $$(shell pkg-config --libs lua5.1 uuid libxxhash))$(SIM_LIBS)
+TEST_LIBS  = $(eval TEST_LIBS := $$(shell pkg-config --libs $(TEST_PACKAGES)))$(TEST_LIBS)
+
+$(BUILD)/obj/tests/%.o: private MORE_CFLAGS = $(TEST_CFLAGS)
+
+# ----------------------------------------------------------------------------------------- targets
+
+.PHONY: test test-built check check-built runner check-released check-service check-packages \
+        sim mutants fuzz soak failovers crowd attack coverage
+
+test: ## unit tests and 50 simulated worlds: 20 seconds, without a Redis; installs nothing
+	@tests/lib/deps.sh --name
+	@+$(MAKE) --no-print-directory test-built
+
+check: deps ## install what is missing, build, run the main tests (or TESTS="frame link")
+	@+$(MAKE) --no-print-directory check-built
+
+check-released: all ## test programs for the released versions with this one: 5 minutes
+	@failed=0; for commit in $(RELEASED); do tests/released/run.sh $(BUILD) $$commit || failed=1; \
+	  done; exit $$failed
+
+check-service: deb ## test the packages in a booted systemd, from install to purge (root)
+	@tests/service/run.sh $(BUILD)
+
+check-packages: deb wheel ## install the clients of all languages in a fresh Debian (root)
+	@tests/packages/run.sh $(BUILD)
+
+# The same worlds each time; `make check` has other ones for each version of the daemon.
+test-built: runner $(BUILD)/sim $(REPLAYS)
+	@$(BUILD)/sim -s 1 -n 50
+	@RLOCK_BUILD=$(BUILD) JOBS=$(JOBS) $(BUILD)/runner unit
+
+check-built: all runner $(BUILD)/sim $(REPLAYS)
+	@RLOCK_BUILD=$(BUILD) JOBS=$(JOBS) $(BUILD)/runner $(TESTS)
+
+# The test runner, with the libraries that its tests preload.
+runner: $(BUILD)/runner $(PRELOADS:%=$(BUILD)/preload/%.so)
+
+# STEPS: virtual seconds with faults. SEED: runs this world and prints its trace. SEED and SEEDS:
+# runs so many from there on. Without SEED, the worlds are random.
+SEEDS ?= $(if $(SEED),1,1000)
+STEPS ?= 60
+sim: $(BUILD)/sim ## run the core in simulated worlds (SEEDS=1000: so many; SEED=7: this)
+	@$(BUILD)/sim $(if $(SEED),-s $(SEED)) -n $(SEEDS) \
+	  -t $(STEPS) $(if $(SEED),$(if $(filter 1,$(SEEDS)),-v))
+
+# MUTANTS="fences-* refresh-*": only these. UPDATE=1 writes the seeds that found them into
+# tests/sim/mutants.txt.
+mutants: ## make mistakes in the source on purpose, and check that the tests find each: 45 minutes
+	@set -f; tests/sim/mutants.sh $(if $(UPDATE),-u) $(BUILD) $(MUTANTS)
+
+fuzz: $(FUZZERS:%=$(BUILD)/fuzz/%) ## random input for parsers and core (FUZZ_SECONDS=60, clang)
+	@set -e; for name in $(FUZZERS); do mkdir -p $(BUILD)/fuzz/found/$$name; \
+	  $(BUILD)/fuzz/$$name -max_total_time=$(FUZZ_SECONDS) -max_len=4096 \
+	    $$(test -e tests/fuzz/dict/$$name && echo -dict=tests/fuzz/dict/$$name) \
+	    -print_final_stats=1 -verbosity=0 -artifact_prefix=$(BUILD)/fuzz/$$name- \
+	    $(BUILD)/fuzz/found/$$name tests/fuzz/corpus/$$name; done
+
+MINUTES ?= 1
+soak: all $(BUILD)/soak ## kill and stop real processes at random (MINUTES=30, SEED=7)
+	@$(BUILD)/soak -m $(MINUTES) $(if $(SEED),-s $(SEED)) $(BUILD)/rlockd
+
+# OLD=build/released/cb8b0c0/build/rlockd: the second host runs that daemon.
+TIMES ?= 30
+failovers: all $(BUILD)/failovers ## let Redis forget locks again and again (TIMES=30, CLUSTER=1)
+	@$(BUILD)/failovers -n $(TIMES) $(if $(REPLICAS),-r $(REPLICAS)) $(if $(CLUSTER),-c) \
+	    $(BUILD)/rlockd $(OLD)
+
+HOSTS ?= 1000
+crowd: all ## measure how soon very many hosts set their locks again (HOSTS=1000)
+	@tests/failovers/crowd.sh $(BUILD) $(HOSTS)
+
+# ROWS="pings connects": only these attacks.
+attack: all $(BUILD)/attack ## check that users of a host cannot harm each other (root)
+	@$(BUILD)/attack $(BUILD)/rlockd $(ROWS)
+
+coverage: ## print the lines and branches that the tests reach
+	@tests/lib/deps.sh lcov
+	@+$(MAKE) --no-print-directory BUILD=$(BUILD)/cov \
+	  CFLAGS='-O0 -g --coverage -fprofile-update=atomic -DCOVERAGE' \
+	  OBJCOPY=: LDFLAGS=-Wl,-z,muldefs check-built # gcov's own names must stay visible in librlock.a
+	@tests/lib/coverage.sh $(BUILD)/cov
+
+# ------------------------------------------------------------------------------------------- rules
+
+$(BUILD)/runner: $(call obj,tests/runner.c tests/sim/redis_model.c tests/sim/redis_lua.c \
+    proto/cli/top_keys.c proto/cli/reply.c proto/cli/text.c $(LIB_SRC) $(SUITE_SRC)) $(INNER_OBJ) \
+    $(BUILD)/librlock.a
+	$(call say,LINK)
+	$(Q)$(LINK) $(TEST_LIBS) $(PKG_LIBS) -lutil
+
+$(BUILD)/fuzz/replay_%: $(BUILD)/obj/tests/fuzz/fuzz_%.o $(BUILD)/obj/tests/fuzz/replay.o \
+    $(INNER_OBJ)
+	@mkdir -p $(@D)
+	$(call say,LINK)
+	$(Q)$(LINK) $(PKG_LIBS)
+
+$(BUILD)/fuzz/replay_client: $(BUILD)/librlock.a
+
+# Libraries that tests preload into processes. They have no sanitizer, because they are loaded
+# first.
+$(BUILD)/preload/%.so: tests/programs/preload_%.c $(wildcard tests/lib/*_page.h) tests/lib/still.h
+	@mkdir -p $(@D)
+	$(call say,LINK)
+	$(Q)$(CC) -D_GNU_SOURCE -I. -std=gnu11 -O1 -g $(WARNINGS) $(if $(SAN),-DWITHOUT_MEMORY) \
+	    -fPIC -shared -o $@ $< -ldl
+
+# All sources are compiled again, to instrument them.
+$(BUILD)/fuzz/%: tests/fuzz/fuzz_%.c $(INNER_OBJ)
+	@mkdir -p $(@D)
+	$(call say,FUZZ)
+	$(Q)clang $(ALL_CPPFLAGS) $(PKG_CFLAGS) -std=gnu11 -g -O1 $(WARNINGS) \
+	    -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -o $@ $< \
+	    $(filter-out daemon/main.c,$(DAEMON_SRC)) $(WIRE_SRC) $(CLIENT_SRC) $(PKG_LIBS)
+
+$(BUILD)/sim: $(SIM_OBJ)
+	$(call say,LINK)
+	$(Q)$(LINK) $(SIM_LIBS)
+
+$(BUILD)/soak: $(call obj,$(SOAK_SRC)) $(BUILD)/librlock.a
+$(BUILD)/failovers: $(call obj,$(FAILOVERS_SRC)) $(BUILD)/librlock.a
+$(BUILD)/soak $(BUILD)/failovers:
+	$(call say,LINK)
+	$(Q)$(LINK) -lhiredis -ljansson
+
+$(BUILD)/attack: $(call obj,$(ATTACK_SRC))
+	$(call say,LINK)
+	$(Q)$(LINK) -lhiredis -lpthread
+
+comma := ,
+$(BUILD)/gen/suites.h: FORCE
+	@mkdir -p $(@D) && printf 'SUITE(%s)\n' $(subst /test_,$(comma),$(SUITE_SRC:tests/%.c=%)) > $@.new
+	@$(update)
+
+$(call obj,tests/runner.c): $(BUILD)/gen/suites.h

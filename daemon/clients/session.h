@@ -47,7 +47,7 @@ enum session_state {
     SESSION_CONNECTED = 1,
     SESSION_AWAY,     /* its client has no connection, and may come back */
     SESSION_LEAVING,  /* its locks are given back; open requests are still answered */
-    SESSION_DETACHED, /* a lock without a client, see detach.h */
+    SESSION_DETACHED, /* it has no client, see detach.h and session_replies_to_daemon() */
     SESSION_OVER,     /* only its memory is left, until the end of the turn */
 };
 
@@ -98,8 +98,8 @@ struct session_set {
     struct stats *stats;
     int64_t started_at_ms;
     void (*post)(void *ctx, const struct event *event);
-    void (*replace)(void *ctx);         /* a client wants another program in place of this one */
-    void *post_ctx;                     /* for post() and replace() */
+    void (*on_replace)(void *ctx);      /* a client wants another program in place of this one */
+    void *post_ctx;                     /* for post() and on_replace() */
     struct daemon_messages *messages;   /* the way to other daemons; borrowed */
     const struct survey_config *survey; /* for asking Redis about itself; borrowed */
     bool is_stopping;                   /* lifetime_end_all() has been called */

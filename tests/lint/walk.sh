@@ -15,7 +15,7 @@ complain() {
 }
 
 # X.c and X.h are one here. A line of the tree begins with its files, followed by two blanks.
-shown=$(sed -nE '/^daemon\/$/,/^```$/ s/^ +(([a-z_]+\.[a-z]+ ?)+)  .*/\1/p' "$page" |
+shown=$(sed -nE '/^daemon\/$/,/^```$/ s/^ +(([a-z0-9_]+\.[a-z]+ ?)+)  .*/\1/p' "$page" |
     tr -s ' ' '\n' | sed 's/\..*//' | sort)
 there=$(find daemon -name '*.[ch]' -o -name '*.def' | sed -E 's|.*/||; s/\..*//' | sort -u)
 while read -r file; do

@@ -1,8 +1,8 @@
 -- SPDX-License-Identifier: MIT
 -- SPDX-FileCopyrightText: The rlockd authors
 --
--- again: restores a lease or a rest that Redis may have lost. It works only during the recovery for
--- which it was sent (hosts.lua), and is one script so that the recovery cannot end between the
+-- restore: restores a lease or a rest that Redis may have lost. It works only during the recovery
+-- for which it was sent (hosts.lua), and is one script so that the recovery cannot end between the
 -- check and the write.
 --
 -- After a data loss no lock is granted until the recovery ends, so the value of another daemon at

@@ -40,8 +40,7 @@ static inline void print_buf_text(struct buf *out, const char *text)
     buf_append(out, text, strlen(text));
 }
 
-/* The room for a message about one key, apart from its id. JSON needs up to six bytes for a
- * byte. */
+/* The room for a message about one key. JSON needs up to six bytes for each byte of the key. */
 static inline size_t print_buf_room(size_t key_len)
 {
     const size_t without_key = 1280;

@@ -87,7 +87,7 @@ struct claim {
     bool is_wanted;     /* the client was sent `wanted`, and another claim or host still waits */
     enum ending ending; /* REVOKED, CLOSING: the reason that the client was sent */
     int64_t granted_at_ms, fence;
-    /* The end that max_hold_ms sets, or DEADLINE_NEVER. RESERVED: the timeout of the request. */
+    /* The end that max_hold_ms sets, or DEADLINE_NEVER. RESERVED: see grant_set_hold(). */
     int64_t hold_until_ms;
     /* The end of the lock as the client knows it; DEADLINE_NEVER while the daemon renews the
      * lock. */

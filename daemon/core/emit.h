@@ -12,7 +12,7 @@
 /* See broker_valid_until(). */
 int64_t emit_valid_until(const struct broker *broker, const struct claim *grant);
 
-/* For the store. The command of a lease is lease->command-> */
+/* For the store. The command of a lease is lease->command. */
 void emit_command(struct broker *broker, const struct lease *lease);
 void emit_forget(struct broker *broker, const struct lease *lease);
 void emit_response(struct broker *broker, const struct ev_hint *inquiry);

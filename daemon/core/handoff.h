@@ -40,8 +40,8 @@ void handoff_recall(struct broker *broker, struct key *key);
 /* Notes whether another host waits at present. Its holders may want to know, see grant.h. */
 void handoff_set_waiting(struct broker *broker, struct lease *lease, bool others_wait);
 
-/* Whether the lease has served all claims that were made before the recall. The lease is HELD and
- * has no grant. */
+/* Whether the held lease is closed to the waiting claims: it is revoked, or it is recalled and has
+ * served all claims that were made before the recall. */
 bool handoff_is_due(const struct key *key);
 
 /* Begins to count for a lease that Redis has just granted. `outcome` says whether other hosts wait,

@@ -119,12 +119,12 @@ static bool key_is_resting(const struct key *key)
 {
     const struct lease *lease;
     KEY_FOREACH_RELEASING (key, lease) {
-        if (lease->rests_until_ms != 0) {
+        if (lease_has_rest(lease)) {
             return true;
         }
     }
     /* The holder has ended in this step, and its lease is about to be released. */
-    return key->grants == NULL && key_has_lease(key) && key->lease->rests_until_ms != 0;
+    return key->grants == NULL && key_has_lease(key) && lease_has_rest(key->lease);
 }
 
 /* Call this while the key still belongs to its last holder, before it follows the next user. */

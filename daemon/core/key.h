@@ -57,7 +57,8 @@ void key_dequeue(struct broker *broker, struct claim *claim);
 void key_end_claim(struct broker *broker, struct claim *claim);
 /* Appends a claim that has left the queue to the grants of its key. */
 void key_add_grant(struct claim *claim, enum claim_state state);
-/* The claim joins a request for several keys, or leaves its request if `multi_lock` is NULL. */
+/* The claim joins a request for several keys, or leaves its request if `multi_lock` is NULL. A
+ * grant becomes RESERVED or GRANTED accordingly. */
 void key_set_multi_lock(struct claim *claim, struct multi_lock *multi_lock);
 void key_set_note(struct claim *claim, const char *note, size_t note_len);
 /* Refuses and ends a waiting claim. */

@@ -26,7 +26,7 @@ void last_run_age(struct broker *broker, bool has_leases);
 void last_run_write_version(const struct broker *broker, const struct route *route,
                             struct buf *out);
 /* Adds all daemons that the last run knew. It may have set all its leases without having reported
- * that; then the first roll call of this run is the report, and the doubt must wait for them. */
+ * that; then the first roll call of this run is the report, and the recovery must wait for them. */
 void last_run_name_known(const struct broker *broker, char **list);
 /* Takes over what the last run has set at the master that has given this answer. If it has none of
  * the versions, it has forgotten its own: then any daemon of the last run may be missing. */

@@ -274,7 +274,7 @@ void lease_let_rest(struct lease *lease, int64_t until_ms)
 
 bool lease_is_for_one(const struct lease *lease)
 {
-    return lease->at_least_ms != 0 || lease->rests_until_ms != 0;
+    return lease->at_least_ms != 0 || lease_has_rest(lease);
 }
 
 bool lease_rests(const struct lease *lease, int64_t now_ms)

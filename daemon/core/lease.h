@@ -44,14 +44,15 @@ struct pending_reply;
 enum __attribute__((packed)) lease_state { LEASE_ACQUIRING = 1, LEASE_HELD, LEASE_RELEASING };
 
 /*
- * Whether a held lease is available to claims.
+ * Whether a held lease is available to claims. force_unlock can also revoke a lease whose acquire
+ * is in flight. If that acquire fails, the lease is USE_ACTIVE again.
  *
  *                  no grant and no claim is left
  *      USE_ACTIVE -------------------------------> USE_LINGERING --> given up when its time is over
  *          |      <-------------------------------      |
  *          |              a claim arrives               |
  *          '-------> USE_REVOKED <----------------------'
- *     force_unlock        '--> given up when its holders have stopped
+ *     force_unlock        '--> given up when its holders have stopped, or at its expiry
  */
 enum __attribute__((packed)) lease_use {
     USE_ACTIVE = 0,
@@ -60,27 +61,29 @@ enum __attribute__((packed)) lease_use {
 };
 
 /*
- * What is known about the lease after Redis has reported it as missing. Such a report can also mean
- * that Redis has lost its data, so only the next roll call decides (recovery.h).
+ * What is known about the lease after Redis has reported it as missing. The key is then gone, or
+ * taken: it has another value. Such a report can also mean that Redis has lost its data. So the
+ * holders keep the lock until the next roll call, the script that detects a data loss (recovery.h).
  *
  *                     Redis reports the key                     the roll call finds
  *                     as gone or taken                          no data loss
  *    PRESENCE_ASSUMED --------------------> PRESENCE_QUESTIONED ------------------> PRESENCE_LOST
  *           ^                                  |         |
- *           '--- data loss, or a new connection         '--- data loss explains why a release
+ *           '--- data loss: the lease is restored       '--- data loss explains why a release
  *                                                             found nothing --> PRESENCE_FORGOTTEN
  */
 enum __attribute__((packed)) lease_presence {
     PRESENCE_ASSUMED = 0,
-    PRESENCE_QUESTIONED, /* the lease gets no grant, renewal or release until the roll call */
+    PRESENCE_QUESTIONED, /* no grant is made and no command is sent until the roll call */
     PRESENCE_LOST,       /* the holders and pending unlocks are notified of the loss */
     PRESENCE_FORGOTTEN,  /* RELEASING only: pending unlocks succeed */
 };
 
 /*
- * Whether a data loss in Redis has made the lease's fencing tokens unsafe. After two faults at
- * once, another host might have had the key, with a later token. Redis issues no tokens during a
- * recovery, so the old block is used until the recovery has ended.
+ * Whether a data loss in Redis has made the lease's fencing tokens unsafe. If this host was also
+ * cut off, another host might have had the key, with a later token. Redis issues no tokens during a
+ * recovery, so the old block is used until the recovery has ended, unless this daemon might have
+ * missed an earlier recovery.
  *
  *                    a recovery begins                      it ends
  *     FENCES_CURRENT -----------------> FENCES_IN_RECOVERY --------> FENCES_OUTDATED
@@ -97,13 +100,13 @@ enum __attribute__((packed)) fences_age { FENCES_CURRENT = 0, FENCES_IN_RECOVERY
  *        |      |      <----------------------------
  *        |      |       gap_ms later, a second release offers the key to the next host
  *        |      |
- *        |      '--- confirmed, and the key rests --> RELEASE_RESTING --> freed at rests_until_ms
+ *        |      '--- confirmed, and the key rests --> RELEASE_RESTING --> freed when the rest ends
  *        '--- confirmed otherwise --> freed
  */
 enum release_stage {
     RELEASE_PENDING = 0, /* the release is due or in flight */
     RELEASE_GAP,         /* the key is free, for programs that cannot queue (handoff.h) */
-    RELEASE_RESTING,     /* the key stays locked in Redis without a holder */
+    RELEASE_RESTING,     /* the key stays locked without a holder; the rest can be restored */
 };
 
 /* What a command does to the key's expiry in Redis, if the key stays locked. */
@@ -194,7 +197,7 @@ struct lease {
         uint64_t last_executed_id; /* 0: Redis has executed none */
         uint32_t n_unanswered;
         int32_t ttl_ms;        /* the shortest ttl of the unanswered renewals */
-        int32_t before_ttl_ms; /* the value of ttl_ms before the last renewal was sent */
+        int32_t before_ttl_ms; /* shortening.ttl_ms before the last of them was sent */
     } shortening;
 
     /* The block of fencing tokens from which each grant takes the next. */
@@ -248,7 +251,8 @@ static inline bool lease_is_counted(const struct lease *lease)
     return lock_kind_of(lease->limit) == LOCK_COUNTED;
 }
 
-/* Whether a counted lease has returned all of its permits, in order to ask for enough at once. */
+/* Whether a counted lease has returned all of its permits, because they were too few for a
+ * claim. */
 static inline bool lease_has_no_permits(const struct lease *lease)
 {
     return lease_is_counted(lease) && lease->n_permits == 0;
@@ -258,6 +262,12 @@ static inline bool lease_has_no_permits(const struct lease *lease)
 static inline bool lease_has_served(const struct lease *lease)
 {
     return lease->granted_until_ms != LEASE_NOT_GRANTED;
+}
+
+/* Whether the key was given a rest, which might be over by now. See also lease_rests(). */
+static inline bool lease_has_rest(const struct lease *lease)
+{
+    return lease->rests_until_ms != 0;
 }
 
 /* Whether Redis has reported the lease as gone or taken, and no data loss explains that so far. */
@@ -336,9 +346,9 @@ bool lease_rests(const struct lease *lease, int64_t now_ms);
 
 /* --- fencing tokens --------------------------------------------------------------------------- */
 
-/* The size of the block that an acquire reserves, and of the largest block. A busy Redis runs about
- * 100,000 lock scripts a second. At 64 tokens each, they use fewer than the 8,192 that the clock
- * adds in each millisecond, so tokens grow even if Redis loses the counter. */
+/* An acquire reserves LEASE_FENCES_MIN tokens, and a renewal up to LEASE_FENCES_MAX. A busy Redis
+ * runs about 100,000 lock scripts a second. At 64 tokens each, they use fewer than the 8,192 that
+ * the clock adds in each millisecond, so tokens grow even if Redis loses the counter. */
 enum { LEASE_FENCES_MIN = 64, LEASE_FENCES_MAX = 1 << 20 };
 
 /* How many tokens the next renewal should reserve: 0 while more than half of the block is left,

@@ -32,7 +32,8 @@ bool permits_exclude(const struct key *key, const struct terms *terms);
 /* How many permits to ask Redis for in total: those of the grants, and those of the next waiting
  * claims. The key needs a head, but no lease. */
 int64_t permits_wanted(const struct key *key);
-/* How many of those permits the head needs together; 0: each claim needs one. */
+/* How many of those permits the head needs together; 0: each claim needs one. The key needs no
+ * lease. */
 int64_t permits_at_once(const struct key *key);
 /* Whether the head can be granted on the lease only after Redis has issued more permits. */
 bool permits_need_more(const struct key *key);

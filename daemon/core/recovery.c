@@ -501,7 +501,7 @@ void recovery_settle(struct broker *broker)
         }
         if (recovery->state == RECOVERY_RESTORING &&
             recovery->version != recovery->restored_version) {
-            recovery->version = recovery->restored_version; /* all leases are set */
+            recovery->version = recovery->restored_version; /* all leases are restored */
             recovery->must_report = true;
             recovery_call(broker, route);
         } else if (broker->now_ms >= recovery->call_at_ms) {

@@ -181,7 +181,7 @@ void release_settle(struct broker *broker, struct lease *lease)
 {
     assert(lease->state == LEASE_RELEASING);
     /* A rest that force_unlock has ended is not restored. */
-    bool has_rest_to_restore = lease->must_restore && lease->rests_until_ms != 0;
+    bool has_rest_to_restore = lease->must_restore && lease_has_rest(lease);
     if (lease->release->stage == RELEASE_RESTING && !has_rest_to_restore) {
         release_settle_rest(broker, lease);
         return;

@@ -80,9 +80,9 @@ static const char *const trace_hints[] = {
 
 static void trace_limit(struct buf *out, int64_t limit)
 {
-    if (limit == FOREVER) {
+    if (lock_kind_of(limit) == LOCK_SHARED) {
         buf_printf(out, " shared");
-    } else if (limit != 0) {
+    } else if (lock_kind_of(limit) == LOCK_COUNTED) {
         buf_printf(out, " limit %" PRId64, limit);
     }
 }
@@ -248,7 +248,7 @@ static void trace_command(struct buf *out, enum effect_kind kind, const struct f
         buf_printf(out, " shorten to %" PRId64, command->ttl_ms);
     }
     trace_limit(out, command->limit);
-    if (command->limit > 0) {
+    if (lock_kind_of(command->limit) == LOCK_COUNTED) {
         buf_printf(out, " permits %" PRId64, command->n_permits);
     }
     if (command->at_once > 0) {

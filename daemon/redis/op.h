@@ -67,7 +67,7 @@ bool op_needs_queue(const struct op *op);
 /* For how long Redis keeps the key from now on; 0: it is given back. */
 int64_t op_keep_ms(const struct op *op);
 
-/* Whether the op sets a lease again that Redis may have forgotten (lua/restore.lua). */
+/* Whether the op restores a lease that Redis might have lost (lua/restore.lua). */
 bool op_is_restore(const struct op *op);
 
 /* Whether an attempt to lock a key can go in one call with the key's release. */

@@ -5,8 +5,8 @@
  * `rlock doctor`: prints with whom this host shares its locks, and for each thing that is wrong,
  * what to type.
  *
- * The daemon tells the facts (daemon/clients/doctor.h). Here they are judged. A lock is taken as a
- * test, because Redis may allow some commands only.
+ * The daemon tells the facts (daemon/clients/status/doctor.h). Here they are judged. A lock is
+ * taken as a test, because Redis may allow some commands only.
  */
 
 #include "proto/cli/clock.h"

@@ -26,7 +26,7 @@ static void oracle_note_force(struct oracle *oracle, const struct sim_call *call
     }
 }
 
-/* Older data can have a value that `again` does not replace: that of another program or, with
+/* Older data can have a value that `restore` does not replace: that of another program or, with
  * shards, any other value. */
 static void oracle_note_restore(struct oracle *oracle, const struct sim_call *call, int key)
 {

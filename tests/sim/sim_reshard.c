@@ -245,7 +245,7 @@ void sim_reshard_on_roll_call(struct sim_reshard *reshard, int master, unsigned 
     }
     reshard->roll_call_slots[master] = slot;
     reshard_note_used(reshard, slot);
-    /* This move is complete before the daemon's `again` can arrive. */
+    /* This move is complete before the daemon's `restore` can arrive. */
     if (is_recovery && timer_is_set(&reshard->task.timer) && dice_chance(&reshard->dice, 30)) {
         move_begin(reshard, slot, reshard_other_master(reshard, master), 1);
     }

@@ -8,7 +8,7 @@
  *
  * A resharding moves a master's slots one after the other, at plan.moves_per_s. It begins with the
  * lowest slot, as redis-cli does, or sometimes with the highest. Some moves are abandoned halfway
- * and completed much later, and some happen between a roll call and the `again` that follows it.
+ * and completed much later, and some happen between a roll call and the `restore` that follows it.
  */
 
 #include "daemon/redis/topology/slot.h"

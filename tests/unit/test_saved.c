@@ -16,6 +16,7 @@
 #include "daemon/core/key.h"
 #include "daemon/core/pending_reply.h"
 #include "daemon/core/release.h"
+#include "daemon/core/save/key_record.h"
 #include "daemon/core/save/snapshot.h"
 #include "daemon/survive/transfer.h"
 #include "daemon/survive/v0_1_state.h"
@@ -212,6 +213,27 @@ START_TEST(test_core)
     COMPARE(waited_for_after->releasing->release, lease_release_values);
     COMPARE(attempts, key_attempts_values);
     ck_assert_str_eq(attempts->last_error, "error");
+}
+END_TEST
+
+/* The format has only the first three states of a claim. */
+START_TEST(test_a_claim_in_another_state_is_refused)
+{
+    struct buf saved = {0};
+    struct claim_record record;
+    record_write_int(&saved, SAVED_SESSION);
+    record_write_int(&saved, SAVED_SESSION);
+    record_write_int(&saved, /* user */ 1);
+    record_write_bytes(&saved, /* note */ "", 0);
+    record_write_int(&saved, DEADLINE_NEVER);
+    const int64_t members[] = {/* their number */ 4, /* ids */ 1, 2, 2, /* state */ _i};
+    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++) {
+        record_write_int(&saved, members[i]);
+    }
+    struct record_input in = {.at = buf_bytes(&saved), .end = buf_bytes(&saved) + saved.len};
+    key_record_read_claim(&record, &in);
+    ck_assert_int_eq(in.is_bad, _i < CLAIM_WAITING || _i > CLAIM_REVOKED);
+    buf_deinit(&saved);
 }
 END_TEST
 
@@ -422,6 +444,7 @@ Suite *test_saved_suite(void)
     TCase *tcase = tcase_create("saved");
     tcase_add_loop_test(tcase, test_core, 0, sizeof(saved_states) / sizeof(saved_states[0]));
     tcase_add_loop_test(tcase, test_clients, 0, sizeof(request_values) / sizeof(request_values[0]));
+    tcase_add_loop_test(tcase, test_a_claim_in_another_state_is_refused, 0, CLAIM_CLOSING + 2);
     tcase_add_test(tcase, test_damaged_state_of_the_release);
     suite_add_tcase(suite, tcase);
     return suite;

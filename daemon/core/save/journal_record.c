@@ -251,11 +251,12 @@ bool journal_record_read_v0_1_key(struct journal_record_reader *reader, struct r
 /* --- after the last record -------------------------------------------------------------------- */
 
 /* Releases a lease without grants. Holders that have no record rely on it until
- * `believed_until_ms`, if that is not 0. Their daemon has crashed, so `rest_after_loss` applies. */
+ * `believed_until_ms`, unless that is RELEASE_AT_ONCE. Their daemon has crashed, so
+ * `rest_after_loss` applies. */
 static void journal_record_release(struct broker *broker, struct lease *lease,
                                    int64_t believed_until_ms)
 {
-    if (believed_until_ms != 0 && broker->settings.rest_after_loss_ms > 0) {
+    if (believed_until_ms != RELEASE_AT_ONCE && broker->settings.rest_after_loss_ms > 0) {
         lease_let_rest(lease, believed_until_ms + broker->settings.rest_after_loss_ms);
     }
     release_begin(broker, lease);
@@ -299,12 +300,13 @@ void journal_record_finish(struct journal_record_reader *reader)
         struct lease *lease = key->lease;
         bool has_others = lease != NULL && journal_record_unread(reader, lease) > 0;
         if (lease != NULL && key->grants == NULL) {
-            journal_record_release(broker, lease, has_others ? lease->times.valid_until_ms : 0);
+            journal_record_release(broker, lease,
+                                   has_others ? lease->times.valid_until_ms : RELEASE_AT_ONCE);
         } else if (has_others) {
             journal_record_keep_others(broker, key);
         }
         if (key->acquiring != NULL) {
-            journal_record_release(broker, key->acquiring, 0);
+            journal_record_release(broker, key->acquiring, RELEASE_AT_ONCE);
         }
     }
     id_map_deinit(&reader->unread);

@@ -371,7 +371,9 @@ void key_record_read_claim(struct claim_record *ret, struct record_input *in)
     ret->note = record_read_bytes(in, &ret->note_len);
     ret->timer_at_ms = record_read_int(in);
     RECORD_READ(in, claim_fields, ret);
+    enum claim_state state = ret->claim.state;
     in->is_bad |= ret->session_id == 0;
+    in->is_bad |= state != CLAIM_WAITING && state != CLAIM_GRANTED && state != CLAIM_REVOKED;
 }
 
 void key_record_add_claim(struct broker *broker, struct key *key, const struct claim_record *record)

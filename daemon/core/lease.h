@@ -175,7 +175,7 @@ struct lease {
     struct pending_reply *pending_replies; /* unlocks and refreshes that wait for Redis */
 
     struct lease_times times;   /* when to renew, warn and give up, see timing.h */
-    int64_t retry_at_ms;        /* the end of the pause after a failed renewal or release */
+    int64_t retry_at_ms;        /* no renewal or release is sent earlier; 0: no pause */
     int64_t granted_until_ms;   /* when the last grant has ended, or LEASE_NOT_GRANTED */
     int64_t lingering_since_ms; /* when USE_LINGERING began */
     /* The key rests: it stays locked until this time even after the release (at_least_ms,

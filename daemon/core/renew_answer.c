@@ -153,7 +153,7 @@ static void renew_answer_confirmed(struct broker *broker, struct lease *lease,
     lease_take_fences(lease, outcome->fence_first, outcome->fence_count);
     bool without_fences = renewal != NULL && renewal->fence_count > 0 && outcome->fence_count == 0;
     key_set_error(key, without_fences && key->grants == NULL ? "Redis gives no fences" : NULL);
-    lease->retry_at_ms = broker->now_ms;
+    lease->retry_at_ms = 0;
     if (without_fences) {
         renew_answer_pause(broker, lease, renewal);
     }

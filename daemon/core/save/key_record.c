@@ -195,6 +195,10 @@ void key_record_write_lease(const struct lease *lease, struct buf *out)
     if (lease->release != NULL) {
         record.release = *lease->release;
     }
+    /* Without a recall this number has no meaning, and would only lengthen the record. */
+    if (!lease->handoff.is_recalled) {
+        record.lease.handoff.last_claim_id = 0;
+    }
     record.saved.may_shorten = record.command.expiry == EXPIRY_SHORTEN;
     record.saved.is_gap = record.release.stage == RELEASE_GAP;
     record.saved.is_lingering = lease->use == USE_LINGERING;

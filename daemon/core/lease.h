@@ -10,8 +10,8 @@
  *                                       confirmed in time
  *      first attempt --> LEASE_ACQUIRING -----------------> LEASE_HELD
  *                           |        ^                        |    |
- *          no claim waits,  |        '------------------------'    |  given up, expired
- *          or the answer    |         a counted lease has returned |  or lost
+ *          no claim waits,  |        '------------------------'    |  given up: unused,
+ *          or the answer    |         a counted lease has returned |  expired or lost
  *          came too late    |         all permits, and got none    |
  *                           v                                      |
  *                        LEASE_RELEASING <-------------------------'
@@ -45,7 +45,8 @@ enum __attribute__((packed)) lease_state { LEASE_ACQUIRING = 1, LEASE_HELD, LEAS
 
 /*
  * Whether a held lease is available to claims. force_unlock can also revoke a lease whose acquire
- * is in flight. If that acquire fails, the lease is USE_ACTIVE again.
+ * is in flight. If that acquire fails, the lease is USE_ACTIVE again. A force_unlock that gives the
+ * holders no time to stop revokes nothing, and ends the lease at once.
  *
  *                  no grant and no claim is left
  *      USE_ACTIVE -------------------------------> USE_LINGERING --> given up when its time is over
@@ -75,7 +76,7 @@ enum __attribute__((packed)) lease_use {
 enum __attribute__((packed)) lease_presence {
     PRESENCE_ASSUMED = 0,
     PRESENCE_QUESTIONED, /* no grant is made and no command is sent until the roll call */
-    PRESENCE_LOST,       /* the holders and pending unlocks are notified of the loss */
+    PRESENCE_LOST,       /* the lease ends, and holders and pending unlocks are notified */
     PRESENCE_FORGOTTEN,  /* RELEASING only: pending unlocks succeed */
 };
 

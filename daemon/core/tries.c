@@ -126,6 +126,19 @@ struct claim *tries_on_taken(struct broker *broker, struct key *key,
     return claim;
 }
 
+void tries_refuse_behind_waiter(struct broker *broker, struct key *key)
+{
+    struct claim *claim, *next;
+    if (key->n_tries == 0 || tries_is_try(key->waiting)) {
+        return;
+    }
+    DL_FOREACH_SAFE (key->waiting, claim, next) {
+        if (tries_is_try(claim)) {
+            key_refuse_claim(broker, claim, REFUSED_HELD);
+        }
+    }
+}
+
 int64_t tries_due_at(const struct key *key)
 {
     int64_t due_at_ms = DEADLINE_NEVER;

@@ -36,6 +36,9 @@ void tries_on_sent(struct broker *broker, struct key *key, struct lease_command 
 struct claim *tries_on_taken(struct broker *broker, struct key *key,
                              const struct ev_outcome *outcome);
 
+/* Refuses all tries for the key if the first claim in its queue is one that waits. */
+void tries_refuse_behind_waiter(struct broker *broker, struct key *key);
+
 /* When a try at the head of the queue needs the next attempt; DEADLINE_NEVER: there is no try. */
 int64_t tries_due_at(const struct key *key);
 

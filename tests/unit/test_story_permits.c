@@ -188,6 +188,20 @@ START_TEST(test_taken_away)
 }
 END_TEST
 
+/* The first claim can only wait for the holders on this host, because its own limit is smaller. No
+ * attempt is made that could refuse the try behind it. */
+START_TEST(test_a_try_does_not_wait_behind_a_smaller_limit)
+{
+    story_claim(story, 1, 1, "a", OF_FOUR(2));
+    story_claim(story, 2, 2, "a", CLAIM(.limit = 2));
+    story_claim(story, 3, 3, "a", CLAIM(.limit = 4, .wait_ms = 0));
+    story_answer(story, 1, ANSWER_OURS);
+    story_expect(story, "[   0] lock a #1 ttl 1000 value 1 limit 4 permits 2, 2 at once\n"
+                        "[   0] 1:1 granted a fence 100 until 988\n"
+                        "[   0] 3:3 refused a held remaining 988\n");
+}
+END_TEST
+
 /* Nobody gets in until the former holder has stopped. In round 0 the try is waiting already. */
 START_TEST(test_a_try_for_a_revoked_key_is_refused_at_once)
 {
@@ -316,6 +330,7 @@ Suite *test_story_permits_suite(void)
     tcase_add_test(tcase, test_the_first_gives_up_beside_a_holder);
     tcase_add_test(tcase, test_no_room);
     tcase_add_test(tcase, test_a_try_behind_others);
+    tcase_add_test(tcase, test_a_try_does_not_wait_behind_a_smaller_limit);
     tcase_add_test(tcase, test_taken_away);
     tcase_add_loop_test(tcase, test_force_on_a_revoked_lease_asks_redis, 0, 2);
     tcase_add_loop_test(tcase, test_a_try_for_a_revoked_key_is_refused_at_once, 0, 2);

@@ -9,7 +9,7 @@ BENCH_BIN := $(patsubst tests/bench/%.c,$(BUILD)/bench/%,$(BENCH_SRC))
 .PHONY: bench costs
 
 # OLD=PATH: measures that rlockd in the same run.
-bench: all $(BENCH_BIN) ## compare the speed with programs that lock directly: 10 minutes
+bench: all $(BENCH_BIN) ## compare the speed with programs that lock directly: 12 minutes
 	@RLOCK_BUILD=$(BUILD) tests/bench/run.sh
 
 # ROWS="history readers": only the groups of rows whose quantity has one of these words.

@@ -6,22 +6,29 @@
  * programs do it without the daemon: SET NX PX in Redis, a script that compares and deletes to
  * unlock, a retry every 10 ms.
  *
- *     contend awaited|paired|notified one|own|new SOCKET[,SOCKET...] CLIENTS MS [METER...]
- *     contend direct|piped one|own|new SOCKET CLIENTS MS [METER...]
+ *     contend awaited|paired|notified KEYS SOCKET[,SOCKET...] CLIENTS MS [METER...]
+ *     contend direct|piped KEYS SOCKET CLIENTS MS [METER...]
  *
  * Each client is a process with blocking I/O that locks and unlocks as fast as it can, without a
- * pause: all of them "one" key, each its "own" key, or a "new" key each time. "awaited" reads the
- * answer to unlock before it goes on; "paired" sends unlock and the next lock in one write;
- * "notified" does the same with unlock as a notification, which has no answer. "direct" and "piped"
- * are programs without the daemon: they wait for the answer to unlock, or send it together with the
- * next lock. With several sockets, one for each host's daemon, the clients are distributed over
- * them in turn.
+ * pause. KEYS says which key it locks:
  *
- * Counting begins when all clients run: after 200 ms, and 1 ms for each socket. The output is seven
+ *     one    all clients lock the same key
+ *     own    each client locks a key of its own
+ *     new    a new key each time
+ *     zipf   one of 10,000 keys, the Nth with a probability that is proportional to 1/N
+ *
+ * "awaited" reads the answer to unlock before it goes on; "paired" sends unlock and the next lock
+ * in one write; "notified" does the same with unlock as a notification, which has no answer. These
+ * clients have a session, as the libraries do. With several sockets, one for each host's daemon,
+ * the clients are distributed over them in turn. "direct" and "piped" are programs without the
+ * daemon: they wait for the answer to unlock, or send it together with the next lock.
+ *
+ * Counting begins when all clients run: after 200 ms, and 1 ms for each socket. The output is eight
  * numbers: grants per second; grants per second to another client than the one before; the longest
  * wait in ms; how often two clients held a key at once; the first socket's share of the grants in
- * percent; the largest and the average number of grants during a wait. Then the cost of a grant for
- * each METER: µs of processor time if it is a pid, calls of scripts if it is the socket of a Redis.
+ * percent; the largest and the average number of grants during a wait; the 99th percentile of the
+ * wait in ms. Then the cost of a grant for each METER: µs of processor time if it is a pid, calls
+ * of scripts if it is the socket of a Redis.
  *
  * The benchmark measures the daemon, so its clients are as cheap as possible: no JSON library.
  */
@@ -49,6 +56,9 @@ enum {
     CONTEND_SOCKETS_MAX = CONTEND_CLIENTS_MAX,
     CONTEND_METERS_MAX = 4,
     CONTEND_RETRY_MS = 10,
+    CONTEND_ZIPF_KEYS = 10000,
+    CONTEND_WAIT_STEP_US = 10, /* the resolution of the percentile */
+    CONTEND_WAIT_STEPS = 20000,
     CONTEND_RUN_IN_MS = 200,
     CONTEND_START_MS_MAX = 10000
 };
@@ -58,7 +68,7 @@ enum {
     "end"
 
 enum manner { MANNER_AWAITED = 1, MANNER_PAIRED, MANNER_NOTIFIED, MANNER_DIRECT, MANNER_PIPED };
-enum keys { KEYS_ONE = 1, KEYS_OWN, KEYS_NEW };
+enum keys { KEYS_ONE = 1, KEYS_OWN, KEYS_NEW, KEYS_ZIPF };
 
 /* Memory that all processes share. Members that only the holder writes need not be atomic. */
 struct board {
@@ -72,6 +82,7 @@ struct board {
     _Atomic int64_t n_waits[CONTEND_CLIENTS_MAX];
     _Atomic int64_t most_grants[CONTEND_CLIENTS_MAX];   /* during one wait */
     _Atomic int64_t grants_waited[CONTEND_CLIENTS_MAX]; /* in all */
+    _Atomic int64_t n_waits_by_step[CONTEND_WAIT_STEPS];
 };
 
 struct run {
@@ -91,7 +102,9 @@ struct contender {
     enum manner manner;
     enum keys keys;
     long n_new_keys;
-    int fd;                                            /* to the daemon */
+    unsigned short random[3]; /* the state of erand48() */
+    pid_t run_id;             /* keeps the keys apart from those that earlier runs have left */
+    int fd;                   /* to the daemon */
     char lock[128], unlock[128], unlock_and_lock[256]; /* what is said to it */
     char bytes[4096];
     size_t len;
@@ -180,6 +193,9 @@ static void contender_open_here(struct contender *contender, const char *path)
     if ((contender->fd = contend_connect(path)) < 0) {
         contend_fail("connect");
     }
+    contender_send(contender, "{\"jsonrpc\":\"2.0\",\"id\":0,\"method\":\"hello\",\"params\":"
+                              "{\"session\":{\"grace_ms\":10000},\"closes_for_good\":true}}\n");
+    contender_answer(contender);
     contender_write_requests(contender);
 }
 
@@ -269,15 +285,47 @@ static void contender_unlock_direct(struct contender *contender)
 
 /* -- all of them -- */
 
-/* The pid keeps the key apart from those that the killed clients of earlier runs have left. */
+/* Element N is the sum of the weights of the keys 0 to N. */
+static double contend_zipf_sums[CONTEND_ZIPF_KEYS];
+
+static void contend_weigh_keys(void)
+{
+    double sum = 0;
+    for (int i = 0; i < CONTEND_ZIPF_KEYS; i++) {
+        sum += 1.0 / (i + 1);
+        contend_zipf_sums[i] = sum;
+    }
+}
+
+static int contender_draw_zipf(struct contender *contender)
+{
+    double drawn = erand48(contender->random) * contend_zipf_sums[CONTEND_ZIPF_KEYS - 1];
+    int low = 0, high = CONTEND_ZIPF_KEYS - 1;
+    while (low < high) {
+        int middle = (low + high) / 2;
+        if (contend_zipf_sums[middle] < drawn) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static bool contender_changes_keys(const struct contender *contender)
+{
+    return contender->keys == KEYS_NEW || contender->keys == KEYS_ZIPF;
+}
+
 static void contender_name_new_key(struct contender *contender)
 {
-    static pid_t pid;
-    if (pid == 0) {
-        pid = getpid();
+    if (contender->keys == KEYS_ZIPF) {
+        snprintf(contender->key, sizeof(contender->key), "item/%d.%d", (int)contender->run_id,
+                 contender_draw_zipf(contender));
+    } else {
+        snprintf(contender->key, sizeof(contender->key), "order/%d.%d.%ld", (int)contender->run_id,
+                 contender->self, contender->n_new_keys++);
     }
-    snprintf(contender->key, sizeof(contender->key), "order/%d.%ld", (int)pid,
-             contender->n_new_keys++);
 }
 
 /* Chooses the key of the next lock, while the present one is held. */
@@ -296,7 +344,7 @@ static void contender_open(struct contender *contender, const char *path)
     int n = snprintf(contender->key, sizeof(contender->key), is_direct ? "direct" : "bench");
     if (contender->keys == KEYS_OWN) {
         snprintf(contender->key + n, sizeof(contender->key) - (size_t)n, ".%d", contender->self);
-    } else if (contender->keys == KEYS_NEW) {
+    } else if (contender_changes_keys(contender)) {
         contender_name_new_key(contender);
     }
     strcpy(contender->held_key, contender->key);
@@ -354,6 +402,9 @@ static void contender_count(const struct contender *contender, int64_t waited_us
     contend_raise(&board->most_grants[self], n_grants);
     atomic_fetch_add(&board->grants_waited[self], n_grants);
     atomic_fetch_add(&board->n_waits[self], 1);
+    int64_t step = waited_us / CONTEND_WAIT_STEP_US;
+    atomic_fetch_add(
+        &board->n_waits_by_step[step < CONTEND_WAIT_STEPS ? step : CONTEND_WAIT_STEPS - 1], 1);
 }
 
 static _Noreturn void contender_run(struct contender *contender, const char *path, int go_fd)
@@ -375,7 +426,7 @@ static _Noreturn void contender_run(struct contender *contender, const char *pat
             contender_count(contender, contend_now_us() - asked_at_us, n_grants);
         }
         atomic_store(since_us, 0);
-        if (contender->keys == KEYS_NEW) {
+        if (contender_changes_keys(contender)) {
             contender_choose_new_key(contender);
         }
         contender_unlock(contender);
@@ -457,6 +508,19 @@ static int64_t contend_most_grants(struct board *board, int n_clients)
     return most;
 }
 
+static double contend_99th_percentile_ms(struct board *board)
+{
+    int64_t n_all = 0, n_shorter = 0;
+    int step = 0;
+    for (int i = 0; i < CONTEND_WAIT_STEPS; i++) {
+        n_all += atomic_load(&board->n_waits_by_step[i]);
+    }
+    while (n_shorter * 100 < n_all * 99) {
+        n_shorter += atomic_load(&board->n_waits_by_step[step++]);
+    }
+    return step * CONTEND_WAIT_STEP_US / 1e3;
+}
+
 /* The percentage of grants that went to clients of the first socket. */
 static double contend_share(struct board *board, int n_clients, int n_places)
 {
@@ -480,7 +544,13 @@ static int contend_start(struct board *board, const struct run *run, pid_t *pids
         pids[i] = fork();
         if (pids[i] == 0) {
             struct contender contender = {
-                .board = board, .self = i, .manner = run->manner, .keys = run->keys};
+                .board = board,
+                .self = i,
+                .manner = run->manner,
+                .keys = run->keys,
+                .random = {1, 2, (unsigned short)i},
+                .run_id = getppid(),
+            };
             (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
             close(go_fds[1]);
             contender_run(&contender, run->paths[i % run->n_paths], go_fds[0]);
@@ -528,13 +598,14 @@ static double contend_read_meter(const char *meter)
 static void contend_report(struct board *board, const struct run *run, int64_t start_us,
                            int64_t end_us, int64_t grants, int64_t handovers)
 {
-    printf("%.0f %.0f %.2f %lld %.1f %lld %.2f", (double)grants * 1e6 / (double)(end_us - start_us),
+    printf("%.0f %.0f %.2f %lld %.1f %lld %.2f %.2f",
+           (double)grants * 1e6 / (double)(end_us - start_us),
            (double)handovers * 1e6 / (double)(end_us - start_us),
            (double)contend_longest_us(board, run->n_clients, start_us, end_us) / 1e3,
            (long long)atomic_load(&board->overlaps),
            contend_share(board, run->n_clients, run->n_paths),
            (long long)contend_most_grants(board, run->n_clients),
-           contend_mean_grants(board, run->n_clients));
+           contend_mean_grants(board, run->n_clients), contend_99th_percentile_ms(board));
 }
 
 static int contend(const struct run *run)
@@ -590,8 +661,9 @@ static enum manner contend_manner(const char *name)
 /* Returns 0 for an unknown name. */
 static enum keys contend_keys(const char *name)
 {
-    static const char *const names[] = {[KEYS_ONE] = "one", [KEYS_OWN] = "own", [KEYS_NEW] = "new"};
-    for (enum keys keys = KEYS_ONE; keys <= KEYS_NEW; keys++) {
+    static const char *const names[] = {
+        [KEYS_ONE] = "one", [KEYS_OWN] = "own", [KEYS_NEW] = "new", [KEYS_ZIPF] = "zipf"};
+    for (enum keys keys = KEYS_ONE; keys <= KEYS_ZIPF; keys++) {
         if (strcmp(name, names[keys]) == 0) {
             return keys;
         }
@@ -612,11 +684,12 @@ int main(int argc, char **argv)
     }
     if (run.manner == 0 || run.keys == 0 || run.n_clients < 1 ||
         run.n_clients > CONTEND_CLIENTS_MAX) {
-        fprintf(stderr,
-                "usage: contend MANNER one|own|new SOCKET[,SOCKET...] CLIENTS MS [METER...]\n"
-                "       MANNER: awaited, paired, notified, direct or piped\n");
+        fprintf(stderr, "usage: contend MANNER KEYS SOCKET[,SOCKET...] CLIENTS MS [METER...]\n"
+                        "       MANNER: awaited, paired, notified, direct or piped\n"
+                        "       KEYS: one, own, new or zipf\n");
         return 64;
     }
+    contend_weigh_keys();
     contend_find(&run, argv[3]);
     return contend(&run);
 }

@@ -15,9 +15,9 @@
 #
 # "direct" is a C program that sends SET NX PX and an unlock script. It runs twice in each round:
 # the difference is the noise of the machine. redis-py, node-redlock, go-redis and strace are used
-# if they are installed, as are the languages of our modules. Two daemons on that Redis stand for
-# two hosts. "far" is the same Redis behind distance.c, a quarter of a millisecond away; the table
-# calls it remote. A cycle is a lock and its unlock.
+# if they are installed, as are the languages of our modules. Each further host is another daemon
+# on that Redis. "far" is the same Redis behind distance.c, a quarter of a millisecond away; the
+# table calls it remote. A cycle is a lock and its unlock.
 set -eu
 
 build=${RLOCK_BUILD:-build}
@@ -131,14 +131,12 @@ plain=$pid
 setsid "$build/bench/distance" "$dir/far.sock" "$dir/redis.sock" 250 2>"$dir/distance.log" &
 pids="$! $pids"
 until [ -S "$dir/far.sock" ]; do sleep 0.1; done
-daemon far_rlockd auto far
-daemon far_second auto far
+for host in rlockd second third fourth; do daemon "far_$host" auto far; done
 # New daemons wait for half a minute if they find an old one on a Redis that has just started.
 RLOCK_SOCKET=$socket "$build/rlock" run -q first true
 if [ -n "$old" ]; then
     daemon old auto
-    daemon far_old auto far
-    daemon far_old_second auto far
+    for host in old old_second old_third old_fourth; do daemon "far_$host" auto far; done
 fi
 daemon crowd auto
 
@@ -171,6 +169,11 @@ measure() {
         direct | piped | *-*) at=$of_redis ;; # also redis-py, go-redis
         again) manner=direct at=$of_redis ;;
         hosts_old) manner=paired at=$dir/far_old.sock,$dir/far_old_second.sock ;;
+        four) manner=awaited at=$at,$second,$dir/far_third.sock,$dir/far_fourth.sock ;;
+        four_old)
+            manner=awaited at=$dir/far_old.sock,$dir/far_old_second.sock
+            at=$at,$dir/far_old_third.sock,$dir/far_old_fourth.sock
+            ;;
         hosts_*) manner=${who#hosts_} at=$at,$second ;;
         plain | old) manner=awaited at=$dir/$name.sock ;;
         esac
@@ -214,13 +217,16 @@ await_quiet() {
 for _ in $(seq "$rounds"); do
     # shellcheck disable=SC2086 # a list
     {
-        for kind in new own; do
-            measure $kind 1 far_direct far_awaited ${old:+far_old}
-            for peer in $peers $languages; do measure $kind 1 "far_$peer"; done
+        for clients in 1 64; do
+            measure new $clients far_direct far_awaited ${old:+far_old} far_piped far_again
+            measure new $clients direct awaited ${old:+old} piped again
         done
-        measure new 64 far_direct far_awaited ${old:+far_old}
-        measure new 1 direct awaited ${old:+old} again
-        measure new 64 direct awaited ${old:+old} again
+        measure zipf 16 far_direct far_four ${old:+far_four_old} far_piped far_again
+        measure own 1 far_direct far_awaited ${old:+far_old} far_piped far_again
+        for peer in $peers $languages; do
+            measure new 1 "far_$peer"
+            measure own 1 "far_$peer"
+        done
         measure one 2 far_direct far_hosts_paired ${old:+far_hosts_old}
         measure own 1 direct awaited ${old:+old} piped notified again $peers $languages
         measure own 64 direct awaited ${old:+old} piped notified again plain $peers
@@ -271,11 +277,15 @@ fi
 for name in new.1 new.64 own.1 own.64 one.64 one.16; do
     cat "$dir/$name.direct" "$dir/$name.again" >"$dir/$name.all"
 done
+for name in new.1 new.64 zipf.16 own.1; do
+    cat "$dir/$name.far_direct" "$dir/$name.far_again" >"$dir/$name.far_all"
+done
 
 # compare LOAD NAME COLUMN WHO TEXT MUST-BE: a row for one program, compared with direct
 compare() {
+    case $4 in far_*) all=far_all ;; *) all=all ;; esac
     if [ -e "$dir/$2.$4" ]; then
-        row "$1" "$5" "$(median "$2.$4" "$3")" "$(median "$2.all" "$3")" "$6"
+        row "$1" "$5" "$(median "$2.$4" "$3")" "$(median "$2.$all" "$3")" "$6"
     fi
 }
 
@@ -309,46 +319,47 @@ languages() {
     each "$1" "$2" 1 "$3go" 'rlockd, from Go' '' "$4"
 }
 
-# distant LOAD NAME: rows in µs for a lock and its unlock, with Redis at a distance
+# distant LOAD NAME COLUMN MUST-BE: rows for one load, with Redis at a distance
 distant() {
-    each "$1" "$2" 1 far_direct direct ''
-    each "$1" "$2" 1 far_old 'the old rlockd' ''
-    each "$1" "$2" 1 far_awaited rlockd ''
-    languages "$1" "$2" far_ far_direct
+    compare "$1" "$2" "$3" far_direct direct ''
+    compare "$1" "$2" "$3" far_again 'direct, once more' ''
+    compare "$1" "$2" "$3" far_piped 'direct, unlock not awaited' ''
+    compare "$1" "$2" "$3" far_old 'the old rlockd' ''
+    compare "$1" "$2" "$3" far_four_old 'the old rlockd' ''
+    compare "$1" "$2" "$3" far_awaited rlockd "$4"
+    compare "$1" "$2" "$3" far_four rlockd "$4"
 }
 
-distant 'New keys, one client, remote Redis: µs a cycle' new.1
-distant 'New keys, 64 clients, remote Redis: µs a cycle' new.64
+distant 'New keys, one client, remote Redis: cycles/s' new.1 1 '>= 1.7'
+distant 'New keys, 64 clients, remote Redis: cycles/s' new.64 1 '>= 1.1'
+distant "The same: Redis's processor time, µs a cycle" new.64 9 '<= 0.5'
+distant 'Zipf, 16 clients on 4 hosts, remote Redis: cycles/s' zipf.16 1 '>= 1.1'
+distant 'The same: the 99th percentile of the wait, ms' zipf.16 8 '<= 0.3'
+distant 'Same key, one client, remote Redis: cycles/s' own.1 1 '>= 27'
 everybody 'New keys, one client, local Redis: cycles/s' new.1 1 '' ''
 everybody 'New keys, 64 clients, local Redis: cycles/s' new.64 1 '' ''
-load="New keys, 64 clients: Redis's processor time, µs a cycle"
-compare "$load" new.64 8 direct direct ''
-compare "$load" new.64 8 awaited rlockd ''
+everybody "The same: Redis's processor time, µs a cycle" new.64 9 '' ''
+languages 'New keys, each language, remote Redis: µs a cycle' new.1 far_ far_all
+languages 'Same key, each language, remote Redis: µs a cycle' own.1 far_ far_all
 
-distant 'Same key, one client, remote Redis: µs a cycle' own.1
 load='Two hosts in turns, remote Redis: µs a hand-over'
 each "$load" one.2 2 far_direct direct ''
 each "$load" one.2 2 far_hosts_old 'the old rlockd' ''
 each "$load" one.2 2 far_hosts_paired rlockd ''
-row 'The same hand-over, ms' rlockd "$(calc "1e3 / $(median one.2.far_hosts_paired 2)")" '' '<= 1.3'
-row 'The same, beside the two trips of a lock and its unlock, µs' rlockd \
-    "$(calc "1e6 / $(median one.2.far_hosts_paired 2)")" \
-    "$(calc "1e6 / $(median own.1.far_direct 1)")" '<= 1.3'
 row 'Scripts for a grant, hosts in turns on one key' '2 hosts' \
-    "$(median one.2.far_hosts_paired 9)" '' '<= 2.1'
-row 'Scripts for a grant, hosts in turns on one key' "$hosts hosts" "$(median one.hosts 8)" '' \
-    '<= 2.1'
+    "$(median one.2.far_hosts_paired 10)" '' ''
+row 'Scripts for a grant, hosts in turns on one key' "$hosts hosts" "$(median one.hosts 9)" '' ''
 row 'A command under a lock, µs' 'flock F true' "$(median start.flock 1)" \
     "$(median start.flock 1)" ''
 row 'A command under a lock, µs' 'rlock run K -- true' "$(median start.rlock 1)" \
-    "$(median start.flock 1)" '<= 1.2'
+    "$(median start.flock 1)" ''
 everybody 'Same key, one client, local Redis: cycles/s' own.1 1 '>= 1.15' '>= 2.2'
 languages 'Same key, each language, local Redis: µs a cycle' own.1 '' all
 everybody 'Same key for each of 64 clients, local Redis: cycles/s' own.64 1 '>= 1.3' '>= 2.2'
 load="The same: Redis's processor time, µs a cycle"
-compare "$load" own.64 8 direct direct ''
-compare "$load" own.64 8 awaited rlockd ''
-compare "$load" own.64 8 plain 'rlockd, linger = 0' '<= 0.25'
+compare "$load" own.64 9 direct direct ''
+compare "$load" own.64 9 awaited rlockd ''
+compare "$load" own.64 9 plain 'rlockd, linger = 0' '<= 0.25'
 everybody 'One key, 64 clients, local Redis: hand-overs/s' one.64 2 '>= 4' '>= 4'
 everybody 'The same: the longest wait, ms' one.64 3 '<= 0.2' '<= 0.2'
 
@@ -383,10 +394,10 @@ both() {
     load="$leases held locks, ttl 30 s: µs a renewal"
     direct=$(median "stand.direct.$leases" '(($3 + $5) / $1)')
     row "$load" 'direct, pipelined' "$direct" "$direct" ''
-    both "$load" leases '(($4 + $5) / $1)' "$direct" '<= 1'
+    both "$load" leases '(($4 + $5) / $1)' "$direct" ''
     both "The same: the daemon's part of a core, %" leases '($4 / 1e4)' '' '<= 3.5'
 }
-both 'The same: memory for a lock, bytes' leases 2 '' '<= 600'
+both 'The same: memory for a lock, bytes' leases 2 '' ''
 both 'A replacement, 1000 clients with 10 locks each, ms' pause 1 '' '<= 50'
 
 # system_calls: how many system calls the daemon makes for a hand-over

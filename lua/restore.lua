@@ -8,8 +8,13 @@
 -- After a data loss no lock is granted until the recovery ends, so the value of another daemon at
 -- this key is stale and is replaced. In an intact recovery the caller is merely late, and the other
 -- daemon is its rightful successor.
+--
+-- A call has one lock. The reply has the form that parts/reply.lua describes.
 
-local LOCK = KEYS[1]                   -- as in lock.lua or share.lua
+-- #include "parts/reply.lua"
+-- #include "parts/value.lua"
+
+local LOCK = KEYS[1]
 local value = ARGV[1]
 local ttl_ms = math.max(tonumber(ARGV[2]), 1) -- a rest can end while it waits to be restored
 local version = ARGV[3]                -- of the recovery, as hosts.lua has returned it
@@ -22,18 +27,14 @@ local limit = tonumber(ARGV[7])        -- of a semaphore; 0: the key is no semap
 -- cannot be declared. Shards behind one address get no history key.
 local HISTORY = KEYS[2] or ARGV[8]
 
-local LOST = {0, 0, 0, 0}              -- another holder has the key
-local OVER = {-1, 0, 0, 0}             -- this recovery is over: make a roll call
-local UUID_LEN = 36                    -- a value is "UUID/INSTANCE", then ":limit" or ":shared"
-local RESTING = 'rlockd:resting/'
-local REVOKED = 'rlockd:resting '      -- precedes the text of a key after a force_unlock
-local kind = string.sub(value, 2 * UUID_LEN + 2)
+local LOST = {TAKEN}                   -- another holder has the key
+local OVER = {GONE}                    -- this recovery is over: make a roll call
+local kind = kind_of(value)
 
-local function restored(n_permits) return {1, 0, 0, n_permits} end
-local function begins(text, prefix) return string.sub(text, 1, #prefix) == prefix end
+local function restored(n_permits) return {OURS .. field('permits', n_permits)} end
 
 local function is_of_a_daemon(text)
-    return begins(text, 'rlockd:') or string.match(text, '^[%x-]+/()') == UUID_LEN + 2
+    return begins(text, OWN_PREFIX) or string.match(text, '^[%x-]+/()') == UUID_LEN + 2
 end
 
 local function clock_ms()

@@ -231,7 +231,7 @@ void lease_mark_executed(struct lease *lease, const struct broker_settings *sett
         }
         lease_mark_shortened(lease, settings, outcome);
     }
-    /* If a key has several holders, a late command can only lengthen the expiry (lua/share.lua). */
+    /* If a key has several holders, a late command can only lengthen the expiry. */
     if (!lease_is_exclusive(lease) && outcome->answer == ANSWER_OURS &&
         lease_awaits(lease, outcome)) {
         lease_end_shortening(lease);

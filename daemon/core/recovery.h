@@ -37,13 +37,13 @@
  *   - Each connection begins with a roll call. B asks for K before any recovery has begun.
  *   - A renewal that finds K gone or taken is believed only after a roll call without a recovery.
  *     A renews K right after FLUSHALL, and gives K up.
- *   - No lock is granted without the fencing counter, which a recovery blocks (lua/fence.lua). B
- *     asks for K after FLUSHALL, before B has been notified.
+ *   - No lock is granted without the fencing counter, which a recovery blocks. B asks for K
+ *     after FLUSHALL, before B has been notified.
  *   - A daemon reports when all its leases are restored. The recovery ends early, and B gets K.
  *   - Only a command of this recovery restores a lease. Redis loses data twice, A's answer from the
  *     first recovery has waited for a replica, and A reports without K.
- *   - A host accepts the permits that it finds only within the limit (lua/share.lua). Old data
- *     has an offer to B, A restores all permits of K, and B accepts the offer.
+ *   - A host accepts the permits that it finds only within the limit (lua/parts/demand.lua). Old
+ *     data has an offer to B, A restores all permits of K, and B accepts the offer.
  *   - A lease without permits is released, not restored. A has given up its permit of K to wait for
  *     two, B has all permits, and A restores one.
  *   - A renewal from before the recovery does not count. A restores K for a shorter ttl, and then

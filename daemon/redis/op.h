@@ -3,13 +3,12 @@
 #pragma once
 
 /*
- * One command on its way to Redis: its script and its arguments. It has all that is needed to send
- * it a second time, so the lease may be forgotten meanwhile.
+ * One command or query for one key, on its way to Redis. It has all that is needed to send it a
+ * second time, so the lease can be forgotten meanwhile. Several ops can share one call of a script.
  */
 
 #include "daemon/core/effect.h"
 #include "daemon/redis/answer.h"
-#include "daemon/redis/connection/resp.h"
 #include "daemon/redis/connection/script.h"
 #include "daemon/redis/lease_values.h"
 #include "daemon/redis/topology/key_names.h"
@@ -26,7 +25,7 @@ enum { OP_TYPE_CAP = 16 };
 
 struct op {
     struct store *store; /* the owner */
-    struct op *next;     /* among the renewals of one call */
+    struct op *next;     /* the next op of the same call */
     struct endpoint *endpoint;
     enum effect_kind kind;
     bool has_text;      /* the script is sent with its text, so that Redis cannot have lost it */
@@ -39,7 +38,6 @@ struct op {
         struct fx_query query;
     };
     char value[LEASE_VALUE_CAP]; /* the lease's value; not set for a query */
-    struct op *release; /* ACQUIRE: the release of the same key that goes with it; or NULL */
     struct key_names name;
     /* while its answer is held back */
     struct replica_ack_waiter waiter;
@@ -59,8 +57,6 @@ bool op_is_command(const struct op *op);
 /* Whether the op is a renewal or release that can be retried with is_alone while a slot moves. */
 bool op_can_go_alone(const struct op *op);
 
-/* Whether the op only extends an exclusive lock, and asks for nothing else. */
-bool op_is_plain_renewal(const struct op *op);
 /* Whether the queue matters: for a renewal, only if a message of a host that waits there may have
  * been missed. */
 bool op_needs_queue(const struct op *op);
@@ -70,8 +66,7 @@ int64_t op_keep_ms(const struct op *op);
 /* Whether the op restores a lease that Redis might have lost (lua/restore.lua). */
 bool op_is_restore(const struct op *op);
 
-/* Whether an attempt to lock a key can go in one call with the key's release. */
-bool op_can_join(const struct op *op, const struct op *release);
+enum script_name op_script_name(const struct op *op);
 
 /* Whether the answer must be held back until replicas confirm; op_wait() holds it back. */
 bool op_must_wait(const struct op *op, const struct redis_answer *answer);
@@ -81,10 +76,3 @@ void op_wait(struct op *op, const struct redis_answer *answer,
              void (*on_end)(struct replica_ack_waiter *waiter, const char *text));
 /* The answer after op_wait(). With an error `text`, a lease is unconfirmed or ANSWER_UNKNOWN. */
 struct redis_answer op_answer(const struct op *op, const char *text);
-
-/* Queues the op on its route. Returns 0 or LINK_E_DOWN; `on_done` gets the op as its ctx. */
-int op_send(struct op *op, reply_fn on_done);
-
-enum script_name op_script_name(const struct op *op);
-/* Reloads a script that Redis has lost, for later commands on the op's route. */
-void op_load_script(const struct op *op, enum script_name name);

@@ -39,9 +39,9 @@ enum {
 /* The rights that the daemon needs in Redis, as in rlockd-operations(7). */
 #define DOCTOR_RIGHTS                                                                            \
     "'~*' resetchannels '&rlockd:*' '&__redis__:invalidate' +eval +evalsha '+script|load' +get " \
-    "+set +del +pttl +type +pexpire +persist +time +zadd +zrem +zrange +zcard +publish "         \
-    "+subscribe +ping +info +role +wait +select +pubsub '+client|id' '+client|setname' "         \
-    "'+client|kill' '+client|tracking'"
+    "+mget +set +del +exists +pttl +type +pexpire +persist +time +zadd +zrem +zrange +zcard "    \
+    "+publish +subscribe +ping +info +role +wait +select +pubsub '+client|id' "                  \
+    "'+client|setname' '+client|kill' '+client|tracking'"
 #define DOCTOR_CONFIG "/etc/rlockd/rlockd.conf.d/local.conf"
 #define DOCTOR_RESTART "sudo systemctl restart rlockd"
 #define DOCTOR_PATIENCE                                                                        \

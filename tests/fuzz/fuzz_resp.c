@@ -55,9 +55,14 @@ static void weigh(const struct resp_value *reply)
 {
     static const enum effect_kind scripts[] = {FX_ACQUIRE, FX_RENEW, FX_RELEASE};
     static const enum effect_kind queries[] = {FX_QUERY, FX_FORCE};
+    const struct resp_value *line = reply->n_items > 0 ? &reply->items[0] : reply;
+    struct resp_value error;
     struct redis_answer answer;
+    if (answer_line_is_error(line, &error)) {
+        assert(error.len < line->len && error.text[error.len] == '\0');
+    }
     for (size_t i = 0; i < sizeof(scripts) / sizeof(scripts[0]); i++) {
-        if (reply->kind != RESP_ERROR && answer_of_script(scripts[i], reply, &answer)) {
+        if (answer_of_line(scripts[i], line, &answer)) {
             assert(answer.answer >= ANSWER_OURS && answer.number >= -1);
             assert(answer.number < INT64_C(1) << 53 || answer.answer == ANSWER_TAKEN);
             assert(scripts[i] != FX_ACQUIRE || answer.answer != ANSWER_OURS || answer.number > 0);

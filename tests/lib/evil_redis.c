@@ -11,6 +11,7 @@
 
 #include "daemon/redis/connection/script.h"
 #include "tests/lib/fake_redis.h"
+#include "tests/lib/script_reply.h"
 #include "tests/lib/verb.h"
 
 #include <check.h>
@@ -44,7 +45,7 @@ struct evil_redis {
     const char *greeting;
     size_t piece_len;
     int n_rows, n_values, n_evals;
-    long long next_fence;
+    int64_t next_fence;
 };
 
 static struct evil_row *evil_row(struct evil_redis *evil, const char *name)
@@ -88,7 +89,7 @@ static const char *evil_name(struct evil_redis *evil, int argc, char **argv)
 {
     int script = evil_called(evil, argc, argv);
     evil->n_evals += strcmp(argv[0], "EVAL") == 0;
-    return script < N_SCRIPTS ? verb_names[verb_of((enum script_name)script, argc, argv)]
+    return script < N_SCRIPTS ? verb_names[verb_of((enum script_name)script)]
            : strcmp(argv[0], "CLIENT") == 0 && argc > 1 ? argv[1]
                                                         : argv[0];
 }
@@ -118,10 +119,9 @@ static void evil_answer_script(struct evil_redis *evil, struct fake_client *clie
     } else if (script == SCRIPT_INSPECT) { /* there is nothing */
         snprintf(reply, sizeof(reply), "*4\r\n$4\r\nnone\r\n:-2\r\n:0\r\n:0\r\n");
     } else {
-        long long n_fences = verb_number(argc, argv, 5);
-        snprintf(reply, sizeof(reply), "*4\r\n:1\r\n:%lld\r\n:0\r\n:1\r\n",
-                 n_fences > 0 ? evil->next_fence : 0);
-        evil->next_fence += n_fences;
+        evil_say(evil, client,
+                 script_reply_success((enum script_name)script, argc, argv, &evil->next_fence));
+        return;
     }
     evil_say(evil, client, reply);
 }
@@ -149,8 +149,11 @@ static bool evil_on_command(void *ctx, struct fake_client *client, int argc, cha
     pthread_mutex_lock(&evil->lock);
     struct evil_row *row = evil_row(evil, evil_name(evil, argc, argv));
     row->n++;
-    if (strcmp(row->name, "lock") == 0 && argc > 6) {
-        evil_note_value(evil, argv[6]);
+    if (strcmp(row->name, "lock") == 0) {
+        enum script_name script = (enum script_name)evil_called(evil, argc, argv);
+        for (int i = 0; i < verb_n_locks(script, argc, argv); i++) {
+            evil_note_value(evil, verb_arguments(script, argc, argv, i)[0]);
+        }
     }
     enum evil_manner manner = row->times != 0 ? row->manner : EVIL_GOOD;
     row->times -= row->times > 0;

@@ -17,7 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { FAKE_ARGC_MAX = 20, FAKE_CLIENTS_MAX = 256 };
+enum { FAKE_ARGC_MAX = 1500, FAKE_CLIENTS_MAX = 256 };
 
 union fake_handle {
     uv_handle_t handle;

@@ -45,7 +45,8 @@ static bool link_stage_on_command(void *ctx, struct fake_client *client, int arg
     link_stage.client = client;
     link_stage_log("%d", fake_client_number(client));
     for (int i = 0; i < argc; i++) {
-        link_stage_log(" %.20s", argv[i]);
+        int len = (int)strcspn(argv[i], "\n");
+        link_stage_log(" %.*s", len < 20 ? len : 20, argv[i]);
     }
     link_stage_log("\n");
     if (hook->command == NULL || strcmp(hook->command, name) != 0 ||

@@ -9,8 +9,10 @@
 #include "tests/lib/store_stage.h"
 
 #include "daemon/base/log.h"
+#include "tests/lib/script_reply.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { STORE_STAGE_GUARD_MS = 20000 };
@@ -50,22 +52,51 @@ static void store_stage_post(void *ctx, const struct event *event)
     }
 }
 
+static enum script_name store_stage_find_script(const char *text)
+{
+    struct script scripts[N_SCRIPTS];
+    script_table(scripts);
+    int i = 0;
+    while (i < N_SCRIPTS && strcmp(scripts[i].text, text) != 0) {
+        i++;
+    }
+    ck_assert_int_lt(i, N_SCRIPTS);
+    return (enum script_name)i;
+}
+
+/* The digest of a script is its number. */
 static bool store_stage_on_command(void *ctx, struct fake_client *client, int argc, char **argv)
 {
     bool is_second = strcmp(argv[0], "EVAL") == 0;
     (void)ctx;
-    store_stage.n_loads += strcmp(argv[0], "SCRIPT") == 0;
+    if (strcmp(argv[0], "SCRIPT") == 0) {
+        char digest[64];
+        snprintf(digest, sizeof(digest), "$40\r\n%040d\r\n", store_stage_find_script(argv[2]));
+        fake_reply(client, digest);
+        store_stage.n_loads++;
+        return true;
+    }
     if (!is_second && strcmp(argv[0], "EVALSHA") != 0) {
         return false;
     }
     ck_assert_int_lt(store_stage.n_commands, STORE_STAGE_COMMANDS_MAX);
     struct store_stage_command *command = &store_stage.commands[store_stage.n_commands++];
+    command->script =
+        is_second ? store_stage_find_script(argv[1]) : (enum script_name)atoi(argv[1]);
     command->argc = argc;
-    for (int i = 0; i < argc; i++) {
+    for (int i = 0; i < argc && i < STORE_STAGE_WORDS_MAX; i++) {
         snprintf(command->argv[i], STORE_STAGE_TEXT_CAP, "%s", argv[i]);
     }
-    fake_reply(client, is_second && store_stage.second_reply != NULL ? store_stage.second_reply
-                                                                     : store_stage.reply);
+    const char *reply = is_second && store_stage.second_reply != NULL ? store_stage.second_reply
+                                                                      : store_stage.reply;
+    if (strcmp(reply, STORE_STAGE_SUCCESS) == 0) {
+        reply = script_reply_success(command->script, argc, argv, &store_stage.next_fence);
+    }
+    fake_reply(client, script_reply(reply));
+    if (store_stage.next_reply != NULL) {
+        store_stage.reply = store_stage.next_reply;
+        store_stage.next_reply = NULL;
+    }
     return true;
 }
 
@@ -122,6 +153,7 @@ void store_stage_open_loop(void)
 void store_stage_open_fake(void)
 {
     store_stage_open_loop();
+    store_stage.next_fence = 1000;
     scratch_path(store_stage.path, "fake.sock");
     store_stage.fake =
         fake_redis_open(&store_stage.loop, store_stage.path, store_stage_on_command, NULL);

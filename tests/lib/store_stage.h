@@ -18,8 +18,13 @@
 #include <stdbool.h>
 
 #define STORE_STAGE_INSTANCE "01234567-89ab-cdef-0123-456789abcdef"
-#define STORE_STAGE_DIGEST "0123456789abcdef0123456789abcdef01234567"
-enum { STORE_STAGE_EVENTS_MAX = 2000, STORE_STAGE_COMMANDS_MAX = 16, STORE_STAGE_TEXT_CAP = 96 };
+#define STORE_STAGE_SUCCESS "success" /* a reply: "ours" for each lock, with its tokens */
+enum {
+    STORE_STAGE_EVENTS_MAX = 2000,
+    STORE_STAGE_COMMANDS_MAX = 16,
+    STORE_STAGE_WORDS_MAX = 32, /* further words of a command are not kept */
+    STORE_STAGE_TEXT_CAP = 96,
+};
 
 /* An event, its text kept. */
 struct store_stage_seen {
@@ -28,8 +33,9 @@ struct store_stage_seen {
 };
 
 struct store_stage_command {
+    enum script_name script;
     int argc;
-    char argv[20][STORE_STAGE_TEXT_CAP];
+    char argv[STORE_STAGE_WORDS_MAX][STORE_STAGE_TEXT_CAP];
 };
 
 extern struct store_stage {
@@ -41,8 +47,11 @@ extern struct store_stage {
     struct store *store;
     struct stats stats;
     bool follows_redirects; /* set before opening: the store behaves as in a cluster */
-    /* The replies to commands, and to EVAL (NULL: the same). "": no reply. */
+    /* The replies to commands, and to EVAL (NULL: the same), as for script_reply(). "": no
+     * reply. */
     const char *reply, *second_reply;
+    const char *next_reply; /* replaces `reply` after one command; NULL: `reply` stays */
+    int64_t next_fence;
     struct store_stage_command commands[STORE_STAGE_COMMANDS_MAX];
     int n_commands;
     enum link_state state;

@@ -79,23 +79,33 @@ lua_names() {
     sed -nE 's/^local (function )?([A-Za-z0-9_, ]+).*/\2/p' "$1" | tr -s ', ' '\n'
 }
 
-# A script can use the names of the parts that it includes, and a part need not use its own names.
+# Prints a script with the parts that it includes, as Redis gets it.
+lua_expand() {
+    awk -F '"' -v directory="$(dirname "$1")" '
+        /^-- #include "/ {
+            while ((getline line <(directory "/" $2)) > 0) print line
+            next
+        }
+        { print }' "$1"
+}
+
+# A part is checked with the names of its neighbours. A script is checked together with its parts,
+# which finds a missing part; the line numbers then count the parts' lines, too. Neither has to use
+# all names of a part.
 lint_lua() {
-    local file directory part name options
+    local file parts part name options
     for file in "$@"; do
-        directory=$(dirname "$file")
-        options=()
-        while read -r part; do
-            for name in $(lua_names "$directory/$part"); do
-                options+=(--read-globals "$name")
-            done
-        done < <(sed -n 's/^-- #include "\(.*\)"$/\1/p' "$file")
-        if grep -qsxF -- "-- #include \"$(basename "$file")\"" "$directory"/*.lua; then
-            for name in $(lua_names "$file"); do
+        parts=$(dirname "$file")
+        [[ $parts == */parts ]] || parts=$parts/parts
+        options=(--formatter plain --codes)
+        for part in "$parts"/*.lua; do
+            for name in $(lua_names "$part"); do
                 options+=(--ignore "211/$name")
+                [[ $file != */parts/* ]] || options+=(--read-globals "$name")
             done
-        fi
-        run_linter luacheck "$file" --formatter plain --codes "${options[@]}"
+        done
+        [[ $file != */parts/* ]] || options+=(--read-globals ARGUMENTS)
+        run_linter luacheck - --filename "$file" "${options[@]}" < <(lua_expand "$file")
     done
 }
 

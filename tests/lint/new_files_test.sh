@@ -33,12 +33,11 @@ without_braces=('int f(int a)' '{' '    if (a)' '        return 1;' '    return 
 write tests/runner.c "${without_braces[@]}"
 write tests/python/stage.py 'import os'
 write tests/node/stage.mjs 'unknown();'
-write lua/renew.lua 'return unknown'
 write build/gen/made.c "${without_braces[@]}"
 write tests/new/untyped.py 'def f(a):' '    return a'
 write tests/new/modern.mjs 'export class A {' '  #a() {}' '  #b() {}' '}' 'await globalThis?.a;'
-write lua/part.lua 'local function shared() return KEYS[1] end'
-write lua/whole.lua '-- #include "part.lua"' 'return redis.call("GET", shared())'
+write lua/parts/part.lua 'local function shared() return KEYS[1] end'
+write lua/whole.lua '-- #include "parts/part.lua"' 'return redis.call("GET", shared())'
 "$linter" >output 2>&1 || fail "old files and correct new ones must pass"
 
 write tests/new/deep/braces.c "${without_braces[@]}"

@@ -26,7 +26,7 @@ START_TEST(test_link_comes_and_goes)
     link_stage_open_up();
     ck_assert_uint_eq(strlen(link_stage.scripts[SCRIPT_LOCK].digest), 40);
     ck_assert_str_ne(link_stage.scripts[SCRIPT_LOCK].digest,
-                     link_stage.scripts[SCRIPT_SHARE].digest);
+                     link_stage.scripts[SCRIPT_LOCK_SHARED].digest);
     ck_assert_int_eq(link_stage_ask("PING"), 0);
     link_flush(link_stage.link);
     LINK_STAGE_UNTIL(link_stage.n_replies == 1);

@@ -3,11 +3,11 @@
 
 /*
  * Tests the script that renews many locks, in a real Redis: which it renews, for how long, and
- * which it leaves out.
+ * what it reports of the others.
  */
 
-#include "daemon/redis/connection/script.h"
 #include "tests/lib/redis.h"
+#include "tests/lib/script_stage.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>
@@ -39,30 +39,27 @@ static long long ask(const char *command)
 }
 
 /* Renews a, whose queue is q, and b, for 10 and 20 seconds. */
-static redisReply *renew(void)
+static const char *renew(void)
 {
-    struct script scripts[N_SCRIPTS];
-    script_table(scripts);
-    redisReply *reply =
-        redisCommand(conn, "EVAL %s 3 a b q ours 10000 mine 20000", scripts[SCRIPT_RENEW].text);
-    ck_assert_ptr_nonnull(reply);
-    return reply;
+    return script_stage_call(conn, SCRIPT_REFRESH,
+                             "5 a b q r rlockd:fence ours 10000 0 extend mine 20000 0 extend");
 }
 
 static const struct {
-    const char *before;     /* something that was done to the locks; NULL: nothing */
-    long long left_out;     /* the lock that is not renewed; 0: all are */
-    long long a_min, a_max; /* its expiry afterwards */
+    const char *before; /* something that was done to the locks; NULL: nothing */
+    const char *reply;
+    long long a_min, a_max; /* the expiry of a afterwards */
     long long b_min, b_max;
 } rows[] = {
-    {NULL, 0, 9000, 10000, 19000, 20000},
-    {"PEXPIRE a 30000", 0, 29000, 30000, 19000, 20000}, /* it is never shortened */
-    {"PERSIST b", 0, 9000, 10000, 19000, 20000},
-    {"SET a theirs PX 5000", 1, 0, 5000, 19000, 20000},
-    {"SET b theirs PX 5000", 2, 9000, 10000, 0, 5000},
-    {"DEL b", 2, 9000, 10000, -2, -2},
-    {"ZADD q 1 another", 1, 0, 5000, 19000, 20000},
-    {"SET q text", 1, 0, 5000, 19000, 20000},
+    {NULL, "ours\nours", 9000, 10000, 19000, 20000},
+    {"PEXPIRE a 30000", "ours\nours", 29000, 30000, 19000, 20000}, /* it is never shortened */
+    {"PERSIST b", "ours\nours", 9000, 10000, 19000, 20000},
+    {"SET a theirs PX 5000", "taken\nours", 0, 5000, 19000, 20000},
+    {"SET b theirs PX 5000", "ours\ntaken", 9000, 10000, 0, 5000},
+    {"DEL b", "ours\ngone", 9000, 10000, -2, -2},
+    {"ZADD q 1 another", "ours waiting=1\nours", 9000, 10000, 19000, 20000},
+    {"ZADD r 1 another", "ours\nours waiting=1", 9000, 10000, 19000, 20000},
+    {"SET q text", "ours\nours", 9000, 10000, 19000, 20000},
 };
 
 START_TEST(test_locks_are_renewed)
@@ -72,16 +69,7 @@ START_TEST(test_locks_are_renewed)
     if (rows[_i].before != NULL) {
         ask(rows[_i].before);
     }
-    redisReply *reply = renew();
-    if (rows[_i].left_out == 0) {
-        ck_assert_int_eq(reply->type, REDIS_REPLY_STRING);
-        ck_assert_str_eq(reply->str, "ours");
-    } else {
-        ck_assert_int_eq(reply->type, REDIS_REPLY_ARRAY);
-        ck_assert_uint_eq(reply->elements, 1);
-        ck_assert_int_eq(reply->element[0]->integer, rows[_i].left_out);
-    }
-    freeReplyObject(reply);
+    ck_assert_str_eq(renew(), rows[_i].reply);
     long long a_ms = ask("PTTL a"), b_ms = ask("PTTL b");
     ck_assert(a_ms >= rows[_i].a_min && a_ms <= rows[_i].a_max);
     ck_assert(b_ms >= rows[_i].b_min && b_ms <= rows[_i].b_max);
@@ -94,9 +82,9 @@ START_TEST(test_a_replica_renews_nothing)
     ask("SET a ours PX 5000");
     ask("SET b mine PX 30000");
     ask("REPLICAOF 127.0.0.1 1");
-    redisReply *reply = renew();
-    ck_assert_int_eq(reply->type, REDIS_REPLY_ERROR);
-    freeReplyObject(reply);
+    renew();
+    script_stage_expect_error(0, "READONLY");
+    script_stage_expect_error(1, "READONLY");
 }
 END_TEST
 

@@ -6,8 +6,8 @@
  * what.
  */
 
-#include "daemon/redis/connection/script.h"
 #include "tests/lib/redis.h"
+#include "tests/lib/script_stage.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>
@@ -39,31 +39,31 @@ static void tear_down(void)
 static const struct {
     const char *history, *before; /* NULL: there is no such key */
     const char *rests;            /* "2": the key rests; "1": its rest is about to end */
-    long long verdict;
+    const char *line;
     const char *after;
 } cases[] = {
-    {"doubt 7 a", NULL, "0", 1, OURS},
-    {"doubt 7 a", OURS, "0", 1, OURS},
-    {"doubt 7 a", THEIRS, "0", 1, OURS},
-    {"doubt 7 a", RESTING, "0", 1, OURS},
-    {"doubt 7 a", "rlockd:resting " OURS, "0", 0, "rlockd:resting " OURS},
-    {"doubt 7 a", "rlockd:resting " THEIRS, "0", 1, OURS},
-    {"doubt 7 a", "a program", "0", 0, "a program"},
-    {"clear 7 a", THEIRS, "0", -1, THEIRS},
-    {"doubt 8 a", THEIRS, "0", -1, THEIRS},
-    {NULL, NULL, "0", -1, NULL},
-    {"doubt 7 a", NULL, "1", 1, RESTING},
-    {"doubt 7 a", OURS, "1", 1, RESTING},
-    {"doubt 7 a", THEIRS, "1", 1, THEIRS},
-    {"doubt 7 a", THEIRS, "2", 1, RESTING},
-    {"doubt 7 a", "a program", "1", 0, "a program"},
-    {"doubt 7 a", "a program that has a slash as byte37/", "0", 0,
+    {"doubt 7 a", NULL, "0", "ours", OURS},
+    {"doubt 7 a", OURS, "0", "ours", OURS},
+    {"doubt 7 a", THEIRS, "0", "ours", OURS},
+    {"doubt 7 a", RESTING, "0", "ours", OURS},
+    {"doubt 7 a", "rlockd:resting " OURS, "0", "taken", "rlockd:resting " OURS},
+    {"doubt 7 a", "rlockd:resting " THEIRS, "0", "ours", OURS},
+    {"doubt 7 a", "a program", "0", "taken", "a program"},
+    {"clear 7 a", THEIRS, "0", "gone", THEIRS},
+    {"doubt 8 a", THEIRS, "0", "gone", THEIRS},
+    {NULL, NULL, "0", "gone", NULL},
+    {"doubt 7 a", NULL, "1", "ours", RESTING},
+    {"doubt 7 a", OURS, "1", "ours", RESTING},
+    {"doubt 7 a", THEIRS, "1", "ours", THEIRS},
+    {"doubt 7 a", THEIRS, "2", "ours", RESTING},
+    {"doubt 7 a", "a program", "1", "taken", "a program"},
+    {"doubt 7 a", "a program that has a slash as byte37/", "0", "taken",
      "a program that has a slash as byte37/"},
-    {"doubt 7 a b intact", NULL, "0", 1, OURS},
-    {"doubt 7 a b intact", OURS, "0", 1, OURS},
-    {"doubt 7 a b intact", THEIRS, "0", 0, THEIRS},
-    {"doubt 7 a b intact", "rlockd:resting/" THEIRS, "0", 0, "rlockd:resting/" THEIRS},
-    {"doubt 7 a b intact", NULL, "1", 1, RESTING},
+    {"doubt 7 a b intact", NULL, "0", "ours", OURS},
+    {"doubt 7 a b intact", OURS, "0", "ours", OURS},
+    {"doubt 7 a b intact", THEIRS, "0", "taken", THEIRS},
+    {"doubt 7 a b intact", "rlockd:resting/" THEIRS, "0", "taken", "rlockd:resting/" THEIRS},
+    {"doubt 7 a b intact", NULL, "1", "ours", RESTING},
 };
 
 static void set(const char *key, const char *value)
@@ -75,20 +75,16 @@ static void set(const char *key, const char *value)
 
 START_TEST(test_a_lease_is_set_again)
 {
-    struct script scripts[N_SCRIPTS];
-    script_table(scripts);
     set("rlockd:history", cases[_i].history);
     set("k", cases[_i].before);
-    redisReply *reply = redisCommand(conn, "EVAL %s 2 k rlockd:history %s 10000 7 0 0 %s 0",
-                                     scripts[SCRIPT_RESTORE].text, OURS, cases[_i].rests);
-    ck_assert_int_eq(reply->type, REDIS_REPLY_ARRAY);
-    ck_assert_int_eq(reply->element[0]->integer, cases[_i].verdict);
-    freeReplyObject(reply);
-    reply = redisCommand(conn, "GET k");
+    const char *line = script_stage_call(
+        conn, SCRIPT_RESTORE, "2 k rlockd:history %s 10000 7 0 0 %s 0", OURS, cases[_i].rests);
+    ck_assert_str_eq(line, cases[_i].line);
+    redisReply *reply = redisCommand(conn, "GET k");
     ck_assert_pstr_eq(reply->str, cases[_i].after);
     freeReplyObject(reply);
     reply = redisCommand(conn, "PTTL k");
-    ck_assert_int_eq(reply->integer > 5000, cases[_i].verdict == 1);
+    ck_assert_int_eq(reply->integer > 5000, strcmp(cases[_i].line, "ours") == 0);
     freeReplyObject(reply);
 }
 END_TEST
@@ -97,12 +93,11 @@ END_TEST
  * As such it would count as an offer, and not as the lease that it has become. */
 START_TEST(test_permits_that_were_offered_are_set_again)
 {
-    struct script scripts[N_SCRIPTS];
-    script_table(scripts);
     set("rlockd:history", "doubt 7 a");
     set("k", OURS ":limit");
-    freeReplyObject(redisCommand(conn, "EVAL %s 1 k %s 1000 7 2 99 0 3 rlockd:history",
-                                 scripts[SCRIPT_RESTORE].text, OURS ":limit"));
+    const char *line = script_stage_call(conn, SCRIPT_RESTORE,
+                                         "1 k %s 1000 7 2 99 0 3 rlockd:history", OURS ":limit");
+    ck_assert_str_eq(line, "ours permits=2");
     redisReply *reply = redisCommand(conn, "GET k");
     ck_assert(strncmp(reply->str, "rlockd:limit " OURS ":limit 2 ",
                       strlen("rlockd:limit " OURS ":limit 2 ")) == 0);
@@ -118,24 +113,21 @@ START_TEST(test_a_late_daemon_leaves_its_successors_alone)
     static const struct {
         const char *value;
         int n_permits, rests, limit;
-        long long verdict;
+        const char *line;
         bool is_unchanged;
     } rows[] = {
-        {OURS ":limit", 1, 0, 3, 1, false},
-        {OURS ":limit", 2, 0, 3, 0, true},
-        {OURS ":shared", 1, 0, 0, 0, true},
-        {OURS, 0, 2, 0, 1, true},
+        {OURS ":limit", 1, 0, 3, "ours permits=1", false},
+        {OURS ":limit", 2, 0, 3, "taken", true},
+        {OURS ":shared", 1, 0, 0, "taken", true},
+        {OURS, 0, 2, 0, "ours", true},
     };
-    struct script scripts[N_SCRIPTS];
-    script_table(scripts);
     set("rlockd:history", "doubt 7 a b intact");
     set("k", THEIR_PERMITS);
-    redisReply *reply = redisCommand(conn, "EVAL %s 2 k rlockd:history %s 1000 7 %d 99 %d %d",
-                                     scripts[SCRIPT_RESTORE].text, rows[_i].value,
-                                     rows[_i].n_permits, rows[_i].rests, rows[_i].limit);
-    ck_assert_int_eq(reply->element[0]->integer, rows[_i].verdict);
-    freeReplyObject(reply);
-    reply = redisCommand(conn, "GET k");
+    const char *line =
+        script_stage_call(conn, SCRIPT_RESTORE, "2 k rlockd:history %s 1000 7 %d 99 %d %d",
+                          rows[_i].value, rows[_i].n_permits, rows[_i].rests, rows[_i].limit);
+    ck_assert_str_eq(line, rows[_i].line);
+    redisReply *reply = redisCommand(conn, "GET k");
     ck_assert_ptr_eq(strstr(reply->str, THEIR_PERMITS), reply->str);
     ck_assert_int_eq(strcmp(reply->str, THEIR_PERMITS) == 0, rows[_i].is_unchanged);
     freeReplyObject(reply);
@@ -149,12 +141,11 @@ START_TEST(test_nothing_that_redis_has_of_our_permits_is_undone)
 {
     static const char *const texts[] = {"rlockd:resting " THEIR_PERMITS " " OUR_PERMITS,
                                         THEIR_PERMITS " " OUR_PERMITS};
-    struct script scripts[N_SCRIPTS];
-    script_table(scripts);
     set("rlockd:history", "doubt 7 a");
     set("k", texts[_i]);
-    freeReplyObject(redisCommand(conn, "EVAL %s 2 k rlockd:history %s 1000 7 1 1 0 3",
-                                 scripts[SCRIPT_RESTORE].text, OURS ":limit"));
+    const char *line = script_stage_call(conn, SCRIPT_RESTORE,
+                                         "2 k rlockd:history %s 1000 7 1 1 0 3", OURS ":limit");
+    ck_assert_str_eq(line, _i == 0 ? "taken" : "ours permits=1");
     redisReply *reply = redisCommand(conn, "GET k");
     ck_assert_str_eq(reply->str, texts[_i]);
     freeReplyObject(reply);
@@ -165,39 +156,30 @@ END_TEST
  * host has acquired its permit after that. */
 START_TEST(test_an_old_mark_takes_no_permit_from_a_successor)
 {
-    struct script scripts[N_SCRIPTS];
-    script_table(scripts);
     set("rlockd:history", "doubt 7 a");
     set("k", "rlockd:resting " THEIR_PERMITS " " OURS ":limit 1 1000 0,");
-    redisReply *reply = redisCommand(conn, "EVAL %s 2 k rlockd:history %s 1000 7 1 1 0 3",
-                                     scripts[SCRIPT_RESTORE].text, OURS ":limit");
-    ck_assert_int_eq(reply->element[0]->integer, 1);
-    freeReplyObject(reply);
+    const char *line = script_stage_call(conn, SCRIPT_RESTORE,
+                                         "2 k rlockd:history %s 1000 7 1 1 0 3", OURS ":limit");
+    ck_assert_str_eq(line, "ours permits=1");
 }
 END_TEST
 
 /* An error would keep the daemon from reporting, and from renewing its other leases. */
 START_TEST(test_a_rest_that_has_just_ended)
 {
-    struct script scripts[N_SCRIPTS];
-    script_table(scripts);
     set("rlockd:history", "doubt 7 a");
-    redisReply *reply = redisCommand(conn, "EVAL %s 2 k rlockd:history %s 0 7 0 0 1 0",
-                                     scripts[SCRIPT_RESTORE].text, OURS);
-    ck_assert_int_eq(reply->type, REDIS_REPLY_ARRAY);
-    ck_assert_int_eq(reply->element[0]->integer, 1);
-    freeReplyObject(reply);
+    const char *line =
+        script_stage_call(conn, SCRIPT_RESTORE, "2 k rlockd:history %s 0 7 0 0 1 0", OURS);
+    ck_assert_str_eq(line, "ours");
 }
 END_TEST
 
 /* With shards behind one address, the script cannot tell whether the other value is stale. */
 START_TEST(test_without_a_history_nothing_is_replaced)
 {
-    struct script scripts[N_SCRIPTS];
-    script_table(scripts);
     set("k", _i == 0 ? NULL : THEIRS);
-    freeReplyObject(
-        redisCommand(conn, "EVAL %s 1 k %s 1000 7 0 0 0 0", scripts[SCRIPT_RESTORE].text, OURS));
+    const char *line = script_stage_call(conn, SCRIPT_RESTORE, "1 k %s 1000 7 0 0 0 0", OURS);
+    ck_assert_str_eq(line, _i == 0 ? "ours" : "taken");
     redisReply *reply = redisCommand(conn, "GET k");
     ck_assert_str_eq(reply->str, _i == 0 ? OURS : THEIRS);
     freeReplyObject(reply);
@@ -207,14 +189,10 @@ END_TEST
 /* Reading a key of another type fails, as does reading a key whose slot has left the master. */
 START_TEST(test_an_unreadable_history_asks_for_a_roll_call)
 {
-    struct script scripts[N_SCRIPTS];
-    script_table(scripts);
     freeReplyObject(redisCommand(conn, "HSET history field value"));
-    redisReply *reply = redisCommand(conn, "EVAL %s 1 k %s 1000 7 0 0 0 0 history",
-                                     scripts[SCRIPT_RESTORE].text, OURS);
-    ck_assert_int_eq(reply->type, REDIS_REPLY_ARRAY);
-    ck_assert_int_eq(reply->element[0]->integer, -1);
-    freeReplyObject(reply);
+    const char *line =
+        script_stage_call(conn, SCRIPT_RESTORE, "1 k %s 1000 7 0 0 0 0 history", OURS);
+    ck_assert_str_eq(line, "gone");
 }
 END_TEST
 

@@ -8,6 +8,7 @@
 #include "daemon/base/clock.h"
 #include "daemon/redis/connection/script.h"
 #include "tests/lib/redis.h"
+#include "tests/lib/script_stage.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>
@@ -21,7 +22,8 @@
 #define KEY "the key"
 #define FENCE "rlockd:fence"
 #define QUEUE "rlockd:queue:{1}:the key"
-#define NOT_OURS (-2) /* of the first integer: an error reply */
+#define DOUBT "error DOUBT Redis may have forgotten locks"
+#define NO_LOCK "error WRONGTYPE the key holds a hash, which is no lock"
 
 static struct redis_server *server;
 static redisContext *conn;
@@ -68,68 +70,43 @@ static long long run_integer(const char *fmt, const char *arg)
     return value;
 }
 
-struct said {
-    long long verdict, number, others; /* verdict 99: an error */
-    long long n_hosts;                 /* in the queue; only for an attempt that queues */
-    char error[128];
-};
-
-/* The kinds of calls of the script lock. */
+/* The kinds of calls for an exclusive lock. ALONE names only the lock, as while a slot moves. */
 enum verb { LOCK, UNLOCK, REFRESH, ALONE };
 
-static redisReply *run_lock(enum verb verb, const char *value, int64_t ttl_ms, int64_t count)
+/* Call a script with all three keys, or with the lock alone. */
+#define CALL(name, fmt, ...) \
+    script_stage_call(conn, name, "3 %s %s %s " fmt, KEY, QUEUE, FENCE, __VA_ARGS__)
+#define CALL_ALONE(name, fmt, ...) script_stage_call(conn, name, "1 %s " fmt, KEY, __VA_ARGS__)
+
+/* Returns the line of the reply. */
+static const char *call(enum verb verb, const char *value, int ttl_ms, int n_fences)
 {
-    const char *text = scripts[SCRIPT_LOCK].text;
     switch (verb) {
     case LOCK:
-        return run("EVAL %s 3 %s %s %s %s 2000 %lld 1 %lld 1 1", text, KEY, FENCE, QUEUE, value,
-                   (long long)ttl_ms, (long long)count);
+        return CALL(SCRIPT_LOCK, "%s %d %d 2000 queue 0", value, ttl_ms, n_fences);
     case UNLOCK:
-        return run("EVAL %s 3 %s %s %s %s 2000", text, KEY, FENCE, QUEUE, value);
+        return CALL(SCRIPT_UNLOCK, "%s 2000 0", value);
     case ALONE: /* renews, or releases if ttl_ms is 0 */
-        return ttl_ms == 0 ? run("EVAL %s 1 %s %s", text, KEY, value)
-                           : run("EVAL %s 1 %s %s 0 %lld 1", text, KEY, value, (long long)ttl_ms);
-    default:
-        return count == 0 ? run("EVAL %s 3 %s %s %s %s 0 %lld 1", text, KEY, FENCE, QUEUE, value,
-                                (long long)ttl_ms)
-                          : run("EVAL %s 3 %s %s %s %s 0 %lld 1 %lld", text, KEY, FENCE, QUEUE,
-                                value, (long long)ttl_ms, (long long)count);
-    }
-}
-
-/* Takes the reply. That a lock was ours before is told only by who asks for it. */
-static struct said read_said(enum verb verb, redisReply *reply)
-{
-    struct said said = {.verdict = 99};
-    if (reply->type == REDIS_REPLY_ERROR) {
-        snprintf(said.error, sizeof(said.error), "%s", reply->str);
-    } else if (reply->type == REDIS_REPLY_INTEGER) {
-        ck_assert_int_eq(verb, LOCK);
-        said = (struct said){.verdict = 1, .number = reply->integer};
-    } else if (reply->type == REDIS_REPLY_STRING) {
-        ck_assert_int_ne(verb, LOCK);
-        ck_assert_str_eq(reply->str, "ours");
-        said = (struct said){.verdict = 1};
-    } else {
-        ck_assert_int_eq(reply->type, REDIS_REPLY_ARRAY);
-        ck_assert_uint_eq(reply->elements, 4);
-        for (int i = 0; i < 4; i++) {
-            ck_assert_int_eq(reply->element[i]->type, REDIS_REPLY_INTEGER);
+        if (ttl_ms == 0) {
+            return CALL_ALONE(SCRIPT_UNLOCK, "%s 0 0", value);
         }
-        said.verdict = reply->element[0]->integer;
-        said.number = reply->element[1]->integer;
-        said.others = reply->element[2]->integer;
-        said.n_hosts = said.verdict <= 0 ? reply->element[3]->integer : 0;
-        ck_assert(said.n_hosts == 0 || (said.verdict == 0 && verb == LOCK));
-        said.verdict -= said.verdict == 2 && verb != LOCK;
+        return CALL_ALONE(SCRIPT_REFRESH, "%s %d 0 extend", value, ttl_ms);
+    default:
+        return CALL(SCRIPT_REFRESH, "%s %d %d extend", value, ttl_ms, n_fences);
     }
-    freeReplyObject(reply);
-    return said;
 }
 
-static struct said call(enum verb verb, const char *value, int64_t ttl_ms, int64_t count)
+/* Returns the first fencing token that the call reserves, or 0. */
+static long long call_for_fence(enum verb verb, const char *value, int ttl_ms, int n_fences)
 {
-    return read_said(verb, run_lock(verb, value, ttl_ms, count));
+    call(verb, value, ttl_ms, n_fences);
+    return script_stage_field(0, "fence");
+}
+
+/* Returns this field of the last reply. */
+static long long remaining_ms(void)
+{
+    return script_stage_field(0, "remaining_ms");
 }
 
 /* The contents of the key before a call. */
@@ -177,61 +154,57 @@ static void prepare(enum before before)
 static const struct row {
     enum verb verb;
     enum before before;
-    long long verdict;
-    enum { NOTHING = 1, FENCE_FIRST, THEIR_PTTL, MINUS_ONE } number;
+    const char *line;
     long long pttl;
 } rows[] = {
-    {LOCK, ABSENT, 1, FENCE_FIRST, 30000},
-    {LOCK, OURS, 2, FENCE_FIRST, 30000},
-    {LOCK, OURS_LONG, 2, FENCE_FIRST, 90000},
-    {LOCK, OURS_FOR_EVER, 2, FENCE_FIRST, 30000},
-    {LOCK, OTHERS, 0, THEIR_PTTL, 10000},
-    {LOCK, OTHERS_FOR_EVER, 0, MINUS_ONE, -1},
-    {LOCK, OTHER_TYPE, 99, NOTHING, -1},
-    {REFRESH, ABSENT, -1, NOTHING, -2},
-    {REFRESH, OURS, 1, FENCE_FIRST, 30000},
-    {REFRESH, OURS_LONG, 1, FENCE_FIRST, 90000},
-    {REFRESH, OURS_FOR_EVER, 1, FENCE_FIRST, 30000},
-    {REFRESH, OTHERS, 0, NOTHING, 10000},
-    {REFRESH, OTHERS_FOR_EVER, 0, NOTHING, -1},
-    {REFRESH, OTHER_TYPE, 99, NOTHING, -1},
-    {UNLOCK, ABSENT, -1, NOTHING, -2},
-    {UNLOCK, OURS, 1, NOTHING, -2},
-    {UNLOCK, OURS_FOR_EVER, 1, NOTHING, -2},
-    {UNLOCK, OTHERS, 0, NOTHING, 10000},
-    {UNLOCK, OTHERS_FOR_EVER, 0, NOTHING, -1},
-    {UNLOCK, OTHER_TYPE, 99, NOTHING, -1},
-    {ALONE, ABSENT, -1, NOTHING, -2},
-    {ALONE, OURS, 1, NOTHING, 30000},
-    {ALONE, OURS_LONG, 1, NOTHING, 90000},
-    {ALONE, OURS_FOR_EVER, 1, NOTHING, 30000},
-    {ALONE, OTHERS, 0, NOTHING, 10000},
-    {ALONE, OTHER_TYPE, 99, NOTHING, -1},
+    {LOCK, ABSENT, "ours fence=N", 30000},
+    {LOCK, OURS, "ours fence=N found=1", 30000},
+    {LOCK, OURS_LONG, "ours fence=N found=1", 90000},
+    {LOCK, OURS_FOR_EVER, "ours fence=N found=1", 30000},
+    {LOCK, OTHERS, "taken remaining_ms=N queued=1 foreign=1", 10000},
+    {LOCK, OTHERS_FOR_EVER, "taken remaining_ms=-1 queued=1 foreign=1", -1},
+    {LOCK, OTHER_TYPE, NO_LOCK, -1},
+    {REFRESH, ABSENT, "gone", -2},
+    {REFRESH, OURS, "ours fence=N", 30000},
+    {REFRESH, OURS_LONG, "ours fence=N", 90000},
+    {REFRESH, OURS_FOR_EVER, "ours fence=N", 30000},
+    {REFRESH, OTHERS, "taken", 10000},
+    {REFRESH, OTHERS_FOR_EVER, "taken", -1},
+    {REFRESH, OTHER_TYPE, NO_LOCK, -1},
+    {UNLOCK, ABSENT, "gone", -2},
+    {UNLOCK, OURS, "ours", -2},
+    {UNLOCK, OURS_FOR_EVER, "ours", -2},
+    {UNLOCK, OTHERS, "taken", 10000},
+    {UNLOCK, OTHERS_FOR_EVER, "taken", -1},
+    {UNLOCK, OTHER_TYPE, NO_LOCK, -1},
+    {ALONE, ABSENT, "gone", -2},
+    {ALONE, OURS, "ours", 30000},
+    {ALONE, OURS_LONG, "ours", 90000},
+    {ALONE, OURS_FOR_EVER, "ours", 30000},
+    {ALONE, OTHERS, "taken", 10000},
+    {ALONE, OTHER_TYPE, NO_LOCK, -1},
 };
 
 static void check_row(const struct row *row)
 {
     prepare(row->before);
-    struct said said = call(row->verb, "mine", 30000, 1);
+    ck_assert_str_eq(call(row->verb, "mine", 30000, 1), row->line);
     long long pttl = run_integer("PTTL %s", KEY);
+    bool has_fence = strstr(row->line, "fence=") != NULL;
 
-    ck_assert_int_eq(said.verdict, row->verdict);
-    if (row->verdict == 99) {
-        ck_assert_ptr_nonnull(strstr(said.error, "WRONGTYPE"));
+    if (row->before == OTHER_TYPE) {
         ck_assert_int_eq(run_integer("EXISTS %s", KEY), 1);
     }
-    ck_assert(row->number != FENCE_FIRST || said.number > (1LL << 40));
-    ck_assert(row->number != THEIR_PTTL || (said.number > 5000 && said.number <= 10000));
-    ck_assert(row->number != MINUS_ONE || said.number == -1);
-    ck_assert(row->number != NOTHING || said.number == 0);
+    ck_assert(!has_fence || script_stage_field(0, "fence") > (1LL << 40));
+    if (strstr(row->line, "remaining_ms=N") != NULL) {
+        ck_assert(remaining_ms() > 5000 && remaining_ms() <= 10000);
+    }
     ck_assert_int_le(pttl, row->pttl);
     ck_assert_int_ge(pttl, row->pttl > 0 ? row->pttl - 5000 : row->pttl);
     /* Only who got the lock, or fences with it, may have moved the counter. */
-    ck_assert_int_eq(run_integer("GET %s", FENCE) > 0, row->number == FENCE_FIRST);
+    ck_assert_int_eq(run_integer("GET %s", FENCE) > 0, has_fence);
     /* And only who wants it and did not get it waits. */
-    ck_assert_int_eq(run_integer("EXISTS %s", QUEUE), row->verb == LOCK && row->verdict == 0);
-    /* The holder is no daemon. */
-    ck_assert_int_eq(said.others, row->verb == LOCK && row->verdict == 0 ? 2 : 0);
+    ck_assert_int_eq(run_integer("EXISTS %s", QUEUE), strstr(row->line, "queued=") != NULL);
 }
 
 START_TEST(test_each_row)
@@ -243,16 +216,16 @@ END_TEST
 /* It refuses one word of the script, and all comes out the same. */
 START_TEST(test_renewals_in_an_older_redis)
 {
-    struct script *lock = &scripts[SCRIPT_LOCK];
-    char *text = strdup(lock->text), *word = strstr(text, "'GT'");
+    char *text = strdup(scripts[SCRIPT_REFRESH].text), *word = strstr(text, "'GT'");
     ck_assert_ptr_nonnull(word);
     memcpy(word, "'XY'", 4);
-    lock->text = text;
+    script_stage_replace(SCRIPT_REFRESH, text);
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         if (rows[i].verb == REFRESH) {
             check_row(&rows[i]);
         }
     }
+    script_stage_replace(SCRIPT_REFRESH, NULL);
     free(text);
 }
 END_TEST
@@ -262,10 +235,8 @@ START_TEST(test_the_shortest_renewal)
 {
     call(LOCK, "mine", 10000, 1);
     call(LOCK, "theirs", 10000, 1);
-    const char *text = scripts[SCRIPT_LOCK].text;
-    struct said said = read_said(REFRESH, run("EVAL %s 2 %s %s mine 0 30000 1", text, KEY, FENCE));
-    ck_assert_int_eq(said.verdict, 1);
-    ck_assert_int_eq(said.others, 0);
+    ck_assert_str_eq(
+        script_stage_call(conn, SCRIPT_REFRESH, "2 %s %s mine 30000 0 extend", KEY, FENCE), "ours");
     ck_assert_int_gt(run_integer("PTTL %s", KEY), 20000);
 }
 END_TEST
@@ -288,19 +259,19 @@ START_TEST(test_expired)
     DO("SET %s theirs PX 1", KEY);
     while (run_integer("PTTL %s", KEY) != -2) {
     }
-    ck_assert_int_eq(call(REFRESH, "theirs", 30000, 0).verdict, -1);
-    ck_assert_int_eq(call(UNLOCK, "theirs", 30000, 0).verdict, -1);
-    ck_assert_int_eq(call(LOCK, "mine", 30000, 1).verdict, 1);
+    ck_assert_str_eq(call(REFRESH, "theirs", 30000, 0), "gone");
+    ck_assert_str_eq(call(UNLOCK, "theirs", 30000, 0), "gone");
+    ck_assert_str_eq(call(LOCK, "mine", 30000, 1), "ours fence=N");
 }
 END_TEST
 
 START_TEST(test_fences_are_blocks)
 {
-    long long first = call(LOCK, "mine", 30000, 1000000).number;
-    long long second = call(REFRESH, "mine", 30000, 5).number;
+    long long first = call_for_fence(LOCK, "mine", 30000, 1000000);
+    long long second = call_for_fence(REFRESH, "mine", 30000, 5);
     ck_assert_int_ge(second, first + 1000000);
-    ck_assert_int_ge(call(LOCK, "mine", 30000, 1).number, second + 5);
-    ck_assert_int_eq(call(REFRESH, "mine", 30000, 0).number, 0);
+    ck_assert_int_ge(call_for_fence(LOCK, "mine", 30000, 1), second + 5);
+    ck_assert_str_eq(call(REFRESH, "mine", 30000, 0), "ours");
     /* Every name has the same counter. */
     ck_assert_int_eq(run_integer("PTTL %s", FENCE), -1);
 }
@@ -308,7 +279,7 @@ END_TEST
 
 START_TEST(test_fences_grow_when_all_is_lost)
 {
-    long long before = call(LOCK, "mine", 30000, 1).number;
+    long long before = call_for_fence(LOCK, "mine", 30000, 1);
     DO("FLUSHALL");
     DO("SET %s 0", FENCE);
     /* The next millisecond of Redis's clock; the block was smaller than what that is worth. */
@@ -323,7 +294,7 @@ START_TEST(test_fences_grow_when_all_is_lost)
         now_ms = atoll(time->element[0]->str) * 1000 + atoll(time->element[1]->str) / 1000;
         freeReplyObject(time);
     } while (now_ms == ms);
-    long long after = call(LOCK, "mine", 30000, 1).number;
+    long long after = call_for_fence(LOCK, "mine", 30000, 1);
     ck_assert_int_gt(after, before);
     ck_assert_int_ge(after, (now_ms - 1577836800000) * 8192);
 }
@@ -332,8 +303,8 @@ END_TEST
 START_TEST(test_counter_in_the_future)
 {
     DO("SET %s 8000000000000001", FENCE);
-    ck_assert_int_eq(call(LOCK, "mine", 30000, 10).number, 8000000000000001);
-    ck_assert_int_eq(call(REFRESH, "mine", 30000, 10).number, 8000000000000011);
+    ck_assert_int_eq(call_for_fence(LOCK, "mine", 30000, 10), 8000000000000001);
+    ck_assert_int_eq(call_for_fence(REFRESH, "mine", 30000, 10), 8000000000000011);
     ck_assert_int_eq(run_integer("GET %s", FENCE), 8000000000000021);
 }
 END_TEST
@@ -346,15 +317,11 @@ static const char *const bad_counters[] = {
 START_TEST(test_counter_of_no_use)
 {
     DO("SET %s %s", FENCE, bad_counters[_i]);
-    struct said said = call(LOCK, "mine", 30000, 10);
-    ck_assert_int_eq(said.verdict, 99);
-    ck_assert_ptr_nonnull(strstr(said.error, "DOUBT "));
+    ck_assert_str_eq(call(LOCK, "mine", 30000, 10), DOUBT);
     ck_assert_int_eq(run_integer("EXISTS %s", KEY), 0);
 
     DO("SET %s mine PX 1000", KEY);
-    said = call(REFRESH, "mine", 30000, 10);
-    ck_assert_int_eq(said.verdict, 1);
-    ck_assert_int_eq(said.number, 0);
+    ck_assert_str_eq(call(REFRESH, "mine", 30000, 10), "ours");
     ck_assert_int_gt(run_integer("PTTL %s", KEY), 1000);
 }
 END_TEST
@@ -363,30 +330,49 @@ START_TEST(test_counter_of_another_type)
 {
     DO("DEL %s", FENCE);
     DO("HSET %s field value", FENCE);
-    ck_assert_int_eq(call(LOCK, "mine", 30000, 10).verdict, 99);
+    ck_assert_str_eq(call(LOCK, "mine", 30000, 10), DOUBT);
     ck_assert_int_eq(run_integer("EXISTS %s", KEY), 0);
     DO("SET %s mine PX 1000", KEY);
-    struct said said = call(REFRESH, "mine", 30000, 10);
-    ck_assert_int_eq(said.verdict, 1);
-    ck_assert_int_eq(said.number, 0);
+    ck_assert_str_eq(call(REFRESH, "mine", 30000, 10), "ours");
 }
 END_TEST
+
+/* While the memory is full, a renewal succeeds with or without fencing tokens. */
+static void expect_renewed(const char *line)
+{
+    ck_assert_msg(strcmp(line, "ours") == 0 || strcmp(line, "ours fence=N") == 0, "%s", line);
+}
 
 START_TEST(test_memory_is_full)
 {
     DO("SET %s mine PX 1000", KEY);
     DO("CONFIG SET maxmemory 1");
-    ck_assert_int_eq(call(REFRESH, "mine", 30000, 10).verdict, 1);
+    expect_renewed(call(REFRESH, "mine", 30000, 10));
     ck_assert_int_gt(run_integer("PTTL %s", KEY), 1000);
-    ck_assert_int_eq(call(REFRESH, "mine", 1000, 10).verdict, 1); /* nothing to lengthen */
-    struct said said = call(LOCK, "theirs", 30000, 1);            /* no room to queue */
-    ck_assert_ptr_nonnull(strstr(said.error, "OOM"));
-    ck_assert_int_eq(call(UNLOCK, "mine", 0, 0).verdict, 1);
-    said = call(LOCK, "mine", 30000, 1);
-    ck_assert_ptr_nonnull(strstr(said.error, "OOM"));
+    expect_renewed(call(REFRESH, "mine", 1000, 10)); /* nothing to lengthen */
+    call(LOCK, "theirs", 30000, 1);                  /* no room to queue */
+    script_stage_expect_error(0, "OOM");
+    ck_assert_str_eq(call(UNLOCK, "mine", 0, 0), "ours");
+    call(LOCK, "mine", 30000, 1);
+    script_stage_expect_error(0, "OOM");
     ck_assert_int_eq(run_integer("EXISTS %s", KEY), 0);
 }
 END_TEST
+
+/* The whole call fails if the key is the caller's, and otherwise the key's line has the error. */
+static void expect_unlock_refused(void)
+{
+    redisReply *reply =
+        run("EVAL %s 3 %s %s %s mine 2000 0", scripts[SCRIPT_UNLOCK].text, KEY, QUEUE, FENCE);
+    const char *error = reply->str;
+    if (reply->type != REDIS_REPLY_ERROR) {
+        ck_assert_uint_eq(reply->elements, 1);
+        error = reply->element[0]->str;
+        ck_assert_ptr_eq(strstr(error, "error "), error);
+    }
+    ck_assert_ptr_nonnull(strstr(error, "READONLY"));
+    freeReplyObject(reply);
+}
 
 /* A replica's data may be old. So no script gives an answer there, whatever the key contains. */
 START_TEST(test_replica)
@@ -396,11 +382,11 @@ START_TEST(test_replica)
         DO("REPLICAOF NO ONE");
         prepare(befores[i]);
         DO("REPLICAOF 127.0.0.1 1");
-        for (int verb = LOCK; verb <= REFRESH; verb++) {
-            struct said said = call((enum verb)verb, "mine", 30000, 1);
-            ck_assert_int_eq(said.verdict, 99);
-            ck_assert_ptr_nonnull(strstr(said.error, "READONLY"));
-        }
+        call(LOCK, "mine", 30000, 1);
+        script_stage_expect_error(0, "READONLY");
+        call(REFRESH, "mine", 30000, 1);
+        script_stage_expect_error(0, "READONLY");
+        expect_unlock_refused();
     }
 }
 END_TEST
@@ -472,89 +458,31 @@ static long long queue_len(void)
 
 START_TEST(test_passed_on_to_who_waited_longest)
 {
-    ck_assert_int_eq(call(LOCK, C, 30000, 1).others, 0);
-    ck_assert_int_eq(call(LOCK, B, 30000, 1).verdict, 0);
+    ck_assert_str_eq(call(LOCK, C, 30000, 1), "ours fence=N");
+    ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=1");
     expect_heard(C_INSTANCE, "recall " KEY);
-    ck_assert_int_eq(call(LOCK, X, 30000, 1).verdict, 0);
+    ck_assert_str_eq(call(LOCK, X, 30000, 1), "taken remaining_ms=N queued=2");
     expect_heard(C_INSTANCE, "recall " KEY);
-    ck_assert_int_eq(call(LOCK, B, 30000, 1).verdict, 0); /* again: it keeps its place */
+    ck_assert_str_eq(call(LOCK, B, 30000, 1),
+                     "taken remaining_ms=N queued=2"); /* again: it keeps its place */
     expect_heard(C_INSTANCE, "recall " KEY);
     ck_assert_int_eq(queue_len(), 2);
-    ck_assert_int_eq(call(REFRESH, C, 30000, 0).others, 2);
+    ck_assert_str_eq(call(REFRESH, C, 30000, 0), "ours waiting=2");
 
-    struct said said = call(UNLOCK, C, 0, 0);
-    ck_assert_int_eq(said.verdict, 1);
-    ck_assert_int_eq(said.others, 1);
+    ck_assert_str_eq(call(UNLOCK, C, 0, 0), "ours offered=1");
     expect_heard(B_INSTANCE, "offer " KEY);
     expect_holder(B);
     long long pttl = run_integer("PTTL %s", KEY);
     ck_assert(pttl > 0 && pttl <= 2000); /* not for longer than it was offered */
     ck_assert_int_eq(queue_len(), 1);
 
-    said = call(LOCK, B, 30000, 1);
-    ck_assert_int_eq(said.verdict, 2);
-    ck_assert_int_eq(said.others, 1);
+    ck_assert_str_eq(call(LOCK, B, 30000, 1), "ours fence=N found=1 waiting=1");
     ck_assert_int_gt(run_integer("PTTL %s", KEY), 20000);
     /* X is not there any more. */
-    said = call(UNLOCK, B, 0, 0);
-    ck_assert_int_eq(said.others, 0);
+    ck_assert_str_eq(call(UNLOCK, B, 0, 0), "ours");
     expect_holder(NULL);
     ck_assert_int_eq(run_integer("EXISTS %s", QUEUE), 0);
     expect_silence();
-}
-END_TEST
-
-/* Gives back `old`, and locks the key with `value`, in one call. */
-static struct said call_again(const char *value, const char *old)
-{
-    return read_said(LOCK, run("EVAL %s 3 %s %s %s %s 2000 30000 1 64 1 1 0 %s",
-                               scripts[SCRIPT_LOCK].text, KEY, FENCE, QUEUE, value, old));
-}
-
-/* C gives the key back, and queues behind B in the same call. */
-START_TEST(test_release_and_queue)
-{
-    static const char next[] = "44444444-4444-4444-8444-444444444444/" C_INSTANCE;
-    call(LOCK, C, 30000, 1);
-    call(LOCK, B, 30000, 1);
-    struct said said = call_again(next, C);
-    ck_assert_int_eq(said.verdict, 0);
-    ck_assert(said.number > 0 && said.number <= 2000);
-    ck_assert_int_eq(said.n_hosts, 1);
-    expect_holder(B);
-    ck_assert_int_eq(queue_len(), 1);
-    expect_heard(C_INSTANCE, "recall " KEY);
-    expect_heard(B_INSTANCE, "offer " KEY);
-    expect_heard(B_INSTANCE, "recall " KEY);
-    ck_assert_int_eq(call(LOCK, B, 30000, 1).others, 1);
-
-    /* B waits for nothing more, so C gets the key, and then again. */
-    ck_assert_int_eq(call(UNLOCK, B, 0, 0).others, 1);
-    expect_holder(next);
-    expect_heard(C_INSTANCE, "offer " KEY);
-    ck_assert_int_eq(call(LOCK, next, 30000, 1).verdict, 2);
-    ck_assert_int_eq(call_again(C, next).verdict, 1);
-    expect_holder(C);
-    ck_assert_int_gt(run_integer("PTTL %s", KEY), 20000);
-    expect_silence();
-}
-END_TEST
-
-/* If the key is not the caller's, or no lock can be given, nothing changes. */
-START_TEST(test_release_and_queue_does_all_or_nothing)
-{
-    call(LOCK, B, 30000, 1);
-    redisReply *reply = run("EVAL %s 3 %s %s %s %s 2000 30000 1 64 1 1 0 %s",
-                            scripts[SCRIPT_LOCK].text, KEY, FENCE, QUEUE, X, C);
-    ck_assert_int_eq(reply->type, REDIS_REPLY_STRING);
-    ck_assert_str_eq(reply->str, "gone");
-    freeReplyObject(reply);
-    expect_holder(B);
-    ck_assert_int_eq(queue_len(), 0);
-
-    DO("DEL %s", FENCE);
-    ck_assert_str_eq(call_again(X, B).error, "DOUBT Redis may have forgotten locks");
-    expect_holder(B);
 }
 END_TEST
 
@@ -562,21 +490,18 @@ END_TEST
 START_TEST(test_nobody_barges)
 {
     DO("SET %s foreign PX 30000", KEY);
-    ck_assert_int_eq(call(LOCK, X, 30000, 1).verdict, 0);
-    ck_assert_int_eq(call(LOCK, B, 30000, 1).verdict, 0);
+    ck_assert_str_eq(call(LOCK, X, 30000, 1), "taken remaining_ms=N queued=1 foreign=1");
+    ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=2 foreign=1");
     DO("DEL %s", KEY);
-    struct said said = call(LOCK, C, 30000, 1);
-    ck_assert_int_eq(said.verdict, 0);
-    ck_assert(said.number > 0 && said.number <= 2000);
+    ck_assert_str_eq(call(LOCK, C, 30000, 1), "taken remaining_ms=N queued=1");
+    ck_assert(remaining_ms() > 0 && remaining_ms() <= 2000);
     expect_heard(B_INSTANCE, "offer " KEY);
     expect_heard(B_INSTANCE, "recall " KEY);
     expect_holder(B);
     ck_assert_int_eq(queue_len(), 1);
     /* B does not take it: it is C's turn. */
     DO("DEL %s", KEY);
-    said = call(LOCK, C, 30000, 1);
-    ck_assert_int_eq(said.verdict, 1);
-    ck_assert_int_eq(said.others, 0);
+    ck_assert_str_eq(call(LOCK, C, 30000, 1), "ours fence=N");
     ck_assert_int_eq(run_integer("EXISTS %s", QUEUE), 0);
     expect_silence();
 }
@@ -589,7 +514,7 @@ START_TEST(test_who_gives_up)
     call(LOCK, C, 30000, 1);
     call(LOCK, B, 30000, 1);
     expect_heard(C_INSTANCE, "recall " KEY);
-    ck_assert_int_eq(call(UNLOCK, B, 0, 0).verdict, 0);
+    ck_assert_str_eq(call(UNLOCK, B, 0, 0), "taken");
     expect_holder(C);
     ck_assert_int_eq(run_integer("EXISTS %s", QUEUE), 0);
 
@@ -597,9 +522,7 @@ START_TEST(test_who_gives_up)
     call(LOCK, B, 30000, 1);
     DO("DEL %s", KEY);
     /* the key is free: it is offered all the same */
-    struct said said = call(UNLOCK, X, 0, 0);
-    ck_assert_int_eq(said.verdict, -1);
-    ck_assert_int_eq(said.others, 1);
+    ck_assert_str_eq(call(UNLOCK, X, 0, 0), "gone offered=1");
     expect_holder(B);
     expect_heard(C_INSTANCE, "recall " KEY);
     expect_heard(C_INSTANCE, "recall " KEY);
@@ -614,15 +537,10 @@ START_TEST(test_left_free)
     call(LOCK, C, 30000, 1);
     call(LOCK, B, 30000, 1);
     expect_heard(C_INSTANCE, "recall " KEY);
-    struct said said = read_said(
-        UNLOCK, run("EVAL %s 3 %s %s %s %s", scripts[SCRIPT_LOCK].text, KEY, FENCE, QUEUE, C));
-    ck_assert_int_eq(said.verdict, 1);
-    ck_assert_int_eq(said.others, 0);
+    ck_assert_str_eq(CALL(SCRIPT_UNLOCK, "%s 0 0", C), "ours");
     expect_holder(NULL);
     ck_assert_int_eq(queue_len(), 1);
-    said = call(UNLOCK, C, 0, 0);
-    ck_assert_int_eq(said.verdict, -1);
-    ck_assert_int_eq(said.others, 1);
+    ck_assert_str_eq(call(UNLOCK, C, 0, 0), "gone offered=1");
     expect_holder(B);
     expect_heard(B_INSTANCE, "offer " KEY);
     expect_silence();
@@ -633,7 +551,7 @@ END_TEST
 START_TEST(test_foreign_holder)
 {
     DO("SET %s %s PX 30000", KEY, "a value of 73 characters, but of another make: " B_INSTANCE "/");
-    ck_assert_int_eq(call(LOCK, B, 30000, 1).verdict, 0);
+    ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=1");
     ck_assert_int_eq(queue_len(), 1);
     expect_silence();
 }
@@ -675,11 +593,11 @@ START_TEST(test_no_queue_of_ours)
 {
     call(LOCK, C, 30000, 1);
     DO("SET %s text", QUEUE);
-    ck_assert_int_eq(call(REFRESH, C, 40000, 1).verdict, 1);
+    ck_assert_str_eq(call(REFRESH, C, 40000, 1), "ours fence=N");
     ck_assert_int_gt(run_integer("PTTL %s", KEY), 30000);
-    ck_assert_int_eq(call(UNLOCK, C, 0, 0).verdict, 1);
+    ck_assert_str_eq(call(UNLOCK, C, 0, 0), "ours");
     expect_holder(NULL);
-    ck_assert_int_eq(call(LOCK, B, 30000, 1).verdict, 1);
+    ck_assert_str_eq(call(LOCK, B, 30000, 1), "ours fence=N");
 }
 END_TEST
 
@@ -689,11 +607,11 @@ START_TEST(test_no_right_to_publish)
 {
     call(LOCK, C, 30000, 1);
     DO("ACL SETUSER default resetchannels");
-    ck_assert_int_eq(call(LOCK, B, 30000, 1).verdict, 0);
+    ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=1");
     ck_assert_int_eq(queue_len(), 1);
-    ck_assert_int_eq(call(UNLOCK, C, 0, 0).others, 1);
+    ck_assert_str_eq(call(UNLOCK, C, 0, 0), "ours offered=1");
     expect_holder(B);
-    ck_assert_int_eq(call(LOCK, B, 30000, 1).verdict, 2);
+    ck_assert_str_eq(call(LOCK, B, 30000, 1), "ours fence=N found=1");
 }
 END_TEST
 
@@ -759,9 +677,9 @@ START_TEST(test_taken_away)
             expect_holder("rlockd:resting " B);
         }
         ck_assert_int_gt(run_integer("PTTL %s", KEY), 5000);
-        ck_assert_int_eq(call(REFRESH, B, 9000, 0).verdict, 0);
-        ck_assert_int_eq(call(ways[i], C, 0, 0).verdict, 0);
-        ck_assert_int_eq(call(ways[i], B, 0, 0).verdict, 1);
+        ck_assert_str_eq(call(REFRESH, B, 9000, 0), "taken");
+        ck_assert_str_eq(call(ways[i], C, 0, 0), "taken");
+        ck_assert_str_eq(call(ways[i], B, 0, 0), "ours");
         expect_holder(NULL);
     }
     DO("SET %s " B " PX 9000", KEY);
@@ -771,14 +689,9 @@ START_TEST(test_taken_away)
 }
 END_TEST
 
-static long long give_back_permit(const char *value)
+static const char *give_back_permit(const char *value)
 {
-    redisReply *reply = run("EVAL %s 3 %s %s %s %s:limit 2000 0 0 0 0 0 0 2 100",
-                            scripts[SCRIPT_SHARE].text, KEY, FENCE, QUEUE, value);
-    ck_assert_msg(reply->type == REDIS_REPLY_ARRAY, "%s", reply->str);
-    long long verdict = reply->element[0]->integer;
-    freeReplyObject(reply);
-    return verdict;
+    return CALL(SCRIPT_UNLOCK_SHARED, "%s:limit 2000 2", value);
 }
 
 /* Several have it. It is free when the last of them has given it back. */
@@ -787,18 +700,18 @@ START_TEST(test_taken_away_from_several)
     static const char both[] =
         "rlockd:resting rlockd:limit " B ":limit 1 9999999999999 1, " C ":limit 1 9999999999999 1,";
     DO("SET %s %s PX 9000", KEY, both);
-    ck_assert_int_eq(give_back_permit(B), 1);
-    ck_assert_int_eq(give_back_permit(B), 0);
+    ck_assert_str_eq(give_back_permit(B), "ours");
+    ck_assert_str_eq(give_back_permit(B), "taken");
     ck_assert_int_gt(run_integer("PTTL %s", KEY), 5000);
     expect_holder("rlockd:resting rlockd:limit " C ":limit 1 9999999999999 1,");
-    ck_assert_int_eq(give_back_permit(C), 1);
+    ck_assert_str_eq(give_back_permit(C), "ours");
     expect_holder(NULL);
     /* In its last millisecond, PTTL says 0, and no key can be set for so long. */
     for (int i = 0; i < 20; i++) {
         DO("SET %s %s PX 2", KEY, both);
         int64_t end_ms = clock_now_ms() + 4;
         while (clock_now_ms() < end_ms) {
-            (void)give_back_permit(B);
+            ck_assert_ptr_null(strstr(give_back_permit(B), "error"));
         }
     }
 }
@@ -807,19 +720,17 @@ END_TEST
 START_TEST(test_lock_says_what_is_no_lock)
 {
     DO("RPUSH %s element", KEY);
-    ck_assert_str_eq(call(LOCK, "mine", 30000, 1).error,
-                     "WRONGTYPE the key holds a list, which is no lock");
+    ck_assert_str_eq(call(LOCK, "mine", 30000, 1),
+                     "error WRONGTYPE the key holds a list, which is no lock");
 }
 END_TEST
 
 START_TEST(test_refresh_may_shorten)
 {
     DO("SET %s mine PX 90000", KEY);
-    freeReplyObject(run("EVAL %s 3 %s %s %s mine 0 1000 1 0 0 0 1", scripts[SCRIPT_LOCK].text, KEY,
-                        FENCE, QUEUE));
+    ck_assert_str_eq(CALL(SCRIPT_REFRESH, "%s 1000 0 shorten", "mine"), "ours");
     ck_assert_int_le(run_integer("PTTL %s", KEY), 1000);
-    freeReplyObject(run("EVAL %s 3 %s %s %s other 0 90000 1 0 0 0 1", scripts[SCRIPT_LOCK].text,
-                        KEY, FENCE, QUEUE));
+    ck_assert_str_eq(CALL(SCRIPT_REFRESH, "%s 90000 0 shorten", "other"), "taken");
     ck_assert_int_le(run_integer("PTTL %s", KEY), 1000);
 }
 END_TEST
@@ -827,18 +738,16 @@ END_TEST
 START_TEST(test_alone)
 {
     DO("SET %s mine PX 90000", KEY);
-    freeReplyObject(run("EVAL %s 1 %s mine 0 1000 1 0 0 0 1", scripts[SCRIPT_LOCK].text, KEY));
+    ck_assert_str_eq(CALL_ALONE(SCRIPT_REFRESH, "%s 1000 0 shorten", "mine"), "ours");
     ck_assert_int_le(run_integer("PTTL %s", KEY), 1000);
-    ck_assert_int_eq(call(ALONE, "other", 0, 0).verdict, 0);
-    ck_assert_int_eq(call(ALONE, "mine", 0, 0).verdict, 1);
+    ck_assert_str_eq(call(ALONE, "other", 0, 0), "taken");
+    ck_assert_str_eq(call(ALONE, "mine", 0, 0), "ours");
     ck_assert_int_eq(run_integer("EXISTS %s", KEY), 0);
     /* It is given back, and rests; to say so again is no error. */
     DO("SET %s mine PX 90000", KEY);
     for (int i = 0; i < 2; i++) {
-        redisReply *reply = run("EVAL %s 1 %s mine 0 5000", scripts[SCRIPT_LOCK].text, KEY);
-        ck_assert_str_eq(reply->str, "ours");
-        freeReplyObject(reply);
-        reply = run("GET %s", KEY);
+        ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 5000", "mine"), "ours");
+        redisReply *reply = run("GET %s", KEY);
         ck_assert_str_eq(reply->str, "rlockd:resting/mine");
         freeReplyObject(reply);
     }
@@ -846,66 +755,58 @@ START_TEST(test_alone)
 }
 END_TEST
 
-static int share_alone(const char *value, int ttl_ms, int n_permits, int sent_at_ms)
+static const char *refresh_alone(const char *value, int ttl_ms, int n_permits, int sent_at_ms)
 {
-    redisReply *reply = run("EVAL %s 1 %s %s 1000 %d %d 0 0 0 0 3 %d", scripts[SCRIPT_SHARE].text,
-                            KEY, value, ttl_ms, n_permits, sent_at_ms);
-    ck_assert_uint_eq(reply->elements, 4);
-    int n_ours = (int)reply->element[3]->integer;
-    ck_assert_int_eq(reply->element[0]->integer, n_ours > 0 ? 2 : 1);
-    freeReplyObject(reply);
-    return n_ours;
+    return CALL_ALONE(SCRIPT_REFRESH_SHARED, "%s %d 0 1000 notify 0 3 %d %d 0 0", value, ttl_ms,
+                      sent_at_ms, n_permits);
+}
+
+static const char *unlock_alone(const char *value)
+{
+    return CALL_ALONE(SCRIPT_UNLOCK_SHARED, "%s 1000 3", value);
 }
 
 /* The permits of others are left as they are; the key lives as long as the longest. */
 START_TEST(test_alone_among_several)
 {
     for (int i = 0; i < 2; i++) {
-        freeReplyObject(run("EVAL %s 3 %s %s %s %s 1000 %d 3 1 1 0 0 9 100",
-                            scripts[SCRIPT_SHARE].text, KEY, FENCE, QUEUE,
-                            i == 0 ? B ":limit" : C ":limit", i == 0 ? 20000 : 10000));
+        CALL(SCRIPT_LOCK_SHARED, "%s %d 1 1000 notify 0 9 100 3 0",
+             i == 0 ? B ":limit" : C ":limit", i == 0 ? 20000 : 10000);
     }
-    ck_assert_int_eq(share_alone(C ":limit", 60000, 2, 200), 2);
+    ck_assert_str_eq(refresh_alone(C ":limit", 60000, 2, 200), "ours permits=2");
     ck_assert_int_gt(run_integer("PTTL %s", KEY), 55000);
-    ck_assert_int_eq(share_alone(C ":limit", 70000, 1, 150), 2); /* it came late */
+    ck_assert_str_eq(refresh_alone(C ":limit", 70000, 1, 150), "ours permits=2"); /* it came late */
     ck_assert_int_gt(run_integer("PTTL %s", KEY), 65000);
-    ck_assert_int_eq(share_alone(C ":limit", 0, 0, 300), 0);
+    ck_assert_str_eq(unlock_alone(C ":limit"), "ours");
     ck_assert_int_le(run_integer("PTTL %s", KEY), 20000);
-    ck_assert_int_eq(share_alone(B ":limit", 0, 0, 300), 0);
+    ck_assert_str_eq(unlock_alone(B ":limit"), "ours");
     ck_assert_int_eq(run_integer("EXISTS %s", KEY), 0);
     /* The key has a lock of another kind, or rests. */
     for (int i = 0; i < 2; i++) {
         DO("SET %s %s PX 10000", KEY, i == 0 ? "rlockd:resting/" B : "rlockd:shared " B " 1 1 1,");
-        redisReply *reply = run("EVAL %s 1 %s %s 1000 0 0 0 0 0 0 3 900",
-                                scripts[SCRIPT_SHARE].text, KEY, B ":limit");
-        ck_assert_int_eq(reply->element[0]->integer, 0);
-        freeReplyObject(reply);
+        ck_assert_str_eq(unlock_alone(B ":limit"), "taken");
         ck_assert_int_eq(run_integer("EXISTS %s", KEY), 1);
     }
 }
 END_TEST
 
-static long long try(const char *value)
+static const char *try(const char *value)
 {
-    redisReply *reply = run("EVAL %s 3 %s %s %s %s 2000 30000 1 64 1", scripts[SCRIPT_LOCK].text,
-                            KEY, FENCE, QUEUE, value);
-    long long is_told = reply->element[2]->integer;
-    ck_assert_int_eq(reply->element[0]->integer, 0);
-    freeReplyObject(reply);
-    return is_told;
+    return CALL(SCRIPT_LOCK, "%s 30000 64 2000 notify 0", value);
 }
 
 /* The daemon that has the key hears of an attempt that does not queue, and nobody else does. */
 START_TEST(test_try)
 {
     DO("SET %s %s PX 30000", KEY, C);
-    ck_assert_int_eq(try(B), 1);
+    ck_assert_str_eq(try(B), "taken remaining_ms=N notified=1");
     expect_heard(C_INSTANCE, "try " KEY);
-    ck_assert_int_eq(try("55555555-5555-4555-8555-555555555555/" C_INSTANCE), 0);
+    ck_assert_str_eq(try("55555555-5555-4555-8555-555555555555/" C_INSTANCE),
+                     "taken remaining_ms=N");
     DO("SET %s %s PX 30000", KEY, X);
-    ck_assert_int_eq(try(B), 0);
+    ck_assert_str_eq(try(B), "taken remaining_ms=N");
     DO("SET %s theirs PX 30000", KEY);
-    ck_assert_int_eq(try(B), 2);
+    ck_assert_str_eq(try(B), "taken remaining_ms=N foreign=1");
     expect_silence();
     ck_assert_int_eq(queue_len(), 0);
 }
@@ -919,28 +820,26 @@ END_TEST
 
 static const struct inquiry_row {
     const char *holder;
-    const char *if_taken, *inquiry_id; /* ARGV[7] and ARGV[8] */
-    long long is_told, n_inquired;
+    const char *if_taken, *inquiry_id;
+    const char *fields; /* of the reply, after remaining_ms */
     const char *heard[2];
 } inquiry_rows[] = {
-    {LINGERS, "0", "42", 0, 1, {INQUIRY}},
-    {LINGERS, "1", "42", 0, 1, {"recall " KEY, INQUIRY}},
-    {LINGERS, "0", "0", 1, 0, {"try " KEY}},
-    {LINGERS, "2", "0", 0, 0, {NULL}},
-    {LINGERS_UNHEARD, "0", "42", 0, 0, {NULL}},
-    {C, "0", "42", 1, 0, {"try " KEY}},
-    {C, "1", "42", 0, 0, {"recall " KEY}},
+    {LINGERS, "notify", "42", " inquired=1", {INQUIRY}},
+    {LINGERS, "queue", "42", " queued=1 inquired=1", {"recall " KEY, INQUIRY}},
+    {LINGERS, "notify", "0", " notified=1", {"try " KEY}},
+    {LINGERS, "quiet", "0", "", {NULL}},
+    {LINGERS_UNHEARD, "notify", "42", "", {NULL}},
+    {C, "notify", "42", " notified=1", {"try " KEY}},
+    {C, "queue", "42", " queued=1", {"recall " KEY}},
     {"rlockd:shared " LINGERS ":shared 1 1 1, " LINGERS_TOO ":shared 1 1 1,",
-     "0",
+     "notify",
      "42",
-     0,
-     1,
+     " inquired=1",
      {INQUIRY}},
     {"rlockd:shared " C ":shared 1 1 1, " LINGERS ":shared 1 1 1,",
-     "0",
+     "notify",
      "42",
-     1,
-     1,
+     " notified=1 inquired=1",
      {"try " KEY, INQUIRY}},
 };
 
@@ -949,14 +848,10 @@ START_TEST(test_inquiry)
 {
     const struct inquiry_row *row = &inquiry_rows[_i];
     DO("SET %s %s PX 30000", KEY, row->holder);
-    redisReply *reply =
-        run("EVAL %s 3 %s %s %s %s 2000 30000 1 64 1 %s %s", scripts[SCRIPT_LOCK].text, KEY, FENCE,
-            QUEUE, B, row->if_taken, row->inquiry_id);
-    ck_assert_int_eq(reply->element[0]->integer, 0);
-    ck_assert_int_eq(reply->element[2]->integer, row->is_told);
-    ck_assert_uint_eq(reply->elements, row->n_inquired > 0 ? 5 : 4);
-    ck_assert(row->n_inquired == 0 || reply->element[4]->integer == row->n_inquired);
-    freeReplyObject(reply);
+    char line[128];
+    (void)snprintf(line, sizeof(line), "taken remaining_ms=N%s", row->fields);
+    ck_assert_str_eq(CALL(SCRIPT_LOCK, "%s 30000 64 2000 %s %s", B, row->if_taken, row->inquiry_id),
+                     line);
     for (int i = 0; i < 2 && row->heard[i] != NULL; i++) {
         expect_heard(C_INSTANCE, row->heard[i]);
     }
@@ -994,8 +889,6 @@ Suite *test_script_suite(void)
     tcase_add_test(tcase, test_passed_on_to_who_waited_longest);
     tcase_add_test(tcase, test_taken_away);
     tcase_add_test(tcase, test_taken_away_from_several);
-    tcase_add_test(tcase, test_release_and_queue);
-    tcase_add_test(tcase, test_release_and_queue_does_all_or_nothing);
     tcase_add_test(tcase, test_nobody_barges);
     tcase_add_test(tcase, test_who_gives_up);
     tcase_add_test(tcase, test_left_free);

@@ -26,10 +26,11 @@
 
 Suite *test_sim_redis_suite(void);
 
-enum { ARGS_MAX = 16, SAID_CAP = 256, CALLS_MAX = 24 };
+enum { ARGS_MAX = 48, SAID_CAP = 512, CALLS_MAX = 24 };
 
 #define QUEUE "rlockd:queue:{1}:k"
-#define KEYS " 3 k rlockd:fence " QUEUE " "
+#define KEYS " 3 k " QUEUE " rlockd:fence "
+#define THREE_LOCKS " 7 a b c qa qb qc rlockd:fence "
 
 /* Values as daemons write them, with the instance at the end. Of these, only B listens. */
 #define A "11111111-1111-4111-8111-111111111111/aaaaaaaa-aaaa-4aaa-8aaa-aaaaaaaaaaaa"
@@ -37,10 +38,16 @@ enum { ARGS_MAX = 16, SAID_CAP = 256, CALLS_MAX = 24 };
 #define B "22222222-2222-4222-8222-222222222222/" B_INSTANCE
 #define B2 "33333333-3333-4333-8333-333333333333/" B_INSTANCE
 #define C "44444444-4444-4444-8444-444444444444/cccccccc-cccc-4ccc-8ccc-cccccccccccc"
-#define LOCK(value) "EVAL lock" KEYS value " 10000 64 1 5000"
-#define UNLOCK(value) "EVAL unlock" KEYS value " 5000"
-/* how many there are, how many are wanted, when it was sent, 1: may be new */
-#define SHARE(value, numbers) "EVAL share" KEYS value " 10000 64 1 5000 " numbers
+#define LOCK(value) "EVAL lock" KEYS value " 10000 64 5000 queue 0"
+#define UNLOCK(value) "EVAL unlock" KEYS value " 5000 0"
+/* The numbers are the limit, the send time, and the wanted permits. */
+#define LOCK_SHARED(value, numbers) \
+    "EVAL lock_shared" KEYS value " 10000 64 5000 queue 0 " numbers " 0"
+#define REFRESH_SHARED(value, numbers) \
+    "EVAL refresh_shared" KEYS value " 10000 64 5000 queue 0 " numbers " 0 0"
+#define UNLOCK_SHARED(value, limit) "EVAL unlock_shared" KEYS value " 5000 " limit
+/* The same request for each of three locks. */
+#define THREE(script, request) "EVAL " script THREE_LOCKS request " " request " " request
 #define IS_REPLICA_ONLINE "EVAL return(redis.call('INFO','replication'):match('state=online')) 0"
 #define A_READS A ":shared"
 #define B_READS B ":shared"
@@ -98,18 +105,20 @@ static void tear_down(void)
     redis_server_stop(server);
 }
 
-/* One call: words, of which "lock", "unlock" and "refresh" behind EVAL stand for the scripts. */
+/* One call: words, of which the one after EVAL can be the name of a script. */
 struct call {
     int argc;
     const char *argv[ARGS_MAX];
     size_t argv_len[ARGS_MAX];
-    char words[512];
+    char words[1024];
+    bool has_script_name;
 };
 
 static void call_parse(struct call *call, const char *line)
 {
     char *rest = NULL;
     *call = (struct call){0};
+    ck_assert_uint_lt(strlen(line), sizeof(call->words));
     snprintf(call->words, sizeof(call->words), "%s", line);
     for (char *word = strtok_r(call->words, " ", &rest); word != NULL;
          word = strtok_r(NULL, " ", &rest)) {
@@ -119,6 +128,7 @@ static void call_parse(struct call *call, const char *line)
              i++) {
             if (strcmp(word, scripts[i].name) == 0) {
                 call->argv[1] = scripts[i].text;
+                call->has_script_name = true;
             }
         }
         call->argv_len[call->argc] = strlen(call->argv[call->argc]);
@@ -138,9 +148,33 @@ static void say_integer(char said[SAID_CAP], long long integer)
     }
 }
 
+/* Describes a line of a script's reply, with the values of its fields as say_integer() does. */
+static void say_fields(char said[SAID_CAP], const char *line)
+{
+    size_t len = 0;
+    for (const char *equals = strchr(line, '='); equals != NULL; equals = strchr(line, '=')) {
+        char number[SAID_CAP], *end = NULL;
+        say_integer(number, strtoll(equals + 1, &end, 10));
+        len += (size_t)snprintf(said + len, SAID_CAP - len, "%.*s=%s", (int)(equals - line), line,
+                                number);
+        ck_assert_uint_lt(len, SAID_CAP);
+        line = end;
+    }
+    snprintf(said + len, SAID_CAP - len, "%s", line);
+}
+
 /* Of an error only its first word: the rest names lines and functions. */
 static void say_text(char said[SAID_CAP], const char *kind, const char *text, bool is_error)
 {
+    if (strncmp(text, "ours ", 5) == 0 || strncmp(text, "taken ", 6) == 0) {
+        say_fields(said, text);
+        return;
+    }
+    if (strncmp(text, "error ", 6) == 0) {
+        kind = "line with error";
+        text += 6;
+        is_error = true;
+    }
     int len = (int)(!is_error ? strlen(text) : is_redis_6 ? 0 : strcspn(text, " "));
     if (strtoll(text, NULL, 10) > 1LL << 40) {
         text = "a fence", len = 7;
@@ -233,6 +267,10 @@ static void compare(const char *line)
     call_parse(&call, line);
     set_model_clock();
     redisReply *reply = run_real(&call);
+    /* A call with wrong arguments would fail in both, and prove nothing. */
+    ck_assert_msg(!call.has_script_name || reply->type != REDIS_REPLY_ERROR ||
+                      strstr(reply->str, "READONLY") != NULL,
+                  "%s: %s", line, reply->str);
     say_real(real, reply);
     freeReplyObject(reply);
     say_model(modelled, redis_model_run(model, call.argc, call.argv, call.argv_len));
@@ -251,25 +289,29 @@ static const char *const rows[][CALLS_MAX] = {
     {"SET k v PX 0", "SET k v PX x", "SET k v PY 1", "SET k v PX", "PEXPIRE k x", "GET",
      "NONSENSE k"},
     {"HSET k f v", "GET k", "EXISTS k", "PTTL k", "DEL k", "HSET k f v", "SET k v", "GET k"},
-    {"EVAL lock" KEYS "mine 10000 64 1 5000", "GET k", "PTTL k",
-     "EVAL lock" KEYS "mine 30000 64 1 5000", "PTTL k", "EVAL lock" KEYS "mine 100 64 1 5000",
-     "PTTL k", "EVAL lock" KEYS "theirs 10000 64 1 5000", "GET k", "GET rlockd:fence",
+    {"EVAL lock" KEYS "mine 10000 64 5000 queue 0", "GET k", "PTTL k",
+     "EVAL lock" KEYS "mine 30000 64 5000 queue 0", "PTTL k",
+     "EVAL lock" KEYS "mine 100 64 5000 queue 0", "PTTL k",
+     "EVAL lock" KEYS "theirs 10000 64 5000 queue 0", "GET k", "GET rlockd:fence",
      "PTTL rlockd:fence"},
-    {"SET k theirs", "EVAL lock" KEYS "mine 10000 64 1 5000", "EXISTS rlockd:fence",
-     "EVAL unlock" KEYS "mine 500", "EVAL refresh" KEYS "mine 10000 64", "GET k", "PTTL k"},
-    {"EVAL refresh" KEYS "mine 10000 0", "EXISTS k", "EVAL unlock" KEYS "mine 500",
-     "SET k mine PX 10000", "EVAL refresh" KEYS "mine 30000 0", "PTTL k",
-     "EVAL refresh" KEYS "mine 20000 5", "PTTL k", "EVAL unlock" KEYS "mine 500", "EXISTS k"},
-    {"HSET k f v", "EVAL lock" KEYS "mine 10000 64 1 5000", "EVAL refresh" KEYS "mine 10000 64",
-     "EVAL unlock" KEYS "mine 500", "EXISTS k"},
-    {"SET rlockd:fence 8000000000000001", "EVAL lock" KEYS "mine 10000 10 1 5000",
-     "GET rlockd:fence", "EVAL refresh" KEYS "mine 10000 10", "GET rlockd:fence"},
-    {"SET rlockd:fence nonsense", "EVAL lock" KEYS "mine 10000 10 1 5000", "EXISTS k",
-     "SET k mine PX 10000", "EVAL refresh" KEYS "mine 30000 10", "PTTL k"},
-    {"DEL rlockd:fence", "HSET rlockd:fence f v", "EVAL lock" KEYS "mine 10000 10 1 5000",
-     "EXISTS k", "SET k mine PX 10000", "EVAL refresh" KEYS "mine 30000 10", "PTTL k"},
-    {"SET rlockd:fence 9007199254740991", "EVAL lock" KEYS "mine 10000 10 1 5000", "EXISTS k"},
-    {"DEL rlockd:fence", "EVAL lock" KEYS "mine 10000 10 1 5000", "EXISTS k"},
+    {"SET k theirs", "EVAL lock" KEYS "mine 10000 64 5000 queue 0", "EXISTS rlockd:fence",
+     "EVAL unlock" KEYS "mine 500 0", "EVAL refresh" KEYS "mine 10000 64 extend", "GET k",
+     "PTTL k"},
+    {"EVAL refresh" KEYS "mine 10000 0 extend", "EXISTS k", "EVAL unlock" KEYS "mine 500 0",
+     "SET k mine PX 10000", "EVAL refresh" KEYS "mine 30000 0 extend", "PTTL k",
+     "EVAL refresh" KEYS "mine 20000 5 extend", "PTTL k", "EVAL unlock" KEYS "mine 500 0",
+     "EXISTS k"},
+    {"HSET k f v", "EVAL lock" KEYS "mine 10000 64 5000 queue 0",
+     "EVAL refresh" KEYS "mine 10000 64 extend", "EVAL unlock" KEYS "mine 500 0", "EXISTS k"},
+    {"SET rlockd:fence 8000000000000001", "EVAL lock" KEYS "mine 10000 10 5000 queue 0",
+     "GET rlockd:fence", "EVAL refresh" KEYS "mine 10000 10 extend", "GET rlockd:fence"},
+    {"SET rlockd:fence nonsense", "EVAL lock" KEYS "mine 10000 10 5000 queue 0", "EXISTS k",
+     "SET k mine PX 10000", "EVAL refresh" KEYS "mine 30000 10 extend", "PTTL k"},
+    {"DEL rlockd:fence", "HSET rlockd:fence f v", "EVAL lock" KEYS "mine 10000 10 5000 queue 0",
+     "EXISTS k", "SET k mine PX 10000", "EVAL refresh" KEYS "mine 30000 10 extend", "PTTL k"},
+    {"SET rlockd:fence 9007199254740991", "EVAL lock" KEYS "mine 10000 10 5000 queue 0",
+     "EXISTS k"},
+    {"DEL rlockd:fence", "EVAL lock" KEYS "mine 10000 10 5000 queue 0", "EXISTS k"},
     /* Sorted sets. */
     {"ZADD z 2 b", "ZADD z 1 b", "ZADD z XX 3 c", "ZADD z XX 3 b", "ZADD z 1 a",
      "ZRANGE z 0 -1 WITHSCORES", "ZRANGE z 1 5", "ZRANGE z -1 -1", "ZRANGE z 1 0", "ZADD z b",
@@ -309,31 +351,51 @@ static const char *const rows[][CALLS_MAX] = {
     {"SET k theirs PX 10000", LOCK(A), LOCK(B), "DEL k", LOCK(C), "GET k", "ZCARD " QUEUE,
      UNLOCK(B), "EXISTS k", "EXISTS " QUEUE},
     {"SET k theirs PX 10000", LOCK(B), LOCK(A), "DEL k", LOCK(B), "GET k", "ZCARD " QUEUE,
-     "EVAL refresh" KEYS B " 10000 0", "EVAL unlock" KEYS B " 0", "EXISTS k", "ZCARD " QUEUE,
-     UNLOCK(B), "EXISTS " QUEUE},
+     "EVAL refresh" KEYS B " 10000 0 extend", "EVAL unlock" KEYS B " 0 0", "EXISTS k",
+     "ZCARD " QUEUE, UNLOCK(B), "EXISTS " QUEUE},
     {"SET k theirs PX 10000", LOCK(A), LOCK(B), UNLOCK(A), "ZCARD " QUEUE, "DEL k", UNLOCK(A),
      "GET k"},
-    {"SET k theirs PX 10000", "EVAL lock" KEYS B " 10000 64 0 5000", "EXISTS " QUEUE, LOCK(A),
-     "DEL k", "EVAL lock" KEYS B " 10000 64 0 5000", "EXISTS " QUEUE},
+    {"SET k theirs PX 10000", "EVAL lock" KEYS B " 10000 64 5000 notify 0", "EXISTS " QUEUE,
+     LOCK(A), "DEL k", "EVAL lock" KEYS B " 10000 64 5000 notify 0", "EXISTS " QUEUE},
     /* Readers, and one who wants to write. */
-    {SHARE(A_READS, "0 1 1 1"), SHARE(B_READS, "0 1 1 1"), LOCK(B2), SHARE(A_READS, "0 2 2 0"),
-     "EVAL inspect 1 k 0", SHARE(A_READS, "0 0 3 0"), SHARE(B_READS, "0 0 3 0"), "GET k", LOCK(B2),
-     SHARE(B_READS, "0 1 4 1"), UNLOCK(B2), "GET k", SHARE(B_READS, "0 1 5 1"), "PTTL k",
-     SHARE(B_READS, "0 0 6 0"), "EXISTS k", "EXISTS " QUEUE},
+    {LOCK_SHARED(A_READS, "0 1 1"), LOCK_SHARED(B_READS, "0 1 1"), LOCK(B2),
+     REFRESH_SHARED(A_READS, "0 2 2"), "EVAL inspect 1 k 0", UNLOCK_SHARED(A_READS, "0"),
+     UNLOCK_SHARED(B_READS, "0"), "GET k", LOCK(B2), LOCK_SHARED(B_READS, "0 4 1"), UNLOCK(B2),
+     "GET k", LOCK_SHARED(B_READS, "0 5 1"), "PTTL k", UNLOCK_SHARED(B_READS, "0"), "EXISTS k",
+     "EXISTS " QUEUE},
     /* Permits: more than there are, a late word, one that has to wait, what was never had. */
-    {SHARE(A_COUNTS, "3 5 5 1"), SHARE(A_COUNTS, "3 1 4 0"), "EVAL inspect 1 k 0",
-     SHARE(B_COUNTS, "3 2 1 1"), "ZCARD " QUEUE, SHARE(A_COUNTS, "3 2 6 0"), "ZCARD " QUEUE,
-     SHARE(B_COUNTS, "3 2 2 1"), SHARE(C ":limit", "3 1 1 0"), SHARE(A_COUNTS, "3 0 7 0"),
-     SHARE(B_COUNTS, "3 0 7 0"), SHARE(B_COUNTS, "3 0 7 0"), "EXISTS k", "EXISTS " QUEUE},
-    {"SET k theirs PX 10000", SHARE(A_READS, "0 1 1 1"), SHARE(A_COUNTS, "2 1 1 1"), "GET k",
-     "HSET h f v", "DEL k", SHARE(B_COUNTS, "2 1 1 1"), SHARE(B_READS, "0 1 1 1"), UNLOCK(A)},
+    {LOCK_SHARED(A_COUNTS, "3 5 5"), REFRESH_SHARED(A_COUNTS, "3 4 1"), "EVAL inspect 1 k 0",
+     LOCK_SHARED(B_COUNTS, "3 1 2"), "ZCARD " QUEUE, REFRESH_SHARED(A_COUNTS, "3 6 2"),
+     "ZCARD " QUEUE, LOCK_SHARED(B_COUNTS, "3 2 2"), REFRESH_SHARED(C ":limit", "3 1 1"),
+     UNLOCK_SHARED(A_COUNTS, "3"), UNLOCK_SHARED(B_COUNTS, "3"), UNLOCK_SHARED(B_COUNTS, "3"),
+     "EXISTS k", "EXISTS " QUEUE},
+    {"SET k theirs PX 10000", LOCK_SHARED(A_READS, "0 1 1"), LOCK_SHARED(A_COUNTS, "2 1 1"),
+     "GET k", "HSET h f v", "DEL k", LOCK_SHARED(B_COUNTS, "2 1 1"), LOCK_SHARED(B_READS, "0 1 1"),
+     UNLOCK(A)},
     {LOCK(B), "EVAL unlock" KEYS B " 5000 3000", "EVAL unlock" KEYS B " 5000 3000", "PTTL k",
      "EVAL inspect 1 k 0", LOCK(A), UNLOCK(B)},
     {"EVAL inspect 1 k 0", "SET k " B " PX 10000", "EVAL inspect 1 k 0", "HSET h f v",
      "EVAL inspect 1 h 1", "EVAL inspect 1 h 2", "EXISTS h", "EVAL inspect 1 k 1", "EXISTS k",
      "ZADD z NX 1 a", "EVAL inspect 1 z 0", "EVAL inspect 1 none 1"},
-    {"SET k mine PX 90000", "EVAL refresh" KEYS "mine 5000 0 1", "PTTL k",
-     "EVAL refresh" KEYS "other 90000 0 1", "PTTL k"},
+    {"SET k mine PX 90000", "EVAL refresh" KEYS "mine 5000 0 shorten", "PTTL k",
+     "EVAL refresh" KEYS "other 90000 0 shorten", "PTTL k"},
+    /* Commands with several keys. */
+    {"MGET a", "SET a 1", "HSET h f v", "ZADD z 1 a", "SET b 2", "MGET a none h z b a", "MGET",
+     "EXISTS a none h z a", "EXISTS none nothing", "EVAL return(redis.call('MGET','a','h','b')) 0",
+     "EVAL return(redis.call('MGET','none','a')[1]==false) 0", "DEL a none h a z", "EXISTS a h z b",
+     "DEL none nothing", "MGET a b"},
+    /* Calls with several locks: the usual ones, and then keys in different states. */
+    {THREE("lock", A " 10000 64 5000 queue 0"), "MGET a b c", THREE("refresh", A " 20000 5 extend"),
+     "PTTL c", THREE("unlock", A " 5000 0"), "EXISTS a b c qa qb qc"},
+    {"HSET a f v", "SET b theirs PX 10000", THREE("lock", A " 10000 64 5000 queue 0"),
+     THREE("lock", B " 10000 64 5000 queue 0"), THREE("refresh", A " 20000 5 extend"), "PTTL b",
+     "PTTL c", THREE("unlock", A " 5000 0"), "MGET a b c", "ZCARD qb", "EXISTS a qa qb qc"},
+    {"HSET a f v", "SET b theirs PX 10000",
+     THREE("lock_shared", A_COUNTS " 10000 64 5000 queue 0 2 1 2 0"),
+     THREE("lock_shared", B_COUNTS " 10000 64 5000 queue 0 2 1 1 0"),
+     THREE("refresh_shared", A_COUNTS " 20000 5 5000 queue 0 2 2 1 0 0"), "PTTL c",
+     THREE("unlock_shared", A_COUNTS " 5000 2"), THREE("unlock_shared", B_COUNTS " 5000 2"),
+     "MGET a b c", "EXISTS a qa qb qc"},
     /* How Lua's values become replies, and replies Lua's values. */
     {"EVAL return{1,'two',false,4} 0", "EVAL return{1,nil,3} 0", "EVAL return(3.99) 0",
      "EVAL return(true) 0", "EVAL return(false) 0", "EVAL return'x' 0", "EVAL return{ok='fine'} 0",
@@ -364,11 +426,17 @@ START_TEST(a_replica_refuses)
     static const char *const befores[] = {NULL, "SET k mine PX 10000", "SET k theirs PX 10000",
                                           "SET k theirs"};
     static const char *const calls[] = {
-        "EVAL lock" KEYS "mine 30000 64 1 5000",
-        "EVAL unlock" KEYS "mine 500",
-        "EVAL refresh" KEYS "mine 30000 0",
-        "EVAL refresh" KEYS "mine 30000 5",
+        "EVAL lock" KEYS "mine 30000 64 5000 queue 0",
+        "EVAL unlock" KEYS "mine 500 0",
+        "EVAL refresh" KEYS "mine 30000 0 extend",
+        "EVAL refresh" KEYS "mine 30000 5 extend",
+        LOCK_SHARED(A_READS, "0 1 1"),
+        REFRESH_SHARED(A_READS, "0 1 1"),
+        UNLOCK_SHARED(A_READS, "0"),
         "GET k",
+        "MGET k none",
+        "EXISTS k none",
+        "DEL k none",
     };
     for (size_t i = 0; i < sizeof(befores) / sizeof(befores[0]); i++) {
         freeReplyObject(redisCommand(conn, "REPLICAOF NO ONE"));
@@ -466,7 +534,7 @@ START_TEST(what_has_run_out_is_gone)
     compare("EXISTS k");
     compare("PTTL k");
     compare("DEL k");
-    compare("EVAL refresh" KEYS "v 10000 0");
+    compare("EVAL refresh" KEYS "v 10000 0 extend");
     compare("SET k w NX PX 10000");
 }
 END_TEST
@@ -482,7 +550,7 @@ START_TEST(scripts_are_loaded_and_flushed)
         const struct resp_value *reply = redis_model_run(model, 3, load, load_len);
         ck_assert_msg(reply->kind == RESP_TEXT, "round %d: %s", round, reply->text);
         ck_assert_uint_eq(reply->len, MODEL_DIGEST_LEN);
-        snprintf(line, sizeof(line), "EVALSHA %s" KEYS "mine 10000 64 1 5000", reply->text);
+        snprintf(line, sizeof(line), "EVALSHA %s" KEYS "mine 10000 64 5000 queue 0", reply->text);
         call_parse(&call, line);
         reply = redis_model_run(model, call.argc, call.argv, call.argv_len);
         ck_assert_int_ne(reply->kind, RESP_ERROR);

@@ -5,14 +5,15 @@
  * Passes each command that the master executes to the parts of the oracle that follow it.
  */
 
+#include "tests/sim/lease_call.h"
 #include "tests/sim/oracle_state.h"
 
 #include <string.h>
 
-enum { ARG_N_KEYS = 2, ARG_KEY };
+enum { ARG_KEY = 3 };
 enum { ITEM_IS_DELETED = 3 }; /* in the reply of lua/inspect.lua */
 
-/* Zeros at the end are left out, so a call that only inspects the key has no arguments. */
+/* A call that only inspects the key has no arguments. */
 static bool call_is_force(const struct sim_call *call)
 {
     return strcmp(call->word, "inspect") == 0 && call->argc > ARG_KEY + 1;
@@ -32,7 +33,7 @@ static void oracle_note_restore(struct oracle *oracle, const struct sim_call *ca
 {
     const struct model_entry *entry =
         redis_model_find(oracle->world->server->model, client_key_name(key), 1);
-    int value_at = ARG_KEY + call->argv[ARG_N_KEYS][0] - '0';
+    int value_at = ARG_KEY + sim_call_n_keys(call);
     if (entry == NULL || memmem(entry->value, entry->value_len, call->argv[value_at],
                                 call->argv_len[value_at]) != NULL) {
         return;
@@ -82,6 +83,12 @@ void oracle_executed(struct oracle *oracle, const struct sim_call *executed)
             oracle_note_force(oracle, executed, key);
         }
         oracle_note_delay(oracle, executed, key);
+    }
+    struct lease_call further;
+    for (int i = 1; lease_call_read(oracle->world, executed, i, &further); i++) {
+        if (!further.is_probe) {
+            oracle_note_delay(oracle, executed, further.key);
+        }
     }
     oracle_judge_executed(oracle, executed);
 }

@@ -185,16 +185,39 @@ static void model_hset(struct redis_model *model, const struct model_call *call)
 
 static void model_del(struct redis_model *model, const struct model_call *call)
 {
-    struct model_entry *entry = model_find(model, call->argv[1], call->argv_len[1]);
-    if (entry != NULL) {
-        model_drop(model, entry);
+    int64_t n_deleted = 0;
+    for (int i = 1; i < call->argc; i++) {
+        struct model_entry *entry = model_find(model, call->argv[i], call->argv_len[i]);
+        if (entry != NULL) {
+            model_drop(model, entry);
+            n_deleted++;
+        }
     }
-    model_say_integer(model, entry != NULL);
+    model_say_integer(model, n_deleted);
 }
 
 static void model_exists(struct redis_model *model, const struct model_call *call)
 {
-    model_say_integer(model, model_find(model, call->argv[1], call->argv_len[1]) != NULL);
+    int64_t n_found = 0;
+    for (int i = 1; i < call->argc; i++) {
+        n_found += model_find(model, call->argv[i], call->argv_len[i]) != NULL;
+    }
+    model_say_integer(model, n_found);
+}
+
+static void model_mget(struct redis_model *model, const struct model_call *call)
+{
+    size_t n_items = (size_t)call->argc - 1;
+    for (size_t i = 0; i < n_items; i++) {
+        const struct model_entry *entry =
+            model_find(model, call->argv[i + 1], call->argv_len[i + 1]);
+        model->items[i] = (struct resp_value){.kind = RESP_NIL};
+        if (entry != NULL && entry->type == MODEL_STRING) {
+            model->items[i] = model_keep_text(model, i, RESP_TEXT, entry->value, entry->value_len);
+        }
+    }
+    model->reply =
+        (struct resp_value){.kind = RESP_LIST, .items = model->items, .n_items = n_items};
 }
 
 static void model_type(struct redis_model *model, const struct model_call *call)
@@ -550,12 +573,13 @@ static const struct model_command {
 } model_commands[] = {
     {"GET", model_get, 2, 2, MODEL_HAS_KEY},
     {"SET", model_set, 3, 6, MODEL_WRITES | MODEL_HAS_KEY},
-    {"DEL", model_del, 2, 2, MODEL_WRITES | MODEL_HAS_KEY},
+    {"MGET", model_mget, 2, MODEL_ARGS_MAX, MODEL_HAS_KEY},
+    {"DEL", model_del, 2, MODEL_ARGS_MAX, MODEL_WRITES | MODEL_HAS_KEY},
     {"PTTL", model_pttl, 2, 2, MODEL_HAS_KEY},
     {"PEXPIRE", model_pexpire, 3, 4, MODEL_WRITES | MODEL_HAS_KEY},
     {"PERSIST", model_persist, 2, 2, MODEL_WRITES | MODEL_HAS_KEY},
     {"TIME", model_time, 1, 1, 0},
-    {"EXISTS", model_exists, 2, 2, MODEL_HAS_KEY},
+    {"EXISTS", model_exists, 2, MODEL_ARGS_MAX, MODEL_HAS_KEY},
     {"TYPE", model_type, 2, 2, MODEL_HAS_KEY},
     {"HSET", model_hset, 4, 4, MODEL_WRITES | MODEL_HAS_KEY},
     {"FLUSHALL", model_flushall, 1, 1, MODEL_WRITES},

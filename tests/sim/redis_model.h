@@ -7,7 +7,7 @@
  * and scripts in a real Lua. Its clock is set from outside, and stands still during a command, as
  * in Redis. tests/redis/test_sim_redis.c compares its answers with those of a real redis-server.
  *
- *     GET SET [NX] [PX] DEL EXISTS TYPE PTTL PEXPIRE PERSIST TIME HSET FLUSHALL
+ *     GET MGET SET [NX] [PX] DEL EXISTS TYPE PTTL PEXPIRE PERSIST TIME HSET FLUSHALL
  *     ZADD [NX | XX], ZREM, ZCARD (one member each), ZRANGE FROM TO [WITHSCORES]
  *     PUBLISH, PUBSUB CHANNELS | NUMSUB, INFO replication | server, ROLE
  *     EVAL EVALSHA SCRIPT LOAD | FLUSH

@@ -15,7 +15,7 @@
 enum {
     MODEL_ITEMS_MAX = 256,
     MODEL_TEXT_CAP = MODEL_STRING_CAP,
-    MODEL_ARGS_MAX = 24,
+    MODEL_ARGS_MAX = 96,
     MODEL_ARG_KEYS = 3, /* the position of the first key in EVAL and EVALSHA */
     MODEL_SCRIPTS_MAX = 16
 };

@@ -22,7 +22,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { SLOT_RECOVERY_MS = 2000, SLOT_ARG_N_KEYS = 2, SLOT_ARG_KEY = 3 };
+enum { SLOT_RECOVERY_MS = 2000, SLOT_ARG_KEY = 3 };
 
 int sim_slots_key(unsigned slot)
 {
@@ -167,7 +167,7 @@ static struct call_keys sim_call_keys(const struct sim_call *call)
 {
     if (sim_call_is(call, "EVAL") || sim_call_is(call, "EVALSHA")) {
         return (struct call_keys){call->argv + SLOT_ARG_KEY, call->argv_len + SLOT_ARG_KEY,
-                                  call->argv[SLOT_ARG_N_KEYS][0] - '0'};
+                                  sim_call_n_keys(call)};
     }
     return (struct call_keys){call->argv + 1, call->argv_len + 1, sim_call_is(call, "ZREM")};
 }

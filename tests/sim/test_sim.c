@@ -47,7 +47,8 @@ static void expect_success(const char *args)
 START_TEST(seeds_of_this_version)
 {
     expect_success("-n 500 -c 20 -s 2$(printf %010d "
-                   "$(cat daemon/*/*.[ch] daemon/*/*/*.[ch] lua/* | cksum | cut -d' ' -f1))00000");
+                   "$(cat daemon/*/*.[ch] daemon/*/*/*.[ch] lua/*.lua lua/*/*.lua | cksum | "
+                   "cut -d' ' -f1))00000");
 }
 END_TEST
 

@@ -273,7 +273,7 @@ START_TEST(test_renewals_go_on)
     stage_expect_renewals(10000, 1);
     client_expect_nothing(client);
 
-    evil_redis_answer(stage.redis, "refresh", 1, "*4\r\n:-1\r\n:0\r\n:0\r\n:0\r\n");
+    evil_redis_answer(stage.redis, "refresh", 1, "*1\r\n$4\r\ngone\r\n");
     stage_pass_ms(10000);
     json_t *lost = client_expect_notice(client, "lost");
     ck_assert_str_eq(member_text(lost, "reason"), "deleted");
@@ -298,13 +298,13 @@ static const char *const nonsense[] = {
     "*-1\r\n",
     "*0\r\n",
     "*1\r\n:1\r\n",
-    "*4\r\n:1\r\n+x\r\n:0\r\n:1\r\n",
-    "*4\r\n:7\r\n:1\r\n:0\r\n:1\r\n",
-    "*4\r\n:1\r\n:0\r\n:0\r\n:1\r\n",
-    "*4\r\n:1\r\n:-5\r\n:0\r\n:1\r\n",
-    "*4\r\n:1\r\n:9007199254740993\r\n:0\r\n:1\r\n",
-    "*4\r\n:-1\r\n:0\r\n:0\r\n:0\r\n",
-    "*4\r\n:1\r\n:1000\r\n*0\r\n:1\r\n",
+    "*1\r\n$12\r\nours fence=x\r\n",
+    "*1\r\n$12\r\nmine fence=1\r\n",
+    "*1\r\n$4\r\nours\r\n",
+    "*1\r\n$13\r\nours fence=-5\r\n",
+    "*1\r\n$27\r\nours fence=9007199254740993\r\n",
+    "*1\r\n$4\r\ngone\r\n",
+    "*1\r\n*0\r\n",
     "HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n",
     "\x15\x03\x01\x00\x02\x02\x28",
     "*2147483647\r\n",
@@ -333,10 +333,10 @@ END_TEST
 
 /* Good replies, with more bytes behind them. */
 static const char *const surplus[] = {
-    "*4\r\n:1\r\n:5000\r\n:0\r\n:1\r\n:5\r\n",
-    "*4\r\n:1\r\n:5000\r\n:0\r\n:1\r\n*4\r\n:1\r\n:6000\r\n:0\r\n:1\r\n",
-    "*4\r\n:1\r\n:5000\r\n:0\r\n:1\r\n-ERR max number of clients reached\r\n",
-    "*4\r\n:1\r\n:5000\r\n:0\r\n:1\r\nx",
+    "*1\r\n$15\r\nours fence=5000\r\n:5\r\n",
+    "*1\r\n$15\r\nours fence=5000\r\n*1\r\n$15\r\nours fence=6000\r\n",
+    "*1\r\n$15\r\nours fence=5000\r\n-ERR max number of clients reached\r\n",
+    "*1\r\n$15\r\nours fence=5000\r\nx",
 };
 
 START_TEST(test_surplus)

@@ -417,8 +417,8 @@ START_TEST(test_the_subscription_follows_to_another_redis)
 }
 END_TEST
 
-/* The rights that rlockd-operations(7) names are enough: no command is denied, and hosts hear each
- * other. */
+/* The permissions that the manual of version 0.2.0 names are still enough: no command fails, and
+ * hosts receive each other's messages. */
 START_TEST(test_rights_that_suffice)
 {
     char path[SCRATCH_PATH_CAP], extra[SCRATCH_PATH_CAP + 128];

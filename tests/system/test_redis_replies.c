@@ -14,6 +14,7 @@
 #include "daemon/redis/connection/script.h"
 #include "tests/lib/fake_redis.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/script_reply.h"
 #include "tests/lib/verb.h"
 
 #include <stdatomic.h>
@@ -50,16 +51,6 @@ static int replies_find_script(const char *text)
     return i;
 }
 
-static void replies_succeed(struct fake_client *client, int argc, char **argv)
-{
-    long long n_fences = verb_number(argc, argv, 5);
-    char reply[64];
-    snprintf(reply, sizeof(reply), "*4\r\n:1\r\n:%lld\r\n:0\r\n:1\r\n",
-             n_fences > 0 ? (long long)stage->next_fence : 0);
-    stage->next_fence += n_fences;
-    fake_reply(client, reply);
-}
-
 /* The caller is the only host, and Redis has forgotten nothing. */
 static void replies_to_roll_call(struct fake_client *client, const char *member)
 {
@@ -84,17 +75,18 @@ static bool replies_on_command(void *ctx, struct fake_client *client, int argc, 
         return false;
     }
     int script = is_digest ? atoi(argv[1]) : replies_find_script(argv[1]);
-    const char *word = atomic_load(&stage->words[verb_of((enum script_name)script, argc, argv)]);
+    const char *word = atomic_load(&stage->words[verb_of((enum script_name)script)]);
     if (script == SCRIPT_HOSTS) {
         replies_to_roll_call(client, argv[6]);
         return true;
     }
     if (!word || (!is_digest && atomic_load(&stage->are_for_digests))) {
-        replies_succeed(client, argc, argv);
+        fake_reply(client,
+                   script_reply_success((enum script_name)script, argc, argv, &stage->next_fence));
     } else if (word == replies_hang_up) {
         fake_client_close(client);
     } else {
-        fake_reply(client, word);
+        fake_reply(client, script_reply(word));
     }
     return true;
 }
@@ -120,8 +112,8 @@ static void replies_open(void)
         replies_serve(path);
     }
     scene.clock = shifted_clock_begin();
-    scene.rlockd =
-        rlockd_start(path, "reconnect_min = 1ms\nreconnect_max = 20ms\n[lease]\nttl = 10m\n");
+    scene.rlockd = rlockd_start(path, "reconnect_min = 1ms\nreconnect_max = 20ms\n"
+                                      "[lease]\nttl = 10m\nlinger = 0\n");
     shifted_clock_end();
     AWAIT(scene_stat("redis_up") == 1);
 }
@@ -191,11 +183,13 @@ static const struct replies_row {
      "NEWWORD \\x1b[31m \\xe2\\x80\\xa8 of tomorrow"},
     {"-WRONGTYPE Operation against a key holding the wrong kind of value\r\n", REPLIES_OF_OTHERS,
      "WRONGTYPE Operation against a key holding the wrong kind of valu"},
+    {"error OOM command not allowed", REPLIES_LATER, "OOM command not allowed"},
+    {"error ERR invalid expire time", REPLIES_REFUSED, "ERR invalid expire time"},
+    {"error WRONGTYPE the key holds a hash", REPLIES_OF_OTHERS, "WRONGTYPE the key holds a hash"},
     {"+OK\r\n", REPLIES_NONSENSE, "a reply of Redis does not fit its command"},
     {":1\r\n", REPLIES_NONSENSE, "a reply of Redis does not fit its command"},
     {"$-1\r\n", REPLIES_NONSENSE, "a reply of Redis does not fit its command"},
-    {"*4\r\n:1\r\n$1\r\n1\r\n:0\r\n:1\r\n", REPLIES_NONSENSE,
-     "a reply of Redis does not fit its command"},
+    {"ours fence=", REPLIES_NONSENSE, "a reply of Redis does not fit its command"},
     {"?\r\n", REPLIES_NONSENSE, "Protocol error, got \"?\" as reply type byte"},
     {"*2147483647\r\n", REPLIES_NONSENSE, "a reply of Redis is too large"},
     {replies_hang_up, REPLIES_NONSENSE, "Redis closed the connection"},
@@ -316,30 +310,30 @@ START_TEST(test_denials)
     json_t *data;
     int id;
     replies_say(VERB_INSPECT, "*4\r\n$6\r\nstring\r\n:5000\r\n:0\r\n:0\r\n"); /* who has it */
-    replies_say(VERB_LOCK, "*4\r\n:0\r\n:5000\r\n:0\r\n:0\r\n");
+    replies_say(VERB_LOCK, "taken remaining_ms=5000");
     data = client_expect_error(client, client_ask(client, "try_lock", "{'key':'k'}"), 1, "held");
     ck_assert_int_gt(member_int(data, "remaining_ms"), 0);
     ck_assert_int_le(member_int(data, "remaining_ms"), 5000);
-    replies_say(VERB_LOCK, "*4\r\n:0\r\n:-1\r\n:0\r\n:0\r\n"); /* the key has no expiry */
+    replies_say(VERB_LOCK, "taken remaining_ms=-1"); /* the key has no expiry */
     data = client_expect_error(client, client_ask(client, "try_lock", "{'key':'k'}"), 1, "held");
     ck_assert_ptr_null(json_object_get(data, "remaining_ms"));
     replies_say(VERB_LOCK, NULL);
 
     (void)client_lock(client, "k");
-    replies_say(VERB_REFRESH, "*4\r\n:0\r\n:0\r\n:0\r\n:0\r\n");
+    replies_say(VERB_REFRESH, "taken");
     id = client_ask(client, "refresh", "{'key':'k'}");
     replies_expect_lost(client, id, "taken");
     (void)client_lock(client, "k");
-    replies_say(VERB_REFRESH, "*4\r\n:-1\r\n:0\r\n:0\r\n:0\r\n");
+    replies_say(VERB_REFRESH, "gone");
     id = client_ask(client, "refresh", "{'key':'k'}");
     replies_expect_lost(client, id, "deleted");
 
     (void)client_lock(client, "k");
-    replies_say(VERB_UNLOCK, "*4\r\n:0\r\n:0\r\n:0\r\n:0\r\n");
+    replies_say(VERB_UNLOCK, "taken");
     id = client_ask(client, "unlock", "{'key':'k'}");
     ck_assert_str_eq(member_text(client_expect_error(client, id, 2, "not_held"), "why"), "taken");
     (void)client_lock(client, "k");
-    replies_say(VERB_UNLOCK, "*4\r\n:-1\r\n:0\r\n:0\r\n:0\r\n");
+    replies_say(VERB_UNLOCK, "gone");
     id = client_ask(client, "unlock", "{'key':'k'}");
     ck_assert_str_eq(member_text(client_expect_error(client, id, 2, "not_held"), "why"), "deleted");
     AWAIT(scene_stat("keys") == 0);
@@ -353,7 +347,7 @@ START_TEST(test_a_reply_too_many)
 {
     struct client *client = scene_client();
     (void)client_lock(client, "k");
-    replies_say(VERB_REFRESH, "*4\r\n:1\r\n:0\r\n:0\r\n:1\r\n*4\r\n:-1\r\n:0\r\n:0\r\n:0\r\n");
+    replies_say(VERB_REFRESH, "*1\r\n$4\r\nours\r\n*1\r\n$4\r\ngone\r\n");
     client_call(client, "refresh", "{'key':'k'}");
     replies_say(VERB_REFRESH, NULL);
     AWAIT(scene_stat("redis_connects") >= 2);

@@ -35,7 +35,7 @@ START_TEST(test_handshake)
                      "1 AUTH user secret\n1 INFO server\n1 INFO persistence\n1 INFO cluster\n"
                      "1 INFO replication\n1 INFO memory\n1 ROLE\n1 CLIENT ID\n1 SELECT 3\n1 CLIENT "
                      "SETNAME rlockd\n");
-    ck_assert_str_eq(link_stage.scripts[SCRIPT_SHARE].digest,
+    ck_assert_str_eq(link_stage.scripts[SCRIPT_LOCK_SHARED].digest,
                      "0123456789abcdef0123456789abcdef01234567");
     ck_assert_uint_eq(link_stage.stats.redis_up, 1);
     ck_assert_uint_eq(link_stage.stats.redis_connects, 1);

@@ -61,3 +61,8 @@ void key_names_set_fences(struct key_names *name)
     snprintf(name->fences, sizeof(name->fences), KEY_NAMES_FENCES ":{%" PRIu32 "}",
              slot_tag(name->slot));
 }
+
+bool key_names_has_slots(const struct key_names *name)
+{
+    return name->fences[strlen(KEY_NAMES_FENCES)] != '\0';
+}

@@ -6,6 +6,7 @@
  * The names of keys in Redis: the lock, its queue and the counter of fences.
  */
 
+#include <stdbool.h>
 #include <stddef.h>
 
 /* The beginning of all names that belong to the daemon, whatever the prefix of the locks is. */
@@ -42,3 +43,5 @@ void key_names_set(struct key_names *name, const char *prefix, size_t prefix_len
                    size_t key_len);
 /* In a cluster: uses the counter of fences of this slot. */
 void key_names_set_fences(struct key_names *name);
+/* Whether key_names_set_fences() was called for these names. */
+bool key_names_has_slots(const struct key_names *name);

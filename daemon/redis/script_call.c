@@ -1,0 +1,278 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Builds the words of a call:
+ *
+ *     EVALSHA digest 5  lock lock  queue queue  counter  value ttl_ms ...  value ttl_ms ...
+ *     EVALSHA digest 3  lock lock  counter  ...          renewals that need no queue
+ *     EVALSHA digest 1  lock  ...                        while the lock's slot is moving
+ *     EVAL    text   ...                                 if Redis might not have the script
+ */
+
+#include "daemon/redis/script_call.h"
+
+#include "daemon/base/clock.h"
+#include "daemon/base/text.h"
+#include "daemon/redis/connection/link.h"
+#include "daemon/redis/op.h"
+#include "daemon/redis/roll_call.h"
+#include "daemon/redis/topology/endpoint.h"
+
+#include <assert.h>
+#include <string.h>
+
+enum {
+    WORDS_FOR_CALL = 4,    /* the command, the script, the number of keys, the counter */
+    WORDS_FOR_OP_MAX = 13, /* the lock, the queue, and the arguments of refresh_shared.lua */
+    WORDS_MAX = WORDS_FOR_CALL + SCRIPT_CALL_OPS_MAX * WORDS_FOR_OP_MAX,
+};
+
+struct words {
+    int argc;
+    const char *argv[WORDS_MAX];
+    size_t argv_len[WORDS_MAX];
+    char numbers[WORDS_MAX][TEXT_NUMBER_CAP]; /* the digits of the words that are numbers */
+    char recovery_key[ROLL_CALL_NAME_CAP];
+};
+
+static void words_add(struct words *words, const char *bytes, size_t len)
+{
+    assert(words->argc < WORDS_MAX);
+    words->argv[words->argc] = bytes;
+    words->argv_len[words->argc] = len;
+    words->argc++;
+}
+
+static void words_add_text(struct words *words, const char *text)
+{
+    words_add(words, text, strlen(text));
+}
+
+static void words_add_number(struct words *words, int64_t number)
+{
+    assert(words->argc < WORDS_MAX && number >= 0);
+    char *digits = words->numbers[words->argc];
+    words_add(words, digits, text_number((uint64_t)number, digits));
+}
+
+/* --- the arguments of each script ------------------------------------------------------------- */
+
+static const char *script_call_if_taken(const struct fx_command *command)
+{
+    if (command->may_queue) {
+        return "queue";
+    }
+    return command->is_quiet ? "quiet" : "notify";
+}
+
+/* While a slot moves, the call cannot name the counter. */
+static int64_t script_call_n_fences(const struct op *op)
+{
+    return op->is_alone ? 0 : op->command.fence_count;
+}
+
+/* The scripts get 0 as the limit of a key that is no semaphore. */
+static int64_t script_call_limit(const struct fx_command *command)
+{
+    return lock_kind_of(command->limit) == LOCK_COUNTED ? command->limit : 0;
+}
+
+static void script_call_add_lock(struct words *words, const struct op *op)
+{
+    words_add_text(words, op->value);
+    words_add_number(words, op_keep_ms(op));
+    words_add_number(words, script_call_n_fences(op));
+    words_add_number(words, op->command.offer_ms);
+    words_add_text(words, script_call_if_taken(&op->command));
+    words_add_number(words, (int64_t)op->command.inquiry_id);
+}
+
+static void script_call_add_unlock(struct words *words, const struct op *op)
+{
+    words_add_text(words, op->value);
+    words_add_number(words, op->command.offer_ms);
+    words_add_number(words, op->command.rest_ms);
+}
+
+static void script_call_add_refresh(struct words *words, const struct op *op)
+{
+    words_add_text(words, op->value);
+    words_add_number(words, op_keep_ms(op));
+    words_add_number(words, script_call_n_fences(op));
+    words_add_text(words, op->command.may_shorten ? "shorten" : "extend");
+}
+
+static void script_call_add_lock_shared(struct words *words, const struct op *op)
+{
+    script_call_add_lock(words, op);
+    words_add_number(words, script_call_limit(&op->command));
+    words_add_number(words, op->command.sent_at_ms);
+    words_add_number(words, op->command.n_permits);
+    /* Without the queue no permits can be added, so none must be returned in exchange. */
+    words_add_number(words, op->is_alone ? 0 : op->command.at_once);
+}
+
+static void script_call_add_unlock_shared(struct words *words, const struct op *op)
+{
+    words_add_text(words, op->value);
+    words_add_number(words, op->command.offer_ms);
+    words_add_number(words, script_call_limit(&op->command));
+}
+
+static void script_call_add_refresh_shared(struct words *words, const struct op *op)
+{
+    script_call_add_lock_shared(words, op);
+    words_add_number(words, op->command.n_more);
+}
+
+/* ARGV[6] of lua/restore.lua. */
+enum restored { RESTORED_LEASE = 0, RESTORED_ENDING_REST = 1, RESTORED_REST = 2 };
+
+static enum restored script_call_restored(const struct op *op)
+{
+    if (op->kind != FX_RELEASE) {
+        return RESTORED_LEASE;
+    }
+    return op->command.is_rest_certain ? RESTORED_REST : RESTORED_ENDING_REST;
+}
+
+static void script_call_add_restore(struct words *words, const struct op *op)
+{
+    words_add_text(words, op->value);
+    words_add_number(words, op_keep_ms(op));
+    words_add_number(words, op->command.recovery_version);
+    words_add_number(words, op->command.n_permits);
+    words_add_number(words, op->command.sent_at_ms);
+    words_add_number(words, script_call_restored(op));
+    words_add_number(words, script_call_limit(&op->command));
+    /* With shards behind one address, the key of the recovery can be on another server than the
+     * lock. */
+    if (op->endpoint->has_tag && !op->endpoint->is_sharded) {
+        roll_call_name(op->endpoint, KEY_NAMES_RECOVERY, words->recovery_key);
+        words_add_text(words, words->recovery_key);
+    }
+}
+
+static void script_call_add_inspect(struct words *words, const struct op *op)
+{
+    if (op->kind == FX_FORCE) {
+        words_add_text(words, op->query.any_type ? "2" : "1");
+        words_add_number(words, op->query.now);
+        words_add_number(words, key_names_has_slots(&op->name));
+    }
+}
+
+static void (*const script_call_add_arguments[N_SCRIPTS])(struct words *words,
+                                                          const struct op *op) = {
+    [SCRIPT_LOCK] = script_call_add_lock,
+    [SCRIPT_UNLOCK] = script_call_add_unlock,
+    [SCRIPT_REFRESH] = script_call_add_refresh,
+    [SCRIPT_LOCK_SHARED] = script_call_add_lock_shared,
+    [SCRIPT_UNLOCK_SHARED] = script_call_add_unlock_shared,
+    [SCRIPT_REFRESH_SHARED] = script_call_add_refresh_shared,
+    [SCRIPT_INSPECT] = script_call_add_inspect,
+    [SCRIPT_RESTORE] = script_call_add_restore,
+};
+
+/* --- the call --------------------------------------------------------------------------------- */
+
+/* Whether the op's script takes a list of keys. */
+static bool script_call_takes_list(const struct op *op)
+{
+    return op_is_command(op) && !op_is_restore(op);
+}
+
+bool script_call_can_share(const struct op *a, const struct op *b)
+{
+    if (!script_call_takes_list(a) || !script_call_takes_list(b)) {
+        return false;
+    }
+    /* Redis refuses a call with keys of different slots. */
+    if (key_names_has_slots(&a->name) && a->name.slot != b->name.slot) {
+        return false;
+    }
+    /* A slot can get another master in the middle of a turn. */
+    if (a->endpoint != b->endpoint) {
+        return false;
+    }
+    return op_script_name(a) == op_script_name(b) && op_needs_queue(a) == op_needs_queue(b);
+}
+
+static void script_call_add_script(struct words *words, const struct op *first)
+{
+    const struct script *script = &first->endpoint->scripts[op_script_name(first)];
+    bool has_text = script->digest[0] == '\0';
+    for (const struct op *op = first; op != NULL; op = op->next) {
+        has_text |= op->has_text;
+    }
+    if (has_text) {
+        words_add_text(words, "EVAL");
+        words_add(words, script->text, script->text_len);
+    } else {
+        words_add_text(words, "EVALSHA");
+        words_add(words, script->digest, sizeof(script->digest) - 1);
+    }
+}
+
+static void script_call_add_keys(struct words *words, const struct op *first)
+{
+    for (const struct op *op = first; op != NULL; op = op->next) {
+        words_add(words, op->name.key, op->name.key_len);
+    }
+    if (op_is_restore(first)) {
+        /* With slots, the key of the recovery lies in another slot, and cannot be declared. */
+        if (!first->endpoint->has_tag) {
+            words_add_text(words, KEY_NAMES_RECOVERY);
+        }
+        return;
+    }
+    if (!op_is_command(first) || first->is_alone) {
+        return;
+    }
+    if (op_needs_queue(first)) {
+        for (const struct op *op = first; op != NULL; op = op->next) {
+            words_add(words, op->name.queue, op->name.queue_len);
+        }
+    }
+    words_add_text(words, first->name.fences);
+}
+
+static void script_call_build(struct words *words, const struct op *first)
+{
+    words->argc = 0;
+    script_call_add_script(words, first);
+
+    /* The number of keys precedes them. */
+    int count_at = words->argc;
+    words_add_number(words, 0);
+    script_call_add_keys(words, first);
+    words->argv_len[count_at] =
+        text_number((uint64_t)(words->argc - count_at - 1), words->numbers[count_at]);
+
+    for (const struct op *op = first; op != NULL; op = op->next) {
+        script_call_add_arguments[op_script_name(first)](words, op);
+    }
+}
+
+int script_call_send(struct op *first, reply_fn on_done)
+{
+    const char *asking[] = {"ASKING", NULL}; /* applies to the next command only */
+    struct link *link = first->endpoint->link;
+    struct words words;
+    script_call_build(&words, first);
+    int64_t now_ms = clock_now_ms();
+    for (struct op *op = first; op != NULL; op = op->next) {
+        op->sent_at_ms = now_ms;
+    }
+    if (first->is_asking && link_ask(link, asking, reply_ignore, NULL) != 0) {
+        return LINK_E_DOWN;
+    }
+    return link_send(link, words.argc, words.argv, words.argv_len, on_done, first);
+}
+
+void script_call_reload(const struct op *op)
+{
+    const char *load[] = {"SCRIPT", "LOAD", op->endpoint->scripts[op_script_name(op)].text, NULL};
+    (void)link_ask(op->endpoint->link, load, reply_ignore, NULL);
+}

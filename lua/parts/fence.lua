@@ -1,0 +1,75 @@
+-- SPDX-License-Identifier: MIT
+-- SPDX-FileCopyrightText: The rlockd authors
+--
+-- Reserves fencing tokens, the numbers that grow with each grant of a key.
+--
+-- The counter is "rlockd:fence" for every lease.prefix, so the tokens of a key also grow if daemons
+-- with different prefixes use the key. hosts.lua creates the counter, and blocks it during a
+-- recovery by a word before the number. In a cluster each slot has its own counter, which needs no
+-- hosts.lua to begin.
+--
+-- A token is never lower than the time since 2020 in ticks, so tokens also grow from one server to
+-- the next.
+
+local FENCE_EPOCH_S = 1577836800
+local FENCE_TICKS_PER_MS = 8192
+local FENCE_MIN = 2 ^ 40
+local FENCE_LIMIT = 2 ^ 53 -- numbers in Lua are exact below this
+
+-- Returns nil if the counter is blocked or missing: then Redis might have lost locks, too.
+local function read_counter()
+    local stored = redis.pcall('GET', COUNTER)
+    if type(stored) == 'table' then
+        if not string.find(stored.err, 'WRONGTYPE', 1, true) then
+            error(stored.err, 0)
+        end
+        return nil
+    end
+    if not stored then
+        local serves_one_slot = string.sub(COUNTER, -1) == '}'
+        return serves_one_slot and 0 or nil
+    end
+    local number = tonumber(stored)
+    if number and number >= 0 and number % 1 == 0 then
+        return number
+    end
+    return nil
+end
+
+-- Advances the counter by `count`, and returns the first of these tokens.
+local function reserve_fences(count)
+    local stored = read_counter()
+    local seconds, microseconds = read_clock()
+    local ticks = (seconds - FENCE_EPOCH_S) * 1000 * FENCE_TICKS_PER_MS
+        + math.floor(microseconds * FENCE_TICKS_PER_MS / 1000)
+    local first = math.max(stored or 0, ticks, FENCE_MIN)
+    if not stored or first + count >= FENCE_LIMIT then
+        error('DOUBT Redis may have forgotten locks', 0)
+    end
+    redis.call('SET', COUNTER, string.format('%.0f', first + count))
+    return first
+end
+
+local next_fence
+
+-- Returns the first of `count` tokens, or raises an error. The first use reserves the tokens for
+-- all requests of the call. Call this before writing a lock, so that no lock lacks a token.
+local function take_fences(count)
+    if not next_fence then
+        local total = 0
+        for i = 1, N_REQUESTS do
+            local _, _, n_fences = arguments(i)
+            total = total + n_fences
+        end
+        next_fence = reserve_fences(total)
+    end
+    local first = next_fence
+    next_fence = next_fence + count
+    return first
+end
+
+-- For a renewal, which succeeds even without new tokens. Returns nil if it gets none.
+local function try_take_fences(count)
+    local has_succeeded, first = pcall(take_fences, count)
+    return has_succeeded and first or nil
+end

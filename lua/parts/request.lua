@@ -1,0 +1,58 @@
+-- SPDX-License-Identifier: MIT
+-- SPDX-FileCopyrightText: The rlockd authors
+--
+-- Reads one request of a call, and has the commands that several scripts run on its keys.
+
+-- Returns request number i as a table with the members `key`, `queue` and those in ARGUMENTS. The
+-- functions in queue.lua keep `is_queue_empty` up to date, which saves them commands.
+local function read_request(i, is_queue_empty)
+    local request = {
+        key = KEYS[i],
+        queue = HAS_QUEUES and KEYS[N_REQUESTS + i],
+        is_queue_empty = is_queue_empty or not HAS_QUEUES,
+    }
+    for j = 1, #ARGUMENTS do
+        request[ARGUMENTS[j]] = ARGV[(i - 1) * #ARGUMENTS + j]
+    end
+    return request
+end
+
+-- Returns the text of the lock, or false if there is no such key. `known` is its item from
+-- read_texts(), if the script has called that.
+local function read_lock(key, known)
+    if type(known) == 'string' then
+        return known
+    end
+    local text = redis.pcall('GET', key)
+    if type(text) ~= 'table' then
+        return text
+    end
+    local key_type = redis.pcall('TYPE', key).ok
+    if key_type and string.find(text.err, 'WRONGTYPE', 1, true) then
+        error('WRONGTYPE the key holds a ' .. key_type .. ', which is no lock', 0)
+    end
+    error(text.err, 0)
+end
+
+-- A queue that has data of another program counts as empty.
+local function count_waiters(queue)
+    local count = redis.pcall('ZCARD', queue)
+    return type(count) == 'number' and count or 0
+end
+
+-- Never shortens the expiry, because a command can arrive after one that was sent later.
+local function extend_expiry(key, ttl_ms)
+    -- GT fails before Redis 7, and also if the key has no expiry.
+    if redis.pcall('PEXPIRE', key, ttl_ms, 'GT') ~= 1 then
+        local for_ms = math.max(tonumber(ttl_ms), redis.call('PTTL', key))
+        redis.call('PEXPIRE', key, string.format('%.0f', for_ms))
+    end
+end
+
+-- A write that changes nothing. A replica rejects it, so that an answer without another write also
+-- comes from a master. After one write, Redis accepts others even if its memory is full.
+local function require_master()
+    if COUNTER then
+        redis.call('PERSIST', COUNTER)
+    end
+end

@@ -1,0 +1,53 @@
+-- SPDX-License-Identifier: MIT
+-- SPDX-FileCopyrightText: The rlockd authors
+--
+-- Notifies the holders of a key that a request has found it taken. The argument if_taken is:
+--
+--     queue   the caller waits in the queue, and the holders are recalled
+--     notify  the caller only tries, and a holder should release a lease that lingers
+--     quiet   the caller only tries, and has notified the holders before
+--
+-- In addition, a try can have an inquiry_id. The daemons whose leases can linger then respond when
+-- they have released what no client uses (daemon/core/tries.h).
+
+-- Returns the fields `notified` and `inquired`.
+local function notify_holders(request, text)
+    local own_instance = instance_of(request.value)
+    local holders = list_holders(text, own_instance)
+    local has_inquiry, is_recall = request.inquiry_id ~= '0', request.if_taken == 'queue'
+    if is_recall then
+        for _, value in ipairs(holders) do
+            publish(channel_of(value), 'recall', request.key)
+        end
+    end
+    if not has_inquiry and request.if_taken ~= 'notify' then
+        return ''
+    end
+
+    local inquiry = 'inquiry ' .. request.inquiry_id .. ' ' .. own_instance
+    local is_notified, n_inquired, was_inquired = false, 0, {}
+    for _, value in ipairs(holders) do
+        if not (has_inquiry and can_linger(value)) then
+            if not is_recall and notify(value, 'try', request.key) then
+                is_notified = true
+            end
+        elseif not was_inquired[instance_of(value)] then
+            was_inquired[instance_of(value)] = true
+            local n_daemons = publish_to_daemon(value, inquiry, request.key)
+            if not n_daemons then
+                is_notified = not is_recall
+            elseif n_daemons > 0 then
+                n_inquired = n_inquired + 1
+            end
+        end
+    end
+    return field('notified', is_notified) .. field('inquired', n_inquired)
+end
+
+-- Notifies the holders, and returns the line of the reply.
+local function answer_taken(request, text, remaining_ms)
+    local is_foreign = #text < VALUE_LEN and not begins(text, OWN_PREFIX)
+    local n_queued = request.if_taken == 'queue' and queue_length(request)
+    return TAKEN .. field('remaining_ms', remaining_ms) .. field('queued', n_queued)
+        .. field('foreign', is_foreign) .. notify_holders(request, text)
+end

@@ -1,0 +1,36 @@
+-- SPDX-License-Identifier: MIT
+-- SPDX-FileCopyrightText: The rlockd authors
+--
+-- The texts of a lock in Redis. Released daemons share these keys, so the formats must not change.
+--
+--     VALUE                         one holder, or the host to which the key is offered. Other
+--                                   programs make the same with SET key value NX PX
+--     rlockd:shared LINE LINE ...   several holders, see holders.lua
+--     rlockd:limit LINE LINE ...
+--     rlockd:resting/VALUE          no holder, but the key stays locked (at_least_ms)
+--     rlockd:resting TEXT           a force_unlock waits until the holders in TEXT have stopped
+--
+-- The VALUE of a daemon is "UUID/INSTANCE": a random UUID for each lease, and the UUID of the
+-- daemon. The kind of the lock follows, ":shared" or ":limit", unless the lock is exclusive.
+
+local OWN_PREFIX = 'rlockd:'
+local RESTING = 'rlockd:resting/'
+local REVOKED = 'rlockd:resting '
+local UUID_LEN = 36
+local VALUE_LEN = UUID_LEN + #'/' + UUID_LEN -- without the kind
+
+local function begins(text, prefix)
+    return string.sub(text, 1, #prefix) == prefix
+end
+
+local function is_value(text)
+    return #text >= VALUE_LEN and string.sub(text, UUID_LEN + 1, UUID_LEN + 1) == '/'
+end
+
+local function instance_of(value)
+    return string.sub(value, VALUE_LEN - UUID_LEN + 1, VALUE_LEN)
+end
+
+local function kind_of(value)
+    return string.sub(value, VALUE_LEN + 1)
+end

@@ -39,20 +39,6 @@ void inquiry_take(struct broker *broker, const struct ev_hint *hint)
     key_touch(broker, key);
 }
 
-/* Whether Redis has yet to confirm a release that makes the key free. */
-static bool inquiry_is_releasing(const struct broker *broker, const struct key *key)
-{
-    const struct lease *lease;
-    KEY_FOREACH_RELEASING (key, lease) {
-        bool is_confirmed = lease->release->stage != RELEASE_PENDING;
-        bool is_relied_on = broker->now_ms < lease->release->believed_until_ms;
-        if (!is_confirmed && !is_relied_on) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Whether Redis might count more permits for the key's lease than its holders use. */
 static bool inquiry_has_spare_permits(const struct key *key)
 {
@@ -74,7 +60,7 @@ static bool inquiry_must_wait(const struct broker *broker, const struct key *key
     if (key->waiting == NULL && key_has_attempt(key)) {
         return true;
     }
-    return inquiry_is_releasing(broker, key) || inquiry_has_spare_permits(key);
+    return key_is_being_freed(key, broker->now_ms) || inquiry_has_spare_permits(key);
 }
 
 static void inquiry_drop_first(struct key *key)

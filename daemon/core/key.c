@@ -75,6 +75,19 @@ void key_add_releasing(struct key *key, struct lease *lease)
     *key_link_to(key, NULL) = lease;
 }
 
+bool key_is_being_freed(const struct key *key, int64_t now_ms)
+{
+    const struct lease *lease;
+    KEY_FOREACH_RELEASING (key, lease) {
+        bool is_confirmed = lease->release->stage != RELEASE_PENDING;
+        bool is_relied_on = now_ms < lease->release->believed_until_ms;
+        if (!is_confirmed && !is_relied_on) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void key_remove_releasing(struct key *key, struct lease *lease)
 {
     *key_link_to(key, lease) = lease->release->next;

@@ -83,6 +83,8 @@ struct claim *key_find_claim(const struct key *key, const struct session_claims 
 
 void key_add_releasing(struct key *key, struct lease *lease);
 void key_remove_releasing(struct key *key, struct lease *lease);
+/* Whether Redis has yet to confirm a release that makes the key free. */
+bool key_is_being_freed(const struct key *key, int64_t now_ms);
 
 /* The key's attempts, to change them. */
 struct key_attempts *key_attempts(struct key *key);

@@ -220,6 +220,10 @@ struct lease {
         bool is_in_turns;       /* the key came from another host, or another host waited then */
         bool may_linger;        /* the lease's value tells other hosts that it can linger */
     } handoff;
+
+    /* Before this time, an unlock need not wait for the release (linger.h). It is not saved,
+     * because the next run of the daemon has no subscription at first. */
+    int64_t fresh_until_ms;
 };
 
 /* The memory that a user pays for a lease. The last term is for the lease's value in the store, and

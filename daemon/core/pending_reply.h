@@ -7,7 +7,8 @@
  * first. They are in their lease's list, in the order of asking. No reply waits for longer than
  * Redis may take to answer.
  *
- *     UNLOCK    done when the lease is granted to the next claim, or Redis has answered its release
+ *     UNLOCK    done when the lease is granted to the next claim, or Redis has answered its
+ *               release; linger.h has the cases in which it is done at once
  *     FORCE     the same; force_unlock has a reply of its own
  *     REFRESH   done when Redis has answered a renewal that was sent after the request
  */

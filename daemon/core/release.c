@@ -27,6 +27,7 @@
 #include "daemon/core/restore.h"
 #include "daemon/core/route.h"
 #include "daemon/core/throttle.h"
+#include "daemon/core/tries.h"
 
 #include <assert.h>
 
@@ -38,6 +39,7 @@ void release_forget(struct broker *broker, struct lease *lease)
     assert(lease->state == LEASE_RELEASING && lease->pending_replies == NULL);
     recovery_unmark(lease);
     key_remove_releasing(key, lease);
+    tries_on_released(broker, key);
     if (lease->id != 0) {
         emit_forget(broker, lease);
         emit_journal_lease(broker, lease);
@@ -92,6 +94,7 @@ static void release_done(struct broker *broker, struct lease *lease)
         return;
     }
     lease->release->stage = RELEASE_RESTING;
+    tries_on_released(broker, lease->key);
     lease_end_command(lease);
     key_touch(broker, lease->key);
 }

@@ -18,6 +18,7 @@
 #include "daemon/core/grant.h"
 #include "daemon/core/handoff.h"
 #include "daemon/core/key.h"
+#include "daemon/core/linger.h"
 #include "daemon/core/pending_reply.h"
 #include "daemon/core/recovery.h"
 #include "daemon/core/renew.h"
@@ -151,6 +152,7 @@ static void renew_answer_confirmed(struct broker *broker, struct lease *lease,
     struct key *key = lease->key;
     lease_confirm(lease, &broker->settings, outcome);
     lease_take_fences(lease, outcome->fence_first, outcome->fence_count);
+    linger_on_confirmed(broker, lease, outcome);
     bool without_fences = renewal != NULL && renewal->fence_count > 0 && outcome->fence_count == 0;
     key_set_error(key, without_fences && key->grants == NULL ? "Redis gives no fences" : NULL);
     lease->retry_at_ms = 0;

@@ -27,10 +27,11 @@ static uint64_t tries_inquiry_id(const struct broker *broker, const struct lease
 }
 
 /* When the last attempt of a try in TRY_WAITING is due. */
-static int64_t tries_last_attempt_at(const struct claim *claim)
+static int64_t tries_last_attempt_at(const struct broker *broker, const struct claim *claim)
 {
     const struct claim_try *trying = &claim->wait->trying;
-    if (trying->n_responses >= trying->n_inquired) {
+    if (trying->n_responses >= trying->n_inquired &&
+        !key_is_being_freed(claim->key, broker->now_ms)) {
         return trying->not_before_ms;
     }
     int64_t bound_ms = claim->asked_at_ms + claim->terms.attempt_timeout_ms / TRIES_WAIT_PART;
@@ -52,7 +53,7 @@ void tries_on_sent(struct broker *broker, struct key *key, struct lease_command 
             break;
         case TRY_WAITING:
             /* An attempt that is made earlier, for another reason, must not refuse this try. */
-            if (tries_last_attempt_at(claim) <= broker->now_ms) {
+            if (tries_last_attempt_at(broker, claim) <= broker->now_ms) {
                 trying->stage = TRY_LAST;
             }
             break;
@@ -75,19 +76,20 @@ static int64_t tries_estimate_ms(const struct broker *broker, const struct ev_ou
     return 2 * round_trip_ms + 2;
 }
 
-/* Returns false if no daemon was notified that might release the key. */
+/* Returns false if no daemon is about to release the key, or was asked to. */
 static bool tries_begin_waiting(const struct broker *broker, struct claim *claim,
                                 const struct ev_outcome *outcome)
 {
     struct claim_wait *wait = claim->wait;
     int64_t estimate_ms = tries_estimate_ms(broker, outcome);
-    if (outcome->n_inquired == 0 && estimate_ms == 0) {
+    if (outcome->n_inquired == 0 && estimate_ms == 0 &&
+        !key_is_being_freed(claim->key, broker->now_ms)) {
         return false;
     }
     wait->trying.stage = TRY_WAITING;
     wait->trying.n_inquired = outcome->n_inquired;
     wait->trying.not_before_ms = broker->now_ms + estimate_ms;
-    wait->try_at_ms = tries_last_attempt_at(claim);
+    wait->try_at_ms = tries_last_attempt_at(broker, claim);
     return true;
 }
 
@@ -104,7 +106,7 @@ static bool tries_may_go_on(const struct broker *broker, struct claim *claim,
     case TRY_FIRST:
         return tries_begin_waiting(broker, claim, outcome);
     case TRY_WAITING:
-        claim->wait->try_at_ms = tries_last_attempt_at(claim);
+        claim->wait->try_at_ms = tries_last_attempt_at(broker, claim);
         return true;
     case TRY_LAST:
         break;
@@ -149,6 +151,18 @@ int64_t tries_due_at(const struct key *key)
     return due_at_ms;
 }
 
+/* Something for which the try might wait has happened. */
+static void tries_reschedule(struct broker *broker, struct claim *claim)
+{
+    struct claim_wait *wait = claim->wait;
+    struct key *key = claim->key;
+    if (wait->trying.stage == TRY_WAITING) {
+        wait->try_at_ms = tries_last_attempt_at(broker, claim);
+        key_attempts(key)->at_ms = timing_min(key->attempts->at_ms, wait->try_at_ms);
+        key_touch(broker, key);
+    }
+}
+
 /* A response can arrive before Redis's answer to the attempt, because it has its own connection. */
 void tries_on_response(struct broker *broker, const struct ev_hint *response)
 {
@@ -163,10 +177,14 @@ void tries_on_response(struct broker *broker, const struct ev_hint *response)
             continue;
         }
         wait->trying.n_responses++;
-        if (wait->trying.stage == TRY_WAITING) {
-            wait->try_at_ms = tries_last_attempt_at(claim);
-            key_attempts(key)->at_ms = timing_min(key->attempts->at_ms, wait->try_at_ms);
-            key_touch(broker, key);
-        }
+        tries_reschedule(broker, claim);
+    }
+}
+
+void tries_on_released(struct broker *broker, struct key *key)
+{
+    for (struct claim *claim = key->waiting; claim != NULL && tries_is_try(claim);
+         claim = claim->next) {
+        tries_reschedule(broker, claim);
     }
 }

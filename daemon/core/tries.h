@@ -18,6 +18,9 @@
  * A response does not say whether the key is free; only Redis does. If a message is lost or a
  * daemon is stopped, the last attempt is merely made later.
  *
+ * An attempt can also overtake a release of this host that has to be sent again. The last attempt
+ * then waits for that release, as for a response.
+ *
  * Daemons before version 0.3.0 release a lingering lease, but do not respond. For them, the last
  * attempt waits for an estimated time.
  *
@@ -44,3 +47,5 @@ int64_t tries_due_at(const struct key *key);
 
 /* Handles EV_RESPONSE. */
 void tries_on_response(struct broker *broker, const struct ev_hint *response);
+/* Redis has confirmed a release of this host for the key, or the release was given up. */
+void tries_on_released(struct broker *broker, struct key *key);

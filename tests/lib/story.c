@@ -44,6 +44,7 @@ struct story {
     const char *of_route_2; /* first letters of keys */
     bool is_recovering;     /* as roll calls are answered ... */
     int64_t version;        /* ... likewise */
+    bool is_subscribed;     /* outcomes say that inquiries reach the daemon */
     bool is_busy;           /* Redis executes none */
     bool has_dead_replica;  /* the master's replica confirms nothing */
     bool holds_roll_calls;  /* they get no answer for now */
@@ -289,6 +290,16 @@ void story_unlock(struct story *story, uint64_t session_id, uint64_t request_id,
                });
 }
 
+void story_unlock_at_least(struct story *story, uint64_t session_id, uint64_t request_id,
+                           const char *key, int64_t at_least_ms)
+{
+    story_step(story, (struct event){
+                          .kind = EV_UNLOCK,
+                          .unlock = {.from = story_from(session_id, request_id, key),
+                                     .at_least_ms = at_least_ms},
+                      });
+}
+
 void story_refresh(struct story *story, uint64_t session_id, uint64_t request_id, const char *key,
                    int64_t fence, int64_t ttl_ms)
 {
@@ -380,6 +391,11 @@ void story_hearing(struct story *story)
     story_step(story, (struct event){.kind = EV_HEARING});
 }
 
+void story_subscribe(struct story *story, bool is_subscribed)
+{
+    story->is_subscribed = is_subscribed;
+}
+
 struct story_said {
     enum outcome_stage stage;
     uint32_t by_route_id;
@@ -411,6 +427,7 @@ static void story_outcome(struct story *story, uint64_t op_id, struct story_said
         .needs_roll_call = said.needs_roll_call,
         .is_restore = op->is_restore,
         .is_told = said.is_told,
+        .hears_inquiries = story->is_subscribed,
         .n_inquired = said.n_inquired,
         .others_wait = said.others_wait,
         .n_permits = said.answer == ANSWER_OURS ? op->n_permits - said.n_refused : 0,

@@ -47,6 +47,9 @@ void story_claim_keys(struct story *story, uint64_t session_id, uint64_t request
                       const char *keys, struct ev_claim asked);
 void story_unlock(struct story *story, uint64_t session_id, uint64_t request_id, const char *key,
                   int64_t fence);
+/* An unlock after which the key stays locked until `at_least_ms` after its grant. */
+void story_unlock_at_least(struct story *story, uint64_t session_id, uint64_t request_id,
+                           const char *key, int64_t at_least_ms);
 void story_refresh(struct story *story, uint64_t session_id, uint64_t request_id, const char *key,
                    int64_t fence, int64_t ttl_ms);
 void story_cancel(struct story *story, uint64_t session_id, uint64_t request_id, const char *key,
@@ -93,6 +96,9 @@ void story_answer_taken_interim(struct story *story, uint64_t op_id);
 void story_answer_confirmed(struct story *story, uint64_t op_id);
 /* OURS, but no replica has confirmed the renewal of the long lease. */
 void story_answer_unconfirmed(struct story *story, uint64_t op_id);
+/* Whether later answers say that inquiries of other hosts reach the daemon. At first they do
+ * not. */
+void story_subscribe(struct story *story, bool is_subscribed);
 /* OURS, and the lock was already there. */
 void story_answer_found(struct story *story, uint64_t op_id);
 /* The answer to `force`: the key has been deleted. */

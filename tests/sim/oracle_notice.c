@@ -50,6 +50,21 @@ bool oracle_has_come_back(const struct host *host, const struct model_entry *ent
            lease_values_find_uuid(store_values(host->store), entry->value, entry->value_len) == 0;
 }
 
+/* Whether an unlock can be answered while Redis still has the lease: the lease lingers, or Redis
+ * has just confirmed it. A confirmation can also have waited for the replica. */
+static bool oracle_may_answer_early(const struct oracle *oracle, const struct ask *unlock,
+                                    const struct model_entry *entry)
+{
+    enum { FRESH_MS = 100 };
+    const struct host *host = unlock->host;
+    if (host_linger_ms(host) == 0 || !oracle_invites_inquiries(entry)) {
+        return false;
+    }
+    int64_t age_ms = host_now_ms(host) - oracle->standings[host->idx][unlock->key].heard_at_ms;
+    return oracle_lingers(host, unlock->key) || age_ms < FRESH_MS ||
+           oracle->world->plan.has_replica;
+}
+
 void oracle_judge_release(struct oracle *oracle, const struct ask *unlock)
 {
     const struct host *host = unlock->host;
@@ -57,8 +72,7 @@ void oracle_judge_release(struct oracle *oracle, const struct ask *unlock)
      * the unlock may have been answered before it, and its attempt be there still. */
     if (!oracle->world->plan.may_kill || oracle_is_excepted(oracle, unlock->key) ||
         oracle_is_in_doubt(oracle, unlock->key) || oracle_is_wanted(oracle, host, unlock->key) ||
-        unlock->was_waited_for || host_linger_ms(host) > 0 ||
-        oracle->claimed_seq[host->idx][unlock->key] > unlock->seq) {
+        unlock->was_waited_for || oracle->claimed_seq[host->idx][unlock->key] > unlock->seq) {
         return;
     }
     /* Others may have been told of a loss, see above; or a lease of before is still to go. */
@@ -76,7 +90,8 @@ void oracle_judge_release(struct oracle *oracle, const struct ask *unlock)
     const struct plan *plan = &oracle->world->plan;
     bool may_offer = plan_has_kinds(plan) || plan_is_forgetful(plan) || plan->n_masters > 1;
     bool is_offer = entry != NULL && may_offer && entry->expire_at_ms <= wall_ms + OFFER_MS;
-    if (entry != NULL && !is_offer && !oracle_has_come_back(host, entry)) {
+    if (entry != NULL && !is_offer && !oracle_has_come_back(host, entry) &&
+        !oracle_may_answer_early(oracle, unlock, entry)) {
         world_judge(oracle->world,
                     "release: host %d says that %s is unlocked, but Redis still has it", host->idx,
                     client_key_name(unlock->key));

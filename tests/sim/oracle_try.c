@@ -2,9 +2,9 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Checks when a try is told `held`: not while the key only lingers on a slow host, and not late if
- * all daemons are prompt. Unlike the rules of oracle_turns.c, the first rule also holds while
- * daemons are paused and links are slow.
+ * Checks when a try is told `held`: not while the key only lingers on a slow host or is being
+ * released there, and not late if all daemons are prompt. Unlike the rules of oracle_turns.c, the
+ * first rule also holds while daemons are paused and links are slow.
  */
 
 #include "daemon/core/key.h"
@@ -23,10 +23,28 @@ static const struct key *oracle_find_key(const struct host *host, int key)
     return broker_find(host->broker, name, strlen(name));
 }
 
-static bool oracle_lingers(const struct host *host, int key)
+bool oracle_lingers(const struct host *host, int key)
 {
     const struct key *found = oracle_find_key(host, key);
     return found != NULL && key_has_lease(found) && found->lease->use == USE_LINGERING;
+}
+
+bool oracle_invites_inquiries(const struct model_entry *entry)
+{
+    return entry->value[strlen("xxxxxxxx-xxxx-")] == '8';
+}
+
+/* Whether the host's only lease is being released, and no client waits to learn the result. */
+static bool oracle_releases_unseen(const struct host *host, int key)
+{
+    const struct key *found = oracle_find_key(host, key);
+    if (found == NULL || found->lease != NULL || found->waiting != NULL ||
+        !key_is_being_freed(found, host_now_ms(host))) {
+        return false;
+    }
+    const struct lease *lease = found->releasing;
+    return lease->release->next == NULL && lease->pending_replies == NULL &&
+           lease_has_served(lease) && !lease_has_rest(lease);
 }
 
 void oracle_note_try(const struct oracle *oracle, struct ask *ask)
@@ -37,11 +55,16 @@ void oracle_note_try(const struct oracle *oracle, struct ask *ask)
     }
     for (int i = 0; i < oracle->world->plan.n_hosts; i++) {
         const struct host *host = &oracle->world->hosts[i];
-        if (host == ask->host || host->instance == 0 || !oracle_lingers(host, ask->key)) {
+        if (host->instance == 0) {
+            continue;
+        }
+        bool lingers = host != ask->host && oracle_lingers(host, ask->key);
+        if (!lingers && !oracle_releases_unseen(host, ask->key)) {
             continue;
         }
         const struct model_entry *entry = oracle_has_in_redis(oracle, host, ask->key);
-        if (entry != NULL && host->subscription.is_open && ask->host->subscription.is_open) {
+        if (entry != NULL && (lingers || oracle_invites_inquiries(entry)) &&
+            host->subscription.is_open && ask->host->subscription.is_open) {
             ask->lingering.host = host;
             ask->lingering.instance = host->instance;
             (void)snprintf(ask->lingering.value, sizeof(ask->lingering.value), "%.95s",

@@ -201,8 +201,7 @@ void oracle_judge_try(struct oracle *oracle, const struct ask *refused)
     bool is_unwanted = !refused->was_wanted &&
                        oracle->claimed_seq[refused->host->idx][refused->key] == refused->seq &&
                        oracle->touched_at_us[refused->key] == refused->asked_at_us;
-    if (fair_since_us >= refused->asked_at_us || plan_has_kinds(&world->plan) ||
-        plan_has_fault(&world->plan, FAULT_SCRIPTS_FLUSHED) || !is_unwanted ||
+    if (fair_since_us >= refused->asked_at_us || plan_has_kinds(&world->plan) || !is_unwanted ||
         (!is_alone && !is_paused)) {
         return;
     }

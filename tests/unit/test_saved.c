@@ -105,6 +105,7 @@ static const struct lease lease_values = {
     /* shortening */ {0, 1, 2, 3},
     /* fences */ {1, 2, 3, 0, true},
     /* handoff */ {1, 2, true, true, true, true},
+    /* fresh_until_ms */ 0,
 };
 
 static const struct lease_command lease_command_values = {

@@ -194,6 +194,15 @@ static bool status_is_abandoned(const struct session_set *sessions, const struct
     return reply->instance != NULL && strcmp(reply->instance, sessions->config.instance) == 0;
 }
 
+/* Whether the question has overtaken a release of this daemon, whose unlock might have had its
+ * reply already. */
+static bool status_is_being_freed(const struct session_set *sessions, const struct key *key,
+                                  const struct fx_reply *reply)
+{
+    return key != NULL && key_is_being_freed(key, clock_now_ms()) &&
+           status_is_abandoned(sessions, key, reply);
+}
+
 /* The grant of the client that asks; NULL: it has none, or waits. */
 static const struct claim *status_find_own(const struct key *key, const struct session *session)
 {
@@ -226,7 +235,7 @@ void status_print_inspect(struct buf *out, const struct request *request,
             int64_t n_elsewhere = reply->n_permits - key->lease->n_permits;
             shown.permits_elsewhere = n_elsewhere > 0 ? n_elsewhere : 0;
         }
-    } else if (reply->elsewhere) {
+    } else if (reply->elsewhere && !status_is_being_freed(sessions, key, reply)) {
         status_show_elsewhere(&shown, reply);
         shown.is_abandoned = status_is_abandoned(sessions, key, reply);
         shown.elsewhere = holder;

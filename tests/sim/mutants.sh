@@ -6,12 +6,13 @@
 #
 # Tests the oracle: each mutant of mutants.txt breaks one rule of the daemon or of its scripts. In a
 # copy of the tree, the simulator is built with one of them at a time and run, without the core's
-# own audit, until the oracle finds it: first in the world that found it before, then in those
-# behind it. Where the simulator cannot see a thing, a suite of the tests does (suite:NAME instead
-# of a seed). Prints what found what; fails if one is not found within the seeds, or does not fit
-# the sources any more. With names, which may be patterns, only these; with -u, the seeds that
-# found them are written into mutants.txt. $SEEDS worlds are tried from $SEED on; those with a
-# cluster begin at 10000000000000, and those with outages and probes at 2000000000000000.
+# own audit, until the oracle finds it: first in the world that found it before, then in variations
+# of that world, then in the worlds after it. Where the simulator cannot see a thing, a suite of the
+# tests does (suite:NAME instead of a seed). Prints what found what; fails if one is not found
+# within the seeds, or does not fit the sources any more. With names, which may be patterns, only
+# these; with -u, the seeds that found them are written into mutants.txt. $SEEDS worlds are tried
+# from $SEED on; those with a cluster begin at 10000000000000, and those with outages and probes at
+# 2000000000000000.
 set -eu
 
 updates=
@@ -52,9 +53,22 @@ make_it() {
     }
 }
 
-# Runs so many worlds from this seed on, and prints the first finding: "SEED WORDS".
+# Prints the seeds to try. A change of the daemon changes the course of a world, but a rare mutant
+# is still most likely to be found with the same plan. main.c describes the variations of a seed.
+list_seeds() {
+    step=100000000000000000
+    plan=$(($1 % step))
+    echo "$1"
+    for variation in $(seq 90); do
+        echo $((plan + variation * step))
+    done
+    seq "$plan" $((plan + seeds))
+}
+
+# Runs the worlds for this seed, and prints the first finding: "SEED WORDS".
 ask_oracle() {
-    timeout 900 "$tree/build/sim" -q -u -s "$1" -n "$2" 2>&1 |
+    list_seeds "$1" >"$tree/seeds"
+    timeout 900 "$tree/build/sim" -q -u -f "$tree/seeds" 2>&1 |
         sed -n 's/^seed \([0-9]*\): \(.*\)/\1 \2/p' | head -n 1
 }
 
@@ -96,7 +110,7 @@ try_mutant() {
         ;;
     esac
     make_it "$1" build/sim || return 1
-    found=$(ask_oracle "${2:-$first}" "$seeds")
+    found=$(ask_oracle "${2:-$first}")
     if [ -z "$found" ]; then
         found="- SURVIVES $seeds seeds"
         return 1

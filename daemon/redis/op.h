@@ -42,7 +42,6 @@ struct op {
     /* while its answer is held back */
     struct replica_ack_waiter waiter;
     enum outcome_stage stage;
-    bool needs_replica; /* false: the answer only keeps its place behind other answers */
     struct redis_answer answer;
     char type[OP_TYPE_CAP], instance[KEY_NAMES_UUID_LEN + 1]; /* the texts of `answer` */
 };

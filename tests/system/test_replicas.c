@@ -145,6 +145,56 @@ START_TEST(test_inspect_waits)
 }
 END_TEST
 
+/* Each round of confirmation begins with an EVAL. Other scripts are called by their digests. */
+static int64_t count_rounds(void)
+{
+    return probe_script_calls(scene.probe) - probe_digest_calls(scene.probe);
+}
+
+/* An answer that only keeps its place needs no confirmation of its own. Otherwise a stream of such
+ * answers would keep each other waiting for as long as the replica is silent. */
+START_TEST(test_inspect_follows)
+{
+    struct client *holder = scene_client(), *asker = scene_client();
+    (void)client_lock(holder, "first");
+    client_call(asker, "inspect", "{'key':'k'}");
+    int64_t n_rounds = count_rounds();
+    scene_stop_redis();
+    int lock_id = client_ask_lock(holder, "k");
+    AWAIT(count_rounds() == n_rounds + 1);
+    int64_t n_scripts = probe_digest_calls(scene.probe);
+    int inspect_id = client_ask(asker, "inspect", "{'key':'other'}");
+    AWAIT(probe_digest_calls(scene.probe) > n_scripts);
+    client_expect_nothing(asker);
+    scene_continue_redis();
+    (void)client_expect_result(holder, lock_id);
+    (void)client_expect_result(asker, inspect_id);
+    ck_assert_int_eq(count_rounds(), n_rounds + 1);
+}
+END_TEST
+
+/* The first round has ended, but the answer is also behind a grant that needs the second round. */
+START_TEST(test_inspect_keeps_its_place)
+{
+    struct client *client = scene_client();
+    (void)client_lock(client, "first");
+    client_call(client, "inspect", "{'key':'k'}");
+    int64_t n_rounds = count_rounds();
+    scene_stop_redis();
+    (void)client_ask_lock(scene_client(), "before");
+    AWAIT(count_rounds() == n_rounds + 1);
+    int lock_id = client_ask_lock(client, "k");
+    AWAIT(probe_has(scene.probe, "k"));
+    int64_t n_scripts = probe_digest_calls(scene.probe);
+    int inspect_id = client_ask(client, "inspect", "{'key':'other'}");
+    AWAIT(probe_digest_calls(scene.probe) > n_scripts);
+    client_expect_nothing(client);
+    scene_continue_redis();
+    ck_assert_int_eq(member_int(client_message(client), "id"), lock_id);
+    ck_assert_int_eq(member_int(client_message(client), "id"), inspect_id);
+}
+END_TEST
+
 /* If a lock is gone from Redis, it is not confirmed; others that wait at the same time are. */
 START_TEST(test_gone)
 {
@@ -260,9 +310,9 @@ Suite *test_replicas_suite(void)
     }
     add_case(suite, "one", open_one,
              (const TTest *const[]){test_confirmed, test_silent, test_held, test_refused, NULL});
-    add_case(
-        suite, "patient", open_patient,
-        (const TTest *const[]){test_release, test_inspect_waits, test_gone, test_broken, NULL});
+    add_case(suite, "patient", open_patient,
+             (const TTest *const[]){test_release, test_inspect_waits, test_inspect_follows,
+                                    test_inspect_keeps_its_place, test_gone, test_broken, NULL});
     add_case(suite, "all", open_all, (const TTest *const[]){test_all, test_joined, NULL});
     add_case(suite, "reload", open_without, (const TTest *const[]){test_reload, NULL});
     return suite;

@@ -71,6 +71,8 @@
  *     message and removes the mark, and A's permits are granted while their holder is still ending.
  *   - A daemon that missed a recovery begins an intact one, in which no value of another daemon is
  *     replaced (lua/restore.lua). A returns after its window, and takes K away from B.
+ *   - A daemon has also missed a recovery that times out with its own roll call. A returns after
+ *     its window as the only daemon, takes K for restored, and B starts and gets K.
  */
 
 #include "daemon/core/route.h"

@@ -349,6 +349,22 @@ START_TEST(test_a_daemon_without_a_report_stays_on_the_list)
 }
 END_TEST
 
+/* SHORT is cut off for its whole window, and no other daemon calls to end the recovery. SHORT must
+ * not take the end of that recovery for a confirmation of its leases. */
+START_TEST(test_a_late_daemon_that_ends_the_recovery_gets_another)
+{
+    char version[sizeof(answer.version)];
+    call(SHORT, (struct roll_call){0});
+    strcpy(version, answer.version);
+    tell("FLUSHALL");
+    call(SHORT, (struct roll_call){.version = version});
+    AWAIT((call(SHORT, (struct roll_call){.version = version}), !answer.is_recovering));
+    ck_assert(!answer.is_listed);
+    call(SHORT, (struct roll_call){.version = version});
+    ck_assert(answer.is_recovering && answer.is_intact && answer.is_listed);
+}
+END_TEST
+
 START_TEST(test_a_report_leaves_one_entry)
 {
     const char *version = begin_with_both();
@@ -544,6 +560,7 @@ Suite *test_roll_call_suite(void)
     tcase_add_test(tcase, test_a_new_daemon_waits_for_unknown_ones);
     tcase_add_test(tcase, test_an_out_of_date_daemon_waits_for_unknown_ones);
     tcase_add_test(tcase, test_a_daemon_without_a_report_stays_on_the_list);
+    tcase_add_test(tcase, test_a_late_daemon_that_ends_the_recovery_gets_another);
     tcase_add_test(tcase, test_a_report_leaves_one_entry);
     tcase_add_test(tcase, test_an_intact_recovery_ignores_out_of_date_peers);
     tcase_add_test(tcase, test_a_report_ends_the_wait_for_a_former_window);

@@ -145,6 +145,21 @@ void oracle_judge_overlaps(struct oracle *oracle)
     }
 }
 
+/* Whether the holders of a semaphore have more permits than its limit allows. */
+static bool oracle_is_above_limit(const struct oracle *oracle, int key)
+{
+    for (size_t i = 0; i < oracle->n_tenures; i++) {
+        for (size_t j = 0; j < i; j++) {
+            const struct tenure *a = &oracle->tenures[i], *b = &oracle->tenures[j];
+            if (a->key == key && b->key == key && tenure_is_believed(a) && tenure_is_believed(b) &&
+                oracle_is_of_one_kind(a, b) && !oracle_may_be_beside(oracle, a, b)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 bool oracle_has_overlap(const struct oracle *oracle, int key)
 {
     for (size_t i = 0; i < oracle->n_overlaps; i++) {
@@ -152,7 +167,7 @@ bool oracle_has_overlap(const struct oracle *oracle, int key)
             return true;
         }
     }
-    return false;
+    return oracle_is_above_limit(oracle, key);
 }
 
 /* --- expiry ----------------------------------------------------------------------------------- */

@@ -71,8 +71,10 @@
  *     message and removes the mark, and A's permits are granted while their holder is still ending.
  *   - A daemon that missed a recovery begins an intact one, in which no value of another daemon is
  *     replaced (lua/restore.lua). A returns after its window, and takes K away from B.
- *   - A daemon has also missed a recovery that times out with its own roll call. A returns after
- *     its window as the only daemon, takes K for restored, and B starts and gets K.
+ *   - A late daemon whose own roll call ends the recovery has missed it, too. A returns after its
+ *     window as the only daemon, and assumes that K is restored. B starts and gets K.
+ *   - A lease whose restoring comes after the end of the recovery is renewed. B gets K, and A's
+ *     holder is not notified before the next regular renewal.
  */
 
 #include "daemon/core/route.h"

@@ -250,6 +250,10 @@ void renew_answer_final(struct broker *broker, struct lease *lease,
     if (outcome->is_restore && (answer_is_verdict(outcome->answer) || outcome->needs_roll_call)) {
         recovery_on_restored(lease, outcome->op_id);
     }
+    /* The recovery has ended without this lease. A renewal shows whether Redis still has it. */
+    if (has_failed_to_restore && outcome->needs_roll_call) {
+        lease->times.renew_at_ms = broker->now_ms;
+    }
     switch (outcome->answer) {
     case ANSWER_OURS:
         renew_answer_ours(broker, lease, outcome, renewal);

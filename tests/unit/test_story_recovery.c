@@ -452,6 +452,19 @@ START_TEST(test_an_attempt_that_finds_no_counter_is_made_again)
 }
 END_TEST
 
+/* The recovery has ended without this lease. Its holder must learn soon whether it is lost. */
+START_TEST(test_a_lease_that_was_restored_too_late_is_renewed)
+{
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = 600000));
+    story_answer(story, 1, ANSWER_OURS);
+    story_forget(story);
+    story_skip(story);
+    story_answer_doubt(story, 2);
+    story_until(story, 1000);
+    story_expect(story, "[1000] renew a #3\n");
+}
+END_TEST
+
 START_TEST(test_a_new_connection_begins_with_a_roll_call)
 {
     hold(1, "a");
@@ -594,6 +607,7 @@ Suite *test_story_recovery_suite(void)
     tcase_add_test(tcase, test_a_revoked_rest_does_not_delay_the_report);
     tcase_add_test(tcase, test_a_daemon_with_a_rest_stays_on_the_list);
     tcase_add_test(tcase, test_an_attempt_that_finds_no_counter_is_made_again);
+    tcase_add_test(tcase, test_a_lease_that_was_restored_too_late_is_renewed);
     tcase_add_test(tcase, test_a_new_connection_begins_with_a_roll_call);
     tcase_add_test(tcase, test_renewals_go_on_for_a_while_without_roll_calls);
     tcase_add_test(tcase, test_the_next_run_is_the_same_daemon);

@@ -110,9 +110,14 @@ int64_t probe_digest_calls(struct redisContext *probe)
     return probe_calls(probe, "cmdstat_evalsha:calls=");
 }
 
+int64_t probe_text_calls(struct redisContext *probe)
+{
+    return probe_calls(probe, "cmdstat_eval:calls=");
+}
+
 int64_t probe_script_calls(struct redisContext *probe)
 {
-    return probe_calls(probe, "cmdstat_eval:calls=") + probe_digest_calls(probe);
+    return probe_text_calls(probe) + probe_digest_calls(probe);
 }
 
 int probe_version(struct redisContext *probe)

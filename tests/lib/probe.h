@@ -42,3 +42,4 @@ int64_t probe_n_listening(struct redisContext *probe);
 /* How often scripts have been called since the server was started (or CONFIG RESETSTAT). */
 int64_t probe_script_calls(struct redisContext *probe);
 int64_t probe_digest_calls(struct redisContext *probe); /* of those, by their digests */
+int64_t probe_text_calls(struct redisContext *probe);   /* and with their texts */

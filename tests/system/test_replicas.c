@@ -148,7 +148,7 @@ END_TEST
 /* Each round of confirmation begins with an EVAL. Other scripts are called by their digests. */
 static int64_t count_rounds(void)
 {
-    return probe_script_calls(scene.probe) - probe_digest_calls(scene.probe);
+    return probe_text_calls(scene.probe);
 }
 
 /* An answer that only keeps its place needs no confirmation of its own. Otherwise a stream of such
@@ -192,6 +192,29 @@ START_TEST(test_inspect_keeps_its_place)
     scene_continue_redis();
     ck_assert_int_eq(member_int(client_message(client), "id"), lock_id);
     ck_assert_int_eq(member_int(client_message(client), "id"), inspect_id);
+}
+END_TEST
+
+/* A round that finds its lock gone is repeated only for answers that need a confirmation. */
+START_TEST(test_inspect_follows_a_lock_that_is_gone)
+{
+    struct client *client = scene_client();
+    (void)client_lock(client, "first");
+    client_call(client, "inspect", "{'key':'k'}");
+    int64_t n_rounds = count_rounds();
+    scene_stop_redis();
+    (void)client_ask_lock(scene_client(), "before");
+    AWAIT(count_rounds() == n_rounds + 1);
+    (void)client_ask(scene_client(), "try_lock", "{'key':'gone','attempt_timeout_ms':10000}");
+    AWAIT(probe_has(scene.probe, "gone"));
+    probe_do(scene.probe, "DEL gone");
+    int64_t n_scripts = probe_digest_calls(scene.probe);
+    int id = client_ask(client, "inspect", "{'key':'other'}");
+    AWAIT(probe_digest_calls(scene.probe) > n_scripts);
+    client_expect_nothing(client);
+    scene_continue_redis();
+    (void)client_expect_result(client, id);
+    ck_assert_int_eq(count_rounds(), n_rounds + 2);
 }
 END_TEST
 
@@ -312,7 +335,9 @@ Suite *test_replicas_suite(void)
              (const TTest *const[]){test_confirmed, test_silent, test_held, test_refused, NULL});
     add_case(suite, "patient", open_patient,
              (const TTest *const[]){test_release, test_inspect_waits, test_inspect_follows,
-                                    test_inspect_keeps_its_place, test_gone, test_broken, NULL});
+                                    test_inspect_keeps_its_place,
+                                    test_inspect_follows_a_lock_that_is_gone, test_gone,
+                                    test_broken, NULL});
     add_case(suite, "all", open_all, (const TTest *const[]){test_all, test_joined, NULL});
     add_case(suite, "reload", open_without, (const TTest *const[]){test_reload, NULL});
     return suite;

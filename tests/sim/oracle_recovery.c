@@ -21,7 +21,7 @@ enum { RETURN_MS = ROLL_CALL_EVERY_MS + 2000 };
 /* A daemon changes the slot of its roll calls within this time after a move. */
 enum { SWITCH_MS = 6000 };
 
-static int oracle_master_of(const struct oracle *oracle, int key)
+int oracle_master_of(const struct oracle *oracle, int key)
 {
     return oracle->world->server->slots.list[key].owner;
 }

@@ -203,6 +203,10 @@ static enum exception oracle_fence_exception(struct oracle *oracle, const struct
         granted->asked_at_us < lease->displaced_at_us) {
         return lease->displaced_by;
     }
+    /* An unknown holder has acquired the key at a former master since this lease began. */
+    if (oracle->is_fence_max_unknown[key] && lease->acquired_at_us < oracle->fence_max_at_us[key]) {
+        return EXCEPTION_UNKNOWN_HOLDER;
+    }
     enum exception exception = oracle_lease_exception(oracle, daemon, key);
     int64_t overtaken_us = oracle->world->now_us - oracle->fence_max_at_us[key];
     if (exception == EXCEPTION_FAST_CLOCK && overtaken_us >= oracle_bound_us(oracle)) {
@@ -237,7 +241,8 @@ void oracle_judge_fence(struct oracle *oracle, const struct ask *granted, int64_
         world_judge(oracle->world, "fences: %" PRId64 " is no fence", fence);
     }
     oracle_judge_fence_lead(oracle, fence);
-    oracle_note_granted(oracle, oracle_daemon_of(oracle, granted->host), key);
+    struct daemon_note *daemon = oracle_daemon_of(oracle, granted->host);
+    oracle_note_granted(oracle, daemon, key);
     for (size_t i = 0; i < oracle->n_fences[key] && i < FENCES_KEPT; i++) {
         if (oracle->fences[key][i] == fence) {
             world_judge(oracle->world, "fences: %s is granted with fence %" PRId64 " twice",
@@ -262,5 +267,7 @@ void oracle_judge_fence(struct oracle *oracle, const struct ask *granted, int64_
     if (fence > oracle->fence_max[key]) {
         oracle->fence_max[key] = fence;
         oracle->fence_max_at_us[key] = now_us;
+        oracle->is_fence_max_unknown[key] =
+            oracle_lease_exception(oracle, daemon, key) == EXCEPTION_UNKNOWN_HOLDER;
     }
 }

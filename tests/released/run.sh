@@ -22,6 +22,9 @@
 #               for people. Any other failure shows an incompatible change. A line has the test's
 #               name, a blank, and what has changed. A test of the Python module has its file and
 #               a colon before the name; it is not run, because what it leaves can stop others.
+#
+# The folder can also have a patch for each language. It adapts the tests of a module that use its
+# private names or play a daemon, and says why. It changes nothing that a program could see.
 set -eu
 
 top=$PWD
@@ -84,8 +87,12 @@ mix_modules() {
     if [ -d "$tree/proto/go" ]; then
         rm "$work/modules/proto/go/"*_test.go
         cp "$tree/proto/go/"*_test.go "$work/modules/proto/go"
-        cp "$tree/proto/cases.txt" "$work/modules/proto"
+        # What a program sees must stay. Its library is free to send other messages.
+        grep -v '^sent ' "$tree/proto/cases.txt" >"$work/modules/proto/cases.txt"
     fi
+    for file in "$lists"/*.patch; do
+        [ ! -e "$file" ] || patch --silent --strip=1 --directory="$work/modules" <"$file"
+    done
     while read -r file name; do
         sed -i "s/def $name(/def changed_$name(/" "$work/modules/tests/python/$file"
     done < <(sed -n 's/^\(test_[a-z_]*\.py\):\([a-z0-9_]*\) .*/\1 \2/p' "$lists/changed.txt")

@@ -34,4 +34,5 @@ bool call_take_question(void *sessions, const struct rpc_call *call);
 /* Functions for conn_sinks. `session` is the struct session that has sent the line. */
 bool call_take_line(void *session, const char *line, size_t len);
 bool call_take_more(void *session, const char *line);
-void call_take_long_line(void *session); /* it exceeds limits.line, and is not read */
+/* Refuses a line that exceeds limits.line. `begun` is its beginning, or empty. */
+void call_take_long_line(void *session, const char *begun, size_t len);

@@ -128,6 +128,10 @@ static void lifetime_go_away(struct session *session)
     struct batch *batch, *next;
     struct request *request;
     struct conn *conn = session->conn;
+    if (session->is_named) { /* its client sends the open requests again */
+        session_end_requests(session);
+        buf_clear(&session->out);
+    }
     lifetime_keep_unsent(session, conn->is_mid_line);
     lifetime_change(session, SESSION_AWAY);
     session->conn = NULL;
@@ -154,7 +158,7 @@ void lifetime_extend(struct session *session, int64_t grace_ms)
         return; /* `bye` came before, in the same line */
     }
     session->grace_ms = grace_ms < max_ms ? grace_ms : max_ms;
-    if (session->token[0] == '\0' && max_ms > 0) {
+    if (session->token[0] == '\0' && max_ms > 0 && !session->is_named) {
         session_set_token(session, NULL);
     }
     if (session->token[0] != '\0') {

@@ -9,6 +9,7 @@
 
 #include "daemon/base/text.h"
 #include "daemon/clients/print_buf.h"
+#include "daemon/core/broker.h"
 #include "daemon/core/trace.h"
 
 #include <inttypes.h>
@@ -89,6 +90,23 @@ static bool notice_is_stale(const struct session *session, enum effect_kind kind
     return kind == FX_RENEWED && (session->is_kept || session->conn->is_socket_full);
 }
 
+/* Makes a `safe` or `renewed` of one key apply to all keys of its lock. Returns false if it does
+ * not, because another key is lost or still at risk. */
+static bool notice_cover_lock(const struct session *session, enum effect_kind kind,
+                              struct message_lock *told)
+{
+    struct broker_lock lock;
+    if (!broker_describe_lock(session->set->broker, session->id, (uint64_t)told->lock_id, &lock)) {
+        return false;
+    }
+    for (size_t i = 0; i < lock.n_grants; i++) {
+        if (lock.grants[i].valid_until_ms < told->valid_until_ms) {
+            told->valid_until_ms = lock.grants[i].valid_until_ms;
+        }
+    }
+    return kind == FX_RENEWED || !lock.is_at_risk;
+}
+
 void notice_send(struct session_set *sessions, enum effect_kind kind,
                  const struct fx_notice *notice)
 {
@@ -108,15 +126,25 @@ void notice_send(struct session_set *sessions, enum effect_kind kind,
         }
         return;
     }
+    if (session->state == SESSION_AWAY && notice->lock_id != 0) {
+        if (kind == FX_LOST) {
+            notice_log_lost(session, notice);
+        }
+        return; /* the client learns the state of its lock when it sends the request again */
+    }
     struct message_lock lock = {
         .key = notice->key,
         .key_len = notice->key_len,
+        .lock_id = (int64_t)notice->lock_id,
         .fence = notice->fence,
     };
     if (kind == FX_AT_RISK) {
         lock.lost_at_ms = notice->lost_at_ms;
     } else if (kind == FX_SAFE || kind == FX_RENEWED) {
         lock.valid_until_ms = notice->valid_until_ms;
+        if (notice->lock_id != 0 && !notice_cover_lock(session, kind, &lock)) {
+            return;
+        }
     } else if (kind == FX_LOST) {
         lock.reason = trace_ending(notice->reason);
         if (session->is_kept) {

@@ -14,6 +14,7 @@
  */
 
 #include "daemon/base/buf.h"
+#include "daemon/core/effect.h"
 #include "proto/wire/message.h"
 #include "proto/wire/print.h"
 
@@ -53,4 +54,17 @@ static inline void print_buf_lock(struct buf *out, const struct message_lock *lo
     struct print print = print_buf_open(out, print_buf_room(lock->key_len));
     message_print_lock(&print, lock);
     print_buf_close(out, &print);
+}
+
+/* Appends the grants of a request for several keys as elements of an array. */
+static inline void print_buf_grants(struct buf *out, const struct fx_grant *grants, size_t n_grants)
+{
+    for (size_t i = 0; i < n_grants; i++) {
+        const struct fx_grant *grant = &grants[i];
+        print_buf_lock(out, &(struct message_lock){.key = grant->key,
+                                                   .key_len = grant->key_len,
+                                                   .fence = grant->fence,
+                                                   .ttl_ms = grant->ttl_ms,
+                                                   .valid_until_ms = grant->valid_until_ms});
+    }
 }

@@ -119,7 +119,8 @@ static void request_deinit_method(struct request *request)
 {
     switch (request->method) {
     case METHOD_UNLOCK:
-        buf_deinit(&request->unlock.json);
+    case METHOD_REFRESH:
+        buf_deinit(&request->parts.json);
         break;
     case METHOD_LIST:
         errand_free(request->list.errand);

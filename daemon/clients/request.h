@@ -43,11 +43,12 @@ struct request_lock {
     int64_t remaining_ms;
 };
 
-/* An `unlock` of several keys has one answer of the core for each key. */
-struct request_unlock {
-    size_t n_awaited; /* the answers that are still to come; 0: the request has a single key */
-    bool has_failed;  /* an answer was a refusal */
-    struct buf json;  /* the error reply if has_failed, otherwise the released locks so far */
+/* An `unlock` or `refresh` of several keys has one answer of the core for each key. */
+struct request_parts {
+    size_t n_awaited;   /* the answers that are still to come; 0: the request has a single key */
+    bool has_failed;    /* an answer was a refusal */
+    bool has_cancelled; /* an `unlock` has ended a watch, without the core */
+    struct buf json;    /* the error reply if has_failed, otherwise the keys unlocked so far */
 };
 
 struct request_cancel {
@@ -114,6 +115,7 @@ struct request {
     struct rpc_id wire_id;         /* the client's id, as it stood in the line */
     struct request_text canonical; /* the same id in comparable form; len 0: not in by_name */
     struct request_text key;
+    uint64_t lock_id;     /* the lock of a named session that the request is about; 0: none */
     uint64_t detached_id; /* the session of the detached lock that the request is about; 0: none */
 
     struct batch *batch;   /* NULL: the reply is a line of its own */
@@ -130,7 +132,7 @@ struct request {
     /* The member that `method` names. The other methods need no data. */
     union {
         struct request_lock lock;
-        struct request_unlock unlock;
+        struct request_parts parts; /* UNLOCK, REFRESH */
         struct request_cancel cancel;
         struct request_inspect inspect;
         struct request_list list;

@@ -70,16 +70,22 @@ struct session *session_find_token(const struct session_set *set, const char *to
     return session != NULL && (user == NULL || session->requests.user == user) ? session : NULL;
 }
 
-static void session_draw_token(char ret[SESSION_TOKEN_LEN])
+void session_print_token(const unsigned char bytes[SESSION_TOKEN_LEN / 2],
+                         char ret[SESSION_TOKEN_LEN])
 {
     static const char hex[] = "0123456789abcdef";
-    unsigned char bytes[SESSION_TOKEN_LEN / 2];
-    ssize_t len = getrandom(bytes, sizeof(bytes), 0);
-    assert(len == (ssize_t)sizeof(bytes)); /* getrandom() has worked at the start */
-    for (size_t i = 0; i < sizeof(bytes); i++) {
+    for (size_t i = 0; i < SESSION_TOKEN_LEN / 2; i++) {
         ret[2 * i] = hex[bytes[i] >> 4];
         ret[2 * i + 1] = hex[bytes[i] & 15];
     }
+}
+
+static void session_draw_token(char ret[SESSION_TOKEN_LEN])
+{
+    unsigned char bytes[SESSION_TOKEN_LEN / 2];
+    ssize_t len = getrandom(bytes, sizeof(bytes), 0);
+    assert(len == (ssize_t)sizeof(bytes)); /* getrandom() has worked at the start */
+    session_print_token(bytes, ret);
 }
 
 void session_set_token(struct session *session, const char *token)
@@ -166,7 +172,8 @@ void session_post_list(struct session_set *set)
 void session_begin_call(struct session *session, struct batch *batch, struct request *request,
                         const struct event *event)
 {
-    if (batch == NULL || batch_begin(batch, request, event)) {
+    /* In a named session calls on one key are independent, and an unlock ends a waiting lock. */
+    if (batch == NULL || session->is_named || batch_begin(batch, request, event)) {
         session_post(session, event);
         return;
     }
@@ -325,13 +332,18 @@ struct buf *session_open_reply(struct request *request)
     return &batch->out;
 }
 
+void session_drop_kept(struct session *session)
+{
+    session->is_kept = false;
+    buf_deinit(&session->kept);
+    buf_deinit(&session->lost);
+}
+
 /* Sends the output that was kept for the client, after the reply to `resume`. */
 static void session_deliver(struct session *session)
 {
     buf_append(&session->out, buf_bytes(&session->kept), session->kept.len);
-    session->is_kept = false;
-    buf_deinit(&session->kept);
-    buf_deinit(&session->lost);
+    session_drop_kept(session);
 }
 
 /* Also ends a detached session that has no key left, or whose token no client was told. */
@@ -350,7 +362,7 @@ void session_end_request(struct request *request)
     }
 }
 
-static void session_end_requests(struct session *session)
+void session_end_requests(struct session *session)
 {
     while (session->requests.all != NULL) {
         session_end_request(session->requests.all);

@@ -8,7 +8,8 @@
  * Each request goes through the main loop and is answered when its turn comes there, even if it
  * needs no decision. So no reply overtakes an event that was due before it.
  *
- *      call.c    line --> rpc --> message --> request (kept here) + event --> main loop
+ *      call.c    line --> rpc --> message --> request (kept here)
+ *      handle.c                   message --> event ----------------------> main loop
  *      reply.c   line <-- message <---------- request (found by id) <-- effect <-- main loop
  *
  * The core has the session's claims, and knows the session by its id only. lifetime.h says when
@@ -119,6 +120,7 @@ struct session {
     /* If the client closes the connection, its program has gone, though its process may go on with
      * another program: nobody can come back to the session. */
     bool closes_for_good;
+    bool is_named;   /* its client has chosen its name, see named_session.h */
     bool has_spoken; /* a line that is not blank has come; before that the core knows nothing */
     struct rights rights;
 
@@ -166,6 +168,8 @@ struct session *session_find_token(const struct session_set *set, const char *to
  * gives access, so it is a secret: it is random, never logged, and works for one user only. */
 void session_set_token(struct session *session, const char *token);
 void session_drop_token(struct session *session);
+void session_print_token(const unsigned char bytes[SESSION_TOKEN_LEN / 2],
+                         char ret[SESSION_TOKEN_LEN]);
 
 /* Schedules the session's end for the end of this turn. */
 void session_give_up(struct session *session);
@@ -225,3 +229,7 @@ void session_hang_up(struct session *session);
 void session_finish(struct session *session);
 /* Frees a request without a reply. */
 void session_end_request(struct request *request);
+/* The same for all requests and batches of the session. */
+void session_end_requests(struct session *session);
+/* Drops the output that was kept while the client was away, and keeps no more. */
+void session_drop_kept(struct session *session);

@@ -18,6 +18,8 @@
 #include "daemon/core/key_usage.h"
 #include "daemon/core/last_run.h"
 #include "daemon/core/multi_lock.h"
+#include "daemon/core/named_events.h"
+#include "daemon/core/named_lock.h"
 #include "daemon/core/pending_reply.h"
 #include "daemon/core/recovery.h"
 #include "daemon/core/redis_events.h"
@@ -152,7 +154,7 @@ static struct key *broker_key_of(const struct broker *broker, const struct event
     }
 }
 
-/* Handles deadlines of the event's key before the event, even if very many others are due. So
+/* Handles deadlines of the event's keys before the event, even if very many others are due. So
  * nothing is renewed, unlocked or granted on a lease that is over. */
 static void broker_catch_up(struct broker *broker, const struct event *event)
 {
@@ -162,6 +164,14 @@ static void broker_catch_up(struct broker *broker, const struct event *event)
     struct key *key = broker_key_of(broker, event);
     if (key != NULL) {
         key_touch(broker, key);
+        settle_touched(broker);
+    }
+    if (event_has_request(event) && event->from.lock_id != 0) {
+        const struct session_claims *session = broker_find_session(broker, event->from.session_id);
+        const struct claim *claim = named_lock_find(session, event->from.lock_id);
+        for (; claim != NULL; claim = claim->next_of_lock) {
+            key_touch(broker, claim->key);
+        }
         settle_touched(broker);
     }
 }
@@ -202,10 +212,31 @@ static void broker_on_other_host(struct broker *broker, const struct event *even
 
 static void broker_on_claim(struct broker *broker, const struct ev_claim *claim)
 {
+    if (claim->from.lock_id != 0 && named_events_repeat(broker, claim)) {
+        return;
+    }
     if (claim->n_keys > 0) {
         multi_lock_begin(broker, claim);
     } else {
         (void)client_events_claim(broker, claim);
+    }
+}
+
+static void broker_on_unlock(struct broker *broker, const struct ev_unlock *unlock)
+{
+    if (unlock->from.lock_id != 0) {
+        named_events_unlock(broker, unlock);
+    } else {
+        client_events_unlock(broker, unlock);
+    }
+}
+
+static void broker_on_refresh(struct broker *broker, const struct ev_refresh *refresh)
+{
+    if (refresh->from.lock_id != 0) {
+        named_events_refresh(broker, refresh);
+    } else {
+        client_events_refresh(broker, refresh);
     }
 }
 
@@ -218,10 +249,10 @@ static void broker_dispatch(struct broker *broker, const struct event *event)
         broker_on_claim(broker, &event->claim);
         break;
     case EV_UNLOCK:
-        client_events_unlock(broker, &event->unlock);
+        broker_on_unlock(broker, &event->unlock);
         break;
     case EV_REFRESH:
-        client_events_refresh(broker, &event->refresh);
+        broker_on_refresh(broker, &event->refresh);
         break;
     case EV_CANCEL:
         client_events_cancel(broker, &event->cancel);
@@ -319,6 +350,25 @@ const struct key_table *broker_keys(const struct broker *broker)
 const struct session_claims *broker_find_session(const struct broker *broker, uint64_t session_id)
 {
     return id_map_find(&broker->sessions, session_id);
+}
+
+bool broker_has_lock(const struct broker *broker, uint64_t session_id, uint64_t lock_id)
+{
+    return named_lock_find(broker_find_session(broker, session_id), lock_id) != NULL;
+}
+
+bool broker_describe_lock(const struct broker *broker, uint64_t session_id, uint64_t lock_id,
+                          struct broker_lock *ret)
+{
+    const struct session_claims *session = broker_find_session(broker, session_id);
+    const struct claim *first = named_lock_find(session, lock_id);
+    if (named_lock_state(first) != LOCK_HELD) {
+        ret->ending = named_lock_ending(session, lock_id);
+        return false;
+    }
+    ret->n_grants = emit_describe_lock(broker, first, ret->grants);
+    ret->is_at_risk = named_lock_is_at_risk(first);
+    return true;
 }
 
 size_t broker_count_held(const struct broker *broker, uint64_t session_id)

@@ -53,6 +53,21 @@ const struct key *broker_find(const struct broker *broker, const char *name, siz
 const struct key *broker_next(const struct broker *broker, const struct key *after);
 const struct key_table *broker_keys(const struct broker *broker);
 
+/* A lock of a named session. */
+struct broker_lock {
+    struct fx_grant grants[MULTI_LOCK_KEYS_MAX]; /* in the order of the keys' names */
+    size_t n_grants;
+    bool is_at_risk;    /* any of its keys is at risk */
+    enum ending ending; /* why it is not held */
+};
+
+/* Whether the session has a lock with this id, in any state. */
+bool broker_has_lock(const struct broker *broker, uint64_t session_id, uint64_t lock_id);
+/* Returns false, and sets only `ending`, unless all keys of the lock are held. The names of the
+ * keys are valid until the next step. */
+bool broker_describe_lock(const struct broker *broker, uint64_t session_id, uint64_t lock_id,
+                          struct broker_lock *ret);
+
 size_t broker_count_held(const struct broker *broker, uint64_t session_id);
 /* When the session can end without cutting a lock short: DEADLINE_NEVER while it holds a lock or
  * waits for one, else when its last revoked grant expires, and 0 if it has no claim. */

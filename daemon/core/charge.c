@@ -6,6 +6,9 @@
 /* The records of a lease and a grant in the journal and its index, without key and note. */
 enum { CHARGE_LEASE_RECORD = 448, CHARGE_GRANT_RECORD = 256 };
 
+/* A slot in the session's table of locks, which is at least two fifths full after it has grown. */
+enum { CHARGE_LOCK_ID = sizeof(struct id_map_slot) * 5 / 2 };
+
 /* A text in the journal shares its cells with their links. */
 static size_t charge_for_recorded_text(size_t len)
 {
@@ -30,6 +33,9 @@ size_t charge_for_claim(const struct claim *claim)
 {
     size_t note_len = claim->note_len;
     size_t n_bytes = sizeof(*claim) + sizeof(struct claim_wait) + note_len;
+    if (claim->lock_id != 0) {
+        n_bytes += CHARGE_LOCK_ID;
+    }
     if (claim->is_durable) {
         n_bytes += CHARGE_GRANT_RECORD + charge_for_recorded_text(note_len);
     }

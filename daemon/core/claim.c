@@ -30,6 +30,8 @@ struct claim *claim_new(struct session_claims *session, struct key *key, struct 
         .user = user,
         .quota_id = asked->quota_id,
         .request_id = asked->from.request_id,
+        .lock_id = asked->from.lock_id,
+        .n_keys = 1,
         .terms = asked->terms,
         .state = CLAIM_WAITING,
         .asked_at_ms = now_ms,

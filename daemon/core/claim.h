@@ -7,8 +7,10 @@
  *
  * A claim waits in its key's queue, in the order of asking, until it becomes a grant of the key or
  * is refused. The core knows a session by its id, and keeps its claims and grants from the first
- * one to the end of the session. A session has at most one claim on a key. The core remembers how
- * its last grants ended, so that the reply to a late unlock can say why there is nothing to unlock.
+ * one to the end of the session. A session can have any number of claims on a key if each has a
+ * lock id (named_lock.h); otherwise the key names the claim, so there is at most one. The core
+ * remembers how the session's last grants ended, so that the reply to a late unlock can say why
+ * there is nothing to unlock.
  *
  *                         granted                    max_hold, ttl or force_unlock
  *      CLAIM_WAITING ----------------> CLAIM_GRANTED -----------------------------> CLAIM_REVOKED
@@ -23,6 +25,7 @@
  */
 
 #include "daemon/base/heap.h"
+#include "daemon/base/id_map.h"
 #include "daemon/base/table.h"
 #include "daemon/base/user.h"
 #include "daemon/core/effect.h"
@@ -72,6 +75,7 @@ struct claim {
     struct session_claims *session;
     struct user *user;   /* the user whose limits the claim counts against */
     uint64_t request_id; /* the request that gets the reply */
+    uint64_t lock_id;    /* the client's id for the lock; 0: none */
     struct terms terms;
     int64_t asked_at_ms;
     struct claim_wait *wait;       /* NULL unless the claim is WAITING */
@@ -81,6 +85,8 @@ struct claim {
     uint16_t note_len;
     enum claim_state state;
     bool is_durable; /* the claim outlives this run of the daemon, as its session has asked */
+    bool is_extra;   /* the session already had a claim on the key when it made this one */
+    uint8_t n_keys;  /* how many keys its request has asked for */
 
     /* For grants, which are the claims in all states but WAITING. */
     bool is_warned;     /* the client was sent `at_risk`, and not yet `safe` */
@@ -97,13 +103,17 @@ struct claim {
 
     struct claim *prev, *next;         /* in key->waiting or key->grants */
     struct claim *own_prev, *own_next; /* in session->claims */
+    struct claim *next_of_lock;        /* the claim on the next key of the same lock */
 };
 
 /* Everything that the core knows of a session. */
 struct session_claims {
     uint64_t id;
     struct claim *claims; /* its claims and grants, the oldest first */
+    struct id_map locks;  /* the first claim of each lock, by lock_id */
     size_t n_waiting, n_held;
+    /* Claims with is_extra. The limits of a connection count keys, so they leave these out. */
+    size_t n_extra, n_extra_waiting;
     bool is_durable; /* locks that it takes from now on outlive this run of the daemon */
     /* How its last grants ended, as a ring. The low four bits are the ending, the others are from
      * the key's hash. */

@@ -34,7 +34,10 @@ static struct claim *client_events_find_claim(struct broker *broker, const struc
 {
     struct session_claims *session = id_map_find(&broker->sessions, from->session_id);
     struct key *key = key_find(broker, from->key, from->key_len);
-    return session != NULL && key != NULL ? key_find_claim(key, session) : NULL;
+    if (session == NULL || key == NULL) {
+        return NULL;
+    }
+    return key_find_claim_of(key, session, from->lock_id);
 }
 
 /* --- claims ----------------------------------------------------------------------------------- */
@@ -47,22 +50,24 @@ static bool client_events_can_rest(const struct broker *broker, const struct use
     return user->n_rest_bytes + charge_for_rest(key) <= broker->users->bytes_max / 2;
 }
 
-/* Why the limits do not allow another claim; NULL if they do. */
+/* Why the limits do not allow another claim; NULL if they do. `is_extra`: see struct claim. */
 static const char *client_events_limit_for(const struct broker *broker,
                                            const struct session_claims *session,
                                            const struct user *user, const struct key *key,
-                                           const struct ev_claim *asked)
+                                           const struct ev_claim *asked, bool is_extra)
 {
+    size_t n_waiting = session->n_waiting - session->n_extra_waiting;
+    size_t n_keys = session->n_waiting + session->n_held - session->n_extra;
     if (asked->quota_id != 0 && user_quota(user, asked->quota_id) >= asked->quota_max) {
         return "max_locks";
     }
     if (user->n_claims >= broker->settings.locks_per_user_max) {
         return "locks_per_user";
     }
-    if (session->n_waiting >= broker->settings.waiting_per_session_max) {
+    if (!is_extra && n_waiting >= broker->settings.waiting_per_session_max) {
         return "waiting_per_connection";
     }
-    if (session->n_waiting + session->n_held >= broker->settings.held_per_session_max) {
+    if (!is_extra && n_keys >= broker->settings.held_per_session_max) {
         return "held_per_connection";
     }
     if (user->n_bytes >= broker->users->bytes_max) {
@@ -98,12 +103,16 @@ struct claim *client_events_claim(struct broker *broker, const struct ev_claim *
     struct key *key = key_get(broker, user, from->key, from->key_len);
     key_touch(broker, key);
     struct claim *mine = key_find_claim(key, session);
+    bool is_extra = mine != NULL && from->lock_id != 0;
+    if (is_extra) {
+        mine = NULL; /* the claims have different ids, and queue like those of two clients */
+    }
     if (mine != NULL && claim_is_taken_away(mine)) {
         grant_end(broker, mine, ENDING_RELEASED); /* its client has heard of the loss */
         mine = NULL;
     }
     struct claim *made = NULL;
-    const char *limit = client_events_limit_for(broker, session, user, key, asked);
+    const char *limit = client_events_limit_for(broker, session, user, key, asked, is_extra);
     broker->stats->contended += key->grants != NULL || key->waiting != NULL;
     if (mine != NULL) {
         emit_refused(broker, from, REFUSED_ALREADY_HELD);
@@ -114,6 +123,7 @@ struct claim *client_events_claim(struct broker *broker, const struct ev_claim *
             key->lease->times.valid_until_ms - broker->now_ms; /* Redis is not asked */
     } else {
         made = claim_new(session, key, user, asked, ++broker->last_claim_id, broker->now_ms);
+        made->is_extra = is_extra;
         key_add_claim(broker, key, made);
     }
     user_close(broker->users, user);
@@ -142,6 +152,10 @@ static struct claim *client_events_find_grant(struct broker *broker, const struc
                                               int64_t fence)
 {
     struct claim *claim = client_events_find_claim(broker, from);
+    /* A session with lock ids can have several grants of the key. */
+    if (claim != NULL && claim->lock_id != 0 && fence != 0) {
+        claim = key_find_grant(claim->key, claim->session, fence);
+    }
     bool is_grant = claim != NULL && claim_is_reported(claim);
     return is_grant && (fence == 0 || fence == claim->fence) ? claim : NULL;
 }
@@ -185,6 +199,12 @@ void client_events_unlock(struct broker *broker, const struct ev_unlock *asked)
         }
         return;
     }
+    client_events_unlock_grant(broker, grant, asked);
+}
+
+void client_events_unlock_grant(struct broker *broker, struct claim *grant,
+                                const struct ev_unlock *asked)
+{
     broker->stats->unlocks++;
     int64_t rests_until_ms = grant->granted_at_ms + asked->at_least_ms;
     if (rests_until_ms > broker->now_ms && !client_events_can_rest_after(broker, grant)) {
@@ -216,6 +236,13 @@ void client_events_refresh(struct broker *broker, const struct ev_refresh *asked
         client_events_refuse_not_held(broker, from, asked->fence);
         return;
     }
+    client_events_refresh_grant(broker, grant, asked);
+}
+
+void client_events_refresh_grant(struct broker *broker, struct claim *grant,
+                                 const struct ev_refresh *asked)
+{
+    const struct ev_request *from = &asked->from;
     if (asked->max_hold_ms != 0) {
         grant_set_hold(broker, grant, asked->max_hold_ms);
     }
@@ -335,6 +362,7 @@ void client_events_gone(struct broker *broker, const struct ev_gone *gone)
     }
     emit_journal_session(broker, session);
     id_map_remove(&broker->sessions, session->id);
+    id_map_deinit(&session->locks);
     free(session->endings);
     free(session);
 }

@@ -11,6 +11,9 @@
 
 /* See broker_valid_until(). */
 int64_t emit_valid_until(const struct broker *broker, const struct claim *grant);
+/* Describes the grants of a held lock, given its first claim. Returns their number. */
+size_t emit_describe_lock(const struct broker *broker, const struct claim *first,
+                          struct fx_grant ret[MULTI_LOCK_KEYS_MAX]);
 
 /* For the store. The command of a lease is lease->command. */
 void emit_command(struct broker *broker, const struct lease *lease);
@@ -46,6 +49,8 @@ struct fx_reply *emit_refused_claim(struct broker *broker, const struct claim *c
 /* Replies to a request for several keys. */
 void emit_granted_all(struct broker *broker, const struct multi_lock *multi_lock);
 void emit_granted(struct broker *broker, const struct claim *grant);
+/* Replies to a claim that repeats a granted lock. `first` is the lock's first claim. */
+void emit_repeated(struct broker *broker, const struct claim *first, const struct ev_claim *asked);
 void emit_refreshed(struct broker *broker, const struct claim *grant, uint64_t session_id,
                     uint64_t request_id);
 /* Copies bytes that may change before the step ends, and adds a NUL. Returns NULL for NULL. */
@@ -54,3 +59,5 @@ const char *emit_bytes(struct broker *broker, const char *bytes, size_t len);
 /* Notices. */
 void emit_notice(struct broker *broker, enum effect_kind kind, const struct claim *grant,
                  enum ending reason);
+/* Repeats a notice that the client might have missed. It is not counted again. */
+void emit_notice_again(struct broker *broker, enum effect_kind kind, const struct claim *grant);

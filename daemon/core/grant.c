@@ -10,6 +10,7 @@
 #include "daemon/core/emit.h"
 #include "daemon/core/key.h"
 #include "daemon/core/linger.h"
+#include "daemon/core/named_lock.h"
 #include "daemon/core/pending_reply.h"
 #include "daemon/core/permits.h"
 
@@ -197,6 +198,7 @@ void grant_end(struct broker *broker, struct claim *grant, enum ending ending)
      * unlock. */
     if (claim_is_held(grant) && ending != ENDING_SHUTDOWN) {
         session_claims_remember(grant->session, key->name, key->name_len, ending);
+        named_lock_remember(grant, ending);
         emit_notice(broker, FX_ENDED, grant, ending);
     }
     if (claim_is_taken_away(grant)) {

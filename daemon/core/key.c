@@ -12,6 +12,7 @@
 #include "daemon/base/alloc.h"
 #include "daemon/core/emit.h"
 #include "daemon/core/key_table.h"
+#include "daemon/core/named_lock.h"
 #include "daemon/core/route.h"
 #include "daemon/core/timers.h"
 
@@ -289,6 +290,27 @@ struct claim *key_find_claim(const struct key *key, const struct session_claims 
     return NULL;
 }
 
+struct claim *key_find_claim_of(const struct key *key, const struct session_claims *session,
+                                uint64_t lock_id)
+{
+    if (lock_id != 0) {
+        return named_lock_find_claim(session, lock_id, key);
+    }
+    return key_find_claim(key, session);
+}
+
+struct claim *key_find_grant(const struct key *key, const struct session_claims *session,
+                             int64_t fence)
+{
+    struct claim *grant;
+    DL_FOREACH (key->grants, grant) {
+        if (grant->session == session && grant->fence == fence) {
+            return grant;
+        }
+    }
+    return NULL;
+}
+
 /* The next attempt is made at that time, if not earlier. */
 static void key_try_by(struct key *key, int64_t at_ms)
 {
@@ -313,6 +335,9 @@ void key_add_claim(struct broker *broker, struct key *key, struct claim *claim)
     key->n_waiting++;
     key->n_tries += claim->terms.wait_ms == 0;
     claim->session->n_waiting++;
+    claim->session->n_extra += claim->is_extra;
+    claim->session->n_extra_waiting += claim->is_extra;
+    named_lock_add(claim);
     user_hold(claim->user);
     user_charge_anyway(claim->user, charge_for_claim(claim));
     claim->user->n_rest_bytes += charge_for_rest_after(claim);
@@ -346,6 +371,7 @@ void key_dequeue(struct broker *broker, struct claim *claim)
     key->n_waiting--;
     key->n_tries -= claim->terms.wait_ms == 0;
     claim->session->n_waiting--;
+    claim->session->n_extra_waiting -= claim->is_extra;
     broker->stats->claims_waiting--;
     key_touch(broker, key);
 }
@@ -411,6 +437,8 @@ void key_end_claim(struct broker *broker, struct claim *claim)
     if (claim->multi_lock != NULL) {
         key_leave_multi_lock(broker, claim);
     }
+    claim->session->n_extra -= claim->is_extra;
+    named_lock_remove(claim);
     claim_free(claim);
     user_close(broker->users, user);
 }
@@ -434,9 +462,10 @@ static const char *key_error_for(const struct key *key, const struct claim *clai
     return is_asking && claim->wait->n_attempts == 0 ? key_why_unanswered(key) : NULL;
 }
 
-/* A copy, since the error may change before the step ends. */
-static const char *key_keep_error(struct broker *broker, const char *error)
+/* Returns a copy, because the error might change before the step ends. */
+const char *key_obstacle(struct broker *broker, const struct claim *claim)
 {
+    const char *error = key_error_for(claim->key, claim);
     return emit_bytes(broker, error, error != NULL ? strlen(error) : 0);
 }
 
@@ -448,7 +477,7 @@ void key_refuse_claim(struct broker *broker, struct claim *claim, enum refusal r
         reply->remaining_ms = key_remaining(broker, key);
     }
     if (refusal == REFUSED_TIMEOUT || refusal == REFUSED_UNAVAILABLE) {
-        reply->last_error = key_keep_error(broker, key_error_for(key, claim));
+        reply->last_error = key_obstacle(broker, claim);
     }
     key_dequeue(broker, claim);
     key_end_claim(broker, claim);

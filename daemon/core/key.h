@@ -78,8 +78,14 @@ bool key_has_lease(const struct key *key);
 uint32_t key_n_reported(const struct key *key);
 bool key_has_attempt(const struct key *key); /* also one that waits for the connection */
 
-/* The session's claim on the key, in any state; NULL: there is none. */
+/* The session's oldest claim on the key, in any state; NULL: there is none. */
 struct claim *key_find_claim(const struct key *key, const struct session_claims *session);
+/* The same, but the claim of that lock if `lock_id` is not 0. */
+struct claim *key_find_claim_of(const struct key *key, const struct session_claims *session,
+                                uint64_t lock_id);
+/* The session's grant of the key with this fence; NULL: there is none. */
+struct claim *key_find_grant(const struct key *key, const struct session_claims *session,
+                             int64_t fence);
 
 void key_add_releasing(struct key *key, struct lease *lease);
 void key_remove_releasing(struct key *key, struct lease *lease);
@@ -98,5 +104,8 @@ void key_leave_queue(struct key *key);
 const char *key_why_unanswered(const struct key *key);
 /* The error that keeps waiting claims from the key; NULL: others have the key, or nobody waits. */
 const char *key_why_waiting(const struct key *key);
+/* The error that has kept a waiting claim from its key; NULL: others have held the key. The text is
+ * valid until the next step. */
+const char *key_obstacle(struct broker *broker, const struct claim *claim);
 /* Sets the error that keeps attempts from succeeding, for refusals; NULL or "": none. */
 void key_set_error(struct key *key, const char *text);

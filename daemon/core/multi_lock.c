@@ -59,6 +59,7 @@ static void multi_lock_ask_next(struct broker *broker, struct multi_lock *multi_
         broker_touch_multi_lock(broker, multi_lock);
         return;
     }
+    made->n_keys = (uint8_t)multi_lock->asked.n_keys;
     key_set_multi_lock(made, multi_lock);
     multi_lock->claims[multi_lock->n_claims++] = made;
 }
@@ -180,7 +181,7 @@ bool multi_lock_restore(struct broker *broker, const struct ev_claim *asked, int
         (void)record_read_int(&keys); /* the quota, which the claim has */
         (void)record_read_int(&keys);
         const struct key *key = key_find(broker, name, name_len);
-        struct claim *claim = key != NULL ? key_find_claim(key, session) : NULL;
+        struct claim *claim = key != NULL ? key_find_claim_of(key, session, from->lock_id) : NULL;
         if (claim == NULL || claim->multi_lock != NULL || claim_is_taken_away(claim)) {
             return false;
         }

@@ -115,6 +115,10 @@ static void trace_asked(struct buf *out, const struct event *event)
     } else if (from->key != NULL) {
         trace_text(out, " ", from->key, from->key_len);
     }
+    if (from->lock_id != 0) {
+        bool must_exist = event->kind == EV_CLAIM && event->claim.must_exist;
+        buf_printf(out, " lock %" PRIu64 "%s", from->lock_id, must_exist ? " had" : "");
+    }
     if (event->kind == EV_CLAIM) {
         trace_terms(out, &event->claim.terms);
     } else if (event->kind == EV_UNLOCK && event->unlock.at_least_ms > 0) {
@@ -214,7 +218,8 @@ static const char *const trace_words[] = {
     [FX_FORCED] = "forced",       [FX_ECHOED] = "echoed",       [FX_REFUSED] = "refused",
     [FX_AT_RISK] = "at_risk",     [FX_SAFE] = "safe",           [FX_RENEWED] = "renewed",
     [FX_WANTED] = "wanted",       [FX_LOST] = "lost",           [FX_ENDED] = "ended",
-    [FX_NOTED] = "noted",         [FX_RESPOND] = "respond",
+    [FX_NOTED] = "noted",         [FX_RESPOND] = "respond",     [FX_REPEATED] = "repeated",
+    [FX_SPLIT] = "split",
 };
 
 static void trace_word(struct buf *out, enum effect_kind kind, const char *key, size_t key_len)
@@ -282,6 +287,7 @@ static void trace_reply(struct buf *out, enum effect_kind kind, const struct fx_
     trace_word(out, kind, reply->key, reply->key_len);
     switch (kind) {
     case FX_GRANTED:
+    case FX_REPEATED:
         if (reply->grants == NULL) {
             buf_printf(out, " fence %" PRId64 " until %" PRId64, reply->fence,
                        reply->valid_until_ms);

@@ -102,11 +102,41 @@ static int frame_fail(struct frame *frame, int outcome)
     return outcome;
 }
 
+/* Refuses a line that has no end within the next `reach` bytes. */
+static int frame_begin_skip(struct frame *frame, size_t reach)
+{
+    if (!frame->skips_long_lines) {
+        return frame_fail(frame, FRAME_E_TOO_LONG);
+    }
+    if (!frame_keep(frame, frame->fed, reach)) {
+        return frame_fail(frame, FRAME_E_NO_MEMORY);
+    }
+    frame->fed += reach;
+    frame->fed_len -= reach;
+    frame->is_joined = frame->is_skipping = true;
+    frame->line = frame->kept;
+    frame->line_len = frame->kept_len;
+    return FRAME_E_SKIPPED;
+}
+
+/* Drops the bytes up to the end of the line that was refused. */
+static void frame_skip(struct frame *frame)
+{
+    const char *end = memchr(frame->fed, '\n', frame->fed_len);
+    size_t len = end != NULL ? (size_t)(end + 1 - frame->fed) : frame->fed_len;
+    frame->fed += len;
+    frame->fed_len -= len;
+    frame->is_skipping = end == NULL;
+}
+
 int frame_next(struct frame *frame)
 {
     frame->line = NULL;
     if (frame->is_joined) {
         frame_forget(frame);
+    }
+    if (frame->is_skipping && frame->fed_len > 0) {
+        frame_skip(frame);
     }
     if (frame->failed || frame->fed_len == 0) {
         frame_forget_rest(frame);
@@ -119,7 +149,7 @@ int frame_next(struct frame *frame)
     const char *end = memchr(line, '\n', frame->fed_len < reach ? frame->fed_len : reach);
     size_t len = end != NULL ? (size_t)(end - line) : frame->fed_len;
     if (len >= reach) {
-        return frame_fail(frame, FRAME_E_TOO_LONG);
+        return frame_begin_skip(frame, reach);
     }
     if ((end == NULL || frame->kept_len > 0) && !frame_keep(frame, line, len)) {
         return frame_fail(frame, FRAME_E_NO_MEMORY);
@@ -138,7 +168,10 @@ int frame_next(struct frame *frame)
     }
     frame->line = line;
     frame->line_len = len > 0 && line[len - 1] == '\r' ? len - 1 : len;
-    return frame->line_len > frame->line_max ? frame_fail(frame, FRAME_E_TOO_LONG) : 0;
+    if (frame->line_len <= frame->line_max) {
+        return 0;
+    }
+    return frame->skips_long_lines ? FRAME_E_SKIPPED : frame_fail(frame, FRAME_E_TOO_LONG);
 }
 
 void frame_pause(struct frame *frame)

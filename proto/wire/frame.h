@@ -12,7 +12,8 @@
  *     frame_feed(&frame, bytes, len);
  *     while ((r = frame_next(&frame)) == 0)
  *         ... frame.line is good until the next call, or a pause ...
- *     r is FRAME_E_MORE: all is consumed; feed the next bytes. Any other error is final.
+ *     r is FRAME_E_MORE: all is consumed; feed the next bytes. After FRAME_E_SKIPPED the next
+ *     lines follow. Any other error is final.
  *
  * frame_pause() stops early, also inside a line: the bytes are the caller's again. The rest is
  * kept, and frame_next() goes on with it.
@@ -26,6 +27,8 @@ enum {
     /* a line is longer than line_max, its end not counted; the stream cannot be used any more */
     FRAME_E_TOO_LONG,
     FRAME_E_NO_MEMORY, /* no memory for a line in pieces, or for a pause; also final */
+    /* replaces FRAME_E_TOO_LONG if skips_long_lines is set; `line` is the beginning of the line */
+    FRAME_E_SKIPPED,
 };
 
 struct frame {
@@ -38,8 +41,10 @@ struct frame {
     char *kept; /* the beginning of a line whose end has not come yet */
     size_t kept_len, kept_cap;
     size_t line_max;
-    bool is_joined; /* `line` is in `kept`, which is to be forgotten at the next call */
-    int failed;     /* the final outcome, or 0 */
+    bool skips_long_lines; /* set by the caller, at any time */
+    bool is_skipping;      /* the end of a line that is too long has not come yet */
+    bool is_joined;        /* `line` is in `kept`, which is to be forgotten at the next call */
+    int failed;            /* the final outcome, or 0 */
 };
 
 void frame_init(struct frame *frame, size_t line_max);

@@ -18,6 +18,7 @@ void message_print_lock(struct print *print, const struct message_lock *lock)
     print_comma(print);
     print_literal(print, "{\"key\":");
     print_string(print, lock->key, lock->key_len);
+    print_positive(print, "lock", lock->lock_id);
     print_positive(print, "fence", lock->fence);
     print_positive(print, "ttl_ms", lock->ttl_ms);
     print_positive(print, "valid_until_ms", lock->valid_until_ms);
@@ -83,6 +84,17 @@ static void message_print_obstacle(struct print *print, const char *last_error,
     print_json(print, "stall", stall->object);
 }
 
+static const char *message_cause(const char *last_error)
+{
+    return last_error != NULL ? "unavailable" : "held";
+}
+
+void message_print_cause(struct print *print, const char *last_error)
+{
+    print_optional(print, "cause", message_cause(last_error));
+    message_print_foreign(print, "last_error", last_error);
+}
+
 /* What each limit counts and where it is set, by its name in data.limit. */
 static const struct {
     const char *name, *text;
@@ -143,6 +155,9 @@ void message_print_error(struct print *print, struct rpc_id id, const struct mes
         print_member(print, "key", error->key, error->key_len);
     }
     print_optional(print, "why", error->why);
+    if (error->has_cause) {
+        print_optional(print, "cause", message_cause(error->last_error));
+    }
     print_optional(print, "limit", error->limit);
     message_print_obstacle(print, error->last_error, error->stall);
     if (error->remaining_ms >= 0) {

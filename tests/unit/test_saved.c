@@ -72,7 +72,7 @@ static const struct broker broker_values = {
 };
 
 static const struct session_claims session_claims_values = {
-    SAVED_SESSION, NULL, 0, 0, /* is_durable */ true, NULL, 0, 0, 0,
+    SAVED_SESSION, NULL, {0}, 0, 0, 0, 0, /* is_durable */ true, NULL, 0, 0, 0,
 };
 
 static const struct key key_values = {
@@ -84,12 +84,14 @@ static const struct key key_values = {
 static const struct key_attempts key_attempts_values = {1, 2, 3, true, 4, 5, NULL};
 
 static const struct claim claim_values = {
-    /* id */ 1, NULL, NULL, NULL, /* request_id */ 3, TERMS, /* asked_at_ms */ 5, NULL, NULL, NULL,
+    /* id */ 1, NULL, NULL, NULL, /* request_id, lock_id */ 3, 14, TERMS,
+    /* asked_at_ms */ 5, NULL, NULL, NULL,
     /* quota_id, note_len */ 4, 4, 0,
-    /* is_durable, is_warned, is_wanted */ true, true, true, ENDING_SHUTDOWN,
+    /* is_durable, is_extra, n_keys */ true, true, 2,
+    /* is_warned, is_wanted */ true, true, ENDING_SHUTDOWN,
     /* granted_at_ms, fence */ 8, 9,
     /* hold_until_ms, ttl_until_ms, ttl_lost_at_ms, ttl_asked_at_ms */ 10, 11, 12, 13,
-    NULL, NULL, NULL, NULL,
+    NULL, NULL, NULL, NULL, NULL,
 };
 
 static const struct claim_wait claim_wait_values = {
@@ -122,8 +124,8 @@ static const struct pending_reply pending_reply_values = {
 };
 
 static const struct multi_lock multi_lock_values = {
-    /* asked */ {{0, SAVED_SESSION, /* request_id */ 2, NULL, /* key_len */ 8},
-                 /* n_keys */ 2, TERMS, NULL, /* note_len */ 4, 0, 0},
+    /* asked */ {{0, SAVED_SESSION, /* request_id, lock_id */ 2, 15, NULL, /* key_len */ 8},
+                 /* n_keys */ 2, TERMS, NULL, /* note_len */ 4, 0, 0, false},
     /* asked_at_ms */ 3, NULL, /* at, n_claims */ 4, 1, {NULL},
     false, false, false, NULL, NULL, NULL,
 };
@@ -176,6 +178,7 @@ START_TEST(test_core)
     PUT(key->lease, lease_values);
     PUT(lease_begin_command(key->lease, COMMAND_RENEW), lease_command_values);
     PUT(key->grants, claim_values);
+    waited_for->waiting->lock_id = multi_lock_values.asked.from.lock_id;
     PUT(waited_for->waiting->wait, claim_wait_values);
     release_begin(before, waited_for->acquiring);
     PUT(waited_for->releasing->release, lease_release_values);
@@ -263,20 +266,22 @@ static const struct conn conn_values = {
 /* A session that leaves, and one whose client is away. */
 static const struct session leaving_values = {
     0, NULL, SESSION_LEAVING, NULL, {{0}, NULL, NULL, NULL}, NULL, false,
-    /* is_shared, closes_for_good, has_spoken */ true, true, true,
+    /* is_shared, closes_for_good, is_named, has_spoken */ true, true, true, true,
     {0}, {0}, NULL, {}, NULL, 0, 0, {0}, {0}, {0}, false, 0, "", 0, {0}, {0}, {0}, NULL,
 };
 static const struct session away_values = {
-    0, NULL, SESSION_AWAY, NULL, {{0}, NULL, NULL, NULL}, NULL, false, false, false, false,
+    0, NULL, SESSION_AWAY, NULL, {{0}, NULL, NULL, NULL}, NULL, false, false, false, false, false,
     {0}, {0}, NULL, {}, NULL, 0, 0, {0}, {0}, {0}, /* is_kept */ true, 0,
     TOKEN, /* grace_ms, until */ 1, {2, 0, 0}, {0}, {0}, NULL,
 };
 
 /* A request of each method whose member of the union is saved. */
-#define REQUEST(method, ...) {                                             \
-    0, NULL, method, {0}, {0}, {0}, /* detached_id */ 2, NULL, NULL, NULL, \
+#define REQUEST(method, ...) {                                                         \
+    0, NULL, method, {0}, {0}, {0}, /* lock_id, detached_id */ 5, 2, NULL, NULL, NULL, \
     WIRE_HELD, NULL, false, NULL, {__VA_ARGS__}, 0, {0}, NULL, NULL}
-static const struct request unlock_values = REQUEST(METHOD_UNLOCK, .unlock = {3, true, {0}});
+static const struct request unlock_values = REQUEST(METHOD_UNLOCK, .parts = {3, true, false, {0}});
+static const struct request refresh_values =
+    REQUEST(METHOD_REFRESH, .parts = {3, true, false, {0}});
 static const struct request inspect_values = REQUEST(METHOD_INSPECT, .inspect = {1, 0, 0, 0, 0, 0});
 static const struct request list_values =
     REQUEST(METHOD_LIST, .list = {{0}, 1, {0}, false, 0, {0}, NULL, 0});
@@ -286,13 +291,13 @@ static const struct request hello_values = REQUEST(METHOD_HELLO, .hello = {true,
 static const struct request watch_values = REQUEST(METHOD_WATCH, .watch = {1, 4, NULL});
 static const struct request *const request_values[] = {
     &unlock_values, &inspect_values, &list_values, &history_values, &stats_values, &hello_values,
-    &watch_values,
+    &watch_values, &refresh_values,
 };
 
 /* Calls that wait in their batch. */
-#define FROM {/* user_id, session_id, request_id */ 1, 2, 3, NULL, /* key_len */ 1}
+#define FROM {/* user_id, session_id, request_id, lock_id */ 1, 2, 3, 4, NULL, /* key_len */ 1}
 static const struct ev_claim ev_claim_values = {
-    FROM, /* n_keys */ 1, TERMS, NULL, /* note_len, quota_id, quota_max */ 4, 2, 3,
+    FROM, /* n_keys */ 1, TERMS, NULL, /* note_len, quota_id, quota_max */ 4, 2, 3, false,
 };
 static const struct ev_refresh ev_refresh_values = {
     FROM, /* fence, ttl_ms, max_hold_ms */ 1, 2, 3, NULL, /* note_len */ 4,
@@ -342,8 +347,8 @@ static void saved_add_batch(struct session *session, const struct request *value
     from.key = (struct request_text){"k", 1};
     struct request *request =
         request_new(&session->set->requests, &session->requests, session, &from);
-    if (request->method == METHOD_UNLOCK) {
-        buf_append(&request->unlock.json, "parts", 5);
+    if (request->method == METHOD_UNLOCK || request->method == METHOD_REFRESH) {
+        buf_append(&request->parts.json, "parts", 5);
     }
     buf_append(&batch->out, "out", 3);
     struct event first = {.kind = EV_UNLOCK, .from = {.key = "k", .key_len = 1}};
@@ -364,8 +369,8 @@ static void saved_compare_batch(const struct session *session, const struct requ
     COMPARE(request, *values);
     ck_assert_mem_eq(request->wire_id.text, "1", 1);
     ck_assert_mem_eq(request->key.bytes, "k", 1);
-    if (request->method == METHOD_UNLOCK) {
-        ck_assert_mem_eq(buf_bytes(&request->unlock.json), "parts", 5);
+    if (request->method == METHOD_UNLOCK || request->method == METHOD_REFRESH) {
+        ck_assert_mem_eq(buf_bytes(&request->parts.json), "parts", 5);
     }
     COMPARE(&parked->event.claim, ev_claim_values);
     ck_assert_mem_eq(parked->event.claim.note, "note", 4);

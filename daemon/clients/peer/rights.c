@@ -272,6 +272,13 @@ bool rights_allow(struct rights *rights, struct message *message, struct rights_
     }
 }
 
+void rights_write_key(struct buf *out, const char *key, size_t key_len, struct rights_quota quota)
+{
+    record_write_bytes(out, key, key_len);
+    record_write_int(out, quota.id);
+    record_write_int(out, quota.max);
+}
+
 bool rights_allow_all(struct rights *rights, struct message *message, struct buf *out,
                       char ret_fault[RIGHTS_FAULT_CAP])
 {
@@ -282,9 +289,7 @@ bool rights_allow_all(struct rights *rights, struct message *message, struct buf
         if (!rights_allow(rights, message, &quota, ret_fault)) {
             return false;
         }
-        record_write_bytes(out, message->key, message->key_len);
-        record_write_int(out, quota.id);
-        record_write_int(out, quota.max);
+        rights_write_key(out, message->key, message->key_len, quota);
     }
     message->key = message->keys[0].text;
     message->key_len = message->keys[0].len;

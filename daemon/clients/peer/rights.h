@@ -86,3 +86,5 @@ bool rights_allow(struct rights *rights, struct message *message, struct rights_
  * The message's `key` is then the one that is not allowed, or else the first. */
 bool rights_allow_all(struct rights *rights, struct message *message, struct buf *out,
                       char ret_fault[RIGHTS_FAULT_CAP]);
+/* Appends one key to such a record. */
+void rights_write_key(struct buf *out, const char *key, size_t key_len, struct rights_quota quota);

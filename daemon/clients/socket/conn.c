@@ -253,7 +253,12 @@ static void conn_take_lines(struct conn *conn)
     while (r == 0 && !conn_set_is_spent(conn->set)) {
         bool was_begun = frame->line != NULL;
         r = was_begun ? 0 : frame_next(frame);
-        if (r == 0 && conn_take_line(conn, was_begun)) {
+        if (r == FRAME_E_SKIPPED) {
+            conn_set_spend(conn->set, frame->line_len);
+            conn->set->sinks.on_long_line(conn->owner, frame->line, frame->line_len);
+            frame->line = NULL;
+            r = 0;
+        } else if (r == 0 && conn_take_line(conn, was_begun)) {
             frame->line = NULL;
         }
         if (!conn_state_reads(conn->state)) {
@@ -261,7 +266,7 @@ static void conn_take_lines(struct conn *conn)
         }
     }
     if (r == FRAME_E_TOO_LONG) {
-        conn->set->sinks.on_long_line(conn->owner);
+        conn->set->sinks.on_long_line(conn->owner, "", 0);
         conn_end(conn, CONN_END_LINE);
     }
 }

@@ -68,7 +68,9 @@ struct conn_sinks {
      * next visit then calls on_more with the same line, possibly at another address. */
     bool (*on_line)(void *owner, const char *line, size_t len);
     bool (*on_more)(void *owner, const char *line);
-    void (*on_long_line)(void *owner); /* a line exceeds the limit; on_end comes next */
+    /* A line exceeds the limit, and on_end comes next. If the frame skips such lines, the
+     * connection goes on, and `begun` is the beginning of the line; otherwise `len` is 0. */
+    void (*on_long_line)(void *owner, const char *begun, size_t len);
     /* `len` bytes were read. `is_late`: the connection had to wait for others. */
     void (*on_read)(void *owner, size_t len, bool is_late);
     void (*on_flushed)(void *owner); /* after this turn's attempt to write */

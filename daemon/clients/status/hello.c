@@ -20,7 +20,9 @@ static void hello_print_session(struct buf *out, const struct session *session)
 {
     struct print print = print_buf_open(out, PRINT_ROOM);
     print_literal(&print, ",\"session\":{");
-    print_optional(&print, "token", session->token);
+    if (!session->is_named) {
+        print_optional(&print, "token", session->token);
+    }
     print_number(&print, "grace_ms", session->grace_ms);
     print_literal(&print, "}");
     print_buf_close(out, &print);
@@ -116,7 +118,8 @@ void hello_print(struct buf *out, const struct request *request)
     print_number(&print, "memory_per_user", (int64_t)sessions->users->bytes_max);
     print_literal(&print, "}");
     print_buf_close(out, &print);
-    if (session->token[0] != '\0' && (request->hello.wants_session || request->hello.resumes)) {
+    bool has_session = session->token[0] != '\0' || session->is_named;
+    if (has_session && (request->hello.wants_session || request->hello.resumes)) {
         hello_print_session(out, session);
     }
     if (request->hello.resumes) {

@@ -45,6 +45,12 @@ struct refused_key {
 
 /* --- printing --------------------------------------------------------------------------------- */
 
+/* A client names only lock ids that it has used, so the daemon has forgotten that lock. */
+static const char *refusal_why(const struct request *request, enum ending why)
+{
+    return request->lock_id != 0 && why == ENDING_NEVER ? "unknown" : trace_ending(why);
+}
+
 void refusal_print(struct buf *out, const struct request *request, const struct fx_reply *refused,
                    const char *holder)
 {
@@ -63,8 +69,9 @@ void refusal_print(struct buf *out, const struct request *request, const struct 
     error.key = refused->key;
     error.key_len = refused->key_len;
     if (refused->refusal == REFUSED_NOT_HELD) {
-        error.why = trace_ending(refused->why);
+        error.why = refusal_why(request, refused->why);
     }
+    error.has_cause = refused->refusal == REFUSED_TIMEOUT && request->lock_id != 0;
     error.limit = refused->limit;
     error.last_error = refused->last_error;
     error.remaining_ms = refused->remaining_ms;

@@ -15,10 +15,8 @@
 
 /* The members that all events of clients have. */
 static const struct record_field event_fields[] = {
-    EVENT(kind),
-    EVENT(from.user_id),
-    EVENT(from.session_id),
-    EVENT(from.request_id),
+    EVENT(kind),         EVENT(from.user_id), EVENT(from.session_id), EVENT(from.request_id),
+    EVENT(from.lock_id),
 };
 static const struct record_field claim_fields[] = {EVENT(claim.n_keys), EVENT(claim.quota_max)};
 static const struct record_field refresh_fields[] = {EVENT(refresh.fence), EVENT(refresh.ttl_ms),

@@ -52,7 +52,7 @@ const struct claim *journal_record_find_grant(const struct broker *broker,
     if (session == NULL || key == NULL) {
         return NULL;
     }
-    const struct claim *grant = key_find_claim(key, session);
+    const struct claim *grant = key_find_claim_of(key, session, change->lock_id);
     if (grant == NULL || grant->id != change->id || !journal_record_needs_grant(grant)) {
         return NULL;
     }

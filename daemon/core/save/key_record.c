@@ -72,6 +72,9 @@ static const struct record_field claim_fields[] = {
     TERMS(tells_wanted),
     CLAIM(is_wanted),
     TERMS(permits),
+    CLAIM(lock_id),
+    CLAIM(n_keys),
+    CLAIM(is_extra),
 };
 
 static const struct record_field lease_fields[] = {
@@ -376,7 +379,7 @@ void key_record_read_claim(struct claim_record *ret, struct record_input *in)
     ret->timer_at_ms = record_read_int(in);
     RECORD_READ(in, claim_fields, ret);
     enum claim_state state = ret->claim.state;
-    in->is_bad |= ret->session_id == 0;
+    in->is_bad |= ret->session_id == 0 || ret->claim.n_keys > MULTI_LOCK_KEYS_MAX;
     in->is_bad |= state != CLAIM_WAITING && state != CLAIM_GRANTED && state != CLAIM_REVOKED;
 }
 

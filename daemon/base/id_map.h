@@ -35,6 +35,8 @@ void id_map_add(struct id_map *id_map, uint64_t id, void *item);
 void id_map_remove(struct id_map *id_map, uint64_t id); /* no-op if it is not there */
 /* Makes room for so many ids, so that the table need not grow step by step. */
 void id_map_reserve(struct id_map *id_map, size_t n_items);
+/* Gives memory back if the table is mostly empty. Do not call it while going through the table. */
+void id_map_shrink(struct id_map *id_map);
 
 /* The next item from `*at` on, which is 0 at first; NULL: there are no more. The order is
  * random. */

@@ -67,6 +67,7 @@ static void handle_lock(const struct call *call)
                                    .quota_id = call->quota.id,
                                    .quota_max = (uint32_t)call->quota.max,
                                    .must_exist = message->had,
+                                   .only_repeats = call->only_repeats,
                                },
                        });
 }

@@ -17,6 +17,7 @@ struct call {
     struct message *message;
     struct request *request;   /* NULL: a notification */
     uint64_t lock_id;          /* the lock of a named session that the call is about; 0: none */
+    bool only_repeats;         /* see struct ev_claim */
     struct rights_quota quota; /* of a claim */
     struct buf keys;           /* of a claim for several keys, in the form of EV_CLAIM */
 };

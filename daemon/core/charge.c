@@ -6,8 +6,8 @@
 /* The records of a lease and a grant in the journal and its index, without key and note. */
 enum { CHARGE_LEASE_RECORD = 448, CHARGE_GRANT_RECORD = 256 };
 
-/* A slot in the session's table of locks, which is at least two fifths full after it has grown. */
-enum { CHARGE_LOCK_ID = sizeof(struct id_map_slot) * 5 / 2 };
+/* A slot in each of the session's three tables, which are at least a fifth full. */
+enum { CHARGE_LOCK_ID = sizeof(struct id_map_slot) * 3 * 5 };
 
 /* A text in the journal shares its cells with their links. */
 static size_t charge_for_recorded_text(size_t len)

@@ -85,7 +85,6 @@ struct claim {
     uint16_t note_len;
     enum claim_state state;
     bool is_durable; /* the claim outlives this run of the daemon, as its session has asked */
-    bool is_extra;   /* the session already had a claim on the key when it made this one */
     uint8_t n_keys;  /* how many keys its request has asked for */
 
     /* For grants, which are the claims in all states but WAITING. */
@@ -99,6 +98,7 @@ struct claim {
      * lock. */
     int64_t ttl_until_ms;
     int64_t ttl_lost_at_ms;  /* when the client is sent `lost`, shortly before ttl_until_ms */
+    int64_t told_until_ms;   /* the valid_until_ms of its grant or last `renewed`; not saved */
     int64_t ttl_asked_at_ms; /* when a refresh has last set the ttl; 0: never */
 
     struct claim *prev, *next;         /* in key->waiting or key->grants */
@@ -112,8 +112,9 @@ struct session_claims {
     struct claim *claims; /* its claims and grants, the oldest first */
     struct id_map locks;  /* the first claim of each lock, by lock_id */
     size_t n_waiting, n_held;
-    /* Claims with is_extra. The limits of a connection count keys, so they leave these out. */
-    size_t n_extra, n_extra_waiting;
+    /* How many claims with a lock id it has on each key, and how many of them wait. The limits of a
+     * connection count these keys. */
+    struct id_map keys, waiting_keys;
     bool is_durable; /* locks that it takes from now on outlive this run of the daemon */
     /* How its last grants ended, as a ring. The low four bits are the ending, the others are from
      * the key's hash. */

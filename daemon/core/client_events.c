@@ -11,6 +11,7 @@
 #include "daemon/core/emit.h"
 #include "daemon/core/grant.h"
 #include "daemon/core/key.h"
+#include "daemon/core/named_lock.h"
 #include "daemon/core/pending_reply.h"
 #include "daemon/core/permits.h"
 #include "daemon/core/release.h"
@@ -50,25 +51,44 @@ static bool client_events_can_rest(const struct broker *broker, const struct use
     return user->n_rest_bytes + charge_for_rest(key) <= broker->users->bytes_max / 2;
 }
 
-/* Why the limits do not allow another claim; NULL if they do. `is_extra`: see struct claim. */
+/* Why the limits of the connection do not allow another claim; NULL if they do. */
+static const char *client_events_session_limit(const struct broker *broker,
+                                               const struct session_claims *session,
+                                               const struct key *key, uint64_t lock_id)
+{
+    size_t n_waiting = session->n_waiting, n_keys = session->n_waiting + session->n_held;
+    /* All tasks of a program share a named session, and any number of them can want one key. */
+    if (lock_id != 0) {
+        if (named_lock_has_key(session, key)) {
+            return NULL;
+        }
+        n_waiting = session->waiting_keys.n_items;
+        n_keys = session->keys.n_items;
+    }
+    if (n_waiting >= broker->settings.waiting_per_session_max) {
+        return "waiting_per_connection";
+    }
+    if (n_keys >= broker->settings.held_per_session_max) {
+        return "held_per_connection";
+    }
+    return NULL;
+}
+
+/* Why the limits do not allow another claim; NULL if they do. */
 static const char *client_events_limit_for(const struct broker *broker,
                                            const struct session_claims *session,
                                            const struct user *user, const struct key *key,
-                                           const struct ev_claim *asked, bool is_extra)
+                                           const struct ev_claim *asked)
 {
-    size_t n_waiting = session->n_waiting - session->n_extra_waiting;
-    size_t n_keys = session->n_waiting + session->n_held - session->n_extra;
     if (asked->quota_id != 0 && user_quota(user, asked->quota_id) >= asked->quota_max) {
         return "max_locks";
     }
     if (user->n_claims >= broker->settings.locks_per_user_max) {
         return "locks_per_user";
     }
-    if (!is_extra && n_waiting >= broker->settings.waiting_per_session_max) {
-        return "waiting_per_connection";
-    }
-    if (!is_extra && n_keys >= broker->settings.held_per_session_max) {
-        return "held_per_connection";
+    const char *limit = client_events_session_limit(broker, session, key, asked->from.lock_id);
+    if (limit != NULL) {
+        return limit;
     }
     if (user->n_bytes >= broker->users->bytes_max) {
         return "memory_per_user";
@@ -102,17 +122,14 @@ struct claim *client_events_claim(struct broker *broker, const struct ev_claim *
     struct user *user = user_open(broker->users, from->user_id);
     struct key *key = key_get(broker, user, from->key, from->key_len);
     key_touch(broker, key);
-    struct claim *mine = key_find_claim(key, session);
-    bool is_extra = mine != NULL && from->lock_id != 0;
-    if (is_extra) {
-        mine = NULL; /* the claims have different ids, and queue like those of two clients */
-    }
+    /* Claims with different lock ids queue like those of different clients. */
+    struct claim *mine = from->lock_id == 0 ? key_find_claim(key, session) : NULL;
     if (mine != NULL && claim_is_taken_away(mine)) {
         grant_end(broker, mine, ENDING_RELEASED); /* its client has heard of the loss */
         mine = NULL;
     }
     struct claim *made = NULL;
-    const char *limit = client_events_limit_for(broker, session, user, key, asked, is_extra);
+    const char *limit = client_events_limit_for(broker, session, user, key, asked);
     broker->stats->contended += key->grants != NULL || key->waiting != NULL;
     if (mine != NULL) {
         emit_refused(broker, from, REFUSED_ALREADY_HELD);
@@ -123,7 +140,6 @@ struct claim *client_events_claim(struct broker *broker, const struct ev_claim *
             key->lease->times.valid_until_ms - broker->now_ms; /* Redis is not asked */
     } else {
         made = claim_new(session, key, user, asked, ++broker->last_claim_id, broker->now_ms);
-        made->is_extra = is_extra;
         key_add_claim(broker, key, made);
     }
     user_close(broker->users, user);
@@ -363,6 +379,8 @@ void client_events_gone(struct broker *broker, const struct ev_gone *gone)
     emit_journal_session(broker, session);
     id_map_remove(&broker->sessions, session->id);
     id_map_deinit(&session->locks);
+    id_map_deinit(&session->keys);
+    id_map_deinit(&session->waiting_keys);
     free(session->endings);
     free(session);
 }

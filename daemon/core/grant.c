@@ -16,7 +16,10 @@
 
 #include <assert.h>
 
-enum { GRANT_LATE_MS = 5 }; /* most answers take less time than this */
+enum {
+    GRANT_LATE_MS = 5,    /* most answers take less time than this */
+    GRANT_GAIN_PART = 10, /* a renewal is worth a message if it gains this part of the ttl */
+};
 
 /* Refuses the claims that do not want to wait, if the holders here leave no room for them. */
 static void grant_refuse_tries(struct broker *broker, struct key *key)
@@ -88,6 +91,7 @@ void grant_set_bounds(struct broker *broker, struct claim *grant)
     if (!terms->auto_refresh) {
         grant_set_end(broker, grant, broker->now_ms, terms->ttl_ms);
     }
+    grant->told_until_ms = emit_valid_until(broker, grant);
     if (terms->at_least_ms > 0 && grant->state == CLAIM_GRANTED) {
         struct lease *lease = grant->key->lease;
         /* Redis counts from the command on. That is too early if the answer came late, or if other
@@ -320,6 +324,19 @@ void grant_tell_wanted(struct broker *broker, struct key *key)
     }
 }
 
+/* A lease with many holders is renewed for each of them that comes, goes or refreshes. One named
+ * session can have all these grants, and must not get the square of their number in messages. */
+static void grant_tell_renewed(struct broker *broker, struct claim *grant)
+{
+    int64_t until_ms = emit_valid_until(broker, grant);
+    int64_t gain_ms = until_ms - grant->told_until_ms;
+    if (grant->lock_id != 0 && gain_ms >= 0 && gain_ms < grant->terms.ttl_ms / GRANT_GAIN_PART) {
+        return;
+    }
+    grant->told_until_ms = until_ms;
+    emit_notice(broker, FX_RENEWED, grant, 0);
+}
+
 void grant_confirmed(struct broker *broker, struct claim *grant, const struct ev_outcome *outcome,
                      bool is_current)
 {
@@ -335,7 +352,7 @@ void grant_confirmed(struct broker *broker, struct claim *grant, const struct ev
         broker_touch_multi_lock(broker, grant->multi_lock);
     }
     if (grant->terms.tells_renewals) {
-        emit_notice(broker, FX_RENEWED, grant, 0);
+        grant_tell_renewed(broker, grant);
     }
     if (!is_current) {
         return;

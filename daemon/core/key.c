@@ -335,8 +335,6 @@ void key_add_claim(struct broker *broker, struct key *key, struct claim *claim)
     key->n_waiting++;
     key->n_tries += claim->terms.wait_ms == 0;
     claim->session->n_waiting++;
-    claim->session->n_extra += claim->is_extra;
-    claim->session->n_extra_waiting += claim->is_extra;
     named_lock_add(claim);
     user_hold(claim->user);
     user_charge_anyway(claim->user, charge_for_claim(claim));
@@ -371,7 +369,7 @@ void key_dequeue(struct broker *broker, struct claim *claim)
     key->n_waiting--;
     key->n_tries -= claim->terms.wait_ms == 0;
     claim->session->n_waiting--;
-    claim->session->n_extra_waiting -= claim->is_extra;
+    named_lock_end_wait(claim);
     broker->stats->claims_waiting--;
     key_touch(broker, key);
 }
@@ -437,7 +435,6 @@ void key_end_claim(struct broker *broker, struct claim *claim)
     if (claim->multi_lock != NULL) {
         key_leave_multi_lock(broker, claim);
     }
-    claim->session->n_extra -= claim->is_extra;
     named_lock_remove(claim);
     claim_free(claim);
     user_close(broker->users, user);

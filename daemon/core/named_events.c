@@ -44,12 +44,18 @@ static void named_events_refuse(struct broker *broker, const struct ev_request *
     reply->why = why;
 }
 
-/* Ends the claims of a lock that its client does not use. */
-static void named_events_drop(struct broker *broker, const struct ev_request *from)
+/* Releases what is left of a broken lock, without a reply. */
+static void named_events_drop(struct broker *broker, const struct ev_unlock *asked)
 {
+    struct ev_unlock quiet = *asked;
     struct claim *claim;
-    while ((claim = named_events_find(broker, from)) != NULL) {
-        grant_end(broker, claim, ENDING_RELEASED);
+    quiet.from.request_id = 0;
+    while ((claim = named_events_find(broker, &asked->from)) != NULL) {
+        if (claim_is_held(claim)) {
+            client_events_unlock_grant(broker, claim, &quiet);
+        } else {
+            grant_end(broker, claim, ENDING_RELEASED);
+        }
     }
 }
 
@@ -142,8 +148,11 @@ bool named_events_repeat(struct broker *broker, const struct ev_claim *asked)
         return true;
     }
     /* The client has never seen a grant, so it does not use what is left of one. */
-    named_events_drop(broker, from);
-    return false;
+    named_events_drop(broker, &(struct ev_unlock){.from = *from});
+    if (asked->only_repeats) {
+        named_events_refuse(broker, from, named_events_ending(broker, from));
+    }
+    return asked->only_repeats;
 }
 
 /* --- unlock ----------------------------------------------------------------------------------- */
@@ -193,7 +202,7 @@ void named_events_unlock(struct broker *broker, const struct ev_unlock *asked)
     case LOCK_BROKEN:
     case LOCK_UNKNOWN: {
         enum ending why = named_events_ending(broker, from);
-        named_events_drop(broker, from);
+        named_events_drop(broker, asked);
         if (why == ENDING_RELEASED) {
             emit_reply(broker, FX_ECHOED, from);
         } else {

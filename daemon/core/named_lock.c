@@ -35,6 +35,23 @@ static void named_lock_set_first(struct session_claims *session, uint64_t lock_i
     if (first != NULL) {
         id_map_add(&session->locks, lock_id, first);
     }
+    id_map_shrink(&session->locks);
+}
+
+/* Changes the key's number in a table of counters. A key with the number 0 is not in the table. */
+static void named_lock_count(struct id_map *counters, const struct key *key, intptr_t change)
+{
+    intptr_t n_claims = (intptr_t)id_map_find(counters, (uintptr_t)key) + change;
+    id_map_remove(counters, (uintptr_t)key);
+    if (n_claims > 0) {
+        id_map_add(counters, (uintptr_t)key, (void *)n_claims);
+    }
+    id_map_shrink(counters);
+}
+
+bool named_lock_has_key(const struct session_claims *session, const struct key *key)
+{
+    return id_map_find(&session->keys, (uintptr_t)key) != NULL;
 }
 
 static int named_lock_compare(const struct claim *one, const struct claim *other)
@@ -56,6 +73,15 @@ void named_lock_add(struct claim *claim)
     claim->next_of_lock = *link;
     *link = claim;
     named_lock_set_first(claim->session, claim->lock_id, first);
+    named_lock_count(&claim->session->keys, claim->key, 1);
+    named_lock_count(&claim->session->waiting_keys, claim->key, 1);
+}
+
+void named_lock_end_wait(const struct claim *claim)
+{
+    if (claim->lock_id != 0) {
+        named_lock_count(&claim->session->waiting_keys, claim->key, -1);
+    }
 }
 
 void named_lock_remove(struct claim *claim)
@@ -64,6 +90,7 @@ void named_lock_remove(struct claim *claim)
     if (first != NULL) {
         LL_DELETE2(first, claim, next_of_lock);
         named_lock_set_first(claim->session, claim->lock_id, first);
+        named_lock_count(&claim->session->keys, claim->key, -1);
     }
 }
 

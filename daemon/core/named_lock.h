@@ -30,9 +30,13 @@ enum lock_state {
     LOCK_BROKEN,  /* its remaining claims are kept until the client unlocks it */
 };
 
-/* Both do nothing for a claim without a lock id. */
+/* A claim goes through these three calls in order. They do nothing if it has no lock id. */
 void named_lock_add(struct claim *claim);
+void named_lock_end_wait(const struct claim *claim);
 void named_lock_remove(struct claim *claim);
+
+/* Whether the session has a claim with a lock id on the key. */
+bool named_lock_has_key(const struct session_claims *session, const struct key *key);
 
 /* The first claim of the lock, or NULL. `session` can be NULL. */
 struct claim *named_lock_find(const struct session_claims *session, uint64_t lock_id);

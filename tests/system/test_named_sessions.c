@@ -153,6 +153,33 @@ START_TEST(test_many_wait_for_one_key)
 }
 END_TEST
 
+START_TEST(test_a_key_counts_until_its_last_request_ends)
+{
+    named_configure("[limits]\nheld_per_connection = 1\n");
+    struct client *client = named_client();
+    (void)named_lock(client, 1, "k");
+    named_ask(client, 2, "lock", "{'key':'k'}");
+    client_tell(client, "unlock", "{'lock':1}");
+    (void)client_expect_result(client, 2);
+    named_ask(client, 3, "lock", "{'key':'other'}");
+    (void)named_expect(client, "{'id':3,'error':{'data':{'limit':'held_per_connection'}}}");
+    (void)client_call(client, "unlock", "{'lock':2}");
+    (void)named_lock(client, 3, "other");
+}
+END_TEST
+
+/* Each further permit renews the lease of all the others. */
+START_TEST(test_holders_are_not_notified_of_each_other)
+{
+    struct client *client = named_client();
+    for (int id = 1; id <= 50; id++) {
+        named_ask(client, id, "lock", "{'key':'k','limit':100,'ttl_ms':110000}");
+        (void)client_expect_result(client, id);
+    }
+    client_expect_nothing(client);
+}
+END_TEST
+
 START_TEST(test_the_limit_of_a_user_counts_every_request)
 {
     named_configure("[limits]\nlocks_per_user = 2\n");
@@ -340,7 +367,8 @@ START_TEST(test_the_loss_of_one_key_ends_the_lock)
     (void)client_expect_result(client, 1);
     (void)client_call(scene_client(), "force_unlock", "{'key':'b'}");
     (void)named_expect(client, "{'method':'lost','params':{'lock':1,'key':'b'}}");
-    (void)client_call(client, "refresh", "{'key':'a'}"); /* no `renewed` precedes the reply */
+    /* No `renewed` precedes the reply. */
+    (void)client_call(client, "refresh", "{'key':'a','ttl_ms':100000}");
     named_ask(client, 1, "lock", "{'keys':['a','b'],'had':true}");
     (void)named_expect(client, "{'id':1,'error':{'code':2,'data':{'why':'forced'}}}");
     named_ask(client, 2, "refresh", "{'lock':1}");
@@ -351,6 +379,19 @@ START_TEST(test_the_loss_of_one_key_ends_the_lock)
         (void)named_expect(client, "{'id':%d,'error':{'code':2,'data':{'why':'forced'}}}", id);
         AWAIT(!probe_has(scene.probe, "a") && !probe_has(scene.probe, "b"));
     }
+}
+END_TEST
+
+START_TEST(test_the_keys_that_are_left_stay_locked_if_asked)
+{
+    struct client *client = named_client(), *other = scene_client();
+    named_ask(client, 1, "lock", "{'keys':['a','b']}");
+    (void)client_expect_result(client, 1);
+    (void)client_call(other, "force_unlock", "{'key':'a'}");
+    (void)client_expect_notice(client, "lost");
+    named_ask(client, 2, "unlock", "{'lock':1,'at_least_ms':60000}");
+    (void)client_expect_error(client, 2, 2, "not_held");
+    (void)client_expect_error(other, client_ask(other, "try_lock", "{'key':'b'}"), 1, "held");
 }
 END_TEST
 
@@ -430,6 +471,22 @@ START_TEST(test_new_rules_do_not_affect_a_repetition)
 }
 END_TEST
 
+/* A client that has not seen the grant has no reason to unlock after an error. */
+START_TEST(test_a_refused_repetition_leaves_nothing)
+{
+    struct client *client = scene_client_as(OTHER_USER);
+    (void)client_call(client, "hello", NAMED_HELLO);
+    named_ask(client, 1, "lock", "{'keys':['a','b']}");
+    (void)client_expect_result(client, 1);
+    (void)client_call(scene_client(), "force_unlock", "{'key':'a'}");
+    (void)client_expect_notice(client, "lost");
+    named_configure("[acl]\nallow = nobody mine/*\n");
+    named_ask(client, 1, "lock", "{'keys':['a','b']}");
+    (void)named_expect(client, "{'id':1,'error':{}}");
+    AWAIT(scene_stat("keys") == 0);
+}
+END_TEST
+
 START_TEST(test_a_refresh_obeys_the_rule_of_each_key)
 {
     named_configure("[acl]\nallow = nobody a\nallow = nobody b max_ttl=40s\n");
@@ -473,6 +530,8 @@ Suite *test_named_sessions_suite(void)
     tcase_add_test(tcase, test_the_rules_apply_without_a_grace);
     tcase_add_test(tcase, test_requests_queue_like_those_of_connections);
     tcase_add_test(tcase, test_many_wait_for_one_key);
+    tcase_add_test(tcase, test_a_key_counts_until_its_last_request_ends);
+    tcase_add_test(tcase, test_holders_are_not_notified_of_each_other);
     tcase_add_test(tcase, test_the_limit_of_a_user_counts_every_request);
     tcase_add_test(tcase, test_calls_by_key_find_the_grant);
     tcase_add_test(tcase, test_an_id_cannot_name_two_locks);
@@ -487,12 +546,14 @@ Suite *test_named_sessions_suite(void)
     tcase_add_test(tcase, test_several_keys);
     tcase_add_test(tcase, test_a_renewal_of_one_key_does_not_extend_the_lock);
     tcase_add_test(tcase, test_the_loss_of_one_key_ends_the_lock);
+    tcase_add_test(tcase, test_the_keys_that_are_left_stay_locked_if_asked);
     tcase_add_loop_test(tcase, test_a_bad_value_fails_only_its_request, 0,
                         sizeof(named_bad_values) / sizeof(named_bad_values[0]));
     tcase_add_test(tcase, test_a_long_line_fails_only_its_request);
     if (other_user_is_possible("named sessions of other users")) {
         tcase_add_test(tcase, test_a_name_is_valid_for_one_user);
         tcase_add_test(tcase, test_new_rules_do_not_affect_a_repetition);
+        tcase_add_test(tcase, test_a_refused_repetition_leaves_nothing);
         tcase_add_test(tcase, test_a_refresh_obeys_the_rule_of_each_key);
         tcase_add_test(tcase, test_an_early_refresh_does_not_evade_a_rule);
     }

@@ -72,7 +72,7 @@ static const struct broker broker_values = {
 };
 
 static const struct session_claims session_claims_values = {
-    SAVED_SESSION, NULL, {0}, 0, 0, 0, 0, /* is_durable */ true, NULL, 0, 0, 0,
+    SAVED_SESSION, NULL, {0}, 0, 0, {0}, {0}, /* is_durable */ true, NULL, 0, 0, 0,
 };
 
 static const struct key key_values = {
@@ -87,10 +87,10 @@ static const struct claim claim_values = {
     /* id */ 1, NULL, NULL, NULL, /* request_id, lock_id */ 3, 14, TERMS,
     /* asked_at_ms */ 5, NULL, NULL, NULL,
     /* quota_id, note_len */ 4, 4, 0,
-    /* is_durable, is_extra, n_keys */ true, true, 2,
+    /* is_durable, n_keys */ true, 2,
     /* is_warned, is_wanted */ true, true, ENDING_SHUTDOWN,
     /* granted_at_ms, fence */ 8, 9,
-    /* hold_until_ms, ttl_until_ms, ttl_lost_at_ms, ttl_asked_at_ms */ 10, 11, 12, 13,
+    /* hold_until_ms, ttl_until_ms, ttl_lost_at_ms */ 10, 11, 12, 0, /* ttl_asked_at_ms */ 13,
     NULL, NULL, NULL, NULL, NULL,
 };
 
@@ -125,7 +125,7 @@ static const struct pending_reply pending_reply_values = {
 
 static const struct multi_lock multi_lock_values = {
     /* asked */ {{0, SAVED_SESSION, /* request_id, lock_id */ 2, 15, NULL, /* key_len */ 8},
-                 /* n_keys */ 2, TERMS, NULL, /* note_len */ 4, 0, 0, false},
+                 /* n_keys */ 2, TERMS, NULL, /* note_len */ 4, 0, 0, false, false},
     /* asked_at_ms */ 3, NULL, /* at, n_claims */ 4, 1, {NULL},
     false, false, false, NULL, NULL, NULL,
 };
@@ -297,7 +297,7 @@ static const struct request *const request_values[] = {
 /* Calls that wait in their batch. */
 #define FROM {/* user_id, session_id, request_id, lock_id */ 1, 2, 3, 4, NULL, /* key_len */ 1}
 static const struct ev_claim ev_claim_values = {
-    FROM, /* n_keys */ 1, TERMS, NULL, /* note_len, quota_id, quota_max */ 4, 2, 3, false,
+    FROM, /* n_keys */ 1, TERMS, NULL, /* note_len, quota_id, quota_max */ 4, 2, 3, false, false,
 };
 static const struct ev_refresh ev_refresh_values = {
     FROM, /* fence, ttl_ms, max_hold_ms */ 1, 2, 3, NULL, /* note_len */ 4,

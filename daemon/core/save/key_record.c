@@ -74,7 +74,6 @@ static const struct record_field claim_fields[] = {
     TERMS(permits),
     CLAIM(lock_id),
     CLAIM(n_keys),
-    CLAIM(is_extra),
 };
 
 static const struct record_field lease_fields[] = {

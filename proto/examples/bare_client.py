@@ -77,7 +77,6 @@ class Session:
         except BaseException:
             self.send(self.add_unlock(request))  # the grant might be on its way
             raise
-        request.params["had"] = True
         return Lock(self, request, grant["fences"])
 
     def call(self, method: str, **params: Any) -> Any:
@@ -143,16 +142,18 @@ class Session:
     def handle(self, message: Json) -> None:
         if "method" in message:
             lock = self.requests.get(message["params"].get("lock"))
-            if lock is not None:
+            if lock is not None and lock.params.get("had"):
                 lock.is_lost |= message["method"] == "lost"
                 lock.is_wanted |= message["method"] == "wanted"
         elif message["id"] in self.requests:
             request = self.requests[message["id"]]
             request.reply = message
-            if request.method == "lock":
-                request.is_lost |= "error" in message
-            else:
+            if request.method != "lock":
                 del self.requests[request.id]
+            elif "result" in message:
+                request.params["had"] = True
+            else:
+                request.is_lost = True
         elif message["id"] in (0, None) and "error" in message:
             reason = message["error"]["data"]["reason"]
             self.disconnect()

@@ -32,6 +32,7 @@ static const struct {
 } cases_clients[] = {
     {"cc", CASES_IN_C},
     {"python3", "exec python3 -B tests/python/case_client.py"},
+    {"python3", "exec python3 -B tests/programs/bare_case_client.py"},
     {"node", "exec node tests/node/case_client.mjs"},
     {"go", CASES_IN_GO},
     {"sh", "exec $RLOCK_CASES"},
@@ -42,7 +43,7 @@ static const char *cases_where; /* the line of the file, for failures */
 static json_t *cases_parse(const char *text)
 {
     json_error_t error;
-    json_t *value = json_loads(text, 0, &error);
+    json_t *value = json_loads(text, JSON_DECODE_ANY, &error);
     ck_assert_msg(value != NULL, "%s: %s", cases_where, error.text);
     return value;
 }
@@ -74,24 +75,45 @@ static void cases_ask(struct client *other, json_t *request)
     }
 }
 
-static void cases_restart(void)
+/* The other program loses its connection, and gets a new one. */
+static void cases_restart(struct client **other)
 {
     rlockd_signal(scene.rlockd, SIGKILL);
     (void)rlockd_wait(scene.rlockd);
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(rlockd_await_ready(scene.rlockd));
+    client_close(*other);
+    *other = scene_client();
+}
+
+/* Asks on a new connection, because the daemon might have been restarted. */
+static int64_t cases_stat(const char *name)
+{
+    struct client *client = scene_client();
+    int64_t value = client_stat(client, name);
+    client_close(client);
+    return value;
+}
+
+static void cases_pause(const struct command *program, int64_t n_renewals)
+{
+    command_signal(program, SIGSTOP);
+    command_await_stop(program->pid);
+    int64_t n_before = cases_stat("renewals");
+    AWAIT(cases_stat("renewals") >= n_before + n_renewals);
+    command_signal(program, SIGCONT);
 }
 
 /* Does what a line says. Requests and replies are on record before the program sees the outcome; a
  * notification may come later. */
-static void cases_step(struct command *program, struct client *other, const char *word,
+static void cases_step(struct command *program, struct client **other, const char *word,
                        const char *text)
 {
     if (strcmp(word, "kill") == 0) {
-        cases_restart();
+        cases_restart(other);
         return;
     }
-    json_t *value = strcmp(word, "wait") == 0 ? json_integer(atoi(text)) : cases_parse(text);
+    json_t *value = cases_parse(text);
     if (strcmp(word, "do") == 0) {
         command_type(program, text);
         command_type(program, "\n");
@@ -103,9 +125,11 @@ static void cases_step(struct command *program, struct client *other, const char
             (void)poll(NULL, 0, 1);
         }
     } else if (strcmp(word, "other") == 0) {
-        cases_ask(other, value);
+        cases_ask(*other, value);
     } else if (strcmp(word, "wait") == 0) {
-        AWAIT(scene_stat("claims_waiting") == json_integer_value(value));
+        AWAIT(cases_stat("claims_waiting") == json_integer_value(value));
+    } else if (strcmp(word, "pause") == 0) {
+        cases_pause(program, json_integer_value(value));
     } else {
         ck_abort_msg("%s: what is this?", cases_where);
     }
@@ -124,7 +148,7 @@ static void cases_run(struct command *program)
         (void)snprintf(where, sizeof(where), CASES_PATH ":%d", ++number);
         line[strcspn(line, "\n")] = '\0';
         if (line[0] != '#' && sscanf(line, "%7s %n", word, &at) == 1) {
-            cases_step(program, other, word, line + at);
+            cases_step(program, &other, word, line + at);
         }
     }
     (void)fclose(file);

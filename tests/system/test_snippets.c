@@ -89,6 +89,7 @@ static const struct snippet_row {
 } snippet_rows[] = {
     {"bash", {"bash", SNIPPETS "bash", "k"}},
     {"python3", {"python3", "-B", SNIPPETS "py", "k"}},
+    {"python3", {"python3", "-B", "proto/examples/bare_client.py", "k"}},
     {"node", {"sh", "-ec", SNIPPET_IN_NODE, "k"}},
     {"go", {"sh", "-ec", SNIPPET_IN_GO, "k"}},
 };

@@ -34,6 +34,7 @@
 struct key;
 struct session_claims;
 struct multi_lock;
+struct pending_reply;
 
 /* The first three numbers are saved (save/key_record.h). */
 enum __attribute__((packed)) claim_state {
@@ -100,6 +101,7 @@ struct claim {
     int64_t ttl_lost_at_ms;  /* when the client is sent `lost`, shortly before ttl_until_ms */
     int64_t told_until_ms;   /* the valid_until_ms of its grant or last `renewed`; not saved */
     int64_t ttl_asked_at_ms; /* when a refresh has last set the ttl; 0: never */
+    struct pending_reply *refreshes; /* its refreshes that wait for Redis, the oldest first */
 
     struct claim *prev, *next;         /* in key->waiting or key->grants */
     struct claim *own_prev, *own_next; /* in session->claims */

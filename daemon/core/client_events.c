@@ -273,7 +273,8 @@ void client_events_refresh_grant(struct broker *broker, struct claim *grant,
     if (from->request_id == 0 && pending_reply_has_unsent(grant->key->lease)) {
         return; /* nobody waits for the answer, and a renewal will be sent anyway */
     }
-    pending_reply_add(broker, grant->key->lease, PENDING_REFRESH, from)->fence = grant->fence;
+    pending_reply_set_grant(pending_reply_add(broker, grant->key->lease, PENDING_REFRESH, from),
+                            grant);
 }
 
 /* --- any key ---------------------------------------------------------------------------------- */

@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Keeps the replies that wait for Redis in a list for each lease. The list is searched from its
- * start: it seldom has more than one element.
+ * Keeps the replies that wait for Redis in a list for each lease. A lease can have thousands of
+ * grants, so each grant also has a list of its own refreshes.
  */
 
 #include "daemon/core/pending_reply.h"
@@ -34,8 +34,18 @@ struct pending_reply *pending_reply_add(struct broker *broker, struct lease *lea
     return pending;
 }
 
+void pending_reply_set_grant(struct pending_reply *pending, struct claim *grant)
+{
+    pending->fence = grant->fence;
+    pending->grant = grant;
+    DL_APPEND2(grant->refreshes, pending, own_prev, own_next);
+}
+
 static void pending_reply_free(struct lease *lease, struct pending_reply *pending)
 {
+    if (pending->grant != NULL) {
+        DL_DELETE2(pending->grant->refreshes, pending, own_prev, own_next);
+    }
     DL_DELETE(lease->pending_replies, pending);
     free(pending);
 }
@@ -122,27 +132,18 @@ void pending_reply_mark_sent(struct lease *lease, bool is_sent)
     }
 }
 
-/* Whether it waits for the renewal under way, on behalf of this grant. */
-static bool pending_reply_awaits(const struct pending_reply *pending, const struct claim *grant)
-{
-    return pending->is_sent && pending->fence == grant->fence;
-}
-
+/* Refreshes that have been sent come first. */
 bool pending_reply_is_awaited(const struct claim *grant)
 {
-    const struct pending_reply *pending = grant->key->lease->pending_replies;
-    while (pending != NULL && !pending_reply_awaits(pending, grant)) {
-        pending = pending->next;
-    }
-    return pending != NULL;
+    return grant->refreshes != NULL && grant->refreshes->is_sent;
 }
 
 void pending_reply_answer_refreshes(struct broker *broker, const struct claim *grant)
 {
     struct lease *lease = grant->key->lease;
     struct pending_reply *pending, *next;
-    DL_FOREACH_SAFE (lease->pending_replies, pending, next) {
-        if (pending_reply_awaits(pending, grant)) {
+    DL_FOREACH_SAFE2 (grant->refreshes, pending, next, own_next) {
+        if (pending->is_sent) {
             emit_refreshed(broker, grant, pending->session_id, pending->request_id);
             pending_reply_free(lease, pending);
         }
@@ -164,9 +165,7 @@ void pending_reply_refuse_grant(struct broker *broker, const struct claim *grant
 {
     struct lease *lease = grant->key->lease;
     struct pending_reply *pending, *next;
-    DL_FOREACH_SAFE (lease->pending_replies, pending, next) {
-        if (pending->kind == PENDING_REFRESH && pending->fence == grant->fence) {
-            pending_reply_refuse(broker, lease, pending, refusal, why, NULL);
-        }
+    DL_FOREACH_SAFE2 (grant->refreshes, pending, next, own_next) {
+        pending_reply_refuse(broker, lease, pending, refusal, why, NULL);
     }
 }

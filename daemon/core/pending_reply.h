@@ -19,17 +19,21 @@ enum pending_reply_kind { PENDING_UNLOCK = 1, PENDING_FORCE, PENDING_REFRESH };
 
 struct pending_reply {
     enum pending_reply_kind kind;
-    uint64_t session_id, request_id; /* request_id 0: nobody reads the reply */
-    int64_t by_ms;                   /* when it is refused at the latest */
-    int64_t fence;                   /* of the grant */
-    int64_t held_ms, resting_ms;     /* UNLOCK */
-    bool is_sent;                    /* REFRESH: the renewal under way answers it */
-    struct pending_reply *prev, *next;
+    uint64_t session_id, request_id;   /* request_id 0: nobody reads the reply */
+    int64_t by_ms;                     /* when it is refused at the latest */
+    int64_t fence;                     /* of the grant */
+    int64_t held_ms, resting_ms;       /* UNLOCK */
+    bool is_sent;                      /* REFRESH: the renewal under way answers it */
+    struct claim *grant;               /* REFRESH: the grant with that fence; otherwise NULL */
+    struct pending_reply *prev, *next; /* in lease->pending_replies */
+    struct pending_reply *own_prev, *own_next; /* in grant->refreshes */
 };
 
 struct pending_reply *pending_reply_add(struct broker *broker, struct lease *lease,
                                         enum pending_reply_kind kind,
                                         const struct ev_request *from);
+/* Makes a pending refresh one of this grant. */
+void pending_reply_set_grant(struct pending_reply *pending, struct claim *grant);
 
 /* Refuses requests that have waited too long, or wait for a Redis that cannot be reached. */
 void pending_reply_settle(struct broker *broker, struct lease *lease);

@@ -156,6 +156,29 @@ def history(stage, n):
     yield repeated("history: the user can see none", here.client(OTHER_USER))
 
 
+@group("requests of a named session for one key", 2000)
+def named_requests(stage, n):
+    def send_all(client, method, first_id, params_of):
+        messages = [request(first_id + i, method, **params_of(i + 1)) for i in range(n)]
+        return lambda: client.exchange(messages, n)
+
+    for kind, terms in ("readers", {"mode": "shared"}), ("permits", {"limit": n}):
+        client = stage.here.client()
+        client.call("hello", name=f"a-session-with-many-{kind}")
+        params = {"key": kind, **terms, **LONG}
+        yield f"lock: {kind}", n, send_all(client, "lock", 1, lambda _: params)
+        yield f"lock: {kind} again", n, send_all(client, "lock", 1, lambda _: params)
+        yield f"refresh: {kind}", n, send_all(client, "refresh", n + 1, lambda i: {"lock": i})
+        yield f"unlock: {kind}", n, send_all(client, "unlock", n + 1, lambda i: {"lock": i})
+
+    stage.here.admin.call("lock", key="busy", **LONG)
+    waits = [request(i + 1, "lock", key="busy", wait_ms=None) for i in range(n)]
+    unlocks = [request(n + i + 1, "unlock", lock=n - i) for i in range(n)]
+    yield "lock, unlock: a wait that is given up", n, lambda: client.exchange(
+        waits + unlocks, 2 * n
+    )
+
+
 @group("readers of one key", 200)
 def readers(stage, n):
     here, there = stage.here, stage.add_daemon()

@@ -91,7 +91,7 @@ static const struct claim claim_values = {
     /* is_warned, is_wanted */ true, true, ENDING_SHUTDOWN,
     /* granted_at_ms, fence */ 8, 9,
     /* hold_until_ms, ttl_until_ms, ttl_lost_at_ms */ 10, 11, 12, 0, /* ttl_asked_at_ms */ 13,
-    NULL, NULL, NULL, NULL, NULL,
+    NULL, NULL, NULL, NULL, NULL, NULL,
 };
 
 static const struct claim_wait claim_wait_values = {
@@ -120,7 +120,8 @@ static const struct lease_release lease_release_values = {RELEASE_GAP, 1, 2, 3, 
 
 static const struct pending_reply pending_reply_values = {
     PENDING_REFRESH, /* session_id, request_id */ 1, 2,
-    /* by_ms, fence, held_ms, resting_ms, is_sent */ 3, 4, 5, 6, true, NULL, NULL,
+    /* by_ms, fence, held_ms, resting_ms, is_sent */ 3, /* as the claim's */ 9, 5, 6, true,
+    NULL, NULL, NULL, NULL, NULL,
 };
 
 static const struct multi_lock multi_lock_values = {
@@ -211,6 +212,7 @@ START_TEST(test_core)
     ck_assert_int_eq(key->lease->fences.age, saved_states[_i].age);
     COMPARE(key->lease->command, lease_command_values);
     COMPARE(key->lease->pending_replies, pending_reply_values);
+    ck_assert_ptr_eq(key->grants->refreshes, key->lease->pending_replies);
     const struct key *waited_for_after = broker_find(after, "b", 1);
     const struct key_attempts *attempts = waited_for_after->attempts;
     COMPARE(waited_for_after->waiting->wait, claim_wait_values);

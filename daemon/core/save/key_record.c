@@ -425,6 +425,22 @@ static void key_record_take_lease(struct broker *broker, struct key *key, struct
     key_record_read_pending(key_record_add_lease(broker, key, &record), in);
 }
 
+/* Gives each pending refresh to the grant with its fence. */
+static void key_record_link_refreshes(const struct key *key)
+{
+    struct pending_reply *pending;
+    struct claim *grant;
+    if (key->lease == NULL) {
+        return;
+    }
+    DL_FOREACH (key->lease->pending_replies, pending) {
+        DL_SEARCH_SCALAR(key->grants, grant, fence, pending->fence);
+        if (pending->kind == PENDING_REFRESH && grant != NULL) {
+            pending_reply_set_grant(pending, grant);
+        }
+    }
+}
+
 void key_record_read(struct broker *broker, struct record_input *in)
 {
     size_t name_len;
@@ -444,6 +460,7 @@ void key_record_read(struct broker *broker, struct record_input *in)
             key_record_add_claim(broker, key, &record);
         }
     }
+    key_record_link_refreshes(key);
     key_touch(broker, key);
     key_record_take_attempts(key, in);
 }

@@ -8,7 +8,7 @@ BENCH_BIN := $(patsubst tests/bench/%.c,$(BUILD)/bench/%,$(BENCH_SRC))
 
 .PHONY: bench costs
 
-# OLD=PATH: measures that rlockd in the same run.
+# OLD=PATH: measures that rlockd in the same run. ROWS=languages: only the modules and their peers.
 bench: all $(BENCH_BIN) ## compare the speed with programs that lock directly: 12 minutes
 	@RLOCK_BUILD=$(BUILD) tests/bench/run.sh
 

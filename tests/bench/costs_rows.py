@@ -156,7 +156,7 @@ def history(stage, n):
     yield repeated("history: the user can see none", here.client(OTHER_USER))
 
 
-@group("requests of a named session for one key", 2000)
+@group("requests of a named session for one key", 1000)
 def named_requests(stage, n):
     def send_all(client, method, first_id, params_of):
         messages = [request(first_id + i, method, **params_of(i + 1)) for i in range(n)]

@@ -12,6 +12,7 @@
 #   BENCH_JSON   a file for the table as JSON (none) MS_EACH  how long each run takes (300)
 #   LEASES       how many locks are held (100000)    HOSTS    how many want one key (1000)
 #   OLD          another rlockd, to measure beside this one (none)
+#   ROWS         "languages": only the rows of the modules and their peers (all rows)
 #
 # "direct" is a C program that sends SET NX PX and an unlock script. It runs twice in each round:
 # the difference is the noise of the machine. redis-py, node-redlock, go-redis and strace are used
@@ -214,6 +215,50 @@ await_quiet() {
     return 1
 }
 
+# Each module runs beside the library that its programs would use otherwise.
+measure_languages() {
+    for peer in $peers $languages; do
+        measure new 1 "far_$peer" "$peer"
+        measure own 1 "far_$peer"
+    done
+}
+
+# language LOAD NAME PEER MODULE TEXT MUST-BE: rows in µs for a module and its peer, if both ran
+language() {
+    [ -e "$dir/$2$3" ] && [ -e "$dir/$2$4" ] || return 0
+    theirs=$(calc "1e6 / $(median "$2$3" 1)")
+    row "$1" "$3" "$theirs" "$theirs" ''
+    row "$1" "rlockd, from $5" "$(calc "1e6 / $(median "$2$4" 1)")" "$theirs" "$6"
+}
+
+# languages LOAD NAME PYTHON-MUST-BE OTHERS-MUST-BE
+languages() {
+    language "$1" "$2" redis-py python Python "$3"
+    language "$1" "$2" node-redlock node Node.js "$4"
+    language "$1" "$2" go-redis go Go "$4"
+}
+
+language_rows() {
+    languages 'New keys, each language, remote Redis: µs a cycle' new.1.far_ '<= 0.75' '<= 0.75'
+    languages 'New keys, each language, local Redis: µs a cycle' new.1. '<= 1' ''
+    languages 'Same key, each language, remote Redis: µs a cycle' own.1.far_ '' ''
+}
+
+print_table() {
+    model=$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -n 1)
+    machine="$(nproc) cores, ${model:-$(uname -m)}, Linux $(uname -r | cut -d- -f1)"
+    machine="$machine, Redis $("$server" --version | sed 's/.* v=\([^ ]*\).*/\1/')"
+    awk -F "$tab" -v machine="$machine" -v rounds="$rounds" -v ms="$ms" \
+        -v json="${BENCH_JSON:-}" -f "$here/table.awk" "$dir/rows"
+}
+
+if [ "${ROWS:-}" = languages ]; then
+    for _ in $(seq "$rounds"); do measure_languages; done
+    language_rows
+    print_table
+    exit
+fi
+
 for _ in $(seq "$rounds"); do
     # shellcheck disable=SC2086 # a list
     {
@@ -223,16 +268,13 @@ for _ in $(seq "$rounds"); do
         done
         measure zipf 16 far_direct far_four ${old:+far_four_old} far_piped far_again
         measure own 1 far_direct far_awaited ${old:+far_old} far_piped far_again
-        for peer in $peers $languages; do
-            measure new 1 "far_$peer"
-            measure own 1 "far_$peer"
-        done
         measure one 2 far_direct far_hosts_paired ${old:+far_hosts_old}
-        measure own 1 direct awaited ${old:+old} piped notified again $peers $languages
+        measure own 1 direct awaited ${old:+old} piped notified again $peers
         measure own 64 direct awaited ${old:+old} piped notified again plain $peers
         measure one 64 direct awaited ${old:+old} notified again $peers
         measure one 16 direct hosts_paired hosts_notified again
     }
+    measure_languages
     start_up flock flock "$dir/flock" true
     RLOCK_SOCKET=$dir/rlockd.sock start_up rlock "$build/rlock" run start -- true
     stand waiting "$socket" "$crowd" "$ms"
@@ -309,16 +351,6 @@ each() {
     fi
 }
 
-# languages LOAD NAME PREFIX DIRECT: a row for each module, and for the library that it replaces
-languages() {
-    each "$1" "$2" 1 "$3redis-py" redis-py '' "$4"
-    each "$1" "$2" 1 "$3python" 'rlockd, from Python' '' "$4"
-    each "$1" "$2" 1 "$3node-redlock" node-redlock '' "$4"
-    each "$1" "$2" 1 "$3node" 'rlockd, from Node.js' '' "$4"
-    each "$1" "$2" 1 "$3go-redis" go-redis '' "$4"
-    each "$1" "$2" 1 "$3go" 'rlockd, from Go' '' "$4"
-}
-
 # distant LOAD NAME COLUMN MUST-BE: rows for one load, with Redis at a distance
 distant() {
     compare "$1" "$2" "$3" far_direct direct ''
@@ -336,11 +368,10 @@ distant "The same: Redis's processor time, µs a cycle" new.64 9 '<= 0.5'
 distant 'Zipf, 16 clients on 4 hosts, remote Redis: cycles/s' zipf.16 1 '>= 1.1'
 distant 'The same: the 99th percentile of the wait, ms' zipf.16 8 '<= 0.3'
 distant 'Same key, one client, remote Redis: cycles/s' own.1 1 '>= 27'
+language_rows
 everybody 'New keys, one client, local Redis: cycles/s' new.1 1 '' ''
 everybody 'New keys, 64 clients, local Redis: cycles/s' new.64 1 '' ''
 everybody "The same: Redis's processor time, µs a cycle" new.64 9 '' ''
-languages 'New keys, each language, remote Redis: µs a cycle' new.1 far_ far_all
-languages 'Same key, each language, remote Redis: µs a cycle' own.1 far_ far_all
 
 load='Two hosts in turns, remote Redis: µs a hand-over'
 each "$load" one.2 2 far_direct direct ''
@@ -354,7 +385,6 @@ row 'A command under a lock, µs' 'flock F true' "$(median start.flock 1)" \
 row 'A command under a lock, µs' 'rlock run K -- true' "$(median start.rlock 1)" \
     "$(median start.flock 1)" ''
 everybody 'Same key, one client, local Redis: cycles/s' own.1 1 '>= 1.15' '>= 2.2'
-languages 'Same key, each language, local Redis: µs a cycle' own.1 '' all
 everybody 'Same key for each of 64 clients, local Redis: cycles/s' own.64 1 '>= 1.3' '>= 2.2'
 load="The same: Redis's processor time, µs a cycle"
 compare "$load" own.64 9 direct direct ''
@@ -424,8 +454,4 @@ if command -v strace >/dev/null; then
     row 'System calls for a hand-over, 64 clients' rlockd "$(system_calls)" '' ''
 fi
 
-model=$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -n 1)
-machine="$(nproc) cores, ${model:-$(uname -m)}, Linux $(uname -r | cut -d- -f1)"
-machine="$machine, Redis $("$server" --version | sed 's/.* v=\([^ ]*\).*/\1/')"
-awk -F "$tab" -v machine="$machine" -v rounds="$rounds" -v ms="$ms" -v json="${BENCH_JSON:-}" \
-    -f "$here/table.awk" "$dir/rows"
+print_table

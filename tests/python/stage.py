@@ -6,6 +6,7 @@ and a Redis, and carries out the requests that tests/lib/guest.h lists."""
 import json
 import os
 import socket
+import subprocess
 import sys
 import tempfile
 import threading
@@ -48,11 +49,35 @@ def wait_until(condition):
         time.sleep(0.001)
 
 
+def run_program(program, *options):
+    """Runs the text in another Python process that can import the package."""
+    command = [
+        sys.executable,
+        *options,
+        "-c",
+        f"import sys; sys.path[:0] = {sys.path!r}\n{program}",
+    ]
+    return subprocess.run(command, capture_output=True, timeout=LONG)
+
+
+def state(key="k"):
+    return rlock.call("inspect", key=key)["state"]
+
+
+class Interrupted(BaseException):
+    """What the tests' signal handlers raise."""
+
+
 class Case(unittest.TestCase):
     """A test after which nobody holds or wants a lock."""
 
     def setUp(self):
         self.addCleanup(wait_until, self.is_quiet)
+
+    def open_client(self):
+        client = rlock.Client()
+        self.addCleanup(client.close)
+        return client
 
     def is_quiet(self):
         stats = rlock.call("stats")
@@ -66,7 +91,7 @@ class FakeDaemon:
     """A daemon that says what the test wants, to one connection at a time. `answer` gets the method
     of a request and returns "result" or "error", with its value; None: there is no reply yet."""
 
-    HELLO = {"defaults": {"wait_ms": None}, "limits": {"line": 65536}, "session": {"token": "t"}}
+    HELLO = {"defaults": {"wait_ms": None}, "session": {"grace_ms": 60000}}
 
     def __init__(self, answer):
         self._answer = answer

@@ -36,6 +36,9 @@ class Tap:
     def last(self, method):
         return self.sent(method)[-1]
 
+    def last_id(self, method):
+        return [each["id"] for each in self._requests if each["method"] == method][-1]
+
     def close(self):
         self._listener.shutdown(socket.SHUT_RDWR)
         self._thread.join()

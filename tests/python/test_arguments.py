@@ -5,17 +5,19 @@ tests/lint/arguments.py reads OPTIONS and the lines that begin with "Effect of".
 
 import asyncio
 import unittest
+from datetime import timedelta
 
 from stage import rlock
 from tap import TappedCase
 
 # The request without options.
-PLAIN = {"key": "k", "renewed": True, "auto_refresh": True, "fail_fast": False}
+PLAIN = {"key": "k"}
 
 # Arguments of Lock(), and how they change the request.
 OPTIONS = [
     ({}, {}),
     ({"ttl": 20.5}, {"ttl_ms": 20500}),
+    ({"ttl": timedelta(minutes=1)}, {"ttl_ms": 60000}),
     ({"shared": True}, {"mode": "shared"}),
     ({"limit": 3}, {"limit": 3}),
     ({"permits": 2, "limit": 3}, {"permits": 2, "limit": 3}),
@@ -31,6 +33,13 @@ OPTIONS = [
 
 def by_calls(lock):
     lock.acquire().release()
+
+
+def by_async_calls(lock):
+    async def work():
+        await (await lock.acquire_async()).release_async()
+
+    asyncio.run(work())
 
 
 def in_block(lock):
@@ -76,6 +85,7 @@ def around_async_generator(lock):
 
 WAYS = [
     by_calls,
+    by_async_calls,
     in_block,
     in_async_block,
     around_function,
@@ -91,7 +101,7 @@ class Arguments(TappedCase):
         way(rlock.lock(*keys, **options))
         return self.tap.last("lock")
 
-    def open_client(self):
+    def open_tapped_client(self):
         """A client with a tap of its own."""
         tap = self.open_tap()
         client = rlock.Client(tap.path)
@@ -113,19 +123,26 @@ class Arguments(TappedCase):
         with rlock.try_lock("a", "b"):
             self.assertEqual(self.tap.last("lock")["keys"], ["a", "b"])
 
+    # Effect of try_lock_async(keys, terms)
+    def test_try_lock_async(self):
+        with asyncio.run(rlock.try_lock_async("a", "b", ttl=20)):
+            expected = {"keys": ["a", "b"], "ttl_ms": 20000, "wait_ms": 0}
+            self.assertEqual(self.tap.last("lock"), expected)
+
     # Effect of Lock(keys, wait)
     def test_keys_and_wait(self):
         for i, way in enumerate(WAYS):
             with self.subTest(way=way.__name__):
                 self.assertEqual(self.use(way, "b", "a")["keys"], ["b", "a"])
                 self.assert_nearly(self.use(way, "k", wait=600)["wait_ms"], 600)
+                self.assert_nearly(self.use(way, "k", wait=timedelta(hours=1))["wait_ms"], 3600)
                 self.assertEqual(self.use(way, f"free{i}", wait=0)["wait_ms"], 0)
                 self.assertIsNone(self.use(way, "k", wait=rlock.FOREVER)["wait_ms"])
 
     # Effect of Lock(client)
     # Effect of Client(path)
     def test_client(self):
-        client, tap = self.open_client()
+        client, tap = self.open_tapped_client()
         for way in WAYS:
             way(rlock.lock("k", client=client))
         rlock.try_lock("free", client=client).release()
@@ -156,19 +173,21 @@ class Arguments(TappedCase):
         self.assertEqual(asyncio.run(drain(lock(async_generator)(1, b=2))), [given])
 
     # Effect of Lock.refresh(ttl, note)
+    # Effect of Lock.refresh_async(ttl, note)
     def test_refresh(self):
         changes = [({}, {}), ({"ttl": 40.5}, {"ttl_ms": 40500}), ({"note": ""}, {"note": ""})]
         with rlock.lock("a", "b") as held:
             for arguments, params in changes:
                 held.refresh(**arguments)
-                expected = [{"key": key, "fence": held.fences[key], **params} for key in "ab"]
-                self.assertEqual(self.tap.sent("refresh")[-2:], expected)
+                asyncio.run(held.refresh_async(**arguments))
+                expected = {"lock": self.tap.last_id("lock"), **params}
+                self.assertEqual(self.tap.sent("refresh")[-2:], [expected, expected])
 
     # Effect of Lock.rest(at_least)
     def test_rest(self):
         with rlock.lock("a", "b") as held:
             held.rest(0.002)
-        expected = [{"key": key, "fence": held.fences[key], "at_least_ms": 2} for key in "ab"]
+        expected = [{"lock": self.tap.last_id("lock"), "at_least_ms": 2}]
         self.assertEqual(self.tap.sent("unlock"), expected)
 
     # Effect of Watch(key, client)
@@ -176,7 +195,7 @@ class Arguments(TappedCase):
         async def first(holders):
             return await holders.__anext__()
 
-        client, tap = self.open_client()
+        client, tap = self.open_tapped_client()
         with rlock.lock("leader") as held:
             self.assertEqual(next(rlock.watch("leader", client))["fence"], held.fence)
             self.assertEqual(asyncio.run(first(rlock.watch("leader", client)))["fence"], held.fence)
@@ -186,9 +205,18 @@ class Arguments(TappedCase):
     # Effect of call(method, params)
     # Effect of Client.call(method, params)
     def test_call(self):
-        client, tap = self.open_client()
+        client, tap = self.open_tapped_client()
         self.assertEqual(rlock.call("inspect", key="a", limit=1)["key"], "a")
         self.assertEqual(client.call("inspect", key="b", limit=2)["key"], "b")
+        self.assertEqual(self.tap.sent("inspect"), [{"key": "a", "limit": 1}])
+        self.assertEqual(tap.sent("inspect"), [{"key": "b", "limit": 2}])
+
+    # Effect of call_async(method, params)
+    # Effect of Client.call_async(method, params)
+    def test_call_async(self):
+        client, tap = self.open_tapped_client()
+        self.assertEqual(asyncio.run(rlock.call_async("inspect", key="a", limit=1))["key"], "a")
+        self.assertEqual(asyncio.run(client.call_async("inspect", key="b", limit=2))["key"], "b")
         self.assertEqual(self.tap.sent("inspect"), [{"key": "a", "limit": 1}])
         self.assertEqual(tap.sent("inspect"), [{"key": "b", "limit": 2}])
 

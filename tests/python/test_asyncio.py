@@ -38,7 +38,7 @@ class Tasks(Case):
 
     @run
     async def test_in_order(self):
-        """The first requests of a client need a connection each. These may open in any order."""
+        """Also the first requests of a client, which wait for its connection."""
         for i in range(10):
             client = rlock.Client()
             served = []
@@ -66,7 +66,7 @@ class Tasks(Case):
             _, request_id = await loop.run_in_executor(None, daemon.wait_for, "watch")
             task.cancel()
             await asyncio.wait([task])
-            self.assertEqual(daemon.wait_for("cancel")[0], {"id": request_id})
+            self.assertEqual(daemon.wait_for("unlock")[0], {"lock": request_id})
 
     @run
     async def test_cancelled_while_it_waits(self):
@@ -129,6 +129,58 @@ class Tasks(Case):
         task = asyncio.ensure_future(work())
         with self.assertRaises(asyncio.CancelledError):
             await task
+
+    @run
+    async def test_ten_thousand_in_order(self):
+        """They need one connection, over which other keys are served meanwhile."""
+        n_connections = rlock.call("stats")["connections_total"]
+        served = []
+
+        async def work(n):
+            async with rlock.lock("k", wait=LONG):
+                served.append(n)
+
+        async with rlock.lock("k"):
+            tasks = [asyncio.ensure_future(work(n)) for n in range(10_000)]
+            while (await rlock.call_async("stats"))["claims_waiting"] < len(tasks):
+                pass
+            async with rlock.lock("other", wait=0):
+                self.assertEqual(served, [])
+        await asyncio.gather(*tasks)
+        self.assertEqual(served, list(range(len(tasks))))
+        self.assertEqual(rlock.call("stats")["connections_total"], n_connections)
+
+    @run
+    async def test_awaitable_calls(self):
+        lock = await rlock.lock("k").acquire_async()
+        self.assertFalse(await rlock.try_lock_async("k"))
+        waiting = asyncio.ensure_future(rlock.lock("k").acquire_async())
+        await lock.refresh_async(note="busy")
+        self.assertEqual((await rlock.call_async("inspect", key="k"))["holder"]["note"], "busy")
+        await lock.release_async()
+        await (await waiting).release_async()
+        async with await rlock.try_lock_async("k") as lock:
+            self.assertTrue(lock.valid())
+        self.assertFalse(lock.valid())
+
+    @run
+    async def test_one_object_for_all_tasks(self):
+        lock, place, fences = rlock.lock("k"), Alone(), set()
+
+        async def work():
+            async with lock:
+                with place:
+                    await asyncio.sleep(0)
+                    fences.add(lock.fence)
+
+        await asyncio.gather(*(work() for _ in range(20)))
+        self.assertEqual(len(fences), 20)
+
+    def test_lock_outlives_its_loop(self):
+        lock = asyncio.run(rlock.lock("k").acquire_async())
+        self.open_client().call("force_unlock", key="k")
+        self.assertTrue(lock.lost.wait(LONG))
+        self.assertRaises(rlock.LostError, lock.release)
 
     def test_two_loops(self):
         place = Alone()

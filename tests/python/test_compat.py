@@ -23,6 +23,14 @@ import rlock.compat.asyncio
 from rlock.compat import Lock, LockError, LockNotOwnedError
 
 
+DAY = 86400
+
+
+def redis_client(database):
+    pool = types.SimpleNamespace(connection_kwargs={"db": database})
+    return types.SimpleNamespace(connection_pool=pool)
+
+
 def ttl():
     return int(redis("PTTL", "k")[1:]) / 1000
 
@@ -103,6 +111,43 @@ class Compat(Case):
             with self.assertRaises(LockNotOwnedError):
                 act(held)
             redis("DEL", "k")
+
+    def test_owned_asks_redis(self):
+        for timeout in (None, 10):
+            for change in (("DEL", "k"), ("SET", "k", "of-another-program")):
+                held = lock(timeout=timeout)
+                held.acquire()
+                self.assertTrue(held.owned())
+                self.assertLessEqual(ttl(), timeout or 30)
+                redis(*change)
+                self.assertFalse(held.owned())
+                self.assertRaises(LockNotOwnedError, held.release)
+                redis("DEL", "k")
+
+    def test_more_than_a_day(self):
+        with lock(timeout=2 * DAY, blocking_timeout=10**10):
+            self.assertGreater(ttl(), DAY - LONG)
+        with lock(timeout=10) as held:
+            self.assertTrue(held.extend(2 * DAY))
+            self.assertGreater(ttl(), DAY - LONG)
+
+    def test_renewed_until_its_timeout(self):
+        """With a day of two seconds."""
+        with mock.patch("rlock.compat._lease.TTL_MAX", 2):
+            held = lock(timeout=2.5)
+            begin = time.monotonic()
+            held.acquire()
+            wait_until(lambda: redis("EXISTS", "k") == ":0")
+            self.assertGreater(time.monotonic() - begin, 2.4)
+
+    def test_other_database(self):
+        """redis-py's own locks would not exclude this one. One warning is enough."""
+        with self.assertLogs("rlock.compat", "WARNING") as logs:
+            for database in (0, 1, 1):
+                with Lock(redis_client(database), "k"):
+                    pass
+        self.assertEqual(len(logs.output), 1)
+        self.assertRegex(logs.output[0], "rlockd locks in database 0.*uses database 1")
 
     def test_extend(self):
         with lock(timeout=10.5) as held:
@@ -186,7 +231,9 @@ class Compat(Case):
         self.no_daemon(rlock.compat, rlock.compat.UnavailableError)
 
     def no_daemon(self, compat, error):
-        with mock.patch.dict("os.environ", RLOCK_SOCKET="/nowhere"), mock.patch("rlock._START", 0):
+        with mock.patch.dict("os.environ", RLOCK_SOCKET="/nowhere"), mock.patch(
+            "rlock._timing.PATIENCE", 0
+        ):
             for terms in ({"blocking": False}, {"blocking_timeout": 0.01}, {}):
                 for kind in (error, ConnectionError):  # the latter as in version 0.1.0
                     with self.assertRaisesRegex(kind, "no rlockd at /nowhere"):
@@ -222,6 +269,18 @@ class Asyncio(Case):
             held.release()
 
         asyncio.run(without_await())
+
+    def test_owned_and_database(self):
+        async def use():
+            held = rlock.compat.asyncio.Lock(redis_client(2), "k", timeout=10)
+            with self.assertLogs("rlock.compat", "WARNING"):
+                await held.acquire()
+            self.assertEqual(await asyncio.gather(held.extend(600), held.owned()), [True, True])
+            self.assertGreater(ttl(), 600 - LONG)
+            redis("DEL", "k")
+            self.assertFalse(await held.owned())
+
+        asyncio.run(use())
 
     def test_lock(self):
         def alock(**terms):

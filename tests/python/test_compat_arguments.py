@@ -33,7 +33,7 @@ class Arguments:
         sent = self.request(self.make(timeout=600.5))
         self.assertEqual((sent["ttl_ms"], sent["auto_refresh"]), (600500, False))
         sent = self.request(self.make())
-        self.assertEqual((sent.get("ttl_ms"), sent["auto_refresh"]), (None, True))
+        self.assertEqual((sent.get("ttl_ms"), sent.get("auto_refresh")), (None, None))
 
     # Effect of compat.LockTerms(blocking, blocking_timeout)
     def test_wait_of_the_object(self):

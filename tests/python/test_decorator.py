@@ -5,16 +5,13 @@
 import asyncio
 import contextlib
 import gc
+import threading
 import unittest
 from unittest import mock
 
-from stage import Case, rlock
+from stage import LONG, Case, rlock, state
 
 locked = rlock.lock("k", wait=5)
-
-
-def state():
-    return rlock.call("inspect", key="k")["state"]
 
 
 class Decorator(Case):
@@ -54,16 +51,44 @@ class Decorator(Case):
         def steps():
             yield
 
+        gc.disable()
+        self.addCleanup(gc.enable)
         walk = steps()
         next(walk)
         circle = [walk]
         circle.append(circle)
         del walk, circle
-        done = rlock._Answer()
-        rlock._default_client()._pool.post(lambda: done.give({"result": gc.collect()}))
-        self.assertGreater(done.get(), 0)
+        collected = threading.Event()
+        other = rlock.lock("other").acquire()
+        other.lost.subscribe(lambda: (gc.collect(), collected.set()))
+        self.open_client().call("force_unlock", key="other")
+        self.assertTrue(collected.wait(LONG))
+        self.assertRaises(rlock.LostError, other.release)
         with rlock.lock("k", wait=5):
             pass
+
+    def test_key_from_the_arguments(self):
+        @rlock.lock(lambda order, *, shop: f"{shop}/{order}", "k")
+        def ship(order, *, shop):
+            return state(f"{shop}/{order}"), state()
+
+        @rlock.lock(lambda order: f"order/{order}")
+        async def ship_async(order):
+            return state(f"order/{order}"), state("order/2")
+
+        self.assertEqual(ship(7, shop="north"), ("held", "held"))
+        self.assertEqual(asyncio.run(ship_async(1)), ("held", "free"))
+        with self.assertRaisesRegex(rlock.ArgumentError, "must be a str"):
+            rlock.lock(lambda order: order)(print)(7)
+        with self.assertRaisesRegex(rlock.ArgumentError, "only in a decorator"):
+            rlock.lock(lambda: "k").acquire()
+
+    def test_key_is_missing(self):
+        @rlock.lock
+        def ship(order):
+            self.fail("there is no lock")
+
+        self.assertRaisesRegex(TypeError, "decorates a function", ship, 7)
 
     def test_async_generator(self):
         is_closed = []

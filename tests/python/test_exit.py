@@ -3,13 +3,10 @@
 """Tests programs that end while threads of theirs have or want locks, and programs whose standard
 library another package has changed."""
 
-import subprocess
 import sys
 import unittest
 
-from stage import LONG, Case, redis, wait_until
-
-HEAD = f"import sys; sys.path[:0] = {sys.path!r}\n"
+from stage import Case, redis, run_program, wait_until
 
 DAEMON_THREADS = """
 import asyncio, threading, time
@@ -51,8 +48,8 @@ try:
     import eventlet
     eventlet.monkey_patch()
 except ImportError:
-    import selectors
-    del selectors.EpollSelector, selectors.PollSelector
+    import select, selectors
+    del select.epoll, select.poll, selectors.EpollSelector, selectors.PollSelector
     selectors.DefaultSelector = selectors.SelectSelector
 import rlock
 with rlock.lock("k", wait=5) as l:
@@ -74,27 +71,21 @@ held = rlock.lock("k").acquire()
 """
 
 
-def run(program, *options):
-    return subprocess.run(
-        [sys.executable, *options, "-c", HEAD + program], capture_output=True, timeout=LONG
-    )
-
-
 class Exit(Case):
     def test_daemon_threads(self):
         """They end with the program, without a word, and so do their locks."""
         for _ in range(5):
-            done = run(DAEMON_THREADS, "-Wdefault")
+            done = run_program(DAEMON_THREADS, "-Wdefault")
             self.assertEqual((done.returncode, done.stderr), (0, b""))
             wait_until(lambda: redis("EXISTS", "held", "main", "again") == ":0")
 
     def test_use_at_exit(self):
-        done = run(AT_EXIT)
+        done = run_program(AT_EXIT)
         self.assertEqual((done.returncode, done.stderr), (0, b""))
         self.assertEqual(done.stdout, b"late\n" if sys.version_info < (3, 12) else b"")
 
     def test_eventlet(self):
-        done = run(EVENTLET)
+        done = run_program(EVENTLET)
         self.assertEqual(done.returncode, 0, done.stderr)
 
 

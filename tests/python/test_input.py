@@ -69,6 +69,8 @@ class Input(Case):
             for value in ("10", math.nan, [1], 10**400):
                 with self.assertRaisesRegex(TypeError, f"{name} must be a number"):
                     rlock.lock("k", **{name: value})
+        with self.assertRaises(ValueError):  # as in version 0.1.0
+            rlock.lock("k", ttl=math.nan)
         with self.assertRaisesRegex(TypeError, "ttl must be a number"):
             self.held.refresh(ttl="10")
         with rlock.lock("k", wait=decimal.Decimal("0.5"), ttl=decimal.Decimal(20)) as l:

@@ -12,11 +12,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from stage import LONG, Alone, Case, FakeDaemon, redis, rlock, wait_until
-
-
-class Interrupted(BaseException):
-    pass
+from stage import LONG, Alone, Case, FakeDaemon, Interrupted, redis, rlock, wait_until
 
 
 class Lock(Case):
@@ -201,30 +197,32 @@ class Lock(Case):
         with FakeDaemon(answer) as daemon:
             with self.assertRaises(Interrupted):
                 signal.setitimer(signal.ITIMER_REAL, 0.01, 0.01)
-                daemon.client.call("lock", key="k")
+                daemon.client.call("lock", key="k", detached=True)
             _, request_id = daemon.wait_for("lock")
-            self.assertEqual(daemon.wait_for("cancel")[0], {"id": request_id})
-            daemon.reply(request_id, "result", {"key": "k", "fence": 7})
-            self.assertEqual(daemon.wait_for("unlock")[0], {"key": "k", "fence": 7})
+            self.assertEqual(daemon.wait_for("unlock")[0], {"lock": request_id})
+            daemon.requests.clear()
+            daemon.reply(request_id, "result", {"key": "k", "fence": 7, "token": "t"})
+            self.assertEqual(daemon.wait_for("unlock")[0], {"key": "k", "token": "t"})
 
     def test_call_interrupted_after_the_grant(self):
         """The grant has arrived, but call() has not returned it yet."""
-        wait = rlock._Answer.wait
+        wait = rlock._waiters.Waiters.wait
 
-        def interrupt(answer):
-            wait(answer)
+        def interrupt(*args):
+            wait(*args)
             raise Interrupted
 
         for method in ("lock", "try_lock"):
             for terms in ({"key": "k"}, {"keys": ["a", "k"]}, {"key": "k", "detached": True}):
-                with mock.patch("rlock._Answer.wait", interrupt), self.assertRaises(Interrupted):
-                    rlock.call(method, max_hold_ms=3_600_000, **terms)
+                with mock.patch("rlock._waiters.Waiters.wait", interrupt):
+                    with self.assertRaises(Interrupted):
+                        rlock.call(method, max_hold_ms=3_600_000, **terms)
                 wait_until(self.is_quiet)
 
     def test_no_daemon(self):
         nowhere = rlock.Client("/nowhere/rlockd.sock")
         self.addCleanup(nowhere.close)
-        with mock.patch("rlock._START", 0.02):
+        with mock.patch("rlock._timing.PATIENCE", 0.02):
             with self.assertRaisesRegex(ConnectionError, "no rlockd at /nowhere/rlockd.sock"):
                 rlock.lock("k", client=nowhere).acquire()
             with self.assertRaises(rlock.UnavailableError):
@@ -233,8 +231,10 @@ class Lock(Case):
     def test_older_daemon(self):
         """It says at once that it cannot be used."""
         error = {"code": -32602, "message": "no session", "data": {"reason": "invalid_params"}}
-        with FakeDaemon(lambda _: ("error", error)) as daemon, mock.patch("rlock._START", LONG):
-            with self.assertRaisesRegex(rlock.UnavailableError, "is too old: no session"):
+        with FakeDaemon(lambda _: ("error", error)) as daemon, mock.patch(
+            "rlock._timing.PATIENCE", LONG
+        ):
+            with self.assertRaisesRegex(rlock.UnavailableError, "too old: no session.*0.3.0 or"):
                 rlock.lock("k", client=daemon.client).acquire()
 
     def test_refused_hello(self):
@@ -273,24 +273,24 @@ class Lock(Case):
                     (caught.exception.reason, caught.exception.data["more"]), (reason, 7)
                 )
 
-    def test_notices(self):
-        """A lock can be safe again. One of several keys is valid until the first of them ends."""
+    def test_notifications(self):
+        """A lock can be safe again. It expires if the daemon does not confirm a later end."""
         far = {"valid_until_ms": 4 * 10**15}
-        grants = [{"key": key, "fence": 7, "ttl_ms": 9000, **far} for key in "ab"]
-        replies = {"hello": FakeDaemon.HELLO, "lock": {"grants": grants, "waited_ms": 0}}
+        replies = {"hello": FakeDaemon.HELLO, "lock": {"fences": {"a": 7, "b": 8}, **far}}
         with FakeDaemon(lambda method: ("result", replies.get(method, {}))) as daemon:
-            with rlock.lock("a", "b", client=daemon.client) as l:
-                for method in ("renewed", "safe"):
-                    daemon.notify("at_risk", key="b", fence=7)
-                    wait_until(lambda: l.at_risk)
-                    daemon.notify(method, key="b", fence=7, **far)
-                    wait_until(lambda: not l.at_risk)
-                    self.assertTrue(l.valid())
-                for key in "ab":
-                    daemon.notify("at_risk", key=key, fence=7)
-                daemon.notify("renewed", key="b", fence=7, valid_until_ms=1)
-                wait_until(lambda: not l.valid())
-                self.assertTrue(l.at_risk)  # which "a" still is
+            l = rlock.lock("a", "b", client=daemon.client).acquire()
+            lock_id = daemon.wait_for("lock")[1]
+            daemon.notify("lost", lock=lock_id + 1, key="a", fence=6, reason="forced")
+            daemon.notify("at_risk", lock=lock_id, key="b", fence=8)
+            wait_until(lambda: l.at_risk)
+            daemon.notify("safe", lock=lock_id, key="b", fence=8, **far)
+            wait_until(lambda: not l.at_risk)
+            self.assertTrue(l.valid())
+            replies["lock"]["valid_until_ms"] = 1
+            daemon.notify("renewed", lock=lock_id, key="b", fence=8, valid_until_ms=1)
+            wait_until(lambda: not l.valid())
+            self.assertTrue(l.lost.wait(LONG))
+            self.assertRaisesRegex(rlock.LostError, "expired", l.release)
 
     def test_other_keys_of_an_expired_lock(self):
         l = rlock.lock("a", "b", ttl=0.5).acquire()
@@ -319,19 +319,25 @@ class Lock(Case):
             other = pickle.loads(pickle.dumps(error))
             self.assertEqual((repr(other), vars(other)), (repr(error), vars(error)))
 
-    def test_asked_during_close(self):
-        client = rlock.Client()
-        claim = rlock.lock("k", client=client)._begin()
-        may_close = threading.Event()
-        claim.pool.post(may_close.wait)
-        self.addCleanup(may_close.set)
-        with mock.patch("rlock._START", 0):
+    def test_close_ends_waits(self):
+        client = self.open_client()
+        with rlock.lock("k"), ThreadPoolExecutor(3) as threads:
+            waits = [threads.submit(rlock.lock("k", client=client).acquire) for _ in range(3)]
+            self.wait_for_waiters(3)
             client.close()
-        with self.assertRaises(rlock.UnavailableError):
-            claim.ask()
-            may_close.set()
-            self.assertTrue(claim.granted.wait(LONG))
-            claim.granted.get()
+            for each in waits:
+                self.assertRaisesRegex(rlock.UnavailableError, "closed", each.result, LONG)
+
+    def test_asked_during_close(self):
+        client = self.open_client()
+        submit = rlock._session.Session.submit
+
+        def close_first(*args):
+            client.close()
+            submit(*args)
+
+        with mock.patch("rlock._session.Session.submit", close_first):
+            self.assertRaises(rlock.UnavailableError, rlock.lock("k", client=client).acquire)
 
     def test_close(self):
         client = rlock.Client()
@@ -389,26 +395,22 @@ class Threads(Case):
         with ThreadPoolExecutor(8) as threads:
             self.assertEqual(set(threads.map(work, range(8))), {n_before + 1})
 
-    def test_connections_are_closed_again(self):
-        client = rlock.Client()
-        self.addCleanup(client.close)
-        n_before = rlock.call("stats")["connections"]
-        with rlock.lock("k", shared=True, client=client):
-            with rlock.lock("k", shared=True, client=client):
-                with rlock.lock("k", shared=True, client=client):
-                    self.assertEqual(rlock.call("stats")["connections"], n_before + 3)
-        with mock.patch("rlock._IDLE", 0):
-            for _ in range(3):
-                with rlock.lock("k", client=client):
-                    pass
-        wait_until(lambda: rlock.call("stats")["connections"] == n_before + 1)
+    def test_many_holders_need_one_connection(self):
+        client = self.open_client()
+        client.call("ping")
+        n_before = rlock.call("stats")["connections_total"]
+        for kind in ({"shared": True}, {"limit": 1000}):
+            holders = [rlock.try_lock("k", client=client, **kind) for _ in range(300)]
+            self.assertTrue(all(holders))
+            for holder in holders:
+                holder.release()
+        self.assertEqual(rlock.call("stats")["connections_total"], n_before)
 
     def test_lock_of_call_is_waited_for(self):
-        """Its connection is not used for the same key, and is not closed as idle."""
         client = rlock.Client()
         self.addCleanup(client.close)
         client.call("lock", key="k")
-        with mock.patch("rlock._IDLE", 0), ThreadPoolExecutor(1) as threads:
+        with ThreadPoolExecutor(1) as threads:
             self.assertFalse(rlock.try_lock("k", client=client))
             rlock.lock("other", client=client).acquire().release()
             waiting = threads.submit(rlock.lock("k", wait=LONG, client=client).acquire)

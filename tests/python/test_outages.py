@@ -64,15 +64,15 @@ class WatchTest(Case):
         watch = rlock.watch("k", client)
         self.assertIsNone(next(watch))
         given_up, holders = threading.Event(), []
-        end_all = rlock._Session._end_all
+        give_up = rlock._session.Session.give_up
 
         def notice(*args):
-            end_all(*args)
+            give_up(*args)
             given_up.set()
 
         follower = threading.Thread(target=lambda: holders.append(next(watch)), daemon=True)
-        with mock.patch.multiple(rlock, _GRACE=0.2, _START=0.2):
-            with mock.patch.object(rlock._Session, "_end_all", notice):
+        with mock.patch.multiple("rlock._timing", GRACE=0.2, PATIENCE=0.2):
+            with mock.patch.object(rlock._session.Session, "give_up", notice):
                 follower.start()
                 ask("kill")
                 self.assertTrue(given_up.wait(LONG))

@@ -53,12 +53,11 @@ class Restart(Case):
         self.addCleanup(client.close)
         client.call("lock", key="k")
         ask("pause")
-        with client._ask("unlock", {"key": "k"}) as answer:
-            is_sent = threading.Event()
-            client._start().post(is_sent.set)
-            self.assertTrue(is_sent.wait(LONG))
+        with ThreadPoolExecutor(1) as thread:
+            answer = thread.submit(client.call, "unlock", key="k")
+            wait_until(lambda: client._open().session.last_id == 2)
             restart()
-            self.assertRaises(rlock.UnavailableError, answer.get)
+            self.assertRaises(rlock.UnavailableError, answer.result)
         wait_until(lambda: redis("EXISTS", "k") == ":0")
 
     def test_asked_while_it_is_away(self):
@@ -73,55 +72,56 @@ class Restart(Case):
 
     def test_given_up_while_it_is_away(self):
         """The daemon has them, and hears that nobody wants them any more."""
-        held = rlock.lock("k").acquire()
-        claim = rlock.lock("k")._begin()
-        claim.ask()
-        self.wait_for_waiters(1)
-        ask("kill")
-        held.release()
-        claim.end()
+
+        async def give_up():
+            held = await rlock.lock("k").acquire_async()
+            waiting = asyncio.ensure_future(rlock.lock("k").acquire_async())
+            await asyncio.sleep(0)
+            self.wait_for_waiters(1)
+            ask("kill")
+            await held.release_async()
+            waiting.cancel()
+
+        asyncio.run(give_up())
         ask("start")
         wait_until(lambda: redis("EXISTS", "k") == ":0")
 
-    def test_granted_when_it_was_given_up(self):
-        """The daemon may do that after a reconnect, before it reads that nobody wants the lock."""
+    def test_given_up_during_the_reconnect(self):
+        """The daemon might have granted the request, so it gets an unlock."""
 
-        def give_up_lock(client):
-            claim = rlock.lock("a", "b", client=client)._begin()
-            claim.ask()
-            return claim.end
+        def answer(method):
+            is_first = len(daemon.requests) == 1
+            return ("result", FakeDaemon.HELLO) if is_first else None
 
-        def give_up_call(client):
-            asking = contextlib.ExitStack()
-            asking.enter_context(client._ask("lock", {"keys": ["a", "b"]}))
-            return asking.close
+        async def give_up(request):
+            task = asyncio.ensure_future(request)
+            await asyncio.sleep(0)
+            request_id = daemon.wait_for("lock")[1]
+            daemon.cut()
+            wait_until(lambda: daemon.requests[-1]["method"] == "hello")
+            task.cancel()
+            await asyncio.wait([task])
+            daemon.reply(daemon.requests[-1]["id"], "result", FakeDaemon.HELLO)
+            self.assertEqual(daemon.wait_for("unlock")[0], {"lock": request_id})
+            self.assertEqual(daemon.requests[0]["params"], daemon.requests[2]["params"])
 
-        grants = [{"key": key, "fence": 7, "valid_until_ms": 4 * 10**15} for key in "ab"]
-        for begin in (give_up_lock, give_up_call):
-            is_given_up = threading.Event()
+        with FakeDaemon(answer) as daemon:
+            asyncio.run(give_up(rlock.lock("a", "b", client=daemon.client).acquire_async()))
+        with FakeDaemon(answer) as daemon:
+            asyncio.run(give_up(daemon.client.call_async("lock", keys=["a", "b"])))
 
-            def answer(method):
-                if method == "lock":
-                    return None
-                if len(daemon.requests) == 1:
-                    return "result", FakeDaemon.HELLO
-                is_given_up.wait(LONG)
-                waiting = [daemon.wait_for("lock")[1]]
-                resumed = {"held": [], "lost": [], "waiting": waiting}
-                return "result", {**FakeDaemon.HELLO, "resumed": resumed}
-
-            with self.subTest(begin.__name__), FakeDaemon(answer) as daemon:
-                give_up = begin(daemon.client)
+    def test_timeout_crosses_the_second_copy(self):
+        """The daemon then takes that copy for a new request, which nobody wants."""
+        timeout = {"code": 3, "message": "late", "data": {"reason": "timeout", "cause": "held"}}
+        with FakeDaemon({"hello": ("result", FakeDaemon.HELLO)}.get) as daemon:
+            with ThreadPoolExecutor(1) as thread:
+                waiting = thread.submit(rlock.lock("k", wait=LONG, client=daemon.client).acquire)
                 request_id = daemon.wait_for("lock")[1]
                 daemon.cut()
-                wait_until(lambda: daemon.requests[-1]["method"] == "hello")
-                give_up()
-                is_given_up.set()
-                self.assertEqual(daemon.wait_for("cancel")[0], {"id": request_id})
-                daemon.reply(request_id, "result", {"grants": grants, "waited_ms": 0})
-                wait_until(lambda: daemon.requests[-1]["params"].get("key") == "b")
-                unlocks = [r["params"] for r in daemon.requests if r["method"] == "unlock"]
-                self.assertEqual(unlocks, [{"key": "a", "fence": 7}, {"key": "b", "fence": 7}])
+                wait_until(lambda: len(daemon.requests) == 4)
+                daemon.reply(request_id, "error", timeout)
+                self.assertRaises(rlock.WaitTimeoutError, waiting.result)
+            self.assertEqual(daemon.wait_for("unlock")[0], {"lock": request_id})
 
     def test_rest_begins_while_it_is_away(self):
         l = rlock.lock("k").acquire()
@@ -144,7 +144,7 @@ class Restart(Case):
         """A daemon that does not react holds up nobody for ever."""
         client = rlock.Client()  # which has not seen a restart
         self.addCleanup(client.close)
-        with rlock.lock("k", client=client), mock.patch("rlock._START", 0.02):
+        with rlock.lock("k", client=client), mock.patch("rlock._timing.PATIENCE", 0.02):
             ask("pause")
             try:
                 for wait in (0, 0.01):
@@ -152,6 +152,41 @@ class Restart(Case):
                         rlock.lock("j", wait=wait, client=client).acquire()
             finally:
                 ask("continue")
+
+    def test_silent_with_the_default_wait(self):
+        hello = {**FakeDaemon.HELLO, "defaults": {"wait_ms": 10}}
+        with FakeDaemon({"hello": ("result", hello), "ping": ("result", "pong")}.get) as daemon:
+            daemon.client.call("ping")
+            with mock.patch.multiple("rlock._timing", PATIENCE=0.02, GRACE=0.02):
+                for act in (
+                    rlock.lock("k", client=daemon.client).acquire,
+                    lambda: daemon.client.call("lock", key="k"),
+                    lambda: daemon.client.call("stats"),
+                ):
+                    self.assertRaisesRegex(rlock.UnavailableError, "does not answer", act)
+
+    def test_silent_from_the_start(self):
+        with FakeDaemon(lambda _: None) as daemon, mock.patch("rlock._timing.PATIENCE", 0.02):
+            with self.assertRaisesRegex(rlock.UnavailableError, "does not answer"):
+                rlock.lock("k", client=daemon.client).acquire()
+
+    def test_silent_while_a_lock_is_held(self):
+        lock = rlock.lock("k", ttl=0.3).acquire()
+        ask("pause")
+        try:
+            self.assertTrue(lock.lost.wait(LONG))
+        finally:
+            ask("continue")
+        self.assertRaisesRegex(rlock.LostError, "expired", lock.release)
+
+    def test_wait_is_shorter_than_a_round_trip(self):
+        """A free key is granted, and a held one is not taken for an outage."""
+        redis("SET", "held", "by-another-program")
+        self.addCleanup(redis, "DEL", "held")
+        redis("CLIENT", "PAUSE", 20)
+        rlock.lock("k", wait=0.001).acquire().release()
+        redis("CLIENT", "PAUSE", 20)
+        self.assertRaises(rlock.WaitTimeoutError, rlock.lock("held", wait=0.001).acquire)
 
     def test_redis_that_hangs(self):
         """Nobody knows whether the lock is taken, so that is not said."""

@@ -1,0 +1,124 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Lines of JSON on a socket that never blocks, and waiting for such a socket.
+
+A descriptor is closed only when its object is collected. So its number cannot be reused while a
+thread or an event loop still waits for it.
+"""
+
+import asyncio
+import contextlib
+import json
+import os
+import select
+import socket
+import weakref
+from typing import List
+
+from rlock._errors import Json
+
+READ = 1  # POLLIN
+WRITE = 4  # POLLOUT
+
+_READ_SIZE = 65536
+_SLEEP_MAX = 3600.0  # seconds; poll() refuses very long times
+
+_encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
+_decode = json.JSONDecoder().raw_decode
+
+
+class _Socket(socket.socket):
+    def __del__(self) -> None:
+        self.close()  # without the ResourceWarning of the base class
+
+
+class Connection:
+    """One connection to the daemon. The caller serializes all use of it."""
+
+    def __init__(self, path: str) -> None:
+        self._socket = _Socket(socket.AF_UNIX)
+        self._socket.setblocking(False)
+        self._socket.connect(path)  # a Unix socket connects or fails at once
+        self._duplicate = _Socket(fileno=os.dup(self._socket.fileno()))
+        self.fd = self._socket.fileno()
+        self.keeper_fd = self._duplicate.fileno()  # eventlet allows one waiter for a descriptor
+        self.loops: "weakref.WeakSet[asyncio.AbstractEventLoop]" = weakref.WeakSet()  # its readers
+        self.unsent = bytearray()
+        self._partial_line = b""
+
+    def send(self, request_id: int, method: str, params: Json) -> None:
+        """The id precedes the parameters, so that the daemon knows it if it refuses the line."""
+        request = {"jsonrpc": "2.0", "id": request_id, "method": method, "params": params}
+        self.unsent += (_encode(request) + "\n").encode()
+        self.flush()
+
+    def flush(self) -> None:
+        try:
+            del self.unsent[: self._socket.send(self.unsent, socket.MSG_NOSIGNAL)]
+        except BlockingIOError:
+            pass
+        except ConnectionError:  # receive() reports it, after the daemon's last messages
+            self.unsent.clear()
+
+    def receive(self) -> List[Json]:
+        """Returns all messages that have arrived. Raises ConnectionError at the end."""
+        data = b""
+        while len(data) % _READ_SIZE == 0:
+            try:
+                chunk = self._socket.recv(_READ_SIZE)
+            except BlockingIOError:
+                break
+            if not chunk:
+                raise ConnectionError("it has closed the connection")
+            data += chunk
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
+        messages = []
+        for line in lines:
+            try:
+                message = _decode(line.decode())[0]
+            except (json.JSONDecodeError, UnicodeDecodeError):
+                message = None
+            if not isinstance(message, dict):
+                raise ConnectionError("it does not speak JSON-RPC")
+            messages.append(message)
+        return messages
+
+    def shut_down(self) -> None:
+        """Ends the connection, and the session if this is its current connection."""
+        with contextlib.suppress(OSError):
+            self._socket.shutdown(socket.SHUT_RDWR)
+
+    def close_in_child(self) -> None:
+        """Closes the descriptors that fork() has copied. The parent's connection goes on."""
+        self._socket.close()
+        self._duplicate.close()
+
+
+class Bell:
+    """Lets one thread wait for a socket, and lets any thread end that wait."""
+
+    def __init__(self) -> None:
+        self._ringer, self._listener = (_Socket(fileno=end.detach()) for end in socket.socketpair())
+        self._ringer.setblocking(False)
+        self._fd = self._listener.fileno()
+
+    def ring(self) -> None:
+        """Ends the current wait, or else the next one."""
+        with contextlib.suppress(BlockingIOError):  # it has been rung often enough
+            self._ringer.send(b"!")
+
+    def wait(self, seconds: float = _SLEEP_MAX, fd: int = -1, events: int = 0) -> None:
+        """Returns after `seconds`, when the bell rings, or when `fd` has one of the `events`."""
+        seconds = min(max(seconds, 0), _SLEEP_MAX)
+        if hasattr(select, "poll"):
+            poll = select.poll()
+            poll.register(self._fd, READ)
+            if events:
+                poll.register(fd, events)
+            has_rung = (self._fd, READ) in poll.poll(seconds * 1000)
+        else:  # eventlet removes poll()
+            readers = [self._fd, fd] if events & READ else [self._fd]
+            writers = [fd] if events & WRITE else []
+            has_rung = self._fd in select.select(readers, writers, [], seconds)[0]
+        if has_rung:
+            self._listener.recv(_READ_SIZE)

@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Wraps a function of any kind, so that it holds a lock while its work is done."""
+
+import asyncio
+import contextlib
+import functools
+import inspect
+import sys
+from typing import Any, Callable, Dict, List, Tuple
+
+Function = Callable[..., Any]
+MakeLock = Callable[[Tuple[Any, ...], Dict[str, Any]], Any]  # gets the arguments of a call
+
+# The test of asyncio also knows mocks and marked functions. Python 3.14 deprecates it.
+_is_coroutine_function = (inspect if sys.version_info >= (3, 14) else asyncio).iscoroutinefunction
+
+
+def decorate(function: Function, make_lock: MakeLock) -> Function:
+    # The work of a context manager is in the generator from which contextlib has made it.
+    makers: List[Any] = [contextlib.contextmanager, contextlib.asynccontextmanager]
+    for make in makers:
+        if getattr(function, "__code__", None) is make(function).__code__:
+            manager: Function = make(decorate(getattr(function, "__wrapped__"), make_lock))
+            return manager
+
+    def is_kind(test: Callable[[Any], bool]) -> bool:
+        return test(function) or test(type(function).__call__)
+
+    if is_kind(_is_coroutine_function):
+        wrap = _wrap_coroutine
+    elif is_kind(inspect.isgeneratorfunction):
+        wrap = _wrap_generator
+    elif is_kind(inspect.isasyncgenfunction):
+        wrap = _wrap_async_generator
+    else:
+        wrap = _wrap_function
+    return functools.wraps(function)(wrap(function, make_lock))
+
+
+def _wrap_function(function: Function, make_lock: MakeLock) -> Function:
+    def locked(*args: Any, **kwargs: Any) -> Any:
+        with make_lock(args, kwargs):
+            result = function(*args, **kwargs)
+        if inspect.iscoroutine(result):
+            result.close()
+            raise TypeError(f"the work of {function} begins later: lock the function that it wraps")
+        return result
+
+    return locked
+
+
+def _wrap_coroutine(function: Function, make_lock: MakeLock) -> Function:
+    async def locked(*args: Any, **kwargs: Any) -> Any:
+        async with make_lock(args, kwargs):
+            return await function(*args, **kwargs)
+
+    return locked
+
+
+def _wrap_generator(function: Function, make_lock: MakeLock) -> Function:
+    def locked(*args: Any, **kwargs: Any) -> Any:
+        with make_lock(args, kwargs):
+            return (yield from function(*args, **kwargs))
+
+    return locked
+
+
+def _wrap_async_generator(function: Function, make_lock: MakeLock) -> Function:
+    async def locked(*args: Any, **kwargs: Any) -> Any:
+        async with make_lock(args, kwargs):
+            # This is `yield from`, which asynchronous generators do not have.
+            steps = function(*args, **kwargs)
+            step = steps.asend(None)
+            while True:
+                try:
+                    item = await step
+                except StopAsyncIteration:
+                    return
+                try:
+                    step = steps.asend((yield item))
+                except GeneratorExit:
+                    await steps.aclose()
+                    raise
+                except BaseException as error:
+                    step = steps.athrow(error)
+
+    return locked

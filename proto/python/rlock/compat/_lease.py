@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""A lock with a lifetime of any length, as in redis-py. All times are in seconds."""
+
+import contextlib
+import threading
+import time
+from typing import Iterator, Optional
+
+import rlock
+
+TTL_MIN = 0.1  # the daemon refuses less
+TTL_MAX = 86400.0  # the daemon refuses more
+_RENEWALS_PER_TTL = 24
+
+
+def ttl_for(lifetime: float) -> float:
+    return min(max(float(lifetime), TTL_MIN), TTL_MAX)
+
+
+class Lease:
+    """A lock that lives longer than the longest ttl is renewed by a timer."""
+
+    def __init__(self, lock: rlock.Lock, lifetime: Optional[float]) -> None:
+        self.lock = lock
+        self.mutex = threading.RLock()  # orders the refreshes of several threads
+        self._ends_at: Optional[float] = None  # None: the daemon renews the lock
+        self._timer: Optional[threading.Timer] = None
+        if lifetime:
+            self._live_for(float(lifetime))
+
+    def _left(self) -> float:
+        return 0 if self._ends_at is None else self._ends_at - time.monotonic()
+
+    def ttl(self) -> Optional[float]:
+        """Returns the ttl for a refresh that does not change the lifetime."""
+        return None if self._ends_at is None else ttl_for(self._left())
+
+    def can_verify(self) -> bool:
+        """Whether a refresh can ask Redis. Shortly before the end, it would prolong the lock."""
+        return self.lock.valid() and (self._ends_at is None or self._left() > TTL_MIN)
+
+    @contextlib.contextmanager
+    def extension(self, additional_time: float, replace_ttl: bool) -> Iterator[float]:
+        """Yields the ttl for the refresh. The new end counts at once, because a refresh that
+        another task sends meanwhile must not restore the old one."""
+        before = self._ends_at
+        lifetime = max(float(additional_time) + (0 if replace_ttl else self._left()), TTL_MIN)
+        try:
+            self._live_for(lifetime)
+            yield ttl_for(lifetime)
+        except rlock.Error:
+            self._live_for((before or 0) - time.monotonic())
+            raise
+
+    def _live_for(self, lifetime: float) -> None:
+        self._ends_at = time.monotonic() + lifetime
+        self.stop()
+        if lifetime > TTL_MAX:
+            self._start_timer()
+
+    def stop(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _start_timer(self) -> None:
+        self._timer = threading.Timer(TTL_MAX / _RENEWALS_PER_TTL, self._renew)
+        self._timer.daemon = True
+        self._timer.start()
+
+    def _renew(self) -> None:
+        with self.mutex, contextlib.suppress(rlock.Error):
+            is_last = self._left() <= TTL_MAX
+            self.lock.refresh(self.ttl())
+            if is_last:
+                return
+        if self.lock.valid():
+            self._start_timer()

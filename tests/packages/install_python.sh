@@ -1,0 +1,62 @@
+#!/bin/bash
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# usage: install_python.sh BUILD
+#
+# Installs the Python package outside the checkout, from a wheel and from a git URL, and acquires a
+# lock with each installation. It uses the system's pip and setuptools, and no index.
+set -eu
+
+top=$(realpath "$(dirname "$0")/../..")
+build=$(realpath "$1")
+python=/usr/bin/python3
+"$top/tests/lib/deps.sh" git python3-pip python3-setuptools python3-wheel
+
+dir=$(mktemp -d)
+servers=()
+trap 'kill "${servers[@]}" 2>/dev/null; wait; rm -rf "$dir"' EXIT
+cd "$dir"
+export RLOCK_SOCKET=$dir/rlockd.sock
+
+"${RLOCK_TEST_SERVER:-redis-server}" --port 0 --unixsocket "$dir/redis.sock" --save '' >redis.log &
+servers+=($!)
+cat >rlockd.conf <<END
+[listen]
+socket = $RLOCK_SOCKET
+[redis]
+url = unix://$dir/redis.sock
+[session]
+journal = none
+END
+"$build/rlockd" -c rlockd.conf 2>rlockd.log &
+servers+=($!)
+
+pip() {
+    timeout 120 "$python" -m pip --isolated "$@" --quiet --no-index --no-build-isolation \
+        --no-cache-dir --disable-pip-version-check
+}
+
+# check NAME SOURCE: installs the source into a directory of that name, and uses it.
+check() {
+    local target=$dir/$1
+    pip install --root-user-action ignore --target "$target" "$2"
+    diff -r -x __pycache__ "$top/proto/python/rlock" "$target/rlock"
+    cmp "$top/LICENSE" "$(find "$target" -name LICENSE)"
+    grep -qF '# rlock for Python' "$target"/rlock-*.dist-info/METADATA
+    grep -qF 'MIT License' "$target"/rlock-*.dist-info/METADATA
+    PYTHONPATH=$target timeout 60 "$python" -S "$top/proto/examples/client.py" k | grep -qx 'done'
+    echo "Python, $1: works"
+}
+
+# The repository has the files as they are in the checkout, committed or not.
+mkdir -p repository/proto/python
+(cd "$top/proto/python" && tar -c --exclude=build --exclude='*.egg-info' --exclude=__pycache__ .) |
+    tar -x -C repository/proto/python
+git -C repository init --quiet
+git -C repository add .
+git -C repository -c user.name=test -c user.email=test@localhost commit --quiet --message package
+
+check git "git+file://$dir/repository#subdirectory=proto/python"
+pip wheel --wheel-dir wheels ./repository/proto/python
+check wheel wheels/rlock-*.whl

@@ -1,0 +1,192 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Tests lock objects that are shared or nested, clients that are dropped, and the package."""
+
+import asyncio
+import contextlib
+import copy
+import gc
+import os
+import pickle
+import pydoc
+import threading
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from stage import LONG, Alone, Case, rlock, state, wait_until
+
+
+class SharedObject(Case):
+    def test_each_thread_has_its_turn(self):
+        lock, place, start = rlock.lock("k"), Alone(), threading.Barrier(4)
+
+        def work(_):
+            start.wait(LONG)
+            with lock, place:
+                return lock.fence
+
+        with ThreadPoolExecutor(4) as threads:
+            self.assertEqual(len(set(threads.map(work, range(40)))), 40)
+        self.assertEqual(state(), "free")
+
+    def test_each_reader_has_its_own_grant(self):
+        lock, inside = rlock.lock("k", shared=True), threading.Barrier(4)
+
+        def work(_):
+            with lock:
+                inside.wait(LONG)
+                return lock.fence
+
+        with ThreadPoolExecutor(4) as threads:
+            self.assertEqual(len(set(threads.map(work, range(4)))), 4)
+
+    def test_released_by_another_thread(self):
+        lock = rlock.lock("k").acquire()
+        with ThreadPoolExecutor(1) as thread:
+            self.assertTrue(thread.submit(lock.valid).result())
+            thread.submit(lock.release).result()
+        self.assertFalse(lock.valid())
+        lock.acquire().release()
+
+    def test_block_does_not_release_the_lock_of_another_thread(self):
+        lock = rlock.lock("k")
+        with ThreadPoolExecutor(1) as thread:
+            with self.assertRaises(rlock.NotHeldError), lock:
+                lock.release()
+                thread.submit(lock.acquire).result()
+            thread.submit(lock.release).result()
+
+    def test_released_and_acquired_within_a_block(self):
+        with rlock.lock("k") as lock:
+            lock.release()
+            lock.acquire()
+        self.assertEqual(state(), "free")
+
+    def test_copies(self):
+        lock = rlock.lock("k", shared=True)
+        for other in (copy.copy(lock), copy.deepcopy(lock), pickle.loads(pickle.dumps(lock))):
+            with lock, other:
+                self.assertNotEqual(lock.fence, other.fence)
+
+    def test_events_can_be_cleared(self):
+        with rlock.lock("k", wanted=True) as lock:
+            self.assertRaises(rlock.WaitTimeoutError, rlock.lock("k", wait=0.01).acquire)
+            self.assertTrue(lock.wanted.wait(LONG))
+            lock.wanted.clear()
+            self.assertFalse(lock.wanted.wait(0))
+
+
+class Nesting(Case):
+    def test_deadlock(self):
+        for outer, inner in (({}, {}), ({"shared": True}, {}), ({}, {"shared": True})):
+            with rlock.lock("a", "k", **outer):
+                with self.assertRaises(rlock.DeadlockError) as caught:
+                    with rlock.lock("k", "z", wait=rlock.FOREVER, **inner):
+                        self.fail("it is held")
+                self.assertIsInstance(caught.exception, rlock.WaitTimeoutError)
+                self.assertEqual(caught.exception.reason, "timeout")
+
+    def test_deadlock_in_decorated_functions(self):
+        @rlock.lock("k", wait=rlock.FOREVER)
+        def recurse():
+            recurse()
+
+        @rlock.lock("k", wait=rlock.FOREVER)
+        async def recurse_async():
+            await asyncio.sleep(0)
+            await recurse_async()
+
+        self.assertRaises(rlock.DeadlockError, recurse)
+        self.assertRaises(rlock.DeadlockError, asyncio.run, recurse_async())
+
+    def test_try_is_refused_by_the_daemon(self):
+        with rlock.lock("k"), self.assertRaises(rlock.HeldError), rlock.lock("k", wait=0):
+            self.fail("it is held")
+
+    def test_outer_lock_ends_first(self):
+        with self.assertRaises(rlock.LostError), rlock.lock("k", ttl=0.3, auto_refresh=False):
+            with rlock.lock("k", wait=LONG):
+                pass
+        with self.assertRaises(rlock.NotHeldError), rlock.lock("k") as outer:
+            outer.release()
+            with rlock.lock("k"):
+                pass
+
+    def test_block_that_another_thread_leaves(self):
+        """Web frameworks run the two halves of a dependency in any threads of a pool."""
+
+        def in_generator():
+            with rlock.lock("k"):
+                yield
+
+        def in_stack():
+            stack = contextlib.ExitStack()
+            stack.enter_context(rlock.lock("k"))
+            return stack
+
+        def in_block():
+            with rlock.lock("k"):
+                return contextlib.ExitStack()
+
+        with ThreadPoolExecutor(1) as thread:
+            generator = in_generator()
+            thread.submit(next, generator).result()
+            for enter in (in_stack, in_stack, in_block):
+                waiting = thread.submit(enter)
+                wait_until(lambda: waiting.done() or rlock.call("stats")["claims_waiting"])
+                generator.close()
+                generator = waiting.result()
+
+
+class Clients(Case):
+    def count(self):
+        gc.collect()
+        return threading.active_count(), len(os.listdir("/proc/self/fd"))
+
+    def test_dropped_client_leaves_nothing(self):
+        async def use_async():
+            async with rlock.lock("k", client=rlock.Client()):
+                pass
+
+        rlock.call("ping")
+        before = self.count()
+        for _ in range(10):
+            rlock.lock("k", client=rlock.Client()).acquire().release()
+            asyncio.run(use_async())
+        wait_until(lambda: all(now <= then for now, then in zip(self.count(), before)))
+
+    def test_dropped_client_keeps_its_locks(self):
+        threads = set(threading.enumerate())
+        rlock.lock("a", client=rlock.Client(), ttl=1).acquire()
+        rlock.Client().call("lock", key="b", ttl_ms=1000)
+        keepers = set(threading.enumerate()) - threads
+        gc.collect()
+        renewals = rlock.call("stats")["renewals"]
+        wait_until(lambda: rlock.call("stats")["renewals"] > renewals)
+        for key in "ab":
+            self.assertEqual(state(key), "held")
+            rlock.call("force_unlock", key=key)
+        wait_until(lambda: not any(keeper.is_alive() for keeper in keepers))
+
+    def test_call_acquires_a_lost_lock_again(self):
+        """It does not wait for the lease of the lost lock."""
+        rlock.call("lock", key="k", ttl_ms=3_600_000)
+        rlock.call("force_unlock", key="k")
+        self.assertRaises(rlock.NotHeldError, rlock.call, "refresh", key="k")
+        rlock.call("lock", key="k", wait_ms=int(LONG * 1000))
+        rlock.call("unlock", key="k")
+
+
+class Package(unittest.TestCase):
+    def test_all(self):
+        names = {name for name in vars(rlock) if not name.startswith("_")}
+        self.assertEqual(names, set(rlock.__all__))
+
+    def test_help_begins_with_the_interface(self):
+        first_page = "\n".join(pydoc.plain(pydoc.render_doc(rlock)).splitlines()[:40])
+        for name in ("lock(", "try_lock(", "watch(", "call(", "Client("):
+            self.assertIn(name, first_page)
+
+
+if __name__ == "__main__":
+    unittest.main()

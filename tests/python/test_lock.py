@@ -2,6 +2,7 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """Tests the module rlock in threads and processes."""
 
+import gc
 import os
 import pickle
 import signal
@@ -490,6 +491,22 @@ class Fork(Case):
             self.in_child(act)
             l.refresh()
             self.assertTrue(l.valid())
+
+    def test_child_reuses_the_descriptors(self):
+        """As a program does that makes itself a daemon."""
+        clients = [rlock.Client()]
+        clients[0].call("ping")
+
+        def act():
+            os.closerange(3, 200)
+            descriptors = [os.open(os.devnull, os.O_RDONLY) for _ in range(3, 200)]
+            clients.clear()
+            rlock.lock("k").acquire().release()
+            gc.collect()
+            for descriptor in descriptors:
+                os.fstat(descriptor)
+
+        self.in_child(act)
 
     def test_exec(self):
         """The process goes on with another program, which knows nothing of the lock."""

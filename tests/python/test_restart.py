@@ -174,6 +174,7 @@ class Restart(Case):
         lock = rlock.lock("k", ttl=0.3).acquire()
         ask("pause")
         try:
+            wait_until(lambda: lock.at_risk)
             self.assertTrue(lock.lost.wait(LONG))
         finally:
             ask("continue")

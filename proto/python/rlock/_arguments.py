@@ -45,9 +45,9 @@ def key_params(keys: Sequence[Any]) -> Json:
         check("a key", key)
     if len(keys) == 1:
         return {"key": keys[0]}
-    for i, key in enumerate(keys):
-        if key in keys[:i]:
-            raise ArgumentError(f"the key {key!r} is named twice")
+    if len(set(keys)) < len(keys):
+        key = next(key for key in keys if keys.count(key) > 1)
+        raise ArgumentError(f"the key {key!r} is named twice")
     return {"keys": keys}
 
 

@@ -61,7 +61,7 @@ class Client:
         _sessions.add(session)
         keeper = Keeper(session)
         if self._finalizer is not None:
-            self._finalizer.detach()
+            self._finalizer()  # that of the previous session
         self._finalizer = weakref.finalize(self, keeper.orphan)
         self._finalizer.atexit = False
         keeper.start()

@@ -17,7 +17,7 @@ from typing import List
 
 from rlock._errors import Json
 
-READ = 1  # POLLIN
+READ = 1  # POLLIN, which eventlet removes from the module select
 WRITE = 4  # POLLOUT
 
 _READ_SIZE = 65536
@@ -104,7 +104,7 @@ class Bell:
 
     def ring(self) -> None:
         """Ends the current wait, or else the next one."""
-        with contextlib.suppress(BlockingIOError):  # it has been rung often enough
+        with contextlib.suppress(OSError):  # it has been rung often enough, or is closed
             self._ringer.send(b"!")
 
     def wait(self, seconds: float = _SLEEP_MAX, fd: int = -1, events: int = 0) -> None:
@@ -122,3 +122,7 @@ class Bell:
             has_rung = self._fd in select.select(readers, writers, [], seconds)[0]
         if has_rung:
             self._listener.recv(_READ_SIZE)
+
+    def close_in_child(self) -> None:
+        self._ringer.close()
+        self._listener.close()

@@ -189,7 +189,7 @@ class Lock:
     @property
     def at_risk(self) -> bool:
         """Whether renewals are failing, so that the lock might soon be lost."""
-        return self._holding().claim.is_at_risk
+        return self._holding().claim.might_be_lost_soon()
 
     # ---- blocks and decorators ----
 

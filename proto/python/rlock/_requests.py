@@ -196,6 +196,11 @@ class Claim(LockRequest):
             self.due = valid_until - self._ttl / 4
             self.valid_until = valid_until
 
+    def might_be_lost_soon(self) -> bool:
+        """A daemon that is missing or hangs cannot report that renewals are failing."""
+        is_renewed = self.params.get("auto_refresh") is not False
+        return self.is_at_risk or (self.is_in_doubt and is_renewed)
+
     def doubt(self, now: float) -> None:
         """The daemon can confirm the lock until it expires. If this call is late because the
         program was paused, the daemon gets as much time as was missed, up to a limit."""

@@ -85,7 +85,8 @@ class Session:
         return self._change(self._withdraw, request)
 
     def is_unused(self) -> bool:
-        return not self._requests and not self.call_locks.fences
+        has_given_up = self.connection is None and not self.needs_connection
+        return has_given_up or not (self._requests or self.call_locks.fences)
 
     def _add(self, request: Request) -> None:
         request.id = self.last_id = next(self._ids)
@@ -312,7 +313,11 @@ class Session:
         self._requests.clear()
 
     def disown(self) -> None:
-        """Called in a child after fork()."""
+        """Called in a child after fork(). The child might later close all descriptors and reuse
+        their numbers, so no object keeps one."""
         self.state = State.INHERITED
+        self.connection = None
         for connection in self._connections:
             connection.close_in_child()
+        self.keeper_bell.close_in_child()
+        self.reader_bell.close_in_child()

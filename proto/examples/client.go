@@ -13,19 +13,21 @@ import (
 )
 
 func main() {
-	ctx := context.Background()
-	lock, err := rlock.NewClient("").Acquire(ctx, os.Args[1], nil)
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println("locked", lock.Fence())
-	select {
-	case <-time.After(time.Second): // the work, which would hand on the fence
-	case <-lock.Context().Done():
-		log.Print("lost")
-	}
-	if err := lock.Unlock(ctx); err != nil {
+	client := rlock.NewClient("")
+	defer client.Close()
+	if err := client.Do(context.Background(), os.Args[1], work); err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println("done")
+}
+
+// work would pass the fencing token to the storage. Its context ends if the lock is lost.
+func work(ctx context.Context, lock *rlock.Lock) error {
+	fmt.Println("locked", lock.Fence())
+	select {
+	case <-time.After(time.Second):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }

@@ -13,9 +13,7 @@ import (
 	"io"
 	"net"
 	"os"
-	"path/filepath"
 	"reflect"
-	"sort"
 	"strconv"
 	"sync"
 	"testing"
@@ -26,6 +24,8 @@ import (
 
 type sentParams = map[string]any
 
+const firstID = 1 // of a client's first request
+
 // wiretap is a socket that passes everything on to the daemon, and records each request before.
 type wiretap struct {
 	mu       sync.Mutex
@@ -34,28 +34,11 @@ type wiretap struct {
 
 // Effect of NewClient(socket)
 func openTapped(t *testing.T) (*rlock.Client, *wiretap) {
-	directory, err := os.MkdirTemp("", "rlock-") // that of t.TempDir is too long for a socket
-	must(t, err)
-	path := filepath.Join(directory, "socket")
-	listener, err := net.Listen("unix", path)
-	must(t, err)
 	tap := &wiretap{requests: map[string][]sentParams{}}
-	go func() {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			go tap.serve(client)
-		}
-	}()
-	c := rlock.NewClient(rlock.Socket(path))
-	t.Cleanup(func() {
-		must(t, c.Close())
-		must(t, listener.Close())
-		must(t, os.RemoveAll(directory))
-	})
-	return c, tap
+	return openMock(t, tap.serve), tap
 }
 
 func (tap *wiretap) serve(client net.Conn) {
-	defer client.Close()
 	daemon, err := net.Dial("unix", os.Getenv("RLOCK_SOCKET"))
 	if err != nil {
 		return
@@ -104,14 +87,7 @@ func (tap *wiretap) expect(t *testing.T, method string, wanted ...sentParams) {
 	must(t, err)
 	var normal []sentParams
 	must(t, json.Unmarshal(text, &normal))
-	// The keys of one lock are released in any order.
-	sent := tap.take(method)
-	sort.SliceStable(sent, func(i, j int) bool {
-		a, _ := sent[i]["key"].(string)
-		b, _ := sent[j]["key"].(string)
-		return a < b
-	})
-	if !reflect.DeepEqual(sent, normal) {
+	if sent := tap.take(method); !reflect.DeepEqual(sent, normal) {
 		t.Fatalf("%s: sent %v, and not %s", method, sent, text)
 	}
 }
@@ -138,12 +114,29 @@ func TestArgumentsOfAcquire(t *testing.T) {
 	c, tap := openTapped(t)
 	for i, row := range optionRows {
 		key := "option" + strconv.Itoa(i)
-		wanted := sentParams{"key": key, "wait_ms": nil, "auto_refresh": true, "renewed": true}
+		wanted := sentParams{"key": key, "wait_ms": nil, "auto_refresh": true}
 		for name, value := range row.params {
 			wanted[name] = value
 		}
 		must(t, acquire(t, c, key, &optionRows[i].options).Unlock(ctx))
 		tap.expect(t, "lock", wanted)
+	}
+}
+
+func TestDeadlineReachesTheDaemon(t *testing.T) {
+	c, tap := openTapped(t)
+	const century = 100 * 365 * 24 * time.Hour // beyond the protocol's limit
+	for _, left := range []time.Duration{time.Hour, century} {
+		limited, cancel := context.WithTimeout(ctx, left)
+		l, err := c.Acquire(limited, "limited", nil)
+		cancel()
+		must(t, err)
+		must(t, l.Unlock(ctx))
+	}
+	sent := tap.take("lock")
+	waitMS, _ := sent[0]["wait_ms"].(float64)
+	if waitMS < 3e6 || waitMS > 3.6e6 || sent[1]["wait_ms"] != nil {
+		t.Fatalf("sent %v", sent)
 	}
 }
 
@@ -153,19 +146,32 @@ func TestArgumentsOfAcquire(t *testing.T) {
 func TestArgumentsOfALock(t *testing.T) {
 	c, tap := openTapped(t)
 	l := acquire(t, c, "first", &rlock.Options{Keys: []string{"second"}})
-	tap.expect(t, "lock", sentParams{
-		"keys": []string{"first", "second"}, "wait_ms": nil, "auto_refresh": true, "renewed": true})
-	expectForBoth := func(method, name string, value any) {
-		t.Helper()
-		tap.expect(t, method,
-			sentParams{"key": "first", "fence": l.Fences()["first"], name: value},
-			sentParams{"key": "second", "fence": l.Fences()["second"], name: value})
-	}
+	tap.expect(t, "lock",
+		sentParams{"keys": []string{"first", "second"}, "wait_ms": nil, "auto_refresh": true})
 	must(t, l.SetNote(ctx, "later"))
-	expectForBoth("refresh", "note", "later")
+	tap.expect(t, "refresh", sentParams{"lock": firstID, "note": "later"})
 	l.Rest(2 * time.Millisecond)
 	must(t, l.Unlock(ctx))
-	expectForBoth("unlock", "at_least_ms", 2)
+	tap.expect(t, "unlock", sentParams{"lock": firstID, "at_least_ms": 2})
+}
+
+// Effect of Client.Do(ctx, key, work)
+// Effect of Lock.Do(ctx, work)
+func TestArgumentsOfDo(t *testing.T) {
+	c, tap := openTapped(t)
+	cancellable, cancel := context.WithCancel(ctx)
+	defer cancel()
+	err := c.Do(cancellable, "done", func(ctx context.Context, l *rlock.Lock) error {
+		cancel()
+		await(t, ctx.Done())
+		if !l.Valid() {
+			t.Error("the lock has ended before the work")
+		}
+		return ctx.Err()
+	})
+	mustEqual(t, err, context.Canceled)
+	tap.expect(t, "lock", sentParams{"key": "done", "wait_ms": nil, "auto_refresh": true})
+	tap.expect(t, "unlock", sentParams{"lock": firstID})
 }
 
 // Effect of Client.Call(method, params, result)
@@ -189,7 +195,7 @@ func TestArgumentsOfTryLock(t *testing.T) {
 		sentParams{"key": "tried", "wait_ms": 0, "ttl_ms": 90000, "auto_refresh": false})
 }
 
-// A busy key gets three requests: the first attempt, the place in the queue, and the last attempt.
+// A busy key gets two requests: the first attempt, and the place in the queue.
 //
 // Effect of Client.Lock(key, expiration, retry, timeout)
 // Effect of Client.SingleflightLock(key, expiration, retry, timeout)
@@ -206,7 +212,7 @@ func TestArgumentsOfLock(t *testing.T) {
 		retry := &retryAfterQueueing{tap: tap}
 		_, err := lock(ctx, "busy", 90*time.Second, retry, 70*time.Second)
 		mustBe(t, err, rlock.ErrFailedToPreemptLock)
-		tap.expect(t, "lock", request(0), request(nil), request(0))
+		tap.expect(t, "lock", request(0), request(nil))
 	}
 }
 
@@ -239,11 +245,15 @@ func TestArgumentsOfAutoRefresh(t *testing.T) {
 	// Without replies, only the timeout lets another refresh follow the first one.
 	go func() { ended <- rare.AutoRefresh(time.Hour, time.Millisecond) }()
 	go func() { ended <- often.AutoRefresh(time.Millisecond, 2*time.Millisecond) }()
-	counts := map[any]int{}
+	counts := map[string]int{}
 	for end := time.Now().Add(long); counts["often"] < 100 && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 		for _, params := range tap.take("refresh") {
-			counts[params["key"]]++
+			if params["lock"] == float64(firstID) {
+				counts["rare"]++
+			} else {
+				counts["often"]++
+			}
 		}
 	}
 	stage(t, "continue")

@@ -10,15 +10,45 @@ import (
 	"strings"
 )
 
-// For errors.Is.
+// Test for these errors with errors.Is.
 var (
-	// ErrFailedToPreemptLock says that somebody else holds the lock.
-	ErrFailedToPreemptLock = errors.New("rlock: somebody else holds the lock")
-	// ErrLockNotHold says that the lock is not held, or no longer.
-	ErrLockNotHold = errors.New("rlock: the lock is not held")
+	// ErrHeld means that others held the lock, at an attempt with NoWait or until the deadline.
+	ErrHeld = errors.New("rlock: the lock is held by others")
+	// ErrLost means that the lock ended before it was released.
+	ErrLost = errors.New("rlock: the lock was lost")
+	// ErrUnavailable means that the daemon or Redis could not be reached, or grants no locks.
+	ErrUnavailable = errors.New("rlock: the lock service is unavailable")
 )
 
-// Error is an error of the daemon: the reason and the details are those of rlock-protocol(7).
+// The errors of redis-lock. TryLock, Lock, SingleflightLock and the methods of their locks return
+// these very values, so == works, too. Other calls return errors that match them with errors.Is.
+var (
+	// ErrFailedToPreemptLock means that others held the lock at the last attempt.
+	ErrFailedToPreemptLock error = &Error{Reason: "held", Message: "somebody else holds the lock"}
+	// ErrLockNotHold means that the lock was lost or released.
+	ErrLockNotHold error = &Error{Reason: "not_held", Message: "the lock is not held"}
+)
+
+var (
+	errClosed       = &Error{Reason: "unavailable", Message: "the client was closed"}
+	errDisconnected = &Error{Reason: "disconnected", Message: "the connection to rlockd has broken"}
+	errReleased     = &Error{
+		Reason:  "not_held",
+		Message: "the lock was released before",
+		Data:    map[string]any{"why": "released"},
+	}
+
+	errTooOld     = errors.New("this module needs rlockd 0.3.0 or later")
+	errBadMessage = errors.New("the reply is not JSON")
+)
+
+// The values of "cause" in the data of a timeout.
+const (
+	causeHeld        = "held"
+	causeUnavailable = "unavailable"
+)
+
+// Error is a failure with the reason and the data that rlock-protocol(7) describes.
 type Error struct {
 	Reason  string
 	Message string
@@ -28,7 +58,7 @@ type Error struct {
 func (e *Error) Error() string {
 	text := "rlock: " + e.Message
 	if limit, ok := e.Data["limit"].(string); ok && !strings.Contains(text, limit) {
-		return text + ": " + limit // the messages of rlockd 0.2.0 name no limit
+		return text + ": " + limit
 	}
 	if last, ok := e.Data["last_error"]; ok {
 		return fmt.Sprintf("%s: %s", text, last)
@@ -43,10 +73,16 @@ func (e *Error) Error() string {
 	return text
 }
 
-// Is lets errors.Is compare it with ErrFailedToPreemptLock, ErrLockNotHold and
-// context.DeadlineExceeded.
+// Is lets errors.Is match the errors of this package, and context.DeadlineExceeded for a timeout.
 func (e *Error) Is(target error) bool {
 	switch target {
+	case ErrHeld:
+		return e.Reason == "held" || e.Data["cause"] == causeHeld
+	case ErrLost:
+		return e.Reason == "not_held" && e.why() != "released" && e.why() != "never"
+	case ErrUnavailable:
+		return e.Reason == "unavailable" || e.Reason == "disconnected" ||
+			e.Data["cause"] == causeUnavailable
 	case ErrFailedToPreemptLock:
 		return e.Reason == "held"
 	case ErrLockNotHold:
@@ -57,10 +93,51 @@ func (e *Error) Is(target error) bool {
 	return false
 }
 
+// why returns why a lock is not held. It is empty for other errors, and for nil.
+func (e *Error) why() string {
+	if e == nil {
+		return ""
+	}
+	why, _ := e.Data["why"].(string)
+	return why
+}
+
 func lostError(why string) *Error {
 	return &Error{
 		Reason:  "not_held",
 		Message: "the lock was lost: " + why,
 		Data:    map[string]any{"why": why},
 	}
+}
+
+// timeoutError describes a wait that has timed out, with data as in the daemon's error.
+func timeoutError(key string, data map[string]any) *Error {
+	message := fmt.Sprintf("timed out waiting for %q", key)
+	if data["cause"] == causeHeld {
+		message += ": somebody else holds the lock"
+	}
+	return &Error{Reason: "timeout", Message: message, Data: data}
+}
+
+func unavailableData(lastError string) map[string]any {
+	return map[string]any{"cause": causeUnavailable, "last_error": lastError}
+}
+
+// unreachableError describes why the daemon at the path cannot be used. A nil cause means that the
+// connection works, but the daemon is silent.
+func unreachableError(path string, cause error) *Error {
+	e := &Error{Reason: "unavailable"}
+	var refusal *Error
+	switch {
+	case cause == nil:
+		e.Message = fmt.Sprintf("rlockd at %s does not respond", path)
+	case errors.Is(cause, errTooOld):
+		e.Message = fmt.Sprintf("rlockd at %s is too old: %s", path, cause)
+	case errors.As(cause, &refusal) && refusal.Reason == "limit":
+		e.Message = fmt.Sprintf("rlockd at %s refuses the connection: %s", path, refusal.Message)
+		e.Data = map[string]any{"limit": refusal.Data["limit"]}
+	default:
+		e.Message = fmt.Sprintf("no rlockd at %s: %s", path, cause)
+	}
+	return e
 }

@@ -5,7 +5,6 @@ package rlock_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"time"
@@ -16,17 +15,15 @@ import (
 func Example() {
 	client := rlock.NewClient(rlock.Socket(""))
 	defer client.Close()
-	ctx := context.Background()
 
-	l, err := client.Acquire(ctx, "nightly-backup", nil)
-	if err != nil {
+	backUp := func(ctx context.Context, lock *rlock.Lock) error {
+		fmt.Println("held:", lock.Valid())
+		return ctx.Err()
+	}
+	if err := client.Do(context.Background(), "nightly-backup", backUp); err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("held:", l.Valid())
-	fmt.Println(l.Unlock(ctx))
-	// Output:
-	// held: true
-	// <nil>
+	// Output: held: true
 }
 
 // Of four cards, two are for this job.
@@ -62,7 +59,7 @@ func ExampleClient_Lock() {
 		}
 	}()
 	_, err = c.TryLock(ctx, "key", time.Minute)
-	fmt.Println(errors.Is(err, rlock.ErrFailedToPreemptLock))
+	fmt.Println(err == rlock.ErrFailedToPreemptLock)
 	fmt.Println(l.Unlock(ctx))
 	// Output:
 	// true

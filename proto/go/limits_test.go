@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -27,25 +26,13 @@ func TestErrorNamesTheLimitOnce(t *testing.T) {
 // The daemon sends its refusal and closes the connection, often before the client has written.
 func TestRefusedConnectionNamesTheLimit(t *testing.T) {
 	t.Parallel() // the client retries for five seconds
-	path := filepath.Join(t.TempDir(), "s")
-	listener, err := net.Listen("unix", path)
-	must(t, err)
-	defer listener.Close()
-	go func() {
-		for {
-			connection, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			fmt.Fprintln(connection, `{"jsonrpc":"2.0","id":null,"error":{"code":7,`+
-				`"message":"a limit is reached","data":{"reason":"limit","limit":"connections"}}}`)
-			connection.Close()
-		}
-	}()
-	c := rlock.NewClient(rlock.Socket(path))
-	defer c.Close()
+	c := openMock(t, func(connection net.Conn) {
+		fmt.Fprintln(connection, `{"jsonrpc":"2.0","id":null,"error":{"code":7,`+
+			`"message":"a limit is reached","data":{"reason":"limit","limit":"connections"}}}`)
+	})
+	err := c.Call(ctx, "ping", nil, nil)
 	var failure *rlock.Error
-	if err = c.Call(ctx, "ping", nil, nil); !errors.As(err, &failure) {
+	if !errors.As(err, &failure) {
 		t.Fatal(err)
 	}
 	if failure.Reason != "unavailable" || failure.Data["limit"] != "connections" ||

@@ -5,53 +5,117 @@ package rlock
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 )
 
-// Lock is a lock that was granted.
+// Lock is a lock that was granted. It is safe for concurrent use.
 type Lock struct {
-	client *Client
-	claim  *claim
+	session *session
+	request *request // stays open until lockEnded; its id identifies the lock
+	params  *lockParams
+	ctx     context.Context
+	cancel  context.CancelFunc
+	wanted  chan struct{}
+
+	settled chan struct{} // closed when refusal or fences has its final value
+	refusal *Error
+	fences  map[string]int64
+
+	// The session's mutex guards the remaining members.
+	state     lockState
+	lease     lease
+	loss      *Error // why the lock was lost, or nil
+	lostKeys  int    // the number of keys that the daemon has reported as lost
+	atLeastMS int64  // set by Rest
 }
 
-// Context is cancelled when the lock is lost, and when it is unlocked.
+func newLock(s *session, params *lockParams) *Lock {
+	l := &Lock{
+		session: s,
+		params:  params,
+		wanted:  make(chan struct{}),
+		settled: make(chan struct{}),
+		lease:   lease{atRisk: make(chan struct{})},
+	}
+	l.request = &request{method: "lock", params: params, isRepeatable: true, lock: l}
+	l.ctx, l.cancel = context.WithCancel(context.Background())
+	return l
+}
+
+// Do calls work, and then releases the lock, also if work panics. The context of work is cancelled
+// when ctx ends or the lock is lost.
+//
+// If the lock was lost, the error matches ErrLost, whatever work has returned. Otherwise Do returns
+// the error of work, or else the daemon's refusal of a call of Rest.
+func (l *Lock) Do(ctx context.Context, work func(context.Context, *Lock) error) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		<-l.ctx.Done() // at the latest when the lock is released below
+		cancel()
+	}()
+	defer func() {
+		switch ended := l.unlock(context.Background()); {
+		case errors.Is(ended, ErrLost) && err != nil:
+			err = fmt.Errorf("%w (the work returned: %v)", ended, err)
+		case ended == errReleased || errors.Is(ended, ErrUnavailable):
+			// The work was protected, and the lock has ended all the same.
+		case err == nil:
+			err = ended
+		}
+	}()
+	return work(ctx, l)
+}
+
+// Context returns a context that is cancelled when the lock is lost or released. It does not
+// inherit from the context that was passed to Acquire; Do joins the two.
 func (l *Lock) Context() context.Context {
-	return l.claim.over
+	return l.ctx
 }
 
-// Valid says whether the lock is certainly held at this moment. It sends nothing.
+// Valid reports whether the lock is certainly held at this moment. It does not ask the daemon.
 func (l *Lock) Valid() bool {
-	l.client.mu.Lock()
-	defer l.client.mu.Unlock()
-	return l.claim.over.Err() == nil && bootTime() < l.claim.validUntil()
+	l.session.mu.Lock()
+	defer l.session.mu.Unlock()
+	return l.state == lockHeld && bootTime() < l.lease.validUntil
 }
 
-// Fence is the number of the grant. With several keys, it is that of the first.
+// Fence returns the fencing token. With several keys, it is that of the key argument of Acquire.
 func (l *Lock) Fence() int64 {
-	return l.Fences()[l.claim.keys[0]]
+	return l.fences[l.params.firstKey()]
 }
 
-// Fences are the numbers of the grants, by key.
+// Fences returns the fencing token of each key.
 func (l *Lock) Fences() map[string]int64 {
-	l.client.mu.Lock()
-	defer l.client.mu.Unlock()
-	fences := map[string]int64{}
-	for key, held := range l.claim.held {
-		fences[key] = held.Fence
+	fences := make(map[string]int64, len(l.fences))
+	for key, fence := range l.fences {
+		fences[key] = fence
 	}
 	return fences
 }
 
-// Wanted returns a channel that is closed when others, on any host, begin to wait for the lock. So
-// long work can stop at a good point. It is only for locks with that option.
-func (l *Lock) Wanted() <-chan struct{} {
-	return l.claim.wanted
+// AtRisk returns a channel that is closed when 60% of the ttl has passed without a renewal, because
+// Redis or the daemon does not respond. Use the remaining time to stop the work. The channel is
+// also closed by a loss that comes without a warning. If the lock is renewed after a warning, later
+// calls return a new channel.
+func (l *Lock) AtRisk() <-chan struct{} {
+	l.session.mu.Lock()
+	defer l.session.mu.Unlock()
+	return l.lease.atRisk
 }
 
-// Refresh renews the lock in Redis, and waits for the reply. The error is ErrLockNotHold if the
-// lock is gone.
+// Wanted returns a channel that is closed when others, on any host, begin to wait for the lock. It
+// requires Options.Wanted.
+func (l *Lock) Wanted() <-chan struct{} {
+	return l.wanted
+}
+
+// Refresh renews the lease in Redis, and waits for the reply. The error matches ErrLockNotHold if
+// the lock was lost or released.
 func (l *Lock) Refresh(ctx context.Context) error {
-	return l.refresh(ctx, refreshTerms{})
+	return l.publicError(l.refresh(ctx, nil))
 }
 
 // SetNote changes the text that others see in `rlock list`.
@@ -59,50 +123,86 @@ func (l *Lock) SetNote(ctx context.Context, note string) error {
 	if err := checkText("the note", note); err != nil {
 		return err
 	}
-	return l.refresh(ctx, refreshTerms{Note: &note})
+	return l.publicError(l.refresh(ctx, &note))
 }
 
-func (l *Lock) refresh(ctx context.Context, t refreshTerms) error {
-	answers := make(chan error, len(l.claim.keys))
-	l.client.mu.Lock()
-	for _, t.Key = range l.claim.keys {
-		if l.claim.session == nil || l.claim.isEnding {
-			answers <- l.claim.why()
-		} else {
-			l.claim.session.refresh(ctx, l.claim, t, func(err error) { answers <- err })
-		}
+func (l *Lock) refresh(ctx context.Context, note *string) error {
+	s := l.session
+	reply := make(chan error, 1)
+	r := &request{method: "refresh", isRepeatable: true, onReply: func(m *message) {
+		l.onRefreshed(m)
+		reply <- m.err()
+	}}
+	s.mu.Lock()
+	if l.state == lockHeld && ctx.Err() == nil {
+		r.params = refreshParams{Lock: l.request.id, Note: note}
+		s.submit(r)
 	}
-	l.client.mu.Unlock()
-	for range l.claim.keys {
-		select {
-		case err := <-answers:
-			if err != nil {
-				return err
-			}
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return nil
-}
+	s.mu.Unlock()
 
-// Rest lets the lock stay taken for that long after the grant, even if it is unlocked before. Call
-// it when a job has succeeded: what has failed may then be tried again elsewhere.
-func (l *Lock) Rest(atLeast time.Duration) {
-	l.client.mu.Lock()
-	defer l.client.mu.Unlock()
-	l.claim.atLeast = millis(atLeast)
-}
-
-// Unlock gives the lock back, and waits for the reply, but for 5 seconds at most. The lock ends with
-// the call even if the context has ended. The error is ErrLockNotHold if the lock was gone before.
-func (l *Lock) Unlock(ctx context.Context) error {
-	answer := make(chan error, 1)
-	l.client.end(l.claim, func(err error) { answer <- err })
 	select {
-	case err := <-answer:
+	case err := <-reply:
 		return err
+	case <-l.ctx.Done():
 	case <-ctx.Done():
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.forget(r)
+	if l.state != lockHeld {
+		return l.whyNotHeld()
+	}
+	return ctx.Err()
+}
+
+// Rest keeps the key locked for atLeast after the grant, even if the lock is released earlier. It
+// takes effect with Unlock. Call it when a job has succeeded, so that another host can retry a job
+// that has failed.
+func (l *Lock) Rest(atLeast time.Duration) {
+	l.session.mu.Lock()
+	defer l.session.mu.Unlock()
+	l.atLeastMS = millis(atLeast)
+}
+
+// Unlock releases the lock, whatever it returns. The error matches ErrLockNotHold if the lock was
+// lost or released before.
+//
+// Unlock waits at most 5 seconds for the daemon's reply. A context that has already ended is
+// ignored, so that a deferred Unlock reports its result. If the context ends during the wait, the
+// daemon has another half second.
+func (l *Lock) Unlock(ctx context.Context) error {
+	if ctx.Err() != nil {
+		ctx = context.Background()
+	}
+	return l.publicError(l.unlock(ctx))
+}
+
+func (l *Lock) unlock(ctx context.Context) error {
+	l.session.mu.Lock()
+	if l.state == lockEnded {
+		defer l.session.mu.Unlock()
+		return l.whyNotHeld()
+	}
+	loss, wasValid := l.loss, bootTime() < l.lease.validUntil
+	reply := l.release()
+	l.session.mu.Unlock()
+
+	m := receive(ctx, reply, replyTime)
+	if m == nil && ctx.Err() != nil {
+		m = receive(context.Background(), reply, answerTime)
+	}
+	switch {
+	case loss != nil:
+		return loss
+	case m == nil && !wasValid:
+		return lostError("expired")
+	case m == nil:
+		// The request stays open, so the daemon releases the lock when it is back.
 		return ctx.Err()
+	case wasValid && m.Error.why() == "unknown":
+		// A daemon that has restarted does not know that it has already released the lock.
+		return nil
+	default:
+		return m.err()
 	}
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // SPDX-FileCopyrightText: The rlockd authors
 
-// The methods of the redis-lock module, for programs that were written for it.
+// The calls of gotomicro's redis-lock module, for programs that were written for it.
 
 package rlock
 
@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// RetryStrategy says how long to wait for a lock that somebody else holds.
+// RetryStrategy decides how long Client.Lock waits for a lock that others hold.
 type RetryStrategy interface {
-	// Next returns the time until the next attempt; false: there is none.
+	// Next returns the time until the next attempt, or false if no attempt is left.
 	Next() (time.Duration, bool)
 }
 
@@ -30,69 +30,94 @@ func (r *FixIntervalRetry) Next() (time.Duration, bool) {
 	return r.Interval, r.count <= r.Max
 }
 
-// TryLock takes the lock if it is free. The lock ends after the expiration, unless it is refreshed.
-// If somebody else has it, the error is ErrFailedToPreemptLock. The expiration may be 100 ms to 24
-// hours.
+// TryLock is redis-lock's call, and its lock is not renewed: it ends after the expiration (100 ms
+// to 24 hours) unless the program calls Refresh or AutoRefresh. New programs should use Acquire
+// with Options.NoWait. If others hold the lock, the error is ErrFailedToPreemptLock.
+//
+// Unlike in redis-lock, the lock also ends with its process. To keep a key locked after the process
+// has exited, use Acquire with Options.AtLeast.
 func (c *Client) TryLock(ctx context.Context, key string, expiration time.Duration) (*Lock, error) {
 	return c.try(ctx, key, expiration, 0)
 }
 
-// Lock waits for the lock until the context ends or the strategy allows no more attempts. The lock
-// ends after the expiration, unless it is refreshed. An attempt may take as long as the timeout.
+// Lock is redis-lock's call, and its lock is not renewed: it ends after the expiration unless the
+// program calls Refresh or AutoRefresh. As with TryLock, it also ends with its process. New
+// programs should use Acquire or Do.
 //
-// Between the attempts, the request stands in the daemon's queue. So the lock is granted as soon as
-// it is free, and in the order of the requests.
+// Lock waits until the context ends or the strategy allows no more attempts. An attempt in Redis
+// can take as long as the timeout. Between the attempts the request is in the daemon's queue, so it
+// is granted in order, and as soon as the lock is free.
 //
-// The error is ErrFailedToPreemptLock if somebody else had the lock at the last attempt, and
-// context.DeadlineExceeded if the context or the last attempt ran out of time. Others are of the
-// daemon or of Redis.
+// The error is ErrFailedToPreemptLock if others held the lock until the end. It matches
+// context.DeadlineExceeded if the context or the attempts have timed out.
 func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 	retry RetryStrategy, timeout time.Duration) (*Lock, error) {
 	l, err := c.try(ctx, key, expiration, timeout)
-	if !isWorthWaiting(ctx, err) {
+	hasTimedOut := errors.Is(err, context.DeadlineExceeded)
+	if ctx.Err() != nil || (err != ErrFailedToPreemptLock && !hasTimedOut) {
 		return l, err
 	}
 	pause, ok := retry.Next()
 	if !ok {
 		return nil, err
 	}
-	claim, err := c.begin(ctx, lastingTerms(key, expiration, timeout))
-	if err != nil {
+	if l, err = c.request(ctx, dropInParams(key, expiration, timeout)); err != nil {
 		return nil, err
 	}
-	if c.queueFor(ctx, claim, retry, pause) {
-		return c.await(ctx, claim)
+	queuedAt := time.Now()
+	l.awaitRetries(ctx, retry, pause)
+	reply := l.withdraw()
+	if reply == nil {
+		return l.outcome()
 	}
-	return c.try(ctx, key, expiration, timeout) // the last attempt, which says what is in the way
+
+	// The reply to the withdrawal says what was in the way.
+	hadTimeToAsk := time.Since(queuedAt) > answerTime
+	switch m := receive(ctx, reply, replyTime); {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case m == nil || c.session.isDown():
+		return nil, c.session.unreachable()
+	case m.Result.Cause != causeUnavailable:
+		return nil, ErrFailedToPreemptLock
+	case hasTimedOut:
+		return nil, timeoutError(key, unavailableData(m.Result.LastError))
+	case !hadTimeToAsk:
+		// The daemon counts an attempt in flight as "unavailable". The first attempt knows better.
+		return nil, ErrFailedToPreemptLock
+	default:
+		data := unavailableData(m.Result.LastError)
+		return nil, &Error{Reason: "unavailable", Message: "no attempts are left", Data: data}
+	}
 }
 
-// queueFor waits until the request has its reply. It withdraws the request if the context ends, or
-// if the strategy allows no more attempts.
-func (c *Client) queueFor(ctx context.Context, claim *claim, retry RetryStrategy,
-	pause time.Duration) (isSettled bool) {
+// awaitRetries waits for the reply for as long as the context and the strategy allow.
+func (l *Lock) awaitRetries(ctx context.Context, retry RetryStrategy, pause time.Duration) {
+	isPanicking := true
 	defer func() {
-		if !isSettled { // also if the strategy panics
-			_ = (&Lock{client: c, claim: claim}).Unlock(ctx)
+		// A program can recover from a panic of its strategy, and nobody would release the lock.
+		if isPanicking {
+			_ = l.Unlock(ctx)
 		}
 	}()
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
-	for ok := true; ok; {
+	for isWaiting := true; isWaiting; {
 		select {
-		case <-claim.settled:
-			return true
+		case <-l.settled:
+			isWaiting = false
 		case <-ctx.Done():
-			return false
+			isWaiting = false
 		case <-timer.C:
-			pause, ok = retry.Next()
+			pause, isWaiting = retry.Next()
 			timer.Reset(pause)
 		}
 	}
-	return false
+	isPanicking = false
 }
 
-// SingleflightLock is Lock, but of all goroutines that want the key, only one at a time asks for
-// it.
+// SingleflightLock is like Lock, but of the goroutines that want a key, only one at a time asks the
+// daemon and uses up its attempts.
 func (c *Client) SingleflightLock(ctx context.Context, key string, expiration time.Duration,
 	retry RetryStrategy, timeout time.Duration) (*Lock, error) {
 	for {
@@ -101,7 +126,7 @@ func (c *Client) SingleflightLock(ctx context.Context, key string, expiration ti
 		if flight == nil {
 			c.flights[key] = make(chan struct{})
 			c.mu.Unlock()
-			defer c.land(key)
+			defer c.endFlight(key)
 			return c.Lock(ctx, key, expiration, retry, timeout)
 		}
 		c.mu.Unlock()
@@ -113,67 +138,71 @@ func (c *Client) SingleflightLock(ctx context.Context, key string, expiration ti
 	}
 }
 
-func (c *Client) land(key string) {
+func (c *Client) endFlight(key string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	close(c.flights[key])
 	delete(c.flights, key)
 }
 
-// lastingTerms are those of a lock that ends by itself.
-func lastingTerms(key string, expiration, timeout time.Duration) *terms {
-	return &terms{Key: key, TTL: millis(expiration), AttemptTimeout: millis(timeout)}
-}
-
 // try makes one attempt.
-func (c *Client) try(ctx context.Context, key string, expiration, timeout time.Duration) (*Lock,
-	error) {
-	t := lastingTerms(key, expiration, timeout)
-	t.Wait = new(int64)
+func (c *Client) try(ctx context.Context, key string,
+	expiration, timeout time.Duration) (*Lock, error) {
+	params := dropInParams(key, expiration, timeout)
+	params.Wait.isTry = true
 	began := time.Now()
-	claim, err := c.begin(ctx, t)
-	if err != nil {
-		return nil, err
-	}
-	l, err := c.await(ctx, claim)
+	l, err := c.acquire(ctx, params)
+
+	// In redis-lock, an attempt that Redis does not answer ends with context.DeadlineExceeded.
 	var refusal *Error
 	if errors.As(err, &refusal) && refusal.Reason == "unavailable" &&
 		refusal.Data["last_error"] != nil && timeout > 0 && time.Since(began) >= timeout {
-		err = &Error{Reason: "timeout", Message: refusal.Message, Data: refusal.Data}
+		refusal.Reason, refusal.Data["cause"] = "timeout", causeUnavailable
 	}
 	return l, err
 }
 
-// isWorthWaiting says whether the next attempt may succeed: somebody else has the lock, or Redis
-// has not answered in time.
-func isWorthWaiting(ctx context.Context, err error) bool {
-	return ctx.Err() == nil &&
-		(errors.Is(err, ErrFailedToPreemptLock) || errors.Is(err, context.DeadlineExceeded))
-}
-
-// AutoRefresh refreshes the lock after each interval. It returns nil when the lock is unlocked, and
-// ErrLockNotHold when it is lost. A refresh may take as long as the timeout; if one fails, the next
-// one is tried, as long as the lock lasts.
+// AutoRefresh refreshes the lock after each interval. It returns nil when the lock is released, and
+// ErrLockNotHold when it is lost. A refresh can take as long as the timeout. If one fails,
+// AutoRefresh continues for as long as the lock lasts.
 func (l *Lock) AutoRefresh(interval, timeout time.Duration) error {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
-	for {
+	for l.ctx.Err() == nil {
 		select {
-		case <-l.claim.over.Done():
-			return l.loss()
+		case <-l.ctx.Done():
 		case <-ticker.C:
-			ctx, cancel := context.WithTimeout(l.claim.over, timeout)
-			err := l.Refresh(ctx)
+			ctx, cancel := context.WithTimeout(context.Background(), timeout)
+			_ = l.Refresh(ctx) // a loss ends the loop
 			cancel()
-			if errors.Is(err, ErrLockNotHold) && l.claim.over.Err() == nil {
-				return err
-			}
 		}
 	}
+	l.session.mu.Lock()
+	defer l.session.mu.Unlock()
+	if l.loss == nil {
+		return nil
+	}
+	return l.publicError(l.loss)
 }
 
-func (l *Lock) loss() error {
-	l.client.mu.Lock()
-	defer l.client.mu.Unlock()
-	return l.claim.loss
+func dropInParams(key string, expiration, timeout time.Duration) *lockParams {
+	return &lockParams{Key: key, TTLMS: millis(expiration), AttemptTimeoutMS: millis(timeout)}
+}
+
+// isDropIn reports whether the request comes from a call of redis-lock. Only those are not renewed.
+func (p *lockParams) isDropIn() bool {
+	return !p.AutoRefresh
+}
+
+// publicError gives callers of redis-lock's calls the very values that they compare with ==.
+func (l *Lock) publicError(err error) error {
+	switch {
+	case !l.params.isDropIn():
+		return err
+	case errors.Is(err, ErrFailedToPreemptLock):
+		return ErrFailedToPreemptLock
+	case errors.Is(err, ErrLockNotHold):
+		return ErrLockNotHold
+	}
+	return err
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 // SPDX-FileCopyrightText: The rlockd authors
 
-// These tests need a daemon. tests/system/test_go.c runs them with one, and carries out the requests
-// that tests/lib/guest.h lists.
+// These tests need a daemon. tests/system/test_go.c runs them with one, and carries out the
+// requests that tests/lib/guest.h lists.
 
 package rlock_test
 
@@ -50,6 +50,13 @@ func mustBe(t *testing.T, err, wanted error) {
 	}
 }
 
+func mustEqual(t *testing.T, err, wanted error) {
+	t.Helper()
+	if err != wanted {
+		t.Fatalf("%#v is not the value %#v", err, wanted)
+	}
+}
+
 func acquire(t *testing.T, c *rlock.Client, key string, options *rlock.Options) *rlock.Lock {
 	t.Helper()
 	l, err := c.Acquire(ctx, key, options)
@@ -57,25 +64,49 @@ func acquire(t *testing.T, c *rlock.Client, key string, options *rlock.Options) 
 	return l
 }
 
+func receive[T any](t *testing.T, c <-chan T) (value T) {
+	t.Helper()
+	timer := time.NewTimer(long)
+	defer timer.Stop()
+	select {
+	case value = <-c:
+	case <-timer.C:
+		t.Fatal("timed out waiting for a channel")
+	}
+	return value
+}
+
 func await(t *testing.T, done <-chan struct{}) {
 	t.Helper()
-	select {
-	case <-done:
-	case <-time.After(long):
-		t.Fatal("it never happened")
+	receive(t, done)
+}
+
+func stat(t *testing.T, c *rlock.Client, name string) int {
+	t.Helper()
+	var stats map[string]int
+	must(t, c.Call(ctx, "stats", nil, &stats))
+	value, ok := stats[name]
+	if !ok {
+		t.Fatalf("the daemon has no number %q", name)
+	}
+	return value
+}
+
+// eventually polls for a condition that no event announces.
+func eventually(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	for end := time.Now().Add(long); !condition(); time.Sleep(100 * time.Microsecond) {
+		if time.Now().After(end) {
+			t.Fatalf("timed out waiting until %s", what)
+		}
 	}
 }
 
 func awaitWaiters(t *testing.T, c *rlock.Client, n int) {
 	t.Helper()
-	for end, waiting := time.Now().Add(long), -1; waiting != n; {
-		var stats map[string]int
-		must(t, c.Call(ctx, "stats", nil, &stats))
-		waiting = stats["claims_waiting"]
-		if time.Now().After(end) {
-			t.Fatalf("%d requests wait, and not %d", waiting, n)
-		}
-	}
+	eventually(t, fmt.Sprint(n, " requests wait"), func() bool {
+		return stat(t, c, "claims_waiting") == n
+	})
 }
 
 // redis sends a command past the daemon.
@@ -117,10 +148,10 @@ func TestTryLock(t *testing.T) {
 	l, err := c.TryLock(ctx, "k", time.Minute)
 	must(t, err)
 	_, err = c.TryLock(ctx, "k", time.Minute)
-	mustBe(t, err, rlock.ErrFailedToPreemptLock)
+	mustEqual(t, err, rlock.ErrFailedToPreemptLock)
 	must(t, l.Unlock(ctx))
-	mustBe(t, l.Unlock(ctx), rlock.ErrLockNotHold)
-	mustBe(t, l.Refresh(ctx), rlock.ErrLockNotHold)
+	mustEqual(t, l.Unlock(ctx), rlock.ErrLockNotHold)
+	mustEqual(t, l.Refresh(ctx), rlock.ErrLockNotHold)
 }
 
 func TestRetriesAreUsedUp(t *testing.T) {
@@ -131,13 +162,25 @@ func TestRetriesAreUsedUp(t *testing.T) {
 		retry := &rlock.FixIntervalRetry{Interval: 10 * time.Millisecond, Max: n}
 		began := time.Now()
 		_, err := c.Lock(ctx, "k", time.Minute, retry, time.Second)
-		mustBe(t, err, rlock.ErrFailedToPreemptLock)
+		mustEqual(t, err, rlock.ErrFailedToPreemptLock)
 		if time.Since(began) < time.Duration(n)*retry.Interval {
 			t.Fatal("it did not wait")
 		}
 		if _, ok := retry.Next(); ok {
 			t.Fatal("there was another retry")
 		}
+	}
+}
+
+// The attempts can run out while the daemon is asking Redis.
+func TestRetriesAreUsedUpAtOnce(t *testing.T) {
+	c := open(t)
+	redis(t, "SET", "foreign", "x", "PX", "600000")
+	defer redis(t, "DEL", "foreign")
+	for i := 0; i < 50; i++ {
+		retry := &rlock.FixIntervalRetry{Interval: time.Duration(i) * time.Microsecond, Max: 1}
+		_, err := c.Lock(ctx, "foreign", time.Minute, retry, long)
+		mustEqual(t, err, rlock.ErrFailedToPreemptLock)
 	}
 }
 
@@ -161,9 +204,9 @@ func TestTimeIsOver(t *testing.T) {
 	short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
 	defer cancel()
 	_, err := c.Lock(short, "k", time.Minute, retries(1<<30), time.Second)
-	mustBe(t, err, context.DeadlineExceeded)
+	mustEqual(t, err, context.DeadlineExceeded)
 	_, err = c.SingleflightLock(short, "k", time.Minute, retries(1<<30), time.Second)
-	mustBe(t, err, context.DeadlineExceeded)
+	mustEqual(t, err, context.DeadlineExceeded)
 	_, err = c.Acquire(short, "k", nil)
 	mustBe(t, err, context.DeadlineExceeded)
 }
@@ -173,8 +216,8 @@ func TestLockEndsByItself(t *testing.T) {
 	l, err := c.TryLock(ctx, "k", 100*time.Millisecond)
 	must(t, err)
 	await(t, l.Context().Done())
-	mustBe(t, l.Refresh(ctx), rlock.ErrLockNotHold)
-	mustBe(t, l.Unlock(ctx), rlock.ErrLockNotHold)
+	mustEqual(t, l.Refresh(ctx), rlock.ErrLockNotHold)
+	mustEqual(t, l.Unlock(ctx), rlock.ErrLockNotHold)
 }
 
 // panicsLater is a strategy whose second answer is a panic.
@@ -222,8 +265,8 @@ func TestAutoRefresh(t *testing.T) {
 	must(t, err)
 	go func() { ended <- l.AutoRefresh(time.Millisecond, long) }()
 	redis(t, "DEL", "k")
-	mustBe(t, <-ended, rlock.ErrLockNotHold)
-	mustBe(t, l.Unlock(ctx), rlock.ErrLockNotHold)
+	mustEqual(t, <-ended, rlock.ErrLockNotHold)
+	mustEqual(t, l.Unlock(ctx), rlock.ErrLockNotHold)
 }
 
 func TestSingleflight(t *testing.T) {
@@ -301,26 +344,16 @@ func TestLoss(t *testing.T) {
 	acquire(t, c, "l", nil) // Close gives it back
 }
 
-// Requests beyond the number of sessions wait in the client.
-func TestAllKeysAreFree(t *testing.T) {
+func TestManyReaders(t *testing.T) {
 	c := open(t)
-	shared := rlock.Options{Shared: true}
-	both := rlock.Options{Shared: true, Keys: []string{"j"}}
-	var first *rlock.Lock
-	for i := 0; i < 256; i++ {
-		first = acquire(t, c, "k", &both)
+	both := rlock.Options{Shared: true, NoWait: true, Keys: []string{"j"}}
+	for i := 0; i < 300; i++ {
+		acquire(t, c, "k", &both)
+		acquire(t, c, "permits", &rlock.Options{Limit: 1000, NoWait: true})
 	}
-	granted := make(chan error)
-	for _, key := range []string{"k", "j"} {
-		go func(key string) {
-			_, err := c.Acquire(ctx, key, &shared)
-			granted <- err
-		}(key)
-	}
-	awaitWaiters(t, c, 0) // meanwhile, they begin to wait
-	must(t, first.Unlock(ctx))
-	must(t, <-granted)
-	must(t, <-granted)
+	acquire(t, c, "j", &rlock.Options{Shared: true})
+	_, err := c.TryLock(ctx, "k", time.Minute)
+	mustEqual(t, err, rlock.ErrFailedToPreemptLock)
 }
 
 func TestManyGoroutines(t *testing.T) {
@@ -443,51 +476,6 @@ func (c *waitedFor) Done() <-chan struct{} {
 	return c.Context.Done()
 }
 
-// Some requests end by their context at any moment of a restart.
-func TestRestartsAtWork(t *testing.T) {
-	c := open(t)
-	var group sync.WaitGroup
-	var isOver, n int32
-	places := [3]int32{}
-	work := func(i int) {
-		defer group.Done()
-		for atomic.LoadInt32(&isOver) == 0 {
-			patience := long
-			if i%2 == 1 {
-				patience = time.Duration(i) * time.Millisecond
-			}
-			short, cancel := context.WithTimeout(ctx, patience)
-			l, err := c.Acquire(short, fmt.Sprint("k", i%3), nil)
-			cancel()
-			if errors.Is(err, context.DeadlineExceeded) {
-				continue
-			}
-			if err != nil || !atomic.CompareAndSwapInt32(&places[i%3], 0, 1) {
-				t.Error("two hold the lock, or none: ", err)
-				return
-			}
-			atomic.StoreInt32(&places[i%3], 0)
-			if err := l.Unlock(ctx); err != nil {
-				t.Error(err)
-			}
-			atomic.AddInt32(&n, 1)
-		}
-	}
-	for i := 0; i < 12; i++ {
-		group.Add(1)
-		go work(i)
-	}
-	for i := 0; i < 15; i++ {
-		time.Sleep(time.Duration(i%7) * time.Millisecond)
-		stage(t, "kill", "start")
-	}
-	atomic.StoreInt32(&isOver, 1)
-	group.Wait()
-	if n == 0 {
-		t.Fatal("nobody got a lock")
-	}
-}
-
 func TestRestBeginsWhileTheDaemonIsAway(t *testing.T) {
 	c := open(t)
 	l := acquire(t, c, "k", nil)
@@ -583,14 +571,40 @@ func TestCallIsWithdrawnTooLate(t *testing.T) {
 	}
 }
 
+// Only its token releases a detached lock, and the program never sees that token.
+func TestDetachedLockOfAWithdrawnCall(t *testing.T) {
+	c := open(t)
+	l := acquire(t, c, "k", nil)
+	params := map[string]any{"key": "k", "detached": true, "max_hold_ms": 600000}
+	short, cancel := context.WithCancel(ctx)
+	ended := make(chan error)
+	go func() { ended <- c.Call(short, "lock", params, nil) }()
+	awaitWaiters(t, c, 1)
+
+	// The daemon reads the unlock that grants the lock, and only then the withdrawal.
+	stage(t, "pause")
+	go l.Unlock(ctx)
+	await(t, l.Context().Done())
+	cancel()
+	mustEqual(t, receive(t, ended), context.Canceled)
+	stage(t, "continue")
+	patience, end := context.WithTimeout(ctx, long)
+	defer end()
+	_, err := c.Acquire(patience, "k", nil)
+	must(t, err)
+}
+
 func TestNoDaemon(t *testing.T) {
+	t.Parallel() // the client retries for five seconds
 	c := rlock.NewClient(rlock.Socket(t.TempDir() + "/none"))
 	defer c.Close()
 	short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
 	defer cancel()
 	_, err := c.Acquire(short, "k", nil)
 	mustBe(t, err, context.DeadlineExceeded)
+	mustBe(t, err, rlock.ErrUnavailable)
 	_, err = c.Acquire(ctx, "k", nil)
+	mustBe(t, err, rlock.ErrUnavailable)
 	var refusal *rlock.Error
 	if !errors.As(err, &refusal) || refusal.Reason != "unavailable" {
 		t.Fatal(err)
@@ -614,15 +628,4 @@ func TestRefusedRest(t *testing.T) {
 		t.Fatal("the refusal was not reported")
 	}
 	must(t, acquire(t, c, "k", nil).Unlock(ctx))
-}
-
-func TestTryLockWhenAllSessionsHaveTheKey(t *testing.T) {
-	c := open(t)
-	for i := 0; i < 256; i++ {
-		acquire(t, c, "k", &rlock.Options{Shared: true})
-	}
-	patience, cancel := context.WithTimeout(ctx, long)
-	defer cancel()
-	_, err := c.TryLock(patience, "k", time.Minute)
-	mustBe(t, err, rlock.ErrFailedToPreemptLock)
 }

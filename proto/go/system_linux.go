@@ -11,7 +11,7 @@ import (
 
 const clockBoottime = 7
 
-// bootTime reads the clock that the daemon uses, too. It goes on while the machine sleeps.
+// bootTime reads the clock that the daemon uses. It keeps running while the machine sleeps.
 func bootTime() time.Duration {
 	var now syscall.Timespec
 	_, _, err := syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, clockBoottime,
@@ -22,7 +22,7 @@ func bootTime() time.Duration {
 	return time.Duration(now.Nano())
 }
 
-// writeNow writes as much as the socket takes without waiting, and returns how much that was.
+// writeNow writes what the socket accepts without blocking, and returns the number of bytes.
 func writeNow(conn syscall.RawConn, bytes []byte) int {
 	n := 0
 	err := conn.Write(func(fd uintptr) bool {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// bootTime lets programs compile that are developed on other systems. There is no rlockd there.
+// bootTime lets programs compile on other systems, where rlockd does not run.
 func bootTime() time.Duration {
 	return time.Duration(time.Now().UnixNano())
 }

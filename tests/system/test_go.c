@@ -21,7 +21,8 @@ Suite *test_go_suite(void);
 /* Compiled files are kept in the folder of the build, since a test may have no home. */
 static const char go_script[] =
     "build=$(realpath \"${RLOCK_BUILD:-build}\") && cd proto/go && "
-    "GOCACHE=$build/go go test " GO_FLAGS " -c -o \"$build/test_go\" . && exec \"$build/test_go\"";
+    "GOCACHE=$build/go go test " GO_FLAGS " -c -o \"$build/test_go\" . && "
+    "exec \"$build/test_go\" -test.parallel 8"; /* the parallel tests mostly wait */
 
 START_TEST(test_go)
 {

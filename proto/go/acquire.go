@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+// The life of a lock up to its grant.
+
+package rlock
+
+import (
+	"context"
+	"runtime"
+	"time"
+)
+
+// acquire asks for a lock and waits for it. If it returns an error, the request has ended.
+func (c *Client) acquire(ctx context.Context, params *lockParams) (*Lock, error) {
+	l, err := c.request(ctx, params)
+	if err != nil {
+		return nil, err
+	}
+	var overdue <-chan time.Time
+	if params.Wait.isTry {
+		timer := time.NewTimer(l.tryTime() + replyTime)
+		defer timer.Stop()
+		overdue = timer.C
+	}
+	select {
+	case <-l.settled:
+	case <-overdue:
+	case <-ctx.Done():
+	}
+
+	// The daemon has the same deadline, and its error says what was in the way.
+	isTimeout := ctx.Err() == context.DeadlineExceeded && !params.isDropIn()
+	if isTimeout && !c.session.isDown() {
+		receive[struct{}](context.Background(), l.settled, answerTime)
+	}
+
+	switch isSettled := l.withdraw() == nil; {
+	case isSettled && l.refusal != nil && l.refusal.Reason == "timeout":
+		// The daemon can be a moment early, but callers expect the error to agree with ctx.Err().
+		if receive(ctx, ctx.Done(), answerTime); ctx.Err() == context.Canceled {
+			return nil, ctx.Err()
+		}
+		return nil, timeoutError(params.firstKey(), l.refusal.Data)
+	case isSettled:
+		return l.outcome()
+	case isTimeout:
+		data := unavailableData(c.session.unreachable().Message)
+		return nil, timeoutError(params.firstKey(), data)
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	default:
+		return nil, c.session.unreachable()
+	}
+}
+
+// request asks for a lock, and returns it in the state lockWaiting.
+func (c *Client) request(ctx context.Context, params *lockParams) (*Lock, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if err := params.check(); err != nil {
+		return nil, err
+	}
+	defer runtime.KeepAlive(c) // the session looks idle until it has the request
+	s := c.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isClosed {
+		return nil, errClosed
+	}
+	l := newLock(s, params)
+	s.submit(l.request)
+	return l, nil
+}
+
+// tryTime is how long the daemon can take for a request that does not wait for a holder.
+func (l *Lock) tryTime() time.Duration {
+	l.session.mu.Lock()
+	defer l.session.mu.Unlock()
+	attempt := l.session.attemptTime
+	if l.params.AttemptTimeoutMS != 0 {
+		attempt = duration(l.params.AttemptTimeoutMS)
+	}
+	return attempt * time.Duration(l.params.keyCount())
+}
+
+// outcome returns the result of a request that was granted or refused.
+func (l *Lock) outcome() (*Lock, error) {
+	if l.refusal != nil {
+		return nil, l.publicError(l.refusal)
+	}
+	return l, nil
+}
+
+// withdraw ends a waiting request, and returns a channel for the daemon's reply. It returns nil if
+// the request has already been granted or refused.
+func (l *Lock) withdraw() <-chan *message {
+	l.session.mu.Lock()
+	defer l.session.mu.Unlock()
+	if l.state != lockWaiting {
+		return nil
+	}
+	return l.release()
+}

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+package rlock
+
+import (
+	"context"
+	"os"
+	"runtime"
+	"sync"
+	"time"
+)
+
+const defaultSocket = "/run/rlockd/rlockd.sock"
+
+// Socket is the path of a daemon's socket. The empty string stands for $RLOCK_SOCKET, or else
+// /run/rlockd/rlockd.sock.
+type Socket string
+
+// Client has one connection to a daemon, which it opens for the first request. It is safe for
+// concurrent use. Goroutines that ask for the same key exclude each other, as processes do.
+type Client struct {
+	session *session
+
+	mu      sync.Mutex               // guards flights
+	flights map[string]chan struct{} // by key; closed when the running SingleflightLock returns
+}
+
+// NewClient returns a client of the daemon at the socket.
+func NewClient(socket Socket) *Client {
+	path := string(socket)
+	if path == "" {
+		path = os.Getenv("RLOCK_SOCKET")
+	}
+	if path == "" {
+		path = defaultSocket
+	}
+	c := &Client{session: newSession(path), flights: map[string]chan struct{}{}}
+	runtime.SetFinalizer(c, (*Client).finalize)
+	return c
+}
+
+// Options describe a lock. A zero value stands for the daemon's default.
+type Options struct {
+	Keys    []string      // further keys, which are acquired together or not at all
+	TTL     time.Duration // the expiry of the lease: how long others wait if this host dies
+	NoWait  bool          // fail at once if the lock is held
+	Shared  bool          // acquire a shared (read) lock
+	Limit   int           // use the key as a semaphore with this many permits, across all hosts
+	Permits int           // how many permits of the semaphore to acquire
+	AtLeast time.Duration // keep the key locked for this long after the grant, even if released
+	MaxHold time.Duration // the daemon takes the lock away after this time
+	Note    string        // a text that others see in `rlock list`
+	Wanted  bool          // close the channel Lock.Wanted when others begin to wait
+}
+
+// Acquire waits until the lock is granted or the context ends. The daemon renews the lock until
+// Unlock. The options can be nil.
+//
+// If the context's deadline passes, the error matches context.DeadlineExceeded, and also ErrHeld or
+// ErrUnavailable. Acquire waits up to half a second longer for the daemon to report that cause.
+func (c *Client) Acquire(ctx context.Context, key string, options *Options) (*Lock, error) {
+	if options == nil {
+		options = &Options{}
+	}
+	params := lockParamsOf(key, options)
+	params.Wait.deadline, _ = ctx.Deadline()
+	return c.acquire(ctx, params)
+}
+
+// Do acquires the lock with the default options, calls work, and releases the lock. It returns an
+// error of Acquire or of Lock.Do.
+func (c *Client) Do(ctx context.Context, key string,
+	work func(context.Context, *Lock) error) error {
+	l, err := c.Acquire(ctx, key, nil)
+	if err != nil {
+		return err
+	}
+	return l.Do(ctx, work)
+}
+
+// Close releases all locks of the client, fails its pending calls, and closes the connection. If
+// the daemon is not running, the locks end with the program, or a minute after the daemon's start.
+//
+// A client that is dropped without Close keeps its locks. Once it has none, the garbage collector
+// closes it.
+func (c *Client) Close() error {
+	<-c.session.close()
+	return nil
+}
+
+// finalize closes a client that the program has dropped. While the session has locks, the decision
+// is left to a later collection.
+func (c *Client) finalize() {
+	if c.session.isIdle() {
+		c.session.close()
+	} else {
+		runtime.SetFinalizer(c, (*Client).finalize)
+	}
+}

@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+// The states of a lock, and what changes them. The session's mutex must be held throughout.
+
+package rlock
+
+// lockState is the state of a lock as the program sees it:
+//
+//	lockWaiting --> lockHeld --> lockLost
+//	     |              |            |
+//	     +--------------+------------+--> lockEnded
+type lockState int
+
+const (
+	lockWaiting lockState = iota
+	lockHeld
+	lockLost  // the daemon keeps what is left of the lock until it gets `unlock`
+	lockEnded // refused, withdrawn or released
+)
+
+// release ends the lock in any state, and returns a channel for the daemon's reply.
+func (l *Lock) release() <-chan *message {
+	s, id := l.session, l.request.id
+	reply := make(chan *message, 1)
+	l.end()
+	if !l.request.isSent {
+		reply <- &message{} // the daemon has never seen the request
+		return reply
+	}
+	s.call("unlock", unlockParams{Lock: id, AtLeastMS: l.atLeastMS}, func(m *message) {
+		if m.isRefusedUnlock() {
+			// The lock is still held. Release it without at_least_ms, and report the refusal.
+			s.call("unlock", unlockParams{Lock: id}, func(*message) { reply <- m })
+		} else {
+			reply <- m
+		}
+	})
+	return reply
+}
+
+func (l *Lock) end() {
+	l.state = lockEnded
+	l.session.forget(l.request)
+	l.lease.stop()
+	l.cancel()
+}
+
+func (l *Lock) lose(why string) {
+	if l.state == lockHeld {
+		l.state = lockLost
+		l.loss = lostError(why)
+		closeOnce(l.lease.atRisk)
+		l.cancel()
+	}
+}
+
+// abandon ends the lock without the daemon, because the session has ended.
+func (l *Lock) abandon(err *Error, why string) {
+	if l.state == lockWaiting {
+		l.onAnswer(&message{Error: err})
+	} else {
+		l.lose(why)
+		l.end()
+	}
+}
+
+func (l *Lock) whyNotHeld() error {
+	if l.loss != nil {
+		return l.loss
+	}
+	return errReleased
+}
+
+// onReply handles a reply to the lock request, which is repeated while the lock is held.
+func (l *Lock) onReply(m *message) {
+	if l.state == lockWaiting {
+		l.onAnswer(m)
+	} else {
+		l.onRefreshed(m)
+	}
+}
+
+// onAnswer handles the first reply to the request.
+func (l *Lock) onAnswer(m *message) {
+	if m.Error != nil {
+		l.refusal = m.Error
+		l.end()
+	} else {
+		l.state = lockHeld
+		l.fences = m.Result.Fences
+		l.params.Had = true
+		l.extend(m.Result.validity)
+	}
+	close(l.settled)
+}
+
+// onRefreshed handles the daemon's statement of how long the lock is valid.
+func (l *Lock) onRefreshed(m *message) {
+	if m.Error == nil {
+		l.extend(m.Result.validity)
+	} else if m.Error.Reason == "not_held" {
+		l.lose(m.Error.why())
+	}
+}
+
+func (l *Lock) onNotification(m *message) {
+	if l.state == lockWaiting {
+		// The notification is about an earlier grant, whose reply was lost with its connection.
+		return
+	}
+	switch m.Method {
+	case "renewed", "safe":
+		l.extend(m.Params.validity)
+	case "at_risk":
+		closeOnce(l.lease.atRisk)
+	case "wanted":
+		closeOnce(l.wanted)
+	case "lost":
+		l.lostKeys++
+		l.lose(m.Params.Reason)
+	}
+}
+
+func isClosed(c chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+func closeOnce(c chan struct{}) {
+	if !isClosed(c) {
+		close(c)
+	}
+}

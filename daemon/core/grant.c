@@ -18,7 +18,7 @@
 
 enum {
     GRANT_LATE_MS = 5,    /* most answers take less time than this */
-    GRANT_GAIN_PART = 10, /* a renewal is worth a message if it gains this part of the ttl */
+    GRANT_GAIN_PART = 10, /* a renewal is reported if it adds this part to the time left */
 };
 
 /* Refuses the claims that do not want to wait, if the holders here leave no room for them. */
@@ -330,7 +330,8 @@ static void grant_tell_renewed(struct broker *broker, struct claim *grant)
 {
     int64_t until_ms = emit_valid_until(broker, grant);
     int64_t gain_ms = until_ms - grant->told_until_ms;
-    if (grant->lock_id != 0 && gain_ms >= 0 && gain_ms < grant->terms.ttl_ms / GRANT_GAIN_PART) {
+    int64_t left_ms = grant->told_until_ms - broker->now_ms;
+    if (grant->lock_id != 0 && gain_ms >= 0 && gain_ms < left_ms / GRANT_GAIN_PART) {
         return;
     }
     grant->told_until_ms = until_ms;

@@ -207,6 +207,22 @@ START_TEST(test_a_stopping_daemon_leaves_requests_to_the_next)
 }
 END_TEST
 
+START_TEST(test_without_a_grace_a_stopping_daemon_refuses)
+{
+    rlockd_configure(scene.rlockd, redis_server_socket(scene.redis), "[session]\ngrace_max = 0\n");
+    returns_restart(SIGTERM);
+    struct client *client = named_client();
+    (void)named_lock(client, 1, "k");
+    named_ask(client, 2, "lock", "{'key':'k'}");
+    client_expect_nothing(client);
+    rlockd_signal(scene.rlockd, SIGTERM);
+    (void)client_expect_error(client, 2, 9, "shutting_down");
+    (void)client_expect_notice(client, "lost");
+    (void)client_call(client, "unlock", "{'lock':1}");
+    ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
+}
+END_TEST
+
 START_TEST(test_the_grace_ends)
 {
     struct client *client = scene_client();
@@ -276,6 +292,7 @@ Suite *test_named_returns_suite(void)
     tcase_add_test(tcase, test_a_loss_that_the_client_never_saw_is_a_new_request);
     tcase_add_loop_test(tcase, test_other_requests_end_with_the_connection, 0, RETURNS_KILL);
     tcase_add_test(tcase, test_a_stopping_daemon_leaves_requests_to_the_next);
+    tcase_add_test(tcase, test_without_a_grace_a_stopping_daemon_refuses);
     tcase_add_test(tcase, test_the_grace_ends);
     tcase_add_test(tcase, test_a_cut_at_every_point);
     tcase = scene_case(suite, "clock", returns_open_with_clock);

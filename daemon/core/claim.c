@@ -79,6 +79,18 @@ int64_t claim_bound_ms(const struct claim *claim)
     return claim->terms.wait_ms != 0 ? claim->terms.wait_ms : claim->terms.attempt_timeout_ms;
 }
 
+int64_t claim_latest_ms(const struct claim *claim)
+{
+    int64_t bound_ms = claim_bound_ms(claim);
+    if (bound_ms == FOREVER) {
+        return DEADLINE_NEVER;
+    }
+    if (claim->lock_id != 0 && bound_ms < claim->terms.attempt_timeout_ms) {
+        bound_ms = claim->terms.attempt_timeout_ms;
+    }
+    return claim->asked_at_ms + bound_ms;
+}
+
 int64_t claim_permits(const struct claim *claim)
 {
     return claim->terms.permits > 0 ? claim->terms.permits : 1;

@@ -136,6 +136,9 @@ struct claim *claim_free(struct claim *claim);
 /* How long the claim may wait, or FOREVER. If it does not want to wait, it may still take as long
  * as its one attempt. */
 int64_t claim_bound_ms(const struct claim *claim);
+/* When the claim is refused at the latest, or DEADLINE_NEVER. A claim with a lock id gets the time
+ * for one attempt, however short its wait is. */
+int64_t claim_latest_ms(const struct claim *claim);
 
 /* For how many holders it counts against its limit. */
 int64_t claim_permits(const struct claim *claim);

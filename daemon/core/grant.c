@@ -67,9 +67,8 @@ static void grant_set_end(const struct broker *broker, struct claim *grant, int6
  * would have ended. */
 static int64_t grant_multi_lock_until(const struct claim *grant)
 {
-    int64_t bound_ms = claim_bound_ms(grant);
     bool is_last = grant->multi_lock->n_claims == grant->multi_lock->asked.n_keys;
-    return is_last && bound_ms != FOREVER ? grant->asked_at_ms + bound_ms : DEADLINE_NEVER;
+    return is_last ? claim_latest_ms(grant) : DEADLINE_NEVER;
 }
 
 void grant_set_hold(const struct broker *broker, struct claim *grant, int64_t max_hold_ms)

@@ -448,15 +448,21 @@ static int64_t key_remaining(const struct broker *broker, const struct key *key)
     return until_ms > broker->now_ms ? until_ms - broker->now_ms : -1;
 }
 
-/* The error that kept the claim from being granted; NULL if others just held the key. */
-static const char *key_error_for(const struct key *key, const struct claim *claim)
+/* Whether Redis is being asked for the key, and has never answered for this claim. */
+static bool key_is_unanswered(const struct key *key, const struct claim *claim)
 {
     const struct lease *lease = key->lease != NULL ? key->lease : key->acquiring;
     bool is_asking = lease != NULL && lease->command != NULL && key->grants == NULL;
+    return is_asking && claim->wait->n_attempts == 0;
+}
+
+/* The error that kept the claim from being granted; NULL if others just held the key. */
+static const char *key_error_for(const struct key *key, const struct claim *claim)
+{
     if (key->attempts->last_error != NULL) {
         return key->attempts->last_error;
     }
-    return is_asking && claim->wait->n_attempts == 0 ? key_why_unanswered(key) : NULL;
+    return key_is_unanswered(key, claim) ? key_why_unanswered(key) : NULL;
 }
 
 /* Returns a copy, because the error might change before the step ends. */
@@ -483,6 +489,17 @@ void key_refuse_claim(struct broker *broker, struct claim *claim, enum refusal r
 void key_time_out_claim(struct broker *broker, struct claim *claim)
 {
     const struct key *key = claim->key;
+    /* A wait can be shorter than one trip to Redis. The claim then waits for that answer, so that
+     * it gets a free key, and does not mistake the distance for an outage. The timer looks again
+     * after growing pauses. */
+    int64_t latest_ms = claim_latest_ms(claim);
+    if (broker->now_ms < latest_ms && key->attempts->last_error == NULL &&
+        key_is_unanswered(key, claim)) {
+        int64_t pause_ms = 1 + (broker->now_ms - claim->asked_at_ms) / 4;
+        timers_set(broker, claim->user, &claim->wait->timer,
+                   timing_min(broker->now_ms + pause_ms, latest_ms));
+        return;
+    }
     /* A claim that does not wait was to have another attempt; or it had none, because a holder of
      * this host was followed by claims that came earlier. */
     bool found_held = claim->wait->n_attempts > 0 || (key->grants != NULL && key->waiting != claim);

@@ -307,12 +307,39 @@ START_TEST(test_the_cause_of_a_wait)
     (void)named_expect(client, "{'id':2,'error':{'code':3,'data':{'cause':'held'}}}");
     scene_stop_redis();
     named_ask(client, 3, "lock", "{'key':'free'}");
-    named_ask(client, 4, "lock", "{'key':'free','wait_ms':20}");
+    named_ask(client, 4, "lock", "{'key':'free','wait_ms':1,'attempt_timeout_ms':20}");
     (void)named_expect(client, "{'id':4,'error':{'code':3,'data':{'cause':'unavailable'}}}");
     named_ask(client, 5, "unlock", "{'lock':3}");
     (void)client_expect_error(client, 3, 8, "cancelled");
     (void)named_expect(client, "{'id':5,'result':{'cause':'unavailable','last_error':'*text*'}}");
     scene_continue_redis();
+}
+END_TEST
+
+static const char *const named_short_waits[] = {"'key':'b'", "'keys':['a','b']"};
+
+/* The timeout of the plain connection shows that the waits have passed. */
+START_TEST(test_a_short_wait_gets_the_answer_of_redis)
+{
+    struct client *client = named_client(), *plain = scene_client();
+    const char *terms = "'wait_ms':1,'attempt_timeout_ms':60000";
+    (void)probe_do(scene.probe, "SET taken x PX 60000");
+    scene_stop_redis();
+    named_ask(client, 1, "lock", "{%s,%s}", named_short_waits[_i], terms);
+    named_ask(client, 2, "lock", "{'key':'taken',%s}", terms);
+    client_expect_nothing(client);
+    named_ask(plain, 1, "lock", "{'key':'other','wait_ms':5}");
+    (void)client_expect_error(plain, 1, 3, "timeout");
+    scene_continue_redis();
+    for (int i = 0; i < 2; i++) {
+        json_t *reply = client_message(client);
+        if (member_int(reply, "id") == 1) {
+            ck_assert_ptr_nonnull(json_object_get(reply, "result"));
+        } else {
+            json_t *data = json_object_get(json_object_get(reply, "error"), "data");
+            ck_assert(member_is(data, "reason", "timeout") && member_is(data, "cause", "held"));
+        }
+    }
 }
 END_TEST
 
@@ -543,6 +570,7 @@ Suite *test_named_sessions_suite(void)
     tcase_add_test(tcase, test_unlock_does_not_wait_in_a_batch);
     tcase_add_test(tcase, test_unlock_of_an_unknown_lock);
     tcase_add_test(tcase, test_the_cause_of_a_wait);
+    tcase_add_loop_test(tcase, test_a_short_wait_gets_the_answer_of_redis, 0, 2);
     tcase_add_test(tcase, test_several_keys);
     tcase_add_test(tcase, test_a_renewal_of_one_key_does_not_extend_the_lock);
     tcase_add_test(tcase, test_the_loss_of_one_key_ends_the_lock);

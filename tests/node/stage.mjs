@@ -8,13 +8,16 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { connect, createServer } from "node:net";
-import { tmpdir } from "node:os";
+import { tmpdir, uptime } from "node:os";
 import { createInterface } from "node:readline";
 import { setTimeout } from "node:timers/promises";
 
 import { Client, call } from "../../proto/node/rlock.mjs";
 
 export const LONG_MS = 60_000; // which a good run never needs
+
+export const range = (n) => Array.from({ length: n }, (_, i) => i);
+export const aborted = (signal) => waitUntil(() => signal.aborted);
 
 export async function ask(wish) {
   const answers = createInterface({ input: process.stdin });
@@ -60,7 +63,8 @@ export const isQuiet = async () => (await nobodyWaits()) && (await call("stats")
  * returns { result } or { error }, or a promise of one; undefined: there is no reply yet.
  */
 export class FakeDaemon {
-  static hello = { defaults: {}, limits: { line: 65536 }, session: { token: "t" } };
+  static hello = { defaults: {}, session: { grace_ms: LONG_MS } };
+  static grant = (ttlMs) => ({ ttl_ms: ttlMs, valid_until_ms: uptime() * 1000 + ttlMs });
   requests = []; // all that it has read
   #server = createServer((socket) => this.#serve(socket));
 
@@ -76,7 +80,8 @@ export class FakeDaemon {
 
   #serve(socket) {
     this.socket = socket;
-    createInterface({ input: socket }).on("line", async (line) => {
+    const lines = createInterface({ input: socket }).on("error", () => {});
+    lines.on("line", async (line) => {
       const request = JSON.parse(line);
       this.requests.push(request);
       const told = request.id === undefined ? undefined : await this.answer(request.method);

@@ -59,6 +59,7 @@ async function openTap() {
   await once(server.listen(`${directory}/socket`), "listening");
   return {
     path: `${directory}/socket`,
+    idOf: (method) => requests.find((each) => each.method === method).id,
     sent: (method) => requests.filter((each) => each.method === method).map((each) => each.params),
     async close() {
       server.close();
@@ -103,7 +104,7 @@ const newKey = () => `k${nKeys++}`;
 // Effect of Client.withLock(keys, options)
 testBoth("keys and options", async (api, tap) => {
   for (const [name, use] of Object.entries(WAYS)) {
-    const plain = name === "tryLock" ? { renewed: true, wait_ms: 0 } : { renewed: true };
+    const plain = name === "tryLock" ? { wait_ms: 0 } : {};
     for (const [options, params] of OPTIONS) {
       const key = newKey();
       await use(api, key, options);
@@ -153,9 +154,8 @@ testBoth("the work", async (api) => {
 // Effect of Lock.refresh(options, ttlMs, note)
 // Effect of Lock.rest(atLeastMs)
 testBoth("refresh and rest", async (api, tap) => {
-  const keys = [newKey(), newKey()].sort();
-  const held = await api.lock(keys);
-  const forEachKey = (params) => keys.map((key) => ({ key, fence: held.fences[key], ...params }));
+  const held = await api.lock([newKey(), newKey()]);
+  const lock = tap.idOf("lock");
   const changes = [
     [undefined, {}],
     [{ ttlMs: 40500 }, { ttl_ms: 40500 }],
@@ -163,11 +163,11 @@ testBoth("refresh and rest", async (api, tap) => {
   ];
   for (const [options, params] of changes) {
     await held.refresh(options);
-    assert.deepEqual(tap.sent("refresh").slice(-2), forEachKey(params));
+    assert.deepEqual(tap.sent("refresh").at(-1), { lock, ...params });
   }
   held.rest(2);
   await held.release();
-  assert.deepEqual(tap.sent("unlock"), forEachKey({ at_least_ms: 2 }));
+  assert.deepEqual(tap.sent("unlock")[0], { lock, at_least_ms: 2 });
 });
 
 // Effect of Client.watch(key, options, signal)
@@ -182,6 +182,12 @@ testBoth("watch", async (api, tap) => {
   await assert.rejects(next, reason);
   await assert.rejects(api.watch("leader", { signal: abort.signal }).next(), reason);
   assert.deepEqual(tap.sent("watch").map((params) => params.key), ["leader", "leader"]);
+});
+
+// Effect of RlockError.constructor(message, code, data)
+test("a program can make an error of its own", () => {
+  const { message, code, data } = new rlock.RlockError("taken", "held", { key: "k" });
+  assert.deepEqual([message, code, data], ["taken", "held", { key: "k" }]);
 });
 
 // Effect of Client.call(method, params)

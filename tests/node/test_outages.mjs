@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: MIT
 // SPDX-FileCopyrightText: The rlockd authors
 
-// Tests that a watch outlasts outages, and that errors name the limit that was reached.
+// Tests what watches and locks do in outages, and that errors say what was in the way.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { Client, lock } from "../../proto/node/rlock.mjs";
-import { FakeDaemon, LONG_MS, ask, waitUntil } from "./stage.mjs";
+import { FakeDaemon, LONG_MS, aborted, ask, waitUntil } from "./stage.mjs";
 
 const unavailable = { error: { code: 4, message: "no Redis", data: { reason: "unavailable" } } };
 const holder = (fence) => ({ result: { holder: { fence }, seen: 10 + fence } });
@@ -69,4 +69,56 @@ test("an error names the limit once", async (t) => {
   const { client } = await replying(t, ...refusals);
   await assert.rejects(client.lock("k"), { message: "a limit is reached: locks_per_user" });
   await assert.rejects(client.lock("k"), { message: named });
+});
+
+test("a wait that ends because of Redis is not called a timeout", async (t) => {
+  const timeOut = (data) => ({ error: { message: "late", data: { reason: "timeout", ...data } } });
+  const causes = [{ cause: "unavailable", last_error: "connection refused" }, { cause: "held" }];
+  const { client } = await replying(t, ...causes.map(timeOut));
+  await assert.rejects(client.lock("k"), { code: "unavailable", message: /connection refused/ });
+  await assert.rejects(client.lock("k"), { code: "timeout" });
+});
+
+test("a lock that the next daemon does not know is lost", async (t) => {
+  const unknown = { error: { message: "no", data: { reason: "not_held", why: "unknown" } } };
+  const daemon = await replying(t, { result: FakeDaemon.grant(LONG_MS) }, unknown);
+  const held = await daemon.client.lock("k");
+  daemon.socket.destroy();
+  await aborted(held.signal);
+  assert(daemon.requests.at(-1).params.had);
+  await assert.rejects(held.release(), { code: "lost", data: { why: "no_session" } });
+});
+
+test("an unlock that the next daemon does not know succeeds if the lock was valid", async (t) => {
+  const unknown = { error: { message: "no", data: { reason: "not_held", why: "unknown" } } };
+  const replies = { hello: { result: FakeDaemon.hello }, unlock: unknown, bye: { result: "bye" } };
+  const daemon = await FakeDaemon.open((method) => replies[method]);
+  t.after(() => daemon.close());
+  replies.lock = { result: FakeDaemon.grant(LONG_MS) };
+  await daemon.client.withLock("k", () => {});
+  replies.lock = { result: FakeDaemon.grant(0) };
+  await assert.rejects(daemon.client.withLock("k", () => {}), { code: "lost" });
+});
+
+test("without a grace period, locks end with the connection", async (t) => {
+  const hello = { ...FakeDaemon.hello, session: { grace_ms: 0 } };
+  const results = { hello, lock: FakeDaemon.grant(LONG_MS) };
+  const daemon = await FakeDaemon.open((method) => ({ result: results[method] ?? {} }));
+  t.after(() => daemon.close());
+  const held = await daemon.client.lock("k");
+  daemon.socket.destroy();
+  await aborted(held.signal);
+  assert.equal(held.signal.reason.data.why, "disconnected");
+});
+
+test("after a message that is not JSON, the next call begins a new session", async (t) => {
+  const daemon = await replying(t, { result: FakeDaemon.grant(LONG_MS) });
+  const held = await daemon.client.lock("k");
+  const waiting = daemon.client.lock("k");
+  daemon.socket.write("220 ready\n");
+  await assert.rejects(waiting, { code: "unavailable", message: /cannot understand/ });
+  assert(!held.valid());
+  await daemon.client.call("ping");
+  const [first, second] = daemon.requests.filter(({ method }) => method === "hello");
+  assert.notEqual(first.params.name, second.params.name);
 });

@@ -11,7 +11,15 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { Worker } from "node:worker_threads";
 
-import { Client, call, lock, tryLock, watch, withLock } from "../../proto/node/rlock.mjs";
+import {
+  Client,
+  RlockError,
+  call,
+  lock,
+  tryLock,
+  watch,
+  withLock,
+} from "../../proto/node/rlock.mjs";
 import {
   Alone,
   FakeDaemon,
@@ -19,6 +27,7 @@ import {
   ask,
   isQuiet,
   makeDice,
+  range,
   redis,
   restart,
   somebodyWaits,
@@ -26,7 +35,6 @@ import {
 } from "./stage.mjs";
 
 const waitMs = LONG_MS;
-const range = (n) => Array.from({ length: n }, (_, i) => i);
 
 afterEach(() => waitUntil(isQuiet));
 
@@ -206,6 +214,7 @@ test("a lock that is lost stops its holder", async () => {
     await assert.rejects(setTimeout(LONG_MS, null, { signal: l.signal }), { name: "AbortError" });
     assert(!l.valid());
     assert.equal(l.signal.reason.data.why, "forced");
+    assert(l.atRisk.aborted);
   };
   await assert.rejects(withLock("k", work), { code: "lost" });
 });
@@ -298,32 +307,38 @@ test("locks are given up while the daemon is away", async () => {
   assert.equal(await redis("EXISTS", "k"), ":0");
 });
 
-test("a request is granted after a reconnect, when nobody wants it any more", async (t) => {
+test("a request that is given up between two connections is unlocked", async (t) => {
   const patience = new AbortController();
   const giveUpLock = (client) => client.lock(["a", "b"], { signal: patience.signal });
   const giveUpCall = (client) => client.call("lock", { keys: ["a", "b"] });
-  const grants = ["a", "b"].map((key) => ({ key, fence: 7, valid_until_ms: 4e15 }));
   for (const ask of [giveUpLock, giveUpCall]) {
     const daemon = await FakeDaemon.open(async (method) => {
       if (method === "lock") return undefined;
-      if (daemon.requests.length === 1) return { result: FakeDaemon.hello };
-      patience.abort();
-      await assert.rejects(asked);
-      const resumed = { held: [], lost: [], waiting: [id] };
-      return { result: { ...FakeDaemon.hello, resumed } };
+      if (daemon.requests.length > 1) {
+        patience.abort();
+        await assert.rejects(asked);
+      }
+      return { result: FakeDaemon.hello };
     });
     t.after(() => daemon.close());
     const asked = ask(daemon.client);
     asked.catch(() => {});
     const { id } = await daemon.read("lock");
     daemon.socket.destroy();
-    assert.deepEqual((await daemon.read("cancel")).params, { id });
-    daemon.say({ id, result: { grants, waited_ms: 0 } });
-    const findUnlocks = () => daemon.requests.filter(({ method }) => method === "unlock");
-    await waitUntil(() => findUnlocks().length === 2);
-    const unlocked = findUnlocks().map(({ params }) => params);
-    assert.deepEqual(unlocked, [{ key: "a", fence: 7 }, { key: "b", fence: 7 }]);
+    assert.deepEqual((await daemon.read("unlock")).params, { lock: id });
+    const [hello, , helloAgain, unlock] = daemon.requests;
+    assert.deepEqual([helloAgain, unlock.method], [hello, "unlock"]);
   }
+});
+
+test("a notification is not taken for a grant whose reply was lost", async (t) => {
+  const daemon = await FakeDaemon.open((name) => name !== "lock" && { result: FakeDaemon.hello });
+  t.after(() => daemon.close());
+  const asked = daemon.client.lock("k");
+  const { id } = await daemon.read("lock");
+  daemon.notify("renewed", { lock: id, valid_until_ms: 4e15 });
+  daemon.say({ id, result: { ...FakeDaemon.grant(LONG_MS), fences: { k: 7 } } });
+  assert.equal((await asked).fence, 7);
 });
 
 test("the daemon is away for too long", async () => {
@@ -397,6 +412,7 @@ test("a client of its own", async () => {
   await client.close();
   assert.equal(l.signal.reason.data.why, "closed");
   await assert.rejects(l.release(), { code: "lost" });
+  await assert.rejects(l.refresh(), { code: "not_held" });
   await client.withLock("k", () => {});
   await client.close();
 });
@@ -417,30 +433,31 @@ test("an older daemon is too old at once", async () => {
   const error = { code: -32602, message: "no session", data: { reason: "invalid_params" } };
   const daemon = await FakeDaemon.open(() => ({ error }));
   const beganMs = performance.now();
-  await assert.rejects(daemon.client.lock("k"), /too old: no session/);
+  await assert.rejects(daemon.client.lock("k"), /too old: no session.* needs rlockd 0\.3\.0/);
   assert(performance.now() - beganMs < 2500, "it has waited for another daemon");
   await daemon.close();
 });
 
-test("a lock is safe again, and valid until the first of its keys ends", async () => {
-  const far = { valid_until_ms: 4e15 };
-  const grants = ["a", "b"].map((key) => ({ key, fence: 7, ttl_ms: 9000, ...far }));
-  const results = { hello: FakeDaemon.hello, lock: { grants, waited_ms: 0 } };
-  const daemon = await FakeDaemon.open((method) => ({ result: results[method] ?? {} }));
+test("a lock is safe again, and valid for as long as the daemon says", async (t) => {
+  const results = { hello: FakeDaemon.hello, lock: FakeDaemon.grant(LONG_MS), unlock: {}, bye: {} };
+  const daemon = await FakeDaemon.open((method) => results[method] && { result: results[method] });
+  t.after(() => daemon.close());
   const l = await daemon.client.lock(["a", "b"]);
+  const { id } = await daemon.read("lock");
+  delete results.lock;
   for (const method of ["renewed", "safe"]) {
-    daemon.notify("at_risk", { key: "b", fence: 7 });
+    daemon.notify("at_risk", { lock: id });
     await waitUntil(() => l.isAtRisk);
-    daemon.notify(method, { key: "b", fence: 7, ...far });
+    assert(l.atRisk.aborted);
+    daemon.notify(method, { lock: id, valid_until_ms: 4e15 });
     await waitUntil(() => !l.isAtRisk);
     assert(l.valid());
   }
-  for (const key of ["a", "b"]) daemon.notify("at_risk", { key, fence: 7 });
-  daemon.notify("renewed", { key: "b", fence: 7, valid_until_ms: 1 });
+  daemon.notify("at_risk", { lock: id });
+  daemon.notify("renewed", { lock: id, valid_until_ms: 1 }); // of "b", while "a" is still at risk
   await waitUntil(() => !l.valid());
-  assert(l.isAtRisk); // since "a" still is
+  assert(l.isAtRisk);
   await l.release();
-  await daemon.close();
 });
 
 test("tryLock hides no error but that somebody has the lock", async () => {
@@ -518,7 +535,6 @@ test("a client that is closed between two connections ends its session", async (
   const daemon = await FakeDaemon.open((method) => results[method] && { result: results[method] });
   t.after(() => daemon.close());
   await daemon.client.lock("k");
-  results.hello = { ...FakeDaemon.hello, resumed: { held: [grant], lost: [], waiting: [] } };
   const cut = daemon.client.call("doctor");
   await daemon.read("doctor");
   daemon.socket.destroy();
@@ -535,22 +551,48 @@ test("an aborted watch is withdrawn", async (t) => {
   const { id } = await daemon.read("watch");
   patience.abort();
   await assert.rejects(next, { name: "AbortError" });
-  assert.deepEqual((await daemon.read("cancel")).params, { id });
+  assert.deepEqual((await daemon.read("unlock")).params, { lock: id });
 });
 
-test("a wait may be longer than the longest timer", async (t) => {
-  const dayMs = 86_400_000;
+test("a wait can be longer than the longest timer", async (t) => {
+  const client = new Client();
+  t.after(() => client.close());
   const l = await lock("k");
   const timers = t.mock.method(globalThis, "setTimeout").mock;
-  const waiting = lock("k", { waitMs: 60 * dayMs });
-  for (let i = 0, passedMs = 0; i < timers.callCount(); i++) {
-    const { arguments: [act, ms], result: timer } = timers.calls[i];
-    passedMs += ms < 2 ** 31 ? ms : 1; // as Node.js does
-    if (passedMs > 59 * dayMs) break;
-    clearTimeout(timer);
-    act();
-  }
+  const waiting = client.lock("k", { waitMs: 60 * 86_400_000 });
+  await waitUntil(somebodyWaits);
+  assert(timers.callCount() > 0);
+  for (const { arguments: [, ms] } of timers.calls) assert(ms < 2 ** 31);
   timers.restore();
   await l.release();
   await (await waiting).release();
+});
+
+test("all locks share one timer, and make their signals on first use", async (t) => {
+  await call("ping");
+  const timers = t.mock.method(globalThis, "setTimeout").mock;
+  const { AbortController: Original } = globalThis;
+  let controllers = 0;
+  globalThis.AbortController = class extends Original {
+    number = ++controllers;
+  };
+  t.after(() => (globalThis.AbortController = Original));
+  const locks = await Promise.all(range(100).map((n) => lock(`k${n}`)));
+  assert(timers.callCount() < 10);
+  assert.equal(controllers, 0);
+  await call("force_unlock", { key: "k0" });
+  await waitUntil(() => !locks[0].valid());
+  assert.equal(locks[0].signal.reason.data.why, "forced");
+  assert.equal(locks[0].signal, locks[0].signal);
+  await Promise.allSettled(locks.map((l) => l.release()));
+});
+
+test("a refused argument is caught by the handlers of every version", async () => {
+  for (const args of [[["k", "k"]], [[]], [7], ["k", { ttlMs: "20000" }], ["a\0b"]]) {
+    const error = await lock(...args).catch((caught) => caught);
+    assert(error instanceof RlockError && error instanceof TypeError);
+    assert.deepEqual([error.code, error.data], ["invalid_params", {}]);
+    assert(!(error instanceof class extends RlockError {}));
+  }
+  assert(!((await lock("k", { ttl: 1 }).catch((caught) => caught)) instanceof RlockError));
 });

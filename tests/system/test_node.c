@@ -11,8 +11,12 @@
 
 Suite *test_node_suite(void);
 
-static const char *const node_tests[] = {"tests/node/test_rlock.mjs",
-                                         "tests/node/test_outages.mjs"};
+static const char *const node_tests[] = {
+    "tests/node/test_rlock.mjs",
+    "tests/node/test_outages.mjs",
+    "tests/node/test_pauses.mjs",
+    "tests/node/test_load.mjs",
+};
 
 START_TEST(test_node)
 {

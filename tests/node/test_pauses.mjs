@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+// Tests what happens when the program or the daemon stands still.
+
+import assert from "node:assert/strict";
+import { execFile, execFileSync } from "node:child_process";
+import { afterEach, test } from "node:test";
+import { promisify } from "node:util";
+
+import { Client, call, lock } from "../../proto/node/rlock.mjs";
+import {
+  FakeDaemon,
+  LONG_MS,
+  aborted,
+  ask,
+  isQuiet,
+  range,
+  redis,
+  waitUntil,
+} from "./stage.mjs";
+
+const MODULE = new URL("../../proto/node/rlock.mjs", import.meta.url);
+
+function blockEventLoop(ms) {
+  execFileSync("sleep", [`${ms / 1000}`]);
+}
+
+/** A daemon that grants each lock for `ttlMs`, and sends no renewals. */
+async function openWithoutRenewals(t, ttlMs) {
+  const daemon = await FakeDaemon.open((method) => {
+    if (daemon.hangs) return undefined;
+    return { result: method === "lock" ? FakeDaemon.grant(ttlMs) : FakeDaemon.hello };
+  });
+  t.after(() => {
+    daemon.hangs = false;
+    return daemon.close();
+  });
+  return daemon;
+}
+
+afterEach(() => waitUntil(isQuiet));
+
+test("locks outlive a blocked event loop whose socket is full", async () => {
+  const ttlMs = 2000;
+  // With such keys, the first round of renewals fills the socket.
+  const locks = await Promise.all(range(600).map((n) => lock(`${n}`.padEnd(500, "."), { ttlMs })));
+  blockEventLoop(1.5 * ttlMs);
+  assert(!locks.some((held) => held.valid()));
+  await waitUntil(() => locks.every((held) => held.valid() || held.signal.aborted));
+  assert.equal(locks.filter((held) => held.signal.aborted).length, 0);
+  await Promise.all(locks.map((held) => held.release()));
+});
+
+test("after each pause the daemon is asked, until it stays silent", async (t) => {
+  const daemon = await openWithoutRenewals(t, 300);
+  const held = await daemon.client.lock("k");
+  for (const _ of range(2)) {
+    blockEventLoop(800);
+    await waitUntil(() => held.valid() || held.signal.aborted);
+    assert(!held.signal.aborted);
+  }
+  assert(daemon.requests.at(-1).params.had);
+  daemon.hangs = true;
+  await waitUntil(() => {
+    blockEventLoop(100); // so that every timer is late
+    return held.signal.aborted;
+  });
+  assert.equal(held.signal.reason.data.why, "expired");
+});
+
+test("a holder is warned of a daemon that hangs, until it is back", async () => {
+  const held = await lock("k", { ttlMs: 3000 });
+  const warning = held.atRisk;
+  await ask("pause");
+  await aborted(warning);
+  const wasInTime = held.isAtRisk && held.valid();
+  await ask("continue");
+  assert(wasInTime);
+  await waitUntil(() => !held.isAtRisk);
+  assert(!held.atRisk.aborted);
+  await held.release();
+});
+
+test("no call waits forever for a daemon that hangs", async (t) => {
+  const results = { hello: { ...FakeDaemon.hello, defaults: { wait_ms: 10 } }, bye: "bye" };
+  const impatient = await FakeDaemon.open((name) => results[name] && { result: results[name] });
+  t.after(() => impatient.close());
+  const [refreshed, released] = await Promise.all([lock("a"), lock("b")]);
+  const short = await lock("c", { ttlMs: 1000 });
+  await ask("pause");
+  const calls = [
+    impatient.client.lock("k"),
+    lock("k", { waitMs: 10 }),
+    new Client().lock("k"),
+    call("stats"),
+    refreshed.refresh(),
+  ];
+  const silence = { code: "unavailable", message: /it does not answer/ };
+  try {
+    await Promise.all([released.release(), ...calls.map((each) => assert.rejects(each, silence))]);
+  } finally {
+    await ask("continue");
+  }
+  await assert.rejects(short.release(), { code: "lost", data: { why: "expired" } });
+  await refreshed.release();
+});
+
+test("a renewal that is older than a shorter ttl does not extend the lock", async (t) => {
+  const daemon = await openWithoutRenewals(t, LONG_MS);
+  const held = await daemon.client.lock("k");
+  const { id } = await daemon.read("lock");
+  daemon.hangs = true;
+  held.refresh({ ttlMs: 100 }).catch(() => {});
+  daemon.notify("renewed", { lock: id, valid_until_ms: 4e15 });
+  await aborted(held.signal);
+});
+
+test("a lost lock that is never released is unlocked in the end", async (t) => {
+  const daemon = await openWithoutRenewals(t, 100);
+  const held = await daemon.client.lock("k");
+  const { id } = await daemon.read("lock");
+  daemon.notify("lost", { lock: id, reason: "forced" });
+  assert.deepEqual((await daemon.read("unlock")).params, { lock: id });
+  await assert.rejects(held.release(), { code: "lost" });
+});
+
+test("a program exits by itself only when it holds no lock", async () => {
+  const program = `
+    const { lock } = await import("${MODULE}");
+    const held = await lock("k");
+    await lock("k", { signal: AbortSignal.timeout(1) }).catch(() => {});
+    held.rest(${LONG_MS});
+    setTimeout(() => held.release().then(() => console.log("released")), 100).unref();`;
+  const argv = ["--input-type=module", "-e", program];
+  const said = await promisify(execFile)(process.execPath, argv, { timeout: LONG_MS });
+  assert.deepEqual(said, { stdout: "released\n", stderr: "" });
+  assert.equal(await redis("DEL", "k"), ":1");
+});

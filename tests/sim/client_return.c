@@ -9,6 +9,7 @@
 
 #include "daemon/core/broker.h"
 #include "tests/sim/client.h"
+#include "tests/sim/client_named.h"
 #include "tests/sim/held.h"
 #include "tests/sim/host.h"
 #include "tests/sim/oracle.h"
@@ -16,6 +17,7 @@
 void client_go_away(struct client *client)
 {
     client->is_away = true;
+    client->connection = NULL;
     world_at(client->world, &client->back,
              client->world->now_us + dice_small(&client->world->dice, 10, 20000));
 }
@@ -76,6 +78,10 @@ void client_on_return(void *ctx)
     }
     client->is_away = false;
     client->instance = client->host->instance;
+    if (client->is_named) {
+        client_named_return(client);
+        return;
+    }
     host_settle(client->host); /* nothing is told that has run out */
     if (broker_find_session(client->host->broker, client->session_id) == NULL) {
         client_forget_all(client); /* the session is over */

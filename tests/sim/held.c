@@ -33,6 +33,18 @@ size_t held_list(const struct broker *broker, struct held ret[HELD_MAX])
     return n_held;
 }
 
+bool held_exists(const struct broker *broker, uint64_t session_id, int key, int64_t fence)
+{
+    struct held list[HELD_MAX];
+    size_t n_held = held_list(broker, list);
+    for (size_t i = 0; i < n_held; i++) {
+        if (list[i].session_id == session_id && list[i].key == key && list[i].fence == fence) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const struct held *held_find(const struct broker *broker, uint64_t session_id, int key)
 {
     static struct held list[HELD_MAX];

@@ -7,6 +7,7 @@
  * have a `struct route` each, so no file includes both.
  */
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -21,5 +22,6 @@ struct held {
 enum { HELD_MAX = 64 };
 
 size_t held_list(const struct broker *broker, struct held ret[HELD_MAX]);
+bool held_exists(const struct broker *broker, uint64_t session_id, int key, int64_t fence);
 /* The peer's grant of a key; NULL: none. Good until the next call. */
 const struct held *held_find(const struct broker *broker, uint64_t session_id, int key);

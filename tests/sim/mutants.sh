@@ -11,8 +11,8 @@
 # tests does (suite:NAME instead of a seed). Prints what found what; fails if one is not found
 # within the seeds, or does not fit the sources any more. With names, which may be patterns, only
 # these; with -u, the seeds that found them are written into mutants.txt. $SEEDS worlds are tried
-# from $SEED on; those with a cluster begin at 10000000000000, and those with outages and probes at
-# 2000000000000000.
+# from $SEED on; those with a cluster begin at 10000000000000, those with outages and probes at
+# 2000000000000000, and those with named sessions at 3000000000000000.
 set -eu
 
 updates=

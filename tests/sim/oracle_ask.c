@@ -22,14 +22,15 @@ static bool oracle_is_waited_for(const struct oracle *oracle, const struct host 
     return false;
 }
 
-/* The last one that the peer has not given back. */
-static struct tenure *oracle_find_held(struct oracle *oracle, uint64_t session_id, int key)
+/* The last tenure of the request's key and lock that the peer has not given back. */
+static struct tenure *oracle_find_held(struct oracle *oracle, const struct ask *ask)
 {
     struct tenure *found = NULL;
     for (size_t i = 0; i < oracle->n_tenures; i++) {
         struct tenure *tenure = &oracle->tenures[i];
-        if (tenure->host != NULL && tenure->session_id == session_id && tenure->key == key &&
-            !tenure->is_given_back && (found == NULL || found->fence < tenure->fence)) {
+        if (tenure->host != NULL && tenure->session_id == ask->session_id &&
+            tenure->key == ask->key && tenure->lock_id == ask->lock_id && !tenure->is_given_back &&
+            (found == NULL || found->fence < tenure->fence)) {
             found = tenure;
         }
     }
@@ -61,14 +62,40 @@ size_t oracle_count_waiting(const struct oracle *oracle, uint64_t session_id)
     return n_waiting;
 }
 
+/* The limits of a connection count the keys of a named session, not its requests. */
+static void oracle_note_named_limit(const struct oracle *oracle, struct ask *ask)
+{
+    size_t n_counted = 0;
+    /* The daemon can keep a lost grant whose tenure is over. */
+    ask->may_be_extra =
+        oracle->kept_until_us[ask->host->idx][ask->key] > oracle->world->now_us + ORPHAN_US;
+    for (size_t i = 0; i < oracle->n_tenures; i++) {
+        const struct tenure *tenure = &oracle->tenures[i];
+        ask->may_be_extra |= tenure->session_id == ask->session_id && tenure->key == ask->key;
+    }
+    for (size_t i = 0; i < oracle->n_asks; i++) {
+        const struct ask *other = &oracle->asks[i];
+        if (other->kind == EV_CLAIM && other->session_id == ask->session_id) {
+            ask->may_be_extra |= other->key == ask->key;
+            n_counted += !other->may_be_extra && !other->is_one_of_two;
+        }
+    }
+    ask->is_over_limit =
+        !ask->may_be_extra && n_counted >= ask->host->settings.waiting_per_session_max;
+}
+
 static void oracle_note_claim(struct oracle *oracle, struct ask *ask, const struct ev_claim *claim)
 {
     ask->terms = claim->terms;
     ask->user_id = claim->from.user_id;
     ask->was_wanted = oracle_is_wanted_at_all(oracle, ask->key);
     ask->quiet_us = ask->asked_at_us - oracle->touched_at_us[ask->key];
-    ask->is_over_limit = oracle_count_waiting(oracle, ask->session_id) >=
-                         ask->host->settings.waiting_per_session_max;
+    if (ask->lock_id != 0) {
+        oracle_note_named_limit(oracle, ask);
+    } else {
+        ask->is_over_limit = oracle_count_waiting(oracle, ask->session_id) >=
+                             ask->host->settings.waiting_per_session_max;
+    }
     oracle->claimed_seq[ask->host->idx][ask->key] = ask->seq;
     if (claim->terms.wait_ms == 0) {
         oracle_note_try(oracle, ask);
@@ -79,7 +106,7 @@ static void oracle_note_claim(struct oracle *oracle, struct ask *ask, const stru
 static void oracle_note_unlock(struct oracle *oracle, struct ask *ask,
                                const struct ev_unlock *unlock)
 {
-    struct tenure *tenure = oracle_find_held(oracle, ask->session_id, ask->key);
+    struct tenure *tenure = oracle_find_held(oracle, ask);
     ask->was_waited_for = oracle_is_waited_for(oracle, ask->host, ask->key);
     if (tenure == NULL || (unlock->fence != 0 && unlock->fence != tenure->fence)) {
         return;
@@ -99,7 +126,7 @@ static void oracle_note_unlock(struct oracle *oracle, struct ask *ask,
 static void oracle_note_refresh(struct oracle *oracle, struct ask *ask,
                                 const struct ev_refresh *refresh)
 {
-    struct tenure *tenure = oracle_find_held(oracle, ask->session_id, ask->key);
+    struct tenure *tenure = oracle_find_held(oracle, ask);
     if (tenure == NULL || tenure->is_lost || tenure->host->is_stopping || /* which refuses it */
         (refresh->fence != 0 && refresh->fence != tenure->fence)) {
         return;
@@ -135,12 +162,13 @@ static void oracle_note_refresh(struct oracle *oracle, struct ask *ask,
     }
 }
 
-static void oracle_asked(struct oracle *oracle, struct host *host, const struct event *event,
-                         const struct ev_request *from)
+void oracle_asked(struct oracle *oracle, struct host *host, const struct event *event,
+                  const struct ev_request *from)
 {
     struct ask ask = {
         .request_id = from->request_id,
         .session_id = from->session_id,
+        .lock_id = from->lock_id,
         .seq = ++oracle->last_seq,
         .kind = event->kind,
         .host = host,
@@ -183,6 +211,10 @@ static void oracle_asked_for_two(struct oracle *oracle, struct host *host,
 void oracle_read(struct oracle *oracle, struct host *host, const struct event *event)
 {
     oracle_daemon_of(oracle, host);
+    if (event_has_request(event) && event->from.lock_id != 0 &&
+        oracle_read_named(oracle, host, event)) {
+        return;
+    }
     switch (event->kind) {
     case EV_CLAIM:
         if (probe_owns(event->claim.from.session_id)) {

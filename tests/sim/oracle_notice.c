@@ -229,6 +229,7 @@ static void oracle_lost(struct oracle *oracle, struct host *host, struct tenure 
     if (!by_other && reason != ENDING_EXPIRED) {
         oracle_note_revoked(oracle, tenure);
     }
+    oracle_note_ending(oracle, tenure, reason);
     tenure->exception = exception; /* a client that stalls believes on */
     tenure->is_lost = true;
     tenure->may_unlock = reason == ENDING_SHUTDOWN;
@@ -291,6 +292,10 @@ void oracle_noticed(struct oracle *oracle, struct host *host, enum effect_kind k
                         notice->fence);
         }
         return;
+    }
+    if (notice->lock_id != tenure->lock_id) {
+        world_judge(oracle->world, "named: a notice about fence %" PRId64 " names another lock",
+                    notice->fence);
     }
     if (kind == FX_LOST) {
         oracle_lost(oracle, host, tenure, notice->reason);

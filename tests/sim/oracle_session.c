@@ -114,8 +114,7 @@ void oracle_taken_over(struct oracle *oracle, const struct host *host)
         if (tenure->host != host || tenure->instance + HOSTS_MAX != host->instance) {
             continue;
         }
-        const struct held *held = held_find(host->broker, tenure->session_id, tenure->key);
-        bool is_there = held != NULL && held->fence == tenure->fence;
+        bool is_there = held_exists(host->broker, tenure->session_id, tenure->key, tenure->fence);
         oracle_judge_heritage(oracle, tenure, is_there);
         if (is_there) {
             tenure->instance = host->instance;

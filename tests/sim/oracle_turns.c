@@ -238,8 +238,9 @@ static bool oracle_must_tell(const struct oracle *oracle, const struct tenure *t
     const struct world *world = oracle->world;
     bool is_here = ask->host == tenure->host;
     int64_t since_us = oracle_later(ask->asked_at_us, tenure->ttl_asked_at_us);
-    if (ask->kind != EV_CLAIM || ask->key != tenure->key || ask->session_id == tenure->session_id ||
-        ask->terms.wait_ms == 0 || ask->is_one_of_two || ask->is_over_limit) {
+    bool is_own = ask->session_id == tenure->session_id && ask->lock_id == tenure->lock_id;
+    if (ask->kind != EV_CLAIM || ask->key != tenure->key || is_own || ask->terms.wait_ms == 0 ||
+        ask->is_one_of_two || ask->is_over_limit) {
         return false;
     }
     if (!is_here) { /* the message takes a moment, and a claim may wait for others of its host */

@@ -46,7 +46,7 @@ static void expect_success(const char *args)
  * does not depend on the day. A slow machine runs fewer worlds in the same time. */
 START_TEST(seeds_of_this_version)
 {
-    expect_success("-n 500 -c 20 -s 2$(printf %010d "
+    expect_success("-n 500 -c 20 -s 3$(printf %010d "
                    "$(cat daemon/*/*.[ch] daemon/*/*/*.[ch] lua/*.lua lua/*/*.lua | cksum | "
                    "cut -d' ' -f1))00000");
 }

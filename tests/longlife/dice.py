@@ -62,6 +62,11 @@ class Dice(random.Random):
     def some(self, probability: float, **params: object) -> Json:
         return {name: value for name, value in params.items() if self.chance(probability)}
 
+    def named_hello(self, name: str) -> Json:
+        """Returns parameters for the hello of a named session."""
+        params = {"name": name, "grace_ms": self.duration(), **self.some(0.15, until_closed=True)}
+        return params | self.some(0.8, closes_for_good=False)
+
     def kind(self, key: Key) -> Json:
         mode = key.usual_mode
         if self.chance(0.15):

@@ -53,6 +53,7 @@ class Ledger:
             hold_until=min(granted_at + request.max_hold, NEVER),
             valid_until=grant["valid_until_ms"],
             renewed_until=grant["valid_until_ms"],
+            lock_id=request.id if request.has_lock_id else None,
         )
         if request.ungranted_round < self.round - 1:  # the reply was delayed
             hold.may_be_forced = hold.is_doubtful = key.forced_at >= granted_at
@@ -109,6 +110,12 @@ class Ledger:
         hold.renewed_until = max(hold.renewed_until, valid_until)
         hold.is_released = False
         hold.is_doubtful = hold.is_forced
+
+    def confirm_lock(self, holds: list[Hold], valid_until: int) -> None:
+        """The same for all keys of a lock. The time is that of the key that ends first."""
+        first = min(holds, key=lambda hold: hold.valid_until)
+        for hold in holds:
+            self.confirm(hold, valid_until if hold is first else max(valid_until, hold.valid_until))
 
     def end(self, hold: Hold, listed_until: int = 0) -> None:
         hold.key.holds.remove(hold)

@@ -85,6 +85,7 @@ class Hold:
     hold_until: int  # the end by max_hold_ms
     valid_until: int  # the last valid_until_ms that the client was told
     renewed_until: int  # a daemon that renews in time has extended the lease at least this far
+    lock_id: int | None = None  # in a named session
     listed_until: int = 0  # after its end: until when `inspect` can still show it
     blocks_until: int = 0  # after `lost`: others must wait until this time, or for its unlock
     is_forced: bool = False  # force_unlock came after the grant
@@ -96,6 +97,11 @@ class Hold:
     def __str__(self) -> str:
         owner = self.client or ("a token" if self.token else "a client of a crashed daemon")
         return f"{self.key.name} ({self.kind.mode}, fence {self.fence}, {owner} on {self.daemon})"
+
+    @property
+    def target(self) -> Json:
+        """The parameter by which an unlock or a refresh of its client names the lock."""
+        return {"key": self.key.name} if self.lock_id is None else {"lock": self.lock_id}
 
     @property
     def is_abandoned(self) -> bool:
@@ -115,6 +121,7 @@ class Request:
     keys: list[Key]
     reply: Json | None = None
     is_cancelled: bool = False
+    is_repeated: bool = False  # its client has returned, and asks whether the daemon still has it
     may_get_no_reply: bool = False  # its connection ended while the reply might have been in flight
     holds: list[Hold] = field(default_factory=list)  # the locks that unlock or refresh is about
     must_succeed: bool = False
@@ -132,7 +139,12 @@ class Request:
 
     @property
     def is_lock(self) -> bool:
-        return self.method in ("lock", "try_lock")
+        """Whether the request asks for a new lock."""
+        return self.method in ("lock", "try_lock") and "had" not in self.params
+
+    @property
+    def has_lock_id(self) -> bool:
+        return self.is_lock and self.client.is_named and "detached" not in self.params
 
     @property
     def is_awaited(self) -> bool:
@@ -183,8 +195,11 @@ class Client:
     early_losses: dict[tuple[str, int], str] = field(default_factory=dict)  # before their grant
 
     # The session.
-    token: str | None = None
+    token: str | None = None  # or its name
+    is_named: bool = False
+    locks: dict[int, Request] = field(default_factory=dict)  # by id: granted, and not yet unlocked
     grace: int = 0
+    left_at: int = 0  # while AWAY: the end of its connection
     kept_until: int = NEVER  # while AWAY: the session must exist until this time
     gone_by: int = NEVER  # while AWAY: the session must be over at this time
     has_outlived_daemon: bool = False
@@ -193,6 +208,21 @@ class Client:
 
     def __str__(self) -> str:
         return self.name
+
+    def holds_of(self, lock_id: int) -> list[Hold]:
+        """Returns what is left of a lock, in the order of its keys."""
+        holds = [hold for hold in self.holds.values() if hold.lock_id == lock_id]
+        return sorted(holds, key=lambda hold: hold.key.name)
+
+    def is_whole(self, lock_id: int) -> bool:
+        """Whether no key of the lock is known to be lost."""
+        return len(self.holds_of(lock_id)) == len(self.locks[lock_id].keys)
+
+    def lost_locks(self) -> list[Json]:
+        """Returns the parameters that unlock each lost lock."""
+        if self.is_named:
+            return [{"lock": lock_id} for lock_id in self.locks if not self.is_whole(lock_id)]
+        return [hold.target for hold in self.lost.values()]
 
     def wants(self, key: Key) -> bool:
         return key.name in self.holds or any(

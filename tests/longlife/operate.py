@@ -184,8 +184,8 @@ class Operate(Steps):
         self._await_log(daemon, "stopping")
         for client in clients:
             if client.connection is not None and self.dice.chance(0.7):
-                for name in list(client.lost):
-                    world.notify(client, "unlock", key=name)
+                for target in client.lost_locks():
+                    world.notify(client, "unlock", **target)
         world.settle()
         if daemon.process is not None:
             world.advance(STOP_MS)

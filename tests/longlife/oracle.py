@@ -45,6 +45,8 @@ class Oracle:
     def on_request(self, client: Client, message: Json, in_batch: bool) -> Request:
         params, now = message.get("params", {}), self._clock.now
         names = params.get("keys", [params["key"]] if "key" in params else [])
+        if params.get("lock") in client.locks:
+            names = [key.name for key in client.locks[params["lock"]].keys]
         request = Request(
             client=client,
             id=message.get("id"),
@@ -56,7 +58,8 @@ class Oracle:
             in_batch=in_batch,
             keys=[self.ledger.keys[name] for name in names],
         )
-        if request.is_lock or (request.method == "unlock" and "token" not in params):
+        is_unlock = request.method == "unlock" and "token" not in params
+        if is_unlock or (request.is_lock and not request.has_lock_id):
             for key in request.keys:  # the client shows that it knows of the loss
                 client.lost.pop(key.name, None)
         if request.is_lock:
@@ -93,6 +96,8 @@ class Oracle:
     def _find_holds(self, request: Request) -> list[Hold]:
         """Returns the locks that an unlock or a refresh refers to."""
         params, client = request.params, request.client
+        if "lock" in params:
+            return client.holds_of(params["lock"])
         holds = [hold for key in request.keys for hold in key.holds]
         if "fence" in params:
             holds = [hold for hold in holds if hold.fence == params["fence"]]
@@ -105,7 +110,9 @@ class Oracle:
     def _on_unlock(self, request: Request) -> None:
         request.holds = self._find_holds(request)
         certain = [hold for hold in request.holds if not hold.is_doubtful]
-        request.must_succeed = len(certain) == len(request.keys)
+        request.must_succeed = len(certain) == len(request.keys) > 0
+        if request.id is None:
+            request.client.locks.pop(request.params.get("lock"), None)
         for hold in request.holds:
             hold.is_released = hold.is_doubtful = True
             hold.key.may_stay_taken(hold.granted_at + request.params.get("at_least_ms", 0))
@@ -116,8 +123,9 @@ class Oracle:
         """The new terms apply from the moment of the request."""
         params, now = request.params, self._clock.now
         request.holds = self._find_holds(request)
+        request.must_succeed = bool(request.holds)
         for hold in request.holds:
-            request.must_succeed = not hold.is_doubtful
+            request.must_succeed &= not hold.is_doubtful
             hold.note = params.get("note", hold.note)
             if "max_hold_ms" in params:
                 hold.hold_until = min(now + or_never(params["max_hold_ms"]), NEVER)
@@ -156,6 +164,9 @@ class Oracle:
 
     def _judge_lock(self, request: Request) -> None:
         client, params, result = request.client, request.params, request.result
+        if "had" in params:
+            self._judge_repetition(request)
+            return
         for key in request.keys:
             key.may_stay_taken(self._clock.now)
         if result is None:
@@ -167,11 +178,33 @@ class Oracle:
             f"{request} is granted other keys than it asked for",
         )
         expect(("token" in result) == params.get("detached", False), f"{request}: wrong token")
+        if request.has_lock_id:
+            fences = {grant["key"]: grant["fence"] for grant in grants}
+            expect(result["fences"] == fences, f"{request}: the fences differ from the grants")
+            client.locks[request.id] = request
         for grant in grants:
             hold = self.ledger.grant(request, grant, result)
             reason = client.early_losses.pop((hold.key.name, hold.fence), None)
             if reason is not None:
                 self.ledger.lose(hold, reason)
+
+    def _judge_repetition(self, request: Request) -> None:
+        """A granted lock comes again as it was, unless it has ended."""
+        client, result = request.client, request.result
+        holds = client.holds_of(request.id)
+        if result is None:
+            expect(request.error == "not_held", f"{request} fails: {request.error}")
+            expect(
+                not client.is_whole(request.id) or any(hold.is_doubtful for hold in holds),
+                f"{request} is refused, although the lock is held",
+            )
+            return
+        expect(client.is_whole(request.id), f"{request} is granted, although the lock has ended")
+        expect(
+            result["fences"] == {hold.key.name: hold.fence for hold in holds},
+            f"{request} gets other fencing tokens than before",
+        )
+        self.ledger.confirm_lock(holds, result["valid_until_ms"])
 
     def _has_outwaited_rejoin(self, request: Request) -> bool:
         """A daemon that slept for longer than its leases grants nothing until it is on Redis's list
@@ -191,8 +224,9 @@ class Oracle:
             or params.get("retry", {}).get("max") is not None,
             "timeout": self._clock.now >= request.due_at,
             "cancelled": request.is_cancelled or client.state is State.LEAVING,
-            "shutting_down": client.daemon.is_stopping,
-            "already_held": any(client.wants(key) for key in request.keys),
+            "shutting_down": client.daemon.is_stopping and not client.is_named,
+            "already_held": not client.is_named and any(client.wants(key) for key in request.keys),
+            "not_held": request.is_repeated and self.sessions.may_have_dropped(request),
             # One of the first keys has expired or was taken away while the request waited.
             "unavailable": len(request.keys) > 1 or self._has_outwaited_rejoin(request),
         }
@@ -200,12 +234,15 @@ class Oracle:
         if request.error == "unavailable":
             for key in request.keys:
                 key.may_run_out(self._clock.now)
+        elif request.error == "not_held":
+            self.sessions.forget(request)
 
     def _judge_unlock(self, request: Request) -> None:
+        request.client.locks.pop(request.params.get("lock"), None)
         if request.in_batch:  # its lock might have been granted in the same batch
             request.holds = self._find_holds(request)
             expect(request.result or not request.holds, f"{request} fails: {request.error}")
-        if request.result is not None and request.holds:
+        if request.result and request.holds:  # the result of a repeated unlock is empty
             grants = request.result.get("grants", [request.result])
             expect(
                 {grant["fence"] for grant in grants} == {hold.fence for hold in request.holds},
@@ -221,6 +258,9 @@ class Oracle:
 
     def _judge_refresh(self, request: Request) -> None:
         result = request.result
+        if "lock" in request.params:
+            self._judge_refresh_by_id(request)
+            return
         for hold in request.holds:
             if hold not in hold.key.holds:
                 continue
@@ -238,11 +278,31 @@ class Oracle:
             )
             self.ledger.confirm(hold, result["valid_until_ms"])
 
+    def _judge_refresh_by_id(self, request: Request) -> None:
+        """A refusal ends nothing, because `lost` names the key that has ended."""
+        result, holds = request.result, request.client.holds_of(request.params["lock"])
+        if result is None:
+            return
+        expect(holds == request.holds, f"{request} refreshes a lock that has lost a key")
+        first = holds[0]
+        expect(result["fence"] == first.fence, f"{request} refreshes another grant than {first}")
+        expect(
+            result["valid_until_ms"] >= request.sent_at + first.ttl * VALID_PART,
+            f"{first} is not renewed for its ttl of {first.ttl} ms",
+        )
+        self.ledger.confirm_lock(holds, result["valid_until_ms"])
+
     def _judge_hello(self, request: Request) -> None:
         client, params, result = request.client, request.params, request.result
         client.until_closed = params.get("until_closed", client.until_closed)
         client.closes_for_good = params.get("closes_for_good", client.closes_for_good)
-        if "resume" in params and result is not None:
+        if "name" in params:
+            expect(result, f"{request} fails: {request.error}")
+            grace = min(params["grace_ms"], client.daemon.options["session.grace_max"])
+            expect(result["session"] == {"grace_ms": grace}, f"{request}: the grace is not {grace}")
+            client.token, client.grace, client.is_named = params["name"], grace, True
+            client.closes_for_good = params.get("closes_for_good", True)
+        elif "resume" in params and result is not None:
             self._resumed.append(request)
         elif "resume" in params:
             expect(request.error == "no_session", f"{request} fails: {request.error}")
@@ -259,12 +319,15 @@ class Oracle:
         if hold is None or hold.fence != params["fence"]:
             if method == "lost":
                 client.early_losses[params["key"], params["fence"]] = params["reason"]
+        elif params.get("lock") != hold.lock_id:
+            raise Finding(f"a notification about {hold} names another lock: {params}")
         elif method == "lost":
             self.ledger.lose(hold, params["reason"])
         elif method in ("renewed", "safe") and client.state is State.CONNECTED:
             # A notification can cross a refresh that shortens the lease.
             if not any(hold in request.holds for request in client.pending.values()):
-                self.ledger.confirm(hold, params["valid_until_ms"])
+                holds = [hold] if hold.lock_id is None else client.holds_of(hold.lock_id)
+                self.ledger.confirm_lock(holds, params["valid_until_ms"])
 
     # Rounds.
 

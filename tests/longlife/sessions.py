@@ -24,7 +24,7 @@ class Sessions:
     def end(self, client: Client) -> None:
         self.give_up_locks(client)
         for request in [*client.pending.values(), *client.unanswered]:
-            self._forget(request)
+            self.forget(request)
         client.pending.clear()
         client.state = State.GONE
         self.clients.remove(client)
@@ -32,7 +32,7 @@ class Sessions:
             client.owner.kill()
             client.owner = None
 
-    def _forget(self, request: Request) -> None:
+    def forget(self, request: Request) -> None:
         """The request might have been granted without the client's knowledge."""
         if request.is_lock:
             now = self._clock.now
@@ -50,9 +50,31 @@ class Sessions:
     def go_away(self, client: Client) -> None:
         client.state = State.AWAY
         client.lost.clear()
+        client.left_at = self._clock.now
         client.kept_until = client.gone_by = self._clock.now + client.grace
         for request in client.pending.values():
             request.may_get_no_reply |= not request.is_lock or self._is_in_flight(request)
+        if client.is_named:
+            self._keep_lock_requests(client)
+
+    def _keep_lock_requests(self, client: Client) -> None:
+        """Only the requests for locks with an id outlive the connection of a named session."""
+        for request in list(client.pending.values()):
+            request.may_get_no_reply = True
+            if not request.has_lock_id:
+                self.forget(request)
+                del client.pending[request.id]
+
+    def may_have_dropped(self, request: Request) -> bool:
+        """Whether a waiting request can have ended while its client was away."""
+        client = request.client
+        if client.state is not State.AWAY:
+            return False
+        return (
+            client.has_outlived_daemon
+            or self._clock.now > client.left_at
+            or any(key.forced_at >= client.left_at for key in request.keys)
+        )
 
     def _is_in_flight(self, request: Request) -> bool:
         return request.sent_round == self._ledger.round
@@ -72,9 +94,10 @@ class Sessions:
         client.has_outlived_daemon = True
         for request in client.pending.values():
             if request.is_lock and not is_informed:
-                self._forget(request)
+                self.forget(request)
                 client.unanswered.append(request)
-        client.pending.clear()
+        if not client.is_named:  # otherwise the client sends them again
+            client.pending.clear()
 
     def _abandon_locks(self, client: Client) -> None:
         """The client might work on until valid_until_ms, so nobody else can have the keys."""
@@ -116,6 +139,9 @@ class Sessions:
                 self._ledger.lose(hold, loss["reason"])
         self._compare_locks(client, {lock["key"]: lock for lock in resumed["held"]})
         self._compare_requests(client, resumed["waiting"])
+        self.on_back(client)
+
+    def on_back(self, client: Client) -> None:
         client.state = State.CONNECTED
         client.kept_until = client.gone_by = NEVER
         client.has_outlived_daemon = False
@@ -149,5 +175,5 @@ class Sessions:
                 continue
             expect(request.may_get_no_reply, f"{request} neither waits nor has a reply")
             if request.is_lock:  # the reply to any other request can still come
-                self._forget(request)
+                self.forget(request)
                 del client.pending[request.id]

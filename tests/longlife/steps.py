@@ -51,6 +51,9 @@ class Steps:
         client = self.world.new_client(
             daemon or self.any_daemon(), self.any_uid(), dice.chance(0.15)
         )
+        if dice.chance(0.35):
+            self.world.ask(client, "hello", **dice.named_hello(f"the session of {client}"))
+            return client
         params = dice.some(0.7, session={"grace_ms": dice.duration()})
         params |= dice.some(0.15, until_closed=True, closes_for_good=True)
         if params:

@@ -4,8 +4,8 @@
 
 from clock import MINUTE
 from dice import CRON_KEYS, DURATION_MAX_MS, NOTES
-from finding import expect
-from model import Client, Hold, Key, Request
+from finding import Finding, expect
+from model import Client, Hold, Json, Key, Request
 from oracle import is_administrator
 from steps import Step, Steps, user_ids
 
@@ -23,6 +23,8 @@ class UseLocks(Steps):
             self.unlock_without_reply: 1,
             self.unlock_lost: 3,
             self.refresh: 6,
+            self.ask_if_held: 1,
+            self.many_tasks: 0.3,
             self.use_token: 6,
             self.use_stale_fence: 0.5,
             self.set_note_of_other: 0.5,
@@ -56,14 +58,19 @@ class UseLocks(Steps):
         dice, holds = self.dice, list(client.holds.values())
         if not holds:
             return []
-        if dice.chance(0.2):
+        if not client.is_named and dice.chance(0.2):
             holds = dice.sample(holds, dice.randint(1, len(holds)))
             return [self.world.send(client, "unlock", keys=[hold.key.name for hold in holds])]
         hold = dice.choice(holds)
-        params = {"key": hold.key.name, **dice.some(0.3, fence=hold.fence)}
+        params = self._name_lock(hold)
         if hold.kind.mode == "exclusive":
             params |= dice.some(0.1, at_least_ms=dice.duration())
         return [self.world.send(client, "unlock", **params)]
+
+    def _name_lock(self, hold: Hold) -> Json:
+        if hold.lock_id is not None:
+            return hold.target
+        return hold.target | self.dice.some(0.3, fence=hold.fence)
 
     def _any_hold(self) -> Hold | None:
         holds = [hold for client in self.clients() for hold in client.holds.values()]
@@ -78,7 +85,8 @@ class UseLocks(Steps):
     def lock_twice(self) -> None:
         if hold := self._any_hold():
             request = self.world.call(hold.client, "try_lock", key=hold.key.name)
-            expect(request.error == "already_held", f"{request} is not refused as already_held")
+            error = "held" if hold.client.is_named else "already_held"
+            expect(request.error == error, f"{request} is not refused as {error}")
 
     def lock_free_key(self) -> None:
         client = self.any_client()
@@ -93,18 +101,40 @@ class UseLocks(Steps):
 
     def unlock_without_reply(self) -> None:
         if hold := self._any_hold():
-            self.world.notify(hold.client, "unlock", key=hold.key.name)
+            self.world.notify(hold.client, "unlock", **hold.target)
 
     def unlock_lost(self) -> None:
         for client in self.clients():
-            for name in list(client.lost):
-                request = self.world.call(client, "unlock", key=name)
+            for target in client.lost_locks():
+                request = self.world.call(client, "unlock", **target)
                 expect(request.error == "not_held", f"{request} releases a lost lock")
 
     def refresh(self) -> None:
-        if hold := self._any_hold():
-            params = self.dice.changes(is_detached=False) | self.dice.some(0.3, fence=hold.fence)
-            self.world.call(hold.client, "refresh", key=hold.key.name, **params)
+        hold = self._any_hold()
+        if hold and (hold.lock_id is None or hold.client.is_whole(hold.lock_id)):
+            changes = self.dice.changes(is_detached=False)
+            self.world.call(hold.client, "refresh", **self._name_lock(hold), **changes)
+
+    def ask_if_held(self) -> None:
+        locks = [lock for client in self.clients() for lock in client.locks.values()]
+        if locks:
+            self.world.finish([self.world.repeat(self.dice.choice(locks))])
+
+    def many_tasks(self) -> None:
+        """The tasks of one program want the same key, and get it in their order."""
+        world, dice = self.world, self.dice
+        clients = [client for client in self.clients() if client.is_named]
+        free = world.progress.free_keys()
+        if not clients or not free:
+            return
+        client, key = dice.choice(clients), dice.choice(free)
+        if not (first := world.call(client, "try_lock", key=key.name)).result:
+            raise Finding(f"{key.name} is free, but {first} fails: {first.error}")
+        waiting = [world.send(client, "lock", key=key.name) for _ in range(dice.randint(1, 40))]
+        for request in [first, *waiting]:
+            world.settle()
+            expect(request.result, f"{request} is not granted in its turn")
+            world.call(client, "unlock", lock=request.id)
 
     def use_token(self) -> None:
         """Refreshes or releases a detached lock, from a new connection to either host."""
@@ -145,8 +175,12 @@ class UseLocks(Steps):
             return
         request = self.dice.choice(waiting)
         request.is_cancelled = True
-        method = self.dice.choice(["cancel", "$/cancelRequest"])
-        result = self.world.ask(request.client, method, id=request.id)
+        if request.client.is_named and self.dice.chance(0.7):
+            unlock = self.world.call(request.client, "unlock", lock=request.id)
+            result = {"cancelled": False, **(unlock.result or {})}
+        else:
+            method = self.dice.choice(["cancel", "$/cancelRequest"])
+            result = self.world.ask(request.client, method, id=request.id)
         request.due_at = request.sent_at
         self.world.finish([request])
         expect(
@@ -162,6 +196,8 @@ class UseLocks(Steps):
 
     def batch(self) -> None:
         client, calls = self.any_client(), [("ping", {})]
+        if client.is_named:
+            return  # its calls would not wait for each other
         for key in self._pick_keys(client, self.dice.randint(1, 4)):
             calls.append(("try_lock", {**self.dice.kind(key), "key": key.name}))
             if self.dice.chance(0.6):

@@ -2,6 +2,8 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """Steps by which clients come, go and return."""
 
+from connection import Owner
+from finding import expect
 from model import Client, State
 from steps import Step, Steps
 
@@ -54,7 +56,9 @@ class UseSessions(Steps):
 
     def change_grace(self) -> None:
         client = self.any_client()
-        if client.token is not None or not (client.holds or client.pending or client.lost):
+        if client.is_named:
+            self.world.ask(client, "hello", **self.dice.named_hello(client.token))
+        elif client.token is not None or not (client.holds or client.pending or client.lost):
             self.world.ask(client, "hello", session={"grace_ms": self.dice.duration()})
 
     def resume(self) -> None:
@@ -81,6 +85,9 @@ class UseSessions(Steps):
         world, old_owner = self.world, client.owner
         world.connect(client, has_owner=self.dice.chance(0.15))
         client.until_closed = client.closes_for_good = False
+        if client.is_named:
+            self._repeat_requests(client, old_owner)
+            return
         flags = self.dice.some(0.15, until_closed=True, closes_for_good=True)
         request = world.call(client, "hello", resume=client.token, **flags)
         if old_owner is not None:
@@ -91,3 +98,27 @@ class UseSessions(Steps):
         # Like the libraries, the client releases locks whose grant it has missed.
         names, client.surprises = client.surprises, []
         world.finish([world.send(client, "unlock", key=name) for name in names])
+
+    def _repeat_requests(self, client: Client, old_owner: Owner | None) -> None:
+        """The client of a named session sends hello and its open requests, without waiting."""
+        world = self.world
+        is_over = world.clock.now >= client.gone_by
+        waiting = list(client.pending.values())
+        world.send(client, "hello", **self.dice.named_hello(client.token))
+        released = {hold.lock_id for hold in client.holds.values() if hold.is_released}
+        held = [world.repeat(lock) for lock in client.locks.values() if lock.id not in released]
+        for request in waiting:
+            world.repeat_pending(request)
+        world.settle()
+        if old_owner is not None:
+            old_owner.kill()
+        ended = [*released, *(request.id for request in held if request.error)]
+        world.finish([world.send(client, "unlock", lock=lock_id) for lock_id in ended])
+        world.sessions.on_back(client)
+        if is_over:
+            expect(not client.pending and not client.locks, f"{client} outlives its grace")
+            self.say_bye(client)
+            return
+        for request in waiting:
+            if request.error == "not_held":
+                world.finish([world.ask_anew(request)])

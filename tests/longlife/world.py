@@ -98,6 +98,27 @@ class World:
         messages = [self._message(client, method, params) for method, params in calls]
         return self._send(client, messages, in_batch=True)
 
+    def repeat(self, request: Request) -> Request:
+        """Sends a granted lock request again, to ask whether its lock is still held."""
+        message = self._repetition(request)
+        return self._send(request.client, [message], in_batch=False)[0]
+
+    def repeat_pending(self, request: Request) -> None:
+        """The same for a request without a reply. With `had`, the daemon tells whether it has kept
+        the request, so the test knows from when its waited_ms counts."""
+        request.is_repeated, request.may_get_no_reply = True, False
+        self._write(request.client, self._repetition(request))
+
+    def ask_anew(self, request: Request) -> Request:
+        """Makes a new request with the id and parameters of one that the daemon has not kept."""
+        message = {**self._repetition(request), "params": request.params}
+        return self._send(request.client, [message], in_batch=False)[0]
+
+    def _repetition(self, request: Request) -> Json:
+        self.used.add(f"{request.method}.had")
+        params = {**request.params, "had": True}
+        return {"jsonrpc": "2.0", "id": request.id, "method": request.method, "params": params}
+
     def notify(self, client: Client, method: str, **params: Any) -> None:
         message = self._message(client, method, params)
         del message["id"]
@@ -117,16 +138,19 @@ class World:
     def _message(self, client: Client, method: str, params: Json) -> Json:
         client.n_requests += 1
         number = client.n_requests
-        message = {"jsonrpc": "2.0", "id": number if number % 5 else f"r{number}", "method": method}
+        request_id = number if number % 5 or client.is_named else f"r{number}"
+        message = {"jsonrpc": "2.0", "id": request_id, "method": method}
         self.used.update([method], (f"{method}.{name}" for name in params))
         return {**message, "params": params} if params else message
 
     def _send(self, client: Client, messages: list[Json], in_batch: bool) -> list[Request]:
         requests = [self.oracle.on_request(client, message, in_batch) for message in messages]
-        line = client.connection.send(messages if in_batch else messages[0])
-        self.note(f"{client} > {line}")
-        self.is_settled = False
+        self._write(client, messages if in_batch else messages[0])
         return requests
+
+    def _write(self, client: Client, message: Json | list[Json]) -> None:
+        self.note(f"{client} > {client.connection.send(message)}")
+        self.is_settled = False
 
     # Rounds.
 

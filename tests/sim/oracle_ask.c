@@ -63,25 +63,33 @@ size_t oracle_count_waiting(const struct oracle *oracle, uint64_t session_id)
 }
 
 /* The limits of a connection count the keys of a named session, not its requests. */
-static void oracle_note_named_limit(const struct oracle *oracle, struct ask *ask)
+static bool oracle_is_over_named_limit(const struct oracle *oracle, const struct ask *ask)
 {
-    size_t n_counted = 0;
-    /* The daemon can keep a lost grant whose tenure is over. */
-    ask->may_be_extra =
-        oracle->kept_until_us[ask->host->idx][ask->key] > oracle->world->now_us + ORPHAN_US;
+    bool is_waited_for[CLIENT_KEYS_MAX] = {false};
+    size_t n_keys = 0;
+    if (oracle->kept_until_us[ask->host->idx][ask->key] > oracle->world->now_us + ORPHAN_US) {
+        return false; /* the session might still have a lost grant whose tenure is over */
+    }
     for (size_t i = 0; i < oracle->n_tenures; i++) {
         const struct tenure *tenure = &oracle->tenures[i];
-        ask->may_be_extra |= tenure->session_id == ask->session_id && tenure->key == ask->key;
+        if (tenure->session_id == ask->session_id && tenure->key == ask->key) {
+            return false;
+        }
     }
     for (size_t i = 0; i < oracle->n_asks; i++) {
         const struct ask *other = &oracle->asks[i];
-        if (other->kind == EV_CLAIM && other->session_id == ask->session_id) {
-            ask->may_be_extra |= other->key == ask->key;
-            n_counted += !other->may_be_extra && !other->is_one_of_two;
+        if (other->kind != EV_CLAIM || other->session_id != ask->session_id) {
+            continue;
+        }
+        if (other->key == ask->key) {
+            return false;
+        }
+        if (!other->is_one_of_two && !is_waited_for[other->key]) {
+            is_waited_for[other->key] = true;
+            n_keys++;
         }
     }
-    ask->is_over_limit =
-        !ask->may_be_extra && n_counted >= ask->host->settings.waiting_per_session_max;
+    return n_keys >= ask->host->settings.waiting_per_session_max;
 }
 
 static void oracle_note_claim(struct oracle *oracle, struct ask *ask, const struct ev_claim *claim)
@@ -91,7 +99,7 @@ static void oracle_note_claim(struct oracle *oracle, struct ask *ask, const stru
     ask->was_wanted = oracle_is_wanted_at_all(oracle, ask->key);
     ask->quiet_us = ask->asked_at_us - oracle->touched_at_us[ask->key];
     if (ask->lock_id != 0) {
-        oracle_note_named_limit(oracle, ask);
+        ask->is_over_limit = oracle_is_over_named_limit(oracle, ask);
     } else {
         ask->is_over_limit = oracle_count_waiting(oracle, ask->session_id) >=
                              ask->host->settings.waiting_per_session_max;

@@ -9,6 +9,9 @@
  * invariants it is checked that a key has no more grants at once than its limit allows, that fences
  * grow, and that each request has one answer. At the end Redis answers and all holders unlock; then
  * no request may be left without an answer, and no state may be left over.
+ *
+ * If the input begins with NAMED_MARK, one more peer makes half of the requests. It has a named
+ * session with three lock ids, which it repeats and reuses at will. Each id counts as a holder.
  */
 
 #include "daemon/base/alloc.h"
@@ -25,6 +28,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len);
 
 enum {
     N_PEERS = 5,
+    N_LOCK_IDS = 3,
+    N_HOLDERS = N_PEERS + N_LOCK_IDS,
+    NAMED_MARK = 'N',
     N_KEYS = 3,
     N_OPS = 64,
     N_OPS_MAX = 8192,
@@ -39,7 +45,7 @@ struct world {
     struct broker_settings settings;
     struct broker *broker;
     int64_t now_ms;
-    uint64_t session_ids[N_PEERS], last_session_id;
+    uint64_t session_ids[N_HOLDERS], last_session_id;
     struct world_op {
         struct fx_command command;
         enum effect_kind kind;
@@ -52,15 +58,19 @@ struct world {
     uint64_t last_request_id;
     uint64_t asked_by[N_REQUESTS]; /* session_id; 0: it was not asked, or its peer has gone */
     uint8_t n_answers[N_REQUESTS];
-    int64_t limits[N_REQUESTS]; /* of the claim */
+    uint8_t n_more_answers[N_REQUESTS]; /* for the further keys of its lock */
+    uint8_t holders[N_REQUESTS];        /* who has asked */
+    uint64_t claim_ids[N_HOLDERS];      /* the request that a named claim will answer, or has */
+    int64_t limits[N_REQUESTS];         /* of the claim */
     int64_t n_permits[N_REQUESTS];
-    int64_t n_held[N_KEYS][N_PEERS]; /* permits */
+    int64_t n_held[N_KEYS][N_HOLDERS]; /* permits */
     int64_t last_fence[N_KEYS];
-    int64_t fence_before[N_KEYS];    /* those who hold a key together have theirs in any order */
-    int64_t limit[N_KEYS];           /* of those who hold it */
-    int64_t fences[N_KEYS][N_PEERS]; /* of each who holds it; 0: he does not */
+    int64_t fence_before[N_KEYS];      /* those who hold a key together have theirs in any order */
+    int64_t limit[N_KEYS];             /* of those who hold it */
+    int64_t fences[N_KEYS][N_HOLDERS]; /* of each who holds it; 0: he does not */
     int64_t next_fence;
     uint64_t inquiry_id; /* the latest inquiry that the core has sent */
+    bool has_named;      /* one peer has a named session */
     bool must_answer;    /* a roll call */
     bool is_recovering;  /* as roll calls are answered */
     int64_t version;
@@ -79,8 +89,16 @@ static int key_index(const char *key, size_t len)
     return 0;
 }
 
-static int world_find(const struct world *world, uint64_t session_id)
+static uint64_t lock_id_of(int who)
 {
+    return who < N_PEERS ? 0 : (uint64_t)(who - N_PEERS + 1);
+}
+
+static int world_find(const struct world *world, uint64_t session_id, uint64_t lock_id)
+{
+    if (lock_id != 0) {
+        return N_PEERS + (int)lock_id - 1;
+    }
     for (int who = 0; who < N_PEERS; who++) {
         if (world->session_ids[who] == session_id) {
             return who;
@@ -96,7 +114,7 @@ static void world_grant(struct world *world, const struct fx_reply *reply, const
     int key = key_index(name, name_len);
     int64_t n_held = 0, limit = world->limits[reply->request_id];
     int64_t n_permits = world->n_permits[reply->request_id];
-    for (int who = 0; who < N_PEERS; who++) {
+    for (int who = 0; who < N_HOLDERS; who++) {
         n_held += world->fences[key][who] != 0 ? world->n_held[key][who] : 0;
     }
     assert(n_held == 0 ||
@@ -107,15 +125,26 @@ static void world_grant(struct world *world, const struct fx_reply *reply, const
     assert(fence > world->fence_before[key]);
     world->last_fence[key] = fence > world->last_fence[key] ? fence : world->last_fence[key];
     world->limit[key] = limit;
-    world->fences[key][world_find(world, reply->session_id)] = fence;
-    world->n_held[key][world_find(world, reply->session_id)] = n_permits;
+    int holder = world->holders[reply->request_id];
+    assert(world->fences[key][holder] == 0);
+    world->fences[key][holder] = fence;
+    world->n_held[key][holder] = n_permits;
 }
 
 static void world_take_reply(struct world *world, const struct effect *effect)
 {
     const struct fx_reply *reply = &effect->reply;
     assert(reply->request_id > 0 && reply->request_id <= world->last_request_id);
-    assert(++world->n_answers[reply->request_id] == 1);
+    if (effect->kind == FX_SPLIT) {
+        assert(world->n_answers[reply->request_id] == 0);
+        world->n_more_answers[reply->request_id] = (uint8_t)(reply->n_grants - 1);
+        return;
+    }
+    assert(++world->n_answers[reply->request_id] <= 1 + world->n_more_answers[reply->request_id]);
+    if (effect->kind == FX_REPEATED) {
+        int holder = world->holders[reply->request_id];
+        assert(world->fences[key_index(reply->key, reply->key_len)][holder] == reply->fence);
+    }
     for (size_t i = 0; effect->kind == FX_GRANTED && i < reply->n_grants; i++) {
         const struct fx_grant *grant = &reply->grants[i];
         world_grant(world, reply, grant->key, grant->key_len, grant->fence);
@@ -182,7 +211,8 @@ static void world_take(struct world *world, const struct effect *effect)
         int key = key_index(effect->notice.key, effect->notice.key_len);
         /* A holder who is told of the shutdown holds on, to unlock. */
         if (effect->notice.reason != ENDING_SHUTDOWN) {
-            int64_t *fence = &world->fences[key][world_find(world, effect->notice.session_id)];
+            int who = world_find(world, effect->notice.session_id, effect->notice.lock_id);
+            int64_t *fence = &world->fences[key][who];
             assert(*fence == effect->notice.fence);
             *fence = 0;
         }
@@ -217,9 +247,11 @@ static void world_step(struct world *world, struct event event)
 
 static struct ev_request world_request(struct world *world, int who, const char *key)
 {
+    world->holders[++world->last_request_id] = (uint8_t)who;
     return (struct ev_request){
         .session_id = world->session_ids[who],
-        .request_id = ++world->last_request_id,
+        .request_id = world->last_request_id,
+        .lock_id = lock_id_of(who),
         .key = key,
         .key_len = strlen(key),
     };
@@ -236,6 +268,31 @@ static void world_add_key(struct ev_claim *claim, struct buf *names, int key)
     }
     claim->from.key = buf_bytes(names);
     claim->from.key_len = names->len;
+}
+
+static void world_give_up(struct world *world, int who)
+{
+    for (int key = 0; key < N_KEYS; key++) {
+        world->fences[key][who] = 0;
+    }
+}
+
+/* A client that relies on a grant says so. A repetition takes over the answer of a claim. */
+static void world_claim_by_id(struct world *world, struct ev_claim *claim, uint8_t how)
+{
+    uint64_t id = claim->from.request_id;
+    int who = world->holders[id];
+    uint64_t earlier_id = world->claim_ids[who];
+    claim->must_exist = how % 7 == 0;
+    claim->only_repeats = how % 11 == 0;
+    for (int key = 0; key < N_KEYS; key++) {
+        claim->must_exist |= world->fences[key][who] != 0;
+    }
+    world_step(world, (struct event){.kind = EV_CLAIM, .claim = *claim});
+    if (world->n_answers[id] == 0) {
+        world->asked_by[earlier_id] = 0;
+        world->claim_ids[who] = id;
+    }
 }
 
 /* Of the kinds 0 to 20 a third each is exclusive, shared and for two at a time. Of these, half take
@@ -270,15 +327,26 @@ static void world_claim(struct world *world, struct ev_request from, int key, in
     }
     world->limits[from.request_id] = claim.terms.limit;
     world->n_permits[from.request_id] = claim.terms.permits > 0 ? claim.terms.permits : 1;
-    world_step(world, (struct event){.kind = EV_CLAIM, .claim = claim});
+    if (from.lock_id != 0) {
+        world_claim_by_id(world, &claim, how);
+    } else {
+        world_step(world, (struct event){.kind = EV_CLAIM, .claim = claim});
+    }
     buf_deinit(&names);
 }
 
 /* From the moment when a client sends unlock, the lock is not its own any more. */
 static void world_unlock(struct world *world, struct ev_request from, int key, uint8_t how)
 {
+    if (from.lock_id != 0) {
+        world_give_up(world, world->holders[from.request_id]);
+        struct ev_unlock unlock = {.from = from, .at_least_ms = how & 1 ? 40 : 0};
+        world_step(world, (struct event){.kind = EV_UNLOCK, .unlock = unlock});
+        assert(!broker_has_lock(world->broker, from.session_id, from.lock_id));
+        return;
+    }
     int64_t fence = how & 1 ? world->last_fence[key] : how & 2 ? 7 : 0;
-    int64_t *held = &world->fences[key][world_find(world, from.session_id)];
+    int64_t *held = &world->fences[key][world->holders[from.request_id]];
     if (fence == 0 || fence == *held) {
         *held = 0;
     }
@@ -287,17 +355,20 @@ static void world_unlock(struct world *world, struct ev_request from, int key, u
 
 static void world_leave(struct world *world, int who)
 {
-    for (int key = 0; key < N_KEYS; key++) {
-        world->fences[key][who] = 0;
+    uint64_t session_id = world->session_ids[who];
+    world->last_session_id++;
+    for (int holder = 0; holder < N_HOLDERS; holder++) {
+        if (world->session_ids[holder] == session_id) {
+            world_give_up(world, holder);
+            world->session_ids[holder] = world->last_session_id;
+        }
     }
     for (uint64_t id = 1; id <= world->last_request_id; id++) {
-        if (world->asked_by[id] == world->session_ids[who]) {
+        if (world->asked_by[id] == session_id) {
             world->asked_by[id] = 0;
         }
     }
-    world_step(world,
-               (struct event){.kind = EV_SESSION_GONE, .gone.session_id = world->session_ids[who]});
-    world->session_ids[who] = ++world->last_session_id;
+    world_step(world, (struct event){.kind = EV_SESSION_GONE, .gone.session_id = session_id});
 }
 
 static void world_answer(struct world *world, int which, uint8_t how)
@@ -380,6 +451,9 @@ static void world_event(struct world *world, const uint8_t *bytes)
 {
     int who = bytes[1] % N_PEERS, key = bytes[1] / N_PEERS % N_KEYS;
     uint8_t how = bytes[2];
+    if (world->has_named && bytes[1] >= 128) {
+        who = N_PEERS + bytes[1] % N_LOCK_IDS;
+    }
     struct ev_request from = world_request(world, who, key_names[key]);
     bool is_force = bytes[0] % 12 == 11 && how >= 250 && how < 255;
     if (bytes[0] % 12 <= 6 || is_force) {
@@ -420,6 +494,7 @@ static void world_event(struct world *world, const uint8_t *bytes)
         if (how == 255) {
             world_step(world, (struct event){.kind = EV_STOP});
         } else if (how >= 250) {
+            from.lock_id = 0;
             world_step(world, (struct event){
                                   .kind = EV_FORCE,
                                   .force = {.from = from, .any_type = how & 1, .now = how & 2}});
@@ -468,8 +543,8 @@ static void world_end(struct world *world)
         for (int i = 0; i < world->n_ops; i++) {
             world_answer(world, i, (i < N_OPS ? ANSWER_OURS : ANSWER_UNKNOWN) - 1);
         }
-        for (int i = 0; i < N_KEYS * N_PEERS; i++) {
-            int key = i / N_PEERS, who = i % N_PEERS;
+        for (int i = 0; i < N_KEYS * N_HOLDERS; i++) {
+            int key = i / N_HOLDERS, who = i % N_HOLDERS;
             if (world->fences[key][who] != 0) {
                 world_unlock(world, world_request(world, who, key_names[key]), key, 0);
             }
@@ -480,7 +555,7 @@ static void world_end(struct world *world)
     world_answer_forces(world);
     assert(world_is_over(world));
     for (uint64_t id = 1; id <= world->last_request_id; id++) {
-        assert(world->asked_by[id] == 0 || world->n_answers[id] == 1);
+        assert(world->asked_by[id] == 0 || world->n_answers[id] == 1 + world->n_more_answers[id]);
     }
 }
 
@@ -507,10 +582,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
     world->users.bytes_max = SIZE_MAX;
     world->broker = broker_new(&settings, &world->users, &world->stats);
     world->next_fence = 1;
-    for (int i = 0; i < N_PEERS; i++) {
-        world->session_ids[i] = ++world->last_session_id;
+    for (int i = 0; i < N_HOLDERS; i++) {
+        world->last_session_id += lock_id_of(i) <= 1; /* all lock ids have one session */
+        world->session_ids[i] = world->last_session_id;
     }
-    for (size_t at = 0; at + 3 <= len; at += 3) {
+    world->has_named = len > 0 && data[0] == NAMED_MARK;
+    for (size_t at = world->has_named ? 1 : 0; at + 3 <= len; at += 3) {
         world_event(world, data + at);
     }
     world_end(world);

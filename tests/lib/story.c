@@ -257,9 +257,10 @@ void story_all_set(struct story *story)
 void story_claim(struct story *story, uint64_t session_id, uint64_t request_id, const char *key,
                  struct ev_claim asked)
 {
-    uint32_t user_id = asked.from.user_id;
+    struct ev_request given = asked.from;
     asked.from = story_from(session_id, request_id, key);
-    asked.from.user_id = user_id;
+    asked.from.user_id = given.user_id;
+    asked.from.lock_id = given.lock_id;
     story_step(story, (struct event){.kind = EV_CLAIM, .claim = asked});
 }
 
@@ -273,7 +274,9 @@ void story_claim_keys(struct story *story, uint64_t session_id, uint64_t request
         record_write_int(&list, 0);
         record_write_int(&list, 0);
     }
+    uint64_t lock_id = asked.from.lock_id;
     asked.from = story_from(session_id, request_id, "");
+    asked.from.lock_id = lock_id;
     asked.from.key = buf_bytes(&list);
     asked.from.key_len = list.len;
     story_step(story, (struct event){.kind = EV_CLAIM, .claim = asked});
@@ -309,6 +312,22 @@ void story_refresh(struct story *story, uint64_t session_id, uint64_t request_id
                                       .fence = fence,
                                       .ttl_ms = ttl_ms},
                       });
+}
+
+void story_unlock_by_id(struct story *story, uint64_t session_id, uint64_t request_id,
+                        uint64_t lock_id)
+{
+    struct ev_unlock unlock = {.from = story_from(session_id, request_id, "")};
+    unlock.from.lock_id = lock_id;
+    story_step(story, (struct event){.kind = EV_UNLOCK, .unlock = unlock});
+}
+
+void story_refresh_by_id(struct story *story, uint64_t session_id, uint64_t request_id,
+                         uint64_t lock_id)
+{
+    struct ev_refresh refresh = {.from = story_from(session_id, request_id, "")};
+    refresh.from.lock_id = lock_id;
+    story_step(story, (struct event){.kind = EV_REFRESH, .refresh = refresh});
 }
 
 void story_cancel(struct story *story, uint64_t session_id, uint64_t request_id, const char *key,

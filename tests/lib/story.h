@@ -52,6 +52,11 @@ void story_unlock_at_least(struct story *story, uint64_t session_id, uint64_t re
                            const char *key, int64_t at_least_ms);
 void story_refresh(struct story *story, uint64_t session_id, uint64_t request_id, const char *key,
                    int64_t fence, int64_t ttl_ms);
+/* For a named session. A claim has its lock's id in `asked.from.lock_id`. */
+void story_unlock_by_id(struct story *story, uint64_t session_id, uint64_t request_id,
+                        uint64_t lock_id);
+void story_refresh_by_id(struct story *story, uint64_t session_id, uint64_t request_id,
+                         uint64_t lock_id);
 void story_cancel(struct story *story, uint64_t session_id, uint64_t request_id, const char *key,
                   uint64_t target);
 /* Takes the lock away. Others get the key at once, or when its holder has ended. */

@@ -177,6 +177,23 @@ START_TEST(test_a_warning_comes_again)
 }
 END_TEST
 
+/* The core learns of the two renewals one after the other. */
+START_TEST(test_a_lock_is_safe_when_all_its_keys_are)
+{
+    struct client *client = named_client();
+    named_ask(client, 1, "lock", "{'keys':['a','b'],'ttl_ms':100000,'renewed':false}");
+    (void)client_expect_result(client, 1);
+    scene_stop_redis();
+    scene_pass_ms(70000);
+    (void)client_expect_notice(client, "at_risk");
+    (void)client_expect_notice(client, "at_risk");
+    scene_continue_redis();
+    ck_assert_int_gt(member_int(client_expect_notice(client, "safe"), "valid_until_ms"),
+                     scene_now_ms() + 50000);
+    client_expect_nothing(client);
+}
+END_TEST
+
 START_TEST(test_other_requests_end_with_the_connection)
 {
     struct client *client = named_client();
@@ -297,5 +314,6 @@ Suite *test_named_returns_suite(void)
     tcase_add_test(tcase, test_a_cut_at_every_point);
     tcase = scene_case(suite, "clock", returns_open_with_clock);
     tcase_add_test(tcase, test_a_warning_comes_again);
+    tcase_add_test(tcase, test_a_lock_is_safe_when_all_its_keys_are);
     return suite;
 }

@@ -383,6 +383,9 @@ START_TEST(test_a_renewal_of_one_key_does_not_extend_the_lock)
     client_tell(client, "refresh", "{'key':'a','ttl_ms':100000}");
     json_t *renewed = client_expect_notice(client, "renewed");
     ck_assert_int_lt(member_int(renewed, "valid_until_ms"), until_ms + 10000);
+    named_ask(client, 1, "lock", "{'keys':['a','b'],'had':true}");
+    ck_assert_int_lt(member_int(client_expect_result(client, 1), "valid_until_ms"),
+                     until_ms + 10000);
 }
 END_TEST
 

@@ -44,7 +44,7 @@ check() {
     diff -r -x __pycache__ "$top/proto/python/rlock" "$target/rlock"
     cmp "$top/LICENSE" "$(find "$target" -name LICENSE)"
     grep -qF '# rlock for Python' "$target"/rlock-*.dist-info/METADATA
-    grep -qF 'MIT License' "$target"/rlock-*.dist-info/METADATA
+    grep -qF 'License-File: LICENSE' "$target"/rlock-*.dist-info/METADATA
     PYTHONPATH=$target timeout 60 "$python" -S "$top/proto/examples/client.py" k | grep -qx 'done'
     echo "Python, $1: works"
 }

@@ -232,7 +232,7 @@ class Compat(Case):
 
     def no_daemon(self, compat, error):
         with mock.patch.dict("os.environ", RLOCK_SOCKET="/nowhere"), mock.patch(
-            "rlock._timing.PATIENCE", 0
+            "rlock._request.PATIENCE", 0
         ):
             for terms in ({"blocking": False}, {"blocking_timeout": 0.01}, {}):
                 for kind in (error, ConnectionError):  # the latter as in version 0.1.0

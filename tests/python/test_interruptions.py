@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import gc
 import itertools
-import linecache
 import logging
 import os
 import random
@@ -45,9 +44,7 @@ def at_step(n, handler):
     def trace(frame, event, _):
         if not frame.f_code.co_filename.startswith(PACKAGE) or frame.f_code.co_name == "__del__":
             return None
-        # Python handles no signal between the last line of a block and the release of a mutex.
-        is_exit = event == "line" and sys.version_info >= (3, 10) and is_with(frame)
-        if event in ("call", "line") and not is_exit and next(steps) == n:
+        if event in ("call", "line") and next(steps) == n:
             reached.append(True)
             handler()
         return trace
@@ -57,11 +54,6 @@ def at_step(n, handler):
         yield reached
     finally:
         sys.settrace(None)
-
-
-def is_with(frame):
-    line = linecache.getline(frame.f_code.co_filename, frame.f_lineno)
-    return line.strip().startswith("with ")
 
 
 def interrupt(*_):
@@ -91,8 +83,8 @@ class Signals(Case):
         def handler():
             rlock.lock("of-the-handler").acquire().release()
 
-        self.addCleanup(setattr, rlock._timing, "IDLE", rlock._timing.IDLE)
-        rlock._timing.IDLE = 0.001  # how long a handler waits if it has interrupted the reader
+        self.addCleanup(setattr, rlock._keeper, "IDLE", rlock._keeper.IDLE)
+        rlock._keeper.IDLE = 0.001  # how long a handler waits if it has interrupted the reader
         for n in itertools.count():
             with at_step(n, handler) as reached, rlock.lock("k") as lock:
                 self.assertTrue(lock.valid())
@@ -122,8 +114,8 @@ class Readers(Case):
         client, blocked, may_go_on = self.open_client(), threading.Event(), threading.Event()
         self.addCleanup(may_go_on.set)
         client.call("ping")
-        with mock.patch("rlock._keeper.Keeper._step", lambda _: (blocked.set(), may_go_on.wait())):
-            client._open().session.keeper_bell.ring()
+        with mock.patch("rlock._keeper.Keeper._wait", lambda *_: (blocked.set(), may_go_on.wait())):
+            client._open().keeper_bell.ring()
             self.assertTrue(blocked.wait(LONG))
         with ThreadPoolExecutor(4) as threads:
             list(threads.map(rlock.lock("k", client=client)(abs), range(100)))

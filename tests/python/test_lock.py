@@ -207,7 +207,7 @@ class Lock(Case):
 
     def test_call_interrupted_after_the_grant(self):
         """The grant has arrived, but call() has not returned it yet."""
-        wait = rlock._waiters.Waiters.wait
+        wait = rlock._waiting.wait_for
 
         def interrupt(*args):
             wait(*args)
@@ -215,7 +215,7 @@ class Lock(Case):
 
         for method in ("lock", "try_lock"):
             for terms in ({"key": "k"}, {"keys": ["a", "k"]}, {"key": "k", "detached": True}):
-                with mock.patch("rlock._waiters.Waiters.wait", interrupt):
+                with mock.patch("rlock._waiting.wait_for", interrupt):
                     with self.assertRaises(Interrupted):
                         rlock.call(method, max_hold_ms=3_600_000, **terms)
                 wait_until(self.is_quiet)
@@ -223,7 +223,7 @@ class Lock(Case):
     def test_no_daemon(self):
         nowhere = rlock.Client("/nowhere/rlockd.sock")
         self.addCleanup(nowhere.close)
-        with mock.patch("rlock._timing.PATIENCE", 0.02):
+        with mock.patch("rlock._request.PATIENCE", 0.02):
             with self.assertRaisesRegex(ConnectionError, "no rlockd at /nowhere/rlockd.sock"):
                 rlock.lock("k", client=nowhere).acquire()
             with self.assertRaises(rlock.UnavailableError):
@@ -233,7 +233,7 @@ class Lock(Case):
         """It says at once that it cannot be used."""
         error = {"code": -32602, "message": "no session", "data": {"reason": "invalid_params"}}
         with FakeDaemon(lambda _: ("error", error)) as daemon, mock.patch(
-            "rlock._timing.PATIENCE", LONG
+            "rlock._request.PATIENCE", LONG
         ):
             with self.assertRaisesRegex(rlock.UnavailableError, "too old: no session.*0.3.0 or"):
                 rlock.lock("k", client=daemon.client).acquire()

@@ -71,7 +71,7 @@ class WatchTest(Case):
             given_up.set()
 
         follower = threading.Thread(target=lambda: holders.append(next(watch)), daemon=True)
-        with mock.patch.multiple("rlock._timing", GRACE=0.2, PATIENCE=0.2):
+        with mock.patch.multiple("rlock._request", GRACE=0.2, PATIENCE=0.2):
             with mock.patch.object(rlock._session.Session, "give_up", notice):
                 follower.start()
                 ask("kill")
@@ -89,9 +89,6 @@ class LimitTest(Case):
             with self.assertRaises(rlock.Error) as caught:
                 daemon.client.call("lock", key="k")
         return str(caught.exception)
-
-    def test_older_daemon(self):
-        self.assertEqual(self.refusal("a limit is reached"), "a limit is reached: locks_per_user")
 
     def test_named_once(self):
         message = "too many (limits.locks_per_user)"

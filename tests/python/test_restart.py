@@ -55,7 +55,7 @@ class Restart(Case):
         ask("pause")
         with ThreadPoolExecutor(1) as thread:
             answer = thread.submit(client.call, "unlock", key="k")
-            wait_until(lambda: client._open().session.last_id == 2)
+            wait_until(lambda: client._open().last_id == 2)
             restart()
             self.assertRaises(rlock.UnavailableError, answer.result)
         wait_until(lambda: redis("EXISTS", "k") == ":0")
@@ -144,7 +144,7 @@ class Restart(Case):
         """A daemon that does not react holds up nobody for ever."""
         client = rlock.Client()  # which has not seen a restart
         self.addCleanup(client.close)
-        with rlock.lock("k", client=client), mock.patch("rlock._timing.PATIENCE", 0.02):
+        with rlock.lock("k", client=client), mock.patch("rlock._request.PATIENCE", 0.02):
             ask("pause")
             try:
                 for wait in (0, 0.01):
@@ -157,7 +157,7 @@ class Restart(Case):
         hello = {**FakeDaemon.HELLO, "defaults": {"wait_ms": 10}}
         with FakeDaemon({"hello": ("result", hello), "ping": ("result", "pong")}.get) as daemon:
             daemon.client.call("ping")
-            with mock.patch.multiple("rlock._timing", PATIENCE=0.02, GRACE=0.02):
+            with mock.patch.multiple("rlock._request", PATIENCE=0.02, GRACE=0.02):
                 for act in (
                     rlock.lock("k", client=daemon.client).acquire,
                     lambda: daemon.client.call("lock", key="k"),
@@ -166,7 +166,7 @@ class Restart(Case):
                     self.assertRaisesRegex(rlock.UnavailableError, "does not answer", act)
 
     def test_silent_from_the_start(self):
-        with FakeDaemon(lambda _: None) as daemon, mock.patch("rlock._timing.PATIENCE", 0.02):
+        with FakeDaemon(lambda _: None) as daemon, mock.patch("rlock._request.PATIENCE", 0.02):
             with self.assertRaisesRegex(rlock.UnavailableError, "does not answer"):
                 rlock.lock("k", client=daemon.client).acquire()
 

@@ -66,9 +66,3 @@ def milliseconds(name: str, value: Duration) -> Optional[int]:
     """Rounds up. FOREVER becomes None, which the protocol uses for no limit."""
     value = seconds(name, value)
     return None if value == FOREVER else math.ceil(value * 1000)
-
-
-def wait_milliseconds(wait: Duration) -> Optional[int]:
-    """A negative wait, as from a deadline that has passed, ends in a timeout. Only 0 is a try."""
-    wait = seconds("wait", wait)
-    return milliseconds("wait", 0.001 if wait < 0 else wait)

@@ -1,20 +1,24 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Clients, and what happens to their sessions at fork() and at the program's exit."""
+"""Clients, watches, and what happens to sessions at fork() and at the program's exit."""
 
+import asyncio
 import atexit
 import functools
 import os
 import threading
+import time
 import weakref
 from typing import Any, Optional, Union
 
+from rlock import _request
 from rlock._arguments import check
-from rlock._errors import Json
+from rlock._errors import Json, UnavailableError
 from rlock._keeper import Keeper
-from rlock._requests import Request
-from rlock._session import Session, State
-from rlock._waiters import Waiters
+from rlock._session import End, Session
+from rlock._waiting import perform, perform_async
+
+_WATCH_PAUSE = 0.1  # seconds before a watch asks again after a failure
 
 _sessions: "weakref.WeakSet[Session]" = weakref.WeakSet()
 _starting = threading.RLock()  # reentrant, for signal handlers
@@ -27,61 +31,51 @@ class Client:
 
     def __init__(self, path: "Union[str, os.PathLike[str], None]" = None) -> None:
         self.path = os.fspath(path or os.environ.get("RLOCK_SOCKET") or "/run/rlockd/rlockd.sock")
-        self._waiters: Optional[Waiters] = None
+        self._session: Optional[Session] = None
         self._finalizer: Any = None
 
     def call(self, method: str, **params: Any) -> Any:
         """Calls any method of rlock-protocol(7), with its names and units. A lock that is acquired
         in this way survives a restart of the daemon, but nothing reports its loss."""
-        waiters = self._open()
-        return waiters.perform(_prepare(waiters.session, method, params))
+        return perform(self._open(), _prepare(method, params))
 
     async def call_async(self, method: str, **params: Any) -> Any:
         """call() for asyncio."""
-        waiters = self._open()
-        return await waiters.perform_async(_prepare(waiters.session, method, params))
+        return await perform_async(self._open(), _prepare(method, params))
 
     def close(self) -> None:
         """Releases all locks of this client. The client can be used again."""
-        if self._waiters is not None:
-            self._waiters.session.close(State.CLOSED)
+        if self._session is not None:
+            self._session.close(End.CLOSED)
 
-    def _open(self) -> Waiters:
-        """Returns the waiters of the current session, which begins here if necessary."""
-        waiters = self._waiters
-        if waiters is not None and waiters.session.state is State.OPEN:
-            return waiters
+    def _open(self) -> Session:
+        """Returns the current session. After the exit has begun, daemon threads get no new one."""
+        session = self._session
+        if session is not None and session.end is None:
+            return session
         with _starting:
-            if self._waiters is None or _needs_successor(self._waiters.session):
-                self._waiters = self._start()
-            return self._waiters
-
-    def _start(self) -> Waiters:
-        session = Session(self.path)
-        _sessions.add(session)
-        keeper = Keeper(session)
-        if self._finalizer is not None:
-            self._finalizer()  # that of the previous session
-        self._finalizer = weakref.finalize(self, keeper.orphan)
-        self._finalizer.atexit = False
-        keeper.start()
-        return Waiters(session)
+            session = self._session
+            final_end = End.EXIT if threading.current_thread().daemon else None
+            if session is None or session.end not in (None, final_end):
+                session = Session(self.path)
+                _sessions.add(session)
+                if self._finalizer is not None:
+                    self._finalizer()
+                self._finalizer = weakref.finalize(self, Keeper(session).orphan)
+                self._finalizer.atexit = False
+                self._session = session
+            return session
 
 
-def _prepare(session: Session, method: str, params: Json) -> Request:
+def _prepare(method: str, params: Json) -> _request.Request:
     check("a name", [method, *params])
     for name, value in params.items():
         check(name, value)
-    *preliminaries, request = session.call_locks.prepare(method, params)
-    for preliminary in preliminaries:
-        session.submit(preliminary)
-    return request
-
-
-def _needs_successor(session: Session) -> bool:
-    if session.state is State.EXITING:  # later atexit functions can still use locks
-        return not threading.current_thread().daemon
-    return session.state is not State.OPEN
+    if method == "watch":
+        params.setdefault("wait_ms", None)
+    return _request.Request(
+        method, params, _request.PATIENCE if method == "lock" else _request.GRACE
+    )
 
 
 @functools.lru_cache(maxsize=None)
@@ -103,11 +97,68 @@ async def call_async(method: str, **params: Any) -> Any:
     return await default_client().call_async(method, **params)
 
 
+class Watch:
+    """Iterates over the holders of a key on any host: the present one, and then each new one.
+
+        for holder in rlock.watch("leader"):           # never ends
+        async for holder in rlock.watch("leader"):     # the same in asyncio
+
+    A holder is a dictionary with host, pid, user, fence and note, as far as they are known, or None
+    if nobody holds the key. After its first value, the iterator waits through any outage of Redis
+    or the daemon. Before that, and if the client is closed, it raises UnavailableError.
+    """
+
+    def __init__(self, key: str, client: Optional[Client] = None) -> None:
+        self._params: Json = {"key": key, "wait_ms": 60_000}  # then the iterator asks again
+        self._client = client
+        self._holder: Optional[Json] = None
+
+    def __iter__(self) -> "Watch":
+        return self
+
+    def __next__(self) -> Optional[Json]:
+        client = self._client or default_client()
+        session = client._open()
+        while True:
+            try:
+                if self._update(client.call("watch", **self._params)):
+                    return self._holder
+            except UnavailableError:
+                if self._can_retry(session):
+                    time.sleep(_WATCH_PAUSE)
+                if not self._can_retry(session):  # the client might have been closed meanwhile
+                    raise
+
+    def __aiter__(self) -> "Watch":
+        return self
+
+    async def __anext__(self) -> Optional[Json]:
+        client = self._client or default_client()
+        session = client._open()
+        while True:
+            try:
+                if self._update(await client.call_async("watch", **self._params)):
+                    return self._holder
+            except UnavailableError:
+                if self._can_retry(session):
+                    await asyncio.sleep(_WATCH_PAUSE)
+                if not self._can_retry(session):
+                    raise
+
+    def _update(self, result: Json) -> bool:
+        """Returns whether the holder has changed."""
+        has_changed: bool = result["seen"] != self._params.get("seen")
+        self._holder = result["holder"]
+        self._params["seen"] = result["seen"]
+        return has_changed
+
+    def _can_retry(self, session: Session) -> bool:
+        return "seen" in self._params and session.end is None
+
+
 def _at_exit() -> None:
-    with _starting:
-        sessions = list(_sessions)
-    for session in sessions:
-        session.close(State.EXITING)
+    for session in list(_sessions):
+        session.close(End.EXIT)
 
 
 def _in_child() -> None:

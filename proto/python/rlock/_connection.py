@@ -13,7 +13,7 @@ import os
 import select
 import socket
 import weakref
-from typing import List
+from typing import List, Optional
 
 from rlock._errors import Json
 
@@ -21,7 +21,6 @@ READ = 1  # POLLIN, which eventlet removes from the module select
 WRITE = 4  # POLLOUT
 
 _READ_SIZE = 65536
-_SLEEP_MAX = 3600.0  # seconds; poll() refuses very long times
 
 _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 _decode = json.JSONDecoder().raw_decode
@@ -46,13 +45,16 @@ class Connection:
         self.unsent = bytearray()
         self._partial_line = b""
 
-    def send(self, request_id: int, method: str, params: Json) -> None:
-        """The id precedes the parameters, so that the daemon knows it if it refuses the line."""
+    def send(self, request_id: int, method: str, params: Json) -> bool:
+        """Returns whether the socket has just become full. receive() then sends the rest."""
+        was_full = bool(self.unsent)
+        # The id precedes the parameters, so that the daemon knows it if it refuses the line.
         request = {"jsonrpc": "2.0", "id": request_id, "method": method, "params": params}
         self.unsent += (_encode(request) + "\n").encode()
-        self.flush()
+        self._flush()
+        return bool(self.unsent) and not was_full
 
-    def flush(self) -> None:
+    def _flush(self) -> None:
         try:
             del self.unsent[: self._socket.send(self.unsent, socket.MSG_NOSIGNAL)]
         except BlockingIOError:
@@ -62,6 +64,8 @@ class Connection:
 
     def receive(self) -> List[Json]:
         """Returns all messages that have arrived. Raises ConnectionError at the end."""
+        if self.unsent:
+            self._flush()
         data = b""
         while len(data) % _READ_SIZE == 0:
             try:
@@ -72,24 +76,17 @@ class Connection:
                 raise ConnectionError("it has closed the connection")
             data += chunk
         *lines, self._partial_line = (self._partial_line + data).split(b"\n")
-        messages = []
-        for line in lines:
-            try:
-                message = _decode(line.decode())[0]
-            except (json.JSONDecodeError, UnicodeDecodeError):
-                message = None
-            if not isinstance(message, dict):
-                raise ConnectionError("it does not speak JSON-RPC")
-            messages.append(message)
-        return messages
+        try:
+            return [_decode(line.decode())[0] for line in lines]
+        except (json.JSONDecodeError, UnicodeDecodeError):
+            raise ConnectionError("it does not speak JSON-RPC") from None
 
     def shut_down(self) -> None:
         """Ends the connection, and the session if this is its current connection."""
         with contextlib.suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
 
-    def close_in_child(self) -> None:
-        """Closes the descriptors that fork() has copied. The parent's connection goes on."""
+    def close(self) -> None:
         self._socket.close()
         self._duplicate.close()
 
@@ -107,22 +104,21 @@ class Bell:
         with contextlib.suppress(OSError):  # it has been rung often enough, or is closed
             self._ringer.send(b"!")
 
-    def wait(self, seconds: float = _SLEEP_MAX, fd: int = -1, events: int = 0) -> None:
-        """Returns after `seconds`, when the bell rings, or when `fd` has one of the `events`."""
-        seconds = min(max(seconds, 0), _SLEEP_MAX)
+    def wait(self, fd: Optional[int], events: int, seconds: float = 3600) -> None:
+        """Returns when `fd` has one of the `events`, when the bell rings, or after `seconds`."""
         if hasattr(select, "poll"):
             poll = select.poll()
             poll.register(self._fd, READ)
-            if events:
+            if fd is not None:
                 poll.register(fd, events)
             has_rung = (self._fd, READ) in poll.poll(seconds * 1000)
         else:  # eventlet removes poll()
-            readers = [self._fd, fd] if events & READ else [self._fd]
-            writers = [fd] if events & WRITE else []
-            has_rung = self._fd in select.select(readers, writers, [], seconds)[0]
+            fds = [] if fd is None else [fd]
+            readers, writers = (fds if events & each else [] for each in (READ, WRITE))
+            has_rung = self._fd in select.select([self._fd, *readers], writers, [], seconds)[0]
         if has_rung:
             self._listener.recv(_READ_SIZE)
 
-    def close_in_child(self) -> None:
+    def close(self) -> None:
         self._ringer.close()
         self._listener.close()

@@ -10,8 +10,6 @@ Json = Dict[str, Any]
 class Error(Exception):
     """The base class of all errors. `reason` and `data` are those of rlock-protocol(7)."""
 
-    __module__ = "rlock"  # the name in tracebacks and pickles
-
     def __init__(self, message: str, reason: str, **data: Any) -> None:
         super().__init__(message)
         self.reason = reason
@@ -32,49 +30,33 @@ class Error(Exception):
 class HeldError(Error):
     """The lock is held, and the request does not wait."""
 
-    __module__ = "rlock"
-
 
 class WaitTimeoutError(Error, TimeoutError):
     """The lock did not become free in time."""
-
-    __module__ = "rlock"
 
 
 class DeadlockError(WaitTimeoutError):
     """A `with` block would wait for a lock that an enclosing block holds."""
 
-    __module__ = "rlock"
-
 
 class NotHeldError(Error):
     """The lock is not held. data["why"] has the cause."""
-
-    __module__ = "rlock"
 
 
 class LostError(NotHeldError):
     """The lock was taken away from its holder. data["why"] has the cause."""
 
-    __module__ = "rlock"
-
 
 class UnavailableError(Error, ConnectionError):
     """There is no daemon, or it cannot reach Redis."""
-
-    __module__ = "rlock"
 
 
 class DeniedError(Error, PermissionError):
     """This user is not allowed to do that."""
 
-    __module__ = "rlock"
-
 
 class ArgumentError(Error, TypeError, ValueError):
     """An argument is invalid, and nothing was sent."""
-
-    __module__ = "rlock"
 
     def __init__(self, message: str) -> None:
         super().__init__(message, "invalid_params")
@@ -106,9 +88,7 @@ def error_of(reply: Json) -> Error:
     reason = data.pop("reason", "internal")
     message = reply["error"]["message"]
     holder = data.get("holder") or {}
-    if data.get("limit", "") not in message:
-        message += f": {data['limit']}"
-    elif "last_error" in data:
+    if "last_error" in data:
         message += f": {data['last_error']}"
     elif "user" in holder:
         process = f"pid {holder['pid']} of " if "pid" in holder else ""

@@ -7,31 +7,26 @@ import signal
 import threading
 from typing import Optional
 
-from rlock import _timing
+from rlock import _request
 from rlock._connection import READ, WRITE, Connection
 from rlock._errors import Error, Json, error_of, failure
-from rlock._requests import Daemon
-from rlock._session import Session, State
+from rlock._request import now
+from rlock._session import End, Session
 
-_VERSION_NEEDED = "0.3.0"
+IDLE = 0.01  # seconds without a request, after which this thread reads the connection
+_RETRY_MAX = 0.5  # the longest pause between two attempts to connect
 
 
-class Keeper(threading.Thread):
+class Keeper:
     def __init__(self, session: Session) -> None:
-        super().__init__(name="rlock", daemon=True)
         self._session = session
         self._is_orphan = False  # the Client object has been collected
-        self._seen_id = 0  # the session's last id at the start of the previous wait
-        self._greeted: Optional[Connection] = None  # waits for the reply to `hello`
-        self._greeted_at = 0.0
-        self._missing_since: Optional[float] = None  # the start of the attempts to connect
-
-    def start(self) -> None:
-        """The thread blocks all signals, so that they interrupt the waits of the program."""
+        self._has_connected = False
+        # The thread blocks all signals, so that they interrupt the waits of the program.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, [])
         try:
             signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
-            super().start()
+            threading.Thread(target=self._run, name="rlock", daemon=True).start()
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
@@ -40,97 +35,95 @@ class Keeper(threading.Thread):
         self._is_orphan = True
         self._session.keeper_bell.ring()
 
-    def run(self) -> None:
+    def _run(self) -> None:
         session = self._session
-        try:
-            while session.state is State.OPEN and not (self._is_orphan and session.is_unused()):
-                self._step()
-                session.check_deadlines()
-        finally:
-            session.close(State.CLOSED)
+        seen_id = 0
+        while session.end is None:
+            connection = session.connection
+            is_used = session.needs_connection and (session.requests or session.held_by_calls)
+            if self._is_orphan and not is_used:
+                session.close(End.CLOSED)
+            elif connection is not None:
+                # While callers read their own replies, these must not wake this thread.
+                is_idle, seen_id = session.last_id == seen_id, session.last_id
+                events = (READ if is_idle else 0) | (WRITE if connection.unsent else 0)
+                self._wait(_request.GRACE if is_idle else IDLE, connection, events)
+                if not is_idle or session.last_id == seen_id:
+                    session.receive()
+            elif session.needs_connection:
+                self._connect()
+            else:
+                self._wait(_request.GRACE)
 
-    def _step(self) -> None:
-        connection = self._session.connection
-        if connection is not None:
-            self._listen(connection)
-        elif self._session.needs_connection or self._greeted is not None:
-            self._connect()
-        else:
-            self._wait(_timing.GRACE)
-
-    def _wait(self, seconds: float, fd: int = -1, events: int = 0) -> None:
-        until_due = self._session.next_due - _timing.now()
-        self._session.keeper_bell.wait(min(seconds, until_due), fd, events)
-
-    def _listen(self, connection: Connection) -> None:
+    def _wait(
+        self, seconds: float, connection: Optional[Connection] = None, events: int = 0
+    ) -> None:
         session = self._session
-        events = WRITE if connection.unsent else 0
-        if session.last_id != self._seen_id:
-            # Callers are reading their own replies, which must not wake this thread.
-            self._seen_id = session.last_id
-            self._wait(_timing.IDLE, connection.keeper_fd, events)
-            session.receive()
-        else:
-            self._wait(_timing.GRACE, connection.keeper_fd, events | READ)
-            if session.last_id == self._seen_id:
-                session.receive()
+        fd = connection.keeper_fd if connection is not None and events else None
+        session.keeper_bell.wait(fd, events, max(min(seconds, session.next_due - now()), 0))
+        session.check_deadlines()
 
     def _connect(self) -> None:
-        """Makes one attempt, or continues it. The pauses between attempts grow."""
+        """Tries until it succeeds or gives up, with pauses that grow."""
         session = self._session
-        if self._missing_since is None:
-            self._missing_since = _timing.now()
-        missing_for = _timing.now() - self._missing_since
-        is_hopeless = missing_for > (_timing.PATIENCE if session.daemon is None else _timing.GRACE)
-        try:
-            if self._greet():
-                self._missing_since = None
+        began_at = now()
+        give_up_at = began_at + (_request.GRACE if self._has_connected else _request.PATIENCE)
+        while session.end is None:
+            try:
+                self._greet(give_up_at)
                 return
-        except (OSError, Error) as error:
-            if self._greeted is not None:
-                session.hang_up(self._greeted)
-                self._greeted = None
-            session.outage = self._explain(error)
-            is_hopeless = is_hopeless or _is_too_old(error)
-            if not is_hopeless:
-                self._wait(min(0.005 + missing_for / 4, _timing.RETRY_MAX))
-        if is_hopeless:
-            self._missing_since = None
-            session.give_up()
+            except Error as error:
+                session.fault = self._explain(error)
+                if error.reason == "invalid_params":
+                    break
+            except OSError as error:
+                session.fault = failure(f"no rlockd at {session.path}: {error}", "unavailable")
+            if now() > give_up_at:
+                break
+            self._wait(min(0.005 + (now() - began_at) / 4, _RETRY_MAX))
+        session.give_up()
 
-    def _greet(self) -> bool:
-        """Returns whether the daemon has answered `hello`. A connection without an answer stays
-        open, because closing it would end the session once the daemon has read the `hello`."""
+    def _greet(self, give_up_at: float) -> None:
+        """A connection without an answer stays open even after `give_up_at`, because closing it
+        would end the session once the daemon has read the `hello`."""
         session = self._session
-        if self._greeted is None:
-            self._greeted = session.dial()
-            self._greeted_at = _timing.now()
-            grace_ms = int(_timing.GRACE * 1000)
-            self._greeted.send(0, "hello", {"name": session.name, "grace_ms": grace_ms})
-        self._wait(_timing.RETRY_MAX, self._greeted.keeper_fd, READ)
-        # Other messages can be skipped, because all open requests are sent again.
-        for message in self._greeted.receive():
-            if "method" in message or message.get("id") not in (0, None):
-                continue
-            if "error" in message:
-                raise error_of(message)
-            session.resume(self._greeted, Daemon(message["result"], self._greeted_at))
-            self._greeted = None
-            return True
-        if _timing.now() - self._greeted_at >= _timing.RETRY_MAX:
-            session.outage = session.silence()
-        return False
+        connection = Connection(session.path)
+        session.connections.append(connection)
+        asked_at = now()
+        connection.send(0, "hello", {"name": session.name, "grace_ms": int(_request.GRACE * 1000)})
+        reply = None
+        try:
+            while reply is None and session.end is None:
+                self._wait(_RETRY_MAX, connection, READ)
+                # Other messages can be skipped, because all open requests are sent again.
+                reply = next((m for m in connection.receive() if m.get("id", 1) in (0, None)), None)
+                if reply is None and now() > asked_at + _RETRY_MAX:
+                    session.fault = None
+                    if now() > give_up_at:
+                        session.give_up()
+            if reply is not None and "error" in reply:
+                raise error_of(reply)
+        except (OSError, Error):
+            connection.shut_down()
+            session.connections = [each for each in session.connections if each is not connection]
+            raise
+        if reply is not None:
+            self._adopt(connection, reply["result"]["defaults"], asked_at)
 
-    def _explain(self, error: Exception) -> Json:
-        path = self._session.path
-        if _is_too_old(error):
-            needed = f"this library needs rlockd {_VERSION_NEEDED} or later"
-            return failure(f"rlockd at {path} is too old: {error}; {needed}", "unavailable")
-        if isinstance(error, Error):
-            message = f"rlockd at {path} refuses the connection: {error}"
-            return failure(message, "unavailable", **error.data)
-        return failure(f"no rlockd at {path}: {error}", "unavailable")
+    def _adopt(self, connection: Connection, defaults: Json, asked_at: float) -> None:
+        session = self._session
+        # In a container that was restored from an image, the clocks differ. The daemon has read its
+        # clock between the request and now, so this is how far that clock is ahead at most.
+        read_at = defaults.get("now_ms", asked_at * 1000) / 1000
+        session.clock_ahead = 0 if asked_at - 0.001 <= read_at <= now() else read_at - asked_at
+        session.default_wait_ms = defaults["wait_ms"]
+        session.fault = None
+        self._has_connected = True
+        session.resume(connection)
 
-
-def _is_too_old(error: Exception) -> bool:
-    return isinstance(error, Error) and error.reason == "invalid_params"
+    def _explain(self, error: Error) -> Json:
+        if error.reason == "invalid_params":
+            what = f"is too old: {error}; this library needs rlockd 0.3.0 or later"
+        else:
+            what = f"refuses the connection: {error}"
+        return failure(f"rlockd at {self._session.path} {what}", "unavailable", **error.data)

@@ -9,13 +9,17 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, Callable, Dict, Hashable, Optional, Tuple, Type, TypeVar
 from typing import Union, cast
 
-from rlock import _timing
-from rlock._arguments import Duration, check, key_params, milliseconds, wait_milliseconds
-from rlock._block import Block, Guard
+from rlock import _request
+from rlock._arguments import Duration, check, key_params, milliseconds, seconds
+from rlock._block import Block
 from rlock._client import Client, default_client
 from rlock._decorator import decorate
 from rlock._errors import ArgumentError, Error, HeldError, Json, LostError, NotHeldError
-from rlock._holding import Holding, current_owner
+from rlock._errors import details_of
+from rlock._request import Claim, Request, now
+from rlock._waiting import perform, perform_async, wait_async, wait_for
+
+_TTL_MIN_MS = 100  # the daemon refuses less
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 _Result = TypeVar("_Result")
@@ -68,7 +72,8 @@ class Lock:
         self._set_keys(keys)
         options: Json = {}
         if wait is not None:
-            options["wait_ms"] = wait_milliseconds(wait)
+            wait = seconds("wait", wait)  # a deadline that has passed is a timeout, not a try
+            options["wait_ms"] = 1 if wait < 0 else milliseconds("wait", wait)
         if ttl is not None:
             options["ttl_ms"] = milliseconds("ttl", ttl)
         if at_least is not None:
@@ -96,9 +101,9 @@ class Lock:
         self._options = options
 
     def _reset(self) -> None:
-        self._holdings: Dict[Hashable, Holding] = {}  # by owner
-        self._latest: Optional[Holding] = None
-        self._tried: Optional[Holding] = None  # acquired by try_lock(), and not yet used in a block
+        self._claims: Dict[Hashable, Claim] = {}  # by owner
+        self._latest: Optional[Claim] = None
+        self._tried: Optional[Claim] = None  # acquired by try_lock(), and not yet used in a block
 
     def _set_keys(self, keys: Tuple[Any, ...]) -> None:
         self.keys: Tuple[str, ...] = keys
@@ -116,80 +121,77 @@ class Lock:
 
     def release(self) -> None:
         """Releases the lock, whatever this call raises. Raises LostError if the lock was lost."""
-        holding = self._to_release()
-        released_at = _timing.now()
+        claim = self._to_release()
         try:
-            unlock = holding.end()
-            if unlock is not None and holding.waiters.can_wait():
-                holding.waiters.wait(unlock)
+            unlock = claim.session.withdraw(claim)
         finally:
-            self._drop(holding)
-        holding.conclude(unlock, released_at)
+            self._drop(claim)
+        if unlock is not None:
+            wait_for(claim.session, unlock)
+        _conclude(claim, unlock)
 
     async def release_async(self) -> None:
         """release() for asyncio. The lock is released even if the task is cancelled meanwhile."""
-        holding = self._to_release()
-        released_at = _timing.now()
+        claim = self._to_release()
         try:
-            unlock = holding.end()
-            if unlock is not None:
-                await holding.waiters.wait_async(unlock)
+            unlock = claim.session.withdraw(claim)
         finally:
-            self._drop(holding)
-        holding.conclude(unlock, released_at)
+            self._drop(claim)
+        if unlock is not None:
+            await wait_async(claim.session, unlock)
+        _conclude(claim, unlock)
 
     def refresh(self, ttl: Optional[Duration] = None, note: Optional[str] = None) -> None:
         """Renews the lease in Redis now, optionally with another ttl or note."""
-        params = _refresh_params(ttl, note)
-        holding = self._holding()
-        holding.waiters.perform(holding.prepare_refresh(params))
+        claim = self._claim()
+        perform(claim.session, _prepare_refresh(claim, ttl, note))
 
     async def refresh_async(
         self, ttl: Optional[Duration] = None, note: Optional[str] = None
     ) -> None:
         """refresh() for asyncio."""
-        params = _refresh_params(ttl, note)
-        holding = self._holding()
-        await holding.waiters.perform_async(holding.prepare_refresh(params))
+        claim = self._claim()
+        await perform_async(claim.session, _prepare_refresh(claim, ttl, note))
 
     def rest(self, at_least: Duration) -> None:
         """Keeps the key locked for this long after the grant, even if it is released earlier. Call
         this when a job has succeeded, so that another host can retry a job that has failed."""
-        self._holding().claim.rest = {"at_least_ms": milliseconds("at_least", at_least)}
+        self._claim().rest = {"at_least_ms": milliseconds("at_least", at_least)}
 
     # ---- the state of the lock ----
 
     def valid(self) -> bool:
         """Whether the lock is certainly held at this moment. This does not ask the daemon."""
-        return self._latest is not None and self._holding().is_valid()
+        return self._latest is not None and self._claim().is_valid()
 
     __bool__ = valid
 
     @property
     def fence(self) -> int:
         """The fencing token of the grant. With several keys, that of the first argument."""
-        return self._holding().claim.fences[self.keys[0]]
+        return self._claim().fences[self.keys[0]]
 
     @property
     def fences(self) -> Dict[str, int]:
         """The fencing token of each key."""
-        return dict(self._holding().claim.fences)
+        return dict(self._claim().fences)
 
     @property
     def lost(self) -> threading.Event:
         """Set when the lock is lost, but not when it is released."""
-        return self._holding().claim.lost
+        return self._claim().lost
 
     @property
     def wanted(self) -> threading.Event:
         """Set when others, on any host, have begun to wait for the lock, so that long work can stop
         at a good point. This needs the option wanted=True."""
-        return self._holding().claim.wanted
+        return self._claim().wanted
 
     @property
     def at_risk(self) -> bool:
         """Whether renewals are failing, so that the lock might soon be lost."""
-        return self._holding().claim.might_be_lost_soon()
+        claim = self._claim()
+        return claim.is_at_risk or (claim.is_in_doubt and "auto_refresh" not in claim.params)
 
     # ---- blocks and decorators ----
 
@@ -197,35 +199,34 @@ class Lock:
         return self._acquire(sys._getframe(1))
 
     def __exit__(self, kind: Optional[Type[BaseException]], *_: Any) -> None:
-        holding = self._holding()
+        claim = self._claim()
         try:
             self.release()
         except LostError:
             if kind is None:
                 raise
         finally:
-            self._leave_block(holding)
+            self._drop(claim, ends_block=True)
 
     async def __aenter__(self) -> "Lock":
         return await self._acquire_async(sys._getframe(1))
 
     async def __aexit__(self, kind: Optional[Type[BaseException]], *_: Any) -> None:
-        holding = self._holding()
-        guard = None if holding.block is None else holding.block.guard
-        is_cancelled_by_loss = guard is not None and guard.stop() and kind is asyncio.CancelledError
+        claim = self._claim()
+        has_cancelled = claim.block is not None and claim.block.stop_guarding()
         try:
             await self.release_async()
         except LostError:
-            if kind is None or is_cancelled_by_loss:
+            if kind is None or (has_cancelled and kind is asyncio.CancelledError):
                 raise
         finally:
-            self._leave_block(holding)
+            self._drop(claim, ends_block=True)
 
     def __del__(self) -> None:
         """A signal handler can raise just as a block begins or ends, where no `try` covers it."""
-        for holding in list(getattr(self, "_holdings", {}).values()):
-            if holding.block is not None:
-                self._leave_block(holding)
+        for claim in list(getattr(self, "_claims", {}).values()):
+            if claim.block is not None:
+                self._drop(claim, ends_block=True)
 
     def __call__(self, function: _Function) -> _Function:
         """Each call of the function acquires the lock, and holds it until its work is done. A
@@ -239,7 +240,7 @@ class Lock:
     def __copy__(self) -> "Lock":
         """Returns a lock with the same arguments that is not acquired."""
         other = object.__new__(type(self))
-        vars(other).update(vars(self), _holdings={})
+        vars(other).update(vars(self), _claims={})
         other._reset()
         return other
 
@@ -250,109 +251,126 @@ class Lock:
             lock._set_keys(tuple(key(*args, **kwargs) if callable(key) else key for key in keys))
         return lock
 
-    # ---- holdings ----
+    # ---- claims ----
 
     def _acquire(self, frame: Optional[FrameType]) -> "Lock":
         """`frame` is that of the `with` statement, if there is one."""
-        holding = self._prepare()
+        claim = self._prepare()
         try:
-            self._register(holding, frame)
-            if not holding.claim.fences:
-                holding.acquire()
+            self._register(claim, frame)
+            if not claim.fences:
+                perform(claim.session, claim)
         except BaseException:
-            self._abort(holding, frame)
+            self._drop(claim, ends_block=frame is not None)
             raise
         return self
 
     async def _acquire_async(self, frame: Optional[FrameType]) -> "Lock":
-        holding = self._prepare()
+        claim = self._prepare()
         try:
-            self._register(holding, frame)
-            if not holding.claim.fences:
-                await holding.acquire_async()
-            if frame is not None and holding.block is not None:
-                holding.block.guard = Guard(holding.claim)
+            self._register(claim, frame)
+            if not claim.fences:
+                await perform_async(claim.session, claim)
+            if frame is not None:
+                claim.block.guard_task()
         except BaseException:
-            self._abort(holding, frame)
+            self._drop(claim, ends_block=frame is not None)
             raise
         return self
 
-    def _prepare(self) -> Holding:
-        owner = current_owner()
-        holding, self._tried = self._tried, None
-        if holding is not None:
-            self._holdings.pop(holding.owner, None)
-            holding.owner = owner
-            return holding
+    def _prepare(self) -> Claim:
+        owner = _current_owner()
+        claim, self._tried = self._tried, None
+        if claim is not None:
+            self._claims.pop(claim.owner, None)
+            claim.owner = owner
+            return claim
         if self._key_params is None:
-            raise ArgumentError(
-                "a key can be a function only in a decorator, and must return a str"
-            )
-        previous = self._holdings.get(owner)
+            raise ArgumentError("a key can be a function only in a decorator")
+        previous = self._claims.get(owner)
         if previous is not None and not previous.is_over:
             raise Error("this object holds the lock already", "already_held")
-        waiters = (self._client or default_client())._open()
-        holding = Holding(waiters, self.keys, {**self._key_params, **self._options}, owner)
-        if previous is not None:
-            holding.block = previous.block  # released and acquired again within a block
-        return holding
+        session = (self._client or default_client())._open()
+        claim = Claim(session, {**self._key_params, **self._options}, owner)
+        claim.block = previous and previous.block  # released and acquired again within a block
+        return claim
 
-    def _register(self, holding: Holding, frame: Optional[FrameType]) -> None:
-        self._holdings[holding.owner] = self._latest = holding
+    def _register(self, claim: Claim, frame: Optional[FrameType]) -> None:
+        self._claims[claim.owner] = self._latest = claim
         if frame is not None:
-            if holding.block is not None:
-                holding.block.leave()
-            holding.block = Block(holding, frame)
-            holding.block.enter(frame)
+            claim.block = claim.block or Block(claim, self.keys, frame)
+            claim.block.enter(frame)
 
-    def _holding(self) -> Holding:
-        """Returns the caller's own holding. A thread or task without one acts on that of another,
-        so that a lock can be acquired in one thread and watched or released in another."""
-        holding = self._holdings.get(current_owner())
-        if holding is not None:
-            return holding
-        for holding in list(self._holdings.values()):
-            if holding.claim.fences and not holding.is_over:
-                return holding
+    def _claim(self) -> Claim:
+        """Returns the caller's own claim. A thread or task without one acts on that of another, so
+        that a lock can be acquired in one thread and watched or released in another."""
+        claim = self._claims.get(_current_owner())
+        if claim is not None:
+            return claim
+        for claim in list(self._claims.values()):
+            if claim.fences and not claim.is_over:
+                return claim
         if self._latest is None:
             raise NotHeldError("the lock was never taken", "not_held", why="never")
         return self._latest
 
-    def _to_release(self) -> Holding:
+    def _to_release(self) -> Claim:
         self._tried = None
-        holding = self._holding()
-        holding.check_not_over()
-        return holding
+        claim = self._claim()
+        _check_not_over(claim)
+        return claim
 
-    def _abort(self, holding: Holding, frame: Optional[FrameType]) -> None:
-        if frame is None:
-            self._drop(holding)
-        else:
-            self._leave_block(holding)
-
-    def _leave_block(self, holding: Holding) -> None:
-        holding.end()
-        if holding.block is not None:
-            holding.block.leave()
-            holding.block = None
-        self._drop(holding)
-
-    def _drop(self, holding: Holding) -> None:
-        """A holding stays until the end of its block, which must not release another one."""
-        holding.end()
-        if holding.block is None and self._holdings.get(holding.owner) is holding:
-            self._holdings.pop(holding.owner, None)
+    def _drop(self, claim: Claim, ends_block: bool = False) -> None:
+        """A claim stays until the end of its block, which must not release another one."""
+        if claim.needs_undo:
+            claim.session.withdraw(claim)
+        claim.is_over = True
+        if ends_block and claim.block is not None:
+            claim.block.leave()
+            claim.block = None
+        if claim.block is None and self._claims.get(claim.owner) is claim:
+            self._claims.pop(claim.owner, None)
 
 
-def _refresh_params(ttl: Optional[Duration], note: Optional[str]) -> Json:
-    params: Json = {}
+def _current_owner() -> Hashable:
+    """Identifies the running task, or else the thread."""
+    loop: Optional[asyncio.AbstractEventLoop] = asyncio._get_running_loop()
+    return (loop and asyncio.current_task(loop)) or threading.get_ident()
+
+
+def _check_not_over(claim: Claim) -> None:
+    if claim.is_over:
+        raise NotHeldError("the lock was released already", "not_held", why="released")
+
+
+def _conclude(claim: Claim, unlock: Optional[Request]) -> None:
+    """Raises if the lock was lost before its release, or if the daemon has refused rest()."""
+    if unlock is None or (unlock.reply or {}).get("result"):
+        claim.check()
+        return
+    details = details_of(unlock.reply or {})
+    if details.get("why", "unknown") != "unknown":
+        claim.lose(details["why"])
+    elif claim.valid_until <= unlock.created_at:
+        claim.lose("expired")  # the daemon cannot tell, so the clock decides
+    claim.check()
+    if details.get("reason") in ("invalid_params", "limit"):
+        unlock.result()
+
+
+def _prepare_refresh(claim: Claim, ttl: Optional[Duration], note: Optional[str]) -> Request:
+    params: Json = {"lock": claim.id}
     if ttl is not None:
         params["ttl_ms"] = milliseconds("ttl", ttl)
     if note is not None:
+        check("note", note)
         params["note"] = note
-    for name, value in params.items():
-        check(name, value)
-    return params
+    _check_not_over(claim)
+    if claim.session.end is None:
+        claim.check()
+    if (params.get("ttl_ms") or 0) >= _TTL_MIN_MS:  # it might be in effect before the reply
+        claim.session.shorten(claim, now() + params["ttl_ms"] / 1000 * 0.98)
+    return Request("refresh", params, _request.GRACE)
 
 
 def _with_arguments_of(

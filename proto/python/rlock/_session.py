@@ -13,62 +13,70 @@ import itertools
 import math
 import os
 import threading
-from typing import Any, Callable, Dict, List, Optional, TypeVar
+from typing import Any, Callable, Dict, List, Optional
 
-from rlock import _timing
-from rlock._calls import CallLocks, undo_detached
+from rlock import _request
 from rlock._connection import Bell, Connection
-from rlock._errors import Json, UnavailableError, failure
-from rlock._requests import Claim, Daemon, LockRequest, Refresh, Request, Unlock
+from rlock._errors import Json, UnavailableError, details_of, failure
+from rlock._request import Claim, Request, now
 
-_Result = TypeVar("_Result")
+_LOCKING = ("lock", "try_lock")
+_REPEATABLE = (*_LOCKING, "inspect", "list", "ping", "refresh", "stats", "watch")
 
 
-class State(enum.Enum):
-    """A session is OPEN, with or without a connection, until it ends in one of three ways."""
-
-    OPEN = enum.auto()
+class End(enum.Enum):
     CLOSED = enum.auto()  # by Client.close(), or because the client was collected
-    EXITING = enum.auto()  # the program ends
-    INHERITED = enum.auto()  # this process is a child of the one that owns the session
+    EXIT = enum.auto()  # the program ends
+    FORK = enum.auto()  # this process is a child of the one that owns the session
 
 
 class Session:
-    """Any thread can call the public methods. None of them waits for the daemon."""
+    """The methods without an underscore can be called by any thread. None of them waits."""
 
     def __init__(self, path: str) -> None:
         self.path = path
         self.name = os.urandom(16).hex()
-        self.state = State.OPEN
-        self.mutex = threading.RLock()
+        self.end: Optional[End] = None
+        self.mutex: Any = threading.RLock()  # never acquired twice, but it knows its owner
         self.connection: Optional[Connection] = None  # None until the daemon has answered `hello`
-        self.daemon: Optional[Daemon] = None  # from the last `hello`
+        self.connections: List[Connection] = []  # to close any of these might end the session
         self.needs_connection = False
-        self.outage = self.silence()  # the error for requests that the daemon has not answered
+        self.fault: Optional[Json] = None  # why the last attempt to connect has failed
+        self.default_wait_ms: Optional[int] = None
+        self.clock_ahead = 0.0  # of the daemon
+        self.requests: Dict[int, Request] = {}  # in the order of their ids
         self.last_id = 0
         self.next_due = math.inf  # no request is due earlier
-        self.call_locks = CallLocks()
         self.keeper_bell = Bell()
         self.reader_bell = Bell()
+        self.waiting: List[Request] = []  # those of blocked threads
+        self.reading_loop: object = None  # the event loop that is handling messages
+        self.held_by_calls: Dict[str, int] = {}  # the ids of the locks of call(), by key
+        self._lost_by_calls: Dict[str, int] = {}
         self._ids = itertools.count(1)
-        self._requests: Dict[int, Request] = {}  # in the order of their ids
-        # All connections that might carry the session. To close one of those would end it.
-        self._connections: List[Connection] = []
         self._is_changing = False
 
-    def _change(self, action: Callable[..., _Result], *args: Any) -> Optional[_Result]:
-        """Runs an action under the mutex, unless the session has ended."""
-        if self.state is not State.OPEN:  # in a child, the mutex might be locked for ever
-            return None
-        with self.mutex:
-            if self.state is not State.OPEN:
-                return None
-            if self._is_changing:
-                self._disconnect()
-            self._is_changing = True
-            result = action(*args)
-            self._is_changing = False  # deliberately not after an exception
-            return result
+    def _change(self, action: Callable[..., Any], *args: Any) -> Any:
+        """Runs an action under the mutex, unless the session has ended. A `with` statement would
+        not do: in several versions of Python, a signal at its start or end leaks the mutex."""
+        mutex, result = self.mutex, None
+        is_nested = mutex._is_owned()
+        try:
+            if self.end is None and not is_nested:
+                mutex.acquire()
+            if self.end is None:
+                if self._is_changing:
+                    self._disconnect()
+                self._is_changing = True
+                result = action(*args)
+                self._is_changing = False  # deliberately not after an exception
+            if not is_nested and mutex._is_owned():
+                mutex.release()
+        except BaseException:
+            if not is_nested and mutex._is_owned():
+                mutex.release()
+            raise
+        return result
 
     # ---- requests ----
 
@@ -76,197 +84,201 @@ class Session:
         self._change(self._add, request)
         if request.id:
             return
-        if self.state is State.EXITING and threading.current_thread().daemon:
+        if self.end is End.EXIT and threading.current_thread().daemon:
             threading.Event().wait()  # the thread ends with the process, without a traceback
         raise UnavailableError("the client was closed, or is the parent's", "unavailable")
 
-    def withdraw(self, request: Request) -> Optional[Unlock]:
-        """Ends a request in any state. Returns the `unlock` that does so, if one is needed."""
-        return self._change(self._withdraw, request)
-
-    def is_unused(self) -> bool:
-        has_given_up = self.connection is None and not self.needs_connection
-        return has_given_up or not (self._requests or self.call_locks.fences)
-
     def _add(self, request: Request) -> None:
+        if self._lost_by_calls and request.method in _LOCKING:
+            # A program that uses call() can acquire a lost lock again without unlocking it.
+            for key in self._lost_by_calls.keys() & _keys_of(request.params):
+                self._unlock(lock=self._lost_by_calls.pop(key))
         request.id = self.last_id = next(self._ids)
         request.needs_undo = True
-        self._requests[request.id] = request
-        if isinstance(request, Refresh):
-            request.claim.expect_ttl(request.params.get("ttl_ms") or 0)
-            self._schedule(request.claim)
-        if self.connection is not None:
-            self._send(request)
-        else:
-            self._await_connection(request)
-        self._schedule(request)
-
-    def _await_connection(self, request: Request) -> None:
-        if isinstance(request, Unlock):
-            request.finish({})  # release() does not wait for a daemon that is missing
-        elif isinstance(request, LockRequest) and self.daemon is not None:
-            request.use_default_wait(self.daemon)
-        if not self.needs_connection:
-            self.keeper_bell.ring()
+        self.requests[request.id] = request
+        self._send(request)
+        if self.connection is None:
             self.needs_connection = True
+            self.keeper_bell.ring()
+
+    def _unlock(self, **params: Any) -> Request:
+        """Sends an `unlock` until it has a reply. Nobody waits for it while the daemon is away."""
+        request = Request("unlock", params, _request.PATIENCE)
+        request.is_cleanup = True
+        self._add(request)
+        if self.connection is None:
+            request.finish({})
+        return request
 
     def _send(self, request: Request) -> None:
+        """Sends the request if there is a connection, and sets its deadline in any case."""
+        params = request.params
+        wait_ms = params.get("wait_ms", self.default_wait_ms if request.method == "lock" else 0)
+        if request.fences:
+            params = {**params, "had": True}
+        elif isinstance(wait_ms, (int, float)):
+            request.due = request.created_at + wait_ms / 1000 + request.patience
+            if wait_ms > 0 and (request.times_sent or "wait_ms" in params):
+                waited_ms = int((now() - request.created_at) * 1000)
+                params = {**params, "wait_ms": max(wait_ms - waited_ms, 1)}  # 0 would be a try
         connection = self.connection
-        if connection is None or self.daemon is None:
-            return
-        params = request.params_now(self.daemon)
-        was_full = bool(connection.unsent)
-        request.times_sent += 1
-        connection.send(request.id, request.method, params)
-        if connection.unsent and not was_full:
-            self.keeper_bell.ring()
+        if connection is not None:
+            request.times_sent += 1
+            if connection.send(request.id, request.method, params):
+                self.keeper_bell.ring()  # the keeper sends the rest
+        self._schedule(request)
 
-    def _withdraw(self, request: Request) -> Optional[Unlock]:
+    def withdraw(self, request: Request) -> Optional[Request]:
+        """Ends a request in any state. Returns the `unlock` that does so, if one is needed."""
+        unlock: Optional[Request] = self._change(self._withdraw, request)
+        return unlock
+
+    def _withdraw(self, request: Request) -> Optional[Request]:
         if not request.needs_undo:
             return None
         if request.reply is None:
             request.finish(failure("the request was withdrawn", "cancelled"))
-        self._requests.pop(request.id, None)
+        self.requests.pop(request.id, None)
         unlock = None
-        for unlock in request.undo():
-            self._add(unlock)
+        if isinstance(request, Claim) and request.fences:
+            unlock = self._unlock(lock=request.id, **request.rest)
+        elif request.method == "unlock":
+            self._unlock_by_ids(request.params)
+        elif request.times_sent and request.method in (*_LOCKING, "watch"):
+            self._unlock(lock=request.id)
+            self._unlock_detached(request.reply or {})
         request.needs_undo = False
         return unlock
 
+    def _unlock_by_ids(self, params: Json) -> None:
+        """Completes an `unlock` by key. To repeat it could release a later grant of the key."""
+        for key in self.held_by_calls.keys() & _keys_of(params):
+            self._unlock(lock=self.held_by_calls.pop(key))
+
+    def _unlock_detached(self, reply: Json) -> None:
+        result = reply.get("result")
+        if isinstance(result, dict) and "token" in result:
+            for grant in result.get("grants", [result]):
+                self._unlock(key=grant["key"], token=result["token"])
+
     def _fail(self, request: Request, reply: Json) -> None:
-        request.finish(reply)
-        self._withdraw(request)
+        if request.is_cleanup:
+            request.due = math.inf
+            request.finish({})
+        else:
+            request.finish(reply)
+            self._withdraw(request)
 
     # ---- messages from the daemon ----
 
     def receive(self) -> None:
-        """Handles all messages that have arrived."""
         self._change(self._receive)
 
     def _receive(self) -> None:
-        connection, daemon = self.connection, self.daemon
-        if connection is None or daemon is None:
-            return
-        if connection.unsent:
-            connection.flush()
+        connection = self.connection
         try:
-            messages = connection.receive()
+            messages = connection.receive() if connection is not None else []
         except ConnectionError:
-            if connection is self.connection:
-                self._on_break(daemon)
+            self._disconnect()
             return
         for message in messages:
             if connection is not self.connection:  # a nested call has dropped it
                 return
             if "method" in message:
-                self._on_notification(message["method"], message.get("params", {}), daemon)
+                self._on_notification(message["method"], message.get("params", {}))
+            elif message.get("id") in self.requests:
+                self._on_reply(self.requests[message["id"]], message)
             else:
-                self._on_reply(message, daemon)
+                self._unlock_detached(message)  # of a call() that was interrupted
 
-    def _on_reply(self, reply: Json, daemon: Daemon) -> None:
-        reply_id = reply.get("id", 0)
-        request = self._requests.get(reply_id)
-        if request is None:
-            for unlock in undo_detached(reply):
-                self._add(unlock)
-            return
-        if isinstance(request, Unlock) and request.needs_retry(reply):
-            self._add(request)
-            self._requests.pop(reply_id, None)
-            return
-        request.on_reply(reply, daemon)
-        if isinstance(request, Claim) and request.fences:
-            self._schedule(request)
-        elif isinstance(request, LockRequest) and "error" in reply and request.times_sent > 1:
-            # If this error is for an earlier copy, the daemon takes the last one for a new request.
-            self._withdraw(request)
-        else:
-            if isinstance(request, Refresh):
-                self._schedule(request.claim)
-            self._requests.pop(reply_id, None)
-            # The lock of a call() is released if an exception keeps the call from returning it.
-            request.needs_undo = isinstance(request, LockRequest) and "result" in reply
+    def _on_reply(self, request: Request, reply: Json) -> None:
+        reason = details_of(reply).get("reason") if "error" in reply else None
+        if isinstance(request, Claim):
+            if reason == "shutting_down":
+                return  # the next daemon gets the request
+            request.on_reply(reply, self.clock_ahead)
+            if request.fences:
+                self._schedule(request)
+                return
+        elif request.is_cleanup:
+            if reason == "invalid_params" and "at_least_ms" in request.params:
+                self._unlock(lock=request.params["lock"])  # the lock is still held
+        elif reason is None:
+            self._on_result(request, reply["result"])
+        request.finish(reply)
+        self.requests.pop(request.id, None)
+        # An error can cross a second copy of the request, which the daemon takes for a new one.
+        is_done = reason is not None and request.times_sent == 1
+        request.needs_undo = request.method in _LOCKING and not is_done
 
-    def _on_notification(self, method: str, params: Json, daemon: Daemon) -> None:
-        request = self._requests.get(params.get("lock", 0))
-        if isinstance(request, Claim) and request.fences:
-            request.on_notification(method, params, daemon)
-            self._schedule(request)
-        elif method == "lost":
-            self.call_locks.on_lost(params)
+    def _on_result(self, request: Request, result: Any) -> None:
+        if request.method == "refresh":
+            self._on_notification("renewed", {**result, "lock": request.params.get("lock")})
+        elif request.method in _LOCKING and "token" not in result:
+            self.held_by_calls.update(dict.fromkeys(_keys_of(request.params), request.id))
+        elif request.method == "unlock":
+            for key in _keys_of(request.params):
+                if self.held_by_calls.get(key, math.inf) < request.id:
+                    del self.held_by_calls[key]
+
+    def _on_notification(self, method: str, params: Json) -> None:
+        claim = self.requests.get(params.get("lock", 0))
+        if isinstance(claim, Claim) and claim.fences:
+            claim.on_notification(method, params, self.clock_ahead)
+            self._schedule(claim)
+        elif method == "lost" and self.held_by_calls.get(params["key"]) == params["lock"]:
+            self._lost_by_calls[params["key"]] = self.held_by_calls.pop(params["key"])
 
     # ---- deadlines ----
-
-    def check_deadlines(self) -> None:
-        self._change(self._check_deadlines)
 
     def _schedule(self, request: Request) -> None:
         if request.due < self.next_due:
             self.next_due = request.due
             self.keeper_bell.ring()
 
-    def _check_deadlines(self) -> None:
-        now = _timing.now()
-        if now < self.next_due:
-            return
-        self._receive()  # after a pause of the program, replies and renewals wait in the socket
-        for request in list(self._requests.values()):
-            if request.due <= now:
-                self._on_due(request, now)
-        requests = list(self._requests.values())
-        self.next_due = min((request.due for request in requests), default=math.inf)
+    def shorten(self, claim: Claim, valid_until: float) -> None:
+        self._change(claim.set_validity, min(valid_until, claim.valid_until))
+        self._change(self._schedule, claim)
 
-    def _on_due(self, request: Request, now: float) -> None:
-        if isinstance(request, Unlock):
-            request.due = math.inf
-            request.finish({})
-        elif not isinstance(request, Claim) or not request.fences:
-            self._fail(request, self.outage)
-        elif request.loss is not None:
-            self._withdraw(request)
-        elif request.is_in_doubt:
-            request.lose("expired")
-        else:
-            request.doubt(now)
-            self._send(request)
+    def check_deadlines(self) -> None:
+        if self.next_due <= now():
+            self._change(self._check_deadlines, now())
+
+    def _check_deadlines(self, at: float) -> None:
+        self._receive()  # after a pause of the program, replies and renewals wait in the socket
+        for request in list(self.requests.values()):
+            if request.due > at:
+                continue
+            if not isinstance(request, Claim) or not request.fences:
+                self._fail(request, self.outage())
+            elif request.loss is not None:
+                self._withdraw(request)
+            elif request.is_in_doubt:
+                request.lose("expired")
+            else:
+                request.doubt(at)
+                self._send(request)
+        self.next_due = min((each.due for each in list(self.requests.values())), default=math.inf)
 
     # ---- the connection ----
 
-    def silence(self) -> Json:
-        return failure(f"no rlockd at {self.path}: it does not answer", "unavailable")
+    def outage(self) -> Json:
+        return self.fault or failure(f"no rlockd at {self.path}: it does not answer", "unavailable")
 
-    def dial(self) -> Connection:
-        """Opens a connection, which the caller passes to either resume() or hang_up()."""
-        connection = Connection(self.path)
-        self._connections.append(connection)
-        return connection
-
-    def hang_up(self, connection: Connection) -> None:
-        connection.shut_down()
-        self._connections = [other for other in self._connections if other is not connection]
-
-    def resume(self, connection: Connection, daemon: Daemon) -> None:
+    def resume(self, connection: Connection) -> None:
         """Continues on a connection on which the daemon has answered `hello`."""
-        self._change(self._resume, connection, daemon)
+        self._change(self._resume, connection)
 
-    def _resume(self, connection: Connection, daemon: Daemon) -> None:
-        for other in self._connections:
+    def _resume(self, connection: Connection) -> None:
+        for other in self.connections:
             if other is not connection:
-                self.hang_up(other)
-        self.outage = self.silence()
-        self.daemon = daemon
+                other.shut_down()
+        self.connections = [connection]
         self.connection = connection
-        for request in list(self._requests.values()):
+        self.needs_connection = True
+        for request in list(self.requests.values()):
             self._send(request)
-            self._schedule(request)
         self.reader_bell.ring()
-
-    def _on_break(self, daemon: Daemon) -> None:
-        self._disconnect()
-        if not daemon.keeps_sessions:
-            for request in list(self._requests.values()):
-                if isinstance(request, Claim) and request.fences:
-                    request.lose("disconnected")
 
     def _disconnect(self) -> None:
         self.connection = None
@@ -274,50 +286,50 @@ class Session:
         self.keeper_bell.ring()
         self.reader_bell.ring()
         broken = failure("the connection to the daemon has broken", "disconnected")
-        for request in list(self._requests.values()):
-            if isinstance(request, Unlock):
-                request.finish({})
-            elif request.times_sent and not request.is_repeatable:
+        for request in list(self.requests.values()):
+            is_repeatable = request.method in _REPEATABLE and not request.params.get("detached")
+            if request.times_sent and not is_repeatable:
                 self._fail(request, broken)
 
     def give_up(self) -> None:
         """Fails all requests because the daemon is missing. The next request tries again."""
-        self._change(self._give_up, self.outage, "disconnected")
+        self._change(self._give_up, self.outage(), "disconnected")
 
     def _give_up(self, reply: Json, why: str) -> None:
-        for request in list(self._requests.values()):
+        for request in list(self.requests.values()):
             if isinstance(request, Claim) and request.fences:
                 request.lose(why)
-            elif isinstance(request, Unlock):
-                request.finish({})
             else:
                 self._fail(request, reply)
         self.needs_connection = False
 
-    # ---- the end ----
-
-    def close(self, state: State) -> None:
+    def close(self, end: End) -> None:
         """Releases all locks. At the program's exit, holders and waiters are not notified: only
         daemon threads are left, and they end with the process."""
-        self._change(self._close, state)
+        self._change(self._close, end)
 
-    def _close(self, state: State) -> None:
-        self._send(Request("bye", {}))
+    def _close(self, end: End) -> None:
+        self._send(Request("bye", {}, 0))
         self.connection = None
-        if state is State.CLOSED:
+        if end is End.CLOSED:
             self._give_up(failure("the client was closed", "unavailable"), "closed")
-        for connection in self._connections:
-            self.hang_up(connection)
-        self.state = state
+        for connection in self.connections:
+            connection.shut_down()
+        self.end = end
         self.keeper_bell.ring()
-        self._requests.clear()
+        self.connections = []
+        self.requests.clear()
 
     def disown(self) -> None:
-        """Called in a child after fork(). The child might later close all descriptors and reuse
-        their numbers, so no object keeps one."""
-        self.state = State.INHERITED
+        """Called in a child after fork(). The parent's connection goes on."""
+        self.end = End.FORK
         self.connection = None
-        for connection in self._connections:
-            connection.close_in_child()
-        self.keeper_bell.close_in_child()
-        self.reader_bell.close_in_child()
+        for connection in self.connections:
+            connection.close()
+        self.keeper_bell.close()
+        self.reader_bell.close()
+
+
+def _keys_of(params: Json) -> List[str]:
+    keys = params.get("keys")
+    return list(map(str, keys if isinstance(keys, (list, tuple)) else [params.get("key")]))

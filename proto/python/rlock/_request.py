@@ -1,0 +1,144 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Requests to the daemon, and the life of a lock. All times are in seconds.
+
+An exception from a signal handler can interrupt the handling of a message. The session then sends
+its requests again, so each method here can be repeated.
+"""
+
+import math
+import time
+from typing import Any, Callable, Dict, Hashable, Optional
+
+from rlock._errors import Json, LostError, details_of, error_of
+from rlock._event import Event
+
+PATIENCE = 5.0  # how long a daemon can take to start, or to send a reply that is due
+GRACE = 60.0  # how long a session outlives its connection, and waits for a missing daemon
+_PATIENCE_AFTER_PAUSE = 1.0  # how long the daemon can take to confirm a lock that seems expired
+
+
+def now() -> float:
+    """Reads the clock that the daemon uses, too."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
+
+
+class Request:
+    def __init__(self, method: str, params: Json, patience: float) -> None:
+        self.method = method
+        self.params = params
+        self.patience = patience  # how long the reply can take, in addition to `wait_ms`
+        self.created_at = now()
+        self.due = math.inf  # when the session has to act, unless a message arrives before
+        self.is_cleanup = False  # an `unlock` of the library, which stays open until its reply
+        self.id = 0  # 0 until it is submitted
+        self.times_sent = 0
+        self.needs_undo = False  # the daemon might keep something unless the request is withdrawn
+        self.fences: Dict[str, int] = {}  # only a granted Claim has any
+        self.reply: Optional[Json] = None
+        self.wake: Optional[Callable[[], None]] = None  # wakes the caller
+
+    def finish(self, reply: Json) -> None:
+        if self.reply is None:
+            self.reply = reply
+        wake = self.wake
+        if wake is not None:
+            wake()
+
+    def result(self) -> Any:
+        assert self.reply is not None
+        if "error" in self.reply:
+            raise error_of(self.reply)
+        return self.reply["result"]
+
+
+class Claim(Request):
+    """One use of a Lock object by one thread or task: its request and then its lock.
+
+        waiting --> held <--> in doubt
+                      |          |
+                      +-> lost <-+
+
+    The daemon reports renewals, but not while the socket is full. So a lock whose known validity
+    is running out is only in doubt, and the session asks the daemon about it.
+    """
+
+    def __init__(self, session: Any, params: Json, owner: Hashable) -> None:
+        super().__init__("lock", params, PATIENCE)
+        self.session = session
+        self.owner = owner
+        self.block: Any = None  # the `with` block that will release the lock
+        self.is_over = False  # the program has released the lock, or the request has failed
+        self.valid_until = 0.0
+        self.ttl = 0.0
+        self.is_in_doubt = False
+        self.is_at_risk = False
+        self.loss: Optional[str] = None  # why the lock was lost
+        self.lost = Event()
+        self.wanted = Event()
+        self.rest: Json = {}  # `at_least_ms` for the unlock
+
+    def on_reply(self, reply: Json, clock_ahead: float) -> None:
+        details = details_of(reply)
+        if "result" in reply:
+            self.is_at_risk = False  # otherwise a notification follows
+            self.renew(reply["result"], clock_ahead)
+            self.fences = self.fences or reply["result"]["fences"]
+        elif self.fences:
+            why = details.get("why", "unknown")
+            self._on_lost("no_session" if why == "unknown" else why)
+        elif details.get("cause") == "unavailable":
+            details["reason"] = "unavailable"  # not a timeout: nobody knows whether the key is held
+        self.finish(reply)
+
+    def on_notification(self, method: str, params: Json, clock_ahead: float) -> None:
+        if method == "lost":
+            self._on_lost(params["reason"])
+        elif method == "wanted":
+            self.wanted.set()
+        elif method == "at_risk":
+            self.is_at_risk = True
+        elif method in ("renewed", "safe"):
+            self.is_at_risk = self.is_at_risk and method != "safe"
+            self.renew(params, clock_ahead)
+
+    def renew(self, message: Json, clock_ahead: float) -> None:
+        if "ttl_ms" in message:
+            self.ttl = message["ttl_ms"] / 1000
+        self.set_validity(message["valid_until_ms"] / 1000 - clock_ahead)
+
+    def set_validity(self, valid_until: float) -> None:
+        if self.loss is None and valid_until != self.valid_until:
+            self.is_in_doubt = False
+            self.due = valid_until - self.ttl / 4
+            self.valid_until = valid_until
+
+    def doubt(self, at: float) -> None:
+        """The daemon can confirm the lock until it expires. If this call is late because the
+        program was paused, the daemon gets as much time as was missed, up to a limit."""
+        self.is_in_doubt = True
+        self.due = max(self.valid_until, at + min(at - self.due, _PATIENCE_AFTER_PAUSE))
+
+    def lose(self, why: str) -> None:
+        if self.loss is None:
+            self.due = math.inf
+            self.loss = why
+        self.lost.set()
+
+    def _on_lost(self, why: str) -> None:
+        """The daemon remembers a lost lock until its `unlock`, so the session sends one when the
+        lease has expired. With several keys, the program might still rely on the other keys."""
+        self.lose(why)
+        if len(self.fences) == 1:
+            self.due = self.valid_until
+
+    def is_valid(self) -> bool:
+        if self.is_over or not self.fences or self.session.end is not None:
+            return False
+        if self.valid_until <= now():
+            self.session.receive()  # after a pause of the program, renewals wait in the socket
+        return self.loss is None and now() < self.valid_until
+
+    def check(self) -> None:
+        if self.loss is not None:
+            raise LostError(f"the lock was lost: {self.loss}", "not_held", why=self.loss)

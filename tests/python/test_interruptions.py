@@ -153,8 +153,11 @@ class Storm(Case):
 
         def in_thread(dice):
             while not is_over.is_set():
-                with contextlib.suppress(rlock.WaitTimeoutError):
-                    with make_lock(dice, dice.choice([0.002, LONG])) as lock, visit(lock):
+                wait = dice.choice([0.002, LONG])
+                # A short wait can end before a new daemon has connected to Redis.
+                errors = (rlock.WaitTimeoutError, rlock.UnavailableError) if wait < LONG else ()
+                with contextlib.suppress(*errors):
+                    with make_lock(dice, wait) as lock, visit(lock):
                         self.assertTrue(lock.valid())
 
         async def in_task(dice):

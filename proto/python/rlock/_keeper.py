@@ -36,14 +36,20 @@ class Keeper:
         self._session.keeper_bell.ring()
 
     def _run(self) -> None:
+        try:
+            self._serve()
+        finally:
+            self._session.close(End.CLOSED)  # no caller must wait for a thread that has failed
+
+    def _serve(self) -> None:
         session = self._session
         seen_id = 0
         while session.end is None:
             connection = session.connection
             is_used = session.needs_connection and (session.requests or session.held_by_calls)
             if self._is_orphan and not is_used:
-                session.close(End.CLOSED)
-            elif connection is not None:
+                return
+            if connection is not None:
                 # While callers read their own replies, these must not wake this thread.
                 is_idle, seen_id = session.last_id == seen_id, session.last_id
                 events = (READ if is_idle else 0) | (WRITE if connection.unsent else 0)

@@ -121,22 +121,14 @@ class Lock:
 
     def release(self) -> None:
         """Releases the lock, whatever this call raises. Raises LostError if the lock was lost."""
-        claim = self._to_release()
-        try:
-            unlock = claim.session.withdraw(claim)
-        finally:
-            self._drop(claim)
+        claim, unlock = self._end()
         if unlock is not None:
             wait_for(claim.session, unlock)
         _conclude(claim, unlock)
 
     async def release_async(self) -> None:
         """release() for asyncio. The lock is released even if the task is cancelled meanwhile."""
-        claim = self._to_release()
-        try:
-            unlock = claim.session.withdraw(claim)
-        finally:
-            self._drop(claim)
+        claim, unlock = self._end()
         if unlock is not None:
             await wait_async(claim.session, unlock)
         _conclude(claim, unlock)
@@ -314,11 +306,16 @@ class Lock:
             raise NotHeldError("the lock was never taken", "not_held", why="never")
         return self._latest
 
-    def _to_release(self) -> Claim:
+    def _end(self) -> Tuple[Claim, Optional[Request]]:
+        """Ends the caller's claim. Also returns the `unlock`, if one was needed."""
         self._tried = None
         claim = self._claim()
         _check_not_over(claim)
-        return claim
+        try:
+            claim.is_over = True
+            return claim, claim.session.withdraw(claim)
+        finally:
+            self._drop(claim)
 
     def _drop(self, claim: Claim, ends_block: bool = False) -> None:
         """A claim stays until the end of its block, which must not release another one."""

@@ -118,8 +118,10 @@ class Session:
             params = {**params, "had": True}
         elif isinstance(wait_ms, (int, float)):
             request.due = request.created_at + wait_ms / 1000 + request.patience
-            if wait_ms > 0 and (request.times_sent or "wait_ms" in params):
-                waited_ms = int((now() - request.created_at) * 1000)
+            waited = now() - request.created_at
+            is_fresh = not request.times_sent and waited < request.patience / 2
+            if wait_ms > 0 and ("wait_ms" in params or not is_fresh):
+                waited_ms = int(waited * 1000)
                 params = {**params, "wait_ms": max(wait_ms - waited_ms, 1)}  # 0 would be a try
         connection = self.connection
         if connection is not None:

@@ -23,7 +23,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len);
 
 enum { LINE_MAX_USUAL = 4096, LINE_MAX_SMALL = 60 };
 
-static void check_print_with(struct rpc_id id, const char *fault, size_t json_flags)
+static void check_print(struct rpc_id id, const char *fault)
 {
     static char room[PRINT_ROOM];
     struct print print = print_into(room, sizeof(room));
@@ -31,14 +31,11 @@ static void check_print_with(struct rpc_id id, const char *fault, size_t json_fl
     error.message = fault;
     message_print_error(&print, id, &error);
     assert(!print.full);
-    json_t *back = json_loadb(room, (size_t)(print.at - room), json_flags, NULL);
+    /* An id can be an integer of more than 64 bits. */
+    json_t *back = json_loadb(room, (size_t)(print.at - room),
+                              JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL, NULL);
     assert(back != NULL);
     json_decref(back);
-}
-
-static void check_print(struct rpc_id id, const char *fault)
-{
-    check_print_with(id, fault, JSON_REJECT_DUPLICATES);
 }
 
 static void take_call(const struct rpc_call *call)
@@ -78,9 +75,7 @@ static void check_bad_line(const char *line, size_t len)
 {
     char *copy = malloc(len > 0 ? len : 1);
     assert(copy != NULL);
-    struct rpc_id id = bad_line_find_id(memcpy(copy, line, len), len);
-    /* The id can be an integer of more than 64 bits, which might be why its line was refused. */
-    check_print_with(id, NULL, JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL);
+    check_print(bad_line_find_id(memcpy(copy, line, len), len), NULL);
     free(copy);
 }
 

@@ -138,8 +138,9 @@ static void slot_hear(struct slot *slot, int key, int64_t fence, int64_t until_m
 static void slot_read_grant(struct slot *slot, const struct fx_reply *reply)
 {
     struct client *client = slot->client;
-    const struct fx_grant only = {.fence = reply->fence, .valid_until_ms = reply->valid_until_ms};
-    const struct fx_grant *grants = reply->n_grants > 0 ? reply->grants : &only;
+    const struct fx_grant only[CLIENT_SLOTS] = {
+        {.fence = reply->fence, .valid_until_ms = reply->valid_until_ms}};
+    const struct fx_grant *grants = reply->n_grants > 0 ? reply->grants : only;
     for (int i = 0; i < slot->named.n_keys; i++) {
         if (slot->state == SLOT_HOLDING) {
             slot_hear(slot, slot->key + i, grants[i].fence, grants[i].valid_until_ms);
@@ -245,6 +246,7 @@ void client_named_on_cut(void *ctx)
     if (dice_chance(&world->dice, 100)) { /* long enough to miss a warning or a loss */
         int64_t for_us = dice_small(&world->dice, 0, world->plan.usual_ttl_ms_max * 1000);
         world_at(world, &client->back, world->now_us + for_us);
+        oracle_absent(world->oracle, client->host, world->now_us + for_us);
     }
 }
 

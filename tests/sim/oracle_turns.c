@@ -29,6 +29,19 @@ static int64_t oracle_fair_since_us(const struct oracle *oracle)
     return oracle_later(world->disturbed_until_us + REPEAT_MS * 1000, oracle->unheard_until_us);
 }
 
+void oracle_absent(struct oracle *oracle, const struct host *host, int64_t until_us)
+{
+    oracle->absent_until_us[host->idx] = oracle_later(oracle->absent_until_us[host->idx], until_us);
+}
+
+/* A host that has kept a key for long must leave it free, which ends its turn early. An absent
+ * holder can cause that in one turn after another. */
+static bool oracle_has_short_turns(const struct oracle *oracle, const struct ask *ask)
+{
+    return oracle->world->plan.free_every_ms != 0 &&
+           ask->asked_at_us < oracle->absent_until_us[ask->host->idx];
+}
+
 /*
  * A claim waits for those that were made before it, give or take one host's batch. Between its
  * asking and its being granted, each other host has two turns at the most: one that was under way
@@ -48,7 +61,7 @@ void oracle_judge_turns(struct oracle *oracle, const struct ask *granted)
         struct ask *ask = &oracle->asks[i];
         if (ask->kind != EV_CLAIM || ask->key != granted->key || ask->host == granted->host ||
             ask->terms.wait_ms == 0 || ask->is_one_of_two || ask->seq > granted->seq ||
-            ask->asked_at_us <= fair_since_us ||
+            ask->asked_at_us <= fair_since_us || oracle_has_short_turns(oracle, ask) ||
             oracle->world->now_us - ask->asked_at_us < GAP_US ||
             oracle_has_paused(oracle, ask->host, ask->asked_at_ms)) {
             continue;

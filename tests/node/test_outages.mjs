@@ -122,3 +122,26 @@ test("after a message that is not JSON, the next call begins a new session", asy
   const [first, second] = daemon.requests.filter(({ method }) => method === "hello");
   assert.notEqual(first.params.name, second.params.name);
 });
+
+test("a daemon that is stopping leaves the request to the next one", async (t) => {
+  const stopping = { error: { message: "stopping", data: { reason: "shutting_down" } } };
+  const daemon = await replying(t, stopping, { result: FakeDaemon.grant(LONG_MS) });
+  const asked = daemon.client.lock("k");
+  await daemon.read("lock");
+  daemon.socket.end();
+  assert((await asked).valid());
+});
+
+test("an unlock by key is not repeated if it could end another lock", async (t) => {
+  const daemon = await FakeDaemon.open(
+    (method) => !["lock", "unlock"].includes(method) && { result: FakeDaemon.hello },
+  );
+  t.after(() => daemon.close());
+  daemon.client.lock("k").catch(() => {});
+  const cut = daemon.client.call("unlock", { key: "k" });
+  await daemon.read("unlock");
+  daemon.socket.destroy();
+  await assert.rejects(cut, { code: "unavailable" });
+  await daemon.client.call("ping");
+  assert.equal(daemon.requests.filter(({ method }) => method === "unlock").length, 1);
+});

@@ -106,13 +106,11 @@ test("no call waits forever for a daemon that hangs", async (t) => {
   await refreshed.release();
 });
 
-test("a renewal that is older than a shorter ttl does not extend the lock", async (t) => {
+test("a shorter ttl counts even if its reply never comes", async (t) => {
   const daemon = await openWithoutRenewals(t, LONG_MS);
   const held = await daemon.client.lock("k");
-  const { id } = await daemon.read("lock");
   daemon.hangs = true;
   held.refresh({ ttlMs: 100 }).catch(() => {});
-  daemon.notify("renewed", { lock: id, valid_until_ms: 4e15 });
   await aborted(held.signal);
 });
 

@@ -37,3 +37,4 @@ for await (const line of createInterface({ input: process.stdin })) {
   }
   console.log(JSON.stringify(seen));
 }
+process.exit(); // a lock that is still held would keep the program running

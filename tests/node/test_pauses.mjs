@@ -82,7 +82,10 @@ test("a holder is warned of a daemon that hangs, until it is back", async () => 
   await held.release();
 });
 
-test("no call waits forever for a daemon that hangs", async (t) => {
+// These cases share a test, because each of them takes five seconds.
+test("no call waits forever for a daemon that hangs or is missing", async (t) => {
+  const nowhere = new Client("/nowhere/rlockd.sock");
+  t.after(() => nowhere.close());
   const results = { hello: { ...FakeDaemon.hello, defaults: { wait_ms: 10 } }, bye: "bye" };
   const impatient = await FakeDaemon.open((name) => results[name] && { result: results[name] });
   t.after(() => impatient.close());
@@ -98,7 +101,12 @@ test("no call waits forever for a daemon that hangs", async (t) => {
   ];
   const silence = { code: "unavailable", message: /it does not answer/ };
   try {
-    await Promise.all([released.release(), ...calls.map((each) => assert.rejects(each, silence))]);
+    await Promise.all([
+      released.release(),
+      ...calls.map((each) => assert.rejects(each, silence)),
+      assert.rejects(nowhere.tryLock("k"), { code: "unavailable" }),
+      assert.rejects(nowhere.lock("j", { waitMs: 10 }), { message: /no rlockd at \/nowhere/ }),
+    ]);
   } finally {
     await ask("continue");
   }

@@ -199,15 +199,6 @@ test("many locks with one signal", async () => {
   assert.deepEqual(warnings, []);
 });
 
-test("without a daemon nobody is said to have the lock", async () => {
-  const nowhere = new Client("/nowhere/rlockd.sock");
-  await Promise.all([
-    assert.rejects(nowhere.tryLock("k"), { code: "unavailable" }),
-    assert.rejects(nowhere.lock("j", { waitMs: 10 }), { message: /no rlockd at \/nowhere/ }),
-  ]);
-  await nowhere.close();
-});
-
 test("a lock that is lost stops its holder", async () => {
   const work = async (l) => {
     await call("force_unlock", { key: "k" });

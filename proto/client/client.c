@@ -24,13 +24,20 @@ void client_end(struct rlock_client *client, const struct rlock_error *error)
     stream_end(&client->stream);
 }
 
-int64_t client_wait_until_ms(const struct rlock *lock)
+bool client_has_session(const struct rlock_client *client)
 {
-    int64_t wait_ms = lock->is_try ? 0 : lock->options.wait_ms;
-    if (wait_ms == RLOCK_DEFAULT) {
-        wait_ms = lock->client->session.wait_ms;
-    }
-    return wait_ms < 0 ? INT64_MAX : lock->asked_at_ms + wait_ms;
+    return client->session.state == SESSION_ASKED || client->session.state == SESSION_NAMED;
+}
+
+bool client_is_away(const struct rlock_client *client)
+{
+    return client->link.state == LINK_DOWN || client->link.state == LINK_GREETING;
+}
+
+void client_describe(const struct rlock_client *client, int code, struct rlock_error *ret)
+{
+    bool is_refused = code == -ECONNRESET && client->link.refusal[0] != '\0';
+    error_set(ret, code, is_refused ? client->link.refusal : NULL);
 }
 
 /* ---- checks before a call ---- */
@@ -51,8 +58,7 @@ int client_check_waiting(struct rlock_client *client)
 int client_fail_not_held(struct rlock *lock)
 {
     struct rlock_error *error = &lock->client->error;
-    const struct rlock *lost = lock_in_state(lock, RLOCK_LOST);
-    const char *why = lost != NULL ? lost->reason : "released";
+    const char *why = lock->state == RLOCK_LOST ? lock->reason : "released";
     if (lock->state == RLOCK_WAITING || lock->state == RLOCK_REFUSED) {
         why = "never";
     }
@@ -63,23 +69,46 @@ int client_fail_not_held(struct rlock *lock)
 
 /* ---- events ---- */
 
+void client_pin(struct rlock_client *client)
+{
+    client->n_pins++;
+}
+
+void client_unpin(struct rlock_client *client)
+{
+    if (--client->n_pins == 0) {
+        lock_sweep(&client->locks);
+    }
+}
+
 void client_deliver(struct rlock_client *client, const struct rlock_event *event)
 {
     if (client->on_event == NULL) {
         return;
     }
-    assert(!client->is_delivering);
+    assert(client->n_pins > 0 && !client->is_delivering);
     client->is_delivering = true;
     client->on_event(client, event, client->ctx);
     client->is_delivering = false;
-    client_delete_deferred(client);
 }
 
-void client_delete_deferred(struct rlock_client *client)
+void client_tell(struct rlock *lock, size_t key_index, struct rlock_event event)
 {
-    if (!client->is_delivering && !client->defers_deletes) {
-        lock_delete_list(&client->locks, &client->locks.deferred);
+    if (lock->is_private || lock->is_freed) {
+        return;
     }
+    event.lock = lock;
+    event.key = lock->keys[key_index].name;
+    event.fence = lock->keys[key_index].fence;
+    client_deliver(lock->client, &event);
+}
+
+void client_lose(struct rlock *lock, const char *key, const char *reason, const char *message)
+{
+    struct rlock_event event = {.type = RLOCK_EVENT_LOST, .reason = reason, .message = message};
+    size_t index = lock_key_index(lock, key);
+    lock_leave(lock, RLOCK_LOST, reason);
+    client_tell(lock, index < lock->n_keys ? index : 0, event);
 }
 
 void rlock_on_event(struct rlock_client *client, rlock_event_fn fn, void *ctx)

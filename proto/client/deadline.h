@@ -10,6 +10,8 @@
 #include <stdint.h>
 #include <time.h>
 
+#define DEADLINE_NEVER INT64_MAX
+
 static inline int64_t deadline_now_ms(void)
 {
     struct timespec now;
@@ -17,15 +19,39 @@ static inline int64_t deadline_now_ms(void)
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-/* The instant at which waiting ends; -1: never, which is what a negative timeout means. */
+static inline int64_t deadline_earlier(int64_t a_ms, int64_t b_ms)
+{
+    return a_ms < b_ms ? a_ms : b_ms;
+}
+
+static inline int64_t deadline_later(int64_t a_ms, int64_t b_ms)
+{
+    return a_ms > b_ms ? a_ms : b_ms;
+}
+
+/* The instant `span_ms` after `at_ms`. A negative span has no end, and neither has one that is too
+ * long for the clock. */
+static inline int64_t deadline_add(int64_t at_ms, int64_t span_ms)
+{
+    int64_t sum_ms;
+    if (span_ms < 0 || __builtin_add_overflow(at_ms, span_ms, &sum_ms)) {
+        return DEADLINE_NEVER;
+    }
+    return sum_ms;
+}
+
+/* The instant at which a timeout ends that begins now. */
 static inline int64_t deadline_after(int timeout_ms)
 {
-    return timeout_ms < 0 ? -1 : deadline_now_ms() + timeout_ms;
+    return deadline_add(deadline_now_ms(), timeout_ms);
 }
 
 /* The time left until then, as poll(2) takes it. */
 static inline int deadline_left_ms(int64_t deadline_ms)
 {
-    int64_t left_ms = deadline_ms - deadline_now_ms();
-    return deadline_ms < 0 ? -1 : left_ms < 0 ? 0 : left_ms > INT_MAX ? INT_MAX : (int)left_ms;
+    if (deadline_ms == DEADLINE_NEVER) {
+        return -1;
+    }
+    int64_t now_ms = deadline_now_ms();
+    return (int)deadline_earlier(deadline_later(deadline_ms, now_ms) - now_ms, INT_MAX);
 }

@@ -7,104 +7,49 @@
 
 #include "proto/client/flight.h"
 
-#include "proto/client/deadline.h"
-#include "proto/client/lock.h"
-
 #include <stdlib.h>
+#include <string.h>
 
-enum { FLIGHT_SENT_BITS = 20 };
-
-void flight_free_all(struct flights *flights)
+struct flight *flight_add(struct flights *flights, const struct flight *model)
 {
-    while (flights->all != NULL) {
-        (void)flight_remove(flights, flights->all);
-    }
-}
-
-int64_t flight_id(const struct flight *flight)
-{
-    return flight->number << FLIGHT_SENT_BITS | flight->n_sent;
-}
-
-struct flight *flight_find(const struct flights *flights, int64_t id)
-{
-    int64_t number = id >> FLIGHT_SENT_BITS;
-    struct flight *flight;
-    HASH_FIND(hh, flights->all, &number, sizeof(number), flight);
-    return flight != NULL && flight_id(flight) == id ? flight : NULL;
-}
-
-struct flight *flight_of(const struct rlock *lock, enum flight_kind kind)
-{
-    struct flight *flight;
-    LL_SEARCH_SCALAR(lock->flights, flight, kind, kind);
-    return flight;
-}
-
-struct flight *flight_add(struct flights *flights, enum flight_kind kind, struct rlock *lock,
-                          struct flight_wait *wait)
-{
-    struct flight *flight = malloc(sizeof(*flight));
+    struct flight *flight = malloc(sizeof(*flight) + model->len);
     if (flight == NULL) {
         return NULL;
     }
-    *flight =
-        (struct flight){.kind = kind, .number = ++flights->last_number, .lock = lock, .wait = wait};
-    HASH_ADD(hh, flights->all, number, sizeof(flight->number), flight);
+    *flight = *model;
+    flight->line = memcpy(flight + 1, model->line, model->len);
+    HASH_ADD(hh, flights->all, id, sizeof(flight->id), flight);
     if (flight->hh.tbl == NULL) {
         free(flight);
         return NULL;
     }
-    if (lock != NULL) {
-        LL_PREPEND(lock->flights, flight);
-    }
-    if (wait != NULL) {
-        wait->n_left++;
-    }
-    flight->sent_at_ms = deadline_now_ms();
+    flights->n_confirms += flight->kind == FLIGHT_CONFIRM;
+    flight_set_wait(flight, model->wait);
     return flight;
 }
 
-int64_t flight_renew(struct flight *flight)
+struct flight *flight_find(const struct flights *flights, int64_t id)
 {
-    flight->n_sent++;
-    flight->sent_at_ms = deadline_now_ms();
-    return flight_id(flight);
+    struct flight *flight;
+    HASH_FIND(hh, flights->all, &id, sizeof(id), flight);
+    return flight;
 }
 
-static void flight_detach(struct flight *flight)
+void flight_remove(struct flights *flights, struct flight *flight)
 {
-    if (flight->lock != NULL) {
-        LL_DELETE(flight->lock->flights, flight);
-        flight->lock = NULL;
-    }
-}
-
-struct flight flight_remove(struct flights *flights, struct flight *flight)
-{
-    struct flight was = *flight;
-    flight_detach(flight);
-    if (was.wait != NULL) {
-        was.wait->n_left--;
-    }
+    flight_set_wait(flight, NULL);
+    flights->n_confirms -= flight->kind == FLIGHT_CONFIRM;
     HASH_DEL(flights->all, flight);
     free(flight);
-    return was;
 }
 
-void flight_unwait(struct flights *flights, const struct flight_wait *wait)
+void flight_set_wait(struct flight *flight, struct flight_wait *wait)
 {
-    for (struct flight *flight = flights->all; flight != NULL; flight = flight->hh.next) {
-        if (flight->wait == wait) {
-            flight->wait = NULL;
-            flight->kind = flight->kind == FLIGHT_CALL ? FLIGHT_FORGOTTEN : flight->kind;
-        }
+    if (flight->wait != NULL) {
+        flight->wait->flight = NULL;
     }
-}
-
-void flight_detach_all(struct rlock *lock)
-{
-    while (lock->flights != NULL) {
-        flight_detach(lock->flights);
+    flight->wait = wait;
+    if (wait != NULL) {
+        wait->flight = flight;
     }
 }

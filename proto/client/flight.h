@@ -3,77 +3,56 @@
 #pragma once
 
 /*
- * Requests in flight: sent, but without a reply yet. A flight may outlive its lock. Then no event
- * reports the reply, and a granted lock is unlocked.
- *
- * A request that is sent again has another id, so that a late reply to the earlier one is
- * recognized:
- *
- *     id:  [ number of the request | how often it was sent again ]
+ * Requests in flight: those without a reply so far. A flight keeps its line, to send it again after
+ * a reconnect. It names its lock by id, and can outlive it.
  */
 
-#include "proto/rlock.h"
+#include "proto/client/lock.h"
 
 #include <jansson.h>
 
-/* If there is no memory for an element, its hh.tbl is NULL; the process goes on. */
-#define HASH_NONFATAL_OOM 1
-#include <uthash.h>
-#include <utlist.h>
-
-/* The replies that a blocking call waits for: one for each key of its lock. Lives on the caller's
- * stack. */
+/* The reply that a blocking call waits for. It lives on the caller's stack, and begins all zero. */
 struct flight_wait {
-    size_t n_left;            /* replies that are still to come */
-    json_t *result;           /* of the last reply, owned; NULL after an error */
-    struct rlock_error error; /* the first error */
+    struct flight *flight;    /* NULL: the wait is over */
+    json_t *result;           /* of a call that has succeeded; owned */
+    struct rlock_error error; /* code 0: none */
 };
 
 enum flight_kind {
+    /* The first three have the id of their lock. */
     FLIGHT_LOCK = 1,
+    FLIGHT_DEFERRED, /* a ping in the place of `lock`: see claim_begin() */
+    FLIGHT_CONFIRM,  /* asks until when a held lock is valid */
     FLIGHT_UNLOCK,
     FLIGHT_REFRESH,
-    FLIGHT_INSPECT, /* of a lock's key, to learn how long the lock is valid */
-    FLIGHT_CALL,
-    FLIGHT_FORGOTTEN, /* the call has timed out; the reply is ignored */
-    FLIGHT_WITHDRAWN, /* a call for a lock has timed out; a grant is given back */
+    FLIGHT_CALL,     /* any method, with the program's own parameters */
+    FLIGHT_RAW_LOCK, /* such a call of `lock` or `try_lock` */
 };
 
 struct flight {
+    int64_t id;
     enum flight_kind kind;
-    int64_t number, n_sent;
-    int64_t sent_at_ms;
-    int64_t ttl_ms;           /* of a refresh: the new ttl; 0: unchanged */
-    bool is_cut;              /* the connection broke before the reply */
-    struct rlock *lock;       /* NULL: none, or it was freed */
-    struct flight *next;      /* the next request of the same lock */
-    struct flight_wait *wait; /* NULL: an event tells the outcome */
-    UT_hash_handle hh;        /* by number, in the order of asking */
+    int64_t lock_id;          /* the lock that gets the outcome; 0: none */
+    int64_t sent_at_ms;       /* 0: the request has not been sent yet */
+    bool is_abandoned;        /* the program is not told the outcome */
+    struct flight_wait *wait; /* NULL: an event reports the outcome */
+    UT_hash_handle hh;
+    size_t len;
+    const char *line; /* it follows the struct */
 };
 
 /* All zero: empty. */
 struct flights {
-    struct flight *all;
-    int64_t last_number;
+    struct flight *all; /* by id, in the order of asking */
+    int64_t last_id;
+    size_t n_confirms; /* flights of the kind FLIGHT_CONFIRM */
 };
 
-void flight_free_all(struct flights *flights);
-
-/* Adds a request that is about to be sent; NULL: no memory. `lock` and `wait` may be NULL. */
-struct flight *flight_add(struct flights *flights, enum flight_kind kind, struct rlock *lock,
-                          struct flight_wait *wait);
+/* Adds a copy of `model` and its line. NULL: no memory. */
+struct flight *flight_add(struct flights *flights, const struct flight *model);
 /* NULL: there is none with that id. */
 struct flight *flight_find(const struct flights *flights, int64_t id);
-/* The lock's request of that kind; NULL: there is none. */
-struct flight *flight_of(const struct rlock *lock, enum flight_kind kind);
-int64_t flight_id(const struct flight *flight);
-/* Gives the request a new id, since it is sent again. */
-int64_t flight_renew(struct flight *flight);
-/* Removes a request whose reply has come, or that was not sent. Returns a copy of it. */
-struct flight flight_remove(struct flights *flights, struct flight *flight);
+void flight_remove(struct flights *flights, struct flight *flight);
 
-/* The call has timed out: events report the replies about locks, and others are ignored. */
-void flight_unwait(struct flights *flights, const struct flight_wait *wait);
-/* Detaches all requests in flight from a lock that is about to be freed. Blocking calls still get
- * their replies. */
-void flight_detach_all(struct rlock *lock);
+/* Sets the blocking call that waits for the flight's reply; NULL ends the wait. */
+void flight_set_wait(struct flight *flight, struct flight_wait *wait);

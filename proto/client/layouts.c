@@ -59,16 +59,13 @@ static const struct rlock_options *options_of_2fac411(const struct old_options *
     return ret_options;
 }
 
-/* Whether the struct is the shorter one of 2fac411, so that these members are whatever lies behind
- * it. No program passes such numbers or such a pointer. Garbage that looks like a valid limit is
- * not recognized. */
+/* Whether the struct is the shorter one of 2fac411, so that more_keys is whatever lies behind it:
+ * no array has such an address. The numbers prove nothing, because a program of cb8b0c0 can pass
+ * any number, and must get the daemon's refusal. */
 static bool options_are_short(const struct old_options *old)
 {
-    const int64_t most = INT64_C(1) << 40;
     uintptr_t more_keys = (uintptr_t)old->more_keys;
-    return old->limit < -most || old->limit > most || old->at_least_ms < -most ||
-           old->at_least_ms > most || more_keys % alignof(char *) != 0 ||
-           (more_keys != 0 && more_keys < 4096);
+    return more_keys % alignof(char *) != 0 || (more_keys != 0 && more_keys < 4096);
 }
 
 static const struct rlock_options *options_of_cb8b0c0(const struct old_options *old,

@@ -7,7 +7,7 @@
  * only in connect(2).
  *
  *     poll_fd (epoll) --> fd, the socket: another one after each new connection
- *                  `----> timer_fd, while there is none
+ *                  `----> timer_fd: see stream_wake_at()
  *
  * So a program that polls has one descriptor for as long as it has the client.
  */
@@ -24,14 +24,15 @@ enum { STREAM_READ_MAX = 16384 };
 struct stream {
     struct sockaddr_un address;
     int poll_fd;
-    int fd;            /* -1: no connection */
-    int timer_fd;      /* -1: was never needed */
-    int former_fd;     /* -1: none; see stream_detach() */
-    uint32_t awaited;  /* the events of epoll(7) that poll_fd waits for on the socket */
-    int send_error;    /* the errno of a failed send(2); 0: none */
-    bool is_held_back; /* output is queued and not sent */
-    bool is_read;      /* the last read was a short one, so the socket was empty then */
-    char *out;         /* queued output */
+    int fd;             /* -1: no connection */
+    int timer_fd;       /* -1: was never needed */
+    int64_t wake_at_ms; /* when timer_fd becomes ready */
+    int former_fd;      /* -1: none; see stream_detach() */
+    uint32_t awaited;   /* the events of epoll(7) that poll_fd waits for on the socket */
+    int fatal_error;    /* see stream_fail(); 0: none */
+    int send_error;     /* the errno of a failed send(2); 0: none */
+    bool is_read;       /* the last read was a short one, so the socket was empty then */
+    char *out;          /* queued output */
     size_t out_len, out_cap;
     struct frame frame;
     char read_buf[STREAM_READ_MAX];
@@ -43,20 +44,20 @@ void stream_close(struct stream *stream);
 /* Ends the connection, but keeps the descriptor: the program may still poll its number. */
 void stream_end(struct stream *stream);
 
-/* Closes a broken connection. Queued output is discarded, and new output is held back. */
-void stream_break(struct stream *stream);
-/* The same, but the descriptor stays open until stream_release(), so that the daemon does not take
- * the session for abandoned. */
+/* Closes a broken connection, and discards its queued output. */
+void stream_hang_up(struct stream *stream);
+/* Gives up the connection, but keeps its descriptor open until stream_close_former(): closing it
+ * would end the session. */
 void stream_detach(struct stream *stream);
-/* Connects to the same daemon again, without waiting, and sends `hello`. Everything else is held
- * back until stream_release(). 0 or -errno. */
-int stream_return(struct stream *stream, const char *hello, size_t len);
-void stream_release(struct stream *stream);
-/* Makes poll_fd ready at that instant; INT64_MAX: never. 0 or -errno. */
-int stream_wake_at(struct stream *stream, int64_t at_ms);
+void stream_close_former(struct stream *stream);
+/* Connects to the same path again, without waiting. 0, or -errno, after which the caller hangs
+ * up. */
+int stream_reconnect(struct stream *stream);
 
-/* The descriptor for a blocking call to poll: the socket if there is one, which costs less than the
- * set. */
+/* Makes poll_fd ready at that instant, which can be DEADLINE_NEVER. 0 or -errno. */
+int stream_wake_at(struct stream *stream, int64_t at_ms);
+/* The socket, for a blocking call to poll; that costs less than the epoll set. poll(2) ignores it
+ * while there is no connection. */
 struct pollfd stream_pollfd(const struct stream *stream);
 
 /* Queues bytes, and sends what is possible without waiting. 0 or -ENOMEM. */
@@ -64,7 +65,7 @@ int stream_send(struct stream *stream, const char *bytes, size_t len);
 /* Queues bytes, to be sent along with the next ones. */
 int stream_put(struct stream *stream, const char *bytes, size_t len);
 void stream_flush(struct stream *stream);
-/* Treats the connection as broken, since something could not be queued. */
+/* Records an errno that must end the client, because a line could not be queued. */
 void stream_fail(struct stream *stream, int error);
 
 enum { STREAM_E_MORE = 1 }; /* no whole line has come yet */

@@ -19,12 +19,12 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len);
 
 /* Ids of a client's first requests, in their order. */
-#define FUZZ_GRANT                                                                                \
-    "{\"jsonrpc\":\"2.0\",\"id\":1048576,\"result\":{\"key\":\"k\",\"fence\":7,\"ttl_ms\":30000," \
+#define FUZZ_GRANT                                                                          \
+    "{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{\"key\":\"k\",\"fence\":7,\"ttl_ms\":30000," \
     "\"valid_until_ms\":4000000000000000,\"waited_ms\":0}}\n"
 
 #define FUZZ_SESSION \
-    "{\"jsonrpc\":\"2.0\",\"id\":\"session\",\"result\":{\"session\":{\"token\":\"00\"}}}\n"
+    "{\"jsonrpc\":\"2.0\",\"id\":\"session\",\"result\":{\"session\":{\"grace_ms\":60000}}}\n"
 
 static struct sockaddr_un fuzz_address = {.sun_family = AF_UNIX};
 static char fuzz_dir[] = "/tmp/fuzz_client.XXXXXX";
@@ -77,7 +77,7 @@ static int fuzz_feed(struct rlock_client *client, int fd, const uint8_t *data, s
 }
 
 /* The same in one piece, and it lies there already when the program asks for what the blocking
- * calls return: requests 5242880 and 6291456. */
+ * calls return: requests 5 and 6. */
 static int fuzz_ask(struct rlock_client *client, int fd, const uint8_t *data, size_t len)
 {
     struct rlock_list *list = NULL;

@@ -35,6 +35,7 @@ void fake_daemon_start_again(struct fake_daemon *fake)
 void fake_daemon_open(struct fake_daemon *fake)
 {
     (void)scratch_path(fake->path, "fake.sock");
+    fake->has_sessions = false;
     fake_daemon_start_again(fake);
 }
 
@@ -86,8 +87,7 @@ int64_t fake_daemon_hear(struct fake_daemon *fake)
     const char *id;
     fake_daemon_read(fake);
     if (!fake->has_sessions && strstr(fake->request, "\"method\":\"hello\"") != NULL) {
-        fake_daemon_say(fake, "{\"jsonrpc\":\"2.0\",\"id\":\"session\",\"error\":{\"code\":-32602,"
-                              "\"message\":\"there is no parameter session\"}}\n");
+        fake_daemon_reply_to_hello(fake, "\"error\":{\"code\":-32602,\"message\":\"no name\"}");
         fake_daemon_read(fake);
     }
     id = strstr(fake->request, "\"id\":");
@@ -101,14 +101,33 @@ int64_t fake_daemon_expect(struct fake_daemon *fake, const char *text)
     return id;
 }
 
-void fake_daemon_greet(struct fake_daemon *fake, const char *params, const char *members)
+void fake_daemon_reply_to_hello(struct fake_daemon *fake, const char *reply)
 {
+    static const char session[] = "\"result\":{\"session\":{\"grace_ms\":60000}}";
     char text[1024];
-    (void)snprintf(text, sizeof(text), "\"method\":\"hello\",\"params\":%s}\n", params);
-    fake->has_sessions = true;
-    (void)fake_daemon_expect(fake, text);
-    (void)snprintf(text, sizeof(text), "{\"jsonrpc\":\"2.0\",\"id\":\"session\",%s}\n", members);
+    (void)snprintf(text, sizeof(text), "{\"jsonrpc\":\"2.0\",\"id\":\"session\",%s}\n",
+                   reply != NULL ? reply : session);
     fake_daemon_say(fake, text);
+}
+
+void fake_daemon_greet(struct fake_daemon *fake)
+{
+    static const char hello[] = "\"method\":\"hello\",\"params\":{\"name\":\"";
+    fake->has_sessions = true;
+    (void)fake_daemon_expect(fake, hello);
+    const char *name = strstr(fake->request, hello) + strlen(hello);
+    (void)snprintf(fake->name, sizeof(fake->name), "%.*s", (int)strcspn(name, "\""), name);
+    ck_assert_uint_ge(strlen(fake->name), 32);
+    fake_daemon_reply_to_hello(fake, NULL);
+}
+
+void fake_daemon_greet_again(struct fake_daemon *fake, const char *reply)
+{
+    char text[128];
+    (void)snprintf(text, sizeof(text), "\"hello\",\"params\":{\"name\":\"%s\"}}\n", fake->name);
+    fake_daemon_accept(fake);
+    (void)fake_daemon_expect(fake, text);
+    fake_daemon_reply_to_hello(fake, reply);
 }
 
 void fake_daemon_say(struct fake_daemon *fake, const char *text)

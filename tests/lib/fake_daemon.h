@@ -13,7 +13,8 @@
 #include <stdint.h>
 
 struct fake_daemon {
-    bool has_sessions; /* false: it refuses sessions, as older daemons do */
+    bool has_sessions; /* false: it refuses `hello`, as daemons before 0.3.0 do */
+    char name[64];     /* of the client's session */
     int listen_fd;
     int fd;              /* the connection with the client; -1: none */
     char request[70000]; /* the last line from the client */
@@ -33,12 +34,16 @@ void fake_daemon_start_again(struct fake_daemon *fake);
 int64_t fake_daemon_hear(struct fake_daemon *fake);
 /* The same for a line that must contain this text. */
 int64_t fake_daemon_expect(struct fake_daemon *fake, const char *text);
-/* The client's next line is `hello` with these params; the reply has these members. */
-void fake_daemon_greet(struct fake_daemon *fake, const char *params, const char *members);
-#define FAKE_DAEMON_SESSION                                        \
-    "\"session\":{\"token\":\"00112233445566778899aabbccddeeff\"," \
-    "\"grace_ms\":60000}"
-#define FAKE_DAEMON_RESUME "{\"resume\":\"00112233445566778899aabbccddeeff\"}"
+/* The client's next line is `hello`, which begins a named session. */
+void fake_daemon_greet(struct fake_daemon *fake);
+/* Waits for the client to connect again, and to send `hello` with the same name. `reply` NULL: the
+ * session goes on. */
+void fake_daemon_greet_again(struct fake_daemon *fake, const char *reply);
+/* The error of a daemon before 0.3.0 for that `hello`. */
+#define FAKE_DAEMON_TOO_OLD                                                           \
+    "\"error\":{\"code\":-32602,\"message\":\"hello has no parameter \\\"name\\\"\"," \
+    "\"data\":{\"reason\":\"invalid_params\"}}"
+void fake_daemon_reply_to_hello(struct fake_daemon *fake, const char *reply);
 
 void fake_daemon_say(struct fake_daemon *fake, const char *text);
 /* Replies to the request with that id; `reply` begins with "result" or "error". */

@@ -69,8 +69,7 @@ int main(void)
         const char *name = json_string_value(json_object_get(call, "call"));
         int r = 0;
         if (strcmp(name, "lock") == 0) {
-            rlock_free(lock);
-            lock = NULL;
+            lock = NULL; /* an earlier lock stays until the client is closed */
             r = take(client, call, &lock);
             if (r == 0) {
                 json_object_set_new(seen, "fence", json_integer(rlock_fence(lock)));

@@ -108,6 +108,9 @@ pid_t fork(void)
     pid_t (*real_fork)(void) = (pid_t(*)(void))dlsym(RTLD_NEXT, "fork");
     pid_t pid = real_fork();
     is_parent = pid > 0;
+    if (is_parent) { /* it shares the timers with its child, which goes on setting them */
+        memset(timers_due_ms, 0, sizeof(timers_due_ms));
+    }
     return pid;
 }
 

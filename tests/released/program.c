@@ -32,6 +32,21 @@ static void program_check(int is_right, const char *what, const struct rlock_cli
     }
 }
 
+#ifdef RLOCK_OPTIONS
+/* A huge number is refused. It does not make the library drop the options that follow it. */
+static void program_check_huge(void)
+{
+    struct rlock_client *client = program_open();
+    struct rlock_options options = RLOCK_OPTIONS;
+    struct rlock *lock;
+    options.more_keys = (const char *const[]){"second", NULL};
+    options.at_least_ms = INT64_MAX;
+    program_check(rlock_try(client, "first", &options, 5000, &lock) == RLOCK_E_INVALID_PARAMS,
+                  "a huge at_least_ms", client);
+    rlock_close(client);
+}
+#endif
+
 int main(int argc, char **argv)
 {
     struct {
@@ -70,5 +85,8 @@ int main(int argc, char **argv)
     rlock_list_free(list);
     rlock_close(other);
     rlock_close(one);
+#ifdef RLOCK_OPTIONS
+    program_check_huge();
+#endif
     return EXIT_SUCCESS;
 }

@@ -133,7 +133,7 @@ START_TEST(test_options)
 {
     const char *method = method_of(_i);
     (void)acquire_by(_i, "plain", NULL);
-    ck_assert(wiretap_heard("\"params\":{\"key\":\"plain\"}}"));
+    ck_assert(wiretap_heard("\"params\":{\"key\":\"plain\",\"renewed\":false}}"));
     for (size_t i = 0; i < sizeof(option_rows) / sizeof(option_rows[0]); i++) {
         char key[16];
         (void)snprintf(key, sizeof(key), "k%zu", i);
@@ -166,14 +166,13 @@ END_TEST
 START_TEST(test_refresh)
 {
     struct rlock *lock = acquire("k");
-    long long fence = rlock_fence(lock);
     ck_assert_int_eq(rlock_refresh(lock, 40500, LONG_MS), 0);
-    expect_sent("refresh", "{'key':'k','fence':%lld,'ttl_ms':40500}", fence);
+    expect_sent("refresh", "{'lock':1,'ttl_ms':40500}");
     ck_assert_int_eq(rlock_set_note(lock, "later", LONG_MS), 0);
-    expect_sent("refresh", "{'key':'k','fence':%lld,'note':'later'}", fence);
+    expect_sent("refresh", "{'lock':1,'note':'later'}");
     ck_assert_int_eq(rlock_refresh_start(lock, 50500), 0);
     ping();
-    expect_sent("refresh", "{'key':'k','fence':%lld,'ttl_ms':50500}", fence);
+    expect_sent("refresh", "{'lock':1,'ttl_ms':50500}");
 }
 END_TEST
 
@@ -190,10 +189,9 @@ START_TEST(test_rest)
     ck_assert_int_eq(rlock_unlock_start(started), 0);
     rlock_free(freed);
     ping();
-    expect_sent("unlock", "{'key':'a','fence':'*int*','at_least_ms':2}");
-    expect_sent("unlock", "{'key':'b','fence':'*int*','at_least_ms':2}");
-    expect_sent("unlock", "{'key':'started','fence':'*int*','at_least_ms':3}");
-    expect_sent("unlock", "{'key':'freed','fence':'*int*','at_least_ms':4}");
+    expect_sent("unlock", "{'lock':1,'at_least_ms':2}");
+    expect_sent("unlock", "{'lock':2,'at_least_ms':3}");
+    expect_sent("unlock", "{'lock':3,'at_least_ms':4}");
 }
 END_TEST
 

@@ -154,6 +154,25 @@ START_TEST(test_several_keys)
 }
 END_TEST
 
+START_TEST(test_each_key_is_refreshed)
+{
+    struct rlock_client *client = kinds_client();
+    struct news *news = news_of(client);
+    struct rlock *lock = NULL;
+    ck_assert_int_eq(
+        kinds_take(client, "b", (struct rlock_options){.more_keys = kinds_more}, &lock), 0);
+    ck_assert_int_eq(rlock_refresh_start(lock, 0), 0);
+    for (const char *key = "bca"; *key != '\0'; key++) {
+        const struct news_item *item = news_expect(client, news, RLOCK_EVENT_REFRESHED);
+        ck_assert_int_eq(item->key[0], *key);
+        ck_assert_int_eq(item->fence, rlock_fence_of(lock, item->key));
+    }
+    news_expect_none(news);
+    rlock_close(client);
+    free(news);
+}
+END_TEST
+
 /* If one key is lost, the whole lock is invalid. */
 START_TEST(test_one_of_several_is_lost)
 {
@@ -179,6 +198,7 @@ START_TEST(test_one_of_several_is_lost)
 
     ck_assert_int_eq(rlock_unlock_start(lock), 0);
     news_expect(client, news, RLOCK_EVENT_UNLOCKED);
+    ck_assert_str_eq(rlock_reason(lock), "deleted");
     AWAIT(!probe_has(scene.probe, "a") && !probe_has(scene.probe, "b"));
     news_expect_none(news);
     rlock_close(client);
@@ -215,59 +235,65 @@ END_TEST
     "400000000000000" fence "}"
 #define KINDS_ALL KINDS_GRANT("a", "1") "," KINDS_GRANT("b", "2") "," KINDS_GRANT("c", "3")
 
-/* All keys were granted, some, or none; the request still waits, or the daemon does not know it. */
+/* The reply was cut off, so the request is sent again. */
 START_TEST(test_several_keys_on_another_connection)
 {
-    static const struct {
-        const char *held;
-        bool is_waiting, is_granted;
-    } cases[] = {
-        {KINDS_ALL, false, true},
-        {KINDS_GRANT("a", "1"), true, false},
-        {KINDS_GRANT("a", "1"), false, false},
-        {"", false, false},
-    };
-    struct fake_daemon fake = {.has_sessions = true};
+    struct fake_daemon fake;
     struct rlock_client *client = NULL;
     struct rlock_options options = {.more_keys = kinds_more};
     struct rlock *lock = NULL;
-    char reply[1024], waiting[32];
     fake_daemon_open(&fake);
-    fake.has_sessions = true;
     ck_assert_int_eq(rlock_open(fake.path, AWAIT_MS_MAX, &client), 0);
     fake_daemon_accept(&fake);
     struct news *news = news_of(client);
     ck_assert_int_eq(rlock_lock_start(client, "b", &options, &lock), 0);
-    fake_daemon_greet(&fake, "{\"session\":{\"grace_ms\":60000}}",
-                      "\"result\":{" FAKE_DAEMON_SESSION "}");
+    fake_daemon_greet(&fake);
     int64_t id = fake_daemon_expect(&fake, "\"keys\":[\"b\",\"c\",\"a\"]");
-    ck_assert_int_eq(rlock_dispatch(client), 0);
     fake_daemon_hang_up(&fake);
     news_expect(client, news, RLOCK_EVENT_AWAY);
-    fake_daemon_accept(&fake);
-    (void)snprintf(waiting, sizeof(waiting), "%lld", (long long)id);
-    (void)snprintf(reply, sizeof(reply),
-                   "\"result\":{" FAKE_DAEMON_SESSION
-                   ",\"resumed\":{\"held\":[%s],\"lost\":[],\"waiting\":[%s]}}",
-                   cases[_i].held, cases[_i].is_waiting ? waiting : "");
-    fake_daemon_greet(&fake, FAKE_DAEMON_RESUME, reply);
-    if (cases[_i].is_granted) {
-        news_expect(client, news, RLOCK_EVENT_GRANTED);
-        ck_assert_int_eq(rlock_fence_of(lock, "c"), 3);
-    }
+    fake_daemon_greet_again(&fake, NULL);
     news_expect(client, news, RLOCK_EVENT_BACK);
-    if (!cases[_i].is_granted && !cases[_i].is_waiting) {
-        if (*cases[_i].held != '\0') { /* blocks the request that follows */
-            (void)fake_daemon_expect(&fake, "\"unlock\",\"params\":{\"key\":\"a\",\"fence\":1}");
-        }
-        id = fake_daemon_expect(&fake, "\"keys\":[\"b\",\"c\",\"a\"]");
-    }
-    if (!cases[_i].is_granted) {
-        fake_daemon_reply(&fake, id, "\"result\":{\"grants\":[" KINDS_ALL "],\"waited_ms\":5}");
-        news_expect(client, news, RLOCK_EVENT_GRANTED);
-    }
+    ck_assert_int_eq(fake_daemon_expect(&fake, "\"keys\":[\"b\",\"c\",\"a\"]"), id);
+    fake_daemon_reply(&fake, id, "\"result\":{\"grants\":[" KINDS_ALL "],\"waited_ms\":5}");
+    news_expect(client, news, RLOCK_EVENT_GRANTED);
+    ck_assert_int_eq(rlock_fence_of(lock, "c"), 3);
     ck_assert(rlock_sure(lock));
     ck_assert_int_eq(rlock_grant(lock).valid_until_ms, INT64_C(4000000000000001)); /* of "a" */
+    rlock_close(client);
+    free(news);
+    fake_daemon_close(&fake);
+}
+END_TEST
+
+/* A daemon before 0.3.0 knows each key as a lock of its own. */
+START_TEST(test_several_keys_without_a_session)
+{
+    struct fake_daemon fake;
+    struct rlock_client *client = NULL;
+    struct rlock_options options = {.more_keys = kinds_more};
+    struct rlock *lock = NULL;
+    fake_daemon_open(&fake);
+    ck_assert_int_eq(rlock_open(fake.path, AWAIT_MS_MAX, &client), 0);
+    fake_daemon_accept(&fake);
+    struct news *news = news_of(client);
+    ck_assert_int_eq(rlock_lock_start(client, "b", &options, &lock), 0);
+    fake_daemon_reply(&fake, fake_daemon_expect(&fake, "\"keys\""),
+                      "\"result\":{\"grants\":[" KINDS_ALL "],\"waited_ms\":5}");
+    news_expect(client, news, RLOCK_EVENT_GRANTED);
+    fake_daemon_say(&fake, "{\"method\":\"renewed\",\"params\":{\"key\":\"a\",\"fence\":1,"
+                           "\"valid_until_ms\":4000000000000009}}\n");
+    ck_assert_int_eq(rlock_wait(client, AWAIT_MS_MAX), 0);
+    ck_assert_int_eq(rlock_grant(lock).valid_until_ms, INT64_C(4000000000000002)); /* of "b" */
+
+    ck_assert_int_eq(rlock_refresh_start(lock, 0), -EOPNOTSUPP);
+    ck_assert_ptr_nonnull(strstr(rlock_error_text(client), "rlockd 0.3.0 or later"));
+
+    ck_assert_int_eq(rlock_unlock_start(lock), 0);
+    int64_t id = fake_daemon_expect(&fake, "\"unlock\",\"params\":{\"key\":\"b\",\"fence\":2}");
+    (void)fake_daemon_expect(&fake, "\"unlock\",\"params\":{\"key\":\"c\",\"fence\":3}");
+    (void)fake_daemon_expect(&fake, "\"unlock\",\"params\":{\"key\":\"a\",\"fence\":1}");
+    fake_daemon_reply(&fake, id, "\"result\":{}");
+    ck_assert_int_eq(news_expect(client, news, RLOCK_EVENT_UNLOCKED)->code, 0);
     rlock_close(client);
     free(news);
     fake_daemon_close(&fake);
@@ -317,7 +343,7 @@ START_TEST(test_list_of_several_holders)
     ck_assert_int_eq(rlock_call_start(client, "ping", NULL, &id), 0);
     fake_daemon_reply(&fake, id, "\"result\":\"pong\"");
     ck_assert_int_eq(rlock_wait(client, AWAIT_MS_MAX), 0);
-    fake_daemon_reply(&fake, id + (INT64_C(1) << 20),
+    fake_daemon_reply(&fake, id + 1,
                       "\"result\":{\"locks\":[{\"key\":\"k\",\"state\":\"held\",\"limit\":5,"
                       "\"permits\":{\"here\":2,\"elsewhere\":1},\"holders\":[{\"pid\":7},"
                       "{\"pid\":8,\"permits\":2,\"max_hold_ms\":9}],\"waiting\":[{\"pid\":9}]},"
@@ -348,11 +374,13 @@ Suite *test_client_kinds_suite(void)
     tcase_add_test(tcase, test_at_least);
     tcase_add_loop_test(tcase, test_rest, 0, 4);
     tcase_add_test(tcase, test_several_keys);
+    tcase_add_test(tcase, test_each_key_is_refreshed);
     tcase_add_test(tcase, test_one_of_several_is_lost);
     tcase_add_test(tcase, test_several_keys_are_withdrawn);
     tcase = tcase_create("fake");
     suite_add_tcase(suite, tcase);
-    tcase_add_loop_test(tcase, test_several_keys_on_another_connection, 0, 4);
+    tcase_add_test(tcase, test_several_keys_on_another_connection);
+    tcase_add_test(tcase, test_several_keys_without_a_session);
     tcase_add_loop_test(tcase, test_grants_that_make_no_sense, 0, 3);
     tcase_add_test(tcase, test_list_of_several_holders);
     return suite;

@@ -27,19 +27,16 @@ static struct reconnect {
     struct news *news;
 } reconnect;
 
-#define RECONNECT_NEW "{\"session\":{\"grace_ms\":60000}}"
-#define RECONNECT_HELLO "\"result\":{" FAKE_DAEMON_SESSION "}"
-#define RECONNECT_RESUMED(held, lost, waiting)                                             \
-    "\"result\":{" FAKE_DAEMON_SESSION ",\"resumed\":{\"held\":[" held "],\"lost\":[" lost \
-    "],\"waiting\":[" waiting "]}}"
-#define RECONNECT_K "{\"key\":\"k\",\"fence\":7,\"valid_until_ms\":4000000000000000}"
-#define RECONNECT_NO_SESSION \
-    "\"error\":{\"code\":10,\"message\":\"over\",\"data\":{\"reason\":\"no_session\"}}"
+#define RECONNECT_FAR_MS INT64_C(4000000000000000)
+#define RECONNECT_NOT_HELD(why)                                                                \
+    "\"error\":{\"code\":2,\"message\":\"m\",\"data\":{\"reason\":\"not_held\",\"why\":\"" why \
+    "\"}}"
+
+enum { RECONNECT_K_ID = 1 }; /* of the lock of reconnect_hold() */
 
 static void reconnect_open(void)
 {
     fake_daemon_open(&reconnect.daemon);
-    reconnect.daemon.has_sessions = true;
     ck_assert_int_eq(rlock_open(reconnect.daemon.path, AWAIT_MS_MAX, &reconnect.client), 0);
     fake_daemon_accept(&reconnect.daemon);
     reconnect.news = news_of(reconnect.client);
@@ -66,7 +63,7 @@ static struct rlock *reconnect_hold_until(int64_t valid_until_ms)
 {
     struct rlock *lock = NULL;
     ck_assert_int_eq(rlock_lock_start(reconnect.client, "k", NULL, &lock), 0);
-    fake_daemon_greet(&reconnect.daemon, RECONNECT_NEW, RECONNECT_HELLO);
+    fake_daemon_greet(&reconnect.daemon);
     fake_daemon_grant(&reconnect.daemon, fake_daemon_expect(&reconnect.daemon, "\"lock\""), 30000,
                       valid_until_ms);
     news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_GRANTED);
@@ -84,11 +81,46 @@ static void reconnect_break(void)
     news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_AWAY);
 }
 
-/* Lets the client connect again, and sends it this. The client has not read it yet. */
-static void reconnect_return(const char *members)
+/* Lets the client connect again, and read the reply to its `hello`. */
+static void reconnect_return(void)
 {
-    fake_daemon_accept(&reconnect.daemon);
-    fake_daemon_greet(&reconnect.daemon, FAKE_DAEMON_RESUME, members);
+    fake_daemon_greet_again(&reconnect.daemon, NULL);
+    ck_assert_int_eq(rlock_dispatch(reconnect.client), 0);
+}
+
+/* The client asks whether the daemon still has the lock of reconnect_hold(). */
+static void reconnect_expect_question(void)
+{
+    ck_assert_int_eq(fake_daemon_expect(&reconnect.daemon, "\"had\":true"), RECONNECT_K_ID);
+    ck_assert_ptr_nonnull(strstr(reconnect.daemon.request, "\"lock\",\"params\":{\"key\":\"k\""));
+}
+
+/* The same, and the daemon has it. */
+static void reconnect_confirm(void)
+{
+    reconnect_expect_question();
+    fake_daemon_grant(&reconnect.daemon, RECONNECT_K_ID, 30000, RECONNECT_FAR_MS);
+    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
+}
+
+static int64_t reconnect_expect_unlock(int64_t lock_id)
+{
+    char text[64];
+    (void)snprintf(text, sizeof(text), "\"unlock\",\"params\":{\"lock\":%lld}", (long long)lock_id);
+    return fake_daemon_expect(&reconnect.daemon, text);
+}
+
+/* A notification about the lock of reconnect_hold(), which the client reads. `instant` is the name
+ * of a member, or NULL. */
+static void reconnect_notify(const char *method, const char *instant, int64_t at_ms)
+{
+    char text[256];
+    (void)snprintf(text, sizeof(text),
+                   "{\"jsonrpc\":\"2.0\",\"method\":\"%s\",\"params\":{\"key\":\"k\",\"fence\":7,"
+                   "\"lock\":1,\"%s\":%lld}}\n",
+                   method, instant != NULL ? instant : "unused", (long long)at_ms);
+    fake_daemon_say(&reconnect.daemon, text);
+    ck_assert_int_eq(rlock_dispatch(reconnect.client), 0);
 }
 
 /* The client has connected. */
@@ -114,7 +146,7 @@ START_TEST(test_session_goes_along)
     ssize_t len = recv(reconnect.daemon.fd, bytes, sizeof(bytes) - 1, 0);
     ck_assert_int_gt(len, 0);
     bytes[len] = '\0';
-    const char *hello = strstr(bytes, "\"hello\",\"params\":" RECONNECT_NEW "}\n");
+    const char *hello = strstr(bytes, "\"hello\",\"params\":{\"name\":");
     ck_assert_ptr_nonnull(hello);
     ck_assert_ptr_nonnull(strstr(hello, "\"lock\""));
 }
@@ -126,10 +158,10 @@ START_TEST(test_held_throughout)
     for (int i = 0; i < 3; i++) {
         reconnect_break();
         ck_assert(rlock_sure(lock));
-        reconnect_return(RECONNECT_RESUMED(RECONNECT_K, "", ""));
-        news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
+        reconnect_return();
+        reconnect_confirm();
         ck_assert_int_eq(rlock_state(lock), RLOCK_HELD);
-        ck_assert_int_eq(rlock_grant(lock).valid_until_ms, INT64_C(4000000000000000));
+        ck_assert_int_eq(rlock_grant(lock).valid_until_ms, RECONNECT_FAR_MS);
     }
     reconnect_expect_nothing_asked();
 }
@@ -148,116 +180,135 @@ START_TEST(test_daemon_starts_again)
     while (!reconnect_is_called()) {
         ck_assert_int_eq(rlock_wait(reconnect.client, AWAIT_MS_MAX), 0);
     }
-    reconnect_return(RECONNECT_RESUMED(RECONNECT_K, "", ""));
-    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
+    reconnect_return();
+    reconnect_confirm();
     ck_assert(rlock_valid(lock));
 }
 END_TEST
 
-START_TEST(test_waiting_in_its_place)
-{
-    struct rlock *lock = NULL, *waiting = NULL;
-    char members[512];
-    reconnect_hold();
-    int64_t id = reconnect_ask("m", &waiting);
-    reconnect_break();
-    (void)snprintf(members, sizeof(members), RECONNECT_RESUMED(RECONNECT_K, "", "%lld"),
-                   (long long)id);
-    reconnect_return(members);
-    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
-    reconnect_expect_nothing_asked();
-    fake_daemon_reply(&reconnect.daemon, id,
-                      "\"result\":{\"key\":\"m\",\"fence\":9,\"ttl_ms\":1,\"valid_until_ms\":1,"
-                      "\"waited_ms\":0}");
-    lock = news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_GRANTED)->lock;
-    ck_assert_ptr_eq(lock, waiting);
-}
-END_TEST
-
-/* A daemon that was killed has forgotten the requests. Old and new ones are sent in the program's
- * order, and their time to wait goes on. */
+/* The requests keep their ids, and so their places if the daemon still has them. Old and new ones
+ * are sent in the program's order, and their time to wait goes on. */
 START_TEST(test_waiting_is_asked_again)
 {
     static const char *const keys[] = {"m", "n", "o", "p"};
     struct rlock *lock = NULL;
     struct rlock_options options = {.wait_ms = 20000};
     reconnect_hold();
-    (void)reconnect_ask("m", &lock);
+    int64_t first_id = reconnect_ask("m", &lock);
     (void)reconnect_ask("n", &lock);
     reconnect_break();
     ck_assert_int_eq(rlock_lock_start(reconnect.client, "o", &options, &lock), 0);
     ck_assert_int_eq(rlock_lock_start(reconnect.client, "p", NULL, &lock), 0);
     (void)poll(NULL, 0, 2);
-    reconnect_return(RECONNECT_RESUMED(RECONNECT_K, "", ""));
-    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
+    reconnect_return();
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
         char text[64];
         (void)snprintf(text, sizeof(text), "\"lock\",\"params\":{\"key\":\"%s\"", keys[i]);
-        (void)fake_daemon_expect(&reconnect.daemon, text);
+        ck_assert_int_eq(fake_daemon_expect(&reconnect.daemon, text), first_id + (int64_t)i);
+        ck_assert_ptr_null(strstr(reconnect.daemon.request, "\"had\""));
         long wait_ms = strtol(strstr(reconnect.daemon.request, "\"wait_ms\":") + 10, NULL, 10);
         ck_assert_int_gt(wait_ms, 10000);
         ck_assert_int_lt(wait_ms, 30000);
     }
+    reconnect_confirm();
+    fake_daemon_reply(&reconnect.daemon, first_id + 3,
+                      "\"result\":{\"key\":\"p\",\"fence\":9,\"ttl_ms\":30000,"
+                      "\"valid_until_ms\":4000000000000000,\"waited_ms\":0}");
+    ck_assert_ptr_eq(news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_GRANTED)->lock,
+                     lock);
 }
 END_TEST
 
-/* The lock was granted, but the reply was cut off. If the reply comes after all, it is ignored. */
+/* A wait that has expired meanwhile ends as a timeout, which a wait of 0 would not. */
+START_TEST(test_rest_of_a_wait)
+{
+    struct rlock *lock = NULL;
+    reconnect_hold();
+    reconnect_break();
+    ck_assert_int_eq(
+        rlock_lock_start(reconnect.client, "m", &(struct rlock_options){.wait_ms = _i}, &lock), 0);
+    (void)poll(NULL, 0, 3);
+    reconnect_return();
+    (void)fake_daemon_expect(&reconnect.daemon, _i == 0 ? "\"wait_ms\":0," : "\"wait_ms\":1,");
+}
+END_TEST
+
+/* The connection breaks before `hello` has its reply. The lock might have been granted. */
 START_TEST(test_grant_on_the_way)
 {
     struct rlock *lock = NULL;
     ck_assert_int_eq(rlock_lock_start(reconnect.client, "k", NULL, &lock), 0);
-    fake_daemon_greet(&reconnect.daemon, RECONNECT_NEW, RECONNECT_HELLO);
-    int64_t id = fake_daemon_expect(&reconnect.daemon, "\"lock\"");
-    ck_assert_int_eq(rlock_dispatch(reconnect.client), 0);
+    ck_assert_int_gt(recv(reconnect.daemon.fd, reconnect.daemon.request, 4096, 0), 0);
     reconnect_break();
-    reconnect_return(RECONNECT_RESUMED(RECONNECT_K, "", ""));
-    fake_daemon_grant(&reconnect.daemon, id, 30000, 1);
-    ck_assert_int_eq(news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_GRANTED)->fence, 7);
+    fake_daemon_accept(&reconnect.daemon);
+    fake_daemon_greet(&reconnect.daemon);
     news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
+    ck_assert_int_eq(fake_daemon_expect(&reconnect.daemon, "\"lock\""), RECONNECT_K_ID);
+    fake_daemon_grant(&reconnect.daemon, RECONNECT_K_ID, 30000, RECONNECT_FAR_MS);
+    ck_assert_int_eq(news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_GRANTED)->fence, 7);
     ck_assert(rlock_valid(lock));
     reconnect_expect_nothing_asked();
 }
 END_TEST
 
-/* A daemon that stops refuses new requests. The next one accepts them. */
-START_TEST(test_stopping_daemon)
+START_TEST(test_cancel_is_sent_again)
 {
-    struct rlock *lock = NULL;
+    struct rlock *waiting = NULL;
     reconnect_hold();
-    int64_t id = reconnect_ask("m", &lock);
-    fake_daemon_reply(&reconnect.daemon, id,
-                      "\"error\":{\"code\":9,\"message\":\"m\",\"data\":{\"reason\":"
-                      "\"shutting_down\"}}");
+    int64_t id = reconnect_ask("m", &waiting);
     reconnect_break();
-    reconnect_return(RECONNECT_RESUMED(RECONNECT_K, "", ""));
-    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
-    (void)fake_daemon_expect(&reconnect.daemon, "\"lock\",\"params\":{\"key\":\"m\"");
-
-    /* A request that does not wait fails at once. */
-    ck_assert_int_eq(rlock_try_start(reconnect.client, "n", NULL, &lock), 0);
-    fake_daemon_reply(&reconnect.daemon, fake_daemon_expect(&reconnect.daemon, "\"try_lock\""),
-                      "\"error\":{\"code\":9,\"message\":\"m\"}");
-    ck_assert_int_eq(news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_REFUSED)->code,
-                     RLOCK_E_SHUTTING_DOWN);
+    ck_assert_int_eq(rlock_cancel(waiting), 0);
+    reconnect_return();
+    ck_assert_int_eq(fake_daemon_expect(&reconnect.daemon, "{\"key\":\"m\""), id);
+    ck_assert_int_eq(fake_daemon_expect(&reconnect.daemon, "\"cancel\""), id);
+    reconnect_confirm();
 }
 END_TEST
 
-/* The reply was cut off, so the client cannot know the result. */
-START_TEST(test_unlock_is_asked_again)
+/* The next daemon refuses `hello` because it is stopping, too. The one after it accepts. */
+START_TEST(test_stopping_daemon)
 {
     struct rlock *lock = reconnect_hold();
-    ck_assert_int_eq(rlock_refresh_start(lock, 9000), 0);
-    (void)fake_daemon_expect(&reconnect.daemon, "\"refresh\"");
-    ck_assert_int_eq(rlock_unlock_start(lock), 0);
-    (void)fake_daemon_expect(&reconnect.daemon, "\"unlock\"");
     reconnect_break();
-    reconnect_return(RECONNECT_RESUMED("", "", ""));
+    fake_daemon_greet_again(&reconnect.daemon, "\"error\":{\"code\":9,\"message\":\"m\"}");
+    while (!reconnect_is_called()) {
+        ck_assert_int_eq(rlock_wait(reconnect.client, AWAIT_MS_MAX), 0);
+    }
+    fake_daemon_hang_up(&reconnect.daemon);
+    reconnect_return();
+    reconnect_confirm();
+    ck_assert(rlock_sure(lock));
+}
+END_TEST
+
+/* A daemon that has restarted does not know whether it had released the lock. */
+static const struct {
+    int64_t valid_until_ms;
+    const char *reply;
+    int code;
+} reconnect_unlocks[] = {
+    {RECONNECT_FAR_MS, "\"result\":{}", 0},
+    {RECONNECT_FAR_MS, RECONNECT_NOT_HELD("unknown"), 0},
+    {RECONNECT_FAR_MS, RECONNECT_NOT_HELD("taken"), RLOCK_E_NOT_HELD},
+    {1, RECONNECT_NOT_HELD("unknown"), RLOCK_E_NOT_HELD},
+};
+
+START_TEST(test_unlock_is_asked_again)
+{
+    struct rlock *lock = reconnect_hold_until(reconnect_unlocks[_i].valid_until_ms);
+    if (!rlock_sure(lock)) {
+        reconnect_expect_question();
+    }
+    ck_assert_int_eq(rlock_unlock_start(lock), 0);
+    int64_t id = reconnect_expect_unlock(RECONNECT_K_ID);
+    reconnect_break();
+    reconnect_return();
     news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
-    fake_daemon_reply(&reconnect.daemon, fake_daemon_expect(&reconnect.daemon, "\"unlock\""),
-                      "\"error\":{\"code\":2,\"message\":\"m\",\"data\":{\"reason\":\"not_held\","
-                      "\"why\":\"never\"}}");
-    (void)fake_daemon_expect(&reconnect.daemon, "\"refresh\"");
-    ck_assert_int_eq(news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_UNLOCKED)->code, 0);
+    ck_assert_int_eq(reconnect_expect_unlock(RECONNECT_K_ID), id);
+    fake_daemon_reply(&reconnect.daemon, id, reconnect_unlocks[_i].reply);
+    ck_assert_int_eq(news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_UNLOCKED)->code,
+                     reconnect_unlocks[_i].code);
+    reconnect_expect_nothing_asked();
 }
 END_TEST
 
@@ -266,12 +317,12 @@ START_TEST(test_unlock_and_lock_again)
 {
     struct rlock *lock = reconnect_hold(), *next = NULL;
     ck_assert_int_eq(rlock_unlock_start(lock), 0);
-    (void)fake_daemon_expect(&reconnect.daemon, "\"unlock\"");
+    (void)reconnect_expect_unlock(RECONNECT_K_ID);
     (void)reconnect_ask("k", &next);
     reconnect_break();
-    reconnect_return(RECONNECT_RESUMED(RECONNECT_K, "", ""));
+    reconnect_return();
     news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
-    (void)fake_daemon_expect(&reconnect.daemon, "\"unlock\"");
+    (void)reconnect_expect_unlock(RECONNECT_K_ID);
     (void)fake_daemon_expect(&reconnect.daemon, "\"lock\",\"params\":{\"key\":\"k\"");
     ck_assert_int_eq(rlock_state(next), RLOCK_WAITING);
 }
@@ -279,17 +330,17 @@ END_TEST
 
 START_TEST(test_refresh_is_asked_again)
 {
+    static const char refresh[] = "\"refresh\",\"params\":{\"lock\":1,\"ttl_ms\":90000}";
     struct rlock *lock = reconnect_hold();
-    ck_assert_int_eq(rlock_refresh_start(lock, 9000), 0);
-    (void)fake_daemon_expect(&reconnect.daemon, "\"refresh\"");
+    ck_assert_int_eq(rlock_refresh_start(lock, 90000), 0);
+    int64_t id = fake_daemon_expect(&reconnect.daemon, refresh);
     reconnect_break();
-    reconnect_return(RECONNECT_RESUMED(RECONNECT_K, "", ""));
-    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
-    int64_t id = fake_daemon_expect(&reconnect.daemon, "\"refresh\",\"params\":{\"key\":\"k\","
-                                                       "\"fence\":7,\"ttl_ms\":9000}");
+    reconnect_return();
+    ck_assert_int_eq(fake_daemon_expect(&reconnect.daemon, refresh), id);
+    reconnect_confirm();
     fake_daemon_reply(
         &reconnect.daemon, id,
-        "\"result\":{\"key\":\"k\",\"fence\":7,\"ttl_ms\":9000,\"valid_until_ms\":9}");
+        "\"result\":{\"key\":\"k\",\"fence\":7,\"ttl_ms\":90000,\"valid_until_ms\":9}");
     ck_assert_int_eq(
         news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_REFRESHED)->valid_until_ms, 9);
 }
@@ -299,26 +350,17 @@ END_TEST
 START_TEST(test_freed_meanwhile)
 {
     struct rlock *lock = reconnect_hold(), *waiting = NULL;
-    char text[512];
     int64_t id = reconnect_ask("m", &waiting);
     reconnect_break();
     rlock_free(lock);
     rlock_free(waiting);
-    (void)snprintf(text, sizeof(text), RECONNECT_RESUMED(RECONNECT_K, "", "%lld"), (long long)id);
-    reconnect_return(text);
-    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
-    (void)fake_daemon_expect(&reconnect.daemon,
-                             "\"unlock\",\"params\":{\"key\":\"k\",\"fence\":7}");
-    (void)snprintf(text, sizeof(text), "\"cancel\",\"params\":{\"id\":%lld}", (long long)id);
-    (void)fake_daemon_expect(&reconnect.daemon, text);
-    /* The grant was faster. */
-    fake_daemon_reply(&reconnect.daemon, id,
-                      "\"result\":{\"key\":\"m\",\"fence\":9,\"ttl_ms\":1,\"valid_until_ms\":1,"
-                      "\"waited_ms\":0}");
-    ck_assert_int_eq(rlock_wait(reconnect.client, AWAIT_MS_MAX), 0);
-    do {
-        (void)fake_daemon_hear(&reconnect.daemon);
-    } while (strstr(reconnect.daemon.request, "{\"key\":\"m\",\"fence\":9}") == NULL);
+    for (int i = 0; i < 2; i++) { /* the unlocks are repeated until they have their replies */
+        reconnect_return();
+        news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
+        (void)reconnect_expect_unlock(RECONNECT_K_ID);
+        (void)reconnect_expect_unlock(id);
+        reconnect_break();
+    }
 }
 END_TEST
 
@@ -326,39 +368,67 @@ START_TEST(test_lost_meanwhile)
 {
     struct rlock *lock = reconnect_hold();
     reconnect_break();
-    reconnect_return(RECONNECT_RESUMED("", "{\"key\":\"k\",\"fence\":7,\"reason\":\"taken\"}", ""));
-    fake_daemon_say(&reconnect.daemon, FAKE_DAEMON_LOST("taken"));
+    reconnect_return();
+    reconnect_expect_question();
+    fake_daemon_reply(&reconnect.daemon, RECONNECT_K_ID,
+                      _i == 0 ? RECONNECT_NOT_HELD("taken") : RECONNECT_NOT_HELD("unknown"));
     ck_assert_str_eq(news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_LOST)->reason,
-                     "taken");
+                     _i == 0 ? "taken" : "no_session");
     news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
     reconnect_expect_nothing_asked();
     ck_assert(!rlock_valid(lock));
     news_expect_none(reconnect.news);
+
+    /* The daemon can forget the lock when the program has stopped using it. */
+    ck_assert_int_eq(rlock_unlock_start(lock), RLOCK_E_NOT_HELD);
+    (void)reconnect_expect_unlock(RECONNECT_K_ID);
+    rlock_free(lock);
+    reconnect_expect_nothing_asked();
 }
 END_TEST
 
-/* The session is gone. Waiting requests may still be granted, in a new session. */
-START_TEST(test_session_is_over)
+/* The daemon repeats its notifications after each confirmation, and `safe` can be cut off. */
+START_TEST(test_news_is_reported_once)
 {
-    struct rlock *lock = reconnect_hold(), *waiting = NULL;
-    (void)reconnect_ask("m", &waiting);
-    ck_assert_int_eq(rlock_refresh_start(lock, 0), 0);
-    (void)fake_daemon_expect(&reconnect.daemon, "\"refresh\"");
+    int64_t lost_at_ms = await_now_ms() + 600000;
+    struct rlock *lock = reconnect_hold_until(lost_at_ms);
+    reconnect_notify("at_risk", "lost_at_ms", lost_at_ms);
+    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_AT_RISK);
+    reconnect_notify("wanted", NULL, 0);
+    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_WANTED);
+
     reconnect_break();
-    reconnect_return(RECONNECT_NO_SESSION);
-    const struct news_item *item =
-        news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_REFRESHED);
-    ck_assert_int_eq(item->code, RLOCK_E_NOT_HELD);
-    ck_assert_str_eq(item->why, "no_session");
-    ck_assert_str_eq(news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_LOST)->reason,
-                     "no_session");
+    reconnect_return();
+    reconnect_expect_question();
+    fake_daemon_grant(&reconnect.daemon, RECONNECT_K_ID, 30000, lost_at_ms + 200);
     news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
+    reconnect_notify("at_risk", "lost_at_ms", lost_at_ms);
+    reconnect_notify("wanted", NULL, 0);
+    news_expect_none(reconnect.news);
+    ck_assert_int_eq(rlock_state(lock), RLOCK_AT_RISK);
+    reconnect_notify("wanted", NULL, 0);
+    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_WANTED);
+
+    reconnect_break();
+    reconnect_return();
+    reconnect_expect_question();
+    fake_daemon_grant(&reconnect.daemon, RECONNECT_K_ID, 30000, lost_at_ms + 10000);
+    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_SAFE);
+    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
+    ck_assert_int_eq(rlock_state(lock), RLOCK_HELD);
+}
+END_TEST
+
+START_TEST(test_older_daemon_comes_back)
+{
+    struct rlock *lock = reconnect_hold();
+    reconnect_break();
+    fake_daemon_greet_again(&reconnect.daemon, FAKE_DAEMON_TOO_OLD);
+    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_LOST);
+    ck_assert_int_eq(news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_ENDED)->code,
+                     -EPROTO);
+    ck_assert_ptr_nonnull(strstr(rlock_error_text(reconnect.client), "rlockd 0.3.0 or later"));
     ck_assert(!rlock_sure(lock));
-    fake_daemon_greet(&reconnect.daemon, RECONNECT_NEW, RECONNECT_HELLO);
-    do {
-        (void)fake_daemon_hear(&reconnect.daemon);
-    } while (strstr(reconnect.daemon.request, "\"lock\",\"params\":{\"key\":\"m\"") == NULL);
-    ck_assert_int_eq(rlock_state(waiting), RLOCK_WAITING);
 }
 END_TEST
 
@@ -414,7 +484,7 @@ START_TEST(test_daemon_starts_slowly)
     while (!reconnect_is_called()) {
         ck_assert_int_eq(rlock_wait(reconnect.client, AWAIT_MS_MAX), 0);
     }
-    reconnect_return(RECONNECT_RESUMED("", "", ""));
+    reconnect_return();
     news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
 }
 END_TEST
@@ -423,18 +493,23 @@ END_TEST
  * replies. */
 START_TEST(test_calls)
 {
-    int64_t before_id, meanwhile_id;
+    int64_t before_id, lock_id, meanwhile_id;
     reconnect_hold();
     ck_assert_int_eq(rlock_call_start(reconnect.client, "stats", NULL, &before_id), 0);
     (void)fake_daemon_expect(&reconnect.daemon, "\"stats\"");
+    ck_assert_int_eq(rlock_call_start(reconnect.client, "lock", "{\"key\":\"m\"}", &lock_id), 0);
+    (void)fake_daemon_expect(&reconnect.daemon, "{\"key\":\"m\"}");
     reconnect_break();
     const struct news_item *item = news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_REPLY);
     ck_assert_int_eq(item->call_id, before_id);
     ck_assert_int_eq(item->code, -ECONNRESET);
+    ck_assert_int_eq(news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_REPLY)->call_id,
+                     lock_id);
     ck_assert_int_eq(rlock_call_start(reconnect.client, "ping", NULL, &meanwhile_id), 0);
-    reconnect_return(RECONNECT_RESUMED(RECONNECT_K, "", ""));
-    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_BACK);
+    reconnect_return();
+    (void)reconnect_expect_unlock(lock_id); /* nobody would know of its grant */
     ck_assert_int_eq(fake_daemon_expect(&reconnect.daemon, "\"ping\""), meanwhile_id);
+    reconnect_confirm();
 }
 END_TEST
 
@@ -446,17 +521,17 @@ START_TEST(test_valid_over_a_break)
     int status;
     rlock_on_event(reconnect.client, NULL, NULL);
     ck_assert_int_eq(rlock_lock_start(reconnect.client, "k", NULL, &lock), 0);
-    fake_daemon_greet(&reconnect.daemon, RECONNECT_NEW, RECONNECT_HELLO);
+    fake_daemon_greet(&reconnect.daemon);
     int64_t id = fake_daemon_expect(&reconnect.daemon, "\"lock\"");
-    ck_assert_ptr_null(strstr(reconnect.daemon.request, "renewed"));
+    ck_assert_ptr_nonnull(strstr(reconnect.daemon.request, "\"renewed\":false"));
     fake_daemon_grant(&reconnect.daemon, id, 30000, 1);
     ck_assert_int_eq(rlock_dispatch(reconnect.client), 0);
     fake_daemon_hang_up(&reconnect.daemon);
     pid_t pid = scratch_fork();
     if (pid == 0) {
-        reconnect_return(RECONNECT_RESUMED(RECONNECT_K, "", ""));
-        fake_daemon_reply(&reconnect.daemon, fake_daemon_expect(&reconnect.daemon, "\"inspect\""),
-                          "\"result\":{\"key\":\"k\",\"state\":\"free\"}");
+        fake_daemon_greet_again(&reconnect.daemon, NULL);
+        reconnect_expect_question();
+        fake_daemon_grant(&reconnect.daemon, id, 30000, RECONNECT_FAR_MS);
         _exit(0);
     }
     ck_assert(rlock_valid(lock));
@@ -471,11 +546,41 @@ START_TEST(test_renewed)
     struct rlock *lock = reconnect_hold_until(1);
     ck_assert_ptr_nonnull(strstr(reconnect.daemon.request, "\"renewed\":true"));
     ck_assert(!rlock_sure(lock));
-    fake_daemon_say(&reconnect.daemon,
-                    "{\"jsonrpc\":\"2.0\",\"method\":\"renewed\",\"params\":" RECONNECT_K "}\n");
-    ck_assert_int_eq(rlock_wait(reconnect.client, AWAIT_MS_MAX), 0);
+    reconnect_notify("renewed", "valid_until_ms", RECONNECT_FAR_MS);
     ck_assert(rlock_sure(lock));
     news_expect_none(reconnect.news);
+}
+END_TEST
+
+/* The daemon was restarted while the program was paused for longer than the ttl. */
+START_TEST(test_pause_over_a_break)
+{
+    int64_t valid_until_ms = await_now_ms() + 1100;
+    struct rlock *lock = reconnect_hold_until(valid_until_ms);
+    fake_daemon_hang_up(&reconnect.daemon);
+    AWAIT(await_now_ms() > valid_until_ms);
+    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_AWAY);
+    reconnect_return();
+    reconnect_confirm();
+    ck_assert(rlock_sure(lock));
+}
+END_TEST
+
+/* A daemon that replies to the ping does not hang, so the request goes on after its wait. */
+START_TEST(test_overdue_reply)
+{
+    struct rlock *lock = NULL;
+    struct pollfd asked = {.fd = reconnect.daemon.fd, .events = POLLIN};
+    ck_assert_int_eq(rlock_try_start(reconnect.client, "k", NULL, &lock), 0);
+    fake_daemon_greet(&reconnect.daemon);
+    int64_t id = fake_daemon_expect(&reconnect.daemon, "\"try_lock\"");
+    while (poll(&asked, 1, 0) == 0) {
+        ck_assert_int_eq(rlock_wait(reconnect.client, AWAIT_MS_MAX), 0);
+    }
+    fake_daemon_reply(&reconnect.daemon, fake_daemon_expect(&reconnect.daemon, "\"ping\""),
+                      "\"result\":\"pong\"");
+    fake_daemon_grant(&reconnect.daemon, id, 30000, RECONNECT_FAR_MS);
+    news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_GRANTED);
 }
 END_TEST
 
@@ -496,7 +601,9 @@ START_TEST(test_one_descriptor)
         ck_assert_int_eq(epoll_wait(loop_fd, &event, 1, AWAIT_MS_MAX), 1);
         ck_assert_int_eq(rlock_dispatch(reconnect.client), 0);
     }
-    reconnect_return(RECONNECT_RESUMED(RECONNECT_K, "", ""));
+    reconnect_return();
+    reconnect_expect_question();
+    fake_daemon_grant(&reconnect.daemon, RECONNECT_K_ID, 30000, RECONNECT_FAR_MS);
     ck_assert_int_eq(epoll_wait(loop_fd, &event, 1, AWAIT_MS_MAX), 1);
     ck_assert_int_eq(rlock_dispatch(reconnect.client), 0);
     ck_assert_int_eq(epoll_wait(loop_fd, &event, 1, 0), 0);
@@ -538,23 +645,18 @@ START_TEST(test_bye)
     rlock_close(reconnect.client);
     reconnect.client = NULL;
     fake_daemon_accept(&reconnect.daemon);
-    (void)fake_daemon_expect(&reconnect.daemon, FAKE_DAEMON_RESUME);
+    (void)fake_daemon_expect(&reconnect.daemon, reconnect.daemon.name);
     (void)fake_daemon_expect(&reconnect.daemon, "\"bye\"");
 }
 END_TEST
 
-/* An older daemon knows neither sessions nor the notification of renewals. Everything works as
- * before. */
+/* A daemon before 0.3.0 has no named sessions, so the client ends with the connection. */
 START_TEST(test_older_daemon)
 {
     struct rlock *lock = NULL;
-    reconnect.daemon.has_sessions = false;
     ck_assert_int_eq(rlock_lock_start(reconnect.client, "k", NULL, &lock), 0);
-    fake_daemon_reply(&reconnect.daemon, fake_daemon_expect(&reconnect.daemon, "\"renewed\":true"),
-                      "\"error\":{\"code\":-32602,\"message\":\"there is no renewed\"}");
-    ck_assert_int_eq(rlock_wait(reconnect.client, AWAIT_MS_MAX), 0);
-    int64_t id = fake_daemon_expect(&reconnect.daemon, "\"lock\",\"params\":{\"key\":\"k\"}}");
-    fake_daemon_grant(&reconnect.daemon, id, 30000, await_now_ms() + 30000);
+    fake_daemon_grant(&reconnect.daemon, fake_daemon_expect(&reconnect.daemon, "\"renewed\":true"),
+                      30000, await_now_ms() + 30000);
     news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_GRANTED);
     fake_daemon_hang_up(&reconnect.daemon);
     news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_LOST);
@@ -570,22 +672,27 @@ Suite *test_client_reconnect_suite(void)
     tcase_add_test(tcase, test_session_goes_along);
     tcase_add_test(tcase, test_held_throughout);
     tcase_add_test(tcase, test_daemon_starts_again);
-    tcase_add_test(tcase, test_waiting_in_its_place);
     tcase_add_test(tcase, test_waiting_is_asked_again);
+    tcase_add_loop_test(tcase, test_rest_of_a_wait, 0, 2);
     tcase_add_test(tcase, test_grant_on_the_way);
+    tcase_add_test(tcase, test_cancel_is_sent_again);
     tcase_add_test(tcase, test_stopping_daemon);
-    tcase_add_test(tcase, test_unlock_is_asked_again);
+    tcase_add_loop_test(tcase, test_unlock_is_asked_again, 0,
+                        sizeof(reconnect_unlocks) / sizeof(reconnect_unlocks[0]));
     tcase_add_test(tcase, test_unlock_and_lock_again);
     tcase_add_test(tcase, test_refresh_is_asked_again);
     tcase_add_test(tcase, test_freed_meanwhile);
-    tcase_add_test(tcase, test_lost_meanwhile);
-    tcase_add_test(tcase, test_session_is_over);
+    tcase_add_loop_test(tcase, test_lost_meanwhile, 0, 2);
+    tcase_add_test(tcase, test_news_is_reported_once);
+    tcase_add_test(tcase, test_older_daemon_comes_back);
     tcase_add_test(tcase, test_daemon_has_enough);
     tcase_add_test(tcase, test_nobody_comes_back);
     tcase_add_test(tcase, test_daemon_starts_slowly);
     tcase_add_test(tcase, test_calls);
     tcase_add_test(tcase, test_valid_over_a_break);
     tcase_add_test(tcase, test_renewed);
+    tcase_add_test(tcase, test_pause_over_a_break);
+    tcase_add_test(tcase, test_overdue_reply);
     tcase_add_test(tcase, test_one_descriptor);
     tcase_add_test(tcase, test_bye);
     tcase_add_test(tcase, test_older_daemon);

@@ -3,7 +3,8 @@
 
 /*
  * Tests librlock against a fake daemon that sends arbitrary bytes. librlock trusts none of them;
- * invalid messages end the connection, but never the program.
+ * invalid messages end the connection, but never the program. This daemon refuses the session, as
+ * those before 0.3.0 do; test_client_reconnect.c has one that accepts it.
  */
 
 #include "tests/lib/await.h"
@@ -99,13 +100,13 @@ static const struct {
      "\"auto_refresh\":false"},
 };
 
-static void stream_expect_params(const char *params)
+static void stream_expect_params(const char *key, const char *params)
 {
     char wanted[512];
-    (void)fake_daemon_hear(&stream.daemon);
-    (void)snprintf(wanted, sizeof(wanted), "\"method\":\"lock\",\"params\":{\"key\":\"k\"%s%s}}\n",
+    (void)snprintf(wanted, sizeof(wanted),
+                   "\"method\":\"lock\",\"params\":{\"key\":\"%s\"%s%s,\"renewed\":false}}\n", key,
                    *params != '\0' ? "," : "", params);
-    ck_assert_ptr_nonnull(strstr(stream.daemon.request, wanted));
+    (void)fake_daemon_expect(&stream.daemon, wanted);
 }
 
 START_TEST(test_options)
@@ -114,9 +115,44 @@ START_TEST(test_options)
     /* a client with an event function is told of renewals, too */
     rlock_on_event(stream.client, NULL, NULL);
     ck_assert_int_eq(rlock_lock_start(stream.client, "k", &stream_options[_i].options, &lock), 0);
-    stream_expect_params(stream_options[_i].params);
+    stream_expect_params("k", stream_options[_i].params);
+    ck_assert_int_eq(rlock_lock_start(stream.client, "m", NULL, &lock), 0);
+    stream_expect_params("m", "");
+}
+END_TEST
+
+/* --- a daemon before 0.3.0 -------------------------------------------------------------------- */
+
+/* The daemon has refused `until_closed` together with the name. */
+START_TEST(test_shared_without_a_session)
+{
+    struct rlock *lock = NULL;
+    stream.daemon.has_sessions = true; /* the test replies to `hello` */
+    ck_assert_int_ge(rlock_share(stream.client), 0);
     ck_assert_int_eq(rlock_lock_start(stream.client, "k", NULL, &lock), 0);
-    stream_expect_params("");
+    (void)fake_daemon_expect(&stream.daemon, "\"hello\"");
+    fake_daemon_reply_to_hello(&stream.daemon, FAKE_DAEMON_TOO_OLD);
+    fake_daemon_grant(&stream.daemon, fake_daemon_expect(&stream.daemon, "\"lock\""), 30000,
+                      STREAM_FOR_EVER_MS);
+    news_expect(stream.client, stream.news, RLOCK_EVENT_GRANTED);
+    int64_t id = fake_daemon_expect(&stream.daemon, "\"hello\",\"params\":{\"until_closed\":true}");
+    ck_assert_int_ne(id, 0); /* version 0.1.0 ignores it as a notification */
+
+    ck_assert_int_eq(rlock_inherit(stream.client), -EOPNOTSUPP);
+    ck_assert_ptr_nonnull(strstr(rlock_error_text(stream.client), "rlockd 0.3.0 or later"));
+    ck_assert(rlock_valid(lock));
+}
+END_TEST
+
+START_TEST(test_reader_twice_without_a_session)
+{
+    struct rlock *lock = NULL;
+    (void)stream_hold();
+    fake_daemon_reply(&stream.daemon, 2, "\"error\":{\"code\":5,\"message\":\"m\"}");
+    ck_assert_int_eq(rlock_lock(stream.client, "k", &(struct rlock_options){.shared = true},
+                                AWAIT_MS_MAX, &lock),
+                     RLOCK_E_ALREADY_HELD);
+    ck_assert_ptr_nonnull(strstr(rlock_error_text(stream.client), "rlockd 0.3.0 or later"));
 }
 END_TEST
 
@@ -179,6 +215,7 @@ START_TEST(test_freed_after_a_call)
     for (int i = 0; i < 3; i++) {
         (void)fake_daemon_hear(&stream.daemon);
     }
+    stream_expect_request("unlock", "{\"lock\":2}"); /* in case the daemon accepts the session */
     stream_expect_request("ping", "{}");
 }
 END_TEST
@@ -409,7 +446,7 @@ END_TEST
 START_TEST(test_bad_reply_to_blocking_call)
 {
     struct rlock *lock = NULL;
-    fake_daemon_reply(&stream.daemon, INT64_C(1) << 20, "\"result\":{}");
+    fake_daemon_reply(&stream.daemon, 1, "\"result\":{}");
     ck_assert_int_eq(rlock_lock(stream.client, "k", NULL, AWAIT_MS_MAX, &lock), -EPROTO);
     ck_assert_ptr_null(lock);
     ck_assert_int_eq(news_expect(stream.client, stream.news, RLOCK_EVENT_ENDED)->code, -EPROTO);
@@ -421,7 +458,7 @@ END_TEST
 START_TEST(test_grant_and_loss_in_one_read)
 {
     struct rlock *lock = NULL;
-    fake_daemon_grant(&stream.daemon, 1 << 20, 30000, STREAM_FOR_EVER_MS);
+    fake_daemon_grant(&stream.daemon, 1, 30000, STREAM_FOR_EVER_MS);
     fake_daemon_say(&stream.daemon, FAKE_DAEMON_LOST("forced"));
     ck_assert_int_eq(rlock_lock(stream.client, "k", NULL, AWAIT_MS_MAX, &lock), RLOCK_E_NOT_HELD);
     ck_assert_str_eq(rlock_error(stream.client)->why, "forced");
@@ -530,6 +567,8 @@ Suite *test_client_stream_suite(void)
     tcase_add_test(tcase, test_last_words);
     tcase_add_test(tcase, test_backlog);
     tcase_add_loop_test(tcase, test_options, 0, sizeof(stream_options) / sizeof(stream_options[0]));
+    tcase_add_test(tcase, test_shared_without_a_session);
+    tcase_add_test(tcase, test_reader_twice_without_a_session);
     tcase_add_test(tcase, test_freed_while_it_waits);
     tcase_add_test(tcase, test_freed_while_another_has_the_key);
     tcase_add_test(tcase, test_freed_after_a_call);

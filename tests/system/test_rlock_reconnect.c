@@ -53,8 +53,7 @@ static int64_t reconnect_start(const char *const *argv)
 {
     command = command_start(argv);
     fake_daemon_accept(&fake);
-    fake_daemon_greet(&fake, "{\"session\":{\"grace_ms\":60000}}",
-                      "\"result\":{" FAKE_DAEMON_SESSION "}");
+    fake_daemon_greet(&fake);
     return fake_daemon_expect(&fake, "\"lock\"");
 }
 
@@ -65,27 +64,32 @@ static void reconnect_run(const char *shell)
     command_expect(command, "up\n");
 }
 
-/* Starts the daemon again, which says this about the lock. */
-static void reconnect_return(const char *held, const char *waiting)
+/* Starts the daemon again, and waits until rlock repeats its request for the lock. Returns the
+ * id. */
+static int64_t reconnect_return(void)
 {
-    char members[512];
+    struct pollfd pollfd;
+    int64_t id;
     fake_daemon_start_again(&fake);
-    for (int64_t at_ms = still->now_ms; fake.fd < 0; at_ms += 100) {
-        struct pollfd pollfd = {.fd = fake.listen_fd, .events = POLLIN};
-        still->now_ms = at_ms;
-        still_settle(still);
-        if (poll(&pollfd, 1, 0) == 1) {
-            fake_daemon_accept(&fake);
-        }
+    pollfd = (struct pollfd){.fd = fake.listen_fd, .events = POLLIN};
+    for (still_settle(still); poll(&pollfd, 1, 0) == 0; still_settle(still)) {
+        still->now_ms += 100;
     }
-    (void)snprintf(members, sizeof(members),
-                   "\"result\":{" FAKE_DAEMON_SESSION
-                   ",\"resumed\":{\"held\":[%s],\"lost\":[],\"waiting\":[%s]}}",
-                   held, waiting);
-    fake_daemon_greet(&fake, FAKE_DAEMON_RESUME, members);
+    fake_daemon_greet_again(&fake, NULL);
+    for (id = fake_daemon_hear(&fake); strstr(fake.request, "\"method\":\"lock\"") == NULL;
+         id = fake_daemon_hear(&fake)) {
+        fake_daemon_reply(&fake, id, "\"result\":\"pong\"");
+    }
+    return id;
 }
 
-#define RECONNECT_HELD "{\"key\":\"k\",\"fence\":7,\"valid_until_ms\":1039698}"
+/* The same for a lock that is held, and that the new daemon has renewed. */
+static void reconnect_return_with_lock(void)
+{
+    int64_t id = reconnect_return();
+    ck_assert_ptr_nonnull(strstr(fake.request, "\"had\":true"));
+    fake_daemon_grant(&fake, id, 30000, RECONNECT_BEGIN_MS + 39698);
+}
 
 /* Replies as a daemon that renews the lock, until rlock gives it back. */
 static void reconnect_take_back(void)
@@ -105,7 +109,7 @@ START_TEST(test_run_over_a_restart)
     reconnect_go(5000);
     fake_daemon_die(&fake);
     reconnect_go(15000);
-    reconnect_return(RECONNECT_HELD, "");
+    reconnect_return_with_lock();
     command_close_input(command);
     reconnect_take_back();
     command_expect_end(command);
@@ -122,8 +126,27 @@ START_TEST(test_hold_over_a_restart)
     command_expect(command, "k 7\n");
     fake_daemon_die(&fake);
     reconnect_go(15000);
-    reconnect_return(RECONNECT_HELD, "");
+    reconnect_return_with_lock();
     reconnect_go(16000);
+    command_close_input(command);
+    reconnect_take_back();
+    command_expect_end(command);
+    reconnect_expect_silence();
+    ck_assert_int_eq(command_wait(command), 0);
+}
+END_TEST
+
+/* rlock was paused for longer than the ttl, and the daemon has left out the reports of its
+ * renewals. */
+START_TEST(test_hold_over_a_pause)
+{
+    const char *argv[] = {rlock_program(), "hold", "--stdin", "k", NULL};
+    int64_t id = reconnect_start(argv);
+    fake_daemon_grant(&fake, id, 30000, RECONNECT_BEGIN_MS + 29698);
+    command_expect(command, "k 7\n");
+    reconnect_go(100000);
+    ck_assert_int_eq(fake_daemon_expect(&fake, "\"had\":true"), id);
+    fake_daemon_grant(&fake, id, 30000, still->now_ms + 29698);
     command_close_input(command);
     reconnect_take_back();
     command_expect_end(command);
@@ -157,6 +180,7 @@ START_TEST(test_hold_when_nobody_comes_back)
     fake_daemon_grant(&fake, reconnect_start(argv), 30000, RECONNECT_BEGIN_MS + 29698);
     command_expect(command, "k 7\n");
     fake_daemon_die(&fake);
+    reconnect_go(28698); /* librlock would give a paused rlock more time */
     reconnect_go(29000);
     reconnect_expect_silence();
     /* rlock may ask one last time, and wait a little for the reply. */
@@ -170,21 +194,15 @@ START_TEST(test_hold_when_nobody_comes_back)
 }
 END_TEST
 
-/* rlock keeps its place in the queue, or gets a new one. */
+/* With the same id, rlock keeps its place in the queue if the daemon still has it. */
 START_TEST(test_wait_over_a_restart)
 {
     const char *argv[] = {rlock_program(), "run", "-w", "60", "k", "true", NULL};
-    char id_text[32];
     int64_t id = reconnect_start(argv);
-    (void)snprintf(id_text, sizeof(id_text), "%lld", (long long)id);
     fake_daemon_die(&fake);
     reconnect_go(4000);
-    reconnect_return("", _i == 0 ? id_text : "");
-    if (_i != 0) {
-        do {
-            id = fake_daemon_hear(&fake);
-        } while (strstr(fake.request, "\"lock\"") == NULL);
-    }
+    ck_assert_int_eq(reconnect_return(), id);
+    ck_assert_ptr_nonnull(strstr(fake.request, "\"wait_ms\":55")); /* what is left of it */
     fake_daemon_grant(&fake, id, 30000, still->now_ms + 29698);
     reconnect_take_back();
     ck_assert_int_eq(command_wait(command), 0);
@@ -298,7 +316,8 @@ Suite *test_rlock_reconnect_suite(void)
     tcase_add_test(tcase, test_hold_over_a_restart);
     tcase_add_test(tcase, test_run_when_nobody_comes_back);
     tcase_add_test(tcase, test_hold_when_nobody_comes_back);
-    tcase_add_loop_test(tcase, test_wait_over_a_restart, 0, 2);
+    tcase_add_test(tcase, test_wait_over_a_restart);
+    tcase_add_test(tcase, test_hold_over_a_pause);
     tcase_add_loop_test(tcase, test_wait_when_nobody_comes_back, 0, N_WAITS);
     tcase_add_loop_test(tcase, test_take_waits_for_the_daemon, 0,
                         sizeof(reconnect_takes) / sizeof(reconnect_takes[0]));

@@ -282,9 +282,7 @@ START_TEST(test_refusals)
     fake_daemon_accept(&fake);
     (void)snprintf(text, sizeof(text), "\"error\":{%s}", stream_refusals[_i].error);
     fake_daemon_reply(&fake, fake_daemon_hear(&fake), text);
-    if (stream_refusals[_i].status == 64) { /* perhaps only because this daemon is older */
-        fake_daemon_reply(&fake, fake_daemon_hear(&fake), text);
-    } else if (stream_refusals[_i].status == 9) {
+    if (stream_refusals[_i].status == 9) {
         stream_answer_inspects(&fake, STREAM_HELD_BY("11"));
     }
     command_expect_end(run);

@@ -145,3 +145,12 @@ test("an unlock by key is not repeated if it could end another lock", async (t) 
   await daemon.client.call("ping");
   assert.equal(daemon.requests.filter(({ method }) => method === "unlock").length, 1);
 });
+
+test("a character can be split between two reads", async (t) => {
+  const daemon = await replying(t);
+  const asked = daemon.client.call("watch", { key: "k" });
+  const { id } = await daemon.read("watch");
+  const line = Buffer.from(`${JSON.stringify({ id, result: "\u20ac".repeat(100_000) })}\n`);
+  daemon.socket.write(line);
+  assert.equal(await asked, "\u20ac".repeat(100_000));
+});

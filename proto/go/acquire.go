@@ -7,7 +7,6 @@ package rlock
 
 import (
 	"context"
-	"runtime"
 	"time"
 )
 
@@ -41,12 +40,12 @@ func (c *Client) acquire(ctx context.Context, params *lockParams) (*Lock, error)
 		if receive(ctx, ctx.Done(), answerTime); ctx.Err() == context.Canceled {
 			return nil, ctx.Err()
 		}
-		return nil, timeoutError(params.firstKey(), l.refusal.Data)
+		return nil, timeoutError(params.keys()[0], l.refusal.Data)
 	case isSettled:
 		return l.outcome()
 	case isTimeout:
 		data := unavailableData(c.session.unreachable().Message)
-		return nil, timeoutError(params.firstKey(), data)
+		return nil, timeoutError(params.keys()[0], data)
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	default:
@@ -56,21 +55,13 @@ func (c *Client) acquire(ctx context.Context, params *lockParams) (*Lock, error)
 
 // request asks for a lock, and returns it in the state lockWaiting.
 func (c *Client) request(ctx context.Context, params *lockParams) (*Lock, error) {
-	if err := ctx.Err(); err != nil {
+	if err := checkTexts(append([]string{params.Key, params.Note}, params.Keys...)...); err != nil {
 		return nil, err
 	}
-	if err := params.check(); err != nil {
+	l := newLock(c.session, params)
+	if err := c.submit(ctx, l.request); err != nil {
 		return nil, err
 	}
-	defer runtime.KeepAlive(c) // the session looks idle until it has the request
-	s := c.session
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.isClosed {
-		return nil, errClosed
-	}
-	l := newLock(s, params)
-	s.submit(l.request)
 	return l, nil
 }
 
@@ -82,7 +73,7 @@ func (l *Lock) tryTime() time.Duration {
 	if l.params.AttemptTimeoutMS != 0 {
 		attempt = duration(l.params.AttemptTimeoutMS)
 	}
-	return attempt * time.Duration(l.params.keyCount())
+	return attempt * time.Duration(len(l.params.keys()))
 }
 
 // outcome returns the result of a request that was granted or refused.

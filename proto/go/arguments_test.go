@@ -156,7 +156,6 @@ func TestArgumentsOfALock(t *testing.T) {
 }
 
 // Effect of Client.Do(ctx, key, work)
-// Effect of Lock.Do(ctx, work)
 func TestArgumentsOfDo(t *testing.T) {
 	c, tap := openTapped(t)
 	cancellable, cancel := context.WithCancel(ctx)

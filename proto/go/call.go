@@ -21,158 +21,107 @@ var repeatableMethods = map[string]bool{
 // If the connection breaks before the reply, inspect, list, ping, refresh, stats and watch are sent
 // again. Other methods fail with the reason "disconnected".
 func (c *Client) Call(ctx context.Context, method string, params map[string]any, result any) error {
-	defer runtime.KeepAlive(c) // the session looks idle until it has the request
-	call, err := newRawCall(c.session, method, params)
+	encoded, err := encodeParams(method, params)
 	if err != nil {
 		return err
 	}
-	if err := call.submit(ctx); err != nil {
+	reply := make(chan *message, 1)
+	r := &request{method: method, params: encoded, isRepeatable: repeatableMethods[method]}
+	r.onReply = func(m *message) { reply <- m }
+	var target unlockParams
+	_ = json.Unmarshal(encoded, &target) // the daemon reports parameters of the wrong type
+	fences := c.session.rawFences(&target)
+	if err := c.submit(ctx, r); err != nil {
 		return err
 	}
+
 	select {
-	case m := <-call.reply:
-		if m.Error != nil || result == nil {
-			return m.err()
+	case m := <-reply:
+		if m.Error == errDisconnected {
+			c.session.settleRawCall(r, reply, &target, fences)
 		}
-		var reply struct{ Result json.RawMessage }
-		if err := json.Unmarshal(m.line, &reply); err != nil {
-			return err
+		if m.Error != nil {
+			return m.Error
 		}
-		return json.Unmarshal(reply.Result, result)
+		c.session.recordRawCall(method, m, fences)
+		runtime.KeepAlive(c) // until the session knows of the lock
+		return m.decodeResult(result)
 	case <-ctx.Done():
-		call.withdraw()
+		c.session.settleRawCall(r, reply, &target, fences)
 		return ctx.Err()
 	}
 }
 
-// rawCall is a request of Call. If it acquires or releases a lock, neither the end of the context
-// nor a broken connection leaves a lock behind that the program does not know about.
-type rawCall struct {
-	request
-	session   *session
-	reply     chan *message
-	target    unlockParams     // the keys and tokens among the parameters
-	releasing map[string]int64 // for `unlock`: the entries of session.rawLocks that it ends
-}
-
-func newRawCall(s *session, method string, params map[string]any) (*rawCall, error) {
-	if err := checkText("the method", method); err != nil {
-		return nil, err
-	}
-	for name, value := range params {
+func encodeParams(method string, params map[string]any) (json.RawMessage, error) {
+	texts := []string{method}
+	for _, value := range params {
 		if text, ok := value.(string); ok {
-			if err := checkText(name, text); err != nil {
-				return nil, err
-			}
+			texts = append(texts, text)
 		}
 	}
-	if params == nil {
-		params = map[string]any{}
-	}
-	encoded, err := json.Marshal(params)
-	if err != nil {
+	if err := checkTexts(texts...); err != nil {
 		return nil, err
 	}
-	c := &rawCall{session: s, reply: make(chan *message, 1)}
-	c.request = request{
-		method:       method,
-		params:       json.RawMessage(encoded),
-		isRepeatable: repeatableMethods[method],
-		onReply:      c.deliver,
-	}
-	_ = json.Unmarshal(encoded, &c.target) // the daemon reports parameters of the wrong type
-	return c, nil
+	return json.Marshal(params)
 }
 
-func (c *rawCall) isLock() bool {
-	return c.method == "lock" || c.method == "try_lock"
-}
-
-func (c *rawCall) submit(ctx context.Context) error {
-	s := c.session
+// rawFences returns the fencing tokens of the locks of Call that the parameters name.
+func (s *session) rawFences(target *unlockParams) map[string]int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.isClosed {
-		return errClosed
-	}
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	// By the time of the reply, a key can have a newer grant. So the tokens are recorded here.
-	if c.method == "unlock" && c.target.Token == "" {
-		c.releasing = map[string]int64{}
-		for _, key := range append(c.target.Keys, c.target.Key) {
-			fence, ok := s.rawLocks[key]
-			if ok && (c.target.Fence == 0 || c.target.Fence == fence) {
-				c.releasing[key] = fence
-			}
+	fences := map[string]int64{}
+	for _, key := range append(target.Keys, target.Key) {
+		fence, ok := s.rawLocks[key]
+		if ok && target.Token == "" && (target.Fence == 0 || target.Fence == fence) {
+			fences[key] = fence
 		}
 	}
-	s.submit(&c.request)
-	return nil
+	return fences
 }
 
-// deliver handles the reply. The session's mutex is held.
-func (c *rawCall) deliver(m *message) {
-	s := c.session
-	isCut := m.Error == errDisconnected
-	if c.isLock() && isCut {
-		s.call("unlock", unlockParams{Lock: c.id}, nil)
+// recordRawCall updates rawLocks after a call has succeeded.
+func (s *session) recordRawCall(method string, m *message, fences map[string]int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for key, fence := range fences {
+		if method == "unlock" && s.rawLocks[key] == fence {
+			delete(s.rawLocks, key)
+		}
 	}
-	if c.isLock() && m.Result.Token == "" {
+	if m.Result.Token == "" { // a detached lock does not belong to the session
 		for key, fence := range m.Result.Fences {
 			s.rawLocks[key] = fence
 		}
 	}
-	for key, fence := range c.releasing {
-		if isCut {
-			s.call("unlock", unlockParams{Key: key, Fence: fence}, nil)
-		}
-		if !m.isRefusedUnlock() {
-			s.forgetRawLock(key, fence)
-		}
-	}
-	c.reply <- m
 }
 
-// withdraw ends a call whose caller has stopped waiting.
-func (c *rawCall) withdraw() {
-	s := c.session
+// settleRawCall makes sure that a call without a known result leaves no lock behind.
+func (s *session) settleRawCall(r *request, reply <-chan *message, target *unlockParams,
+	fences map[string]int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.isClosed:
-	case !c.isSent:
-		s.forget(&c.request)
-	case c.isLock():
-		// The grant can be in the channel already, or arrive before the unlock takes effect.
-		s.call("unlock", unlockParams{Lock: c.id}, nil)
-		c.onReply = c.discardGrant
-		if len(c.reply) > 0 {
-			c.discardGrant(<-c.reply)
+	case !r.isSent || s.isClosed:
+		s.forget(r)
+	case r.method == "unlock":
+		// Without the fencing token, this could release a newer grant of the key.
+		for key, fence := range fences {
+			s.call("unlock", unlockParams{Key: key, Fence: fence}, nil)
 		}
-	case c.method == "watch":
-		s.forget(&c.request)
-		s.call("unlock", unlockParams{Lock: c.id}, nil)
-	case c.isRepeatable:
-		s.forget(&c.request)
-	}
-}
-
-// discardGrant handles the reply to a withdrawn lock request. A detached lock has no id once it is
-// granted, so only its token releases it.
-func (c *rawCall) discardGrant(m *message) {
-	for key, fence := range m.Result.Fences {
-		c.session.forgetRawLock(key, fence)
-	}
-	if token := m.Result.Token; token != "" {
-		params := unlockParams{Key: c.target.Key, Keys: c.target.Keys, Token: token}
-		c.session.call("unlock", params, nil)
-	}
-}
-
-func (s *session) forgetRawLock(key string, fence int64) {
-	if s.rawLocks[key] == fence {
-		delete(s.rawLocks, key)
+	case r.method == "lock" || r.method == "try_lock" || r.method == "watch":
+		s.call("unlock", unlockParams{Lock: r.id}, nil)
+		// A detached lock has no id once it is granted, so only its token releases it.
+		r.isRepeatable = false
+		r.onReply = func(m *message) {
+			if token := m.Result.Token; token != "" {
+				params := unlockParams{Key: target.Key, Keys: target.Keys, Token: token}
+				s.call("unlock", params, nil)
+			}
+		}
+		if len(reply) > 0 {
+			r.onReply(<-reply)
+		}
+	default:
+		s.forget(r)
 	}
 }

@@ -5,6 +5,8 @@ package rlock
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"runtime"
 	"sync"
@@ -68,15 +70,34 @@ func (c *Client) Acquire(ctx context.Context, key string, options *Options) (*Lo
 	return c.acquire(ctx, params)
 }
 
-// Do acquires the lock with the default options, calls work, and releases the lock. It returns an
-// error of Acquire or of Lock.Do.
+// Do acquires the lock with the default options, calls work, and releases the lock, also if work
+// panics. The context of work is cancelled when ctx ends or the lock is lost.
+//
+// If the lock was lost, the error matches ErrLost, whatever work has returned. Otherwise it is the
+// error of Acquire or of work, or else the daemon's refusal of a call of Lock.Rest.
 func (c *Client) Do(ctx context.Context, key string,
-	work func(context.Context, *Lock) error) error {
+	work func(context.Context, *Lock) error) (err error) {
 	l, err := c.Acquire(ctx, key, nil)
 	if err != nil {
 		return err
 	}
-	return l.Do(ctx, work)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		<-l.ctx.Done() // at the latest when the lock is released below
+		cancel()
+	}()
+	defer func() {
+		switch ended := l.Unlock(context.Background()); {
+		case errors.Is(ended, ErrLost) && err != nil:
+			err = fmt.Errorf("%w (the work returned: %v)", ended, err)
+		case ended == errReleased || errors.Is(ended, ErrUnavailable):
+			// The work was protected, and the lock has ended all the same.
+		case err == nil:
+			err = ended
+		}
+	}()
+	return work(ctx, l)
 }
 
 // Close releases all locks of the client, fails its pending calls, and closes the connection. If
@@ -85,7 +106,9 @@ func (c *Client) Do(ctx context.Context, key string,
 // A client that is dropped without Close keeps its locks. Once it has none, the garbage collector
 // closes it.
 func (c *Client) Close() error {
-	<-c.session.close()
+	if conn := c.session.close(); conn != nil {
+		<-conn.closed
+	}
 	return nil
 }
 
@@ -97,4 +120,19 @@ func (c *Client) finalize() {
 	} else {
 		runtime.SetFinalizer(c, (*Client).finalize)
 	}
+}
+
+// submit opens a request of the program, unless the context has ended or the client is closed.
+func (c *Client) submit(ctx context.Context, r *request) error {
+	defer runtime.KeepAlive(c) // the session looks idle until it has the request
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	c.session.mu.Lock()
+	defer c.session.mu.Unlock()
+	if c.session.isClosed {
+		return errClosed
+	}
+	c.session.submit(r)
+	return nil
 }

@@ -17,6 +17,7 @@ type connection struct {
 	socket *net.UnixConn
 	raw    syscall.RawConn
 	reader *bufio.Reader
+	closed chan struct{}
 
 	mu         sync.Mutex
 	backlog    []byte // what the socket has not accepted yet
@@ -33,7 +34,8 @@ func dial(path string) (*connection, error) {
 		_ = socket.Close()
 		return nil, err
 	}
-	return &connection{socket: socket, raw: raw, reader: bufio.NewReader(socket)}, nil
+	reader := bufio.NewReader(socket)
+	return &connection{socket: socket, raw: raw, reader: reader, closed: make(chan struct{})}, nil
 }
 
 // send writes a request, or a notification if the id is 0. A failure is reported by receive.
@@ -82,4 +84,5 @@ func (c *connection) endAfter(patience time.Duration) {
 
 func (c *connection) close() {
 	_ = c.socket.Close()
+	close(c.closed)
 }

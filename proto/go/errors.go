@@ -38,8 +38,7 @@ var (
 		Data:    map[string]any{"why": "released"},
 	}
 
-	errTooOld     = errors.New("this module needs rlockd 0.3.0 or later")
-	errBadMessage = errors.New("the reply is not JSON")
+	errTooOld = errors.New("this module needs rlockd 0.3.0 or later")
 )
 
 // The values of "cause" in the data of a timeout.
@@ -130,7 +129,7 @@ func unreachableError(path string, cause error) *Error {
 	var refusal *Error
 	switch {
 	case cause == nil:
-		e.Message = fmt.Sprintf("rlockd at %s does not respond", path)
+		e.Message = fmt.Sprintf("rlockd at %s or its Redis does not respond", path)
 	case errors.Is(cause, errTooOld):
 		e.Message = fmt.Sprintf("rlockd at %s is too old: %s", path, cause)
 	case errors.As(cause, &refusal) && refusal.Reason == "limit":

@@ -126,7 +126,9 @@ func TestDoReportsALoss(t *testing.T) {
 func TestDoReleasesTheLock(t *testing.T) {
 	c := open(t)
 	do := func(work func(context.Context, *rlock.Lock) error) error {
-		return acquire(t, c, "k", &rlock.Options{NoWait: true}).Do(ctx, work)
+		patience, cancel := context.WithTimeout(ctx, long)
+		defer cancel()
+		return c.Do(patience, "k", work)
 	}
 	failure := errors.New("the work has failed")
 	mustEqual(t, do(func(context.Context, *rlock.Lock) error { return failure }), failure)

@@ -62,14 +62,20 @@ func (l *Lock) onTimer() {
 	l.session.mu.Lock()
 	defer l.session.mu.Unlock()
 	if l.state == lockHeld {
-		l.checkHeld(bootTime())
+		l.check(bootTime())
 	}
-	if l.state == lockLost {
-		l.checkLost(bootTime())
+	// A program need not call Unlock for a lock that has expired. A lock with several keys is kept,
+	// because the keys that were not lost stay locked until Unlock.
+	if l.state == lockLost && len(l.params.Keys) == 0 {
+		if bootTime() < l.lease.validUntil {
+			l.scheduleCheck(l.lease.validUntil) // the holder can use this time to stop
+		} else {
+			l.release()
+		}
 	}
 }
 
-func (l *Lock) checkHeld(now time.Duration) {
+func (l *Lock) check(now time.Duration) {
 	e := &l.lease
 	switch delay := now - e.checkAt; {
 	case delay < 0:
@@ -92,20 +98,5 @@ func (l *Lock) checkHeld(now time.Duration) {
 		l.scheduleCheck(e.validUntil)
 	default:
 		l.lose("expired")
-	}
-}
-
-// checkLost releases a lost lock once it protects nothing, because a program need not call Unlock
-// for a lock that has expired.
-func (l *Lock) checkLost(now time.Duration) {
-	switch keys := l.params.keyCount(); {
-	case now < l.lease.validUntil:
-		// The holder can use the rest of the lease to stop.
-		l.scheduleCheck(l.lease.validUntil)
-	case keys > 1 && l.lostKeys < keys:
-		// The other keys stay locked until Unlock, or until they are lost, too.
-		l.scheduleCheck(now + replyTime)
-	default:
-		l.release()
 	}
 }

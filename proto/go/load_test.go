@@ -167,6 +167,4 @@ func TestDroppedClients(t *testing.T) {
 	awaitClients(1)
 	_, err := witness.TryLock(ctx, "raw", long)
 	mustEqual(t, err, rlock.ErrFailedToPreemptLock)
-	forceUnlock(t, witness, "raw")
-	awaitClients(0)
 }

@@ -5,8 +5,6 @@ package rlock
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 )
 
@@ -27,7 +25,6 @@ type Lock struct {
 	state     lockState
 	lease     lease
 	loss      *Error // why the lock was lost, or nil
-	lostKeys  int    // the number of keys that the daemon has reported as lost
 	atLeastMS int64  // set by Rest
 }
 
@@ -42,31 +39,6 @@ func newLock(s *session, params *lockParams) *Lock {
 	l.request = &request{method: "lock", params: params, isRepeatable: true, lock: l}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
-}
-
-// Do calls work, and then releases the lock, also if work panics. The context of work is cancelled
-// when ctx ends or the lock is lost.
-//
-// If the lock was lost, the error matches ErrLost, whatever work has returned. Otherwise Do returns
-// the error of work, or else the daemon's refusal of a call of Rest.
-func (l *Lock) Do(ctx context.Context, work func(context.Context, *Lock) error) (err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go func() {
-		<-l.ctx.Done() // at the latest when the lock is released below
-		cancel()
-	}()
-	defer func() {
-		switch ended := l.unlock(context.Background()); {
-		case errors.Is(ended, ErrLost) && err != nil:
-			err = fmt.Errorf("%w (the work returned: %v)", ended, err)
-		case ended == errReleased || errors.Is(ended, ErrUnavailable):
-			// The work was protected, and the lock has ended all the same.
-		case err == nil:
-			err = ended
-		}
-	}()
-	return work(ctx, l)
 }
 
 // Context returns a context that is cancelled when the lock is lost or released. It does not
@@ -84,7 +56,7 @@ func (l *Lock) Valid() bool {
 
 // Fence returns the fencing token. With several keys, it is that of the key argument of Acquire.
 func (l *Lock) Fence() int64 {
-	return l.fences[l.params.firstKey()]
+	return l.fences[l.params.keys()[0]]
 }
 
 // Fences returns the fencing token of each key.
@@ -120,7 +92,7 @@ func (l *Lock) Refresh(ctx context.Context) error {
 
 // SetNote changes the text that others see in `rlock list`.
 func (l *Lock) SetNote(ctx context.Context, note string) error {
-	if err := checkText("the note", note); err != nil {
+	if err := checkTexts(note); err != nil {
 		return err
 	}
 	return l.publicError(l.refresh(ctx, &note))
@@ -130,7 +102,7 @@ func (l *Lock) refresh(ctx context.Context, note *string) error {
 	s := l.session
 	reply := make(chan error, 1)
 	r := &request{method: "refresh", isRepeatable: true, onReply: func(m *message) {
-		l.onRefreshed(m)
+		l.onMessage(m)
 		reply <- m.err()
 	}}
 	s.mu.Lock()

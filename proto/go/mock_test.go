@@ -10,11 +10,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -93,12 +93,23 @@ func TestOldDaemon(t *testing.T) {
 	}
 }
 
-func TestAnotherServer(t *testing.T) {
+// Only a daemon with session.grace_max = 0 gives this reply.
+func TestRequestOutlivesAShutdown(t *testing.T) {
+	var hasStopped atomic.Bool
 	c := openMock(t, func(client net.Conn) {
-		fmt.Fprint(client, "-ERR unknown command\r\n")
-		_, _ = io.Copy(io.Discard, client)
+		members := map[string]string{"hello": mockHello, "lock": mockGrant, "doctor": ""}
+		if !hasStopped.Swap(true) {
+			members["lock"] = mockError("shutting_down", "")
+		}
+		answering(members)(client)
 	})
-	mustBe(t, c.Call(ctx, "ping", nil, nil), rlock.ErrUnavailable)
+	sent := &waitedFor{Context: ctx, began: make(chan struct{})}
+	go func() {
+		<-sent.began
+		_ = c.Call(ctx, "doctor", nil, nil) // the mock closes the connection
+	}()
+	_, err := c.Acquire(sent, "k", nil)
+	must(t, err)
 }
 
 func TestSilentDaemon(t *testing.T) {

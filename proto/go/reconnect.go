@@ -8,7 +8,6 @@ package rlock
 import (
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"time"
 )
 
@@ -28,12 +27,14 @@ func (s *session) run() {
 		if s.isOpen {
 			lastOpen = time.Now()
 		}
-		away := time.Since(lastOpen)
+		away, patience := time.Since(lastOpen), startTime
+		if s.isDurable {
+			patience = graceTime
+		}
 		s.onBreak(err)
-		if !s.shouldRetry(err, away) {
+		if s.isClosed || err == errTooOld || away > patience {
 			s.abandon(unreachableError(s.path, err), "disconnected")
-			close(s.running)
-			s.running = nil
+			s.isRunning = false
 			s.mu.Unlock()
 			return
 		}
@@ -43,24 +44,7 @@ func (s *session) run() {
 		if pause > maxRetryPause {
 			pause = maxRetryPause
 		}
-		select {
-		case <-time.After(pause):
-		case <-s.ctx.Done():
-		}
-	}
-}
-
-func (s *session) shouldRetry(err error, away time.Duration) bool {
-	switch {
-	case s.isClosed, errors.Is(err, errTooOld):
-		return false
-	case errors.Is(err, errBadMessage):
-		// This side has closed the connection, which ends the session in the daemon.
-		return false
-	case s.isDurable:
-		return away <= graceTime
-	default:
-		return away <= startTime
+		time.Sleep(pause)
 	}
 }
 
@@ -90,7 +74,7 @@ func (s *session) serve(name string) error {
 	switch {
 	case err != nil:
 		return err
-	case m.Error != nil && m.Error.Reason == "invalid_params":
+	case m.reason() == "invalid_params":
 		return errTooOld
 	case m.Error != nil:
 		return m.Error

@@ -51,28 +51,39 @@ func (c *Client) TryLock(ctx context.Context, key string, expiration time.Durati
 // The error is ErrFailedToPreemptLock if others held the lock until the end. It matches
 // context.DeadlineExceeded if the context or the attempts have timed out.
 func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
-	retry RetryStrategy, timeout time.Duration) (*Lock, error) {
-	l, err := c.try(ctx, key, expiration, timeout)
-	hasTimedOut := errors.Is(err, context.DeadlineExceeded)
-	if ctx.Err() != nil || (err != ErrFailedToPreemptLock && !hasTimedOut) {
-		return l, err
+	retry RetryStrategy, timeout time.Duration) (granted *Lock, err error) {
+	granted, err = c.try(ctx, key, expiration, timeout)
+	mightSucceed := err == ErrFailedToPreemptLock || errors.Is(err, context.DeadlineExceeded)
+	if !mightSucceed || ctx.Err() != nil {
+		return granted, err
 	}
-	pause, ok := retry.Next()
-	if !ok {
+	firstErr, queuedAt := err, time.Now()
+	pause, isWaiting := retry.Next()
+	if !isWaiting {
+		return nil, firstErr
+	}
+	l, err := c.request(ctx, dropInParams(key, expiration, timeout))
+	if err != nil {
 		return nil, err
 	}
-	if l, err = c.request(ctx, dropInParams(key, expiration, timeout)); err != nil {
-		return nil, err
+	defer func() {
+		if granted == nil { // needed only if the strategy panics
+			_ = l.Unlock(ctx)
+		}
+	}()
+	for isWaiting {
+		receive[struct{}](ctx, l.settled, pause)
+		if isClosed(l.settled) || ctx.Err() != nil {
+			break
+		}
+		pause, isWaiting = retry.Next()
 	}
-	queuedAt := time.Now()
-	l.awaitRetries(ctx, retry, pause)
 	reply := l.withdraw()
 	if reply == nil {
 		return l.outcome()
 	}
 
 	// The reply to the withdrawal says what was in the way.
-	hadTimeToAsk := time.Since(queuedAt) > answerTime
 	switch m := receive(ctx, reply, replyTime); {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
@@ -80,40 +91,13 @@ func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 		return nil, c.session.unreachable()
 	case m.Result.Cause != causeUnavailable:
 		return nil, ErrFailedToPreemptLock
-	case hasTimedOut:
-		return nil, timeoutError(key, unavailableData(m.Result.LastError))
-	case !hadTimeToAsk:
-		// The daemon counts an attempt in flight as "unavailable". The first attempt knows better.
-		return nil, ErrFailedToPreemptLock
+	case firstErr != ErrFailedToPreemptLock || time.Since(queuedAt) < answerTime:
+		// Redis has not answered since the first attempt, or has had no time to.
+		return nil, firstErr
 	default:
 		data := unavailableData(m.Result.LastError)
 		return nil, &Error{Reason: "unavailable", Message: "no attempts are left", Data: data}
 	}
-}
-
-// awaitRetries waits for the reply for as long as the context and the strategy allow.
-func (l *Lock) awaitRetries(ctx context.Context, retry RetryStrategy, pause time.Duration) {
-	isPanicking := true
-	defer func() {
-		// A program can recover from a panic of its strategy, and nobody would release the lock.
-		if isPanicking {
-			_ = l.Unlock(ctx)
-		}
-	}()
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	for isWaiting := true; isWaiting; {
-		select {
-		case <-l.settled:
-			isWaiting = false
-		case <-ctx.Done():
-			isWaiting = false
-		case <-timer.C:
-			pause, isWaiting = retry.Next()
-			timer.Reset(pause)
-		}
-	}
-	isPanicking = false
 }
 
 // SingleflightLock is like Lock, but of the goroutines that want a key, only one at a time asks the

@@ -29,7 +29,7 @@ func (l *Lock) release() <-chan *message {
 		return reply
 	}
 	s.call("unlock", unlockParams{Lock: id, AtLeastMS: l.atLeastMS}, func(m *message) {
-		if m.isRefusedUnlock() {
+		if m.reason() == "invalid_params" {
 			// The lock is still held. Release it without at_least_ms, and report the refusal.
 			s.call("unlock", unlockParams{Lock: id}, func(*message) { reply <- m })
 		} else {
@@ -72,12 +72,28 @@ func (l *Lock) whyNotHeld() error {
 	return errReleased
 }
 
-// onReply handles a reply to the lock request, which is repeated while the lock is held.
-func (l *Lock) onReply(m *message) {
-	if l.state == lockWaiting {
+// onMessage handles a notification, or a reply to the lock request or to a refresh. The lock
+// request is repeated while the lock is held.
+func (l *Lock) onMessage(m *message) {
+	switch {
+	case l.state == lockWaiting && m.Method != "":
+		// The notification is about an earlier grant, whose reply was lost with its connection.
+	case l.state == lockWaiting && m.reason() == "shutting_down":
+		// The next daemon gets the request again.
+	case l.state == lockWaiting:
 		l.onAnswer(m)
-	} else {
-		l.onRefreshed(m)
+	case m.Method == "renewed" || m.Method == "safe":
+		l.extend(m.Params.validity)
+	case m.Method == "at_risk":
+		closeOnce(l.lease.atRisk)
+	case m.Method == "wanted":
+		closeOnce(l.wanted)
+	case m.Method == "lost":
+		l.lose(m.Params.Reason)
+	case m.reason() == "not_held":
+		l.lose(m.Error.why())
+	case m.Method == "" && m.Error == nil:
+		l.extend(m.Result.validity)
 	}
 }
 
@@ -93,33 +109,6 @@ func (l *Lock) onAnswer(m *message) {
 		l.extend(m.Result.validity)
 	}
 	close(l.settled)
-}
-
-// onRefreshed handles the daemon's statement of how long the lock is valid.
-func (l *Lock) onRefreshed(m *message) {
-	if m.Error == nil {
-		l.extend(m.Result.validity)
-	} else if m.Error.Reason == "not_held" {
-		l.lose(m.Error.why())
-	}
-}
-
-func (l *Lock) onNotification(m *message) {
-	if l.state == lockWaiting {
-		// The notification is about an earlier grant, whose reply was lost with its connection.
-		return
-	}
-	switch m.Method {
-	case "renewed", "safe":
-		l.extend(m.Params.validity)
-	case "at_risk":
-		closeOnce(l.lease.atRisk)
-	case "wanted":
-		closeOnce(l.wanted)
-	case "lost":
-		l.lostKeys++
-		l.lose(m.Params.Reason)
-	}
 }
 
 func isClosed(c chan struct{}) bool {

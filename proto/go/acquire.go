@@ -16,16 +16,14 @@ func (c *Client) acquire(ctx context.Context, params *lockParams) (*Lock, error)
 	if err != nil {
 		return nil, err
 	}
-	var overdue <-chan time.Time
+	c.session.readBriefly(func() bool { return isClosed(l.settled) })
 	if params.Wait.isTry {
-		timer := time.NewTimer(l.tryTime() + replyTime)
-		defer timer.Stop()
-		overdue = timer.C
-	}
-	select {
-	case <-l.settled:
-	case <-overdue:
-	case <-ctx.Done():
+		receive[struct{}](ctx, l.settled, l.tryTime()+replyTime)
+	} else {
+		select {
+		case <-l.settled:
+		case <-ctx.Done():
+		}
 	}
 
 	// The daemon has the same deadline, and its error says what was in the way.

@@ -35,6 +35,7 @@ func (c *Client) Call(ctx context.Context, method string, params map[string]any,
 		return err
 	}
 
+	c.session.readBriefly(func() bool { return len(reply) > 0 })
 	select {
 	case m := <-reply:
 		if m.Error == errDisconnected {

@@ -19,6 +19,9 @@ type connection struct {
 	reader *bufio.Reader
 	closed chan struct{}
 
+	partial  []byte    // the beginning of a line that the deadline has interrupted
+	deadline time.Time // for reading; the session's mutex guards it
+
 	mu         sync.Mutex
 	backlog    []byte // what the socket has not accepted yet
 	isFlushing bool   // a goroutine is writing the backlog
@@ -71,15 +74,24 @@ func (c *connection) flush() {
 
 func (c *connection) receive() (*message, error) {
 	line, err := c.reader.ReadBytes('\n')
+	if len(c.partial) > 0 {
+		line, c.partial = append(c.partial, line...), nil
+	}
 	if err != nil {
+		c.partial = line
 		return nil, err
 	}
 	return decode(line)
 }
 
+func (c *connection) setDeadline(deadline time.Time) {
+	c.deadline = deadline
+	_ = c.socket.SetReadDeadline(deadline)
+}
+
 // endAfter makes receive fail if the daemon has not closed the connection within the time.
 func (c *connection) endAfter(patience time.Duration) {
-	_ = c.socket.SetReadDeadline(time.Now().Add(patience))
+	time.AfterFunc(patience, func() { _ = c.socket.Close() })
 }
 
 func (c *connection) close() {

@@ -14,19 +14,12 @@ import "time"
 type lease struct {
 	validUntil time.Duration // the bootTime until which all keys are certainly held
 	span       time.Duration // the longest validity that the lock has had: usually about its ttl
-	checkAt    time.Duration // the bootTime at which the timer is due
-	timer      *time.Timer
+	checkAt    time.Duration // the bootTime of the next check; 0 if there is none
 	atRisk     chan struct{}
 }
 
 func (e *lease) askAt() time.Duration  { return e.validUntil - e.span/2 }
 func (e *lease) warnAt() time.Duration { return e.validUntil - e.span*2/5 }
-
-func (e *lease) stop() {
-	if e.timer != nil {
-		e.timer.Stop()
-	}
-}
 
 // extend records a grant or a renewal.
 func (l *Lock) extend(v validity) {
@@ -51,36 +44,57 @@ func (l *Lock) extend(v validity) {
 
 func (l *Lock) scheduleCheck(at time.Duration) {
 	l.lease.checkAt = at
-	if l.lease.timer == nil {
-		l.lease.timer = time.AfterFunc(at-bootTime(), l.onTimer)
+	l.session.setTimer(at)
+}
+
+// setTimer makes the timer fire no later than at the given time.
+func (s *session) setTimer(at time.Duration) {
+	if s.checkAt != 0 && s.checkAt <= at {
+		return
+	}
+	s.checkAt = at
+	wait := at - bootTime()
+	if wait < time.Millisecond {
+		// After a pause, each outdated renewal would otherwise cause a pass over all locks.
+		wait = time.Millisecond
+	}
+	if s.timer == nil {
+		s.timer = time.AfterFunc(wait, s.onTimer)
 	} else {
-		l.lease.timer.Reset(at - bootTime())
+		s.timer.Reset(wait)
 	}
 }
 
-func (l *Lock) onTimer() {
-	l.session.mu.Lock()
-	defer l.session.mu.Unlock()
-	if l.state == lockHeld {
-		l.check(bootTime())
-	}
-	// A program need not call Unlock for a lock that has expired. A lock with several keys is kept,
-	// because the keys that were not lost stay locked until Unlock.
-	if l.state == lockLost && len(l.params.Keys) == 0 {
-		if bootTime() < l.lease.validUntil {
-			l.scheduleCheck(l.lease.validUntil) // the holder can use this time to stop
-		} else {
-			l.release()
+func (s *session) onTimer() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.checkAt = 0
+	defer s.endStandby() // for the answers to the questions of check
+	now := bootTime()
+	for _, r := range s.requests {
+		switch l := r.lock; {
+		case l == nil || l.lease.checkAt == 0:
+		case l.lease.checkAt > now:
+			s.setTimer(l.lease.checkAt)
+		default:
+			l.check(now)
 		}
 	}
 }
 
 func (l *Lock) check(now time.Duration) {
 	e := &l.lease
-	switch delay := now - e.checkAt; {
-	case delay < 0:
-		// A renewal has moved the check while the timer was firing.
-		l.scheduleCheck(e.checkAt)
+	delay := now - e.checkAt
+	e.checkAt = 0
+	switch {
+	case l.state == lockLost && now < e.validUntil:
+		// The holder can use the rest of the lease to stop.
+		l.scheduleCheck(e.validUntil)
+	case l.state == lockLost && len(l.params.Keys) > 0:
+		// The keys that were not lost stay locked until Unlock.
+	case l.state == lockLost:
+		// A program need not call Unlock for a lock that has expired.
+		l.release()
 	case delay > e.span/20:
 		// The program was paused, so renewals might be unread, or left out for a full socket. The
 		// wait for the answer is no longer than the pause, so a short pause delays little.
@@ -98,5 +112,6 @@ func (l *Lock) check(now time.Duration) {
 		l.scheduleCheck(e.validUntil)
 	default:
 		l.lose("expired")
+		l.scheduleCheck(now)
 	}
 }

@@ -112,6 +112,7 @@ func (l *Lock) refresh(ctx context.Context, note *string) error {
 	}
 	s.mu.Unlock()
 
+	s.readBriefly(func() bool { return !r.isSent || len(reply) > 0 })
 	select {
 	case err := <-reply:
 		return err
@@ -159,6 +160,7 @@ func (l *Lock) unlock(ctx context.Context) error {
 	reply := l.release()
 	l.session.mu.Unlock()
 
+	l.session.readBriefly(func() bool { return len(reply) > 0 })
 	m := receive(ctx, reply, replyTime)
 	if m == nil && ctx.Err() != nil {
 		m = receive(context.Background(), reply, answerTime)

@@ -161,6 +161,28 @@ func TestNotificationsBeforeTheGrant(t *testing.T) {
 	}
 }
 
+// A caller stops reading after a moment, which can be in the middle of a line.
+func TestReplyInPieces(t *testing.T) {
+	c := openMock(t, func(client net.Conn) {
+		answering(map[string]string{"hello": mockHello, "ping": `"result":"pong"`})(
+			slowWriter{client})
+	})
+	patience, cancel := context.WithTimeout(ctx, long)
+	defer cancel()
+	for i := 0; i < 5; i++ {
+		must(t, c.Call(patience, "ping", nil, nil))
+	}
+}
+
+type slowWriter struct{ net.Conn }
+
+func (w slowWriter) Write(line []byte) (int, error) {
+	first, _ := w.Conn.Write(line[:len(line)/2])
+	time.Sleep(20 * time.Millisecond)
+	rest, err := w.Conn.Write(line[first:])
+	return first + rest, err
+}
+
 // With session.grace_max = 0, others can have the lock as soon as the connection has ended.
 func TestLossWithoutGrace(t *testing.T) {
 	c := openMock(t, answering(map[string]string{

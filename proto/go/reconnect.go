@@ -82,15 +82,7 @@ func (s *session) serve(name string) error {
 	s.mu.Lock()
 	s.onOpen(&m.Result, askedAt)
 	s.mu.Unlock()
-
-	for {
-		if m, err = conn.receive(); err != nil {
-			return err
-		}
-		s.mu.Lock()
-		s.dispatch(m)
-		s.mu.Unlock()
-	}
+	return s.readAll(conn)
 }
 
 // randomName returns the name of a session, which is a secret.

@@ -42,7 +42,6 @@ func (l *Lock) release() <-chan *message {
 func (l *Lock) end() {
 	l.state = lockEnded
 	l.session.forget(l.request)
-	l.lease.stop()
 	l.cancel()
 }
 

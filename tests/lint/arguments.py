@@ -53,12 +53,19 @@ def python_arguments_of(body: List[ast.stmt], scope: List[str]) -> Iterator[Argu
 
 
 def python_arguments() -> Iterator[Argument]:
+    """Those of the public modules, and of the names that __init__.py imports."""
     package = Path("proto/python/rlock")
     for path in package.rglob("*.py"):
         module = path.relative_to(package).with_suffix("").parts
         scope = [part for part in module if part != "__init__"]
         if not any(part.startswith("_") for part in scope):
             yield from python_arguments_of(ast.parse(path.read_bytes()).body, scope)
+    for node in ast.parse((package / "__init__.py").read_bytes()).body:
+        if isinstance(node, ast.ImportFrom) and node.module:
+            names = [alias.name for alias in node.names]
+            source = package.parent / (node.module.replace(".", "/") + ".py")
+            body = ast.parse(source.read_bytes()).body
+            yield from python_arguments_of([d for d in body if getattr(d, "name", "") in names], [])
 
 
 def node_declared_arguments() -> Iterator[Argument]:

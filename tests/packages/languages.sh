@@ -67,25 +67,14 @@ node_project() {
 }
 node_project "$checkout/proto/node"
 works 'Node.js, npm install FOLDER' node project/client.mjs
-npm pack --silent "$checkout/proto/node" >/dev/null
-node_project "$(ls /tmp/rlock-*.tgz)"
-works 'Node.js, the tarball of npm pack' node project/client.mjs
-test -e project/node_modules/rlock/README.md
 apt_install "$build"/node-rlock_*.deb
 node_project /usr/share/nodejs/rlock
 works 'Node.js, apt install node-rlock' node project/client.mjs
 test -e project/node_modules/rlock/README.md
 
-mkdir go
-cp "$examples/client.go" go
-cat >go/go.mod <<END
-module client
-go 1.19
-require rlock v0.3.0
-replace rlock => $checkout/proto/go
-END
-(cd go && go build -o client .)
-works 'Go, require and replace' go/client
+for language in python node go; do
+    (cd "$checkout" && "tests/packages/install_$language.sh" "$build")
+done
 
 apt_install "$build"/librlock-dev_*.deb
 ls /usr/share/doc/librlock-dev/README.md* >/dev/null

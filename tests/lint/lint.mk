@@ -7,7 +7,7 @@ SCRIPTS    := .ci/run conf/rlock.bash-completion \
     $(sort $(wildcard tests/*/*.sh systemd/debian/*.p*))
 ALL_C      := $(sort $(wildcard daemon/*.[ch] daemon/*/*.[ch] daemon/*/*/*.[ch] proto/*.[ch] \
     proto/*/*.[ch] tests/*.[ch] tests/*/*.[ch]))
-LINTERS := clang-format clang-tidy shellcheck mandoc black mypy gofmt flake8 eslint luacheck
+LINTERS := clang-format clang-tidy shellcheck mandoc black mypy gofmt flake8 eslint tsc luacheck
 TIDY_FLAGS = -std=gnu11 $(ALL_CPPFLAGS) -Iproto $(PKG_CFLAGS)
 
 .PHONY: lint lint-new format
@@ -35,6 +35,7 @@ lint: all man ## check the structure, the documents, and all code with its linte
 	mandoc -T lint -W warning $(MAN_PAGES:%=$(BUILD)/man/%)
 	black --quiet --check --line-length 100 proto/python tests/python
 	mypy --strict --cache-dir /dev/null proto/python/rlock
+	tests/node/check_types.sh $(BUILD)
 	! gofmt -l proto tests | grep .
 	cd tests/go && GOCACHE=$(abspath $(BUILD))/go go vet . rlock
 	@tests/lint/new_files_test.sh

@@ -19,7 +19,6 @@ on_purpose='
 daemon/clients/lifetime daemon/clients/call
 daemon/clients/remote_list daemon/clients/call
 daemon/clients/remote_token daemon/clients/call
-proto/client/flight proto/client/lock
 '
 
 includes() {

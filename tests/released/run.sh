@@ -77,6 +77,8 @@ mix_programs() {
     mkdir "$work/programs"
     find "$tree" -mindepth 1 -maxdepth 1 ! -name build -exec cp -r -t "$work/programs" {} +
     ln -s "$work/mixed" "$work/programs/build"
+    # Today's librlock.so is free to send other messages.
+    [ ! -e "$tree/proto/cases.txt" ] || sed -i '/^sent /d' "$work/programs/proto/cases.txt"
 }
 
 # The directory for the tests of the modules: today's proto/, and the released tests.

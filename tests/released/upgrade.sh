@@ -28,6 +28,7 @@ for lock in json.load(sys.stdin)["locks"]:
 
 # Locks of each kind, held by released programs until `end` is closed. `next` waits for one of them.
 hold_all() {
+    local -x LD_LIBRARY_PATH=$old # today's librlock has no session with that daemon
     [ -p end ] || mkfifo end
     exec 8<>end
     at "$1" "$old/rlock" run --note 'a note' -K second first -- cat end 8>&- &
@@ -103,6 +104,25 @@ is_replaced_by_command() {
 is_replaced_by_signal() {
     # shellcheck disable=SC2016 # start() sets it
     replace_by eval 'kill -USR2 "$host_pid"'
+}
+
+# Between the unpacking of a package and the replacement, today's rlock meets the old daemon. The
+# command leaves a process behind, which keeps the lock after rlock itself has ended.
+serves_the_new_command() {
+    cp "$old/rlockd" program
+    start host ./program
+    [ -p end ] || mkfifo end
+    exec 8<>end
+    at host "$new/rlock" run -K second first -- sh -c 'cat end >/dev/null 2>&1 &' 8>&-
+    exits 1 at host "$new/rlock" run -n second -- true
+    cp "$new/rlockd" next
+    mv next program
+    at host "$new/rlock" admin replace
+    exits 1 at host "$new/rlock" run -n first -- true
+    exec 8>&-
+    until_true nothing_is_held host
+    kill -TERM "$host_pid"
+    wait "$host_pid"
 }
 
 is_replaced_in_the_middle() {
@@ -360,6 +380,7 @@ begin_to_forget restart
 check opens_the_journal "a new daemon goes on with the locks of one that was killed"
 check is_replaced_by_command "rlock admin replace puts a new daemon in the place of a running one"
 check is_replaced_by_signal "SIGUSR2 does, too"
+check serves_the_new_command "today's rlock works with it, and its locks survive the replacement"
 check is_replaced_in_the_middle "what clients have begun goes on, also if it is replaced again"
 check keeps_many_readers "1,000 readers of a key survive it, and a kill -9 right after it"
 if is_first_release; then

@@ -114,15 +114,16 @@ class Keeper:
             session.connections = [each for each in session.connections if each is not connection]
             raise
         if reply is not None:
-            self._adopt(connection, reply["result"]["defaults"], asked_at)
+            self._adopt(connection, reply["result"], asked_at)
 
-    def _adopt(self, connection: Connection, defaults: Json, asked_at: float) -> None:
-        session = self._session
+    def _adopt(self, connection: Connection, hello: Json, asked_at: float) -> None:
+        session, defaults = self._session, hello["defaults"]
         # In a container that was restored from an image, the clocks differ. The daemon has read its
         # clock between the request and now, so this is how far that clock is ahead at most.
         read_at = defaults.get("now_ms", asked_at * 1000) / 1000
         session.clock_ahead = 0 if asked_at - 0.001 <= read_at <= now() else read_at - asked_at
         session.default_wait_ms = defaults["wait_ms"]
+        session.has_grace = hello.get("session", {}).get("grace_ms") != 0
         session.fault = None
         self._has_connected = True
         session.resume(connection)

@@ -44,6 +44,7 @@ class Session:
         self.fault: Optional[Json] = None  # why the last attempt to connect has failed
         self.default_wait_ms: Optional[int] = None
         self.clock_ahead = 0.0  # of the daemon
+        self.has_grace = True  # the daemon keeps the locks when the connection breaks
         self.requests: Dict[int, Request] = {}  # in the order of their ids
         self.last_id = 0
         self.next_due = math.inf  # no request is due earlier
@@ -182,14 +183,16 @@ class Session:
             messages = connection.receive() if connection is not None else []
         except ConnectionError:
             self._disconnect()
+            if not self.has_grace:
+                self._lose_all("disconnected")
             return
         for message in messages:
             if connection is not self.connection:  # a nested call has dropped it
                 return
             if "method" in message:
                 self._on_notification(message["method"], message.get("params", {}))
-            elif message.get("id") in self.requests:
-                self._on_reply(self.requests[message["id"]], message)
+            elif request := self.requests.get(message.get("id", 0)):
+                self._on_reply(request, message)
             else:
                 self._unlock_detached(message)  # of a call() that was interrupted
 
@@ -221,7 +224,7 @@ class Session:
         elif request.method == "unlock":
             for key in _keys_of(request.params):
                 if self.held_by_calls.get(key, math.inf) < request.id:
-                    del self.held_by_calls[key]
+                    self.held_by_calls.pop(key, None)
 
     def _on_notification(self, method: str, params: Json) -> None:
         claim = self.requests.get(params.get("lock", 0))
@@ -297,11 +300,15 @@ class Session:
         """Fails all requests because the daemon is missing. The next request tries again."""
         self._change(self._give_up, self.outage(), "disconnected")
 
-    def _give_up(self, reply: Json, why: str) -> None:
+    def _lose_all(self, why: str) -> None:
         for request in list(self.requests.values()):
             if isinstance(request, Claim) and request.fences:
                 request.lose(why)
-            else:
+
+    def _give_up(self, reply: Json, why: str) -> None:
+        self._lose_all(why)
+        for request in list(self.requests.values()):
+            if not (isinstance(request, Claim) and request.fences):
                 self._fail(request, reply)
         self.needs_connection = False
 

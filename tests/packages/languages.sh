@@ -72,8 +72,10 @@ node_project /usr/share/nodejs/rlock
 works 'Node.js, apt install node-rlock' node project/client.mjs
 test -e project/node_modules/rlock/README.md
 
+mkdir installed
+ln -s "$(command -v rlockd)" installed
 for language in python node go; do
-    (cd "$checkout" && "tests/packages/install_$language.sh" "$build")
+    (cd "$checkout" && "tests/packages/install_$language.sh" /tmp/installed)
 done
 
 apt_install "$build"/librlock-dev_*.deb

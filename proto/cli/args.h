@@ -22,7 +22,9 @@ struct args {
     int64_t ttl_ms;
     int64_t limit, permits;
     int64_t at_least_ms;
-    int64_t for_ms; /* take, extend: for how long; 0: not given */
+    int64_t for_ms;      /* take, extend: for how long; 0: not given */
+    int64_t max_hold_ms; /* run: the command is terminated after this time; 0: no limit */
+    int64_t n_lines;     /* history: the most locks to print; 0: the default */
     bool is_shared;
     int64_t kill_after_ms;
     int64_t connect_wait_ms; /* how long the daemon may be away */
@@ -58,6 +60,7 @@ enum args_shape {
     ARGS_SHOW_ONE,  /* --json, an operand */
     ARGS_SHOW_SOME, /* --json, perhaps an operand */
     ARGS_FORCE,     /* --json, --any-type, --now, a key */
+    ARGS_HISTORY,   /* --all-hosts, -n, --json, perhaps a key */
     ARGS_CALL       /* -w, --json (no effect); a method and perhaps its parameters */
 };
 

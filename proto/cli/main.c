@@ -66,7 +66,7 @@ static const struct cli_command {
     {"note", ARGS_NOTE, NULL, note_change},
     {"list", ARGS_LIST, NULL, show_list},
     {"show", ARGS_SHOW_ONE, NULL, show_key},
-    {"history", ARGS_SHOW_SOME, NULL, show_history},
+    {"history", ARGS_HISTORY, NULL, show_history},
     {"doctor", ARGS_NONE, NULL, doctor_command},
     {"watch", ARGS_SHOW_ONE, NULL, watch_key},
     {"stats", ARGS_STATS, NULL, show_stats},

@@ -23,6 +23,7 @@ struct survey_config {
     struct server *server; /* borrowed, like the strings */
     const char *instance;  /* of this daemon */
     const char *prefix;    /* of every key */
+    int64_t database;
 };
 
 enum { SURVEY_DATA_CAP = 10, SURVEY_INSTANCE_CAP = 37, SURVEY_OTHERS_MAX = 200 };
@@ -34,6 +35,7 @@ struct survey_master {
     bool hides_info;                   /* scripts cannot call INFO, so they miss a failover */
     bool is_sharded;                   /* several servers share this address */
     bool refuses_wait;                 /* it has a replica, but does not allow WAIT */
+    bool has_other_data; /* no prefix is set, and the database has keys that are not rlockd's */
 };
 
 struct survey {

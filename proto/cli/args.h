@@ -3,7 +3,7 @@
 #pragma once
 
 /*
- * The parsed command line of rlock. The parser reports errors on stderr itself.
+ * The parsed command line of rlock. syntax.c says which option sets which member.
  */
 
 #include <stdbool.h>
@@ -38,34 +38,13 @@ struct args {
     bool with_stdin;     /* hold: ends when stdin ends */
     bool with_parent;    /* hold: ends when its parent process ends */
     const char *pidfile; /* hold: the file that has the pid while the lock is held; NULL: none */
-    bool all_hosts;      /* list, top: also the keys of other hosts */
+    bool all_hosts;      /* list, history, top: also the keys of other hosts */
     bool is_json, is_prometheus, with_redis;
-    bool is_any_type; /* force-unlock: also deletes a key of Redis that is not a lock */
-    bool is_now;      /* force-unlock: does not wait until the holder has stopped */
-    char *shell[4];   /* where `rest` is, if the command was given as one string */
+    bool is_any_type;   /* force-unlock: also deletes a key of Redis that is not a lock */
+    bool is_now;        /* force-unlock: does not wait until the holder has stopped */
+    const char *socket; /* the path of --socket; NULL: not given */
+    char *rest_room[4]; /* storage for `rest`, unless `rest` points into argv */
 };
-
-/* The options and operands of a command. */
-enum args_shape {
-    ARGS_RUN = 1,   /* lock options, -k and -c; a key and a command */
-    ARGS_HOLD,      /* lock options, and options for how it ends; a key */
-    ARGS_TAKE,      /* lock options, --for and --json; a key */
-    ARGS_TOKEN,     /* -K, --for and --json; a key and a token */
-    ARGS_NOTE,      /* --json, a key and a text */
-    ARGS_PING,      /* --json, --redis, no operand */
-    ARGS_NONE,      /* nothing */
-    ARGS_TOP,       /* --all-hosts */
-    ARGS_LIST,      /* --all-hosts, --json, perhaps an operand */
-    ARGS_STATS,     /* --json or --prometheus, no operand */
-    ARGS_SHOW_ONE,  /* --json, an operand */
-    ARGS_SHOW_SOME, /* --json, perhaps an operand */
-    ARGS_FORCE,     /* --json, --any-type, --now, a key */
-    ARGS_HISTORY,   /* --all-hosts, -n, --json, perhaps a key */
-    ARGS_CALL       /* -w, --json (no effect); a method and perhaps its parameters */
-};
-
-/* `argv[0]` is the command's name. Returns 0, -1 if --help was given, or EX_USAGE. */
-int args_parse(enum args_shape shape, int argc, char **argv, struct args *ret);
 
 /* Whether to print that the lock is taken. Not with -q, nor with -E 0: with that status, a taken
  * lock is nothing to report. */

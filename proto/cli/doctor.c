@@ -2,15 +2,17 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * `rlock doctor`: prints with whom this host shares its locks, and for each thing that is wrong,
- * what to type.
+ * `rlock doctor`: prints which hosts share this host's locks, and the remedy for each problem.
  *
- * The daemon tells the facts (daemon/clients/status/doctor.h). Here they are judged. A lock is
- * taken as a test, because Redis may allow some commands only.
+ * The daemon reports the facts (daemon/clients/status/doctor.h), and this file judges them. It also
+ * acquires a lock as a test, because Redis might allow only some commands.
  */
 
+#include "proto/cli/args.h"
 #include "proto/cli/clock.h"
 #include "proto/cli/commands.h"
+#include "proto/cli/doctor_facts.h"
+#include "proto/cli/findings.h"
 #include "proto/cli/no_daemon.h"
 #include "proto/cli/query.h"
 #include "proto/cli/reply.h"
@@ -32,7 +34,6 @@ enum {
     DOCTOR_HARMLESS_MS = 3000, /* a stall that ends within this time is no finding */
     DOCTOR_LOCK_MS = DOCTOR_HARMLESS_MS + 1000,
     DOCTOR_CLOCK_MS = 5000, /* by which clocks may differ */
-    DOCTOR_LINE_CAP = 2048,
     DOCTOR_PLACE_CAP = 512,
 };
 
@@ -46,29 +47,22 @@ enum {
 #define DOCTOR_RESTART "sudo systemctl restart rlockd"
 #define DOCTOR_PATIENCE                                                                        \
     "nothing: new locks are granted when the hosts that do not answer are back, or when that " \
-    "time is over"
+    "time has passed"
 
 struct doctor {
-    const json_t *self, *redis, *others; /* of the daemon's reply */
+    json_t *facts;              /* the daemon's reply; NULL: there is none */
+    const json_t *self, *redis; /* members of `facts` */
     bool has_several_masters;
     const json_t *master;             /* the one that is being judged */
     char name[DOCTOR_PLACE_CAP];      /* of `master` in a sentence */
     char redis_cli[DOCTOR_PLACE_CAP]; /* the command for `master` */
-    int n_findings;
+    struct findings findings;
 };
 
-/* --- printing --------------------------------------------------------------------------------- */
-
-/* Prints a line of the report: a fact, a problem or its remedy. */
-#define doctor_tell(title, ...) text_line(6, title, __VA_ARGS__)
-
-/* The title of a line that says what is wrong. A line "type" follows it. */
-static const char *doctor_wrong(struct doctor *doctor)
-{
-    printf("\n");
-    doctor->n_findings++;
-    return "wrong";
-}
+/* Begins a finding that makes the exit status 1. A remedy follows each. */
+#define doctor_problem(doctor, id, ...) \
+    findings_add(&(doctor)->findings, FINDINGS_PROBLEM, id, __VA_ARGS__)
+#define doctor_remedy(doctor, ...) findings_add_remedy(&(doctor)->findings, __VA_ARGS__)
 
 /* --- Redis ------------------------------------------------------------------------------------ */
 
@@ -92,22 +86,22 @@ static void doctor_select_master(struct doctor *doctor, const json_t *master)
     }
 }
 
-static void doctor_say_acl(const struct doctor *doctor, const char *rights)
+static void doctor_say_acl(struct doctor *doctor, const char *rights)
 {
     const char *user = reply_text(doctor->master, "user");
-    doctor_tell("type", "%s ACL SETUSER %s %s", doctor->redis_cli,
-                user[0] != '\0' ? user : "default", rights);
+    doctor_remedy(doctor, "%s ACL SETUSER %s %s", doctor->redis_cli,
+                  user[0] != '\0' ? user : "default", rights);
 }
 
-static void doctor_say_rights(const struct doctor *doctor)
+static void doctor_say_rights(struct doctor *doctor)
 {
     doctor_say_acl(doctor, DOCTOR_RIGHTS);
 }
 
-static void doctor_say_policy(const struct doctor *doctor)
+static void doctor_say_policy(struct doctor *doctor)
 {
-    doctor_tell("type", "%s CONFIG SET maxmemory-policy noeviction", doctor->redis_cli);
-    doctor_tell("", "and write the same into redis.conf");
+    doctor_remedy(doctor, "%s CONFIG SET maxmemory-policy noeviction", doctor->redis_cli);
+    doctor_remedy(doctor, "and set the same policy in redis.conf");
 }
 
 /* Remedies, by words that occur in the error. */
@@ -121,12 +115,12 @@ static const struct {
     {"WRONGPASS", "write the right password into /etc/rlockd/rlockd.password, or the file that "
                   "password_file names; then: " DOCTOR_RESTART},
     {"may have forgotten locks", DOCTOR_PATIENCE},
-    {"LOADING", "nothing: Redis will soon have read its data"},
+    {"LOADING", "nothing: Redis is still loading its data"},
     {"[redis] mode", "set the mode of [redis] in " DOCTOR_CONFIG "; then: " DOCTOR_RESTART},
     {"", "start Redis, or correct [redis] url in " DOCTOR_CONFIG "; then: " DOCTOR_RESTART},
 };
 
-static void doctor_say_remedy(const struct doctor *doctor, const char *error)
+static void doctor_say_remedy(struct doctor *doctor, const char *error)
 {
     size_t i = 0;
     if (strstr(error, "NOPERM") != NULL) {
@@ -137,7 +131,7 @@ static void doctor_say_remedy(const struct doctor *doctor, const char *error)
         while (strstr(error, doctor_remedies[i].words) == NULL) {
             i++;
         }
-        doctor_tell("type", "%s", doctor_remedies[i].remedy);
+        doctor_remedy(doctor, "%s", doctor_remedies[i].remedy);
     }
 }
 
@@ -152,15 +146,16 @@ static void doctor_judge_access(struct doctor *doctor)
     const char *error = reply_text(doctor->master, "error");
     const char *refused = reply_text(doctor->master, "refused");
     if (error[0] != '\0') {
-        doctor_tell(doctor_wrong(doctor), "the daemon cannot use %s: %s", doctor->name, error);
+        doctor_problem(doctor, "redis_unusable", "the daemon cannot use %s: %s", doctor->name,
+                       error);
         doctor_say_remedy(doctor, error);
     }
     if (refused[0] != '\0') {
-        doctor_tell(doctor_wrong(doctor), "%s does not allow %s", doctor->name, refused);
+        doctor_problem(doctor, "redis_denies", "%s does not allow %s", doctor->name, refused);
         doctor_say_rights(doctor);
     } else if (doctor_has(doctor->master, "is_deaf")) {
-        doctor_tell(doctor_wrong(doctor),
-                    "messages of other hosts do not arrive, so locks are passed on late");
+        doctor_problem(doctor, "no_messages",
+                       "messages from other hosts do not arrive, so locks are handed over late");
         doctor_say_rights(doctor);
     }
 }
@@ -170,33 +165,35 @@ static void doctor_judge_safety(struct doctor *doctor)
 {
     const char *evicts = reply_text(doctor->master, "evicts");
     if (evicts[0] != '\0') {
-        doctor_tell(doctor_wrong(doctor),
-                    "%s may evict locks when its memory is full: maxmemory-policy is %s",
-                    doctor->name, evicts);
+        doctor_problem(doctor, "eviction",
+                       "%s can evict locks when its memory is full: maxmemory-policy is %s",
+                       doctor->name, evicts);
         doctor_say_policy(doctor);
     }
     if (doctor_has(doctor->master, "hides_info")) {
-        doctor_tell(doctor_wrong(doctor),
-                    "scripts cannot call INFO in %s: a failover behind a proxy can give a lock to "
-                    "two hosts, and every new connection stalls new locks",
-                    doctor->name);
+        doctor_problem(
+            doctor, "no_info",
+            "scripts cannot call INFO in %s: a failover behind a proxy can give a lock to "
+            "two hosts, and every new connection stalls new locks",
+            doctor->name);
         doctor_say_acl(doctor, "+info");
-        doctor_tell("", "or, if the service hides INFO from scripts, use another Redis");
+        doctor_remedy(doctor, "or, if the service hides INFO from scripts, use another Redis");
     }
     if (doctor_has(doctor->master, "is_sharded")) {
-        doctor_tell(doctor_wrong(doctor),
-                    "several shards share the address of %s (CROSSSLOT): a shard that loses data "
-                    "can give a lock to two hosts",
-                    doctor->name);
-        doctor_tell("type", "the url of a database with one shard in [redis], or mode = cluster "
-                            "if the service offers the cluster protocol, in " DOCTOR_CONFIG
-                            "; then: " DOCTOR_RESTART);
+        doctor_problem(
+            doctor, "sharded_address",
+            "several shards share the address of %s (CROSSSLOT): a shard that loses data "
+            "can give a lock to two hosts",
+            doctor->name);
+        doctor_remedy(doctor, "the url of a database with one shard in [redis], or mode = cluster "
+                              "if the service offers the cluster protocol, in " DOCTOR_CONFIG
+                              "; then: " DOCTOR_RESTART);
     }
     if (doctor_has(doctor->master, "refuses_wait")) {
-        doctor_tell(doctor_wrong(doctor),
-                    "%s has a replica, but does not allow WAIT: a network partition can give a "
-                    "lock to two hosts",
-                    doctor->name);
+        doctor_problem(doctor, "no_wait",
+                       "%s has a replica, but does not allow WAIT: a network partition can give a "
+                       "lock to two hosts",
+                       doctor->name);
         doctor_say_acl(doctor, "+wait");
     }
 }
@@ -213,22 +210,25 @@ static void doctor_judge_sentinels(struct doctor *doctor, const json_t *sentinel
     int64_t n_named = reply_int(sentinels, "named", 0);
     int64_t n_watching = reply_int(sentinels, "watching", 0);
     if (n_watching > n_named) {
-        doctor_tell(doctor_wrong(doctor),
-                    "[redis] url names only %" PRId64 " of the %" PRId64
-                    " Sentinels: a network partition can give a lock to two hosts",
-                    n_named, n_watching);
-        doctor_tell("type", "all Sentinels in [redis] url, separated by commas, in " DOCTOR_CONFIG
-                            "; then: " DOCTOR_RESTART);
-        doctor_tell("", "or, if some have been removed for good, SENTINEL RESET '*' at each of "
-                        "the others, 30 seconds apart");
+        doctor_problem(doctor, "sentinels_missing",
+                       "[redis] url names only %" PRId64 " of the %" PRId64
+                       " Sentinels: a network partition can give a lock to two hosts",
+                       n_named, n_watching);
+        doctor_remedy(doctor, "all Sentinels in [redis] url, separated by commas, in " DOCTOR_CONFIG
+                              "; then: " DOCTOR_RESTART);
+        doctor_remedy(doctor,
+                      "or, if some have been removed for good, SENTINEL RESET '*' at each of "
+                      "the others, 30 seconds apart");
     } else if (n_watching == 0 && doctor_has(sentinels, "is_refused")) {
-        doctor_tell("note", "cannot check whether [redis] url names all Sentinels: their user "
-                            "lacks +sentinel|master");
+        findings_add(&doctor->findings, FINDINGS_NOTE, "sentinels_unchecked",
+                     "cannot check whether [redis] url names all Sentinels: their user "
+                     "lacks +sentinel|master");
     }
 }
 
-static void doctor_judge_redis(struct doctor *doctor, const json_t *facts)
+static void doctor_judge_redis(struct doctor *doctor)
 {
+    const json_t *facts = doctor->facts;
     const json_t *more_masters = json_object_get(facts, "more_masters");
     doctor_judge_sentinels(doctor, json_object_get(facts, "sentinels"));
     doctor_judge_master(doctor, doctor->redis);
@@ -238,125 +238,134 @@ static void doctor_judge_redis(struct doctor *doctor, const json_t *facts)
     doctor_select_master(doctor, doctor->redis);
 }
 
+/* Without a prefix, a lock and an application's data can have the same key. */
+static void doctor_judge_prefix(struct doctor *doctor)
+{
+    const json_t *more_masters = json_object_get(doctor->facts, "more_masters");
+    bool has_other_data = doctor_has(doctor->redis, "has_other_data");
+    for (size_t i = 0; i < json_array_size(more_masters); i++) {
+        has_other_data |= doctor_has(json_array_get(more_masters, i), "has_other_data");
+    }
+    if (!has_other_data) {
+        return;
+    }
+    findings_add(&doctor->findings, FINDINGS_ADVICE, "no_prefix",
+                 "database %" PRId64 " has other data, and no prefix is set: a lock can collide "
+                 "with an application's key, and force-unlock would delete that key",
+                 reply_int(doctor->self, "database", 0));
+    doctor_remedy(doctor, "on all hosts, prefix = locks: in [lease], in " DOCTOR_CONFIG
+                          "; then: " DOCTOR_RESTART);
+    doctor_remedy(doctor, "stop all jobs first, because hosts with different prefixes do not "
+                          "exclude each other");
+    doctor_remedy(doctor, "keep the setup if other programs lock the same keys directly in Redis");
+}
+
 /* --- other hosts ------------------------------------------------------------------------------ */
-
-static bool doctor_has_answered(const json_t *daemon)
-{
-    return reply_text(daemon, "error")[0] == '\0';
-}
-
-/* Whether the daemon shares our locks. A silent one is on our list of hosts, so it counts. */
-static bool doctor_shares(const struct doctor *doctor, const json_t *daemon)
-{
-    return !doctor_has_answered(daemon) ||
-           (reply_int(daemon, "database", 0) == reply_int(doctor->self, "database", 0) &&
-            strcmp(reply_text(daemon, "prefix"), reply_text(doctor->self, "prefix")) == 0);
-}
 
 static void doctor_judge_clock(struct doctor *doctor, const json_t *daemon, const char *name)
 {
     int64_t ahead_ms = reply_int(daemon, "clock_ahead_ms", 0);
     char age[TEXT_AGE_CAP];
     if (ahead_ms > DOCTOR_CLOCK_MS || ahead_ms < -DOCTOR_CLOCK_MS) {
-        doctor_tell(doctor_wrong(doctor),
-                    "the clock of %s is %s %s that of this host, so cron starts jobs %s", name,
-                    text_age(ahead_ms > 0 ? ahead_ms : -ahead_ms, age),
-                    ahead_ms > 0 ? "ahead of" : "behind",
-                    ahead_ms > 0 ? "earlier there" : "later there");
-        doctor_tell("type", "timedatectl set-ntp true, on both");
+        doctor_problem(doctor, "clock_differs",
+                       "the clock of %s is %s %s that of this host, so cron starts jobs %s", name,
+                       text_age(ahead_ms > 0 ? ahead_ms : -ahead_ms, age),
+                       ahead_ms > 0 ? "ahead of" : "behind",
+                       ahead_ms > 0 ? "earlier there" : "later there");
+        doctor_remedy(doctor, "timedatectl set-ntp true, on both hosts");
     }
 }
 
 static void doctor_judge_other(struct doctor *doctor, const json_t *daemon)
 {
-    char name[REPLY_DAEMON_CAP];
+    char name[DOCTOR_FACTS_NAME_CAP];
     int64_t own = reply_int(doctor->self, "database", 0), its = reply_int(daemon, "database", 0);
     const char *prefix = reply_text(doctor->self, "prefix");
-    (void)reply_daemon(daemon, name);
-    if (!doctor_has_answered(daemon)) {
+    (void)doctor_facts_name(doctor->facts, daemon, name);
+    if (!doctor_facts_has_answered(daemon)) {
         return;
     }
     if (own != its) {
-        doctor_tell(doctor_wrong(doctor),
-                    "%s uses database %" PRId64 " of this Redis, and this host database %" PRId64
-                    ": they do not exclude each other",
-                    name, its, own);
-        doctor_tell("type",
-                    "on %s, let [redis] url end with %s%" PRId64 ", in " DOCTOR_CONFIG
-                    "; then: " DOCTOR_RESTART,
-                    name, reply_text(doctor->redis, "address")[0] == '/' ? "?db=" : "/", own);
+        doctor_problem(doctor, "other_database",
+                       "%s uses database %" PRId64 " of this Redis, and this host database %" PRId64
+                       ": the two hosts do not exclude each other",
+                       name, its, own);
+        doctor_remedy(doctor,
+                      "on %s, make [redis] url end with %s%" PRId64 ", in " DOCTOR_CONFIG
+                      "; then: " DOCTOR_RESTART,
+                      name, reply_text(doctor->redis, "address")[0] == '/' ? "?db=" : "/", own);
     }
     if (strcmp(prefix, reply_text(daemon, "prefix")) != 0) {
-        doctor_tell(
-            doctor_wrong(doctor),
-            "%s uses the prefix \"%s\", and this host \"%s\": they do not exclude each other", name,
-            reply_text(daemon, "prefix"), prefix);
-        doctor_tell("type", "on %s, %s%s in [lease], in " DOCTOR_CONFIG "; then: " DOCTOR_RESTART,
-                    name, prefix[0] != '\0' ? "set prefix = " : "remove the prefix", prefix);
+        doctor_problem(doctor, "other_prefix",
+                       "%s uses the prefix \"%s\", and this host \"%s\": the two hosts do not "
+                       "exclude each other",
+                       name, reply_text(daemon, "prefix"), prefix);
+        doctor_remedy(doctor, "on %s, %s%s in [lease], in " DOCTOR_CONFIG "; then: " DOCTOR_RESTART,
+                      name, prefix[0] != '\0' ? "set prefix = " : "remove the prefix", prefix);
     }
     doctor_judge_clock(doctor, daemon, name);
 }
 
-static void doctor_judge_hosts(struct doctor *doctor)
+/* Counts the daemons with this daemon's host name, from the index `first` on. A daemon that does not
+ * answer might be an earlier daemon of the same host, so it does not count. */
+static size_t doctor_count_namesakes(const json_t *facts, const json_t *daemon, size_t first)
+{
+    const json_t *other;
+    size_t n = 0;
+    for (size_t i = first; (other = doctor_facts_daemon(facts, i)) != NULL; i++) {
+        n += doctor_facts_has_answered(other) && doctor_facts_have_same_host_name(daemon, other);
+    }
+    return n;
+}
+
+/* Locks work between hosts with the same name, but people cannot tell their holders apart. */
+static void doctor_judge_names(struct doctor *doctor)
+{
+    const json_t *daemon;
+    for (size_t i = 0; (daemon = doctor_facts_daemon(doctor->facts, i)) != NULL; i++) {
+        size_t n = doctor_count_namesakes(doctor->facts, daemon, 0);
+        bool is_last = doctor_count_namesakes(doctor->facts, daemon, i + 1) == 0;
+        if (n < 2 || !is_last || !doctor_facts_has_answered(daemon)) {
+            continue;
+        }
+        findings_add(&doctor->findings, FINDINGS_ADVICE, "same_host_name",
+                     "%zu daemons have the same host name, \"%s\": their locks are not affected, "
+                     "but their holders are hard to tell apart",
+                     n, reply_text(daemon, "host"));
+        doctor_remedy(doctor, "sudo hostnamectl set-hostname NAME, with a different NAME on each "
+                              "host; then: " DOCTOR_RESTART);
+    }
+}
+
+static void doctor_judge_only_host(struct doctor *doctor)
 {
     const char *address = reply_text(doctor->redis, "address");
     bool is_own = address[0] == '/' || strncmp(address, "127.", 4) == 0 ||
                   strncmp(address, "localhost:", 10) == 0 || strncmp(address, "::1:", 4) == 0;
+    doctor_problem(doctor, "no_other_host",
+                   "no other host uses this Redis%s: locks exclude only processes on this host",
+                   is_own ? ", which is on this host" : "");
+    doctor_remedy(doctor, "on all hosts, the same [redis] url in " DOCTOR_CONFIG
+                          ", such as redis://192.0.2.10:6379/0; then: " DOCTOR_RESTART);
+}
+
+static void doctor_judge_hosts(struct doctor *doctor)
+{
     const json_t *daemon;
-    size_t i;
-    json_array_foreach (doctor->others, i, daemon) {
+    for (size_t i = 1; (daemon = doctor_facts_daemon(doctor->facts, i)) != NULL; i++) {
         doctor_judge_other(doctor, daemon);
     }
-    if (json_array_size(doctor->others) == 0 && reply_text(doctor->redis, "error")[0] == '\0') {
-        doctor_tell(doctor_wrong(doctor),
-                    "no other host uses this Redis%s: locks hold on this host only",
-                    is_own ? ", which is on this host" : "");
-        doctor_tell("type", "on all hosts, the same [redis] url in " DOCTOR_CONFIG
-                            ", such as redis://192.0.2.10:6379/0; then: " DOCTOR_RESTART);
+    doctor_judge_names(doctor);
+    bool is_alone = doctor_facts_daemon(doctor->facts, 1) == NULL;
+    if (is_alone && reply_text(doctor->redis, "error")[0] == '\0') {
+        doctor_judge_only_host(doctor);
     }
 }
 
 /* --- the command ------------------------------------------------------------------------------ */
 
-static void doctor_tell_hosts(const struct doctor *doctor)
-{
-    char line[DOCTOR_LINE_CAP] = "", name[REPLY_DAEMON_CAP];
-    const json_t *daemon;
-    size_t i, len = 0;
-    json_array_foreach (doctor->others, i, daemon) {
-        const char *error = reply_text(daemon, "error"), *version = reply_text(daemon, "version");
-        if (doctor_shares(doctor, daemon) && len < sizeof(line)) {
-            len += (size_t)snprintf(line + len, sizeof(line) - len, "%s%s (%s)",
-                                    len > 0 ? ", " : "", reply_daemon(daemon, name),
-                                    strcmp(error, "too_old") == 0 ? "an older version"
-                                    : error[0] != '\0'            ? "no answer"
-                                                                  : version);
-        }
-    }
-    if (len > 0) {
-        doctor_tell("shared", "with %s", line);
-    }
-}
-
-static void doctor_tell_facts(const struct doctor *doctor)
-{
-    const char *prefix = reply_text(doctor->self, "prefix");
-    const char *data = reply_text(doctor->redis, "data");
-    doctor_tell("host", "%s, rlockd %s", reply_text(doctor->self, "host"),
-                reply_text(doctor->self, "version"));
-    doctor_tell("redis", "%s, version %s, database %" PRId64 ", %s%s%s",
-                reply_text(doctor->redis, "address"), reply_text(doctor->redis, "version"),
-                reply_int(doctor->self, "database", 0),
-                prefix[0] != '\0' ? "prefix \"" : "no prefix", prefix,
-                prefix[0] != '\0' ? "\"" : "");
-    if (data[0] != '\0') {
-        doctor_tell("locks", "%s: hosts that print the same name here exclude each other", data);
-    }
-    doctor_tell_hosts(doctor);
-}
-
-/* Takes a lock and gives it back. If the rules of [acl] do not allow this user the key, nothing is
- * known. */
+/* Acquires and releases a lock. If the rules of [acl] deny this user the key, the test has no
+ * result. */
 static int doctor_try_lock(struct query *query, struct doctor *doctor)
 {
     int code = query_call(
@@ -366,10 +375,11 @@ static int doctor_try_lock(struct query *query, struct doctor *doctor)
         return query_ask(query, "unlock", "rlock-doctor");
     }
     if (error.last_error[0] != '\0') {
-        doctor_tell(doctor_wrong(doctor), "no lock can be taken: %s", error.last_error);
+        doctor_problem(doctor, "lock_failed", "no lock can be taken: %s", error.last_error);
         doctor_say_remedy(doctor, error.last_error);
     } else if (code == RLOCK_E_LIMIT) {
-        text_warn("cannot test a lock: %s", error.message);
+        findings_add(&doctor->findings, FINDINGS_NOTE, "lock_untested", "cannot test a lock: %s",
+                     error.message);
     }
     return code > 0 ? 0 : code;
 }
@@ -387,15 +397,16 @@ static int doctor_judge_new_locks(struct query *query, struct doctor *doctor)
         return doctor_try_lock(query, doctor);
     }
     if (reply_int(stall, "remaining_ms", 0) <= DOCTOR_HARMLESS_MS) {
-        doctor_tell("stall", "%s", reply_stall(stall, text));
+        findings_add(&doctor->findings, FINDINGS_STALL, "short_stall", "%s",
+                     reply_stall(stall, text));
         return doctor_try_lock(query, doctor);
     }
-    doctor_tell(doctor_wrong(doctor), "%s", reply_stall(stall, text));
+    doctor_problem(doctor, "long_stall", "%s", reply_stall(stall, text));
     if (strcmp(reply_text(stall, "reason"), "replica") == 0) {
-        doctor_tell("type", "%s INFO replication", doctor->redis_cli);
-        doctor_tell("", "and repair or stop the replica that lags");
+        doctor_remedy(doctor, "%s INFO replication", doctor->redis_cli);
+        doctor_remedy(doctor, "and repair or stop the replica that lags");
     } else {
-        doctor_tell("type", DOCTOR_PATIENCE);
+        doctor_remedy(doctor, DOCTOR_PATIENCE);
     }
     return 0;
 }
@@ -440,41 +451,120 @@ static int doctor_ask(struct query *query)
     return code;
 }
 
-static int doctor_examine(struct query *query, const json_t *facts)
+/* The variable alone is not enough, because --socket can name another daemon. */
+static bool doctor_is_in_sandbox(void)
 {
-    struct doctor doctor = {.self = json_object_get(facts, "server"),
-                            .redis = json_object_get(facts, "redis"),
-                            .others = json_object_get(facts, "others"),
-                            .has_several_masters = json_object_get(facts, "more_masters") != NULL};
-    int code = 0;
-    doctor_tell_facts(&doctor);
-    doctor_judge_redis(&doctor, facts);
-    doctor_judge_hosts(&doctor);
-    if (reply_text(doctor.redis, "error")[0] == '\0') {
-        code = doctor_judge_new_locks(query, &doctor);
+    const char *folder = getenv("RLOCK_SANDBOX");
+    const char *socket = rlock_socket_path();
+    if (folder == NULL || folder[0] == '\0') {
+        return false;
     }
-    query->status = doctor.n_findings > 0 ? EXIT_FAILURE : EXIT_SUCCESS;
-    return code;
+    return strncmp(socket, folder, strlen(folder)) == 0 && socket[strlen(folder)] == '/';
+}
+
+/* Returns the code of the last call. */
+static int doctor_examine(struct query *query, struct doctor *doctor)
+{
+    int code = doctor_ask(query);
+    if (code != 0) {
+        return code;
+    }
+    doctor->facts = json_incref(query->result);
+    doctor->self = json_object_get(doctor->facts, "server");
+    doctor->redis = json_object_get(doctor->facts, "redis");
+    doctor->has_several_masters = json_object_get(doctor->facts, "more_masters") != NULL;
+    if (doctor->findings.json == NULL) {
+        doctor_facts_print(doctor->facts);
+    }
+    doctor_judge_redis(doctor);
+    if (doctor_is_in_sandbox()) {
+        findings_add(&doctor->findings, FINDINGS_NOTE, "sandbox",
+                     "this is a sandbox: its Redis and its locks are private");
+    } else {
+        doctor_judge_hosts(doctor);
+        doctor_judge_prefix(doctor);
+    }
+    if (reply_text(doctor->redis, "error")[0] != '\0') {
+        return 0;
+    }
+    return doctor_judge_new_locks(query, doctor);
+}
+
+/* Reports why the check cannot begin or continue. As text, that is an error message on stderr. */
+static void doctor_give_up(struct doctor *doctor, const char *id,
+                           const struct no_daemon_diagnosis *diagnosis)
+{
+    bool is_json = doctor->findings.json != NULL;
+    if (is_json) {
+        doctor_problem(doctor, id, "%s", diagnosis->problem);
+    } else {
+        text_warn("%s", diagnosis->problem);
+    }
+    for (size_t i = 0; i < diagnosis->n_remedies; i++) {
+        if (is_json) {
+            doctor_remedy(doctor, "%s", diagnosis->remedies[i]);
+        } else {
+            text_warn("%s", diagnosis->remedies[i]);
+        }
+    }
+}
+
+/* Reports a call that has failed. Returns the exit status. */
+static int doctor_report_failure(struct query *query, struct doctor *doctor, int code)
+{
+    static const struct no_daemon_diagnosis too_old = {
+        .problem = "the daemon is too old for \"rlock doctor\"",
+        .remedies = {"to start the installed version: sudo rlock admin replace"},
+        .n_remedies = 1,
+    };
+    if (code == RLOCK_E_METHOD_NOT_FOUND) {
+        doctor_give_up(doctor, "old_daemon", &too_old);
+        return EXIT_FAILURE;
+    }
+    (void)query_say_failure(query, code, "");
+    if (doctor->findings.json != NULL) {
+        doctor_problem(doctor, "daemon_failed", "the daemon does not reply, or refuses the check");
+        doctor_remedy(doctor, "journalctl -u rlockd -n 20");
+    }
+    return query->status;
+}
+
+/* Returns the exit status. */
+static int doctor_check(struct query *query, struct doctor *doctor)
+{
+    struct rlock_client *client = NULL;
+    int code = rlock_open(NULL, DOCTOR_CONNECT_MS, &client);
+    rlock_close(client);
+    if (code != 0) {
+        struct no_daemon_diagnosis diagnosis;
+        no_daemon_diagnose(code, &diagnosis);
+        doctor_give_up(doctor, "no_daemon", &diagnosis);
+        return EX_UNAVAILABLE;
+    }
+    code = doctor_examine(query, doctor);
+    if (code != 0) {
+        return doctor_report_failure(query, doctor, code);
+    }
+    return doctor->findings.n_problems > 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+}
+
+static void doctor_print_json(const struct doctor *doctor, int status)
+{
+    json_t *report = json_pack("{s:b}", "ok", status == EXIT_SUCCESS);
+    doctor_facts_add_json(report, doctor->facts);
+    (void)json_object_set(report, "findings", doctor->findings.json);
+    text_print_json(report);
+    json_decref(report);
 }
 
 int doctor_command(struct query *query, const struct args *args)
 {
-    struct rlock_client *client = NULL;
-    int code = rlock_open(NULL, DOCTOR_CONNECT_MS, &client);
-    (void)args;
-    rlock_close(client);
-    if (code != 0) {
-        return query_fail(query, no_daemon_explain(code));
+    struct doctor doctor = {.findings = {.json = args->is_json ? json_array() : NULL}};
+    int status = doctor_check(query, &doctor);
+    if (args->is_json) {
+        doctor_print_json(&doctor, status);
     }
-    code = doctor_ask(query);
-    if (code == RLOCK_E_METHOD_NOT_FOUND) {
-        text_warn("the daemon is older than this rlock: sudo rlock admin replace");
-        return query_fail(query, EXIT_FAILURE);
-    }
-    if (code == 0) {
-        json_t *facts = json_incref(query->result);
-        code = doctor_examine(query, facts);
-        json_decref(facts);
-    }
-    return code;
+    json_decref(doctor.findings.json);
+    json_decref(doctor.facts);
+    return query_fail(query, status); /* even for 0, so that query_run() prints nothing more */
 }

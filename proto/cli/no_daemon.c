@@ -10,12 +10,15 @@
 
 #include "proto/cli/no_daemon.h"
 
+#include "proto/cli/shell_line.h"
+#include "proto/cli/socket_path.h"
 #include "proto/cli/text.h"
 #include "proto/rlock.h"
 
 #include <errno.h>
 #include <grp.h>
 #include <pwd.h>
+#include <stdarg.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,7 +27,31 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-enum { NO_DAEMON_GROUPS_MAX = 1024, NO_DAEMON_PATH_CAP = 512, NO_DAEMON_OTHERS_MAX = 3 };
+enum { NO_DAEMON_GROUPS_MAX = 1024, NO_DAEMON_PATH_CAP = 512 };
+
+/* Does nothing if there is no room for a further remedy. */
+__attribute__((format(printf, 2, 3))) static void no_daemon_add_remedy(
+    struct no_daemon_diagnosis *diagnosis, const char *fmt, ...)
+{
+    if (diagnosis->n_remedies == NO_DAEMON_REMEDIES_MAX) {
+        return;
+    }
+    va_list args;
+    va_start(args, fmt);
+    vsnprintf(diagnosis->remedies[diagnosis->n_remedies++], NO_DAEMON_TEXT_CAP, fmt, args);
+    va_end(args);
+}
+
+/* The path of the socket, and the option or variable that names it. Returns ret. */
+static const char *no_daemon_place(char ret[NO_DAEMON_PATH_CAP])
+{
+    const char *origin = socket_path_origin();
+    if (origin == NULL) {
+        return rlock_socket_path();
+    }
+    snprintf(ret, NO_DAEMON_PATH_CAP, "%.400s, which %s names", rlock_socket_path(), origin);
+    return ret;
+}
 
 /* --- rights ----------------------------------------------------------------------------------- */
 
@@ -60,24 +87,24 @@ static bool no_daemon_is_member(const struct passwd *user, gid_t group)
     return is_member;
 }
 
-int no_daemon_say_denied(const char *what)
+static void no_daemon_diagnose_rights(struct no_daemon_diagnosis *diagnosis)
 {
-    const char *path = rlock_socket_path();
-    const struct group *group = no_daemon_group(path);
+    char place[NO_DAEMON_PATH_CAP];
+    const struct group *group = no_daemon_group(rlock_socket_path());
     const struct passwd *user = getpwuid(geteuid());
+    snprintf(diagnosis->problem, sizeof(diagnosis->problem), "not allowed to use %s",
+             no_daemon_place(place));
     if (group == NULL) {
-        text_warn("%snot allowed to use %s", what, path);
+        no_daemon_add_remedy(diagnosis, "check the permissions of the socket and its directories");
     } else if (user != NULL && no_daemon_is_member(user, group->gr_gid)) {
-        text_warn("%snot allowed to use %s: you are in the group %s, but this login is older: log "
-                  "in again",
-                  what, path, group->gr_name);
+        no_daemon_add_remedy(diagnosis,
+                             "you are in the group %s, but this login is older: log in again",
+                             group->gr_name);
     } else {
-        text_warn("%snot allowed to use %s: join the group %s, and log in again: sudo usermod -aG "
-                  "%s %s",
-                  what, path, group->gr_name, group->gr_name,
-                  user != NULL ? user->pw_name : "USER");
+        no_daemon_add_remedy(diagnosis,
+                             "join the group %s, and log in again: sudo usermod -aG %s %s",
+                             group->gr_name, group->gr_name, user != NULL ? user->pw_name : "USER");
     }
-    return EX_UNAVAILABLE;
 }
 
 /* --- the service ------------------------------------------------------------------------------ */
@@ -93,8 +120,17 @@ static bool no_daemon_is_trusted(const char *path)
            access(path, W_OK) == 0;
 }
 
-/* Prints the sockets of other daemons on this host that this user may use. */
-static bool no_daemon_say_others(const char *path)
+static void no_daemon_offer_socket(struct no_daemon_diagnosis *diagnosis, const char *path)
+{
+    struct shell_line quoted = {0};
+    shell_line_add(&quoted, path);
+    no_daemon_add_remedy(
+        diagnosis, "a daemon listens on another socket; to use it: %s%s",
+        socket_path_is_from_option() ? "--socket " : "export RLOCK_SOCKET=", quoted.text);
+}
+
+/* Offers the sockets of other daemons on this host that this user is allowed to use. */
+static void no_daemon_offer_others(struct no_daemon_diagnosis *diagnosis, const char *path)
 {
     /* address, references, protocol, flags, type, state, inode, path */
     static const char form[] = "%*s %*s %*s %lx %*s %*s %*s %511s";
@@ -102,37 +138,33 @@ static bool no_daemon_say_others(const char *path)
     char line[NO_DAEMON_PATH_CAP + 128], other[NO_DAEMON_PATH_CAP];
     FILE *sockets = fopen("/proc/net/unix", "re");
     unsigned long flags;
-    int n = 0;
-    while (sockets != NULL && n < NO_DAEMON_OTHERS_MAX &&
+    while (sockets != NULL && diagnosis->n_remedies < NO_DAEMON_REMEDIES_MAX &&
            fgets(line, sizeof(line), sockets) != NULL) {
         if (sscanf(line, form, &flags, other) == 2 && (flags & listening) != 0 && other[0] == '/' &&
             strstr(other, "rlockd") != NULL && strcmp(other, path) != 0 &&
             no_daemon_is_trusted(other)) {
-            text_warn("a daemon listens on another socket; to use it: export RLOCK_SOCKET=%s",
-                      other);
-            n++;
+            no_daemon_offer_socket(diagnosis, other);
         }
     }
     if (sockets != NULL) {
         fclose(sockets);
     }
-    return n > 0;
 }
 
 /* States of the service in systemd, and what to type then. */
 static const struct {
     const char *state, *sentence;
 } no_daemon_states[] = {
-    {"LoadState=not-found", "it is not installed as a service; install the package rlockd, or in "
-                            "its source: sudo make install, and what README.md says after that"},
-    {"LoadState=masked", "its service is masked: sudo systemctl unmask rlockd"},
-    {"ActiveState=failed",
-     "its service has failed: journalctl -u rlockd -n 20 says why; then: sudo "
-     "systemctl restart rlockd"},
-    {"ActiveState=inactive", "its service is not started: sudo systemctl enable --now rlockd"},
-    {"ActiveState=activating", "its service is starting: try again"},
-    {"ActiveState=active", "its service runs, but on another socket: systemctl show -p Listen "
-                           "rlockd.socket"},
+    {"LoadState=not-found", "rlockd is not installed as a service; install the package rlockd, or "
+                            "run \"sudo make install\" in the source and follow README.md"},
+    {"LoadState=masked", "the service is masked: sudo systemctl unmask rlockd"},
+    {"ActiveState=failed", "the service has failed; find the cause with \"journalctl -u rlockd -n "
+                           "20\", then: sudo systemctl restart rlockd"},
+    {"ActiveState=inactive", "the service is not started: sudo systemctl enable --now rlockd"},
+    {"ActiveState=activating", "the service is starting; try again in a moment"},
+    {"ActiveState=active",
+     "the service listens on another socket; to see which: systemctl show -p Listen "
+     "rlockd.socket"},
 };
 
 static const char *no_daemon_service(void)
@@ -148,20 +180,46 @@ static const char *no_daemon_service(void)
             return no_daemon_states[i].sentence;
         }
     }
-    return "there is no systemd to start it: start it with rlockd -c /etc/rlockd/rlockd.conf";
+    return "this host has no systemd, so start the daemon yourself: rlockd -c "
+           "/etc/rlockd/rlockd.conf";
 }
 
-int no_daemon_explain(int code)
+/* --- messages --------------------------------------------------------------------------------- */
+
+void no_daemon_diagnose(int code, struct no_daemon_diagnosis *ret)
 {
-    const char *path = rlock_socket_path(), *named = secure_getenv("RLOCK_SOCKET");
+    char place[NO_DAEMON_PATH_CAP];
+    *ret = (struct no_daemon_diagnosis){0};
     if (code == -EACCES) {
-        return no_daemon_say_denied("");
+        no_daemon_diagnose_rights(ret);
+        return;
     }
-    text_warn("no daemon at %s%s: %s", path,
-              named != NULL && named[0] != '\0' ? ", which RLOCK_SOCKET names" : "",
-              rlock_strerror(code));
-    if (!no_daemon_say_others(path)) {
-        text_warn("%s", no_daemon_service());
+    snprintf(ret->problem, sizeof(ret->problem), "no daemon at %s: %s", no_daemon_place(place),
+             rlock_strerror(code));
+    no_daemon_offer_others(ret, rlock_socket_path());
+    if (ret->n_remedies > 0) {
+        return;
+    }
+    if (socket_path_origin() != NULL) {
+        no_daemon_add_remedy(ret, "check that %s names the daemon's listen.socket",
+                             socket_path_origin());
+    }
+    no_daemon_add_remedy(ret, "%s", no_daemon_service());
+}
+
+int no_daemon_say(const char *what, int code)
+{
+    const char *origin = socket_path_origin();
+    if (code == -EACCES) {
+        struct no_daemon_diagnosis diagnosis = {0};
+        no_daemon_diagnose_rights(&diagnosis);
+        text_warn("%s%s: %s", what, diagnosis.problem, diagnosis.remedies[0]);
+    } else if (origin != NULL) {
+        text_warn("%sno daemon at %s: %s; check the path in %s, or start the daemon", what,
+                  rlock_socket_path(), rlock_strerror(code), origin);
+    } else {
+        text_warn("%sno daemon at %s: %s; \"rlock doctor\" prints the remedy", what,
+                  rlock_socket_path(), rlock_strerror(code));
     }
     return EX_UNAVAILABLE;
 }

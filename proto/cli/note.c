@@ -16,8 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Finds the fence of the lock that is held around this process, or of the only holder. Returns 0,
- * or a code for query_run(). */
+/* Finds the fencing token of the lock that is held around this process, or of the only holder.
+ * Returns 0, or a code for query_run(). */
 static int note_find_fence(struct query *query, const char *key, int64_t *ret_fence)
 {
     *ret_fence = nested_recall(key);
@@ -26,14 +26,17 @@ static int note_find_fence(struct query *query, const char *key, int64_t *ret_fe
         return code;
     }
     *ret_fence = reply_int(query->result, "fence", 0);
-    if (*ret_fence == 0) {
-        text_warn(reply_count_holders(query->result) > 1
-                      ? "several processes hold %s: each can change its note under rlock run"
-                      : "nobody on this host holds %s",
-                  key);
-        return query_fail(query, EXIT_FAILURE);
+    if (*ret_fence != 0) {
+        return 0;
     }
-    return 0;
+    if (reply_count_holders(query->result) > 1) {
+        text_warn("several processes hold %s; call \"rlock note\" from the command that runs under "
+                  "\"rlock run\"",
+                  key);
+    } else {
+        text_warn("nobody on this host holds %s", key);
+    }
+    return query_fail(query, EXIT_FAILURE);
 }
 
 int note_change(struct query *query, const struct args *args)

@@ -51,21 +51,13 @@ static void query_on_event(struct rlock_client *client, const struct rlock_event
 
 int query_connect(struct rlock_client **ret_client, int64_t patience_ms, const char *what)
 {
-    char sentence[2 * TEXT_HOLDER_CAP];
     int64_t end_ms = clock_now_ms() + patience_ms;
     int code = rlock_open(NULL, QUERY_MS_MAX, ret_client);
     while ((code == -ECONNREFUSED || code == -ENOENT) && clock_now_ms() < end_ms) {
         (void)poll(NULL, 0, QUERY_RETRY_MS);
         code = rlock_open(NULL, QUERY_MS_MAX, ret_client);
     }
-    if (code == 0) {
-        return 0;
-    }
-    if (code == -EACCES) {
-        return no_daemon_say_denied(what);
-    }
-    snprintf(sentence, sizeof(sentence), "%sno daemon at %s: ", what, rlock_socket_path());
-    return text_warn_failure(code, NULL, sentence);
+    return code == 0 ? 0 : no_daemon_say(what, code);
 }
 
 void query_start(struct rlock_client *client, const char *method, json_t *params, int64_t *ret_id)

@@ -139,10 +139,10 @@ def check_libraries() -> Iterator[str]:
 
 def check_flags() -> Iterator[str]:
     """A test of the command must use each flag, by its name or its letter."""
-    flags = re.findall(r"""^    {"([\w-]+)", (?:'(\w)'|0), """, read("proto/cli/args.c"), re.M)
+    flags = re.findall(r'\.name = "--([\w-]+)",(?:\s+\.letter = "-(\w)")?', read("proto/cli/syntax.c"))
     tests = without_comments(read("tests/system/test_rlock_*.c", "tests/alone/test_rlock_*.c"))
     if not flags:
-        yield "proto/cli/args.c has no table of flags in the expected form"
+        yield "proto/cli/syntax.c has no table of flags in the expected form"
     for name, letter in flags:
         spellings = f"--{name}|-{letter}" if letter else f"--{name}"
         if not re.search(f'[" ]({spellings})[" =]', tests):

@@ -89,11 +89,11 @@ def flags_in_tables(page):
 
 def check_rlock():
     page = DOCS / "rlock.md"
-    flags = ["-V", "--version"]  # main.c handles these
-    for name, letter in find(r"^ +\{(?:\"([\w-]+)\"|NULL), (?:'(.)'|0),", "proto/cli/args.c"):
-        flags += [flag for flag in [f"--{name}", f"-{letter}"] if flag.strip("-")]
+    table = "proto/cli/syntax.c"
+    spellings = " ".join(find(r"^    \.(?:name|letter|aliases) = (.*)$", table))
+    flags = re.findall(r'"(-[\w-]+)"', spellings)
     yield from compare("option", flags, flags_in_tables(page), page)
-    commands = find(r'^ +\{"([\w-]+)", ARGS_', "proto/cli/main.c")
+    commands = find(r'^static const struct syntax_command .*\n    \.name = "([\w-]+)"', table)
     yield from compare("command", commands, find(r"^### rlock ([\w-]+)", page), page)
 
 

@@ -63,8 +63,11 @@ START_TEST(test_commands)
     ck_assert_str_eq(
         completion_of("", NULL),
         "<run><hold><take><give><extend><note><list><show><history><top><watch><doctor>"
-        "<stats><ping><force-unlock><admin><call><--help><--version>");
-    ck_assert_str_eq(completion_of("s", NULL), "<show><stats>");
+        "<stats><ping><force-unlock><admin><call><sandbox><help>");
+    ck_assert_str_eq(completion_of("--", NULL), "<--socket><--version><--help>");
+    ck_assert_str_eq(completion_of("help", "h", NULL), "<hold><history><help>");
+    ck_assert_str_eq(completion_of("--socket", "path", "p", NULL), "<ping>");
+    ck_assert_str_eq(completion_of("s", NULL), "<show><stats><sandbox>");
     ck_assert_str_eq(completion_of("x", NULL), "");
 }
 END_TEST
@@ -78,16 +81,22 @@ START_TEST(test_keys)
     ck_assert_str_eq(completion_of("list", "--json", "di", NULL), "<disk/a>");
     ck_assert_str_eq(completion_of("force-unlock", "", NULL), COMPLETION_KEYS);
     ck_assert_str_eq(completion_of("show", "disk/a", "", NULL), ""); /* one is enough */
+    ck_assert_str_eq(completion_of("give", "disk/a", "", NULL), ""); /* a token */
+    ck_assert_str_eq(completion_of("--socket", "/no/such/socket", "show", "", NULL), "");
     ck_assert_int_ne(access("pwned", F_OK), 0);
 }
 END_TEST
 
 START_TEST(test_options)
 {
-    ck_assert_str_eq(completion_of("run", "--k", NULL), "<--kill-after><--key>");
+    ck_assert_str_eq(completion_of("run", "--k", NULL), "<--key><--kill-after>");
     ck_assert_str_eq(completion_of("hold", "--k", NULL), "<--key>");
     ck_assert_str_eq(completion_of("hold", "-K", "t", NULL), "<tape\\ one>");
-    ck_assert_str_eq(completion_of("ping", "--", NULL), "<--json><--redis><--help>");
+    ck_assert_str_eq(completion_of("ping", "--", NULL), "<--redis><--json><--socket><--help>");
+    ck_assert_str_eq(completion_of("history", "-n", "5", "--l", NULL), "<--lines>");
+    ck_assert_str_eq(completion_of("run", "--max-hold", "", NULL), "");
+    ck_assert_str_eq(completion_of("run", "-nK", "t", NULL), "<tape\\ one>");
+    ck_assert_str_eq(completion_of("list", "--socket", "READM", NULL), "<README.md>");
     ck_assert_str_eq(completion_of("run", "-w", "", NULL), ""); /* a number */
     ck_assert_str_eq(completion_of("call", "force", NULL), "<force_unlock>");
     ck_assert_str_eq(completion_of("admin", "", NULL), "<replace>");
@@ -103,13 +112,13 @@ START_TEST(test_keys_with_colons)
                  {"a", "app:db:web"},       {"tape\\ ", "tape one"}, {"--json app:d", "app:db:web"},
                  {"--json ta", "tape one"}, {"disk", "disk/a"}};
     const char *argv[] = {"bash", "--norc", "--noprofile", "-i", NULL};
-    char text[256];
+    char text[512];
     client_lock(scene_client(), "app:db:web");
     setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
     setenv("PS1", "> ", 1);
     struct command *bash = command_start_on_terminal(argv);
     snprintf(text, sizeof(text),
-             ". conf/rlock.bash-completion; rlock() { [ \"$1\" = list ] && %s list || "
+             ". conf/rlock.bash-completion; rlock() { [ \"$1\" != show ] && %s \"$@\" || "
              "printf '%%s.\\n' \"${@: -1}\"; }; echo read''y\n",
              rlock_program());
     command_type(bash, text);
@@ -131,6 +140,7 @@ START_TEST(test_the_command_to_run)
     ck_assert_ptr_nonnull(strstr(completion_of("run", "k", "--", "printen", NULL), "<printenv>"));
     ck_assert_ptr_nonnull(
         strstr(completion_of("run", "-w", "5", "k", "cat", "READM", NULL), "<README.md>"));
+    ck_assert_ptr_nonnull(strstr(completion_of("sandbox", "--", "printen", NULL), "<printenv>"));
 }
 END_TEST
 

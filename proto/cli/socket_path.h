@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Applies --socket, and remembers for messages where the path of the daemon's socket came from.
+ * rlock_socket_path() returns the path itself.
+ */
+
+#include <stdbool.h>
+
+/*
+ * Stores the path in RLOCK_SOCKET, where librlock and any nested rlock find it. If `is_inherited`,
+ * a relative path is made absolute, because the command might change its directory. Returns false
+ * and sets errno if there is no memory.
+ */
+bool socket_path_choose(const char *path, bool is_inherited);
+
+/* "--socket" or "RLOCK_SOCKET"; NULL: the path is the default. */
+const char *socket_path_origin(void);
+bool socket_path_is_from_option(void);

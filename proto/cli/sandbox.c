@@ -96,7 +96,11 @@ static void sandbox_collect(struct sandbox_process *process)
     (void)waitpid(process->pid, &status, 0); /* no signal handler can interrupt it */
     process->pid = 0;
     process->was_killed = WIFSIGNALED(status);
-    process->status = process->was_killed ? EX_OSERR : WEXITSTATUS(status);
+    if (process->was_killed) {
+        process->status = EX_OSERR;
+        return;
+    }
+    process->status = WEXITSTATUS(status);
 }
 
 /* Waits for a signal, or until the process has sent something or has ended. True: the latter. */

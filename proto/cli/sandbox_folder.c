@@ -116,9 +116,7 @@ static int sandbox_folder_remove_entry(const char *path, const struct stat *file
 
 void sandbox_folder_remove(const char *folder)
 {
-    /* Neither links nor mount points are followed. */
-    (void)nftw(folder, sandbox_folder_remove_entry, SANDBOX_FOLDER_OPEN_MAX,
-               FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+    (void)nftw(folder, sandbox_folder_remove_entry, SANDBOX_FOLDER_OPEN_MAX, FTW_DEPTH | FTW_PHYS);
     if (rmdir(folder) != 0 && errno != ENOENT) {
         text_warn("cannot remove the sandbox %s: %s", folder, strerror(errno));
     }

@@ -5,8 +5,8 @@
 /*
  * The temporary folder of a sandbox, which only its user can enter.
  *
- *     rlockd.sock  rlockd.conf  rlockd.log  rlockd.pid  rlockd.sock.journal
- *     redis.sock                redis.log   redis.pid
+ *     rlockd.sock  rlockd.log  rlockd.pid  rlockd.conf, and the files that the daemon creates
+ *     redis.sock   redis.log   redis.pid
  *     bin/rlock    a link to this program, for the command's $PATH
  */
 

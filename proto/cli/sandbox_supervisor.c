@@ -238,6 +238,7 @@ int sandbox_supervisor_run(const char *folder, const struct sandbox_programs *pr
     }
     if (sandbox_supervisor_start_both(programs, rlock_fd)) {
         const char ready = 0;
+        (void)signal(SIGCHLD, SIG_IGN); /* a server that the command kills leaves no zombie */
         (void)send(rlock_fd, &ready, sizeof(ready), MSG_NOSIGNAL);
         while (!sandbox_supervisor_await_end(rlock_fd, -1)) {
         }

@@ -2,21 +2,14 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 #
-# usage: demo.sh BUILD
+# usage: rlock sandbox -- demo.sh
 #
-# Shows in a quarter of a minute what rlockd does, and ends by itself. Each line has its time. Exits
-# with 0 only if everything happened as it should.
+# Shows in ten seconds what rlockd does, and ends by itself. Each line has its time. Exits with 0
+# only if everything happened as it should.
 set -eu
 
-build=$1
-# shellcheck source=tests/lib/stage.sh
-. "$(dirname "$0")/stage.sh"
-rlockd=$(realpath "$build/rlockd")
-rlock=$(realpath "$build/rlock")
-mkdir -p "$build/demo"
-chmod 700 "$build/demo"
-cd "$build/demo"
-export RLOCK_SOCKET=rlockd.sock
+cd "${RLOCK_SANDBOX:?run this script in a sandbox}"
+redis_pid=$(<redis.pid)
 
 now_ms() {
     echo "$((${EPOCHREALTIME/[^0-9]/} / 1000))"
@@ -46,10 +39,10 @@ as() {
     rm -f "$name.pid"
     # shellcheck disable=SC2016 # for the inner shell
     (
-        sh -c 'echo $$ >"$0.pid"; exec "$@"' "$name" "$rlock" "$@" 2>&1 |
+        sh -c 'echo $$ >"$0.pid"; exec "$@"' "$name" rlock "$@" 2>&1 |
             while IFS= read -r line; do say "  $name: $line"; done
         exit "${PIPESTATUS[0]}"
-    ) 2>&1 9>&- &
+    ) 2>&1 &
 }
 
 # expect_status STATUS PID
@@ -65,22 +58,21 @@ until_there() {
         [ ! -e "$1" ] || return 0
         sleep 0.05
     done
-    fail "waited in vain for $1"
+    fail "timed out waiting for $1"
 }
 
-stage_begin demo
-rm -f turns here-*
-trap 'exit 1' INT TERM HUP
-trap stage_end EXIT
-stage_start_redis
-stage_start_rlockd "$rlockd" 2>rlockd.log
-say "a Redis and an rlockd of our own run in $PWD"
+# lease_left_ms KEY: prints the time until the key expires in Redis.
+lease_left_ms() {
+    echo "pttl $1" | socat -t 5 - UNIX-CONNECT:redis.sock | tr -d ':\r'
+}
+
+say "a private Redis and rlockd run in $PWD"
 
 # --------------------------------------------------------------------------------------------------
 scene "Three contenders for one lock take turns, in the order in which they asked"
 pids=()
 # shellcheck disable=SC2016 # for the inner shell
-turn='echo "begins, with fence $RLOCK_FENCE"; echo "begin $RLOCK_FENCE" >>turns; sleep 0.4
+turn='echo "begins, with fencing token $RLOCK_FENCE"; echo "begin $RLOCK_FENCE" >>turns; sleep 0.4
     echo "end $RLOCK_FENCE" >>turns; echo "ends"'
 for name in ada ben cleo; do
     as "$name" run printer -- sh -c "$turn"
@@ -93,10 +85,10 @@ done
 awk '$1 != (NR % 2 ? "begin" : "end") || (NR % 2 ? $2 <= last : $2 != last) { exit 1 }
     { last = $2 }
     END { exit NR != 6 }' turns || fail "their turns overlapped"
-say "nobody overlapped with anybody, and each fence is larger than the one before"
+say "no two turns overlapped, and each fencing token is higher than the one before"
 
 # --------------------------------------------------------------------------------------------------
-scene "One is killed while it holds a lock of 30 s"
+scene "A holder is killed while its lease has 30 s left"
 as ada run -t 30 printer -- sh -c 'trap "echo \"my rlock is gone, so I stop\"; exit" TERM
     echo "has the lock"; : >here-ada; while :; do sleep 0.05; done'
 ada=$!
@@ -114,7 +106,7 @@ say "ben was done $took_ms ms after that: he did not have to wait for the 30 s"
 expect_status 137 "$ada"
 
 # --------------------------------------------------------------------------------------------------
-scene "A lease of 1 s is held for 3 s, since rlockd renews it"
+scene "A lease of 1 s is held for 3 s, because rlockd renews it"
 as cleo run -t 1 printer -- sh -c ': >here-cleo; until [ -e here-enough ]; do sleep 0.05; done
     echo "ends, and had the lock all the time"'
 cleo=$!
@@ -122,16 +114,16 @@ until_there here-cleo
 held_ms=$(now_ms)
 while [ "$(($(now_ms) - held_ms))" -lt 3000 ]; do
     sleep 0.5
-    left_ms=$(stage_ask_redis "pttl printer")
-    say "in Redis it has $left_ms ms left"
-    [ "$left_ms" -gt 0 ] || fail "the lease is over"
+    left_ms=$(lease_left_ms printer)
+    say "the lease in Redis has $left_ms ms left"
+    [ "$left_ms" -gt 0 ] || fail "the lease has expired"
 done
 : >here-enough
 expect_status 0 "$cleo"
 
 # --------------------------------------------------------------------------------------------------
-scene "Redis stops; the holder of a lease of 3 s is told in time"
-as ada run -t 3 printer -- sh -c 'trap "echo \"I was told, and stop\"; : >here-told; exit" TERM
+scene "Redis stops; the holder of a lease of 3 s is notified in time"
+as ada run -t 3 printer -- sh -c 'trap "echo \"I was notified, and stop\"; : >here-told; exit" TERM
     echo "has the lock"; : >here-again; sleep 60 & wait'
 ada=$!
 until_there here-again
@@ -140,10 +132,10 @@ kill -STOP "$redis_pid"
 stopped_ms=$(now_ms)
 expect_status 75 "$ada"
 took_ms=$(($(now_ms) - stopped_ms))
-[ -e here-told ] || fail "the command was not told"
+[ -e here-told ] || fail "the command was not notified"
 # The last renewal was before Redis stopped, so the lease cannot have outlived this.
 [ "$took_ms" -lt 2970 ] || fail "that took $took_ms ms"
-say "rlock has ended with status 75, $took_ms ms after Redis has stopped; now Redis goes on"
+say "rlock has ended with status 75, $took_ms ms after Redis stopped; now Redis continues"
 kill -CONT "$redis_pid"
 as ben run -w 10 printer -- echo "has the lock"
 expect_status 0 $!

@@ -4,50 +4,48 @@
 #
 # usage: run.sh BUILD
 #
-# Runs a private Redis and a daemon, both on Unix sockets in BUILD/run, until Ctrl-C.
+# Keeps a sandbox open until Ctrl-C, and shows the log of its daemon. BUILD/run has a link to the
+# socket, and the developer's own options in rlockd.conf.d/*.conf.
 set -eu
 
-# On a terminal, this script becomes a job of its own in the foreground. So Ctrl-C does not reach
-# make, which would report an error.
-if [ -t 0 ] && [ -z "${RUN_AS_JOB-}" ]; then
-    set -m
-    RUN_AS_JOB=yes setpriv --pdeathsig TERM "$0" "$@"
-    exit
-fi
-
 build=$1
-top=$PWD
-# shellcheck source=tests/lib/stage.sh
-. "$(dirname "$0")/stage.sh"
-rlockd=$(realpath "$build/rlockd")
-mkdir -p "$build/run"
-chmod 700 "$build/run"
-cd "$build/run"
+run=$(realpath -m "$build/run")
 
-stopped=''
-# shellcheck disable=SC2317 # called by the trap
-stop() {
-    stopped=yes
-    [ -z "$rlockd_pid" ] || kill -TERM "$rlockd_pid" 2>/dev/null || true
+start_sandbox() {
+    mkdir -p "$run/rlockd.conf.d"
+    exec 9>"$run/lock"
+    flock -n 9 || { echo "run: another 'make run' is using $run" >&2; exit 1; }
+    local sandbox=("$build/rlock" sandbox -- "$0" "$build" inside)
+    [ -t 0 ] || exec "${sandbox[@]}"
+    # On a terminal, the sandbox becomes a job of its own in the foreground. So Ctrl-C does not
+    # reach make, which would report an error.
+    set -m
+    setpriv --pdeathsig TERM "${sandbox[@]}"
 }
-stage_begin run
-trap stop INT TERM HUP
-trap stage_end EXIT
-stage_start_redis && stage_start_rlockd "$rlockd" || [ -n "$stopped" ] || exit 1
-[ -z "$stopped" ] || exit 0
 
-echo "rlockd runs; Ctrl-C ends it. Type in a second terminal, in $top:"
-echo "    export RLOCK_SOCKET=$PWD/rlockd.sock" # for programs in any folder
-echo "    $build/rlock run demo -- sleep 10"
-echo "    $build/rlock list"
+show_daemon() {
+    local daemon
+    daemon=$(<"$RLOCK_SANDBOX/rlockd.pid")
+    trap 'trap "" INT TERM HUP; exit 0' INT TERM HUP # a second signal must not stop the cleanup
+    trap 'rm -f "$run/rlockd.sock"' EXIT
+    ln -sf "$RLOCK_SOCKET" "$run/rlockd.sock"
+    ln -s "$run/rlockd.conf.d" "$RLOCK_SANDBOX/rlockd.conf.d"
+    [ -z "$(ls "$run/rlockd.conf.d")" ] || kill -HUP "$daemon"
 
-# A signal interrupts `wait`; the daemon then takes a moment to end.
-status=0
-wait "$rlockd_pid" || status=$?
-while kill -0 "$rlockd_pid" 2>/dev/null; do
-    status=0
-    wait "$rlockd_pid" || status=$?
-done
-[ -z "$stopped" ] || exit 0
-echo "run: rlockd has ended with status $status" >&2
-exit "$((status != 0 ? status : 1))"
+    echo "rlockd runs as process $daemon; Ctrl-C ends it. Type in a second terminal, in $PWD:"
+    printf '    export RLOCK_SOCKET=%q RLOCK_SANDBOX=%q\n' "$RLOCK_SOCKET" "$RLOCK_SANDBOX"
+    echo "    $build/rlock run demo -- sleep 10"
+    echo "    $build/rlock list"
+
+    # In the background, because bash runs no trap while it waits for a command in the foreground.
+    tail --lines=+1 --follow --pid="$daemon" "$RLOCK_SANDBOX/rlockd.log" >&2 &
+    wait
+    echo "run: rlockd has ended" >&2
+    exit 1
+}
+
+if [ "${2-}" = inside ]; then
+    show_daemon
+else
+    start_sandbox
+fi

@@ -2,11 +2,9 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 #
-# Sourced by run.sh and demo.sh. Starts a private Redis and a daemon, on Unix sockets in the current
-# directory, which has to be empty except for files of an earlier run. Both end with this shell.
-#
-#     this shell --+-- redis-server   redis.sock     ended last, so that locks can be given back
-#                  `-- rlockd         rlockd.sock    ended first, by one SIGTERM
+# Sourced by the scripts in tests/released, which need several daemons and restart Redis. Starts
+# servers on Unix sockets in the current directory. They end with this shell: first the daemons in
+# $rlockd_pid, and then Redis, so that the daemons can release their locks.
 
 redis_pid='' rlockd_pid=''
 
@@ -14,7 +12,7 @@ redis_pid='' rlockd_pid=''
 stage_begin() {
     exec 9>lock
     flock -n 9 || { echo "$1: another 'make $1' is using $PWD" >&2; exit 1; }
-    rm -f redis.sock rlockd.sock
+    rm -f redis.sock
 }
 
 # stage_start PROGRAM...: starts it in a session of its own, so that Ctrl-C does not reach it: the
@@ -47,16 +45,6 @@ stage_start_redis() {
 # stage_ask_redis COMMAND: prints the reply, a line without its type. Fails if there is none.
 stage_ask_redis() {
     echo "$1" | socat -t 5 - UNIX-CONNECT:redis.sock 2>/dev/null | tr -d '+:\r' | grep .
-}
-
-# stage_start_rlockd PROGRAM: starts the daemon. Paths are relative, because the path of a Unix
-# socket has at most 107 bytes.
-stage_start_rlockd() {
-    printf '%s\n' '[listen]' 'socket = rlockd.sock' 'mode = 0600' \
-        '[redis]' 'url = unix:///proc/self/cwd/redis.sock' >rlockd.conf
-    stage_start "$1" -c rlockd.conf
-    rlockd_pid=$!
-    stage_wait rlockd "$rlockd_pid" test -S rlockd.sock
 }
 
 stage_end() {

@@ -56,18 +56,43 @@ class TestReadme(Stage):
             "make", f"MAKEFLAGS= exec {make} -C {TOP} MAKE='{make}' BUILD={build} {options} \"$@\""
         )
 
-    def test_make_run_prints_commands_that_work(self):
-        self.provide_make("")
-        self.provide("sleep", f'test "$1" = 10 || exec {shutil.which("sleep")} "$1"')
+    def start_make_run(self):
+        """Returns the process, and the commands that it has printed."""
         make = self.start("exec " + example("two-commands").splitlines()[0])
         while "Type in a second terminal" not in (line := make.stdout.readline()):
             self.assertNotEqual(line, "", "make run has ended")
-        commands = "".join(make.stdout.readline() for _ in range(3))
+        return make, "".join(make.stdout.readline() for _ in range(3))
+
+    def test_make_run_prints_commands_that_work(self):
+        self.provide_make("")
+        self.provide("sleep", f'test "$1" = 10 || exec {shutil.which("sleep")} "$1"')
+        make, commands = self.start_make_run()
         self.assertIn("rlock run", commands)
         self.finish(self.start(commands))
+        self.finish(self.start("rlock ping", RLOCK_SOCKET="build/run/rlockd.sock"))
         make.send_signal(signal.SIGTERM)
         make.stdout.read()
         make.wait(LONG)
+        self.assertEqual(list(self.directory.glob("rlock-sandbox.*")), [])
+
+    def test_make_run_applies_own_options_and_shows_the_log(self):
+        self.provide_make("")
+        options = self.directory / "build/run/rlockd.conf.d"
+        options.mkdir(parents=True)
+        (options / "local.conf").write_text("[lease]\nrenew_fraction = 7\n")
+        make, _ = self.start_make_run()
+        while "renew_fraction" not in (line := make.stdout.readline()):
+            self.assertNotEqual(line, "", "make run has ended")
+        make.send_signal(signal.SIGTERM)
+        make.stdout.read()
+
+    def test_the_sandbox_runs_a_command_and_a_shell(self):
+        self.provide_make("")
+        command, shell = example("first-sandbox").splitlines()
+        self.assertRegex(self.finish(self.start(command)), r"key +demo\nstate +held")
+        session = self.start(shell, SHELL="/bin/sh")
+        session.stdin.write("rlock ping --redis\n")
+        self.assertEqual(self.finish(session), "pong\n")
 
     def test_make_check_starts_the_runner(self):
         """This test is itself a part of `make check`, so it asks make only what it would do."""

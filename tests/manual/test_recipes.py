@@ -142,17 +142,15 @@ class TestPrograms(Stage):
 
 
 class TestTesting(Stage):
-    def setUp(self):
-        super().setUp()
-        (self.directory / "with-rlockd").write_text(example("with-rlockd"))
-
     def test_the_tests_of_an_application_pass(self):
+        self.provide("pytest", "exec python3 -m unittest")
         (self.directory / "test_loss.py").write_text(example("test-lost"))
-        self.assertIn("Ran 1 test", self.finish(self.start(example("with-rlockd-use"))))
-        self.assertEqual(list(self.directory.glob("tmp.*")), [])
+        self.assertIn("Ran 1 test", self.finish(self.start(example("test-sandbox"))))
+        self.assertEqual(list(self.directory.glob("rlock-sandbox.*")), [])
 
     def test_the_status_of_the_tests_is_kept(self):
-        self.finish(self.start("sh with-rlockd sh -c 'exit 3'"), status=3)
+        self.provide("pytest", "exit 3")
+        self.finish(self.start(example("test-sandbox")), status=3)
 
 
 def python_with_redis_py():

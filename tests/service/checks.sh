@@ -140,6 +140,16 @@ serves_its_group() {
     [ "$(as alice rlock run demo -- printenv RLOCK_KEY)" = demo ]
 }
 
+# bob is not in the group rlockd, and /usr/sbin is not in his $PATH.
+gives_anybody_a_sandbox() {
+    local folder sandbox=(as bob env PATH=/usr/bin rlock sandbox --)
+    folder=$("${sandbox[@]}" rlock run -n sandboxed printenv RLOCK_SANDBOX)
+    [ -n "$folder" ]
+    [ ! -e "$folder" ]
+    "${sandbox[@]}" rlock doctor
+    [ "$(rlock history --json | grep -c sandboxed)" = 0 ]
+}
+
 refuses_others() {
     local status=0 said
     said=$(as bob rlock run demo -- true 2>&1) || status=$?
@@ -472,6 +482,7 @@ check units_are_clean "systemd-analyze verify finds nothing"
 check starts_by_its_socket "stopped, and started by the first client"
 check serves_its_group "a user of the group gets a lock"
 check refuses_others "another user is refused"
+check gives_anybody_a_sandbox "that user can run rlock sandbox, which does not use the service"
 check tells_its_status "the status says how many locks are held"
 check logs_fields "the journal is searched by the fields of a line, such as its key"
 check reloads "systemctl reload: the new configuration is in effect when it returns"

@@ -60,12 +60,13 @@ void message_print_result(struct print *print, struct rpc_id id, const char *jso
 /* ---- errors ---- */
 
 /* Prints a text from Redis as a member, cut and escaped; NULL is left out. */
-static void message_print_foreign(struct print *print, const char *name, const char *text)
+static void message_print_foreign(struct print *print, const char *name, const char *text,
+                                  size_t max)
 {
     if (text != NULL) {
         print_name(print, name);
         print_literal(print, "\"");
-        print_foreign(print, text, strlen(text));
+        print_foreign(print, text, strlen(text), max);
         print_literal(print, "\"");
     }
 }
@@ -75,7 +76,7 @@ static void message_print_obstacle(struct print *print, const char *last_error,
                                    const struct message_stall *stall)
 {
     if (stall == NULL) {
-        message_print_foreign(print, "last_error", last_error);
+        message_print_foreign(print, "last_error", last_error, PRINT_ERROR_MAX);
         return;
     }
     if (last_error != NULL) {
@@ -92,7 +93,7 @@ static const char *message_cause(const char *last_error)
 void message_print_cause(struct print *print, const char *last_error)
 {
     print_optional(print, "cause", message_cause(last_error));
-    message_print_foreign(print, "last_error", last_error);
+    message_print_foreign(print, "last_error", last_error, PRINT_ERROR_MAX);
 }
 
 /* What each limit counts and where it is set, by its name in data.limit. */
@@ -163,7 +164,7 @@ void message_print_error(struct print *print, struct rpc_id id, const struct mes
     if (error->remaining_ms >= 0) {
         print_number(print, "remaining_ms", error->remaining_ms);
     }
-    message_print_foreign(print, "type", error->type);
+    message_print_foreign(print, "type", error->type, PRINT_NAME_MAX);
     print_json(print, "holder", error->holder);
     print_literal(print, "}}");
     rpc_print_close(print);
@@ -220,7 +221,7 @@ void message_print_key_open(struct print *print, const struct message_key *key)
     message_print_kind(print, key);
     print_flag(print, "abandoned", key->is_abandoned);
     print_flag(print, "foreign", key->is_foreign);
-    message_print_foreign(print, "type", key->type);
+    message_print_foreign(print, "type", key->type, PRINT_NAME_MAX);
     print_json(print, "elsewhere", key->elsewhere);
     print_positive(print, "grants", key->n_granted);
 }

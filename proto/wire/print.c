@@ -11,8 +11,6 @@
 
 #include <string.h>
 
-enum { PRINT_FOREIGN_MAX = 64 };
-
 static const char print_hex[] = "0123456789abcdef";
 static const char print_pairs[] =
     "0001020304050607080910111213141516171819202122232425262728293031323334"
@@ -185,10 +183,10 @@ void print_flag(struct print *print, const char *name, bool value)
 
 /* A character that the cut would split is left out. It is decoded from the whole text, so that it
  * is not taken for a malformed one. */
-void print_foreign(struct print *print, const char *bytes, size_t len)
+void print_foreign(struct print *print, const char *bytes, size_t len, size_t max)
 {
     const unsigned char *at = (const unsigned char *)bytes, *end = at + len;
-    const unsigned char *cut = len > PRINT_FOREIGN_MAX ? at + PRINT_FOREIGN_MAX : end;
+    const unsigned char *cut = len > max ? at + max : end;
     while (at < cut) {
         uint32_t point = 0xfffd;
         size_t sequence_len = print_sequence_len(at, (size_t)(end - at), &point);

@@ -88,6 +88,11 @@ void print_json(struct print *print, const char *name, const char *json); /* unl
  * without quotes and backslashes. */
 size_t print_plain_len(const char *bytes, size_t len);
 
-/* As print_string(), of at most 64 bytes, and with everything outside printable ASCII as \uXXXX:
+enum {
+    PRINT_NAME_MAX = 64,   /* bytes of a foreign name, such as that of an unknown method */
+    PRINT_ERROR_MAX = 256, /* bytes of an error that has an address and a reply of Redis */
+};
+
+/* As print_string(), of at most `max` bytes, and with everything outside printable ASCII as \uXXXX:
  * for foreign text inside messages of our own. Does not write the quotes. */
-void print_foreign(struct print *print, const char *bytes, size_t len);
+void print_foreign(struct print *print, const char *bytes, size_t len, size_t max);

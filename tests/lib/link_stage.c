@@ -103,6 +103,15 @@ void link_stage_on_reply(void *ctx, const struct resp_value *reply, const char *
                                    : "");
 }
 
+const char *link_stage_failure(const char *step, const char *reason)
+{
+    static char failure[2 * TEXT_SAFE_CAP];
+    char place[TEXT_SAFE_CAP];
+    snprintf(failure, sizeof(failure), "%s Redis at %s (%s)", step,
+             link_config_place(&link_stage.config, place), reason);
+    return failure;
+}
+
 int link_stage_ask(const char *name)
 {
     const size_t len = strlen(name);

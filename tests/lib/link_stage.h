@@ -68,5 +68,9 @@ void link_stage_set_password(const char *text);
 void link_stage_open_link(void);
 void link_stage_open_up(void); /* the same, and waits until the link is up; then empties the log */
 
+/* The message for a failure of the link, valid until the next call. `step` is "cannot use" or
+ * "lost the connection to". */
+const char *link_stage_failure(const char *step, const char *reason);
+
 int link_stage_ask(const char *name); /* link_send() of a command without arguments */
 void link_stage_on_reply(void *ctx, const struct resp_value *reply, const char *text);

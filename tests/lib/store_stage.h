@@ -23,7 +23,7 @@ enum {
     STORE_STAGE_EVENTS_MAX = 2000,
     STORE_STAGE_COMMANDS_MAX = 16,
     STORE_STAGE_WORDS_MAX = 32, /* further words of a command are not kept */
-    STORE_STAGE_TEXT_CAP = 96,
+    STORE_STAGE_TEXT_CAP = 256,
 };
 
 /* An event, its text kept. */

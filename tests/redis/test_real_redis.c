@@ -56,7 +56,9 @@ START_TEST(test_link_to_a_replica)
     link_stage.config.unix_path = redis_server_socket(server);
     link_stage_open_link();
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_DOWN);
-    ck_assert_str_eq(link_stage.text, "Redis is a replica, not a master: that is 127.0.0.1:1");
+    ck_assert_str_eq(
+        link_stage.text,
+        link_stage_failure("cannot use", "Redis is a replica, not a master: that is 127.0.0.1:1"));
     redis_server_stop(server);
 }
 END_TEST

@@ -367,9 +367,14 @@ static void life_await_status(const char *status)
 
 START_TEST(test_manager_knows_about_redis)
 {
+    char down[256];
     life_await_status("STATUS=holding 0 locks, 0 waiting, Redis connected");
     redis_server_kill(scene.redis);
-    life_await_status("STATUS=holding 0 locks, 0 waiting, Redis is down: connection refused");
+    snprintf(down, sizeof(down),
+             "STATUS=holding 0 locks, 0 waiting, Redis is down: cannot connect to Redis at %s "
+             "(connection refused)",
+             redis_server_socket(scene.redis));
+    life_await_status(down);
     redis_server_restart(scene.redis);
     life_await_status("STATUS=holding 0 locks, 0 waiting, Redis connected");
     probe_close(scene.probe);

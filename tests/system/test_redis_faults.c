@@ -90,6 +90,24 @@ START_TEST(test_rights_are_taken_away)
 }
 END_TEST
 
+/* The user of a library sees only the message and last_error, so these name Redis and its address,
+ * and no parameter of the protocol. */
+START_TEST(test_outage_is_named)
+{
+    char failure[256];
+    snprintf(failure, sizeof(failure), "cannot connect to Redis at %s (connection refused)",
+             redis_server_socket(scene.redis));
+    redis_server_kill(scene.redis);
+    AWAIT(rlockd_log_has(scene.rlockd, failure));
+    struct client *client = scene_client();
+    (void)client_ask(client, "lock", "{'key':'k','wait_ms':20}");
+    const json_t *error = json_object_get(client_message(client), "error");
+    ck_assert_str_eq(member_text(error, "message"), "timed out waiting for the lock");
+    ck_assert_str_eq(member_text(json_object_get(error, "data"), "last_error"), failure);
+    redis_server_restart(scene.redis);
+}
+END_TEST
+
 START_TEST(test_redis_is_full)
 {
     struct client *client = scene_client();
@@ -401,6 +419,7 @@ Suite *test_redis_faults_suite(void)
     tcase_add_test(tcase, test_scripts_flushed);
     tcase_add_test(tcase, test_key_of_another_type);
     tcase_add_test(tcase, test_rights_are_taken_away);
+    tcase_add_test(tcase, test_outage_is_named);
     tcase_add_test(tcase, test_redis_is_full);
     tcase_add_test(tcase, test_held_key_becomes_another_type);
     tcase_add_test(tcase, test_out_of_memory);

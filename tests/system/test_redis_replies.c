@@ -37,6 +37,7 @@ struct replies_stage {
 };
 
 static struct replies_stage *stage;
+static char replies_path[SCRATCH_PATH_CAP];
 static struct script replies_scripts[N_SCRIPTS];
 
 /* --- Redis ------------------------------------------------------------------------------------ */
@@ -103,17 +104,16 @@ static _Noreturn void replies_serve(const char *path)
 
 static void replies_open(void)
 {
-    char path[SCRATCH_PATH_CAP];
-    scratch_path(path, "scripted.sock");
+    scratch_path(replies_path, "scripted.sock");
     stage = mmap(NULL, sizeof(*stage), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     ck_assert_ptr_ne(stage, MAP_FAILED);
     stage->next_fence = 1;
     if (scratch_fork() == 0) {
-        replies_serve(path);
+        replies_serve(replies_path);
     }
     scene.clock = shifted_clock_begin();
-    scene.rlockd = rlockd_start(path, "reconnect_min = 1ms\nreconnect_max = 20ms\n"
-                                      "[lease]\nttl = 10m\nlinger = 0\n");
+    scene.rlockd = rlockd_start(replies_path, "reconnect_min = 1ms\nreconnect_max = 20ms\n"
+                                              "[lease]\nttl = 10m\nlinger = 0\n");
     shifted_clock_end();
     AWAIT(scene_stat("redis_up") == 1);
 }
@@ -125,12 +125,13 @@ static void replies_say(enum verb verb, const char *word)
 
 /* --- the rows --------------------------------------------------------------------------------- */
 
-/* The meaning of a reply. After the first three, a refresh gets `unavailable` and the client still
+/* The meaning of a reply. After the first four, a refresh gets `unavailable` and the client still
  * holds the lock; an unlock gets the same, and the client no longer holds it. */
 enum replies_sense {
     REPLIES_LATER = 1, /* not now: `lock` waits for a better reply, `try_lock` fails */
     REPLIES_REFUSED,   /* both end */
-    REPLIES_NONSENSE,  /* no reply: the connection to Redis ends, otherwise as LATER */
+    REPLIES_NONSENSE,  /* a wrong reply: the connection to Redis ends, otherwise as LATER */
+    REPLIES_BROKEN,    /* no reply: as NONSENSE, and last_error names the address of Redis */
     REPLIES_OF_OTHERS, /* another program has the key, and waiting does not help */
 };
 
@@ -144,9 +145,11 @@ static const struct replies_row {
     {"-READONLY You can't write against a read only replica.\r\n", REPLIES_LATER,
      "READONLY You can't write against a read only replica."},
     {"-READONLY You can't write against a read only replica. script: 1, on @user_script:3.\r\n",
-     REPLIES_LATER, "READONLY You can't write against a read only replica. script: 1,"},
+     REPLIES_LATER,
+     "READONLY You can't write against a read only replica. script: 1, on @user_script:3."},
     {"-ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write\r\n",
-     REPLIES_LATER, "ERR Error running script (call to f_1): @user_script:1: -READONL"},
+     REPLIES_LATER,
+     "ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write"},
     {"-MASTERDOWN Link with MASTER is down\r\n", REPLIES_LATER,
      "MASTERDOWN Link with MASTER is down"},
     {"-CLUSTERDOWN The cluster is down\r\n", REPLIES_LATER, "CLUSTERDOWN The cluster is down"},
@@ -172,7 +175,7 @@ static const struct replies_row {
     {"-NOPERM this user has no permissions to run the 'evalsha' command\r\n", REPLIES_REFUSED,
      "NOPERM this user has no permissions to run the 'evalsha' command"},
     {"-ERR The user executing the script can't run this command or subcommand\r\n", REPLIES_REFUSED,
-     "ERR The user executing the script can't run this command or subc"},
+     "ERR The user executing the script can't run this command or subcommand"},
     {"-ERR invalid expire time in 'set' command\r\n", REPLIES_REFUSED,
      "ERR invalid expire time in 'set' command"},
     {"-ERR max number of clients reached\r\n", REPLIES_REFUSED,
@@ -182,7 +185,7 @@ static const struct replies_row {
     {"-NEWWORD \x1b[31m \xe2\x80\xa8 of tomorrow\r\n", REPLIES_REFUSED,
      "NEWWORD \\x1b[31m \\xe2\\x80\\xa8 of tomorrow"},
     {"-WRONGTYPE Operation against a key holding the wrong kind of value\r\n", REPLIES_OF_OTHERS,
-     "WRONGTYPE Operation against a key holding the wrong kind of valu"},
+     "WRONGTYPE Operation against a key holding the wrong kind of value"},
     {"error OOM command not allowed", REPLIES_LATER, "OOM command not allowed"},
     {"error ERR invalid expire time", REPLIES_REFUSED, "ERR invalid expire time"},
     {"error WRONGTYPE the key holds a hash", REPLIES_OF_OTHERS, "WRONGTYPE the key holds a hash"},
@@ -190,28 +193,37 @@ static const struct replies_row {
     {":1\r\n", REPLIES_NONSENSE, "a reply of Redis does not fit its command"},
     {"$-1\r\n", REPLIES_NONSENSE, "a reply of Redis does not fit its command"},
     {"ours fence=", REPLIES_NONSENSE, "a reply of Redis does not fit its command"},
-    {"?\r\n", REPLIES_NONSENSE, "Protocol error, got \"?\" as reply type byte"},
-    {"*2147483647\r\n", REPLIES_NONSENSE, "a reply of Redis is too large"},
-    {replies_hang_up, REPLIES_NONSENSE, "Redis closed the connection"},
+    {"?\r\n", REPLIES_BROKEN, "Protocol error, got \"?\" as reply type byte"},
+    {"*2147483647\r\n", REPLIES_BROKEN, "a reply of Redis is too large"},
+    {replies_hang_up, REPLIES_BROKEN, "Redis closed the connection"},
 };
 
 static void replies_expect_unavailable(struct client *client, int id, const struct replies_row *row)
 {
     json_t *data = client_expect_error(client, id, 4, "unavailable");
     ck_assert_str_eq(member_text(data, "key"), "k");
-    ck_assert_str_eq(member_text(data, "last_error"), row->last_error);
+    const char *last_error = member_text(data, "last_error");
+    if (row->sense != REPLIES_BROKEN) {
+        ck_assert_str_eq(last_error, row->last_error);
+        return;
+    }
+    char lost[256];
+    snprintf(lost, sizeof(lost), "lost the connection to Redis at %s (%s)", replies_path,
+             row->last_error);
+    ck_assert_str_eq(last_error, lost);
 }
 
 START_TEST(test_reply_to_lock)
 {
     const struct replies_row *row = &replies_rows[_i];
     struct client *client = scene_client();
-    bool is_waited_out = row->sense == REPLIES_LATER || row->sense == REPLIES_NONSENSE;
+    bool is_dropped = row->sense == REPLIES_NONSENSE || row->sense == REPLIES_BROKEN;
+    bool is_waited_out = row->sense == REPLIES_LATER || is_dropped;
     int64_t n_attempts, n_connects = scene_stat("redis_connects");
     int id;
     replies_say(VERB_LOCK, row->reply);
     replies_expect_unavailable(client, client_ask(client, "try_lock", "{'key':'k'}"), row);
-    if (row->sense == REPLIES_NONSENSE || strstr(row->reply, "READONLY")) {
+    if (is_dropped || strstr(row->reply, "READONLY")) {
         AWAIT(scene_stat("redis_connects") > n_connects && scene_stat("redis_up") == 1);
     }
     id = client_ask(client, "lock", "{'key':'k','fail_fast':true,'wait_ms':null}");

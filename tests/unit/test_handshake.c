@@ -53,7 +53,8 @@ START_TEST(test_handshake_waits)
     link_stage.hook = (struct link_stage_hook){.command = "SELECT"};
     link_stage_open_link();
     LINK_STAGE_UNTIL(link_stage.n_downs == 1);
-    ck_assert_str_eq(link_stage.text, "no answer from Redis within 100 ms");
+    ck_assert_str_eq(link_stage.text,
+                     link_stage_failure("cannot use", "no answer from Redis within 100 ms"));
     ck_assert_int_eq(link_stage_ask("PING"), LINK_E_DOWN);
     ck_assert_uint_eq(link_stage.stats.redis_writes, 1);
 }
@@ -128,8 +129,10 @@ START_TEST(test_handshake_refused)
     }
     link_stage_open_link();
     LINK_STAGE_UNTIL(link_stage.n_downs == 1);
-    ck_assert_str_eq(link_stage.text,
-                     row->want != NULL ? row->want : "LOADING Redis is reading its data from disk");
+    const char *want =
+        row->want != NULL ? row->want : "LOADING Redis is reading its data from disk";
+    ck_assert_str_eq(link_stage.text, link_stage_failure("cannot use", want));
+    ck_assert_str_eq(link_reason(link_stage.link), want);
 
     /* The link stays down while it tries again, and comes up when Redis accepts it. */
     LINK_STAGE_UNTIL(fake_redis_n_clients(link_stage.fake) == 2);
@@ -175,7 +178,10 @@ START_TEST(test_eviction)
     LINK_STAGE_UNTIL(link_stage.n_states == 2);
     ck_assert_int_eq(link_stage.state, _i == 1 ? LINK_STATE_DOWN : LINK_STATE_UP);
     ck_assert_str_eq(link_stage.text,
-                     _i == 1 ? "Redis may evict locks: maxmemory-policy allkeys-lru" : "");
+                     _i == 1
+                         ? link_stage_failure("cannot use",
+                                              "Redis may evict locks: maxmemory-policy allkeys-lru")
+                         : "");
 }
 END_TEST
 
@@ -206,7 +212,8 @@ START_TEST(test_full_is_not_denied)
     int64_t start_ms = clock_now_ms();
     link_stage_open_link();
     LINK_STAGE_UNTIL(link_stage.n_downs == 1);
-    ck_assert_str_eq(link_stage.text, "ERR max number of clients reached");
+    ck_assert_str_eq(link_stage.text,
+                     link_stage_failure("cannot use", "ERR max number of clients reached"));
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_UP);
     ck_assert_int_lt(clock_now_ms() - start_ms, 1000);
 }

@@ -87,7 +87,9 @@ START_TEST(test_break)
     link_flush(link_stage.link);
     LINK_STAGE_UNTIL(link_stage.n_nulls == 3);
     ck_assert_int_eq(link_stage.n_replies, 0);
-    ck_assert(row->want == NULL || strcmp(link_stage.last, row->want) == 0);
+    ck_assert(row->want == NULL ||
+              strcmp(link_stage.last, link_stage_failure("lost the connection to", row->want)) ==
+                  0);
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_CONNECTING);
     ck_assert_int_eq(link_stage_ask("GET"), LINK_E_DOWN);
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_UP);
@@ -142,7 +144,8 @@ START_TEST(test_no_answer)
     ck_assert_int_eq(link_stage_ask("GET"), 0);
     link_flush(link_stage.link);
     LINK_STAGE_UNTIL(link_stage.n_nulls == 1);
-    ck_assert_str_eq(link_stage.last, "no answer from Redis within 100 ms");
+    ck_assert_str_eq(link_stage.last, link_stage_failure("lost the connection to",
+                                                         "no answer from Redis within 100 ms"));
     ck_assert_int_ge(link_stage.null_at_ms - sent_at_ms, 100);
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_UP);
 }
@@ -350,7 +353,9 @@ START_TEST(test_break_inside)
     link_flush(link_stage.link);
     LINK_STAGE_UNTIL(link_stage.n_nulls == 1);
     ck_assert_int_eq(link_stage.n_replies, 1);
-    ck_assert_str_eq(link_stage.last, _i == 0 ? "it makes\\x0ano sense" : "the daemon is stopping");
+    ck_assert_str_eq(link_stage.last,
+                     _i == 0 ? link_stage_failure("lost the connection to", "it makes\\x0ano sense")
+                             : "the daemon is stopping");
     if (_i == 0) {
         LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_UP);
     }

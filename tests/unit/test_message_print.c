@@ -71,6 +71,7 @@ static const struct rpc_id id = {.text = "17", .len = 2};
 #define GRANT "{\"key\":\"a\\\"b\xc3\xa9\",\"fence\":9007199254740991"
 #define RESULT "{\"jsonrpc\":\"2.0\",\"id\":17,\"result\":"
 #define NOTICE(name) "{\"jsonrpc\":\"2.0\",\"method\":\"" name "\",\"params\":"
+#define SIXTY "012345678901234567890123456789012345678901234567890123456789"
 #define ERROR "{\"jsonrpc\":\"2.0\",\"id\":17,\"error\":"
 
 static void begin(void)
@@ -152,13 +153,12 @@ START_TEST(error_details)
                    "\"data\":{\"reason\":\"limit\",\"limit\":\"undescribed\"}}}");
 
     error = MESSAGE_ERROR(WIRE_UNAVAILABLE);
-    error.last_error = "ERR \x1b[31m\xff \"x\"\r\n"
-                       "0123456789012345678901234567890123456789012345678901234567890123";
+    error.last_error = "ERR \x1b[31m\xff \"x\"\r\n" SIXTY SIXTY SIXTY SIXTY "this is cut";
     message_print_error(&print, id, &error);
     assert_printed(ERROR
-                   "{\"code\":4,\"message\":\"Redis cannot be reached or refuses\","
+                   "{\"code\":4,\"message\":\"Redis is unavailable\","
                    "\"data\":{\"reason\":\"unavailable\",\"last_error\":\"ERR \\u001b[31m\\ufffd "
-                   "\\\"x\\\"\\u000d\\u000a012345678901234567890123456789012345678901234567\"}}}");
+                   "\\\"x\\\"\\u000d\\u000a" SIXTY SIXTY SIXTY SIXTY "\"}}}");
 
     error = MESSAGE_ERROR(WIRE_INVALID_PARAMS);
     error.message = "lock has no parameter \"x\"";

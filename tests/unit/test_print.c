@@ -119,7 +119,7 @@ START_TEST(foreign_text_becomes_ascii)
 {
     struct print print = print_into(room, sizeof(room));
     const char *expected = strings[_i].foreign != NULL ? strings[_i].foreign : strings[_i].string;
-    print_foreign(&print, strings[_i].bytes, strings[_i].len);
+    print_foreign(&print, strings[_i].bytes, strings[_i].len, PRINT_NAME_MAX);
     ck_assert_str_eq(printed(&print), expected);
 }
 END_TEST
@@ -143,7 +143,7 @@ START_TEST(any_two_bytes)
             print_literal(&print, "[");
             print_string(&print, bytes, 2);
             print_literal(&print, ",\"");
-            print_foreign(&print, bytes, 2);
+            print_foreign(&print, bytes, 2, PRINT_NAME_MAX);
             print_literal(&print, "\"]");
             json_t *value = json_loads(printed(&print), JSON_ALLOW_NUL, NULL);
             ck_assert_ptr_nonnull(value);
@@ -159,7 +159,7 @@ START_TEST(foreign_text_is_cut_to_64_bytes)
     memset(bytes, 'x', sizeof(bytes));
     for (size_t len = 60; len < sizeof(bytes); len++) {
         struct print print = print_into(room, sizeof(room));
-        print_foreign(&print, bytes, len);
+        print_foreign(&print, bytes, len, PRINT_NAME_MAX);
         ck_assert_uint_eq(strlen(printed(&print)), len < 64 ? len : 64);
     }
 }
@@ -172,12 +172,12 @@ START_TEST(foreign_text_is_cut_between_characters)
     memset(bytes, 'x', sizeof(bytes));
     memcpy(bytes + 62, "\xf0\x9f\x98\x80", 4);
     struct print print = print_into(room, sizeof(room));
-    print_foreign(&print, bytes, sizeof(bytes));
+    print_foreign(&print, bytes, sizeof(bytes), PRINT_NAME_MAX);
     ck_assert_uint_eq(strlen(printed(&print)), 62);
 
     memcpy(bytes + 62, "\xf0\x9f\x98x", 4);
     print = print_into(room, sizeof(room));
-    print_foreign(&print, bytes, sizeof(bytes));
+    print_foreign(&print, bytes, sizeof(bytes), PRINT_NAME_MAX);
     ck_assert_str_eq(printed(&print) + 62, "\\ufffd\\ufffd");
 }
 END_TEST

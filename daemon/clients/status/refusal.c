@@ -24,7 +24,7 @@
 #include <string.h>
 
 enum {
-    REFUSAL_ROOM = 1280,    /* for all of an error but its key, id and holder */
+    REFUSAL_ROOM = 1280,    /* for all of an error but its key, id, holder and last_error */
     REFUSAL_WAIT_MS = 200,  /* how long an error may wait for the holder's name */
     REFUSAL_KEPT_MS = 1000, /* how long the name is used again */
     REFUSAL_KEYS_MAX = 1000,
@@ -58,6 +58,9 @@ void refusal_print(struct buf *out, const struct request *request, const struct 
     size_t room = REFUSAL_ROOM + 6 * refused->key_len + request->wire_id.len +
                   (holder != NULL ? strlen(holder) : 0);
     struct stall_texts texts;
+    if (refused->last_error != NULL) {
+        room += 6 * strlen(refused->last_error);
+    }
     if (refused->last_error != NULL && request_is_claim(request)) {
         struct stall stall = stall_of_key(request->session->set, refused->key, refused->key_len);
         error.stall = stall_describe(&stall, &texts);

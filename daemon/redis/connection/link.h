@@ -34,7 +34,7 @@ enum { LINK_STATE_CONNECTING = 1, LINK_STATE_UP, LINK_STATE_DOWN };
 
 /*
  * The callbacks of a link. on_state: whenever the state changes, or the reason for being
- * down; `text` says why it is down, printable and short, NULL otherwise. The first one,
+ * down; `text` is link_failure() while the link is down, NULL otherwise. The first one,
  * LINK_STATE_CONNECTING, comes in the first turn of the loop. A broken connection is first
  * "connecting" again, with a first try at once or soon; when a try fails it is "down", and stays so
  * until one succeeds. It is "down" too when a connection broke too soon after its start to be
@@ -87,7 +87,10 @@ static inline int link_ask(struct link *link, const char **words, reply_fn on_do
  * each turn of the loop. */
 void link_flush(struct link *link);
 
-/* Why link_send() returns LINK_E_DOWN, printable. */
+/* Why link_send() returns LINK_E_DOWN, as a printable message that names the server:
+ * "cannot connect to Redis at db1:6379 (connection refused)". */
+const char *link_failure(const struct link *link);
+/* Only the reason of that failure, for a report that already names the server. */
 const char *link_reason(const struct link *link);
 /* The server's run_id; "" if the link is not up, or Redis does not allow INFO. */
 const char *link_run_id(const struct link *link);

@@ -27,6 +27,7 @@ struct link_config {
      * is "" if the address will soon be known. */
     const char *nowhere;
     const char *guide; /* the log's name for a link that only asks for the master; else NULL */
+    bool is_sentinel;  /* the server is a Sentinel, and messages call it so */
     bool is_cluster;   /* the server must be a node of a cluster */
     bool is_second;    /* another link logs everything about this Redis, or this Sentinel */
     int64_t db;
@@ -52,5 +53,5 @@ void link_config_drop(struct link_config *config);
 /* The TLS state for a new connection; NULL if it needs none. */
 struct tls *link_config_tls(const struct link_config *config);
 
-/* The address for the log. */
+/* The address for messages: printable, and without a user name or password. */
 const char *link_config_place(const struct link_config *config, char ret[TEXT_SAFE_CAP]);

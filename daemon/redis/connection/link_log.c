@@ -13,26 +13,23 @@
 
 #include <string.h>
 
-#define LINK_LOG_HINT " (`rlock doctor` says what to type)"
+#define LINK_LOG_HINT "; run `rlock doctor` for the remedy"
 
 void link_log_failure(struct link_log *log, const struct link_config *config, bool was_up,
-                      bool is_denied, const char *reason)
+                      bool is_denied, const char *failure)
 {
     enum log_level level = !config->is_second      ? LOG_LEVEL_WARNING
                            : config->guide != NULL ? LOG_LEVEL_DEBUG
                                                    : LOG_LEVEL_INFO;
-    char place[TEXT_SAFE_CAP];
-    link_config_place(config, place);
     if (config->channel == NULL) {
-        log_limited(&log->failure, LOG_SELDOM_MS, level, "%s: %s %s: %s%s",
-                    config->guide != NULL ? config->guide : "redis",
-                    was_up ? "lost the connection to" : "cannot use", place, reason,
+        log_limited(&log->failure, LOG_SELDOM_MS, level, "%s: %s%s",
+                    config->guide != NULL ? config->guide : "redis", failure,
                     was_up || config->guide != NULL ? "" : LINK_LOG_HINT);
     } else if (config->guide == NULL) {
         /* The link for commands warns if it fails too. Without the subscription everything works,
          * but slower. */
         log_limited(&log->failure, LOG_SELDOM_MS, is_denied ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO,
-                    "redis: not listening to other hosts through %s: %s%s", place, reason,
+                    "redis: not listening to other hosts: %s%s", failure,
                     is_denied ? LINK_LOG_HINT : "");
     }
 }

@@ -133,7 +133,6 @@ const char *tls_hint(const struct tls *tls)
 
 /* --- errors ----------------------------------------------------------------------------------- */
 
-/* The sentences are short, because clients see at most 64 bytes of them. */
 static void tls_explain_certificate(struct tls *tls, long verdict)
 {
     switch (verdict) {

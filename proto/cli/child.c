@@ -30,7 +30,7 @@ void child_become(char **argv, const struct signals *signals)
     signals_restore(signals);
     execvp(argv[0], argv);
     bool is_missing = errno == ENOENT || errno == ENOTDIR;
-    text_warn("%s: %s", argv[0], strerror(errno));
+    text_warn("cannot run \"%s\": %s", argv[0], strerror(errno));
     _exit(is_missing ? CHILD_NOT_FOUND : CHILD_NOT_EXECUTABLE);
 }
 
@@ -88,6 +88,19 @@ void child_signal(const struct child *child, int signo)
 void child_end(const struct child *child, int signo)
 {
     descendants_signal(child->has_ended ? 0 : child->pid, signo);
+}
+
+void child_forward(const struct child *child, int signo)
+{
+    if (signals_is_for_job(signo) && child->has_ended) {
+        child_end(child, signo);
+    } else if (signals_is_for_job(signo)) {
+        child_signal(child, signo);
+    } else if (child->has_ended) {
+        descendants_signal_children(signo); /* the main processes of those that are left */
+    } else {
+        descendants_kill(child->pid, signo);
+    }
 }
 
 int child_exit_status(const struct child *child)

@@ -40,6 +40,10 @@ bool child_look(struct child *child);
 void child_signal(const struct child *child, int signo);
 /* The same for all of its descendants, in whatever group. */
 void child_end(const struct child *child, int signo);
+/* Forwards a signal that rlock has received: to the command's process group or to the command
+ * alone, as signals_is_for_job() says. After the command has ended, the processes that it has left
+ * behind take its place. */
+void child_forward(const struct child *child, int signo);
 
 /* The status of an ended command: 0 to 255, or 128 and the number of the signal that ended it. */
 int child_exit_status(const struct child *child);

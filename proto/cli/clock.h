@@ -9,6 +9,9 @@
 #include <stdint.h>
 #include <time.h>
 
+/* An instant that never comes. Any duration can be added to it without an overflow. */
+#define CLOCK_NEVER_MS (INT64_MAX / 2)
+
 /* CLOCK_BOOTTIME, which goes on while the machine sleeps. */
 static inline int64_t clock_now_ms(void)
 {

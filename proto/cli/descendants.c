@@ -41,14 +41,34 @@ static size_t descendants_read(pid_t pid, const char *name, char *ret, size_t ca
     return len > 0 ? (size_t)len : 0;
 }
 
-/* The parent's pid; 0 if the process has ended. */
-static pid_t descendants_parent(pid_t pid)
+pid_t descendants_parent(pid_t pid)
 {
     char text[512];
     int parent = 0;
     (void)descendants_read(pid, "stat", text, sizeof(text));
     const char *name_end = strrchr(text, ')'); /* a name may have anything in it */
     return name_end != NULL && sscanf(name_end + 1, " %*c %d", &parent) == 1 ? parent : 0;
+}
+
+bool descendants_is_named(pid_t pid, const char *name)
+{
+    char text[32];
+    (void)descendants_read(pid, "comm", text, sizeof(text));
+    text[strcspn(text, "\n")] = '\0';
+    return strcmp(text, name) == 0;
+}
+
+static bool descendants_ignores(pid_t pid, int signo)
+{
+    static const char title[] = "\nSigIgn:";
+    char text[4096];
+    (void)descendants_read(pid, "status", text, sizeof(text));
+    const char *line = strstr(text, title);
+    if (line == NULL) {
+        return false;
+    }
+    unsigned long long ignored = strtoull(line + strlen(title), NULL, 16);
+    return (ignored >> (signo - 1) & 1) != 0;
 }
 
 /* All processes; the caller frees them. */
@@ -88,6 +108,25 @@ static bool descendants_has_parent(const struct relative *all, size_t n, const s
     return false;
 }
 
+/* All processes, with is_ours set for the descendants; the caller frees them. */
+static size_t descendants_find(struct relative **ret)
+{
+    size_t n = descendants_list(ret), n_found = 1;
+    struct relative *all = *ret;
+    pid_t self = getpid();
+    while (n_found > 0) { /* one generation in each pass */
+        n_found = 0;
+        for (size_t i = 0; i < n; i++) {
+            if (!all[i].is_ours &&
+                (all[i].parent == self || descendants_has_parent(all, n, &all[i]))) {
+                all[i].is_ours = true;
+                n_found++;
+            }
+        }
+    }
+    return n;
+}
+
 void descendants_kill(pid_t pid, int signo)
 {
     (void)kill(pid, signo);
@@ -99,23 +138,42 @@ void descendants_kill(pid_t pid, int signo)
 void descendants_signal(pid_t group, int signo)
 {
     struct relative *all;
-    size_t n = descendants_list(&all), n_found = 1;
-    pid_t self = getpid();
+    size_t n = descendants_find(&all);
     if (group > 0) {
         descendants_kill(-group, signo);
     }
-    while (n_found > 0) { /* one generation in each pass */
-        n_found = 0;
-        for (size_t i = 0; i < n; i++) {
-            if (all[i].is_ours ||
-                (all[i].parent != self && !descendants_has_parent(all, n, &all[i]))) {
-                continue;
-            }
-            all[i].is_ours = true;
-            n_found++;
-            if (group == 0 || getpgid(all[i].pid) != group) {
-                descendants_kill(all[i].pid, signo);
-            }
+    for (size_t i = 0; i < n; i++) {
+        if (all[i].is_ours && (group == 0 || getpgid(all[i].pid) != group)) {
+            descendants_kill(all[i].pid, signo);
+        }
+    }
+    free(all);
+}
+
+void descendants_signal_children(int signo)
+{
+    struct relative *all;
+    size_t n = descendants_list(&all);
+    pid_t self = getpid();
+    for (size_t i = 0; i < n; i++) {
+        if (all[i].parent == self) {
+            descendants_kill(all[i].pid, signo);
+        }
+    }
+    free(all);
+}
+
+void descendants_terminate_unaware(pid_t group, int signo)
+{
+    struct relative *all;
+    size_t n = descendants_find(&all);
+    for (size_t i = 0; i < n; i++) {
+        if (!all[i].is_ours) {
+            continue;
+        }
+        bool has_received = group == 0 || getpgid(all[i].pid) == group;
+        if (!has_received || descendants_ignores(all[i].pid, signo)) {
+            descendants_kill(all[i].pid, SIGTERM);
         }
     }
     free(all);
@@ -152,12 +210,4 @@ void descendants_end_all(void)
         descendants_signal(0, SIGKILL);
         (void)poll(NULL, 0, DESCENDANTS_AGAIN_MS);
     }
-}
-
-bool descendants_has_ancestor(pid_t pid, pid_t ancestor)
-{
-    while (pid > 1 && pid != ancestor) {
-        pid = descendants_parent(pid);
-    }
-    return pid == ancestor && pid > 0;
 }

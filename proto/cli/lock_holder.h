@@ -32,6 +32,7 @@ enum lock_holder_state {
     HOLDER_WAITING = 1,
     HOLDER_REFUSED,
     HOLDER_HELD,
+    HOLDER_NESTED, /* the lock of an outer rlock is used instead: see lock_holder_nest() */
     /* The daemon has reported these two. A broken connection alone changes no state. */
     HOLDER_LOST,
     HOLDER_RETURNED
@@ -40,7 +41,7 @@ enum lock_holder_state {
 struct lock_holder {
     const struct args *args;
     struct rlock_client *client;
-    struct rlock *lock;
+    struct rlock *lock; /* NULL: no lock has been requested */
     struct signals signals;
     int timer_fd;
     int64_t opened_at_ms;
@@ -50,6 +51,8 @@ struct lock_holder {
     struct rlock_error failure; /* why it was refused, or the connection has ended */
 
     struct rlock_grant grant;
+    int64_t granted_at_ms; /* when the grant was received */
+    bool is_note_hidden;   /* the caller is to call daemon_info_warn_of_note() */
     int64_t valid_until_ms;
     int64_t span_ms;
     int64_t sound_until_ms; /* until then the daemon's last reply counts */
@@ -68,6 +71,7 @@ struct lock_holder {
     int64_t away_at_ms;      /* when the connection broke; 0: connected */
     int64_t ping_at_ms;      /* when the reply to ping_id, or the next ping, is due */
     bool is_returning;       /* the unlock has no reply yet */
+    bool is_released;        /* the daemon has accepted the unlock */
     pid_t pid;               /* under which the daemon knows this process */
     bool is_nested;          /* a process around this one holds the lock and waits for this one */
     char *shown_holder;      /* the holder as printed last; NULL: none yet */
@@ -79,6 +83,11 @@ struct lock_holder {
 int lock_holder_open(struct lock_holder *holder, const struct args *args);
 /* Waits for the lock. False: it was not granted, or a signal came; then *ret_status is set. */
 bool lock_holder_take(struct lock_holder *holder, int *ret_status);
+/* Instead of acquiring a lock: closes the connection, and relies on an outer rlock, which
+ * terminates this process if its lock is lost. */
+void lock_holder_nest(struct lock_holder *holder);
+/* Treats the lock as lost because --max-hold has expired, unless it is lost already. */
+void lock_holder_expire(struct lock_holder *holder);
 /* Unlocks, and waits up to three seconds for the reply. Returns 0, or EX_TEMPFAIL if the lock was
  * lost. */
 int lock_holder_give_back(struct lock_holder *holder);
@@ -87,7 +96,7 @@ void lock_holder_close(struct lock_holder *holder);
 /* Whether the daemon has reported any of the keys as at risk. */
 bool lock_holder_is_at_risk(const struct lock_holder *holder);
 
-/* Waits for the daemon, a signal, `extra` (NULL: none) or the instant, and handles the daemon's
+/* Waits for the daemon, a signal, the events of `extra` (NULL: none) or the instant, and handles the daemon's
  * messages. */
 void lock_holder_turn(struct lock_holder *holder, int64_t until_ms, struct pollfd *extra);
 

@@ -7,6 +7,8 @@
 
 #include "proto/cli/nested.h"
 
+#include "proto/cli/descendants.h"
+#include "proto/cli/parent.h"
 #include "proto/cli/text.h"
 
 #include <stdbool.h>
@@ -15,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sysexits.h>
+#include <unistd.h>
 
 #define NESTED_VARIABLE "RLOCK_HELD"
 
@@ -92,16 +95,34 @@ bool nested_leave_out(struct rlock_client *client, struct args *args, int *ret_s
     return true;
 }
 
+/* The daemon knows a lock by the pid of the parent process, or by the keeper's after the parent has
+ * ended; see parent.h. */
+bool nested_is_under(pid_t pid)
+{
+    if (pid <= 0) {
+        return false;
+    }
+    for (pid_t ancestor = getppid(); ancestor > 1; ancestor = descendants_parent(ancestor)) {
+        if (!descendants_is_named(ancestor, PARENT_KEEPER_NAME)) {
+            continue;
+        }
+        pid_t guard = descendants_parent(ancestor);
+        if (pid == ancestor || pid == descendants_parent(guard)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int nested_refuse(const struct args *args, const char *key)
 {
-    if (args->wait_ms == 0) {
-        if (args_tells_conflicts(args)) {
-            text_warn("did not get %s: it is held by the rlock that this one runs under", key);
-        }
-        return args->conflict_status;
-    }
-    text_warn("did not get %s: it is held by the rlock that this one runs under, which would wait "
-              "for its own end; see --nested",
+    text_warn("cannot acquire \"%s\": this command already runs under that lock and would wait for "
+              "itself; \"rlock run --nested\" reuses the outer lock",
               key);
+    /* Scripts for version 0.2.0 expect 1 from a plain -n. The code of -E is never used, because it
+     * tells the caller that another process does the work. */
+    if (args->wait_ms == 0 && args->conflict_status == EXIT_FAILURE) {
+        return EXIT_FAILURE;
+    }
     return EX_USAGE;
 }

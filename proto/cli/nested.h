@@ -13,6 +13,8 @@
 #include "proto/cli/args.h"
 #include "proto/rlock.h"
 
+#include <sys/types.h>
+
 /* Adds the granted keys to the environment. False: no memory. */
 bool nested_tell(const struct args *args, const struct rlock *lock);
 
@@ -26,6 +28,11 @@ int64_t nested_recall(const char *key);
  */
 bool nested_leave_out(struct rlock_client *client, struct args *args, int *ret_status);
 
-/* Prints that rlock would wait for its own end. Returns EX_USAGE; or, with -n, the status for a
- * taken lock. */
+/* Whether `pid` is an `rlock run` whose command has started this process, directly or not. This
+ * finds an outer lock if $RLOCK_HELD has been removed, as by sudo(8). Other programs do not count,
+ * because they might unlock before their children end. */
+bool nested_is_under(pid_t pid);
+
+/* Prints that rlock would wait for its own end, whatever -q and -E say. Returns the exit status,
+ * which is never 0. */
 int nested_refuse(const struct args *args, const char *key);

@@ -22,6 +22,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
@@ -31,6 +32,12 @@
 #include <unistd.h>
 
 enum { PARENT_TOLD_MS = 50 }; /* a service manager signals all processes within that time */
+
+/* Whether the parent waits to see if this signal was sent to the guard, too. */
+static bool parent_weighs(int signo)
+{
+    return signo != SIGCHLD && signo != SIGCONT && signo != SIGTSTP;
+}
 
 /* ---- the guard ---- */
 
@@ -49,26 +56,23 @@ static void parent_hide_guard(void)
 /* Waits for the end of the keeper, and for signals. A signal that reaches the guard was sent to all
  * of rlock's processes, as a service manager does, and therefore to the command as well.
  * `keeper_fd` is the other end of the keeper's guard_fd. */
-static _Noreturn void parent_guard(const struct run_pipe *pipe, int keeper_fd)
+static _Noreturn void parent_guard(const struct run_pipe *pipe, int keeper_fd,
+                                   const sigset_t *taken)
 {
     int held_fd = -1, is_needed = 1;
     sigset_t all;
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, NULL);
-    sigemptyset(&all);
-    sigaddset(&all, SIGTERM);
-    sigaddset(&all, SIGINT);
-    sigaddset(&all, SIGHUP);
-    sigaddset(&all, SIGQUIT);
     parent_hide_guard();
     child_leave_standard_fds(); /* programs that read the output need not wait for the guard */
     child_leave_descriptors();
     struct pollfd fds[] = {{.fd = keeper_fd, .events = POLLIN},
-                           {.fd = signalfd(-1, &all, SFD_CLOEXEC), .events = POLLIN}};
+                           {.fd = signalfd(-1, taken, SFD_CLOEXEC), .events = POLLIN}};
     do {
         struct signalfd_siginfo info;
         (void)poll(fds, 2, -1);
-        if (fds[1].revents != 0 && read(fds[1].fd, &info, sizeof(info)) == sizeof(info)) {
+        if (fds[1].revents != 0 && read(fds[1].fd, &info, sizeof(info)) == sizeof(info) &&
+            parent_weighs((int)info.ssi_signo)) {
             run_pipe_say(pipe, RUN_PIPE_TOLD, (int)info.ssi_signo);
         }
         if (fds[0].revents != 0) {
@@ -84,22 +88,22 @@ static _Noreturn void parent_guard(const struct run_pipe *pipe, int keeper_fd)
 /* ---- three processes ---- */
 
 /* Runs in the process between the parent and the keeper. Returns in the keeper. */
-static void parent_fork_keeper(struct parent *parent, int keeper_fd)
+static void parent_fork_keeper(struct parent *parent, int keeper_fd, const struct signals *signals)
 {
     (void)setpgid(0, 0); /* keys such as Ctrl-C do not reach these two */
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     pid_t keeper = fork();
     if (keeper < 0) {
-        text_warn("fork: %s", strerror(errno));
+        text_warn("cannot start the command: fork failed (%s)", strerror(errno));
         run_pipe_say(&parent->pipe, RUN_PIPE_ENDS, EX_OSERR);
         _exit(0);
     }
     if (keeper > 0) {
         close(parent->pipe.guard_fd);
-        parent_guard(&parent->pipe, keeper_fd);
+        parent_guard(&parent->pipe, keeper_fd, &signals->taken);
     }
     close(keeper_fd);
-    (void)prctl(PR_SET_NAME, "rlock-keeper");
+    (void)prctl(PR_SET_NAME, PARENT_KEEPER_NAME);
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
 }
 
@@ -109,13 +113,13 @@ int parent_fork(struct parent *parent, struct signals *signals)
     signals_take_terminal(signals);
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pipe) != 0 ||
         socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, guard) != 0) {
-        text_warn("socketpair: %s", strerror(errno));
+        text_warn("cannot start the command: socketpair failed (%s)", strerror(errno));
         return -1;
     }
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* the guard may end before the keeper */
     parent->guard_pid = fork();
     if (parent->guard_pid < 0) {
-        text_warn("fork: %s", strerror(errno));
+        text_warn("cannot start the command: fork failed (%s)", strerror(errno));
         return -1;
     }
     if (parent->guard_pid > 0) {
@@ -127,7 +131,7 @@ int parent_fork(struct parent *parent, struct signals *signals)
     }
     close(pipe[0]);
     *parent = (struct parent){.pipe = {.fd = pipe[1], .guard_fd = guard[1]}};
-    parent_fork_keeper(parent, guard[0]);
+    parent_fork_keeper(parent, guard[0], signals);
     signals_follow(signals, parent->pipe.fd);
     return 0;
 }
@@ -138,39 +142,39 @@ struct parent_wait {
     struct parent *parent;
     struct signals *signals;
     struct terminal terminal;
-    bool is_running;     /* the command has started */
-    uint32_t sent, told; /* signals as bits: sent to the parent; to the guard */
-    int64_t pass_at_ms;  /* when they are passed on */
-    int status;          /* the exit status; -1: not known yet */
+    bool is_running; /* the command has started */
+    /* For each signal: how often it was sent to the parent, minus how often to the guard. */
+    int balance[NSIG];
+    int64_t pass_at_ms; /* when the signals in `balance` are forwarded; or CLOCK_NEVER_MS */
+    int status;         /* the exit status; -1: not known yet */
 };
 
-/* A signal that a process has sent to the parent or to the guard. */
-static void parent_weigh_signal(struct parent_wait *state, int signo, uint32_t *here,
-                                uint32_t *there)
+enum parent_recipient { PARENT_ITSELF = 1, PARENT_GUARD = -1 };
+
+/* Counts a signal that a process has sent. If both recipients get it, so has the command. */
+static void parent_weigh_signal(struct parent_wait *state, int signo,
+                                enum parent_recipient recipient)
 {
-    uint32_t bit = UINT32_C(1) << signo;
-    if ((*there & bit) != 0) {
-        *there &= ~bit; /* sent to both, and so to the command, too */
-        return;
+    int *balance = &state->balance[signo];
+    bool is_repeated = *balance == recipient;
+    if (is_repeated && signo < SIGRTMIN) {
+        return; /* as in the kernel, only real-time signals are queued */
     }
-    if (state->sent == 0 && state->told == 0) {
+    *balance += recipient;
+    if (state->pass_at_ms == CLOCK_NEVER_MS) {
         state->pass_at_ms = clock_now_ms() + PARENT_TOLD_MS;
     }
-    *here |= bit;
 }
 
-static void parent_decide_signals(struct parent_wait *state)
+static void parent_forward_signals(struct parent_wait *state)
 {
-    uint32_t signals = state->sent | state->told;
-    if (signals == 0 || clock_now_ms() < state->pass_at_ms) {
-        return;
-    }
-    for (int signo = 1; signo < 32; signo++) {
-        if ((signals & UINT32_C(1) << signo) != 0) {
+    for (int signo = 1; signo < NSIG; signo++) {
+        for (int n = abs(state->balance[signo]); n > 0; n--) {
             run_pipe_pass(&state->parent->pipe, signo);
         }
+        state->balance[signo] = 0;
     }
-    state->sent = state->told = 0;
+    state->pass_at_ms = CLOCK_NEVER_MS;
 }
 
 /* Reaps all ended children. Orphans are among them if this is the first process of a container. */
@@ -187,8 +191,8 @@ static void parent_take_signals(struct parent_wait *state)
     while ((signo = signals_read(state->signals->fd, &is_sent)) != 0) {
         if (signo == SIGCHLD) {
             parent_reap();
-        } else if (state->is_running && is_sent && signo != SIGCONT && signo != SIGTSTP) {
-            parent_weigh_signal(state, signo, &state->sent, &state->told);
+        } else if (state->is_running && is_sent && parent_weighs(signo)) {
+            parent_weigh_signal(state, signo, PARENT_ITSELF);
         } else {
             run_pipe_pass(&state->parent->pipe, signo);
         }
@@ -209,7 +213,7 @@ static void parent_take_word(struct parent_wait *state, enum run_pipe_word word,
         break;
     case RUN_PIPE_TOLD:
         if (state->is_running) {
-            parent_weigh_signal(state, value, &state->told, &state->sent);
+            parent_weigh_signal(state, value, PARENT_GUARD);
         }
         break;
     case RUN_PIPE_ENDS:
@@ -219,6 +223,7 @@ static void parent_take_word(struct parent_wait *state, enum run_pipe_word word,
         state->status = value;
         break;
     case RUN_PIPE_LEAVES:
+        parent_forward_signals(state); /* to the processes that are left */
         state->status = value;
         break;
     }
@@ -231,7 +236,8 @@ static void parent_lose_keeper(struct parent_wait *state)
     if (waitpid(state->parent->guard_pid, &status, 0) < 0 || !WIFEXITED(status)) {
         descendants_end_all();
     }
-    text_warn("the keeper of the lock was killed, and with it all that ran under it");
+    text_warn(
+        "the keeper of the lock was killed, so the command and its descendants were killed, too");
     state->status = EX_TEMPFAIL;
 }
 
@@ -251,19 +257,24 @@ static void parent_take_words(struct parent_wait *state)
 
 int parent_wait(struct parent *parent, struct signals *signals)
 {
-    struct parent_wait state = {
-        .parent = parent, .signals = signals, .terminal = {.fd = -1}, .status = -1};
+    struct parent_wait state = {.parent = parent,
+                                .signals = signals,
+                                .terminal = {.fd = -1},
+                                .pass_at_ms = CLOCK_NEVER_MS,
+                                .status = -1};
     parent_reap(); /* others may have ended while rlock waited for the lock */
     while (state.status < 0) {
         struct pollfd fds[] = {{.fd = signals->fd, .events = POLLIN},
                                {.fd = parent->pipe.fd, .events = POLLIN}};
         int64_t left_ms = state.pass_at_ms - clock_now_ms();
-        bool is_waiting = state.sent != 0 || state.told != 0;
+        bool is_waiting = state.pass_at_ms != CLOCK_NEVER_MS;
         (void)poll(fds, 2, is_waiting ? (int)clock_later(left_ms, 0) : -1);
         parent_take_words(&state);
         if (state.status < 0) {
             parent_take_signals(&state);
-            parent_decide_signals(&state);
+        }
+        if (state.status < 0 && clock_now_ms() >= state.pass_at_ms) {
+            parent_forward_signals(&state);
         }
     }
     terminal_close(&state.terminal);

@@ -21,6 +21,8 @@
 
 #include <sys/types.h>
 
+#define PARENT_KEEPER_NAME "rlock-keeper"
+
 struct parent {
     struct run_pipe pipe;
     pid_t guard_pid;

@@ -8,8 +8,10 @@
 
 #include "proto/cli/refusal.h"
 
-#include "proto/cli/descendants.h"
+#include "proto/cli/bad_value.h"
+#include "proto/cli/nested.h"
 #include "proto/cli/reply.h"
+#include "proto/cli/value.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,20 +24,63 @@ enum { REFUSAL_ASK_MS = 1000 };
 /* The refused key, if the daemon has named it. */
 static const char *refusal_key(const struct args *args, const struct rlock_error *error)
 {
-    return error != NULL && error->key[0] != '\0' ? error->key : args->operand;
+    return error->key[0] != '\0' ? error->key : args->operand;
 }
 
 const char *refusal_begin(const char *key, char ret[REFUSAL_BEGIN_CAP])
 {
-    snprintf(ret, REFUSAL_BEGIN_CAP, "did not get %.*s: ", REFUSAL_KEY_MAX, key);
+    snprintf(ret, REFUSAL_BEGIN_CAP, "cannot acquire \"%.*s\": ", REFUSAL_KEY_MAX, key);
     return ret;
 }
 
-int refusal_say_failure(const struct args *args, int code, const struct rlock_error *error)
+/* The beginning of the message for an error. After a timeout, it names the time of -w. */
+static const char *refusal_begin_error(const struct args *args, const struct rlock_error *error,
+                                       int64_t waited_ms, char ret[REFUSAL_BEGIN_CAP])
 {
-    char what[REFUSAL_BEGIN_CAP];
-    int status = text_warn_failure(code, error, refusal_begin(refusal_key(args, error), what));
-    return status == EX_USAGE ? status : EX_UNAVAILABLE;
+    char time[VALUE_TIME_CAP];
+    const char *key = refusal_key(args, error);
+    if (error->code != RLOCK_E_TIMEOUT) {
+        return refusal_begin(key, ret);
+    }
+    if (args->wait_ms > 0) {
+        (void)value_print_time(args->wait_ms, time);
+    } else {
+        (void)text_age(waited_ms, time); /* the limit is the daemon's lock.wait */
+    }
+    snprintf(ret, REFUSAL_BEGIN_CAP, "timed out after %s waiting for \"%.*s\": ", time,
+             REFUSAL_KEY_MAX, key);
+    return ret;
+}
+
+/* Older daemons report only the system's error, such as "connection refused". */
+static void refusal_say_redis_error(const char *what, const char *last_error)
+{
+    if (strstr(last_error, "Redis") != NULL) {
+        text_warn("%s%s", what, last_error);
+    } else {
+        text_warn("%sRedis has granted no lease (%s)", what, last_error);
+    }
+}
+
+int refusal_say_failure(const struct args *args, const struct rlock_error *error, int64_t waited_ms)
+{
+    char what[REFUSAL_BEGIN_CAP], ttl[VALUE_TIME_CAP];
+    if (bad_value_is_error(error->code) && bad_value_explain(args)) {
+        return EX_USAGE;
+    }
+    (void)refusal_begin_error(args, error, waited_ms, what);
+    if (error->last_error[0] != '\0') {
+        refusal_say_redis_error(what, error->last_error);
+        return EX_UNAVAILABLE;
+    }
+    /* Only the setting's name in the message distinguishes this denial from that of a key. */
+    if (error->code == RLOCK_E_DENIED && args->ttl_ms != 0 &&
+        strstr(error->message, "max_ttl") != NULL) {
+        text_warn("%s-t %s exceeds max_ttl of the allow line in the daemon's [acl] section", what,
+                  value_print_time(args->ttl_ms, ttl));
+        return EXIT_FAILURE;
+    }
+    return text_warn_failure(error->code, error, what);
 }
 
 bool refusal_is_conflict(const struct rlock_error *error)
@@ -64,9 +109,9 @@ static void refusal_describe(const json_t *lock, char ret[TEXT_HOLDER_CAP])
     const char *state = reply_text(lock, "state");
     int64_t left_ms = reply_left_ms(lock);
     if (lock == NULL) {
-        strcpy(ret, "somebody else holds it");
+        strcpy(ret, "held by another process");
     } else if (strcmp(state, "free") == 0 || strcmp(state, "acquiring") == 0) {
-        strcpy(ret, "somebody else held it until a moment ago");
+        strcpy(ret, "held by another process until a moment ago");
     } else if (left_ms >= 0) {
         snprintf(ret, TEXT_HOLDER_CAP, "%.*s, for another %s at most", TEXT_HOLDER_CAP - 64,
                  reply_who(lock, who), text_age(left_ms, left));
@@ -76,24 +121,35 @@ static void refusal_describe(const json_t *lock, char ret[TEXT_HOLDER_CAP])
     }
 }
 
-int refusal_say_conflict(struct rlock_client *client, const struct args *args,
-                         const struct rlock_error *error, int64_t waited_ms)
+/* Whether an rlock around this process holds the key. */
+static bool refusal_is_nested(const json_t *lock)
 {
-    const char *key = refusal_key(args, error);
-    char who[TEXT_HOLDER_CAP], age[TEXT_AGE_CAP], wait[TEXT_AGE_CAP + 8] = "";
-    if (!args_tells_conflicts(args)) {
-        return args->conflict_status;
+    for (size_t i = 0; i < reply_count_holders(lock); i++) {
+        if (nested_is_under((pid_t)reply_int(reply_find_holder(lock, i), "pid", 0))) {
+            return true;
+        }
     }
+    return false;
+}
+
+int refusal_say_conflict(struct rlock_client *client, const struct args *args,
+                         const struct rlock_error *error, int64_t waited_ms, bool is_reported)
+{
+    const char *key = refusal_key(args, error), *remedy = "";
+    char what[REFUSAL_BEGIN_CAP], who[TEXT_HOLDER_CAP];
     json_t *lock = refusal_inspect(client, key);
+    bool is_nested = refusal_is_nested(lock);
     refusal_describe(lock, who);
     json_decref(lock);
-    if (error->code == RLOCK_E_TIMEOUT) {
-        snprintf(wait, sizeof(wait), " within %s", text_age(waited_ms, age));
+    if (is_nested) {
+        return nested_refuse(args, key);
     }
-    text_warn("did not get %s%s: %s%s", key, wait, who,
-              error->code == RLOCK_E_TIMEOUT && args->wait_ms == RLOCK_DEFAULT
-                  ? " (-w forever waits until it is free)"
-                  : "");
+    if (error->code == RLOCK_E_TIMEOUT && args->wait_ms == RLOCK_DEFAULT) {
+        remedy = " (-w sets a longer wait, such as -w forever)";
+    }
+    if (is_reported) {
+        text_warn("%s%s%s", refusal_begin_error(args, error, waited_ms, what), who, remedy);
+    }
     return args->conflict_status;
 }
 
@@ -111,38 +167,11 @@ static bool refusal_has_pid(const json_t *people, pid_t pid)
     return false;
 }
 
-/* Whether the holder is `rlock run`, which waits for its descendants. Other programs may unlock
- * before their children end. */
-static bool refusal_is_run(const json_t *holder)
-{
-    const char *command = reply_text(holder, "command"), *end = strstr(command, "rlock run ");
-    return end != NULL && (end == command || end[-1] == '/') &&
-           memchr(command, ' ', (size_t)(end - command)) == NULL;
-}
-
-/* Whether an ancestor holds the key. The daemon may run in another pid namespace: its pids count
- * only if it knows this process by the same pid. */
-static bool refusal_is_nested(const json_t *lock, pid_t self)
-{
-    const json_t *holders = json_object_get(lock, "holders"), *one;
-    size_t i;
-    if (!refusal_has_pid(json_object_get(lock, "waiting"), self)) {
-        return false;
-    }
-    json_array_foreach (holders, i, one) {
-        pid_t pid = (pid_t)reply_int(one, "pid", 0);
-        if (pid > 0 && pid != self && refusal_is_run(one) && descendants_has_ancestor(self, pid)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 struct refusal_holder refusal_find_holder(const json_t *lock, pid_t self)
 {
     struct refusal_holder holder = {
         .is_own = refusal_has_pid(json_object_get(lock, "holders"), self),
-        .is_nested = refusal_is_nested(lock, self),
+        .is_nested = refusal_is_nested(lock),
     };
     const json_t *stall = json_object_get(lock, "stall");
     if (stall != NULL && reply_count_holders(lock) == 0) {
@@ -168,5 +197,13 @@ void refusal_say_waiting(struct rlock_client *client, const struct args *args)
             text_warn("waiting for %s, %s%s", key, holder.phrase, holder.held);
         }
         json_decref(lock);
+    }
+}
+
+void refusal_say_grant(const struct args *args, int64_t waited_ms, int64_t fence)
+{
+    if (args->is_verbose) {
+        text_warn("acquired \"%s\" after %.3f seconds, with fencing token %lld", args->operand,
+                  (double)waited_ms / 1000, (long long)fence);
     }
 }

@@ -4,29 +4,22 @@
 /*
  * `rlock run`: runs a command while the lock is held, and holds the lock until all of the command
  * has ended. It waits for the lock as a single process. The rest is the keeper's part; see parent.h
- * for the other two processes.
- *
- *     sent_at    60%         70%                       lost_at   valid_until
- *        |--------|-----------|----------------------------|---|---> ttl is over
- *               at_risk     TERM                        KILL
- *
- * These instants are counted back from `valid_until`, up to which the daemon has vouched for the
- * lock, in parts of the span that ends there (lock_holder.h). The command gets TERM only if the
- * daemon has called the lock at risk or does not answer; the cause does not matter. It gets TERM at
- * once if the daemon says that the lock is lost, and if the parent has ended. If the lock is safe
- * again in time, the remaining steps are not taken.
+ * for the other two processes, and run_end.h for when the command is terminated.
  *
  * The parent ends with the command. Processes that the command has left in the background go on,
- * with the keeper and the lock.
+ * with the keeper and the lock, unless the job was cancelled by a signal.
  */
 
 #include "proto/cli/child.h"
 #include "proto/cli/clock.h"
 #include "proto/cli/commands.h"
+#include "proto/cli/daemon_info.h"
 #include "proto/cli/descendants.h"
 #include "proto/cli/lock_holder.h"
+#include "proto/cli/max_hold.h"
 #include "proto/cli/nested.h"
 #include "proto/cli/parent.h"
+#include "proto/cli/run_end.h"
 #include "proto/cli/text.h"
 
 #include <errno.h>
@@ -37,129 +30,49 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-enum {
-    /* counted back from valid_until, which is 1% before the end of the span: at 70% */
-    RUN_TERM_LEAD_PERCENT = 29,
-    RUN_KILL_LEAD_MS_MIN = 20,
-    RUN_PATIENCE_MS_MAX = 1000, /* for the daemon's reply, during which nothing else is handled */
-    /* Background processes of most commands end at once, so the parent waits for them this long. */
-    RUN_LINGER_MS = 100,
-    RUN_AGAIN_MS = 10,   /* between rounds of KILL, for newly started processes */
-    RUN_DEATH_MS = 1000, /* a process that cannot be killed is waited for no longer */
-};
+/* Background processes of most commands end at once, so the parent waits for them this long. */
+enum { RUN_LINGER_MS = 100 };
 
 struct run {
     struct lock_holder holder;
     struct parent parent;
     struct child child;
-    int64_t gone_at_ms;   /* when the parent was killed; 0: it was not. The next two likewise: */
-    int64_t ended_at_ms;  /* the command has ended */
-    int64_t killed_at_ms; /* KILL was sent */
-    bool is_terminated;   /* TERM was sent */
-    bool is_released;     /* the parent was told to end */
-    bool must_continue;   /* the command was stopped, and is to go on */
+    struct run_end end;
+    struct max_hold max_hold;
+    sigset_t forwarded;  /* the signals that were forwarded to the running command */
+    int64_t ended_at_ms; /* when the command ended; or CLOCK_NEVER_MS */
+    bool is_released;    /* the parent was told to end */
+    bool must_continue;  /* the command was stopped, and is to go on */
 };
 
-/* --- when the lock or the parent ends --------------------------------------------------------- */
+/* --- a cancelled job -------------------------------------------------------------------------- */
 
-static int64_t run_term_at_ms(const struct run *run)
+/* The forwarded signal that has cancelled the command, which has ended; 0: none. */
+static int run_find_cancelling_signal(const struct run *run)
 {
-    const struct lock_holder *holder = &run->holder;
-    if (run->gone_at_ms != 0) {
-        return run->gone_at_ms;
+    static const int stop_signals[] = {SIGTERM, SIGINT, SIGQUIT};
+    int status = child_exit_status(&run->child);
+    for (size_t i = 0; i < sizeof(stop_signals) / sizeof(stop_signals[0]); i++) {
+        if (sigismember(&run->forwarded, stop_signals[i]) == 1) {
+            return stop_signals[i];
+        }
     }
-    if (holder->state == HOLDER_LOST) {
-        return holder->lost_at_ms;
+    /* HUP also means "reload", after which a command can succeed as usual. */
+    if (status != EXIT_SUCCESS && sigismember(&run->forwarded, SIGHUP) == 1) {
+        return SIGHUP;
     }
-    int64_t at_ms = holder->valid_until_ms - holder->span_ms * RUN_TERM_LEAD_PERCENT / 100;
-    return lock_holder_is_at_risk(holder) ? at_ms : clock_later(at_ms, holder->sound_until_ms);
+    /* Any other signal counts only if it has killed the command. */
+    if (status > 128 && sigismember(&run->forwarded, status - 128) == 1) {
+        return status - 128;
+    }
+    return 0;
 }
 
-/* How long before valid_until KILL is sent: the kernel needs time to end the processes. */
-static int64_t run_kill_lead_ms(const struct lock_holder *holder)
+/* Terminates the processes that the command has left behind, unless they end at once. */
+static void run_cancel(struct run *run, int signo, pid_t group)
 {
-    return clock_later(holder->span_ms / 100, RUN_KILL_LEAD_MS_MIN);
-}
-
-/* How long to wait for the daemon's reply before TERM or KILL. A stopped command does no harm
- * meanwhile. */
-static int64_t run_patience_ms(const struct run *run)
-{
-    return run->child.is_stopped
-               ? RUN_PATIENCE_MS_MAX
-               : clock_earlier(run_kill_lead_ms(&run->holder) / 2, RUN_PATIENCE_MS_MAX);
-}
-
-static int64_t run_kill_at_ms(const struct run *run)
-{
-    const struct lock_holder *holder = &run->holder;
-    int64_t at_ms = holder->valid_until_ms - run_kill_lead_ms(holder);
-    if (holder->state == HOLDER_LOST) {
-        int64_t grace_at_ms = holder->lost_at_ms + holder->args->kill_after_ms;
-        /* After an early loss others may have the key already, so only kill_after_ms counts. */
-        at_ms = holder->is_lost_early ? grace_at_ms : clock_earlier(grace_at_ms, at_ms);
-    }
-    return run->gone_at_ms != 0
-               ? clock_earlier(at_ms, run->gone_at_ms + holder->args->kill_after_ms)
-               : at_ms;
-}
-
-static int64_t run_act_at_ms(const struct run *run)
-{
-    if (run->killed_at_ms != 0) {
-        return run->killed_at_ms + RUN_AGAIN_MS;
-    }
-    int64_t kill_at_ms = run_kill_at_ms(run);
-    return run->is_terminated ? kill_at_ms : clock_earlier(run_term_at_ms(run), kill_at_ms);
-}
-
-static const char *run_why(const struct run *run)
-{
-    return run->gone_at_ms != 0               ? "is no longer wanted, since rlock was killed"
-           : run->holder.state == HOLDER_LOST ? "is lost"
-                                              : "was not renewed in time";
-}
-
-static void run_kill(struct run *run, int64_t now_ms)
-{
-    if (run->killed_at_ms == 0) {
-        text_warn("killed the command, which had not ended in time for %s",
-                  run->holder.args->operand);
-        run->killed_at_ms = now_ms;
-    }
-    child_end(&run->child, SIGKILL);
-}
-
-/* Sends TERM or KILL if it is time for that. */
-static void run_settle(struct run *run)
-{
-    struct lock_holder *holder = &run->holder;
-    if (clock_now_ms() < run_act_at_ms(run)) {
-        return;
-    }
-    if (run->gone_at_ms == 0 && run->killed_at_ms == 0) {
-        lock_holder_ask(holder, run_patience_ms(run));
-    }
-    int64_t now_ms = clock_now_ms();
-    if (now_ms < run_act_at_ms(run)) {
-        return;
-    }
-    if (now_ms >= run_kill_at_ms(run)) {
-        run_kill(run, now_ms);
-    } else {
-        child_end(&run->child, SIGTERM);
-        text_warn("told the command to end: %s %s", holder->args->operand, run_why(run));
-    }
-    run->is_terminated = true;
-}
-
-/* Continues the stopped command; if the lock was lost meanwhile, it gets TERM first. */
-static void run_continue(struct run *run)
-{
-    lock_holder_ask(&run->holder, run_patience_ms(run));
-    run_settle(run);
-    child_signal(&run->child, SIGCONT);
-    run->must_continue = false;
+    int64_t at_ms = clock_earlier(run->end.cancel.at_ms, clock_now_ms() + RUN_LINGER_MS);
+    run->end.cancel = (struct run_end_cancel){.at_ms = at_ms, .signo = signo, .group = group};
 }
 
 /* --- what the command and the parent do ------------------------------------------------------- */
@@ -169,18 +82,42 @@ static void run_look_at_child(struct run *run)
     if (child_look(&run->child)) {
         run_pipe_say(&run->parent.pipe, RUN_PIPE_STOPPED, run->child.stop_signo);
     }
-    if (run->child.has_ended && run->ended_at_ms == 0) {
-        run->ended_at_ms = clock_now_ms();
+    if (!run->child.has_ended || run->ended_at_ms != CLOCK_NEVER_MS) {
+        return;
     }
+    run->ended_at_ms = clock_now_ms();
+    int signo = run_find_cancelling_signal(run);
+    if (signo != 0) {
+        run_cancel(run, signo, run->child.pid);
+    }
+}
+
+/* Continues the stopped command; if the lock was lost meanwhile, it gets TERM first. */
+static void run_continue(struct run *run)
+{
+    run_end_confirm_lock(&run->end);
+    run_end_settle(&run->end);
+    child_signal(&run->child, SIGCONT);
+    run->must_continue = false;
 }
 
 /* The parent has ended, as it was told to, or because it was killed. */
 static void run_lose_parent(struct run *run)
 {
     if (!run->is_released) {
-        run->gone_at_ms = clock_now_ms();
+        run->end.parent_killed_at_ms = clock_now_ms();
     } else if (run->holder.is_connected) {
         (void)!rlock_inherit(run->holder.client); /* if this fails, the old connection stays */
+    }
+}
+
+static void run_forward(struct run *run, int signo)
+{
+    child_forward(&run->child, signo);
+    if (!run->child.has_ended) {
+        sigaddset(&run->forwarded, signo);
+    } else if (signals_is_stop(signo)) {
+        run_cancel(run, signo, /* group= */ 0);
     }
 }
 
@@ -190,10 +127,8 @@ static void run_take_signal(struct run *run, int signo)
         run_lose_parent(run);
     } else if (signo == SIGCONT) {
         run->must_continue = !run->child.has_ended;
-    } else if (run->child.has_ended) {
-        child_end(&run->child, signo);
     } else {
-        child_signal(&run->child, signo);
+        run_forward(run, signo);
     }
 }
 
@@ -206,7 +141,7 @@ static void run_take_signals(struct run *run)
         if (signo == SIGCHLD) {
             run_look_at_child(run);
         } else if (run->is_released) { /* before that, the parent passes them on */
-            child_end(&run->child, signo);
+            run_forward(run, signo);
         }
     }
     while ((signo = signals_next(signals)) != 0) {
@@ -221,11 +156,28 @@ static void run_say_who_is_left(const struct run *run)
     const struct args *args = run->holder.args;
     char command[DESCENDANTS_COMMAND_CAP];
     pid_t pid = descendants_find_child(command);
-    if (pid > 0 && !args->is_quiet) {
+    if (pid > 0 && !args->is_quiet && run->holder.state != HOLDER_NESTED) {
         text_warn("%s stays locked as long as pid %d runs, which the command has left behind: %s "
-                  "(with -o it would be free now)",
+                  "(with -o the lock is released when the command ends)",
                   args->operand, (int)pid, command);
     }
+}
+
+/* When the parent ends, although processes that the command has left behind still run. */
+static int64_t run_release_parent_at_ms(const struct run *run)
+{
+    if (run->is_released) {
+        return CLOCK_NEVER_MS;
+    }
+    /* Processes that cannot be killed keep the lock, but must not block the caller. */
+    if (run->end.cause == RUN_END_CANCEL && run_end_has_failed(&run->end)) {
+        return run->ended_at_ms;
+    }
+    /* The parent waits for terminated processes, so that the lock is free when rlock exits. */
+    if (run->end.cause != RUN_END_NONE || run->end.cancel.at_ms != CLOCK_NEVER_MS) {
+        return CLOCK_NEVER_MS;
+    }
+    return run->ended_at_ms + RUN_LINGER_MS;
 }
 
 /* The parent ends with the command. The keeper lets go of the output, so that programs that read it
@@ -246,6 +198,9 @@ static bool run_set_environment(const struct lock_holder *holder)
     enum { FENCE_MAX = 24 };
     char fences[(ARGS_MORE_KEYS_MAX + 1) * FENCE_MAX], *at = fences;
     const char *key;
+    if (holder->state == HOLDER_NESTED) {
+        return true; /* the outer rlock has set the variables */
+    }
     for (size_t i = 0; (key = args_key(holder->args, i)) != NULL; i++) {
         at += snprintf(at, FENCE_MAX, "%s%lld", i > 0 ? " " : "",
                        (long long)rlock_fence_of(holder->lock, key));
@@ -267,29 +222,28 @@ static bool run_is_over(const struct run *run)
     if (!run->child.has_ended || !run->child.has_heirs) {
         return run->child.has_ended;
     }
-    if (!run->is_terminated) {
+    if (run->end.cause == RUN_END_NONE) {
         return holder->args->lets_go;
     }
-    int64_t now_ms = clock_now_ms();
-    return run->killed_at_ms != 0 && now_ms >= run->killed_at_ms + RUN_DEATH_MS &&
-           (holder->state == HOLDER_LOST || now_ms >= holder->valid_until_ms);
+    return run_end_has_failed(&run->end) &&
+           (holder->state == HOLDER_LOST || clock_now_ms() >= holder->valid_until_ms);
 }
 
 static int64_t run_wake_at_ms(const struct run *run)
 {
-    bool is_lingering = run->ended_at_ms != 0 && !run->is_released && !run->is_terminated;
-    int64_t at_ms = run->killed_at_ms != 0 ? clock_now_ms() + RUN_AGAIN_MS : run_act_at_ms(run);
-    return is_lingering ? clock_earlier(at_ms, run->ended_at_ms + RUN_LINGER_MS) : at_ms;
+    int64_t at_ms = clock_earlier(run_end_due_at_ms(&run->end), run_release_parent_at_ms(run));
+    return clock_earlier(at_ms, max_hold_due_at_ms(&run->max_hold));
 }
 
 static void run_turn(struct run *run)
 {
     struct lock_holder *holder = &run->holder;
-    struct pollfd own = {.fd = holder->signals.own_fd};
+    struct pollfd own = {.fd = holder->signals.own_fd, .events = POLLIN};
     bool was_connected = holder->is_connected;
     lock_holder_turn(holder, run_wake_at_ms(run), &own);
-    if (was_connected && !holder->is_connected) {
-        text_warn("the daemon has gone: %s is at risk", holder->args->operand);
+    if (was_connected && !holder->is_connected && holder->state != HOLDER_LOST) {
+        text_warn("%s is at risk: the daemon has gone, so the lease is not renewed",
+                  holder->args->operand);
     }
     if (holder->has_returned) {
         int fd = rlock_share(holder->client);
@@ -311,8 +265,9 @@ static void run_yield(struct run *run)
     run->holder.is_wanted = false;
     if (!run->child.has_ended && run->holder.state == HOLDER_HELD) {
         if (args->is_verbose) {
-            text_warn("others wait for %s: sent signal %d to the command", args->operand,
-                      args->yield_signo);
+            char name[SIGNALS_NAME_CAP];
+            text_warn("sending %s to the command because other processes wait for \"%s\" (--yield)",
+                      signals_name(args->yield_signo, name), args->operand);
         }
         child_signal(&run->child, args->yield_signo);
     }
@@ -322,9 +277,13 @@ static void run_yield(struct run *run)
 static int run_child(struct run *run)
 {
     struct lock_holder *holder = &run->holder;
+    run->end = run_end_begin(holder, &run->child);
+    run->max_hold = max_hold_begin(holder);
+    run->ended_at_ms = CLOCK_NEVER_MS;
+    sigemptyset(&run->forwarded);
     if (!run_set_environment(holder) ||
         !child_spawn(&run->child, holder->args->rest, &holder->signals)) {
-        text_warn("fork: %s", strerror(errno));
+        text_warn("cannot start the command: %s", strerror(errno));
         return EX_OSERR;
     }
     child_leave_descriptors(); /* the command has its own copies */
@@ -337,13 +296,30 @@ static int run_child(struct run *run)
         if (run_is_over(run)) {
             break;
         }
-        run_settle(run);
-        if (run->ended_at_ms != 0 && !run->is_released && !run->is_terminated &&
-            clock_now_ms() >= run->ended_at_ms + RUN_LINGER_MS) {
+        max_hold_settle(&run->max_hold, holder);
+        run_end_settle(&run->end);
+        if (clock_now_ms() >= run_release_parent_at_ms(run)) {
             run_release_parent(run);
         }
     }
-    return run->is_terminated ? EX_TEMPFAIL : child_exit_status(&run->child);
+    if (run->end.cause == RUN_END_NONE || run->end.cause == RUN_END_CANCEL) {
+        return child_exit_status(&run->child);
+    }
+    return EX_TEMPFAIL;
+}
+
+/* Warns if the unlock after a success was not confirmed, because the job might then run again. */
+static void run_check_at_least(const struct lock_holder *holder)
+{
+    const char *reason = "the daemon does not reply";
+    if (holder->state == HOLDER_NESTED || holder->is_released) {
+        return;
+    }
+    if (holder->failure.code != 0) {
+        reason = holder->failure.message;
+    }
+    text_warn("the command has succeeded, but \"%s\" might not stay locked for --at-least: %s",
+              holder->args->operand, reason);
 }
 
 /* Runs the keeper until it ends. Returns the exit status, for the parent if that still runs. */
@@ -357,11 +333,37 @@ static int run_keep(struct run *run)
     }
     /* A lock that could not be renewed in time cannot be released in time either. Closing the
      * connection is enough; the daemon does the rest. */
-    bool is_hopeless = run->is_terminated && holder->state == HOLDER_HELD && run->gone_at_ms == 0;
+    bool is_hopeless = run->end.cause == RUN_END_RISK && holder->state == HOLDER_HELD;
     if (!is_hopeless && lock_holder_give_back(holder) != 0) {
         status = EX_TEMPFAIL;
     }
+    if (status == EXIT_SUCCESS && holder->args->on_success) {
+        run_check_at_least(holder);
+    }
     return status;
+}
+
+/* Acquires the keys that no outer rlock holds, and removes the other keys from `args`. False: the
+ * command must not run, and *ret_status is set. */
+static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_status)
+{
+    const char *key = args->operand;
+    if (!nested_leave_out(holder->client, args, ret_status)) {
+        return false;
+    }
+    if (args->operand == NULL) {
+        args->operand = key; /* for messages */
+        lock_holder_nest(holder);
+        return true;
+    }
+    (void)!rlock_share(holder->client); /* a broken connection is noticed later */
+    if (!lock_holder_take(holder, ret_status)) {
+        return false;
+    }
+    if (holder->is_note_hidden) {
+        daemon_info_warn_of_note();
+    }
+    return true;
 }
 
 int run_command(const struct args *args)
@@ -369,17 +371,10 @@ int run_command(const struct args *args)
     static struct run run; /* never closed in the parent: the keeper uses its connection */
     struct args wanted = *args;
     int status = lock_holder_open(&run.holder, &wanted);
-    bool is_wanted = status == 0 && nested_leave_out(run.holder.client, &wanted, &status);
-    if (is_wanted && wanted.operand == NULL) {
-        /* The outer lock is enough: this process becomes the command. */
-        rlock_close(run.holder.client);
-        child_become(wanted.rest, &run.holder.signals);
-    }
-    if (is_wanted) {
-        (void)!rlock_share(run.holder.client); /* a broken connection is noticed later */
-        is_wanted = lock_holder_take(&run.holder, &status);
-    }
-    if (is_wanted) {
+    if (status == 0 && run_acquire(&run.holder, &wanted, &status)) {
+        if (run.holder.state == HOLDER_NESTED && args->max_hold_ms == 0) {
+            child_become(args->rest, &run.holder.signals); /* the outer rlock supervises it */
+        }
         int side = parent_fork(&run.parent, &run.holder.signals);
         if (side > 0) {
             return parent_wait(&run.parent, &run.holder.signals);

@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
@@ -35,7 +36,7 @@ static void signals_add(struct signals *signals, const int *list, size_t len)
     sigprocmask(SIG_BLOCK, &signals->taken, NULL);
     signals->fd = signalfd(signals->fd, &signals->taken, SFD_CLOEXEC | SFD_NONBLOCK);
     if (signals->fd < 0) {
-        text_warn("signalfd: %s", strerror(errno));
+        text_warn("cannot receive signals: signalfd failed (%s)", strerror(errno));
         exit(EX_OSERR);
     }
 }
@@ -54,6 +55,23 @@ void signals_take(struct signals *signals)
     sigaction(SIGCHLD, &usual, &signals->chld_before);
     sigaction(SIGPIPE, &ignore, &signals->pipe_before);
     signals_add(signals, list, sizeof(list) / sizeof(list[0]));
+}
+
+void signals_take_others(struct signals *signals)
+{
+    static const int named[] = {
+        SIGUSR1,   SIGUSR2, SIGALRM, SIGVTALRM, SIGPROF, SIGABRT, SIGIO, SIGPWR, SIGXCPU, SIGXFSZ,
+#ifdef SIGSTKFLT /* not on all processors */
+        SIGSTKFLT,
+#endif
+    };
+    int list[NSIG];
+    size_t len = sizeof(named) / sizeof(named[0]);
+    memcpy(list, named, sizeof(named));
+    for (int signo = SIGRTMIN; signo <= SIGRTMAX; signo++) {
+        list[len++] = signo;
+    }
+    signals_add(signals, list, len);
 }
 
 void signals_take_terminal(struct signals *signals)
@@ -109,4 +127,25 @@ void signals_restore(const struct signals *signals)
     sigaction(SIGCHLD, &signals->chld_before, NULL);
     sigaction(SIGPIPE, &signals->pipe_before, NULL);
     sigprocmask(SIG_SETMASK, &signals->mask_before, NULL);
+}
+
+bool signals_is_stop(int signo)
+{
+    return signo == SIGINT || signo == SIGTERM || signo == SIGQUIT;
+}
+
+bool signals_is_for_job(int signo)
+{
+    return signals_is_stop(signo) || signo == SIGHUP || signo == SIGTSTP || signo == SIGWINCH;
+}
+
+const char *signals_name(int signo, char ret[SIGNALS_NAME_CAP])
+{
+    const char *name = sigabbrev_np(signo);
+    if (name != NULL) {
+        snprintf(ret, SIGNALS_NAME_CAP, "SIG%s", name);
+    } else {
+        snprintf(ret, SIGNALS_NAME_CAP, "SIGRTMIN%+d", signo - SIGRTMIN);
+    }
+    return ret;
 }

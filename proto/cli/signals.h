@@ -25,6 +25,9 @@ struct signals {
  * terminal in the background.
  */
 void signals_take(struct signals *signals);
+/* The same for the other signals that would end rlock, such as USR1, ALRM and the real-time
+ * signals. Those that report a fault of rlock itself, such as SEGV, keep their default action. */
+void signals_take_others(struct signals *signals);
 /* The same for TSTP, CONT and WINCH, which matter once a command runs. */
 void signals_take_terminal(struct signals *signals);
 void signals_close(struct signals *signals);
@@ -40,3 +43,13 @@ void signals_follow(struct signals *signals, int fd);
 
 /* Restores the signal settings that rlock had found, for the command. */
 void signals_restore(const struct signals *signals);
+
+/* Whether the signal is INT, TERM or QUIT, which always ask a program to stop. */
+bool signals_is_stop(int signo);
+/* Whether a terminal or a service manager sends this signal to all processes of a job. People send
+ * the other signals to its main process, and a worker process without a handler would die. */
+bool signals_is_for_job(int signo);
+
+enum { SIGNALS_NAME_CAP = 24 };
+/* "SIGTERM", or "SIGRTMIN+2". Returns ret. */
+const char *signals_name(int signo, char ret[SIGNALS_NAME_CAP]);

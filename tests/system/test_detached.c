@@ -444,7 +444,7 @@ START_TEST(test_take_extend_and_give)
     char *token = rlock_says(0, "take", "k", "--for", "10m", "--note", "deploy", NULL);
     detached_cut(token);
     char *said = rlock_says(3, "take", "-n", "-E3", "--for=1m", "k", NULL);
-    ck_assert_ptr_nonnull(strstr(said, "rlock: did not get k: held by a token ("));
+    ck_assert_ptr_nonnull(strstr(said, "rlock: cannot acquire \"k\": held by a token ("));
     ck_assert_ptr_nonnull(strstr(said, "[deploy], for another 9m"));
     free(said);
     ck_assert_int_eq(rlock_status("extend", "k", token, "--for", "1h", NULL), 0);
@@ -452,7 +452,7 @@ START_TEST(test_take_extend_and_give)
     ck_assert_int_eq(rlock_status("give", "m", token, NULL), 1);
     ck_assert_int_eq(rlock_status("give", "k", token, NULL), 0);
     said = rlock_says(1, "give", "k", token, NULL);
-    ck_assert_str_eq(said, "rlock: the token is unknown, or its lock is over\n");
+    ck_assert_str_eq(said, "rlock: the token is unknown, or its lock has ended\n");
     free(said);
     free(token);
     ck_assert_int_eq(rlock_status("take", "k", NULL), 64);
@@ -516,7 +516,7 @@ START_TEST(test_extend_that_stops)
     ck_assert_ptr_null(strstr(said, "\"c\""));
     free(said);
     said = rlock_says(1, "extend", "b", "0123", "--for=1h", NULL);
-    ck_assert_str_eq(said, "rlock: the token is unknown, or its lock is over\n");
+    ck_assert_str_eq(said, "rlock: the token is unknown, or its lock has ended\n");
     free(said);
     free(token);
 }

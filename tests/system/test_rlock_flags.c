@@ -112,6 +112,7 @@ static const struct {
 } commands[] = {
     {"$RLOCK run --yield URG k true", "lock", "{'key':'k','wanted':true}"},
     {"$RLOCK run --at-least 2ms --on-success k true", "unlock", "{'lock':'*int*','at_least_ms':2}"},
+    {"$RLOCK run --max-hold 10m k true", "lock", "{'key':'k','max_hold_ms':600000}"},
     {"$RLOCK take --for 10m k", "lock", "{'key':'k','detached':true,'max_hold_ms':600000}"},
     {WITH_TOKEN "$RLOCK give a $token", "unlock", "{'key':'a','token':'*text*'}"},
     {WITH_TOKEN "$RLOCK give -K b a $token", "unlock", "{'keys':['a','b'],'token':'*text*'}"},

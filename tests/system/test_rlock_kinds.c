@@ -65,10 +65,11 @@ START_TEST(test_once_in_half_a_day)
     kinds_expect_said(
         rlock_says(0, "run", "-n", "-E0", "--at-least", "12h", "k", "echo", "up", NULL), "");
     /* The job is done and nobody holds the lock, but it stays taken for half a day. */
-    kinds_expect_said(rlock_says(1, "run", "-n", "--at-least", "12h", "k", "echo", "up", NULL),
-                      "rlock: did not get k: held by nobody, but kept taken by --at-least or after "
-                      "a loss, for another 11h59m at "
-                      "most\n");
+    kinds_expect_said(
+        rlock_says(1, "run", "-n", "--at-least", "12h", "k", "echo", "up", NULL),
+        "rlock: cannot acquire \"k\": held by nobody, but kept taken by --at-least or after "
+        "a loss, for another 11h59m at "
+        "most\n");
     ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), 43100000);
 }
 END_TEST
@@ -104,7 +105,7 @@ START_TEST(test_several_keys)
     ck_assert_int_gt(atoll(fences[1]), atoll(fences[2]));
     /* Which one it is, is said. */
     char *said = rlock_says(1, "run", "-n", "-K", "a", "0", "true", NULL);
-    ck_assert_ptr_nonnull(strstr(said, "rlock: did not get a: held by pid "));
+    ck_assert_ptr_nonnull(strstr(said, "rlock: cannot acquire \"a\": held by pid "));
     free(said);
     command_signal(hold, SIGTERM);
     ck_assert_int_eq(command_wait(hold), 0);
@@ -156,8 +157,8 @@ END_TEST
 START_TEST(test_verbose)
 {
     struct command *run = rlock_start("run", "--verbose", "k", "true", NULL);
-    command_expect(run, "rlock: got k after 0.");
-    command_expect(run, " seconds, with fence ");
+    command_expect(run, "rlock: acquired \"k\" after 0.");
+    command_expect(run, " seconds, with fencing token ");
     ck_assert_int_eq(command_wait(run), 0);
 }
 END_TEST
@@ -194,11 +195,9 @@ END_TEST
 
 /* --- under another rlock ---------------------------------------------------------------------- */
 
-#define KINDS_NESTED                                                                            \
-    "rlock: did not get k: it is held by the rlock that this one runs under, which would wait " \
-    "for its own end; see --nested\n"
-
-#define KINDS_NESTED_NOW "rlock: did not get k: it is held by the rlock that this one runs under\n"
+#define KINDS_NESTED                                                                             \
+    "rlock: cannot acquire \"k\": this command already runs under that lock and would wait for " \
+    "itself; \"rlock run --nested\" reuses the outer lock\n"
 
 /* $0 is rlock. A command without the variable finds out soon that it is nested; a command with
  * another lock's variable is not affected. */
@@ -208,11 +207,13 @@ static const struct {
 } kinds_nests[] = {
     {"$0 run k true", KINDS_NESTED, 64},
     {"$0 run m -- $0 run k true", KINDS_NESTED, 64},
-    /* -n never waits, so this is a lock that is taken, like any other */
-    {"$0 run -n k true", KINDS_NESTED_NOW, 1},
-    {"$0 run -n -E 7 k true", KINDS_NESTED_NOW, 7},
-    {"$0 hold -w 0 -E 0 k", "", 0},
-    {"env -u RLOCK_HELD $0 run -nq k true", "", 1},
+    /* Neither -E nor -q hides the mistake. */
+    {"$0 run -n k true", KINDS_NESTED, 1},
+    {"$0 run -n -E 7 k true", KINDS_NESTED, 64},
+    {"$0 hold -w 0 -E 0 k", KINDS_NESTED, 64},
+    {"$0 take -n -E 0 --for 1m k", KINDS_NESTED, 64},
+    {"env -u RLOCK_HELD $0 run -nq k true", KINDS_NESTED, 1},
+    {"env -u RLOCK_HELD $0 run -n -E 0 k true", KINDS_NESTED, 64},
     {"$0 run -K k a true", KINDS_NESTED, 64},
     {"$0 hold -w 600 k", KINDS_NESTED, 64},
     {"env -u RLOCK_HELD $0 run -w 600 k true", KINDS_NESTED, 64},

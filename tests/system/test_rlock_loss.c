@@ -266,7 +266,7 @@ END_TEST
 
 /* --- hold ------------------------------------------------------------------------------------- */
 
-/* A pipe means --stdin. */
+/* A pipe that is open and empty at the grant counts without --stdin, too. */
 START_TEST(test_hold_until_stdin_ends)
 {
     struct command *hold = rlock_start("hold", _i == 0 ? "--stdin" : "-x", "k", NULL);
@@ -279,6 +279,57 @@ START_TEST(test_hold_until_stdin_ends)
     command_close_input(hold);
     ck_assert_int_eq(command_wait(hold), 0);
     client_call(scene_client(), "try_lock", "{'key':'k'}");
+}
+END_TEST
+
+/* Input that is meant for others: a closed pipe, a closed one with data, an open one with data. */
+static const struct {
+    const char *data;
+    bool is_closed;
+} loss_inputs[] = {{"", true}, {"next\n", true}, {"next\n", false}};
+
+/* The status 75 shows that rlock has held the lock until it was forced open. */
+START_TEST(test_hold_ignores_an_inherited_pipe)
+{
+    const char *argv[] = {"sh", "-c", "\"$0\" hold k; echo status $?; cat", rlock_program(), NULL};
+    struct client *client = scene_client();
+    client_lock(client, "k");
+    setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
+    struct command *script = command_start(argv);
+    command_type(script, loss_inputs[_i].data);
+    if (loss_inputs[_i].is_closed) {
+        command_close_input(script);
+    }
+    client_call(client, "unlock", "{'key':'k'}");
+    command_expect(script, "k ");
+    if (!loss_inputs[_i].is_closed) {
+        command_close_input(script);
+    }
+    ck_assert_int_eq(rlock_status("run", "-n", "k", "true", NULL), 1);
+    client_call(client, "force_unlock", "{'key':'k'}");
+    command_expect(script, "status 75\n");
+    command_expect(script, loss_inputs[_i].data);
+    ck_assert_int_eq(command_wait(script), 0);
+}
+END_TEST
+
+/* Node.js gives its children a socket, and ends it with shutdown(2). */
+START_TEST(test_hold_follows_a_socket_without_reading)
+{
+    static const char script[] = "use Socket;"
+                                 "socketpair(NEAR, FAR, AF_UNIX, SOCK_STREAM, 0);"
+                                 "open(STDIN, '<&FAR');"
+                                 "open(HOLD, '-|', $ARGV[0], 'hold', 'k');"
+                                 "$grant = <HOLD>;"
+                                 "syswrite(NEAR, \"next\\n\");"
+                                 "shutdown(NEAR, SHUT_WR);"
+                                 "close(HOLD);"
+                                 "print(\"status $?, \", <FAR>);";
+    setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
+    struct command *perl =
+        command_start((const char *[]){"perl", "-e", script, rlock_program(), NULL});
+    ck_assert_str_eq(command_line(perl), "status 0, next");
+    ck_assert_int_eq(command_wait(perl), 0);
 }
 END_TEST
 
@@ -393,6 +444,8 @@ Suite *test_rlock_loss_suite(void)
     tcase_add_test(tcase, test_stopped_command_is_told_too);
     tcase = scene_case(suite, "hold", loss_open);
     tcase_add_loop_test(tcase, test_hold_until_stdin_ends, 0, 2);
+    tcase_add_loop_test(tcase, test_hold_ignores_an_inherited_pipe, 0, 3);
+    tcase_add_test(tcase, test_hold_follows_a_socket_without_reading);
     tcase_add_test(tcase, test_hold_until_a_signal);
     tcase_add_test(tcase, test_hold_with_a_pidfile);
     tcase_add_test(tcase, test_hold_with_the_pidfile_of_the_next_one);

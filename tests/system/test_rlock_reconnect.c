@@ -228,7 +228,7 @@ START_TEST(test_wait_when_nobody_comes_back)
         reconnect_expect_silence();
     }
     still->now_ms = RECONNECT_BEGIN_MS + reconnect_waits[_i].patience_ms;
-    command_expect(command, "did not get k: the daemon");
+    command_expect(command, "cannot acquire \"k\": the daemon");
     ck_assert_int_eq(command_wait(command), 69);
     fake_daemon_start_again(&fake);
 }
@@ -300,7 +300,7 @@ START_TEST(test_no_daemon)
         reconnect_expect_silence();
     }
     still->now_ms = RECONNECT_BEGIN_MS + reconnect_waits[_i].patience_ms + 20;
-    command_expect(command, "did not get k: no daemon at");
+    command_expect(command, "cannot acquire \"k\": no daemon at");
     ck_assert_int_eq(command_wait(command), 69);
     fake_daemon_start_again(&fake);
 }

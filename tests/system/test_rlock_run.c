@@ -80,22 +80,22 @@ START_TEST(test_not_to_get_it_is_said)
     struct command *run;
     client_lock(scene_client(), "k");
     run_expect_said(rlock_says(1, "run", "-n", "k", "true", NULL),
-                    "rlock: did not get k: held by pid % (");
+                    "rlock: cannot acquire \"k\": held by pid % (");
     run_expect_said(rlock_says(1, "hold", "-w", "0.05", "k", NULL),
-                    "rlock: did not get k within 0.");
+                    "rlock: timed out after 50ms waiting for \"k\": held by pid % (");
     run_expect_said(rlock_says(1, "take", "-n", "--for", "1h", "k", NULL),
-                    "rlock: did not get k: held by pid % (");
+                    "rlock: cannot acquire \"k\": held by pid % (");
     run_expect_said(rlock_says(0, "run", "-n", "-E0", "--verbose", "k", "true", NULL),
-                    "rlock: did not get k: held by pid % (");
+                    "rlock: cannot acquire \"k\": held by pid % (");
     /* With -E 0, a taken lock is no news; for other cases there is -q. */
     run_expect_said(rlock_says(0, "run", "-n", "-E0", "k", "true", NULL), "");
-    run_expect_said(rlock_says(0, "take", "-n", "-E0", "--for", "1h", "k", NULL), "");
+    run_expect_said(rlock_says(0, "take", "-nq", "-E0", "--for", "1h", "k", NULL), "");
     run_expect_said(rlock_says(1, "hold", "-nq", "k", NULL), "");
     run_expect_said(rlock_says(1, "run", "--quiet", "-w", "0.05", "k", "true", NULL), "");
     run = rlock_start("run", "k", "true", NULL);
     AWAIT(scene_stat("claims_waiting") == 1);
     command_signal(run, SIGINT);
-    command_expect(run, "rlock: did not get k: Interrupt\n");
+    command_expect(run, "rlock: stopped waiting for \"k\": received SIGINT\n");
     ck_assert_int_eq(command_wait(run), 130);
 }
 END_TEST
@@ -106,8 +106,8 @@ START_TEST(test_the_default_wait_is_said)
 {
     client_lock(scene_client(), "k");
     char *said = rlock_says(1, "run", "k", "true", NULL);
-    run_expect_said(strdup(said), "rlock: did not get k within 0.2s: held by pid % (");
-    ck_assert_ptr_nonnull(strstr(said, " (-w forever waits until it is free)\n"));
+    run_expect_said(strdup(said), "rlock: timed out after 0.2s waiting for \"k\": held by pid % (");
+    ck_assert_ptr_nonnull(strstr(said, " (-w sets a longer wait, such as -w forever)\n"));
     free(said);
 }
 END_TEST
@@ -149,10 +149,16 @@ START_TEST(test_status_without_redis)
     redis_server_kill(scene.redis);
     AWAIT(scene_stat("redis_up") == 0);
     char *said = rlock_says(69, "run", "-nq", "-E", "0", "k", "true", NULL);
-    ck_assert_ptr_eq(strstr(said, "rlock: did not get k: "), said);
+    ck_assert_ptr_eq(strstr(said, "rlock: cannot acquire \"k\": "), said);
     free(said);
     said = rlock_says(69, "run", "-w", "0.1", "-E", "0", "k", "true", NULL);
-    ck_assert_ptr_eq(strstr(said, "rlock: did not get k: "), said);
+    ck_assert_ptr_eq(strstr(said, "rlock: timed out after 100ms waiting for \"k\": "), said);
+    ck_assert_ptr_nonnull(strstr(said, "Redis"));
+    ck_assert_ptr_null(strstr(said, "_ms"));
+    free(said);
+    said = rlock_says(69, "take", "-w", "0.1", "--for", "1m", "k", NULL);
+    ck_assert_ptr_eq(strstr(said, "rlock: timed out after 100ms waiting for \"k\": "), said);
+    ck_assert_ptr_null(strstr(said, "_ms"));
     free(said);
     ck_assert_int_eq(rlock_status("hold", "-n", "k", NULL), 69);
     ck_assert_int_eq(rlock_status("call", "try_lock", "{\"key\":\"k\"}", NULL), 69);
@@ -176,7 +182,7 @@ START_TEST(test_status_when_the_daemon_stops)
     run = rlock_start("run", "-E", "0", "k", "true", NULL);
     AWAIT(scene_stat("claims_waiting") == 1);
     rlockd_signal(scene.rlockd, SIGTERM);
-    command_expect(run, "did not get k: the daemon is stopping");
+    command_expect(run, "cannot acquire \"k\": the daemon is stopping");
     ck_assert_int_eq(command_wait(run), 69);
     (void)rlockd_wait(scene.rlockd);
 }
@@ -267,7 +273,7 @@ START_TEST(test_a_user_who_is_not_in_the_group)
     ck_assert_int_eq(chmod(scene.rlockd->socket_path, 0660), 0);
     setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
     struct command *run = command_start(argv);
-    command_expect(run, "did not get k: not allowed to use ");
+    command_expect(run, "cannot acquire \"k\": not allowed to use ");
     command_expect(run, denied_users[_i].want);
     ck_assert_int_eq(command_wait(run), 69);
 }

@@ -138,8 +138,8 @@ START_TEST(test_a_holder_is_named_once)
     fake_daemon_reply(&other, id, "\"result\":\"pong\"");
     fake_daemon_reply(&other, piped_id, stream_refusal);
     stream_answer_inspects(&other, STREAM_HELD_BY("33"));
-    command_expect(piped, "rlock: did not get k within ");
-    command_expect(piped, "s: held by pid 33 (root)\n");
+    command_expect(piped, "rlock: timed out after ");
+    command_expect(piped, "s waiting for \"k\": held by pid 33 (root)\n");
     ck_assert_int_eq(command_wait(piped), 1);
 }
 END_TEST
@@ -254,23 +254,26 @@ static const struct {
     const char *said;
 } stream_refusals[] = {
     {"\"code\":1,\"message\":\"m\",\"data\":{\"reason\":\"held\"}", 9,
-     "did not get k: held by pid 11 (root)"},
+     "cannot acquire \"k\": held by pid 11 (root)"},
     {"\"code\":3,\"message\":\"m\",\"data\":{\"reason\":\"timeout\"}", 9,
-     "did not get k within 0.0s: held by pid 11 (root)"},
+     "timed out after 1m waiting for \"k\": held by pid 11 (root)"},
     {"\"code\":3,\"message\":\"m\",\"data\":{\"reason\":\"timeout\",\"last_error\":\"refused\"}",
-     69, "did not get k: m (refused)"},
-    {"\"code\":4,\"message\":\"m\",\"data\":{\"reason\":\"unavailable\",\"last_error\":\"x\"}", 69,
-     "did not get k: m (x)"},
-    {"\"code\":5,\"message\":\"m\",\"data\":{\"reason\":\"already_held\"}", 69, "did not get k: m"},
-    {"\"code\":6,\"message\":\"m\",\"data\":{\"reason\":\"denied\"}", 69, "did not get k: m"},
-    {"\"code\":7,\"message\":\"m\",\"data\":{\"reason\":\"limit\"}", 69, "did not get k: m"},
+     69, "timed out after 1m waiting for \"k\": Redis has granted no lease (refused)"},
+    {"\"code\":4,\"message\":\"m\",\"data\":{\"reason\":\"unavailable\",\"last_error\":\"no "
+     "Redis\"}",
+     69, "cannot acquire \"k\": no Redis"},
+    {"\"code\":5,\"message\":\"m\",\"data\":{\"reason\":\"already_held\"}", 69,
+     "cannot acquire \"k\": m"},
+    {"\"code\":6,\"message\":\"m\",\"data\":{\"reason\":\"denied\"}", 69,
+     "cannot acquire \"k\": m"},
+    {"\"code\":7,\"message\":\"m\",\"data\":{\"reason\":\"limit\"}", 69, "cannot acquire \"k\": m"},
     {"\"code\":9,\"message\":\"m\",\"data\":{\"reason\":\"shutting_down\"}", 69,
-     "did not get k: m"},
+     "cannot acquire \"k\": m"},
     {"\"code\":-32603,\"message\":\"m\",\"data\":{\"reason\":\"internal\"}", 69,
-     "did not get k: m"},
-    {"\"code\":99,\"message\":\"m\",\"data\":{\"reason\":\"new\"}", 69, "did not get k: m"},
+     "cannot acquire \"k\": m"},
+    {"\"code\":99,\"message\":\"m\",\"data\":{\"reason\":\"new\"}", 69, "cannot acquire \"k\": m"},
     {"\"code\":-32602,\"message\":\"m\",\"data\":{\"reason\":\"invalid_params\"}", 64,
-     "did not get k: m"},
+     "cannot acquire \"k\": m"},
 };
 
 START_TEST(test_refusals)
@@ -297,8 +300,8 @@ static const struct {
     const char *reply, *said;
 } stream_conflicts[] = {
     {"\"error\":{\"code\":4,\"message\":\"m\",\"data\":{\"reason\":\"unavailable\"}}",
-     "somebody else holds it"},
-    {"\"result\":{\"key\":\"k\",\"state\":\"free\"}", "somebody else held it until a moment ago"},
+     "held by another process"},
+    {"\"result\":{\"key\":\"k\",\"state\":\"free\"}", "held by another process until a moment ago"},
     {"\"result\":{\"key\":\"k\",\"state\":\"elsewhere\",\"mode\":\"exclusive\"}",
      "held on another host"},
     {"\"result\":{\"key\":\"k\",\"state\":\"elsewhere\",\"elsewhere\":{\"host\":\"db2\",\"pid\":5,"
@@ -326,7 +329,8 @@ START_TEST(test_conflicts)
                       "\"error\":{\"code\":1,\"message\":\"m\",\"data\":{\"reason\":\"held\"}}");
     stream_answer_inspects(&fake, stream_conflicts[_i].reply);
     command_expect_end(run);
-    (void)snprintf(text, sizeof(text), "rlock: did not get k: %s\n", stream_conflicts[_i].said);
+    (void)snprintf(text, sizeof(text), "rlock: cannot acquire \"k\": %s\n",
+                   stream_conflicts[_i].said);
     ck_assert_str_eq(run->said, text);
     ck_assert_int_eq(command_wait(run), 1);
 }
@@ -342,7 +346,7 @@ START_TEST(test_no_room_for_the_connection)
     fake_daemon_say(&fake, "{\"jsonrpc\":\"2.0\",\"id\":null,\"error\":{\"code\":7,"
                            "\"message\":\"too many\",\"data\":{\"reason\":\"limit\"}}}\n");
     fake_daemon_hang_up(&fake);
-    command_expect(run, "rlock: did not get k: too many\n");
+    command_expect(run, "rlock: cannot acquire \"k\": too many\n");
     ck_assert_int_eq(command_wait(run), 69);
 }
 END_TEST

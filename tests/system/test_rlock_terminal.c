@@ -219,7 +219,7 @@ START_TEST(test_lock_lost_before_the_command_began)
     AWAIT(scene_stat("claims_waiting") == 0);
     client_call(holder, "force_unlock", "{'key':'k'}");
     command_type(shell, "fg\n");
-    command_expect(shell, "rlock: did not get k: it was granted, but is over");
+    command_expect(shell, "rlock: cannot acquire \"k\": the lock was granted, but ended");
     terminal_expect_status(shell, 75);
     terminal_exit(shell);
 }

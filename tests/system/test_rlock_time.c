@@ -455,7 +455,7 @@ START_TEST(test_wait_with_a_daemon_that_hangs)
     time_go_alone(106000 + TIME_HANG_MS - 1);
     ck_assert_ptr_null(command->said);
     still->now_ms = TIME_BEGIN_MS + 106000 + TIME_HANG_MS;
-    command_expect(command, "rlock: did not get k: the daemon does not reply\n");
+    command_expect(command, "rlock: cannot acquire \"k\": the daemon does not reply\n");
     time_expect_end(69);
 }
 END_TEST
@@ -471,7 +471,7 @@ START_TEST(test_wait_while_the_machine_sleeps)
     time_go(3600001 + 2 * TIME_HANG_MS);
     ck_assert_ptr_null(command->said);
     command_signal(command, SIGTERM);
-    command_expect(command, "rlock: did not get k: Terminated\n");
+    command_expect(command, "rlock: stopped waiting for \"k\": received SIGTERM\n");
     time_expect_end(128 + SIGTERM);
 }
 END_TEST
@@ -498,7 +498,7 @@ START_TEST(test_holder_is_named_each_minute)
     command_expect(command, "rlock: waiting for k, held by pid 12 (root), for 1m0s\n");
     ck_assert_uint_eq(command->said_len, 0);
     command_signal(command, SIGTERM);
-    command_expect(command, "rlock: did not get k: Terminated\n");
+    command_expect(command, "rlock: stopped waiting for \"k\": received SIGTERM\n");
     time_expect_end(128 + SIGTERM);
 }
 END_TEST

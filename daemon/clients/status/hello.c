@@ -86,6 +86,18 @@ static void hello_print_bound(struct print *print, const char *name, int64_t val
     }
 }
 
+/* The value of lease.describe. */
+static const char *hello_describe(const struct session_config *config)
+{
+    if (config->tells_command) {
+        return "yes";
+    }
+    if (config->tells_holder) {
+        return "holder";
+    }
+    return "no";
+}
+
 void hello_print(struct buf *out, const struct request *request)
 {
     const struct session *session = request->session;
@@ -107,6 +119,7 @@ void hello_print(struct buf *out, const struct request *request)
     hello_print_bound(&print, "max_hold_ms", defaults->max_hold_ms);
     /* released clients accept new members here, but not in the result itself */
     print_number(&print, "now_ms", clock_now_ms());
+    print_optional(&print, "describe", hello_describe(config));
     print_literal(&print, "},\"limits\":{");
     print_number(&print, "connections", config->connections_max);
     print_number(&print, "connections_per_user", config->connections_per_user_max);

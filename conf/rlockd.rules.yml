@@ -60,6 +60,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: more than one lock in ten is granted after a wait of more than 32 seconds"
 
+      # Raise the threshold above your longest job, and exclude hosts that hold a lock as a leader.
+      - alert: RlockdLongHold
+        expr: rlockd_oldest_lock_age_seconds > 6 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: a lock has been held for more than six hours, so a job might be hanging; `rlock list` shows the holder"
+
       - alert: RlockdTimeouts
         expr: increase(rlockd_request_errors_total{reason="timeout"}[10m]) > 10
         labels: {severity: warning}

@@ -48,6 +48,7 @@ struct question {
     bool must_check;  /* `until` is the time of the check */
     bool is_over;     /* nobody waits any more */
     bool is_too_new;  /* the other daemon may be too old to know the method */
+    bool is_silent;   /* the other daemon is absent, or has not answered in time */
 };
 
 /* --- sending ---------------------------------------------------------------------------------- */
@@ -119,7 +120,8 @@ static void question_end(struct question *question, const char *reply, size_t le
                                          .error = json_object_get(root, "error"),
                                          .behind_ms = behind_ms,
                                          .took_ms = clock_now_ms() - question->sent_at_ms,
-                                         .instance = question->instance};
+                                         .instance = question->instance,
+                                         .is_silent = question->is_silent};
     if (answer.result != NULL || answer.error != NULL) {
         heap_clear(&question->messages->deadlines, &question->until);
         id_map_remove(&question->messages->questions, question->number);
@@ -148,6 +150,13 @@ static void question_get_no_answer(struct question *question, const char *why)
     question_fail(question, error);
 }
 
+/* The same if the other daemon is the cause. */
+static void question_end_silent(struct question *question, const char *why)
+{
+    question->is_silent = true;
+    question_get_no_answer(question, why);
+}
+
 static void question_on_counted(void *ctx, const struct resp_value *value, const char *text)
 {
     struct question *question = ctx;
@@ -157,7 +166,7 @@ static void question_on_counted(void *ctx, const struct resp_value *value, const
     if (question->is_over) {
         question_free(question);
     } else if (channel_read_count(value, &n_subscribers) && n_subscribers == 0) {
-        question_get_no_answer(question, DAEMON_MESSAGES_ABSENT);
+        question_end_silent(question, DAEMON_MESSAGES_ABSENT);
     }
 }
 
@@ -187,7 +196,7 @@ static void daemon_messages_on_timer(uv_timer_t *timer)
         } else if (question->is_too_new) {
             question_fail(question, MESSAGE_ERROR(WIRE_METHOD_NOT_FOUND));
         } else {
-            question_get_no_answer(question, "the daemon that has the lock does not answer");
+            question_end_silent(question, "the daemon that has the lock does not answer");
         }
     }
     if (heap_peek(&messages->deadlines) != NULL) {
@@ -208,7 +217,7 @@ static void question_on_sent(void *ctx, const struct resp_value *value, const ch
     } else if (value == NULL || value->kind != RESP_INTEGER) {
         question_get_no_answer(question, "Redis cannot be reached, or does not allow it");
     } else if (value->integer == 0 && store_counts_all(question->messages->store)) {
-        question_get_no_answer(question, DAEMON_MESSAGES_ABSENT);
+        question_end_silent(question, DAEMON_MESSAGES_ABSENT);
     }
 }
 

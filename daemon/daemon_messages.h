@@ -46,10 +46,11 @@ struct daemon_answer {
     json_t *result;
     /* WIRE_METHOD_NOT_FOUND: the daemon is too old for the question. WIRE_UNAVAILABLE with
      * `last_error`: there is no answer. WIRE_LIMIT: the user may have no more memory. */
-    const json_t *error;
+    json_t *error;
     int64_t behind_ms;    /* how far the other host's clock is behind ours */
     int64_t took_ms;      /* since the question */
     const char *instance; /* of the daemon that was asked */
+    bool is_silent;       /* the error is that this daemon is absent, or has not answered in time */
 };
 
 struct daemon_question {

@@ -86,6 +86,11 @@ void host_names_deinit(struct host_names *names)
     }
 }
 
+bool host_names_is_empty(const struct host_names *names)
+{
+    return names->all == NULL;
+}
+
 const char *host_names_find(const struct host_names *names, const char *instance)
 {
     if (!host_names_has_instance(instance, strlen(instance))) {
@@ -93,6 +98,17 @@ const char *host_names_find(const struct host_names *names, const char *instance
     }
     const struct host_name *entry = host_names_look_up(names, instance);
     return entry != NULL && entry->host[0] != '\0' ? entry->host : NULL;
+}
+
+void host_names_each(const struct host_names *names,
+                     bool (*visit)(void *ctx, const char *instance, const char *host), void *ctx)
+{
+    for (const struct host_name *entry = host_names_last(names); entry != NULL;
+         entry = entry->hh.prev) {
+        if (entry->host[0] != '\0' && !visit(ctx, entry->instance, entry->host)) {
+            return;
+        }
+    }
 }
 
 /* --- text ------------------------------------------------------------------------------------- */

@@ -36,6 +36,14 @@ void host_names_deinit(struct host_names *names);
  * control characters. Valid until the directory changes. */
 const char *host_names_find(const struct host_names *names, const char *instance);
 
+/* Whether no other daemon has ever been mentioned. */
+bool host_names_is_empty(const struct host_names *names);
+
+/* Calls `visit` for each daemon with a known name, the most recently mentioned first, as long as it
+ * returns true. */
+void host_names_each(const struct host_names *names,
+                     bool (*visit)(void *ctx, const char *instance, const char *host), void *ctx);
+
 /* Whether `instance` is that of a daemon that has never been mentioned. */
 bool host_names_is_stranger(const struct host_names *names, const char *instance);
 

@@ -12,6 +12,7 @@
 #include "daemon/base/text.h"
 #include "daemon/clients/lifetime.h"
 #include "daemon/clients/named_session.h"
+#include "daemon/clients/remote_history.h"
 #include "daemon/clients/remote_list.h"
 #include "daemon/clients/status/watch.h"
 #include "daemon/core/event.h"
@@ -21,6 +22,7 @@
 enum {
     HANDLE_SHOWN_COST = 1024,        /* each client that `inspect` shows */
     HANDLE_RECORD_COST = 256,        /* each record of `history` */
+    HANDLE_SKIPPED_COST = 32,        /* each record that `history` might skip because of `before` */
     HANDLE_USER_COST = 16,           /* each user that `stats` ranks */
     HANDLE_STATUS_COST = 2048,       /* `stats`, `hello`, and the rest of `history` */
     HANDLE_METRICS_COST = 32 * 1024, /* `stats` as text for Prometheus */
@@ -114,7 +116,13 @@ static bool handle_unlock_other(const struct call *call)
 static void handle_unlock(const struct call *call)
 {
     const struct message *message = call->message;
-    struct ev_request from = handle_from(call);
+    struct ev_unlock unlock = {
+        .from = handle_from(call),
+        .fence = message->fence,
+        .at_least_ms = message->terms.at_least_ms,
+        .exit_status = {.is_known = message->exit_status >= 0,
+                        .code = (uint8_t)message->exit_status},
+    };
     size_t i = 0;
     if (call->lock_id != 0 && handle_unlock_other(call)) {
         return;
@@ -124,13 +132,10 @@ static void handle_unlock(const struct call *call)
     }
     do {
         if (message->n_keys > 0) {
-            from.key = message->keys[i].text;
-            from.key_len = message->keys[i].len;
+            unlock.from.key = message->keys[i].text;
+            unlock.from.key_len = message->keys[i].len;
         }
-        handle_begin(call, &(struct event){.kind = EV_UNLOCK,
-                                           .unlock = {.from = from,
-                                                      .fence = message->fence,
-                                                      .at_least_ms = message->terms.at_least_ms}});
+        handle_begin(call, &(struct event){.kind = EV_UNLOCK, .unlock = unlock});
     } while (++i < message->n_keys);
 }
 
@@ -205,11 +210,6 @@ static void handle_ping(const struct call *call)
     handle_echo(call, /* cost= */ 0);
 }
 
-static void handle_history(const struct call *call)
-{
-    handle_echo(call, HANDLE_STATUS_COST + HANDLE_RECORD_COST * (size_t)call->message->limit);
-}
-
 static void handle_stats(const struct call *call)
 {
     const struct message *message = call->message;
@@ -236,6 +236,19 @@ static void handle_list(const struct call *call)
     } else {
         session_post_list(call->session->set);
     }
+}
+
+static void handle_history(const struct call *call)
+{
+    if (call->request->is_remote) {
+        call->request->history.errand = handle_begin_errand(call, remote_history_ask);
+        return;
+    }
+    size_t cost = HANDLE_STATUS_COST + HANDLE_RECORD_COST * (size_t)call->message->limit;
+    if (call->message->before != 0) {
+        cost += HANDLE_SKIPPED_COST * call->session->set->history.n;
+    }
+    handle_echo(call, cost);
 }
 
 static void handle_begin_doctor(void *request)

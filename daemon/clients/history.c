@@ -9,7 +9,7 @@
  *      record: its numbers, key, command
  *
  * The latest records enter the index only when somebody searches, or when there are many of them.
- * So with the default size of the history, the end of a lock costs no work in the index.
+ * So with the default size of the history, most records never enter it.
  */
 
 #include "daemon/clients/history.h"
@@ -21,7 +21,7 @@
 
 enum {
     HISTORY_COMMAND_MAX = 500,    /* bytes; with the longest key, a record still fits into a page */
-    HISTORY_NUMBERS_MAX = 100,    /* bytes of a record beside its texts */
+    HISTORY_NUMBERS_MAX = 120,    /* bytes of a record beside its texts */
     HISTORY_UNINDEXED_MAX = 2000, /* records; a search indexes them in less than a millisecond */
 };
 
@@ -38,10 +38,16 @@ struct history_page {
 };
 
 static const struct record_field history_fields[] = {
-    RECORD_FIELD(struct history_record, fence),   RECORD_FIELD(struct history_record, uid),
-    RECORD_FIELD(struct history_record, pid),     RECORD_FIELD(struct history_record, ended_at_ms),
-    RECORD_FIELD(struct history_record, held_ms), RECORD_FIELD(struct history_record, waited_ms),
-    RECORD_FIELD(struct history_record, ending),  RECORD_FIELD(struct history_record, permits),
+    RECORD_FIELD(struct history_record, fence),
+    RECORD_FIELD(struct history_record, uid),
+    RECORD_FIELD(struct history_record, pid),
+    RECORD_FIELD(struct history_record, ended_at_ms),
+    RECORD_FIELD(struct history_record, held_ms),
+    RECORD_FIELD(struct history_record, waited_ms),
+    RECORD_FIELD(struct history_record, ending),
+    RECORD_FIELD(struct history_record, permits),
+    RECORD_FIELD(struct history_record, exit_status.is_known),
+    RECORD_FIELD(struct history_record, exit_status.code),
 };
 
 /* --- records ---------------------------------------------------------------------------------- */
@@ -68,21 +74,27 @@ static size_t history_count_records(const char *bytes, size_t len)
     return in.is_bad || len > HISTORY_PAGE_LEN ? 0 : n;
 }
 
-/* Describes the record that begins at this offset in the page. */
-static struct history_entry history_entry_at(const struct history_page *page, size_t at)
+/* Describes the record with which the bytes begin. */
+static struct history_entry history_entry_of(uint64_t number, const char *bytes, size_t len)
 {
-    const char *bytes = buf_bytes(&page->records) + at;
-    struct record_input in = {.at = bytes, .end = bytes + (page->records.len - at)};
+    struct record_input in = {.at = bytes, .end = bytes + len};
     struct history_record record;
     bool is_whole = history_read(&in, &record);
     assert(is_whole);
     return (struct history_entry){
-        .number = page->number * HISTORY_PAGE_LEN + at,
+        .number = number,
         .bytes = bytes,
         .len = (uint16_t)(in.at - bytes),
         .key_at = (uint16_t)(record.key - bytes),
         .key_len = (uint16_t)record.key_len,
     };
+}
+
+/* Describes the record that begins at this offset in the page. */
+static struct history_entry history_entry_at(const struct history_page *page, size_t at)
+{
+    return history_entry_of(page->number * HISTORY_PAGE_LEN + at, buf_bytes(&page->records) + at,
+                            page->records.len - at);
 }
 
 /* --- pages ------------------------------------------------------------------------------------ */
@@ -116,6 +128,16 @@ static void history_catch_up(struct history *history, size_t n_left)
     }
 }
 
+static void history_archive_oldest(struct history *history, size_t n_archived_max)
+{
+    const struct history_page *page = history->pages;
+    for (size_t at = 0; at < page->records.len;) {
+        struct history_entry entry = history_entry_at(page, at);
+        history_archive_add(&history->archive, &entry, n_archived_max);
+        at += entry.len;
+    }
+}
+
 static void history_drop_oldest(struct history *history)
 {
     struct history_page *page = history->pages;
@@ -139,7 +161,7 @@ static void history_drop_oldest(struct history *history)
 /* Returns a page with room for so many bytes: the last one, or a new one. */
 static struct history_page *history_page_for(struct history *history, size_t len)
 {
-    uint64_t number = 1;
+    uint64_t number = history->archive.latest / HISTORY_PAGE_LEN + 1;
     if (history->pages != NULL) {
         struct history_page *last = history->pages->prev;
         if (last->records.len + len <= HISTORY_PAGE_LEN) {
@@ -169,6 +191,7 @@ void history_add(struct history *history, const struct history_record *record, s
         history->unindexed = page;
     }
     while (history->pages != page && history->n - history->pages->n >= n_max) {
+        history_archive_oldest(history, (n_max + 1) / 2);
         history_drop_oldest(history);
     }
     history_catch_up(history, HISTORY_UNINDEXED_MAX);
@@ -181,6 +204,7 @@ void history_want(struct history *history, struct history_search *search, const 
 {
     history_catch_up(history, /* n_left= */ 0);
     history_search_add(search, &history->index, key, key_len, is_prefix);
+    history_search_add(search, &history->archive.index, key, key_len, is_prefix);
 }
 
 bool history_next(struct history_search *search, struct history_record *ret)
@@ -200,13 +224,15 @@ bool history_is_changed(const struct history *history)
     return history->pages != NULL && !history->pages->prev->is_saved;
 }
 
-void history_save(struct history *history,
-                  void (*save)(void *ctx, uint64_t page, const char *bytes, size_t len), void *ctx)
+void history_save(struct history *history, history_save_fn save, void *ctx)
 {
     if (!history_is_changed(history)) {
         return;
     }
     struct history_page *page = history->pages->prev;
+    if (history->saved_from == 0) {
+        history->saved_from = history->pages->number;
+    }
     for (; history->saved_from < history->pages->number; history->saved_from++) {
         save(ctx, history->saved_from, NULL, 0);
     }
@@ -252,8 +278,20 @@ void history_restore(struct history *history, uint64_t number, const char *bytes
     history->saved_from = history->pages->number;
 }
 
+bool history_restore_archived(struct history *history, uint64_t number, const char *bytes,
+                              size_t len)
+{
+    if (history_count_records(bytes, len) != 1) {
+        return false;
+    }
+    struct history_entry entry = history_entry_of(number, bytes, len);
+    history_archive_restore(&history->archive, &entry);
+    return true;
+}
+
 void history_deinit(struct history *history)
 {
+    history_archive_deinit(&history->archive);
     while (history->pages != NULL) {
         history_drop_oldest(history);
     }

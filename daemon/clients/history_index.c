@@ -4,7 +4,8 @@
 /*
  * A crit-bit tree. Each entry is a leaf, and its label is its key followed by its number. A fork
  * has the first bit in which the labels below it differ. So the entries of a key, and those of all
- * keys with a prefix, are one subtree. Each node also knows the latest number below it.
+ * keys with a prefix, are one subtree. Each node also knows how many entries are below it, and the
+ * latest number among them.
  *
  *                      fork, latest 9
  *                     /              \
@@ -33,6 +34,7 @@ enum {
 struct history_node {
     uint64_t latest;
     uint32_t bit; /* of the labels, counted from their beginning */
+    uint32_t n_entries;
     union {
         struct history_node *children[2]; /* of a fork, by the value of that bit */
         struct history_entry entry;       /* of a leaf */
@@ -93,11 +95,18 @@ static uint64_t history_later(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
+static void history_fork_update(struct history_node *fork)
+{
+    fork->latest = history_later(fork->children[0]->latest, fork->children[1]->latest);
+    fork->n_entries = fork->children[0]->n_entries + fork->children[1]->n_entries;
+}
+
 void history_index_add(struct history_index *index, const struct history_entry *entry)
 {
     const struct history_label label = history_label_of(entry);
     struct history_node *leaf = alloc_bytes(sizeof(*leaf));
-    *leaf = (struct history_node){.latest = entry->number, .bit = HISTORY_LEAF, .entry = *entry};
+    *leaf = (struct history_node){
+        .latest = entry->number, .bit = HISTORY_LEAF, .n_entries = 1, .entry = *entry};
     if (index->root == NULL) {
         index->root = leaf;
         return;
@@ -113,37 +122,80 @@ void history_index_add(struct history_index *index, const struct history_entry *
     struct history_node **link = &index->root;
     while ((*link)->bit < bit) {
         (*link)->latest = history_later((*link)->latest, entry->number);
+        (*link)->n_entries++;
         link = &(*link)->children[history_label_bit(&label, (*link)->bit)];
     }
     unsigned side = history_label_bit(&label, bit);
     struct history_node *fork = alloc_bytes(sizeof(*fork));
-    *fork =
-        (struct history_node){.latest = history_later((*link)->latest, entry->number), .bit = bit};
+    *fork = (struct history_node){.bit = bit};
     fork->children[side] = leaf;
     fork->children[1 - side] = *link;
+    history_fork_update(fork);
     *link = fork;
 }
 
-/* The oldest entry is the latest of no fork, so the other forks stay as they are. */
+/* Removes the leaf with this label. Returns what is left of the subtree, or NULL. */
+static struct history_node *history_node_remove(struct history_node *node,
+                                                const struct history_label *label)
+{
+    if (node->bit == HISTORY_LEAF) {
+        assert(node->entry.number == label->number);
+        free(node);
+        return NULL;
+    }
+    unsigned side = history_label_bit(label, node->bit);
+    node->children[side] = history_node_remove(node->children[side], label);
+    if (node->children[side] == NULL) {
+        struct history_node *other = node->children[1 - side];
+        free(node);
+        return other;
+    }
+    history_fork_update(node);
+    return node;
+}
+
 void history_index_remove(struct history_index *index, const struct history_entry *entry)
 {
     const struct history_label label = history_label_of(entry);
-    struct history_node **link = &index->root;
-    struct history_node **fork_link = NULL;
-    unsigned side = 0;
-    while ((*link)->bit != HISTORY_LEAF) {
-        fork_link = link;
-        side = history_label_bit(&label, (*link)->bit);
-        link = &(*link)->children[side];
+    index->root = history_node_remove(index->root, &label);
+}
+
+/* --- choosing entries to remove --------------------------------------------------------------- */
+
+struct history_run history_index_find_run(const struct history_index *index,
+                                          const struct history_entry *entry)
+{
+    const struct history_label label = history_label_of(entry);
+    const struct history_node *node = index->root;
+    /* The first bit after the key says that no further byte of a key follows. */
+    while (node->bit <= label.key_len * HISTORY_SYMBOL_BITS) {
+        node = node->children[history_label_bit(&label, node->bit)];
     }
-    assert((*link)->latest == entry->number);
-    free(*link);
-    *link = NULL;
-    if (fork_link != NULL) {
-        struct history_node *fork = *fork_link;
-        *fork_link = fork->children[1 - side];
-        free(fork);
+    size_t n_entries = node->n_entries;
+    while (node->bit != HISTORY_LEAF) {
+        node = node->children[0];
     }
+    return (struct history_run){.n_entries = n_entries, .oldest = node->entry};
+}
+
+/* The child with more entries. Of two equal ones, the one that has been unchanged for longer. */
+static const struct history_node *history_fork_crowded(const struct history_node *fork)
+{
+    const struct history_node *left = fork->children[0];
+    const struct history_node *right = fork->children[1];
+    if (left->n_entries != right->n_entries) {
+        return left->n_entries > right->n_entries ? left : right;
+    }
+    return left->latest < right->latest ? left : right;
+}
+
+struct history_run history_index_find_crowded(const struct history_index *index)
+{
+    const struct history_node *node = index->root;
+    while (node->bit != HISTORY_LEAF) {
+        node = history_fork_crowded(node);
+    }
+    return history_index_find_run(index, &node->entry);
 }
 
 /* --- searching -------------------------------------------------------------------------------- */
@@ -218,6 +270,9 @@ const struct history_entry *history_search_next(struct history_search *search)
             node = node->children[side];
         }
         search->n_steps++;
+        if (search->before != 0 && node->latest >= search->before) {
+            continue;
+        }
         if (&node->entry != search->last) { /* overlapping prefixes find an entry again at once */
             search->last = &node->entry;
             return search->last;

@@ -29,15 +29,29 @@ struct history_entry {
     uint16_t key_at, key_len; /* the key is a part of `bytes` */
 };
 
-/* Entries can be added in any order, but they must be removed from the oldest on. */
+/* Entries can be added and removed in any order. */
 void history_index_add(struct history_index *index, const struct history_entry *entry);
 void history_index_remove(struct history_index *index, const struct history_entry *entry);
+
+/* The entries of one key. */
+struct history_run {
+    size_t n_entries;
+    struct history_entry oldest;
+};
+
+/* The entries with the same key as `entry`, which must be in the index. */
+struct history_run history_index_find_run(const struct history_index *index,
+                                          const struct history_entry *entry);
+/* The entries of the most crowded key. Similar names count together, so that is either a key with
+ * many entries, or one of many keys such as "order:17". The index must not be empty. */
+struct history_run history_index_find_crowded(const struct history_index *index);
 
 /* All zeroes: nothing is searched for. The index must not change during a search. */
 struct history_search {
     const struct history_node **heap; /* subtrees with wanted entries, the latest one on top */
     size_t len, cap;
     const struct history_entry *last; /* the entry that was returned last */
+    uint64_t before;                  /* only lower numbers are returned; 0: no limit */
     size_t n_steps;                   /* nodes visited: the cost of the search */
 };
 

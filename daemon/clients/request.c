@@ -29,6 +29,13 @@ bool request_may_take_long(enum method method)
            method == METHOD_FORCE_UNLOCK || method == METHOD_DOCTOR || method == METHOD_WATCH;
 }
 
+/* The history of this host is answered at once, but that of another host is not. */
+static bool request_is_long(const struct request *request)
+{
+    return request_may_take_long(request->method) ||
+           (request->method == METHOD_HISTORY && request->is_remote);
+}
+
 bool request_is_claim(const struct request *request)
 {
     return request->method == METHOD_LOCK || request->method == METHOD_TRY_LOCK;
@@ -85,6 +92,8 @@ struct request *request_new(struct request_set *set, struct request_table *table
     size_t text_len = from->wire_id.len + from->canonical.len + from->key.len + fault_len;
     if (from->method == METHOD_LIST) {
         text_len += from->list.after.len + from->list.instance.len;
+    } else if (from->method == METHOD_HISTORY) {
+        text_len += from->history.instance.len;
     }
     struct request *request = alloc_bytes(sizeof(*request) + text_len);
     *request = *from;
@@ -100,6 +109,9 @@ struct request *request_new(struct request_set *set, struct request_table *table
         struct request_list *list = &request->list;
         list->after.bytes = request_keep(&at, list->after.bytes, list->after.len);
         list->instance.bytes = request_keep(&at, list->instance.bytes, list->instance.len);
+    } else if (from->method == METHOD_HISTORY) {
+        struct request_text *instance = &request->history.instance;
+        instance->bytes = request_keep(&at, instance->bytes, instance->len);
     }
     id_map_add(&set->by_id, request->id, request);
     if (request->canonical.len > 0) {
@@ -107,7 +119,7 @@ struct request *request_new(struct request_set *set, struct request_table *table
                         request);
     }
     DL_APPEND(table->all, request);
-    table->n_long += request_may_take_long(request->method);
+    table->n_long += request_is_long(request);
     if (request_takes_turn(request)) {
         fair_queue_push(&set->lists, &table->user->listing, &request->list.queue_item);
     }
@@ -124,6 +136,9 @@ static void request_deinit_method(struct request *request)
         break;
     case METHOD_LIST:
         errand_free(request->list.errand);
+        break;
+    case METHOD_HISTORY:
+        errand_free(request->history.errand);
         break;
     case METHOD_DOCTOR:
         errand_free(request->doctor.errand);
@@ -144,7 +159,7 @@ void request_free(struct request_set *set, struct request_table *table, struct r
         HASH_DELETE(hh_name, table->by_name, request);
     }
     DL_DELETE(table->all, request);
-    table->n_long -= request_may_take_long(request->method);
+    table->n_long -= request_is_long(request);
     if (request_takes_turn(request)) {
         request_remove_list(set, request);
     }

@@ -82,9 +82,14 @@ struct request_list {
     size_t n_skipped; /* pages that had no key which the client is allowed to see */
 };
 
-/* The request's key is a key or a prefix. */
+/* The request's key is empty if all keys are meant. */
 struct request_history {
-    int64_t records_max;
+    int64_t page_len;
+    int64_t before; /* the parameter of that name; 0: none */
+
+    /* The history of another host. */
+    struct request_text instance;
+    struct errand *errand;
 };
 
 struct request_stats {

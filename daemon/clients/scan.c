@@ -86,8 +86,10 @@ static void scan_begin(struct scan *scan, const struct key_table *table,
 void scan_end(struct scan *scan)
 {
     while (scan->len > 0) {
-        free(scan->names[--scan->len]->holder);
-        free(scan->names[scan->len]);
+        struct scan_name *name = scan->names[--scan->len];
+        free(name->holder);
+        free(name->silent_host);
+        free(name);
     }
     free(scan->names);
     buf_deinit(&scan->from);
@@ -97,8 +99,7 @@ void scan_end(struct scan *scan)
 static void scan_add(struct scan *scan, const struct key *key)
 {
     struct scan_name *name = alloc_bytes(sizeof(*name) + key->name_len);
-    name->holder = NULL;
-    name->len = key->name_len;
+    *name = (struct scan_name){.len = key->name_len};
     memcpy(name->bytes, key->name, key->name_len);
     scan->names[scan->len++] = name;
 }

@@ -22,7 +22,8 @@ struct rights;
 
 /* The name of a key, which may have been freed since. */
 struct scan_name {
-    char *holder; /* the holder on another host, as JSON; NULL: not known */
+    char *holder;      /* the holder on another host, as JSON; NULL: not known */
+    char *silent_host; /* that host's name, if its daemon has not answered; otherwise NULL */
     size_t len;
     char bytes[];
 };

@@ -66,10 +66,12 @@ enum sighting_kind {
 
 struct sighting {
     enum sighting_kind kind;
-    int64_t seen;      /* 0 for NONE and FAILED */
-    uint64_t look_id;  /* the look that found it */
-    int64_t at_ms;     /* when it was found */
-    char *text;        /* DESCRIBED: the holder as JSON; FAILED: the error, or NULL */
+    int64_t seen;     /* 0 for NONE and FAILED */
+    uint64_t look_id; /* the look that found it */
+    int64_t at_ms;    /* when it was found */
+    /* DESCRIBED: the holder as JSON. TAKEN: the host whose daemon has not answered, or NULL.
+     * FAILED: the error, or NULL. */
+    char *text;
     const char *limit; /* FAILED: the limit that refused the look, or NULL */
 };
 

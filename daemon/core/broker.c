@@ -371,6 +371,20 @@ bool broker_describe_lock(const struct broker *broker, uint64_t session_id, uint
     return true;
 }
 
+static int broker_compare_ages(const struct claim *a, const struct claim *b)
+{
+    return (a->granted_at_ms > b->granted_at_ms) - (a->granted_at_ms < b->granted_at_ms);
+}
+
+int64_t broker_oldest_grant_at(struct broker *broker)
+{
+    if (broker->has_unsorted_grants) {
+        DL_SORT2(broker->grants, broker_compare_ages, age_prev, age_next);
+        broker->has_unsorted_grants = false;
+    }
+    return broker->grants != NULL ? broker->grants->granted_at_ms : DEADLINE_NEVER;
+}
+
 size_t broker_count_held(const struct broker *broker, uint64_t session_id)
 {
     const struct session_claims *session = broker_find_session(broker, session_id);

@@ -68,6 +68,9 @@ bool broker_has_lock(const struct broker *broker, uint64_t session_id, uint64_t 
 bool broker_describe_lock(const struct broker *broker, uint64_t session_id, uint64_t lock_id,
                           struct broker_lock *ret);
 
+/* When the oldest grant of this host began; DEADLINE_NEVER: there is none. */
+int64_t broker_oldest_grant_at(struct broker *broker);
+
 size_t broker_count_held(const struct broker *broker, uint64_t session_id);
 /* When the session can end without cutting a lock short: DEADLINE_NEVER while it holds a lock or
  * waits for one, else when its last revoked grant expires, and 0 if it has no claim. */

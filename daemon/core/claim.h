@@ -89,9 +89,10 @@ struct claim {
     uint8_t n_keys;  /* how many keys its request has asked for */
 
     /* For grants, which are the claims in all states but WAITING. */
-    bool is_warned;     /* the client was sent `at_risk`, and not yet `safe` */
-    bool is_wanted;     /* the client was sent `wanted`, and another claim or host still waits */
-    enum ending ending; /* REVOKED, CLOSING: the reason that the client was sent */
+    bool is_warned; /* the client was sent `at_risk`, and not yet `safe` */
+    bool is_wanted; /* the client was sent `wanted`, and another claim or host still waits */
+    struct exit_status exit_status; /* set by the unlock that ends the grant; not saved */
+    enum ending ending;             /* REVOKED, CLOSING: the reason that the client was sent */
     int64_t granted_at_ms, fence;
     /* The end that max_hold_ms sets, or DEADLINE_NEVER. RESERVED: see grant_set_hold(). */
     int64_t hold_until_ms;
@@ -105,6 +106,7 @@ struct claim {
 
     struct claim *prev, *next;         /* in key->waiting or key->grants */
     struct claim *own_prev, *own_next; /* in session->claims */
+    struct claim *age_prev, *age_next; /* a grant: in broker->grants */
     struct claim *next_of_lock;        /* the claim on the next key of the same lock */
 };
 

@@ -222,6 +222,7 @@ void client_events_unlock_grant(struct broker *broker, struct claim *grant,
                                 const struct ev_unlock *asked)
 {
     broker->stats->unlocks++;
+    grant->exit_status = asked->exit_status;
     int64_t rests_until_ms = grant->granted_at_ms + asked->at_least_ms;
     if (rests_until_ms > broker->now_ms && !client_events_can_rest_after(broker, grant)) {
         /* The lock is released all the same, because clients do not repeat a failed unlock. */

@@ -125,7 +125,7 @@ void grant_head(struct broker *broker, struct key *key)
     assert(claim != NULL && key_has_lease(key) && permits_admit_head(key));
     assert(lease->fences.next < lease->fences.end);
     key_dequeue(broker, claim);
-    key_add_grant(claim, claim->multi_lock != NULL ? CLAIM_RESERVED : CLAIM_GRANTED);
+    key_add_grant(broker, claim, claim->multi_lock != NULL ? CLAIM_RESERVED : CLAIM_GRANTED);
     key->n_granted++;
     claim->fence = lease->fences.next++;
     claim->granted_at_ms = broker->now_ms;
@@ -154,6 +154,7 @@ static void grant_drop(struct broker *broker, struct claim *grant)
 {
     struct key *key = grant->key;
     DL_DELETE(key->grants, grant);
+    DL_DELETE2(broker->grants, grant, age_prev, age_next);
     key->n_grants--;
     key->n_unreported -= !claim_is_reported(grant);
     key->n_in_use -= (uint32_t)claim_permits(grant);

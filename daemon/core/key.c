@@ -374,11 +374,12 @@ void key_dequeue(struct broker *broker, struct claim *claim)
     key_touch(broker, key);
 }
 
-void key_add_grant(struct claim *claim, enum claim_state state)
+void key_add_grant(struct broker *broker, struct claim *claim, enum claim_state state)
 {
     struct key *key = claim->key;
     claim_end_wait(claim, state);
     DL_APPEND(key->grants, claim);
+    DL_APPEND2(broker->grants, claim, age_prev, age_next);
     key->n_grants++;
     key->n_unreported += !claim_is_reported(claim);
     key->n_in_use += (uint32_t)claim_permits(claim);

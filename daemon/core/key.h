@@ -56,7 +56,7 @@ void key_dequeue(struct broker *broker, struct claim *claim);
 /* Ends a claim that is in no queue any more. */
 void key_end_claim(struct broker *broker, struct claim *claim);
 /* Appends a claim that has left the queue to the grants of its key. */
-void key_add_grant(struct claim *claim, enum claim_state state);
+void key_add_grant(struct broker *broker, struct claim *claim, enum claim_state state);
 /* The claim joins a request for several keys, or leaves its request if `multi_lock` is NULL. A
  * grant becomes RESERVED or GRANTED accordingly. */
 void key_set_multi_lock(struct claim *claim, struct multi_lock *multi_lock);

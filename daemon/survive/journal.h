@@ -35,9 +35,10 @@ enum journal_kind {
     JOURNAL_HISTORY,     /* a page of clients/history.h */
     JOURNAL_CLOSED,      /* from 0.1.0: until when nothing new is granted after a failover */
     JOURNAL_NAMES,       /* the text of base/host_names.h */
+    JOURNAL_ARCHIVE,     /* a record of clients/history_archive.h */
 };
 
-/* The id of a record is its kind, followed by the number of its session, lease, claim or page. */
+/* The id of a record is its kind, followed by the number of its session, lease, claim, page or archived record. */
 enum { JOURNAL_NUMBER_BITS = 56 };
 
 static inline uint64_t journal_id(enum journal_kind kind, uint64_t number)

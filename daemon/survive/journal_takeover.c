@@ -51,7 +51,8 @@ static bool journal_takeover_record(struct journal_takeover *takeover, enum jour
                                     uint64_t number, struct record_input *in)
 {
     struct journal *journal = takeover->journal;
-    if (takeover->is_replacement && kind != JOURNAL_HISTORY && kind != JOURNAL_NAMES) {
+    bool is_history = kind == JOURNAL_HISTORY || kind == JOURNAL_ARCHIVE;
+    if (takeover->is_replacement && !is_history && kind != JOURNAL_NAMES) {
         return true;
     }
     switch (kind) {
@@ -69,6 +70,9 @@ static bool journal_takeover_record(struct journal_takeover *takeover, enum jour
     case JOURNAL_HISTORY:
         history_restore(&journal->sessions->history, number, in->at, (size_t)(in->end - in->at));
         return true;
+    case JOURNAL_ARCHIVE:
+        return history_restore_archived(&journal->sessions->history, number, in->at,
+                                        (size_t)(in->end - in->at));
     case JOURNAL_NAMES:
         host_names_read(&journal->sessions->host_names, in->at, (size_t)(in->end - in->at),
                         HOST_NAMES_SECOND_HAND);

@@ -141,3 +141,12 @@ tests:
       - expr: *firing
         eval_time: 2m
         exp_samples: [{labels: '{alertname="RlockdLogDropped", instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'rlockd_oldest_lock_age_seconds{instance="bad"}', values: 21500+60x2}
+      - {series: 'rlockd_oldest_lock_age_seconds{instance="good"}', values: 21500 21560 0}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="RlockdLongHold", instance="bad"}', value: 1}]

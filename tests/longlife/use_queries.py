@@ -12,7 +12,7 @@ class UseQueries(Steps):
         return {
             self.inspect: 1,
             self.list: 1,
-            self.list_other_host: 0.5,
+            self.ask_other_host: 0.5,
             self.history: 1,
             self.watch: 3,
             self.stats: 0.5,
@@ -40,7 +40,7 @@ class UseQueries(Steps):
         for name in client.holds:
             expect(name in names or not name.startswith(prefix), f"list lacks {name}")
 
-    def list_other_host(self) -> None:
+    def ask_other_host(self) -> None:
         client = self.any_client()
         others = [daemon for daemon in self.world.daemons if daemon is not client.daemon]
         others = [daemon for daemon in others if daemon.is_up]
@@ -48,8 +48,9 @@ class UseQueries(Steps):
         # Redis can still list a daemon that was killed.
         found = [entry for entry in found if entry.get("error") != "no_answer"]
         expect(len(found) == len(others), f"doctor finds {len(found)} other daemons")
+        method = self.dice.choice(["list", "history"])
         for daemon, entry in zip(others, found):
-            request = self.world.call(client, "list", instance=entry["instance"])
+            request = self.world.call(client, method, instance=entry["instance"])
             is_silent = daemon.options["lease.describe"] == "no"
             expect(
                 request.error == ("denied" if is_silent else None), f"{request}: {request.error}"
@@ -58,6 +59,9 @@ class UseQueries(Steps):
     def history(self) -> None:
         client = self.any_client()
         params = self.dice.some(0.5, key=self.any_key().name, limit=self.dice.randint(1, 1000))
+        if self.dice.chance(0.5):
+            first = self.world.ask(client, "history", **(params | {"limit": 1}))
+            params |= {"before": first["next"]} if first["next"] else {}
         grants = self.world.ask(client, "history", **params)["grants"]
         expect(len(grants) <= params.get("limit", 100), "history exceeds its limit")
         for grant in grants:

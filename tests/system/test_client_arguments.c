@@ -195,6 +195,22 @@ START_TEST(test_rest)
 }
 END_TEST
 
+/* Effect of rlock_set_exit_status(status) */
+START_TEST(test_exit_status)
+{
+    struct rlock *succeeded = acquire("a"), *failed = acquire("b"), *invalid = acquire("c");
+    rlock_set_exit_status(succeeded, 0);
+    rlock_set_exit_status(failed, 255);
+    rlock_set_exit_status(invalid, 256);
+    ck_assert_int_eq(rlock_unlock(succeeded, LONG_MS), 0);
+    ck_assert_int_eq(rlock_unlock_start(failed), 0);
+    ck_assert_int_eq(rlock_unlock(invalid, LONG_MS), 0);
+    expect_sent("unlock", "{'lock':1,'exit_status':0}");
+    expect_sent("unlock", "{'lock':2,'exit_status':255}");
+    expect_sent("unlock", "{'lock':3}");
+}
+END_TEST
+
 /* Effect of rlock_call(method, params)
  * Effect of rlock_call_start(method, params) */
 START_TEST(test_call)
@@ -398,6 +414,7 @@ Suite *test_client_arguments_suite(void)
     tcase_add_loop_test(tcase, test_more_keys, 0, N_WAYS);
     tcase_add_test(tcase, test_refresh);
     tcase_add_test(tcase, test_rest);
+    tcase_add_test(tcase, test_exit_status);
     tcase_add_test(tcase, test_call);
     tcase_add_test(tcase, test_queries);
     tcase_add_test(tcase, test_callback);

@@ -72,7 +72,14 @@ static size_t expect_found(struct history *history, const char *const *words, in
         }
         limit--;
     }
-    ck_assert(limit == 0 || !history_next(&search, &record));
+    /* Only records of the archive can follow. */
+    for (int64_t later = n_added - (int)history->n; limit > 0 && history_next(&search, &record);
+         limit--) {
+        if (record.fence >= later || !is_wanted(keys[record.fence], words)) {
+            ck_abort_msg("record %d is not wanted here", (int)record.fence);
+        }
+        later = record.fence;
+    }
     size_t n_steps = search.n_steps;
     history_search_end(&search);
     return n_steps;

@@ -37,6 +37,8 @@ static const struct integer {
      AT(terms.retry_interval_ms)},
     {"lock", "{'key':'a','retry':{'max':", "}}", "retry.max", 0, 1000000000, true,
      AT(terms.retry_max)},
+    {"unlock", "{'key':'a','exit_status':", "}", "exit_status", 0, 255, false, AT(exit_status)},
+    {"history", "{'before':", "}", "before", 1, MESSAGE_FENCE_MAX, false, AT(before)},
     {"lock", "{'key':'a','limit':", "}", "limit", 1, 1000000, false, AT(terms.limit)},
     {"lock", "{'key':'a','limit':1000000,'permits':", "}", "permits", 1, 1000000, false,
      AT(terms.permits)},
@@ -109,7 +111,7 @@ START_TEST(an_integer_has_bounds)
     assert_integer_taken(row, number, row->max);
     snprintf(number, sizeof(number), "%lld.0", (long long)row->max);
     assert_integer_taken(row, number, row->max);
-    assert_integer_taken(row, "1e3", 1000);
+    assert_integer_taken(row, "1e2", 100);
     assert_integer_taken(row, "0.2500E+3", 250);
     snprintf(number, sizeof(number), "%lld", (long long)row->min - 1);
     assert_integer_refused(row, number);

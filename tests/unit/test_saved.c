@@ -64,7 +64,7 @@ enum { SAVED_SESSION = 7 };
 /* Members that belong together stand on one line. */
 /* clang-format off */
 static const struct broker broker_values = {
-    {0}, NULL, /* now_ms */ 1, {0}, {0}, {0}, NULL, NULL, 0, NULL, NULL,
+    {0}, NULL, /* now_ms */ 1, {0}, {0}, {0}, NULL, false, NULL, NULL, 0, NULL, NULL,
     /* closed_until_ms, fence_end */ 2, 3, false, NULL, 0, {0}, {0}, NULL, NULL, NULL, NULL, NULL,
     NULL, /* n_multi_locks */ 1, NULL, 0, NULL,
     /* is_stopping */ true, /* last_claim_id, last_lease_id, last_command_id */ 101, 102, 103,
@@ -88,10 +88,10 @@ static const struct claim claim_values = {
     /* asked_at_ms */ 5, NULL, NULL, NULL,
     /* quota_id, note_len */ 4, 4, 0,
     /* is_durable, n_keys */ true, 2,
-    /* is_warned, is_wanted */ true, true, ENDING_SHUTDOWN,
+    /* is_warned, is_wanted */ true, true, /* exit_status */ {0}, ENDING_SHUTDOWN,
     /* granted_at_ms, fence */ 8, 9,
     /* hold_until_ms, ttl_until_ms, ttl_lost_at_ms */ 10, 11, 12, 0, /* ttl_asked_at_ms */ 13,
-    NULL, NULL, NULL, NULL, NULL, NULL,
+    NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
 };
 
 static const struct claim_wait claim_wait_values = {
@@ -287,7 +287,7 @@ static const struct request refresh_values =
 static const struct request inspect_values = REQUEST(METHOD_INSPECT, .inspect = {1, 0, 0, 0, 0, 0});
 static const struct request list_values =
     REQUEST(METHOD_LIST, .list = {{0}, 1, {0}, false, 0, {0}, NULL, 0});
-static const struct request history_values = REQUEST(METHOD_HISTORY, .history = {1});
+static const struct request history_values = REQUEST(METHOD_HISTORY, .history = {1, 2});
 static const struct request stats_values = REQUEST(METHOD_STATS, .stats = {true, true, true});
 static const struct request hello_values = REQUEST(METHOD_HELLO, .hello = {true, true});
 static const struct request watch_values = REQUEST(METHOD_WATCH, .watch = {1, 4, NULL});
@@ -304,7 +304,7 @@ static const struct ev_claim ev_claim_values = {
 static const struct ev_refresh ev_refresh_values = {
     FROM, /* fence, ttl_ms, max_hold_ms */ 1, 2, 3, NULL, /* note_len */ 4,
 };
-static const struct ev_unlock ev_unlock_values = {FROM, /* fence */ 1, 2};
+static const struct ev_unlock ev_unlock_values = {FROM, /* fence */ 1, 2, {true, 3}};
 static const struct ev_force ev_force_values = {FROM, /* any_type, now */ true, true};
 /* clang-format on */
 

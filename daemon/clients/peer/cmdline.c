@@ -29,7 +29,7 @@
 #include <unistd.h>
 
 enum {
-    CMDLINE_MAX = 128,       /* bytes that are shown */
+    CMDLINE_MAX = 200,       /* bytes that are shown */
     CMDLINE_END = 48,        /* of these, bytes from the end of a longer command line */
     CMDLINE_READ_MAX = 4096, /* bytes that are read */
     CMDLINE_THREADS_MAX = 8,

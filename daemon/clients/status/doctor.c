@@ -20,7 +20,8 @@
 #include <unistd.h>
 
 enum {
-    DOCTOR_MS = 500, /* until the other daemons must have answered */
+    DOCTOR_MS = 500,      /* until the other daemons must have answered */
+    DOCTOR_GONE_MAX = 20, /* names of hosts */
     DOCTOR_VERSION_MAX = 64,
     DOCTOR_DATABASE_MAX = INT_MAX,
 };
@@ -103,6 +104,8 @@ static void doctor_on_answer(struct request *request, const struct daemon_answer
         doctor_copy_answer(&print, answer->result, answer->took_ms);
     } else {
         int64_t code = json_integer_value(json_object_get(answer->error, "code"));
+        print_optional(&print, "host",
+                       host_names_find(&request->session->set->host_names, answer->instance));
         print_optional(&print, "error", code == WIRE_METHOD_NOT_FOUND ? "too_old" : "no_answer");
     }
     print_literal(&print, "}");
@@ -166,6 +169,43 @@ static void doctor_print_sentinels(struct print *print, const struct sentinel_ce
     print_literal(print, "}");
 }
 
+struct doctor_gone {
+    const struct survey *survey;
+    struct print *print;
+    size_t n_printed;
+};
+
+static bool doctor_print_if_gone(void *ctx, const char *instance, const char *host)
+{
+    struct doctor_gone *gone = ctx;
+    for (size_t i = 0; i < gone->survey->n_others; i++) {
+        if (strcmp(gone->survey->others[i], instance) == 0) {
+            return true;
+        }
+    }
+    print_comma(gone->print);
+    print_string(gone->print, host, strlen(host));
+    return ++gone->n_printed < DOCTOR_GONE_MAX;
+}
+
+/* Names the hosts of known daemons that Redis no longer lists. That needs Redis's whole list. */
+static void doctor_print_gone(struct buf *out, const struct host_names *names,
+                              const struct survey *survey)
+{
+    if (survey->has_more || survey->masters[0].error[0] != '\0') {
+        return;
+    }
+    struct print print =
+        print_buf_open(out, PRINT_ROOM + DOCTOR_GONE_MAX * 6 * HOST_NAMES_HOST_MAX);
+    struct doctor_gone gone = {.survey = survey, .print = &print};
+    print_literal(&print, ",\"gone\":[");
+    host_names_each(names, doctor_print_if_gone, &gone);
+    print_literal(&print, "]");
+    if (gone.n_printed > 0) {
+        print_buf_close(out, &print);
+    }
+}
+
 /* The request waits for one answer more than there are other daemons, so that it does not end
  * before all are asked. */
 static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey *survey)
@@ -182,6 +222,7 @@ static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey
     print_buf_close(&request->doctor.json, &print);
     doctor_print_redis(&request->doctor.json, survey);
     doctor_print_more_masters(&request->doctor.json, survey);
+    doctor_print_gone(&request->doctor.json, &sessions->host_names, survey);
     print = print_buf_open(&request->doctor.json, PRINT_ROOM);
     doctor_print_sentinels(&print, &survey->sentinels);
     print_flag(&print, "has_more", survey->has_more);

@@ -14,6 +14,7 @@
 #include "daemon/base/log.h"
 #include "daemon/clients/session.h"
 #include "daemon/clients/status/stall.h"
+#include "daemon/core/broker.h"
 #include "daemon/core/trace.h"
 
 #include <inttypes.h>
@@ -39,7 +40,10 @@ struct metrics_users {
 struct stats metrics_now(const struct session_set *sessions)
 {
     struct stats stats = *sessions->stats;
-    stats.uptime_ms = (uint64_t)(clock_now_ms() - sessions->started_at_ms);
+    int64_t now_ms = clock_now_ms();
+    int64_t oldest_at_ms = broker_oldest_grant_at(sessions->broker);
+    stats.uptime_ms = (uint64_t)(now_ms - sessions->started_at_ms);
+    stats.oldest_lock_age_ms = oldest_at_ms < now_ms ? (uint64_t)(now_ms - oldest_at_ms) : 0;
     stats.log_dropped = log_dropped();
     stats.recovering = stall_has_recovery(sessions);
     stats.stalled = stall_longest(sessions).reason != STALL_NONE;

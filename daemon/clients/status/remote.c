@@ -40,6 +40,12 @@ void remote_ask(struct session *session, struct request *request, const char *in
     json_decref(params);
 }
 
+const char *remote_silent_host(const struct session_set *sessions,
+                               const struct daemon_answer *answer)
+{
+    return answer->is_silent ? host_names_find(&sessions->host_names, answer->instance) : NULL;
+}
+
 void remote_reply(struct request *request, const struct daemon_answer *answer)
 {
     char *text = json_dumps(answer->error != NULL ? answer->error : answer->result,

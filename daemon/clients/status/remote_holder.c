@@ -106,15 +106,22 @@ bool remote_holder_ask_for_list(struct request *request)
     return request->list.n_awaited > 0;
 }
 
-/* Stores the holder of one key of a list; NULL if unknown. The list keeps its turn until it is
+static char *remote_holder_keep(const char *text)
+{
+    return text != NULL ? alloc_copy(text, strlen(text)) : NULL;
+}
+
+/* Stores what is known of the holder of one key of a list. The list keeps its turn until it is
  * answered, so sessions->scan still has its keys, unless the daemon is stopping. */
-static void remote_holder_end_part(struct request *part, const char *holder)
+static void remote_holder_end_part(struct request *part, const struct status_remote *remote)
 {
     struct session *session = part->session;
     struct session_set *sessions = session->set;
     struct request *list = request_find(&sessions->requests, part->inspect.list_id);
-    if (holder != NULL && sessions->scan.request_id == part->inspect.list_id) {
-        sessions->scan.names[part->inspect.list_index]->holder = alloc_copy(holder, strlen(holder));
+    if (sessions->scan.request_id == part->inspect.list_id) {
+        struct scan_name *name = sessions->scan.names[part->inspect.list_index];
+        name->holder = remote_holder_keep(remote->holder);
+        name->silent_host = remote_holder_keep(remote->silent_host);
     }
     request_free(&sessions->requests, &session->requests, part);
     if (list != NULL && --list->list.n_awaited == 0) {
@@ -126,7 +133,7 @@ void remote_holder_take_part(struct request *request, enum effect_kind kind,
                              const struct fx_reply *reply)
 {
     if (kind != FX_INSPECTED || !remote_holder_ask(request, reply)) {
-        remote_holder_end_part(request, NULL);
+        remote_holder_end_part(request, &(struct status_remote){0});
     }
 }
 
@@ -195,16 +202,20 @@ bool remote_holder_age(const char *holder, int64_t age_ms, char ret[HOLDER_OBJEC
     return is_holder;
 }
 
-/* If the other daemon did not answer, the client gets only the facts from Redis. */
+/* If the other daemon did not answer, the client gets only its host and the facts from Redis. */
 static void remote_holder_on_answer(struct request *request, const struct daemon_answer *answer)
 {
     char room[HOLDER_OBJECT_MAX];
-    const char *holder = remote_holder_copy(answer->result, room) ? room : NULL;
+    int64_t limit = json_integer_value(json_object_get(answer->result, "limit"));
+    struct status_remote remote = {
+        .holder = remote_holder_copy(answer->result, room) ? room : NULL,
+        .limit = limit > 0 && limit <= MESSAGE_HOLDERS_MAX ? limit : 0,
+        .silent_host = remote_silent_host(request->session->set, answer),
+    };
     if (request->inspect.list_id != 0) {
-        remote_holder_end_part(request, holder);
+        remote_holder_end_part(request, &remote);
         return;
     }
-    int64_t limit = json_integer_value(json_object_get(answer->result, "limit"));
     struct fx_reply reply = {
         .key = request->key.bytes,
         .key_len = request->key.len,
@@ -214,8 +225,7 @@ static void remote_holder_on_answer(struct request *request, const struct daemon
         .n_permits = request->inspect.n_permits,
     };
     struct buf *out = session_open_reply(request);
-    status_print_inspect(out, request, &reply, holder,
-                         limit > 0 && limit <= MESSAGE_HOLDERS_MAX ? limit : 0);
+    status_print_inspect(out, request, &reply, &remote);
     session_close_reply(request);
 }
 

@@ -11,7 +11,7 @@
  * The question `holder` has `key`, the key's name in Redis. Its result is an object with `host`,
  * `pid`, `fence`, `user`, `held_ms`, `command` and `note`, which are left out if that daemon does
  * not tell (lease.describe), and with `limit`, how many may hold the key at once, or 0; or it is
- * null. If no answer comes, the client gets what Redis has said.
+ * null. If no answer comes, the client gets what Redis has said, and the host name.
  *
  * With `seen` and `wait_ms`, the answer waits until the holder is another one: see
  * watch_question.h.

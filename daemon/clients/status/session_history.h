@@ -4,13 +4,18 @@
 
 /*
  * Adds the locks of sessions to the history when they have ended, and to the log if the
- * configuration says so.
+ * configuration says so. Answers `history`.
  */
 
+struct buf;
 struct fx_notice;
+struct request;
 struct session;
 
 /* Carries out FX_ENDED. */
 void session_history_add(struct session *session, const struct fx_notice *ended);
 /* Adds the locks that a session still holds when it ends. */
 void session_history_add_all(struct session *session);
+
+/* Prints the whole response to `history`, without the newline. */
+void session_history_reply(struct buf *out, const struct request *request);

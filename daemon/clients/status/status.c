@@ -12,13 +12,15 @@
 #include "daemon/base/clock.h"
 #include "daemon/base/stats.h"
 #include "daemon/clients/print_buf.h"
+#include "daemon/clients/status/doctor.h"
 #include "daemon/clients/status/holder.h"
 #include "daemon/clients/status/metrics.h"
 #include "daemon/clients/status/stall.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/claim.h"
 #include "daemon/core/key.h"
-#include "daemon/core/trace.h"
+
+#include <unistd.h>
 
 enum {
     STATUS_LIST_WAITING_MAX = 10, /* claims that are shown of one key */
@@ -29,21 +31,28 @@ enum {
 
 /* --- printing in pieces ----------------------------------------------------------------------- */
 
-static void status_open_result(struct buf *out, const struct request *request)
+void status_open_result(struct buf *out, const struct request *request)
 {
     struct print print = print_buf_open(out, PRINT_ROOM);
     rpc_print_open(&print, request->wire_id, "result");
     print_buf_close(out, &print);
 }
 
-/* Whether the reply, which began at `start_len`, has reached its limit. It may take at most half of
- * the output buffer: otherwise a client that is busy with it would look like one that does not
- * read. */
+/* A reply can take at most half of the output buffer: otherwise a client that is busy with it would
+ * look like one that does not read. */
 static bool status_is_long(const struct buf *out, size_t start_len,
                            const struct session_set *sessions)
 {
     size_t len = out->len - start_len;
     return len > STATUS_LEN_MAX || len > sessions->conns.output_max / 2;
+}
+
+bool status_is_page_full(const struct buf *out, size_t start_len, const struct session *session)
+{
+    if (session_replies_to_daemon(session) && out->len - start_len >= STATUS_OTHER_MAX) {
+        return true;
+    }
+    return status_is_long(out, start_len, session->set);
 }
 
 /* Describes the client of a claim. `is_listed`: as one of several, with how long it waits or holds
@@ -123,8 +132,7 @@ static void status_show_lease(struct message_key *shown, const struct key *key, 
     }
 }
 
-/* Another host learns what lease.describe allows, and only the number of waiting claims. `shown`
- * has name and state; a key that is held here gets its grants and lease from `key`. */
+/* Another host learns what lease.describe allows. `shown` has name and state; a key that is held here gets its grants and lease from `key`. */
 static void status_print_key(struct buf *out, struct session_set *sessions, const struct key *key,
                              struct message_key shown, size_t claims_max, bool is_for_other)
 {
@@ -159,8 +167,7 @@ static void status_print_key(struct buf *out, struct session_set *sessions, cons
     if (key != NULL) {
         status_print_claims(out, sessions, key->grants, claims_max > 0 ? claims_max : 1,
                             is_for_other);
-        status_print_claims(out, sessions, key->waiting, is_for_other ? 0 : claims_max,
-                            is_for_other);
+        status_print_claims(out, sessions, key->waiting, claims_max, is_for_other);
     }
     print = print_buf_open(out, PRINT_ROOM);
     message_print_key_close(&print, key != NULL ? key->n_waiting : 0);
@@ -203,6 +210,19 @@ static bool status_is_being_freed(const struct session_set *sessions, const stru
            status_is_abandoned(sessions, key, reply);
 }
 
+/* The host that has left the key locked after its release; NULL: unknown, or there is none. */
+static const char *status_find_last_host(const struct session_set *sessions,
+                                         const struct fx_reply *reply, char room[DOCTOR_HOST_CAP])
+{
+    if (reply->holding != HOLDING_RESTING || reply->instance == NULL) {
+        return NULL;
+    }
+    if (strcmp(reply->instance, sessions->config.instance) != 0) {
+        return host_names_find(&sessions->host_names, reply->instance);
+    }
+    return gethostname(room, DOCTOR_HOST_CAP) == 0 ? room : NULL;
+}
+
 /* The grant of the client that asks; NULL: it has none, or waits. */
 static const struct claim *status_find_own(const struct key *key, const struct session *session)
 {
@@ -212,10 +232,11 @@ static const struct claim *status_find_own(const struct key *key, const struct s
 }
 
 void status_print_inspect(struct buf *out, const struct request *request,
-                          const struct fx_reply *reply, const char *holder, int64_t limit)
+                          const struct fx_reply *reply, const struct status_remote *remote)
 {
     struct session_set *sessions = request->session->set;
     const struct key *key = broker_find(sessions->broker, reply->key, reply->key_len);
+    char host[DOCTOR_HOST_CAP];
     struct message_key shown = {
         .key = reply->key,
         .key_len = reply->key_len,
@@ -238,14 +259,17 @@ void status_print_inspect(struct buf *out, const struct request *request,
     } else if (reply->elsewhere && !status_is_being_freed(sessions, key, reply)) {
         status_show_elsewhere(&shown, reply);
         shown.is_abandoned = status_is_abandoned(sessions, key, reply);
-        shown.elsewhere = holder;
-        shown.limit = limit;
+        shown.elsewhere = remote->holder;
+        shown.silent_host = remote->silent_host;
+        shown.last_host = status_find_last_host(sessions, reply, host);
+        shown.limit = remote->limit;
     } else {
         shown.state = key != NULL && key->waiting != NULL ? "acquiring" : "free";
     }
     struct stall stall = stall_of_key(sessions, reply->key, reply->key_len);
     struct stall_texts texts;
     shown.stall = stall_describe(&stall, &texts);
+    shown.has_other_hosts = !host_names_is_empty(&sessions->host_names);
     status_open_result(out, request);
     status_print_key(out, sessions, key, shown, (size_t)request->inspect.claims_max,
                      /* is_for_other= */ false);
@@ -269,6 +293,7 @@ static struct message_key status_known(const struct key *key, const struct scan_
         .lease_remaining_ms = is_elsewhere ? key->attempts->other_until_ms - now_ms : -1,
         .permits_elsewhere = -1,
         .elsewhere = is_elsewhere ? name->holder : NULL,
+        .silent_host = is_elsewhere ? name->silent_host : NULL,
         .n_granted = key->n_granted,
     };
 }
@@ -282,9 +307,7 @@ void status_print_list(struct buf *out, const struct request *request)
     size_t start_len = out->len, i;
     status_open_result(out, request);
     print_buf_text(out, "{\"locks\":[");
-    for (i = 0; i < scan->len && !status_is_long(out, start_len, sessions) &&
-                (!is_for_other || out->len - start_len < STATUS_OTHER_MAX);
-         i++) {
+    for (i = 0; i < scan->len && !status_is_page_full(out, start_len, request->session); i++) {
         const struct scan_name *name = scan->names[i];
         const struct key *key = broker_find(sessions->broker, name->bytes, name->len);
         if (key == NULL || !scan_is_wanted(key)) {
@@ -303,74 +326,6 @@ void status_print_list(struct buf *out, const struct request *request)
     print_literal(&print, "}");
     rpc_print_close(&print);
     print_buf_close(out, &print);
-}
-
-/* --- the history ------------------------------------------------------------------------------ */
-
-const char *status_ending(int64_t ending)
-{
-    bool is_known = ending > HISTORY_GONE && ending <= ENDING_SHUTDOWN;
-    return is_known ? trace_ending((enum ending)ending) : "gone";
-}
-
-static void status_print_record(struct print *print, const struct history_record *record)
-{
-    const char *ending = status_ending(record->ending);
-    print_comma(print);
-    print_literal(print, "{");
-    print_member(print, "key", record->key, record->key_len);
-    print_number(print, "fence", record->fence);
-    print_number(print, "uid", record->uid);
-    print_positive(print, "pid", record->pid);
-    if (record->command_len > 0) {
-        print_member(print, "command", record->command, record->command_len);
-    }
-    print_number(print, "waited_ms", record->waited_ms);
-    print_number(print, "held_ms", record->held_ms);
-    if (record->permits > 1) {
-        print_number(print, "permits", record->permits);
-    }
-    print_number(print, "ended_ms_ago", clock_now_ms() - record->ended_at_ms);
-    print_optional(print, "ended", ending);
-    print_literal(print, "}");
-}
-
-struct status_history {
-    struct history *history;
-    struct history_search search;
-};
-
-static void status_want_keys(void *ctx, struct rights_keys keys)
-{
-    struct status_history *wanted = ctx;
-    history_want(wanted->history, &wanted->search, keys.text, keys.len, keys.is_prefix);
-}
-
-void status_print_history(struct buf *out, const struct request *request)
-{
-    struct session *session = request->session;
-    const struct request_text *key = &request->key;
-    struct status_history wanted = {.history = &session->set->history};
-    if (key->len == 0) {
-        rights_each_keys(&session->rights, status_want_keys, &wanted);
-    } else if (rights_may_see(&session->rights, key->bytes, key->len)) {
-        status_want_keys(&wanted, (struct rights_keys){.text = key->bytes, .len = key->len});
-    }
-
-    struct history_record record;
-    size_t start_len = out->len;
-    status_open_result(out, request);
-    print_buf_text(out, "{\"grants\":[");
-    for (int64_t i = 0;
-         i < request->history.records_max && !status_is_long(out, start_len, session->set) &&
-         history_next(&wanted.search, &record);
-         i++) {
-        struct print print = print_buf_open(out, PRINT_ROOM);
-        status_print_record(&print, &record);
-        print_buf_close(out, &print);
-    }
-    print_buf_text(out, "]}}");
-    history_search_end(&wanted.search);
 }
 
 /* --- the daemon ------------------------------------------------------------------------------- */

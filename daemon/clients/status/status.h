@@ -12,16 +12,21 @@
 #include "daemon/clients/session.h"
 #include "daemon/core/effect.h"
 
-/* How a lock ended: enum ending, or HISTORY_GONE. */
-const char *status_ending(int64_t ending);
+/* Begins the response to the request, up to its result. */
+void status_open_result(struct buf *out, const struct request *request);
+/* Whether a page for the session, which began at `start_len`, has reached its largest size. */
+bool status_is_page_full(const struct buf *out, size_t start_len, const struct session *session);
 
-/* Each function prints a whole response, without the newline. Two parameters come from another
- * daemon: `holder` is the holder there as JSON that fits into a message, or NULL; `limit` is how
- * many may hold the key at once, or 0. */
+/* What is known from the daemon that holds a key. All zeroes: nothing. */
+struct status_remote {
+    const char *holder;      /* JSON that fits into a message */
+    int64_t limit;           /* how many can hold the key at once */
+    const char *silent_host; /* the daemon's host name, if it has not answered */
+};
+
+/* Each function prints a whole response, without the newline. */
 void status_print_inspect(struct buf *out, const struct request *request,
-                          const struct fx_reply *reply, const char *holder, int64_t limit);
+                          const struct fx_reply *reply, const struct status_remote *remote);
 /* Prints the keys that sessions->scan has found. */
 void status_print_list(struct buf *out, const struct request *request);
-/* Prints the locks that have ended. */
-void status_print_history(struct buf *out, const struct request *request);
 void status_print_stats(struct buf *out, const struct request *request);

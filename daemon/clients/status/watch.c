@@ -31,21 +31,28 @@ enum {
 
 /* --- replies ---------------------------------------------------------------------------------- */
 
-/* `holder` is JSON. */
-static void watch_reply(struct request *request, int64_t seen, const char *holder)
+/* `holder` is JSON. `silent_host` is the holder's host if its daemon has not answered, or NULL. */
+static void watch_reply_with_host(struct request *request, int64_t seen, const char *holder,
+                                  const char *silent_host)
 {
     struct buf *out = session_open_reply(request);
     size_t room = WATCH_REPLY_ROOM + request->wire_id.len + 6 * request->key.len + strlen(holder);
-    struct print print = print_buf_open(out, room);
+    struct print print = print_buf_open(out, room + 6 * (size_t)HOST_NAMES_HOST_MAX);
     rpc_print_open(&print, request->wire_id, "result");
     print_literal(&print, "{");
     print_member(&print, "key", request->key.bytes, request->key.len);
     print_json(&print, "holder", holder);
+    print_optional(&print, "silent_host", silent_host);
     print_number(&print, "seen", seen);
     print_literal(&print, "}");
     rpc_print_close(&print);
     print_buf_close(out, &print);
     session_close_reply(request);
+}
+
+static void watch_reply(struct request *request, int64_t seen, const char *holder)
+{
+    watch_reply_with_host(request, seen, holder, /* silent_host= */ NULL);
 }
 
 static void watch_reply_here(struct request *request, int64_t seen)
@@ -132,6 +139,8 @@ static void watch_reply_sighting(struct request *request, const struct sighting 
         watch_reply_here(request, seen);
     } else if (sighting->kind == SIGHTING_DESCRIBED) {
         watch_reply_described(request, sighting);
+    } else if (sighting->kind == SIGHTING_TAKEN) {
+        watch_reply_with_host(request, seen, "{}", sighting->text);
     } else {
         watch_reply(request, seen, "{}");
     }

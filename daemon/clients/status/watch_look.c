@@ -310,6 +310,17 @@ static void watch_look_end_described(struct watched *key, const json_t *result, 
                                           .text = alloc_copy(holder, strlen(holder))});
 }
 
+/* The holder's daemon has not answered, or does not describe its holders. */
+static void watch_look_end_undescribed(struct watched *key, const struct daemon_answer *answer)
+{
+    const char *host = remote_silent_host(key->set->sessions, answer);
+    watch_look_end(key, (struct sighting){
+                            .kind = SIGHTING_TAKEN,
+                            .seen = watcher_seen(answer->instance, 0, NULL, 0),
+                            .text = host != NULL ? alloc_copy(host, strlen(host)) : NULL,
+                        });
+}
+
 static void watch_look_on_answer(void *ctx, uint64_t look_id, const struct daemon_answer *answer)
 {
     struct watch_set *set = ctx;
@@ -319,7 +330,7 @@ static void watch_look_on_answer(void *ctx, uint64_t look_id, const struct daemo
     }
     int64_t seen = watch_look_read_seen(answer);
     if (seen == 0) {
-        watch_look_end_taken(key, watcher_seen(answer->instance, 0, NULL, 0));
+        watch_look_end_undescribed(key, answer);
     } else if (seen != WATCHER_NOBODY) {
         watch_look_end_described(key, answer->result, seen);
     } else if (key->look.state == LOOK_AWAITING) {

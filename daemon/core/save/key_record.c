@@ -351,7 +351,8 @@ static void key_record_place_claim(struct broker *broker, struct claim *claim, i
     }
     if (state != CLAIM_WAITING) {
         key_dequeue(broker, claim);
-        key_add_grant(claim, state);
+        key_add_grant(broker, claim, state);
+        broker->has_unsorted_grants = true;
     }
 }
 

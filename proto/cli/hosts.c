@@ -9,14 +9,10 @@
 
 #include "proto/cli/reply.h"
 
-#include <limits.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-enum { HOSTS_PAGE = 1000, HOSTS_SENTENCE_CAP = 512 };
+enum { HOSTS_PAGE = 1000 };
 
 /* --- merging ---------------------------------------------------------------------------------- */
 
@@ -28,34 +24,55 @@ static void hosts_add_numbers(json_t *lock, const json_t *other, const char *nam
     }
 }
 
-/* Merges two entries for one key. A host that holds it knows more than a host that waits. */
+/* Moves the elements of an array of `other` to the end of that array of `lock`. */
+static void hosts_move_array(json_t *lock, json_t *other, const char *name)
+{
+    json_t *array = json_object_get(lock, name);
+    if (array != NULL) {
+        json_array_extend(array, json_object_get(other, name));
+        json_object_del(other, name);
+    } else if (json_object_get(other, name) != NULL) {
+        json_object_set(lock, name, json_object_get(other, name));
+    }
+}
+
+/* Whether the entry comes from a host that holds the key, or has left it locked. */
+static bool hosts_has_lease(const json_t *lock)
+{
+    return reply_count_holders(lock) > 0 || reply_is_resting(lock);
+}
+
+/* Merges two entries for one key. A host that has the lease knows more than a host that waits. */
 static void hosts_merge(json_t *lock, json_t *other)
 {
-    bool is_known = reply_count_holders(lock) > 0;
+    bool knows_more = reply_count_holders(lock) == 0 && hosts_has_lease(other);
     hosts_add_numbers(lock, other, "waiting_count");
     hosts_add_numbers(lock, other, "grants");
-    if (is_known) {
-        json_array_extend(json_object_get(lock, "holders"), json_object_get(other, "holders"));
-    } else if (reply_count_holders(other) > 0) {
+    hosts_move_array(lock, other, "holders");
+    hosts_move_array(lock, other, "waiting");
+    if (knows_more) {
         json_object_del(other, "waiting_count");
         json_object_del(other, "grants");
         json_object_del(lock, "elsewhere");
+        json_object_del(lock, "silent_host");
         json_object_del(lock, "last_error");
         json_object_del(lock, "stall");
         json_object_update(lock, other);
     }
 }
 
-static void hosts_add(struct hosts *hosts, const json_t *locks, const char *host)
+static void hosts_add(struct hosts *hosts, const json_t *locks, const json_t *daemon)
 {
-    size_t i, n;
-    json_t *lock, *holder;
+    const char *host = reply_text(daemon, hosts->tells_apart ? "name" : "host");
+    json_t *lock;
+    size_t i;
     json_array_foreach (locks, i, lock) {
         const char *key = reply_text(lock, "key");
         json_t *known = json_object_get(hosts->by_key, key);
         json_object_del(lock, "holder"); /* it is in the array, too */
-        json_array_foreach (json_object_get(lock, "holders"), n, holder) {
-            json_object_set_new(holder, "host", json_string(host));
+        reply_set_host(lock, host);
+        if (reply_is_resting(lock)) {
+            json_object_set_new(lock, "last_host", json_string(host));
         }
         if (known != NULL) {
             hosts_merge(known, lock);
@@ -67,33 +84,20 @@ static void hosts_add(struct hosts *hosts, const json_t *locks, const char *host
 
 /* --- asking ----------------------------------------------------------------------------------- */
 
-__attribute__((format(printf, 2, 3))) static void hosts_miss(struct hosts *hosts, const char *fmt,
-                                                             ...)
-{
-    char sentence[HOSTS_SENTENCE_CAP];
-    va_list args;
-    va_start(args, fmt);
-    vsnprintf(sentence, sizeof(sentence), fmt, args);
-    va_end(args);
-    json_array_append_new(hosts->missing, json_string(sentence));
-}
-
 void hosts_begin(struct hosts *hosts, const char *prefix, bool has_others)
 {
     hosts_deinit(hosts);
     *hosts = (struct hosts){
         .has_others = has_others,
         .prefix = prefix,
-        .others = json_array(),
         .own = json_array(),
         .by_key = json_object(),
-        .missing = json_array(),
     };
 }
 
 bool hosts_next(const struct hosts *hosts, const char **ret_method, json_t **ret_params)
 {
-    const json_t *daemon = json_array_get(hosts->others, hosts->at);
+    const json_t *daemon = json_array_get(hosts->peers.others, hosts->at);
     if (hosts->stage == HOSTS_DOCTOR) {
         *ret_method = "doctor";
         *ret_params = json_object();
@@ -114,48 +118,24 @@ static void hosts_go_on(struct hosts *hosts)
     if (hosts->stage == HOSTS_OWN && hosts->has_others) {
         hosts->stage = HOSTS_DOCTOR;
     } else {
-        hosts->stage = hosts->at < json_array_size(hosts->others) ? HOSTS_OTHERS : HOSTS_DONE;
+        hosts->stage = hosts->at < json_array_size(hosts->peers.others) ? HOSTS_OTHERS : HOSTS_DONE;
     }
 }
 
-static void hosts_take_others(struct hosts *hosts, const json_t *facts)
+static void hosts_take_others(struct hosts *hosts, const json_t *doctor)
 {
-    const json_t *self = json_object_get(facts, "server");
-    json_t *daemon;
-    size_t i;
-    json_array_foreach (json_object_get(facts, "others"), i, daemon) {
-        char name[REPLY_DAEMON_CAP];
-        const char *error = reply_text(daemon, "error");
-        if (error[0] != '\0') {
-            hosts_miss(hosts, "%s %s", reply_daemon(daemon, name),
-                       strcmp(error, "too_old") == 0 ? "is too old to list its locks"
-                                                     : "has not answered");
-        } else if (reply_int(self, "database", 0) == reply_int(daemon, "database", 0) &&
-                   strcmp(reply_text(self, "prefix"), reply_text(daemon, "prefix")) == 0) {
-            json_array_append(hosts->others, daemon);
-        }
-    }
-    if (json_is_true(json_object_get(facts, "has_more"))) {
-        hosts_miss(hosts, "there are more than %zu other hosts", i);
-    }
-    const char *error = reply_text(json_object_get(facts, "redis"), "error");
-    if (error[0] != '\0') {
-        hosts_miss(hosts, "the other hosts are not known: %s", error);
-    }
+    peers_take(&hosts->peers, doctor);
+    hosts_add(hosts, hosts->own, hosts->peers.own);
+    json_array_clear(hosts->own);
     hosts_go_on(hosts);
 }
 
 static void hosts_take_page(struct hosts *hosts, const json_t *page)
 {
+    const json_t *daemon = json_array_get(hosts->peers.others, hosts->at);
     json_t *locks = json_object_get(page, "locks"), *next = json_object_get(page, "next");
-    char name[REPLY_DAEMON_CAP] = "";
     if (hosts->stage == HOSTS_OTHERS) {
-        (void)reply_daemon(json_array_get(hosts->others, hosts->at), name);
-    } else {
-        (void)gethostname(name, sizeof(name) - 1);
-    }
-    if (hosts->has_others) {
-        hosts_add(hosts, locks, name);
+        hosts_add(hosts, locks, daemon);
     } else {
         json_array_extend(hosts->own, locks);
     }
@@ -163,7 +143,8 @@ static void hosts_take_page(struct hosts *hosts, const json_t *page)
     hosts->after = json_is_string(next) ? json_incref(next) : NULL;
     hosts->n_keys += json_array_size(locks);
     if (hosts->after != NULL && hosts->stage == HOSTS_OTHERS && hosts->n_keys >= HOSTS_KEYS_MAX) {
-        hosts_miss(hosts, "%s has more keys than the %zu that are shown", name, hosts->n_keys);
+        peers_miss(&hosts->peers, "%s has more keys than the %zu that are shown",
+                   reply_text(daemon, "name"), hosts->n_keys);
         json_decref(hosts->after);
         hosts->after = NULL;
     }
@@ -179,11 +160,11 @@ void hosts_take(struct hosts *hosts, const json_t *result)
 
 bool hosts_skip(struct hosts *hosts, const char *why)
 {
-    char name[REPLY_DAEMON_CAP];
     if (hosts->stage != HOSTS_OTHERS) {
         return false;
     }
-    hosts_miss(hosts, "%s: %s", reply_daemon(json_array_get(hosts->others, hosts->at), name), why);
+    const json_t *daemon = json_array_get(hosts->peers.others, hosts->at);
+    peers_miss(&hosts->peers, "%s: %s", reply_text(daemon, "name"), why);
     json_decref(hosts->after);
     hosts->after = NULL;
     hosts_go_on(hosts);
@@ -220,9 +201,8 @@ json_t *hosts_locks(const struct hosts *hosts)
 void hosts_deinit(struct hosts *hosts)
 {
     json_decref(hosts->after);
-    json_decref(hosts->others);
     json_decref(hosts->own);
     json_decref(hosts->by_key);
-    json_decref(hosts->missing);
+    peers_deinit(&hosts->peers);
     *hosts = (struct hosts){0};
 }

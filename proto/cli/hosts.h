@@ -11,6 +11,8 @@
  * The caller sends these requests to the daemon of this host, and hands in the replies.
  */
 
+#include "proto/cli/peers.h"
+
 #include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -25,12 +27,12 @@ struct hosts {
     bool has_others;        /* keys of all hosts are wanted */
     const char *prefix;     /* of their names; borrowed */
     json_t *after;          /* the last key of the page before; NULL: the next one is the first */
-    json_t *others;         /* the other daemons that can be asked */
-    size_t at;              /* index in `others` of the daemon being asked */
+    bool tells_apart;       /* equal host names get a suffix (peers.h); the caller sets this */
+    struct peers peers;     /* known from HOSTS_OTHERS on */
+    size_t at;              /* index in peers.others of the daemon being asked */
     size_t n_keys;          /* keys that this daemon has listed so far */
-    json_t *own;            /* the locks of this host, if no others are wanted */
+    json_t *own;            /* the locks of this host, until they are merged; NULL: not begun */
     json_t *by_key;         /* the locks of all hosts, by key */
-    json_t *missing;        /* sentences that say which keys are missing, and why */
 };
 
 /* Begins anew. */
@@ -45,6 +47,6 @@ void hosts_take(struct hosts *hosts, const json_t *result);
 bool hosts_skip(struct hosts *hosts, const char *why);
 
 /* The locks as `list` describes them, in the order of their names. A key's entries are merged, and
- * each of `holders` has its `host`. The caller frees the array. */
+ * each of `holders` and `waiting` has its `host`. The caller frees the array. */
 json_t *hosts_locks(const struct hosts *hosts);
 void hosts_deinit(struct hosts *hosts);

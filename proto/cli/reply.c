@@ -44,6 +44,29 @@ const json_t *reply_find_holder(const json_t *lock, size_t at)
     return json_is_array(holders) ? json_array_get(holders, at) : json_object_get(lock, "holder");
 }
 
+const json_t *reply_first_holder(const json_t *lock)
+{
+    if (reply_count_holders(lock) == 0) {
+        return json_object_get(lock, "elsewhere");
+    }
+    return reply_find_holder(lock, 0);
+}
+
+static void reply_set_hosts_in(const json_t *clients, const char *host)
+{
+    json_t *client;
+    size_t i;
+    json_array_foreach (clients, i, client) {
+        json_object_set_new(client, "host", json_string(host));
+    }
+}
+
+void reply_set_host(const json_t *lock, const char *host)
+{
+    reply_set_hosts_in(json_object_get(lock, "holders"), host);
+    reply_set_hosts_in(json_object_get(lock, "waiting"), host);
+}
+
 const char *reply_permits(const json_t *holder, const char *after, char ret[TEXT_AGE_CAP])
 {
     int64_t permits = reply_int(holder, "permits", 1);
@@ -143,11 +166,15 @@ static const char *reply_why_nobody(const json_t *lock)
 const char *reply_who(const json_t *lock, char ret[TEXT_HOLDER_CAP])
 {
     size_t n = reply_count_holders(lock);
-    const json_t *holder = n > 0 ? reply_find_holder(lock, 0) : json_object_get(lock, "elsewhere");
+    const json_t *holder = reply_first_holder(lock);
     char text[TEXT_HOLDER_CAP];
     if (json_is_object(holder)) {
         snprintf(ret, TEXT_HOLDER_CAP, "held by %.*s%s", TEXT_HOLDER_CAP - 32,
                  reply_holder(holder, text), n > 1 ? " and others" : "");
+        return ret;
+    }
+    if (reply_text(lock, "silent_host")[0] != '\0') {
+        snprintf(ret, TEXT_HOLDER_CAP, REPLY_SILENT, reply_text(lock, "silent_host"));
         return ret;
     }
     const char *error = reply_text(lock, "last_error");
@@ -156,10 +183,20 @@ const char *reply_who(const json_t *lock, char ret[TEXT_HOLDER_CAP])
     return ret;
 }
 
+const char *reply_absence(const json_t *lock, char ret[TEXT_HOLDER_CAP])
+{
+    const char *silent_host = reply_text(lock, "silent_host");
+    if (silent_host[0] == '\0') {
+        return text_absence(reply_text(lock, "state"));
+    }
+    snprintf(ret, TEXT_HOLDER_CAP, "(%s does not answer)", silent_host);
+    return ret;
+}
+
 const char *reply_for_how_long(const json_t *lock, char ret[REPLY_HELD_CAP])
 {
     size_t n = reply_count_holders(lock);
-    const json_t *holder = n > 0 ? reply_find_holder(lock, 0) : json_object_get(lock, "elsewhere");
+    const json_t *holder = reply_first_holder(lock);
     int64_t held_ms = reply_int(holder, "held_ms", reply_int(lock, "held_ms", -1));
     char age[TEXT_AGE_CAP];
     snprintf(ret, REPLY_HELD_CAP, ", for %s", text_age(held_ms, age));

@@ -22,6 +22,11 @@ const char *reply_number(const json_t *object, const char *name, char ret[TEXT_A
 size_t reply_count_holders(const json_t *lock);
 const json_t *reply_find_holder(const json_t *lock, size_t at);
 
+/* Sets `host` in each element of the lock's `holders` and `waiting`. */
+void reply_set_host(const json_t *lock, const char *host);
+
+/* The first holder on this host, or else the one on another host; NULL: none is known. */
+const json_t *reply_first_holder(const json_t *lock);
 /* The only holder that is known, on whatever host; NULL: there are none or several. */
 const json_t *reply_only_holder(const json_t *lock);
 
@@ -37,7 +42,7 @@ enum { REPLY_PROCESS_CAP = 32 };
 #define REPLY_CONTAINER "another container"
 const char *reply_process(const json_t *holder, const char *before, char ret[REPLY_PROCESS_CAP]);
 /* The holder's user: "ada", or "ada@db2" `with_host` if that is known. Returns ret. */
-enum { REPLY_USER_CAP = TEXT_USER_CAP + 65 };
+enum { REPLY_USER_CAP = TEXT_USER_CAP + 80 };
 const char *reply_user(const json_t *holder, bool with_host, char ret[REPLY_USER_CAP]);
 /* A daemon by its host; or by its instance, as the log names it. Returns ret. */
 enum { REPLY_DAEMON_CAP = 65 };
@@ -47,6 +52,9 @@ const char *reply_holder(const json_t *holder, char ret[TEXT_HOLDER_CAP]);
 /* A phrase with the holder, or the reason why none is known: "held by pid 12 (ada), make -j4 and
  * others", "held on another host". Returns ret. */
 const char *reply_who(const json_t *lock, char ret[TEXT_HOLDER_CAP]);
+#define REPLY_SILENT "held on %s, whose daemon does not answer"
+/* The reason why no holder is known, for a column: "(resting)". */
+const char *reply_absence(const json_t *lock, char ret[TEXT_HOLDER_CAP]);
 /* ", for 4m10s": how long its only holder has had it; "" if that is not known. Returns ret. */
 enum { REPLY_HELD_CAP = TEXT_AGE_CAP + 8 };
 const char *reply_for_how_long(const json_t *lock, char ret[REPLY_HELD_CAP]);

@@ -331,6 +331,9 @@ static int run_keep(struct run *run)
     if (status == EXIT_SUCCESS && holder->args->on_success) {
         rlock_rest(holder->lock, holder->args->at_least_ms);
     }
+    if (run->child.has_ended) {
+        rlock_set_exit_status(holder->lock, child_exit_status(&run->child));
+    }
     /* A lock that could not be renewed in time cannot be released in time either. Closing the
      * connection is enough; the daemon does the rest. */
     bool is_hopeless = run->end.cause == RUN_END_RISK && holder->state == HOLDER_HELD;

@@ -2,17 +2,16 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Commands of rlock that show something: `list`, `show`, `history`, `stats` and `ping`. With --json
- * they print the daemon's reply instead.
+ * Commands of rlock that show something: `show`, `stats` and `ping`. With --json they print the daemon's reply instead.
  */
 
 #include "proto/cli/args.h"
+#include "proto/cli/clock.h"
 #include "proto/cli/commands.h"
-#include "proto/cli/hosts.h"
+#include "proto/cli/peers.h"
 #include "proto/cli/query.h"
 #include "proto/cli/reply.h"
 #include "proto/cli/stall.h"
-#include "proto/cli/table.h"
 #include "proto/cli/text.h"
 
 #include <inttypes.h>
@@ -26,115 +25,6 @@ enum {
     SHOW_HELD_CAP = 4 * TEXT_AGE_CAP,
     SHOW_STALL_MS = 500, /* `ping` reports no shorter stall */
 };
-
-/* --- list ------------------------------------------------------------------------------------- */
-
-static const struct table_column show_columns[] = {
-    {.title = "KEY", .cut = TABLE_CUT_LAST},
-    {.title = "HOST", .cut = TABLE_CUT_LAST, .is_optional = true},
-    {.title = "PID", .is_number = true},
-    {.title = "USER"},
-    {.title = "HELD", .is_number = true},
-    {.title = "LEFT", .is_number = true, .is_optional = true},
-    {.title = "WAIT", .is_number = true},
-    {.title = "KIND", .is_optional = true},
-    {.title = "COMMAND", .cut = TABLE_CUT_FIRST},
-    {.title = "NOTE", .cut = TABLE_CUT_LAST},
-};
-
-/* `holder` NULL: nobody known holds the key. */
-static void show_add_row(struct table *table, const json_t *lock, const json_t *holder,
-                         bool has_hosts)
-{
-    char pid[TEXT_AGE_CAP], waiting[32], held[TEXT_AGE_CAP], left[TEXT_AGE_CAP], kind[TEXT_AGE_CAP];
-    char user[REPLY_USER_CAP] = "-";
-    const char *command = text_absence(reply_text(lock, "state")),
-               *host = reply_text(holder, "host");
-    int64_t held_ms = reply_int(holder, "held_ms", reply_int(lock, "held_ms", -1));
-    bool has_token = json_is_true(json_object_get(holder, "detached"));
-    if (holder != NULL) {
-        reply_user(holder, !has_hosts, user);
-        command = reply_int(holder, "pid", 0) > 0 ? reply_text(holder, "command")
-                                                  : "(" REPLY_CONTAINER ")";
-    }
-    snprintf(waiting, sizeof(waiting), "%" PRId64, reply_int(lock, "waiting_count", 0));
-    const char *cells[] = {
-        /* in the order of the columns */
-        reply_text(lock, "key"),
-        has_hosts ? host : "",
-        has_token ? "-" : reply_number(holder, "pid", pid),
-        user,
-        text_age(held_ms, held),
-        reply_left_text(lock, holder, left),
-        waiting,
-        reply_kind(lock, holder, kind),
-        command,
-        reply_text(holder, "note"),
-    };
-    table_add(table, cells);
-}
-
-/* Adds a row for each holder of the key. */
-static void show_add_rows(struct table *table, const json_t *lock, bool has_hosts)
-{
-    size_t n = reply_count_holders(lock);
-    if (n == 0) {
-        show_add_row(table, lock, json_object_get(lock, "elsewhere"), has_hosts);
-    }
-    for (size_t i = 0; i < n; i++) {
-        show_add_row(table, lock, reply_find_holder(lock, i), has_hosts);
-    }
-}
-
-/* Asks for the keys of this host, or of all, and says what is missing in them. */
-static int show_ask_hosts(struct query *query, struct hosts *hosts)
-{
-    json_t *params;
-    const json_t *sentence;
-    const char *method;
-    size_t i;
-    int code = 0;
-    while (code == 0 && hosts_next(hosts, &method, &params)) {
-        code = query_call(query, method, params);
-        if (code == 0) {
-            hosts_take(hosts, query->result);
-        } else if (code > 0 && hosts_skip(hosts, query->error.message)) {
-            code = 0;
-        }
-    }
-    if (code == RLOCK_E_METHOD_NOT_FOUND) {
-        text_warn("the daemon is older than this rlock: sudo rlock admin replace");
-        return query_fail(query, EX_UNAVAILABLE);
-    }
-    json_array_foreach (hosts->missing, i, sentence) {
-        text_warn("%s", json_string_value(sentence));
-        query->status = EX_UNAVAILABLE;
-    }
-    return code;
-}
-
-int show_list(struct query *query, const struct args *args)
-{
-    struct hosts hosts = {0};
-    hosts_begin(&hosts, args->operand != NULL ? args->operand : "", args->all_hosts);
-    int code = show_ask_hosts(query, &hosts);
-    json_t *locks = hosts_locks(&hosts);
-    if (code == 0 && args->is_json) {
-        json_decref(query->result);
-        query->result = json_pack("{s:O, s:n}", "locks", locks, "next");
-    } else if (code == 0) {
-        struct table table =
-            table_init(show_columns, sizeof(show_columns) / sizeof(show_columns[0]));
-        for (size_t i = 0; i < json_array_size(locks); i++) {
-            show_add_rows(&table, json_array_get(locks, i), args->all_hosts);
-        }
-        table_print(&table);
-        table_deinit(&table);
-    }
-    json_decref(locks);
-    hosts_deinit(&hosts);
-    return code;
-}
 
 /* --- show ------------------------------------------------------------------------------------- */
 
@@ -180,40 +70,100 @@ static void show_holder(const json_t *holder)
     show_line("holder", "%s%s", reply_permits(holder, ": ", permits), reply_holder(holder, text));
 }
 
+/* The holders on all hosts. Without an answer of the other hosts, `elsewhere` names one of theirs.
+ * The caller frees the array. */
+static json_t *show_gather_holders(const json_t *lock)
+{
+    json_t *holders = json_array();
+    const json_t *other;
+    size_t i;
+    json_array_foreach (json_object_get(lock, "other_hosts"), i, other) {
+        json_array_extend(holders, json_object_get(other, "holders"));
+    }
+    json_t *elsewhere = json_object_get(lock, "elsewhere");
+    if (elsewhere != NULL && json_array_size(holders) == 0) {
+        json_array_append(holders, elsewhere);
+    }
+    for (i = 0; i < reply_count_holders(lock); i++) {
+        json_array_insert_new(holders, i, json_deep_copy(reply_find_holder(lock, i)));
+    }
+    return holders;
+}
+
 static void show_holders(const json_t *lock)
 {
     char text[TEXT_HOLDER_CAP], held[SHOW_HELD_CAP];
-    const json_t *elsewhere = json_object_get(lock, "elsewhere");
-    size_t n = reply_count_holders(lock);
+    json_t *holders = show_gather_holders(lock);
+    size_t n = json_array_size(holders);
     if (n == 1) {
-        show_holder(reply_find_holder(lock, 0));
+        show_holder(json_array_get(holders, 0));
     }
     for (size_t i = 0; n > 1 && i < n; i++) {
-        const json_t *holder = reply_find_holder(lock, i);
+        const json_t *holder = json_array_get(holders, i);
         show_line(i == 0 ? "holders" : "", "%zu. for %s: %s", i + 1, show_held(holder, held),
                   reply_holder(holder, text));
     }
-    if (elsewhere != NULL) {
-        show_holder(elsewhere);
+    json_decref(holders);
+}
+
+/* Inserts the waiters of one host after all that have waited at least as long. */
+static void show_merge_waiters(json_t *waiters, const json_t *added)
+{
+    json_t *waiter;
+    size_t i;
+    size_t at = 0;
+    json_array_foreach (added, i, waiter) {
+        int64_t waited_ms = reply_int(waiter, "waited_ms", 0);
+        while (at < json_array_size(waiters) &&
+               reply_int(json_array_get(waiters, at), "waited_ms", 0) >= waited_ms) {
+            at++;
+        }
+        json_array_insert(waiters, at++, waiter);
     }
+}
+
+/* Counts the waiters that a host has not described. Returns whether it has printed a line. */
+static bool show_undescribed(const json_t *entry, bool is_first)
+{
+    const char *host = reply_text(entry, "host");
+    size_t n_described = json_array_size(json_object_get(entry, "waiting"));
+    int64_t n_more = reply_int(entry, "waiting_count", 0) - (int64_t)n_described;
+    if (n_more <= 0) {
+        return false;
+    }
+    if (host[0] == '\0') {
+        show_line("", "and %" PRId64 " more", n_more);
+    } else if (is_first) {
+        show_line("waiting", "%" PRId64 " on %s", n_more, host);
+    } else {
+        show_line("", "and %" PRId64 " more on %s", n_more, host);
+    }
+    return true;
 }
 
 static void show_waiting(const json_t *lock)
 {
     char text[TEXT_HOLDER_CAP], age[TEXT_AGE_CAP], kind[TEXT_AGE_CAP];
-    const json_t *waiting = json_object_get(lock, "waiting");
-    size_t n = json_array_size(waiting);
-    for (size_t i = 0; i < n; i++) {
-        const json_t *one = json_array_get(waiting, i);
-        reply_kind(one, one, kind);
+    const json_t *others = json_object_get(lock, "other_hosts");
+    const json_t *other, *waiter;
+    json_t *waiters = json_array();
+    size_t i;
+    show_merge_waiters(waiters, json_object_get(lock, "waiting"));
+    json_array_foreach (others, i, other) {
+        show_merge_waiters(waiters, json_object_get(other, "waiting"));
+    }
+    json_array_foreach (waiters, i, waiter) {
+        reply_kind(waiter, waiter, kind);
         show_line(i == 0 ? "waiting" : "", "%zu. for %s%s%s: %s", i + 1,
-                  text_age(reply_int(one, "waited_ms", -1), age), kind[0] != '\0' ? ", " : "", kind,
-                  reply_holder(one, text));
+                  text_age(reply_int(waiter, "waited_ms", -1), age), kind[0] != '\0' ? ", " : "",
+                  kind, reply_holder(waiter, text));
     }
-    int64_t n_more = reply_int(lock, "waiting_count", 0) - (int64_t)n;
-    if (n_more > 0) {
-        show_line("", "and %" PRId64 " more", n_more);
+    bool has_lines = json_array_size(waiters) > 0;
+    has_lines |= show_undescribed(lock, !has_lines);
+    json_array_foreach (others, i, other) {
+        has_lines |= show_undescribed(other, !has_lines);
     }
+    json_decref(waiters);
 }
 
 static void show_kind(const json_t *lock)
@@ -250,6 +200,8 @@ static void show_state(const json_t *lock)
         show_line("state", "held by another program, without rlockd");
     } else if (json_is_true(json_object_get(lock, "abandoned"))) {
         show_line("state", REPLY_ABANDONED);
+    } else if (reply_text(lock, "silent_host")[0] != '\0') {
+        show_line("state", REPLY_SILENT, reply_text(lock, "silent_host"));
     } else {
         show_line("state", "held on another host");
     }
@@ -294,64 +246,102 @@ static void show_lock(const json_t *lock)
     show_until(lock, holder);
     show_lease(json_object_get(lock, "lease"));
     show_kind(lock);
+    if (json_object_get(lock, "last_host") != NULL) {
+        show_line("last host", "%s", reply_text(lock, "last_host"));
+    }
     show_holders(lock);
     show_waiting(lock);
+}
+
+/* The answer of another host is `late_ms` younger than the lock that it is compared with. */
+static void show_date_back(const json_t *waiters, int64_t late_ms)
+{
+    json_t *waiter;
+    size_t i;
+    json_array_foreach (waiters, i, waiter) {
+        int64_t waited_ms = clock_later(reply_int(waiter, "waited_ms", 0), late_ms) - late_ms;
+        json_object_set_new(waiter, "waited_ms", json_integer(waited_ms));
+    }
+}
+
+/* Appends the key's entry in the list of another host to `entries`, if that host has one. */
+static int show_ask_host(struct query *query, const json_t *daemon, const char *key,
+                         int64_t inspected_at_ms, json_t *entries)
+{
+    json_t *params = json_pack("{s:s, s:s, s:i}", "instance", reply_text(daemon, "instance"),
+                               "prefix", key, "limit", 1);
+    int code = query_call(query, "list", params);
+    json_t *entry = json_array_get(json_object_get(query->result, "locks"), 0);
+    if (code == 0 && strcmp(reply_text(entry, "key"), key) == 0) {
+        json_object_set(entry, "host", json_object_get(daemon, "host"));
+        json_object_del(entry, "holder"); /* it is in the array, too */
+        reply_set_host(entry, reply_text(daemon, "host"));
+        show_date_back(json_object_get(entry, "waiting"), clock_now_ms() - inspected_at_ms);
+        json_array_append(entries, entry);
+    }
+    return code;
+}
+
+static const char *show_why(const struct query *query, int code)
+{
+    return code == query->error.code ? query->error.message : rlock_strerror(code);
+}
+
+/* Adds `other_hosts` to the lock. The lock is worth printing without them, so a failure only adds a
+ * sentence to `peers`. */
+static void show_ask_other_hosts(struct query *query, json_t *lock, struct peers *peers)
+{
+    int64_t inspected_at_ms = clock_now_ms();
+    int code = peers_ask(peers, query);
+    if (code != 0) {
+        text_warn("cannot ask the other hosts for their waiters: %s", show_why(query, code));
+        return;
+    }
+    json_t *entries = json_array();
+    const json_t *daemon;
+    size_t i;
+    json_array_foreach (peers->others, i, daemon) {
+        code = show_ask_host(query, daemon, reply_text(lock, "key"), inspected_at_ms, entries);
+        if (code != 0) {
+            peers_miss(peers, "%s: %s", reply_text(daemon, "name"), show_why(query, code));
+        }
+        if (code < 0) {
+            break; /* the connection to this host's daemon has failed */
+        }
+    }
+    json_object_set_new(lock, "other_hosts", entries);
+}
+
+/* Nobody waits for a free key, unless new locks are stalled. */
+static bool show_can_have_waiters(const json_t *lock)
+{
+    return strcmp(reply_text(lock, "state"), "free") != 0 || json_object_get(lock, "stall") != NULL;
 }
 
 int show_key(struct query *query, const struct args *args)
 {
     int code = query_ask(query, "inspect", args->operand);
-    if (code == 0 && !args->is_json) {
-        show_lock(query->result);
+    if (code != 0) {
+        return code;
     }
-    return code;
-}
-
-/* --- history ---------------------------------------------------------------------------------- */
-
-static const struct table_column history_columns[] = {
-    {.title = "ENDED"},
-    {.title = "KEY", .cut = TABLE_CUT_LAST},
-    {.title = "PID", .is_number = true},
-    {.title = "USER"},
-    {.title = "WAITED", .is_number = true},
-    {.title = "HELD", .is_number = true},
-    {.title = "HOW"},
-    {.title = "COMMAND", .cut = TABLE_CUT_FIRST},
-};
-
-static void history_add_row(struct table *table, const json_t *grant)
-{
-    char ended[TEXT_TIME_CAP], pid[TEXT_AGE_CAP], user[TEXT_USER_CAP], waited[TEXT_AGE_CAP],
-        held[TEXT_AGE_CAP];
-    const char *cells[] = {
-        /* in the order of the columns */
-        text_time(-reply_int(grant, "ended_ms_ago", 0), ended),
-        reply_text(grant, "key"),
-        reply_number(grant, "pid", pid),
-        text_user(reply_int(grant, "uid", -1), user),
-        text_age(reply_int(grant, "waited_ms", -1), waited),
-        text_age(reply_int(grant, "held_ms", -1), held),
-        reply_text(grant, "ended"),
-        reply_text(grant, "command"),
-    };
-    table_add(table, cells);
-}
-
-int show_history(struct query *query, const struct args *args)
-{
-    int code = query_ask(query, "history", args->operand);
-    if (code == 0 && !args->is_json) {
-        struct table table =
-            table_init(history_columns, sizeof(history_columns) / sizeof(history_columns[0]));
-        const json_t *grants = json_object_get(query->result, "grants");
-        for (size_t i = 0; i < json_array_size(grants); i++) {
-            history_add_row(&table, json_array_get(grants, i));
+    struct peers peers = {0};
+    json_t *lock = json_incref(query->result);
+    if (json_is_true(json_object_get(lock, "has_other_hosts")) && show_can_have_waiters(lock)) {
+        show_ask_other_hosts(query, lock, &peers);
+    }
+    json_decref(query->result);
+    query->result = lock;
+    if (!args->is_json) {
+        show_lock(lock);
+        for (size_t i = 0; i < json_array_size(peers.missing); i++) {
+            show_line(i == 0 ? "not shown" : "", "%s",
+                      json_string_value(json_array_get(peers.missing, i)));
         }
-        table_print(&table);
-        table_deinit(&table);
+    } else if (json_array_size(peers.missing) > 0) {
+        json_object_set(lock, "missing", peers.missing);
     }
-    return code;
+    peers_deinit(&peers);
+    return 0;
 }
 
 /* --- stats, ping ------------------------------------------------------------------------------ */

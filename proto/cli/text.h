@@ -35,17 +35,24 @@ void text_print_json(const json_t *value);
 /* Replaces characters that control the terminal, change the direction of the text or are invisible
  * by a question mark. */
 void text_clean(char *text);
-size_t text_width(const char *text); /* in characters */
-/* Cuts the text to that many characters; a cut text ends with an ellipsis. */
+/* Like text_clean(), and replaces blanks by underscores, so that a shell reads one field. */
+void text_make_word(char *text);
+
+size_t text_width(const char *text); /* in columns of a terminal */
+/* Cuts the text to that many columns; a cut text ends with an ellipsis. */
 void text_cut(char *text, size_t width);
-/* Like text_cut(), but cuts out the middle, since both ends of a command say most. */
+/* Like text_cut(), but cuts out the middle, because both ends of a command say most. */
 void text_cut_middle(char *text, size_t width);
+/* Like text_cut(), but keeps `end_width` columns of the end, which must be fewer than `width`. */
+void text_cut_before_end(char *text, size_t width, size_t end_width);
 
 /* "0.4s", "12s", "3m20s", "5h12m", "2d3h"; "-" for what is not known (negative). Returns ret. */
 const char *text_age(int64_t ms, char ret[TEXT_AGE_CAP]);
 /* "2026-12-22 03:00:07", by the clock of this host: so long from now, or before now if it is
  * negative. Returns ret. */
 const char *text_time(int64_t in_ms, char ret[TEXT_TIME_CAP]);
+/* The same without the year: "Dec 22 03:00:07". */
+const char *text_short_time(int64_t in_ms, char ret[TEXT_TIME_CAP]);
 /* The user's name, or the number where there is none. Returns ret. */
 const char *text_user(int64_t uid, char ret[TEXT_USER_CAP]);
 /* The reason why a key in that state has no known holder: "(held on another host)". */

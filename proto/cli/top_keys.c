@@ -47,7 +47,7 @@ static void top_keys_update(struct top_key *key, json_t *lock, int64_t now_ms)
     json_decref(key->lock);
     key->lock = lock;
     key->n_waiting = reply_int(lock, "waiting_count", 0);
-    key->held_ms = reply_int(reply_find_holder(lock, 0), "held_ms", -1);
+    key->held_ms = reply_int(reply_first_holder(lock), "held_ms", -1);
     top_keys_shift(key, now_ms);
     slot->n_waiting = key->n_waiting > slot->n_waiting ? key->n_waiting : slot->n_waiting;
 }

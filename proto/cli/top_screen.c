@@ -9,6 +9,7 @@
 #include "proto/cli/top_screen.h"
 
 #include "proto/cli/reply.h"
+#include "proto/cli/shorten.h"
 #include "proto/cli/text.h"
 #include "proto/cli/top_keys.h"
 #include "proto/rlock.h"
@@ -25,6 +26,9 @@
 #include <unistd.h>
 
 enum { TOP_SCREEN_AROUND = 3, TOP_SCREEN_ESCAPE_MS = 100 }; /* head, titles and foot */
+
+/* The widths below which a column gives way to others. */
+enum { TOP_SCREEN_LEAST_WIDTH = 8, TOP_SCREEN_COMMAND_WIDTH = 20 };
 
 /* The columns for key and holder share the rest of the width. */
 enum {
@@ -59,7 +63,7 @@ int top_screen_open(void)
 {
     int error;
     if (!isatty(STDIN_FILENO) || !isatty(STDOUT_FILENO)) {
-        text_warn("top needs a terminal; rlock list does without");
+        text_warn("top needs a terminal; use rlock list in a file or pipe");
         return EX_USAGE;
     }
     (void)setlocale(LC_CTYPE, "C.UTF-8"); /* for keys and bars in UTF-8 */
@@ -94,7 +98,6 @@ size_t top_screen_n_rows(void)
 
 /* --- cells ------------------------------------------------------------------------------------ */
 
-/* Some characters take two columns. The next cell overwrites the part that does not fit. */
 static void top_screen_put(int row, int at, int width, bool is_number, const char *text)
 {
     char cell[TEXT_HOLDER_CAP];
@@ -123,51 +126,99 @@ static void top_screen_bars(const struct top_key *key, char *ret)
     }
 }
 
-/* The time that is left comes first, where a long command cannot push it out of sight. */
-static void top_screen_holder(const json_t *lock, char ret[TEXT_HOLDER_CAP])
+/* The holder's process and user, with as many details as leave room for its command. */
+static void top_screen_who(const json_t *holder, size_t width, char ret[TEXT_HOLDER_CAP])
 {
-    char user[REPLY_USER_CAP], process[REPLY_PROCESS_CAP], others[32] = "", left[TEXT_AGE_CAP];
-    char permits[TEXT_AGE_CAP];
-    const json_t *holder = reply_find_holder(lock, 0);
-    size_t n_holders = reply_count_holders(lock);
-    reply_left_text(lock, holder, left);
-    const char *unit = left[0] != '\0' ? " left: " : "";
-    if (n_holders == 0) {
-        snprintf(ret, TEXT_HOLDER_CAP, "%s%s%s", left, unit,
-                 text_absence(reply_text(lock, "state")));
+    char user[REPLY_USER_CAP], process[REPLY_PROCESS_CAP];
+    const char *host = reply_text(holder, "host");
+    size_t command_width = text_width(reply_text(holder, "command"));
+    size_t needed =
+        command_width < TOP_SCREEN_COMMAND_WIDTH ? command_width : TOP_SCREEN_COMMAND_WIDTH;
+    reply_user(holder, /* with_host= */ true, user);
+    snprintf(ret, TEXT_HOLDER_CAP, "%s %s ", reply_process(holder, "", process), user);
+    /* For a token, the command is only the `rlock take` that has ended. */
+    if (text_width(ret) + needed <= width || json_is_true(json_object_get(holder, "detached"))) {
         return;
     }
+    snprintf(ret, TEXT_HOLDER_CAP, "%s ", user);
+    if (text_width(ret) + needed <= width || needed == 0) {
+        return;
+    }
+    snprintf(ret, TEXT_HOLDER_CAP, "%s%s", host, host[0] != '\0' ? " " : "");
+}
+
+/* Appends to the cell, and returns how many of its columns are left. */
+static size_t top_screen_append(char cell[TEXT_HOLDER_CAP], size_t width, const char *text)
+{
+    size_t len = strlen(cell);
+    snprintf(cell + len, TEXT_HOLDER_CAP - len, "%s", text);
+    text_clean(cell);
+    size_t used = text_width(cell);
+    return used < width ? width - used : 0;
+}
+
+/* The time that is left comes first, where a long command cannot push it out of sight. */
+static void top_screen_holder(const struct top_key *key, size_t width, char ret[TEXT_HOLDER_CAP])
+{
+    char others[TEXT_AGE_CAP] = "", left[TEXT_AGE_CAP], permits[TEXT_AGE_CAP];
+    char text[TEXT_HOLDER_CAP];
+    const json_t *holder = reply_first_holder(key->lock);
+    size_t n_holders = reply_count_holders(key->lock);
+    reply_left_text(key->lock, holder, left);
     if (n_holders > 1) {
         snprintf(others, sizeof(others), "+%zu ", n_holders - 1);
     }
-    snprintf(ret, TEXT_HOLDER_CAP, "%s%s%s%s%s %s %s", left, unit, others,
-             reply_permits(holder, ": ", permits), reply_process(holder, "", process),
-             reply_user(holder, /* with_host= */ true, user), reply_text(holder, "command"));
+    snprintf(ret, TEXT_HOLDER_CAP, "%s%s%s", left, left[0] != '\0' ? " left: " : "", others);
+    if (holder == NULL) {
+        top_screen_append(ret, width, reply_absence(key->lock, text));
+        return;
+    }
+    if (reply_text(holder, "host")[0] != '\0' && reply_text(holder, "user")[0] == '\0' &&
+        json_object_get(holder, "uid") == NULL) {
+        top_screen_append(ret, width, reply_holder(holder, text)); /* only the host is known */
+        return;
+    }
+    size_t room = top_screen_append(ret, width, reply_permits(holder, ": ", permits));
+    top_screen_who(holder, room, text);
+    room = top_screen_append(ret, width, text);
+    snprintf(text, sizeof(text), "%s", reply_text(holder, "command"));
+    text_clean(text);
+    shorten_command(text, key->name, room);
+    top_screen_append(ret, width, text);
 }
 
 /* --- rows ------------------------------------------------------------------------------------- */
 
-static int top_screen_width(int column)
+/* The keys get the width that they need, but at most half of what they share with the holders. */
+static void top_screen_measure(const struct top_keys *top_keys, int ret[TOP_SCREEN_COLUMNS])
 {
-    int left = COLS - (TOP_SCREEN_COLUMNS - 1);
+    int shared = COLS - (TOP_SCREEN_COLUMNS - 1);
     for (int i = 0; i < TOP_SCREEN_COLUMNS; i++) {
-        left -= top_screen_columns[i].width;
+        ret[i] = top_screen_columns[i].width;
+        shared -= ret[i];
     }
-    if (top_screen_columns[column].width > 0) {
-        return top_screen_columns[column].width;
+    int key_width = TOP_SCREEN_LEAST_WIDTH;
+    for (size_t i = 0; i < top_keys->n_view; i++) {
+        int width = (int)text_width(top_keys->view[i]->name);
+        while (key_width < width && key_width < (shared + 1) / 2) {
+            key_width++;
+        }
     }
-    return left / 2 > 8 ? (left + (column == TOP_SCREEN_KEY)) / 2 : 8;
+    ret[TOP_SCREEN_KEY] = key_width;
+    ret[TOP_SCREEN_HOLDER] = shared - key_width;
+    if (ret[TOP_SCREEN_HOLDER] < TOP_SCREEN_LEAST_WIDTH) {
+        ret[TOP_SCREEN_HOLDER] = TOP_SCREEN_LEAST_WIDTH;
+    }
 }
 
-static void top_screen_row(int row, const char *const *cells)
+static void top_screen_row(int row, const int *widths, const char *const *cells)
 {
-    for (int i = 0, at = 0; i < TOP_SCREEN_COLUMNS; at += top_screen_width(i) + 1, i++) {
-        top_screen_put(row, at, top_screen_width(i), i != TOP_SCREEN_KEY && i != TOP_SCREEN_HOLDER,
-                       cells[i]);
+    for (int i = 0, at = 0; i < TOP_SCREEN_COLUMNS; at += widths[i] + 1, i++) {
+        top_screen_put(row, at, widths[i], i != TOP_SCREEN_KEY && i != TOP_SCREEN_HOLDER, cells[i]);
     }
 }
 
-static void top_screen_key(int row, const struct top_key *key)
+static void top_screen_key(int row, const int *widths, const struct top_key *key)
 {
     char waiting[32], grants[32], age[TEXT_AGE_CAP], bars[4 * TOP_KEYS_SLOTS], who[TEXT_HOLDER_CAP];
     const char *cells[] = {
@@ -178,8 +229,8 @@ static void top_screen_key(int row, const struct top_key *key)
     snprintf(grants, sizeof(grants), "%" PRId64, top_keys_rate(key));
     text_age(key->held_ms, age);
     top_screen_bars(key, bars);
-    top_screen_holder(key->lock, who);
-    top_screen_row(row, cells);
+    top_screen_holder(key, (size_t)widths[TOP_SCREEN_HOLDER], who);
+    top_screen_row(row, widths, cells);
 }
 
 void top_screen_draw(const struct top_keys *top_keys, size_t selected, const char *head,
@@ -190,12 +241,14 @@ void top_screen_draw(const struct top_keys *top_keys, size_t selected, const cha
     for (int i = 0; i < TOP_SCREEN_COLUMNS; i++) {
         titles[i] = top_screen_columns[i].title;
     }
+    int widths[TOP_SCREEN_COLUMNS];
+    top_screen_measure(top_keys, widths);
     erase();
     top_screen_put(0, 0, COLS, false, head);
-    top_screen_row(1, titles);
+    top_screen_row(1, widths, titles);
     mvchgat(1, 0, -1, A_UNDERLINE, 0, NULL);
     for (size_t i = 0; i < n_rows && first + i < top_keys->n_view; i++) {
-        top_screen_key((int)i + 2, top_keys->view[first + i]);
+        top_screen_key((int)i + 2, widths, top_keys->view[first + i]);
         if (first + i == selected) {
             mvchgat((int)i + 2, 0, -1, A_REVERSE, 0, NULL);
         }

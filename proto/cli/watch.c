@@ -23,20 +23,34 @@ enum {
     WATCH_PAUSE_MS = 200, /* before it connects again to a daemon that has refused it */
 };
 
-/* HOST PID USER FENCE NOTE, so that a shell can read it. The note is the rest of the line. */
-static void watch_print(const json_t *holder)
+/* A name as one field; `otherwise` if it is unknown. */
+static const char *watch_word(const json_t *object, const char *name, const char *otherwise,
+                              char room[TEXT_HOLDER_CAP])
 {
-    char pid[TEXT_AGE_CAP], fence[TEXT_AGE_CAP], note[TEXT_HOLDER_CAP];
-    const char *host = reply_text(holder, "host"), *user = reply_text(holder, "user");
+    snprintf(room, TEXT_HOLDER_CAP, "%s", reply_text(object, name));
+    text_make_word(room);
+    return room[0] != '\0' ? room : otherwise;
+}
+
+/* HOST PID USER FENCE NOTE, so that a shell can read it. The note is the rest of the line. */
+static void watch_print(const json_t *result)
+{
+    const json_t *holder = json_object_get(result, "holder");
+    char host[TEXT_HOLDER_CAP], user[TEXT_HOLDER_CAP], note[TEXT_HOLDER_CAP];
+    char pid[TEXT_AGE_CAP], fence[TEXT_AGE_CAP];
     if (!json_is_object(holder)) {
         puts("-");
         return;
     }
+    if (json_object_get(result, "silent_host") != NULL) {
+        printf("%s - - -\n", watch_word(result, "silent_host", "?", host));
+        return;
+    }
     snprintf(note, sizeof(note), "%s", reply_text(holder, "note"));
     text_clean(note);
-    printf("%s %s %s %s%s%s\n", host[0] != '\0' ? host : "?", reply_number(holder, "pid", pid),
-           user[0] != '\0' ? user : "-", reply_number(holder, "fence", fence),
-           note[0] != '\0' ? " " : "", note);
+    printf("%s %s %s %s%s%s\n", watch_word(holder, "host", "?", host),
+           reply_number(holder, "pid", pid), watch_word(holder, "user", "-", user),
+           reply_number(holder, "fence", fence), note[0] != '\0' ? " " : "", note);
 }
 
 /* Whether the connection has ended, and not the request alone. */
@@ -78,7 +92,7 @@ int watch_key(struct query *query, const struct args *args)
             if (args->is_json) {
                 text_print_json(query->result);
             } else {
-                watch_print(json_object_get(query->result, "holder"));
+                watch_print(query->result);
             }
             if (fflush(stdout) != 0) {
                 return query_fail(query, EX_IOERR);

@@ -177,7 +177,10 @@ static void command_forget(struct command *command, size_t len)
 void command_expect(struct command *command, const char *text)
 {
     const char *found;
+    /* A program such as `rlock top` is never silent. */
+    int64_t end_ms = await_now_ms() + 6 * (int64_t)command->silence_ms_max;
     while (command->said == NULL || (found = strstr(command->said, text)) == NULL) {
+        ck_assert_msg(await_now_ms() < end_ms, "keeps talking, but never said \"%s\"", text);
         bool is_open = command_read(command, text);
         ck_assert_msg(is_open, "ended before it said \"%s\": %s", text,
                       command->said ? command->said : "");

@@ -267,6 +267,29 @@ names_holder() {
     at "$1" "${!1}/rlock" show --json "$2" | grep '"elsewhere":{"host":'
 }
 
+# A host of 0.2.0 tells how many processes wait there, but cannot share its history.
+questions_cover_an_old_host() {
+    local waiter
+    start_both
+    exits 3 at new "$new/rlock" run backup -- sh -c 'exit 3'
+    at new "$new/rlock" take --for 1h deploy >token
+    at old "$old/rlock" run -w 1m deploy -- true &
+    waiter=$!
+    until_true shows_old_waiter
+    at new "$new/rlock" give deploy "$(cat token)"
+    wait "$waiter"
+    exits 69 at new "$new/rlock" history backup --all-hosts >said 2>&1
+    grep ' exit=3 ' said
+    grep 'too old to share its history' said
+    exits 69 at old "$new/rlock" history deploy --all-hosts >said 2>&1
+    grep ' released ' said
+    grep 'too old to ask other hosts' said
+}
+
+shows_old_waiter() {
+    at new "$new/rlock" show deploy | grep "^waiting    1 on $(uname -n)"
+}
+
 # --- Redis forgets all locks ----------------------------------------------------------------------
 
 # A daemon of version 0.1.0 cannot say which locks it has, so new ones wait for 31 seconds.
@@ -389,6 +412,9 @@ fi
 check exclude_each_other "an old and a new host exclude each other, with ascending fences"
 check share_with_each_other "they count alike how many may hold a key"
 check understand_each_other "they answer each other's questions, and give back each other's locks"
+if ! is_first_release; then
+    check questions_cover_an_old_host "show has the old host's waiters, and history names that host"
+fi
 check configuration_is_understood "the configuration is understood, with every option"
 check released_program_runs "a program in C runs with today's librlock.so"
 check unversioned_program_runs "so does one that was linked without versions of functions"

@@ -45,6 +45,15 @@ static void history_expect(const json_t *grants, size_t at, const char *key, con
     ck_assert_int_eq(member_int(grant, "uid"), getuid());
 }
 
+static void history_restart(int signo)
+{
+    client_close_all();
+    rlockd_signal(scene.rlockd, signo);
+    (void)rlockd_wait(scene.rlockd);
+    rlockd_spawn(scene.rlockd, NULL);
+    ck_assert(rlockd_await_ready(scene.rlockd));
+}
+
 /* Each way in which a lock ends, the latest first. */
 START_TEST(test_how_they_ended)
 {
@@ -88,11 +97,7 @@ START_TEST(test_another_daemon)
     client_lock(client, "k");
     client_call(client, "unlock", "{'key':'k'}");
     for (size_t i = 0; i < 2; i++) {
-        client_close_all();
-        rlockd_signal(scene.rlockd, signals[i]);
-        (void)rlockd_wait(scene.rlockd);
-        rlockd_spawn(scene.rlockd, NULL);
-        ck_assert(rlockd_await_ready(scene.rlockd));
+        history_restart(signals[i]);
         history_expect(history_grants(scene_client(), "{}"), 0, "k", "released");
     }
     ck_assert_int_eq(rlock_status("admin", "replace", NULL), 0);
@@ -121,11 +126,7 @@ START_TEST(test_many)
         ck_assert_uint_ge(json_array_size(grants), 20);
         ck_assert_uint_le(json_array_size(grants), 40);
         history_expect(grants, 0, key, "released");
-        client_close_all();
-        rlockd_signal(scene.rlockd, SIGTERM);
-        (void)rlockd_wait(scene.rlockd);
-        rlockd_spawn(scene.rlockd, NULL);
-        ck_assert(rlockd_await_ready(scene.rlockd));
+        history_restart(SIGTERM);
         client = scene_client();
     }
 }
@@ -151,6 +152,52 @@ START_TEST(test_rlock)
 }
 END_TEST
 
+/* The lock of several keys has the status for each of them. */
+START_TEST(test_exit_status)
+{
+    struct client *client = scene_client();
+    ck_assert_int_eq(rlock_status("run", "-K", "b", "a", "sh", "-c", "exit 3", NULL), 3);
+    ck_assert_int_eq(rlock_status("run", "c", "sh", "-c", "kill -TERM $$", NULL), 143);
+    client_lock(client, "d");
+    int id = client_ask(client, "unlock", "{'key':'d','exit_status':256}");
+    client_expect_error(client, id, -32602, "invalid_params");
+    client_call(client, "unlock", "{'key':'d'}");
+
+    const json_t *grants = history_grants(client, "{}");
+    ck_assert_ptr_null(json_object_get(json_array_get(grants, 0), "exit_status"));
+    ck_assert_int_eq(member_int(json_array_get(grants, 1), "exit_status"), 143);
+    ck_assert_int_eq(member_int(json_array_get(grants, 2), "exit_status"), 3);
+    ck_assert_int_eq(member_int(json_array_get(grants, 3), "exit_status"), 3);
+    AWAIT(rlockd_log_has(scene.rlockd, " exit_status=143"));
+    char *said = rlock_says(0, "history", "a", NULL);
+    ck_assert_msg(strstr(said, "  exit=3  ") != NULL && strstr(said, "released") == NULL, "%s",
+                  said);
+    free(said);
+}
+END_TEST
+
+START_TEST(test_rare_key_outlives_a_flood)
+{
+    struct client *client = scene_client();
+    client_lock(client, "nightly");
+    client_call(client, "unlock", "{'key':'nightly','exit_status':7}");
+    for (int i = 0; i < 100; i++) {
+        client_call(client, "lock", "{'key':'%0390d'}", i);
+        client_call(client, "unlock", "{'key':'%0390d'}", i);
+    }
+    for (int i = 0; i < 3; i++) {
+        const json_t *grants = history_grants(scene_client(), "{'key':'nightly'}");
+        ck_assert_uint_eq(json_array_size(grants), 1);
+        ck_assert_int_eq(member_int(json_array_get(grants, 0), "exit_status"), 7);
+        if (i == 0) {
+            history_restart(SIGTERM);
+        } else {
+            ck_assert_int_eq(rlock_status("admin", "replace", NULL), 0);
+        }
+    }
+}
+END_TEST
+
 Suite *test_history_suite(void)
 {
     Suite *suite = suite_create("system: history");
@@ -158,7 +205,9 @@ Suite *test_history_suite(void)
     tcase_add_test(tcase, test_how_they_ended);
     tcase_add_test(tcase, test_another_daemon);
     tcase_add_test(tcase, test_rlock);
+    tcase_add_test(tcase, test_exit_status);
     tcase = scene_case(suite, "few", history_open_small);
+    tcase_add_test(tcase, test_rare_key_outlives_a_flood);
     tcase_add_test(tcase, test_many);
     return suite;
 }

@@ -18,7 +18,7 @@
 
 Suite *test_rlock_top_suite(void);
 
-#define TITLES "KEY                    WAITING GRANTS  LAST MINUTE   HELD HOLDER\n"
+#define TITLES "KEY      WAITING GRANTS  LAST MINUTE   HELD HOLDER\n"
 #define NINE_LINES "\n\n\n\n\n\n\n\n\n"
 
 static struct client *top_holder;
@@ -46,7 +46,7 @@ static struct command *top_start(void)
 START_TEST(test_without_a_terminal)
 {
     char *said = rlock_says(64, "top", NULL);
-    ck_assert_str_eq(said, "rlock: top needs a terminal; rlock list does without\n");
+    ck_assert_str_eq(said, "rlock: top needs a terminal; use rlock list in a file or pipe\n");
     free(said);
     setenv("TERM", "dumb", 1);
     struct command *top = top_start();
@@ -172,11 +172,10 @@ START_TEST(test_screen)
     if (tmux == NULL) {
         return;
     }
-    tmux_expect(
-        "rlockd, up *s: 2 held, 3 waiting, 0 grants/s\n" TITLES
-        "disk                         3      0  *▂ *s [1-9]* *\n"
-        "tape                         0      0             *s [1-9]* *\n" NINE_LINES NINE_LINES
-        "\nq quit  s sort: waiting  u force-unlock  / filter\n");
+    tmux_expect("rlockd, up *s: 2 held, 3 waiting, 0 grants/s\n" TITLES
+                "disk           3      0  *▂ *s [1-9]* *\n"
+                "tape           0      0             *s [1-9]* *\n" NINE_LINES NINE_LINES
+                "\nq quit  s sort: waiting  u force-unlock  / filter\n");
     command_type(tmux, "sss");
     tmux_expect("*\nq quit  s sort: name  u force-unlock  / filter\n");
     command_type(tmux, "/ape");
@@ -229,7 +228,7 @@ START_TEST(test_long_and_strange_keys)
     key[sizeof(key) - 1] = '\0';
     client_lock(top_holder, key);
     client_lock(top_holder, "a\xe2\x80\xae漢字漢字漢字漢字漢字漢字漢字漢字漢字漢字漢字漢字");
-    tmux_expect("*\na?漢字漢字漢字漢字漢字       0      0  *\n*\nxxxxxxxxxxxxxxxxxxxxx…       0 *");
+    tmux_expect("*\na?漢字漢字漢字漢字漢…        0      0  *\n*\nxxxxxxxxxxxxxxxxxxxxx…       0 *");
     ck_assert_int_eq(ioctl(tmux->out_fd, TIOCSWINSZ, &size), 0);
     tmux_expect("rlockd, *\n"
                 "KEY          WAITING GRANTS  LAST MINUTE   HELD HOLDER\n"

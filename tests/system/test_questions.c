@@ -1,0 +1,437 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests the three questions that people ask on any host: did the job run, and where; who holds the
+ * lock, and who waits; and is a job hanging. Three daemons have host names of their own.
+ */
+
+#include "tests/lib/command.h"
+#include "tests/lib/other_user.h"
+#include "tests/lib/scene.h"
+
+#include <fnmatch.h>
+#include <stdio.h>
+#include <unistd.h>
+
+Suite *test_questions_suite(void);
+
+enum { WEB1, WEB2, DB, N_HOSTS };
+
+static struct rlockd *hosts[N_HOSTS];
+
+static struct rlockd *start_host(const char *name, const char *extra)
+{
+    struct rlockd *rlockd = rlockd_prepare(redis_server_socket(scene.redis), extra);
+    (void)preload_begin("host", "RLOCK_TEST_HOST", 1);
+    setenv("RLOCK_TEST_HOST", name, 1);
+    rlockd_spawn(rlockd, NULL);
+    preload_end("RLOCK_TEST_HOST");
+    ck_assert(rlockd_await_ready(rlockd));
+    /* A daemon announces its name before its first lock. */
+    struct client *client = client_open(rlockd->socket_path);
+    client_call(client, "lock", "{'key':'start','mode':'shared'}");
+    client_close(client);
+    return rlockd;
+}
+
+static void open_hosts_with(const char *web1, const char *db_name, const char *db)
+{
+    scene.redis = redis_server_start(NULL);
+    hosts[WEB1] = start_host("web1", web1);
+    hosts[WEB2] = start_host("web2", "[lease]\ndescribe = yes\n[log]\nhistory = 2000\n");
+    hosts[DB] = start_host(db_name, db);
+    scene.rlockd = hosts[WEB1];
+}
+
+static void open_hosts(void)
+{
+    open_hosts_with("", "db", "");
+}
+
+static void close_hosts(void)
+{
+    client_close_all();
+    for (int i = 0; i < N_HOSTS; i++) {
+        if (hosts[i]->pid != 0) {
+            rlockd_signal(hosts[i], SIGCONT);
+            rlockd_signal(hosts[i], SIGTERM);
+            ck_assert_int_eq(rlockd_wait(hosts[i]), 0);
+        }
+        rlockd_free(hosts[i]);
+    }
+    redis_server_stop(scene.redis);
+}
+
+/* The following commands and clients use this host. */
+static void go_to(int host)
+{
+    scene.rlockd = hosts[host];
+}
+
+/* Repeats `rlock ARGUMENTS` until it has this status and its whole output matches as in fnmatch(3),
+ * because other daemons can be late on a busy machine. `columns` is 0 for a pipe. */
+static void expect_on(int columns, const char *arguments, int status, const char *pattern)
+{
+    char script[256];
+    (void)snprintf(script, sizeof(script), "%s %d; exec \"$0\" %s",
+                   columns > 0 ? "stty -onlcr cols" : ":", columns, arguments);
+    const char *argv[] = {"sh", "-c", script, rlock_program(), NULL};
+    int64_t end_ms = await_now_ms() + AWAIT_MS_MAX;
+    setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
+    for (bool is_right = false; !is_right;) {
+        struct command *command =
+            columns > 0 ? command_start_on_terminal(argv) : command_start(argv);
+        command_expect_end(command);
+        char *said = strdup(command->said != NULL ? command->said : "");
+        int ended = command_wait(command);
+        is_right = ended == status && fnmatch(pattern, said, 0) == 0;
+        ck_assert_msg(is_right || await_now_ms() < end_ms, "%s: status %d:\n%.1500s", arguments,
+                      ended, said);
+        free(said);
+    }
+}
+
+static void expect(const char *arguments, int status, const char *pattern)
+{
+    expect_on(0, arguments, status, pattern);
+}
+
+static void run_job(int host, const char *key, int status)
+{
+    char script[32];
+    go_to(host);
+    (void)snprintf(script, sizeof(script), "cat; exit %d", status);
+    struct command *run = rlock_start("run", key, "sh", "-c", script, NULL);
+    expect("list", 0, "*cat; exit*"); /* the daemon has read the command line */
+    command_close_input(run);
+    ck_assert_int_eq(command_wait(run), status);
+    go_to(WEB1);
+}
+
+/* --- did the job run? ------------------------------------------------------------------------- */
+
+START_TEST(history_names_host_and_status)
+{
+    run_job(DB, "backup", 0);
+    run_job(WEB2, "backup", 3);
+    run_job(WEB2, "backup2", 4);
+    for (int i = 0; i < N_HOSTS; i++) {
+        go_to(i);
+        expect("history backup --all-hosts", 0,
+               "ENDED * KEY * HOST * HOW * COMMAND\n"
+               "* backup  web2 * exit=3  *exit 3\n"
+               "* backup  db * exit=0  *");
+    }
+    go_to(WEB1);
+    expect("history backup --all-hosts", 0, "* exit=0  \n"); /* db does not disclose commands */
+    expect("history backup --all-hosts --json", 0,
+           "*\"exit_status\":3,\"host\":\"web2\"},*\"host\":\"db\"}],\"has_more\":false*");
+    expect("history backup", 0, "rlock: * this host only; --all-hosts *\n");
+    expect("history backup --all-hosts -n 1", 0, "* exit=3 *exit 3\nrlock: * latest 1 * -n *\n");
+}
+END_TEST
+
+static void expect_all_pages(const char *option, size_t n_grants)
+{
+    int64_t end_ms = await_now_ms() + AWAIT_MS_MAX;
+    for (;;) {
+        ck_assert_int_lt(await_now_ms(), end_ms);
+        struct command *command = rlock_start("history", "--json", "-n", "5000", option, NULL);
+        command_expect_end(command);
+        json_t *result = json_loads(command->said, 0, NULL);
+        if (command_wait(command) == 69) {
+            json_decref(result);
+            continue; /* a daemon was late */
+        }
+        const json_t *grants = json_object_get(result, "grants");
+        ck_assert_uint_ge(json_array_size(grants), n_grants);
+        for (size_t i = 0; i < n_grants; i++) {
+            long number = strtol(member_text(json_array_get(grants, i), "key"), NULL, 10);
+            ck_assert_int_eq(number, n_grants - i);
+        }
+        ck_assert(!member_bool(result, "has_more"));
+        json_decref(result);
+        return;
+    }
+}
+
+START_TEST(history_has_several_pages)
+{
+    enum { N_LOCKS = 1100 };
+    go_to(WEB2);
+    struct client *client = scene_client();
+    for (int i = 1; i <= N_LOCKS; i++) {
+        client_call(client, "lock", "{'key':'%0100d'}", i);
+        client_call(client, "unlock", "{'key':'%0100d'}", i);
+    }
+    expect_all_pages(NULL, N_LOCKS);
+    expect("history", 0, "*\nrlock: * latest 100 *");
+    go_to(WEB1);
+    expect_all_pages("--all-hosts", N_LOCKS);
+}
+END_TEST
+
+START_TEST(history_names_hosts_that_are_left_out)
+{
+    run_job(WEB2, "backup", 3);
+    rlockd_signal(hosts[DB], SIGSTOP);
+    expect("history backup --all-hosts", 69, "* web2 * exit=3 *\nrlock: db has not answered\n");
+    rlockd_signal(hosts[DB], SIGCONT);
+    rlockd_signal(hosts[DB], SIGTERM);
+    ck_assert_int_eq(rlockd_wait(hosts[DB]), 0);
+    expect("history backup --all-hosts", 0, "* web2 * exit=3 *\nrlock: db * has stopped\n");
+}
+END_TEST
+
+static void open_with_rules_and_secrets(void)
+{
+    open_hosts_with("[acl]\nallow = 65534 a/*\n", "db", "[lease]\ndescribe = no\n");
+}
+
+START_TEST(history_keeps_secrets)
+{
+    run_job(DB, "a/hidden", 0);
+    expect("history a/hidden --all-hosts", 69, "rlock: *(lease.describe = no)\n");
+    if (!other_user_is_possible("the rights of other users")) {
+        return;
+    }
+    run_job(WEB2, "a/1", 0);
+    run_job(WEB2, "b/1", 0);
+    go_to(WEB2);
+    const char *instance = member_text(client_query(scene_client(), "hello"), "instance");
+    go_to(WEB1);
+    struct client *client = scene_client_as(OTHER_USER);
+    const json_t *page = client_call(client, "history", "{'instance':'%s'}", instance);
+    const json_t *grants = json_object_get(page, "grants");
+    ck_assert_uint_eq(json_array_size(grants), 1);
+    ck_assert_str_eq(member_text(json_array_get(grants, 0), "key"), "a/1");
+}
+END_TEST
+
+START_TEST(show_names_the_host_of_a_resting_key)
+{
+    go_to(DB);
+    ck_assert_int_eq(rlock_status("run", "--at-least", "1h", "job", "true", NULL), 0);
+    expect("show job", 0, "*\nlast host  db\n*");
+    go_to(WEB1);
+    expect("list --all-hosts job", 0, "*\njob  db *(resting)*");
+    rlockd_signal(hosts[DB], SIGKILL);
+    (void)rlockd_wait(hosts[DB]);
+    expect("show job", 0, "*\nlast host  db\n*");
+}
+END_TEST
+
+/* --- who holds it, and who waits? ------------------------------------------------------------- */
+
+static int64_t first_waited_ms(const char *key)
+{
+    struct client *client = client_open(scene.rlockd->socket_path);
+    const json_t *lock = client_call(client, "inspect", "{'key':'%s'}", key);
+    int64_t waited_ms =
+        member_int(json_array_get(json_object_get(lock, "waiting"), 0), "waited_ms");
+    client_close(client);
+    return waited_ms;
+}
+
+START_TEST(show_has_the_waiters_of_all_hosts)
+{
+    struct client *holder = scene_client();
+    client_lock(holder, "deploy");
+    client_lock(holder, "deploy2");
+    go_to(DB);
+    client_ask_lock(scene_client(), "deploy");
+    /* The hosts are asked one after the other, so the ages must differ by more than that takes. */
+    AWAIT(first_waited_ms("deploy") >= 200);
+    go_to(WEB2);
+    client_ask_lock(scene_client(), "deploy2");
+    (void)client_ask(scene_client(), "lock", "{'key':'deploy','note':'v7'}");
+    expect("show deploy", 0,
+           "*\nholder     pid * on web1\nwaiting    1. * on db\n           2. *v7]\n");
+    go_to(WEB1);
+    expect("show deploy", 0, "*\nwaiting    1. * on db\n           2. * on web2, *v7]\n");
+    expect("show deploy --json", 0, "*\"other_hosts\":*\"waiting\":*\"host\":\"db\"*");
+
+    rlockd_signal(hosts[DB], SIGSTOP);
+    expect("show deploy", 0, "*\nwaiting    1. * on web2, *\nnot shown  db has not answered\n");
+}
+END_TEST
+
+START_TEST(show_has_the_holders_of_all_hosts)
+{
+    for (int i = 0; i < N_HOSTS; i++) {
+        go_to(i);
+        client_call(scene_client(), "lock", "{'key':'pool','limit':4}");
+    }
+    expect("show pool", 0,
+           "*\nholders    1. *\n           2. * on web*\n           3. * on web*\n");
+}
+END_TEST
+
+START_TEST(a_host_without_an_answer_has_its_name)
+{
+    static const int signals[] = {SIGSTOP, SIGKILL};
+    go_to(DB);
+    char give[160];
+    const json_t *grant =
+        client_call(scene_client(), "lock", "{'key':'job','detached':true,'max_hold_ms':600000}");
+    (void)snprintf(give, sizeof(give), "give job %s", member_text(grant, "token"));
+    rlockd_signal(hosts[DB], signals[_i]);
+    if (signals[_i] == SIGKILL) {
+        (void)rlockd_wait(hosts[DB]);
+    }
+    go_to(WEB1);
+    expect("show job", 0, "*\nstate      held on db, whose daemon does not answer\n*");
+    expect("list --all-hosts", 69, "rlock: db has not answered\n");
+    if (signals[_i] == SIGKILL) { /* the wait for a hanging daemon is long */
+        expect(give, 69, "rlock: *cannot reach rlockd on db*");
+    }
+    expect("run -n job true", 1, "rlock: * on db, whose daemon does not answer*");
+    expect("watch job | head -n 1", 0, "db - - -\n");
+    client_ask_lock(scene_client(), "job");
+    expect("list", 0, "*\njob *(db does not answer)*");
+}
+END_TEST
+
+static void open_with_equal_names(void)
+{
+    open_hosts_with("", "web2", "");
+}
+
+START_TEST(equal_host_names_are_told_apart)
+{
+    char pattern[64];
+    run_job(DB, "job", 0);
+    go_to(DB);
+    const char *instance = member_text(client_query(scene_client(), "hello"), "instance");
+    (void)snprintf(pattern, sizeof(pattern), "* web2#%.8s *", instance);
+    client_lock(scene_client(), "held");
+    go_to(WEB1);
+    expect("history job --all-hosts", 0, pattern);
+    expect_on(80, "list --all-hosts", 0, pattern);
+}
+END_TEST
+
+static void open_with_odd_name(void)
+{
+    open_hosts_with("", "two words\033[2J\nx", "");
+}
+
+START_TEST(a_host_name_is_one_harmless_field)
+{
+    run_job(DB, "job", 0);
+    go_to(DB);
+    client_lock(scene_client(), "job");
+    go_to(WEB1);
+    expect("watch job | head -n 1", 0, "two_words\\?\\[2J\\?x [1-9]*");
+    expect("list --all-hosts", 0, "*\njob  two_words\\?\\[2J\\?x *");
+    expect("history job --all-hosts", 0, "*  job  two_words\\?\\[2J\\?x *");
+}
+END_TEST
+
+/* --- is a job hanging? ------------------------------------------------------------------------ */
+
+static int64_t held_ms(struct client *client, const char *key)
+{
+    return member_int(client_call(client, "inspect", "{'key':'%s'}", key), "held_ms");
+}
+
+static void expect_oldest(struct client *client, const char *key)
+{
+    int64_t before_ms = held_ms(client, key);
+    int64_t age_ms = client_stat(client, "oldest_lock_age_ms");
+    ck_assert_int_ge(age_ms, before_ms);
+    ck_assert_int_le(age_ms, held_ms(client, key) + 1);
+}
+
+/* A replacement restores the grants in another order than that of their ages. */
+START_TEST(the_gauge_follows_the_oldest_lock)
+{
+    static const char *const keys[] = {"first", "second", "third"};
+    struct client *client = scene_client();
+    struct client *early = scene_client();
+    AWAIT(client_stat(client, "oldest_lock_age_ms") == 0);
+    client_call(early, "lock", "{'key':'third','mode':'shared'}");
+    for (size_t i = 0; i < 3; i++) {
+        client_call(client, "lock", "{'key':'%s','mode':'shared'}", keys[i]);
+        AWAIT(held_ms(client, keys[i]) >= 30);
+    }
+    client_call(early, "unlock", "{'key':'third'}");
+    expect_oldest(client, "first");
+    ck_assert_int_eq(rlock_status("admin", "replace", NULL), 0);
+    for (size_t i = 0; i < 3; i++) {
+        expect_oldest(client, keys[i]);
+        client_call(client, "unlock", "{'key':'%s'}", keys[i]);
+    }
+    expect("stats --prometheus", 0, "*\nrlockd_oldest_lock_age_seconds 0.000\n*");
+}
+END_TEST
+
+/* --- tables ----------------------------------------------------------------------------------- */
+
+START_TEST(a_narrow_terminal_shows_the_job)
+{
+    char script[SCRATCH_PATH_CAP];
+    FILE *file = fopen(scratch_path(script, "send_reports.sh"), "we");
+    ck_assert(file != NULL && fputs("cat\n", file) >= 0 && fclose(file) == 0);
+    go_to(WEB2);
+    struct command *run = rlock_start("run", "-n", "-E", "0", "--ttl", "1m", "reports/nightly",
+                                      "--", "/bin/sh", script, "--all-customers", "--format=pdf",
+                                      "--output=/var/spool/reports/outgoing", NULL);
+    expect_on(80, "list", 0, "* send_reports.sh*");
+    go_to(WEB1);
+    expect_on(80, "list --all-hosts", 0, "*\nreports/nightly  web2 * send_reports.sh*");
+
+    const char *argv[] = {rlock_program(), "top", "--all-hosts", NULL};
+    setenv("TERM", "xterm", 1);
+    struct command *top = command_start_on_terminal(argv);
+    command_expect(top, "web2 send_reports");
+    command_type(top, "q");
+    ck_assert_int_eq(command_wait(top), 0);
+
+    command_close_input(run);
+    ck_assert_int_eq(command_wait(run), 0);
+    expect_on(80, "history reports/nightly --all-hosts", 0, "* web2 * exit=0  send_reports*");
+    expect_on(80, "history --all-hosts", 0, "* reports/nightly  web2 * exit=0  send_reports*");
+}
+END_TEST
+
+START_TEST(fields_of_a_list_keep_their_places)
+{
+    struct client *client = scene_client();
+    client_lock(client, "plain");
+    client_call(client, "lock", "{'key':'漢字','limit':4,'max_hold_ms':3600000}");
+    expect("list | awk 'NR == 1 { print $5, $6, $7 } NR > 1 { print $5 }'", 0,
+           "WAIT COMMAND NOTE\n0\n0\n");
+    expect("list", 0, "*\nplain  [1-9]*\n漢字   [1-9]* limit 4 *s\n");
+}
+END_TEST
+
+static TCase *add_case(Suite *suite, const char *name, void (*open)(void))
+{
+    TCase *tcase = tcase_create(name);
+    tcase_add_checked_fixture(tcase, open, close_hosts);
+    suite_add_tcase(suite, tcase);
+    return tcase;
+}
+
+Suite *test_questions_suite(void)
+{
+    Suite *suite = suite_create("questions");
+    TCase *tcase = add_case(suite, "three hosts", open_hosts);
+    tcase_add_test(tcase, history_names_host_and_status);
+    tcase_add_test(tcase, history_has_several_pages);
+    tcase_add_test(tcase, history_names_hosts_that_are_left_out);
+    tcase_add_test(tcase, show_names_the_host_of_a_resting_key);
+    tcase_add_test(tcase, show_has_the_waiters_of_all_hosts);
+    tcase_add_test(tcase, show_has_the_holders_of_all_hosts);
+    tcase_add_loop_test(tcase, a_host_without_an_answer_has_its_name, 0, 2);
+    tcase_add_test(tcase, the_gauge_follows_the_oldest_lock);
+    tcase_add_test(tcase, a_narrow_terminal_shows_the_job);
+    tcase_add_test(tcase, fields_of_a_list_keep_their_places);
+    tcase_add_test(add_case(suite, "secrets", open_with_rules_and_secrets), history_keeps_secrets);
+    tcase_add_test(add_case(suite, "equal", open_with_equal_names),
+                   equal_host_names_are_told_apart);
+    tcase_add_test(add_case(suite, "odd", open_with_odd_name), a_host_name_is_one_harmless_field);
+    return suite;
+}

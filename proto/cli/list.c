@@ -36,13 +36,13 @@ enum {
 static const struct table_column list_columns[N_LIST_COLUMNS] = {
     [LIST_KEY] = {.title = "KEY", .content = TABLE_KEY},
     [LIST_HOST] = {.title = "HOST", .content = TABLE_NAME},
-    [LIST_PID] = {.title = "PID", .content = TABLE_NUMBER, .spare_rank = 2},
+    [LIST_PID] = {.title = "PID", .content = TABLE_NUMBER, .spare_rank = 3},
     [LIST_USER] = {.title = "USER", .content = TABLE_NAME, .spare_rank = 1},
     [LIST_HELD] = {.title = "HELD", .content = TABLE_NUMBER},
     [LIST_WAIT] = {.title = "WAIT", .content = TABLE_NUMBER},
     [LIST_COMMAND] = {.title = "COMMAND", .content = TABLE_COMMAND},
     [LIST_NOTE] = {.title = "NOTE", .content = TABLE_NOTE},
-    [LIST_KIND] = {.title = "KIND", .content = TABLE_PLAIN, .spare_rank = 3},
+    [LIST_KIND] = {.title = "KIND", .content = TABLE_PLAIN, .spare_rank = 2},
     [LIST_LEFT] = {.title = "LEFT", .content = TABLE_NUMBER},
 };
 

@@ -312,10 +312,16 @@ static void show_ask_other_hosts(struct query *query, json_t *lock, struct peers
     json_object_set_new(lock, "other_hosts", entries);
 }
 
-/* Nobody waits for a free key, unless new locks are stalled. */
-static bool show_can_have_waiters(const json_t *lock)
+/* Whether other hosts can have holders or waiters of the key. */
+static bool show_needs_other_hosts(const json_t *lock)
 {
-    return strcmp(reply_text(lock, "state"), "free") != 0 || json_object_get(lock, "stall") != NULL;
+    /* Nobody waits for a free key, unless new locks are stalled. */
+    if (strcmp(reply_text(lock, "state"), "free") == 0 && json_object_get(lock, "stall") == NULL) {
+        return false;
+    }
+    /* A daemon of version 0.2.0 lacks the flag, but `elsewhere` proves that there are others. */
+    return json_is_true(json_object_get(lock, "has_other_hosts")) ||
+           json_object_get(lock, "elsewhere") != NULL;
 }
 
 int show_key(struct query *query, const struct args *args)
@@ -326,7 +332,7 @@ int show_key(struct query *query, const struct args *args)
     }
     struct peers peers = {0};
     json_t *lock = json_incref(query->result);
-    if (json_is_true(json_object_get(lock, "has_other_hosts")) && show_can_have_waiters(lock)) {
+    if (show_needs_other_hosts(lock)) {
         show_ask_other_hosts(query, lock, &peers);
     }
     json_decref(query->result);

@@ -28,7 +28,7 @@
 enum { TOP_SCREEN_AROUND = 3, TOP_SCREEN_ESCAPE_MS = 100 }; /* head, titles and foot */
 
 /* The widths below which a column gives way to others. */
-enum { TOP_SCREEN_LEAST_WIDTH = 8, TOP_SCREEN_COMMAND_WIDTH = 20 };
+enum { TOP_SCREEN_LEAST_WIDTH = 8, TOP_SCREEN_COMMAND_WIDTH = 16 };
 
 /* The columns for key and holder share the rest of the width. */
 enum {
@@ -126,65 +126,74 @@ static void top_screen_bars(const struct top_key *key, char *ret)
     }
 }
 
-/* The holder's process and user, with as many details as leave room for its command. */
-static void top_screen_who(const json_t *holder, size_t width, char ret[TEXT_HOLDER_CAP])
+/* The parts of the holder's cell before its command, from the most details to the fewest. */
+enum top_screen_detail {
+    TOP_SCREEN_ALL,
+    TOP_SCREEN_NO_PID,
+    TOP_SCREEN_NO_USER,
+    TOP_SCREEN_NO_TIME
+};
+
+/* "59m3s left: +2 3 permits: 812 ada@web1 " */
+static void top_screen_describe(const json_t *lock, enum top_screen_detail detail,
+                                char ret[TEXT_HOLDER_CAP])
 {
-    char user[REPLY_USER_CAP], process[REPLY_PROCESS_CAP];
-    const char *host = reply_text(holder, "host");
-    size_t command_width = text_width(reply_text(holder, "command"));
-    size_t needed =
-        command_width < TOP_SCREEN_COMMAND_WIDTH ? command_width : TOP_SCREEN_COMMAND_WIDTH;
-    reply_user(holder, /* with_host= */ true, user);
-    snprintf(ret, TEXT_HOLDER_CAP, "%s %s ", reply_process(holder, "", process), user);
-    /* For a token, the command is only the `rlock take` that has ended. */
-    if (text_width(ret) + needed <= width || json_is_true(json_object_get(holder, "detached"))) {
+    char text[REPLY_USER_CAP];
+    const json_t *holder = reply_first_holder(lock);
+    char *end = stpcpy(ret, "");
+    if (detail < TOP_SCREEN_NO_TIME && reply_left_text(lock, holder, text)[0] != '\0') {
+        end = stpcpy(stpcpy(end, text), " left: ");
+    }
+    if (holder == NULL) {
         return;
     }
-    snprintf(ret, TEXT_HOLDER_CAP, "%s ", user);
-    if (text_width(ret) + needed <= width || needed == 0) {
-        return;
+    if (reply_count_holders(lock) > 1) {
+        snprintf(text, sizeof(text), "+%zu ", reply_count_holders(lock) - 1);
+        end = stpcpy(end, text);
     }
-    snprintf(ret, TEXT_HOLDER_CAP, "%s%s", host, host[0] != '\0' ? " " : "");
+    end = stpcpy(end, reply_permits(holder, ": ", text));
+    if (detail < TOP_SCREEN_NO_PID) {
+        end = stpcpy(stpcpy(end, reply_process(holder, "", text)), " ");
+    }
+    if (detail < TOP_SCREEN_NO_USER) {
+        stpcpy(stpcpy(end, reply_user(holder, /* with_host= */ true, text)), " ");
+    } else if (reply_text(holder, "host")[0] != '\0') {
+        snprintf(end, REPLY_USER_CAP, "%s ", reply_text(holder, "host"));
+    }
+    text_clean(ret);
 }
 
-/* Appends to the cell, and returns how many of its columns are left. */
-static size_t top_screen_append(char cell[TEXT_HOLDER_CAP], size_t width, const char *text)
+/* The columns that the holder's command needs. That of a token is only `rlock take`. */
+static size_t top_screen_command_width(const json_t *holder)
 {
-    size_t len = strlen(cell);
-    snprintf(cell + len, TEXT_HOLDER_CAP - len, "%s", text);
-    text_clean(cell);
-    size_t used = text_width(cell);
-    return used < width ? width - used : 0;
+    if (json_is_true(json_object_get(holder, "detached"))) {
+        return 0;
+    }
+    size_t width = text_width(reply_text(holder, "command"));
+    return width < TOP_SCREEN_COMMAND_WIDTH ? width : TOP_SCREEN_COMMAND_WIDTH;
 }
 
-/* The time that is left comes first, where a long command cannot push it out of sight. */
+/* Shows as many details as leave room for the command. */
 static void top_screen_holder(const struct top_key *key, size_t width, char ret[TEXT_HOLDER_CAP])
 {
-    char others[TEXT_AGE_CAP] = "", left[TEXT_AGE_CAP], permits[TEXT_AGE_CAP];
-    char text[TEXT_HOLDER_CAP];
+    char rest[TEXT_HOLDER_CAP];
     const json_t *holder = reply_first_holder(key->lock);
-    size_t n_holders = reply_count_holders(key->lock);
-    reply_left_text(key->lock, holder, left);
-    if (n_holders > 1) {
-        snprintf(others, sizeof(others), "+%zu ", n_holders - 1);
+    size_t command_width = top_screen_command_width(holder);
+    for (enum top_screen_detail detail = TOP_SCREEN_ALL; detail <= TOP_SCREEN_NO_TIME; detail++) {
+        top_screen_describe(key->lock, detail, ret);
+        if (text_width(ret) + command_width <= width) {
+            break;
+        }
     }
-    snprintf(ret, TEXT_HOLDER_CAP, "%s%s%s", left, left[0] != '\0' ? " left: " : "", others);
+    size_t len = strlen(ret);
     if (holder == NULL) {
-        top_screen_append(ret, width, reply_absence(key->lock, text));
-        return;
+        snprintf(ret + len, TEXT_HOLDER_CAP - len, "%s", reply_absence(key->lock, rest));
+    } else if (text_width(ret) < width) {
+        size_t room = width - text_width(ret);
+        snprintf(ret + len, TEXT_HOLDER_CAP - len, "%s", reply_text(holder, "command"));
+        text_clean(ret + len);
+        shorten_command(ret + len, key->name, room);
     }
-    if (reply_text(holder, "host")[0] != '\0' && reply_text(holder, "user")[0] == '\0' &&
-        json_object_get(holder, "uid") == NULL) {
-        top_screen_append(ret, width, reply_holder(holder, text)); /* only the host is known */
-        return;
-    }
-    size_t room = top_screen_append(ret, width, reply_permits(holder, ": ", permits));
-    top_screen_who(holder, room, text);
-    room = top_screen_append(ret, width, text);
-    snprintf(text, sizeof(text), "%s", reply_text(holder, "command"));
-    text_clean(text);
-    shorten_command(text, key->name, room);
-    top_screen_append(ret, width, text);
 }
 
 /* --- rows ------------------------------------------------------------------------------------- */

@@ -107,12 +107,12 @@ END_TEST
 START_TEST(test_kill_after_is_longer_than_the_lease)
 {
     struct command *run =
-        rlock_start("run", "--max-hold", "1m", "-k", "3h", "k", "sh", "-c", STUBBORN, NULL);
+        rlock_start("run", "--max-hold", "10m", "-k", "3h", "k", "sh", "-c", STUBBORN, NULL);
     pid_t pid = read_pid(run);
     ck_assert_int_le(probe_ttl_ms(scene.probe, "k"), 3600000);
-    scene_pass_ms(58000); /* rlock extends the lease shortly before the limit */
+    scene_pass_ms(5 * 60000); /* rlock extends the lease shortly before the limit */
     AWAIT(probe_ttl_ms(scene.probe, "k") > 3 * 3600000);
-    scene_pass_ms(2000);
+    scene_pass_ms(5 * 60000);
     command_expect(run, "got TERM\n");
     scene_pass_ms(170 * 60000);
     expect_taken("k");
@@ -127,12 +127,12 @@ END_TEST
 START_TEST(test_lease_that_was_not_extended)
 {
     struct command *run =
-        rlock_start("run", "--max-hold", "1m", "-k", "3h", "k", "sh", "-c", STUBBORN, NULL);
+        rlock_start("run", "--max-hold", "10m", "-k", "3h", "k", "sh", "-c", STUBBORN, NULL);
     (void)read_pid(run);
     scene_stop_redis();
-    scene_pass_ms(60000);
+    scene_pass_ms(10 * 60000);
     command_expect(run, "got TERM\n");
-    scene_pass_ms(58 * 60000);
+    scene_pass_ms(49 * 60000);
     command_expect(run, "because the lease of \"k\" is about to expire (-t)\n");
     scene_continue_redis();
     ck_assert_int_eq(command_wait(run), 75);

@@ -68,7 +68,7 @@ class TestReadme(Stage):
         self.provide("sleep", f'test "$1" = 10 || exec {shutil.which("sleep")} "$1"')
         make, commands = self.start_make_run()
         self.assertIn("rlock run", commands)
-        self.finish(self.start(commands))
+        self.finish(self.start(commands + "rlock doctor"))
         self.finish(self.start("rlock ping", RLOCK_SOCKET="build/run/rlockd.sock"))
         make.send_signal(signal.SIGTERM)
         make.stdout.read()

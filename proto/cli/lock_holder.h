@@ -96,8 +96,8 @@ void lock_holder_close(struct lock_holder *holder);
 /* Whether the daemon has reported any of the keys as at risk. */
 bool lock_holder_is_at_risk(const struct lock_holder *holder);
 
-/* Waits for the daemon, a signal, the events of `extra` (NULL: none) or the instant, and handles the daemon's
- * messages. */
+/* Waits for the daemon, a signal, the events of `extra` (NULL: none) or the instant, and handles
+ * the daemon's messages. */
 void lock_holder_turn(struct lock_holder *holder, int64_t until_ms, struct pollfd *extra);
 
 /*

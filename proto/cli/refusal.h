@@ -26,9 +26,9 @@ int refusal_say_failure(const struct args *args, const struct rlock_error *error
 bool refusal_is_conflict(const struct rlock_error *error);
 
 /*
- * Asks the daemon who has the lock, and prints the holder if `is_reported`. Returns the exit status:
- * that of -E, unless the holder is an rlock around this process. Not to be called from an event
- * function.
+ * Asks the daemon who has the lock, and prints the holder if `is_reported`. Returns the exit
+ * status: that of -E, unless the holder is an rlock around this process. Not to be called from an
+ * event function.
  */
 int refusal_say_conflict(struct rlock_client *client, const struct args *args,
                          const struct rlock_error *error, int64_t waited_ms, bool is_reported);

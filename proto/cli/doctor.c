@@ -16,6 +16,7 @@
 #include "proto/cli/no_daemon.h"
 #include "proto/cli/query.h"
 #include "proto/cli/reply.h"
+#include "proto/cli/shell_line.h"
 #include "proto/cli/stall.h"
 #include "proto/cli/text.h"
 
@@ -53,9 +54,9 @@ struct doctor {
     json_t *facts;              /* the daemon's reply; NULL: there is none */
     const json_t *self, *redis; /* members of `facts` */
     bool has_several_masters;
-    const json_t *master;             /* the one that is being judged */
-    char name[DOCTOR_PLACE_CAP];      /* of `master` in a sentence */
-    char redis_cli[DOCTOR_PLACE_CAP]; /* the command for `master` */
+    const json_t *master;        /* the one that is being judged */
+    char name[DOCTOR_PLACE_CAP]; /* of `master` in a sentence */
+    struct shell_line redis_cli; /* the command for `master` */
     struct findings findings;
 };
 
@@ -67,30 +68,45 @@ struct doctor {
 /* --- Redis ------------------------------------------------------------------------------------ */
 
 /* The address is HOST:PORT or the path of a socket. */
+static struct shell_line doctor_make_redis_cli(const char *address)
+{
+    struct shell_line line = {0};
+    const char *colon = strrchr(address, ':');
+    shell_line_add(&line, "redis-cli");
+    if (address[0] == '/') {
+        shell_line_add(&line, "-s");
+        shell_line_add(&line, address);
+    } else if (colon != NULL) {
+        char host[DOCTOR_PLACE_CAP];
+        snprintf(host, sizeof(host), "%.*s", (int)(colon - address), address);
+        shell_line_add(&line, "-h");
+        shell_line_add(&line, host);
+        shell_line_add(&line, "-p");
+        shell_line_add(&line, colon + 1);
+    }
+    return line;
+}
+
 static void doctor_select_master(struct doctor *doctor, const json_t *master)
 {
-    const char *address = reply_text(master, "address"), *port = strrchr(address, ':');
+    const char *address = reply_text(master, "address");
     doctor->master = master;
     if (doctor->has_several_masters) {
         snprintf(doctor->name, DOCTOR_PLACE_CAP, "Redis at %s", address);
     } else {
         strcpy(doctor->name, "Redis");
     }
-    if (address[0] == '/') {
-        snprintf(doctor->redis_cli, DOCTOR_PLACE_CAP, "redis-cli -s %s", address);
-    } else if (port != NULL) {
-        snprintf(doctor->redis_cli, DOCTOR_PLACE_CAP, "redis-cli -h %.*s -p %s",
-                 (int)(port - address), address, port + 1);
-    } else {
-        strcpy(doctor->redis_cli, "redis-cli");
-    }
+    doctor->redis_cli = doctor_make_redis_cli(address);
 }
 
 static void doctor_say_acl(struct doctor *doctor, const char *rights)
 {
     const char *user = reply_text(doctor->master, "user");
-    doctor_remedy(doctor, "%s ACL SETUSER %s %s", doctor->redis_cli,
-                  user[0] != '\0' ? user : "default", rights);
+    struct shell_line line = doctor->redis_cli;
+    shell_line_add(&line, "ACL");
+    shell_line_add(&line, "SETUSER");
+    shell_line_add(&line, user[0] != '\0' ? user : "default");
+    doctor_remedy(doctor, "%s %s", line.text, rights);
 }
 
 static void doctor_say_rights(struct doctor *doctor)
@@ -100,7 +116,7 @@ static void doctor_say_rights(struct doctor *doctor)
 
 static void doctor_say_policy(struct doctor *doctor)
 {
-    doctor_remedy(doctor, "%s CONFIG SET maxmemory-policy noeviction", doctor->redis_cli);
+    doctor_remedy(doctor, "%s CONFIG SET maxmemory-policy noeviction", doctor->redis_cli.text);
     doctor_remedy(doctor, "and set the same policy in redis.conf");
 }
 
@@ -166,25 +182,23 @@ static void doctor_judge_safety(struct doctor *doctor)
     const char *evicts = reply_text(doctor->master, "evicts");
     if (evicts[0] != '\0') {
         doctor_problem(doctor, "eviction",
-                       "%s can evict locks when its memory is full: maxmemory-policy is %s",
+                       "%s may evict locks when its memory is full: maxmemory-policy is %s",
                        doctor->name, evicts);
         doctor_say_policy(doctor);
     }
     if (doctor_has(doctor->master, "hides_info")) {
-        doctor_problem(
-            doctor, "no_info",
-            "scripts cannot call INFO in %s: a failover behind a proxy can give a lock to "
-            "two hosts, and every new connection stalls new locks",
-            doctor->name);
+        doctor_problem(doctor, "no_info",
+                       "scripts cannot call INFO in %s: a failover behind a proxy can give a "
+                       "lock to two hosts, and every new connection stalls new locks",
+                       doctor->name);
         doctor_say_acl(doctor, "+info");
         doctor_remedy(doctor, "or, if the service hides INFO from scripts, use another Redis");
     }
     if (doctor_has(doctor->master, "is_sharded")) {
-        doctor_problem(
-            doctor, "sharded_address",
-            "several shards share the address of %s (CROSSSLOT): a shard that loses data "
-            "can give a lock to two hosts",
-            doctor->name);
+        doctor_problem(doctor, "sharded_address",
+                       "several shards share the address of %s (CROSSSLOT): a shard that loses "
+                       "data can give a lock to two hosts",
+                       doctor->name);
         doctor_remedy(doctor, "the url of a database with one shard in [redis], or mode = cluster "
                               "if the service offers the cluster protocol, in " DOCTOR_CONFIG
                               "; then: " DOCTOR_RESTART);
@@ -306,8 +320,8 @@ static void doctor_judge_other(struct doctor *doctor, const json_t *daemon)
     doctor_judge_clock(doctor, daemon, name);
 }
 
-/* Counts the daemons with this daemon's host name, from the index `first` on. A daemon that does not
- * answer might be an earlier daemon of the same host, so it does not count. */
+/* Counts the daemons with this daemon's host name, from the index `first` on. A daemon that does
+ * not answer might be an earlier daemon of the same host, so it does not count. */
 static size_t doctor_count_namesakes(const json_t *facts, const json_t *daemon, size_t first)
 {
     const json_t *other;
@@ -403,7 +417,7 @@ static int doctor_judge_new_locks(struct query *query, struct doctor *doctor)
     }
     doctor_problem(doctor, "long_stall", "%s", reply_stall(stall, text));
     if (strcmp(reply_text(stall, "reason"), "replica") == 0) {
-        doctor_remedy(doctor, "%s INFO replication", doctor->redis_cli);
+        doctor_remedy(doctor, "%s INFO replication", doctor->redis_cli.text);
         doctor_remedy(doctor, "and repair or stop the replica that lags");
     } else {
         doctor_remedy(doctor, DOCTOR_PATIENCE);

@@ -123,7 +123,7 @@ static struct scanner_item mistake_skip_options(const struct syntax_command *com
     return item;
 }
 
-/* Prints the remedy if the words from `first` on are arguments for flock that begin with options. */
+/* Prints the remedy if the words from `first` on are options and operands for flock. */
 static bool mistake_explain_flock_line(const struct mistake_line *line, char **first)
 {
     const struct syntax_command *run = syntax_find_command("run");

@@ -435,8 +435,8 @@ static const struct syntax_command command_run = {
         {"N", "the command's own status, or 128+N if signal N ended it"}, STATUS_HELD, STATUS_USAGE,
         {"69", "the daemon or Redis is unavailable, or refused the request"},
         {"75", "the lock was lost, or the time of --max-hold has passed"}, STATUS_NO_PROGRAM),
-    .examples = {{"In the crontab of every host: one host runs the job, the others skip it.\nUse "
-                  "an --at-least time shorter than the period, to allow for late clocks.",
+    .examples = {{"In the crontab of every host: one host runs the job, the others skip it.\n"
+                  "Use an --at-least time shorter than the period, to allow for late clocks.",
                   "0 3 * * *  rlock run -n -E 0 --at-least 1h nightly-backup -- backup --all\n"},
                  {"A semaphore: at most four jobs run at once, and the others wait.",
                   "rlock run -w forever --limit 4 gpus -- train small-model\n"}},
@@ -741,8 +741,8 @@ static const struct syntax_command command_admin = {
                          {"1", "nothing has changed; the daemon's log says why"}, STATUS_USAGE,
                          STATUS_NO_DAEMON),
     .examples = {{"Start the new version after an upgrade.", "rlock admin replace\n"},
-                 {"Replace a daemon that listens on another socket.",
-                  "rlock admin replace --socket /run/rlockd-test/rlockd.sock\n"}},
+                 {"Replace the daemon, and print the version that now runs.",
+                  "rlock admin replace && rlock call hello\n"}},
     .guesses = {"replace", "upgrade", "restart"},
     .ask = admin_daemon,
 };
@@ -789,7 +789,7 @@ static const struct syntax_command command_sandbox = {
     .statuses = STATUSES({"N", "the command's own status, or 128+N if signal N ended it"},
                          STATUS_USAGE, {"69", "Redis or the daemon could not be started"},
                          {"73", "the temporary folder could not be created"}, STATUS_NO_PROGRAM),
-    .examples = {{"Try rlock in a shell; leave the shell to remove the sandbox.",
+    .examples = {{"Experiment in a shell; leave the shell to remove the sandbox.",
                   "rlock sandbox\n"},
                  {"Run the tests of an application that uses locks.", "rlock sandbox -- pytest\n"}},
     .guesses = {"demo", "try"},

@@ -42,7 +42,7 @@ static bool value_read_decimal(const char **text, double *ret)
     return true;
 }
 
-/* Reads the name of a unit, and advances *text. Returns the unit in ms; 0: there is no such unit. */
+/* Reads the name of a unit, and advances *text. Returns the unit in ms, or 0 if it is unknown. */
 static int64_t value_read_unit(const char **text)
 {
     size_t len = strcspn(*text, VALUE_DIGITS ".");

@@ -30,7 +30,10 @@ static void doctor_start_other(const char *database, const char *extra)
 static void doctor_open(void)
 {
     scene_open("");
+    (void)preload_begin("host", "RLOCK_TEST_HOST", 1);
+    setenv("RLOCK_TEST_HOST", "other-host", 1);
     doctor_start_other("", "");
+    preload_end("RLOCK_TEST_HOST");
 }
 
 static void doctor_close(void)
@@ -76,19 +79,66 @@ static void doctor_obey(void)
     ck_assert_int_eq(command_wait(command_start(argv)), 0);
 }
 
+/* Returns the report of --json; the caller frees it. */
+static json_t *doctor_report(const char *socket, int status)
+{
+    char *said = rlock_says(status, "doctor", "--json", "--socket", socket, NULL);
+    json_t *report = json_loads(said, 0, NULL);
+    ck_assert_msg(json_object_size(report) == 5, "%s", said);
+    ck_assert(json_is_true(json_object_get(report, "ok")) == (status == 0));
+    free(said);
+    return report;
+}
+
+/* Expects that the report has exactly one finding, and that the finding has a remedy. */
+static void doctor_expect_finding(const json_t *report, const char *id, const char *severity)
+{
+    const json_t *findings = json_object_get(report, "findings");
+    const json_t *finding = json_array_get(findings, 0);
+    ck_assert_uint_eq(json_array_size(findings), 1);
+    ck_assert_str_eq(member_text(finding, "id"), id);
+    ck_assert_str_eq(member_text(finding, "severity"), severity);
+    ck_assert_str_ne(member_text(finding, "message"), "");
+    ck_assert(json_is_string(json_array_get(json_object_get(finding, "remedy"), 0)));
+}
+
 START_TEST(test_all_is_well)
 {
-    char host[256] = "", wanted[300];
-    ck_assert_int_eq(gethostname(host, sizeof(host) - 1), 0);
     char *said = doctor_says(scene.rlockd, 0), *line = strstr(said, "locks  ");
-    snprintf(wanted, sizeof(wanted), "shared with %s (", host);
-    ck_assert_msg(strstr(said, wanted) != NULL, "%s", said);
+    ck_assert_msg(strstr(said, "shared with other-host (") != NULL, "%s", said);
+    ck_assert_msg(strstr(said, "advice") == NULL, "%s", said);
     ck_assert_ptr_nonnull(line);
     line[strcspn(line, "\n")] = '\0';
     char *said_there = doctor_says(doctor_other, 0);
     ck_assert_msg(strstr(said_there, line) != NULL, "%s", said_there); /* the same name */
     free(said);
     free(said_there);
+}
+END_TEST
+
+START_TEST(test_json)
+{
+    json_t *report = doctor_report(scene.rlockd->socket_path, 0);
+    const json_t *other = json_array_get(json_object_get(report, "others"), 0);
+    ck_assert_int_eq(member_int(json_object_get(report, "server"), "database"), 0);
+    ck_assert_str_eq(member_text(json_object_get(report, "redis"), "address"),
+                     redis_server_socket(scene.redis));
+    ck_assert_str_eq(member_text(other, "name"), "other-host");
+    ck_assert(json_is_true(json_object_get(other, "shares_locks")));
+    ck_assert(json_is_null(json_object_get(other, "error")));
+    ck_assert_uint_eq(json_array_size(json_object_get(report, "findings")), 0);
+    json_decref(report);
+
+    probe_do(scene.probe, "CONFIG SET maxmemory-policy allkeys-lru");
+    probe_do(scene.probe, "CONFIG SET maxmemory 100mb");
+    report = doctor_report(scene.rlockd->socket_path, 1);
+    doctor_expect_finding(report, "eviction", "problem");
+    json_decref(report);
+
+    report = doctor_report("/no/such/socket\xff", 69);
+    doctor_expect_finding(report, "no_daemon", "problem");
+    ck_assert(json_is_null(json_object_get(report, "server")));
+    json_decref(report);
 }
 END_TEST
 
@@ -206,14 +256,44 @@ START_TEST(test_a_redis_of_its_own)
 }
 END_TEST
 
+START_TEST(test_same_host_name)
+{
+    char wanted[300];
+    doctor_start_other("", "");
+    json_t *report = doctor_report(scene.rlockd->socket_path, 0);
+    const json_t *other = json_array_get(json_object_get(report, "others"), 0);
+    doctor_expect_finding(report, "same_host_name", "advice");
+    snprintf(wanted, sizeof(wanted), "shared with %s#%.8s (", member_text(other, "host"),
+             member_text(other, "instance"));
+    char *said = doctor_says(scene.rlockd, 0);
+    ck_assert_msg(strstr(said, wanted) != NULL, "%s", said);
+    free(said);
+    json_decref(report);
+}
+END_TEST
+
+/* A host can be alone in a sandbox, but the variable excuses no daemon outside of its folder. */
+START_TEST(test_sandbox)
+{
+    char folder[SCRATCH_PATH_CAP];
+    snprintf(folder, sizeof(folder), "%s", scene.rlockd->socket_path);
+    char *slash = strrchr(folder, '/');
+    *slash = '\0';
+    setenv("RLOCK_SANDBOX", folder, 1);
+    free(doctor_says(scene.rlockd, 0));
+    slash[-1] = '\0';
+    setenv("RLOCK_SANDBOX", folder, 1);
+    doctor_expect("no other host");
+}
+END_TEST
+
 /* A daemon that does not answer delays the reply for half a second, and is named. */
 START_TEST(test_no_answer)
 {
-    doctor_start_other("", "");
+    doctor_expect_at(doctor_other, NULL); /* its lock means that it has announced its name */
     rlockd_signal(doctor_other, SIGSTOP);
     char *said = doctor_says(scene.rlockd, 0);
-    ck_assert_msg(strstr(said, "shared with rlockd:") != NULL, "%s", said);
-    ck_assert_msg(strstr(said, " (no answer)\n") != NULL, "%s", said);
+    ck_assert_msg(strstr(said, "shared with other-host (no answer)\n") != NULL, "%s", said);
     free(said);
     rlockd_signal(doctor_other, SIGCONT);
 }
@@ -303,6 +383,7 @@ Suite *test_doctor_suite(void)
     TCase *tcase = tcase_create("two hosts");
     tcase_add_checked_fixture(tcase, doctor_open, doctor_close);
     tcase_add_test(tcase, test_all_is_well);
+    tcase_add_test(tcase, test_json);
     tcase_add_test(tcase, test_two_at_once);
     tcase_add_test(tcase, test_eviction);
     tcase_add_loop_test(tcase, test_missing_rights, 0,
@@ -310,13 +391,15 @@ Suite *test_doctor_suite(void)
     tcase_add_test(tcase, test_replica);
     tcase_add_test(tcase, test_redis_is_gone);
     tcase_add_test(tcase, test_new_locks_wait);
+    tcase_add_test(tcase, test_no_answer);
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("one host");
     tcase_add_checked_fixture(tcase, scene_open_default, doctor_close);
     tcase_add_test(tcase, test_another_database);
     tcase_add_test(tcase, test_another_prefix);
     tcase_add_test(tcase, test_a_redis_of_its_own);
-    tcase_add_test(tcase, test_no_answer);
+    tcase_add_test(tcase, test_same_host_name);
+    tcase_add_test(tcase, test_sandbox);
     tcase_add_loop_test(tcase, test_stopped_daemon, 0, 2);
     tcase_add_test(tcase, test_another_time);
     tcase_add_loop_test(tcase, test_the_service, 0,

@@ -215,7 +215,9 @@ static void question_on_sent(void *ctx, const struct resp_value *value, const ch
     if (question->is_over) {
         question_free(question);
     } else if (value == NULL || value->kind != RESP_INTEGER) {
-        question_get_no_answer(question, "Redis cannot be reached, or does not allow it");
+        question_get_no_answer(
+            question,
+            "cannot ask the other daemon: Redis is unreachable, or does not allow PUBLISH");
     } else if (value->integer == 0 && store_counts_all(question->messages->store)) {
         question_end_silent(question, DAEMON_MESSAGES_ABSENT);
     }

@@ -18,7 +18,7 @@ _Noreturn void alloc_failed(size_t len)
 {
     char line[80];
     int line_len =
-        snprintf(line, sizeof(line), "rlockd: out of memory, asking for %zu bytes\n", len);
+        snprintf(line, sizeof(line), "rlockd: out of memory: cannot allocate %zu bytes\n", len);
     if (write(STDERR_FILENO, line, (size_t)line_len) < 0) {
         /* nothing else can be done */
     }

@@ -17,7 +17,7 @@
 #include "daemon/clients/session.h"
 #include "daemon/daemon_messages.h"
 
-#define DETACH_UNKNOWN "the token is unknown, or its lock is over"
+#define DETACH_UNKNOWN "the token is unknown, or its lock has ended"
 
 enum { DETACH_TOKEN_CAP = SESSION_TOKEN_LEN + 1 + DAEMON_INSTANCE_LEN + 1 };
 

@@ -251,8 +251,8 @@ struct session *lifetime_resume(struct session *visitor, const char *token, size
 static const char *const lifetime_drops[] = {
     [CONN_END_LINE] = "a line exceeds limits.line",
     [CONN_END_OVERFLOW] = "it does not read its replies, or they exceed limits.output_buffer",
-    [CONN_END_MEMORY] = "its user has more than limits.memory_per_user",
-    [CONN_END_RIGHTS] = "it sends descriptors",
+    [CONN_END_MEMORY] = "the user's memory exceeds limits.memory_per_user",
+    [CONN_END_RIGHTS] = "the client sent file descriptors",
     [CONN_END_FINISHED] = NULL,
 };
 

@@ -22,17 +22,18 @@ static const struct notice_loss {
     const char *hint;
 } notice_losses[] = {
     [ENDING_EXPIRED] = {"the lease could not be renewed in time", LOG_LEVEL_WARNING,
-                        "Redis has not confirmed it in time: is it reachable?"},
-    [ENDING_TAKEN] = {"somebody else's value is at the key in Redis", LOG_LEVEL_WARNING,
-                      "Redis has a value of somebody else at this key"},
+                        "Redis did not confirm the renewal in time; check the connection to Redis"},
+    [ENDING_TAKEN] = {"another client has overwritten the key in Redis", LOG_LEVEL_WARNING,
+                      "another client has overwritten the key in Redis"},
     [ENDING_DELETED] = {"the key is gone from Redis", LOG_LEVEL_WARNING,
-                        "Redis has lost the key: deleted, evicted, restarted?"},
-    [ENDING_FORCED] = {"an administrator took the lock away", LOG_LEVEL_WARNING,
-                       "see the line about force_unlock"},
-    [ENDING_MAX_HOLD] = {"the lock was held for as long as it may be", LOG_LEVEL_NOTICE,
+                        "the key was deleted or evicted, or Redis lost data"},
+    [ENDING_FORCED] = {"an administrator forced the lock open", LOG_LEVEL_WARNING,
+                       "the force_unlock line in this log names the administrator"},
+    [ENDING_MAX_HOLD] = {"the lock reached its maximum hold time", LOG_LEVEL_NOTICE,
                          "held for longer than max_hold allows"},
-    [ENDING_TTL] = {"the time to live is over, and nothing renews it", LOG_LEVEL_NOTICE,
-                    "its client renews it by itself, and has not"},
+    [ENDING_TTL] =
+        {"the ttl expired, and the lock was not renewed", LOG_LEVEL_NOTICE,
+         "automatic renewal is off, and the client did not refresh the lock within its ttl"},
     [ENDING_SHUTDOWN] = {"the daemon is stopping", 0, NULL},
 };
 

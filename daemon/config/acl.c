@@ -140,7 +140,7 @@ static int acl_read_limit(struct acl_rule *rule, const char *word, char **at,
     char safe[TEXT_SAFE_CAP], hint[OPTION_HINT_CAP];
     const struct option *limit = acl_find_limit(word, name_len);
     if (limit == NULL) {
-        snprintf(ret_fault, ACL_FAULT_CAP, "there is no \"%s\": must be max_ttl or max_locks",
+        snprintf(ret_fault, ACL_FAULT_CAP, "unknown limit \"%s\": must be max_ttl or max_locks",
                  text_safe(word, name_len, safe));
         return ACL_E_BAD;
     }
@@ -164,7 +164,7 @@ static int acl_read_keys(struct acl_rule *rule, const char *word, char ret_fault
         return ACL_E_BAD;
     }
     if (word[len + is_prefix] != '\0') {
-        snprintf(ret_fault, ACL_FAULT_CAP, "\"%s\" must have a * at its end alone, or none",
+        snprintf(ret_fault, ACL_FAULT_CAP, "\"%s\" can have a * only at its end",
                  text_safe(word, strlen(word), safe));
         return ACL_E_BAD;
     }

@@ -42,10 +42,10 @@ static bool reload_is_same_server(const struct config_redis *a, const struct con
 
 static const char *const reload_captions[N_OPTION_WHENS] = {
     [OPTION_NOW] = "changed: ",
-    [OPTION_NEXT_REDIS] = "from the next connection to Redis on: ",
+    [OPTION_NEXT_REDIS] = "for new connections to Redis: ",
     [OPTION_NEXT_CLIENT] = "for new clients: ",
     [OPTION_NEXT_START] = "needs a restart: ",
-    [OPTION_NEVER] = "not used, as the socket is the service manager's: ",
+    [OPTION_NEVER] = "not used, because the service manager passes the socket: ",
 };
 
 /* If [redis] names another server, all of it needs a restart. */

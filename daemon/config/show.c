@@ -61,7 +61,7 @@ void config_show(const struct config_reading *reading, FILE *out)
 {
     const struct acl *acl = &reading->config->acl;
     const char *section = "";
-    fputs("# Behind each value: where it comes from; what brings a change into effect.\n"
+    fputs("# After each value: its source, and what makes a change take effect.\n"
           "# Passwords are left out.\n",
           out);
     for (size_t i = 0; i < N_OPTIONS; i++) {

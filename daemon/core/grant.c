@@ -174,7 +174,7 @@ static void grant_lose_for_multi_lock(struct broker *broker, struct claim *grant
                                                                   : REFUSED_UNAVAILABLE;
     emit_refused_claim(broker, grant, refusal)->last_error =
         is_late ? "Redis did not confirm all keys in time"
-                : "the key was lost while others were waited for";
+                : "the lock on this key was lost while waiting for the other keys";
     grant_drop(broker, grant);
 }
 

@@ -71,7 +71,7 @@ void pending_reply_settle(struct broker *broker, struct lease *lease)
             pending_reply_refuse(broker, lease, pending, REFUSED_UNAVAILABLE, 0, route->error);
         } else if (broker_is_due(broker, pending->by_ms)) {
             pending_reply_refuse(broker, lease, pending, REFUSED_UNAVAILABLE, 0,
-                                 "no answer in time");
+                                 "no answer from Redis in time");
         } else {
             return; /* the others came later */
         }

@@ -203,7 +203,8 @@ void release_settle(struct broker *broker, struct lease *lease)
     }
     /* The key has expired in Redis. */
     if (broker_is_due(broker, lease->release->over_at_ms)) {
-        pending_reply_refuse_unlocks(broker, lease, REFUSED_UNAVAILABLE, 0, "no answer in time");
+        pending_reply_refuse_unlocks(broker, lease, REFUSED_UNAVAILABLE, 0,
+                                     "no answer from Redis in time");
         release_forget(broker, lease);
         return;
     }
@@ -286,5 +287,5 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
         release_failed(broker, lease, outcome);
         return;
     }
-    assert(false && "an answer that the store knows and we do not");
+    assert(false && "unexpected reply from Redis");
 }

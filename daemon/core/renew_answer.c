@@ -154,7 +154,8 @@ static void renew_answer_confirmed(struct broker *broker, struct lease *lease,
     lease_take_fences(lease, outcome->fence_first, outcome->fence_count);
     linger_on_confirmed(broker, lease, outcome);
     bool without_fences = renewal != NULL && renewal->fence_count > 0 && outcome->fence_count == 0;
-    key_set_error(key, without_fences && key->grants == NULL ? "Redis gives no fences" : NULL);
+    key_set_error(key, without_fences && key->grants == NULL ? "Redis did not issue a fencing token"
+                                                             : NULL);
     lease->retry_at_ms = 0;
     if (without_fences) {
         renew_answer_pause(broker, lease, renewal);
@@ -269,5 +270,5 @@ void renew_answer_final(struct broker *broker, struct lease *lease,
         renew_answer_failed(broker, lease, renewal, outcome->text);
         return;
     }
-    assert(false && "an answer that the store knows and we do not");
+    assert(false && "unexpected reply from Redis");
 }

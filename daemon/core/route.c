@@ -40,14 +40,14 @@ bool route_is_open(const struct route *route)
 const char *route_why_silent(const struct route *route)
 {
     if (route->state != LINK_UP) {
-        return "not connected in time";
+        return "not connected to Redis yet";
     }
     if (route->recovery.state == RECOVERY_CONFIRMING) {
         return "no replica of Redis has confirmed this daemon yet";
     }
     return route->recovery.state == RECOVERY_OPEN || route->recovery.state == RECOVERY_UNSURE
-               ? "no answer in time"
-               : "Redis may have forgotten locks: all hosts set theirs again";
+               ? "no answer from Redis in time"
+               : "Redis may have forgotten locks: all hosts are restoring their locks";
 }
 
 bool route_all_up(const struct broker *broker)

@@ -159,7 +159,7 @@ static void journal_takeover_read(struct journal_takeover *takeover)
     }
     if (takeover->n_skipped > 0 && !takeover->is_replacement) {
         log_warning("[session] journal: %zu records are damaged or incomplete, possibly because "
-                    "there was no room; their locks are lost, and expire by themselves",
+                    "the file system was full; their locks are lost, and will expire in Redis",
                     takeover->n_skipped);
     }
 }

@@ -41,7 +41,7 @@ int libraries_init(void)
         len = getrandom(&table_seed, sizeof(table_seed), 0);
     } while (len < 0 && errno == EINTR); /* early at boot this waits for the kernel */
     if (len < 0) {
-        log_error("cannot start: no random numbers: %s", strerror(errno));
+        log_error("cannot start: cannot read random bytes: %s", strerror(errno));
         return -errno;
     }
     assert(len == sizeof(table_seed)); /* so few bytes come whole */

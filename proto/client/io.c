@@ -47,7 +47,7 @@ static int io_take_reply(struct rlock_client *client, json_t *root, struct rlock
     }
     struct flight *flight = flight_find(&client->flights, json_integer_value(id));
     if (flight == NULL) {
-        return error_set(ret_end, -EPROTO, "the daemon has replied to what nobody had asked");
+        return error_set(ret_end, -EPROTO, "the daemon sent a reply that matches no request");
     }
     if (error.code == RLOCK_E_HELD || error.code == RLOCK_E_TIMEOUT) {
         error_take_holder(flight->wait != NULL ? &client->holder : &client->event_holder, object);
@@ -64,7 +64,7 @@ static int io_take_line(struct rlock_client *client, const char *line, size_t le
     const char *method = json_string_value(json_object_get(root, "method"));
     int r;
     if (!json_is_object(root)) {
-        r = error_set(ret_end, -EPROTO, "the daemon has sent what is no message");
+        r = error_set(ret_end, -EPROTO, "the daemon sent an invalid message");
     } else if (method != NULL) {
         r = notice_take(client, method, json_object_get(root, "params"));
     } else {

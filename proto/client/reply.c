@@ -96,8 +96,9 @@ static void reply_refused(struct rlock *lock, struct rlock_error *error)
     bool can_share = lock->options.shared || lock->options.limit > 1;
     if (error->code == RLOCK_E_ALREADY_HELD && can_share &&
         lock->client->session.state == SESSION_REFUSED) {
-        (void)snprintf(error->message, sizeof(error->message), "%s",
-                       "this client has the key already; to take it twice, " CLIENT_NEEDS_VERSION);
+        (void)snprintf(
+            error->message, sizeof(error->message), "%s",
+            "this client already holds the key; to acquire it twice, " CLIENT_NEEDS_VERSION);
     }
     claim_forget(lock);
     lock_leave(lock, RLOCK_REFUSED, error->reason);
@@ -272,7 +273,7 @@ static void reply_init(struct rlock_client *client, const struct flight *flight,
     }
     if (reply_is_not_held(ret, "unknown")) { /* programs know this case by another name */
         strcpy(ret->error.why, "no_session");
-        strcpy(ret->error.message, "the daemon has come back without the lock");
+        strcpy(ret->error.message, "reconnected, but the daemon no longer has the lock");
     }
 }
 

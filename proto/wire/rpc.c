@@ -17,10 +17,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#define RPC_ID_FAULT "an id may have at most 256 bytes"
-#define RPC_DEPTH_FAULT "arrays and objects may be nested at most 8 deep"
-#define RPC_VALUES_FAULT "a line may have at most 16384 commas and opening brackets"
-#define RPC_BATCH_FAULT "a batch may have at most 1024 requests"
+#define RPC_ID_FAULT "an id can have at most 256 bytes"
+#define RPC_DEPTH_FAULT "arrays and objects can be nested at most 8 deep"
+#define RPC_VALUES_FAULT "a line can have at most 16384 commas and opening brackets"
+#define RPC_BATCH_FAULT "a batch can have at most 1024 requests"
 static_assert(RPC_ID_MAX == 256 && RPC_DEPTH_MAX == 8 && RPC_VALUES_MAX == 16384 &&
                   RPC_BATCH_MAX == 1024,
               "the sentences name these bounds");

@@ -121,7 +121,8 @@ class Operate(Steps):
         def is_logged() -> bool:
             nonlocal log
             log += daemon.read_log()
-            expect("as before" not in log and "nothing changes" not in log, f"{daemon} logs {log}")
+            has_failed = "the running daemon continues" in log or "nothing changes" in log
+            expect(not has_failed, f"{daemon} logs {log}")
             return text in log
 
         self.world.wait_until(is_logged, f"{daemon} does not log '{text}'")

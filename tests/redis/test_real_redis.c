@@ -58,7 +58,8 @@ START_TEST(test_link_to_a_replica)
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_DOWN);
     ck_assert_str_eq(
         link_stage.text,
-        link_stage_failure("cannot use", "Redis is a replica, not a master: that is 127.0.0.1:1"));
+        link_stage_failure("cannot use",
+                           "Redis is a replica, not a master; the master is 127.0.0.1:1"));
     redis_server_stop(server);
 }
 END_TEST

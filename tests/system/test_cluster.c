@@ -215,7 +215,7 @@ START_TEST(test_slot_on_its_way)
         waiter, client_ask(waiter, "try_lock", "{'key':'%s'}", wanted), 4, "unavailable");
     expect_last_error(data, "TRYAGAIN");
     int id = client_ask_lock(waiter, wanted);
-    AWAIT(rlockd_log_has(scene.rlockd, "is on its way to another master"));
+    AWAIT(rlockd_log_has(scene.rlockd, "is migrating to another master"));
     move_rest(held, 1, NODES_SPARE);
     ck_assert_int_gt(member_int(client_expect_result(waiter, id), "fence"), fence);
     expect_renewals(4);
@@ -272,7 +272,7 @@ START_TEST(test_node_is_down)
     client_call(holder, "refresh", "{'key':'%s'}", held);
     ck_assert(probe_has(nodes.probes[NODES_REPLICA], held));
     ck_assert(probe_has(nodes.probes[NODES_REPLICA], wanted));
-    ck_assert(rlockd_log_has(scene.rlockd, "it may have forgotten locks"));
+    ck_assert(rlockd_log_has(scene.rlockd, "possible data loss"));
     ck_assert_int_eq(scene_stat("lost"), 0);
 }
 END_TEST

@@ -87,7 +87,7 @@ START_TEST(test_who_sends_some_is_dropped)
     rlockd_signal(scene.rlockd, SIGCONT);
     client_expect_end(client);
     (void)client_lock(other, "k");
-    ck_assert(rlockd_log_has(scene.rlockd, "client dropped: it sends descriptors"));
+    ck_assert(rlockd_log_has(scene.rlockd, "client dropped: the client sent file descriptors"));
 }
 END_TEST
 

@@ -403,13 +403,13 @@ static const struct handshake_row {
     {"INFO", "-LOADING Redis is loading the dataset in memory\r\n", "", "LOADING"},
     {"INFO", "-NOAUTH Authentication required.\r\n", "", "NOAUTH"},
     {"INFO", "-MASTERDOWN Link with MASTER is down\r\n", "", "MASTERDOWN"},
-    {"INFO", ":5\r\n", "", "this is no Redis"},
+    {"INFO", ":5\r\n", "", "the server is not Redis"},
     {"ROLE", "*5\r\n$5\r\nslave\r\n$1\r\nh\r\n:1\r\n$7\r\nconnect\r\n:-1\r\n", "", "a replica"},
     {"ROLE", "*1\r\n$8\r\nsentinel\r\n", "", "sentinel"},
-    {"ROLE", "*0\r\n", "", "does not say its role"},
+    {"ROLE", "*0\r\n", "", "does not report its role"},
     {"PING", "+PONG\r\n", "cluster_enabled:1\r\n", "cluster"},
-    {"SCRIPT", "$3\r\nabc\r\n", "", "this is no Redis"},
-    {"SETNAME", "*0\r\n", "", "this is no Redis"},
+    {"SCRIPT", "$3\r\nabc\r\n", "", "the server is not Redis"},
+    {"SETNAME", "*0\r\n", "", "the server is not Redis"},
 };
 
 START_TEST(test_handshake)

@@ -239,7 +239,7 @@ static void failures_expect_good_end(int status, bool was_ready)
     const struct fault_page *page = failures.page;
     char *log = rlockd_log(failures.rlockd);
     bool is_out_of_memory =
-        status == 128 + SIGABRT && strstr(log, "rlockd: out of memory, asking for") != NULL;
+        status == 128 + SIGABRT && strstr(log, "rlockd: out of memory: cannot allocate") != NULL;
     /* libuv aborts without a message if it gets no pipe for signals or cannot watch a
      * descriptor. */
     bool is_loop = status == 128 + SIGABRT && (strcmp(page->name, "epoll_ctl") == 0 ||

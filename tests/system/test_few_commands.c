@@ -17,10 +17,11 @@ Suite *test_few_commands_suite(void);
 static const struct few_row {
     const char *command, *said;
 } few_rows[] = {
-    {"INFO", "it does not allow INFO (nobody is warned if it may forget or evict locks)"},
-    {"CLIENT", "it does not allow CLIENT (a command that comes late, after its connection has "
-               "broken, may keep a key taken for its ttl)"},
-    {"SCRIPT", "it does not allow SCRIPT (each command carries its script)"},
+    {"INFO",
+     "the server does not allow INFO (the daemon cannot warn if Redis can lose or evict locks)"},
+    {"CLIENT", "the server does not allow CLIENT (a delayed command from a broken connection can "
+               "keep a key locked for its ttl)"},
+    {"SCRIPT", "the server does not allow SCRIPT (each command carries its script)"},
     {"ROLE", NULL},
     {"SELECT", NULL},
     {"TYPE", NULL}, /* users of the first versions have no right to it */
@@ -78,7 +79,8 @@ START_TEST(test_a_long_wait_is_explained)
     scene.redis = redis_server_start("--rename-command", "PUBSUB", "", NULL);
     scene.probe = probe_open(redis_server_socket(scene.redis));
     scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
-    AWAIT(rlockd_log_has(scene.rlockd, "it does not allow PUBSUB (so new locks wait for 31 s "));
+    AWAIT(rlockd_log_has(scene.rlockd,
+                         "the server does not allow PUBSUB, so new locks wait for 31 s "));
     AWAIT(rlockd_log_has(scene.rlockd, "new locks wait for hosts that do not answer"));
     ck_assert_int_eq(rlockd_log_count(scene.rlockd, "does not allow"), 1);
 }

@@ -148,7 +148,7 @@ static void journal_fill_up(struct client *client)
 {
     journal_limit_len((rlim_t)journal_len());
     journal_call_all(client, "lock", "row/", "");
-    ck_assert_int_eq(rlockd_log_count(scene.rlockd, "journal: there is no room"), 1);
+    ck_assert_int_eq(rlockd_log_count(scene.rlockd, "journal: cannot enlarge the file"), 1);
     journal_call_all(client, "refresh", "row/", "");
 }
 
@@ -159,7 +159,7 @@ START_TEST(test_missing_records_are_written_when_there_is_room)
     journal_fill_up(client);
     journal_limit_len(RLIM_INFINITY);
     client_expect_nothing(client);
-    AWAIT(rlockd_log_has(scene.rlockd, "journal: it has all locks again"));
+    AWAIT(rlockd_log_has(scene.rlockd, "journal: all locks are recorded again"));
     journal_restart(SIGKILL);
     ck_assert_uint_eq(journal_resume(scene_client(), token), JOURNAL_LOCKS);
 }
@@ -194,7 +194,7 @@ START_TEST(test_a_replacement_on_a_full_disk_keeps_the_records)
     for (int i = 0; i < 1500; i++) {
         client_call(client, "lock", "{'key':'%d'}", i);
     }
-    ck_assert(rlockd_log_has(scene.rlockd, "journal: there is no room"));
+    ck_assert(rlockd_log_has(scene.rlockd, "journal: cannot enlarge the file"));
     client_call(client, "replace", "{}");
     ck_assert(rlockd_await_ready(scene.rlockd));
     journal_restart(SIGKILL);

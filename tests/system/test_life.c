@@ -318,7 +318,7 @@ START_TEST(test_reload_puts_the_socket_back)
 
     ck_assert_int_eq(unlink(path), 0);
     rlockd_signal(scene.rlockd, SIGHUP);
-    AWAIT(rlockd_log_count(scene.rlockd, "was gone and is back") == 1);
+    AWAIT(rlockd_log_count(scene.rlockd, "recreated the missing socket") == 1);
     ck_assert_int_eq(stat(path, &after), 0);
     ck_assert_int_eq(before.st_mode, after.st_mode);
     struct client *other = scene_client();
@@ -332,7 +332,7 @@ START_TEST(test_reload_puts_the_socket_back)
     AWAIT(rlockd_log_count(scene.rlockd, "clients cannot connect") == 1);
     ck_assert_int_eq(rmdir(path), 0);
     rlockd_signal(scene.rlockd, SIGHUP);
-    AWAIT(rlockd_log_count(scene.rlockd, "was gone and is back") == 2);
+    AWAIT(rlockd_log_count(scene.rlockd, "recreated the missing socket") == 2);
     (void)client_lock(scene_client(), "k");
 }
 END_TEST
@@ -346,7 +346,7 @@ START_TEST(test_reload_says_what_is_later)
     AWAIT(rlockd_log_has(scene.rlockd, "reloaded"));
     ck_assert(rlockd_log_has(
         scene.rlockd,
-        " reloaded: changed: redis.timeout; from the next connection to Redis on: redis.strict; "
+        " reloaded: changed: redis.timeout; for new connections to Redis: redis.strict; "
         "for new clients: limits.line\n"));
     rlockd_signal(scene.rlockd, SIGHUP);
     AWAIT(rlockd_log_has(scene.rlockd, " reloaded: nothing has changed\n"));

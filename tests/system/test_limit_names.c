@@ -93,7 +93,8 @@ START_TEST(test_acl)
     client_ask(client, "lock", "{'key':'b'}");
     names_check_limit(client_message(client), "max_locks of the allow line in [acl]", "max_locks");
     client_ask(client, "refresh", "{'key':'a','ttl_ms':5001}");
-    (void)names_check(client_message(client), 6, "5000 here: max_ttl of the allow line in [acl]");
+    (void)names_check(client_message(client), 6,
+                      "5000 ms for this key (max_ttl of the allow line in [acl] of rlockd.conf)");
 }
 END_TEST
 
@@ -108,7 +109,7 @@ static const struct {
     int n, code;
     const char *name;
 } names_lines[] = {
-    {"[", NAMES_PING ",", NAMES_PING "]", 1024, -32600, "a batch may have at most 1024 requests"},
+    {"[", NAMES_PING ",", NAMES_PING "]", 1024, -32600, "a batch can have at most 1024 requests"},
     {"[", "0,", "0]", 16384, -32600, "at most 16384 commas and opening brackets"},
     {"", "[", "]]]]]]]]]", 9, -32700, "nested at most 8 deep"},
     {"{\"jsonrpc\":\"2.0\",\"method\":\"ping\",\"id\":\"", "i", "\"}", 255, -32600, "256 bytes"},

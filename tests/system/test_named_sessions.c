@@ -38,14 +38,16 @@ static const struct {
 } named_mistakes[] = {
     {"hello", "{'name':'short'}", "name must be a string of 16 to 256 bytes"},
     {"hello", "{'grace_ms':5}", "grace_ms needs name"},
-    {"hello", "{'name':'" NAMED_NAME "','resume':'x'}", "name does not go with resume"},
-    {"hello", "{'name':'" NAMED_NAME "','session':{'grace_ms':1}}", "does not go with session"},
+    {"hello", "{'name':'" NAMED_NAME "','resume':'x'}", "name cannot be combined with resume"},
+    {"hello", "{'name':'" NAMED_NAME "','session':{'grace_ms':1}}",
+     "cannot be combined with session"},
     {"hello", "{'name':'another-name-of-a-session'}", "already has another session"},
-    {"unlock", "{'lock':1,'key':'k'}", "lock does not go with key"},
-    {"unlock", "{'lock':1,'keys':['k']}", "lock does not go with keys, fence or token"},
-    {"refresh", "{'lock':1,'fence':3}", "lock does not go with keys, fence or token"},
+    {"unlock", "{'lock':1,'key':'k'}", "lock cannot be combined with key"},
+    {"unlock", "{'lock':1,'keys':['k']}", "lock cannot be combined with keys, fence or token"},
+    {"refresh", "{'lock':1,'fence':3}", "lock cannot be combined with keys, fence or token"},
     {"unlock", "{'lock':0}", "lock must be an integer from 1 to"},
-    {"lock", "{'key':'k','had':true,'detached':true,'max_hold_ms':1}", "had does not go with"},
+    {"lock", "{'key':'k','had':true,'detached':true,'max_hold_ms':1}",
+     "had cannot be combined with"},
 };
 
 START_TEST(test_mistakes)

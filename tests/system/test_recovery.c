@@ -55,7 +55,7 @@ START_TEST(test_flushall)
     expect_held(holder, "k");
     ck_assert_int_eq(member_int(client_call(holder, "unlock", "{'key':'k'}"), "fence"), fence);
     ck_assert_int_gt(client_lock(client_open(other_host->socket_path), "k"), fence);
-    AWAIT(rlockd_log_has(scene.rlockd, "all locks are there, and new ones are granted again"));
+    AWAIT(rlockd_log_has(scene.rlockd, "recovery has ended, and new locks are granted again"));
 }
 END_TEST
 
@@ -96,7 +96,7 @@ START_TEST(test_a_revoked_lock_stays_until_its_holder_ends)
     AWAIT(scene_stat("lost") == 1);
     probe_do(scene.probe, "DEL rlockd:history rlockd:fence");
     (void)client_lock(other, "another key");
-    AWAIT(rlockd_log_has(scene.rlockd, "all locks are there"));
+    AWAIT(rlockd_log_has(scene.rlockd, "recovery has ended"));
     client_expect_error(other, client_ask(other, "try_lock", "{'key':'k'}"), 1, "held");
     client_close(holder);
     (void)client_lock(other, "k");
@@ -193,7 +193,7 @@ START_TEST(test_first_lock_on_a_fresh_server)
     struct redis_server *redis = redis_server_start("--port", port, "--bind", "127.0.0.1", NULL);
     struct rlockd *rlockd = rlockd_start(redis_server_socket(redis), "");
     (void)client_lock(client_open(rlockd->socket_path), "k");
-    ck_assert_int_eq(rlockd_log_has(rlockd, "it may have forgotten locks"), has_port);
+    ck_assert_int_eq(rlockd_log_has(rlockd, "possible data loss"), has_port);
     client_close_all();
     rlockd_free(rlockd);
     redis_server_stop(redis);

@@ -51,7 +51,7 @@ START_TEST(test_a_full_master_delays_no_registration)
     json_t *error = client_expect_error(
         host->client, client_ask(host->client, "try_lock", "{'key':'k'}"), 4, "unavailable");
     ck_assert_ptr_nonnull(strstr(member_text(error, "last_error"), "OOM"));
-    ck_assert(!rlockd_log_has(host->rlockd, "wait for a replica"));
+    ck_assert(!rlockd_log_has(host->rlockd, "waiting for a replica"));
 }
 END_TEST
 

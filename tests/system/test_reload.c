@@ -125,8 +125,8 @@ START_TEST(test_username)
     snprintf(extra, sizeof(extra), "reconnect_max = 50ms\nusername = two\npassword_file = %s\n",
              path);
     reload_with(extra);
-    ck_assert_int_eq(rlockd_log_count(scene.rlockd, "on: redis.username, redis.password"), 1);
-    ck_assert_int_eq(rlockd_log_count(scene.rlockd, "on: redis.username\n"), 1);
+    ck_assert_int_eq(rlockd_log_count(scene.rlockd, "to Redis: redis.username, redis.password"), 1);
+    ck_assert_int_eq(rlockd_log_count(scene.rlockd, "to Redis: redis.username\n"), 1);
     ck_assert_int_eq(probe_do(scene.probe, "CLIENT KILL USER one"), 2);
     reload_await_both(n_connects);
     ck_assert_int_eq(probe_do(scene.probe, "CLIENT KILL USER one"), 0);
@@ -142,7 +142,7 @@ START_TEST(test_strict)
     reload_with("reconnect_max = 50ms\nstrict = yes\n");
     (void)client_lock(scene_client(), "k");
     proxy_cut(scene.proxy);
-    AWAIT(rlockd_log_has(scene.rlockd, "Redis may evict locks: maxmemory-policy allkeys-lru"));
+    AWAIT(rlockd_log_has(scene.rlockd, "Redis can evict locks: maxmemory-policy allkeys-lru"));
     ck_assert_int_eq(scene_stat("redis_up"), 0);
     reload_with("reconnect_max = 50ms\n");
     AWAIT(scene_stat("redis_up") == 1);

@@ -183,7 +183,7 @@ START_TEST(test_what_is_in_the_way)
     ck_assert_int_eq(read(fd, good, (size_t)st.st_size), st.st_size);
     close(fd);
     rlockd_configure_text(scene.rlockd, conf);
-    replace_is_refused("all goes on as before");
+    replace_is_refused("the running daemon continues");
     rlockd_configure_text(scene.rlockd, "[lease]\nprefix = other:\n");
     replace_is_refused("needs a restart");
     rlockd_configure_text(scene.rlockd, good);
@@ -226,7 +226,7 @@ START_TEST(test_other_program)
     ck_assert_int_eq(fclose(file), 0);
     ck_assert_int_eq(chmod(next, 0755), 0);
     ck_assert_int_eq(rename(next, replace_program), 0);
-    replace_is_refused("all goes on as before");
+    replace_is_refused("the running daemon continues");
     ck_assert_int_eq(rename(good, replace_program), 0);
     replace();
     ck_assert(probe_has(scene.probe, "k"));

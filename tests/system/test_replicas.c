@@ -83,7 +83,7 @@ START_TEST(test_silent)
     struct client *client = scene_client(), *waiter = scene_client();
     (void)client_lock(client, "before"); /* it has written over each connection */
     scene_stop_redis();
-    expect_unconfirmed(client, "k", "0 of 1 replicas confirmed it within 100 ms");
+    expect_unconfirmed(client, "k", "0 of 1 replicas confirmed the write within 100 ms");
     AWAIT(!probe_has(scene.probe, "k"));
     int id = client_ask_lock(waiter, "k");
     AWAIT(probe_has(scene.probe, "k"));
@@ -248,7 +248,7 @@ START_TEST(test_all)
     probe_do(replica, "REPLICAOF NO ONE");
     probe_close(replica);
     AWAIT(probe_do(scene.probe, "WAIT 1 1") == 0);
-    expect_unconfirmed(client, "new", "0 of 1 replicas confirmed it within 100 ms");
+    expect_unconfirmed(client, "new", "0 of 1 replicas confirmed the write within 100 ms");
 }
 END_TEST
 
@@ -265,7 +265,7 @@ START_TEST(test_joined)
     AWAIT(probe_do(scene.probe, "WAIT 2 10") == 2);
     (void)client_lock(client, "both");
     scene_stop_redis();
-    expect_unconfirmed(client, "new", "1 of 2 replicas confirmed it within 100 ms");
+    expect_unconfirmed(client, "new", "1 of 2 replicas confirmed the write within 100 ms");
     probe_do(scene.probe, "CLIENT KILL TYPE replica");
     AWAIT(probe_do(scene.probe, "WAIT 1 10") == 1);
     (void)client_lock(client, "new");
@@ -294,7 +294,7 @@ START_TEST(test_reload)
     (void)client_lock(client, "without");
     rlockd_configure(scene.rlockd, master, "replicas = 1\nreplica_timeout = 50ms\n");
     rlockd_reload(scene.rlockd);
-    expect_unconfirmed(client, "with", "0 of 1 replicas confirmed it within 50 ms");
+    expect_unconfirmed(client, "with", "0 of 1 replicas confirmed the write within 50 ms");
     rlockd_configure(scene.rlockd, master, "");
     rlockd_reload(scene.rlockd);
     (void)client_lock(client, "with");

@@ -60,7 +60,7 @@ START_TEST(test_failover)
     int64_t fence = client_lock(holder, "held");
     AWAIT(is_in_new_master("held"));
     sentinels_fail_over();
-    AWAIT(rlockd_log_has(scene.rlockd, "all locks are there, and new ones are granted again"));
+    AWAIT(rlockd_log_has(scene.rlockd, "recovery has ended, and new locks are granted again"));
     (void)client_lock(waiter, "new");
     ck_assert(is_in_new_master("new") && is_in_new_master("held"));
     ck_assert_int_eq(member_int(client_call(holder, "unlock", "{'key':'held'}"), "fence"), fence);
@@ -108,7 +108,7 @@ START_TEST(test_minority)
     start_daemon("main", "");
     AWAIT(scene_stat("redis_up") == 1);
     sentinels_mislead(2, sentinels.server_ports[1]);
-    AWAIT(rlockd_log_has(scene.rlockd, "a minority names another master, and is not believed"));
+    AWAIT(rlockd_log_has(scene.rlockd, "ignoring a minority that names another master"));
     client_lock(scene_client(), "k");
     ck_assert_int_eq(scene_stat("redis_failures"), 0);
 }
@@ -139,7 +139,7 @@ START_TEST(test_replicas_after_failover)
     (void)client_lock(holder, "held");
     ck_assert(is_in_new_master("held"));
     sentinels_fail_over();
-    AWAIT(rlockd_log_has(scene.rlockd, "it may have forgotten locks"));
+    AWAIT(rlockd_log_has(scene.rlockd, "possible data loss"));
     int id = client_ask_lock(waiter, "new");
     (void)client_expect_result(waiter, id);
     struct redisContext *former = probe_open(redis_server_socket(sentinels.servers[0]));

@@ -93,13 +93,13 @@ START_TEST(test_listen_is_not_used)
     rlockd_configure(scene.rlockd, redis_server_socket(scene.redis), "[listen]\nmode = 0600\n");
     rlockd_reload(scene.rlockd);
     ck_assert(rlockd_log_has(scene.rlockd,
-                             "reloaded: needs a restart: session.journal; not used, "
-                             "as the socket is the service manager's: listen.socket"));
+                             "reloaded: needs a restart: session.journal; not used, because the "
+                             "service manager passes the socket: listen.socket"));
 
     /* The daemon cannot restore a socket that is not its own, and names the command that can. */
     ck_assert_int_eq(unlink(scene.rlockd->socket_path), 0);
     rlockd_reload(scene.rlockd);
-    AWAIT(rlockd_log_has(scene.rlockd, "is the service manager's to put back"));
+    AWAIT(rlockd_log_has(scene.rlockd, "only the service manager can recreate this socket"));
     close(scene.rlockd->passed_fd);
     scene.rlockd->passed_fd = service_listen(scene.rlockd->socket_path);
     rlockd_signal(scene.rlockd, SIGTERM);
@@ -121,7 +121,7 @@ START_TEST(test_the_socket_is_not_stolen)
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(!rlockd_await_ready(scene.rlockd));
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 1);
-    ck_assert(rlockd_log_has(scene.rlockd, "is listened on"));
+    ck_assert(rlockd_log_has(scene.rlockd, "another process listens on this socket"));
     ck_assert_int_eq(stat(scene.rlockd->socket_path, &after), 0);
     ck_assert_int_eq(before.st_ino, after.st_ino);
 }

@@ -109,7 +109,8 @@ static struct rlockd *surroundings_start_with_names(struct evil_redis *redis, co
  * tell. */
 START_TEST(test_a_redis_of_this_host_is_pointed_out)
 {
-    static const char text[] = "other hosts share its locks only if they use this same Redis";
+    static const char text[] =
+        "other hosts share locks with this host only if they use the same Redis";
     struct evil_redis *redis = evil_redis_start(NULL);
     struct names_page *names;
     struct rlockd *rlockd = surroundings_start_with_names(redis, "", &names);
@@ -147,10 +148,11 @@ START_TEST(test_names_hang)
     struct client *client = client_open(rlockd->socket_path);
     AWAIT(client_stat(client, "redis_failures") >= 3);
     ck_assert_int_gt(names->n_lookups, 1);
-    ck_assert(rlockd_log_has(rlockd, "its name was not resolved in time"));
+    ck_assert(rlockd_log_has(
+        rlockd, "the lookup of the host name took longer than [redis] connect_timeout"));
     AWAIT(client_stat(client, "redis_failures") >= 40);
     ck_assert_int_le(names->n_lookups, 16);
-    ck_assert(rlockd_log_has(rlockd, "too many lookups of its name hang"));
+    ck_assert(rlockd_log_has(rlockd, "too many lookups of the host name are pending"));
     names->is_hanging = 0;
     AWAIT(client_stat(client, "redis_up") == 1);
     (void)client_lock(client, "k");
@@ -221,7 +223,8 @@ static const struct usage_row {
     {"--help", 0, "usage: rlockd [-c FILE] [-t | --show-config]"},
     {"--show-config", 0, "grace_max = 1m  "},
     {"--nonsense", 64, "Try: rlockd --help"},
-    {"argument", 64, "takes no argument: argument"},
+    {"argument", 64, "unexpected argument: argument"},
+    {"a\033b", 64, "unexpected argument: a\\x1bb"},
 };
 
 START_TEST(test_usage)

@@ -158,13 +158,15 @@ static const struct refusal_row {
     const char *tls;
     const char *text;
 } refusals[] = {
-    {"IP:127.0.0.1", -60, false, "", "its certificate has expired"},
-    {"IP:127.0.0.2,DNS:127.0.0.1", TLS_HOUR_S, false, "", "its certificate is not for 127.0.0.1"},
+    {"IP:127.0.0.1", -60, false, "", "the server's certificate has expired"},
+    {"IP:127.0.0.2,DNS:127.0.0.1", TLS_HOUR_S, false, "",
+     "the server's certificate is not for 127.0.0.1; see [tls] server_name"},
     {"IP:127.0.0.1,DNS:a.b", TLS_HOUR_S, false, "server_name = a.c\n",
-     "its certificate is not for a.c"},
-    {"IP:127.0.0.1", TLS_HOUR_S, true, "", "its certificate is from an unknown authority"},
+     "the server's certificate is not for a.c"},
+    {"IP:127.0.0.1", TLS_HOUR_S, true, "",
+     "the server's certificate is from an unknown authority; see [tls] ca_file"},
     {"IP:127.0.0.1", TLS_HOUR_S, false, "ciphersuites = TLS_AES_128_CCM_SHA256\nmin_version = 1.3",
-     "it refuses TLS: handshake failure"},
+     "the server rejects the TLS handshake: handshake failure"},
 };
 
 START_TEST(test_refusals)
@@ -197,7 +199,7 @@ START_TEST(test_min_version)
     tls_make_papers();
     tls_start_redis("no", "TLSv1.2");
     scene.rlockd = tls_start_daemon("min_version = 1.3\n");
-    tls_expect_refusal("it refuses TLS: protocol version");
+    tls_expect_refusal("the server rejects the TLS handshake: protocol version");
     tls_close();
 }
 END_TEST
@@ -223,7 +225,7 @@ START_TEST(test_client_certificate_is_wanted)
     tls_make_papers();
     tls_start_redis("yes", _i == 0 ? "TLSv1.3" : "TLSv1.2");
     scene.rlockd = tls_start_daemon("");
-    tls_expect_refusal("it wants a client certificate");
+    tls_expect_refusal("the server requires a client certificate; see [tls] cert_file");
     tls_close();
 }
 END_TEST
@@ -234,7 +236,7 @@ START_TEST(test_client_certificate_is_refused)
     authority_issue(stranger, "DNS:client", TLS_HOUR_S, &client_cert);
     tls_start_redis("yes", "TLSv1.2 TLSv1.3");
     scene.rlockd = tls_start_daemon(tls_show(&client_cert));
-    tls_expect_refusal("it refuses the client certificate: unknown CA");
+    tls_expect_refusal("the server rejects the client certificate: unknown CA");
     tls_close();
 }
 END_TEST
@@ -257,7 +259,7 @@ START_TEST(test_plain_text)
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(rlockd_await_ready(scene.rlockd));
     int fd = accept(listener, NULL, NULL);
-    tls_expect_refusal("no answer from Redis within 200 ms: it may not speak TLS");
+    tls_expect_refusal("no answer from Redis within 200 ms; the port might not use TLS");
     ssize_t len = recv(fd, heard, sizeof(heard), 0);
     ck_assert_int_gt(len, 0);
     ck_assert_int_eq(heard[0], 22); /* a record of the handshake */
@@ -300,7 +302,8 @@ START_TEST(test_reload)
     client_call(client, "refresh", "{'key':'k'}");
     ck_assert_int_eq(scene_stat("redis_connects"), n_connects);
     probe_do(scene.probe, "CLIENT KILL TYPE normal");
-    AWAIT(rlockd_log_has(scene.rlockd, "its certificate is from an unknown authority"));
+    AWAIT(rlockd_log_has(
+        scene.rlockd, "the server's certificate is from an unknown authority; see [tls] ca_file"));
 
     rename(missing, authority_path(authority));
     rlockd_reload(scene.rlockd);
@@ -314,12 +317,12 @@ static const struct file_row {
     const char *tls; /* %s: a file with nonsense */
     const char *fault;
 } files[] = {
-    {"cert_file = %s\nkey_file = /x", "[tls] cert_file: %s: holds no certificate in PEM form"},
-    {"cert_file = %s\n", "[tls] cert_file: must come with a key_file"},
+    {"cert_file = %s\nkey_file = /x", "[tls] cert_file: %s: contains no certificate in PEM format"},
+    {"cert_file = %s\n", "[tls] cert_file: requires key_file"},
     {"ca_path = %s\n", "[tls] ca_path: %s: is not a directory"},
     {"ciphersuites = %s\n", "[tls] ciphersuites: must name ciphersuites such as"},
     {"ciphers = %s\n", "[tls] ciphers: must name ciphers"},
-    {"key_file = %s\n", "[tls] key_file: must come with a cert_file"},
+    {"key_file = %s\n", "[tls] key_file: requires cert_file"},
     {"min_version = 1.1\n", "[tls] min_version: must be 1.2 or 1.3"},
 };
 

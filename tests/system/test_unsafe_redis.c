@@ -192,7 +192,7 @@ START_TEST(test_every_master_of_a_cluster)
     probe_do(nodes.probes[2], "CONFIG SET maxmemory-policy volatile-lru");
     start_daemon("cluster", nodes.url, "");
     AWAIT(rlockd_log_has(scene.rlockd, "maxmemory-policy is volatile-lru"));
-    snprintf(cause, sizeof(cause), "Redis at 127.0.0.1:%d may evict locks", nodes.ports[2]);
+    snprintf(cause, sizeof(cause), "Redis at 127.0.0.1:%d can evict locks", nodes.ports[2]);
     snprintf(remedy, sizeof(remedy), "-p %d CONFIG SET maxmemory-policy", nodes.ports[2]);
     expect_finding(cause, remedy);
 

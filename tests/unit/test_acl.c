@@ -77,7 +77,9 @@ static const char *judge(const struct acl *acl, const struct wish *wish)
 }
 
 #define NO_RULE "no: [acl] has no allow line for uid 1001 and this key"
-#define TOO_LONG(max) "no: ttl_ms must be at most " max " here: max_ttl of the allow line in [acl]"
+#define TOO_LONG(max)                  \
+    "no: the ttl must be at most " max \
+    " ms for this key (max_ttl of the allow line in [acl] of rlockd.conf)"
 
 static const struct {
     const char *rules;

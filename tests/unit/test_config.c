@@ -258,9 +258,9 @@ START_TEST(bounds_are_kept)
 }
 END_TEST
 
-#define PREFIX_IS_OURS                                                                           \
-    "2: [lease] prefix: must not begin with \"rlockd:\" nor be a beginning of it: the daemon's " \
-    "own names do"
+#define PREFIX_IS_OURS                                                                          \
+    "2: [lease] prefix: must not begin with \"rlockd:\" or be a prefix of that text, which is " \
+    "reserved for the daemon's own keys"
 
 #define WHO "must be a user, a uid, @group, @gid or *"
 #define RULE "must be WHO KEYS [max_ttl=60s] [max_locks=100], in this order"
@@ -276,22 +276,21 @@ static const struct fault {
      "2: [acl] allow: there is no group \"no-such-group\": " WHO},
     {"[acl]\nallow = 4294967295 a\n", "2: [acl] allow: there is no user \"4294967295\": " WHO},
     {"[acl]\nadmin = root nix\n", "2: [acl] admin: there is no user \"nix\": " WHO},
-    {"[acl]\nadmin = root\nadmin = @0\n", "3: [acl] admin: is already given in line 2"},
+    {"[acl]\nadmin = root\nadmin = @0\n", "3: [acl] admin: is already set in line 2"},
     {"[acl]\nallow = root\n", "2: [acl] allow: " RULE},
     {"[acl]\nallow = root max_ttl=1s\n", "2: [acl] allow: " RULE},
     {"[acl]\nallow = root a max_ttl=1s b\n", "2: [acl] allow: " RULE},
-    {"[acl]\nallow = root a*b\n",
-     "2: [acl] allow: \"a*b\" must have a * at its end alone, or none"},
+    {"[acl]\nallow = root a*b\n", "2: [acl] allow: \"a*b\" can have a * only at its end"},
     {"[acl]\nallow = root a max_ttl=99ms\n",
      "2: [acl] allow: max_ttl must be a duration from 100ms to 24h, such as 250ms, 10s, 5m or 1h"},
     {"[acl]\nallow = root a max_locks=0\n",
      "2: [acl] allow: max_locks must be a whole number from 1 to 10000000"},
     {"[acl]\nallow = root a max_tll=1s\n",
-     "2: [acl] allow: there is no \"max_tll\": must be max_ttl or max_locks"},
+     "2: [acl] allow: unknown limit \"max_tll\": must be max_ttl or max_locks"},
     {"[acl]\nallow = root a max_tll = 1s\n",
-     "2: [acl] allow: there is no \"max_tll\": must be max_ttl or max_locks"},
+     "2: [acl] allow: unknown limit \"max_tll\": must be max_ttl or max_locks"},
     {"[acl]\nallow = root a ttl = 1s\n",
-     "2: [acl] allow: there is no \"ttl\": must be max_ttl or max_locks"},
+     "2: [acl] allow: unknown limit \"ttl\": must be max_ttl or max_locks"},
     {"[acl]\nallow = root a max_locks =\n",
      "2: [acl] allow: max_locks must be a whole number from 1 to 10000000"},
     {"[redis]\ntimeuot = 1s\n", "2: [redis] timeuot: there is no such option"},
@@ -299,9 +298,9 @@ static const struct fault {
     {"[redis]\na\033[31m\u00e9 = 1s\n", "2: [redis] a\\x1b[31m\\xc3\\xa9: there is no such option"},
     {"timeout = 1s\n", "1: timeout: must come after a [section]: it belongs in [redis]"},
     {"[redis]\ntimeout = 1s\n# more\ntimeout = 2s\n",
-     "4: [redis] timeout: is already given in line 2"},
+     "4: [redis] timeout: is already set in line 2"},
     {"[redis]\n[lease]\n[redis]\ntimeout=1s\n[redis]\ntimeout=1s\n",
-     "6: [redis] timeout: is already given in line 4"},
+     "6: [redis] timeout: is already set in line 4"},
     {"[redis]\ntimeout\n", "2: must be a [section], a `key = value` or a comment"},
     {"[redis\n", "1: must be a [section], a `key = value` or a comment"},
     {"[redis] timeout = 1s\n", "1: must have the [section] alone in its line"},
@@ -311,16 +310,18 @@ static const struct fault {
      "2: [redis] timeout: must be a duration from 1ms to 1m, such as 250ms, 10s, 5m or 1h"},
     {"[redis]\ntimeout = 1s#one\n",
      "2: [redis] timeout: must be a duration from 1ms to 1m, such as 250ms, 10s, 5m or 1h"},
-    {"[redis]\ntimeout =#one\n", "2: must have a blank before its comment"},
+    {"[redis]\ntimeout =#one\n", "2: must have a space before its comment"},
     {"[redis]\ntimeout = \"1s\n", "2: must have plain quotes around the whole value, or none"},
     {"[redis]\ntimeout = \u201c1s\u201d\n",
      "2: must have plain quotes around the whole value, or none"},
     {"[listen]\nsocket = \"/a #b\"\n", "2: must have plain quotes around the whole value, or none"},
     {"[acl]\nallow = 1 \"a b\"\n", "2: must have plain quotes around the whole value, or none"},
     {"[acl]\nallow = 1 'a' b\n", "2: [acl] allow: \"'a'\" must be written without quotes"},
-    {"[redis]\ntimeout = 1s\u00a0\n", "2: holds a no-break space, U+00A0: type a plain one"},
-    {"[redis]\n[lock\u00a0]\nwait = 1s\n", "2: holds a no-break space, U+00A0: type a plain one"},
-    {"[listen]\nsocket = /caf\xe9\n", "2: holds text that is not UTF-8: save the file as UTF-8"},
+    {"[redis]\ntimeout = 1s\u00a0\n",
+     "2: contains a no-break space, U+00A0: replace it with a plain space"},
+    {"[redis]\n[lock\u00a0]\nwait = 1s\n",
+     "2: contains a no-break space, U+00A0: replace it with a plain space"},
+    {"[listen]\nsocket = /caf\xe9\n", "2: contains text that is not UTF-8: save the file as UTF-8"},
     {"[redis]\nstrict = maybe\n", "2: [redis] strict: must be yes or no"},
     {"[lease]\ndescribe = maybe\n", "2: [lease] describe: must be no, holder or yes"},
     {"[metrics]\nlisten = yes\n",
@@ -362,7 +363,7 @@ static const struct fault {
      "2: [redis] mode: sentinel needs a url with the hosts of the Sentinels: "
      "redis://a:26379,b:26379/0"},
     {"[redis]\nurl = redis://a,b\nmode = sentinel\n[sentinel]\nmaster = m\nusername = u\n",
-     "6: [sentinel] username: must come with a password_file"},
+     "6: [sentinel] username: requires password_file"},
     {"[redis]\nfailover_pause = never\n",
      "2: [redis] failover_pause: must be a duration from 0 to 24h, such as 250ms, 10s, 5m or 1h, "
      "or auto"},
@@ -374,10 +375,9 @@ static const struct fault {
      "2: [redis] reconnect_min: must be at most reconnect_max, which is 2s"},
     {"[redis]\n\nreconnect_max = 40ms\n",
      "3: [redis] reconnect_min: must be at most reconnect_max, which is 40ms"},
-    {"[redis]\nusername = alice\n",
-     "2: [redis] username: must come with a password (password_file)"},
+    {"[redis]\nusername = alice\n", "2: [redis] username: requires a password (password_file)"},
     {"[redis]\nurl = redis://alice@host\n",
-     "2: [redis] username: must come with a password (password_file)"},
+     "2: [redis] username: requires a password (password_file)"},
     {"[redis]\npassword_file = /nonexistent/secret\n",
      "2: [redis] password_file: must name a file that exists"},
     {"[redis]\npassword_file = /tmp\n", "2: [redis] password_file: must name a regular file"},
@@ -400,7 +400,7 @@ START_TEST(every_fault_is_named)
     snprintf(sentences, sizeof(sentences),
              "2: must be a [section], a `key = value` or a comment\n"
              "%s:3: [redis] nix: there is no such option\n"
-             "%s:5: [redis] timeout: is already given in line 4\n"
+             "%s:5: [redis] timeout: is already set in line 4\n"
              "%s:6: [nix]: there is no such section\n"
              "%s:8: must be a [section], a `key = value` or a comment\n"
              "%s:11: [lock] wait: must be a duration from 0 to 87600h, such as 250ms, 10s, 5m or "
@@ -528,7 +528,7 @@ START_TEST(faults_name_their_file)
     snprintf(sentence, sizeof(sentence),
              "1: [nix]: there is no such section\n"
              "%s:1: timeout: must come after a [section]: it belongs in [redis]\n"
-             "%s:3: [redis] timeout: is already given in line 2",
+             "%s:3: [redis] timeout: is already set in line 2",
              more_paths[0], more_paths[1]);
     load_bad("[nix]", 5, 0600, sentence);
 
@@ -582,9 +582,9 @@ START_TEST(nul_bytes_are_refused)
     static const char text[] = "[redis]\ntimeout = 1s\0 = 2\n";
     static const char utf16[] = "\xff\xfe[\0r\0e\0d\0i\0s\0]\0\n\0\n\0";
     load_bad(text, sizeof(text) - 1, 0600,
-             "2: holds a NUL byte: save the file as UTF-8, not as UTF-16 or Unicode");
+             "2: contains a NUL byte: save the file as UTF-8, not as UTF-16 or Unicode");
     load_bad(utf16, sizeof(utf16) - 1, 0600,
-             "1: holds a NUL byte: save the file as UTF-8, not as UTF-16 or Unicode");
+             "1: contains a NUL byte: save the file as UTF-8, not as UTF-16 or Unicode");
 }
 END_TEST
 
@@ -595,7 +595,7 @@ START_TEST(a_file_has_a_limit)
     write_file(conf_path, text, sizeof(text) - 1, 0600);
     char error[CONFIG_ERROR_CAP];
     ck_assert_int_eq(config_test(conf_path, NULL, error), 0);
-    load_bad(text, sizeof(text), 0600, "1: begins a file of more than 1 MiB");
+    load_bad(text, sizeof(text), 0600, "1: the file is larger than 1 MiB");
 }
 END_TEST
 
@@ -824,8 +824,9 @@ START_TEST(password_in_the_url)
     ck_assert_int_eq(config->redis.db, 2);
     ck_assert_str_eq(config->redis.url, "redis://db.example:7000/2");
     config_free(config);
-    load_bad(text, strlen(text), 0644,
-             "2: [redis] url: must not hold a password in a file that others can read (chmod 640)");
+    load_bad(
+        text, strlen(text), 0644,
+        "2: [redis] url: must not contain a password in a file that others can read (chmod 640)");
 
     /* The options have priority over the URL. */
     char both[256];

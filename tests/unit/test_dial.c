@@ -112,7 +112,7 @@ START_TEST(test_no_answer)
     ck_assert_int_eq(connect(filler, (struct sockaddr *)&address, sizeof(address)), 0);
     dial_start(&world.dial, NULL, "127.0.0.1", world.port, 100);
     await_done();
-    ck_assert_str_eq(world.reason, "no connection in time");
+    ck_assert_str_eq(world.reason, "timed out after [redis] connect_timeout");
     ck_assert_int_ge(clock_now_ms() - start_ms, 99);
     end();
     close(filler);

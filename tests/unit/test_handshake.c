@@ -95,19 +95,19 @@ static const struct refused_row {
      false},
     {"INFO", "-NOPERM this user has no permissions\r\n", "", "NOPERM this user has no permissions",
      true},
-    {"INFO", ":1\r\n", "", "this is no Redis: a strange reply to INFO", false},
+    {"INFO", ":1\r\n", "", "the server is not Redis: unexpected reply to INFO", false},
     {"", NULL, "loading:1\r\n", NULL, false},
     {"", NULL, "cluster_enabled:1\r\n", "Redis runs as a cluster: see [redis] mode", false},
     {"ROLE", "*5\r\n$5\r\nslave\r\n$1\r\nh\r\n:1\r\n$7\r\nconnect\r\n:-1\r\n", "",
      "Redis is a replica, not a master", false},
-    {"INFO", "$21\r\nrole:active-replica\r\n\r\n", "", "Redis is not a master but: active-replica",
-     false},
-    {"ROLE", "*1\r\n$8\r\nsentinel\r\n", "", "Redis is not a master but: sentinel", false},
-    {"ROLE", "*0\r\n", "", "Redis does not say its role", false},
+    {"INFO", "$21\r\nrole:active-replica\r\n\r\n", "",
+     "Redis is not a master; its role is active-replica", false},
+    {"ROLE", "*1\r\n$8\r\nsentinel\r\n", "", "Redis is not a master; its role is sentinel", false},
+    {"ROLE", "*0\r\n", "", "Redis does not report its role", false},
     {"ID", "-MASTERDOWN Link with MASTER is down\r\n", "", "MASTERDOWN Link with MASTER is down",
      false},
     {"SELECT", "-ERR DB index is out of range\r\n", "", "ERR DB index is out of range", false},
-    {"SCRIPT", "$3\r\nabc\r\n", "", "this is no Redis: a strange reply to SCRIPT", false},
+    {"SCRIPT", "$3\r\nabc\r\n", "", "the server is not Redis: unexpected reply to SCRIPT", false},
     /* as long as errors of Redis are: the cause is at the end */
     {"AUTH", "-NOPERM User rlockd has no permissions to run the 'client|setname' command\r\n", "",
      "NOPERM User rlockd has no permissions to run the 'client|setname' command", false},
@@ -180,7 +180,7 @@ START_TEST(test_eviction)
     ck_assert_str_eq(link_stage.text,
                      _i == 1
                          ? link_stage_failure("cannot use",
-                                              "Redis may evict locks: maxmemory-policy allkeys-lru")
+                                              "Redis can evict locks: maxmemory-policy allkeys-lru")
                          : "");
 }
 END_TEST

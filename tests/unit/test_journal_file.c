@@ -532,7 +532,7 @@ static void expect_refusal(const char *at, int r, const char *words)
 START_TEST(another_process_has_it)
 {
     put_all();
-    expect_refusal(path, JOURNAL_FILE_E_TAKEN, "another rlockd has it");
+    expect_refusal(path, JOURNAL_FILE_E_TAKEN, "another rlockd has it open");
     ck_assert_int_eq(find(), NAMES);
     reopen();
     ck_assert_int_eq(find(), NAMES);

@@ -137,7 +137,7 @@ START_TEST(no_method_takes_an_unknown_parameter)
     draft_parse(methods[_i].name, "{'ttl':1}");
     draft_assert_refused(fault);
     draft_parse(methods[_i].name, "['a',1000]");
-    draft_assert_refused("params must be an object: parameters go by name");
+    draft_assert_refused("params must be an object: parameters are passed by name");
 }
 END_TEST
 

@@ -186,7 +186,7 @@ START_TEST(a_key_is_refused)
     for (int i = 0; i < N(own); i++) {
         parse_key(key_methods[_i], own[i]);
         draft_assert_refused(
-            "key must be another: names that begin with rlockd: are the daemon's own");
+            "invalid key: names that begin with rlockd: are reserved for the daemon");
     }
 }
 END_TEST
@@ -295,15 +295,15 @@ START_TEST(who_else_may_hold_it)
     ck_assert_int_eq(draft.message.terms.at_least_ms, 5);
     draft_done();
     draft_parse("lock", "{'mode':'exclusive','key':'a','limit':3}");
-    draft_assert_refused("limit does not go with mode");
+    draft_assert_refused("limit cannot be combined with mode");
     draft_parse("lock", "{'limit':3,'key':'a','at_least_ms':1}");
-    draft_assert_refused("at_least_ms is for exclusive locks");
+    draft_assert_refused("at_least_ms is allowed only for exclusive locks");
     draft_parse("lock", "{'limit':3,'key':'a','permits':4}");
     draft_assert_refused("permits must not be more than the limit");
     draft_parse("lock", "{'key':'a','permits':1}");
-    draft_assert_refused("permits are of a limit: name it, too");
+    draft_assert_refused("permits needs limit");
     draft_parse("try_lock", "{'permits':2,'mode':'shared','key':'a'}");
-    draft_assert_refused("permits are of a limit: name it, too");
+    draft_assert_refused("permits needs limit");
     for (int i = 0; i < N(never); i++) {
         snprintf(params, sizeof(params), "{'key':'a','mode':%s}", never[i]);
         draft_parse("lock", params);
@@ -350,9 +350,9 @@ START_TEST(several_keys)
                              "to 512 bytes without control characters");
     }
     draft_parse("lock", "{'keys':['a'],'key':'b'}");
-    draft_assert_refused("keys does not go with key");
+    draft_assert_refused("keys cannot be combined with key");
     draft_parse("lock", "{'keys':['a','rlockd:b']}");
-    draft_assert_refused("key must be another: names that begin with rlockd: are the daemon's own");
+    draft_assert_refused("invalid key: names that begin with rlockd: are reserved for the daemon");
 }
 END_TEST
 

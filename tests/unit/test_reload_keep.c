@@ -103,17 +103,17 @@ static const struct words_row {
     {"[redis]\nurl = rediss://a\n", "[redis]\nurl = rediss://a\n",
      "the files of [tls] were read again"},
     {"[redis]\nurl = rediss://a\n", "[redis]\nurl = rediss://a\n[tls]\nserver_name = b\n",
-     "from the next connection to Redis on: tls.server_name; the files of [tls] were read again"},
+     "for new connections to Redis: tls.server_name; the files of [tls] were read again"},
     {"[redis]\nurl = rediss://a\n", "[redis]\nurl = rediss://b\n[tls]\nserver_name = b\n",
      "needs a restart: redis.url, tls.server_name"},
     {"", "[lease]\nttl = 7s\n[log]\nlevel = debug\n", "changed: lease.ttl, log.level"},
     {"[lock]\nwait = forever\n[metrics]\nlisten = 127.0.0.1:1\n", "[lease]\nlinger = 1s\n",
      "changed: lease.linger, lock.wait, metrics.listen"},
     {"", "[redis]\nstrict = yes\ntimeout = 2s\n[limits]\nline = 1m\n[lease]\nprefix = p\n",
-     "changed: redis.timeout; from the next connection to Redis on: redis.strict; "
+     "changed: redis.timeout; for new connections to Redis: redis.strict; "
      "for new clients: limits.line; needs a restart: lease.prefix"},
     {"[redis]\nurl = redis://u:one@a\n", "[redis]\nurl = redis://u:two@a\n",
-     "from the next connection to Redis on: redis.password"},
+     "for new connections to Redis: redis.password"},
     {"", "[redis]\nurl = redis://b\ntimeout = 2s\n[listen]\nmode = 0600\n",
      "needs a restart: listen.mode, redis.url, redis.timeout"},
 };
@@ -134,7 +134,7 @@ START_TEST(test_words_of_a_service)
     struct config *current = load(""), *next = load("[listen]\nmode = 0600\n");
     current->listen.is_unused = true;
     ck_assert_str_eq(reload_keep_fixed(next, current, words),
-                     "not used, as the socket is the service manager's: listen.mode");
+                     "not used, because the service manager passes the socket: listen.mode");
     config_free(current);
     current = next;
     next = load("[listen]\nmode = 0600\n");

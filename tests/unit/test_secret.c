@@ -101,7 +101,7 @@ START_TEST(symlinks)
         return; /* only root can make a file of another user */
     }
     ck_assert_int_eq(lchown(link_path, 65534, 65534), 0);
-    read_bad(link_path, "must not be a symlink of another user");
+    read_bad(link_path, "must not be a symlink that is owned by another user");
 }
 END_TEST
 
@@ -112,7 +112,7 @@ START_TEST(a_file_of_somebody_else)
     }
     write_secret("s3cret", 6, 0600);
     ck_assert_int_eq(chown(path, 65534, 65534), 0);
-    read_bad(path, "must name a file of root's or of the daemon's own user");
+    read_bad(path, "must name a file that is owned by root or by the daemon's user");
 }
 END_TEST
 

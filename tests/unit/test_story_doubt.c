@@ -232,7 +232,7 @@ START_TEST(a_try_that_waits_for_a_renewal_hears_that_it_was_not_answered)
     story_skip(story);
     story_claim(story, 2, 2, "a", CLAIM(.wait_ms = 0, .attempt_timeout_ms = 5));
     story_until(story, 705);
-    story_expect(story, "[ 705] 2:2 refused a unavailable (no answer in time)\n");
+    story_expect(story, "[ 705] 2:2 refused a unavailable (no answer from Redis in time)\n");
 }
 END_TEST
 
@@ -434,7 +434,7 @@ START_TEST(an_unlock_that_waits_hears_of_an_answer_that_did_not_come)
     story_unlock(story, 1, 3, "a", 0);
     story_skip(story);
     story_until(story, 1151); /* the release, from 981 on, might have had a reply */
-    story_expect(story, "[1150] 1:3 refused a unavailable (no answer in time)\n");
+    story_expect(story, "[1150] 1:3 refused a unavailable (no answer from Redis in time)\n");
 }
 END_TEST
 

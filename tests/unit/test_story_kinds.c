@@ -290,8 +290,8 @@ START_TEST(a_key_is_lost_while_others_are_waited_for)
     story_force(story, 9, 9, "a");
     story_answer(story, 3, ANSWER_OURS);
     story_answer(story, 4, ANSWER_TAKEN);
-    story_expect(story, "[   0] 1:1 refused a unavailable (the key was lost while others were "
-                        "waited for)\n"
+    story_expect(story, "[   0] 1:1 refused a unavailable (the lock on this key was lost while "
+                        "waiting for the other keys)\n"
                         "[   0] release a #3 value 1\n"
                         "[   0] release b #4 value 2\n"
                         "[   0] 9:9 forced a\n"
@@ -494,8 +494,8 @@ START_TEST(nothing_rests_after_a_loss_while_others_are_waited_for)
     story_until(story, 970);
     story_skip(story);
     story_until(story, 1000);
-    story_expect(story, "[ 981] 1:1 refused a unavailable (the key was lost while others were "
-                        "waited for)\n"
+    story_expect(story, "[ 981] 1:1 refused a unavailable (the lock on this key was lost while "
+                        "waiting for the other keys)\n"
                         "[ 981] release a #8 value 1\n"
                         "[ 981] release b #9 value 2\n");
 }

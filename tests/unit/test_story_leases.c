@@ -316,7 +316,7 @@ START_TEST(a_refresh_waits_for_redis)
                         "[ 101] renew a #3\n"
                         "[ 101] 1:5 refused a unavailable (it says no)\n"
                         "[ 101] renew a #4\n"
-                        "[ 601] 1:6 refused a unavailable (no answer in time)\n"
+                        "[ 601] 1:6 refused a unavailable (no answer from Redis in time)\n"
                         "[ 601] renew a #5\n"
                         "[ 650] 1:7 refused a unavailable (refused)\n");
 }
@@ -441,7 +441,7 @@ START_TEST(without_a_link_attempts_wait_or_fail)
     story_link(story, LINK_UP, NULL);
     story_until(story, 301);
     story_answer(story, 1, ANSWER_OURS);
-    story_expect(story, "[  30] 2:2 refused b unavailable (not connected in time)\n"
+    story_expect(story, "[  30] 2:2 refused b unavailable (not connected to Redis yet)\n"
                         "[  50] 1:1 refused a unavailable (refused)\n"
                         "[  50] 4:4 refused d unavailable (refused)\n"
                         "[ 250] 5:5 refused e unavailable (refused)\n"
@@ -645,7 +645,7 @@ START_TEST(without_fences_the_waiting_goes_on_slowly)
     story_until(story, 110);
     story_expect(story, "[  33] renew a #3 fences 256\n"
                         "[  73] renew a #4 fences 256\n"
-                        "[ 100] 1:301 refused a timeout (Redis gives no fences)\n"
+                        "[ 100] 1:301 refused a timeout (Redis did not issue a fencing token)\n"
                         "[ 100] release a #5 value 1\n");
 }
 END_TEST
@@ -807,7 +807,7 @@ START_TEST(a_release_is_repeated_for_the_longest_ttl_that_redis_may_know)
                         "[   0] 1:1 granted a fence 100 until 3563998\n"
                         "[  10] renew a #2 shorten to 100\n"
                         "[  12] 1:2 refused a unavailable (it says no)\n"
-                        "[ 512] 1:3 refused a unavailable (no answer in time)\n"
+                        "[ 512] 1:3 refused a unavailable (no answer from Redis in time)\n"
                         "[3000] release a #3 value 1\n");
 }
 END_TEST

@@ -159,7 +159,7 @@ START_TEST(what_may_have_been_set_is_given_back)
     story_answer(story, 2, ANSWER_OURS);
     story_claim(story, 1, 2, "a", CLAIM());
     story_expect(story, "[   0] lock a #1 ttl 1000 value 1\n"
-                        "[ 300] 1:1 refused a timeout (no answer in time)\n"
+                        "[ 300] 1:1 refused a timeout (no answer from Redis in time)\n"
                         "[ 500] release a #2 value 1\n"
                         "[ 500] forget value 1\n"
                         "[ 500] lock a #3 ttl 1000 value 2\n");
@@ -244,7 +244,7 @@ START_TEST(a_try_is_one_attempt)
                         "[   0] 1:1 refused a held remaining 70\n"
                         "[   0] forget value 1\n"
                         "[   0] lock a #2 ttl 1000 value 2 no queue\n"
-                        "[ 500] 1:2 refused a unavailable (no answer in time)\n"
+                        "[ 500] 1:2 refused a unavailable (no answer from Redis in time)\n"
                         "[ 500] release a #3 value 2\n"
                         "[ 500] forget value 2\n");
     story_expect_nothing_left(story);

@@ -132,7 +132,7 @@ START_TEST(who_stands_in_line_does_not_time_out)
     story_until(story, 1049);
     story_expect(story, "[1000] lock a #49 ttl 1000 value 49\n");
     story_until(story, 1050);
-    story_expect(story, "[1050] 1:1 refused a unavailable (no answer in time)\n");
+    story_expect(story, "[1050] 1:1 refused a unavailable (no answer from Redis in time)\n");
 }
 END_TEST
 

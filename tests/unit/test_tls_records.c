@@ -109,7 +109,7 @@ START_TEST(test_byte_by_byte)
     ck_assert_int_eq(SSL_set_max_proto_version(server, _i == 0 ? TLS1_2_VERSION : TLS1_3_VERSION),
                      1);
     buf_append(&plain, "AUTH geheim", 11);
-    ck_assert_str_eq(tls_hint(tls), ": it may not speak TLS");
+    ck_assert_str_eq(tls_hint(tls), "; the port might not use TLS");
     records_exchange();
     ck_assert(tls_is_up(tls));
     ck_assert_str_eq(tls_hint(tls), "");
@@ -179,7 +179,7 @@ START_TEST(test_nonsense)
     if (_i == 0) {
         (void)tls_seal(tls, &plain);
         records_hear("-ERR unknown command\r\n", 22);
-        ck_assert_str_eq(tls_fault(tls), "it does not speak TLS");
+        ck_assert_str_eq(tls_fault(tls), "the port does not use TLS");
     } else {
         records_exchange();
         ck_assert_int_eq(SSL_write(server, "+OK\r\n", 5), 5);

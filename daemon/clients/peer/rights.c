@@ -238,7 +238,8 @@ static bool rights_allow_terms(struct rights *rights, struct message *message,
         return true;
     }
     snprintf(ret_fault, RIGHTS_FAULT_CAP,
-             "ttl_ms must be at most %" PRId64 " here: max_ttl of the allow line in [acl]",
+             "the ttl must be at most %" PRId64
+             " ms for this key (max_ttl of the allow line in [acl] of rlockd.conf)",
              word.max_ttl_ms);
     return false;
 }
@@ -261,10 +262,12 @@ bool rights_allow(struct rights *rights, struct message *message, struct rights_
                rights_refuse(rights, ret_fault);
     case METHOD_FORCE_UNLOCK:
         snprintf(ret_fault, RIGHTS_FAULT_CAP,
-                 "force_unlock is for root, the daemon's own user and the admin of [acl]");
+                 "only root, the daemon's own user and [acl] admin in rlockd.conf can force a lock "
+                 "open");
         return rights_is_admin(rights);
     case METHOD_REPLACE:
-        snprintf(ret_fault, RIGHTS_FAULT_CAP, "replace is for root and the daemon's own user");
+        snprintf(ret_fault, RIGHTS_FAULT_CAP,
+                 "only root and the daemon's own user can replace the daemon");
         rights_look_up(rights);
         return rights->is_owner;
     default:

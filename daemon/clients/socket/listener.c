@@ -67,14 +67,14 @@ static int listener_lock(const char *path, char ret_error[LISTENER_ERROR_CAP])
     snprintf(lock_path, sizeof(lock_path), "%s.lock", path);
     int fd = open(lock_path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd < 0) {
-        return listener_fail(ret_error, lock_path, "cannot open");
+        return listener_fail(ret_error, lock_path, "cannot open the lock file");
     }
     if (flock(fd, LOCK_EX | LOCK_NB) == 0) {
         return fd;
     }
     int r = errno == EWOULDBLOCK
                 ? (errno = EADDRINUSE, listener_fail(ret_error, path, "another rlockd is running"))
-                : listener_fail(ret_error, lock_path, "cannot lock");
+                : listener_fail(ret_error, lock_path, "cannot lock the file");
     close(fd);
     return r;
 }
@@ -108,15 +108,17 @@ static int listener_clear_path(const char *path, char ret_error[LISTENER_ERROR_C
 {
     struct stat st;
     if (lstat(path, &st) < 0) {
-        return errno == ENOENT ? 0 : listener_fail(ret_error, path, "cannot look at it");
+        return errno == ENOENT ? 0 : listener_fail(ret_error, path, "cannot examine the path");
     }
     if (!S_ISSOCK(st.st_mode)) {
         errno = EEXIST;
-        return listener_fail(ret_error, path, "is no socket");
+        return listener_fail(ret_error, path, "exists and is not a socket");
     }
     if (listener_is_taken(path)) {
         errno = EADDRINUSE;
-        return listener_fail(ret_error, path, "is listened on, perhaps by the service manager");
+        return listener_fail(
+            ret_error, path,
+            "another process listens on this socket, possibly the service manager");
     }
     return unlink(path) == 0 ? 0 : listener_fail(ret_error, path, "cannot remove the old socket");
 }
@@ -134,7 +136,7 @@ static int listener_note(struct listener *listener, char ret_error[LISTENER_ERRO
 {
     struct stat st;
     if (lstat(listener->path, &st) < 0) {
-        return listener_fail(ret_error, listener->path, "has gone");
+        return listener_fail(ret_error, listener->path, "the socket was removed");
     }
     listener->dev = st.st_dev;
     listener->ino = st.st_ino;
@@ -154,7 +156,8 @@ static int listener_bind(int fd, struct listener *listener, char ret_error[LISTE
         return listener_fail(ret_error, config->path, "cannot bind");
     }
     if (config->group != (gid_t)-1 && chown(config->path, (uid_t)-1, config->group) < 0) {
-        return listener_fail(ret_error, config->path, "cannot give it to its group");
+        return listener_fail(ret_error, config->path,
+                             "cannot set the socket's group to [listen] group");
     }
     return listener_note(listener, ret_error);
 }
@@ -173,7 +176,7 @@ static void listener_on_pause(uv_timer_t *timer)
 static void listener_pause(struct listener *listener, int error)
 {
     log_limited(&listener->log_limit, LOG_SELDOM_MS, LOG_LEVEL_WARNING,
-                "cannot take a connection for now: %s", strerror(error));
+                "cannot accept connections at the moment: %s", strerror(error));
     uv_poll_stop(&listener->poll);
     uv_timer_start(&listener->pause, listener_on_pause, LISTENER_PAUSE_MS, /* repeat= */ 0);
 }
@@ -219,7 +222,7 @@ static int listener_make_socket(struct listener *listener, char ret_error[LISTEN
     }
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) {
-        return listener_fail(ret_error, config->path, "cannot make a socket");
+        return listener_fail(ret_error, config->path, "cannot create a socket");
     }
     unwanted_fds_refuse(fd);
     r = listener_bind(fd, listener, ret_error);
@@ -241,7 +244,7 @@ static int listener_use_passed(struct listener *listener, char ret_error[LISTENE
     int fd = listener_is_passed(listener) ? listener->config.passed_fd : listener->config.own_fd;
     if (getsockname(fd, (struct sockaddr *)&address, &len) < 0 ||
         fcntl(fd, F_SETFL, O_NONBLOCK) < 0) {
-        return listener_fail(ret_error, "the socket that was passed", "cannot be used");
+        return listener_fail(ret_error, "the inherited socket", "cannot be used");
     }
     unwanted_fds_refuse(fd);
     strcpy(listener->path, address.sun_family == AF_UNIX ? address.sun_path : "");
@@ -290,7 +293,7 @@ int listener_open(struct listener **ret, uv_loop_t *loop, const struct listener_
     int r = 0;
     if (strlen(config->path) >= sizeof(listener->path)) {
         errno = ENAMETOOLONG;
-        r = listener_fail(ret_error, config->path, "cannot be a socket's path");
+        r = listener_fail(ret_error, config->path, "cannot be used as [listen] socket");
         goto no_lock;
     }
     strcpy(listener->path, config->path);
@@ -328,7 +331,7 @@ int listener_restore(struct listener *listener, char ret_error[LISTENER_ERROR_CA
         errno = ENOENT;
         return listener_fail(
             ret_error, listener->path,
-            "is the service manager's to put back (systemctl restart its .socket)");
+            "only the service manager can recreate this socket (systemctl restart rlockd.socket)");
     }
     /* The lock may be gone as well, and another daemon own the path by now. */
     listener_unlock(listener);

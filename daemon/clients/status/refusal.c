@@ -81,7 +81,7 @@ void refusal_print(struct buf *out, const struct request *request, const struct 
     error.holder = holder;
     if (refused->type != NULL) {
         error.type = refused->type;
-        error.message = "what the key holds is no lock (any_type deletes it all the same)";
+        error.message = "the value of the key in Redis is not a lock, so the key was not deleted";
     }
     struct print print = print_buf_open(out, room);
     message_print_error(&print, request->wire_id, &error);

@@ -33,12 +33,12 @@ static const struct {
 } stall_reasons[] = {
     [STALL_HOST] = {"host", STALL_DATA_LOSS, "for "},
     [STALL_UNKNOWN_HOSTS] = {"unknown_hosts", STALL_DATA_LOSS,
-                             "for unknown daemons that might hold some"},
+                             "for unknown daemons that might hold locks"},
     [STALL_OLD_HOSTS] = {"old_hosts", STALL_DATA_LOSS,
                          "for hosts that do not answer roll calls (version 0.1.0), which "
                          "cannot be ruled out without PUBSUB"},
-    [STALL_RESTORING] = {"restoring", STALL_DATA_LOSS, "until all hosts have restored theirs"},
-    [STALL_PAUSE] = {"pause", STALL_DATA_LOSS, "for the end of failover_pause"},
+    [STALL_RESTORING] = {"restoring", STALL_DATA_LOSS, "until all hosts have restored their locks"},
+    [STALL_PAUSE] = {"pause", STALL_DATA_LOSS, "for the end of [redis] failover_pause"},
     [STALL_REGISTRATION] = {"registration", "", "for another daemon to register this daemon"},
     [STALL_REPLICA] = {"replica", "", "for a replica of Redis to confirm this daemon"},
 };

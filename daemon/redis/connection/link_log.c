@@ -44,12 +44,12 @@ void link_log_up(struct link_log *log, const struct link_config *config,
                version[0] != '\0' ? version : "unknown");
     if (handshake_print_refused(handshake, refused)[0] != '\0') {
         log_limited(&log->refused, LOG_SELDOM_MS, LOG_LEVEL_NOTICE,
-                    "redis: it does not allow %s" LINK_LOG_HINT, refused);
+                    "redis: the server does not allow %s" LINK_LOG_HINT, refused);
     }
     if (handshake->policy[0] != '\0') {
         log_limited(&log->policy, LOG_SELDOM_MS, LOG_LEVEL_WARNING,
-                    "redis: it may evict locks when its memory is full: maxmemory-policy is %s, "
-                    "should be noeviction" LINK_LOG_HINT,
+                    "redis: the server can evict locks when its memory is full: maxmemory-policy "
+                    "is %s, should be noeviction" LINK_LOG_HINT,
                     text_safe(handshake->policy, strlen(handshake->policy), policy));
     }
 }

@@ -123,7 +123,7 @@ static void pipeline_answer(struct pipeline *pipeline, const struct resp_value *
         /* "ERR max number of clients reached" and similar errors */
         pipeline->on_broken(pipeline->ctx, value->text);
     } else {
-        pipeline->on_broken(pipeline->ctx, "a reply that nobody had asked for");
+        pipeline->on_broken(pipeline->ctx, "Redis sent an unexpected reply");
     }
 }
 
@@ -176,7 +176,7 @@ static void pipeline_on_read(uv_stream_t *stream, ssize_t n_read, const uv_buf_t
         pipeline->on_broken(pipeline->ctx, fault);
     } else if (pipeline->len == 0 && pipeline->on_message == NULL &&
                !resp_is_between(pipeline->resp)) {
-        pipeline->on_broken(pipeline->ctx, "bytes that nobody had asked for");
+        pipeline->on_broken(pipeline->ctx, "Redis sent unexpected data");
     }
 }
 

@@ -261,7 +261,8 @@ const char *resp_fault(const struct resp *resp)
     if (resp->is_too_large) {
         return "a reply of Redis is too large";
     }
-    return resp->reader->err == REDIS_ERR_PROTOCOL ? resp->reader->errstr : "not a reply of Redis";
+    return resp->reader->err == REDIS_ERR_PROTOCOL ? resp->reader->errstr
+                                                   : "the reply is not in the Redis protocol";
 }
 
 /* "*3\r\n" or "$12\r\n". */

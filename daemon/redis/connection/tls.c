@@ -128,7 +128,7 @@ bool tls_is_up(const struct tls *tls)
 const char *tls_hint(const struct tls *tls)
 {
     /* A Redis without TLS waits for the end of a line, which never comes. */
-    return tls != NULL && !tls->has_heard ? ": it may not speak TLS" : "";
+    return tls != NULL && !tls->has_heard ? "; the port might not use TLS" : "";
 }
 
 /* --- errors ----------------------------------------------------------------------------------- */
@@ -137,11 +137,12 @@ static void tls_explain_certificate(struct tls *tls, long verdict)
 {
     switch (verdict) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
-        snprintf(tls->fault, TLS_FAULT_CAP, "its certificate has expired");
+        snprintf(tls->fault, TLS_FAULT_CAP, "the server's certificate has expired");
         break;
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
-        snprintf(tls->fault, TLS_FAULT_CAP, "its certificate is not for %.64s", tls->name);
+        snprintf(tls->fault, TLS_FAULT_CAP,
+                 "the server's certificate is not for %.64s; see [tls] server_name", tls->name);
         break;
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
@@ -149,10 +150,11 @@ static void tls_explain_certificate(struct tls *tls, long verdict)
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE: /* another authority of the same name */
-        snprintf(tls->fault, TLS_FAULT_CAP, "its certificate is from an unknown authority");
+        snprintf(tls->fault, TLS_FAULT_CAP,
+                 "the server's certificate is from an unknown authority; see [tls] ca_file");
         break;
     default:
-        snprintf(tls->fault, TLS_FAULT_CAP, "its certificate is not accepted: %s",
+        snprintf(tls->fault, TLS_FAULT_CAP, "the server's certificate is not accepted: %s",
                  X509_verify_cert_error_string(verdict));
     }
 }
@@ -164,13 +166,14 @@ static void tls_explain_alert(struct tls *tls, int alert)
     /* TLS 1.2 has no error for a missing certificate. */
     if (alert == TLS_ALERT_CERTIFICATE_REQUIRED ||
         (alert == TLS_ALERT_HANDSHAKE_FAILURE && tls->is_asked && !has_certificate)) {
-        snprintf(tls->fault, TLS_FAULT_CAP, "it wants a client certificate");
+        snprintf(tls->fault, TLS_FAULT_CAP,
+                 "the server requires a client certificate; see [tls] cert_file");
     } else if (has_certificate && alert >= TLS_ALERT_BAD_CERTIFICATE &&
                alert <= TLS_ALERT_UNKNOWN_CA) {
-        snprintf(tls->fault, TLS_FAULT_CAP, "it refuses the client certificate: %s",
+        snprintf(tls->fault, TLS_FAULT_CAP, "the server rejects the client certificate: %s",
                  SSL_alert_desc_string_long(alert));
     } else {
-        snprintf(tls->fault, TLS_FAULT_CAP, "it refuses TLS: %s",
+        snprintf(tls->fault, TLS_FAULT_CAP, "the server rejects the TLS handshake: %s",
                  SSL_alert_desc_string_long(alert));
     }
 }
@@ -183,14 +186,15 @@ static void tls_explain(struct tls *tls, int why)
     if (why == SSL_ERROR_ZERO_RETURN) {
         snprintf(tls->fault, TLS_FAULT_CAP, "Redis closed the connection");
     } else if (tls->is_foreign) {
-        snprintf(tls->fault, TLS_FAULT_CAP, "it does not speak TLS");
+        snprintf(tls->fault, TLS_FAULT_CAP, "the port does not use TLS");
     } else if (verdict != X509_V_OK) {
         tls_explain_certificate(tls, verdict);
     } else if (ERR_GET_LIB(error) == ERR_LIB_SSL && reason > SSL_AD_REASON_OFFSET) {
         tls_explain_alert(tls, reason - SSL_AD_REASON_OFFSET);
     } else {
         const char *text = ERR_reason_error_string(error);
-        snprintf(tls->fault, TLS_FAULT_CAP, "TLS failed: %s", text != NULL ? text : "no reason");
+        snprintf(tls->fault, TLS_FAULT_CAP, "TLS failed: %s",
+                 text != NULL ? text : "unknown error");
     }
 }
 

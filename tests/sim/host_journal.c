@@ -61,6 +61,18 @@ void history_restore(struct history *history, uint64_t page, const char *bytes, 
     (void)history, (void)page, (void)bytes, (void)len;
 }
 
+void history_archive_save(struct history_archive *archive, history_save_fn save, void *ctx)
+{
+    (void)archive, (void)save, (void)ctx;
+}
+
+bool history_restore_archived(struct history *history, uint64_t number, const char *bytes,
+                              size_t len)
+{
+    (void)history, (void)number, (void)bytes, (void)len;
+    return true;
+}
+
 void session_record_restore(struct session_set *set, struct record_input *in)
 {
     (void)set, (void)in;

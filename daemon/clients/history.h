@@ -51,7 +51,8 @@ struct history_record {
 
 enum { HISTORY_GONE = 0 }; /* the client has gone without giving the lock back */
 
-/* Adds a record, and drops old pages as long as `n_max` records are left in the others. The archive gets half as many. */
+/* Adds a record, and drops old pages as long as `n_max` records are left in the others. The archive
+ * gets half as many. */
 void history_add(struct history *history, const struct history_record *record, size_t n_max);
 
 /* Adds the records of one key, or of all keys with a prefix, to a search (history_index.h). No

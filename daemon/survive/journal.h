@@ -38,7 +38,8 @@ enum journal_kind {
     JOURNAL_ARCHIVE,     /* a record of clients/history_archive.h */
 };
 
-/* The id of a record is its kind, followed by the number of its session, lease, claim, page or archived record. */
+/* The id of a record is its kind, followed by the number of its session, lease, claim, page or
+ * archived record. */
 enum { JOURNAL_NUMBER_BITS = 56 };
 
 static inline uint64_t journal_id(enum journal_kind kind, uint64_t number)

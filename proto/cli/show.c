@@ -2,7 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Commands of rlock that show something: `show`, `stats` and `ping`. With --json they print the daemon's reply instead.
+ * Commands of rlock that show something: `show`, `stats` and `ping`. With --json they print the
+ * daemon's reply instead.
  */
 
 #include "proto/cli/args.h"

@@ -17,7 +17,7 @@ build=$1
 # One a line: a file, and the other one that it uses.
 on_purpose='
 daemon/clients/lifetime daemon/clients/call
-daemon/clients/remote_list daemon/clients/call
+daemon/clients/remote_page daemon/clients/call
 daemon/clients/remote_token daemon/clients/call
 '
 

@@ -14,7 +14,8 @@
 void remote_ask(struct session *session, struct request *request, const char *instance,
                 const char *method, json_t *params, int64_t wait_ms, remote_answer_fn on_answer);
 
-/* The host name of a daemon that has not answered; NULL: it has answered, or its name is unknown. */
+/* The host name of a daemon that has not answered; NULL: it has answered, or its name is
+ * unknown. */
 const char *remote_silent_host(const struct session_set *sessions,
                                const struct daemon_answer *answer);
 

@@ -132,7 +132,8 @@ static void status_show_lease(struct message_key *shown, const struct key *key, 
     }
 }
 
-/* Another host learns what lease.describe allows. `shown` has name and state; a key that is held here gets its grants and lease from `key`. */
+/* Another host learns what lease.describe allows. `shown` has name and state; a key that is held
+ * here gets its grants and lease from `key`. */
 static void status_print_key(struct buf *out, struct session_set *sessions, const struct key *key,
                              struct message_key shown, size_t claims_max, bool is_for_other)
 {

@@ -14,6 +14,7 @@
 #include "daemon/base/buf.h"
 #include "daemon/base/table.h"
 #include "daemon/redis/connection/resp.h"
+#include "daemon/redis/connection/script.h"
 #include "daemon/redis/roll_call.h"
 #include "daemon/redis/topology/endpoint.h"
 #include "daemon/redis/topology/key_names.h"
@@ -21,6 +22,7 @@
 #include "daemon/redis/topology/slot.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -47,6 +49,7 @@ struct survey_call {
 struct survey_question {
     const char *words[5]; /* of the command, and NULL */
     bool has_key;         /* the second word is the name of a key */
+    bool has_database;    /* the fourth word is the number of the database */
     bool takes_errors;    /* take() also gets an error reply */
     void (*take)(const struct survey_call *call, const struct resp_value *value);
 };
@@ -126,6 +129,11 @@ static void survey_take_wait(const struct survey_call *call, const struct resp_v
     call->master->refuses_wait = value->kind == RESP_ERROR;
 }
 
+static void survey_take_other_data(const struct survey_call *call, const struct resp_value *value)
+{
+    call->master->has_other_data = value->kind == RESP_INTEGER && value->integer == 1;
+}
+
 static void survey_end_call(struct surveyor *surveyor)
 {
     if (--surveyor->n_pending > 0) {
@@ -172,12 +180,22 @@ static const struct survey_question survey_memory = {.words = {"INFO", "memory"}
 /* It waits for no replica, so it returns at once and delays no command behind it. */
 static const struct survey_question survey_wait = {
     .words = {"WAIT", "0", "1"}, .takes_errors = true, .take = survey_take_wait};
+/* The answer is only for advice, so an error is not reported. */
+static const struct survey_question survey_other_data = {.words = {"EVAL", script_other_data, "0"},
+                                                         .has_database = true,
+                                                         .takes_errors = true,
+                                                         .take = survey_take_other_data};
 
 static void survey_ask(struct surveyor *surveyor, struct survey_master *master,
                        const struct endpoint *endpoint, const struct survey_question *question)
 {
     struct survey_question asked = *question;
     char key[ROLL_CALL_NAME_CAP];
+    char database[TEXT_NUMBER_CAP];
+    if (asked.has_database) {
+        snprintf(database, sizeof(database), "%" PRId64, surveyor->config->database);
+        asked.words[3] = database;
+    }
     if (asked.has_key) {
         roll_call_name(endpoint, asked.words[1], key);
         asked.words[1] = key;
@@ -206,6 +224,9 @@ static void survey_ask_master(struct surveyor *surveyor, struct survey_master *m
     survey_ask(surveyor, master, endpoint, &survey_memory);
     if (endpoint->has_replica) {
         survey_ask(surveyor, master, endpoint, &survey_wait);
+    }
+    if (surveyor->config->prefix[0] == '\0') {
+        survey_ask(surveyor, master, endpoint, &survey_other_data);
     }
 }
 

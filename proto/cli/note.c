@@ -7,7 +7,9 @@
  */
 
 #include "proto/cli/args.h"
+#include "proto/cli/bad_value.h"
 #include "proto/cli/commands.h"
+#include "proto/cli/daemon_info.h"
 #include "proto/cli/nested.h"
 #include "proto/cli/query.h"
 #include "proto/cli/reply.h"
@@ -15,6 +17,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sysexits.h>
 
 /* Finds the fencing token of the lock that is held around this process, or of the only holder.
  * Returns 0, or a code for query_run(). */
@@ -43,13 +46,27 @@ int note_change(struct query *query, const struct args *args)
 {
     const char *key = args->operand;
     int64_t fence;
-    int code = note_find_fence(query, key, &fence);
+    int code = query_open(query);
+    if (code != 0) {
+        return code;
+    }
+    int status = daemon_info_check_note_change(query->client, "\"rlock note\"");
+    if (status != 0) {
+        return query_fail(query, status);
+    }
+    code = note_find_fence(query, key, &fence);
     if (code != 0) {
         return code;
     }
     code = query_call(query, "refresh",
                       json_pack("{s:s, s:I, s:s}", "key", key, "fence", (json_int_t)fence, "note",
                                 args->rest[0]));
+    if (bad_value_is_error(code) && bad_value_explain_note("the note", args->rest[0])) {
+        return query_fail(query, EX_USAGE);
+    }
+    if (code == 0 && daemon_info_hides_note(query->client, args, args->rest[0])) {
+        daemon_info_warn_of_note();
+    }
     if (code == RLOCK_E_NOT_HELD) {
         text_warn("no process of yours holds %s on this host", key);
         return query_fail(query, EXIT_FAILURE);

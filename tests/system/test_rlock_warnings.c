@@ -62,6 +62,8 @@ START_TEST(test_bad_values)
     }
     expect_script("$0 extend --note $(printf %0257d 0) k 0123", 64,
                   "rlock: --note is too long: it has 257 bytes, and the maximum is 256\n");
+    expect_script("$0 run n $0 note n $(printf %0257d 0)", 64,
+                  "rlock: the note is too long: it has 257 bytes, and the maximum is 256\n");
     expect_script("$0 give k ''", 64,
                   "rlock: the token is empty; \"rlock take\" prints a token only if it acquires "
                   "the lock\n");
@@ -93,6 +95,7 @@ START_TEST(test_hidden_note)
         "$0 hold --stdin --note n b </dev/null >/dev/null",
         "$0 take --for 1m --note n c >/dev/null",
         "$0 extend --note n d $($0 take --for 1m d)",
+        "$0 run e $0 note e n",
     };
     static const struct {
         const char *conf, *said;
@@ -119,6 +122,7 @@ static const struct {
     {"$0 hold --limit 3 --permits 2 k", "--permits"},
     {"$0 take --for 1m --limit 3 --permits 2 k", "--permits"},
     {"$0 extend --note n k 0123", "extend --note"},
+    {"$0 note k n", "\"rlock note\""},
 };
 
 START_TEST(test_daemon_is_too_old)

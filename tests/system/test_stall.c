@@ -155,8 +155,7 @@ START_TEST(test_rlock_and_the_log_name_the_host)
     expect_output(rlock_start("run", "-w", "0.1", "k", "--", "true", NULL), WAITS_FOR("host web3"),
                   69);
     expect_output(rlock_start("run", "-n", "k", "--", "true", NULL),
-                  "did not get k: no new locks are granted at the moment (" WAITS_FOR("host web3"),
-                  69);
+                  "cannot acquire \"k\": " WAITS_FOR("host web3"), 69);
     expect_output(rlock_start("show", "k", NULL), "stall      " WAITS_FOR("host web3"), 0);
     expect_output(rlock_start("ping", "--redis", NULL), WAITS_FOR("host web3"), 0);
     expect_output(doctor, "wrong  " WAITS_FOR("host web3"), 1);

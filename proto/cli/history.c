@@ -291,7 +291,7 @@ static void history_report(struct history *history, struct query *query)
     }
 }
 
-int show_history(struct query *query, const struct args *args)
+int history_command(struct query *query, const struct args *args)
 {
     struct history history = {
         .args = args,

@@ -62,7 +62,7 @@ static const char *list_host_of(const json_t *lock, const json_t *holder)
 }
 
 /* The holder's command, or the reason why none is known. */
-static const char *list_command_of(const json_t *lock, const json_t *holder,
+static const char *list_describe_job(const json_t *lock, const json_t *holder,
                                    char room[TEXT_HOLDER_CAP])
 {
     if (holder == NULL) {
@@ -90,7 +90,7 @@ static void list_add_row(struct table *table, const json_t *lock, const json_t *
             reply_user(holder, /* with_host= */ table->columns[LIST_HOST].is_hidden, user),
         [LIST_HELD] = text_age(held_ms, held),
         [LIST_WAIT] = waiting,
-        [LIST_COMMAND] = list_command_of(lock, holder, absence),
+        [LIST_COMMAND] = list_describe_job(lock, holder, absence),
         [LIST_NOTE] = reply_text(holder, "note"),
         [LIST_KIND] = list_or_dash(reply_kind(lock, holder, kind)),
         [LIST_LEFT] = list_or_dash(reply_left_text(lock, holder, left)),
@@ -166,7 +166,7 @@ static int list_ask_hosts(struct query *query, struct hosts *hosts)
     return code;
 }
 
-int show_list(struct query *query, const struct args *args)
+int list_command(struct query *query, const struct args *args)
 {
     struct hosts hosts = {0};
     hosts_begin(&hosts, args->operand != NULL ? args->operand : "", args->all_hosts);

@@ -153,7 +153,7 @@ static const char *reply_why_nobody(const json_t *lock)
         return REPLY_RESTING;
     }
     if (strcmp(reply_text(lock, "state"), "elsewhere") != 0) {
-        return "which nobody here holds";
+        return "with no holder on this host";
     }
     if (json_is_true(json_object_get(lock, "abandoned"))) {
         return REPLY_ABANDONED;

@@ -61,7 +61,7 @@ const char *reply_for_how_long(const json_t *lock, char ret[REPLY_HELD_CAP]);
 /* Whether nobody holds the key, but it stays taken: because of --at-least, or after a loss. The
  * daemon does not say which. */
 bool reply_is_resting(const json_t *lock);
-#define REPLY_RESTING "held by nobody, but kept taken by --at-least or after a loss"
+#define REPLY_RESTING "held by nobody, but still locked by --at-least or after a loss"
 /* The same for a key that is `abandoned`. */
 #define REPLY_ABANDONED "left to expire: a former holder on this host might still be working"
 /* How long the key stays taken; -1: not known. `holder` NULL: nobody known holds it. It may be

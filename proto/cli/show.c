@@ -378,7 +378,7 @@ static int show_check_redis(struct query *query)
     char text[TEXT_HOLDER_CAP];
     int code = stall_ask(query, SHOW_STALL_MS, &stall);
     if (code == 0 && reply_int(query->result, "redis_up", 0) != 1) {
-        text_warn("the daemon is there, but not connected to Redis; its log says why");
+        text_warn("the daemon is not connected to Redis; rlock doctor prints the cause");
         return query_fail(query, EX_UNAVAILABLE);
     }
     if (stall != NULL) {

@@ -579,7 +579,7 @@ static const struct syntax_command command_list = {
     .examples = {{"List the locks of this host.", "rlock list\n"},
                  {"List the deploys of all hosts.", "rlock list --all-hosts deploy/\n"}},
     .guesses = {"ls", "ps", "status", "locks", "keys", "who"},
-    .ask = show_list,
+    .ask = list_command,
 };
 
 static const struct syntax_command command_show = {
@@ -603,9 +603,9 @@ static const struct syntax_command command_history = {
     .name = "history",
     .summary = "List the locks that have ended, and their exit statuses.",
     .usage = {"[OPTION]... [KEY]"},
-    .description = "List the locks that have ended on this host, the latest first: when they were\n"
-                   "held, by which command, how they ended, and the command's exit status (EXIT).\n"
-                   "KEY selects one key. With --all-hosts, the column HOST names the host.\n",
+    .description = "List the locks that have ended on this host, the latest first, with their times\n"
+                   "and commands. KEY selects one key. The column HOW has the exit status of a\n"
+                   "command under \"rlock run\", as in exit=3, or else how the lock has ended.\n",
     .options = OPTIONS(&option_all_hosts, &option_lines, &option_json, &option_socket),
     .operands = {{.name = "KEY", .kind = SYNTAX_OPERAND_KEY, .is_optional = true}},
     .statuses = STATUSES({"0", "the history was printed, even if it is empty"}, STATUS_REFUSED,
@@ -614,7 +614,7 @@ static const struct syntax_command command_history = {
                   "rlock history --all-hosts -n 1 nightly-backup\n"},
                  {"List the last 20 locks of this host.", "rlock history -n 20\n"}},
     .guesses = {"log", "logs", "last"},
-    .ask = show_history,
+    .ask = history_command,
 };
 
 static const struct syntax_command command_top = {

@@ -99,7 +99,7 @@ int watch_key(struct query *query, const struct args *args)
             }
         } else if (seen != 0 && watch_is_cut(code)) {
             if (query->patience_ms == 0) {
-                text_warn("the daemon has gone: waiting for the next one");
+                text_warn("the daemon has stopped; waiting for it to start again");
             }
             watch_disconnect(query);
             code = 0;

@@ -76,7 +76,7 @@ class TestCommands(Stage):
             self.finish(deploys[version - 1])
             self.expect_line(deploys[version], f"deploy {version}")
         self.finish(deploys[2])
-        self.assertIn("released", self.one.run(example("deploy-show")))
+        self.assertIn("exit=0", self.one.run(example("deploy-show")))
 
     def test_a_pipeline_holds_its_lock_across_steps_and_hosts(self):
         self.one.run(example("ci-take"))

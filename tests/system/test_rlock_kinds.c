@@ -67,7 +67,7 @@ START_TEST(test_once_in_half_a_day)
     /* The job is done and nobody holds the lock, but it stays taken for half a day. */
     kinds_expect_said(
         rlock_says(1, "run", "-n", "--at-least", "12h", "k", "echo", "up", NULL),
-        "rlock: cannot acquire \"k\": held by nobody, but kept taken by --at-least or after "
+        "rlock: cannot acquire \"k\": held by nobody, but still locked by --at-least or after "
         "a loss, for another 11h59m at "
         "most\n");
     ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), 43100000);
@@ -265,12 +265,12 @@ static const struct {
     {"list",
      "{\"locks\":[" KINDS_PERMITS "," KINDS_RESTING "," KINDS_SHARED "," KINDS_PLAIN
      "],\"next\":null}",
-     "KEY    PID  USER  HELD  LEFT  WAIT  KIND          COMMAND    NOTE\n"
-     "disk    11  root  2.0s           1  limit 5       one        \n"
-     "disk    12  root  1.0s           1  3 of limit 5  other      n\n"
-     "job      -  -        -  1m0s     0                (resting)  \n"
-     "map     14  root  1.0s           0  shared        c          \n"
-     "plain   15  root  1.0s           0                c          \n"},
+     "KEY    PID  USER  HELD  WAIT  COMMAND    NOTE  KIND          LEFT\n"
+     "disk    11  root  2.0s     1  one              limit 5          -\n"
+     "disk    12  root  1.0s     1  other      n     3 of limit 5     -\n"
+     "job      -  -        -     0  (resting)        -             1m0s\n"
+     "map     14  root  1.0s     0  c                shared           -\n"
+     "plain   15  root  1.0s     0  c                -                -\n"},
     {"list", "{\"locks\":[" KINDS_PLAIN "],\"next\":null}",
      "KEY    PID  USER  HELD  WAIT  COMMAND  NOTE\n"
      "plain   15  root  1.0s     0  c        \n"},
@@ -282,9 +282,9 @@ static const struct {
      "           2. for 1.0s, 3 permits: pid 12 (root), other [n]\n"
      "waiting    1. for 3.0s, 2 of limit 5: pid 13 (root)\n"},
     {"list", "{\"locks\":[" KINDS_TOKEN "," KINDS_PLAIN "],\"next\":null}",
-     "KEY    PID  USER  HELD   LEFT  WAIT  COMMAND                   NOTE\n"
-     "ship     -  root  5.0s  59m0s     1  rlock take ship --for 1h  v2\n"
-     "plain   15  root  1.0s            0  c                         \n"},
+     "KEY    PID  USER  HELD  WAIT  COMMAND                   NOTE  KIND   LEFT\n"
+     "ship     -  root  5.0s     1  rlock take ship --for 1h  v2    -     59m0s\n"
+     "plain   15  root  1.0s     0  c                               -         -\n"},
     {"show", KINDS_TOKEN,
      "key        ship\n"
      "state      held\n"
@@ -298,7 +298,7 @@ static const struct {
      "kind       limit 5: 0 here, 2 elsewhere\n"},
     {"show", KINDS_RESTING,
      "key        job\n"
-     "state      resting: held by nobody, but kept taken by --at-least or after a loss\n"
+     "state      resting: held by nobody, but still locked by --at-least or after a loss\n"
      "until      TIME, in 1m0s\n"
      "lease      1m0s left\n"},
     {"show", KINDS_SHARED,

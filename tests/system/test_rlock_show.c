@@ -308,7 +308,7 @@ START_TEST(test_ping_redis)
     ck_assert_int_eq(rlock_status("ping", NULL), 0);
     said = rlock_says(69, "ping", "--redis", NULL);
     ck_assert_str_eq(said,
-                     "rlock: the daemon is there, but not connected to Redis; its log says why\n");
+                     "rlock: the daemon is not connected to Redis; rlock doctor prints the cause\n");
     free(said);
     redis_server_restart(scene.redis);
 }
@@ -365,7 +365,7 @@ START_TEST(test_force_unlock_says_from_whom)
     said = rlock_says(0, "force-unlock", "resting", NULL);
     ck_assert_str_eq(
         said,
-        "resting: free now; it was held by nobody, but kept taken by --at-least or after a loss\n");
+        "resting: free now; it was held by nobody, but still locked by --at-least or after a loss\n");
     ck_assert(!probe_has(scene.probe, "resting"));
     free(said);
 

@@ -206,7 +206,7 @@ START_TEST(test_force_unlock)
     tmux_expect("*\nForce-unlock tape? (y/N)\n");
     command_type(tmux, "y");
     client_expect_notice(top_holder, "lost");
-    tmux_expect("*\ndisk *\ntape  * - (free)\n*\ntaken away: tape\n");
+    tmux_expect("*\ndisk *\ntape  * - (free)\n*\nrevoked the lock on tape\n");
     command_type(tmux, "u");
     tmux_expect("*\nForce-unlock tape? (y/N)\n");
     command_type(tmux, "y");

@@ -381,7 +381,7 @@ START_TEST(test_command)
     command_expect(command, line);
     rlockd_signal(scene.rlockd, SIGKILL);
     (void)rlockd_wait(scene.rlockd);
-    command_expect(command, "rlock: the daemon has gone: waiting for the next one\n");
+    command_expect(command, "rlock: the daemon has stopped; waiting for it to start again\n");
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(rlockd_await_ready(scene.rlockd));
     client_call(holder, "unlock", "{'key':'k'}");

@@ -288,7 +288,7 @@ static void lifetime_on_read(void *owner, size_t len, bool is_late)
     user->n_bytes_read += len;
     if (is_late && account_delay(user)) {
         process_log(&session->process, ACCOUNT_LOG_DELAYED, LOG_LEVEL_NOTICE,
-                    "slowed down: it asks for more than its share");
+                    "slowed down: this user asks for more than its share of the daemon");
     }
 }
 

@@ -141,6 +141,13 @@ void grant_head(struct broker *broker, struct key *key)
     grant_refuse_tries(broker, key);
 }
 
+void grant_restart_age(struct broker *broker, struct claim *grant)
+{
+    grant->granted_at_ms = broker->now_ms;
+    DL_DELETE2(broker->grants, grant, age_prev, age_next);
+    DL_APPEND2(broker->grants, grant, age_prev, age_next);
+}
+
 /* --- the end ---------------------------------------------------------------------------------- */
 
 /* Whether the grant stays until its holder knows of the end. */

@@ -11,6 +11,8 @@
 
 /* The claim at the head of the queue becomes a grant, with the lease's next fence. */
 void grant_head(struct broker *broker, struct key *key);
+/* Lets the grant count as held from now on. */
+void grant_restart_age(struct broker *broker, struct claim *grant);
 
 /*
  * A grant ends, or is taken away, and that is remembered as `ending`:

@@ -118,7 +118,7 @@ static void multi_lock_finish(struct broker *broker, struct multi_lock *multi_lo
         key_set_multi_lock(claim, NULL);
         claim->terms = multi_lock->asked.terms;
         grant_set_bounds(broker, claim);
-        claim->granted_at_ms = broker->now_ms;
+        grant_restart_age(broker, claim);
     }
     emit_granted_all(broker, multi_lock);
     multi_lock_free(broker, multi_lock);

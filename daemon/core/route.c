@@ -47,7 +47,7 @@ const char *route_why_silent(const struct route *route)
     }
     return route->recovery.state == RECOVERY_OPEN || route->recovery.state == RECOVERY_UNSURE
                ? "no answer from Redis in time"
-               : "Redis may have forgotten locks: all hosts are restoring their locks";
+               : "Redis might have lost data: all hosts are restoring their locks";
 }
 
 bool route_all_up(const struct broker *broker)

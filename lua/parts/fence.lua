@@ -44,7 +44,7 @@ local function reserve_fences(count)
         + math.floor(microseconds * FENCE_TICKS_PER_MS / 1000)
     local first = math.max(stored or 0, ticks, FENCE_MIN)
     if not stored or first + count >= FENCE_LIMIT then
-        error('DOUBT Redis may have forgotten locks', 0)
+        error('DOUBT Redis might have lost data', 0)
     end
     redis.call('SET', COUNTER, string.format('%.0f', first + count))
     return first

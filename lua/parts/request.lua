@@ -29,7 +29,7 @@ local function read_lock(key, known)
     end
     local key_type = redis.pcall('TYPE', key).ok
     if key_type and string.find(text.err, 'WRONGTYPE', 1, true) then
-        error('WRONGTYPE the key holds a ' .. key_type .. ', which is no lock', 0)
+        error('WRONGTYPE the key holds a ' .. key_type .. ', which is not a lock', 0)
     end
     error(text.err, 0)
 end

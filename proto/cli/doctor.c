@@ -130,7 +130,8 @@ static const struct {
      "as in README.md; then: " DOCTOR_RESTART},
     {"WRONGPASS", "write the right password into /etc/rlockd/rlockd.password, or the file that "
                   "password_file names; then: " DOCTOR_RESTART},
-    {"may have forgotten locks", DOCTOR_PATIENCE},
+    {"might have lost data", DOCTOR_PATIENCE},
+    {"may have forgotten locks", DOCTOR_PATIENCE}, /* the words of version 0.2.0 */
     {"LOADING", "nothing: Redis is still loading its data"},
     {"[redis] mode", "set the mode of [redis] in " DOCTOR_CONFIG "; then: " DOCTOR_RESTART},
     {"", "start Redis, or correct [redis] url in " DOCTOR_CONFIG "; then: " DOCTOR_RESTART},

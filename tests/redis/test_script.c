@@ -22,8 +22,8 @@
 #define KEY "the key"
 #define FENCE "rlockd:fence"
 #define QUEUE "rlockd:queue:{1}:the key"
-#define DOUBT "error DOUBT Redis may have forgotten locks"
-#define NO_LOCK "error WRONGTYPE the key holds a hash, which is no lock"
+#define DOUBT "error DOUBT Redis might have lost data"
+#define NO_LOCK "error WRONGTYPE the key holds a hash, which is not a lock"
 
 static struct redis_server *server;
 static redisContext *conn;
@@ -721,7 +721,7 @@ START_TEST(test_lock_says_what_is_no_lock)
 {
     DO("RPUSH %s element", KEY);
     ck_assert_str_eq(call(LOCK, "mine", 30000, 1),
-                     "error WRONGTYPE the key holds a list, which is no lock");
+                     "error WRONGTYPE the key holds a list, which is not a lock");
 }
 END_TEST
 

@@ -33,8 +33,8 @@ enum {
 #define OWN "11111111-1111-4111-8111-111111111111/aaaaaaaa-aaaa-4aaa-8aaa-aaaaaaaaaaaa"
 #define WAITER "22222222-2222-4222-8222-222222222222/" WAITER_INSTANCE
 #define OTHER "33333333-3333-4333-8333-333333333333/cccccccc-cccc-4ccc-8ccc-cccccccccccc"
-#define DOUBT "error DOUBT Redis may have forgotten locks"
-#define NO_LOCK "error WRONGTYPE the key holds a hash, which is no lock"
+#define DOUBT "error DOUBT Redis might have lost data"
+#define NO_LOCK "error WRONGTYPE the key holds a hash, which is not a lock"
 
 /* The state of a key before a call. */
 enum before {

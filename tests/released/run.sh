@@ -22,6 +22,10 @@
 #               for people. Any other failure shows an incompatible change. A line has the test's
 #               name, a blank, and what has changed. A test of the Python module has its file and
 #               a colon before the name; it is not run, because what it leaves can stop others.
+#               A test in C needs its file only if another suite has a test of that name.
+#
+# wording.sed puts today's wording of messages into the released tests, so that those tests still
+# check statuses and behaviour, and need no line in changed.txt.
 #
 # The folder can also have a patch for each language. It adapts the tests of a module that use its
 # private names or play a daemon, and says why. It changes nothing that a program could see.
@@ -52,13 +56,14 @@ build_released() {
     git archive "$commit" | tar -x -C "$tree"
     cd "$tree"
     tests/lib/deps.sh
+    sed -i -E -f "$here/wording.sed" tests/system/*.c
     preloads=$(printf '%s\n' tests/programs/preload_*.c |
         sed 's|.*/preload_\(.*\)\.c|build/preload/\1.so|')
     make -s -j"$(nproc)" CFLAGS=-O0 build/librlock.so
     echo "INPUT($tree/build/librlock.so.0)" >build/librlock.a
     # shellcheck disable=SC2086 # a list
     make -s -j"$(nproc)" CFLAGS=-O0 all runner $preloads
-    touch built
+    cp "$here/wording.sed" built
 }
 
 # The build directory for the released tests: today's products, and their own tools.
@@ -79,6 +84,9 @@ mix_programs() {
     ln -s "$work/mixed" "$work/programs/build"
     # Today's librlock.so is free to send other messages.
     [ ! -e "$tree/proto/cases.txt" ] || sed -i '/^sent /d' "$work/programs/proto/cases.txt"
+    # A message is for people, so the dialogues accept any wording.
+    sed -i -E '/^</s/"message":"([^"\\]|\\.)*"/"message":"*text*"/g' \
+        "$work/programs/proto/examples/"*.jsonl
 }
 
 # The directory for the tests of the modules: today's proto/, and the released tests.
@@ -113,7 +121,7 @@ run_suites() {
 
 list_ignored() {
     sed -n 's/^inside //p' "$lists/suites.txt" | cat - "$lists/changed.txt" |
-        grep -oE '^test_[a-z0-9_]+(:[0-9]+)?'
+        grep -oE '^(test_[a-z_]+\.c:)?test_[a-z0-9_]+(:[0-9]+)?'
 }
 
 # The failures of the last run that changed.txt does not explain, with their suites.
@@ -124,6 +132,8 @@ list_breaks() {
         /killed by signal|ended with status/ { print suite, $0 }
         /^tests\/[^:]*:[0-9]+:[FE]:/ {
             split($0, part, ":")
+            sub(/.*\//, "", part[1])
+            if (part[1] ":" part[5] in is_changed) next
             if (!(part[5] in is_changed || part[5] ":" part[6] in is_changed)) print suite, $0
         }
     ' "$work/suites.log"
@@ -165,7 +175,7 @@ git cat-file -e "$commit^{commit}" 2>/dev/null || {
     echo "released: left out: commit $commit is not here; it needs a clone with the whole history"
     exit 0
 }
-if [ ! -e "$tree/built" ]; then
+if ! cmp -s "$here/wording.sed" "$tree/built"; then
     echo "released: building $commit, once"
     set +e # or bash takes no notice of lines that fail
     (set -e; build_released) >"$build/released.log" 2>&1

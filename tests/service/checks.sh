@@ -110,7 +110,7 @@ installs() {
     systemctl -q is-active rlockd.service rlockd.socket
     [ "$(stat -c %U:%G:%a /run/rlockd/rlockd.sock)" = rlockd:rlockd:660 ]
     [ -z "$(dpkg -V rlockd)" ]
-    said 'other hosts share its locks only if they use this same Redis'
+    said 'other hosts share locks with this host only if they use the same Redis'
 }
 
 has_notices() {

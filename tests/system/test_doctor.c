@@ -202,7 +202,7 @@ START_TEST(test_replica)
 {
     probe_do(scene.probe, "REPLICAOF 127.0.0.1 1");
     AWAIT(scene_stat("redis_up") == 0);
-    doctor_expect("is a replica, not a master: that is 127.0.0.1:1\n");
+    doctor_expect("is a replica, not a master; the master is 127.0.0.1:1\n");
     probe_do(scene.probe, "REPLICAOF NO ONE");
     AWAIT(scene_stat("redis_up") == 1);
 }

@@ -373,7 +373,7 @@ START_TEST(test_what_is_not_ours)
 
     error = client_expect_error(client, client_ask_for(client, "lock", "h"), 4, "unavailable");
     ck_assert_str_eq(member_text(error, "last_error"),
-                     "WRONGTYPE the key holds a hash, which is no lock");
+                     "WRONGTYPE the key holds a hash, which is not a lock");
     error = client_expect_error(client, client_ask_for(client, "force_unlock", "h"), 2, "not_held");
     ck_assert_str_eq(member_text(error, "type"), "hash");
     ck_assert(probe_has(scene.probe, "h"));

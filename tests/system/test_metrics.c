@@ -251,7 +251,7 @@ START_TEST(test_reload)
     ck_assert_int_eq(listen(taken, 1), 0);
     snprintf(listen_at, sizeof(listen_at), "127.0.0.1:%d", ntohs(address.sin_port));
     metrics_move(listen_at);
-    ck_assert(rlockd_log_has(scene.rlockd, "Address already in use; Prometheus is told nothing"));
+    ck_assert(rlockd_log_has(scene.rlockd, "Address already in use; metrics are not served"));
     ck_assert_int_lt(stat(metrics_path, &st), 0);
     close(taken);
     metrics_move(listen_at);

@@ -147,7 +147,7 @@ START_TEST(test_a_host_that_stands_still_is_waited_for)
     int id = client_ask(other, "lock", "{'key':'k','wait_ms':60000}");
     struct client *asker = client_open(other_host->socket_path);
     const char *why = member_text(client_call(asker, "inspect", "{'key':'k'}"), "last_error");
-    ck_assert_msg(strstr(why, "Redis may have forgotten locks: new locks wait ") == why, "%s", why);
+    ck_assert_msg(strstr(why, "Redis might have lost data: new locks wait ") == why, "%s", why);
     AWAIT(rlockd_log_has(other_host, "new locks wait for hosts that do not answer"));
     rlockd_signal(scene.rlockd, SIGCONT);
     client_tell(other, "cancel", "{'id':%d}", id);

@@ -59,8 +59,9 @@ START_TEST(test_users_take_turns)
     for (int i = 0; i < SHARES_CROWD; i++) {
         client_expect_nothing(crowd[i]);
     }
-    ck_assert(rlockd_log_has(scene.rlockd,
-                             "slowed down: it asks for more than its share uid=65534 pid="));
+    ck_assert(rlockd_log_has(
+        scene.rlockd,
+        "slowed down: this user asks for more than its share of the daemon uid=65534 pid="));
 }
 END_TEST
 

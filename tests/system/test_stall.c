@@ -22,7 +22,7 @@ enum { OTHERS_MAX = 3, WINDOW_MS = 90000 };
 #define LONG_WINDOW "[lease]\nttl = 90s\n"
 /* A new daemon need not wait for unknown daemons. */
 #define NO_PAUSE "[redis]\nfailover_pause = 0\n"
-#define WAITS_FOR(whom) "Redis may have forgotten locks: new locks wait for " whom ", for 1m"
+#define WAITS_FOR(whom) "Redis might have lost data: new locks wait for " whom ", for 1m"
 
 static struct rlockd *others[OTHERS_MAX];
 static size_t n_others;
@@ -200,10 +200,9 @@ START_TEST(test_several_hosts)
     probe_do(scene.probe, "DEL rlockd:history"); /* the list survives, as in a failover */
     probe_do(scene.probe, "PUBLISH rlockd:hosts hosts");
     await_stall(scene.rlockd, "text",
-                "Redis may have forgotten locks: new locks wait for host web3 and 1 more");
+                "Redis might have lost data: new locks wait for host web3 and 1 more");
     rlockd_signal(web3, SIGCONT);
-    await_stall(scene.rlockd, "text",
-                "Redis may have forgotten locks: new locks wait for host web4");
+    await_stall(scene.rlockd, "text", "Redis might have lost data: new locks wait for host web4");
 }
 END_TEST
 
@@ -223,7 +222,7 @@ START_TEST(test_an_undisclosed_name)
     struct rlockd *web3 = start_host("web3", LONG_WINDOW "describe = no\n");
     const json_t *facts = client_query(client_open(web3->socket_path), "doctor");
     snprintf(text, sizeof(text),
-             "Redis may have forgotten locks: new locks wait for the daemon rlockd:%s",
+             "Redis might have lost data: new locks wait for the daemon rlockd:%s",
              member_text(json_object_get(facts, "server"), "instance"));
     lose_data_without(web3);
     await_stall(scene.rlockd, "text", text);
@@ -310,7 +309,7 @@ START_TEST(test_unknown_daemons)
     struct command *doctor = rlock_start("doctor", NULL);
     await_stall(scene.rlockd, "reason", "unknown_hosts");
     command_expect_end(doctor);
-    expect_text(doctor->said, "stall  Redis may have forgotten locks: new locks wait for unknown ");
+    expect_text(doctor->said, "stall  Redis might have lost data: new locks wait for unknown ");
     ck_assert_msg(strstr(doctor->said, "no lock can be taken") == NULL, "%s", doctor->said);
     (void)command_wait(doctor); /* it fails because this is the only host */
     ck_assert(rlockd_log_has(scene.rlockd, "new locks wait for unknown daemons"));

@@ -149,7 +149,7 @@ START_TEST(test_a_try_says_what_it_has_waited_for)
     story_forget(story);
     story_claim(story, 1, 1, "a", CLAIM(.wait_ms = 0, .attempt_timeout_ms = 50));
     story_until(story, 50);
-    story_expect(story, "[  50] 1:1 refused a unavailable (Redis may have forgotten locks: all "
+    story_expect(story, "[  50] 1:1 refused a unavailable (Redis might have lost data: all "
                         "hosts are restoring their locks)\n");
 }
 END_TEST
@@ -206,7 +206,7 @@ START_TEST(test_no_more_permits_are_asked_for_during_a_doubt)
     story_answer(story, 2, ANSWER_OURS);
     story_skip(story);
     story_claim(story, 2, 2, "a", CLAIM(.limit = 3, .wait_ms = 0));
-    story_expect(story, "[   0] 2:2 refused a unavailable (Redis may have forgotten locks: all "
+    story_expect(story, "[   0] 2:2 refused a unavailable (Redis might have lost data: all "
                         "hosts are restoring their locks)\n");
     story_claim(story, 3, 3, "a", CLAIM(.limit = 3));
     story_expect(story, "");

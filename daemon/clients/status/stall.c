@@ -24,7 +24,7 @@ enum {
 };
 
 /* `rlock doctor` of version 0.2.0 recognizes a recovery by these words. */
-#define STALL_DATA_LOSS "Redis may have forgotten locks: "
+#define STALL_DATA_LOSS "Redis might have lost data: "
 
 static const struct {
     const char *name;    /* in the protocol */

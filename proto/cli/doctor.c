@@ -183,7 +183,7 @@ static void doctor_judge_safety(struct doctor *doctor)
     const char *evicts = reply_text(doctor->master, "evicts");
     if (evicts[0] != '\0') {
         doctor_problem(doctor, "eviction",
-                       "%s may evict locks when its memory is full: maxmemory-policy is %s",
+                       "%s can evict locks when its memory is full: maxmemory-policy is %s",
                        doctor->name, evicts);
         doctor_say_policy(doctor);
     }
@@ -200,7 +200,7 @@ static void doctor_judge_safety(struct doctor *doctor)
                        "several shards share the address of %s (CROSSSLOT): a shard that loses "
                        "data can give a lock to two hosts",
                        doctor->name);
-        doctor_remedy(doctor, "the url of a database with one shard in [redis], or mode = cluster "
+        doctor_remedy(doctor, "set [redis] url to a database with one shard, or set mode = cluster "
                               "if the service offers the cluster protocol, in " DOCTOR_CONFIG
                               "; then: " DOCTOR_RESTART);
     }
@@ -229,10 +229,11 @@ static void doctor_judge_sentinels(struct doctor *doctor, const json_t *sentinel
                        "[redis] url names only %" PRId64 " of the %" PRId64
                        " Sentinels: a network partition can give a lock to two hosts",
                        n_named, n_watching);
-        doctor_remedy(doctor, "all Sentinels in [redis] url, separated by commas, in " DOCTOR_CONFIG
-                              "; then: " DOCTOR_RESTART);
         doctor_remedy(doctor,
-                      "or, if some have been removed for good, SENTINEL RESET '*' at each of "
+                      "list all Sentinels in [redis] url, separated by commas, in " DOCTOR_CONFIG
+                      "; then: " DOCTOR_RESTART);
+        doctor_remedy(doctor,
+                      "or, if some have been removed for good, run SENTINEL RESET '*' at each of "
                       "the others, 30 seconds apart");
     } else if (n_watching == 0 && doctor_has(sentinels, "is_refused")) {
         findings_add(&doctor->findings, FINDINGS_NOTE, "sentinels_unchecked",
@@ -268,7 +269,7 @@ static void doctor_judge_prefix(struct doctor *doctor)
                  "database %" PRId64 " has other data, and no prefix is set: a lock can collide "
                  "with an application's key, and force-unlock would delete that key",
                  reply_int(doctor->self, "database", 0));
-    doctor_remedy(doctor, "on all hosts, prefix = locks: in [lease], in " DOCTOR_CONFIG
+    doctor_remedy(doctor, "on all hosts, set prefix = locks: in [lease], in " DOCTOR_CONFIG
                           "; then: " DOCTOR_RESTART);
     doctor_remedy(doctor, "stop all jobs first, because hosts with different prefixes do not "
                           "exclude each other");
@@ -360,7 +361,7 @@ static void doctor_judge_only_host(struct doctor *doctor)
     doctor_problem(doctor, "no_other_host",
                    "no other host uses this Redis%s: locks exclude only processes on this host",
                    is_own ? ", which is on this host" : "");
-    doctor_remedy(doctor, "on all hosts, the same [redis] url in " DOCTOR_CONFIG
+    doctor_remedy(doctor, "on all hosts, set the same [redis] url in " DOCTOR_CONFIG
                           ", such as redis://192.0.2.10:6379/0; then: " DOCTOR_RESTART);
 }
 
@@ -390,7 +391,7 @@ static int doctor_try_lock(struct query *query, struct doctor *doctor)
         return query_ask(query, "unlock", "rlock-doctor");
     }
     if (error.last_error[0] != '\0') {
-        doctor_problem(doctor, "lock_failed", "no lock can be taken: %s", error.last_error);
+        doctor_problem(doctor, "lock_failed", "no lock can be acquired: %s", error.last_error);
         doctor_say_remedy(doctor, error.last_error);
     } else if (code == RLOCK_E_LIMIT) {
         findings_add(&doctor->findings, FINDINGS_NOTE, "lock_untested", "cannot test a lock: %s",

@@ -125,9 +125,9 @@ class Stage(unittest.TestCase):
         return output
 
     def expect_line(self, process, expected):
-        """Skips the lines in which rlock reports that it waits."""
+        """Skips the lines in which rlock reports that it waits, or that other hosts see no note."""
         line = process.stdout.readline()
-        while line.startswith("rlock: waiting"):
+        while line.startswith(("rlock: waiting", "rlock: the note is visible only")):
             line = process.stdout.readline()
         self.assertEqual(line, expected + "\n")
 

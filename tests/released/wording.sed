@@ -14,3 +14,4 @@ s/is there, but not connected to Redis; its log says why/is not connected to Red
 s/Redis may have forgotten locks/Redis might have lost data/
 s/it asks for more than its share/this user asks for more than its share/
 s/which is no lock/which is not a lock/
+s/no lock can be taken/no lock can be acquired/

@@ -172,8 +172,8 @@ static const struct {
 } doctor_rights[] = {
     {"-pubsub", "NOPERM"},
     {"-info", "Redis does not allow "},
-    {"-set", "no lock can be taken: "},
-    {"resetkeys ~rlockd:*", "no lock can be taken: "},
+    {"-set", "no lock can be acquired: "},
+    {"resetkeys ~rlockd:*", "no lock can be acquired: "},
 };
 
 /* The rights that it prints are enough. */

@@ -310,7 +310,7 @@ START_TEST(test_unknown_daemons)
     await_stall(scene.rlockd, "reason", "unknown_hosts");
     command_expect_end(doctor);
     expect_text(doctor->said, "stall  Redis might have lost data: new locks wait for unknown ");
-    ck_assert_msg(strstr(doctor->said, "no lock can be taken") == NULL, "%s", doctor->said);
+    ck_assert_msg(strstr(doctor->said, "no lock can be acquired") == NULL, "%s", doctor->said);
     (void)command_wait(doctor); /* it fails because this is the only host */
     ck_assert(rlockd_log_has(scene.rlockd, "new locks wait for unknown daemons"));
 }

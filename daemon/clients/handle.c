@@ -246,7 +246,8 @@ static void handle_history(const struct call *call)
     }
     size_t cost = HANDLE_STATUS_COST + HANDLE_RECORD_COST * (size_t)call->message->limit;
     if (call->message->before != 0) {
-        cost += HANDLE_SKIPPED_COST * call->session->set->history.n;
+        const struct history *history = &call->session->set->history;
+        cost += HANDLE_SKIPPED_COST * (history->n + history->archive.n_records);
     }
     handle_echo(call, cost);
 }

@@ -75,25 +75,31 @@ static size_t history_count_records(const char *bytes, size_t len)
 }
 
 /* Describes the record with which the bytes begin. */
-static struct history_entry history_entry_of(uint64_t number, const char *bytes, size_t len)
+static struct history_candidate history_describe(uint64_t number, const char *bytes, size_t len)
 {
     struct record_input in = {.at = bytes, .end = bytes + len};
     struct history_record record;
     bool is_whole = history_read(&in, &record);
     assert(is_whole);
-    return (struct history_entry){
+    struct history_entry entry = {
         .number = number,
         .bytes = bytes,
         .len = (uint16_t)(in.at - bytes),
         .key_at = (uint16_t)(record.key - bytes),
         .key_len = (uint16_t)record.key_len,
     };
+    return (struct history_candidate){
+        .entry = entry,
+        .uid = record.uid,
+        .command = record.command,
+        .command_len = record.command_len,
+    };
 }
 
 /* Describes the record that begins at this offset in the page. */
-static struct history_entry history_entry_at(const struct history_page *page, size_t at)
+static struct history_candidate history_describe_at(const struct history_page *page, size_t at)
 {
-    return history_entry_of(page->number * HISTORY_PAGE_LEN + at, buf_bytes(&page->records) + at,
+    return history_describe(page->number * HISTORY_PAGE_LEN + at, buf_bytes(&page->records) + at,
                             page->records.len - at);
 }
 
@@ -112,7 +118,7 @@ static struct history_page *history_new_page(uint64_t number)
 static void history_index_page(struct history *history, struct history_page *page)
 {
     while (page->indexed_len < page->records.len) {
-        struct history_entry entry = history_entry_at(page, page->indexed_len);
+        struct history_entry entry = history_describe_at(page, page->indexed_len).entry;
         history_index_add(&history->index, &entry);
         page->indexed_len += entry.len;
         history->n_unindexed--;
@@ -132,9 +138,9 @@ static void history_archive_oldest(struct history *history, size_t n_archived_ma
 {
     const struct history_page *page = history->pages;
     for (size_t at = 0; at < page->records.len;) {
-        struct history_entry entry = history_entry_at(page, at);
-        history_archive_add(&history->archive, &entry, n_archived_max);
-        at += entry.len;
+        struct history_candidate record = history_describe_at(page, at);
+        history_archive_add(&history->archive, &record, n_archived_max);
+        at += record.entry.len;
     }
 }
 
@@ -143,7 +149,7 @@ static void history_drop_oldest(struct history *history)
     struct history_page *page = history->pages;
     size_t n_indexed = 0;
     for (size_t at = 0; at < page->indexed_len; n_indexed++) {
-        struct history_entry entry = history_entry_at(page, at);
+        struct history_entry entry = history_describe_at(page, at).entry;
         history_index_remove(&history->index, &entry);
         at += entry.len;
     }
@@ -284,8 +290,8 @@ bool history_restore_archived(struct history *history, uint64_t number, const ch
     if (history_count_records(bytes, len) != 1) {
         return false;
     }
-    struct history_entry entry = history_entry_of(number, bytes, len);
-    history_archive_restore(&history->archive, &entry);
+    struct history_candidate record = history_describe(number, bytes, len);
+    history_archive_restore(&history->archive, &record);
     return true;
 }
 

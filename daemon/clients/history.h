@@ -9,7 +9,8 @@
  * daemon. When there are more records than the limit, the oldest page is dropped. Of its records,
  * the archive keeps those of rarely used keys (history_archive.h).
  *
- * A search costs as much as the records that it returns, however many others there are.
+ * A search costs as much as the records that it returns, however many other keys there are. A later
+ * page also passes the records of the pages before it.
  */
 
 #include "daemon/clients/history_archive.h"

@@ -189,13 +189,13 @@ static const struct history_node *history_fork_crowded(const struct history_node
     return left->latest < right->latest ? left : right;
 }
 
-struct history_run history_index_find_crowded(const struct history_index *index)
+struct history_entry history_index_find_crowded(const struct history_index *index)
 {
     const struct history_node *node = index->root;
     while (node->bit != HISTORY_LEAF) {
         node = history_fork_crowded(node);
     }
-    return history_index_find_run(index, &node->entry);
+    return node->entry;
 }
 
 /* --- searching -------------------------------------------------------------------------------- */

@@ -42,9 +42,9 @@ struct history_run {
 /* The entries with the same key as `entry`, which must be in the index. */
 struct history_run history_index_find_run(const struct history_index *index,
                                           const struct history_entry *entry);
-/* The entries of the most crowded key. Similar names count together, so that is either a key with
- * many entries, or one of many keys such as "order:17". The index must not be empty. */
-struct history_run history_index_find_crowded(const struct history_index *index);
+/* An entry of the most crowded key. Keys with the same beginning count together, so that is either
+ * a key with many entries, or one of many similar keys. The index must not be empty. */
+struct history_entry history_index_find_crowded(const struct history_index *index);
 
 /* All zeroes: nothing is searched for. The index must not change during a search. */
 struct history_search {

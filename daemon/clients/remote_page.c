@@ -19,6 +19,7 @@
 enum {
     REMOTE_PAGE_MS = 500, /* timeout for the answer */
     REMOTE_PAGE_DEPTH_MAX = 6,
+    REMOTE_PAGE_COMMAND_MAX = 1024, /* bytes; each byte that is not UTF-8 has become three */
 };
 
 /* --- asking ----------------------------------------------------------------------------------- */
@@ -42,21 +43,22 @@ void remote_page_ask(struct request *request, const char *instance, const char *
 }
 
 /* Whether all texts are as short as those of a daemon. */
-static bool remote_page_is_sane(json_t *value, int depth)
+static bool remote_page_is_sane(json_t *value, size_t len_max, int depth)
 {
     const char *name;
     json_t *part;
     size_t i;
-    if (depth > REMOTE_PAGE_DEPTH_MAX || json_string_length(value) > MESSAGE_KEY_MAX) {
+    if (depth > REMOTE_PAGE_DEPTH_MAX || json_string_length(value) > len_max) {
         return false;
     }
     json_object_foreach (value, name, part) {
-        if (!remote_page_is_sane(part, depth + 1)) {
+        size_t part_max = strcmp(name, "command") == 0 ? REMOTE_PAGE_COMMAND_MAX : MESSAGE_KEY_MAX;
+        if (!remote_page_is_sane(part, part_max, depth + 1)) {
             return false;
         }
     }
     json_array_foreach (value, i, part) {
-        if (!remote_page_is_sane(part, depth + 1)) {
+        if (!remote_page_is_sane(part, MESSAGE_KEY_MAX, depth + 1)) {
             return false;
         }
     }
@@ -73,7 +75,7 @@ json_t *remote_page_open(struct request *request, const struct daemon_answer *an
                          const char *name)
 {
     json_t *page = json_object_get(answer->result, name);
-    if (json_is_array(page) && remote_page_is_sane(answer->result, 0)) {
+    if (json_is_array(page) && remote_page_is_sane(answer->result, MESSAGE_KEY_MAX, 0)) {
         return page;
     }
     switch (json_integer_value(json_object_get(answer->error, "code"))) {

@@ -33,8 +33,9 @@ int64_t descriptors_limit(int64_t connections)
     }
     rlim_t spare = limit.rlim_cur > DESCRIPTORS_OWN ? limit.rlim_cur - DESCRIPTORS_OWN : 0;
     int64_t served = spare >= DESCRIPTORS_PER_PEER ? (int64_t)(spare / DESCRIPTORS_PER_PEER) : 1;
-    log_warning("[limits] connections: %" PRId64 " need %ju descriptors, and %ju are allowed "
-                "(RLIMIT_NOFILE): %" PRId64 " are served; raise LimitNOFILE of the service",
+    log_warning("[limits] connections = %" PRId64 " needs %ju file descriptors, but RLIMIT_NOFILE "
+                "allows %ju, so only %" PRId64
+                " connections are served; raise LimitNOFILE of the service",
                 connections, (uintmax_t)needed, (uintmax_t)limit.rlim_cur, served);
     return served;
 }

@@ -31,6 +31,12 @@ void child_become(char **argv, const struct signals *signals)
     execvp(argv[0], argv);
     bool is_missing = errno == ENOENT || errno == ENOTDIR;
     text_warn("cannot run \"%s\": %s", argv[0], strerror(errno));
+    if (is_missing && argv[1] == NULL && strchr(argv[0], ' ') != NULL) {
+        text_warn("to run a string with a shell, write: sh -c STRING");
+    } else if (is_missing && strchr(argv[0], '/') == NULL && getenv("RLOCK_KEY") != NULL) {
+        text_warn("the key is \"%s\", and the command follows it; see \"rlock help run\"",
+                  getenv("RLOCK_KEY"));
+    }
     _exit(is_missing ? CHILD_NOT_FOUND : CHILD_NOT_EXECUTABLE);
 }
 

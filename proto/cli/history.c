@@ -34,6 +34,7 @@ struct history {
     int64_t began_at_ms;
     json_t *grants;       /* the latest first; at most n_lines + 1 */
     bool has_other_hosts; /* as far as this host's daemon knows */
+    bool is_cut;          /* a host has more pages than HISTORY_PAGES_MAX */
     bool is_daemon_old;   /* this host's daemon has version 0.2.0, which returns only one page */
     struct peers peers;
 };
@@ -42,7 +43,8 @@ struct history {
 
 static int64_t history_age_ms(const json_t *grant)
 {
-    return reply_int(grant, "ended_ms_ago", 0);
+    /* The bounds keep sums from overflowing, whatever another daemon sends. */
+    return clock_later(clock_earlier(reply_int(grant, "ended_ms_ago", 0), INT64_MAX / 2), 0);
 }
 
 /* Merges the locks of one host into those of the others. */
@@ -76,7 +78,7 @@ static void history_take_page(const struct history *history, json_t *grants, con
     json_t *grant;
     size_t i;
     json_array_foreach (json_object_get(page, "grants"), i, grant) {
-        int64_t age_ms = clock_later(history_age_ms(grant), 0) - late_ms;
+        int64_t age_ms = history_age_ms(grant) - late_ms;
         json_object_set_new(grant, "ended_ms_ago", json_integer(clock_later(age_ms, 0)));
         if (daemon != NULL) {
             const char *member = history->args->is_json ? "host" : "name";
@@ -113,8 +115,10 @@ static int history_ask_host(struct history *history, struct query *query, const 
     json_t *grants = json_array();
     int64_t before = 0;
     int code = 0;
-    for (int n_pages = 0; n_pages < HISTORY_PAGES_MAX; n_pages++) {
-        size_t n_wanted = history->n_lines + 1 - json_array_size(grants);
+    /* After the first page, a large one is better, because the user might be allowed to see only a
+     * few of its keys. */
+    size_t n_wanted = history->n_lines + 1;
+    for (int n_pages = 1;; n_pages++) {
         code = query_call(query, "history", history_make_params(history, daemon, n_wanted, before));
         if (code != 0) {
             break;
@@ -124,6 +128,11 @@ static int history_ask_host(struct history *history, struct query *query, const 
         if (before <= 0 || json_array_size(grants) > history->n_lines) {
             break;
         }
+        if (n_pages == HISTORY_PAGES_MAX) {
+            history->is_cut = true;
+            break;
+        }
+        n_wanted = HISTORY_PAGE;
     }
     history_merge(history, grants);
     json_decref(grants);
@@ -224,7 +233,7 @@ static void history_add_row(struct table *table, const json_t *grant, int64_t la
         [HISTORY_WAITED] = text_age(reply_int(grant, "waited_ms", -1), waited),
         [HISTORY_HELD] = text_age(reply_int(grant, "held_ms", -1), held),
         [HISTORY_HOW] = history_how(table, grant, how),
-        [HISTORY_COMMAND] = reply_text(grant, "command"),
+        [HISTORY_COMMAND] = is_terminal ? reply_command(grant) : reply_text(grant, "command"),
     };
     table_add(table, cells);
 }
@@ -264,7 +273,8 @@ static void history_warn(const struct history *history, bool has_more)
     size_t n_printed = json_array_size(history->grants);
     (void)fflush(stdout); /* the remarks follow the table; main() checks for errors */
     if (has_more) {
-        text_warn("these are the latest %zu locks; use a larger -n to see more", n_printed);
+        text_warn("there are more locks than the latest %zu; use a larger -n to see them",
+                  n_printed);
     } else if (history->is_daemon_old && n_printed >= HISTORY_PAGE) {
         text_warn("the daemon of this host is too old to return more than %d locks", HISTORY_PAGE);
     }
@@ -277,7 +287,7 @@ static void history_warn(const struct history *history, bool has_more)
 /* Prints the locks, or leaves them to query_run() as JSON. */
 static void history_report(struct history *history, struct query *query)
 {
-    bool has_more = json_array_remove(history->grants, history->n_lines) == 0;
+    bool has_more = json_array_remove(history->grants, history->n_lines) == 0 || history->is_cut;
     if (history->args->is_json) {
         json_decref(query->result);
         query->result = json_pack("{s:O, s:b, s:O*}", "grants", history->grants, "has_more",

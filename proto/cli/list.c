@@ -62,8 +62,8 @@ static const char *list_host_of(const json_t *lock, const json_t *holder)
 }
 
 /* The holder's command, or the reason why none is known. */
-static const char *list_describe_job(const json_t *lock, const json_t *holder,
-                                   char room[TEXT_HOLDER_CAP])
+static const char *list_describe_job(const struct table *table, const json_t *lock,
+                                     const json_t *holder, char room[TEXT_HOLDER_CAP])
 {
     if (holder == NULL) {
         return reply_absence(lock, room);
@@ -71,7 +71,7 @@ static const char *list_describe_job(const json_t *lock, const json_t *holder,
     if (reply_int(holder, "pid", 0) <= 0) {
         return "(" REPLY_CONTAINER ")";
     }
-    return reply_text(holder, "command");
+    return table->terminal_width > 0 ? reply_command(holder) : reply_text(holder, "command");
 }
 
 /* `holder` is NULL if no holder is known. */
@@ -90,7 +90,7 @@ static void list_add_row(struct table *table, const json_t *lock, const json_t *
             reply_user(holder, /* with_host= */ table->columns[LIST_HOST].is_hidden, user),
         [LIST_HELD] = text_age(held_ms, held),
         [LIST_WAIT] = waiting,
-        [LIST_COMMAND] = list_describe_job(lock, holder, absence),
+        [LIST_COMMAND] = list_describe_job(table, lock, holder, absence),
         [LIST_NOTE] = reply_text(holder, "note"),
         [LIST_KIND] = list_or_dash(reply_kind(lock, holder, kind)),
         [LIST_LEFT] = list_or_dash(reply_left_text(lock, holder, left)),

@@ -286,7 +286,7 @@ static void mistake_unknown_option(const struct mistake_line *line,
         text_warn("did you mean %s?", meant->name);
     } else if (meant != NULL) {
         mistake_correct_option(line, item->word, meant);
-    } else if (line->command != NULL && !command->options_come_first) {
+    } else if (line->command != NULL && !command->options_come_first && word[1] != '-') {
         text_warn("put -- before an operand that begins with a dash");
     }
 }
@@ -419,7 +419,10 @@ void mistake_missing_operand(const struct mistake_line *line, const struct synta
 {
     const struct syntax_command *command = line->command;
     bool follows_key = line->first_operand != NULL;
-    if (!follows_key || syntax_has_operand(command, SYNTAX_OPERAND_SECRET)) {
+    if (follows_key && operand->kind == SYNTAX_OPERAND_SECRET) {
+        text_warn("%s: one operand is missing; both KEY and %s are required", command->name,
+                  operand->name);
+    } else if (!follows_key || syntax_has_operand(command, SYNTAX_OPERAND_SECRET)) {
         text_warn("%s: %s is missing", command->name, operand->name);
     } else {
         text_warn("%s: %s is missing after the key \"%s\"", command->name, operand->name,

@@ -223,3 +223,9 @@ int no_daemon_say(const char *what, int code)
     }
     return EX_UNAVAILABLE;
 }
+
+void no_daemon_say_silent(const char *what)
+{
+    text_warn("%sthe daemon does not reply", what);
+    text_warn("check whether the rlockd at %s is stopped or overloaded", rlock_socket_path());
+}

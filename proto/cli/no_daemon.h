@@ -22,3 +22,6 @@ int no_daemon_say(const char *what, int code);
 
 /* For `rlock doctor`: also looks for other daemons, and asks systemd about the service. */
 void no_daemon_diagnose(int code, struct no_daemon_diagnosis *ret);
+
+/* Reports a daemon that has accepted the connection but hangs. `what` begins the message. */
+void no_daemon_say_silent(const char *what);

@@ -49,8 +49,10 @@ static bool parse_time(const struct scanner_item *item, int64_t *ret_ms)
         return true;
     }
     if (!value_parse_time(item->value, ret_ms)) {
-        text_warn("%s: not a time (2, 0.5, 10m): %s", item->spelling, item->value);
-        text_warn("use the units d, h, m, s and ms, as in 1h30m; the maximum is 3650d%s",
+        text_warn("%s: not a time: \"%s\"", item->spelling, item->value);
+        text_warn("write seconds, or the units d, h, m, s and ms without blanks, as in 1h30m; the "
+                  "maximum is %s%s",
+                  option->max != 0 ? value_print_time(option->max, bound) : "3650d",
                   allows_forever ? ", or \"forever\"" : "");
         return false;
     }

@@ -78,24 +78,6 @@ static void peers_take_other(struct peers *peers, json_t *daemon)
     }
 }
 
-/* A host gets a new daemon when it boots. So a host counts as back if its name belongs to exactly
- * one of today's daemons. */
-static void peers_take_gone(struct peers *peers, const json_t *gone, const json_t *daemons)
-{
-    json_t *seen = json_object();
-    json_t *name;
-    size_t i;
-    json_array_foreach (gone, i, name) {
-        const char *host = json_string_value(name);
-        if (host != NULL && peers_count_named(daemons, host) != 1 &&
-            json_object_get(seen, host) == NULL) {
-            json_object_set(seen, host, name);
-            json_array_append(peers->gone, name);
-        }
-    }
-    json_decref(seen);
-}
-
 void peers_take(struct peers *peers, const json_t *doctor)
 {
     peers_deinit(peers);
@@ -112,15 +94,17 @@ void peers_take(struct peers *peers, const json_t *doctor)
     for (size_t i = 0; i < n_others; i++) {
         peers_take_other(peers, json_array_get(daemons, i));
     }
-    peers_take_gone(peers, json_object_get(doctor, "gone"), daemons);
+    json_array_extend(peers->gone, json_object_get(doctor, "gone"));
     json_decref(daemons);
 
     if (json_is_true(json_object_get(doctor, "has_more"))) {
         peers_miss(peers, "only the first %zu other hosts were asked", n_others);
     }
-    const char *error = reply_text(json_object_get(doctor, "redis"), "error");
+    const json_t *redis = json_object_get(doctor, "redis");
+    const char *error = reply_text(redis, "error");
     if (error[0] != '\0') {
-        peers_miss(peers, "cannot ask Redis for the other hosts: %s", error);
+        peers_miss(peers, "cannot ask Redis at %s for the other hosts: %s",
+                   reply_text(redis, "address"), error);
     }
 }
 

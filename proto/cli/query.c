@@ -91,7 +91,7 @@ int query_say_failure(struct query *query, int code, const char *what)
         return code;
     }
     if (code == -ETIMEDOUT) {
-        text_warn("%sthe daemon does not reply", what);
+        no_daemon_say_silent(what);
         return query_fail(query, EX_UNAVAILABLE);
     }
     const struct rlock_error *error = &query->error;

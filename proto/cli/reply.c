@@ -114,6 +114,15 @@ const char *reply_user(const json_t *holder, bool with_host, char ret[REPLY_USER
     return ret;
 }
 
+const char *reply_command(const json_t *holder)
+{
+    bool is_remote = json_object_get(holder, "user") != NULL;
+    if (is_remote && json_object_get(holder, "command") == NULL) {
+        return "(see lease.describe)";
+    }
+    return reply_text(holder, "command");
+}
+
 const char *reply_daemon(const json_t *daemon, char ret[REPLY_DAEMON_CAP])
 {
     const char *host = reply_text(daemon, "host");
@@ -175,6 +184,11 @@ const char *reply_who(const json_t *lock, char ret[TEXT_HOLDER_CAP])
     }
     if (reply_text(lock, "silent_host")[0] != '\0') {
         snprintf(ret, TEXT_HOLDER_CAP, REPLY_SILENT, reply_text(lock, "silent_host"));
+        return ret;
+    }
+    if (reply_text(lock, "last_host")[0] != '\0') {
+        snprintf(ret, TEXT_HOLDER_CAP, "released on %s, " REPLY_STILL_LOCKED,
+                 reply_text(lock, "last_host"));
         return ret;
     }
     const char *error = reply_text(lock, "last_error");

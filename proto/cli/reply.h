@@ -44,6 +44,8 @@ const char *reply_process(const json_t *holder, const char *before, char ret[REP
 /* The holder's user: "ada", or "ada@db2" `with_host` if that is known. Returns ret. */
 enum { REPLY_USER_CAP = TEXT_USER_CAP + 80 };
 const char *reply_user(const json_t *holder, bool with_host, char ret[REPLY_USER_CAP]);
+/* The holder's command, or a hint if its host does not disclose commands. */
+const char *reply_command(const json_t *holder);
 /* A daemon by its host; or by its instance, as the log names it. Returns ret. */
 enum { REPLY_DAEMON_CAP = 65 };
 const char *reply_daemon(const json_t *daemon, char ret[REPLY_DAEMON_CAP]);
@@ -61,7 +63,8 @@ const char *reply_for_how_long(const json_t *lock, char ret[REPLY_HELD_CAP]);
 /* Whether nobody holds the key, but it stays taken: because of --at-least, or after a loss. The
  * daemon does not say which. */
 bool reply_is_resting(const json_t *lock);
-#define REPLY_RESTING "held by nobody, but still locked by --at-least or after a loss"
+#define REPLY_STILL_LOCKED "but still locked because of --at-least or lock.rest_after_loss"
+#define REPLY_RESTING "released, " REPLY_STILL_LOCKED
 /* The same for a key that is `abandoned`. */
 #define REPLY_ABANDONED "left to expire: a former holder on this host might still be working"
 /* How long the key stays taken; -1: not known. `holder` NULL: nobody known holds it. It may be

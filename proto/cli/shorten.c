@@ -157,6 +157,8 @@ void shorten_command(char *command, const char *key, size_t width)
         shorten_drop_launchers(command);
     }
     shorten_drop_directories(command, width);
-    /* The program and its first arguments matter most. */
-    text_cut_before_end(command, width, width / SHORTEN_END_PART);
+    /* The end of the command is kept only if that does not cut the program's name. */
+    size_t end_width = width / SHORTEN_END_PART;
+    bool has_room = shorten_word_len(command) + end_width < width;
+    text_cut_before_end(command, width, has_room ? end_width : 0);
 }

@@ -76,9 +76,13 @@ static void show_holder(const json_t *holder)
 static json_t *show_gather_holders(const json_t *lock)
 {
     json_t *holders = json_array();
+    /* The other hosts were asked later, when an exclusive lock might have had its next holder. */
+    bool is_exclusive =
+        strcmp(reply_text(lock, "mode"), "exclusive") == 0 || reply_is_resting(lock);
+    const json_t *others = is_exclusive ? NULL : json_object_get(lock, "other_hosts");
     const json_t *other;
     size_t i;
-    json_array_foreach (json_object_get(lock, "other_hosts"), i, other) {
+    json_array_foreach (others, i, other) {
         json_array_extend(holders, json_object_get(other, "holders"));
     }
     json_t *elsewhere = json_object_get(lock, "elsewhere");

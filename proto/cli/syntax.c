@@ -436,8 +436,9 @@ static const struct syntax_command command_run = {
         {"69", "the daemon or Redis is unavailable, or refused the request"},
         {"75", "the lock was lost, or the time of --max-hold has passed"}, STATUS_NO_PROGRAM),
     .examples = {{"In the crontab of every host: one host runs the job, the others skip it.\n"
-                  "Use an --at-least time shorter than the period, to allow for late clocks.",
-                  "0 3 * * *  rlock run -n -E 0 --at-least 1h nightly-backup -- backup --all\n"},
+                  "Use an --at-least time shorter than the period, to allow for late clocks.\n"
+                  "--max-hold ends a job that hangs, which would block all later runs.",
+                  "0 3 * * *  rlock run -n -E 0 --at-least 1h --max-hold 6h nightly -- backup\n"},
                  {"A semaphore: at most four jobs run at once, and the others wait.",
                   "rlock run -w forever --limit 4 gpus -- train small-model\n"}},
     .guesses = {"lock", "acquire", "exec", "flock", "with"},
@@ -603,9 +604,11 @@ static const struct syntax_command command_history = {
     .name = "history",
     .summary = "List the locks that have ended, and their exit statuses.",
     .usage = {"[OPTION]... [KEY]"},
-    .description = "List the locks that have ended on this host, the latest first, with their times\n"
-                   "and commands. KEY selects one key. The column HOW has the exit status of a\n"
-                   "command under \"rlock run\", as in exit=3, or else how the lock has ended.\n",
+    .description =
+        "List the locks that have ended on this host, the latest first, with their times\n"
+        "and commands. KEY selects one key. The column HOW has the exit status of a\n"
+        "command under \"rlock run\", as in exit=3, or else how the lock has ended.\n"
+        "A job that is still running is not listed; \"rlock show\" names it.\n",
     .options = OPTIONS(&option_all_hosts, &option_lines, &option_json, &option_socket),
     .operands = {{.name = "KEY", .kind = SYNTAX_OPERAND_KEY, .is_optional = true}},
     .statuses = STATUSES({"0", "the history was printed, even if it is empty"}, STATUS_REFUSED,

@@ -23,6 +23,7 @@ enum {
     TABLE_PIPE_WIDTH = 200,
     /* The widths at which these texts can still be recognised, and the least for any text. */
     TABLE_COMMAND_WIDTH = 24,
+    TABLE_KEY_WIDTH = 36,
     TABLE_NAME_WIDTH = 16,
     TABLE_LEAST_WIDTH = 8,
 };
@@ -148,11 +149,12 @@ static void table_fit_terminal(struct table_layout *layout)
         table_measure(layout, rank);
         table_narrow(layout, TABLE_COMMAND, TABLE_COMMAND_WIDTH);
         table_narrow(layout, TABLE_NAME, TABLE_NAME_WIDTH);
-        table_narrow(layout, TABLE_KEY, TABLE_NAME_WIDTH);
+        table_narrow(layout, TABLE_KEY, TABLE_KEY_WIDTH);
         if (table_fits(layout)) {
             return;
         }
     }
+    table_narrow(layout, TABLE_KEY, TABLE_COMMAND_WIDTH);
     table_narrow(layout, TABLE_NOTE, TABLE_LEAST_WIDTH);
     table_narrow(layout, TABLE_COMMAND, TABLE_NAME_WIDTH);
     table_narrow(layout, TABLE_NAME, TABLE_LEAST_WIDTH);

@@ -133,7 +133,8 @@ list_breaks() {
         /^tests\/[^:]*:[0-9]+:[FE]:/ {
             split($0, part, ":")
             sub(/.*\//, "", part[1])
-            if (part[1] ":" part[5] in is_changed) next
+            in_file = part[1] ":" part[5]
+            if (in_file in is_changed || in_file ":" part[6] in is_changed) next
             if (!(part[5] in is_changed || part[5] ":" part[6] in is_changed)) print suite, $0
         }
     ' "$work/suites.log"

@@ -2,16 +2,34 @@
 # SPDX-FileCopyrightText: The rlockd authors
 #
 # Today's wording of the messages for people that released tests in C expect. See run.sh.
+/"-w", "0\.1", "-E", "0", "k"/{n;s/did not get k: /timed out after /}
 s/did not get (k): Terminated/stopped waiting for \\"\1\\": received SIGTERM/
 s/did not get (k): Interrupt/stopped waiting for \\"\1\\": received SIGINT/
 s/did not get (k) within 0\.2s:/timed out after 0.2s waiting for \\"\1\\":/
 s/did not get k within (0\.)?"/timed out after "/
 s/did not get ([a-z]):/cannot acquire \\"\1\\":/
 s/it was granted, but is over/the lock was granted, but ended/
-s/but kept taken by/but still locked by/
 s/the daemon has gone: waiting for the next one/the daemon has stopped; waiting for it to start again/
 s/is there, but not connected to Redis; its log says why/is not connected to Redis; rlock doctor prints the cause/
 s/Redis may have forgotten locks/Redis might have lost data/
 s/it asks for more than its share/this user asks for more than its share/
 s/which is no lock/which is not a lock/
 s/no lock can be taken/no lock can be acquired/
+s/held by nobody, but kept taken by --at-least or after a loss/released, but still locked because of --at-least or lock.rest_after_loss/
+s/; free when no holder is left \(--now: at once\)/; the key is free when the last holder has ended, or at once with --now/
+s/its share uid=/its share of the daemon uid=/
+s/Prometheus is told nothing/metrics are not served/
+s/or its lock is over/or its lock has ended/
+s/not a master: that is/not a master; the master is/
+s/got k after 0\./acquired \\"k\\" after 0./
+s/ seconds, with fence / seconds, with fencing token /
+s/\(-w forever waits until it is free\)/(-w sets a longer wait, such as -w forever)/
+s/"s: held by pid 33/"s waiting for \\"k\\": held by pid 33/
+s/"somebody else holds it"/"held by another process"/
+s/somebody else held it until/held by another process until/
+s/it is held by the rlock that this one runs under, which would wait /this command already runs under that lock and would wait /
+s/for its own end; see --nested/for itself; \\"rlock run --nested\\" reuses the outer lock/
+s/^#define KINDS_NESTED_NOW .*/#define KINDS_NESTED_NOW KINDS_NESTED/
+s/not a time \(2, 0\.5, 10m\): /not a time: /
+s/connections: 10000 need 30064 descriptors, and 200 are /connections = 10000 needs 30064 file descriptors, but /
+s/allowed \(RLIMIT_NOFILE\): 45 are served/RLIMIT_NOFILE allows 200, so only 45 connections are served/

@@ -145,8 +145,8 @@ START_TEST(test_descriptors)
     AWAIT(scene_stat("connections") == LIMITS_FOR_DESCRIPTORS - 1);
     client_expect_nothing(scene_client());
     ck_assert(rlockd_log_has(scene.rlockd,
-                             "[limits] connections: 10000 need 30064 descriptors, and 200 are "
-                             "allowed (RLIMIT_NOFILE): 45 are served"));
+                             "[limits] connections = 10000 needs 30064 file descriptors, but "
+                             "RLIMIT_NOFILE allows 200, so only 45 connections are served"));
 }
 END_TEST
 

@@ -127,8 +127,9 @@ START_TEST(history_names_host_and_status)
     expect("history backup --all-hosts", 0, "* exit=0  \n"); /* db does not disclose commands */
     expect("history backup --all-hosts --json", 0,
            "*\"exit_status\":3,\"host\":\"web2\"},*\"host\":\"db\"}],\"has_more\":false*");
+    expect_on(80, "history backup --all-hosts", 0, "* exit=0  (see lease.describe)\n");
     expect("history backup", 0, "rlock: * this host only; --all-hosts *\n");
-    expect("history backup --all-hosts -n 1", 0, "* exit=3 *exit 3\nrlock: * latest 1 * -n *\n");
+    expect("history backup --all-hosts -n 1", 0, "* exit=3 *exit 3\nrlock: * latest 1; * -n *\n");
 }
 END_TEST
 
@@ -166,7 +167,7 @@ START_TEST(history_has_several_pages)
         client_call(client, "unlock", "{'key':'%0100d'}", i);
     }
     expect_all_pages(NULL, N_LOCKS);
-    expect("history", 0, "*\nrlock: * latest 100 *");
+    expect("history", 0, "*\nrlock: * latest 100; *");
     go_to(WEB1);
     expect_all_pages("--all-hosts", N_LOCKS);
 }
@@ -215,6 +216,7 @@ START_TEST(show_names_the_host_of_a_resting_key)
     ck_assert_int_eq(rlock_status("run", "--at-least", "1h", "job", "true", NULL), 0);
     expect("show job", 0, "*\nlast host  db\n*");
     go_to(WEB1);
+    expect("run -n job true", 1, "rlock: *: released on db, but still locked *");
     expect("list --all-hosts job", 0, "*\njob  db *(resting)*");
     rlockd_signal(hosts[DB], SIGKILL);
     (void)rlockd_wait(hosts[DB]);

@@ -65,11 +65,15 @@ START_TEST(test_once_in_half_a_day)
     kinds_expect_said(
         rlock_says(0, "run", "-n", "-E0", "--at-least", "12h", "k", "echo", "up", NULL), "");
     /* The job is done and nobody holds the lock, but it stays taken for half a day. */
-    kinds_expect_said(
-        rlock_says(1, "run", "-n", "--at-least", "12h", "k", "echo", "up", NULL),
-        "rlock: cannot acquire \"k\": held by nobody, but still locked by --at-least or after "
-        "a loss, for another 11h59m at "
-        "most\n");
+    char host[65] = "", wanted[256];
+    ck_assert_int_eq(gethostname(host, sizeof(host) - 1), 0);
+    snprintf(
+        wanted, sizeof(wanted),
+        "rlock: cannot acquire \"k\": released on %s, but still locked because of --at-least or "
+        "lock.rest_after_loss, for another 11h59m at most\n",
+        host);
+    kinds_expect_said(rlock_says(1, "run", "-n", "--at-least", "12h", "k", "echo", "up", NULL),
+                      wanted);
     ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), 43100000);
 }
 END_TEST
@@ -178,7 +182,7 @@ START_TEST(test_times)
 {
     struct command *hold = rlock_start("hold", "-t", kinds_times[_i].time, "k", NULL);
     if (kinds_times[_i].ms < 0) {
-        command_expect(hold, "-t: not a time (2, 0.5, 10m): ");
+        command_expect(hold, "-t: not a time: ");
         ck_assert_int_eq(command_wait(hold), 64);
     } else if (kinds_times[_i].ms < 100) {
         ck_assert_int_eq(command_wait(hold), 64); /* which the daemon says */
@@ -298,7 +302,8 @@ static const struct {
      "kind       limit 5: 0 here, 2 elsewhere\n"},
     {"show", KINDS_RESTING,
      "key        job\n"
-     "state      resting: held by nobody, but still locked by --at-least or after a loss\n"
+     "state      resting: released, but still locked because of --at-least or "
+     "lock.rest_after_loss\n"
      "until      TIME, in 1m0s\n"
      "lease      1m0s left\n"},
     {"show", KINDS_SHARED,

@@ -307,8 +307,8 @@ START_TEST(test_ping_redis)
     AWAIT(scene_stat("redis_up") == 0);
     ck_assert_int_eq(rlock_status("ping", NULL), 0);
     said = rlock_says(69, "ping", "--redis", NULL);
-    ck_assert_str_eq(said,
-                     "rlock: the daemon is not connected to Redis; rlock doctor prints the cause\n");
+    ck_assert_str_eq(
+        said, "rlock: the daemon is not connected to Redis; rlock doctor prints the cause\n");
     free(said);
     redis_server_restart(scene.redis);
 }
@@ -356,16 +356,17 @@ START_TEST(test_force_unlock_says_from_whom)
     client_call(second, "lock", "{'key':'readers','mode':'shared'}");
     char *said = rlock_says(0, "force-unlock", "readers", NULL);
     ck_assert(show_says(said, "readers: taken from pid %d (", (int)getpid()));
-    ck_assert(show_says(said, " and others; free when no holder is left (--now: at once)\n"));
+    ck_assert(show_says(
+        said,
+        " and others; the key is free when the last holder has ended, or at once with --now\n"));
     free(said);
     client_expect_notice(first, "lost");
 
     client_call(first, "lock", "{'key':'resting','at_least_ms':60000}");
     client_call(first, "unlock", "{'key':'resting'}");
     said = rlock_says(0, "force-unlock", "resting", NULL);
-    ck_assert_str_eq(
-        said,
-        "resting: free now; it was held by nobody, but still locked by --at-least or after a loss\n");
+    ck_assert_str_eq(said, "resting: free now; it was released, but still locked because of "
+                           "--at-least or lock.rest_after_loss\n");
     ck_assert(!probe_has(scene.probe, "resting"));
     free(said);
 
@@ -373,7 +374,7 @@ START_TEST(test_force_unlock_says_from_whom)
     client_call(first, "lock", "{'key':'token','detached':true,'max_hold_ms':60000}");
     said = rlock_says(0, "force-unlock", "token", NULL);
     ck_assert(show_says(said, "token: taken from a token ("));
-    ck_assert(!show_says(said, "; free when"));
+    ck_assert(!show_says(said, "; the key is free when"));
     AWAIT(!probe_has(scene.probe, "token")); /* the daemon does not wait for Redis */
     free(said);
 }

@@ -308,11 +308,13 @@ static const struct {
      "\"user\":\"ada\",\"held_ms\":250000,\"command\":\"./deploy\"}}",
      "held by pid 5 (ada) on db2, ./deploy, for 4m10s"},
     {"\"result\":{\"key\":\"k\",\"state\":\"resting\",\"lease\":{\"remaining_ms\":61000}}",
-     "held by nobody, but still locked by --at-least or after a loss, for another 1m1s at most"},
+     "released, but still locked because of --at-least or lock.rest_after_loss, for another 1m1s "
+     "at most"},
     /* The two clocks differ by a millisecond. */
     {"\"result\":{\"key\":\"k\",\"state\":\"resting\",\"at_least_ms\":61001,"
      "\"lease\":{\"remaining_ms\":61000}}",
-     "held by nobody, but still locked by --at-least or after a loss, for another 1m1s at most"},
+     "released, but still locked because of --at-least or lock.rest_after_loss, for another 1m1s "
+     "at most"},
     {"\"result\":{\"key\":\"k\",\"state\":\"held\",\"holders\":[{\"pid\":5,\"uid\":0,\"detached\":"
      "true,"
      "\"max_hold_ms\":61000}]}",

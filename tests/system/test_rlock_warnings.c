@@ -88,6 +88,24 @@ END_TEST
     "lease.describe "                                                                \
     "= yes in the daemon's configuration\n"
 
+START_TEST(test_operands_in_the_wrong_place)
+{
+    char *token = rlock_says(0, "take", "--for", "1h", "k", NULL);
+    token[strcspn(token, "\n")] = '\0';
+    char *said = rlock_says(1, "give", token, "k", NULL);
+    ck_assert_msg(strstr(said, "write the key before the token") != NULL, "%s", said);
+    ck_assert_ptr_null(strstr(said, token));
+    free(said);
+    free(token);
+    said = rlock_says(127, "run", "-n", "--", "echo", "no-such-word", NULL);
+    ck_assert_msg(strstr(said, "the key is \"echo\"") != NULL, "%s", said);
+    free(said);
+    said = rlock_says(127, "run", "job", "echo hi", NULL);
+    ck_assert_msg(strstr(said, "sh -c STRING") != NULL, "%s", said);
+    free(said);
+}
+END_TEST
+
 START_TEST(test_hidden_note)
 {
     static const char *const scripts[] = {
@@ -189,6 +207,7 @@ Suite *test_rlock_warnings_suite(void)
     TCase *tcase = scene_case(suite, "daemon", scene_open_default);
     tcase_add_test(tcase, test_bad_values);
     tcase_add_test(tcase, test_take_that_succeeds_without_the_lock);
+    tcase_add_test(tcase, test_operands_in_the_wrong_place);
     tcase_add_loop_test(tcase, test_hidden_note, 0, 3);
     tcase = tcase_create("fake daemon");
     suite_add_tcase(suite, tcase);

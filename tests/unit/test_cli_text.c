@@ -16,7 +16,7 @@ static const struct {
     const char *cut;
 } middles[] = {
     {"make install", 12, "make install"},
-    {"make install", 11, "make .stall"}, /* no room for an ellipsis */
+    {"make install", 11, "make…stall"}, /* an ellipsis needs three bytes */
     {"make install", 8, "make…all"},
     {"make install", 2, "m…"},
     {"make install", 1, "…"},
@@ -71,8 +71,9 @@ static const struct {
     size_t width;
     const char *cut;
 } cuts[] = {
-    {"disk", 5, "disk"}, {"disk", 4, "disk"}, {"diskette", 3, "di…"}, {"disk", 1, "…"},
-    {"äöü", 3, "äöü"},   {"äöü", 2, "ä…"},    {"disk", 3, "di."}, /* no room for an ellipsis */
+    {"disk", 5, "disk"}, {"disk", 4, "disk"}, {"diskette", 3, "di…"},
+    {"disk", 1, "…"},    {"äöü", 3, "äöü"},   {"äöü", 2, "ä…"},
+    {"disk", 3, "d…"},   {"ab", 1, "."}, /* it needs three bytes */
 };
 
 START_TEST(text_is_cut_between_characters)

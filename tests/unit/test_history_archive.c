@@ -20,12 +20,16 @@ Suite *test_history_archive_suite(void);
 
 enum { N_MAX = 1000, N_JOBS = 12, N_NIGHTS = 14, N_FLOOD = 1500, KEY_CAP = 48 };
 
+/* Every lock comes from `rlock run` with the same options, so only the keys tell them apart. */
 static void add(struct history *history, const char *key, int64_t fence)
 {
+    char command[2 * KEY_CAP];
+    (void)snprintf(command, sizeof(command), "rlock run %s -- job", key);
     struct history_record record = {
         .key = key,
         .key_len = strlen(key),
-        .command = "",
+        .command = command,
+        .command_len = strlen(command),
         .fence = fence,
         .exit_status = {.is_known = true, .code = (uint8_t)fence},
     };
@@ -34,12 +38,21 @@ static void add(struct history *history, const char *key, int64_t fence)
 
 static const char *name_job(int job, char ret[KEY_CAP])
 {
-    static const char *const groups[] = {"backup/db", "job/nightly", "order:cleanup"};
-    (void)snprintf(ret, KEY_CAP, "%s%d", groups[job % 3], job / 3);
+    static const char *const groups[] = {"backup/db", "job/nightly", "order:cleanup", "backup"};
+    (void)snprintf(ret, KEY_CAP, "%s%.0d", groups[job % 4], job / 4);
     return ret;
 }
 
-enum flood { ONE_KEY, NEIGHBOUR, NUMBERED_KEYS, RANDOM_KEYS, BUSY_KEYS, N_FLOODS };
+enum flood {
+    ONE_KEY,
+    NEIGHBOUR,
+    NUMBERED_KEYS,
+    RANDOM_KEYS,
+    UUIDS,
+    ADDRESSES,
+    BUSY_KEYS,
+    N_FLOODS
+};
 
 static const char *name_flood(enum flood flood, struct dice *dice, char ret[KEY_CAP])
 {
@@ -54,6 +67,16 @@ static const char *name_flood(enum flood flood, struct dice *dice, char ret[KEY_
         return ret;
     case RANDOM_KEYS:
         (void)snprintf(ret, KEY_CAP, "job/%" PRIx64, number);
+        return ret;
+    case UUIDS:
+        (void)snprintf(ret, KEY_CAP, "%08" PRIx64 "-%04" PRIx64 "-4d1e-a0b1-%012" PRIx64,
+                       dice_between(dice, 0, UINT32_MAX), number % 0x10000, number);
+        return ret;
+    case ADDRESSES:
+        for (int i = 0; i < 8; i++) {
+            ret[i] = (char)dice_between(dice, 'a', 'z');
+        }
+        (void)snprintf(ret + 8, KEY_CAP - 8, "@example.com");
         return ret;
     default:
         (void)snprintf(ret, KEY_CAP, "queue/%" PRId64, number % 100);
@@ -144,6 +167,28 @@ START_TEST(a_flood_leaves_the_last_runs_of_other_keys)
 }
 END_TEST
 
+/* Here the keys look like those of the jobs, but they come from another program. */
+START_TEST(a_busy_program_leaves_the_last_runs_of_others)
+{
+    struct history history = {0};
+    struct dice dice = {.state = 1};
+    run_night(&history, 1, ONE_KEY);
+    for (int i = 0; i < 10 * N_FLOOD; i++) {
+        char key[] = "backup";
+        char command[KEY_CAP];
+        for (size_t at = 0; at < strlen(key); at++) {
+            key[at] = (char)dice_between(&dice, 'a', 'z');
+        }
+        (void)snprintf(command, sizeof(command), "php import.php --batch %d", i);
+        struct history_record record = {
+            .key = key, .key_len = strlen(key), .command = command, .command_len = strlen(command)};
+        history_add(&history, &record, N_MAX);
+    }
+    expect_jobs(&history, 1);
+    history_deinit(&history);
+}
+END_TEST
+
 /* That happens if the journal's disk is full. */
 START_TEST(new_records_follow_an_archive_without_pages)
 {
@@ -163,6 +208,7 @@ Suite *test_history_archive_suite(void)
     TCase *tcase = tcase_create("history_archive");
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, a_flood_leaves_the_last_runs_of_other_keys, 0, N_FLOODS);
+    tcase_add_test(tcase, a_busy_program_leaves_the_last_runs_of_others);
     tcase_add_test(tcase, new_records_follow_an_archive_without_pages);
     suite_add_tcase(suite, tcase);
     return suite;

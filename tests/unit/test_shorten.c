@@ -33,6 +33,7 @@ static const struct {
     {"java -Xmx2g -Dlog=debug -jar /opt/billing/billing.jar", "k", 20, "billing.jar"},
     {"rlock run k -- env A=1 nice -n 19 timeout 1h bash /x/sync.sh", "k", 16, "/x/sync.sh"},
     {"rsync -a /srv/data/photos/ /mnt/backup/photos/", "k", 26, "rsync -a photos/ photos/"},
+    {"/opt/rebuild_search_index --full", "k", 16, "rebuild_search_…"},
     {"/usr/local/bin/python3 -i", "k", 12, "python3 -i"},
     {"rlock hold --die-with-parent stock", "stock", 16, "rlock hold -…ock"},
     {"make 0123456789 0123456789 0123456789 0123456789 install", "k", 40,

@@ -169,41 +169,67 @@ static void doctor_print_sentinels(struct print *print, const struct sentinel_ce
     print_literal(print, "}");
 }
 
+/* The search for hosts whose daemon has stopped. */
 struct doctor_gone {
     const struct survey *survey;
-    struct print *print;
-    size_t n_printed;
+    const char *running[SURVEY_OTHERS_MAX + 1]; /* the host names of the listed daemons, or NULL */
+    const char *found[DOCTOR_GONE_MAX];
+    size_t n_found;
 };
 
-static bool doctor_print_if_gone(void *ctx, const char *instance, const char *host)
+static size_t doctor_count_host(const char *const *hosts, size_t n_hosts, const char *host)
+{
+    size_t n_equal = 0;
+    for (size_t i = 0; i < n_hosts; i++) {
+        n_equal += hosts[i] != NULL && strcmp(hosts[i], host) == 0;
+    }
+    return n_equal;
+}
+
+/* A host gets a new daemon when it boots. So a host counts as back if exactly one listed daemon has
+ * its name; a name that several daemons share identifies no host. */
+static bool doctor_note_if_gone(void *ctx, const char *instance, const char *host)
 {
     struct doctor_gone *gone = ctx;
-    for (size_t i = 0; i < gone->survey->n_others; i++) {
-        if (strcmp(gone->survey->others[i], instance) == 0) {
+    const struct survey *survey = gone->survey;
+    if (doctor_count_host(gone->running, survey->n_others + 1, host) == 1 ||
+        doctor_count_host(gone->found, gone->n_found, host) > 0) {
+        return true;
+    }
+    for (size_t i = 0; i < survey->n_others; i++) {
+        if (strcmp(survey->others[i], instance) == 0) {
             return true;
         }
     }
-    print_comma(gone->print);
-    print_string(gone->print, host, strlen(host));
-    return ++gone->n_printed < DOCTOR_GONE_MAX;
+    gone->found[gone->n_found++] = host;
+    return gone->n_found < DOCTOR_GONE_MAX;
 }
 
 /* Names the hosts of known daemons that Redis no longer lists. That needs Redis's whole list. */
-static void doctor_print_gone(struct buf *out, const struct host_names *names,
+static void doctor_print_gone(struct buf *out, const struct session_set *sessions,
                               const struct survey *survey)
 {
+    char own_host[DOCTOR_HOST_CAP];
+    struct doctor_gone gone = {.survey = survey};
     if (survey->has_more || survey->masters[0].error[0] != '\0') {
         return;
     }
-    struct print print =
-        print_buf_open(out, PRINT_ROOM + DOCTOR_GONE_MAX * 6 * HOST_NAMES_HOST_MAX);
-    struct doctor_gone gone = {.survey = survey, .print = &print};
-    print_literal(&print, ",\"gone\":[");
-    host_names_each(names, doctor_print_if_gone, &gone);
-    print_literal(&print, "]");
-    if (gone.n_printed > 0) {
-        print_buf_close(out, &print);
+    for (size_t i = 0; i < survey->n_others; i++) {
+        gone.running[i] = host_names_find(&sessions->host_names, survey->others[i]);
     }
+    gone.running[survey->n_others] = doctor_own_host(&sessions->config, own_host);
+    host_names_each(&sessions->host_names, doctor_note_if_gone, &gone);
+    if (gone.n_found == 0) {
+        return;
+    }
+    struct print print = print_buf_open(out, PRINT_ROOM);
+    print_literal(&print, ",\"gone\":[");
+    for (size_t i = 0; i < gone.n_found; i++) {
+        print_comma(&print);
+        print_string(&print, gone.found[i], strlen(gone.found[i]));
+    }
+    print_literal(&print, "]");
+    print_buf_close(out, &print);
 }
 
 /* The request waits for one answer more than there are other daemons, so that it does not end
@@ -222,7 +248,7 @@ static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey
     print_buf_close(&request->doctor.json, &print);
     doctor_print_redis(&request->doctor.json, survey);
     doctor_print_more_masters(&request->doctor.json, survey);
-    doctor_print_gone(&request->doctor.json, &sessions->host_names, survey);
+    doctor_print_gone(&request->doctor.json, sessions, survey);
     print = print_buf_open(&request->doctor.json, PRINT_ROOM);
     doctor_print_sentinels(&print, &survey->sentinels);
     print_flag(&print, "has_more", survey->has_more);

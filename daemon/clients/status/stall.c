@@ -23,7 +23,7 @@ enum {
     STALL_CAUSE_CAP = STALL_SENTENCE_CAP - STALL_DURATION_CAP - 16,
 };
 
-/* `rlock doctor` of version 0.2.0 recognizes a recovery by these words. */
+/* `rlock doctor` recognizes a recovery by these words. */
 #define STALL_DATA_LOSS "Redis might have lost data: "
 
 static const struct {

@@ -152,7 +152,7 @@ def history(stage, n):
     yield repeated("history", here.admin)
     yield repeated("history: one key", here.admin, key="job/5000/1")
     yield repeated("history: an unknown key", here.admin, key="none")
-    yield repeated("history, ?history", stage.there.admin, instance=here.instance)
+    yield repeated("history, ?history", stage.add_daemon().admin, instance=here.instance)
     yield "replace: for each record", n, lambda: here.admin.call("replace")
     yield repeated("history: the user can see none", here.client(OTHER_USER))
 

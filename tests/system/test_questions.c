@@ -63,6 +63,12 @@ static void close_hosts(void)
     redis_server_stop(scene.redis);
 }
 
+static void stop_host(int host)
+{
+    rlockd_signal(hosts[host], SIGTERM);
+    ck_assert_int_eq(rlockd_wait(hosts[host]), 0);
+}
+
 /* The following commands and clients use this host. */
 static void go_to(int host)
 {
@@ -179,9 +185,38 @@ START_TEST(history_names_hosts_that_are_left_out)
     rlockd_signal(hosts[DB], SIGSTOP);
     expect("history backup --all-hosts", 69, "* web2 * exit=3 *\nrlock: db has not answered\n");
     rlockd_signal(hosts[DB], SIGCONT);
-    rlockd_signal(hosts[DB], SIGTERM);
-    ck_assert_int_eq(rlockd_wait(hosts[DB]), 0);
+    stop_host(DB);
     expect("history backup --all-hosts", 0, "* web2 * exit=3 *\nrlock: db * has stopped\n");
+}
+END_TEST
+
+/* A daemon without the journal of its predecessor is a new instance, as after a reboot. */
+START_TEST(reboots_do_not_hide_a_stopped_host)
+{
+    enum { N_REBOOTS = 21 }; /* more than the hosts that `gone` can name */
+    stop_host(DB);
+    for (int i = 0; i < N_REBOOTS; i++) {
+        stop_host(WEB2);
+        rlockd_free(hosts[WEB2]);
+        hosts[WEB2] = start_host("web2", "");
+    }
+    expect("history none --all-hosts", 0,
+           "rlock: db is not included, because its daemon has stopped\n");
+}
+END_TEST
+
+/* Each such byte becomes three in JSON, so the command is longer than any key. */
+START_TEST(history_has_a_command_that_is_not_utf8)
+{
+    char name[181] = "";
+    memset(name, 0xff, sizeof(name) - 1);
+    go_to(WEB2);
+    struct command *run = rlock_start("run", "k", "sh", "-c", "cat", name, NULL);
+    expect("list", 0, "*sh -c cat*");
+    command_close_input(run);
+    ck_assert_int_eq(command_wait(run), 0);
+    go_to(WEB1);
+    expect("history k --all-hosts", 0, "* web2 * exit=0 *");
 }
 END_TEST
 
@@ -256,6 +291,28 @@ START_TEST(show_has_the_waiters_of_all_hosts)
 
     rlockd_signal(hosts[DB], SIGSTOP);
     expect("show deploy", 0, "*\nwaiting    1. * on web2, *\nnot shown  db has not answered\n");
+}
+END_TEST
+
+/* The hanging host delays the questions to the others, and the lock moves meanwhile. */
+START_TEST(show_has_one_holder_of_a_lock_that_moves)
+{
+    struct client *holder = scene_client();
+    client_lock(holder, "deploy");
+    go_to(WEB2);
+    struct client *waiter = scene_client();
+    int id = client_ask_lock(waiter, "deploy");
+    go_to(WEB1);
+    rlockd_signal(hosts[DB], SIGSTOP);
+    int64_t n_requests = client_stat(holder, "requests");
+    struct command *show = rlock_start("show", "deploy", NULL);
+    /* Each look is a request, too. rlock sends hello, inspect and a ping. */
+    AWAIT(client_stat(holder, "requests") >= ++n_requests + 3);
+    client_call(holder, "unlock", "{'key':'deploy'}");
+    (void)client_expect_result(waiter, id);
+    command_expect_end(show);
+    ck_assert_msg(strstr(show->said, "holders") == NULL, "%s", show->said);
+    ck_assert_int_eq(command_wait(show), 0);
 }
 END_TEST
 
@@ -424,8 +481,11 @@ Suite *test_questions_suite(void)
     tcase_add_test(tcase, history_names_host_and_status);
     tcase_add_test(tcase, history_has_several_pages);
     tcase_add_test(tcase, history_names_hosts_that_are_left_out);
+    tcase_add_test(tcase, reboots_do_not_hide_a_stopped_host);
+    tcase_add_test(tcase, history_has_a_command_that_is_not_utf8);
     tcase_add_test(tcase, show_names_the_host_of_a_resting_key);
     tcase_add_test(tcase, show_has_the_waiters_of_all_hosts);
+    tcase_add_test(tcase, show_has_one_holder_of_a_lock_that_moves);
     tcase_add_test(tcase, show_has_the_holders_of_all_hosts);
     tcase_add_loop_test(tcase, a_host_without_an_answer_has_its_name, 0, 2);
     tcase_add_test(tcase, the_gauge_follows_the_oldest_lock);

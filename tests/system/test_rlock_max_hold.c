@@ -111,7 +111,11 @@ START_TEST(test_kill_after_is_longer_than_the_lease)
     pid_t pid = read_pid(run);
     ck_assert_int_le(probe_ttl_ms(scene.probe, "k"), 3600000);
     scene_pass_ms(5 * 60000); /* rlock extends the lease shortly before the limit */
-    AWAIT(probe_ttl_ms(scene.probe, "k") > 3 * 3600000);
+    /* The daemon must have read the answer of Redis before the clock moves on. */
+    struct client *client = scene_client();
+    AWAIT(member_int(json_object_get(client_call(client, "inspect", "{'key':'k'}"), "lease"),
+                     "remaining_ms") > 3 * 3600000);
+    ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), 3 * 3600000);
     scene_pass_ms(5 * 60000);
     command_expect(run, "got TERM\n");
     scene_pass_ms(170 * 60000);

@@ -11,6 +11,7 @@
 
 #include "daemon/redis/connection/script.h"
 #include "tests/lib/fake_redis.h"
+#include "tests/lib/fork_safe.h"
 #include "tests/lib/script_reply.h"
 #include "tests/lib/verb.h"
 
@@ -209,7 +210,7 @@ struct evil_redis *evil_redis_start(const char *unix_path)
     evil->stop.data = evil;
     evil->fake = fake_redis_open(&evil->loop, unix_path, evil_on_command, evil);
     fake_redis_on_client(evil->fake, evil_on_client);
-    ck_assert_int_eq(pthread_create(&evil->thread, NULL, evil_run, evil), 0);
+    evil->thread = fork_safe_thread(evil_run, evil);
     return evil;
 }
 

@@ -290,8 +290,9 @@ static void history_report(struct history *history, struct query *query)
     bool has_more = json_array_remove(history->grants, history->n_lines) == 0 || history->is_cut;
     if (history->args->is_json) {
         json_decref(query->result);
-        query->result = json_pack("{s:O, s:b, s:O*}", "grants", history->grants, "has_more",
-                                  has_more, "gone", history->peers.gone);
+        query->result =
+            json_pack("{s:O, s:b, s:b, s:O*}", "grants", history->grants, "has_more", has_more,
+                      "has_other_hosts", history->has_other_hosts, "gone", history->peers.gone);
     } else {
         history_print(history);
         history_warn(history, has_more);

@@ -223,7 +223,7 @@ static void table_print_row(const struct table_layout *layout, const char *const
 
 void table_print(const struct table *table)
 {
-    const char *titles[TABLE_COLUMNS_MAX];
+    const char *titles[TABLE_COLUMNS_MAX] = {0};
     if (table->n_cells == 0) {
         return;
     }

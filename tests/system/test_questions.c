@@ -134,6 +134,7 @@ START_TEST(history_names_host_and_status)
     expect("history backup --all-hosts --json", 0,
            "*\"exit_status\":3,\"host\":\"web2\"},*\"host\":\"db\"}],\"has_more\":false*");
     expect_on(80, "history backup --all-hosts", 0, "* exit=0  (see lease.describe)\n");
+    expect("history backup --json", 0, "*\"has_other_hosts\":true*");
     expect("history backup", 0, "rlock: * this host only; --all-hosts *\n");
     expect("history backup --all-hosts -n 1", 0, "* exit=3 *exit 3\nrlock: * latest 1; * -n *\n");
 }

@@ -287,7 +287,8 @@ static const struct request refresh_values =
 static const struct request inspect_values = REQUEST(METHOD_INSPECT, .inspect = {1, 0, 0, 0, 0, 0});
 static const struct request list_values =
     REQUEST(METHOD_LIST, .list = {{0}, 1, {0}, false, 0, {0}, NULL, 0});
-static const struct request history_values = REQUEST(METHOD_HISTORY, .history = {1, 2});
+static const struct request history_values =
+    REQUEST(METHOD_HISTORY, .history = {1, 2, {0}, NULL});
 static const struct request stats_values = REQUEST(METHOD_STATS, .stats = {true, true, true});
 static const struct request hello_values = REQUEST(METHOD_HELLO, .hello = {true, true});
 static const struct request watch_values = REQUEST(METHOD_WATCH, .watch = {1, 4, NULL});

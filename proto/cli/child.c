@@ -103,7 +103,7 @@ void child_forward(const struct child *child, int signo)
     } else if (signals_is_for_job(signo)) {
         child_signal(child, signo);
     } else if (child->has_ended) {
-        descendants_signal_children(signo); /* the main processes of those that are left */
+        descendants_signal_children(signo); /* the topmost background processes */
     } else {
         descendants_kill(child->pid, signo);
     }

@@ -54,5 +54,5 @@ int64_t run_end_due_at_ms(const struct run_end *end);
 void run_end_settle(struct run_end *end);
 /* Asks the daemon whether the lock is still held, with as much patience as the lease allows. */
 void run_end_confirm_lock(const struct run_end *end);
-/* Whether the remaining processes have survived KILL for so long that they cannot be killed. */
+/* Whether a second has passed since the first KILL. Any remaining process counts as unkillable. */
 bool run_end_has_failed(const struct run_end *end);

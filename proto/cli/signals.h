@@ -26,7 +26,7 @@ struct signals {
  */
 void signals_take(struct signals *signals);
 /* The same for the other signals that would end rlock, such as USR1, ALRM and the real-time
- * signals. Those that report a fault of rlock itself, such as SEGV, keep their default action. */
+ * signals. Signals for a fault of rlock itself, such as SEGV, keep their default action. */
 void signals_take_others(struct signals *signals);
 /* The same for TSTP, CONT and WINCH, which matter once a command runs. */
 void signals_take_terminal(struct signals *signals);

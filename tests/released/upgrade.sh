@@ -281,7 +281,9 @@ questions_cover_an_old_host() {
     exits 69 at new "$new/rlock" history backup --all-hosts >said 2>&1
     grep ' exit=3 ' said
     grep 'too old to share its history' said
-    exits 69 at old "$new/rlock" history deploy --all-hosts >said 2>&1
+    # The old daemon would refuse an unlock with an exit status, and the lock would end as `gone`.
+    exits 3 at old "$new/rlock" run report -- sh -c 'exit 3'
+    exits 69 at old "$new/rlock" history report --all-hosts >said 2>&1
     grep ' released ' said
     grep 'too old to ask other hosts' said
 }

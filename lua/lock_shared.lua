@@ -39,7 +39,7 @@ local texts, are_queues_empty = read_texts(), no_host_waits()
 
 local function lock_shared(i)
     local request = read_request(i, are_queues_empty)
-    local holders = read_holders(request, read_lock(request.key, texts[i]))
+    local holders = read_holders(request, read_lock(request, texts[i]))
     local found = holders.by_value[request.value]
     local demand = set_permits(request, holders, tonumber(request.permits), 0)
     if found then -- from an earlier attempt, or from an offer that the caller takes now

@@ -26,7 +26,8 @@ local texts, are_queues_empty = read_texts(), no_host_waits()
 local function refresh(i)
     local key, value, ttl_ms, n_fences, expiry = KEYS[i], arguments(i)
     if texts[i] ~= value then
-        local text = read_lock(key) -- MGET also reports a key of another type as missing
+        -- MGET also reports a key of another type as missing.
+        local text = read_lock(read_request(i))
         require_master() -- a replica might only have missed the lock
         return text and TAKEN or GONE
     end

@@ -49,7 +49,7 @@ end
 
 local function refresh_shared(i)
     local request = read_request(i, are_queues_empty)
-    local holders = read_holders(request, read_lock(request.key, texts[i]))
+    local holders = read_holders(request, read_lock(request, texts[i]))
     require_master()
     local own = holders.by_value[request.value]
     if not own or own.sent_ms == OFFERED then

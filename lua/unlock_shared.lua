@@ -28,7 +28,7 @@ local texts, are_queues_empty = read_texts(), no_host_waits()
 
 local function unlock_shared(i)
     local request = read_request(i, are_queues_empty)
-    local text = read_lock(request.key, texts[i])
+    local text = read_lock(request, texts[i])
     require_master()
     local is_revoked = text and begins(text, REVOKED)
     local holders = read_holders(request, is_revoked and string.sub(text, #REVOKED + 1) or text)

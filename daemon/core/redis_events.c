@@ -181,7 +181,7 @@ static void redis_events_forced(struct broker *broker, const struct ev_queried *
         emit_reply(broker, FX_FORCED, &queried->from);
         return;
     }
-    /* There is no such key, or it is no lock. */
+    /* There is no such key, or it is not a string. */
     struct fx_reply *reply = emit_refused(broker, &queried->from, REFUSED_NOT_HELD);
     reply->why = queried->answer == ANSWER_GONE ? ENDING_DELETED : ENDING_NEVER;
     reply->type = queried->type;

@@ -17,21 +17,36 @@ local function read_request(i, is_queue_empty)
     return request
 end
 
+-- Stands for the text of another program's lock that is not a string, such as a hash. No daemon
+-- writes this text, so the scripts treat the key like any other program's string.
+local FOREIGN_TEXT = 'foreign'
+
+-- A key that is not a string and never expires is data, so the caller does not wait for it.
+-- daemon/clients/status/refusal.c reads the type from the error.
+local function reject_data(request)
+    if request.queue then -- the key might have had an expiry when the caller began to wait
+        redis.pcall('ZREM', request.queue, request.value)
+    end
+    -- The ACL for version 0.1.0 does not permit TYPE.
+    local key_type = redis.pcall('TYPE', request.key).ok or 'non-string value'
+    error('WRONGTYPE the key holds a ' .. key_type .. ', which is not a lock', 0)
+end
+
 -- Returns the text of the lock, or false if there is no such key. `known` is its item from
 -- read_texts(), if the script has called that.
-local function read_lock(key, known)
+local function read_lock(request, known)
     if type(known) == 'string' then
         return known
     end
-    local text = redis.pcall('GET', key)
+    local text = redis.pcall('GET', request.key)
     if type(text) ~= 'table' then
         return text
+    elseif not string.find(text.err, 'WRONGTYPE', 1, true) then
+        error(text.err, 0)
+    elseif redis.call('PTTL', request.key) == -1 then
+        reject_data(request)
     end
-    local key_type = redis.pcall('TYPE', key).ok
-    if key_type and string.find(text.err, 'WRONGTYPE', 1, true) then
-        error('WRONGTYPE the key holds a ' .. key_type .. ', which is not a lock', 0)
-    end
-    error(text.err, 0)
+    return FOREIGN_TEXT
 end
 
 -- A queue that has data of another program counts as empty.

@@ -40,7 +40,7 @@ struct args {
     const char *pidfile; /* hold: the file that has the pid while the lock is held; NULL: none */
     bool all_hosts;      /* list, history, top: also the keys of other hosts */
     bool is_json, is_prometheus, with_redis;
-    bool is_any_type;   /* force-unlock: also deletes a key of Redis that is not a lock */
+    bool is_any_type;   /* force-unlock: also deletes a key of Redis that is not a string */
     bool is_now;        /* force-unlock: does not wait until the holder has stopped */
     const char *socket; /* the path of --socket; NULL: not given */
     char *rest_room[4]; /* storage for `rest`, unless `rest` points into argv */

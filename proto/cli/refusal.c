@@ -62,6 +62,14 @@ static void refusal_say_redis_error(const char *what, const char *last_error)
     }
 }
 
+/* Whether the message says that the key has data instead of a lock. Older daemons name the key's
+ * type only in `last_error`. */
+static bool refusal_is_for_data(const struct rlock_error *error)
+{
+    return strstr(error->last_error, "WRONGTYPE") != NULL &&
+           strstr(error->message, "without an expiry") != NULL;
+}
+
 int refusal_say_failure(const struct args *args, const struct rlock_error *error, int64_t waited_ms)
 {
     char what[REFUSAL_BEGIN_CAP], ttl[VALUE_TIME_CAP];
@@ -69,6 +77,10 @@ int refusal_say_failure(const struct args *args, const struct rlock_error *error
         return EX_USAGE;
     }
     (void)refusal_begin_error(args, error, waited_ms, what);
+    if (refusal_is_for_data(error)) {
+        text_warn("%s%s", what, error->message);
+        return EX_UNAVAILABLE;
+    }
     if (error->last_error[0] != '\0') {
         refusal_say_redis_error(what, error->last_error);
         return EX_UNAVAILABLE;

@@ -167,6 +167,9 @@ static const char *reply_why_nobody(const json_t *lock)
     if (json_is_true(json_object_get(lock, "abandoned"))) {
         return REPLY_ABANDONED;
     }
+    if (is_endless && json_object_get(lock, "type") != NULL) {
+        return "not a lock, but other data in Redis";
+    }
     return !json_is_true(json_object_get(lock, "foreign")) ? "held on another host"
            : is_endless ? "held by another program, without rlockd, and it never expires"
                         : "held by another program, without rlockd";

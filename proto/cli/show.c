@@ -193,15 +193,18 @@ static void show_state(const json_t *lock)
 {
     const char *state = reply_text(lock, "state"), *type = reply_text(lock, "type"),
                *error = reply_text(lock, "last_error");
+    bool is_foreign = json_is_true(json_object_get(lock, "foreign"));
     if (strcmp(state, "resting") == 0) {
         show_line("state", "resting: " REPLY_RESTING);
     } else if (error[0] != '\0' && json_object_get(lock, "stall") == NULL) {
         show_line("state", "%s (%s)", state, error);
     } else if (strcmp(state, "elsewhere") != 0) {
         show_line("state", "%s", state);
+    } else if (type[0] != '\0' && is_foreign) {
+        show_line("state", "held by another program, without rlockd (a %s in Redis)", type);
     } else if (type[0] != '\0') {
         show_line("state", "not a lock, but a %s", type);
-    } else if (json_is_true(json_object_get(lock, "foreign"))) {
+    } else if (is_foreign) {
         show_line("state", "held by another program, without rlockd");
     } else if (json_is_true(json_object_get(lock, "abandoned"))) {
         show_line("state", REPLY_ABANDONED);

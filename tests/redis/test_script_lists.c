@@ -42,7 +42,8 @@ enum before {
     OWNED,
     HELD_BY_OTHER,
     FOREIGN,         /* another program has the lock */
-    HASH,            /* the lock's name has a hash */
+    HASH,            /* the lock's name has a hash without an expiry */
+    FOREIGN_HASH,    /* another program has the lock, as a hash with an expiry */
     FREE_AWAITED,    /* a host waits in the queue */
     OWNED_AWAITED,   /* a host waits in the queue */
     FREE_BAD_QUEUE,  /* the queue's name has a string */
@@ -76,6 +77,7 @@ static const struct script_row {
          [HELD_BY_OTHER] = {"taken remaining_ms=N", UNCHANGED},
          [FOREIGN] = {"taken remaining_ms=N foreign=1", UNCHANGED},
          [HASH] = {NO_LOCK, UNCHANGED},
+         [FOREIGN_HASH] = {"taken remaining_ms=N foreign=1", UNCHANGED},
          [FREE_AWAITED] = {"taken remaining_ms=N", OFFERED},
          [OWNED_AWAITED] = {"ours fence=N found=1 waiting=1", LEASED},
          [FREE_BAD_QUEUE] = {"ours fence=N", LEASED},
@@ -91,6 +93,7 @@ static const struct script_row {
          [HELD_BY_OTHER] = {"taken", UNCHANGED},
          [FOREIGN] = {"taken", UNCHANGED},
          [HASH] = {NO_LOCK, UNCHANGED},
+         [FOREIGN_HASH] = {"taken", UNCHANGED},
          [FREE_AWAITED] = {"gone", UNCHANGED},
          [OWNED_AWAITED] = {"ours fence=N waiting=1", LEASED},
          [FREE_BAD_QUEUE] = {"gone", UNCHANGED},
@@ -106,6 +109,7 @@ static const struct script_row {
          [HELD_BY_OTHER] = {"taken", UNCHANGED},
          [FOREIGN] = {"taken", UNCHANGED},
          [HASH] = {NO_LOCK, UNCHANGED},
+         [FOREIGN_HASH] = {"taken", UNCHANGED},
          [FREE_AWAITED] = {"gone offered=1", OFFERED},
          [OWNED_AWAITED] = {"ours offered=1", OFFERED},
          [FREE_BAD_QUEUE] = {NULL, UNCHANGED}, /* the caller cannot leave the queue */
@@ -121,6 +125,7 @@ static const struct script_row {
          [HELD_BY_OTHER] = {"taken remaining_ms=N", UNCHANGED},
          [FOREIGN] = {"taken remaining_ms=N foreign=1", UNCHANGED},
          [HASH] = {NO_LOCK, UNCHANGED},
+         [FOREIGN_HASH] = {"taken remaining_ms=N foreign=1", UNCHANGED},
          [FREE_AWAITED] = {"taken remaining_ms=N", OFFERED},
          [OWNED_AWAITED] = {"ours permits=1 waiting=1 fence=N found=1", LEASED},
          [FREE_BAD_QUEUE] = {"ours permits=1 fence=N", LEASED},
@@ -136,6 +141,7 @@ static const struct script_row {
          [HELD_BY_OTHER] = {"taken", UNCHANGED},
          [FOREIGN] = {"taken", UNCHANGED},
          [HASH] = {NO_LOCK, UNCHANGED},
+         [FOREIGN_HASH] = {"taken", UNCHANGED},
          [FREE_AWAITED] = {"gone offered=1", OFFERED},
          [OWNED_AWAITED] = {"ours permits=1 waiting=1 fence=N", LEASED},
          [FREE_BAD_QUEUE] = {"gone", UNCHANGED},
@@ -151,6 +157,7 @@ static const struct script_row {
          [HELD_BY_OTHER] = {"taken", UNCHANGED},
          [FOREIGN] = {"taken", UNCHANGED},
          [HASH] = {NO_LOCK, UNCHANGED},
+         [FOREIGN_HASH] = {"taken", UNCHANGED},
          [FREE_AWAITED] = {"gone offered=1", OFFERED},
          [OWNED_AWAITED] = {"ours offered=1", OFFERED},
          [FREE_BAD_QUEUE] = {"gone", UNCHANGED},
@@ -222,6 +229,9 @@ static void prepare_key(const struct script_row *row, int i, enum before before)
         probe_do(probe, "SET k%d theirs PX %d", i, LISTS_SHORT_MS);
     } else if (before == HASH) {
         probe_do(probe, "HSET k%d field value", i);
+    } else if (before == FOREIGN_HASH) {
+        probe_do(probe, "HSET k%d field value", i);
+        probe_do(probe, "PEXPIRE k%d %d", i, LISTS_SHORT_MS);
     }
     if (is_awaited(before)) {
         probe_do(probe, "ZADD q%d 1 " WAITER "%s", i, kind_of(row));
@@ -277,6 +287,10 @@ static void expect_unchanged(const char *key, enum before before)
     if (before == HASH) {
         ck_assert_int_eq(probe_do(probe, "HEXISTS %s field", key), 1);
         ck_assert_int_eq(probe_ttl_ms(probe, key), -1);
+    } else if (before == FOREIGN_HASH) {
+        ck_assert_int_eq(probe_do(probe, "HEXISTS %s field", key), 1);
+        ck_assert_int_ge(probe_ttl_ms(probe, key), 1);
+        ck_assert_int_le(probe_ttl_ms(probe, key), LISTS_SHORT_MS);
     } else if (before == HELD_BY_OTHER) {
         expect_key(key, OTHER, 1, LISTS_SHORT_MS);
     } else if (before == FOREIGN) {

@@ -307,6 +307,8 @@ static const char *const rows[][CALLS_MAX] = {
      "GET rlockd:fence", "EVAL refresh" KEYS "mine 10000 10 extend", "GET rlockd:fence"},
     {"SET rlockd:fence nonsense", "EVAL lock" KEYS "mine 10000 10 5000 queue 0", "EXISTS k",
      "SET k mine PX 10000", "EVAL refresh" KEYS "mine 30000 10 extend", "PTTL k"},
+    {"HSET k f v", "PEXPIRE k 10000", "EVAL lock" KEYS "mine 10000 64 5000 queue 0", "PERSIST k",
+     "EVAL lock" KEYS "mine 10000 64 5000 queue 0", "TYPE k"},
     {"DEL rlockd:fence", "HSET rlockd:fence f v", "EVAL lock" KEYS "mine 10000 10 5000 queue 0",
      "EXISTS k", "SET k mine PX 10000", "EVAL refresh" KEYS "mine 30000 10 extend", "PTTL k"},
     {"SET rlockd:fence 9007199254740991", "EVAL lock" KEYS "mine 10000 10 5000 queue 0",

@@ -177,9 +177,14 @@ static void model_set(struct redis_model *model, const struct model_call *call)
     model_say(model, RESP_STATUS, "OK");
 }
 
+/* A hash has one field, and the entry keeps its value. */
 static void model_hset(struct redis_model *model, const struct model_call *call)
 {
-    model_put(model, MODEL_HASH, call->argv[1], call->argv_len[1]);
+    struct model_entry *entry = model_put(model, MODEL_HASH, call->argv[1], call->argv_len[1]);
+    assert(call->argv_len[3] < MODEL_STRING_CAP);
+    memcpy(entry->value, call->argv[3], call->argv_len[3]);
+    entry->value_len = call->argv_len[3];
+    entry->value[entry->value_len] = '\0';
     model_say_integer(model, 1);
 }
 

@@ -21,6 +21,7 @@
 #include "daemon/core/key.h"
 #include "daemon/core/trace.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum {
@@ -28,6 +29,7 @@ enum {
     REFUSAL_WAIT_MS = 200,  /* how long an error may wait for the holder's name */
     REFUSAL_KEPT_MS = 1000, /* how long the name is used again */
     REFUSAL_KEYS_MAX = 1000,
+    REFUSAL_MESSAGE_CAP = 80,
 };
 
 /* A key that another host has, and the holder as its daemon has described it. */
@@ -51,6 +53,19 @@ static const char *refusal_why(const struct request *request, enum ending why)
     return request->lock_id != 0 && why == ENDING_NEVER ? "unknown" : trace_ending(why);
 }
 
+/* The message for a key that is neither a string nor expires, from the error that
+ * lua/parts/request.lua raises for such a key. NULL: `last_error` is another error. */
+static const char *refusal_describe_data(const char *last_error, char ret[REFUSAL_MESSAGE_CAP])
+{
+    char type[32];
+    if (last_error == NULL ||
+        sscanf(last_error, "WRONGTYPE the key holds a %31[-_ a-zA-Z0-9]", type) != 1) {
+        return NULL;
+    }
+    (void)snprintf(ret, REFUSAL_MESSAGE_CAP, "the key in Redis is a %s without an expiry", type);
+    return ret;
+}
+
 void refusal_print(struct buf *out, const struct request *request, const struct fx_reply *refused,
                    const char *holder)
 {
@@ -58,6 +73,8 @@ void refusal_print(struct buf *out, const struct request *request, const struct 
     size_t room = REFUSAL_ROOM + 6 * refused->key_len + request->wire_id.len +
                   (holder != NULL ? strlen(holder) : 0);
     struct stall_texts texts;
+    char message[REFUSAL_MESSAGE_CAP];
+    error.message = refusal_describe_data(refused->last_error, message);
     if (refused->last_error != NULL) {
         room += 6 * strlen(refused->last_error);
     }
@@ -81,7 +98,7 @@ void refusal_print(struct buf *out, const struct request *request, const struct 
     error.holder = holder;
     if (refused->type != NULL) {
         error.type = refused->type;
-        error.message = "the value of the key in Redis is not a lock, so the key was not deleted";
+        error.message = "the key in Redis is not a string, so it was not deleted";
     }
     struct print print = print_buf_open(out, room);
     message_print_error(&print, request->wire_id, &error);

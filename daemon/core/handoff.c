@@ -11,7 +11,13 @@
  *
  * A key that stays on one host, because its clients pass it on among themselves or because a lease
  * lingers, is left free in the same way: once a second, or each tenth of a second for some minutes
- * after a program that cannot queue had the key.
+ * after a program that cannot queue had the key. If no claim waits at the release, as with a single
+ * client in a loop, the next claim waits for the rest of a pause instead, once a second. A pause
+ * costs no command, and nothing at all if the key is not requested again so soon.
+ *
+ * A program that polls rarely hits a gap of a few milliseconds. So after such a program had the
+ * key, one gap or pause in each second is longer than the usual interval of polling. That costs an
+ * eighth of the time, which is too much for keys that only rlockd uses.
  */
 
 #include "daemon/core/handoff.h"
@@ -25,7 +31,9 @@ enum {
     HANDOFF_GAP_PART = 64,
     HANDOFF_GAP_MS_MIN = 2,
     HANDOFF_GAP_MS_MAX = 16,
-    HANDOFF_FOREIGN_TIMES = 10, /* as many gaps after a program that cannot queue */
+    HANDOFF_FOREIGN_TIMES = 10,  /* as many gaps after a program that cannot queue */
+    HANDOFF_POLLER_GAP_MS = 125, /* redis-py polls every 100 ms, and Symfony every 90 to 110 ms */
+    HANDOFF_PATIENT_MS = 500,    /* a pause delays only claims that can wait this much longer */
 };
 
 void handoff_set_waiting(struct broker *broker, struct lease *lease, bool others_wait)
@@ -128,9 +136,20 @@ static int64_t handoff_clamp_gap(int64_t gap_ms)
     return timing_min(timing_max(gap_ms, HANDOFF_GAP_MS_MIN), HANDOFF_GAP_MS_MAX);
 }
 
+/* Whether this host's clock has passed a multiple of free_every_ms since the key came. For a busy
+ * key, that is true of about one lease in each period, however many hosts take turns. */
+static bool handoff_spans_period(const struct broker *broker, const struct lease *lease)
+{
+    int64_t every_ms = broker->settings.free_every_ms;
+    return every_ms != 0 && lease->handoff.got_at_ms / every_ms != broker->now_ms / every_ms;
+}
+
 int64_t handoff_gap_ms(struct broker *broker, const struct key *key)
 {
     int64_t since_ms = key->lease->handoff.got_at_ms, now_ms = broker->now_ms;
+    if (handoff_spans_period(broker, key->lease) && key_usage_has_foreign(broker, key)) {
+        return HANDOFF_POLLER_GAP_MS;
+    }
     if (handoff_is_long(broker, key)) {
         int part = key_usage_has_foreign(broker, key) ? HANDOFF_GAP_PART / 2 : HANDOFF_GAP_PART;
         return handoff_clamp_gap((now_ms - since_ms) / part);
@@ -154,4 +173,31 @@ bool handoff_is_in_gap(const struct key *key)
         }
     }
     return false;
+}
+
+void handoff_begin_pause(struct broker *broker, const struct key *key)
+{
+    if (!handoff_spans_period(broker, key->lease)) {
+        return;
+    }
+    int64_t pause_ms = HANDOFF_GAP_MS_MAX;
+    if (key_usage_has_foreign(broker, key)) {
+        pause_ms = HANDOFF_POLLER_GAP_MS;
+    }
+    key_usage_remember_free(broker, key, broker->now_ms + pause_ms);
+}
+
+bool handoff_is_in_pause(struct broker *broker, const struct key *key)
+{
+    const struct key_usage *usage = key_usage_find(broker, key);
+    if (usage == NULL || key_has_lease(key) || key->route->state != LINK_UP) {
+        return false;
+    }
+    /* A try or a short wait must get a free key. Each claim is the newest one when it arrives. */
+    const struct timer *timeout = &key->waiting->prev->wait->timer;
+    if (key->n_tries > 0 ||
+        (timer_is_set(timeout) && timeout->at_ms < usage->free_until_ms + HANDOFF_PATIENT_MS)) {
+        return false;
+    }
+    return !broker_is_due(broker, usage->free_until_ms);
 }

@@ -56,3 +56,11 @@ bool handoff_is_long(struct broker *broker, const struct key *key);
 
 /* Whether the key is left free just now. Then this host makes no attempt to lock it. */
 bool handoff_is_in_gap(const struct key *key);
+
+/* Called at the release of an exclusive lease for which nobody waits. From time to time, the key is
+ * then left free for a moment, even if a client of this host requests it again at once. */
+void handoff_begin_pause(struct broker *broker, const struct key *key);
+
+/* Whether the waiting claims make no attempt yet because of such a pause. A claim must be waiting.
+ * Sets the key's timer to the end of the pause. */
+bool handoff_is_in_pause(struct broker *broker, const struct key *key);

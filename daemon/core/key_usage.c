@@ -80,6 +80,11 @@ bool key_usage_has_foreign(struct broker *broker, const struct key *key)
     return usage != NULL && usage->foreign_until_ms > broker->now_ms;
 }
 
+void key_usage_remember_free(struct broker *broker, const struct key *key, int64_t until_ms)
+{
+    key_usage_get(broker, key)->free_until_ms = until_ms;
+}
+
 void key_usage_remember_return(struct broker *broker, struct key *key)
 {
     struct key_usage *usage = key_usage_find(broker, key);

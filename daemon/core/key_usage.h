@@ -16,6 +16,7 @@ struct key_usage {
     int64_t left_at_ms;       /* since when it has been unused here; 0: it is in use */
     int64_t pause_ms;         /* the usual pause until its next use here; 0: not known */
     int64_t foreign_until_ms; /* until then, a program that cannot queue probably wants it, too */
+    int64_t free_until_ms;    /* the end of the pause in which this host leaves the key free */
     bool was_recalled;        /* another host has asked for it */
     uint32_t n_granted;       /* key->n_granted at its last use */
 };
@@ -40,3 +41,5 @@ void key_usage_remember_return(struct broker *broker, struct key *key);
 void key_usage_remember_foreign(struct broker *broker, const struct key *key);
 /* Whether such a program had it in the last minutes. */
 bool key_usage_has_foreign(struct broker *broker, const struct key *key);
+/* This host leaves the key free for such programs until that time. */
+void key_usage_remember_free(struct broker *broker, const struct key *key, int64_t until_ms);

@@ -424,6 +424,7 @@ struct story_said {
     int64_t n_hosts;
     uint32_t n_inquired;
     bool without_fences, is_found, others_wait, is_told, needs_roll_call, is_unconfirmed;
+    bool is_foreign;
 };
 
 static void story_outcome(struct story *story, uint64_t op_id, struct story_said said)
@@ -446,6 +447,7 @@ static void story_outcome(struct story *story, uint64_t op_id, struct story_said
         .needs_roll_call = said.needs_roll_call,
         .is_restore = op->is_restore,
         .is_told = said.is_told,
+        .is_foreign = said.is_foreign,
         .hears_inquiries = story->is_subscribed,
         .n_inquired = said.n_inquired,
         .others_wait = said.others_wait,
@@ -511,6 +513,13 @@ void story_answer_told(struct story *story, uint64_t op_id)
     story_outcome(
         story, op_id,
         (struct story_said){.answer = ANSWER_TAKEN, .remaining_ms = 5000, .is_told = true});
+}
+
+void story_answer_foreign(struct story *story, uint64_t op_id)
+{
+    story_outcome(
+        story, op_id,
+        (struct story_said){.answer = ANSWER_TAKEN, .remaining_ms = 5000, .is_foreign = true});
 }
 
 void story_answer_inquired(struct story *story, uint64_t op_id, uint32_t n_inquired, bool is_told)

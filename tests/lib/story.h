@@ -119,6 +119,8 @@ void story_answer_taken(struct story *story, uint64_t op_id, int64_t remaining_m
 void story_answer_queued(struct story *story, uint64_t op_id, int64_t n_hosts);
 /* TAKEN, and the other host's daemon was told of the attempt. */
 void story_answer_told(struct story *story, uint64_t op_id);
+/* TAKEN, by a program other than rlockd. */
+void story_answer_foreign(struct story *story, uint64_t op_id);
 /* TAKEN, and so many daemons have received the command's inquiry. With `is_told`, one more was told
  * of the attempt, and will not respond. To a renewal: OURS, without the additional permit. */
 void story_answer_inquired(struct story *story, uint64_t op_id, uint32_t n_inquired, bool is_told);

@@ -25,7 +25,7 @@ enum exception {
     EXCEPTION_UNKNOWN_HOLDER, /* no daemon that reached an empty Redis had heard of the daemon */
     EXCEPTION_LONG_LEASE,     /* Redis lost a long lease, and the daemon missed its window */
     EXCEPTION_LOST_REST,      /* Redis lost a rest, and the daemon missed its window */
-    EXCEPTION_PLAIN_SET,      /* a program that uses SET NX took part in no recovery */
+    EXCEPTION_PLAIN_SET,      /* a program without rlockd took part in no recovery */
 
     /* These apply to the leases of a key that existed at the time. */
     EXCEPTION_FORCED,     /* force_unlock */

@@ -14,10 +14,17 @@
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
+#include <unistd.h>
 
 Suite *test_other_types_suite(void);
 
-enum { TYPES_EXPIRY_MS = 600000, TYPES_TEXT_CAP = 256 };
+enum {
+    TYPES_EXPIRY_MS = 600000,
+    TYPES_TEXT_CAP = 256,
+    TYPES_POLL_MS = 100,
+    TYPES_HOLD_MS = 230,
+    TYPES_TURN_MS_MAX = 10000,
+};
 
 static const struct type {
     const char *name;
@@ -224,6 +231,58 @@ START_TEST(test_cluster)
 }
 END_TEST
 
+/* --- turns ------------------------------------------------------------------------------------ */
+
+/* Plays Symfony's blocking acquire. It exits when it has created the key. */
+static _Noreturn void poll_for_key(void)
+{
+    struct redisContext *redis = probe_open(redis_server_socket(scene.redis));
+    do {
+        (void)poll(NULL, 0, TYPES_POLL_MS);
+    } while (probe_do(redis, "EVAL %s 1 k %d",
+                      "if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end "
+                      "redis.call('ZADD', KEYS[1], 1, 'owner') "
+                      "return redis.call('PEXPIRE', KEYS[1], ARGV[1])",
+                      TYPES_EXPIRY_MS) == 0);
+    _exit(0);
+}
+
+static bool poller_has_key(void)
+{
+    return probe_do(other, "EVAL %s 1 k", "return redis.call('TYPE', KEYS[1]).ok == 'zset'") == 1;
+}
+
+/* One client acquires the key again at once after each release. The daemon has seen the other
+ * program before, so that program gets a turn within seconds. */
+START_TEST(test_a_poller_gets_its_turn)
+{
+    struct client *client = scene_client();
+    put_key(&types[1], TYPES_EXPIRY_MS);
+    int id = begin_wait(client, kinds[0]);
+    probe_do(other, "DEL k");
+    client_expect_result(client, id);
+    if (scratch_fork() == 0) {
+        poll_for_key();
+    }
+    int64_t end_ms = await_now_ms() + TYPES_TURN_MS_MAX;
+    for (;;) {
+        ck_assert_int_lt(await_now_ms(), end_ms);
+        ck_assert(!client_has_input(client, TYPES_HOLD_MS));
+        client_tell(client, "unlock", "{'key':'k'}");
+        client_expect_nothing(client);
+        id = client_ask(client, "lock", "{'key':'k'}");
+        AWAIT(client_has_input(client, 0) || poller_has_key());
+        if (poller_has_key()) {
+            break;
+        }
+        client_expect_result(client, id);
+    }
+    client_expect_nothing(client);
+    probe_do(other, "DEL k");
+    client_expect_result(client, id);
+}
+END_TEST
+
 /* --- holders ---------------------------------------------------------------------------------- */
 
 static void expect_taken(struct client *client)
@@ -341,6 +400,7 @@ Suite *test_other_types_suite(void)
     tcase_add_loop_test(tcase, test_granted_after_deletion, 0, N_KINDS);
     tcase_add_loop_test(tcase, test_granted_at_expiry, 0, N_LEASE_KINDS);
     tcase_add_loop_test(tcase, test_expiry_is_removed_and_added, 0, N_LEASE_KINDS);
+    tcase_add_test(tcase, test_a_poller_gets_its_turn);
     tcase_add_loop_test(tcase, test_renewal_finds_it, 0, N_LEASE_KINDS);
     tcase_add_loop_test(tcase, test_release_finds_it, 0, N_LEASE_KINDS);
     tcase_add_loop_test(tcase, test_recovery_finds_it, 0, N_LEASE_KINDS);

@@ -23,7 +23,7 @@
 #include <string.h>
 
 enum {
-    LOOK_FREE_MS = 50, /* longer than a key is left free between two hosts */
+    LOOK_FREE_MS = 50, /* longer than the usual gap between two hosts */
     LOOK_PAUSE_MS_MIN = 4,
     LOOK_PAUSE_MS_MAX = 1000,
     LOOK_ANSWER_MS = 200,  /* the time that another daemon's answer has to arrive */

@@ -35,6 +35,7 @@ static const struct {
     {"python3", "exec python3 -B tests/programs/bare_case_client.py"},
     {"node", "exec node tests/node/case_client.mjs"},
     {"go", CASES_IN_GO},
+    {"php", "exec php -n tests/php/case_client.php"},
     {"sh", "exec $RLOCK_CASES"},
 };
 

@@ -83,6 +83,11 @@ static void snippet_expect_both_ends(const char *const *argv)
 /* tests/go/ says where the module is. */
 #define SNIPPET_IN_GO "cd tests/go; GOCACHE=$PROGRAM.cache go run ../../" SNIPPETS "go \"$0\""
 
+/* The include path has the package under the name that `make install` gives it. */
+#define SNIPPET_IN_PHP                                              \
+    "mkdir -p $PROGRAM; ln -sfn $PWD/proto/php/src $PROGRAM/Rlock;" \
+    "exec php -n -d include_path=$PROGRAM " SNIPPETS "php \"$0\""
+
 static const struct snippet_row {
     const char *program;
     const char *argv[5];
@@ -92,6 +97,7 @@ static const struct snippet_row {
     {"python3", {"python3", "-B", "proto/examples/bare_client.py", "k"}},
     {"node", {"sh", "-ec", SNIPPET_IN_NODE, "k"}},
     {"go", {"sh", "-ec", SNIPPET_IN_GO, "k"}},
+    {"php", {"sh", "-ec", SNIPPET_IN_PHP, "k"}},
 };
 
 START_TEST(test_in_other_languages)

@@ -1,0 +1,109 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock;
+
+use Rlock\Internal\Seconds;
+use Rlock\Internal\Session;
+
+/**
+ * Acquires distributed locks from the rlockd of this host. All times are in seconds.
+ *
+ * A lock lasts until it is released or the request ends, even if the program keeps neither the Lock
+ * nor the Client. Clients are cheap: those with the same arguments share one connection.
+ */
+final class Client
+{
+    private readonly string $socket;
+
+    /**
+     * @param ?string $socket the daemon's socket; by default $RLOCK_SOCKET, or the service's socket
+     * @param float $timeout how long a call waits for a daemon that is down or does not reply
+     */
+    public function __construct(?string $socket = null, private readonly float $timeout = 5.0)
+    {
+        if (!($timeout > 0)) {
+            throw new RlockException('invalid_params', 'timeout must be more than 0 seconds');
+        }
+        $this->socket = $socket ?: getenv('RLOCK_SOCKET') ?: '/run/rlockd/rlockd.sock';
+    }
+
+    /**
+     * Waits for a lock and returns it. Null stands for the default in the daemon's configuration.
+     *
+     * @param string|array<string> $key a key, or several keys that are acquired together
+     * @param ?float $wait how long to wait; INF waits without a limit
+     * @param ?float $ttl the expiry of the lease, which is how long others wait if this host dies
+     * @param bool $shared acquire a shared (read) lock
+     * @param ?int $limit use the key as a semaphore with this many permits
+     * @param ?int $permits how many of these permits to acquire
+     * @param ?float $atLeast keep the key locked for this long, even if it is released earlier
+     * @param ?float $maxHold take the lock away after this time
+     * @param ?string $note a text that others see in `rlock list`
+     * @param bool $wanted let Lock::isWanted() report that others are waiting
+     * @throws TimeoutException if others had the lock for the whole wait
+     * @throws UnavailableException if the daemon or Redis is down
+     * @throws RlockException if the daemon refuses the request
+     */
+    public function lock(
+        string|array $key,
+        ?float $wait = null,
+        ?float $ttl = null,
+        bool $shared = false,
+        ?int $limit = null,
+        ?int $permits = null,
+        ?float $atLeast = null,
+        ?float $maxHold = null,
+        ?string $note = null,
+        bool $wanted = false,
+    ): Lock {
+        $params = is_array($key) ? ['keys' => array_values($key)] : ['key' => $key];
+        $params += Seconds::toParams(compact('wait', 'ttl', 'atLeast', 'maxHold'));
+        $params += array_filter(compact('limit', 'permits', 'note'), is_scalar(...));
+        $params['wanted'] = $wanted;
+        $params['renewed'] = false; // nobody reads notifications while the program works
+        if ($shared) {
+            $params['mode'] = 'shared';
+        }
+        $session = Session::of($this->socket, $this->timeout);
+        return new Lock($session, $session->acquire($params));
+    }
+
+    /**
+     * Like lock(), but does not wait. Returns null if the lock is taken.
+     *
+     * @param string|array<string> $key
+     */
+    public function tryLock(
+        string|array $key,
+        ?float $ttl = null,
+        bool $shared = false,
+        ?int $limit = null,
+        ?int $permits = null,
+        ?float $atLeast = null,
+        ?float $maxHold = null,
+        ?string $note = null,
+        bool $wanted = false,
+    ): ?Lock {
+        $options = compact('ttl', 'shared', 'limit', 'permits', 'atLeast', 'maxHold', 'note');
+        try {
+            return $this->lock($key, ...$options, wait: 0, wanted: $wanted);
+        } catch (TimeoutException) {
+            return null;
+        }
+    }
+
+    /**
+     * Returns the state and the holder of a key, as the protocol's method `inspect` reports them.
+     *
+     * @return array<string, mixed>
+     */
+    public function inspect(string $key): array
+    {
+        return Session::of($this->socket, $this->timeout)->call('inspect', ['key' => $key]);
+    }
+}

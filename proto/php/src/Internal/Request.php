@@ -1,0 +1,149 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Internal;
+
+use Rlock\LostException;
+use Rlock\RlockException;
+use Rlock\TimeoutException;
+use Rlock\UnavailableException;
+
+/**
+ * @internal An entry in the table of open requests. Times are readings of Seconds::now().
+ *
+ * @phpstan-type Error array{message: string, data: array{reason: string, cause?: string}}
+ * @phpstan-type Result array{valid_for_ms?: int, defaults?: array{wait_ms: ?int}}
+ * @phpstan-type Message array{
+ *     id?: ?int, result?: Result, error?: Error,
+ *     method?: string, params?: array{lock?: int, reason?: string, message?: string}
+ * }
+ */
+final class Request
+{
+    public readonly float $createdAt;
+
+    /** When the request was last sent. */
+    public float $sentAt = 0.0;
+
+    /** @var ?Message The latest reply; null while a reply is pending. */
+    public ?array $reply = null;
+
+    /** For a lock: the end of the time that the daemon has last confirmed. */
+    public float $validUntil = 0.0;
+
+    /** For a lock: why it was lost. A loss is final. */
+    public ?RlockException $loss = null;
+
+    /** For a lock: whether others have begun to wait. */
+    public bool $isWanted = false;
+
+    /** @param array<string, mixed> $params */
+    public function __construct(
+        public readonly int $id,
+        public readonly string $method,
+        public array $params,
+    ) {
+        $this->createdAt = Seconds::now();
+        try {
+            $this->toLine();
+        } catch (\JsonException) {
+            throw new RlockException('invalid_params', 'keys and notes must be valid UTF-8');
+        }
+    }
+
+    /** Returns whether this is a lock whose grant has arrived. */
+    public function isGranted(): bool
+    {
+        return isset($this->params['had']);
+    }
+
+    /** Returns for how many seconds the daemon can delay its reply; null if that is unknown. */
+    public function wait(?float $defaultWait): ?float
+    {
+        if ($this->method !== 'lock' || $this->isGranted()) {
+            return 0.0;
+        }
+        if (!array_key_exists('wait_ms', $this->params)) {
+            return $defaultWait;
+        }
+        return is_float($this->params['wait_ms']) ? $this->params['wait_ms'] / 1000 : INF;
+    }
+
+    /** A restarted daemon takes a waiting request as new, so the line has the remaining wait. */
+    public function toLine(?float $defaultWait = null): string
+    {
+        $params = $this->params;
+        $wait = $this->wait($defaultWait);
+        if ($wait > 0 && $wait < INF) {
+            $remaining = $wait - (Seconds::now() - $this->createdAt);
+            $params['wait_ms'] = max(1, ceil($remaining * 1000));
+        }
+        $message = ['jsonrpc' => '2.0', 'id' => $this->id, 'method' => $this->method];
+        return json_encode($message + ['params' => $params], JSON_THROW_ON_ERROR) . "\n";
+    }
+
+    /** @param Message $reply */
+    public function answer(array $reply): void
+    {
+        $this->reply = $reply;
+        if ($this->method !== 'lock') {
+            return;
+        }
+        if (isset($reply['result']['valid_for_ms'])) {
+            $this->params['had'] = true;
+            $this->validUntil = $this->sentAt + $reply['result']['valid_for_ms'] / 1000;
+        } elseif (isset($reply['error']) && $reply['error']['data']['reason'] === 'not_held') {
+            $this->loss ??= self::exception($reply['error']);
+        }
+    }
+
+    /**
+     * Notes what stays true however old the notification is. So `at_risk` is ignored.
+     *
+     * @param Message $notification
+     */
+    public function notify(array $notification): void
+    {
+        if (!$this->isGranted()) {
+            return;
+        }
+        $method = $notification['method'] ?? null;
+        $params = $notification['params'] ?? [];
+        if ($method === 'wanted') {
+            $this->isWanted = true;
+        } elseif ($method === 'lost' && isset($params['message'], $params['reason'])) {
+            $data = ['why' => $params['reason']] + $params;
+            $this->loss ??= new LostException('not_held', $params['message'], $data);
+        }
+    }
+
+    /**
+     * Returns the result of the reply, or throws its error.
+     *
+     * @return array<string, mixed>
+     */
+    public function result(): array
+    {
+        if (isset($this->reply['error'])) {
+            throw self::exception($this->reply['error']);
+        }
+        return $this->reply['result'] ?? [];
+    }
+
+    /** @param Error $error */
+    public static function exception(array $error): RlockException
+    {
+        $data = $error['data'];
+        $class = match ($data['cause'] ?? $data['reason']) {
+            'held' => TimeoutException::class,
+            'unavailable', 'shutting_down' => UnavailableException::class,
+            'not_held' => LostException::class,
+            default => RlockException::class,
+        };
+        return new $class($data['reason'], Seconds::explain($error['message']), $data);
+    }
+}

@@ -1,0 +1,60 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Internal;
+
+use Rlock\RlockException;
+
+/** @internal Programs count in seconds, and the protocol in milliseconds. */
+final class Seconds
+{
+    /** The parameter of the protocol for each argument. */
+    private const PARAMS = [
+        'wait' => 'wait_ms',
+        'ttl' => 'ttl_ms',
+        'atLeast' => 'at_least_ms',
+        'maxHold' => 'max_hold_ms',
+    ];
+
+    /** Reads the monotonic clock. */
+    public static function now(): float
+    {
+        return hrtime(true) / 1e9;
+    }
+
+    /**
+     * Converts arguments to parameters. It leaves out null, and turns INF into "no limit".
+     *
+     * @param array<key-of<self::PARAMS>, ?float> $arguments
+     * @return array<string, ?float>
+     */
+    public static function toParams(array $arguments): array
+    {
+        $params = [];
+        foreach (array_filter($arguments, is_float(...)) as $name => $seconds) {
+            if (is_nan($seconds) || $seconds < 0) {
+                throw new RlockException('invalid_params', "$name must be 0 or more seconds");
+            }
+            $params[self::PARAMS[$name]] = $seconds === INF ? null : round($seconds * 1000);
+        }
+        return $params;
+    }
+
+    /** Rewrites the daemon's refusal of a time, so that it names the argument and its unit. */
+    public static function explain(string $message): string
+    {
+        if (preg_match('/^(\w+) must be an integer from (\d+) to (\d+)/', $message, $found) !== 1) {
+            return $message;
+        }
+        $name = array_search($found[1], self::PARAMS, true);
+        if ($name === false) {
+            return $message;
+        }
+        [$least, $most] = [(int) $found[2] / 1000, (int) $found[3] / 1000];
+        return "$name must be from $least to $most seconds";
+    }
+}

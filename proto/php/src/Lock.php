@@ -1,0 +1,129 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock;
+
+use Rlock\Internal\Request;
+use Rlock\Internal\Seconds;
+use Rlock\Internal\Session;
+
+/** A granted lock. The daemon renews it until release() is called or the request ends. */
+final class Lock
+{
+    /** The fencing token. If the lock has several keys, this is the token of the lowest key. */
+    public readonly int $fence;
+
+    /** @var array<int> The fencing token of each key. */
+    public readonly array $fences;
+
+    /** @internal Locks come from Client. */
+    public function __construct(
+        private readonly Session $session,
+        private readonly Request $request,
+    ) {
+        /** @var array{fence: int, fences: array<int>} $grant */
+        $grant = $request->result();
+        $this->fence = $grant['fence'];
+        $this->fences = $grant['fences'];
+    }
+
+    /**
+     * Calls $work with this lock, releases the lock, and returns the result of $work.
+     *
+     * @template T
+     * @param callable(Lock): T $work
+     * @return T
+     * @throws LostException if the lock was lost. An exception of $work takes precedence.
+     */
+    public function run(callable $work): mixed
+    {
+        try {
+            $result = $work($this);
+        } catch (\Throwable $failure) {
+            try {
+                $this->release();
+            } catch (RlockException) {
+                // The caller needs to know why its work has failed.
+            }
+            throw $failure;
+        }
+        $this->release();
+        return $result;
+    }
+
+    /**
+     * Asks the daemon whether the lock is still held, and returns for how many seconds that is
+     * certain.
+     *
+     * @throws LostException if the lock was lost or released
+     * @throws UnavailableException if the daemon does not reply
+     */
+    public function check(): float
+    {
+        if (!$this->session->has($this->request)) {
+            throw new LostException('not_held', 'this process does not hold the lock any more');
+        }
+        return $this->session->check($this->request);
+    }
+
+    /** Like check(), but returns false unless the daemon confirms the lock. */
+    public function isValid(): bool
+    {
+        try {
+            $this->check();
+            return true;
+        } catch (RlockException) {
+            return false;
+        }
+    }
+
+    /** Returns whether others have begun to wait. The lock must have been acquired with $wanted. */
+    public function isWanted(): bool
+    {
+        return $this->isValid() && $this->request->isWanted;
+    }
+
+    /** Renews the lease in Redis now, optionally with another ttl or note. */
+    public function refresh(?float $ttl = null, ?string $note = null): void
+    {
+        $params = ['lock' => $this->request->id] + Seconds::toParams(compact('ttl'));
+        if ($note !== null) {
+            $params['note'] = $note;
+        }
+        $this->check();
+        try {
+            $this->session->call('refresh', $params);
+        } finally {
+            $this->request->validUntil = 0.0; // a shorter ttl outdates the last confirmation
+        }
+    }
+
+    /**
+     * Releases the lock. It does nothing if it is called again, or in a forked child.
+     *
+     * @throws LostException if the lock was lost, so that the work was not protected
+     * @throws UnavailableException if that is unknown, because the daemon does not reply
+     */
+    public function release(): void
+    {
+        if ($this->session->has($this->request)) {
+            $this->session->release($this->request);
+        }
+    }
+
+    /** @return array<string, mixed> Leaves out the session, whose name is a secret. */
+    public function __debugInfo(): array
+    {
+        return ['fences' => $this->fences];
+    }
+
+    /** @return array<mixed> */
+    public function __serialize(): array
+    {
+        throw new \LogicException('a lock cannot be serialized, because it ends with its request');
+    }
+}

@@ -1,0 +1,13 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock;
+
+/** Others had the lock for the whole wait. */
+final class TimeoutException extends RlockException
+{
+}

@@ -48,11 +48,12 @@ final class Request
         public array $params,
     ) {
         $this->createdAt = Seconds::now();
-        try {
-            $this->toLine();
-        } catch (\JsonException) {
-            throw new RlockException('invalid_params', 'keys and notes must be valid UTF-8');
-        }
+        array_walk_recursive($params, static function (mixed $value): void {
+            if (is_string($value) && preg_match('/\A[^\x00]*+\z/u', $value) !== 1) {
+                $problem = 'keys and notes must be valid UTF-8 without NUL bytes';
+                throw new RlockException('invalid_params', $problem);
+            }
+        });
     }
 
     /** Returns whether this is a lock whose grant has arrived. */
@@ -144,6 +145,10 @@ final class Request
             'not_held' => LostException::class,
             default => RlockException::class,
         };
-        return new $class($data['reason'], Seconds::explain($error['message']), $data);
+        $message = $error['message'];
+        if ($data['reason'] === 'invalid_params') {
+            $message = Seconds::explain($message);
+        }
+        return new $class($data['reason'], $message, $data);
     }
 }

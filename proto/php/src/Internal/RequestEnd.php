@@ -18,22 +18,35 @@ final class RequestEnd extends \php_user_filter
 {
     private const NAME = 'rlock.request_end';
 
+    /** Enough for a new page of PHP's call stack. */
+    private const RESERVE_BYTES = 256 * 1024;
+
     /**
-     * Returns a resource that calls $callback when it is closed. The callback can use all older
+     * Returns resources that call $callback when they are closed. The callback can use all older
      * resources, but must not load a class.
      *
-     * @return resource
+     * @return list<resource>
      */
-    public static function watch(\Closure $callback): mixed
+    public static function watch(\Closure $callback): array
     {
         stream_filter_register(self::NAME, self::class);
-        $stream = fopen('php://memory', 'r') ?: throw new \RuntimeException('cannot open a stream');
-        stream_filter_append($stream, self::NAME, STREAM_FILTER_READ, $callback);
-        return $stream;
+        $trigger = self::openStream();
+        stream_filter_append($trigger, self::NAME, STREAM_FILTER_READ, $callback);
+
+        // This stream is closed first, so the callback can run after PHP has run out of memory.
+        $reserve = self::openStream();
+        ftruncate($reserve, self::RESERVE_BYTES);
+        return [$trigger, $reserve];
     }
 
     public function onClose(): void
     {
         ($this->params)();
+    }
+
+    /** @return resource */
+    private static function openStream(): mixed
+    {
+        return fopen('php://memory', 'w+') ?: throw new \RuntimeException('cannot open a stream');
     }
 }

@@ -39,22 +39,19 @@ final class Seconds
             if (is_nan($seconds) || $seconds < 0) {
                 throw new RlockException('invalid_params', "$name must be 0 or more seconds");
             }
-            $params[self::PARAMS[$name]] = $seconds === INF ? null : round($seconds * 1000);
+            $milliseconds = round(min($seconds * 1000, PHP_FLOAT_MAX)); // JSON has no infinity
+            $params[self::PARAMS[$name]] = $seconds === INF ? null : $milliseconds;
         }
         return $params;
     }
 
-    /** Rewrites the daemon's refusal of a time, so that it names the argument and its unit. */
+    /** Rewrites the daemon's refusal of a parameter, so that it names the argument and its unit. */
     public static function explain(string $message): string
     {
-        if (preg_match('/^(\w+) must be an integer from (\d+) to (\d+)/', $message, $found) !== 1) {
-            return $message;
+        if (preg_match('/^(\w+_ms) must be an integer from (\d+) to (\d+)/', $message, $found)) {
+            [$least, $most] = [(int) $found[2] / 1000, (int) $found[3] / 1000];
+            $message = "$found[1] must be from $least to $most seconds";
         }
-        $name = array_search($found[1], self::PARAMS, true);
-        if ($name === false) {
-            return $message;
-        }
-        [$least, $most] = [(int) $found[2] / 1000, (int) $found[3] / 1000];
-        return "$name must be from $least to $most seconds";
+        return strtr($message, array_flip(self::PARAMS) + ['with mode' => 'with shared']);
     }
 }

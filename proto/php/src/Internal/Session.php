@@ -33,8 +33,8 @@ final class Session
     private readonly int|false $pid;
     private ?Connection $connection = null;
 
-    /** @var ?resource Calls end() when the PHP request ends. */
-    private $requestEnd = null;
+    /** @var list<resource> These call end() when the PHP request ends. */
+    private array $requestEnd = [];
 
     /** @var array<int, Request> Locks until their release, and other requests until their reply. */
     private array $table = [];
@@ -47,6 +47,9 @@ final class Session
     {
         $this->name = bin2hex(random_bytes(16));
         $this->pid = getmypid();
+        // Later, the request might be ending, or a deployment might have removed the files.
+        class_exists(UnavailableException::class);
+        class_exists(LostException::class);
     }
 
     /** Returns the session of this process. A forked child gets a session of its own. */

@@ -1,0 +1,124 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Symfony;
+
+use Rlock\Client;
+use Rlock\Lock;
+use Rlock\LostException;
+use Rlock\RlockException;
+use Rlock\TimeoutException;
+use Symfony\Component\Lock\BlockingSharedLockStoreInterface;
+use Symfony\Component\Lock\BlockingStoreInterface;
+use Symfony\Component\Lock\Exception\LockConflictedException;
+use Symfony\Component\Lock\Exception\LockStorageException;
+use Symfony\Component\Lock\Key;
+
+/**
+ * A store for Symfony Lock. Like those of FlockStore, its locks have no ttl and end with the
+ * request. The resource is used as the key unchanged, as in RedisStore, so the two stores exclude
+ * each other.
+ */
+final class RlockStore implements BlockingStoreInterface, BlockingSharedLockStoreInterface
+{
+    /** The names of the states in which a Key keeps its Lock. */
+    private const READ = self::class . '.read';
+    private const WRITE = self::class . '.write';
+
+    public function __construct(private readonly Client $client = new Client())
+    {
+    }
+
+    public function save(Key $key): void
+    {
+        $this->acquire($key, self::WRITE, wait: 0);
+    }
+
+    public function waitAndSave(Key $key): void
+    {
+        $this->acquire($key, self::WRITE, wait: INF);
+    }
+
+    public function saveRead(Key $key): void
+    {
+        $this->acquire($key, self::READ, wait: 0);
+    }
+
+    public function waitAndSaveRead(Key $key): void
+    {
+        $this->acquire($key, self::READ, wait: INF);
+    }
+
+    /** Only checks the lock, because the daemon renews it. */
+    public function putOffExpiration(Key $key, float $ttl): void
+    {
+        $lock = self::lockOf($key) ?? throw new LockConflictedException("\"$key\" is not locked");
+        try {
+            $lock->check();
+        } catch (LostException $loss) {
+            $this->delete($key);
+            throw new LockConflictedException($loss->getMessage(), previous: $loss);
+        } catch (RlockException $failure) {
+            throw new LockStorageException($failure->getMessage(), previous: $failure);
+        }
+    }
+
+    /** Symfony never releases a lock that does not exist, so an unconfirmed lock is ended here. */
+    public function exists(Key $key): bool
+    {
+        if (self::lockOf($key)?->isValid()) {
+            return true;
+        }
+        $this->delete($key);
+        return false;
+    }
+
+    public function delete(Key $key): void
+    {
+        $lock = self::lockOf($key);
+        $key->removeState(self::READ);
+        $key->removeState(self::WRITE);
+        try {
+            $lock?->release();
+        } catch (RlockException) {
+            // The lock has ended all the same. Symfony's stores do not report a loss here.
+        }
+    }
+
+    private function acquire(Key $key, string $mode, float $wait): void
+    {
+        if ($this->exists($key)) {
+            if ($key->hasState($mode)) {
+                return;
+            }
+            $change = $mode === self::READ ? 'a write to a read' : 'a read to a write';
+            throw new LockStorageException(
+                "rlockd cannot change \"$key\" from $change lock: release the lock first"
+            );
+        }
+        try {
+            $lock = $this->client->lock((string) $key, $wait, shared: $mode === self::READ);
+        } catch (TimeoutException $failure) {
+            throw new LockConflictedException($failure->getMessage(), previous: $failure);
+        } catch (RlockException $failure) {
+            throw new LockStorageException($failure->getMessage(), previous: $failure);
+        }
+        $key->markUnserializable();
+        $key->setState($mode, $lock);
+    }
+
+    private static function lockOf(Key $key): ?Lock
+    {
+        foreach ([self::READ, self::WRITE] as $mode) {
+            $lock = $key->hasState($mode) ? $key->getState($mode) : null;
+            if ($lock instanceof Lock) {
+                return $lock;
+            }
+        }
+        return null;
+    }
+}

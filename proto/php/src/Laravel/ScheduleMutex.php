@@ -1,0 +1,107 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Laravel;
+
+use Illuminate\Console\Events\ScheduledTaskFinished;
+use Illuminate\Console\Scheduling\Event;
+use Illuminate\Console\Scheduling\EventMutex;
+use Illuminate\Contracts\Debug\ExceptionHandler;
+use Illuminate\Contracts\Events\Dispatcher;
+use Rlock\Client;
+use Rlock\RlockException;
+
+/**
+ * The scheduler's mutex for withoutOverlapping(). A task can outlive the scheduler: by design if it
+ * runs in the background, and otherwise if the scheduler is killed. So a Keeper holds the lock.
+ */
+final class ScheduleMutex implements EventMutex
+{
+    private const MAX_NOTE_BYTES = 256;
+
+    /** @var array<string, Keeper> The keepers that this process has started, by key. */
+    private array $keepers = [];
+
+    public function __construct(
+        private readonly Settings $settings,
+        private readonly ExceptionHandler $handler,
+        Dispatcher $events,
+    ) {
+        $events->listen(ScheduledTaskFinished::class, function (ScheduledTaskFinished $run): void {
+            $this->leaveToTask($run->task);
+        });
+    }
+
+    public function create(Event $event): bool
+    {
+        $summary = (string) ($event->description ?? $event->command);
+        if ($event->runInBackground && $event->user) {
+            throw new \LogicException(
+                "cannot prevent overlaps of \"$summary\": runInBackground() with user() hides the "
+                . "task behind sudo; run the scheduler as that user instead"
+            );
+        }
+        // Laravel 13 would release the lock at SIGTERM, while the task still runs.
+        if (property_exists($event, 'releaseOnTerminationSignals')) {
+            $event->releaseOnTerminationSignals = false;
+        }
+        $key = $this->keyOf($event);
+        $note = mb_strcut(mb_scrub($summary, 'UTF-8'), 0, self::MAX_NOTE_BYTES, 'UTF-8');
+        $keeper = Keeper::start($this->settings->socket, $key, $note);
+        if ($keeper === null) {
+            return false;
+        }
+        $this->keepers[$key] = $keeper;
+        return true;
+    }
+
+    public function exists(Event $event): bool
+    {
+        $client = new Client($this->settings->socket);
+        $key = $this->keyOf($event);
+        try {
+            if ($client->inspect($key)['state'] === 'free') {
+                return false;
+            }
+            // Another host keeps the key for a moment after its release. Only a try can tell.
+            $lock = $client->tryLock($key);
+            $lock?->release();
+            return $lock === null;
+        } catch (RlockException) {
+            // An exception would end the scheduler here. One from create() fails only this task.
+            return false;
+        }
+    }
+
+    /** Releases the lock if this process belongs to the run of the task that holds it. */
+    public function forget(Event $event): void
+    {
+        $key = $this->keyOf($event);
+        $keeper = $this->keepers[$key] ?? Keeper::inherited($key);
+        unset($this->keepers[$key]);
+        try {
+            $keeper?->stop();
+        } catch (RlockException $loss) {
+            $this->handler->report($loss);
+        }
+    }
+
+    /** Detaches from a task in the background, so that later tasks do not inherit its lock. */
+    private function leaveToTask(Event $event): void
+    {
+        $key = $this->keyOf($event);
+        if ($event->runInBackground && isset($this->keepers[$key])) {
+            $this->keepers[$key]->detach();
+            unset($this->keepers[$key]);
+        }
+    }
+
+    private function keyOf(Event $event): string
+    {
+        return $this->settings->prefix . $event->mutexName();
+    }
+}

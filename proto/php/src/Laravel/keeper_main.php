@@ -1,0 +1,31 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+// usage: php keeper_main.php SOCKET KEY NOTE
+//
+// Holds the lock of a scheduled task. Standard input is the socket that Keeper.php describes.
+
+use Rlock\Client;
+use Rlock\RlockException;
+
+require __DIR__ . '/../autoload.php';
+
+[, $socket, $key, $note] = $argv;
+$error = null;
+try {
+    $lock = (new Client($socket))->lock($key, wait: 0, note: $note);
+    fwrite(STDIN, "null\n");
+    stream_set_timeout(STDIN, 1);
+    while (fgets(STDIN) === false && stream_get_meta_data(STDIN)['timed_out']) {
+        $lock->isValid(); // returns to the session if the daemon was restarted
+    }
+    $lock->release();
+} catch (RlockException $failure) {
+    $data = ['reason' => $failure->reason] + $failure->data;
+    $error = ['message' => "$note: {$failure->getMessage()}", 'data' => $data];
+}
+fwrite(STDIN, json_encode($error, JSON_INVALID_UTF8_SUBSTITUTE) . "\n");

@@ -117,6 +117,8 @@ def check_examples(page, must_all_be_named):
     tested = find(r"^[^#\n]*\bexample ([\w-]+)", "tests/service/checks.sh")
     for test in Path("tests/manual").glob("test_*.py"):
         tested += find(r'^[^#\n]*\bexample\("([\w-]+)', test)
+    for test in Path("tests/php").rglob("*.php"):
+        tested += find(r"::example\('([\w-]+)", test)
     for name in find(r"^<!-- example: (\S+) -->$", page):
         if name not in tested:
             yield f"{page}: no test runs the example {name}"

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests how soon a lock is free after a request under php-fpm has ended, if PHPUnit is installed.
+ */
+
+#include "tests/lib/phpunit.h"
+
+#include <check.h>
+
+Suite *test_php_endings_suite(void);
+
+START_TEST(test_endings)
+{
+    phpunit_run("tests/php/alone/EndingsTest.php");
+}
+END_TEST
+
+Suite *test_php_endings_suite(void)
+{
+    Suite *suite = suite_create("php_endings");
+    TCase *tcase = tcase_create("php_endings");
+    tcase_add_test(tcase, test_endings);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

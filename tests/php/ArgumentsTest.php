@@ -1,0 +1,166 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Tests;
+
+use Rlock\Client;
+use Rlock\Lock;
+use Rlock\LostException;
+use Rlock\RlockException;
+use Rlock\TimeoutException;
+use Rlock\UnavailableException;
+
+/** Tests what each argument does, as the other host sees it. */
+final class ArgumentsTest extends Stage
+{
+    public static function methods(): array
+    {
+        return ['lock' => ['lock'], 'tryLock' => ['tryLock']];
+    }
+
+    /**
+     * Effect of Client.lock(key, ttl, note, atLeast, maxHold, wanted)
+     * Effect of Client.tryLock(key, ttl, note, atLeast, maxHold, wanted)
+     * Effect of Client.inspect(key)
+     *
+     * @dataProvider methods
+     */
+    public function testTermsOfAnExclusiveLock(string $method): void
+    {
+        $lock = $this->one->client->$method('a', ttl: 12.5, note: 'é "x"');
+        $state = $this->one->client->inspect('a');
+        self::assertSame($lock->fence, $state['fence']);
+        self::assertSame(12500, $state['lease']['ttl_ms']);
+        self::assertSame('é "x"', $state['holder']['note']);
+
+        $this->one->client->$method('rests', atLeast: 60)->release();
+        self::assertTrue($this->two->isTaken('rests'));
+
+        $short = $this->one->client->$method('short', maxHold: 0.05);
+        self::await(fn () => !$short->isValid());
+        $loss = self::failure(LostException::class, $short->check(...));
+        self::assertSame('max_hold', $loss->data['why']);
+
+        $polite = $this->one->client->$method('b', wanted: true);
+        self::assertFalse($polite->isWanted());
+        $this->two->php('$client->lock("a", wait: INF);');
+        $this->two->awaitWaiters('a', 1);
+        $this->two->php('$client->lock("b", wait: INF);');
+        self::await($polite->isWanted(...));
+        self::assertFalse($lock->isWanted());
+    }
+
+    /**
+     * Effect of Client.lock(shared, limit, permits)
+     * Effect of Client.tryLock(shared, limit, permits)
+     *
+     * @dataProvider methods
+     */
+    public function testKindsOfLocks(string $method): void
+    {
+        $this->one->client->$method('map', shared: true);
+        self::assertNotNull($this->two->client->tryLock('map', shared: true));
+        self::assertTrue($this->two->isTaken('map'));
+
+        $this->one->client->$method('cards', limit: 3, permits: 2);
+        self::assertNotNull($this->two->client->tryLock('cards', limit: 3));
+        self::assertNull($this->two->client->tryLock('cards', limit: 3));
+
+        $both = $this->one->client->$method([5 => 'right', 'x' => 'left']);
+        self::assertSame(['left', 'right'], array_keys($both->fences));
+        self::assertSame($both->fences['left'], $both->fence);
+        self::assertNull($this->two->client->tryLock(['free', 'right']));
+        self::assertFalse($this->one->isTaken('free'));
+    }
+
+    /** Effect of Client.lock(wait) */
+    public function testWait(): void
+    {
+        $this->one->client->lock('a');
+        $start = hrtime(true);
+        $lock = fn () => $this->two->client->lock('a', wait: 0.05);
+        $failure = self::failure(TimeoutException::class, $lock);
+        self::assertSecondsSince($start, 0.045, 20); // the default is 30
+        self::assertSame(getmypid(), $failure->data['holder']['pid']);
+    }
+
+    /** Effect of Client(socket, timeout) */
+    public function testWithoutADaemon(): void
+    {
+        $client = new Client("$this->directory/none", timeout: 0.1);
+        $start = hrtime(true);
+        $failure = self::failure(UnavailableException::class, fn () => $client->lock('a', INF));
+        self::assertSecondsSince($start, 0.1, 5); // the default is 5
+        self::assertStringContainsString("$this->directory/none: No such", $failure->getMessage());
+    }
+
+    /** Effect of Lock.refresh(ttl, note) */
+    public function testRefresh(): void
+    {
+        $this->one->client->lock('a', note: 'old')->refresh(ttl: 7, note: 'new');
+        $state = $this->one->client->inspect('a');
+        self::assertSame([7000, 'new'], [$state['lease']['ttl_ms'], $state['holder']['note']]);
+    }
+
+    /** Effect of Lock.run(work) */
+    public function testRun(): void
+    {
+        $client = $this->one->client;
+        self::assertTrue($client->lock('a')->run(fn (Lock $lock) => $this->two->isTaken('a')));
+        self::assertFalse($this->two->isTaken('a'));
+
+        $lose = fn () => $this->one->rlock('force-unlock', 'a');
+        self::failure(LostException::class, fn () => $client->lock('a')->run($lose));
+        self::assertFalse($this->two->isTaken('a'));
+
+        $loseAndFail = fn () => throw new \DomainException($lose());
+        self::failure(\DomainException::class, fn () => $client->lock('a')->run($loseAndFail));
+        self::assertFalse($this->two->isTaken('a'));
+    }
+
+    public function testABadArgumentIsNamedAndHarmsNoOtherLock(): void
+    {
+        $held = $this->one->client->lock('held');
+        $refusals = [
+            ['key must', ['key' => '']],
+            ['key must', ['key' => "a\nb"]],
+            ['NUL', ['key' => "a\0b"]],
+            ['512', ['key' => str_repeat('k', 513)]],
+            ['limits.line', ['key' => str_repeat('k', 1 << 20)]],
+            ['UTF-8', ['key' => "caf\xe9"]],
+            ['keys must', ['key' => []]],
+            ['wait must be 0 or more', ['wait' => -1]],
+            ['wait must be 0 or more', ['wait' => NAN]],
+            ['wait must be from 0 to', ['wait' => PHP_INT_MAX]],
+            ['wait must be from 0 to', ['wait' => PHP_FLOAT_MAX]],
+            ['ttl must be from 0.1 to 86400 seconds', ['ttl' => 0]],
+            ['ttl must be from 0.1 to 86400 seconds', ['ttl' => INF]],
+            ['atLeast must be from', ['atLeast' => 1e7]],
+            ['atLeast', ['atLeast' => 1, 'shared' => true]],
+            ['shared', ['limit' => 2, 'shared' => true]],
+            ['limit must', ['limit' => 0]],
+        ];
+        foreach ($refusals as [$text, $arguments]) {
+            $lock = fn () => $this->one->client->lock(...$arguments + ['key' => 'a']);
+            $failure = self::failure(RlockException::class, $lock);
+            self::assertStringContainsString($text, $failure->getMessage());
+        }
+        self::assertTrue($held->isValid());
+
+        $client = new Client('/' . str_repeat('d', 107));
+        $failure = self::failure(RlockException::class, fn () => $client->lock('a'));
+        self::assertStringContainsString('107 bytes', $failure->getMessage());
+        self::failure(RlockException::class, fn () => new Client(timeout: 0));
+    }
+
+    private static function assertSecondsSince(int $start, float $least, float $most): void
+    {
+        $seconds = (hrtime(true) - $start) / 1e9;
+        self::assertGreaterThanOrEqual($least, $seconds);
+        self::assertLessThan($most, $seconds);
+    }
+}

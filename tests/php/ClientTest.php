@@ -1,0 +1,203 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Tests;
+
+use Rlock\Client;
+use Rlock\LostException;
+use Rlock\RlockException;
+use Rlock\UnavailableException;
+
+/** Tests the client in a script: the manual's examples, child processes, signals and outages. */
+final class ClientTest extends Stage
+{
+    public function testTheFirstExample(): void
+    {
+        $ship = 'function ship($order, $fence) { echo "$order\n$fence\n"; fgets(STDIN); }';
+        $script = $this->one->php($ship . self::example('php-first') . 'ship(0, 0);');
+        $script->expect('7');
+        $script->expect((string) $this->one->client->inspect('order/7')['fence']);
+        $script->proceed();
+        $script->expect('0');
+        self::assertFalse($this->two->isTaken('order/7'));
+    }
+
+    public function testTheExampleStopsAtALoss(): void
+    {
+        $code = 'function readBatches() { return [1, 2, 3]; }
+            function save($batch) { echo "saved $batch\n"; fgets(STDIN); }';
+        $script = $this->one->php($code . self::example('php-check'));
+        $script->expect('saved 1');
+        $second = $this->two->php($code . self::example('php-check'));
+        self::assertSame("another import is running\n", $second->finish());
+        $this->one->rlock('force-unlock', 'import');
+        $output = $script->finish(255);
+        self::assertStringContainsString('LostException', $output);
+        self::assertStringNotContainsString('saved', $output);
+    }
+
+    public function testALockOutlivesItsVariables(): void
+    {
+        $script = $this->one->php('$client->lock("a"); unset($client); gc_collect_cycles();
+            echo "locked\n"; fgets(STDIN);');
+        $script->expect('locked');
+        self::assertTrue($this->two->isTaken('a'));
+        self::assertSame('', $script->finish());
+        $this->two->awaitRelease('a');
+    }
+
+    public function testAForkedChildLeavesTheLocksOfItsParentAlone(): void
+    {
+        $script = $this->one->php('$lock = $client->lock("a");
+            if (pcntl_fork() === 0) {
+                echo json_encode([$lock->isValid(), $client->tryLock("a")]), "\n";
+                $lock->release();
+                $client->lock("b");
+                exit;
+            }
+            pcntl_wait($status);
+            $client->lock("b", wait: 15);
+            echo json_encode($lock->isValid()), "\n";');
+        self::assertSame("[false,null]\ntrue\n", $script->finish());
+    }
+
+    public function testAWaitOutlastsAllOtherTimeouts(): void
+    {
+        $held = $this->two->client->lock('a');
+        $code = '(new Rlock\Client(timeout: 1))->lock("a"); echo "locked\n";';
+        $script = $this->one->php($code, '-d', 'default_socket_timeout=1');
+        $this->one->awaitWaiters('a', 1);
+        self::await(fn () => $this->one->client->inspect('a')['waiting'][0]['waited_ms'] > 1200);
+        $held->release();
+        self::assertSame("locked\n", $script->finish());
+    }
+
+    public function testAnExceptionOfASignalHandlerEndsTheWait(): void
+    {
+        $held = $this->two->client->lock('a');
+        $script = $this->one->php('pcntl_async_signals(true);
+            pcntl_signal(SIGTERM, fn () => throw new DomainException());
+            try { $client->lock("a", wait: INF); } catch (DomainException) { echo "stopped\n"; }
+            fgets(STDIN);');
+        $this->one->awaitWaiters('a', 1);
+        $script->signal(SIGTERM);
+        $script->expect('stopped');
+        $held->release();
+        $this->one->awaitRelease('a');
+    }
+
+    public function testOldNotificationsDoNotEndALock(): void
+    {
+        $lock = $this->one->client->lock('a', ttl: 4);
+        $stat = fn (string $name) => json_decode($this->one->rlock('stats', '--json'))->$name;
+        $this->redis->signal(SIGSTOP);
+        self::await(fn () => $stat('at_risk') > 0);
+        $this->redis->signal(SIGCONT);
+        self::await(fn () => $this->one->client->inspect('a')['held_ms'] > 4100);
+        self::assertGreaterThan(0, $lock->check());
+        $lock->release();
+    }
+
+    public function testAnOldReplyDoesNotConfirmALock(): void
+    {
+        $client = new Client($this->one->socket, timeout: 1);
+        $lock = $client->lock('a');
+        $this->one->daemon->signal(SIGSTOP);
+        self::failure(UnavailableException::class, $lock->check(...));
+        $this->one->daemon->signal(SIGCONT);
+        $this->one->rlock('force-unlock', 'a');
+        self::failure(LostException::class, $lock->check(...));
+    }
+
+    public function testARequestThatWasGivenUpHoldsNothing(): void
+    {
+        $client = new Client($this->one->socket, timeout: 1);
+        $client->inspect('a');
+        $this->one->daemon->signal(SIGSTOP);
+        $failure = self::failure(UnavailableException::class, fn () => $client->tryLock('a'));
+        self::assertStringContainsString('does not reply', $failure->getMessage());
+        $this->one->daemon->signal(SIGCONT);
+        $this->one->awaitRelease('a');
+    }
+
+    public function testLocksSurviveARestartOfTheDaemon(): void
+    {
+        [$first, $second] = [$this->one->client->lock('a'), $this->one->client->lock('b')];
+        $this->one->restartDaemon();
+        $first->release();
+        self::assertFalse($this->two->isTaken('a'));
+        self::assertTrue($second->isValid());
+        self::assertTrue($this->two->isTaken('b'));
+    }
+
+    public function testARestartDoesNotProlongAWait(): void
+    {
+        $server = stream_socket_server("unix://$this->directory/fake.sock");
+        $this->one->php('(new Rlock\Client("fake.sock"))->lock("a", wait: 60);');
+        $waits = [];
+        while (count($waits) < 2) {
+            $connection = stream_socket_accept($server, self::LONG);
+            fgets($connection); // hello
+            $waits[] = json_decode(fgets($connection))->params->wait_ms;
+            fclose($connection);
+        }
+        self::assertLessThan($waits[0], $waits[1]);
+    }
+
+    public function testALossDuringARestartIsReportedAtTheRelease(): void
+    {
+        $forced = $this->one->client->lock('forced');
+        $expired = $this->one->client->lock('expired', ttl: 0.5);
+        $this->one->rlock('force-unlock', '--now', 'forced');
+        $this->one->daemon->kill();
+        $this->two->awaitRelease('expired');
+        unlink("{$this->one->socket}.journal");
+        $this->one->startDaemon();
+        self::failure(LostException::class, $expired->release(...));
+        self::failure(LostException::class, $forced->release(...));
+        $forced->release();
+    }
+
+    public function testAScriptGetsAllTheGraceTimeThatTheDaemonAllows(): void
+    {
+        $server = stream_socket_server("unix://$this->directory/fake.sock");
+        $script = $this->one->php('(new Rlock\Client("fake.sock"))->lock("a");');
+        $connection = stream_socket_accept($server, self::LONG);
+        $hello = json_decode(fgets($connection));
+        self::assertGreaterThanOrEqual(24 * 3600 * 1000, $hello->params->grace_ms);
+
+        // This is the reply of version 0.2.0.
+        $error = ['code' => -32602, 'message' => '', 'data' => ['reason' => 'invalid_params']];
+        fwrite($connection, json_encode(['id' => $hello->id, 'error' => $error]) . "\n");
+        self::assertStringContainsString('0.3.0 or later', $script->finish(255));
+    }
+
+    public function testTooManyConnections(): void
+    {
+        $this->one->configure("[limits]\nconnections_per_user = 1\n");
+        $this->one->restartDaemon();
+        $failure = self::failure(RlockException::class, function (): void {
+            $this->one->client->lock('a');
+            (new Client($this->one->socket, timeout: 30))->lock('b');
+        });
+        self::assertSame('connections_per_user', $failure->data['limit']);
+    }
+
+    public function testAnOutageOfRedisIsNotATakenLock(): void
+    {
+        $this->redis->kill();
+        self::failure(UnavailableException::class, fn () => $this->one->client->tryLock('a'));
+        self::failure(UnavailableException::class, fn () => $this->one->client->lock('a', 0.05));
+    }
+
+    public function testALockRevealsNoSecretAndCannotBeSerialized(): void
+    {
+        $lock = $this->one->client->lock('a');
+        self::assertDoesNotMatchRegularExpression('/[0-9a-f]{32}/', print_r($lock, true));
+        self::failure(\LogicException::class, fn () => serialize($lock));
+    }
+}

@@ -1,0 +1,80 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Tests;
+
+/** Runs the job of the manual in Laravel's real queue workers, on two hosts. */
+final class LaravelQueueTest extends LaravelStage
+{
+    public function testAJobWaitsInTheQueueUntilAnotherWorkerIsKilled(): void
+    {
+        $this->dispatch('new ShipOrder(7)', 'new ShipOrder(7)');
+        $first = $this->work($this->one);
+        $this->awaitRun(1);
+        $key = $this->heldKey($this->one);
+        self::assertSame('shop:laravel-queue-overlap:ShipOrder:7', $key);
+        $this->work($this->two)->finish();
+        self::assertCount(1, $this->lines('runs'));
+
+        $first->kill();
+        $this->two->awaitRelease($key);
+        $this->work($this->two);
+        $this->awaitRun(2);
+    }
+
+    public function testAWorkerReleasesTheLockAfterEachJob(): void
+    {
+        $this->dispatch('new ShipOrder(7)', 'new ShipOrder(8)');
+        $this->artisan($this->one, 'queue:work');
+        $this->awaitRun(1);
+        $this->endTask();
+        $this->awaitRun(2);
+        self::assertStringEndsWith(':8', $this->heldKey($this->one));
+    }
+
+    public function testALossIsReportedWithoutRepeatingTheJob(): void
+    {
+        $this->dispatch('new ShipOrder(7)');
+        $worker = $this->work($this->one);
+        $this->awaitRun(1);
+        $this->one->rlock('force-unlock', $this->heldKey($this->one));
+        $this->endTask();
+        self::assertStringContainsString('Processed', $worker->finish());
+        self::assertStringContainsString('LostException', $this->log());
+    }
+
+    public function testDontReleaseAndTheLockOfAnUnchangedHost(): void
+    {
+        $this->configure('rlock', ['prefix' => 'db_shop:']);
+        $this->schedule('$schedule->call(function () {
+            app()->instance("cache.store", cache()->store("redis"));
+            $job = new ShipOrder(7);
+            $old = new Illuminate\Queue\Middleware\WithoutOverlapping(7, null, 60);
+            $new = (new Rlock\Laravel\WithoutOverlapping(7))->dontRelease();
+            $old->handle($job, fn () => printf("old\n") && $new->handle($job, fn () => exit(1)));
+            $new->handle($job, fn () => printf("new\n") && $old->handle($job, fn () => exit(2)));
+        });');
+        self::assertSame("old\nnew\n", $this->artisan($this->one, 'schedule:run', '-q')->finish());
+    }
+
+    protected function setUp(): void
+    {
+        self::needRedisExtension();
+        parent::setUp();
+    }
+
+    private function dispatch(string ...$jobs): void
+    {
+        $this->schedule(implode(array_map(fn ($job) => "\$schedule->job($job);", $jobs)));
+        $this->artisan($this->one, 'schedule:run')->finish();
+    }
+
+    private function work(Host $host): Process
+    {
+        return $this->artisan($host, 'queue:work', '--once', '--tries=9', '--sleep=0');
+    }
+}

@@ -1,0 +1,172 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Tests;
+
+/** Runs Laravel's real scheduler on two hosts. The tasks are due in every minute. */
+final class LaravelScheduleTest extends LaravelStage
+{
+    private const FOREGROUND = '$schedule->exec("sh task")->withoutOverlapping()';
+    private const BACKGROUND = self::FOREGROUND . '->runInBackground()';
+    private const CLOSURE = '$schedule->call(work(...))->name("work")->withoutOverlapping()';
+
+    public static function commands(): array
+    {
+        return ['foreground' => [self::FOREGROUND], 'background' => [self::BACKGROUND]];
+    }
+
+    public static function tasks(): array
+    {
+        return self::commands() + ['closure' => [self::CLOSURE]];
+    }
+
+    /** @dataProvider tasks */
+    public function testATaskNeverOverlapsAndRunsAgainAfterAKill(string $task): void
+    {
+        $this->schedule("$task;");
+        $first = $this->artisan($this->one, 'schedule:run');
+        $this->awaitRun(1);
+        $key = $this->heldKey($this->one);
+        self::assertStringStartsWith('shop:framework/schedule-', $key);
+        $this->assertSkipped($this->one);
+        $this->assertSkipped($this->two);
+
+        $first->killGroup();
+        $this->two->awaitRelease($key);
+        $second = $this->artisan($this->two, 'schedule:run');
+        $this->awaitRun(2);
+        $this->endTask();
+        $second->finish();
+        $this->one->awaitRelease($key);
+        self::assertSame('', $this->log());
+    }
+
+    /** @dataProvider commands */
+    public function testTheLockLastsUntilTheLastProcessOfTheTaskHasEnded(string $task): void
+    {
+        $this->write('task', 'trap "" TERM; echo $$ >>runs; read line <gate');
+        $this->schedule("$task;");
+        $scheduler = $this->artisan($this->one, 'schedule:run');
+        $pid = $this->awaitRun(1);
+        $key = $this->heldKey($this->one);
+        $scheduler->kill();
+        posix_kill(-$scheduler->pid, SIGTERM);
+        $this->assertSkipped($this->two);
+        posix_kill($pid, SIGKILL);
+        $this->two->awaitRelease($key);
+    }
+
+    /** @dataProvider commands */
+    public function testAProcessThatATaskLeavesBehindHoldsNothing(string $task): void
+    {
+        $this->write('task', 'sleep 60 & echo $$ >>runs; read line <gate');
+        $this->schedule("$task;");
+        $this->artisan($this->one, 'schedule:run');
+        $this->awaitRun(1);
+        $key = $this->heldKey($this->one);
+        $this->endTask();
+        $this->two->awaitRelease($key);
+    }
+
+    public function testALaterTaskDoesNotInheritTheLock(): void
+    {
+        $this->schedule(self::BACKGROUND . '; $schedule->exec("touch later; sleep 60");');
+        $this->artisan($this->one, 'schedule:run');
+        $pid = $this->awaitRun(1);
+        self::await(fn () => file_exists("$this->directory/later"));
+        $key = $this->heldKey($this->one);
+        $shell = (int) explode(' ', file_get_contents("/proc/$pid/stat"))[3];
+        posix_kill($shell, SIGKILL); // so that schedule:finish does not run
+        posix_kill($pid, SIGKILL);
+        $this->two->awaitRelease($key);
+    }
+
+    public function testOfSeveralSchedulersThatStartTogetherOneRunsTheTask(): void
+    {
+        $this->schedule(self::BACKGROUND . '; Illuminate\Support\Facades\Event::listen(
+            Illuminate\Console\Events\ScheduledTaskStarting::class,
+            function () { echo "starting\n"; fgets(STDIN); });');
+        $hosts = [$this->one, $this->one, $this->two];
+        $schedulers = array_map(fn ($host) => $this->artisan($host, 'schedule:run', '-q'), $hosts);
+        array_map(fn ($scheduler) => $scheduler->expect('starting'), $schedulers);
+        array_map(fn ($scheduler) => $scheduler->proceed(), $schedulers);
+        array_map(fn ($scheduler) => $scheduler->finish(), $schedulers);
+        $this->awaitRun(1);
+        self::assertSame('', $this->log());
+    }
+
+    public function testAnotherProcessCannotEndTheRun(): void
+    {
+        $this->schedule(self::BACKGROUND . ';');
+        $this->artisan($this->one, 'schedule:run')->finish();
+        $this->awaitRun(1);
+        $key = $this->heldKey($this->one);
+        $this->artisan($this->one, 'schedule:finish', substr($key, strlen('shop:')))->finish();
+        self::assertTrue($this->two->isTaken($key));
+    }
+
+    public function testTheLockReturnsToARestartedDaemon(): void
+    {
+        $this->schedule(self::BACKGROUND . '->description("caf\xe9 " . str_repeat("é", 200));');
+        $this->artisan($this->one, 'schedule:run')->finish();
+        $this->awaitRun(1);
+        $key = $this->heldKey($this->one);
+        $holder = $this->one->client->inspect($key)['holder'];
+        self::assertStringStartsWith('caf? é', $holder['note']);
+        $this->one->restartDaemon();
+        $stats = fn () => json_decode($this->one->rlock('stats', '--json'));
+        self::await(fn () => $stats()->connections > 1); // ours and that of the task
+        self::assertTrue($this->two->isTaken($key));
+    }
+
+    /** @dataProvider commands */
+    public function testALossIsReported(string $task): void
+    {
+        $this->schedule("$task;");
+        $this->artisan($this->one, 'schedule:run');
+        $this->awaitRun(1);
+        $this->one->rlock('force-unlock', $this->heldKey($this->one));
+        $this->endTask();
+        self::await(fn () => str_contains($this->log(), 'LostException'));
+        self::assertStringContainsString('sh task: ', $this->log());
+    }
+
+    public function testATaskWithoutItsLockIsNotStartedButOthersAre(): void
+    {
+        $this->redis->kill();
+        $this->schedule(self::FOREGROUND . ';' . self::BACKGROUND . '->user("nobody");
+            $schedule->exec("touch other");');
+        $this->artisan($this->one, 'schedule:run')->finish();
+        self::assertSame([], $this->lines('runs'));
+        self::assertFileExists("$this->directory/other");
+        self::assertStringContainsString('UnavailableException', $this->log());
+        self::assertStringContainsString('runInBackground() with user()', $this->log());
+    }
+
+    public function testTheOptionsAndAMutexOfAnUnchangedHost(): void
+    {
+        self::needRedisExtension();
+        $this->configure('rlock', ['socket' => $this->two->socket, 'prefix' => 'db_shop:']);
+        $this->schedule(self::FOREGROUND . '->preventOverlapsUsing(
+            app(Illuminate\Console\Scheduling\CacheEventMutex::class)->useStore("redis"));');
+        $old = $this->artisan($this->one, 'schedule:run');
+        $this->awaitRun(1);
+        $this->schedule(self::FOREGROUND . ';');
+        $this->assertSkipped($this->one);
+        $this->endTask();
+        $old->finish();
+        $this->artisan($this->one, 'schedule:run');
+        $this->awaitRun(2);
+        self::assertStringStartsWith('db_shop:framework/', $this->heldKey($this->two));
+    }
+
+    private function assertSkipped(Host $host): void
+    {
+        $output = $this->artisan($host, 'schedule:run')->finish();
+        self::assertStringNotContainsString('Running', $output);
+    }
+}

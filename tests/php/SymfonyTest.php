@@ -1,0 +1,198 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Tests;
+
+use Rlock\Symfony\RlockStore;
+use Symfony\Component\Lock\Exception\LockAcquiringException;
+use Symfony\Component\Lock\Exception\LockConflictedException;
+use Symfony\Component\Lock\Exception\UnserializableKeyException;
+use Symfony\Component\Lock\Key;
+use Symfony\Component\Lock\LockFactory;
+use Symfony\Component\Lock\Store\RedisStore;
+
+/** Tests the store with Symfony's real LockFactory, also beside Symfony's RedisStore. */
+final class SymfonyTest extends Stage
+{
+    private const LIBRARY = 'Symfony/Component/Lock/autoload.php';
+
+    private LockFactory $here;
+    private LockFactory $there;
+
+    public static function modes(): array
+    {
+        return [
+            'write' => ['acquire', 'acquireRead', 'from a write to a read lock'],
+            'read' => ['acquireRead', 'acquire', 'from a read to a write lock'],
+        ];
+    }
+
+    /** Effect of RlockStore(client) */
+    public function testWritersExcludeAllAndReadersOnlyWriters(): void
+    {
+        [$first, $second] = [$this->here->createLock('a'), $this->there->createLock('a')];
+        self::assertTrue($first->acquire());
+        self::assertTrue($first->acquire());
+        self::assertSame('held', $this->one->client->inspect('a')['state']);
+        self::assertFalse($this->here->createLock('a')->acquire());
+        self::assertFalse($second->acquireRead());
+        self::assertSame([true, false], [$first->isAcquired(), $second->isAcquired()]);
+        $first->release();
+        self::assertTrue($second->acquireRead());
+        self::assertFalse($first->acquire());
+        self::assertTrue($first->acquireRead());
+        unset($first, $second);
+        self::assertFalse($this->two->isTaken('a'));
+    }
+
+    /** @dataProvider modes */
+    public function testABlockedProcessQueues(string $acquire): void
+    {
+        $held = $this->two->client->lock('a');
+        $script = $this->script($this->one, "\$lock = \$factory->createLock('a');
+            echo json_encode(\$lock->$acquire(true)), PHP_EOL; fgets(STDIN);");
+        $this->one->awaitWaiters('a', 1);
+        $held->release();
+        $script->expect('true');
+        self::assertSame($acquire === 'acquireRead', $this->there->createLock('a')->acquireRead());
+        $script->kill();
+        $this->two->awaitRelease('a');
+    }
+
+    /** @dataProvider modes */
+    public function testAChangeOfTheModeIsRefused(string $first, string $other, string $text): void
+    {
+        $lock = $this->here->createLock('a');
+        $lock->$first();
+        foreach ([false, true] as $blocking) {
+            $change = fn () => $lock->$other($blocking);
+            $failure = self::failure(LockAcquiringException::class, $change);
+            self::assertStringContainsString($text, $failure->getPrevious()->getMessage());
+        }
+        self::assertTrue($lock->isAcquired());
+        $lock->release();
+        self::assertTrue($lock->$other());
+    }
+
+    public function testAKeyCannotLeaveItsProcess(): void
+    {
+        $key = new Key('a');
+        $this->here->createLockFromKey($key, autoRelease: false)->acquire();
+        self::failure(UnserializableKeyException::class, fn () => serialize($key));
+    }
+
+    public function testTheTtlHasNoEffect(): void
+    {
+        $lock = $this->here->createLock('a', ttl: 0.01);
+        $lock->acquire();
+        self::await(fn () => $this->one->client->inspect('a')['held_ms'] > 150);
+        self::assertSame([false, true], [$lock->isExpired(), $lock->isAcquired()]);
+        self::assertTrue($this->two->isTaken('a'));
+    }
+
+    public function testALostLockIsReportedAndPassedOn(): void
+    {
+        $lock = $this->here->createLock('a');
+        $notices = [
+            fn () => self::failure(LockConflictedException::class, $lock->refresh(...)),
+            fn () => self::assertFalse($lock->isAcquired()),
+            $lock->release(...),
+        ];
+        foreach ($notices as $notice) {
+            self::assertTrue($lock->acquire());
+            $this->one->rlock('force-unlock', 'a');
+            $notice();
+            self::assertFalse($this->two->isTaken('a'));
+        }
+    }
+
+    public function testAnOutageIsNotATakenLock(): void
+    {
+        $this->redis->kill();
+        self::failure(LockAcquiringException::class, $this->here->createLock('a')->acquire(...));
+    }
+
+    /** @dataProvider modes */
+    public function testTheTwoStoresExcludeEachOther(string $acquire): void
+    {
+        self::needRedisExtension();
+        $redis = new \Redis();
+        $redis->connect("$this->directory/redis.sock");
+        $old = (new LockFactory(new RedisStore($redis)))->createLock('a');
+        $new = $this->here->createLock('a');
+
+        self::assertTrue($old->$acquire());
+        self::assertSame([false, false], [$new->acquire(), $new->acquireRead()]);
+        $old->release();
+        self::assertTrue($new->$acquire());
+        self::assertSame([false, false], [$old->acquire(), $old->acquireRead()]);
+        self::assertTrue($new->isAcquired());
+    }
+
+    /** Our side locks again without a pause, which is the worst case for a store that polls. */
+    public function testTheTwoStoresBothGetTurns(): void
+    {
+        self::needRedisExtension();
+        $loop = '$lock = $factory->createLock("a");
+            while ($lock->acquire(true)) {
+                file_put_contents("turns", "begin $side\n", FILE_APPEND);
+                usleep($holdUs);
+                file_put_contents("turns", "end $side\n", FILE_APPEND);
+                $lock->release();
+                usleep($pauseUs);
+            }';
+        $this->script($this->two, '$redis = new Redis(); $redis->connect(getcwd() . "/redis.sock");
+            $factory = new Symfony\Component\Lock\LockFactory(
+                new Symfony\Component\Lock\Store\RedisStore($redis));
+            [$side, $holdUs, $pauseUs] = ["old", 150_000, 150_000];' . $loop);
+        self::await(fn () => $this->lines('turns'));
+        $this->script($this->one, '[$side, $holdUs, $pauseUs] = ["new", 10_000, 0];' . $loop);
+
+        self::await(fn () => substr_count(implode($this->lines('turns')), 'end newbegin old') >= 3);
+        $overlaps = preg_replace('/begin (\w+)(end \1|$)/', '', implode($this->lines('turns')));
+        self::assertSame('', $overlaps);
+    }
+
+    public function testTheExample(): void
+    {
+        $work = 'function createInvoice($number) { echo "$number\n"; fgets(STDIN); }';
+        $code = $work . self::example('php-symfony') . 'createInvoice(0);';
+        $script = $this->script($this->one, $code);
+        $script->expect('7');
+        self::assertTrue($this->two->isTaken('invoice-7'));
+        $script->proceed();
+        $script->expect('0');
+        self::assertFalse($this->two->isTaken('invoice-7'));
+    }
+
+    public function testTheServicesOfAnApplication(): void
+    {
+        self::needLibrary('Symfony/Bundle/FrameworkBundle/autoload.php');
+        self::needLibrary('Symfony/Component/Yaml/autoload.php');
+        $this->write('config/services.yaml', self::example('php-symfony-services'));
+        $script = $this->one->start(PHP_BINARY, __DIR__ . '/programs/symfony_app.php');
+        $script->expect('locked');
+        self::assertTrue($this->two->isTaken('a'));
+    }
+
+    protected function setUp(): void
+    {
+        self::needLibrary(self::LIBRARY);
+        require_once self::LIBRARY;
+        parent::setUp();
+        $this->here = new LockFactory(new RlockStore($this->one->client));
+        $this->there = new LockFactory(new RlockStore($this->two->client));
+    }
+
+    /** Runs code with `$factory`, which has our store. */
+    private function script(Host $host, string $code): Process
+    {
+        $start = 'require "' . self::LIBRARY . '"; require "Rlock/autoload.php";
+            $factory = new Symfony\Component\Lock\LockFactory(new Rlock\Symfony\RlockStore());';
+        return $host->start(PHP_BINARY, '-r', $start . $code);
+    }
+}

@@ -1,0 +1,82 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Tests;
+
+use Rlock\Client;
+
+/** A daemon of its own, and the programs that use it. */
+final class Host
+{
+    public readonly string $socket;
+    public readonly Client $client;
+    public Process $daemon;
+
+    public function __construct(private readonly Stage $stage, private readonly string $name)
+    {
+        $this->socket = "$stage->directory/$name.sock";
+        $this->client = new Client($this->socket, Stage::LONG);
+        $this->configure('');
+        $this->startDaemon();
+    }
+
+    public function configure(string $options): void
+    {
+        $redis = "[redis]\nurl = unix://{$this->stage->directory}/redis.sock\n";
+        $listen = "[listen]\nsocket = $this->socket\nmode = 0666\n";
+        $this->stage->write("$this->name.conf", $redis . $listen . $options);
+    }
+
+    public function startDaemon(): void
+    {
+        $script = "exec rlockd -c $this->name.conf 2>>$this->name.log";
+        $this->daemon = $this->stage->start(['sh', '-c', $script]);
+        $this->rlock('run', '-q', '-w', '60', '--connect-wait', '60', 'ready', 'true');
+    }
+
+    public function restartDaemon(): void
+    {
+        $this->daemon->kill();
+        $this->startDaemon();
+    }
+
+    public function start(string ...$command): Process
+    {
+        return $this->stage->start($command, ['RLOCK_SOCKET' => $this->socket]);
+    }
+
+    public function rlock(string ...$arguments): string
+    {
+        return $this->start('rlock', ...$arguments)->finish();
+    }
+
+    /** Runs code with `$client`, in a PHP that has no extensions and prints all warnings. */
+    public function php(string $code, string ...$options): Process
+    {
+        $start = 'require "Rlock/autoload.php"; $client = new Rlock\Client();';
+        $options = ['-n', '-d', 'error_reporting=-1', ...$options];
+        return $this->start(PHP_BINARY, ...$options, ...['-r', "$start $code"]);
+    }
+
+    public function isTaken(string $key): bool
+    {
+        $lock = $this->client->tryLock($key);
+        $lock?->release();
+        return $lock === null;
+    }
+
+    /** Fails long before a lease would expire, or a session without a connection would end. */
+    public function awaitRelease(string $key): void
+    {
+        $this->client->lock($key, wait: 15)->release();
+    }
+
+    public function awaitWaiters(string $key, int $count): void
+    {
+        Stage::await(fn () => ($this->client->inspect($key)['waiting_count'] ?? 0) === $count);
+    }
+}

@@ -1,0 +1,92 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Tests;
+
+/** A real Laravel application with the classes of the manual. Both hosts share its directory. */
+abstract class LaravelStage extends Stage
+{
+    /** The script `task` and the function work() note their pid in "runs", and wait for this. */
+    private $gate;
+
+    protected function setUp(): void
+    {
+        self::needLibrary('Illuminate/autoload.php');
+        parent::setUp();
+        posix_mkfifo("$this->directory/gate", 0600);
+        $this->gate = fopen("$this->directory/gate", 'r+e');
+        $this->write('task', 'echo $$ >>runs; read line <gate');
+        $this->write('artisan', file_get_contents(__DIR__ . '/../programs/artisan.php'));
+        $this->write('bootstrap/cache/empty', '');
+        $this->schedule('');
+
+        $parts = ['Bus', 'Cache', 'Database', 'Filesystem', 'Queue', 'Redis'];
+        $providers = array_map(fn ($part) => "Illuminate\\$part\\{$part}ServiceProvider", $parts);
+        $providers[] = 'Illuminate\Foundation\Providers\ConsoleSupportServiceProvider';
+        $providers[] = 'AppServiceProvider';
+        $this->configure('app', ['env' => 'production', 'providers' => $providers]);
+        $log = ['driver' => 'single', 'path' => "$this->directory/log"];
+        $this->configure('logging', ['default' => 'file', 'channels' => ['file' => $log]]);
+        $stores = ['array' => ['driver' => 'array'], 'redis' => ['driver' => 'redis']];
+        $this->configure('cache', ['default' => 'array', 'prefix' => 'shop', 'stores' => $stores]);
+        $redis = ['client' => 'phpredis', 'options' => ['prefix' => 'db_']];
+        $redis['default'] = ['host' => "$this->directory/redis.sock", 'port' => 0];
+        $this->configure('database', ['redis' => $redis]);
+        $queues = ['redis' => ['driver' => 'redis', 'queue' => 'default']];
+        $failed = ['driver' => 'null'];
+        $queue = ['default' => 'redis', 'connections' => $queues, 'failed' => $failed];
+        $this->configure('queue', $queue);
+    }
+
+    protected function configure(string $name, array $options): void
+    {
+        $this->write("config/$name.php", '<?php return ' . var_export($options, true) . ';');
+    }
+
+    /** Sets the code that defines the tasks of `$schedule`. */
+    protected function schedule(string $code): void
+    {
+        $this->write('app.php', '<?php ' . self::example('php-laravel-provider')
+            . self::example('php-laravel-job') . '
+            function work() { file_put_contents("runs", getmypid() . "\n", FILE_APPEND);
+                fread(fopen("gate", "r"), 1); }
+            function ship() { work(); }
+            function schedule($schedule) { ' . $code . ' }');
+    }
+
+    protected function artisan(Host $host, string ...$arguments): Process
+    {
+        return $host->start(PHP_BINARY, 'artisan', ...$arguments);
+    }
+
+    /** Waits until the task has begun its run with this number, and returns its pid. */
+    protected function awaitRun(int $number): int
+    {
+        self::await(fn () => count($this->lines('runs')) >= $number);
+        self::assertCount($number, $this->lines('runs'));
+        return (int) $this->lines('runs')[$number - 1];
+    }
+
+    protected function endTask(): void
+    {
+        fwrite($this->gate, "\n");
+    }
+
+    /** Returns the only key that is locked on the host. */
+    protected function heldKey(Host $host): string
+    {
+        $keys = json_decode($host->rlock('list', '--json'), true);
+        $held = array_filter($keys['locks'], fn ($key) => $key['state'] === 'held');
+        self::assertCount(1, $held);
+        return reset($held)['key'];
+    }
+
+    protected function log(): string
+    {
+        return implode("\n", $this->lines('log'));
+    }
+}

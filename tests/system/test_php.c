@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Runs the tests of the client for PHP, if PHPUnit is installed.
+ */
+
+#include "tests/lib/phpunit.h"
+
+#include <check.h>
+#include <glob.h>
+
+Suite *test_php_suite(void);
+
+static glob_t php_tests;
+
+START_TEST(test_php)
+{
+    phpunit_run(php_tests.gl_pathv[_i]);
+}
+END_TEST
+
+Suite *test_php_suite(void)
+{
+    Suite *suite = suite_create("php");
+    TCase *tcase = tcase_create("php");
+    /* Without a match, the pattern itself is run, and fails. */
+    (void)glob("tests/php/*Test.php", GLOB_NOCHECK, NULL, &php_tests);
+    tcase_add_loop_test(tcase, test_php, 0, (int)php_tests.gl_pathc);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

@@ -128,6 +128,7 @@ static void snippet_install(void)
     snippet_shell(
         "grep -rqF \"__version__ = \\\"$(make -s version)\\\"\" $INSTALLED/usr/lib/python*");
     snippet_shell("grep -rqF \"\\\"$(make -s version)\\\"\" $INSTALLED/usr/share/nodejs");
+    snippet_shell("diff -r proto/php/src $INSTALLED/usr/share/php/Rlock");
 }
 
 /* After `sudo make install`, the user cannot write to the files that it has generated. */

@@ -35,7 +35,8 @@ works() {
 
 apt-get update -qq
 apt_install git make gcc libc6-dev pkg-config golang-go npm python3-pip python3-setuptools \
-    python3-venv python3-wheel redis-server "$build"/rlockd_*.deb "$build"/librlock0_*.deb
+    python3-venv python3-wheel composer php-zip redis-server \
+    "$build"/rlockd_*.deb "$build"/librlock0_*.deb "$build"/php-rlock_*.deb
 redis-server --port 0 --unixsocket /tmp/redis.sock --save '' >/tmp/redis.log &
 printf '[listen]\nsocket = %s\n[redis]\nurl = unix:///tmp/redis.sock\n' "$RLOCK_SOCKET" >/tmp/conf
 rlockd -c /tmp/conf 2>/tmp/rlockd.log &
@@ -72,9 +73,13 @@ node_project /usr/share/nodejs/rlock
 works 'Node.js, apt install node-rlock' node project/client.mjs
 test -e project/node_modules/rlock/README.md
 
+ls /usr/share/doc/php-rlock/README.md* >/dev/null
+diff -r "$checkout/proto/php/src" /usr/share/php/Rlock
+works 'PHP, apt install php-rlock' php "$examples/client.php"
+
 mkdir installed
 ln -s "$(command -v rlockd)" installed
-for language in python node go; do
+for language in python node go php; do
     (cd "$checkout" && "tests/packages/install_$language.sh" /tmp/installed)
 done
 

@@ -7,7 +7,8 @@ SCRIPTS    := .ci/run conf/rlock.bash-completion \
     $(sort $(wildcard tests/*/*.sh systemd/debian/*.p*))
 ALL_C      := $(sort $(wildcard daemon/*.[ch] daemon/*/*.[ch] daemon/*/*/*.[ch] proto/*.[ch] \
     proto/*/*.[ch] tests/*.[ch] tests/*/*.[ch]))
-LINTERS := clang-format clang-tidy shellcheck mandoc black mypy gofmt flake8 eslint tsc luacheck
+LINTERS := clang-format clang-tidy shellcheck mandoc black mypy gofmt flake8 eslint tsc luacheck \
+    php phpcs
 TIDY_FLAGS = -std=gnu11 $(ALL_CPPFLAGS) -Iproto $(PKG_CFLAGS)
 
 .PHONY: lint lint-new format

@@ -10,6 +10,7 @@
 #     C, headers too   clang-format, clang-tidy (with the compiler's flags in $TIDY_FLAGS)
 #     Python           black, flake8, and mypy outside tests/
 #     JavaScript       eslint
+#     PHP              phpcs, and native_types.php outside tests/
 #     Lua              luacheck
 #     shell            shellcheck
 set -eu
@@ -30,8 +31,8 @@ run_linter() {
 # Leaves out what builds and package managers have made, and the inputs of the fuzzers.
 list_new_files() {
     find . \( -name .git -o -name node_modules -o -path './build*' -o -path "./${BUILD:-build}" \
-        -o -path ./proto/python/build -o -path ./tests/fuzz/corpus \) -prune \
-        -o -type f -printf '%P\n' | grep -vxFf "$here/old_files.txt" | sort
+        -o -path ./proto/python/build -o -path ./proto/php/vendor -o -path ./tests/fuzz/corpus \) \
+        -prune -o -type f -printf '%P\n' | grep -vxFf "$here/old_files.txt" | sort
 }
 
 language_of() {
@@ -39,6 +40,7 @@ language_of() {
     *.c | *.h) echo c ;;
     *.py | *.pyi) echo python ;;
     *.js | *.mjs | *.cjs) echo javascript ;;
+    *.php) echo php ;;
     *.lua) echo lua ;;
     *.sh | *.bash | *.bash-completion) echo shell ;;
     *)
@@ -72,6 +74,13 @@ lint_python() {
 lint_javascript() {
     NODE_PATH=${NODE_PATH:+$NODE_PATH:}/usr/share/nodejs \
         run_linter eslint --no-ignore --format unix --max-warnings 0 "$@"
+}
+
+lint_php() {
+    local sources
+    run_linter phpcs -q -s --report=emacs --basepath=. "$@"
+    mapfile -t sources < <(printf '%s\n' "$@" | grep -v '^tests/')
+    run_linter php "$here/native_types.php" "${sources[@]}"
 }
 
 # Prints the names that a Lua file defines at its top level.
@@ -126,6 +135,7 @@ for language in "${!files_in[@]}"; do
     c) lint_c "${files[@]}" ;;
     python) lint_python "${files[@]}" ;;
     javascript) lint_javascript "${files[@]}" ;;
+    php) lint_php "${files[@]}" ;;
     lua) lint_lua "${files[@]}" ;;
     shell) run_linter shellcheck --external-sources "${files[@]}" ;;
     esac

@@ -9,7 +9,7 @@ set -eu
 linter=$PWD/tests/lint/new_files.sh
 tree=$(mktemp -d)
 trap 'rm -rf "$tree"' EXIT
-cp .clang-format .clang-tidy .eslintrc.yml .flake8 .luacheckrc "$tree"
+cp .clang-format .clang-tidy .eslintrc.yml .flake8 .luacheckrc .phpcs.xml "$tree"
 cd "$tree"
 
 fail() {
@@ -28,6 +28,12 @@ expect() {
     grep -qE -- "$1" output || fail "no message matches $1"
 }
 
+# write_class FILE DECLARATION LINE...: a PHP file with one class.
+write_class() {
+    write "$1" '<?php' '' 'declare(strict_types=1);' '' 'namespace A;' '' "$2" '{' "${@:3}" '}'
+}
+
+untyped=("    public \$a;" '' "    public function f(\$b)" '    {' '    }')
 without_braces=('int f(int a)' '{' '    if (a)' '        return 1;' '    return 0;' '}')
 
 write tests/runner.c "${without_braces[@]}"
@@ -38,6 +44,10 @@ write tests/new/untyped.py 'def f(a):' '    return a'
 write tests/new/modern.mjs 'export class A {' '  #a() {}' '  #b() {}' '}' 'await globalThis?.a;'
 write lua/parts/part.lua 'local function shared() return KEYS[1] end'
 write lua/whole.lua '-- #include "parts/part.lua"' 'return redis.call("GET", shared())'
+write_class tests/new/Untyped.php 'class Untyped' "${untyped[@]}"
+write_class proto/new/Stream.php 'class Stream' '    /** @var resource */' "    public \$a;"
+write_class proto/new/Failure.php 'class Failure extends \Exception' "    protected \$code = 1;"
+write proto/new/script.php '<?php' '' 'declare(strict_types=1);' '' 'exit(1);'
 "$linter" >output 2>&1 || fail "old files and correct new ones must pass"
 
 write tests/new/deep/braces.c "${without_braces[@]}"
@@ -49,6 +59,9 @@ write tests/new/program '#!/usr/bin/env python3' 'import os'
 write proto/examples/untyped.py 'def f(a):' '    return a'
 write tests/new/unknown.mjs 'unknown();'
 write proto/node/unknown.cjs 'unknown();'
+write tests/new/loose.php '<?php' '' 'if (true) echo 1;' "echo '$(printf '%093d' 0)';"
+write tests/new/syntax.php '<?php' '' 'echo 1 1;'
+write_class proto/new/Untyped.php 'class Untyped' "${untyped[@]}"
 write lua/unknown.lua 'return shared()'
 write conf/script '#!/bin/sh' 'cd somewhere'
 if "$linter" >output 2>&1; then
@@ -63,5 +76,12 @@ expect 'program:.*F401'
 expect 'examples/untyped\.py:.*no-untyped-def'
 expect 'unknown\.mjs:.*no-undef'
 expect 'unknown\.cjs:.*no-undef'
+expect 'loose\.php:.*InlineControlStructure'
+expect 'loose\.php:.*RequireStrictTypes'
+expect 'loose\.php:.*LineLength'
+expect 'syntax\.php:.*PHP\.Syntax'
+expect '^proto/new/Untyped\.php: .*::.a has no type'
+expect '^proto/new/Untyped\.php: .b of .* has no type'
+expect '^proto/new/Untyped\.php: .* has no return type'
 expect 'unknown\.lua:.*W113'
 expect '^In conf/script'

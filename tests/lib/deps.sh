@@ -44,6 +44,13 @@ has_programs() {
     done
 }
 
+# Prints the installed servers that the tests use. Each package has a service of the same name.
+# php-fpm only depends on such a package, whose name includes the version of PHP.
+list_services() {
+    dpkg-query -W -f '${db:Status-Status} ${Package}\n' redis-server prometheus 'php[0-9]*-fpm' \
+        2>/dev/null | sed -n 's/^installed //p'
+}
+
 if [ -n "$name_only" ] && has_libraries; then
     exit 0
 fi
@@ -79,11 +86,11 @@ if [ "$(id -u)" != 0 ]; then
 fi
 echo "deps: installing$missing"
 
-# The tests start redis-server and prometheus themselves. So these services are not started now (the
-# packages ask policy-rc.d) nor at the next boot, unless they were installed before.
+# The tests start redis-server, prometheus and php-fpm themselves. So these services are not started
+# now (the packages ask policy-rc.d) nor at the next boot, unless they were installed before.
 policy=/usr/sbin/policy-rc.d
 case " $missing " in
-*" redis-server "* | *" prometheus "*)
+*" redis-server "* | *" prometheus "* | *" php-fpm "*)
     if [ ! -e "$policy" ]; then
         trap '$as_root rm -f "$policy"' EXIT
         trap 'exit 130' INT
@@ -93,6 +100,7 @@ case " $missing " in
     fi
     ;;
 esac
+services_before=$(list_services)
 
 # These are lists, so word splitting is right.
 # shellcheck disable=SC2086
@@ -102,12 +110,8 @@ esac
         --no-install-recommends $missing
 }
 
-for service in redis-server prometheus; do
-    case " $missing " in
-    *" $service "*)
-        if [ -d /run/systemd/system ]; then
-            $as_root systemctl disable --quiet "$service.service"
-        fi
-        ;;
-    esac
+for service in $(list_services | grep -vxF "$services_before"); do
+    if [ -d /run/systemd/system ]; then
+        $as_root systemctl disable --quiet "$service.service"
+    fi
 done

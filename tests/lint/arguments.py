@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Checks that every argument of the four libraries, and every flag of rlock, has a test.
+"""Checks that every argument of the five libraries, and every flag of rlock, has a test.
 
 The arguments are read from the sources, as pairs of a function or struct and a name. A test names
 its arguments in a comment, "Effect of Lock.refresh(ttl, note)". The options of a lock need no
@@ -12,7 +12,7 @@ import ast
 import re
 import sys
 from pathlib import Path
-from typing import Iterator, List, Set, Tuple
+from typing import Iterator, List, Optional, Set, Tuple
 
 Argument = Tuple[str, str]
 
@@ -110,8 +110,20 @@ def go_arguments() -> Iterator[Argument]:
             )
 
 
-def tested_arguments(tests: str, options: str, row: str) -> Set[Argument]:
-    tested = {(options, name) for name in re.findall(row, tests, re.M)}
+def php_arguments() -> Iterator[Argument]:
+    """Those of the classes in the namespace Rlock. The frameworks dictate those of the adapters."""
+    for path in Path("proto/php/src").glob("*.php"):
+        if path.stem.endswith("Exception"):
+            continue
+        source = without_comments(read(str(path)))
+        for method, params in re.findall(r"public (?:static )?function (\w+)\(([^{]*){", source):
+            if (path.stem, method) != ("Lock", "__construct"):  # programs do not call it
+                function = path.stem if method == "__construct" else f"{path.stem}.{method}"
+                yield from ((function, name) for name in re.findall(r"\$(\w+)", params))
+
+
+def tested_arguments(tests: str, options: str, row: Optional[str]) -> Set[Argument]:
+    tested = {(options, name) for name in re.findall(row, tests, re.M)} if row else set()
     for function, names in re.findall(r"Effect of ([\w.]+)\(([\w, ]+)\)", tests):
         tested.update((function, name) for name in names.split(", "))
     return tested
@@ -123,6 +135,7 @@ LIBRARIES = [
     (python_arguments, "tests/python/test_*arguments.py", "Lock", r'^    \({"(\w+)": '),
     (node_arguments, "tests/node/test_arguments.mjs", "LockOptions", r"^  \[{ (\w+): "),
     (go_arguments, "proto/go/arguments_test.go", "Options", r"^\t{rlock\.Options{(\w+): "),
+    (php_arguments, "tests/php/ArgumentsTest.php", "", None),  # has no table of options
 ]
 
 

@@ -148,18 +148,45 @@ final class ClientTest extends Stage
         self::assertLessThan($waits[0], $waits[1]);
     }
 
-    public function testALossDuringARestartIsReportedAtTheRelease(): void
+    public static function losses(): array
     {
-        $forced = $this->one->client->lock('forced');
-        $expired = $this->one->client->lock('expired', ttl: 0.5);
-        $this->one->rlock('force-unlock', '--now', 'forced');
+        return [['forced'], ['expired'], ['shortened']];
+    }
+
+    /** @dataProvider losses */
+    public function testALossBeforeARestartIsReportedAtTheRelease(string $loss): void
+    {
+        $lock = $this->one->client->lock('a', ttl: $loss === 'expired' ? 1 : 60);
+        if ($loss === 'forced') {
+            $this->one->rlock('force-unlock', '--now', 'a');
+        } elseif ($loss === 'shortened') {
+            $lock->refresh(ttl: 1);
+        }
         $this->one->daemon->kill();
-        $this->two->awaitRelease('expired');
+        $this->two->awaitRelease('a');
         unlink("{$this->one->socket}.journal");
         $this->one->startDaemon();
-        self::failure(LostException::class, $expired->release(...));
-        self::failure(LostException::class, $forced->release(...));
-        $forced->release();
+        self::failure(LostException::class, $lock->release(...));
+        $lock->release();
+    }
+
+    public function testALockThatWasValidUntilItsReleaseIsNotReportedAsLost(): void
+    {
+        $lock = $this->one->client->lock('a', ttl: 600);
+        $this->one->daemon->kill();
+        unlink("{$this->one->socket}.journal");
+        $this->one->startDaemon();
+        self::assertSame('done', $lock->run(fn () => 'done'));
+    }
+
+    public function testADeploymentRemovesTheFilesOfThePackage(): void
+    {
+        $script = $this->one->php('$lock = $client->lock("a"); echo "locked\n"; fgets(STDIN);
+            echo json_encode($lock->isValid());');
+        $script->expect('locked');
+        rename("$this->directory/Rlock", "$this->directory/removed");
+        $this->one->rlock('force-unlock', 'a');
+        self::assertSame('false', $script->finish());
     }
 
     public function testAScriptGetsAllTheGraceTimeThatTheDaemonAllows(): void

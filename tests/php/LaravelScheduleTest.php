@@ -109,6 +109,25 @@ final class LaravelScheduleTest extends LaravelStage
         self::assertTrue($this->two->isTaken($key));
     }
 
+    public function testATaskDoesNotEndItsRunByFinishingAnotherTask(): void
+    {
+        $finish = PHP_BINARY . ' artisan schedule:finish framework/schedule-' . sha1('work');
+        $this->write('task', "$finish && echo $$ >>runs; read line <gate");
+        $this->schedule(self::BACKGROUND . ';' . self::CLOSURE . '->skip(true);');
+        $this->artisan($this->one, 'schedule:run');
+        $this->awaitRun(1);
+        self::assertTrue($this->two->isTaken($this->heldKey($this->one)));
+    }
+
+    public function testAForkedChildDoesNotEndTheRun(): void
+    {
+        $this->schedule('$schedule->call(fn () => pcntl_fork() && pcntl_wait($status) && work())
+            ->name("work")->withoutOverlapping();');
+        $this->artisan($this->one, 'schedule:run');
+        $this->awaitRun(1);
+        self::assertTrue($this->two->isTaken($this->heldKey($this->one)));
+    }
+
     public function testTheLockReturnsToARestartedDaemon(): void
     {
         $this->schedule(self::BACKGROUND . '->description("caf\xe9 " . str_repeat("é", 200));');
@@ -117,10 +136,14 @@ final class LaravelScheduleTest extends LaravelStage
         $key = $this->heldKey($this->one);
         $holder = $this->one->client->inspect($key)['holder'];
         self::assertStringStartsWith('caf? é', $holder['note']);
-        $this->one->restartDaemon();
-        $stats = fn () => json_decode($this->one->rlock('stats', '--json'));
-        self::await(fn () => $stats()->connections > 1); // ours and that of the task
-        self::assertTrue($this->two->isTaken($key));
+
+        $this->one->daemon->kill();
+        unlink($this->one->socket);
+        $server = stream_socket_server("unix://{$this->one->socket}");
+        $connection = stream_socket_accept($server, self::LONG);
+        fgets($connection); // hello
+        $params = json_decode(fgets($connection))->params;
+        self::assertSame([$key, true], [$params->key, $params->had]);
     }
 
     /** @dataProvider commands */

@@ -40,6 +40,9 @@ final class Session
     private array $table = [];
     private int $lastId = self::HELLO_ID;
 
+    /** The lock that was unlocked last. A notification of its loss can still be in the socket. */
+    private ?Request $unlocked = null;
+
     /** The daemon's lock.wait in seconds; null until a daemon has replied. */
     private ?float $defaultWait = null;
 
@@ -146,6 +149,7 @@ final class Session
     private function unlock(Request $lock): Request
     {
         unset($this->table[$lock->id]);
+        $this->unlocked = $lock;
         return $this->post('unlock', ['lock' => $lock->id]);
     }
 
@@ -256,7 +260,9 @@ final class Session
         /** @var Message $message */
         $message = json_decode($line, true);
         if (isset($message['method'])) {
-            ($this->table[$message['params']['lock'] ?? 0] ?? null)?->notify($message);
+            $id = $message['params']['lock'] ?? self::HELLO_ID;
+            $lock = $id === $this->unlocked?->id ? $this->unlocked : $this->table[$id] ?? null;
+            $lock?->notify($message);
             return;
         }
         $id = $message['id'] ?? self::HELLO_ID;

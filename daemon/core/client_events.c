@@ -10,6 +10,7 @@
 #include "daemon/core/charge.h"
 #include "daemon/core/emit.h"
 #include "daemon/core/grant.h"
+#include "daemon/core/handoff.h"
 #include "daemon/core/key.h"
 #include "daemon/core/named_lock.h"
 #include "daemon/core/pending_reply.h"
@@ -141,6 +142,7 @@ struct claim *client_events_claim(struct broker *broker, const struct ev_claim *
     } else {
         made = claim_new(session, key, user, asked, ++broker->last_claim_id, broker->now_ms);
         key_add_claim(broker, key, made);
+        handoff_on_claim(broker, made);
     }
     user_close(broker->users, user);
     return made;

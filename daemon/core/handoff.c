@@ -18,6 +18,9 @@
  * A program that polls rarely hits a gap of a few milliseconds. So after such a program had the
  * key, one gap or pause in each second is longer than the usual interval of polling. That costs an
  * eighth of the time, which is too much for keys that only rlockd uses.
+ *
+ * A try or a short wait must not fail for a free key. Such an urgent claim ends a pause, and limits
+ * a gap to the usual length. Only the claims of this host are known here.
  */
 
 #include "daemon/core/handoff.h"
@@ -25,6 +28,7 @@
 #include "daemon/core/key.h"
 #include "daemon/core/key_usage.h"
 #include "daemon/core/route.h"
+#include "daemon/core/tries.h"
 
 enum {
     HANDOFF_GAP_EVERY_MS = 100,
@@ -33,7 +37,7 @@ enum {
     HANDOFF_GAP_MS_MAX = 16,
     HANDOFF_FOREIGN_TIMES = 10,  /* as many gaps after a program that cannot queue */
     HANDOFF_POLLER_GAP_MS = 125, /* redis-py polls every 100 ms, and Symfony every 90 to 110 ms */
-    HANDOFF_PATIENT_MS = 500,    /* a pause delays only claims that can wait this much longer */
+    HANDOFF_URGENT_MS = 625,     /* a claim that times out sooner than this is urgent */
 };
 
 void handoff_set_waiting(struct broker *broker, struct lease *lease, bool others_wait)
@@ -144,10 +148,34 @@ static bool handoff_spans_period(const struct broker *broker, const struct lease
     return every_ms != 0 && lease->handoff.got_at_ms / every_ms != broker->now_ms / every_ms;
 }
 
+static bool handoff_is_urgent(const struct broker *broker, const struct claim *claim)
+{
+    const struct timer *timeout = &claim->wait->timer;
+    if (tries_is_try(claim)) {
+        return true;
+    }
+    return timer_is_set(timeout) && timeout->at_ms < broker->now_ms + HANDOFF_URGENT_MS;
+}
+
+/* Whether the gap after the held lease must be long enough for a program that polls. */
+static bool handoff_needs_long_gap(struct broker *broker, const struct key *key)
+{
+    if (!handoff_spans_period(broker, key->lease) || !key_usage_has_foreign(broker, key)) {
+        return false;
+    }
+    const struct claim *claim;
+    DL_FOREACH (key->waiting, claim) {
+        if (handoff_is_urgent(broker, claim)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 int64_t handoff_gap_ms(struct broker *broker, const struct key *key)
 {
     int64_t since_ms = key->lease->handoff.got_at_ms, now_ms = broker->now_ms;
-    if (handoff_spans_period(broker, key->lease) && key_usage_has_foreign(broker, key)) {
+    if (handoff_needs_long_gap(broker, key)) {
         return HANDOFF_POLLER_GAP_MS;
     }
     if (handoff_is_long(broker, key)) {
@@ -193,11 +221,34 @@ bool handoff_is_in_pause(struct broker *broker, const struct key *key)
     if (usage == NULL || key_has_lease(key) || key->route->state != LINK_UP) {
         return false;
     }
-    /* A try or a short wait must get a free key. Each claim is the newest one when it arrives. */
-    const struct timer *timeout = &key->waiting->prev->wait->timer;
-    if (key->n_tries > 0 ||
-        (timer_is_set(timeout) && timeout->at_ms < usage->free_until_ms + HANDOFF_PATIENT_MS)) {
-        return false;
-    }
     return !broker_is_due(broker, usage->free_until_ms);
+}
+
+/* Limits the gap after a released lease to the usual length. */
+static void handoff_shorten_gap(struct lease *lease)
+{
+    int64_t excess_ms = lease->release->gap_ms - HANDOFF_GAP_MS_MAX;
+    if (excess_ms <= 0) {
+        return;
+    }
+    lease->release->gap_ms -= excess_ms;
+    if (lease->release->stage == RELEASE_GAP) {
+        lease->retry_at_ms -= excess_ms;
+    }
+}
+
+void handoff_on_claim(struct broker *broker, const struct claim *claim)
+{
+    struct key *key = claim->key;
+    if (key_has_lease(key) || !handoff_is_urgent(broker, claim)) {
+        return;
+    }
+    struct key_usage *usage = key_usage_find(broker, key);
+    if (usage != NULL) {
+        usage->free_until_ms = 0;
+    }
+    struct lease *lease;
+    KEY_FOREACH_RELEASING (key, lease) {
+        handoff_shorten_gap(lease);
+    }
 }

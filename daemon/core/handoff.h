@@ -61,6 +61,10 @@ bool handoff_is_in_gap(const struct key *key);
  * then left free for a moment, even if a client of this host requests it again at once. */
 void handoff_begin_pause(struct broker *broker, const struct key *key);
 
-/* Whether the waiting claims make no attempt yet because of such a pause. A claim must be waiting.
- * Sets the key's timer to the end of the pause. */
+/* Whether the waiting claims make no attempt yet because of such a pause. Sets the key's timer to
+ * the end of the pause. */
 bool handoff_is_in_pause(struct broker *broker, const struct key *key);
+
+/* Called when a claim has begun to wait. A try or a short wait ends a pause, and shortens a long
+ * gap. */
+void handoff_on_claim(struct broker *broker, const struct claim *claim);

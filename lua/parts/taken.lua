@@ -46,7 +46,7 @@ end
 
 -- Notifies the holders, and returns the line of the reply.
 local function answer_taken(request, text, remaining_ms)
-    local is_foreign = #text < VALUE_LEN and not begins(text, OWN_PREFIX)
+    local is_foreign = not is_value(text) and not begins(text, OWN_PREFIX)
     local n_queued = request.if_taken == 'queue' and queue_length(request)
     return TAKEN .. field('remaining_ms', remaining_ms) .. field('queued', n_queued)
         .. field('foreign', is_foreign) .. notify_holders(request, text)

@@ -551,7 +551,7 @@ END_TEST
 START_TEST(test_foreign_holder)
 {
     DO("SET %s %s PX 30000", KEY, "a value of 73 characters, but of another make: " B_INSTANCE "/");
-    ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=1");
+    ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=1 foreign=1");
     ck_assert_int_eq(queue_len(), 1);
     expect_silence();
 }

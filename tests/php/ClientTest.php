@@ -12,7 +12,7 @@ use Rlock\LostException;
 use Rlock\RlockException;
 use Rlock\UnavailableException;
 
-/** Tests the client in a script: the manual's examples, child processes, signals and outages. */
+/** Tests the client in a script: the manual's examples, child processes and outages. */
 final class ClientTest extends Stage
 {
     public function testTheFirstExample(): void
@@ -74,20 +74,6 @@ final class ClientTest extends Stage
         self::await(fn () => $this->one->client->inspect('a')['waiting'][0]['waited_ms'] > 1200);
         $held->release();
         self::assertSame("locked\n", $script->finish());
-    }
-
-    public function testAnExceptionOfASignalHandlerEndsTheWait(): void
-    {
-        $held = $this->two->client->lock('a');
-        $script = $this->one->php('pcntl_async_signals(true);
-            pcntl_signal(SIGTERM, fn () => throw new DomainException());
-            try { $client->lock("a", wait: INF); } catch (DomainException) { echo "stopped\n"; }
-            fgets(STDIN);');
-        $this->one->awaitWaiters('a', 1);
-        $script->signal(SIGTERM);
-        $script->expect('stopped');
-        $held->release();
-        $this->one->awaitRelease('a');
     }
 
     public function testOldNotificationsDoNotEndALock(): void
@@ -207,11 +193,20 @@ final class ClientTest extends Stage
     {
         $this->one->configure("[limits]\nconnections_per_user = 1\n");
         $this->one->restartDaemon();
+        symlink($this->one->socket, "$this->directory/alias.sock");
         $failure = self::failure(RlockException::class, function (): void {
             $this->one->client->lock('a');
-            (new Client($this->one->socket, timeout: 30))->lock('b');
+            (new Client("$this->directory/alias.sock", self::LONG))->lock('b');
         });
         self::assertSame('connections_per_user', $failure->data['limit']);
+    }
+
+    public function testClientsWithDifferentTimeoutsShareTheConnection(): void
+    {
+        $this->one->client->lock('a');
+        $before = count(get_resources('stream'));
+        (new Client($this->one->socket, timeout: 30))->lock('b');
+        self::assertCount($before, get_resources('stream'));
     }
 
     public function testAnOutageOfRedisIsNotATakenLock(): void

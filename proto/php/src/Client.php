@@ -14,7 +14,7 @@ use Rlock\Internal\Session;
  * Acquires distributed locks from the rlockd of this host. All times are in seconds.
  *
  * A lock lasts until it is released or the request ends, even if the program keeps neither the Lock
- * nor the Client. Clients are cheap: those with the same arguments share one connection.
+ * nor the Client. Clients are cheap: those with the same socket share one connection.
  */
 final class Client
 {
@@ -69,8 +69,7 @@ final class Client
         if ($shared) {
             $params['mode'] = 'shared';
         }
-        $session = Session::of($this->socket, $this->timeout);
-        return new Lock($session, $session->acquire($params));
+        return Session::of($this->socket)->acquire($params, $this->timeout);
     }
 
     /**
@@ -104,6 +103,6 @@ final class Client
      */
     public function inspect(string $key): array
     {
-        return Session::of($this->socket, $this->timeout)->call('inspect', ['key' => $key]);
+        return Session::of($this->socket)->call('inspect', ['key' => $key], $this->timeout);
     }
 }

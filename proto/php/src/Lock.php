@@ -96,7 +96,7 @@ final class Lock
         }
         $this->check();
         try {
-            $this->session->call('refresh', $params);
+            $this->session->call('refresh', $params, $this->request->timeout);
         } finally {
             $this->request->validUntil = 0.0; // a shorter ttl outdates the last confirmation
         }

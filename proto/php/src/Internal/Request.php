@@ -41,11 +41,15 @@ final class Request
     /** For a lock: whether others have begun to wait. */
     public bool $isWanted = false;
 
-    /** @param array<string, mixed> $params */
+    /**
+     * @param array<string, mixed> $params
+     * @param float $timeout how long to wait for a daemon that is down or does not reply
+     */
     public function __construct(
         public readonly int $id,
         public readonly string $method,
         public array $params,
+        public readonly float $timeout = 0.0,
     ) {
         $this->createdAt = Seconds::now();
         array_walk_recursive($params, static function (mixed $value): void {
@@ -129,10 +133,15 @@ final class Request
      */
     public function result(): array
     {
-        if (isset($this->reply['error'])) {
-            throw self::exception($this->reply['error']);
-        }
-        return $this->reply['result'] ?? [];
+        return $this->reply['result'] ?? throw $this->error();
+    }
+
+    /** Returns the error of a reply that has no result. */
+    public function error(): RlockException
+    {
+        /** @var array{error: Error} $reply */
+        $reply = $this->reply;
+        return self::exception($reply['error']);
     }
 
     /** @param Error $error */

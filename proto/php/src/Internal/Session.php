@@ -7,6 +7,7 @@ declare(strict_types=1);
 
 namespace Rlock\Internal;
 
+use Rlock\Lock;
 use Rlock\LostException;
 use Rlock\RlockException;
 use Rlock\UnavailableException;
@@ -16,6 +17,7 @@ use Rlock\UnavailableException;
  *
  * The session reads only while the program waits for a reply, so what it finds in the socket can be
  * of any age. It therefore never concludes from the clock that a lock is lost. It asks the daemon.
+ * A signal handler can call a method while another one waits; see Signals.
  *
  * @phpstan-import-type Message from Request
  */
@@ -40,13 +42,13 @@ final class Session
     private array $table = [];
     private int $lastId = self::HELLO_ID;
 
-    /** The lock that was unlocked last. A notification of its loss can still be in the socket. */
+    /** The lock that was unlocked last. A reply or its loss can still be in the socket. */
     private ?Request $unlocked = null;
 
     /** The daemon's lock.wait in seconds; null until a daemon has replied. */
     private ?float $defaultWait = null;
 
-    private function __construct(private readonly string $socket, private readonly float $timeout)
+    private function __construct(private readonly string $socket)
     {
         $this->name = bin2hex(random_bytes(16));
         $this->pid = getmypid();
@@ -56,9 +58,9 @@ final class Session
     }
 
     /** Returns the session of this process. A forked child gets a session of its own. */
-    public static function of(string $socket, float $timeout): self
+    public static function of(string $socket): self
     {
-        return self::$all[getmypid() . " $timeout $socket"] ??= new self($socket, $timeout);
+        return self::$all[getmypid() . " $socket"] ??= new self($socket);
     }
 
     /** Returns whether this process has acquired the lock and has not released it. */
@@ -68,21 +70,22 @@ final class Session
     }
 
     /** @param array<string, mixed> $params */
-    public function acquire(array $params): Request
+    public function acquire(array $params, float $timeout): Lock
     {
-        $lock = $this->post('lock', $params);
+        $lock = new Request(++$this->lastId, 'lock', $params, $timeout);
         try {
+            $this->post($lock);
             $this->await($lock, $lock->createdAt);
+            if ($lock->isGranted()) {
+                return new Lock($this, $lock);
+            }
         } catch (\Throwable $failure) {
             // The grant might be on its way. A signal handler can have thrown, too.
             $this->unlock($lock);
             throw $failure;
         }
-        if (!$lock->isGranted()) {
-            unset($this->table[$lock->id]);
-            $lock->result();
-        }
-        return $lock;
+        unset($this->table[$lock->id]);
+        throw $lock->error();
     }
 
     /** Returns for how many seconds the lock is certain. */
@@ -91,10 +94,12 @@ final class Session
         $start = Seconds::now();
         // A pending reply describes an earlier time, and the daemon would ignore a repetition.
         $this->await($lock, $start);
-        if ($lock->loss === null) {
-            $this->send($lock);
-            $this->await($lock, $start);
-        }
+        Signals::deferDuring(function () use ($lock): void {
+            if ($lock->loss === null && $this->has($lock)) {
+                $this->send($lock);
+            }
+        });
+        $this->await($lock, $start);
         if ($lock->loss !== null) {
             throw $lock->loss;
         }
@@ -106,10 +111,11 @@ final class Session
      * @param array<string, mixed> $params
      * @return array<string, mixed>
      */
-    public function call(string $method, array $params): array
+    public function call(string $method, array $params, float $timeout): array
     {
-        $request = $this->post($method, $params);
+        $request = new Request(++$this->lastId, $method, $params, $timeout);
         try {
+            $this->post($request);
             $this->await($request, $request->createdAt);
         } finally {
             unset($this->table[$request->id]);
@@ -148,18 +154,21 @@ final class Session
     /** Ends a lock in any state, without waiting for the reply. */
     private function unlock(Request $lock): Request
     {
-        unset($this->table[$lock->id]);
-        $this->unlocked = $lock;
-        return $this->post('unlock', ['lock' => $lock->id]);
+        return Signals::deferDuring(function () use ($lock): Request {
+            unset($this->table[$lock->id]);
+            $this->unlocked = $lock;
+            $unlock = new Request(++$this->lastId, 'unlock', ['lock' => $lock->id], $lock->timeout);
+            $this->post($unlock);
+            return $unlock;
+        });
     }
 
-    /** @param array<string, mixed> $params */
-    private function post(string $method, array $params): Request
+    private function post(Request $request): void
     {
-        $request = new Request(++$this->lastId, $method, $params);
-        $this->table[$request->id] = $request;
-        $this->send($request);
-        return $request;
+        Signals::deferDuring(function () use ($request): void {
+            $this->table[$request->id] = $request;
+            $this->send($request);
+        });
     }
 
     /** Without a connection, the request is left to connect(). */
@@ -174,34 +183,37 @@ final class Session
     private function await(Request $request, float $start): void
     {
         while ($request->reply === null) {
-            $deadline = $start + ($request->wait($this->defaultWait) ?? 0.0) + $this->timeout;
+            $deadline = $start + ($request->wait($this->defaultWait) ?? 0.0) + $request->timeout;
             // The clock is read first, so that a process that was paused still reads its reply.
             $isLate = Seconds::now() >= $deadline;
-            $connection = $this->connection;
-            if ($connection === null || $connection->hasEnded()) {
-                $connection = $this->awaitDaemon($deadline);
+            if (!$this->isConnected()) {
+                $this->awaitDaemon($deadline, $request->timeout);
             }
-            $line = $connection->receive();
-            if ($line !== null) {
-                $this->handle($line, $connection);
-            } elseif ($isLate) {
+            // A signal handler can have read the reply in the meantime.
+            $receive = fn (): bool => $request->reply !== null || $this->receive();
+            if (!Signals::deferDuring($receive) && $isLate) {
                 $message = "rlockd at $this->socket does not reply";
                 throw new UnavailableException('unavailable', $message);
             }
         }
     }
 
-    /** Tries to connect until the deadline, but not for long if no daemon has ever replied. */
-    private function awaitDaemon(float $deadline): Connection
+    private function isConnected(): bool
     {
-        $patience = $this->defaultWait === null ? $this->timeout : self::MAX_RESTART_SECONDS;
-        $deadline = min($deadline, Seconds::now() + max($patience, $this->timeout));
+        return $this->connection !== null && !$this->connection->hasEnded();
+    }
+
+    /** Tries to connect until the deadline, but not for long if no daemon has ever replied. */
+    private function awaitDaemon(float $deadline, float $timeout): void
+    {
+        $patience = $this->defaultWait === null ? $timeout : self::MAX_RESTART_SECONDS;
+        $deadline = min($deadline, Seconds::now() + max($patience, $timeout));
         if ($this->connection !== null) {
             usleep(self::RECONNECT_MICROSECONDS);
         }
-        while (true) {
+        while (!$this->isConnected()) {
             try {
-                return $this->connect();
+                Signals::deferDuring($this->connect(...));
             } catch (UnavailableException $failure) {
                 if (Seconds::now() >= $deadline) {
                     throw $failure;
@@ -212,7 +224,7 @@ final class Session
     }
 
     /** Begins the session or returns to it, and sends all open requests. */
-    private function connect(): Connection
+    private function connect(): void
     {
         $connection = $this->connection = $this->greet();
         $this->requestEnd = RequestEnd::watch(function () use ($connection): void {
@@ -223,7 +235,6 @@ final class Session
         foreach ($this->table as $request) {
             $this->send($request);
         }
-        return $connection;
     }
 
     private function greet(): Connection
@@ -255,36 +266,38 @@ final class Session
         }
     }
 
-    private function handle(string $line, Connection $connection): void
+    /** Handles the next message. Returns false if none has arrived for a moment. */
+    private function receive(): bool
     {
+        $line = $this->connection?->receive();
+        if ($line === null) {
+            return false;
+        }
         /** @var Message $message */
         $message = json_decode($line, true);
+        $id = $message['id'] ?? $message['params']['lock'] ?? self::HELLO_ID;
+        $request = $id === $this->unlocked?->id ? $this->unlocked : $this->table[$id] ?? null;
         if (isset($message['method'])) {
-            $id = $message['params']['lock'] ?? self::HELLO_ID;
-            $lock = $id === $this->unlocked?->id ? $this->unlocked : $this->table[$id] ?? null;
-            $lock?->notify($message);
-            return;
+            $request?->notify($message);
+        } elseif ($id === self::HELLO_ID) {
+            $this->handleHello($message);
+        } else {
+            $request?->answer($message);
+            if ($request?->method !== 'lock') {
+                unset($this->table[$id]);
+            }
         }
-        $id = $message['id'] ?? self::HELLO_ID;
-        if ($id === self::HELLO_ID) {
-            $this->handleHello($message, $connection);
-            return;
-        }
-        $request = $this->table[$id] ?? null;
-        $request?->answer($message);
-        if ($request?->method !== 'lock') {
-            unset($this->table[$id]);
-        }
+        return true;
     }
 
     /** @param Message $message the reply to `hello`, or an error about the whole connection */
-    private function handleHello(array $message, Connection $connection): void
+    private function handleHello(array $message): void
     {
         if (isset($message['result']['defaults'])) {
             $this->defaultWait = ($message['result']['defaults']['wait_ms'] ?? INF) / 1000;
             return;
         }
-        $connection->shutDown();
+        $this->connection?->shutDown();
         if (isset($message['error']) && $message['error']['data']['reason'] === 'limit') {
             throw Request::exception($message['error']);
         }

@@ -1,0 +1,38 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Internal;
+
+/**
+ * @internal Keeps signal handlers out of the steps that change a session.
+ *
+ * With pcntl_async_signals(), a handler can run after any function call. If it then threw an
+ * exception or used a lock itself, a line that was just read or written would be lost or repeated.
+ */
+final class Signals
+{
+    /**
+     * Calls $step, which must not block for long, and then the handlers of the signals that came.
+     *
+     * @template T
+     * @param \Closure(): T $step
+     * @return T
+     */
+    public static function deferDuring(\Closure $step): mixed
+    {
+        if (!function_exists('pcntl_async_signals') || !pcntl_async_signals()) {
+            return $step();
+        }
+        try {
+            pcntl_async_signals(false);
+            return $step();
+        } finally {
+            pcntl_async_signals(true);
+            pcntl_signal_dispatch();
+        }
+    }
+}

@@ -119,6 +119,22 @@ final class LaravelScheduleTest extends LaravelStage
         self::assertTrue($this->two->isTaken($this->heldKey($this->one)));
     }
 
+    /** @dataProvider tasks */
+    public function testATaskDoesNotEndItsRunByClearingTheCache(string $task): void
+    {
+        $clear = PHP_BINARY . ' artisan schedule:clear-cache';
+        $this->write('task', "$clear && echo $$ >>runs; read line <gate");
+        $closure = 'fn () => Illuminate\Support\Facades\Artisan::call("schedule:clear-cache")
+            || work()';
+        $this->schedule(str_replace('work(...)', $closure, $task) . ';');
+        $this->artisan($this->one, 'schedule:run');
+        $this->awaitRun(1);
+        $key = $this->heldKey($this->one);
+        $this->assertSkipped($this->two);
+        $this->endTask();
+        $this->two->awaitRelease($key);
+    }
+
     public function testAForkedChildDoesNotEndTheRun(): void
     {
         $this->schedule('$schedule->call(fn () => pcntl_fork() && pcntl_wait($status) && work())

@@ -10,6 +10,7 @@ namespace Rlock\Laravel;
 use Illuminate\Console\Events\ScheduledTaskFinished;
 use Illuminate\Console\Scheduling\Event;
 use Illuminate\Console\Scheduling\EventMutex;
+use Illuminate\Console\Scheduling\ScheduleClearCacheCommand;
 use Illuminate\Contracts\Debug\ExceptionHandler;
 use Illuminate\Contracts\Events\Dispatcher;
 use Rlock\Client;
@@ -22,6 +23,9 @@ use Rlock\RlockException;
 final class ScheduleMutex implements EventMutex
 {
     private const MAX_NOTE_BYTES = 256;
+
+    /** If the daemon is down, create() waits for it. Waiting twice would delay the other tasks. */
+    private const EXISTS_TIMEOUT_SECONDS = 1.0;
 
     /** @var array<string, Keeper> The keepers that this process has started, by key. */
     private array $keepers = [];
@@ -61,7 +65,7 @@ final class ScheduleMutex implements EventMutex
 
     public function exists(Event $event): bool
     {
-        $client = new Client($this->settings->socket);
+        $client = new Client($this->settings->socket, self::EXISTS_TIMEOUT_SECONDS);
         $key = $this->keyOf($event);
         try {
             if ($client->inspect($key)['state'] === 'free') {
@@ -80,6 +84,11 @@ final class ScheduleMutex implements EventMutex
     /** Releases the lock if this process belongs to the run of the task that holds it. */
     public function forget(Event $event): void
     {
+        // A task, such as a deployment, might clear stale locks. Its own lock is not one of them.
+        $callers = array_column(debug_backtrace(DEBUG_BACKTRACE_IGNORE_ARGS), 'class');
+        if (in_array(ScheduleClearCacheCommand::class, $callers, true)) {
+            return;
+        }
         $key = $this->keyOf($event);
         $keeper = $this->keepers[$key] ?? Keeper::inherited($key);
         unset($this->keepers[$key]);

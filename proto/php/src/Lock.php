@@ -38,6 +38,7 @@ final class Lock
      * @param callable(Lock): T $work
      * @return T
      * @throws LostException if the lock was lost. An exception of $work takes precedence.
+     * @throws UnavailableException if that is unknown, although $work has finished
      */
     public function run(callable $work): mixed
     {

@@ -32,14 +32,23 @@ final class SignalsTest extends Stage
         $throw = 'if (in_array(Rlock\Internal\Session::class,
             array_column(debug_backtrace(), "class"))) { throw new DomainException(); }';
         $relock = '$other = $client->lock("b", wait: 15); $isArmed = false; $other->release();';
+        $release = '$isArmed = false; $other = $client->lock("b", wait: 15);
+            try { $isArmed = true; $other->release(); }
+            finally { $isArmed = false; $other->release(); }';
         return [
             'a check during a check' => ['$held->check();', '$held->check();'],
             'a release during a check' => [
-                '$held->isValid(); $isArmed = false; $held->release(); $held = $client->lock("a");',
-                '$held->release();',
+                'try { $held->check(); } catch (Rlock\LostException) {}
+                    $isArmed = false; $held->release(); $held = $client->lock("a");',
+                '$held->release(); $held = $client->lock("a"); $client->lock("b")->release();',
             ],
             'an exception during a check' => ['$held->check();', $throw],
             'an exception during a request' => [$relock, $throw],
+            'an exception during a release' => [$release, $throw],
+            'a warning during a request' => [
+                '$client->inspect("a");',
+                'error_clear_last(); @trigger_error("x"); error_get_last() || print("hidden");',
+            ],
         ];
     }
 
@@ -49,7 +58,7 @@ final class SignalsTest extends Stage
         $script = $this->one->php('$held = $client->lock("a");
             [$isArmed, $count] = [false, 0];
             pcntl_async_signals(true);
-            pcntl_signal(SIGUSR1, function () use (&$isArmed, &$count, &$held) {
+            pcntl_signal(SIGUSR1, function () use (&$isArmed, &$count, &$held, $client) {
                 if ($isArmed) {
                     [$isArmed, $count] = [false, $count + 1];
                     ' . $handler . '

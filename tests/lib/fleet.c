@@ -92,7 +92,6 @@ TCase *fleet_case(Suite *suite, const char *name, void (*open)(void))
 {
     TCase *tcase = tcase_create(name);
     tcase_add_checked_fixture(tcase, open, fleet_close);
-    tcase_set_timeout(tcase, 60);
     suite_add_tcase(suite, tcase);
     return tcase;
 }

@@ -44,7 +44,6 @@ Suite *test_manual_suite(void)
     TCase *tcase = tcase_create("manual");
     /* Without a match, the pattern itself is run, and fails. */
     (void)glob("tests/manual/test_*.py", GLOB_NOCHECK, NULL, &manual_tests);
-    tcase_set_timeout(tcase, MANUAL_LIMIT_S);
     tcase_add_loop_test(tcase, test_manual, 0, (int)manual_tests.gl_pathc);
     suite_add_tcase(suite, tcase);
     return suite;

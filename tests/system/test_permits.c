@@ -220,7 +220,6 @@ Suite *test_permits_suite(void)
 {
     Suite *suite = suite_create("permits");
     TCase *tcase = tcase_create("hosts");
-    tcase_set_timeout(tcase, 2 * AWAIT_MS_MAX / 1000);
     tcase_add_checked_fixture(tcase, permits_open, permits_close);
     suite_add_tcase(suite, tcase);
     tcase_add_test(tcase, test_two_jobs_of_two_and_a_third);

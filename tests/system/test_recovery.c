@@ -258,7 +258,6 @@ Suite *test_recovery_suite(void)
     Suite *suite = suite_create("recovery");
     TCase *tcase = tcase_create("recovery");
     tcase_add_checked_fixture(tcase, open_hosts, close_hosts);
-    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_flushall);
     tcase_add_test(tcase, test_restart_without_data);
     tcase_add_test(tcase, test_locks_of_several_are_set_again);
@@ -270,7 +269,6 @@ Suite *test_recovery_suite(void)
     tcase_add_test(tcase, test_counter_is_mended);
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("fresh");
-    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_messages_about_the_list_are_heard);
     tcase_add_test(tcase, test_flushall_is_heard);
     tcase_add_test(tcase, test_a_new_host_beside_one_that_stands_still);

@@ -33,7 +33,7 @@ Suite *test_rlock_sandbox_suite(void);
 /* A loop, because a shell might miss a signal that arrives just before it starts a program. */
 #define UNTIL_SIGNAL "echo up; while :; do sleep 0.01; done"
 
-enum { SANDBOX_LIMIT_S = 180, SANDBOX_KILLS = 12 };
+enum { SANDBOX_KILLS = 12 };
 
 static char tmpdir[SCRATCH_PATH_CAP];
 
@@ -421,7 +421,6 @@ Suite *test_rlock_sandbox_suite(void)
 {
     Suite *suite = suite_create("rlock_sandbox");
     TCase *tcase = tcase_create("sandbox");
-    tcase_set_timeout(tcase, SANDBOX_LIMIT_S);
     tcase_add_checked_fixture(tcase, sandbox_setup, sandbox_teardown);
     tcase_add_test(tcase, test_output_and_status_are_the_commands);
     tcase_add_test(tcase, test_first_lock_is_granted_at_once);

@@ -373,7 +373,6 @@ Suite *test_rlock_usage_suite(void)
     Suite *suite = suite_create("system: rlock usage");
     TCase *tcase = tcase_create("without a daemon");
     tcase_add_checked_fixture(tcase, open_without_daemon, NULL);
-    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_every_command_has_a_page);
     tcase_add_test(tcase, test_every_example_parses);
     tcase_add_test(tcase, test_mistakes_get_their_remedy);

@@ -210,7 +210,6 @@ Suite *test_tries_suite(void)
     Suite *suite = suite_create("tries");
     TCase *tcase = tcase_create("tries");
     tcase_add_checked_fixture(tcase, tries_set_up, tries_tear_down);
-    tcase_set_timeout(tcase, 2 * AWAIT_MS_MAX / 1000.0);
     tcase_add_loop_test(tcase, test_the_other_daemon_is_slow, 0, TRIES_KINDS);
     tcase_add_test(tcase, test_the_release_is_slow);
     tcase_add_test(tcase, test_one_more_permit);

@@ -139,7 +139,6 @@ Suite *test_wanted_suite(void)
     Suite *suite = suite_create("wanted");
     TCase *tcase = tcase_create("wanted");
     tcase_add_checked_fixture(tcase, wanted_open, wanted_close);
-    tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, test_told_once, 0, 2);
     tcase_add_loop_test(tcase, test_told_at_once, 0, 2);
     tcase_add_loop_test(tcase, test_told_by_the_next_program, 0, 2);

@@ -446,7 +446,6 @@ Suite *test_watch_suite(void)
     Suite *suite = suite_create("watch");
     TCase *tcase = tcase_create("hosts");
     tcase_add_checked_fixture(tcase, watch_open_hosts, watch_close_hosts);
-    tcase_set_timeout(tcase, 20);
     tcase_add_loop_test(tcase, test_each_holder, 0, WATCH_HOSTS);
     tcase_add_loop_test(tcase, test_passed_on, 0, WATCH_HOSTS);
     tcase_add_test(tcase, test_time);
@@ -465,13 +464,11 @@ Suite *test_watch_suite(void)
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("rights");
     tcase_add_checked_fixture(tcase, watch_open_quiet, watch_close_hosts);
-    tcase_set_timeout(tcase, 20);
     tcase_add_test(tcase, test_not_told);
     suite_add_tcase(suite, tcase);
     if (other_user_is_possible("watching as another user")) {
         tcase = tcase_create("rules");
         tcase_add_checked_fixture(tcase, watch_open_rules, watch_close_hosts);
-        tcase_set_timeout(tcase, 20);
         tcase_add_test(tcase, test_rights);
         suite_add_tcase(suite, tcase);
     }

@@ -299,7 +299,6 @@ static TCase *many_case(Suite *suite, const char *name, void (*open)(void))
 {
     TCase *tcase = tcase_create(name);
     tcase_add_checked_fixture(tcase, open, many_close);
-    tcase_set_timeout(tcase, 30);
     suite_add_tcase(suite, tcase);
     return tcase;
 }

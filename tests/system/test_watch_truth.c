@@ -237,7 +237,6 @@ static TCase *truth_case(Suite *suite, const char *name, void (*open)(void))
 {
     TCase *tcase = tcase_create(name);
     tcase_add_checked_fixture(tcase, open, truth_close);
-    tcase_set_timeout(tcase, 20);
     suite_add_tcase(suite, tcase);
     return tcase;
 }

@@ -153,7 +153,6 @@ Suite *test_window_suite(void)
     tcase_add_test(tcase, test_a_restart_does_not_turn_a_long_lease_into_a_window);
     if (getenv("RLOCK_TEST_RIGHTS") == NULL) { /* Sentinels need more rights than these */
         tcase = tcase_create("sentinels");
-        tcase_set_timeout(tcase, 60);
         tcase_add_test(tcase, test_sentinels_add_five_seconds);
         suite_add_tcase(suite, tcase);
     }

@@ -206,7 +206,6 @@ Suite *test_history_archive_suite(void)
 {
     Suite *suite = suite_create("history_archive");
     TCase *tcase = tcase_create("history_archive");
-    tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, a_flood_leaves_the_last_runs_of_other_keys, 0, N_FLOODS);
     tcase_add_test(tcase, a_busy_program_leaves_the_last_runs_of_others);
     tcase_add_test(tcase, new_records_follow_an_archive_without_pages);

@@ -189,7 +189,6 @@ Suite *test_history_search_suite(void)
 {
     Suite *suite = suite_create("history_search");
     TCase *tcase = tcase_create("history_search");
-    tcase_set_timeout(tcase, 30);
     tcase_add_loop_test(tcase, records_are_found_while_the_history_grows_and_shrinks, 0, 4);
     tcase_add_loop_test(tcase, a_search_costs_as_much_as_its_results, 0,
                         sizeof(costs) / sizeof(costs[0]));

@@ -204,7 +204,6 @@ Suite *test_scan_suite(void)
 {
     Suite *suite = suite_create("scan");
     TCase *tcase = tcase_create("scan");
-    tcase_set_timeout(tcase, 30);
     tcase_add_checked_fixture(tcase, NULL, stage_close);
     tcase_add_loop_test(tcase, a_page_takes_one_turn, 0, sizeof(lists) / sizeof(lists[0]));
     tcase_add_test(tcase, unwanted_keys_are_skipped_in_turns);

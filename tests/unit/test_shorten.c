@@ -86,7 +86,6 @@ Suite *test_shorten_suite(void)
 {
     Suite *suite = suite_create("shorten");
     TCase *tcase = tcase_create("shorten");
-    tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, the_job_remains, 0, sizeof(commands) / sizeof(commands[0]));
     tcase_add_test(tcase, any_command_fits_and_keeps_some_text);
     tcase_add_test(tcase, widths_are_columns);

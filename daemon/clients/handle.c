@@ -122,6 +122,7 @@ static void handle_unlock(const struct call *call)
         .at_least_ms = message->terms.at_least_ms,
         .exit_status = {.is_known = message->exit_status >= 0,
                         .code = (uint8_t)message->exit_status},
+        .forbids_early_reply = !message->early_reply,
     };
     size_t i = 0;
     if (call->lock_id != 0 && handle_unlock_other(call)) {

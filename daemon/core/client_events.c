@@ -12,6 +12,7 @@
 #include "daemon/core/grant.h"
 #include "daemon/core/handoff.h"
 #include "daemon/core/key.h"
+#include "daemon/core/linger.h"
 #include "daemon/core/named_lock.h"
 #include "daemon/core/pending_reply.h"
 #include "daemon/core/permits.h"
@@ -237,6 +238,7 @@ void client_events_unlock_grant(struct broker *broker, struct claim *grant,
     }
     struct pending_reply *pending =
         pending_reply_add(broker, grant->key->lease, PENDING_UNLOCK, &asked->from);
+    pending->can_be_early = linger_accepts_early_reply(grant, asked);
     pending->fence = grant->fence;
     pending->held_ms = broker->now_ms - grant->granted_at_ms;
     pending->resting_ms = timing_max(grant->key->lease->rests_until_ms - broker->now_ms, 0);

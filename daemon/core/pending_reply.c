@@ -102,6 +102,17 @@ void pending_reply_answer_unlocks(struct broker *broker, struct lease *lease)
     }
 }
 
+void pending_reply_answer_early(struct broker *broker, struct lease *lease)
+{
+    struct pending_reply *pending, *next;
+    DL_FOREACH_SAFE (lease->pending_replies, pending, next) {
+        if (pending->can_be_early) {
+            pending_reply_answer_unlock(broker, lease->key, pending);
+            pending_reply_free(lease, pending);
+        }
+    }
+}
+
 void pending_reply_refuse_unlocks(struct broker *broker, struct lease *lease, enum refusal refusal,
                                   enum ending why, const char *last_error)
 {

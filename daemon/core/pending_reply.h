@@ -23,6 +23,7 @@ struct pending_reply {
     int64_t by_ms;                     /* when it is refused at the latest */
     int64_t fence;                     /* of the grant */
     int64_t held_ms, resting_ms;       /* UNLOCK */
+    bool can_be_early;                 /* UNLOCK: the holder accepts an early reply; not saved */
     bool is_sent;                      /* REFRESH: the renewal under way answers it */
     struct claim *grant;               /* REFRESH: the grant with that fence; otherwise NULL */
     struct pending_reply *prev, *next; /* in lease->pending_replies */
@@ -40,6 +41,8 @@ void pending_reply_settle(struct broker *broker, struct lease *lease);
 
 /* The lease has been passed on or given back: unlocks are done. */
 void pending_reply_answer_unlocks(struct broker *broker, struct lease *lease);
+/* The lease is about to be released: answers the unlocks that accept an early reply. */
+void pending_reply_answer_early(struct broker *broker, struct lease *lease);
 /* The lease will not be passed on or given back: unlocks are refused. `why` is for not_held,
  * `last_error` for unavailable. */
 void pending_reply_refuse_unlocks(struct broker *broker, struct lease *lease, enum refusal refusal,

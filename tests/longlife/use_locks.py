@@ -65,7 +65,7 @@ class UseLocks(Steps):
         params = self._name_lock(hold)
         if hold.kind.mode == "exclusive":
             params |= dice.some(0.1, at_least_ms=dice.duration())
-        params |= dice.some(0.3, exit_status=dice.randint(0, 255))
+        params |= dice.some(0.3, exit_status=dice.randint(0, 255), early_reply=dice.chance(0.5))
         return [self.world.send(client, "unlock", **params)]
 
     def _name_lock(self, hold: Hold) -> Json:

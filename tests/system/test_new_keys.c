@@ -9,6 +9,7 @@
  *     client ... scene.rlockd ... proxy ... redis-server
  */
 
+#include "tests/lib/named.h"
 #include "tests/lib/scene.h"
 
 #include <stdio.h>
@@ -20,7 +21,8 @@ Suite *test_new_keys_suite(void);
 #define NEW_KEYS_CONFIG(linger) "timeout = 1m\n[lease]\nlinger = " linger "\nttl = 1h\n"
 
 enum {
-    UNAVAILABLE = 4, /* the error code */
+    NOT_HELD = 2, /* the error codes */
+    UNAVAILABLE = 4,
     SILENCE_MS = 300,
     N_KEYS = 20,
     KEY_CAP = 16,
@@ -35,6 +37,11 @@ static void new_keys_open(const char *config)
 static void new_keys_set_up(void)
 {
     new_keys_open(NEW_KEYS_CONFIG("auto"));
+}
+
+static void new_keys_set_up_defaults(void)
+{
+    new_keys_open("");
 }
 
 static void new_keys_set_up_strict(void)
@@ -63,7 +70,7 @@ enum { N_KINDS = sizeof(kinds) / sizeof(kinds[0]) };
 START_TEST(test_the_release_follows_the_reply)
 {
     char key[KEY_CAP];
-    struct client *client = scene_client();
+    struct client *client = named_client();
     AWAIT(new_keys_unlock_early(client, kinds[_i], key));
     ck_assert(probe_has(scene.probe, key));
     proxy_hold_requests(scene.proxy, false);
@@ -76,7 +83,7 @@ START_TEST(test_a_try_on_another_host_gets_the_key)
 {
     char key[KEY_CAP];
     struct rlockd *other = rlockd_start(redis_server_socket(scene.redis), NEW_KEYS_CONFIG("0"));
-    struct client *client = scene_client(), *trier = client_open(other->socket_path);
+    struct client *client = named_client(), *trier = client_open(other->socket_path);
     AWAIT(probe_n_listening(scene.probe) == 2);
     client_lock(trier, "ready");
     AWAIT(new_keys_unlock_early(client, kinds[_i], key));
@@ -94,7 +101,7 @@ END_TEST
 START_TEST(test_a_try_on_this_host_gets_the_key_after_script_flush)
 {
     char key[KEY_CAP];
-    struct client *client = scene_client();
+    struct client *client = named_client();
     probe_do(scene.probe, "SCRIPT FLUSH");
     AWAIT(new_keys_unlock_early(client, "", key));
     int id = client_ask(client, "try_lock", "{'key':'%s'}", key);
@@ -107,7 +114,7 @@ END_TEST
 START_TEST(test_inspect_on_this_host_finds_the_key_free_after_script_flush)
 {
     char key[KEY_CAP];
-    struct client *client = scene_client();
+    struct client *client = named_client();
     probe_do(scene.probe, "SCRIPT FLUSH");
     client_call(client, "inspect", "{'key':'loads its script'}");
     AWAIT(new_keys_unlock_early(client, "", key));
@@ -121,8 +128,39 @@ END_TEST
 START_TEST(test_linger_0_waits_for_the_release)
 {
     char key[KEY_CAP];
-    ck_assert(!new_keys_unlock_early(scene_client(), kinds[_i], key));
+    ck_assert(!new_keys_unlock_early(named_client(), kinds[_i], key));
     ck_assert(!probe_has(scene.probe, key));
+}
+END_TEST
+
+static const struct {
+    const char *hello, *lock, *unlock; /* parameters; NULL: no `hello` */
+} reporting[] = {
+    {NULL, "", ""},
+    {NULL, ",'mode':'shared'", ""},
+    {"{'session':{'grace_ms':60000}}", "", ""},
+    {NAMED_HELLO, ",'auto_refresh':false", ""},
+    {NAMED_HELLO, "", ",'early_reply':false"},
+};
+enum { N_REPORTING = sizeof(reporting) / sizeof(reporting[0]) };
+
+START_TEST(test_an_unlock_reports_a_deleted_or_overwritten_key)
+{
+    static const struct {
+        const char *command, *why;
+    } losses[] = {{"DEL deleted", "deleted"}, {"SET taken other", "taken"}};
+    struct client *client = scene_client();
+    if (reporting[_i].hello != NULL) {
+        client_call(client, "hello", "%s", reporting[_i].hello);
+    }
+    for (size_t i = 0; i < sizeof(losses) / sizeof(losses[0]); i++) {
+        const char *key = losses[i].why;
+        client_call(client, "lock", "{'key':'%s'%s}", key, reporting[_i].lock);
+        probe_do(scene.probe, losses[i].command);
+        int id = client_ask(client, "unlock", "{'key':'%s'%s}", key, reporting[_i].unlock);
+        json_t *data = client_expect_error(client, id, NOT_HELD, "not_held");
+        ck_assert_str_eq(member_text(data, "why"), losses[i].why);
+    }
 }
 END_TEST
 
@@ -204,6 +242,8 @@ Suite *test_new_keys_suite(void)
     tcase_add_test(tcase, test_inspect_on_this_host_finds_the_key_free_after_script_flush);
     tcase = scene_case(suite, "strict", new_keys_set_up_strict);
     tcase_add_loop_test(tcase, test_linger_0_waits_for_the_release, 0, N_KINDS);
+    tcase = scene_case(suite, "defaults", new_keys_set_up_defaults);
+    tcase_add_loop_test(tcase, test_an_unlock_reports_a_deleted_or_overwritten_key, 0, N_REPORTING);
     tcase_add_test(tcase, test_the_keys_of_a_turn_share_a_call);
     tcase_add_test(tcase, test_a_key_of_another_type_fails_alone);
     tcase_add_test(tcase, test_a_forbidden_key_fails_alone);

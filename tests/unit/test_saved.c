@@ -120,7 +120,8 @@ static const struct lease_release lease_release_values = {RELEASE_GAP, 1, 2, 3, 
 
 static const struct pending_reply pending_reply_values = {
     PENDING_REFRESH, /* session_id, request_id */ 1, 2,
-    /* by_ms, fence, held_ms, resting_ms, is_sent */ 3, /* as the claim's */ 9, 5, 6, true,
+    /* by_ms, fence, held_ms, resting_ms */ 3, /* as the claim's */ 9, 5, 6,
+    /* can_be_early, is_sent */ false, true,
     NULL, NULL, NULL, NULL, NULL,
 };
 
@@ -305,7 +306,7 @@ static const struct ev_claim ev_claim_values = {
 static const struct ev_refresh ev_refresh_values = {
     FROM, /* fence, ttl_ms, max_hold_ms */ 1, 2, 3, NULL, /* note_len */ 4,
 };
-static const struct ev_unlock ev_unlock_values = {FROM, /* fence */ 1, 2, {true, 3}};
+static const struct ev_unlock ev_unlock_values = {FROM, /* fence */ 1, 2, {true, 3}, true};
 static const struct ev_force ev_force_values = {FROM, /* any_type, now */ true, true};
 /* clang-format on */
 

@@ -34,12 +34,19 @@ static void tear_down(void)
 }
 
 /* Peer 1 gets "a" at the time 50, after an attempt at the time 0. */
-static void hold(struct ev_claim claim)
+static void hold_unnamed(struct ev_claim claim)
 {
     story_claim(story, 1, 1, "a", claim);
     story_until(story, 50);
     story_answer(story, 1, ANSWER_OURS);
     story_skip(story);
+}
+
+/* The same in a named session. */
+static void hold(struct ev_claim claim)
+{
+    claim.from.lock_id = 1;
+    hold_unnamed(claim);
 }
 
 /* Unlocks at the time 50, and expects that the reply follows Redis's answer. */
@@ -98,6 +105,31 @@ START_TEST(linger_0_is_strict)
     hold(CLAIM());
     linger(_i == 0 ? LINGER_AUTO : 0);
     expect_strict_unlock();
+}
+END_TEST
+
+START_TEST(a_session_without_a_name_is_strict)
+{
+    hold_unnamed(CLAIM());
+    expect_strict_unlock();
+}
+END_TEST
+
+START_TEST(a_lock_without_auto_refresh_is_strict)
+{
+    hold(CLAIM(.auto_refresh = false));
+    expect_strict_unlock();
+}
+END_TEST
+
+START_TEST(a_forced_unlock_waits_for_its_release)
+{
+    hold(CLAIM());
+    story_force(story, 2, 1, "a");
+    story_skip(story);
+    story_answer(story, 2, ANSWER_OURS);
+    story_expect(story, "[  50] 2:1 forced a\n"
+                        "[  50] forget value 1\n");
 }
 END_TEST
 
@@ -190,6 +222,9 @@ Suite *test_story_early_reply_suite(void)
     tcase_add_test(tcase, an_older_lease_waits_for_its_release);
     tcase_add_test(tcase, a_renewal_makes_the_lease_fresh_again);
     tcase_add_loop_test(tcase, linger_0_is_strict, 0, 2);
+    tcase_add_test(tcase, a_session_without_a_name_is_strict);
+    tcase_add_test(tcase, a_lock_without_auto_refresh_is_strict);
+    tcase_add_test(tcase, a_forced_unlock_waits_for_its_release);
     tcase_add_test(tcase, a_daemon_without_inquiries_is_strict);
     tcase_add_test(tcase, a_key_that_stays_locked_waits_for_its_release);
     tcase_add_test(tcase, a_missing_lease_is_not_reported_as_unlocked);

@@ -21,9 +21,13 @@ static const struct record_field event_fields[] = {
 static const struct record_field claim_fields[] = {EVENT(claim.n_keys), EVENT(claim.quota_max)};
 static const struct record_field refresh_fields[] = {EVENT(refresh.fence), EVENT(refresh.ttl_ms),
                                                      EVENT(refresh.max_hold_ms)};
-static const struct record_field unlock_fields[] = {EVENT(unlock.fence), EVENT(unlock.at_least_ms),
-                                                    EVENT(unlock.exit_status.is_known),
-                                                    EVENT(unlock.exit_status.code)};
+static const struct record_field unlock_fields[] = {
+    EVENT(unlock.fence),
+    EVENT(unlock.at_least_ms),
+    EVENT(unlock.exit_status.is_known),
+    EVENT(unlock.exit_status.code),
+    EVENT(unlock.forbids_early_reply),
+};
 static const struct record_field force_fields[] = {EVENT(force.any_type), EVENT(force.now)};
 
 static void event_record_write_claim(const struct event *event, struct buf *out)

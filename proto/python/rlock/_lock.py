@@ -148,7 +148,11 @@ class Lock:
     def rest(self, at_least: Duration) -> None:
         """Keeps the key locked for this long after the grant, even if it is released earlier. Call
         this when a job has succeeded, so that another host can retry a job that has failed."""
-        self._claim().rest = {"at_least_ms": milliseconds("at_least", at_least)}
+        self._claim().unlock_params["at_least_ms"] = milliseconds("at_least", at_least)
+
+    def _forbid_early_reply(self) -> None:
+        """Lets release() report a key that was deleted or overwritten just after the grant."""
+        self._claim().unlock_params["early_reply"] = False
 
     # ---- the state of the lock ----
 

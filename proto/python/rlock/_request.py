@@ -76,7 +76,7 @@ class Claim(Request):
         self.loss: Optional[str] = None  # why the lock was lost
         self.lost = Event()
         self.wanted = Event()
-        self.rest: Json = {}  # `at_least_ms` for the unlock
+        self.unlock_params: Json = {}  # in addition to `lock`
 
     def on_reply(self, reply: Json, clock_ahead: float) -> None:
         details = details_of(reply)

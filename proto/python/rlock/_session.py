@@ -144,7 +144,7 @@ class Session:
         self.requests.pop(request.id, None)
         unlock = None
         if isinstance(request, Claim) and request.fences:
-            unlock = self._unlock(lock=request.id, **request.rest)
+            unlock = self._unlock(lock=request.id, **request.unlock_params)
         elif request.method == "unlock":
             self._unlock_by_ids(request.params)
         elif request.times_sent and request.method in (*_LOCKING, "watch"):
@@ -206,6 +206,10 @@ class Session:
                 self._schedule(request)
                 return
         elif request.is_cleanup:
+            if reason == "invalid_params" and "early_reply" in request.params:
+                del request.params["early_reply"]  # rlockd 0.3.0 does not know it
+                self._send(request)
+                return
             if reason == "invalid_params" and "at_least_ms" in request.params:
                 self._unlock(lock=request.params["lock"])  # the lock is still held
         elif reason is None:

@@ -83,11 +83,9 @@ struct rlockd *rlockd_prepare(const char *redis_socket, const char *extra)
 
 void rlockd_configure(struct rlockd *rlockd, const char *redis_socket, const char *extra)
 {
-    /* Without lingering, a key is gone from Redis when the reply to the unlock comes. */
-    const char *linger = strstr(extra, "linger") == NULL ? "[lease]\nlinger = 0\n" : "";
     char *text = NULL;
-    ck_assert_int_gt(asprintf(&text, "[listen]\nsocket = %s\n[redis]\nurl = unix://%s\n%s\n%s",
-                              rlockd->socket_path, redis_socket, extra, linger),
+    ck_assert_int_gt(asprintf(&text, "[listen]\nsocket = %s\n[redis]\nurl = unix://%s\n%s\n",
+                              rlockd->socket_path, redis_socket, extra),
                      0);
     rlockd_configure_text(rlockd, text);
     free(text);

@@ -2,23 +2,28 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * The test runner: every suite, or those that are named, or whose folder is. Each is a process of
- * its own, and some run side by side, since they wait more than they compute. Those in tests/alone/
- * measure something that a busy machine would spoil: they run last and one by one.
+ * The test runner. It runs all suites, or the suites and folders that are named. Each suite is a
+ * process, and several run side by side, because they wait more than they compute.
  *
  *     runner --+-- suite --- test --- daemon, Redis, ...
  *              `-- suite --- test
  *
  * A suite's output is kept until it ends, so that the lines of two never mix.
  *
- * If a few of several suites fail, these run once more, one by one: the others may have kept the
- * machine busy for longer than a test waits. The summary names them, whatever comes of it.
+ * A failed assertion, a crash or a sanitizer's report in any of these processes fails the run. If
+ * a suite's only failures are tests that reached their time limit, the suite runs once more at the
+ * end. The summary counts these tests, and the skipped ones (lib/skip.h).
  *
  * gen/suites.h is made from the names of the files: tests/unit/test_frame.c defines
  * test_frame_suite() and is called "frame" here. Knows nothing about any test.
  */
 
+#include "tests/lib/skip.h"
+
 #include <check.h>
+#include <glob.h>
+#include <limits.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -26,16 +31,18 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
-enum { JOBS_PER_CORE = 3, AGAIN_MAX = 3, EXIT_USAGE = 64 };
+enum { JOBS_PER_CORE = 5, NAMES_MAX = 64, EXIT_USAGE = 64 };
 
 /* The result of a suite, in memory that its process shares with the runner. */
 struct tally {
-    int n_checks, n_failures, n_errors;
-    char failure[256]; /* the first one */
+    int n_passed, n_failures, n_errors, n_skipped;
+    int n_timeouts;    /* errors of tests that reached their time limit */
+    char failure[256]; /* the first failure or error */
 };
 
 struct suite {
@@ -46,7 +53,13 @@ struct suite {
     int out_fd;
     double begin_s;
     struct tally *tally;
-    char first_failure[sizeof(((struct tally *)NULL)->failure)]; /* empty: runs only once */
+    struct tally before_repetition; /* all zero if the suite ran only once */
+};
+
+/* A set of names for the summary. */
+struct names {
+    char *at[NAMES_MAX];
+    size_t n;
 };
 
 #define SUITE(folder, name) Suite *test_##name##_suite(void);
@@ -54,12 +67,18 @@ struct suite {
 #undef SUITE
 
 static struct suite suites[] = {
-#define SUITE(folder, name) {#folder, #name, test_##name##_suite, false, 0, -1, 0, NULL, ""},
+#define SUITE(dir, file) {.folder = #dir, .name = #file, .make = test_##file##_suite},
 #include "gen/suites.h"
 #undef SUITE
 };
 
 enum { N_SUITES = sizeof(suites) / sizeof(suites[0]) };
+
+/* What the skipped tests need. */
+static struct names missing_packages, missing_others;
+
+/* Sanitizers write their reports here, as SUITE.PID. */
+static char reports_dir[] = "/tmp/rlockd-reports.XXXXXX";
 
 static double now_s(void)
 {
@@ -83,23 +102,89 @@ static int suites_choose(const char *name)
     return n;
 }
 
+static bool has_prefix(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+static void names_add(struct names *names, const char *name)
+{
+    for (size_t i = 0; i < names->n; i++) {
+        if (strcmp(names->at[i], name) == 0) {
+            return;
+        }
+    }
+    if (names->n < NAMES_MAX) {
+        names->at[names->n++] = strdup(name);
+    }
+}
+
+/* Prints one line, or nothing for an empty set. */
+static void names_print(const struct names *names, const char *lead, const char *separator)
+{
+    for (size_t i = 0; i < names->n; i++) {
+        printf("%s%s", i == 0 ? lead : separator, names->at[i]);
+    }
+    if (names->n > 0) {
+        putchar('\n');
+    }
+}
+
+/* --- the process of a suite ------------------------------------------------------------------- */
+
+static void tally_add_result(struct tally *tally, TestResult *result)
+{
+    if (tr_rtype(result) == CK_PASS) {
+        tally->n_passed++;
+        return;
+    }
+    if (has_prefix(tr_msg(result), SKIP_PREFIX)) {
+        tally->n_skipped++;
+        return;
+    }
+    if (tr_rtype(result) == CK_FAILURE) {
+        tally->n_failures++;
+    } else {
+        tally->n_errors++;
+        tally->n_timeouts += strcmp(tr_msg(result), "Test timeout expired") == 0;
+    }
+    if (tally->failure[0] == '\0') {
+        snprintf(tally->failure, sizeof(tally->failure), "%s:%d: %s", tr_lfile(result),
+                 tr_lno(result), tr_msg(result));
+    }
+}
+
+/* A test might read neither the output nor the status of a program, so reports go to files. With
+ * gcc, UBSan ignores log_path beside ASan. Therefore it aborts, and ASan reports the abort. */
+static void suite_redirect_reports(const struct suite *suite)
+{
+    static const struct {
+        const char *variable, *more;
+    } sanitizers[] = {
+        {"ASAN_OPTIONS", "handle_abort=1"},
+        {"UBSAN_OPTIONS", "abort_on_error=1"},
+        {"TSAN_OPTIONS", ""},
+    };
+    for (size_t i = 0; i < sizeof(sanitizers) / sizeof(sanitizers[0]); i++) {
+        const char *given = getenv(sanitizers[i].variable);
+        char options[PATH_MAX];
+        snprintf(options, sizeof(options), "%s:%s:log_path=%s/%s", given != NULL ? given : "",
+                 sanitizers[i].more, reports_dir, suite->name);
+        setenv(sanitizers[i].variable, options, /* overwrite= */ 1);
+    }
+}
+
 static _Noreturn void suite_live(const struct suite *suite)
 {
+    suite_redirect_reports(suite);
     SRunner *runner = srunner_create(suite->make());
     srunner_run_all(runner, CK_SILENT);
-    int n_failed = srunner_ntests_failed(runner);
-    TestResult **failed = srunner_failures(runner);
-    if (n_failed > 0) {
-        srunner_print(runner, CK_NORMAL);
-        snprintf(suite->tally->failure, sizeof(suite->tally->failure), "%s:%d: %s",
-                 tr_lfile(failed[0]), tr_lno(failed[0]), tr_msg(failed[0]));
+    srunner_print(runner, CK_NORMAL);
+    TestResult **results = srunner_results(runner);
+    for (int i = 0; i < srunner_ntests_run(runner); i++) {
+        tally_add_result(suite->tally, results[i]);
     }
-    for (int i = 0; i < n_failed; i++) {
-        suite->tally->n_errors += tr_rtype(failed[i]) == CK_ERROR;
-    }
-    suite->tally->n_failures = n_failed - suite->tally->n_errors;
-    suite->tally->n_checks = srunner_ntests_run(runner);
-    free(failed);
+    free(results);
     srunner_free(runner);
     exit(EXIT_SUCCESS);
 }
@@ -130,37 +215,101 @@ static void suite_begin(struct suite *suite)
     }
 }
 
-/* Prints the suite's output without its summary: the runner's own one is for all. */
-static void suite_print(const struct suite *suite)
+/* --- the end of a suite ----------------------------------------------------------------------- */
+
+static int tally_n_checks(const struct tally *tally)
+{
+    return tally->n_passed + tally->n_failures + tally->n_errors;
+}
+
+/* Counts an error that no test has reported. */
+static void tally_add_error(struct tally *tally, const char *what)
+{
+    tally->n_errors++;
+    if (tally->failure[0] == '\0') {
+        snprintf(tally->failure, sizeof(tally->failure), "%s", what);
+    }
+}
+
+/* `what` is the message of a skipped test, after SKIP_PREFIX. */
+static void missing_add(char *what)
+{
+    if (!has_prefix(what, SKIP_PACKAGES)) {
+        names_add(&missing_others, what);
+        return;
+    }
+    for (char *rest = what + strlen(SKIP_PACKAGES); rest != NULL;) {
+        names_add(&missing_packages, strsep(&rest, " "));
+    }
+}
+
+static bool begins_sanitizer_report(const char *line)
+{
+    return strstr(line, "ERROR: AddressSanitizer") != NULL ||
+           strstr(line, "ERROR: LeakSanitizer") != NULL ||
+           strstr(line, "WARNING: ThreadSanitizer") != NULL ||
+           strstr(line, ": runtime error: ") != NULL;
+}
+
+/* Prints and closes a file with output of the suite, and counts the sanitizers' reports in it.
+ * Skipped tests and Check's totals appear only in the runner's summary. */
+static void suite_read_output(const struct suite *suite, FILE *file)
 {
     char *line = NULL;
     size_t cap = 0;
-    FILE *out = fdopen(suite->out_fd, "r");
-    rewind(out);
-    while (getline(&line, &cap, out) > 0) {
-        if (strstr(line, "%: Checks: ") == NULL) {
-            fputs(line, stdout);
+    if (file == NULL) {
+        tally_add_error(suite->tally, "cannot read the suite's output");
+        return;
+    }
+    rewind(file);
+    while (getline(&line, &cap, file) > 0) {
+        line[strcspn(line, "\n")] = '\0';
+        char *skip = strstr(line, ": " SKIP_PREFIX);
+        if (skip != NULL) {
+            missing_add(skip + strlen(": " SKIP_PREFIX));
+        } else if (strstr(line, "%: Checks: ") == NULL) {
+            puts(line);
+        }
+        if (begins_sanitizer_report(line)) {
+            tally_add_error(suite->tally, line);
         }
     }
     free(line);
-    (void)fclose(out);
+    (void)fclose(file);
+}
+
+static void suite_read_reports(const struct suite *suite)
+{
+    char pattern[PATH_MAX];
+    glob_t reports = {0};
+    snprintf(pattern, sizeof(pattern), "%s/%s.*", reports_dir, suite->name);
+    (void)glob(pattern, 0, NULL, &reports);
+    for (size_t i = 0; i < reports.gl_pathc; i++) {
+        suite_read_output(suite, fopen(reports.gl_pathv[i], "re"));
+        (void)unlink(reports.gl_pathv[i]);
+    }
+    globfree(&reports);
 }
 
 static void suite_end(struct suite *suite, int status)
 {
     suite->pid = 0;
     double took_s = now_s() - suite->begin_s;
-    printf("%-18s %4d checks %6.1f s", suite->name, suite->tally->n_checks, took_s);
+    printf("%-18s %4d checks %6.1f s", suite->name, tally_n_checks(suite->tally), took_s);
+    if (suite->tally->n_skipped > 0) {
+        printf(", %d skipped", suite->tally->n_skipped);
+    }
     if (status != 0) { /* whatever it counted */
         printf(", %s %d", WIFSIGNALED(status) ? "killed by signal" : "ended with status",
                WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
-        suite->tally->n_checks++;
-        suite->tally->n_errors++;
-        snprintf(suite->tally->failure, sizeof(suite->tally->failure), "the suite's own process");
+        tally_add_error(suite->tally, "the suite's own process");
     }
     putchar('\n');
-    suite_print(suite);
+    suite_read_output(suite, fdopen(suite->out_fd, "r"));
+    suite_read_reports(suite);
 }
+
+/* --- all suites ------------------------------------------------------------------------------- */
 
 static void suites_await_one(void)
 {
@@ -173,11 +322,11 @@ static void suites_await_one(void)
     }
 }
 
-static void suites_run(bool is_alone, int n_jobs)
+static void suites_run(int n_jobs)
 {
     int n_running = 0;
     for (size_t i = 0; i < N_SUITES; i++) {
-        if (!suites[i].is_chosen || is_alone != (strcmp(suites[i].folder, "alone") == 0)) {
+        if (!suites[i].is_chosen) {
             continue;
         }
         if (n_running == n_jobs) {
@@ -192,56 +341,66 @@ static void suites_run(bool is_alone, int n_jobs)
     }
 }
 
-static bool suite_has_failed(const struct suite *suite)
+/* Check cannot select a single test, so the whole suite runs again, and must pass as a whole. */
+static void suites_repeat_timeouts(void)
 {
-    return suite->tally->n_failures + suite->tally->n_errors > 0;
-}
-
-static void suites_run_again(void)
-{
-    int n_chosen = 0, n_failed = 0;
     for (size_t i = 0; i < N_SUITES; i++) {
-        n_chosen += suites[i].is_chosen;
-        n_failed += suite_has_failed(&suites[i]);
-    }
-    for (size_t i = 0; i < N_SUITES && n_chosen > 1 && n_failed <= AGAIN_MAX; i++) {
-        if (suite_has_failed(&suites[i])) {
-            memcpy(suites[i].first_failure, suites[i].tally->failure,
-                   sizeof(suites[i].first_failure));
-            *suites[i].tally = (struct tally){0};
+        struct tally *tally = suites[i].tally;
+        if (tally->n_timeouts > 0 && tally->n_timeouts == tally->n_failures + tally->n_errors) {
+            suites[i].before_repetition = *tally;
+            *tally = (struct tally){0};
             suite_begin(&suites[i]);
             suites_await_one();
         }
     }
 }
 
-/* The summary in the words of Check, for all suites. The failures are repeated before it, because
- * people read the end. */
+/* Prints the summary, and returns whether the run has passed. The failures are listed again,
+ * because people read the end. The last line has Check's format, and omits skipped tests. */
 static bool suites_sum_up(void)
 {
     struct tally sum = {0};
+    int n_repeated = 0;
     for (size_t i = 0; i < N_SUITES; i++) {
-        if (suite_has_failed(&suites[i])) {
-            printf("failed: %s: %s\n", suites[i].name, suites[i].tally->failure);
-        } else if (suites[i].first_failure[0] != '\0') {
-            printf("passed only alone: %s: %s\n", suites[i].name, suites[i].first_failure);
+        const struct tally *tally = suites[i].tally, *before = &suites[i].before_repetition;
+        if (before->n_timeouts > 0) {
+            printf("repeated: %s: %s\n", suites[i].name, before->failure);
         }
-        sum.n_checks += suites[i].tally->n_checks;
-        sum.n_failures += suites[i].tally->n_failures;
-        sum.n_errors += suites[i].tally->n_errors;
+        if (tally->n_failures + tally->n_errors > 0) {
+            printf("failed: %s: %s\n", suites[i].name, tally->failure);
+        }
+        n_repeated += before->n_timeouts;
+        sum.n_passed += tally->n_passed;
+        sum.n_failures += tally->n_failures;
+        sum.n_errors += tally->n_errors;
+        sum.n_skipped += tally->n_skipped;
     }
-    int n_passed = sum.n_checks - sum.n_failures - sum.n_errors;
+    if (missing_packages.n > 0 && getenv("RLOCK_TEST_REQUIRE_PACKAGES") != NULL) {
+        puts("failed: packages are missing, and RLOCK_TEST_REQUIRE_PACKAGES is set");
+        sum.n_errors++;
+    }
+    names_print(&missing_others, "Skipped tests need: ", ", ");
+    names_print(&missing_packages,
+                "Skipped tests need packages; install them with: tests/lib/deps.sh ", " ");
+    printf("Skipped: %d, Repeated: %d\n", sum.n_skipped, n_repeated);
+    int n_checks = tally_n_checks(&sum);
     printf("%d%%: Checks: %d, Failures: %d, Errors: %d\n",
-           sum.n_checks > 0 ? (int)(100L * n_passed / sum.n_checks) : 0, sum.n_checks,
-           sum.n_failures, sum.n_errors);
-    return sum.n_checks > 0 && n_passed == sum.n_checks;
+           n_checks > 0 ? (int)(100L * sum.n_passed / n_checks) : 0, n_checks, sum.n_failures,
+           sum.n_errors);
+    return n_checks + sum.n_skipped > 0 && sum.n_passed == n_checks;
 }
 
 static int jobs_wanted(void)
 {
     const char *given = getenv("JOBS");
-    int n_jobs = given != NULL ? atoi(given) : 0;
-    return n_jobs > 0 ? n_jobs : JOBS_PER_CORE * (int)sysconf(_SC_NPROCESSORS_ONLN);
+    if (given != NULL && atoi(given) > 0) {
+        return atoi(given);
+    }
+    cpu_set_t cores;
+    if (sched_getaffinity(0, sizeof(cores), &cores) != 0) {
+        return JOBS_PER_CORE;
+    }
+    return JOBS_PER_CORE * CPU_COUNT(&cores);
 }
 
 static int complain_of(const char *name)
@@ -282,8 +441,13 @@ int main(int argc, char **argv)
     signal(SIGINT, SIG_DFL); /* shells ignore it in programs that they start in the background */
     /* Lines are written at once, also into a file or pipe, so that a hang can be seen. */
     setvbuf(stdout, NULL, _IOLBF, 0);
-    suites_run(false, jobs_wanted());
-    suites_run(true, 1);
-    suites_run_again();
+    /* Tests also run programs as other users. */
+    if (mkdtemp(reports_dir) == NULL || chmod(reports_dir, S_ISVTX | 0733) != 0) {
+        perror("runner");
+        return EXIT_FAILURE;
+    }
+    suites_run(jobs_wanted());
+    suites_repeat_timeouts();
+    (void)rmdir(reports_dir);
     return suites_sum_up() ? EXIT_SUCCESS : EXIT_FAILURE;
 }

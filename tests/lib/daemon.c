@@ -13,6 +13,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -103,6 +104,16 @@ static void rlockd_pass(int fd)
     }
 }
 
+/* ASan keeps freed memory. With a limit on that, the size of the daemon has a meaning. */
+static void rlockd_limit_quarantine(void)
+{
+    const char *given = getenv("ASAN_OPTIONS");
+    char options[PATH_MAX];
+    snprintf(options, sizeof(options), "quarantine_size_mb=1:thread_local_quarantine_size_kb=64:%s",
+             given != NULL ? given : "");
+    setenv("ASAN_OPTIONS", options, 1);
+}
+
 void rlockd_spawn(struct rlockd *rlockd, const char *option)
 {
     ck_assert_int_eq(rlockd->pid, 0);
@@ -117,9 +128,7 @@ void rlockd_spawn(struct rlockd *rlockd, const char *option)
         if (rlockd->passed_fd > 0) {
             rlockd_pass(rlockd->passed_fd);
         }
-        /* A sanitizer keeps freed memory, which is limited here, so that the size of the daemon has
-         * a meaning. */
-        setenv("ASAN_OPTIONS", "quarantine_size_mb=1:thread_local_quarantine_size_kb=64", 0);
+        rlockd_limit_quarantine();
         execl(rlockd_program(), "rlockd", "-c", rlockd->conf_path, option, (char *)NULL);
         _exit(127);
     }
@@ -199,7 +208,7 @@ void rlockd_free(struct rlockd *rlockd)
 {
     if (rlockd->pid) {
         rlockd_signal(rlockd, SIGKILL);
-        (void)rlockd_wait(rlockd); /* we know how it ended */
+        (void)rlockd_wait(rlockd);
     }
     close(rlockd->notify_fd);
     free(rlockd);

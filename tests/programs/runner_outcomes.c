@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Suites with known outcomes, which system/test_runner.c links with the runner. Some misbehave
+ * only in their first run, as a race would.
+ */
+
+#include "tests/lib/skip.h"
+
+#include <check.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static bool is_first_run(const char *test)
+{
+    return mkdir(test, 0700) == 0;
+}
+
+START_TEST(passes)
+{
+}
+END_TEST
+
+START_TEST(fails_once)
+{
+    ck_assert(!is_first_run("fails"));
+}
+END_TEST
+
+START_TEST(crashes_once)
+{
+    if (is_first_run("crashes")) {
+        abort();
+    }
+}
+END_TEST
+
+/* Check's timer sends SIGALRM to the suite's process when the time limit is reached. */
+static void reach_time_limit(void)
+{
+    /* The suite has armed its timer once it waits for the test. */
+    char command[128];
+    (void)snprintf(command, sizeof(command),
+                   "until grep -q '^State:.S' /proc/%d/status; do :; done", getppid());
+    ck_assert_int_eq(system(command), 0);
+    kill(getppid(), SIGALRM);
+    pause();
+}
+
+START_TEST(hangs_once)
+{
+    if (is_first_run("hangs")) {
+        reach_time_limit();
+    }
+}
+END_TEST
+
+START_TEST(hangs_always)
+{
+    reach_time_limit();
+}
+END_TEST
+
+START_TEST(lacks_root)
+{
+    ck_abort_msg(SKIP_PREFIX "root");
+}
+END_TEST
+
+START_TEST(lacks_packages)
+{
+    ck_abort_msg(SKIP_PREFIX SKIP_PACKAGES "nodejs tmux");
+}
+END_TEST
+
+START_TEST(ignores_a_program)
+{
+    (void)!system("./program 2>/dev/null");
+}
+END_TEST
+
+static Suite *suite_of(const TTest *first, const TTest *second)
+{
+    Suite *suite = suite_create(first->name);
+    TCase *tcase = tcase_create(first->name);
+    tcase_add_test(tcase, first);
+    tcase_add_test(tcase, second);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}
+
+#define OUTCOME(name, first, second)    \
+    Suite *test_##name##_suite(void)    \
+    {                                   \
+        return suite_of(first, second); \
+    }
+
+OUTCOME(steady, passes, passes)
+OUTCOME(failing, passes, fails_once)
+OUTCOME(crashing, passes, crashes_once)
+OUTCOME(slow, passes, hangs_once)
+OUTCOME(hanging, passes, hangs_always)
+OUTCOME(slow_and_crashing, hangs_once, crashes_once)
+OUTCOME(unprivileged, passes, lacks_root)
+OUTCOME(bare, lacks_packages, lacks_packages)
+OUTCOME(careless, passes, ignores_a_program)

@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests that the runner's exit status and summary say what has happened, with the suites of
+ * programs/runner_outcomes.c.
+ */
+
+#include "tests/lib/command.h"
+#include "tests/lib/scratch.h"
+
+#include <check.h>
+#include <stdlib.h>
+#include <string.h>
+
+Suite *test_runner_suite(void);
+
+/* Builds a runner in the directory $1, and runs the command $2 there. */
+static const char runner_script[] =
+    "unset CK_RUN_CASE CK_RUN_SUITE RLOCK_TEST_REQUIRE_PACKAGES; ulimit -c 0;"
+    "outcomes=tests/programs/runner_outcomes.c; mkdir \"$1/gen\";"
+    "sed -n 's/^OUTCOME(\\([a-z_]*\\),.*/SUITE(unit, \\1)/p' $outcomes >\"$1/gen/suites.h\";"
+    "gcc -D_GNU_SOURCE -I. -I\"$1\" -o \"$1/runner\" tests/runner.c $outcomes"
+    "    $(pkg-config --cflags --libs check);"
+    "cd \"$1\"; eval \"$2\"";
+
+#define WITH_PROGRAM(body)                                                                     \
+    "echo 'int main(int n, char **v) {" body "}' | gcc -w -include stdlib.h -x c - -o program" \
+    " -fsanitize=address,undefined -fno-sanitize-recover=all; ./runner careless"
+
+static const struct {
+    const char *command;
+    int status;
+    const char *summary;
+} runs[] = {
+    {"./runner steady", 0, "Skipped: 0, Repeated: 0\n100%: Checks: 2, Failures: 0, Errors: 0\n"},
+    {"./runner steady failing", 1, "Repeated: 0\n75%: Checks: 4, Failures: 1, Errors: 0\n"},
+    {"./runner steady crashing", 1, "Repeated: 0\n75%: Checks: 4, Failures: 0, Errors: 1\n"},
+    {"./runner steady slow", 0, "Repeated: 1\n100%: Checks: 4, Failures: 0, Errors: 0\n"},
+    {"./runner hanging", 1, "Repeated: 1\n50%: Checks: 2, Failures: 0, Errors: 1\n"},
+    {"./runner slow_and_crashing", 1, "Repeated: 0\n0%: Checks: 2, Failures: 0, Errors: 2\n"},
+    {"./runner steady bare", 0, "deps.sh nodejs tmux\nSkipped: 2, Repeated: 0\n100%: Checks: 2,"},
+    {"RLOCK_TEST_REQUIRE_PACKAGES=1 ./runner steady bare", 1, "failed: packages are missing"},
+    {"RLOCK_TEST_REQUIRE_PACKAGES=1 ./runner unprivileged", 0, "need: root\nSkipped: 1,"},
+    {WITH_PROGRAM("char *p = malloc(1); free(p); return *p;"), 1, "heap-use-after-free"},
+    {WITH_PROGRAM("return n + 2147483647;"), 1, "failed: careless"},
+};
+
+START_TEST(test_status_and_summary)
+{
+    struct command *command = command_start(
+        (const char *[]){"sh", "-ec", runner_script, "sh", scratch_dir(), runs[_i].command, NULL});
+    command_expect_end(command);
+    ck_assert_ptr_nonnull(command->said);
+    ck_assert_msg(strstr(command->said, runs[_i].summary) != NULL, "%s", command->said);
+    ck_assert_int_eq(command_wait(command), runs[_i].status);
+}
+END_TEST
+
+Suite *test_runner_suite(void)
+{
+    Suite *suite = suite_create("runner");
+    TCase *tcase = tcase_create("runner");
+    tcase_add_loop_test(tcase, test_status_and_summary, 0, sizeof(runs) / sizeof(runs[0]));
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

@@ -32,12 +32,13 @@ struct client {
 
 static struct client *client_list;
 
-static int client_connect(const char *socket_path)
+int client_connect(const char *socket_path)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    ck_assert_int_ge(fd, 0);
-    ck_assert_uint_lt(strlen(socket_path), sizeof(address.sun_path));
+    if (fd < 0 || strlen(socket_path) >= sizeof(address.sun_path)) {
+        ck_abort_msg("cannot create a socket for %s", socket_path);
+    }
     strcpy(address.sun_path, socket_path);
     if (connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
         close(fd);

@@ -22,6 +22,7 @@ void client_close(struct client *client);
 void client_close_all(void);
 int client_fd(const struct client *client);
 bool client_can_connect(const char *socket_path);
+int client_connect(const char *socket_path); /* a bare descriptor; -1: nobody listens */
 
 void client_send_bytes(struct client *client, const void *bytes, size_t len);
 void client_send(struct client *client, const char *fmt, ...) __attribute__((format(printf, 2, 3)));

@@ -18,6 +18,13 @@ struct clock_page {
     _Atomic int64_t realtime_ms; /* added to CLOCK_REALTIME, as if somebody had set it */
     _Atomic int64_t early_ms;    /* timers fire early by this, once */
 
+    /* The machine's time at which each clock was stopped; 0: it runs. The shifts still apply. */
+    _Atomic int64_t stopped_boottime_ns;
+    _Atomic int64_t stopped_realtime_ns;
+    _Atomic int64_t stopped_monotonic_ns;
+    /* A sequence lock: odd while the test stops or starts the clock. */
+    _Atomic int64_t sequence;
+
     /* Counted down by each reading of CLOCK_BOOTTIME. At 0 the clock jumps ahead by jump_ms, or the
      * reader stops for stall_ms. */
     _Atomic int64_t countdown;

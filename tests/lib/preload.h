@@ -17,6 +17,14 @@ struct clock_page *shifted_clock_begin(void);
 /* Processes that are started from here on get the clock. */
 void shifted_clock_end(void);
 
+/* A stopped clock moves only when the test changes its shifts. When it is started again, it
+ * continues from the time that it shows. Both do nothing if the clock is in that state already. */
+void shifted_clock_stop(struct clock_page *clock);
+void shifted_clock_start(struct clock_page *clock);
+/* Stops the timers of libuv for the rest of the test, such as the time limit of a shutdown. */
+void shifted_clock_stop_monotonic(struct clock_page *clock);
+int64_t shifted_clock_now_ms(const struct clock_page *clock); /* its CLOCK_BOOTTIME */
+
 /* The same for any library of the tests: "clock" is build/preload/clock.so. A file of zeroes, `len`
  * bytes long, is mapped and named in the environment by `variable`. */
 void *preload_begin(const char *name, const char *variable, size_t len);

@@ -12,11 +12,19 @@
 #include "tests/lib/other_user.h"
 
 #include <limits.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
+#include <unistd.h>
+
+enum { SCENE_HOSTS_MAX = 8, SCENE_STEP_MS = 5 };
 
 struct scene scene;
 
 static struct client *scene_watcher;
+
+static char scene_host_paths[SCENE_HOSTS_MAX][SCRATCH_PATH_CAP]; /* sockets of added hosts */
+static int scene_n_hosts;
+static pid_t scene_pacer; /* the process that moves a paced clock; 0: none */
 
 static void scene_start_redis(void)
 {
@@ -76,7 +84,96 @@ void scene_pass_ms(int64_t ms)
 
 int64_t scene_now_ms(void)
 {
-    return await_now_ms() + scene.clock->boottime_ms;
+    return shifted_clock_now_ms(scene.clock);
+}
+
+void scene_open_still(void (*open)(const char *extra), const char *extra)
+{
+    scene.clock = shifted_clock_begin();
+    scene_stop_clock();
+    /* Gaps between leases depend on the clock's phase (core/handoff.c), so it is always the same. */
+    scene.clock->boottime_ms -= scene_now_ms() % 1000;
+    open(extra);
+}
+
+void scene_open_still_default(void)
+{
+    scene_open_still(scene_open, "");
+}
+
+static void scene_end_pacer(void)
+{
+    if (scene_pacer != 0) {
+        ck_assert_int_eq(kill(scene_pacer, SIGKILL), 0);
+        ck_assert_int_eq(waitpid(scene_pacer, NULL, 0), scene_pacer);
+        scene_pacer = 0;
+    }
+}
+
+void scene_stop_clock(void)
+{
+    scene_end_pacer();
+    shifted_clock_stop(scene.clock);
+}
+
+void scene_start_clock(void)
+{
+    scene_end_pacer();
+    shifted_clock_start(scene.clock);
+}
+
+/* Waits for the server's reply, unless it does not run. `*fd` is the connection, or -1. */
+static void scene_ping(int *fd, const char *path, const char *ping)
+{
+    char reply[256];
+    if (*fd < 0) {
+        *fd = client_connect(path);
+    }
+    if (*fd >= 0 &&
+        (send(*fd, ping, strlen(ping), MSG_NOSIGNAL) < 0 || read(*fd, reply, sizeof(reply)) <= 0)) {
+        close(*fd);
+        *fd = -1;
+    }
+}
+
+static _Noreturn void scene_run_pacer(void)
+{
+    static const char ping[] = "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"ping\"}\n";
+    int redis_fd = -1, daemon_fd = -1, host_fds[SCENE_HOSTS_MAX];
+    memset(host_fds, -1, sizeof(host_fds));
+    closefrom(STDERR_FILENO + 1); /* copies would keep the test's connections open */
+    for (;;) {
+        scene_ping(&redis_fd, redis_server_socket(scene.redis), "PING\r\n");
+        scene_ping(&daemon_fd, scene.rlockd->socket_path, ping);
+        for (int i = 0; i < scene_n_hosts; i++) {
+            scene_ping(&host_fds[i], scene_host_paths[i], ping);
+        }
+        (void)poll(NULL, 0, SCENE_STEP_MS - 1); /* scene_pass_ms() sleeps, too */
+        scene_pass_ms(SCENE_STEP_MS);
+    }
+}
+
+void scene_pace_clock(void)
+{
+    scene_stop_clock();
+    scene_pacer = scratch_fork();
+    if (scene_pacer == 0) {
+        scene_run_pacer();
+    }
+}
+
+struct rlockd *scene_add_host(const char *extra)
+{
+    struct rlockd *host = rlockd_start(redis_server_socket(scene.redis), extra);
+    struct client *client = client_open(host->socket_path);
+    ck_assert_int_lt(scene_n_hosts, SCENE_HOSTS_MAX);
+    strcpy(scene_host_paths[scene_n_hosts++], host->socket_path);
+    if (scene_pacer != 0) {
+        scene_pace_clock();
+    }
+    AWAIT(client_stat(client, "redis_up") == 1);
+    client_close(client);
+    return host;
 }
 
 void scene_open_default(void)
@@ -91,6 +188,10 @@ void scene_open_without_sessions(void)
 
 void scene_close(void)
 {
+    if (scene.clock != NULL) {
+        scene_start_clock(); /* the last releases can take time */
+    }
+    scene_n_hosts = 0;
     client_close_all();
     scene_watcher = NULL;
     if (scene.rlockd->pid) {

@@ -51,6 +51,27 @@ void scene_open_with_clock(void (*open)(const char *extra), const char *extra);
 void scene_pass_ms(int64_t ms);
 int64_t scene_now_ms(void);
 
+/*
+ * The same with a clock that stands still, so that no ttl, wait, grace or timeout of a command runs
+ * out unless the test lets time pass. All processes that the test starts later share the clock.
+ *
+ * Whatever takes time needs scene_pass_ms() or a running clock: a retry, a renewal, the end of a
+ * lingering lease, the gap after a lease that has lasted a second. The timers of libuv keep real time: those for connecting to Redis, for the
+ * shutdown and for a replacement.
+ */
+void scene_open_still(void (*open)(const char *extra), const char *extra);
+void scene_open_still_default(void); /* scene_open_still(scene_open, ""), as a fixture */
+
+/* Each of these three sets how the scene's clock moves from now on. */
+void scene_stop_clock(void);
+void scene_start_clock(void); /* as the machine's clock */
+/* By 5 ms each time that Redis and all daemons have answered a ping. So they never time out on each
+ * other, and a stopped one stops the clock. The pings take one connection of each daemon. */
+void scene_pace_clock(void);
+
+/* Starts another daemon on the scene's Redis, and waits for its link. The caller frees it. */
+struct rlockd *scene_add_host(const char *extra);
+
 /* Ends all clients, and stops the daemon, which must exit with 0. Also a fixture. */
 void scene_close(void);
 

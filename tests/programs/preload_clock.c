@@ -4,12 +4,12 @@
 /*
  * A clock for a process under test, loaded before the C library with LD_PRELOAD. CLOCK_BOOTTIME and
  * CLOCK_REALTIME return the times in a page that the test has mapped as well
- * (tests/lib/clock_page.h). CLOCK_MONOTONIC is left alone, since it stands still while a machine
+ * (tests/lib/clock_page.h). CLOCK_MONOTONIC is not shifted, since it stands still while a machine
  * sleeps.
  *
  * The kernel wakes a process with a timer on CLOCK_BOOTTIME when the machine has slept past it.
  * Here the machine has not slept, so the poll is cut into slices, and the timer is set anew when
- * the clock has moved.
+ * the clock has moved. While the test has stopped the clock, the timer is either due or off.
  *
  * Without a page it changes nothing. It allocates nothing and looks up no name before the first
  * call for the time, because redis-server's allocator makes that call before anything else has
@@ -20,6 +20,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sched.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
@@ -36,6 +37,7 @@ static struct clock_page *page;
 static int timer_fd = -1;         /* the last timer that was set to an instant of CLOCK_BOOTTIME */
 static struct itimerspec timer;   /* what it was set to, in the shifted clock */
 static int64_t timer_boottime_ms; /* the shift at that time */
+static int64_t timer_sequence;    /* the page's sequence number at that time */
 static int64_t timer_early_ms;    /* by how much it fires early */
 
 __attribute__((constructor)) static void clock_map(void)
@@ -68,22 +70,56 @@ static void clock_happen(void)
     }
 }
 
+/* Reads one of the machine's clocks, unless it was stopped at `stopped_ns`, and shifts it. */
+static int clock_read_shifted(clockid_t clock, int64_t stopped_ns, int64_t shift_ms,
+                              struct timespec *ret)
+{
+    if (stopped_ns != 0) {
+        *ret = (struct timespec){.tv_sec = stopped_ns / 1000000000,
+                                 .tv_nsec = stopped_ns % 1000000000};
+    } else if (syscall(SYS_clock_gettime, clock, ret) != 0) {
+        return -1;
+    }
+    clock_add(ret, shift_ms);
+    return 0;
+}
+
+static int clock_read(clockid_t clock, struct timespec *ret)
+{
+    switch (clock) {
+    case CLOCK_BOOTTIME:
+        return clock_read_shifted(clock, page->stopped_boottime_ns, page->boottime_ms, ret);
+    case CLOCK_REALTIME:
+    case CLOCK_REALTIME_COARSE:
+        return clock_read_shifted(clock, page->stopped_realtime_ns, page->realtime_ms, ret);
+    case CLOCK_MONOTONIC:
+    case CLOCK_MONOTONIC_COARSE:
+        return clock_read_shifted(clock, page->stopped_monotonic_ns, 0, ret);
+    default:
+        return (int)syscall(SYS_clock_gettime, clock, ret);
+    }
+}
+
 int clock_gettime(clockid_t clock, struct timespec *ret)
 {
-    if (page != NULL && clock == CLOCK_BOOTTIME) {
+    if (page == NULL) {
+        return (int)syscall(SYS_clock_gettime, clock, ret);
+    }
+    if (clock == CLOCK_BOOTTIME) {
         page->n_reads++;
         if (page->countdown > 0 && --page->countdown == 0) {
             clock_happen();
         }
     }
-    int r = (int)syscall(SYS_clock_gettime, clock, ret);
-    if (r == 0 && page != NULL && clock == CLOCK_BOOTTIME) {
-        clock_add(ret, page->boottime_ms);
-    } else if (r == 0 && page != NULL &&
-               (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)) {
-        clock_add(ret, page->realtime_ms);
+    /* A reading that overlaps a stop or a start is repeated, so that time never goes backwards. */
+    for (;;) {
+        int64_t sequence = page->sequence;
+        int r = clock_read(clock, ret);
+        if (sequence % 2 == 0 && sequence == page->sequence) {
+            return r;
+        }
+        (void)sched_yield();
     }
-    return r;
 }
 
 int gettimeofday(struct timeval *restrict ret, void *restrict zone)
@@ -108,11 +144,15 @@ time_t time(time_t *ret)
 static int timer_set(void)
 {
     struct itimerspec real = timer;
+    timer_sequence = page->sequence;
     timer_boottime_ms = page->boottime_ms;
     clock_add(&real.it_value, -(timer_boottime_ms + timer_early_ms));
     if (real.it_value.tv_sec < 0) {
         /* it has expired; 0 would mean that it is not set */
         real.it_value = (struct timespec){.tv_nsec = 1};
+    } else if (page->stopped_boottime_ns != 0) {
+        int64_t at_ns = real.it_value.tv_sec * INT64_C(1000000000) + real.it_value.tv_nsec;
+        real.it_value = (struct timespec){.tv_nsec = at_ns <= page->stopped_boottime_ns ? 1 : 0};
     }
     return (int)syscall(SYS_timerfd_settime, timer_fd, TFD_TIMER_ABSTIME, &real, NULL);
 }
@@ -137,7 +177,8 @@ int timerfd_settime(int fd, int flags, const struct itimerspec *new, struct itim
 /* How long to sleep at a time, after a look at whether the clock has moved. */
 static int wait_slice(int timeout_ms)
 {
-    if (page != NULL && timer_fd >= 0 && timer_boottime_ms != page->boottime_ms) {
+    if (page != NULL && timer_fd >= 0 &&
+        (timer_boottime_ms != page->boottime_ms || timer_sequence != page->sequence)) {
         (void)timer_set();
     }
     return page == NULL || (timeout_ms >= 0 && timeout_ms <= SLICE_MS) ? timeout_ms : SLICE_MS;

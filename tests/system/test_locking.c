@@ -22,21 +22,17 @@ static struct client *locking_holder(const char *key)
 START_TEST(test_lock_free)
 {
     struct client *client = scene_client();
-    int64_t before_ms = await_now_ms();
     json_t *grant = client_call(client, "lock", "{'key':'k'}");
-    int64_t after_ms = await_now_ms();
     char *value = probe_get(scene.probe, "k");
     ck_assert_str_eq(member_text(grant, "key"), "k");
     ck_assert_int_gt(member_int(grant, "fence"), 0);
     ck_assert_int_lt(member_int(grant, "fence"), INT64_C(1) << 53);
     ck_assert_int_eq(member_int(grant, "ttl_ms"), 30000);
     ck_assert_int_ge(member_int(grant, "waited_ms"), 0);
-    /* Less the drift margin of 1%, and counted from before the command was sent. */
-    ck_assert_int_ge(member_int(grant, "valid_until_ms"), before_ms + 30000 - 400);
-    ck_assert_int_le(member_int(grant, "valid_until_ms"), after_ms + 30000 - 300);
+    /* less the drift margin of 1% and 2 ms */
+    ck_assert_int_eq(member_int(grant, "valid_until_ms"), scene_now_ms() + 30000 - 302);
     ck_assert_uint_eq(json_object_size(grant), 5);
-    ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), 20000);
-    ck_assert_int_le(probe_ttl_ms(scene.probe, "k"), 30000);
+    ck_assert_int_eq(probe_ttl_ms(scene.probe, "k"), 30000);
     ck_assert_uint_eq(strlen(value), 36 + 1 + 36);
     ck_assert_int_eq(value[36], '/');
     free(value);
@@ -48,7 +44,7 @@ START_TEST(test_lock_params_reach_redis)
     struct client *client = scene_client();
     json_t *grant = client_call(client, "lock", "{'key':'k','ttl_ms':5000,'note':'nightly'}");
     ck_assert_int_eq(member_int(grant, "ttl_ms"), 5000);
-    ck_assert_int_le(probe_ttl_ms(scene.probe, "k"), 5000);
+    ck_assert_int_eq(probe_ttl_ms(scene.probe, "k"), 5000);
 }
 END_TEST
 
@@ -58,6 +54,7 @@ START_TEST(test_lock_held_elsewhere_then_freed)
     int id;
     probe_do(scene.probe, "SET k foreign NX PX 600000");
     id = client_ask(client, "lock", "{'key':'k','retry':{'interval_ms':5,'max':null}}");
+    scene_pace_clock();
     AWAIT(scene_stat("attempts_held") >= 2);
     client_expect_nothing(client);
     probe_do(scene.probe, "DEL k");
@@ -173,7 +170,7 @@ START_TEST(test_refresh)
 {
     struct client *client = scene_client();
     int64_t fence = client_lock(client, "k");
-    int64_t before_ms = await_now_ms();
+    int64_t before_ms = scene_now_ms();
     json_t *result = client_call(client, "refresh", "{'key':'k','ttl_ms':90000}");
     ck_assert_str_eq(member_text(result, "key"), "k");
     ck_assert_int_eq(member_int(result, "fence"), fence);
@@ -292,6 +289,8 @@ START_TEST(test_force_unlock)
     lost = client_expect_notice(holder, "lost");
     ck_assert_str_eq(member_text(lost, "reason"), "forced");
     ck_assert_int_eq(member_int(lost, "fence"), fence);
+    ck_assert(probe_has(scene.probe, "k")); /* the holder has until its validity ends */
+    scene_pass_ms(30001);
     AWAIT(!probe_has(scene.probe, "k"));
 
     probe_do(scene.probe, "SET k foreign PX 600000");
@@ -399,7 +398,7 @@ END_TEST
 Suite *test_locking_suite(void)
 {
     Suite *suite = suite_create("system: locking");
-    TCase *tcase = scene_case(suite, "locking", scene_open_default);
+    TCase *tcase = scene_case(suite, "locking", scene_open_still_default);
     tcase_add_test(tcase, test_lock_free);
     tcase_add_test(tcase, test_lock_params_reach_redis);
     tcase_add_test(tcase, test_lock_held_elsewhere_then_freed);

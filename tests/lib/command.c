@@ -15,6 +15,7 @@
 #include <pty.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -60,6 +61,16 @@ static _Noreturn void command_exec(const char *const *argv)
     _exit(125);
 }
 
+/* rlock and shells behave differently if they have a controlling terminal, such as the runner's. */
+static void command_leave_terminal(void)
+{
+    int fd = open("/dev/tty", O_RDONLY | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)ioctl(fd, TIOCNOTTY);
+        close(fd);
+    }
+}
+
 struct command *command_start(const char *const *argv)
 {
     struct command *command = calloc(1, sizeof(*command));
@@ -73,6 +84,7 @@ struct command *command_start(const char *const *argv)
         (void)dup2(in[0], STDIN_FILENO);
         (void)dup2(out[1], STDOUT_FILENO);
         (void)dup2(out[1], STDERR_FILENO);
+        command_leave_terminal();
         command_exec(argv);
     }
     close(in[0]);
@@ -91,6 +103,7 @@ struct command *command_start_on_terminal(const char *const *argv)
     command->pid = forkpty(&command->out_fd, NULL, NULL, &size);
     if (command->pid == 0) {
         (void)prctl(PR_SET_PDEATHSIG, SIGHUP);
+        setenv("HISTFILE", "", 1); /* an interactive shell must not change the user's history */
         command_exec(argv);
     }
     ck_assert_int_ge(command->pid, 0);
@@ -208,6 +221,20 @@ void command_expect_end(struct command *command)
     }
 }
 
+bool command_is_readable(const struct command *command)
+{
+    struct pollfd readable = {.fd = command->out_fd, .events = POLLIN};
+    return poll(&readable, 1, 0) == 1;
+}
+
+void command_expect_silence(struct command *command)
+{
+    if (command_is_readable(command)) {
+        (void)command_read(command, "anything");
+    }
+    ck_assert_msg(command->said_len == 0, "said: %s", command->said);
+}
+
 /* --- input and signals ------------------------------------------------------------------------ */
 
 void command_type(struct command *command, const char *text)
@@ -226,17 +253,26 @@ void command_signal(const struct command *command, int signo)
     ck_assert_int_eq(kill(command->pid, signo), 0);
 }
 
+static bool command_status_has(pid_t pid, const char *text)
+{
+    char path[64], status[4096] = "";
+    snprintf(path, sizeof(path), "/proc/%d/status", (int)pid);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ck_assert_int_ge(fd, 0);
+    ck_assert_int_gt(read(fd, status, sizeof(status) - 1), 0);
+    close(fd);
+    return strstr(status, text) != NULL;
+}
+
 void command_await_stop(pid_t pid)
 {
-    char path[64], text[512] = "";
-    snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-    for (int64_t end_ms = await_now_ms() + AWAIT_MS_MAX; strstr(text, ") T ") == NULL;) {
-        FILE *file = fopen(path, "re");
-        ck_assert_ptr_nonnull(file);
-        ck_assert_ptr_nonnull(fgets(text, sizeof(text), file));
-        fclose(file);
-        ck_assert_int_lt(await_now_ms(), end_ms);
-    }
+    AWAIT(command_status_has(pid, "\nState:\tT"));
+}
+
+void command_await_idle(pid_t pid)
+{
+    AWAIT(command_status_has(pid, "\nShdPnd:\t0000000000000000\n"));
+    AWAIT(command_status_has(pid, "\nState:\tS"));
 }
 
 /* --- its end ---------------------------------------------------------------------------------- */

@@ -41,11 +41,16 @@ void command_expect(struct command *command, const char *text);
 char *command_line(struct command *command);
 /* Waits for the end of the output: no process has it open any more. */
 void command_expect_end(struct command *command);
+/* Whether more output, or its end, can be read without waiting. */
+bool command_is_readable(const struct command *command);
+/* Expects that the program has so far written nothing beyond what the test has expected. */
+void command_expect_silence(struct command *command);
 
 void command_type(struct command *command, const char *text);
 void command_close_input(struct command *command);
 void command_signal(const struct command *command, int signo);
 void command_await_stop(pid_t pid); /* waits until that process is stopped */
+void command_await_idle(pid_t pid); /* waits until it has read its signals, and sleeps again */
 
 /* Waits for its exit, which must not be by a signal. Returns the status, and frees the command. */
 int command_wait(struct command *command);

@@ -23,10 +23,21 @@ void still_end(void)
     preload_end(STILL_PAGE_VARIABLE);
 }
 
+void still_freeze(void)
+{
+    (void)still_begin(await_now_ms());
+}
+
 void still_settle(struct still *still)
 {
     int64_t n_idles = still->n_idles;
     AWAIT(still->n_idles >= n_idles + 2);
+}
+
+void still_pass_ms(struct still *still, int64_t ms)
+{
+    still_settle(still);
+    still->now_ms += ms;
 }
 
 int64_t still_signalled_at_ms(const struct still *still, int signo)

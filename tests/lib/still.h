@@ -31,8 +31,13 @@ struct still {
 /* Processes that are started between these two use the clock, which begins at `now_ms`. */
 struct still *still_begin(int64_t now_ms);
 void still_end(void);
+/* Stops the clock at the present time for the rest of the test, so that none of rlock's own time
+ * limits can expire. Also a fixture. */
+void still_freeze(void);
 
 /* Waits until rlock has done everything that is due. */
 void still_settle(struct still *still);
+/* Settles before it advances the clock, so that no timeout begins late. */
+void still_pass_ms(struct still *still, int64_t ms);
 /* The time of the first such signal; -1: there was none. */
 int64_t still_signalled_at_ms(const struct still *still, int signo);

@@ -56,6 +56,10 @@ class Host:
 
     def start_daemon(self):
         self.daemon = self.start(f"exec rlockd -c {self._conf} 2>>{self._conf}.log")
+        self._stage.addCleanup(self._expect_no_crash, self.daemon)
+
+    def _expect_no_crash(self, daemon):
+        self._stage.assertIn(daemon.poll(), [None, 0], Path(f"{self._conf}.log").read_text())
 
     def await_locks(self):
         self.run("rlock run -q -w 60 --connect-wait 60 ready true")
@@ -73,6 +77,10 @@ class Host:
 
     def inspect(self, key):
         return json.loads(self.run(f"rlock show --json {key}"))
+
+    def await_free(self, key):
+        """Another host's daemon can confirm an unlock before Redis has executed it."""
+        wait_until(lambda: self.inspect(key)["state"] == "free")
 
     def await_waiters(self, key, count):
         wait_until(lambda: self.inspect(key).get("waiting_count") == count)

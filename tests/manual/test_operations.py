@@ -8,12 +8,15 @@ import unittest
 from hosts import Host, Stage, wait_until
 
 
-def unused_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return server.getsockname()[1]
-
-
 class TestMove(Stage):
+    def reserve_port(self):
+        """See tests/lib/port.h."""
+        reservation = socket.socket()
+        self.addCleanup(reservation.close)
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind(("127.0.0.1", 0))
+        return reservation.getsockname()[1]
+
     def ask_new_redis(self, command):
         with socket.socket(socket.AF_UNIX) as connection:
             connection.connect(str(self.directory / "new.sock"))
@@ -22,7 +25,7 @@ class TestMove(Stage):
                 return replies.read()
 
     def test_the_lock_moves_with_its_holder(self):
-        port = unused_port()
+        port = self.reserve_port()
         options = f"--bind 127.0.0.1 --port {port} --repl-diskless-sync-delay 0"
         old, old_url = self.start_redis("old", options)
         _, new_url = self.start_redis("new")
@@ -47,6 +50,7 @@ class TestMove(Stage):
 
         two.run("rlock run -n key true", status=1)
         self.finish(job)
+        two.await_free("key")
         two.run("rlock run -n key true")
 
 

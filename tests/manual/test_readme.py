@@ -8,7 +8,7 @@ import signal
 import unittest
 
 from examples import TOP, example
-from hosts import BUILD, LONG, Stage
+from hosts import BUILD, LONG, Stage, wait_until
 
 
 def without_particulars(output):
@@ -25,6 +25,8 @@ class TestReadme(Stage):
         self.expect_line(first, "deploy production")
         second = self.two.start(example("first-run"))
         self.two.await_waiters("deploy/web", 1)
+        # The daemon reads the command line of the waiter in the background.
+        wait_until(lambda: "production" in self.two.inspect("deploy/web")["waiting"][0]["command"])
 
         prompt, printed = example("first-show").split("\n", 1)
         shown = self.two.run(prompt.partition("$ ")[2])
@@ -43,6 +45,7 @@ class TestReadme(Stage):
 
         self.run_python(self.one, example("first-python"), ship_order=ship_order)
         self.assertEqual(states, ["elsewhere"])
+        self.two.await_free("order/42")
         self.two.run("rlock run -n order/42 true")
 
     def provide_make(self, options):

@@ -41,6 +41,7 @@ class TestScheduledJob(Stage):
         command = command_of(example("cron-retry"))
         self.provide("backup", "exit 3")
         self.one.run(command, status=3)
+        self.two.await_free("nightly-backup")
         self.provide_job("backup")
         self.assertEqual(self.two.run(command), "backup --all\n")
         self.assertEqual(self.one.run(command), "")

@@ -66,13 +66,17 @@ int timerfd_settime(int fd, int flags, const struct itimerspec *new, struct itim
     return (int)syscall(SYS_timerfd_settime, fd, 0, &never, NULL);
 }
 
+/* The kernel fires a timer asynchronously, so this waits until the descriptor is readable. */
 static void still_fire_timers(void)
 {
     const struct itimerspec at_once = {.it_value.tv_nsec = 1};
     for (int fd = 0; fd < TIMER_FDS_MAX; fd++) {
         if (timers_due_ms[fd] > 0 && still->now_ms >= timers_due_ms[fd]) {
             timers_due_ms[fd] = 0;
-            (void)syscall(SYS_timerfd_settime, fd, 0, &at_once, NULL);
+            if (syscall(SYS_timerfd_settime, fd, 0, &at_once, NULL) == 0) {
+                struct pollfd timer = {.fd = fd, .events = POLLIN};
+                (void)syscall(SYS_poll, &timer, 1, -1);
+            }
         }
     }
 }

@@ -7,8 +7,9 @@
  */
 
 #include "tests/lib/command.h"
-#include "tests/lib/other_user.h"
+#include "tests/lib/port.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 #include <sys/stat.h>
@@ -17,6 +18,7 @@
 Suite *test_doctor_suite(void);
 
 static struct rlockd *doctor_other;
+static bool doctor_has_silent_host; /* the test has stopped a daemon */
 
 /* Starts the other host with this configuration, whose Redis may have a database: "?db=1". */
 static void doctor_start_other(const char *database, const char *extra)
@@ -44,16 +46,31 @@ static void doctor_close(void)
     scene_close();
 }
 
-/* Returns what rlock doctor prints on the host of this daemon; the caller frees it. */
+/* Returns what rlock doctor prints; the caller frees it. `option` can be NULL. The other daemons
+ * have only half a second to answer, so they are asked until they have answered in time. */
+static char *doctor_run(const char *socket, const char *option, int status)
+{
+    const char *const argv[] = {rlock_program(), "doctor", option, NULL};
+    int64_t end_ms = await_now_ms() + AWAIT_MS_MAX;
+    setenv("RLOCK_SOCKET", socket, 1);
+    for (;;) {
+        struct command *command = command_start(argv);
+        command_expect_end(command);
+        char *said = strdup(command->said);
+        int ended = command_wait(command);
+        bool is_complete = strstr(said, "(no answer)") == NULL && strstr(said, "no_answer") == NULL;
+        if (is_complete || doctor_has_silent_host) {
+            ck_assert_msg(ended == status, "%s", said);
+            return said;
+        }
+        ck_assert_msg(await_now_ms() < end_ms, "%s", said);
+        free(said);
+    }
+}
+
 static char *doctor_says(const struct rlockd *rlockd, int status)
 {
-    const char *const argv[] = {rlock_program(), "doctor", NULL};
-    setenv("RLOCK_SOCKET", rlockd->socket_path, 1);
-    struct command *command = command_start(argv);
-    command_expect_end(command);
-    char *said = strdup(command->said);
-    ck_assert_msg(command_wait(command) == status, "%s", said);
-    return said;
+    return doctor_run(rlockd->socket_path, NULL, status);
 }
 
 /* Runs it, and expects this text, or with NULL that all is well. */
@@ -82,7 +99,7 @@ static void doctor_obey(void)
 /* Returns the report of --json; the caller frees it. */
 static json_t *doctor_report(const char *socket, int status)
 {
-    char *said = rlock_says(status, "doctor", "--json", "--socket", socket, NULL);
+    char *said = doctor_run(socket, "--json", status);
     json_t *report = json_loads(said, 0, NULL);
     ck_assert_msg(json_object_size(report) == 5, "%s", said);
     ck_assert(json_is_true(json_object_get(report, "ok")) == (status == 0));
@@ -149,7 +166,7 @@ START_TEST(test_two_at_once)
     struct command *first = rlock_start("doctor", NULL), *second = rlock_start("doctor", NULL);
     ck_assert_int_eq(command_wait(first), 0);
     ck_assert_int_eq(command_wait(second), 0);
-    ck_assert(!probe_has(scene.probe, "rlock-doctor"));
+    AWAIT(!probe_has(scene.probe, "rlock-doctor")); /* the lease can linger */
 }
 END_TEST
 
@@ -159,11 +176,10 @@ START_TEST(test_eviction)
     doctor_expect(NULL); /* without a limit, Redis evicts nothing */
     probe_do(scene.probe, "CONFIG SET maxmemory 100mb");
     doctor_expect("maxmemory-policy is allkeys-lru\n");
-    if (command_is_there("redis-cli")) {
-        probe_do(scene.probe, "ACL SETUSER default +config"); /* which the daemon does not need */
-        doctor_obey();
-        doctor_expect(NULL);
-    }
+    skip_unless_program("redis-cli");
+    probe_do(scene.probe, "ACL SETUSER default +config"); /* which the daemon does not need */
+    doctor_obey();
+    doctor_expect(NULL);
 }
 END_TEST
 
@@ -180,19 +196,16 @@ static const struct {
 START_TEST(test_missing_rights)
 {
     char command[128];
-    if (!probe_is_at_least(scene.probe, 700, "rights for single commands")) {
-        return;
-    }
+    skip_unless_redis(scene.probe, 700);
     snprintf(command, sizeof(command), "ACL SETUSER default %s", doctor_rights[_i].rights);
     probe_do(scene.probe, command);
     probe_do(scene.probe, "CLIENT KILL TYPE normal"); /* all but this one */
     AWAIT(scene_stat("redis_up") == 1);
     doctor_expect(doctor_rights[_i].want);
-    if (command_is_there("redis-cli")) {
-        probe_do(scene.probe, "ACL SETUSER default +acl");
-        doctor_obey();
-        AWAIT(scene_stat("redis_up") == 1);
-    }
+    skip_unless_program("redis-cli");
+    probe_do(scene.probe, "ACL SETUSER default +acl");
+    doctor_obey();
+    AWAIT(scene_stat("redis_up") == 1);
     probe_do(scene.probe, "ACL SETUSER default ~* &* +@all");
 }
 END_TEST
@@ -200,9 +213,13 @@ END_TEST
 /* The address leads to a replica, whose master is named. */
 START_TEST(test_replica)
 {
-    probe_do(scene.probe, "REPLICAOF 127.0.0.1 1");
+    char wanted[128];
+    int port = port_reserve();
+    snprintf(wanted, sizeof(wanted), "is a replica, not a master; the master is 127.0.0.1:%d\n",
+             port);
+    probe_do(scene.probe, "REPLICAOF 127.0.0.1 %d", port);
     AWAIT(scene_stat("redis_up") == 0);
-    doctor_expect("is a replica, not a master; the master is 127.0.0.1:1\n");
+    doctor_expect(wanted);
     probe_do(scene.probe, "REPLICAOF NO ONE");
     AWAIT(scene_stat("redis_up") == 1);
 }
@@ -222,6 +239,7 @@ START_TEST(test_new_locks_wait)
 {
     doctor_expect_at(doctor_other, NULL); /* its lock means that the other daemon knows it */
     rlockd_signal(doctor_other, SIGSTOP);
+    doctor_has_silent_host = true;
     probe_do(scene.probe, "FLUSHALL");
     doctor_expect("type   nothing: new locks are granted when ");
     rlockd_signal(doctor_other, SIGCONT);
@@ -292,6 +310,7 @@ START_TEST(test_no_answer)
 {
     doctor_expect_at(doctor_other, NULL); /* its lock means that it has announced its name */
     rlockd_signal(doctor_other, SIGSTOP);
+    doctor_has_silent_host = true;
     char *said = doctor_says(scene.rlockd, 0);
     ck_assert_msg(strstr(said, "shared with other-host (no answer)\n") != NULL, "%s", said);
     free(said);
@@ -308,6 +327,7 @@ START_TEST(test_stopped_daemon)
     doctor_expect_at(third, NULL); /* its lock means that it is on the list */
     rlockd_signal(third, _i == 0 ? SIGTERM : SIGKILL);
     (void)rlockd_wait(third);
+    doctor_has_silent_host = true;
     char *said = doctor_says(scene.rlockd, 0);
     ck_assert_msg(_i == 0 || strstr(said, " (no answer)") != NULL, "%s", said);
     free(said);
@@ -321,9 +341,9 @@ START_TEST(test_another_time)
     struct clock_page *clock = shifted_clock_begin();
     doctor_start_other("", "");
     shifted_clock_end();
-    clock->realtime_ms = 90500; /* half a second for the way of the question */
-    doctor_expect(" is 1m30s ahead of that of this host, so cron starts jobs earlier there\n");
-    doctor_expect_at(doctor_other, " is 1m30s behind that of this host, ");
+    clock->realtime_ms = 90 * 60000 + 59000; /* 59 seconds for the way of the question */
+    doctor_expect(" is 1h30m ahead of that of this host, so cron starts jobs earlier there\n");
+    doctor_expect_at(doctor_other, " is 1h30m behind that of this host, ");
     clock->realtime_ms = 1000;
     doctor_expect(NULL);
 }
@@ -346,9 +366,9 @@ START_TEST(test_the_service)
 {
     char dir[SCRATCH_PATH_CAP], path[2 * SCRATCH_PATH_CAP + 16], script[256];
     const char *argv[] = {"unshare", "-n", "true", NULL};
-    if (!other_user_is_possible("the state of the service") ||
-        command_wait(command_start(argv)) != 0) {
-        return;
+    skip_unless_root();
+    if (command_wait(command_start(argv)) != 0) {
+        skip_for_lack_of("a network namespace");
     }
     ck_assert_int_eq(mkdir(scratch_path(dir, "bin"), 0700), 0);
     snprintf(path, sizeof(path), "%s/systemctl", dir);

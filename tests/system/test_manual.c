@@ -7,6 +7,7 @@
  */
 
 #include "tests/lib/command.h"
+#include "tests/lib/skip.h"
 
 #include <check.h>
 #include <glob.h>
@@ -30,11 +31,13 @@ START_TEST(test_manual)
     int status = command_wait(command);
     if (status != 0) {
         fputs(said, stderr);
-    } else if (strstr(said, "skipped=") != NULL) {
-        fprintf(stderr, "left out, as redis-py is not installed: a test of %s\n", path);
     }
+    bool has_skipped = strstr(said, "skipped=") != NULL;
     free(said);
     ck_assert_msg(status == 0, "%s: status %d, see above", path, status);
+    if (has_skipped) {
+        skip_for_packages("python3-redis"); /* the only optional dependency of these files */
+    }
 }
 END_TEST
 

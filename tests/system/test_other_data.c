@@ -8,6 +8,7 @@
 
 #include "tests/lib/command.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 
@@ -39,9 +40,7 @@ static void open_with_locks(void)
 
 START_TEST(test_data_that_expires)
 {
-    if (!probe_is_at_least(scene.probe, 700, "rights for single commands")) {
-        return;
-    }
+    skip_unless_redis(scene.probe, 700);
     probe_do(scene.probe, "ACL SETUSER default +@all");
     expect_advice(scene.rlockd, false);
     probe_do(scene.probe, "SET session:1 ada EX 600");
@@ -56,9 +55,7 @@ END_TEST
 /* The permissions in the manual have neither SCAN nor GETRANGE. */
 START_TEST(test_permanent_data_without_scan)
 {
-    if (!probe_is_at_least(scene.probe, 700, "rights for single commands")) {
-        return;
-    }
+    skip_unless_redis(scene.probe, 700);
     probe_do(scene.probe, "ACL SETUSER default -scan -getrange");
     expect_advice(scene.rlockd, false);
     probe_do(scene.probe, "SET order:42 paid");

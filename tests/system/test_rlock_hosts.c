@@ -19,18 +19,8 @@ enum { HOSTS = 2, HOSTS_LOOPS = 20, HOSTS_TURNS = 4 };
 /* $0: rlock, $1: the file, $2: how often. Prints a line each time, so that a test sees progress. */
 static const char hosts_loop[] =
     "n=0; while [ $n -lt $2 ]; do n=$((n + 1)); "
-    "\"$0\" run -w 60 k sh -c 'echo begin $RLOCK_FENCE >>\"$0\"; echo end "
+    "\"$0\" run -w forever k sh -c 'echo begin $RLOCK_FENCE >>\"$0\"; echo end "
     "$RLOCK_FENCE >>\"$0\"' \"$1\" || exit; echo turn; done";
-
-static struct rlockd *hosts_start_second(void)
-{
-    return rlockd_start(redis_server_socket(scene.redis), "[lock]\nretry_interval = 5ms\n");
-}
-
-static void hosts_open(void)
-{
-    scene_open("[lock]\nretry_interval = 5ms\n");
-}
 
 /* begin and end alternate, an end has the fence of its begin, and each fence is larger than the
  * last. */
@@ -52,7 +42,8 @@ static void hosts_check(const char *path)
 
 START_TEST(test_two_hosts_take_turns)
 {
-    struct rlockd *hosts[HOSTS] = {scene.rlockd, hosts_start_second()};
+    struct rlockd *hosts[HOSTS] = {scene.rlockd,
+                                   rlockd_start(redis_server_socket(scene.redis), "")};
     struct command *loops[HOSTS * HOSTS_LOOPS];
     char path[SCRATCH_PATH_CAP], turns[16];
     const char *argv[] = {"sh",  "-c", hosts_loop, rlock_program(), scratch_path(path, "turns"),
@@ -76,7 +67,7 @@ END_TEST
 Suite *test_rlock_hosts_suite(void)
 {
     Suite *suite = suite_create("rlock_hosts");
-    TCase *tcase = scene_case(suite, "hosts", hosts_open);
+    TCase *tcase = scene_case(suite, "hosts", scene_open_default);
     tcase_add_test(tcase, test_two_hosts_take_turns);
     return suite;
 }

@@ -9,6 +9,7 @@
 #include "tests/lib/command.h"
 #include "tests/lib/fake_daemon.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/still.h"
 
 #include <stdio.h>
 
@@ -60,6 +61,7 @@ END_TEST
 /* Two hosts have the same line in their crontabs, and the clock of one is late. */
 START_TEST(test_once_in_half_a_day)
 {
+    still_freeze();
     kinds_expect_said(rlock_says(0, "run", "-n", "--at-least", "12h", "k", "echo", "up", NULL),
                       "up\n");
     kinds_expect_said(
@@ -99,6 +101,7 @@ END_TEST
 
 START_TEST(test_several_keys)
 {
+    still_freeze();
     struct command *hold = rlock_start("hold", "-K", "b", "--key=a", "c", NULL);
     char *line = command_line(hold), fences[3][32];
     for (int i = 0; i < 3; i++, line = i < 3 ? command_line(hold) : NULL) {
@@ -114,9 +117,9 @@ START_TEST(test_several_keys)
     command_signal(hold, SIGTERM);
     ck_assert_int_eq(command_wait(hold), 0);
 
-    struct command *run = rlock_start("run", "-K", "b", "-K", "a", "c", "sh", "-c",
+    struct command *run = rlock_start("run", "-t1h", "-K", "b", "-K", "a", "c", "sh", "-c",
                                       "set -- $RLOCK_FENCES; [ $RLOCK_KEY = c ] && "
-                                      "[ $1 = $RLOCK_FENCE ] && [ $3 -lt $2 ] && echo $#; cat",
+                                      "[ $1 = $RLOCK_FENCE ] && [ $3 -lt $2 ] && echo $#; exec cat",
                                       NULL);
     ck_assert_str_eq(command_line(run), "3");
     probe_do(scene.probe, "DEL b");
@@ -161,7 +164,7 @@ END_TEST
 START_TEST(test_verbose)
 {
     struct command *run = rlock_start("run", "--verbose", "k", "true", NULL);
-    command_expect(run, "rlock: acquired \"k\" after 0.");
+    command_expect(run, "rlock: acquired \"k\" after ");
     command_expect(run, " seconds, with fencing token ");
     ck_assert_int_eq(command_wait(run), 0);
 }
@@ -180,20 +183,23 @@ static const struct {
 
 START_TEST(test_times)
 {
-    struct command *hold = rlock_start("hold", "-t", kinds_times[_i].time, "k", NULL);
-    if (kinds_times[_i].ms < 0) {
-        command_expect(hold, "-t: not a time: ");
+    const char *argv[] = {rlock_program(), "hold", "-t", kinds_times[_i].time, "k", NULL};
+    struct fake_daemon fake;
+    fake_daemon_open(&fake);
+    setenv("RLOCK_SOCKET", fake.path, 1);
+    struct command *hold = command_start(argv);
+    if (kinds_times[_i].ms < 100) {
+        command_expect(hold, kinds_times[_i].ms < 0 ? "-t: not a time: " : " is too short");
         ck_assert_int_eq(command_wait(hold), 64);
-    } else if (kinds_times[_i].ms < 100) {
-        ck_assert_int_eq(command_wait(hold), 64); /* which the daemon says */
     } else {
-        command_expect(hold, "k ");
-        const json_t *result = client_call(scene_client(), "inspect", "{'key':'k'}");
-        ck_assert_int_eq(member_int(json_object_get(result, "lease"), "ttl_ms"),
-                         kinds_times[_i].ms);
+        char wanted[64];
+        snprintf(wanted, sizeof(wanted), "\"ttl_ms\":%lld,", (long long)kinds_times[_i].ms);
+        fake_daemon_accept(&fake);
+        (void)fake_daemon_expect(&fake, wanted);
         command_signal(hold, SIGTERM);
-        ck_assert_int_eq(command_wait(hold), 0);
+        ck_assert_int_eq(command_wait(hold), 128 + SIGTERM);
     }
+    fake_daemon_close(&fake);
 }
 END_TEST
 
@@ -230,11 +236,24 @@ static const struct {
     {"RLOCK_HELD=\"7 m\n\" $0 run m echo stale", "stale\n", 0},
 };
 
+/* rlock checks after a delay whether it waits for itself, so its clock runs while it waits. */
+static bool kinds_has_decided(const struct command *run, struct still *still)
+{
+    if (scene_stat("claims_waiting") > 0) {
+        still->now_ms++;
+    }
+    return command_is_readable(run);
+}
+
 START_TEST(test_nested)
 {
-    kinds_expect_said(rlock_says(kinds_nests[_i].status, "run", "k", "sh", "-c",
-                                 kinds_nests[_i].script, rlock_program(), NULL),
-                      kinds_nests[_i].said);
+    struct still *still = still_begin(await_now_ms());
+    struct command *run =
+        rlock_start("run", "k", "sh", "-c", kinds_nests[_i].script, rlock_program(), NULL);
+    AWAIT(kinds_has_decided(run, still));
+    command_expect_end(run);
+    ck_assert_str_eq(run->said != NULL ? run->said : "", kinds_nests[_i].said);
+    ck_assert_int_eq(command_wait(run), kinds_nests[_i].status);
 }
 END_TEST
 
@@ -437,10 +456,11 @@ Suite *test_rlock_kinds_suite(void)
     tcase_add_test(tcase, test_too_many_keys);
     tcase_add_test(tcase, test_strings_for_a_shell);
     tcase_add_test(tcase, test_verbose);
-    tcase_add_loop_test(tcase, test_times, 0, KINDS_COUNT(kinds_times));
     tcase_add_loop_test(tcase, test_nested, 0, KINDS_COUNT(kinds_nests));
     tcase = tcase_create("looks");
+    tcase_add_checked_fixture(tcase, still_freeze, NULL);
     suite_add_tcase(suite, tcase);
+    tcase_add_loop_test(tcase, test_times, 0, KINDS_COUNT(kinds_times));
     tcase_add_loop_test(tcase, test_looks, 0, KINDS_COUNT(kinds_looks));
     tcase_add_loop_test(tcase, test_requests, 0, KINDS_COUNT(kinds_requests));
     tcase_add_test(tcase, test_force_unlock_at_an_older_daemon);

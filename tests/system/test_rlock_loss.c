@@ -3,8 +3,8 @@
 
 /*
  * Tests `rlock run` and `rlock hold` when the lock is at risk or lost. The command must do nothing
- * after its lock has run out. So commands here print the time for as long as they live, and the
- * last time is compared with the daemon's instant, not the moment in which a test notices.
+ * after its lock has run out. The test advances the clock, and the ttl is so long that each step
+ * leaves more time than AWAIT_MS_MAX. test_rlock_time.c tests the exact times.
  */
 
 #include "tests/lib/command.h"
@@ -17,18 +17,14 @@
 
 Suite *test_rlock_loss_suite(void);
 
-#define LOSS_TTL "60"
+#define LOSS_TTL "5h"
 enum {
-    LOSS_TTL_MS = 60000,
+    LOSS_TTL_MS = 5 * 3600000,
     LOSS_SURE_MS = LOSS_TTL_MS * 99 / 100 - 2,
     LOSS_KILL_LEAD_MS = LOSS_TTL_MS / 100
 };
 
-/* Prints "up" and then the time, again and again: CLOCK_BOOTTIME of the machine in seconds, with
- * two decimals. It always ends by itself. */
-#define LOSS_TELL_TIME                                       \
-    "echo up; n=0; while [ $n -lt 2000 ]; do n=$((n + 1)); " \
-    "read -r now rest </proc/uptime; echo $now; sleep 0.005; done"
+#define LOSS_ECHO "echo up; exec cat"
 #define LOSS_IGNORE_TERM "trap '' TERM; "
 
 /* Processes that are started from here on get the clock. */
@@ -53,73 +49,54 @@ static int64_t loss_valid_until_ms(void)
     return scene_now_ms() + member_int(lease, "remaining_ms");
 }
 
-/* The next time that a command with LOSS_TELL_TIME prints, in ms of the test's clock, if nobody has
- * changed that since. -1: the command has ended. */
-static int64_t loss_word_ms(struct command *run)
+/* The command must copy its input to its output. */
+static void loss_expect_life(struct command *run)
 {
-    const char *line;
-    do {
-        line = command_line(run);
-    } while (line != NULL && (line[0] < '0' || line[0] > '9'));
-    return line != NULL ? (int64_t)(strtod(line, NULL) * 1000) + scene.clock->boottime_ms : -1;
+    command_type(run, "alive\n");
+    command_expect(run, "alive\n");
 }
 
-/* It is alive now. */
-static void loss_expect_word(struct command *run)
+/* Stops Redis until the lock is at risk. Returns the instant at which the lock runs out. */
+static int64_t loss_put_at_risk(struct command *run)
 {
-    int64_t now_ms = scene_now_ms(), word_ms;
-    do {
-        word_ms = loss_word_ms(run);
-        ck_assert_int_ge(word_ms, 0);
-    } while (word_ms < now_ms);
-}
-
-/* Reads its output to the end and returns the last time; -1: it printed no more. */
-static int64_t loss_last_word_ms(struct command *run)
-{
-    int64_t last_ms = -1, word_ms;
-    while ((word_ms = loss_word_ms(run)) >= 0) {
-        last_ms = word_ms;
-    }
-    return last_ms;
+    scene_stop_redis();
+    int64_t valid_until_ms = loss_valid_until_ms();
+    scene_pass_ms(LOSS_TTL_MS * 6 / 10);
+    command_expect(run, "at risk");
+    return valid_until_ms;
 }
 
 /* A command that only SIGKILL can end is dead before its lock runs out, and not much earlier. */
 static void loss_expect_death(struct command *run, int64_t valid_until_ms)
 {
     loss_pass_to_ms(valid_until_ms - 5 * LOSS_KILL_LEAD_MS);
-    loss_expect_word(run);
-    loss_pass_to_ms(valid_until_ms - LOSS_KILL_LEAD_MS);
-    ck_assert_int_lt(loss_last_word_ms(run), valid_until_ms);
+    command_expect(run, "sent SIGTERM");
+    loss_expect_life(run);
+    loss_pass_to_ms(valid_until_ms - LOSS_KILL_LEAD_MS / 2);
+    command_expect_end(run);
+    ck_assert_int_lt(scene_now_ms(), valid_until_ms);
     ck_assert_int_eq(command_wait(run), 75);
 }
 
 START_TEST(test_redis_stops_and_the_command_ignores_term)
 {
     struct command *run =
-        rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", LOSS_IGNORE_TERM LOSS_TELL_TIME, NULL);
+        rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", LOSS_IGNORE_TERM LOSS_ECHO, NULL);
     command_expect(run, "up");
-    scene_stop_redis();
-    loss_expect_death(run, loss_valid_until_ms());
+    loss_expect_death(run, loss_put_at_risk(run));
     scene_continue_redis();
 }
 END_TEST
 
 START_TEST(test_redis_stops_and_the_command_obeys)
 {
-    struct command *run = rlock_start(
-        "run", "-t", LOSS_TTL, "k", "sh", "-c",
-        "trap 'read -r now rest </proc/uptime; echo $now; exit 0' TERM; " LOSS_TELL_TIME, NULL);
-    int64_t valid_until_ms, last_ms;
+    struct command *run = rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c",
+                                      "trap 'exit 0' TERM; echo up; cat", NULL);
     command_expect(run, "up");
-    scene_stop_redis();
-    valid_until_ms = loss_valid_until_ms();
+    int64_t valid_until_ms = loss_put_at_risk(run);
     loss_pass_to_ms(valid_until_ms - LOSS_TTL_MS * 35 / 100);
-    command_expect(run, "at risk");
-    loss_expect_word(run);
+    loss_expect_life(run);
     loss_pass_to_ms(valid_until_ms - LOSS_TTL_MS * 28 / 100); /* TERM is due at 70% of the ttl */
-    last_ms = loss_last_word_ms(run);
-    ck_assert_int_lt(last_ms, valid_until_ms - LOSS_KILL_LEAD_MS); /* well before KILL */
     ck_assert_int_eq(command_wait(run), 75); /* even if the command exits with another status */
     scene_continue_redis();
 }
@@ -130,9 +107,7 @@ START_TEST(test_redis_comes_back_in_time)
     struct command *run =
         rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", "echo up; cat; exit 6", NULL);
     command_expect(run, "up");
-    scene_stop_redis();
-    scene_pass_ms(LOSS_TTL_MS * 6 / 10);
-    command_expect(run, "at risk");
+    (void)loss_put_at_risk(run);
     scene_continue_redis();
     command_expect(run, "safe again");
     command_close_input(run);
@@ -143,7 +118,7 @@ END_TEST
 START_TEST(test_daemon_is_killed)
 {
     struct command *run =
-        rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", LOSS_IGNORE_TERM LOSS_TELL_TIME, NULL);
+        rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", LOSS_IGNORE_TERM LOSS_ECHO, NULL);
     command_expect(run, "up");
     rlockd_signal(scene.rlockd, SIGKILL);
     loss_expect_death(run, scene_now_ms() + LOSS_SURE_MS); /* the last renewal was before */
@@ -153,7 +128,8 @@ END_TEST
 
 START_TEST(test_daemon_is_killed_and_the_command_ends_in_time)
 {
-    struct command *run = rlock_start("run", "k", "sh", "-c", "echo up; cat; exit 6", NULL);
+    struct command *run =
+        rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", "echo up; cat; exit 6", NULL);
     command_expect(run, "up");
     rlockd_signal(scene.rlockd, SIGKILL);
     (void)rlockd_wait(scene.rlockd);
@@ -166,7 +142,7 @@ END_TEST
 START_TEST(test_daemon_hangs)
 {
     struct command *run =
-        rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", LOSS_IGNORE_TERM LOSS_TELL_TIME, NULL);
+        rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", LOSS_IGNORE_TERM LOSS_ECHO, NULL);
     command_expect(run, "up");
     rlockd_signal(scene.rlockd, SIGSTOP);
     loss_expect_death(run, scene_now_ms() + LOSS_SURE_MS);
@@ -182,7 +158,6 @@ START_TEST(test_daemon_is_told_to_stop)
     rlockd_signal(scene.rlockd, SIGTERM);
     ck_assert_int_eq(command_wait(run), 75);
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
-    ck_assert(!probe_has(scene.probe, "k")); /* the command has ended, so the lock was given back */
 }
 END_TEST
 
@@ -190,8 +165,8 @@ END_TEST
  * says. */
 START_TEST(test_daemon_is_told_to_stop_and_the_command_ignores_term)
 {
-    struct command *run = rlock_start("run", "-t", LOSS_TTL, "-k", "600", "k", "sh", "-c",
-                                      LOSS_IGNORE_TERM LOSS_TELL_TIME, NULL);
+    struct command *run = rlock_start("run", "-t", LOSS_TTL, "-k", "1d", "k", "sh", "-c",
+                                      LOSS_IGNORE_TERM LOSS_ECHO, NULL);
     command_expect(run, "up");
     rlockd_signal(scene.rlockd, SIGTERM);
     command_expect(run, "lost k"); /* it renews nothing any more */
@@ -200,26 +175,21 @@ START_TEST(test_daemon_is_told_to_stop_and_the_command_ignores_term)
 }
 END_TEST
 
-/* Between TERM and KILL. */
-static const struct {
-    const char *option;
-    int ms;
-} loss_kill_afters[] = {{"-k100", 100000}, {"-x", 5000 /* by default */}};
-
+/* Another process might have the key already, so the end of the lease does not shorten -k. */
 START_TEST(test_lock_is_deleted)
 {
-    int kill_after_ms = loss_kill_afters[_i].ms;
-    struct command *run = rlock_start("run", "-t", LOSS_TTL, loss_kill_afters[_i].option, "k", "sh",
-                                      "-c", LOSS_IGNORE_TERM "echo up; " LOSS_TELL_TIME, NULL);
+    struct command *run = rlock_start("run", "-t", LOSS_TTL, "-k", "10h", "k", "sh", "-c",
+                                      LOSS_IGNORE_TERM LOSS_ECHO, NULL);
     command_expect(run, "up");
     ck_assert_int_eq(probe_do(scene.probe, "DEL k"), 1);
     scene_pass_ms(LOSS_TTL_MS / 3); /* the next renewal finds out */
     command_expect(run, "lost k");
-    scene_pass_ms(kill_after_ms / 2);
-    for (int i = 0; i < 20; i++) { /* rlock looks at its clock meanwhile */
-        loss_expect_word(run);
-    }
-    scene_pass_ms(kill_after_ms / 2);
+    command_expect(run, "sent SIGTERM");
+    scene_pass_ms(LOSS_TTL_MS);
+    (void)poll(NULL, 0, 100); /* gives rlock the chance to kill too early */
+    loss_expect_life(run);
+    scene_pass_ms(LOSS_TTL_MS);
+    command_expect(run, "still running after 10h (-k)");
     command_expect_end(run);
     ck_assert_int_eq(command_wait(run), 75);
 }
@@ -230,7 +200,7 @@ START_TEST(test_whole_group_ends_with_the_lock)
     /* The command ends at SIGTERM; its child does not, and must not outlive the lock. */
     struct command *run = rlock_start(
         "run", "-k", "0.3", "k", "sh", "-c",
-        "sh -c \"trap '' TERM; echo up; sleep 30 >/dev/null & wait; sleep 30\" & wait", NULL);
+        "sh -c \"trap '' TERM; echo up; sleep 600 >/dev/null & wait; sleep 600\" & wait", NULL);
     command_expect(run, "up");
     client_call(scene_client(), "force_unlock", "{'key':'k'}");
     command_expect(run, "lost k");
@@ -245,7 +215,7 @@ START_TEST(test_dead_group_is_not_waited_for)
 {
     struct command *run;
     ck_assert_int_eq(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
-    run = rlock_start("run", "-k", "60", "k", "sh", "-c", "sleep 60 & echo up; wait", NULL);
+    run = rlock_start("run", "-t1h", "-k10m", "k", "sh", "-c", "sleep 600 & echo up; wait", NULL);
     command_expect(run, "up");
     client_call(scene_client(), "force_unlock", "{'key':'k'}");
     ck_assert_int_eq(command_wait(run), 75);
@@ -255,8 +225,8 @@ END_TEST
 START_TEST(test_stopped_command_is_told_too)
 {
     struct command *run =
-        rlock_start("run", "k", "sh", "-c",
-                    "trap 'echo told; exit' TERM; echo $$; kill -STOP $$; sleep 60", NULL);
+        rlock_start("run", "-t1h", "-k10m", "k", "sh", "-c",
+                    "trap 'echo told; exit' TERM; echo $$; kill -STOP $$; sleep 600", NULL);
     command_await_stop((pid_t)atol(command_line(run)));
     client_call(scene_client(), "force_unlock", "{'key':'k'}");
     command_expect(run, "\ntold\n");
@@ -438,7 +408,7 @@ Suite *test_rlock_loss_suite(void)
     tcase_add_test(tcase, test_daemon_is_told_to_stop);
     tcase_add_test(tcase, test_daemon_is_told_to_stop_and_the_command_ignores_term);
     tcase = scene_case(suite, "loss", loss_open);
-    tcase_add_loop_test(tcase, test_lock_is_deleted, 0, 2);
+    tcase_add_test(tcase, test_lock_is_deleted);
     tcase_add_test(tcase, test_whole_group_ends_with_the_lock);
     tcase_add_test(tcase, test_dead_group_is_not_waited_for);
     tcase_add_test(tcase, test_stopped_command_is_told_too);

@@ -39,13 +39,9 @@ static void reconnect_close(void)
 
 static void reconnect_go(int64_t at_ms)
 {
+    still_settle(still);
     still->now_ms = RECONNECT_BEGIN_MS + at_ms;
     still_settle(still);
-}
-
-static void reconnect_expect_silence(void)
-{
-    ck_assert_msg(command->said_len == 0, "said: %s", command->said);
 }
 
 /* Waits for its request for the lock, and returns the id. */
@@ -113,7 +109,7 @@ START_TEST(test_run_over_a_restart)
     command_close_input(command);
     reconnect_take_back();
     command_expect_end(command);
-    reconnect_expect_silence();
+    command_expect_silence(command);
     ck_assert_int_eq(command_wait(command), 6);
     ck_assert_int_eq(still_signalled_at_ms(still, SIGTERM), -1);
 }
@@ -131,7 +127,7 @@ START_TEST(test_hold_over_a_restart)
     command_close_input(command);
     reconnect_take_back();
     command_expect_end(command);
-    reconnect_expect_silence();
+    command_expect_silence(command);
     ck_assert_int_eq(command_wait(command), 0);
 }
 END_TEST
@@ -150,7 +146,7 @@ START_TEST(test_hold_over_a_pause)
     command_close_input(command);
     reconnect_take_back();
     command_expect_end(command);
-    reconnect_expect_silence();
+    command_expect_silence(command);
     ck_assert_int_eq(command_wait(command), 0);
 }
 END_TEST
@@ -182,11 +178,13 @@ START_TEST(test_hold_when_nobody_comes_back)
     fake_daemon_die(&fake);
     reconnect_go(28698); /* librlock would give a paused rlock more time */
     reconnect_go(29000);
-    reconnect_expect_silence();
+    command_expect_silence(command);
     /* rlock may ask one last time, and wait a little for the reply. */
-    struct pollfd said = {.fd = command->out_fd, .events = POLLIN};
-    for (still->now_ms = RECONNECT_BEGIN_MS + 29698; poll(&said, 1, 1) == 0; still->now_ms++) {
-        ck_assert_int_lt(still->now_ms, RECONNECT_BEGIN_MS + 40000);
+    for (int64_t at_ms = 29698; !command_is_readable(command); at_ms += 10) {
+        ck_assert_int_lt(at_ms, 30000);
+        still->now_ms = RECONNECT_BEGIN_MS + at_ms;
+        int64_t n_idles = still->n_idles;
+        AWAIT(still->n_idles >= n_idles + 2 || command_is_readable(command));
     }
     command_expect(command, "lost");
     ck_assert_int_eq(command_wait(command), 75);
@@ -223,9 +221,8 @@ START_TEST(test_wait_when_nobody_comes_back)
     (void)reconnect_start(argv);
     fake_daemon_die(&fake);
     if (reconnect_waits[_i].patience_ms > 0) {
-        still_settle(still);
         reconnect_go(reconnect_waits[_i].patience_ms - 1);
-        reconnect_expect_silence();
+        command_expect_silence(command);
     }
     still->now_ms = RECONNECT_BEGIN_MS + reconnect_waits[_i].patience_ms;
     command_expect(command, "cannot acquire \"k\": the daemon");
@@ -243,7 +240,6 @@ START_TEST(test_daemon_that_starts_later)
         ck_assert_int_eq(remove(fake.path), 0);
     }
     command = command_start(argv);
-    still_settle(still);
     reconnect_go(4000);
     fake_daemon_start_again(&fake);
     still->now_ms += 100;
@@ -275,7 +271,6 @@ START_TEST(test_take_waits_for_the_daemon)
         rlock_program(), "take", "--for=1m", reconnect_takes[_i].option, "k", NULL};
     fake_daemon_die(&fake);
     command = command_start(argv);
-    still_settle(still);
     reconnect_go(4000);
     fake_daemon_start_again(&fake);
     still->now_ms += 100;
@@ -295,9 +290,8 @@ START_TEST(test_no_daemon)
     fake_daemon_die(&fake);
     command = command_start(argv);
     if (reconnect_waits[_i].patience_ms > 0) {
-        still_settle(still);
         reconnect_go(reconnect_waits[_i].patience_ms - 1);
-        reconnect_expect_silence();
+        command_expect_silence(command);
     }
     still->now_ms = RECONNECT_BEGIN_MS + reconnect_waits[_i].patience_ms + 20;
     command_expect(command, "cannot acquire \"k\": no daemon at");

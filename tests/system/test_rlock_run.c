@@ -10,6 +10,8 @@
 #include "tests/lib/command.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
+#include "tests/lib/still.h"
 
 #include <dirent.h>
 #include <fcntl.h>
@@ -77,6 +79,7 @@ static void run_expect_said(char *said, const char *wanted)
 
 START_TEST(test_not_to_get_it_is_said)
 {
+    still_freeze();
     struct command *run;
     client_lock(scene_client(), "k");
     run_expect_said(rlock_says(1, "run", "-n", "k", "true", NULL),
@@ -104,17 +107,21 @@ END_TEST
  * ever. */
 START_TEST(test_the_default_wait_is_said)
 {
-    client_lock(scene_client(), "k");
-    char *said = rlock_says(1, "run", "k", "true", NULL);
-    run_expect_said(strdup(said), "rlock: timed out after 0.2s waiting for \"k\": held by pid % (");
-    ck_assert_ptr_nonnull(strstr(said, " (-w sets a longer wait, such as -w forever)\n"));
-    free(said);
+    struct still *still = still_begin(scene_now_ms());
+    client_call(scene_client(), "lock", "{'key':'k','ttl_ms':3600000}");
+    struct command *run = rlock_start("run", "k", "true", NULL);
+    AWAIT(scene_stat("claims_waiting") == 1);
+    still_pass_ms(still, 30000);
+    scene_pass_ms(30000);
+    command_expect(run, "rlock: timed out after 30s waiting for \"k\": held by pid ");
+    command_expect(run, " (-w sets a longer wait, such as -w forever)\n");
+    ck_assert_int_eq(command_wait(run), 1);
 }
 END_TEST
 
-static void run_open_impatient(void)
+static void run_open_with_clock(void)
 {
-    scene_open("[lock]\nwait = 200ms\n");
+    scene_open_with_clock(scene_open, "");
 }
 
 /* Also if stderr is a file. With -E 0, as in a crontab, there is no message. */
@@ -265,9 +272,7 @@ START_TEST(test_a_user_who_is_not_in_the_group)
     const char *argv[] = {
         "sh", "-c", script, rlock_program(), scratch_path(path, "rlock"), denied_users[_i].uid,
         NULL};
-    if (!other_user_is_possible("a user who is not in the group")) {
-        return;
-    }
+    skip_unless_root();
     other_user_let_in(scene.rlockd->socket_path);
     ck_assert_int_eq(chown(scene.rlockd->socket_path, 0, OTHER_USER), 0);
     ck_assert_int_eq(chmod(scene.rlockd->socket_path, 0660), 0);
@@ -449,7 +454,7 @@ END_TEST
 
 START_TEST(test_signal_goes_to_the_whole_group)
 {
-    struct command *run = rlock_start("run", "k", "sh", "-c", "sleep 60 & echo up; wait", NULL);
+    struct command *run = rlock_start("run", "k", "sh", "-c", "sleep 600 & echo up; wait", NULL);
     command_expect(run, "up");
     command_signal(run, SIGTERM);
     command_expect_end(run); /* sleep has it open as long as it lives */
@@ -484,11 +489,11 @@ START_TEST(test_the_lock_is_given_back)
 {
     struct client *client = scene_client();
     for (int i = 0; i < 5; i++) {
-        ck_assert_int_eq(rlock_status("run", "-n", "k", "true", NULL), 0);
-        client_call(client, "try_lock", "{'key':'k'}");
+        ck_assert_int_eq(rlock_status("run", "-n", "-t1h", "k", "true", NULL), 0);
+        client_call(client, "try_lock", "{'key':'k','ttl_ms':3600000}");
         client_call(client, "unlock", "{'key':'k'}");
     }
-    ck_assert(!probe_has(scene.probe, "k"));
+    AWAIT(!probe_has(scene.probe, "k")); /* the lease can linger */
 }
 END_TEST
 
@@ -508,12 +513,15 @@ END_TEST
  * are told to, or the lock is lost. */
 START_TEST(test_background_child_keeps_the_lock)
 {
-    struct command *run =
-        rlock_start("run", "k", "sh", "-c",
-                    "setsid sleep 60 >/dev/null 2>&1 & sleep 60 >/dev/null 2>&1 & exit 4", NULL);
+    /* rlock prints a command line, so the script waits until its children have executed sleep. */
+    static const char script[] =
+        "for prefix in setsid ''; do $prefix sleep 600 >/dev/null 2>&1 & "
+        "until grep -qa '^sleep' /proc/$!/cmdline; do :; done; done; exit 4";
+    ck_assert_int_eq(prctl(PR_SET_CHILD_SUBREAPER, 1), 0); /* to wait for the keeper */
+    struct command *run = rlock_start("run", "k", "sh", "-c", script, NULL);
     struct client *client = scene_client();
     command_expect(run, "rlock: k stays locked as long as pid ");
-    command_expect(run, " runs, which the command has left behind: sleep 60 (with -o ");
+    command_expect(run, " runs, which the command has left behind: sleep 600 (with -o ");
     command_expect_end(run);
     pid_t pid = run->pid, holder;
     ck_assert_int_eq(command_wait(run), 4);
@@ -527,7 +535,7 @@ START_TEST(test_background_child_keeps_the_lock)
     } else {
         client_call(client, "force_unlock", "{'key':'k'}");
     }
-    AWAIT(kill(holder, 0) != 0);
+    AWAIT(waitpid(holder, NULL, WNOHANG) == holder);
     client_call(client, "try_lock", "{'key':'k'}");
 }
 END_TEST
@@ -548,11 +556,13 @@ static bool run_is_named(pid_t pid, const char *name)
  * first variable of the environment may be one that rlock replaces. */
 START_TEST(test_guard_has_another_name)
 {
+    static const char script[] =
+        "read pid name state guard rest </proc/$PPID/stat; echo $guard; cat";
+    const char *argv[] = {rlock_program(), "run", "k", "sh", "-c", script, NULL};
     ck_assert_int_eq(clearenv(), 0);
     ck_assert_int_eq(setenv("RLOCK_KEY", "outer", 1), 0);
-    struct command *run =
-        rlock_start("run", "k", "sh", "-c",
-                    "read pid name state guard rest </proc/$PPID/stat; echo $guard; cat", NULL);
+    ck_assert_int_eq(setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1), 0);
+    struct command *run = command_start(argv);
     pid_t guard = (pid_t)atol(command_line(run));
     AWAIT(run_is_named(guard, "lock-guard"));
     ck_assert_int_eq(kill(run->pid, SIGTERM), 0);
@@ -566,7 +576,7 @@ START_TEST(test_killed_keeper_ends_the_command)
     struct command *run =
         rlock_start("run", "k", "sh", "-c",
                     "trap '' TERM; read pid name state guard rest </proc/$PPID/stat; "
-                    "echo $guard; echo $PPID; echo $$; sleep 60; sleep 60",
+                    "echo $guard; echo $PPID; echo $$; sleep 600; sleep 600",
                     NULL);
     pid_t guard = (pid_t)atol(command_line(run)), keeper = (pid_t)atol(command_line(run)),
           pid = (pid_t)atol(command_line(run));
@@ -597,7 +607,7 @@ static bool run_holder_is_in_root(struct client *client)
 START_TEST(test_keeper_lets_go_of_what_is_the_commands)
 {
     static const char script[] = "cd \"$2\"; exec 9>\"$1\"; flock -n 9 || exit 9; "
-                                 "\"$0\" run -q k sh -c 'cd /; sleep 60 9>&- >/dev/null 2>&1 &'";
+                                 "\"$0\" run -q k sh -c 'cd /; sleep 600 9>&- >/dev/null 2>&1 &'";
     char path[SCRATCH_PATH_CAP];
     char *program = realpath(rlock_program(), NULL);
     const char *argv[] = {"sh",          "-c", script, program, scratch_path(path, "flock"),
@@ -608,7 +618,7 @@ START_TEST(test_keeper_lets_go_of_what_is_the_commands)
     ck_assert_ptr_null(run->said); /* -q */
     ck_assert_int_eq(command_wait(run), 0);
     int fd = open(path, O_RDWR | O_CLOEXEC);
-    ck_assert_int_eq(flock(fd, LOCK_EX | LOCK_NB), 0);
+    AWAIT(flock(fd, LOCK_EX | LOCK_NB) == 0);
     close(fd);
     struct client *client = scene_client();
     AWAIT(run_holder_is_in_root(client));
@@ -621,7 +631,7 @@ END_TEST
 START_TEST(test_background_child_may_let_go)
 {
     struct command *run =
-        rlock_start("run", "-o", "k", "sh", "-c", "echo $$; sleep 60 & exit 4", NULL);
+        rlock_start("run", "-o", "k", "sh", "-c", "echo $$; sleep 600 & exit 4", NULL);
     pid_t group = (pid_t)atol(command_line(run));
     ck_assert_int_eq(command_wait(run), 4);
     client_call(scene_client(), "try_lock", "{'key':'k'}");
@@ -645,7 +655,7 @@ Suite *test_rlock_run_suite(void)
     tcase_add_test(tcase, test_the_socket_is_named);
     tcase_add_loop_test(tcase, test_a_user_who_is_not_in_the_group, 0, 2);
     tcase_add_test(tcase, test_help_and_version);
-    tcase = scene_case(suite, "impatient", run_open_impatient);
+    tcase = scene_case(suite, "with_clock", run_open_with_clock);
     tcase_add_test(tcase, test_the_default_wait_is_said);
     tcase = scene_case(suite, "without_sessions", scene_open_without_sessions);
     tcase_add_test(tcase, test_status_when_the_daemon_stops);

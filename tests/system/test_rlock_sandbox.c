@@ -12,6 +12,7 @@
 #include "tests/lib/command.h"
 #include "tests/lib/redis_program.h"
 #include "tests/lib/scratch.h"
+#include "tests/lib/still.h"
 
 #include <dirent.h>
 #include <limits.h>
@@ -296,12 +297,26 @@ START_TEST(test_signal_ends_a_start_that_hangs)
 }
 END_TEST
 
+static void run_clock_until_readable(struct still *still, const struct command *command)
+{
+    AWAIT(((void)still->now_ms++, command_is_readable(command)));
+}
+
+/* The clock stands still after SIGTERM, so that SIGKILL does not interrupt the process. */
 START_TEST(test_background_processes_are_terminated_before_the_servers)
 {
-    provide("detached", "trap 'rlock run -n k echo acquired; exit' TERM; : >\"$WORK/is-up\"\n"
+    struct still *still = still_begin(await_now_ms());
+    provide("detached", "trap 'rlock run -n k echo acquired; exit' TERM; echo up\n"
                         "while :; do sleep 0.01; done 2>/dev/null");
-    provide("job", "setsid detached & until test -e \"$WORK/is-up\"; do sleep 0.01; done");
-    ck_assert_str_eq(script_says(0, "$RLOCK sandbox -- job"), "acquired\n");
+    provide("job", "setsid detached & cat");
+    struct command *rlock = script_start("exec $RLOCK sandbox -- job");
+    run_clock_until_readable(still, rlock);
+    ck_assert_str_eq(command_line(rlock), "up");
+    command_close_input(rlock);
+    ck_assert_str_eq(command_line(rlock), "acquired");
+    run_clock_until_readable(still, rlock);
+    command_expect_silence(rlock);
+    ck_assert_int_eq(command_wait(rlock), 0);
 }
 END_TEST
 

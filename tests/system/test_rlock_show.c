@@ -146,6 +146,24 @@ START_TEST(test_list_fits_the_terminal)
 }
 END_TEST
 
+/* The command of the only holder; the caller frees it. */
+static char *show_command(const char *key)
+{
+    struct client *client = client_open(scene.rlockd->socket_path);
+    const json_t *lock = client_call(client, "inspect", "{'key':'%s'}", key);
+    char *command = strdup(member_text(json_object_get(lock, "holder"), "command"));
+    client_close(client);
+    return command;
+}
+
+/* The daemon reads a command line in the background, and shows the process's name until then. */
+static void show_await_command(const char *key, const char *part)
+{
+    char *shown = NULL;
+    AWAIT((free(shown), shown = show_command(key), strstr(shown, part) != NULL));
+    free(shown);
+}
+
 #define SHOW_NOTE "a note that is to be read"
 
 /* A long command is cut in its middle, also in a pipe, so that the note stays visible. It is not
@@ -165,6 +183,7 @@ START_TEST(test_list_of_a_long_command)
         rlock_start("run", "--note", SHOW_NOTE, key, "sh", "-c", "cat", text, "end", NULL);
     command_type(run, "up\n");
     command_expect(run, "up");
+    show_await_command(key, "xx end");
     for (size_t i = 0; i < sizeof(terminals) / sizeof(terminals[0]); i++) {
         const char *argv[] = {
             "sh", "-c", "stty cols $1; exec \"$0\" list kk", rlock_program(), terminals[i].columns,
@@ -185,16 +204,6 @@ START_TEST(test_list_of_a_long_command)
     ck_assert_int_eq(command_wait(run), 0);
 }
 END_TEST
-
-/* The command of the only holder; the caller frees it. */
-static char *show_command(const char *key)
-{
-    struct client *client = client_open(scene.rlockd->socket_path);
-    const json_t *lock = client_call(client, "inspect", "{'key':'%s'}", key);
-    char *command = strdup(member_text(json_object_get(lock, "holder"), "command"));
-    client_close(client);
-    return command;
-}
 
 /* No character begins in the first part of this command line, so only its end is shown. */
 START_TEST(test_command_that_is_no_text)
@@ -222,8 +231,8 @@ START_TEST(test_command_after_restart)
     struct command *run = rlock_start("run", "again", "sh", "-c", "cat", "with", "arguments", NULL);
     command_type(run, "up\n");
     command_expect(run, "up");
+    show_await_command("again", "run again sh -c cat with arguments");
     char *before = show_command("again");
-    ck_assert_ptr_nonnull(strstr(before, "run again sh -c cat with arguments"));
     rlockd_signal(scene.rlockd, SIGKILL);
     (void)rlockd_wait(scene.rlockd);
     rlockd_spawn(scene.rlockd, NULL);

@@ -2,12 +2,14 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests rlock against a fake daemon: late and missing replies, and locks that others hold.
+ * Tests rlock against a fake daemon: late and missing replies, and locks that others hold. The
+ * test sets rlock's clock.
  */
 
 #include "tests/lib/await.h"
 #include "tests/lib/command.h"
 #include "tests/lib/fake_daemon.h"
+#include "tests/lib/still.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -17,18 +19,19 @@
 
 Suite *test_rlock_stream_suite(void);
 
-static struct fake_daemon fake, other;
+static struct fake_daemon fake;
+static struct still *still;
 
 static void stream_open(void)
 {
     fake_daemon_open(&fake);
-    fake_daemon_open(&other);
+    still = still_begin(await_now_ms());
 }
 
 static void stream_close(void)
 {
     fake_daemon_close(&fake);
-    fake_daemon_close(&other);
+    still_end();
 }
 
 /* Starts `rlock run k` with more arguments. Returns when it has connected and asked for the lock;
@@ -47,17 +50,20 @@ static struct command *stream_run(struct fake_daemon *daemon,
     return run;
 }
 
-/* An rlock that waits sends pings. */
-static int64_t stream_hear_inspect(struct fake_daemon *daemon)
+/* Lets a second pass, and replies to the pings and to the questions about the lock. Returns the
+ * number of these questions. */
+static int stream_pass_second(const char *holder)
 {
-    int64_t id = fake_daemon_hear(daemon);
-    while (strstr(daemon->request, "\"ping\"") != NULL) {
-        fake_daemon_reply(daemon, id, "\"result\":\"pong\"");
-        id = fake_daemon_hear(daemon);
+    int n_questions = 0;
+    struct pollfd heard = {.fd = fake.fd, .events = POLLIN};
+    still_pass_ms(still, 1000);
+    for (still_settle(still); poll(&heard, 1, 0) == 1; still_settle(still)) {
+        int64_t id = fake_daemon_hear(&fake);
+        bool is_ping = strstr(fake.request, "\"ping\"") != NULL;
+        fake_daemon_reply(&fake, id, is_ping ? "\"result\":\"pong\"" : holder);
+        n_questions += !is_ping;
     }
-    ck_assert_msg(strstr(daemon->request, "\"inspect\"") != NULL, "not asked who holds it, but: %s",
-                  daemon->request);
-    return id;
+    return n_questions;
 }
 
 static size_t stream_count(const char *said, const char *text)
@@ -76,19 +82,6 @@ static const char stream_refusal[] =
     "\"result\":{\"key\":\"k\",\"state\":\"held\",\"fence\":7,\"holder\":{\"pid\":" pid \
     ",\"uid\":0,\"gid\":0}}"
 
-/* Waits for a ping and returns its id. After a moment of waiting, rlock first asks who holds the
- * lock. */
-static int64_t stream_hear_ping(struct fake_daemon *daemon)
-{
-    int64_t id = fake_daemon_hear(daemon);
-    while (strstr(daemon->request, "\"inspect\"") != NULL) {
-        fake_daemon_reply(daemon, id, "\"result\":{\"key\":\"k\",\"state\":\"held\"}");
-        id = fake_daemon_hear(daemon);
-    }
-    ck_assert_ptr_nonnull(strstr(daemon->request, "\"ping\""));
-    return id;
-}
-
 /* Replies to all its questions about the lock until it ends: whether it waits for itself, and after
  * a refusal who holds the lock. */
 static void stream_answer_inspects(struct fake_daemon *daemon, const char *reply)
@@ -106,7 +99,7 @@ static void stream_say_renewed(struct fake_daemon *daemon, int64_t id)
     (void)snprintf(notice, sizeof(notice),
                    "{\"jsonrpc\":\"2.0\",\"method\":\"renewed\",\"params\":{\"key\":\"k\","
                    "\"fence\":7,\"valid_until_ms\":%lld}}\n",
-                   (long long)await_now_ms() + 100000);
+                   (long long)still->now_ms + 100000);
     fake_daemon_say(daemon, notice);
     fake_daemon_reply(daemon, id, "\"result\":\"pong\"");
 }
@@ -114,33 +107,21 @@ static void stream_say_renewed(struct fake_daemon *daemon, int64_t id)
 /* rlock names the holder once; on a terminal, again when the holder changes. */
 START_TEST(test_a_holder_is_named_once)
 {
-    struct command *piped, *shown;
-    int64_t piped_id, shown_id, id;
-    piped = stream_run(&other, command_start, "true", &piped_id);
-    shown = stream_run(&fake, command_start_on_terminal, "true", &shown_id);
-    fake_daemon_reply(&fake, stream_hear_inspect(&fake), STREAM_HELD_BY("11"));
-    fake_daemon_reply(&fake, stream_hear_inspect(&fake), STREAM_HELD_BY("11"));
-    fake_daemon_reply(&other, stream_hear_inspect(&other), STREAM_HELD_BY("11"));
-    fake_daemon_reply(&fake, stream_hear_inspect(&fake), STREAM_HELD_BY("22"));
-    fake_daemon_reply(&other, stream_hear_inspect(&other), STREAM_HELD_BY("11"));
-    fake_daemon_reply(&fake, stream_hear_inspect(&fake), STREAM_HELD_BY("22"));
-    fake_daemon_reply(&fake, shown_id, stream_refusal);
+    bool is_terminal = _i == 1;
+    int64_t id;
+    struct command *run =
+        stream_run(&fake, is_terminal ? command_start_on_terminal : command_start, "true", &id);
+    ck_assert_int_eq(stream_pass_second(STREAM_HELD_BY("11")), 1); /* whether it waits for itself */
+    ck_assert_int_eq(stream_pass_second(STREAM_HELD_BY("11")), 1);
+    ck_assert_int_eq(stream_pass_second(STREAM_HELD_BY("22")), is_terminal);
+    ck_assert_int_eq(stream_pass_second(STREAM_HELD_BY("22")), is_terminal);
+    fake_daemon_reply(&fake, id, stream_refusal);
     stream_answer_inspects(&fake, STREAM_HELD_BY("33"));
-    command_expect_end(shown);
-    ck_assert_uint_eq(stream_count(shown->said, "waiting for k, held by pid 11"), 1);
-    ck_assert_uint_eq(stream_count(shown->said, "waiting for k, held by pid 22"), 1);
-    ck_assert_int_eq(command_wait(shown), 1);
-
-    /* rlock has printed its message, and sends only pings from now on. */
-    command_expect(piped, "rlock: waiting for k, held by pid 11 (root)\n");
-    id = fake_daemon_hear(&other);
-    ck_assert_ptr_nonnull(strstr(other.request, "\"ping\""));
-    fake_daemon_reply(&other, id, "\"result\":\"pong\"");
-    fake_daemon_reply(&other, piped_id, stream_refusal);
-    stream_answer_inspects(&other, STREAM_HELD_BY("33"));
-    command_expect(piped, "rlock: timed out after ");
-    command_expect(piped, "s waiting for \"k\": held by pid 33 (root)\n");
-    ck_assert_int_eq(command_wait(piped), 1);
+    command_expect_end(run);
+    ck_assert_uint_eq(stream_count(run->said, "rlock: waiting for k, held by pid 11 (root)"), 1);
+    ck_assert_uint_eq(stream_count(run->said, "waiting for k, held by pid 22"), is_terminal);
+    command_expect(run, "rlock: timed out after 4.0s waiting for \"k\": held by pid 33 (root)");
+    ck_assert_int_eq(command_wait(run), 1);
 }
 END_TEST
 
@@ -152,16 +133,32 @@ START_TEST(test_reply_after_the_loss)
     int64_t id;
     run = stream_run(&fake, command_start,
                      "trap 'exit 0' TERM; echo up; while :; do sleep 0.01; done", &id);
-    fake_daemon_grant(&fake, id, 1000, await_now_ms() + 10000);
+    fake_daemon_grant(&fake, id, 1000, still->now_ms + 10000);
     command_expect(run, "up");
+    still_pass_ms(still, 100); /* a ping is due */
     (void)snprintf(text, sizeof(text),
                    FAKE_DAEMON_LOST("forced") "{\"jsonrpc\":\"2.0\",\"id\":%lld,"
                                               "\"result\":\"pong\"}\n",
-                   (long long)stream_hear_ping(&fake));
+                   (long long)fake_daemon_expect(&fake, "\"ping\""));
     fake_daemon_say(&fake, text);
     command_expect(run, "lost k: sorry");
+    fake_daemon_hang_up(&fake); /* so that rlock does not wait for the reply to its unlock */
     command_expect_end(run);
     ck_assert_uint_eq(stream_count(run->said, "waiting for"), 0);
+    ck_assert_int_eq(command_wait(run), 75);
+}
+END_TEST
+
+/* A daemon that stops still accepts an unlock, so that others need not wait for the lease. */
+START_TEST(test_unlock_while_the_daemon_stops)
+{
+    int64_t id;
+    struct command *run = stream_run(&fake, command_start, "echo up; exec cat", &id);
+    fake_daemon_grant(&fake, id, 30000, still->now_ms + 29698);
+    command_expect(run, "up");
+    fake_daemon_say(&fake, FAKE_DAEMON_LOST("shutdown"));
+    fake_daemon_reply(&fake, fake_daemon_expect(&fake, "\"unlock\""),
+                      "\"result\":{\"key\":\"k\",\"fence\":7,\"held_ms\":1}");
     ck_assert_int_eq(command_wait(run), 75);
 }
 END_TEST
@@ -176,12 +173,17 @@ START_TEST(test_question_before_it_goes_on)
                      "trap 'echo told; exit' TERM; echo $$; kill -STOP $$; echo went on; sleep 60",
                      &id);
     /* so that it does not ask for other reasons soon */
-    fake_daemon_grant(&fake, id, 1000000, await_now_ms() + 1000000);
+    fake_daemon_grant(&fake, id, 1000000, still->now_ms + 1000000);
     pid = (pid_t)atol(command_line(run));
     command_await_stop(pid);
     command_signal(run, SIGCONT);
-    (void)stream_hear_ping(&fake);
+    (void)fake_daemon_expect(&fake, "\"ping\"");
+    still_settle(still);
+    command_await_stop(pid);
+    command_expect_silence(run);
     fake_daemon_say(&fake, FAKE_DAEMON_LOST("forced"));
+    command_expect(run, "lost k");
+    fake_daemon_hang_up(&fake); /* so that rlock does not wait for the reply to its unlock */
     command_expect_end(run);
     ck_assert_uint_eq(stream_count(run->said, "\ntold\n"), 1);
     ck_assert_uint_eq(stream_count(run->said, "went on"), 0);
@@ -193,19 +195,22 @@ END_TEST
  * is. */
 START_TEST(test_patience_before_it_goes_on)
 {
-    int64_t valid_until_ms = await_now_ms() + 2000;
+    int64_t valid_until_ms = still->now_ms + 2000;
     struct command *run;
     int64_t id;
     run = stream_run(&fake, command_start, "echo $PPID; echo $$; kill -STOP $$; echo went on", &id);
     fake_daemon_grant(&fake, id, 2000, valid_until_ms);
     pid_t keeper = (pid_t)atol(command_line(run));
     command_await_stop((pid_t)atol(command_line(run)));
+    still_settle(still);
     ck_assert_int_eq(kill(keeper, SIGSTOP), 0);
-    AWAIT(await_now_ms() > valid_until_ms);
+    command_await_stop(keeper);
+    still->now_ms = valid_until_ms + 1;
     command_signal(run, SIGCONT);
     ck_assert_int_eq(kill(keeper, SIGCONT), 0);
-    id = stream_hear_ping(&fake);
-    (void)poll(NULL, 0, 100); /* a busy daemon */
+    id = fake_daemon_expect(&fake, "\"ping\"");
+    still_pass_ms(still, 999); /* a busy daemon */
+    still_settle(still);
     while (strstr(fake.request, "\"unlock\"") == NULL) {
         stream_say_renewed(&fake, id);
         id = fake_daemon_hear(&fake);
@@ -223,7 +228,7 @@ START_TEST(test_grant_that_is_over)
     int64_t id;
     run = stream_run(&fake, command_start, "echo up", &id);
     fake_daemon_grant(&fake, id, 1000, 1);
-    fake_daemon_reply(&fake, stream_hear_ping(&fake), "\"result\":\"pong\"");
+    fake_daemon_reply(&fake, fake_daemon_expect(&fake, "\"ping\""), "\"result\":\"pong\"");
     command_expect_end(run);
     ck_assert(run->said == NULL || strstr(run->said, "up") == NULL);
     ck_assert_int_eq(command_wait(run), 75);
@@ -237,7 +242,7 @@ START_TEST(test_grant_that_was_renewed)
     int64_t id;
     run = stream_run(&fake, command_start, "echo up", &id);
     fake_daemon_grant(&fake, id, 1000, 1);
-    stream_say_renewed(&fake, stream_hear_ping(&fake));
+    stream_say_renewed(&fake, fake_daemon_expect(&fake, "\"ping\""));
     command_expect(run, "up");
     do { /* it may ask again before it gives back */
         id = fake_daemon_hear(&fake);
@@ -393,8 +398,9 @@ Suite *test_rlock_stream_suite(void)
     Suite *suite = suite_create("rlock_stream");
     TCase *tcase = tcase_create("stream");
     tcase_add_checked_fixture(tcase, stream_open, stream_close);
-    tcase_add_test(tcase, test_a_holder_is_named_once);
+    tcase_add_loop_test(tcase, test_a_holder_is_named_once, 0, 2);
     tcase_add_test(tcase, test_reply_after_the_loss);
+    tcase_add_test(tcase, test_unlock_while_the_daemon_stops);
     tcase_add_test(tcase, test_question_before_it_goes_on);
     tcase_add_test(tcase, test_patience_before_it_goes_on);
     tcase_add_test(tcase, test_grant_that_is_over);

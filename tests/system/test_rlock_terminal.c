@@ -10,6 +10,7 @@
 
 #include "tests/lib/command.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/still.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -225,22 +226,37 @@ START_TEST(test_lock_lost_before_the_command_began)
 }
 END_TEST
 
+static void terminal_open_with_clock(void)
+{
+    scene_open_with_clock(scene_open, "");
+}
+
+static int64_t terminal_remaining_ms(struct client *client)
+{
+    const json_t *lock = client_call(client, "inspect", "{'key':'k'}");
+    return member_int(json_object_get(lock, "lease"), "remaining_ms");
+}
+
 /* If the daemon went on renewing, the lock is still held after a stop that was longer than the
  * ttl. */
 START_TEST(test_lock_kept_while_stopped)
 {
+    struct still *still = still_begin(scene_now_ms());
     struct command *shell = terminal_shell();
-    int64_t renewals;
-    command_type(shell, "rlock run -t 0.5 k cat\n");
+    struct client *client = scene_client();
+    command_type(shell, "rlock run -t 1h k cat\n");
     command_type(shell, "one\n");
     command_expect(shell, "one\r\none\r\n");
     command_type(shell, CTRL_Z);
     command_expect(shell, "Stopped");
     command_expect(shell, "ready> ");
-    renewals = scene_stat("renewals");
-    AWAIT(scene_stat("renewals") > renewals + 5); /* five thirds of the ttl */
+    for (int i = 0; i < 5; i++) {
+        scene_pass_ms(20 * 60000);
+        AWAIT(terminal_remaining_ms(client) > 50 * 60000);
+    }
+    still->now_ms = scene_now_ms();
     command_type(shell, "fg\n");
-    command_expect(shell, "rlock run -t 0.5 k cat\r\n");
+    command_expect(shell, "rlock run -t 1h k cat\r\n");
     command_type(shell, "two\n" CTRL_D);
     command_expect(shell, "two\r\ntwo\r\n");
     terminal_expect_status(shell, 0);
@@ -275,7 +291,7 @@ START_TEST(test_pipelines_and_scripts)
     command_type(shell, "second\n");
     command_expect(shell, "[second]\r\n");
     /* Ctrl-C ends a whole script, not only the command in it. */
-    command_type(shell, "sh -c 'rlock run k sh -c " TERMINAL_LOOP "; sleep 60'\n");
+    command_type(shell, "sh -c 'rlock run k sh -c " TERMINAL_LOOP "; sleep 600'\n");
     command_expect(shell, "up\r\n");
     command_type(shell, CTRL_C);
     terminal_expect_status(shell, 130);
@@ -347,11 +363,12 @@ Suite *test_rlock_terminal_suite(void)
     tcase_add_test(tcase, test_reader_in_the_background);
     tcase_add_test(tcase, test_lock_lost_while_stopped);
     tcase_add_test(tcase, test_lock_lost_before_the_command_began);
-    tcase_add_test(tcase, test_lock_kept_while_stopped);
     tcase_add_test(tcase, test_nothing_of_the_terminal_is_inherited);
     tcase_add_test(tcase, test_pipelines_and_scripts);
     tcase_add_test(tcase, test_window_size);
     tcase_add_test(tcase, test_first_of_a_session);
     tcase_add_test(tcase, test_who_is_waited_for);
+    tcase = scene_case(suite, "with_clock", terminal_open_with_clock);
+    tcase_add_test(tcase, test_lock_kept_while_stopped);
     return suite;
 }

@@ -121,10 +121,9 @@ static void time_expect_no_signal(int signo)
 }
 
 /* Starts a command that only SIGKILL can end, under a lock that is valid until then. */
-static void time_run(const char *kill_after_s, int64_t ttl_ms, int64_t valid_until_ms)
+static void time_run(const char *option, int64_t ttl_ms, int64_t valid_until_ms)
 {
-    const char *argv[] = {rlock_program(),  "run", "-k", kill_after_s, "k", "sh", "-c",
-                          TIME_IGNORE_TERM, NULL};
+    const char *argv[] = {rlock_program(), "run", option, "k", "sh", "-c", TIME_IGNORE_TERM, NULL};
     time_start(argv);
     time_valid_until_ms = time_told_until_ms = TIME_BEGIN_MS + valid_until_ms;
     fake_daemon_grant(&fake, fake_daemon_hear(&fake), ttl_ms, time_valid_until_ms);
@@ -187,7 +186,7 @@ static const struct {
 
 START_TEST(test_command_is_ended_in_time)
 {
-    time_run("5", time_risks[_i].ttl_ms, time_risks[_i].valid_until_ms);
+    time_run("-k5", time_risks[_i].ttl_ms, time_risks[_i].valid_until_ms);
     time_go(time_risks[_i].risk_at_ms);
     time_expect_no_signal(SIGTERM);
     time_say_at_risk();
@@ -210,7 +209,7 @@ END_TEST
 START_TEST(test_command_is_not_ended_for_nothing)
 {
     int64_t ttl_ms = time_risks[_i].ttl_ms, lead_ms = ttl_ms > 2000 ? ttl_ms / 100 : 20;
-    time_run("5", ttl_ms, time_risks[_i].valid_until_ms);
+    time_run("-k5", ttl_ms, time_risks[_i].valid_until_ms);
     for (int i = 1; i <= 100; i++) {
         time_go((time_risks[_i].valid_until_ms - lead_ms - 1) * i / 100);
     }
@@ -225,7 +224,7 @@ END_TEST
 START_TEST(test_command_goes_on_with_an_older_daemon)
 {
     time_is_older = true;
-    time_run("5", 30000, 29698);
+    time_run("-k5", 30000, 29698);
     for (int i = 1; i <= 100; i++) {
         time_go(i * 1000);
     }
@@ -239,7 +238,7 @@ END_TEST
 /* For a daemon that hangs, rlock waits a little: half of the time that SIGKILL leaves. */
 START_TEST(test_command_is_ended_when_the_daemon_hangs)
 {
-    time_run("5", 30000, 29698);
+    time_run("-k5", 30000, 29698);
     time_go_alone(20998);
     time_go_alone(20998 + 149);
     time_expect_no_signal(SIGTERM);
@@ -256,7 +255,7 @@ END_TEST
 
 START_TEST(test_command_goes_on_when_the_lock_is_renewed)
 {
-    time_run("5", 30000, 29698);
+    time_run("-k5", 30000, 29698);
     time_go(18000);
     time_say_at_risk();
     time_go(20999);
@@ -317,7 +316,7 @@ END_TEST
  * hangs. */
 START_TEST(test_short_lease_becomes_a_long_one)
 {
-    time_run("5", 30000, 5000);
+    time_run("-k5", 30000, 5000);
     time_go(1500);
     time_valid_until_ms = TIME_BEGIN_MS + 1600 + 29698;
     time_go(3550);
@@ -338,24 +337,24 @@ END_TEST
 /* --- lost ------------------------------------------------------------------------------------- */
 
 static const struct {
-    const char *notice, *kill_after_s;
+    const char *notice, *option;
     int64_t kill_at_ms;
 } time_losses[] = {
     /* Others may already have the key, so the rest of the lease does not matter. */
-    {FAKE_DAEMON_LOST("forced"), "5", 6000},
-    {FAKE_DAEMON_LOST("taken"), "60", 61000},
-    {FAKE_DAEMON_LOST("deleted"), "0.25", 1250},
+    {FAKE_DAEMON_LOST("forced"), "-x", 6000}, /* without -k */
+    {FAKE_DAEMON_LOST("taken"), "-k60", 61000},
+    {FAKE_DAEMON_LOST("deleted"), "-k0.25", 1250},
     /* Nobody else gets the key before the lease is over, and by then the command must be dead. */
-    {FAKE_DAEMON_LOST("max_hold"), "5", 6000},
-    {FAKE_DAEMON_LOST("max_hold"), "60", 29398},
-    {FAKE_DAEMON_LOST("ttl"), "60", 29398},
-    {FAKE_DAEMON_LOST("shutdown"), "60", 29398},
-    {FAKE_DAEMON_LOST("expired"), "60", 29398},
+    {FAKE_DAEMON_LOST("max_hold"), "-k5", 6000},
+    {FAKE_DAEMON_LOST("max_hold"), "-k60", 29398},
+    {FAKE_DAEMON_LOST("ttl"), "-k60", 29398},
+    {FAKE_DAEMON_LOST("shutdown"), "-k60", 29398},
+    {FAKE_DAEMON_LOST("expired"), "-k60", 29398},
 };
 
 START_TEST(test_command_is_ended_when_the_lock_is_lost)
 {
-    time_run(time_losses[_i].kill_after_s, 30000, 29698);
+    time_run(time_losses[_i].option, 30000, 29698);
     time_go(1000);
     time_expect_no_signal(SIGTERM);
     time_say(time_losses[_i].notice);
@@ -382,7 +381,7 @@ START_TEST(test_question_that_is_not_replied_to)
     time_start(argv);
     still_settle(still);
     time_go_alone(TIME_HANG_MS - 1);
-    ck_assert_ptr_null(command->said);
+    command_expect_silence(command);
     still->now_ms = TIME_BEGIN_MS + TIME_HANG_MS;
     command_expect(command, "rlock: the daemon does not reply\n");
     time_expect_end(69);
@@ -397,7 +396,7 @@ START_TEST(test_call_waits_as_long_as_it_is_told)
     (void)fake_daemon_hear(&fake);
     still_settle(still);
     time_go_alone(7499);
-    ck_assert_ptr_null(command->said);
+    command_expect_silence(command);
     still->now_ms = TIME_BEGIN_MS + 7500;
     command_expect(command, "rlock: the daemon does not reply\n");
     time_expect_end(69);
@@ -430,7 +429,7 @@ START_TEST(test_daemon_that_hangs_later)
     time_go(0);
     time_go(3 * TIME_HANG_MS);
     time_go_alone(6 * TIME_HANG_MS);
-    ck_assert_ptr_null(command->said);
+    command_expect_silence(command);
     still->now_ms = TIME_BEGIN_MS + 7 * TIME_HANG_MS;
     command_expect(command, "rlock: the daemon does not reply\n");
     time_expect_end(69);
@@ -453,7 +452,7 @@ START_TEST(test_wait_with_a_daemon_that_hangs)
     }
     time_go_alone(106000);
     time_go_alone(106000 + TIME_HANG_MS - 1);
-    ck_assert_ptr_null(command->said);
+    command_expect_silence(command);
     still->now_ms = TIME_BEGIN_MS + 106000 + TIME_HANG_MS;
     command_expect(command, "rlock: cannot acquire \"k\": the daemon does not reply\n");
     time_expect_end(69);
@@ -466,10 +465,10 @@ START_TEST(test_wait_while_the_machine_sleeps)
     time_wait();
     time_go_alone(1000); /* rlock sends a ping */
     time_go_alone(3600000);
-    ck_assert_ptr_null(command->said);
+    command_expect_silence(command);
     time_go(3600001);
     time_go(3600001 + 2 * TIME_HANG_MS);
-    ck_assert_ptr_null(command->said);
+    command_expect_silence(command);
     command_signal(command, SIGTERM);
     command_expect(command, "rlock: stopped waiting for \"k\": received SIGTERM\n");
     time_expect_end(128 + SIGTERM);
@@ -487,16 +486,17 @@ START_TEST(test_holder_is_named_each_minute)
     time_wait();
     time_go(50); /* it looks whether it waits for itself */
     time_go(1999);
-    ck_assert_ptr_null(command->said);
+    command_expect_silence(command);
     time_go(2000);
     command_expect(command, "rlock: waiting for k, held by pid 11 (root), for 5.0s\n");
     time_holder = TIME_HELD_BY(12, 60000);
     for (int64_t at_ms = 3000; at_ms < 62000; at_ms += 1000) {
         time_go(at_ms);
     }
+    command_expect_silence(command);
     time_go(62000);
     command_expect(command, "rlock: waiting for k, held by pid 12 (root), for 1m0s\n");
-    ck_assert_uint_eq(command->said_len, 0);
+    command_expect_silence(command);
     command_signal(command, SIGTERM);
     command_expect(command, "rlock: stopped waiting for \"k\": received SIGTERM\n");
     time_expect_end(128 + SIGTERM);

@@ -8,6 +8,7 @@
 
 #include "tests/lib/command.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <fnmatch.h>
 #include <limits.h>
@@ -126,7 +127,7 @@ END_TEST
 
 static char tmux_path[SCRATCH_PATH_CAP];
 
-/* Starts `rlock top` in a tmux that ends with the test. NULL: there is no tmux. */
+/* Starts `rlock top` in a tmux that ends with the test. */
 static struct command *tmux_start(void)
 {
     char conf_path[SCRATCH_PATH_CAP], top[PATH_MAX + 16];
@@ -136,9 +137,7 @@ static struct command *tmux_start(void)
                           "new-session", top,
                           NULL};
     FILE *conf;
-    if (!command_is_there("tmux")) {
-        return NULL;
-    }
+    skip_unless_program("tmux");
     conf = fopen(conf_path, "we");
     ck_assert_ptr_nonnull(conf);
     fputs("set -g status off\nset -g destroy-unattached on\nset -g default-terminal screen\n"
@@ -163,15 +162,13 @@ static void tmux_expect(const char *pattern)
         is_like_that = fnmatch(pattern, screen, 0) == 0;
         ck_assert_msg(is_like_that || await_now_ms() < end_ms, "not\n%s\nbut\n%s", pattern, screen);
         (void)command_wait(capture); /* it may not be there yet */
+        (void)poll(NULL, 0, 20);
     }
 }
 
 START_TEST(test_screen)
 {
     struct command *tmux = tmux_start();
-    if (tmux == NULL) {
-        return;
-    }
     tmux_expect("rlockd, up *s: 2 held, 3 waiting, 0 grants/s\n" TITLES
                 "disk           3      0  *▂ *s [1-9]* *\n"
                 "tape           0      0             *s [1-9]* *\n" NINE_LINES NINE_LINES
@@ -190,9 +187,6 @@ END_TEST
 START_TEST(test_force_unlock)
 {
     struct command *tmux = tmux_start();
-    if (tmux == NULL) {
-        return;
-    }
     tmux_expect("*\ndisk *\ntape *");
     command_type(tmux, "\x1b[Bu");                                    /* one line down */
     static const char *const refusals[] = {"n", "N", "\r", " ", "q"}; /* all but y */
@@ -221,9 +215,6 @@ START_TEST(test_long_and_strange_keys)
     struct winsize size = {.ws_row = 8, .ws_col = 60};
     struct command *tmux = tmux_start();
     char key[301];
-    if (tmux == NULL) {
-        return;
-    }
     memset(key, 'x', sizeof(key) - 1);
     key[sizeof(key) - 1] = '\0';
     client_lock(top_holder, key);
@@ -241,15 +232,15 @@ END_TEST
 START_TEST(test_daemon_that_goes_and_comes)
 {
     struct command *tmux = tmux_start();
-    if (tmux == NULL) {
-        return;
-    }
     tmux_expect("rlockd, up *: 2 held, *\ndisk *\ntape *");
     rlockd_signal(scene.rlockd, SIGKILL);
     (void)rlockd_wait(scene.rlockd);
     tmux_expect("no daemon at *\ndisk *\ntape *");
+    scene.clock = shifted_clock_begin();
     rlockd_spawn(scene.rlockd, NULL);
+    shifted_clock_end();
     ck_assert(rlockd_await_ready(scene.rlockd));
+    scene_pass_ms(30000); /* the leases of the killed daemon expire */
     tmux_expect("rlockd, up *: 0 held, *\ndisk * (free)\ntape * (free)\n*");
     command_type(tmux, "q");
     ck_assert_int_eq(command_wait(tmux), 0);

@@ -9,6 +9,7 @@
 #include "tests/lib/command.h"
 #include "tests/lib/fake_daemon.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/still.h"
 
 #include <stdio.h>
 
@@ -205,11 +206,13 @@ Suite *test_rlock_warnings_suite(void)
 {
     Suite *suite = suite_create("rlock_warnings");
     TCase *tcase = scene_case(suite, "daemon", scene_open_default);
+    tcase_add_checked_fixture(tcase, still_freeze, NULL);
     tcase_add_test(tcase, test_bad_values);
     tcase_add_test(tcase, test_take_that_succeeds_without_the_lock);
     tcase_add_test(tcase, test_operands_in_the_wrong_place);
     tcase_add_loop_test(tcase, test_hidden_note, 0, 3);
     tcase = tcase_create("fake daemon");
+    tcase_add_checked_fixture(tcase, still_freeze, NULL);
     suite_add_tcase(suite, tcase);
     tcase_add_loop_test(tcase, test_daemon_is_too_old, 0, COUNT(newer_options));
     tcase_add_test(tcase, test_at_least_is_refused_after_the_success);

@@ -8,6 +8,7 @@
 
 #include "tests/lib/command.h"
 #include "tests/lib/scratch.h"
+#include "tests/lib/skip.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -39,17 +40,14 @@ static char *version_say(const char *line)
 static void version_expect_newer(const char *later, const char *earlier)
 {
     const char *argv[] = {"dpkg", "--compare-versions", later, "gt", earlier, NULL};
-    if (command_is_there("dpkg")) {
-        ck_assert_msg(command_wait(command_start(argv)) == 0, "%s after %s", later, earlier);
-    }
+    ck_assert_msg(command_wait(command_start(argv)) == 0, "%s after %s", later, earlier);
 }
 
 START_TEST(test_newer_commits_have_newer_versions)
 {
     char tree[SCRATCH_PATH_CAP];
-    if (!command_is_there("git")) {
-        return;
-    }
+    skip_unless_program("git");
+    skip_unless_program("dpkg");
     setenv("TREE", scratch_path(tree, "tree"), 1);
     ck_assert_int_eq(mkdir(tree, 0700), 0);
     char *tarball = version_say("cp \"$OLDPWD/Makefile\" .");

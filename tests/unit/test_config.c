@@ -10,6 +10,7 @@
 #include "daemon/config/config.h"
 #include "daemon/config/option.h"
 #include "tests/lib/other_user.h"
+#include "tests/lib/skip.h"
 
 #include <check.h>
 #include <fcntl.h>
@@ -490,6 +491,7 @@ END_TEST
 /* Without its files, this host may have another Redis or prefix than the others. */
 START_TEST(a_directory_that_cannot_be_read)
 {
+    skip_unless_root();
     char error[CONFIG_ERROR_CAP] = "", expected[CONFIG_ERROR_CAP];
     struct config *config = NULL;
     write_file(conf_path, "", 0, 0644);
@@ -563,6 +565,7 @@ END_TEST
  * error in the file, which is found before the daemon listens. */
 START_TEST(the_group_of_the_socket)
 {
+    skip_unless_root();
     static const char text[] = "[listen]\ngroup = daemon\n";
     config_free(load_ok(text));
     ck_assert_int_eq(chmod(dir, 0711), 0);
@@ -936,18 +939,14 @@ Suite *test_config_suite(void)
     tcase_add_loop_test(file, garbage_does_no_harm, 0, 20);
     tcase_add_test(file, every_fault_is_named);
     tcase_add_test(file, a_thousand_faults);
-    if (other_user_is_possible("a socket for a group that its daemon is not in")) {
-        tcase_add_test(file, the_group_of_the_socket);
-    }
+    tcase_add_test(file, the_group_of_the_socket);
     suite_add_tcase(suite, file);
 
     TCase *more = tcase_create("more files");
     tcase_add_checked_fixture(more, setup_more, teardown_more);
     tcase_add_test(more, the_last_file_counts);
     tcase_add_test(more, files_are_read_in_the_order_of_their_names);
-    if (other_user_is_possible("a directory that the daemon may not read")) {
-        tcase_add_test(more, a_directory_that_cannot_be_read);
-    }
+    tcase_add_test(more, a_directory_that_cannot_be_read);
     tcase_add_test(more, a_path_is_no_pattern);
     tcase_add_test(more, faults_name_their_file);
     tcase_add_test(more, rules_are_gathered);

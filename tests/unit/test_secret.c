@@ -7,6 +7,7 @@
 
 #include "daemon/config/secret.h"
 #include "tests/lib/other_user.h"
+#include "tests/lib/skip.h"
 
 #include <check.h>
 #include <fcntl.h>
@@ -97,9 +98,7 @@ START_TEST(symlinks)
     write_secret("s3cret", 6, 0600);
     ck_assert_int_eq(symlink(path, link_path), 0);
     read_ok(link_path, "s3cret");
-    if (geteuid() != 0) {
-        return; /* only root can make a file of another user */
-    }
+    skip_unless_root(); /* only root can make a file of another user */
     ck_assert_int_eq(lchown(link_path, 65534, 65534), 0);
     read_bad(link_path, "must not be a symlink that is owned by another user");
 }
@@ -107,9 +106,7 @@ END_TEST
 
 START_TEST(a_file_of_somebody_else)
 {
-    if (geteuid() != 0) {
-        return;
-    }
+    skip_unless_root();
     write_secret("s3cret", 6, 0600);
     ck_assert_int_eq(chown(path, 65534, 65534), 0);
     read_bad(path, "must name a file that is owned by root or by the daemon's user");
@@ -120,6 +117,7 @@ END_TEST
  * file for another group is accepted. */
 START_TEST(the_group_of_the_clients)
 {
+    skip_unless_root();
     write_secret("s3cret", 6, 0640);
     ck_assert_int_eq(chmod(dir, 0711), 0);
     ck_assert(!secret_is_open_to_clients(path)); /* root's group has no clients */
@@ -178,9 +176,7 @@ Suite *test_secret_suite(void)
     tcase_add_loop_test(tcase, others_must_not_read_or_write_it, 0, 6);
     tcase_add_test(tcase, symlinks);
     tcase_add_test(tcase, a_file_of_somebody_else);
-    if (other_user_is_possible("a password that a daemon's clients can read")) {
-        tcase_add_test(tcase, the_group_of_the_clients);
-    }
+    tcase_add_test(tcase, the_group_of_the_clients);
     tcase_add_test(tcase, no_regular_file);
     tcase_add_test(tcase, the_content_must_be_a_password);
     suite_add_tcase(suite, tcase);

@@ -7,12 +7,11 @@
  * turns. Each command checks first whether anything of the one before it is still at work.
  *
  * RLOCK_TEST_ROUNDS=500 kills that often, at random.
- *
- * It runs alone: rlock waits 50 ms to see whether a signal was sent to all of its processes.
  */
 
 #include "tests/lib/command.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/still.h"
 
 #include <stdio.h>
 #include <sys/prctl.h>
@@ -40,8 +39,8 @@ struct round {
 static const char keeper_script[] =
     "for p in $0; do s=Z; read -r a b s c 2>/dev/null </proc/$p/stat; "
     "[ $s = Z ] || [ $s = X ] || echo overlap with $p in state $s; done; "
-    "read -r a b s guard c </proc/$PPID/stat; sleep 60 & one=$!; "
-    "other=$(sh -c \"trap '' TERM; setsid sleep 60 >/dev/null & echo \\$!\"); "
+    "read -r a b s guard c </proc/$PPID/stat; sleep 600 & one=$!; "
+    "other=$(sh -c \"trap '' TERM; setsid sleep 600 >/dev/null & echo \\$!\"); "
     "echo up $guard $PPID $$ $one $other; wait";
 
 static void keeper_begin(struct round *round, const struct round *before, const struct rlockd *host)
@@ -51,7 +50,7 @@ static void keeper_begin(struct round *round, const struct round *before, const 
          i++) {
         len += (size_t)snprintf(old + len, sizeof(old) - len, "%d ", (int)before->pids[i]);
     }
-    const char *argv[] = {rlock_program(), "run", "-k", "0.1", "-w", "60", "k", "sh", "-c",
+    const char *argv[] = {rlock_program(), "run", "-k", "0.1", "-qw", "forever", "k", "sh", "-c",
                           keeper_script,   old,   NULL};
     setenv("RLOCK_SOCKET", host->socket_path, 1);
     round->run = command_start(argv);
@@ -124,24 +123,44 @@ END_TEST
 
 #define KEEPER_LISTENS                                                                        \
     "read -r a b s guard c </proc/$PPID/stat; trap 'echo told' TERM; trap 'echo asked' INT; " \
-    "echo up $guard $PPID $$ 0 0; while :; do read -r a b </proc/uptime; done"
+    "echo up $guard $PPID $$ 0 0; while :; do sleep 0.01; done 2>/dev/null"
+
+/* How long rlock waits to see whether a signal was sent to all of its processes. */
+enum { KEEPER_TOLD_MS = 50 };
+
+/* Returns when the first process of rlock knows of the signal, if it is going to. */
+static void keeper_signal(const struct round *round, enum keeper_who who, int signo)
+{
+    ck_assert_int_eq(kill(round->pids[who], signo), 0);
+    command_await_idle(round->pids[who]);
+    command_await_idle(round->pids[KEEPER_FRONT]);
+}
 
 /* All processes get the signal, as when systemd stops a unit, or rlock alone. */
 START_TEST(test_a_signal_to_everybody_comes_once)
 {
-    struct round round = {.run = rlock_start("run", "k", "bash", "-c", KEEPER_LISTENS, NULL)};
+    struct still *still = still_begin(await_now_ms());
+    struct round round = {.run = rlock_start("run", "k", "sh", "-c", KEEPER_LISTENS, NULL)};
     round.pids[KEEPER_FRONT] = round.run->pid;
     keeper_expect_up(&round);
+    still_settle(still);
     for (int i = 0; i < 3; i++) {
-        for (int who = KEEPER_FRONT; who <= KEEPER_COMMAND; who++) {
-            ck_assert_int_eq(kill(round.pids[who], SIGTERM), 0);
-        }
-        command_signal(round.run, SIGINT);
-        /* The order is not fixed: a shell that has both signals begins with the lower number. */
-        bool was_told = strcmp(command_line(round.run), "told") == 0;
-        ck_assert_str_eq(command_line(round.run), was_told ? "asked" : "told");
+        keeper_signal(&round, KEEPER_FRONT, SIGTERM);
+        still_pass_ms(still, KEEPER_TOLD_MS - 1);
+        still_settle(still);
+        keeper_signal(&round, KEEPER_GUARD, SIGTERM);
+        keeper_signal(&round, KEEPER_KEEPER, SIGTERM);
+        keeper_signal(&round, KEEPER_COMMAND, SIGTERM);
+        ck_assert_str_eq(command_line(round.run), "told");
+
+        keeper_signal(&round, KEEPER_FRONT, SIGINT);
+        still_pass_ms(still, KEEPER_TOLD_MS);
+        ck_assert_str_eq(command_line(round.run), "asked");
+        still_settle(still);
+        ck_assert_int_eq(still_signalled_at_ms(still, SIGTERM), -1);
     }
-    command_signal(round.run, SIGTERM);
+    keeper_signal(&round, KEEPER_FRONT, SIGTERM);
+    still_pass_ms(still, KEEPER_TOLD_MS);
     ck_assert_str_eq(command_line(round.run), "told");
     ck_assert_int_eq(kill(round.pids[KEEPER_COMMAND], SIGKILL), 0);
     ck_assert_int_eq(command_wait(round.run), 137);
@@ -153,7 +172,7 @@ START_TEST(test_children_of_others_are_buried)
 {
     const char *argv[] = {"sh", "-c",
                           "sleep 0.01 & echo $!; exec \"$0\" run k sh -c "
-                          "'read -r p; while [ -e /proc/$p ]; do :; done; echo buried'",
+                          "'read -r p; while [ -e /proc/$p ]; do sleep 0.01; done; echo buried'",
                           rlock_program(), NULL};
     setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
     struct command *run = command_start(argv);

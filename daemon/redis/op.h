@@ -25,7 +25,7 @@ enum { OP_TYPE_CAP = 16 };
 
 struct op {
     struct store *store; /* the owner */
-    struct op *next;     /* the next op of the same call */
+    struct op *next;     /* the next op of the same call, or the next redirected op */
     struct endpoint *endpoint;
     enum effect_kind kind;
     bool has_text;      /* the script is sent with its text, so that Redis cannot have lost it */
@@ -33,6 +33,8 @@ struct op {
     bool is_alone;      /* the call names only the lock's key, because its slot is moving */
     int n_hops;         /* how often the op was redirected */
     int64_t sent_at_ms; /* the clock just before sending */
+    int64_t wait_until_ms; /* the limit for all waits after redirects; 0: not redirected */
+    int64_t resend_at_ms;  /* end of the pause after a redirect to an unknown master */
     union {
         struct fx_command command; /* use `name`, not the `key` of these two */
         struct fx_query query;

@@ -8,7 +8,9 @@
 
 #include "daemon/redis/redirect.h"
 
+#include "daemon/base/clock.h"
 #include "daemon/base/host_port.h"
+#include "daemon/redis/connection/link.h"
 #include "daemon/redis/connection/resp.h"
 #include "daemon/redis/op.h"
 #include "daemon/redis/topology/server.h"
@@ -16,7 +18,10 @@
 
 #include <stdlib.h>
 
-enum { REDIRECT_HOPS_MAX = 5 };
+enum {
+    REDIRECT_HOPS_MAX = 5,
+    REDIRECT_PAUSE_MS = 50, /* before a master that has named an unknown one is asked again */
+};
 
 /* Parses "slot host:port"; false if the text has another form. */
 static bool redirect_parse(const char *text, unsigned *ret_slot, struct host_port *ret_place)
@@ -40,24 +45,83 @@ static bool redirect_parse(const char *text, unsigned *ret_slot, struct host_por
     return true;
 }
 
+static enum redirect redirect_wait(const struct server *server, struct op *op, int64_t pause_ms)
+{
+    int64_t now_ms = clock_now_ms();
+    if (op->wait_until_ms == 0) {
+        op->wait_until_ms = now_ms + server_timeout_ms(server);
+    }
+    op->resend_at_ms = now_ms + pause_ms;
+    return REDIRECT_WAIT;
+}
+
 static enum redirect redirect_turn(struct server *server, struct op *op, const char *text,
                                    bool is_moved)
 {
     struct host_port place;
     unsigned slot;
-    bool is_place = redirect_parse(text, &slot, &place);
-    if (is_place && strcmp(place.host, "?") == 0) { /* a node without a name: the slots tell more */
-        server_check_masters(server);
+    if (!redirect_parse(text, &slot, &place)) {
         return REDIRECT_LATER;
     }
-    struct endpoint *endpoint =
-        is_place ? server_redirect(server, op->endpoint, slot, &place, is_moved) : NULL;
+    struct endpoint *endpoint = NULL;
+    if (strcmp(place.host, "?") == 0) { /* a node without a name: the slots tell more */
+        server_check_masters(server);
+    } else {
+        endpoint = server_redirect(server, op->endpoint, slot, &place, is_moved);
+    }
+    /* The recovery of the old master must not wait for another master. */
+    bool can_wait = !op_is_restore(op);
+    op->is_asking = !is_moved;
+    /* The slot map will name the slot's new master, but not the target of an unfinished move. */
+    if (endpoint == NULL && is_moved && can_wait) {
+        return redirect_wait(server, op, REDIRECT_PAUSE_MS);
+    }
     if (endpoint == NULL || ++op->n_hops > REDIRECT_HOPS_MAX) {
         return REDIRECT_LATER;
     }
     op->endpoint = endpoint;
-    op->is_asking = !is_moved;
-    return REDIRECT_RETRY;
+    return can_wait ? redirect_wait(server, op, 0) : REDIRECT_RETRY;
+}
+
+bool redirect_await_connection(const struct server *server, struct op *op)
+{
+    int link_state = op->endpoint->link_state;
+    if (link_state == LINK_STATE_UP || link_state == LINK_STATE_DOWN) {
+        return false;
+    }
+    (void)redirect_wait(server, op, 0);
+    return true;
+}
+
+static bool redirect_is_ready(const struct op *op)
+{
+    if (op->endpoint->link_state != LINK_STATE_UP) {
+        return false;
+    }
+    /* The target of ASK might have no slot yet, and then it cannot take a roll call. */
+    if (op->is_asking) {
+        return true;
+    }
+    /* As in the core, only a roll call shows whether the master can be trusted with a lease. */
+    return op->endpoint->has_called || (op->kind != FX_ACQUIRE && op->kind != FX_RENEW);
+}
+
+enum redirect redirect_resume(struct server *server, struct op *op)
+{
+    int64_t now_ms = clock_now_ms();
+    if (now_ms >= op->wait_until_ms) {
+        return REDIRECT_LATER;
+    }
+    /* The slot map has changed during the wait. */
+    if (!op->is_asking && server_endpoint(server, op->name.slot) != op->endpoint) {
+        op->endpoint = server_endpoint(server, op->name.slot);
+        op->resend_at_ms = now_ms;
+    }
+    /* The attempt to send fails, and reports why the master is down. */
+    if (op->endpoint->link_state == LINK_STATE_DOWN) {
+        return REDIRECT_RETRY;
+    }
+    return now_ms >= op->resend_at_ms && redirect_is_ready(op) ? REDIRECT_RETRY : REDIRECT_WAIT;
 }
 
 bool redirect_is_half(const struct op *op, const struct redis_answer *answer)

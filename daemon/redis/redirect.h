@@ -17,6 +17,9 @@
  *                            from the next one then, and the lock is looked for at the first again
  *     CLUSTERDOWN            nobody has the slot, or too many masters are down
  *
+ * A redirect can name a master that is new to this daemon. The command then waits, for at most
+ * redis.timeout, until that master is in the slot map and is connected.
+ *
  * As long as a key has one route, its commands are executed in the order in which they were sent.
  * When its slot moves, a refused command arrives after others that were sent to the new master at
  * once. That does no harm:
@@ -41,10 +44,16 @@ struct server;
 enum redirect {
     REDIRECT_NONE = 1, /* the caller handles the error */
     REDIRECT_RETRY,    /* the op was updated: send it again */
-    REDIRECT_LATER,    /* the target is unknown, or there were too many redirects */
+    REDIRECT_WAIT,     /* the op was updated: redirect_resume() decides when it is sent */
+    REDIRECT_LATER,    /* the op fails: the target is unusable, or there were too many redirects */
     REDIRECT_SKIP,     /* the op was to restore a lease, whose key is another master's concern */
 };
 enum redirect redirect_follow(struct server *server, struct op *op, const char *error);
+/* Begins the same wait without a redirect, and returns true, if the op's master is connecting. */
+bool redirect_await_connection(const struct server *server, struct op *op);
+/* How to go on with an op that waits: REDIRECT_RETRY, REDIRECT_WAIT, or REDIRECT_LATER if its time
+ * is over. */
+enum redirect redirect_resume(struct server *server, struct op *op);
 
 /* Whether a release must be repeated: it was sent without its queue (is_alone) and did not find our
  * value at the key, so the value may still be in the queue. */

@@ -33,7 +33,8 @@ struct store_config {
 };
 
 struct store *store_new(const struct store_config *config, struct stats *stats);
-/* Call this after the server is closed. Accepts NULL, and returns NULL. */
+/* Call this after the server is closed. Commands that still wait for a new master get no event.
+ * Accepts NULL, and returns NULL. */
 struct store *store_free(struct store *store);
 
 /* The server is borrowed. To be called before the first effect. */

@@ -113,8 +113,8 @@ void nodes_start_with(int second_from, int third_from)
     }
     AWAIT(probe_do(nodes.probes[0], "PUBLISH nobody nothing") == 0 &&
           probe_do(nodes.probes[0], "WAIT 1 10") == 1);
-    snprintf(nodes.url, sizeof(nodes.url), "redis://127.0.0.1:1,127.0.0.1:%d,127.0.0.1:%d",
-             nodes.ports[1], nodes.ports[2]);
+    snprintf(nodes.url, sizeof(nodes.url), "redis://127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d",
+             port_reserve(), nodes.ports[1], nodes.ports[2]);
 }
 
 void nodes_start_tls(const char *authority_path, const struct certificate *certificate)

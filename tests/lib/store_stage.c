@@ -9,13 +9,12 @@
 #include "tests/lib/store_stage.h"
 
 #include "daemon/base/log.h"
+#include "tests/lib/await.h"
 #include "tests/lib/script_reply.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-enum { STORE_STAGE_GUARD_MS = 20000 };
 
 struct store_stage store_stage;
 
@@ -108,6 +107,11 @@ static void store_stage_on_state(void *ctx, uint32_t route_id, int link_state, c
                                                    .text = text}});
 }
 
+static void store_stage_on_routed(void *ctx)
+{
+    (void)ctx;
+}
+
 static void store_stage_on_subscribed(void *ctx, uint32_t route_id)
 {
     (void)ctx, (void)route_id;
@@ -126,19 +130,21 @@ void store_stage_open_server(const char *path)
                                               .is_cluster = store_stage.follows_redirects,
                                               .post = store_stage_post,
                                               .post_ctx = &store_stage};
-    const struct server_config server_config = {.link = {.unix_path = path,
-                                                         .timeout_ms = 5000,
-                                                         .connect_timeout_ms = 5000,
-                                                         .reconnect_min_ms = 1,
-                                                         .reconnect_max_ms = 20},
-                                                .instance = STORE_STAGE_INSTANCE};
+    store_stage.config.instance = STORE_STAGE_INSTANCE;
+    store_stage.config.link = (struct link_config){.unix_path = path,
+                                                   .timeout_ms = AWAIT_MS_MAX,
+                                                   .connect_timeout_ms = AWAIT_MS_MAX,
+                                                   .reconnect_min_ms = 1,
+                                                   .reconnect_max_ms = 20};
     const struct redis_sinks sinks = {.on_state = store_stage_on_state,
+                                      .on_routed = store_stage_on_routed,
                                       .on_subscribed = store_stage_on_subscribed,
                                       .on_message = store_stage_on_message,
                                       .ctx = &store_stage};
     log_setup(LOG_LEVEL_ERROR, false);
     store_stage.store = store_new(&store_config, &store_stage.stats);
-    store_stage.server = server_open(&store_stage.loop, &server_config, &sinks, &store_stage.stats);
+    store_stage.server =
+        server_open(&store_stage.loop, &store_stage.config, &sinks, &store_stage.stats);
     store_use_server(store_stage.store, store_stage.server);
 }
 
@@ -146,7 +152,7 @@ void store_stage_open_loop(void)
 {
     ck_assert_int_eq(uv_loop_init(&store_stage.loop), 0);
     ck_assert_int_eq(uv_timer_init(&store_stage.loop, &store_stage.guard), 0);
-    uv_timer_start(&store_stage.guard, store_stage_on_guard, STORE_STAGE_GUARD_MS, 0);
+    uv_timer_start(&store_stage.guard, store_stage_on_guard, AWAIT_MS_MAX, 0);
     uv_unref((uv_handle_t *)&store_stage.guard);
 }
 

@@ -43,6 +43,7 @@ extern struct store_stage {
     uv_timer_t guard;
     char path[SCRATCH_PATH_CAP];
     struct fake_redis *fake;
+    struct server_config config; /* a test can set `cluster` before opening */
     struct server *server;
     struct store *store;
     struct stats stats;

@@ -33,6 +33,9 @@ static void sim_master_on_state(void *ctx, int link_state, const char *text)
 {
     const struct link *link = ctx;
     struct replica_ack *replica_ack = &sim_master_of(link)->replica_ack;
+    struct endpoint *endpoint = &link->host->server.routes[link->number];
+    endpoint->link_state = link_state;
+    endpoint->has_called = false;
     if (replica_ack->link != NULL && link_state == LINK_STATE_UP) {
         (void)sim_master_match(replica_ack->link);
     } else if (replica_ack->link != NULL) {
@@ -69,6 +72,7 @@ void sim_master_close(struct host *host, int number)
         sim_link_close(replica_ack->link);
         replica_ack->link = NULL;
     }
+    host->server.routes[number].link_state = LINK_STATE_DOWN;
 }
 
 void sim_master_flush(struct host *host, int number)

@@ -139,6 +139,16 @@ void server_set_moving(struct server *server, unsigned slot)
     (void)server, (void)slot;
 }
 
+void server_hurry(struct server *server)
+{
+    sim_server_view_ask(server);
+}
+
+int64_t server_timeout_ms(const struct server *server)
+{
+    return server->host->world->plan.redis_timeout_ms;
+}
+
 void server_check_masters(struct server *server)
 {
     if (server->host->world->plan.moves_per_s > 0) {

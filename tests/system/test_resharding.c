@@ -289,6 +289,18 @@ static void abandon_move(int slot, int from, int to)
     nodes_move_keys(slot, from, to);
 }
 
+START_TEST(test_first_slot_of_a_new_master)
+{
+    enum { SLOT = 8000 };
+    (void)lock_in_slot(&hosts[0], "held", SLOT);
+    abandon_move(SLOT, 1, NODES_SPARE);
+    call_in_slot(&hosts[0], "unlock", "held", SLOT);
+    nodes_end_move(SLOT, 1, NODES_SPARE);
+    call_in_slot(&hosts[1], "inspect", "held", SLOT);
+    take_turns(SLOT);
+}
+END_TEST
+
 /* Lets more time pass than an entry stays on the list. */
 static void expect_service_for_a_minute(int slot)
 {
@@ -434,6 +446,7 @@ Suite *test_resharding_suite(void)
     TCase *tcase = tcase_create("moves");
     tcase_add_checked_fixture(tcase, open_used_cluster, close_cluster);
     tcase_add_test(tcase, test_reshard_and_rebalance);
+    tcase_add_test(tcase, test_first_slot_of_a_new_master);
     tcase_add_test(tcase, test_abandoned_moves);
     tcase_add_test(tcase, test_move_between_roll_call_and_again);
     tcase_add_test(tcase, test_recovery_while_a_target_is_down);

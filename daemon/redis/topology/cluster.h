@@ -43,6 +43,8 @@ void cluster_free(struct cluster *cluster); /* call this after the loop has clos
 /* The known slots may be wrong: asks a node for them at once, unless that was done in the last
  * second, and then each second for a while. */
 void cluster_ask(struct cluster *cluster);
+/* Asks a node within 100 ms instead of a second. So the loop has a turn by then, too. */
+void cluster_hurry(struct cluster *cluster);
 /* While a master cannot be reached, the slots are read each second. */
 void cluster_set_away(struct cluster *cluster, unsigned number, bool is_away);
 

@@ -67,8 +67,8 @@ func TestErrorsOfAHeldKey(t *testing.T) {
 	}
 }
 
-// stopWrites makes Redis refuse writes, until the function that it returns is called.
-func stopWrites(t *testing.T) (resume func()) {
+// stopWrites makes Redis refuse writes, until the end of the test.
+func stopWrites(t *testing.T) {
 	set := func(replicas string) {
 		if reply := redis(t, "CONFIG", "SET", "min-replicas-to-write", replicas); reply != "+OK" {
 			t.Fatal(reply)
@@ -76,7 +76,6 @@ func stopWrites(t *testing.T) (resume func()) {
 	}
 	set("1")
 	t.Cleanup(func() { set("0") })
-	return func() { set("0") }
 }
 
 func TestDeadlineWithoutRedis(t *testing.T) {

@@ -4,21 +4,14 @@
 package rlock_test
 
 import (
-	"context"
+	"encoding/json"
 	"fmt"
-	"os"
-	"os/exec"
-	"os/signal"
-	"strings"
-	"syscall"
+	"net"
 	"testing"
 	"time"
 
 	"rlock"
 )
-
-// shortTTL is long enough for a busy machine to renew a lock in time.
-const shortTTL = 2 * time.Second
 
 func isClosed(c <-chan struct{}) bool {
 	select {
@@ -29,82 +22,100 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-func TestWarningWhenTheDaemonHangs(t *testing.T) {
+// mockLease is a lock of a daemon that sends only what the test tells it to send. That daemon's
+// clock starts at 0, and the grant is valid for ten minutes.
+type mockLease struct {
+	*rlock.Lock
+	connection net.Conn
+	asked      chan struct{} // the client has asked whether it still has the lock
+}
+
+func openMockLease(t *testing.T) *mockLease {
+	connections, asked := make(chan net.Conn, 1), make(chan struct{}, 100)
+	c := openMock(t, func(client net.Conn) {
+		connections <- client
+		for requests := json.NewDecoder(client); ; {
+			var request struct {
+				ID     int64
+				Method string
+				Params struct{ Had bool }
+			}
+			switch err := requests.Decode(&request); {
+			case err != nil || request.Method == "bye":
+				return
+			case request.Params.Had:
+				asked <- struct{}{}
+			case request.Method == "hello":
+				fmt.Fprintf(client, `{"id":%d,%s}`+"\n", request.ID, mockHello)
+			case request.Method == "lock":
+				fmt.Fprintf(client, `{"id":%d,%s}`+"\n", request.ID, mockGrant)
+			}
+		}
+	})
+	l := acquire(t, c, "k", nil)
+	return &mockLease{l, <-connections, asked}
+}
+
+// notify reports the end of the validity. To the client, an earlier end is the same as time that
+// has passed without a renewal.
+func (l *mockLease) notify(method string, validUntil time.Duration) {
+	fmt.Fprintf(l.connection, `{"method":%q,"params":{"lock":%d,"valid_until_ms":%d}}`+"\n",
+		method, firstID, validUntil.Milliseconds())
+}
+
+func TestLossWhenTheDaemonHangs(t *testing.T) {
 	c := open(t)
-	l := acquire(t, c, "hangs", &rlock.Options{TTL: shortTTL})
+	l := acquire(t, c, "hangs", &rlock.Options{TTL: 500 * time.Millisecond})
 	stage(t, "pause")
 	defer stage(t, "continue")
-	await(t, l.AtRisk())
-	if !l.Valid() {
-		t.Error("the warning has left no time to stop")
-	}
 	await(t, l.Context().Done())
 	mustBe(t, l.Refresh(ctx), rlock.ErrLost)
 }
 
-func TestWarningEndsWithARenewal(t *testing.T) {
-	c := open(t)
-	l := acquire(t, c, "risky", &rlock.Options{TTL: 2 * shortTTL})
-	resume := stopWrites(t)
+func TestWarningWhenTheDaemonHangs(t *testing.T) {
+	l := openMockLease(t)
+	l.notify("renewed", 4*time.Minute)
 	await(t, l.AtRisk())
-	resume()
+	if !l.Valid() {
+		t.Error("the warning has left no time to stop")
+	}
+}
+
+func TestWarningEndsWithARenewal(t *testing.T) {
+	l := openMockLease(t)
+	l.notify("at_risk", 10*time.Minute)
+	await(t, l.AtRisk())
+	l.notify("safe", 11*time.Minute)
 	eventually(t, "the lock is safe", func() bool { return !isClosed(l.AtRisk()) })
-	must(t, l.Unlock(ctx))
 }
 
 // Programs for redis-lock often let a lock expire without Unlock. That must not use up memory.
 func TestExpiredLockIsReleased(t *testing.T) {
 	c, tap := openTapped(t)
-	l, err := c.TryLock(ctx, "expires", 500*time.Millisecond)
+	l, err := c.Lock(ctx, "expires", 500*time.Millisecond, retries(1<<30), long)
 	must(t, err)
 	tap.await(t, "unlock", 1)
 	mustEqual(t, l.Unlock(ctx), rlock.ErrLockNotHold)
 }
 
-// The test runs itself in a child process, which stays stopped for longer than the ttl.
+// After a pause, the client reads renewals that have expired. It must ask the daemon, and wait for
+// the answer. proto/cases.txt pauses a real process.
 func TestPauseLosesNoLock(t *testing.T) {
-	if os.Getenv("RLOCK_TEST_CHILD") != "" {
-		holdThroughAPause(t)
-		return
-	}
-	t.Parallel()
-	var output strings.Builder
-	limited, cancel := context.WithTimeout(ctx, long)
-	defer cancel()
-	child := exec.CommandContext(limited, os.Args[0], "-test.run=^"+t.Name()+"$")
-	child.Env = append(os.Environ(), "RLOCK_TEST_CHILD=1", "GORACE=atexit_sleep_ms=0")
-	child.Stdout, child.Stderr = &output, &output
-	must(t, child.Start())
-	var status syscall.WaitStatus
-	_, err := syscall.Wait4(child.Process.Pid, &status, syscall.WUNTRACED, nil)
-	must(t, err)
-
-	// This lock expires after all that the child knows to be valid.
-	clock, err := open(t).TryLock(ctx, "clock", shortTTL+shortTTL/4)
-	must(t, err)
-	await(t, clock.Context().Done())
-	must(t, child.Process.Signal(syscall.SIGCONT))
-	if err := child.Wait(); err != nil {
-		t.Fatal(err, output.String())
-	}
-}
-
-func holdThroughAPause(t *testing.T) {
-	c := open(t)
-	var locks []*rlock.Lock
-	var warnings []<-chan struct{}
-	for i := 0; i < 100; i++ {
-		l := acquire(t, c, fmt.Sprint("paused", i), &rlock.Options{TTL: shortTTL})
-		locks, warnings = append(locks, l), append(warnings, l.AtRisk())
-	}
-	continued := make(chan os.Signal, 1)
-	signal.Notify(continued, syscall.SIGCONT)
-	must(t, syscall.Kill(os.Getpid(), syscall.SIGSTOP))
-	<-continued
-	for i, l := range locks {
-		must(t, l.Refresh(ctx))
-		if !l.Valid() || isClosed(warnings[i]) {
-			t.Fatalf("lock %d is in doubt", i)
+	const answerTime = 500 * time.Millisecond
+	eventually(t, "the mock has answered in time", func() bool {
+		l := openMockLease(t)
+		warning, began := l.AtRisk(), time.Now()
+		l.notify("renewed", time.Millisecond)
+		select {
+		case <-l.asked:
+			l.notify("renewed", time.Hour)
+		case <-warning:
 		}
-	}
+		eventually(t, "the doubt has ended", func() bool { return l.Valid() || isClosed(warning) })
+		isInDoubt := isClosed(warning)
+		if isInDoubt && time.Since(began) < answerTime {
+			t.Fatal("the client has not waited for the daemon")
+		}
+		return !isInDoubt
+	})
 }

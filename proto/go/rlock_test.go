@@ -161,7 +161,7 @@ func TestRetriesAreUsedUp(t *testing.T) {
 	for _, n := range []int{0, 3} {
 		retry := &rlock.FixIntervalRetry{Interval: 10 * time.Millisecond, Max: n}
 		began := time.Now()
-		_, err := c.Lock(ctx, "k", time.Minute, retry, time.Second)
+		_, err := c.Lock(ctx, "k", time.Minute, retry, long)
 		mustEqual(t, err, rlock.ErrFailedToPreemptLock)
 		if time.Since(began) < time.Duration(n)*retry.Interval {
 			t.Fatal("it did not wait")
@@ -192,7 +192,7 @@ func TestLockIsGrantedWhenItIsFree(t *testing.T) {
 		l.Unlock(ctx)
 	}()
 	retry := &rlock.FixIntervalRetry{Interval: long, Max: 1}
-	next, err := c.Lock(ctx, "k", time.Minute, retry, time.Second)
+	next, err := c.Lock(ctx, "k", time.Minute, retry, long)
 	must(t, err)
 	must(t, next.Unlock(ctx))
 }
@@ -203,9 +203,9 @@ func TestTimeIsOver(t *testing.T) {
 	defer l.Unlock(ctx)
 	short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
 	defer cancel()
-	_, err := c.Lock(short, "k", time.Minute, retries(1<<30), time.Second)
+	_, err := c.Lock(short, "k", time.Minute, retries(1<<30), long)
 	mustEqual(t, err, context.DeadlineExceeded)
-	_, err = c.SingleflightLock(short, "k", time.Minute, retries(1<<30), time.Second)
+	_, err = c.SingleflightLock(short, "k", time.Minute, retries(1<<30), long)
 	mustEqual(t, err, context.DeadlineExceeded)
 	_, err = c.Acquire(short, "k", nil)
 	mustBe(t, err, context.DeadlineExceeded)
@@ -213,7 +213,7 @@ func TestTimeIsOver(t *testing.T) {
 
 func TestLockEndsByItself(t *testing.T) {
 	c := open(t)
-	l, err := c.TryLock(ctx, "k", 100*time.Millisecond)
+	l, err := c.Lock(ctx, "k", 100*time.Millisecond, retries(1<<30), long)
 	must(t, err)
 	await(t, l.Context().Done())
 	mustEqual(t, l.Refresh(ctx), rlock.ErrLockNotHold)
@@ -237,17 +237,17 @@ func TestStrategyPanics(t *testing.T) {
 	l := acquire(t, c, "k", nil)
 	func() {
 		defer func() { _ = recover() }()
-		_, _ = c.SingleflightLock(ctx, "k", time.Minute, &panicsLater{}, time.Second)
+		_, _ = c.SingleflightLock(ctx, "k", time.Minute, &panicsLater{}, long)
 	}()
 	must(t, l.Unlock(ctx))
-	next, err := c.SingleflightLock(ctx, "k", time.Minute, retries(0), time.Second)
+	next, err := c.SingleflightLock(ctx, "k", time.Minute, retries(0), long)
 	must(t, err)
 	must(t, next.Unlock(ctx))
 }
 
 func TestAutoRefresh(t *testing.T) {
 	c := open(t)
-	l, err := c.Lock(ctx, "k", time.Minute, retries(1000), time.Second)
+	l, err := c.Lock(ctx, "k", time.Minute, retries(1000), long)
 	must(t, err)
 	ended := make(chan error, 1)
 	go func() { ended <- l.AutoRefresh(time.Millisecond, long) }()
@@ -261,7 +261,7 @@ func TestAutoRefresh(t *testing.T) {
 	must(t, l.Unlock(ctx))
 	must(t, <-ended)
 
-	l, err = c.Lock(ctx, "k", time.Minute, retries(1000), time.Second)
+	l, err = c.Lock(ctx, "k", time.Minute, retries(1000), long)
 	must(t, err)
 	go func() { ended <- l.AutoRefresh(time.Millisecond, long) }()
 	redis(t, "DEL", "k")
@@ -277,7 +277,7 @@ func TestSingleflight(t *testing.T) {
 		group.Add(1)
 		go func() {
 			defer group.Done()
-			l, err := c.SingleflightLock(ctx, "k", time.Minute, retries(1<<30), time.Second)
+			l, err := c.SingleflightLock(ctx, "k", time.Minute, retries(1<<30), long)
 			if err != nil || !atomic.CompareAndSwapInt32(&isTaken, 0, 1) {
 				t.Error("two hold the lock, or none: ", err)
 				return
@@ -322,11 +322,13 @@ func TestOptions(t *testing.T) {
 	must(t, first.Unlock(ctx))
 	must(t, second.Unlock(ctx))
 
-	hourly := rlock.Options{AtLeast: 100 * time.Millisecond, NoWait: true}
+	hourly := rlock.Options{AtLeast: time.Hour, NoWait: true}
 	must(t, acquire(t, c, "hourly", &hourly).Unlock(ctx))
 	_, err = c.Acquire(ctx, "hourly", &hourly)
 	mustBe(t, err, rlock.ErrFailedToPreemptLock)
-	must(t, acquire(t, c, "hourly", nil).Unlock(ctx)) // it waits for the rest
+	for i := 0; i < 2; i++ { // the second request waits for the rest
+		must(t, acquire(t, c, "often", &rlock.Options{AtLeast: 100 * time.Millisecond}).Unlock(ctx))
+	}
 }
 
 func TestLoss(t *testing.T) {
@@ -598,12 +600,13 @@ func TestNoDaemon(t *testing.T) {
 	t.Parallel() // the client retries for five seconds
 	c := rlock.NewClient(rlock.Socket(t.TempDir() + "/none"))
 	defer c.Close()
-	short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
-	defer cancel()
-	_, err := c.Acquire(short, "k", nil)
-	mustBe(t, err, context.DeadlineExceeded)
-	mustBe(t, err, rlock.ErrUnavailable)
-	_, err = c.Acquire(ctx, "k", nil)
+	eventually(t, "a call has begun before its deadline", func() bool {
+		short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
+		defer cancel()
+		_, err := c.Acquire(short, "k", nil)
+		return errors.Is(err, context.DeadlineExceeded) && errors.Is(err, rlock.ErrUnavailable)
+	})
+	_, err := c.Acquire(ctx, "k", nil)
 	mustBe(t, err, rlock.ErrUnavailable)
 	var refusal *rlock.Error
 	if !errors.As(err, &refusal) || refusal.Reason != "unavailable" {
@@ -614,7 +617,9 @@ func TestNoDaemon(t *testing.T) {
 func TestOtherKeysOfAnExpiredLock(t *testing.T) {
 	c := open(t)
 	l := acquire(t, c, "a", &rlock.Options{Keys: []string{"b"}, TTL: 500 * time.Millisecond})
-	must(t, open(t).Call(ctx, "force_unlock", map[string]any{"key": "a"}, nil))
+	if err := open(t).Call(ctx, "force_unlock", map[string]any{"key": "a"}, nil); err != nil {
+		mustBe(t, err, rlock.ErrLockNotHold) // on a busy machine, the lease can expire by itself
+	}
 	must(t, acquire(t, c, "a", nil).Unlock(ctx)) // when its lease has run out
 	mustBe(t, l.Unlock(ctx), rlock.ErrLockNotHold)
 	must(t, acquire(t, c, "b", nil).Unlock(ctx))

@@ -66,13 +66,22 @@ void fake_daemon_close(struct fake_daemon *fake)
     fake_daemon_die(fake);
 }
 
+/* Leaves later lines in the socket, which tests poll and read themselves. */
 static void fake_daemon_read(struct fake_daemon *fake)
 {
+    enum { PEEK_LEN = 256 };
     size_t len = 0;
     do {
         ck_assert_uint_lt(len, sizeof(fake->request) - 1);
-        ck_assert_int_eq(recv(fake->fd, fake->request + len, 1, 0), 1);
-    } while (fake->request[len++] != '\n');
+        char *rest = fake->request + len;
+        size_t room = sizeof(fake->request) - 1 - len;
+        ssize_t n = recv(fake->fd, rest, room < PEEK_LEN ? room : PEEK_LEN, MSG_PEEK);
+        ck_assert_int_gt(n, 0);
+        const char *end = memchr(rest, '\n', (size_t)n);
+        n = end != NULL ? end + 1 - rest : n;
+        ck_assert_int_eq(recv(fake->fd, rest, (size_t)n, 0), n);
+        len += (size_t)n;
+    } while (fake->request[len - 1] != '\n');
     fake->request[len] = '\0';
     /* It does not matter here whether the client is one process or several. */
     static const char shared[] = ",\"until_closed\":true";

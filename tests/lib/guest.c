@@ -9,26 +9,42 @@
 
 #include "tests/lib/command.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #define GUEST_ASKS "stage: "
+#define GUEST_PASS "pass "
+#define GUEST_SKIP "skip "
 
-void guest_open(void)
+enum { GUEST_STRIDE_MS = 2000 };
+
+static char guest_lack[256]; /* the reason for a skip; empty if there was none */
+
+/* A stride must not count as a timeout of the commands that are in flight. */
+void guest_open_with_clock(void)
 {
-    char extra[256], path[SCRATCH_PATH_CAP];
-    (void)snprintf(extra, sizeof(extra), "[session]\njournal = %s\n",
-                   scratch_path(path, "journal"));
-    scene_open(extra);
+    scene_open_with_clock(scene_open, "timeout = 1m\n");
+}
+
+void guest_pass_ms(int64_t ms)
+{
+    struct client *client = scene_client();
+    for (; ms > 0; ms -= GUEST_STRIDE_MS) {
+        scene_pass_ms(ms < GUEST_STRIDE_MS ? ms : GUEST_STRIDE_MS);
+        /* Redis replies to this query after the renewals that were due. */
+        (void)client_call(client, "inspect", "{'key':'unused'}");
+    }
+    client_close(client);
 }
 
 static void guest_serve(const char *wish)
 {
     if (strcmp(wish, "kill") == 0 || strcmp(wish, "end") == 0) {
         rlockd_signal(scene.rlockd, wish[0] == 'k' ? SIGKILL : SIGTERM);
-        (void)rlockd_wait(scene.rlockd);
+        ck_assert_int_eq(rlockd_wait(scene.rlockd), wish[0] == 'k' ? 128 + SIGKILL : 0);
     } else if (strcmp(wish, "start") == 0) {
         rlockd_spawn(scene.rlockd, NULL);
         ck_assert(rlockd_await_ready(scene.rlockd));
@@ -39,6 +55,14 @@ static void guest_serve(const char *wish)
         rlockd_signal(scene.rlockd, SIGSTOP);
     } else if (strcmp(wish, "continue") == 0) {
         rlockd_signal(scene.rlockd, SIGCONT);
+    } else if (strcmp(wish, "pause Redis") == 0) {
+        scene_stop_redis();
+    } else if (strcmp(wish, "continue Redis") == 0) {
+        scene_continue_redis();
+    } else if (strncmp(wish, GUEST_PASS, strlen(GUEST_PASS)) == 0) {
+        guest_pass_ms(strtoll(wish + strlen(GUEST_PASS), NULL, 10));
+    } else if (strncmp(wish, GUEST_SKIP, strlen(GUEST_SKIP)) == 0) {
+        (void)snprintf(guest_lack, sizeof(guest_lack), "%s", wish + strlen(GUEST_SKIP));
     } else {
         ck_abort_msg("the stage cannot %s", wish);
     }
@@ -69,6 +93,7 @@ static char *guest_listen(void)
     signal(SIGALRM, guest_give_up);
     alarm((unsigned)guest->silence_ms_max / 1000);
     while ((line = command_line(guest)) != NULL) {
+        alarm((unsigned)guest->silence_ms_max / 1000);
         if (strncmp(line, GUEST_ASKS, strlen(GUEST_ASKS)) == 0) {
             guest_serve(line + strlen(GUEST_ASKS));
             command_type(guest, "done\n");
@@ -81,6 +106,13 @@ static char *guest_listen(void)
     return said;
 }
 
+/* Recognizes the reports of Python's unittest, of node:test and of `go test -v`. */
+static bool guest_has_skipped(const char *said)
+{
+    return strstr(said, "(skipped=") != NULL || strstr(said, "# SKIP") != NULL ||
+           strstr(said, "--- SKIP") != NULL;
+}
+
 void guest_run(const char *const *argv)
 {
     setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
@@ -89,12 +121,18 @@ void guest_run(const char *const *argv)
     guest->silence_ms_max = GUEST_PATIENCE * AWAIT_MS_MAX;
     char *said = guest_listen();
     int status = guest_hangs ? -1 : command_wait(guest);
-    if (status != 0) {
+    bool has_hidden_skip = guest_lack[0] == '\0' && guest_has_skipped(said);
+    if (status != 0 || has_hidden_skip) {
         fputs(said, stderr);
     }
     free(said);
     ck_assert_msg(status == 0, "%s: status %d, see above", argv[0], status);
+    ck_assert_msg(!has_hidden_skip, "a test was skipped without the request of guest.h");
 
     struct client *witness = scene_client(); /* the scene's own connection may have been cut */
     AWAIT(client_stat(witness, "leases_held") == 0 && client_stat(witness, "claims_waiting") == 0);
+    if (guest_lack[0] != '\0') {
+        scene_close(); /* checks the daemon's exit status, which a skip would leave out */
+        skip_for_lack_of(guest_lack);
+    }
 }

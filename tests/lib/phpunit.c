@@ -8,6 +8,7 @@
 #include "tests/lib/phpunit.h"
 
 #include "tests/lib/command.h"
+#include "tests/lib/skip.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -16,14 +17,37 @@
 
 enum { PHPUNIT_SILENCE_MS_MAX = 300 * 1000 };
 
+#define PHPUNIT_NEEDS "needs the package " /* see Stage::needPackage() */
+
+/* Skips the test for all packages that the output names. */
+static void phpunit_skip(const char *said)
+{
+    char packages[512] = " "; /* each name is between spaces */
+    for (const char *at = said; (at = strstr(at, PHPUNIT_NEEDS)) != NULL;) {
+        char name[64];
+        size_t len = strlen(packages);
+        at += strlen(PHPUNIT_NEEDS);
+        (void)snprintf(name, sizeof(name), " %.*s ", (int)strcspn(at, "\n"), at);
+        if (strstr(packages, name) == NULL) {
+            (void)snprintf(packages + len, sizeof(packages) - len, "%s", name + 1);
+        }
+    }
+    ck_assert_msg(strlen(packages) > 1, "a test was skipped without Stage::needPackage()");
+    packages[strlen(packages) - 1] = '\0';
+    skip_for_packages(packages + 1);
+}
+
 void phpunit_run(const char *path)
 {
-    const char *argv[] = {"phpunit",     "--do-not-cache-result",   "--stop-on-failure",
-                          "--bootstrap", "tests/php/bootstrap.php", path,
+    const char *argv[] = {"phpunit",
+                          "--do-not-cache-result",
+                          "--stop-on-failure",
+                          "--verbose",
+                          "--bootstrap",
+                          "tests/php/bootstrap.php",
+                          path,
                           NULL};
-    if (!command_is_there("phpunit")) {
-        return;
-    }
+    skip_unless_program("phpunit");
     struct command *command = command_start(argv);
     command->silence_ms_max = PHPUNIT_SILENCE_MS_MAX;
     command_expect_end(command);
@@ -31,8 +55,9 @@ void phpunit_run(const char *path)
     int status = command_wait(command);
     if (status != 0 || getenv("RLOCK_TEST_DELAYS") != NULL) {
         fputs(said, stderr);
-    } else if (strstr(said, "Skipped:") != NULL) {
-        fprintf(stderr, "php-fpm or a library is not here, so tests of %s were left out\n", path);
+    }
+    if (status == 0 && strstr(said, "Skipped:") != NULL) {
+        phpunit_skip(said);
     }
     free(said);
     ck_assert_msg(status == 0, "%s: status %d, see above", path, status);

@@ -46,9 +46,9 @@ export async function redis(...words) {
 }
 
 export async function waitUntil(condition) {
-  const end = performance.now() + LONG_MS;
+  const end = process.uptime() + LONG_MS / 1000; // some tests replace performance.now()
   while (!(await condition())) {
-    assert(performance.now() < end, "never became true");
+    assert(process.uptime() < end, "never became true");
     await setTimeout(1);
   }
 }

@@ -18,7 +18,8 @@ test("10,000 tasks wait for one key over one connection, and are served in order
   const first = await lock("k");
   const connections = await countConnections();
   const served = [];
-  const tasks = range(10_000).map((n) => withLock("k", { waitMs: LONG_MS }, () => served.push(n)));
+  const serve = (n) => withLock("k", { waitMs: Infinity }, () => served.push(n));
+  const tasks = range(10_000).map(serve);
   await waitUntil(async () => (await call("stats")).claims_waiting === tasks.length);
   assert((await countConnections()) <= connections);
   await withLock("other", (held) => assert(held.valid()));
@@ -66,7 +67,9 @@ test("tasks are cancelled at random through 100 restarts", async (t) => {
     while (!isOver) {
       const wanted = dice(5) ? [places[dice(3)]] : places;
       const keys = wanted.map(({ key }) => key);
-      const options = { waitMs: LONG_MS, signal: AbortSignal.timeout(dice(40)) };
+      // Some requests have no timeout, so that a slow machine makes progress, too.
+      const signal = dice(20) ? AbortSignal.timeout(dice(40)) : undefined;
+      const options = { waitMs: LONG_MS, signal };
       const work = (held) => Promise.all(wanted.map((place) => visit(held, place)));
       await client.withLock(keys, options, work).catch((error) => {
         if (error.name !== "TimeoutError") throw error;

@@ -1,30 +1,17 @@
 // SPDX-License-Identifier: MIT
 // SPDX-FileCopyrightText: The rlockd authors
 
-// Tests what happens when the program or the daemon stands still.
+// Tests what happens when the daemon stands still. test_virtual_time.mjs pauses the program.
 
 import assert from "node:assert/strict";
-import { execFile, execFileSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { afterEach, test } from "node:test";
 import { promisify } from "node:util";
 
 import { Client, call, lock } from "../../proto/node/rlock.mjs";
-import {
-  FakeDaemon,
-  LONG_MS,
-  aborted,
-  ask,
-  isQuiet,
-  range,
-  redis,
-  waitUntil,
-} from "./stage.mjs";
+import { FakeDaemon, LONG_MS, aborted, ask, isQuiet, redis, waitUntil } from "./stage.mjs";
 
 const MODULE = new URL("../../proto/node/rlock.mjs", import.meta.url);
-
-function blockEventLoop(ms) {
-  execFileSync("sleep", [`${ms / 1000}`]);
-}
 
 /** A daemon that grants each lock for `ttlMs`, and sends no renewals. */
 async function openWithoutRenewals(t, ttlMs) {
@@ -40,47 +27,6 @@ async function openWithoutRenewals(t, ttlMs) {
 }
 
 afterEach(() => waitUntil(isQuiet));
-
-test("locks outlive a blocked event loop whose socket is full", async () => {
-  const ttlMs = 2000;
-  // With such keys, the first round of renewals fills the socket.
-  const locks = await Promise.all(range(600).map((n) => lock(`${n}`.padEnd(500, "."), { ttlMs })));
-  blockEventLoop(1.5 * ttlMs);
-  assert(!locks.some((held) => held.valid()));
-  await waitUntil(() => locks.every((held) => held.valid() || held.signal.aborted));
-  assert.equal(locks.filter((held) => held.signal.aborted).length, 0);
-  await Promise.all(locks.map((held) => held.release()));
-});
-
-test("after each pause the daemon is asked, until it stays silent", async (t) => {
-  const daemon = await openWithoutRenewals(t, 300);
-  const held = await daemon.client.lock("k");
-  for (const _ of range(2)) {
-    blockEventLoop(800);
-    await waitUntil(() => held.valid() || held.signal.aborted);
-    assert(!held.signal.aborted);
-  }
-  assert(daemon.requests.at(-1).params.had);
-  daemon.hangs = true;
-  await waitUntil(() => {
-    blockEventLoop(100); // so that every timer is late
-    return held.signal.aborted;
-  });
-  assert.equal(held.signal.reason.data.why, "expired");
-});
-
-test("a holder is warned of a daemon that hangs, until it is back", async () => {
-  const held = await lock("k", { ttlMs: 3000 });
-  const warning = held.atRisk;
-  await ask("pause");
-  await aborted(warning);
-  const wasInTime = held.isAtRisk && held.valid();
-  await ask("continue");
-  assert(wasInTime);
-  await waitUntil(() => !held.isAtRisk);
-  assert(!held.atRisk.aborted);
-  await held.release();
-});
 
 // These cases share a test, because each of them takes five seconds.
 test("no call waits forever for a daemon that hangs or is missing", async (t) => {
@@ -115,7 +61,7 @@ test("no call waits forever for a daemon that hangs or is missing", async (t) =>
 });
 
 test("a shorter ttl counts even if its reply never comes", async (t) => {
-  const daemon = await openWithoutRenewals(t, LONG_MS);
+  const daemon = await openWithoutRenewals(t, 10 * LONG_MS);
   const held = await daemon.client.lock("k");
   daemon.hangs = true;
   held.refresh({ ttlMs: 100 }).catch(() => {});

@@ -49,7 +49,7 @@ test("a lock around a function", async () => {
   });
   assert.equal(result, 7);
   assert(!held.valid());
-  assert.equal(await redis("EXISTS", "k"), ":0");
+  await waitUntil(async () => (await redis("EXISTS", "k")) === ":0");
   await withLock("k", (l) => assert(l.fence > held.fence));
   await assert.rejects(
     withLock("k", () => assert.fail("of the work")),
@@ -295,7 +295,7 @@ test("locks are given up while the daemon is away", async () => {
   await assert.rejects(waiting);
   await ask("start");
   await waitUntil(isQuiet);
-  assert.equal(await redis("EXISTS", "k"), ":0");
+  await waitUntil(async () => (await redis("EXISTS", "k")) === ":0");
 });
 
 test("a request that is given up between two connections is unlocked", async (t) => {
@@ -423,32 +423,10 @@ test("a worker ends with its lock, and the process goes on", async () => {
 test("an older daemon is too old at once", async () => {
   const error = { code: -32602, message: "no session", data: { reason: "invalid_params" } };
   const daemon = await FakeDaemon.open(() => ({ error }));
-  const beganMs = performance.now();
   await assert.rejects(daemon.client.lock("k"), /too old: no session.* needs rlockd 0\.3\.0/);
-  assert(performance.now() - beganMs < 2500, "it has waited for another daemon");
+  const hellos = daemon.requests.filter(({ method }) => method === "hello");
+  assert.equal(hellos.length, 1, "it has waited for another daemon");
   await daemon.close();
-});
-
-test("a lock is safe again, and valid for as long as the daemon says", async (t) => {
-  const results = { hello: FakeDaemon.hello, lock: FakeDaemon.grant(LONG_MS), unlock: {}, bye: {} };
-  const daemon = await FakeDaemon.open((method) => results[method] && { result: results[method] });
-  t.after(() => daemon.close());
-  const l = await daemon.client.lock(["a", "b"]);
-  const { id } = await daemon.read("lock");
-  delete results.lock;
-  for (const method of ["renewed", "safe"]) {
-    daemon.notify("at_risk", { lock: id });
-    await waitUntil(() => l.isAtRisk);
-    assert(l.atRisk.aborted);
-    daemon.notify(method, { lock: id, valid_until_ms: 4e15 });
-    await waitUntil(() => !l.isAtRisk);
-    assert(l.valid());
-  }
-  daemon.notify("at_risk", { lock: id });
-  daemon.notify("renewed", { lock: id, valid_until_ms: 1 }); // of "b", while "a" is still at risk
-  await waitUntil(() => !l.valid());
-  assert(l.isAtRisk);
-  await l.release();
 });
 
 test("tryLock hides no error but that somebody has the lock", async () => {
@@ -482,26 +460,6 @@ test("a signal that outlives its locks does not keep them in memory", async () =
     return trace.deref() === undefined;
   });
   assert(!signal.aborted);
-});
-
-test("the other keys of an expired lock are released", async () => {
-  const l = await lock(["a", "b"], { ttlMs: 500 });
-  const admin = new Client();
-  await admin.call("force_unlock", { key: "a" });
-  await admin.close();
-  await withLock("a", { waitMs }, () => {}); // when its lease has run out
-  await assert.rejects(l.release(), { code: "lost" });
-  assert.notEqual((await call("inspect", { key: "b" })).state, "held");
-});
-
-test("a lock outlives an event loop that is blocked for its ttl", async () => {
-  await withLock("k", { ttlMs: 1000 }, async (l) => {
-    while (l.valid()); // the renewals are not read meanwhile
-    const endMs = performance.now() + 30; // its timer has a finer clock than valid()
-    while (performance.now() < endMs);
-    await l.refresh();
-    assert(l.valid());
-  });
 });
 
 test("a lock whose rest is refused is released", async () => {

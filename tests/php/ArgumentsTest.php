@@ -74,27 +74,29 @@ final class ArgumentsTest extends Stage
         self::assertSame(['left', 'right'], array_keys($both->fences));
         self::assertSame($both->fences['left'], $both->fence);
         self::assertNull($this->two->client->tryLock(['free', 'right']));
-        self::assertFalse($this->one->isTaken('free'));
+        $this->one->awaitRelease('free');
     }
 
     /** Effect of Client.lock(wait) */
     public function testWait(): void
     {
+        $this->two->configure("[lock]\nwait = forever\n");
+        $this->two->restartDaemon();
         $this->one->client->lock('a');
         $start = hrtime(true);
         $lock = fn () => $this->two->client->lock('a', wait: 0.05);
         $failure = self::failure(TimeoutException::class, $lock);
-        self::assertSecondsSince($start, 0.045, 20); // the default is 30
+        self::assertGreaterThanOrEqual(0.045, (hrtime(true) - $start) / 1e9);
         self::assertSame(getmypid(), $failure->data['holder']['pid']);
     }
 
     /** Effect of Client(socket, timeout) */
     public function testWithoutADaemon(): void
     {
-        $client = new Client("$this->directory/none", timeout: 0.1);
+        $client = new Client("$this->directory/none", timeout: 5.5);
         $start = hrtime(true);
         $failure = self::failure(UnavailableException::class, fn () => $client->lock('a', INF));
-        self::assertSecondsSince($start, 0.1, 5); // the default is 5
+        self::assertGreaterThanOrEqual(5.5, (hrtime(true) - $start) / 1e9); // the default is 5
         self::assertStringContainsString("$this->directory/none: No such", $failure->getMessage());
     }
 
@@ -111,15 +113,15 @@ final class ArgumentsTest extends Stage
     {
         $client = $this->one->client;
         self::assertTrue($client->lock('a')->run(fn (Lock $lock) => $this->two->isTaken('a')));
-        self::assertFalse($this->two->isTaken('a'));
+        $this->two->awaitRelease('a');
 
         $lose = fn () => $this->one->rlock('force-unlock', 'a');
         self::failure(LostException::class, fn () => $client->lock('a')->run($lose));
-        self::assertFalse($this->two->isTaken('a'));
+        $this->two->awaitRelease('a');
 
         $loseAndFail = fn () => throw new \DomainException($lose());
         self::failure(\DomainException::class, fn () => $client->lock('a')->run($loseAndFail));
-        self::assertFalse($this->two->isTaken('a'));
+        $this->two->awaitRelease('a');
     }
 
     public function testABadArgumentIsNamedAndHarmsNoOtherLock(): void
@@ -155,12 +157,5 @@ final class ArgumentsTest extends Stage
         $failure = self::failure(RlockException::class, fn () => $client->lock('a'));
         self::assertStringContainsString('107 bytes', $failure->getMessage());
         self::failure(RlockException::class, fn () => new Client(timeout: 0));
-    }
-
-    private static function assertSecondsSince(int $start, float $least, float $most): void
-    {
-        $seconds = (hrtime(true) - $start) / 1e9;
-        self::assertGreaterThanOrEqual($least, $seconds);
-        self::assertLessThan($most, $seconds);
     }
 }

@@ -23,7 +23,7 @@ final class ClientTest extends Stage
         $script->expect((string) $this->one->client->inspect('order/7')['fence']);
         $script->proceed();
         $script->expect('0');
-        self::assertFalse($this->two->isTaken('order/7'));
+        $this->two->awaitRelease('order/7');
     }
 
     public function testTheExampleStopsAtALoss(): void
@@ -60,7 +60,7 @@ final class ClientTest extends Stage
                 exit;
             }
             pcntl_wait($status);
-            $client->lock("b", wait: 15);
+            $client->lock("b", wait: 60);
             echo json_encode($lock->isValid()), "\n";');
         self::assertSame("[false,null]\ntrue\n", $script->finish());
     }
@@ -78,20 +78,25 @@ final class ClientTest extends Stage
 
     public function testOldNotificationsDoNotEndALock(): void
     {
-        $lock = $this->one->client->lock('a', ttl: 4);
-        $stat = fn (string $name) => json_decode($this->one->rlock('stats', '--json'))->$name;
-        $this->redis->signal(SIGSTOP);
-        self::await(fn () => $stat('at_risk') > 0);
-        $this->redis->signal(SIGCONT);
-        self::await(fn () => $this->one->client->inspect('a')['held_ms'] > 4100);
-        self::assertGreaterThan(0, $lock->check());
-        $lock->release();
+        $server = stream_socket_server("unix://$this->directory/fake.sock");
+        $script = $this->one->php('$lock = (new Rlock\Client("fake.sock", 60))->lock("a");
+            echo json_encode($lock->check() > 0);');
+        $connection = stream_socket_accept($server, self::LONG);
+        $say = fn (array $message) => fwrite($connection, json_encode($message) . "\n");
+        fgets($connection); // hello
+        $id = json_decode(fgets($connection))->id;
+        $grant = ['fence' => 7, 'fences' => ['a' => 7]];
+        $say(['id' => $id, 'result' => $grant + ['valid_for_ms' => 0]]);
+        $say(['method' => 'at_risk', 'params' => ['lock' => $id, 'lost_at_ms' => 1]]);
+        self::assertTrue(json_decode(fgets($connection))->params->had);
+        $say(['id' => $id, 'result' => $grant + ['valid_for_ms' => 600_000]]);
+        self::assertSame('true', $script->finish());
     }
 
     public function testAnOldReplyDoesNotConfirmALock(): void
     {
         $client = new Client($this->one->socket, timeout: 1);
-        $lock = $client->lock('a');
+        $lock = $client->lock('a', wait: self::LONG);
         $this->one->daemon->signal(SIGSTOP);
         self::failure(UnavailableException::class, $lock->check(...));
         $this->one->daemon->signal(SIGCONT);
@@ -102,7 +107,7 @@ final class ClientTest extends Stage
     public function testARequestThatWasGivenUpHoldsNothing(): void
     {
         $client = new Client($this->one->socket, timeout: 1);
-        $client->inspect('a');
+        $this->one->client->inspect('a'); // opens the connection, which both clients share
         $this->one->daemon->signal(SIGSTOP);
         $failure = self::failure(UnavailableException::class, fn () => $client->tryLock('a'));
         self::assertStringContainsString('does not reply', $failure->getMessage());
@@ -115,7 +120,7 @@ final class ClientTest extends Stage
         [$first, $second] = [$this->one->client->lock('a'), $this->one->client->lock('b')];
         $this->one->restartDaemon();
         $first->release();
-        self::assertFalse($this->two->isTaken('a'));
+        $this->two->awaitRelease('a');
         self::assertTrue($second->isValid());
         self::assertTrue($this->two->isTaken('b'));
     }
@@ -131,6 +136,7 @@ final class ClientTest extends Stage
             $waits[] = json_decode(fgets($connection))->params->wait_ms;
             fclose($connection);
         }
+        self::assertLessThanOrEqual(60_000, $waits[0]);
         self::assertLessThan($waits[0], $waits[1]);
     }
 

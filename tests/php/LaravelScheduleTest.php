@@ -63,7 +63,7 @@ final class LaravelScheduleTest extends LaravelStage
     /** @dataProvider commands */
     public function testAProcessThatATaskLeavesBehindHoldsNothing(string $task): void
     {
-        $this->write('task', 'sleep 60 & echo $$ >>runs; read line <gate');
+        $this->write('task', 'sleep 600 & echo $$ >>runs; read line <gate');
         $this->schedule("$task;");
         $this->artisan($this->one, 'schedule:run');
         $this->awaitRun(1);
@@ -74,7 +74,7 @@ final class LaravelScheduleTest extends LaravelStage
 
     public function testALaterTaskDoesNotInheritTheLock(): void
     {
-        $this->schedule(self::BACKGROUND . '; $schedule->exec("touch later; sleep 60");');
+        $this->schedule(self::BACKGROUND . '; $schedule->exec("touch later; sleep 600");');
         $this->artisan($this->one, 'schedule:run');
         $pid = $this->awaitRun(1);
         self::await(fn () => file_exists("$this->directory/later"));

@@ -31,8 +31,8 @@ final class SignalsTest extends Stage
         // PHP 8.2 itself can crash if a handler throws while the arguments of a call are prepared.
         $throw = 'if (in_array(Rlock\Internal\Session::class,
             array_column(debug_backtrace(), "class"))) { throw new DomainException(); }';
-        $relock = '$other = $client->lock("b", wait: 15); $isArmed = false; $other->release();';
-        $release = '$isArmed = false; $other = $client->lock("b", wait: 15);
+        $relock = '$other = $client->lock("b", wait: 60); $isArmed = false; $other->release();';
+        $release = '$isArmed = false; $other = $client->lock("b", wait: 60);
             try { $isArmed = true; $other->release(); }
             finally { $isArmed = false; $other->release(); }';
         return [
@@ -69,7 +69,7 @@ final class SignalsTest extends Stage
             while ($count < ' . self::SIGNALS . ') {
                 try { $isArmed = true; ' . $call . ' $isArmed = false; } catch (DomainException) {}
             }
-            $client->lock("b", wait: 15);
+            $client->lock("b", wait: 60);
             echo json_encode([$held->isValid(), pcntl_async_signals()]);');
         $script->expect('ready');
         self::await(function () use ($script): bool {

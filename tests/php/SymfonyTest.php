@@ -42,11 +42,12 @@ final class SymfonyTest extends Stage
         self::assertFalse($second->acquireRead());
         self::assertSame([true, false], [$first->isAcquired(), $second->isAcquired()]);
         $first->release();
+        $this->two->awaitRelease('a');
         self::assertTrue($second->acquireRead());
         self::assertFalse($first->acquire());
         self::assertTrue($first->acquireRead());
         unset($first, $second);
-        self::assertFalse($this->two->isTaken('a'));
+        $this->two->awaitRelease('a');
     }
 
     /** @dataProvider modes */
@@ -106,7 +107,7 @@ final class SymfonyTest extends Stage
             self::assertTrue($lock->acquire());
             $this->one->rlock('force-unlock', 'a');
             $notice();
-            self::assertFalse($this->two->isTaken('a'));
+            $this->two->awaitRelease('a');
         }
     }
 
@@ -166,13 +167,14 @@ final class SymfonyTest extends Stage
         self::assertTrue($this->two->isTaken('invoice-7'));
         $script->proceed();
         $script->expect('0');
-        self::assertFalse($this->two->isTaken('invoice-7'));
+        $this->two->awaitRelease('invoice-7');
     }
 
     public function testTheServicesOfAnApplication(): void
     {
-        self::needLibrary('Symfony/Bundle/FrameworkBundle/autoload.php');
-        self::needLibrary('Symfony/Component/Yaml/autoload.php');
+        $bundle = 'Symfony/Bundle/FrameworkBundle/autoload.php';
+        self::needLibrary('php-symfony-framework-bundle', $bundle);
+        self::needLibrary('php-symfony-yaml', 'Symfony/Component/Yaml/autoload.php');
         $this->write('config/services.yaml', self::example('php-symfony-services'));
         $script = $this->one->start(PHP_BINARY, __DIR__ . '/programs/symfony_app.php');
         $script->expect('locked');
@@ -181,7 +183,7 @@ final class SymfonyTest extends Stage
 
     protected function setUp(): void
     {
-        self::needLibrary(self::LIBRARY);
+        self::needLibrary('php-symfony-lock', self::LIBRARY);
         require_once self::LIBRARY;
         parent::setUp();
         $this->here = new LockFactory(new RlockStore($this->one->client));

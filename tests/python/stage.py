@@ -5,12 +5,14 @@ and a Redis, and carries out the requests that tests/lib/guest.h lists."""
 
 import json
 import os
+import signal
 import socket
 import subprocess
 import sys
 import tempfile
 import threading
 import time
+import traceback
 import unittest
 from contextlib import suppress
 
@@ -24,6 +26,11 @@ LONG = 60.0  # seconds, which a good run never needs
 def ask(wish):
     print("\nstage: " + wish, flush=True)  # unittest has begun a line with its dots
     assert sys.stdin.readline() == "done\n"
+
+
+def skip_for_lack_of(what):
+    ask("skip " + what)
+    raise unittest.SkipTest(what)
 
 
 def restart(how="kill"):
@@ -66,6 +73,30 @@ def state(key="k"):
 
 class Interrupted(BaseException):
     """What the tests' signal handlers raise."""
+
+
+def interrupt_after(seconds, act):
+    """Calls `act`, and raises Interrupted in it from a signal handler. The signal is repeated,
+    because one that comes right before a system call does not end that call."""
+
+    def run():
+        signal.setitimer(signal.ITIMER_REAL, seconds, 0.5)
+        act()
+
+    def interrupt(_, frame):
+        if any(each.f_code is run.__code__ for each, _ in traceback.walk_stack(frame)):
+            raise Interrupted
+
+    signal.signal(signal.SIGALRM, interrupt)  # it stays, and ignores a signal that comes late
+    try:
+        run()
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+
+
+def hold(lock):
+    with lock:
+        time.sleep(LONG)
 
 
 class Case(unittest.TestCase):

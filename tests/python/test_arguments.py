@@ -185,7 +185,7 @@ class Arguments(TappedCase):
 
     # Effect of Lock.rest(at_least)
     def test_rest(self):
-        with rlock.lock("a", "b") as held:
+        with rlock.lock("c", "d") as held:
             held.rest(0.002)
         expected = [{"lock": self.tap.last_id("lock"), "at_least_ms": 2}]
         self.assertEqual(self.tap.sent("unlock"), expected)

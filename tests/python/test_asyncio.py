@@ -7,11 +7,11 @@ import random
 import threading
 import unittest
 
-from stage import LONG, Alone, Case, FakeDaemon, rlock
+from stage import LONG, Alone, Case, FakeDaemon, rlock, skip_for_lack_of
 
 
 def run(test):
-    return lambda self: asyncio.run(asyncio.wait_for(test(self), LONG))
+    return lambda self: asyncio.run(asyncio.wait_for(test(self), 4 * LONG))
 
 
 class Tasks(Case):
@@ -117,7 +117,7 @@ class Tasks(Case):
     async def test_lost_and_cancelled(self):
         """A task that others have cancelled as well stays cancelled."""
         if not hasattr(asyncio.Task, "uncancel"):
-            self.skipTest("this Python does not count")
+            skip_for_lack_of("Python 3.11")
 
         async def work():
             async with rlock.lock("k") as l:
@@ -137,7 +137,7 @@ class Tasks(Case):
         served = []
 
         async def work(n):
-            async with rlock.lock("k", wait=LONG):
+            async with rlock.lock("k", wait=rlock.FOREVER):
                 served.append(n)
 
         async with rlock.lock("k"):

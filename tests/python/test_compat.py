@@ -6,7 +6,7 @@ redis-py has 32 tests of its lock. The tests here cover 27 of them. The others a
 that the program chooses for the key (2), about how they are decoded (1), about the pause between
 two attempts, of which there is none (1), and about a method of redis-py's client (1).
 
-A redis-py that is installed is used. Its errors of earlier versions are written down here.
+The tests run with and without redis-py. Its errors of earlier versions are written down here.
 """
 
 import asyncio
@@ -60,9 +60,9 @@ class Compat(Case):
         second.release()
 
     def test_timeout(self):
-        for timeout in (10, 9.5):
+        for timeout in (1000, 950.5):
             with lock(timeout=timeout):
-                self.assertGreater(ttl(), timeout - 2)
+                self.assertGreater(ttl(), timeout - LONG)
                 self.assertLessEqual(ttl(), timeout)
 
     def test_blocking_timeout(self):
@@ -100,12 +100,12 @@ class Compat(Case):
     def test_what_is_not_held(self):
         for act in (Lock.release, Lock.reacquire, lambda held: held.extend(10)):
             with self.assertRaises(LockError):
-                act(lock(timeout=10))
+                act(lock(timeout=1000))
 
     def test_what_somebody_has_taken(self):
         acts = (Lock.release, Lock.reacquire, lambda l: l.extend(10), lambda l: l.__exit__(None))
         for act in acts:
-            held = lock(timeout=10)
+            held = lock(timeout=1000)
             self.assertTrue(held.acquire(blocking=False))
             redis("SET", "k", "a")
             with self.assertRaises(LockNotOwnedError):
@@ -113,7 +113,7 @@ class Compat(Case):
             redis("DEL", "k")
 
     def test_owned_asks_redis(self):
-        for timeout in (None, 10):
+        for timeout in (None, 1000):
             for change in (("DEL", "k"), ("SET", "k", "of-another-program")):
                 held = lock(timeout=timeout)
                 held.acquire()
@@ -127,18 +127,17 @@ class Compat(Case):
     def test_more_than_a_day(self):
         with lock(timeout=2 * DAY, blocking_timeout=10**10):
             self.assertGreater(ttl(), DAY - LONG)
-        with lock(timeout=10) as held:
+        with lock(timeout=1000) as held:
             self.assertTrue(held.extend(2 * DAY))
             self.assertGreater(ttl(), DAY - LONG)
 
     def test_renewed_until_its_timeout(self):
-        """With a day of two seconds."""
-        with mock.patch("rlock.compat._lease.TTL_MAX", 2):
-            held = lock(timeout=2.5)
+        """With a day of ten minutes, and a renewal every 10 ms."""
+        with mock.patch.multiple("rlock.compat._lease", TTL_MAX=600, _RENEWALS_PER_TTL=60_000):
             begin = time.monotonic()
-            held.acquire()
-            wait_until(lambda: redis("EXISTS", "k") == ":0")
-            self.assertGreater(time.monotonic() - begin, 2.4)
+            with lock(timeout=601):
+                wait_until(lambda: time.monotonic() + ttl() > begin + 600.9)
+                wait_until(lambda: threading.Timer not in map(type, threading.enumerate()))
 
     def test_other_database(self):
         """redis-py's own locks would not exclude this one. One warning is enough."""
@@ -150,20 +149,20 @@ class Compat(Case):
         self.assertRegex(logs.output[0], "rlockd locks in database 0.*uses database 1")
 
     def test_extend(self):
-        with lock(timeout=10.5) as held:
-            self.assertTrue(held.extend(10))
-            self.assertGreater(ttl(), 16)
-            self.assertLessEqual(ttl(), 20.5)
-            self.assertTrue(held.extend(10, replace_ttl=True))
-            self.assertGreater(ttl(), 8)
-            self.assertLessEqual(ttl(), 10)
+        with lock(timeout=1000.5) as held:
+            self.assertTrue(held.extend(1000))
+            self.assertGreater(ttl(), 2000 - LONG)
+            self.assertLessEqual(ttl(), 2000.5)
+            self.assertTrue(held.extend(1000, replace_ttl=True))
+            self.assertGreater(ttl(), 1000 - LONG)
+            self.assertLessEqual(ttl(), 1000)
 
     def test_reacquire(self):
-        with lock(timeout=10) as held:
-            held.extend(5, replace_ttl=True)
-            self.assertLessEqual(ttl(), 5)
+        with lock(timeout=1000) as held:
+            held.extend(500, replace_ttl=True)
+            self.assertLessEqual(ttl(), 500)
             self.assertTrue(held.reacquire())
-            self.assertGreater(ttl(), 8)
+            self.assertGreater(ttl(), 1000 - LONG)
 
     def test_without_a_timeout(self):
         with lock() as held:
@@ -191,7 +190,7 @@ class Compat(Case):
         self.assertLessEqual(len(connections), 2)
 
     def test_arguments_of_every_version(self):
-        with lock(timeout=10, raise_on_release_error=True, thread_local=False) as held:
+        with lock(timeout=1000, raise_on_release_error=True, thread_local=False) as held:
             for arguments in ((False,), (True, 0.01), (None, False), (0.1, True, 0.01, "token")):
                 self.assertFalse(lock().acquire(*arguments))
             self.assertFalse(lock().acquire(sleep=0.1, blocking=False, token=b"token"))
@@ -272,11 +271,11 @@ class Asyncio(Case):
 
     def test_owned_and_database(self):
         async def use():
-            held = rlock.compat.asyncio.Lock(redis_client(2), "k", timeout=10)
+            held = rlock.compat.asyncio.Lock(redis_client(2), "k", timeout=1000)
             with self.assertLogs("rlock.compat", "WARNING"):
                 await held.acquire()
             self.assertEqual(await asyncio.gather(held.extend(600), held.owned()), [True, True])
-            self.assertGreater(ttl(), 600 - LONG)
+            self.assertGreater(ttl(), 1600 - LONG)
             redis("DEL", "k")
             self.assertFalse(await held.owned())
 
@@ -287,17 +286,17 @@ class Asyncio(Case):
             return rlock.compat.asyncio.Lock(None, "k", **terms)
 
         async def use():
-            first, second = alock(timeout=10), alock()
+            first, second = alock(timeout=1000), alock()
             self.assertTrue(await first.acquire())
             self.assertFalse(await second.acquire(blocking=False))
             self.assertFalse(await second.acquire(blocking_timeout=0.01))
             self.assertFalse(await second.acquire(False, None, "token"))
             self.assertEqual((await first.locked(), await first.owned()), (True, True))
             self.assertFalse(await second.owned())
-            self.assertTrue(await first.extend(10))
-            self.assertGreater(ttl(), 16)
+            self.assertTrue(await first.extend(1000))
+            self.assertGreater(ttl(), 2000 - LONG)
             self.assertTrue(await first.reacquire())
-            self.assertLessEqual(ttl(), 10)
+            self.assertLessEqual(ttl(), 1000)
             waiting = asyncio.ensure_future(second.acquire())
             await asyncio.sleep(0.01)
             await first.release()

@@ -11,7 +11,7 @@ from unittest import mock
 
 from stage import LONG, Case, rlock, state
 
-locked = rlock.lock("k", wait=5)
+locked = rlock.lock("k", wait=LONG)
 
 
 class Decorator(Case):
@@ -64,7 +64,7 @@ class Decorator(Case):
         self.open_client().call("force_unlock", key="other")
         self.assertTrue(collected.wait(LONG))
         self.assertRaises(rlock.LostError, other.release)
-        with rlock.lock("k", wait=5):
+        with rlock.lock("k", wait=LONG):
             pass
 
     def test_key_from_the_arguments(self):

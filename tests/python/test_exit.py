@@ -42,17 +42,13 @@ while rlock.call("stats")["claims_waiting"] < 2:
     time.sleep(0.001)
 """
 
-# Changes the standard library as eventlet.monkey_patch() does, where there is no eventlet.
+# Changes the standard library as eventlet.monkey_patch() does.
 EVENTLET = """
-try:
-    import eventlet
-    eventlet.monkey_patch()
-except ImportError:
-    import select, selectors
-    del select.epoll, select.poll, selectors.EpollSelector, selectors.PollSelector
-    selectors.DefaultSelector = selectors.SelectSelector
+import select, selectors
+del select.epoll, select.poll, selectors.EpollSelector, selectors.PollSelector
+selectors.DefaultSelector = selectors.SelectSelector
 import rlock
-with rlock.lock("k", wait=5) as l:
+with rlock.lock("k") as l:
     assert l.valid() and not rlock.try_lock("k")
 """
 

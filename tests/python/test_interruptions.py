@@ -7,32 +7,18 @@ import contextlib
 import gc
 import itertools
 import logging
-import os
 import random
 import signal
-import subprocess
 import sys
 import threading
-import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from stage import LONG, Alone, Case, Interrupted, restart, rlock, state, wait_until
+from stage import LONG, Alone, Case, Interrupted
+from stage import hold, interrupt_after, restart, rlock, state, wait_until
 
 PACKAGE = rlock.__path__[0]
-
-PAUSED = """
-import os, signal, sys
-sys.path.insert(0, sys.argv[1])
-import rlock
-locks = [rlock.lock(f"p/{i}", ttl=2).acquire() for i in range(300)]
-os.kill(os.getpid(), signal.SIGSTOP)
-rlock.call("ping")
-for lock in locks:
-    lock.refresh()
-    lock.release()
-"""
 
 
 @contextlib.contextmanager
@@ -122,19 +108,6 @@ class Readers(Case):
         asyncio.run(use_async())
 
 
-class Pause(Case):
-    def test_locks_survive_a_pause(self):
-        """The pause is longer than the ttl, and the reports of renewals fill the socket."""
-        with subprocess.Popen([sys.executable, "-c", PAUSED, PACKAGE + "/.."]) as program:
-            try:
-                os.waitpid(program.pid, os.WUNTRACED)
-                renewals = rlock.call("stats")["renewals"]
-                wait_until(lambda: rlock.call("stats")["renewals"] > renewals + 5 * 300)
-            finally:
-                program.send_signal(signal.SIGCONT)
-        self.assertEqual(program.returncode, 0)
-
-
 class Storm(Case):
     def test_cancelled_through_restarts(self):
         """Tasks are cancelled, waits of threads time out, and signals interrupt the main thread."""
@@ -186,12 +159,8 @@ class Storm(Case):
         def interrupt_waits(dice):
             while not is_over.is_set():
                 with contextlib.suppress(Interrupted):
-                    signal.setitimer(signal.ITIMER_REAL, dice.uniform(1e-6, 0.003), 0.5)
-                    with make_lock(dice, LONG):
-                        time.sleep(LONG)
-                signal.setitimer(signal.ITIMER_REAL, 0)
+                    interrupt_after(dice.uniform(1e-6, 0.003), lambda: hold(make_lock(dice, LONG)))
 
-        self.addCleanup(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, interrupt))
         with mock.patch.object(logging.Logger, "handle") as log, ThreadPoolExecutor(5) as threads:
             jobs = [threads.submit(in_thread, random.Random(seed)) for seed in range(3)]
             jobs.append(threads.submit(asyncio.run, cancel_tasks(random.Random(3))))

@@ -8,12 +8,12 @@ import pickle
 import signal
 import socket
 import threading
-import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from stage import LONG, Alone, Case, FakeDaemon, Interrupted, redis, rlock, wait_until
+from stage import LONG, Alone, Case, FakeDaemon, Interrupted
+from stage import hold, interrupt_after, redis, rlock, wait_until
 
 
 class Lock(Case):
@@ -24,7 +24,7 @@ class Lock(Case):
             self.assertEqual(redis("EXISTS", "k"), ":1")
             first = l.fence
         self.assertFalse(l.valid())
-        self.assertEqual(redis("EXISTS", "k"), ":0")
+        wait_until(lambda: redis("EXISTS", "k") == ":0")
         with l:
             self.assertGreater(l.fence, first)
 
@@ -132,9 +132,9 @@ class Lock(Case):
     def test_taken_away_in_time(self):
         """The next one need not wait for the end of the lease."""
         with self.assertRaises(rlock.LostError):
-            with rlock.lock("k", max_hold=0.02) as l:
+            with rlock.lock("k", ttl=3600, max_hold=0.02) as l:
                 self.assertTrue(l.lost.wait(LONG))
-        with rlock.lock("k", wait=LONG, auto_refresh=False, ttl=0.1) as l:
+        with rlock.lock("k", wait=LONG, auto_refresh=False) as l:
             l.refresh(ttl=20)
 
     def test_refresh_of_what_is_gone(self):
@@ -161,27 +161,13 @@ class Lock(Case):
 
     def test_interrupted(self):
         """A signal ends the wait, and neither the claim nor a grant stays behind."""
-
-        def interrupt(*_):
-            raise Interrupted
-
-        def interrupt_in(seconds):
-            """And again, since one that comes right before a system call does not end it."""
-            signal.setitimer(signal.ITIMER_REAL, seconds, 0.5)
-
-        self.addCleanup(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, interrupt))
-        self.addCleanup(signal.setitimer, signal.ITIMER_REAL, 0)
-        for wait_before_s in (0.01, 0.002, 0.0005):
+        for seconds in (0.01, 0.002, 0.0005):
             with rlock.lock("k"), self.assertRaises(Interrupted):
-                interrupt_in(wait_before_s)
-                rlock.lock("k").acquire()
-            signal.setitimer(signal.ITIMER_REAL, 0)
+                interrupt_after(seconds, rlock.lock("k").acquire)
             wait_until(self.is_quiet)
         for i in range(200):  # at each moment of taking a lock that is free
             with self.assertRaises(Interrupted):
-                interrupt_in(1e-6 + i * 5e-6)
-                with rlock.lock("k"):
-                    time.sleep(LONG)
+                interrupt_after(1e-6 + i * 5e-6, lambda: hold(rlock.lock("k")))
 
     def test_call_interrupted(self):
         """The request of call() is withdrawn, too. A grant that comes all the same is unlocked."""
@@ -293,15 +279,6 @@ class Lock(Case):
             self.assertTrue(l.lost.wait(LONG))
             self.assertRaisesRegex(rlock.LostError, "expired", l.release)
 
-    def test_other_keys_of_an_expired_lock(self):
-        l = rlock.lock("a", "b", ttl=0.5).acquire()
-        admin = rlock.Client()
-        self.addCleanup(admin.close)
-        admin.call("force_unlock", key="a")
-        with rlock.lock("a", wait=LONG):  # when its lease has run out
-            self.assertRaises(rlock.LostError, l.release)
-        self.assertNotEqual(rlock.call("inspect", key="b")["state"], "held")
-
     def test_refused_rest(self):
         for at_least in (8 * 86400, -1):
             with self.assertRaisesRegex(rlock.Error, "at_least_ms"):
@@ -385,13 +362,13 @@ class Threads(Case):
     def test_many_keys_need_one_connection(self):
         client = rlock.Client()
         self.addCleanup(client.close)
-        n_before = rlock.call("stats")["connections"]
+        n_before = rlock.call("stats")["connections_total"]
         all_have = threading.Barrier(8)
 
         def work(i):
             with rlock.lock("k%d" % i, client=client):
                 all_have.wait(LONG)
-                return client.call("stats")["connections"]
+                return client.call("stats")["connections_total"]
 
         with ThreadPoolExecutor(8) as threads:
             self.assertEqual(set(threads.map(work, range(8))), {n_before + 1})

@@ -155,19 +155,6 @@ class Clients(Case):
             asyncio.run(use_async())
         wait_until(lambda: all(now <= then for now, then in zip(self.count(), before)))
 
-    def test_dropped_client_keeps_its_locks(self):
-        threads = set(threading.enumerate())
-        rlock.lock("a", client=rlock.Client(), ttl=1).acquire()
-        rlock.Client().call("lock", key="b", ttl_ms=1000)
-        keepers = set(threading.enumerate()) - threads
-        gc.collect()
-        renewals = rlock.call("stats")["renewals"]
-        wait_until(lambda: rlock.call("stats")["renewals"] > renewals)
-        for key in "ab":
-            self.assertEqual(state(key), "held")
-            rlock.call("force_unlock", key=key)
-        wait_until(lambda: not any(keeper.is_alive() for keeper in keepers))
-
     def test_call_acquires_a_lost_lock_again(self):
         """It does not wait for the lease of the lost lock."""
         rlock.call("lock", key="k", ttl_ms=3_600_000)

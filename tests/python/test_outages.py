@@ -77,7 +77,7 @@ class WatchTest(Case):
                 ask("kill")
                 self.assertTrue(given_up.wait(LONG))
         ask("start")
-        with rlock.lock("k", wait=LONG) as held:
+        with rlock.lock("k", wait=LONG, client=self.open_client()) as held:
             follower.join(LONG)
             self.assertEqual([holder["fence"] for holder in holders], [held.fence])
 

@@ -170,16 +170,6 @@ class Restart(Case):
             with self.assertRaisesRegex(rlock.UnavailableError, "does not answer"):
                 rlock.lock("k", client=daemon.client).acquire()
 
-    def test_silent_while_a_lock_is_held(self):
-        lock = rlock.lock("k", ttl=0.3).acquire()
-        ask("pause")
-        try:
-            wait_until(lambda: lock.at_risk)
-            self.assertTrue(lock.lost.wait(LONG))
-        finally:
-            ask("continue")
-        self.assertRaisesRegex(rlock.LostError, "expired", lock.release)
-
     def test_wait_is_shorter_than_a_round_trip(self):
         """A free key is granted, and a held one is not taken for an outage."""
         redis("SET", "held", "by-another-program")
@@ -192,10 +182,10 @@ class Restart(Case):
     def test_redis_that_hangs(self):
         """Nobody knows whether the lock is taken, so that is not said."""
         rlock.call("ping")
-        self.assertEqual(redis("CLIENT", "PAUSE", 2500), "+OK")
+        ask("pause Redis")
+        self.addCleanup(ask, "continue Redis")
         with self.assertRaisesRegex(rlock.UnavailableError, "no answer"):
             rlock.lock("k", wait=0.01).acquire()
-        redis("PING")  # is answered when it is over
 
     def test_threads_at_work(self):
         places = [Alone() for _ in range(3)]

@@ -4,14 +4,13 @@
 /*
  * Runs proto/cases.txt with the client of each language that is installed. A small program does
  * what the file says: it reads a call from each line of its input, and prints what it gives.
- * $RLOCK_CASES names such a program for another language.
+ * $RLOCK_CASES names such a program for another language, which then replaces the bare client.
  */
 
 #include "tests/lib/command.h"
-#include "tests/lib/guest.h"
-#include "tests/lib/instrumented.h"
 #include "tests/lib/match.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 #include "tests/lib/wiretap.h"
 
 #include <stdio.h>
@@ -32,11 +31,10 @@ static const struct {
 } cases_clients[] = {
     {"cc", CASES_IN_C},
     {"python3", "exec python3 -B tests/python/case_client.py"},
-    {"python3", "exec python3 -B tests/programs/bare_case_client.py"},
+    {"python3", "exec ${RLOCK_CASES:-python3 -B tests/programs/bare_case_client.py}"},
     {"node", "exec node tests/node/case_client.mjs"},
     {"go", CASES_IN_GO},
     {"php", "exec php -n tests/php/case_client.php"},
-    {"sh", "exec $RLOCK_CASES"},
 };
 
 static const char *cases_where; /* the line of the file, for failures */
@@ -80,11 +78,12 @@ static void cases_ask(struct client *other, json_t *request)
 static void cases_restart(struct client **other)
 {
     rlockd_signal(scene.rlockd, SIGKILL);
-    (void)rlockd_wait(scene.rlockd);
+    ck_assert_int_eq(rlockd_wait(scene.rlockd), 128 + SIGKILL);
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(rlockd_await_ready(scene.rlockd));
     client_close(*other);
     *other = scene_client();
+    AWAIT(client_stat(*other, "redis_up") == 1);
 }
 
 /* Asks on a new connection, because the daemon might have been restarted. */
@@ -159,10 +158,9 @@ START_TEST(test_cases)
 {
     char path[SCRATCH_PATH_CAP], tapped[SCRATCH_PATH_CAP];
     const char *argv[] = {"sh", "-euc", cases_clients[_i].script, NULL};
-    bool is_c = _i == 0, is_own = strstr(argv[2], "RLOCK_CASES") != NULL;
-    if ((is_c && IS_INSTRUMENTED) || (is_own && getenv("RLOCK_CASES") == NULL) ||
-        !command_is_there(cases_clients[_i].program)) {
-        return;
+    skip_unless_program(cases_clients[_i].program);
+    if (strcmp(cases_clients[_i].program, "cc") == 0) {
+        skip_if_instrumented();
     }
     char *build = realpath(getenv("RLOCK_BUILD") != NULL ? getenv("RLOCK_BUILD") : "build", NULL);
     setenv("BUILD", build, 1);
@@ -181,7 +179,7 @@ END_TEST
 Suite *test_cases_suite(void)
 {
     Suite *suite = suite_create("cases");
-    TCase *tcase = scene_case(suite, "cases", guest_open);
+    TCase *tcase = scene_case(suite, "cases", scene_open_default);
     tcase_add_loop_test(tcase, test_cases, 0, sizeof(cases_clients) / sizeof(cases_clients[0]));
     return suite;
 }

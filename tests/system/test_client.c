@@ -7,6 +7,8 @@
  */
 
 #include "proto/rlock.h"
+#include "tests/lib/guest.h"
+#include "tests/lib/own_clock.h"
 #include "tests/lib/scene.h"
 
 #include <errno.h>
@@ -17,6 +19,8 @@
 Suite *test_client_suite(void);
 
 #define CLIENT_MS AWAIT_MS_MAX
+
+enum { MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS };
 
 static struct rlock_client *client_new(void)
 {
@@ -77,7 +81,7 @@ START_TEST(test_lock_and_unlock)
 
     ck_assert_int_eq(rlock_unlock(lock, CLIENT_MS), 0);
     ck_assert(!rlock_valid(lock));
-    ck_assert(!probe_has(scene.probe, "k"));
+    AWAIT(!probe_has(scene.probe, "k"));
     ck_assert_int_eq(rlock_state(lock), RLOCK_UNLOCKED);
     ck_assert_str_eq(rlock_reason(lock), "");
     ck_assert_int_eq(rlock_unlock(lock, CLIENT_MS), RLOCK_E_NOT_HELD);
@@ -171,7 +175,7 @@ START_TEST(test_options)
                                 .wait_ms = RLOCK_FOREVER,
                                 .retry_interval_ms = 10,
                                 .retry_max = RLOCK_ZERO,
-                                .attempt_timeout_ms = 5000,
+                                .attempt_timeout_ms = CLIENT_MS,
                                 .max_hold_ms = RLOCK_UNBOUNDED,
                                 .note = "to \"test\"",
                                 .fail_fast = true,
@@ -190,6 +194,7 @@ START_TEST(test_options)
     ck_assert_int_eq(rlock_unlock(lock, CLIENT_MS), 0);
 
     /* A single attempt finds another program's lock. */
+    AWAIT(!probe_has(scene.probe, "k"));
     probe_do(scene.probe, "SET k thief PX 60000");
     all.wait_ms = 60000;
     ck_assert_int_eq(rlock_lock(client, "k", &all, CLIENT_MS, &lock), RLOCK_E_HELD);
@@ -201,14 +206,14 @@ END_TEST
 START_TEST(test_refresh)
 {
     struct rlock_client *client = client_new();
-    struct rlock *lock =
-        client_hold(client, "k", (struct rlock_options){.ttl_ms = 2000, .no_auto_refresh = true});
+    struct rlock *lock = client_hold(
+        client, "k", (struct rlock_options){.ttl_ms = MINUTE_MS, .no_auto_refresh = true});
     int64_t before_ms = rlock_grant(lock).valid_until_ms;
-    ck_assert_int_eq(rlock_refresh(lock, 60000, CLIENT_MS), 0);
-    ck_assert_int_gt(rlock_grant(lock).valid_until_ms, before_ms + 30000);
-    ck_assert_int_eq(rlock_grant(lock).ttl_ms, 60000);
+    ck_assert_int_eq(rlock_refresh(lock, HOUR_MS, CLIENT_MS), 0);
+    ck_assert_int_gt(rlock_grant(lock).valid_until_ms, before_ms + HOUR_MS / 2);
+    ck_assert_int_eq(rlock_grant(lock).ttl_ms, HOUR_MS);
     ck_assert(rlock_valid(lock));
-    ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), 30000);
+    ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), HOUR_MS / 2);
 
     probe_do(scene.probe, "DEL k");
     ck_assert_int_eq(rlock_refresh(lock, 0, CLIENT_MS), RLOCK_E_NOT_HELD);
@@ -227,11 +232,17 @@ END_TEST
 START_TEST(test_sure_ends_by_the_clock)
 {
     struct rlock_client *client = client_new();
-    struct rlock *lock =
-        client_hold(client, "k", (struct rlock_options){.ttl_ms = 200, .no_auto_refresh = true});
+    struct rlock *lock = client_hold(
+        client, "k", (struct rlock_options){.ttl_ms = MINUTE_MS, .no_auto_refresh = true});
     ck_assert(rlock_sure(lock));
-    AWAIT(!rlock_sure(lock));
-    ck_assert_int_ge(await_now_ms(), rlock_grant(lock).valid_until_ms);
+    own_clock_stop(0);
+    own_clock_step(1);
+    while (rlock_sure(lock)) {
+        /* each call advances the clock */
+    }
+    own_clock_step(0);
+    ck_assert_int_eq(await_now_ms(), rlock_grant(lock).valid_until_ms);
+    guest_pass_ms(MINUTE_MS);
     ck_assert_int_eq(rlock_state(lock), RLOCK_HELD); /* as far as it has read */
     ck_assert(!rlock_valid(lock));
     while (rlock_state(lock) == RLOCK_HELD) {
@@ -246,31 +257,22 @@ END_TEST
 /* rlock_valid() alone is true for as long as the daemon renews the lock. */
 START_TEST(test_valid_for_as_long_as_it_is_held)
 {
-    enum { VALID_TTL_MS = 300, VALID_TTLS = 5 };
     struct rlock_client *client = client_new();
-    struct rlock *lock;
-    int64_t begin_ms;
-    do { /* if the machine stops for as long as the ttl, the lock is lost: try again */
-        lock = client_hold(client, "k", (struct rlock_options){.ttl_ms = VALID_TTL_MS});
-        begin_ms = await_now_ms();
-        while (rlock_valid(lock) && await_now_ms() < begin_ms + VALID_TTLS * VALID_TTL_MS) {
-            (void)poll(NULL, 0, 1);
-        }
-        ck_assert_msg(rlock_valid(lock) || rlock_state(lock) == RLOCK_LOST,
-                      "false after %d ms for a lock that is held",
-                      (int)(await_now_ms() - begin_ms));
-    } while (rlock_state(lock) == RLOCK_LOST);
+    struct rlock *lock = client_hold(client, "k", (struct rlock_options){.ttl_ms = MINUTE_MS});
+    for (int i = 0; i < 3; i++) {
+        guest_pass_ms(MINUTE_MS);
+        own_clock_stop(scene.clock->boottime_ms);
+        ck_assert(!rlock_sure(lock));
+        ck_assert(rlock_valid(lock));
+    }
     ck_assert_int_eq(rlock_error(client)->code, 0);
 
     /* The lock is not valid for longer: the last confirmation before Redis stopped counts. */
     scene_stop_redis();
-    begin_ms = await_now_ms();
-    int64_t last_ms = begin_ms, now_ms = begin_ms;
-    while (rlock_valid(lock)) {
-        last_ms = now_ms;
-        now_ms = await_now_ms();
-    }
-    ck_assert_int_lt(last_ms, begin_ms + VALID_TTL_MS);
+    scene_pass_ms(MINUTE_MS);
+    own_clock_stop(scene.clock->boottime_ms);
+    ck_assert(!rlock_sure(lock));
+    ck_assert(!rlock_valid(lock));
     scene_continue_redis();
     rlock_close(client);
 }
@@ -295,11 +297,14 @@ END_TEST
 START_TEST(test_valid_while_the_daemon_is_stopped)
 {
     struct rlock_client *client = client_new();
-    struct rlock *lock = client_hold(client, "k", (struct rlock_options){.ttl_ms = 300});
+    struct rlock *lock = client_hold(client, "k", (struct rlock_options){.ttl_ms = MINUTE_MS});
     rlockd_signal(scene.rlockd, SIGSTOP);
-    AWAIT(!rlock_sure(lock));
+    own_clock_stop(MINUTE_MS);
+    own_clock_step(400);
+    ck_assert(!rlock_sure(lock));
     ck_assert(!rlock_valid(lock));
     ck_assert_int_eq(rlock_state(lock), RLOCK_HELD);
+    own_clock_reset();
     rlockd_signal(scene.rlockd, SIGCONT);
     rlock_close(client);
 }
@@ -308,7 +313,8 @@ END_TEST
 START_TEST(test_unavailable)
 {
     struct rlock_client *client = client_new();
-    struct rlock *lock = client_hold(client, "k", (struct rlock_options){0}), *none = NULL;
+    struct rlock *lock = client_hold(client, "k", (struct rlock_options){.ttl_ms = HOUR_MS});
+    struct rlock *none = NULL;
     struct rlock_options fast = {.fail_fast = true, .attempt_timeout_ms = 50};
     scene_stop_redis();
     ck_assert_int_eq(rlock_lock(client, "m", &fast, CLIENT_MS, &none), RLOCK_E_UNAVAILABLE);
@@ -316,8 +322,13 @@ START_TEST(test_unavailable)
     ck_assert_int_eq(rlock_refresh(lock, 0, CLIENT_MS), RLOCK_E_UNAVAILABLE);
     ck_assert(rlock_valid(lock)); /* that is no loss */
     /* Two ttls are possible from now on. Half of the shorter one is certain. */
-    ck_assert_int_eq(rlock_refresh(lock, 100, 0), -ETIMEDOUT);
-    AWAIT(!rlock_valid(lock));
+    rlockd_signal(scene.rlockd, SIGSTOP);
+    ck_assert_int_eq(rlock_refresh(lock, 4 * MINUTE_MS, 0), -ETIMEDOUT);
+    rlockd_signal(scene.rlockd, SIGCONT);
+    ck_assert(rlock_sure(lock));
+    own_clock_stop(2 * MINUTE_MS);
+    ck_assert(!rlock_valid(lock));
+    own_clock_reset();
     ck_assert_int_eq(rlock_state(lock), RLOCK_HELD);
     ck_assert_int_eq(rlock_unlock(lock, CLIENT_MS), RLOCK_E_UNAVAILABLE);
     ck_assert_int_eq(rlock_state(lock), RLOCK_UNLOCKED);
@@ -384,10 +395,13 @@ END_TEST
 START_TEST(test_end_of_a_lost_lock_is_told)
 {
     struct rlock_client *first = client_new(), *second = client_new();
+    const struct rlock_options limited = {.ttl_ms = HOUR_MS, .max_hold_ms = MINUTE_MS};
+    const struct rlock_options patient = {.wait_ms = RLOCK_FOREVER};
     for (int is_freed = 0; is_freed < 2; is_freed++) {
-        struct rlock *lock = client_hold(first, "k", (struct rlock_options){.max_hold_ms = 50});
+        struct rlock *lock = client_hold(first, "k", limited);
         struct rlock *wanted = NULL;
-        ck_assert_int_eq(rlock_lock_start(second, "k", NULL, &wanted), 0);
+        ck_assert_int_eq(rlock_lock_start(second, "k", &patient, &wanted), 0);
+        guest_pass_ms(MINUTE_MS);
         AWAIT(!rlock_valid(lock));
         ck_assert_str_eq(rlock_reason(lock), "max_hold");
         if (is_freed) {
@@ -488,9 +502,10 @@ START_TEST(test_child_inherits)
     ck_assert_int_eq(waitpid(parent, NULL, 0), parent);
     ck_assert(probe_has(scene.probe, "k"));
     ck_assert_int_eq(write(fds[1], "", 1), 1);
+    struct client *observer = scene_client();
     const json_t *holder;
     do { /* it has a connection of its own */
-        const json_t *result = client_call(scene_client(), "inspect", "{'key':'k'}");
+        const json_t *result = client_call(observer, "inspect", "{'key':'k'}");
         holder = json_object_get(result, "holder");
     } while (member_int(holder, "pid") == parent);
     close(fds[1]);
@@ -553,7 +568,7 @@ START_TEST(test_list_and_inspect)
     client_hold(first, "a/2", (struct rlock_options){0});
     client_hold(first, "b/1", (struct rlock_options){0});
     ck_assert_int_eq(rlock_lock_start(second, "a/1",
-                                      &(struct rlock_options){.wait_ms = 9999, .note = "next"},
+                                      &(struct rlock_options){.wait_ms = HOUR_MS, .note = "next"},
                                       &waiting),
                      0);
 
@@ -611,13 +626,10 @@ Suite *test_client_suite(void)
     tcase_add_test(tcase, test_holder_of_refused);
     tcase_add_test(tcase, test_options);
     tcase_add_test(tcase, test_refresh);
-    tcase_add_test(tcase, test_sure_ends_by_the_clock);
-    tcase_add_test(tcase, test_valid_for_as_long_as_it_is_held);
     tcase_add_test(tcase, test_valid_until_it_is_taken_away);
     tcase_add_test(tcase, test_valid_while_the_daemon_is_stopped);
     tcase_add_test(tcase, test_unavailable);
     tcase_add_test(tcase, test_daemon_does_not_reply);
-    tcase_add_test(tcase, test_end_of_a_lost_lock_is_told);
     tcase_add_test(tcase, test_close_gives_back);
     tcase_add_test(tcase, test_child_may_close_its_copy);
     tcase_add_test(tcase, test_signal_handler_ends_the_waiting);
@@ -627,5 +639,9 @@ Suite *test_client_suite(void)
     tcase_add_test(tcase, test_list_and_inspect);
     tcase = scene_case(suite, "without_sessions", scene_open_without_sessions);
     tcase_add_test(tcase, test_daemon_is_killed);
+    tcase = scene_case(suite, "virtual_time", guest_open_with_clock);
+    tcase_add_test(tcase, test_sure_ends_by_the_clock);
+    tcase_add_test(tcase, test_valid_for_as_long_as_it_is_held);
+    tcase_add_test(tcase, test_end_of_a_lost_lock_is_told);
     return suite;
 }

@@ -7,6 +7,7 @@
  */
 
 #include "proto/rlock.h"
+#include "tests/lib/own_clock.h"
 #include "tests/lib/scene.h"
 #include "tests/lib/wiretap.h"
 
@@ -22,7 +23,7 @@ enum {
     LONG_MS = AWAIT_MS_MAX,
     SHORT_MS = 30,
     LATE_MS = 900, /* less than any time limit of the library's own */
-    TRIES = 10,
+    STEP_MS = 10,
     TEXT_CAP = 512,
 };
 
@@ -379,27 +380,26 @@ static const struct {
     {time_open, STOP_NOTHING},
 };
 
-/* A call never ends early. A busy machine can make it late, but not each time. */
+/* A call never ends early. The upper bound is checked in virtual time. */
 START_TEST(test_timeout)
 {
-    struct rlock *locks[TRIES];
-    for (int i = 0; i < TRIES; i++) {
-        locks[i] = acquire((char[]){(char)('a' + i), '\0'});
-    }
+    struct rlock *first = acquire("a"), *second = acquire("b");
     ping();
     if (timeout_rows[_i].stop == STOP_REDIS) {
         scene_stop_redis();
     } else if (timeout_rows[_i].stop == STOP_DAEMON) {
         rlockd_signal(scene.rlockd, SIGSTOP);
     }
-    int64_t took_ms = LATE_MS;
-    for (int i = 0; i < TRIES && took_ms >= LATE_MS; i++) {
-        int64_t began_ms = await_now_ms();
-        ck_assert_int_eq(timeout_rows[_i].call(locks[i]), -ETIMEDOUT);
-        took_ms = await_now_ms() - began_ms;
-        ck_assert_int_ge(took_ms, SHORT_MS - 1);
-    }
-    ck_assert_int_lt(took_ms, LATE_MS);
+    int64_t began_ms = await_now_ms();
+    ck_assert_int_eq(timeout_rows[_i].call(first), -ETIMEDOUT);
+    ck_assert_int_ge(await_now_ms() - began_ms, SHORT_MS - 1);
+
+    own_clock_stop(0);
+    own_clock_step(STEP_MS);
+    began_ms = await_now_ms();
+    ck_assert_int_eq(timeout_rows[_i].call(second), -ETIMEDOUT);
+    ck_assert_int_lt(await_now_ms() - began_ms, LATE_MS);
+    own_clock_reset();
     rlockd_signal(scene.rlockd, SIGCONT);
     scene_continue_redis();
 }

@@ -5,6 +5,7 @@
  * Tests librlock's non-blocking calls and its events against the real daemon.
  */
 
+#include "tests/lib/guest.h"
 #include "tests/lib/news.h"
 #include "tests/lib/scene.h"
 
@@ -14,10 +15,12 @@ Suite *test_client_events_suite(void);
 
 #define EVENTS_MS AWAIT_MS_MAX
 
+enum { EVENTS_TTL_MS = 60000, EVENTS_RISK_MS = EVENTS_TTL_MS * 6 / 10 };
+
 /* The link waits long enough when a test holds back requests to Redis. */
-static void events_open(void)
+static void events_open_with_proxy(void)
 {
-    scene_open_with_proxy("timeout = 60s\nreconnect_min = 10ms\nreconnect_max = 50ms\n");
+    scene_open_with_clock(scene_open_with_proxy, "timeout = 1m\n");
 }
 
 static struct rlock_client *events_client(void)
@@ -141,8 +144,9 @@ START_TEST(test_lost)
     struct news *news = news_of(client);
     struct rlock *other = events_hold(client, news, "other", 60000);
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        struct rlock *lock = events_hold(client, news, "k", 500);
+        struct rlock *lock = events_hold(client, news, "k", EVENTS_TTL_MS);
         probe_do(scene.probe, rows[i].command);
+        guest_pass_ms(EVENTS_TTL_MS / 3);
         events_expect_lost(client, news, lock, rows[i].reason);
         ck_assert_int_eq(rlock_unlock(lock, EVENTS_MS), RLOCK_E_NOT_HELD);
         ck_assert_str_eq(rlock_error(client)->why, rows[i].reason);
@@ -165,13 +169,14 @@ START_TEST(test_at_risk_and_safe)
 {
     struct rlock_client *client = events_client();
     struct news *news = news_of(client);
-    struct rlock *lock = events_hold(client, news, "k", 3000);
+    struct rlock *lock = events_hold(client, news, "k", EVENTS_TTL_MS);
     const struct news_item *item;
     int64_t sure_until_ms;
     proxy_hold_requests(scene.proxy, true);
+    scene_pass_ms(EVENTS_RISK_MS);
     item = news_expect(client, news, RLOCK_EVENT_AT_RISK);
     ck_assert_ptr_eq(item->lock, lock);
-    ck_assert_int_gt(item->lost_at_ms, await_now_ms());
+    ck_assert_int_gt(item->lost_at_ms, scene_now_ms());
     ck_assert_int_eq(rlock_state(lock), RLOCK_AT_RISK);
     ck_assert(rlock_valid(lock));
     sure_until_ms = rlock_grant(lock).valid_until_ms;
@@ -184,10 +189,10 @@ START_TEST(test_at_risk_and_safe)
     ck_assert_int_eq(rlock_state(lock), RLOCK_HELD);
 
     proxy_hold_requests(scene.proxy, true);
-    item = news_expect(client, news, RLOCK_EVENT_AT_RISK);
-    sure_until_ms = rlock_grant(lock).valid_until_ms;
+    scene_pass_ms(EVENTS_RISK_MS);
+    news_expect(client, news, RLOCK_EVENT_AT_RISK);
+    scene_pass_ms(EVENTS_TTL_MS - EVENTS_RISK_MS);
     events_expect_lost(client, news, lock, "expired");
-    ck_assert_int_le(await_now_ms(), sure_until_ms + EVENTS_MS);
     proxy_hold_requests(scene.proxy, false);
     rlock_close(client);
     free(news);
@@ -245,7 +250,7 @@ START_TEST(test_many_locks)
     for (int i = 0; i < MANY; i++) {
         rlock_free(news_expect(client, news, RLOCK_EVENT_UNLOCKED)->lock);
     }
-    ck_assert_int_eq(probe_do(scene.probe, "EXISTS many/0 many/500 many/999"), 0);
+    AWAIT(probe_do(scene.probe, "EXISTS many/0 many/500 many/999") == 0);
     rlock_close(client);
     free(news);
 }
@@ -332,12 +337,13 @@ static void events_free_lost(struct rlock_client *client, const struct rlock_eve
 START_TEST(test_during_a_blocking_call)
 {
     struct rlock_client *first = events_client(), *second = events_client();
-    struct rlock_options short_hold = {.max_hold_ms = 100}, patient = {.wait_ms = 400};
+    struct rlock_options limited = {.max_hold_ms = EVENTS_TTL_MS}, brief = {.wait_ms = 1};
     struct rlock *lock = NULL, *none = NULL, *blocker = NULL;
     ck_assert_int_eq(rlock_lock(second, "m", NULL, EVENTS_MS, &blocker), 0);
-    ck_assert_int_eq(rlock_lock(first, "k", &short_hold, EVENTS_MS, &lock), 0);
+    ck_assert_int_eq(rlock_lock(first, "k", &limited, EVENTS_MS, &lock), 0);
     rlock_on_event(first, events_free_lost, &lock);
-    ck_assert_int_eq(rlock_lock(first, "m", &patient, EVENTS_MS, &none), RLOCK_E_TIMEOUT);
+    guest_pass_ms(EVENTS_TTL_MS);
+    ck_assert_int_eq(rlock_lock(first, "m", &brief, EVENTS_MS, &none), RLOCK_E_TIMEOUT);
     ck_assert_ptr_null(lock);
     rlock_close(first);
     rlock_close(second);
@@ -378,11 +384,11 @@ START_TEST(test_daemon_stops)
     ck_assert(!rlock_valid(lock));
     /* A lost lock can only be unlocked. */
     ck_assert_int_eq(rlock_unlock(lock, EVENTS_MS), 0);
-    ck_assert(!probe_has(scene.probe, "k"));
     ck_assert_int_eq(rlock_state(lock), RLOCK_UNLOCKED);
     ck_assert_int_eq(news_expect(client, news, RLOCK_EVENT_ENDED)->code, -ECONNRESET);
     ck_assert_int_eq(rlock_state(kept), RLOCK_LOST);
     ck_assert_str_eq(rlock_reason(kept), "shutdown");
+    ck_assert(!probe_has(scene.probe, "k"));
     ck_assert(probe_has(scene.probe, "m"));
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
     rlock_close(client);
@@ -474,20 +480,21 @@ END_TEST
 Suite *test_client_events_suite(void)
 {
     Suite *suite = suite_create("client_events");
-    TCase *tcase = scene_case(suite, "events", events_open);
+    TCase *tcase = scene_case(suite, "events", scene_open_default);
     tcase_add_test(tcase, test_granted_and_unlocked);
     tcase_add_test(tcase, test_cancel);
-    tcase_add_test(tcase, test_lost);
-    tcase_add_test(tcase, test_at_risk_and_safe);
     tcase_add_test(tcase, test_refreshed);
     tcase_add_test(tcase, test_many_locks);
     tcase_add_test(tcase, test_free_withdraws);
     tcase_add_test(tcase, test_inside_an_event);
-    tcase_add_test(tcase, test_during_a_blocking_call);
     tcase_add_test(tcase, test_call_start);
     tcase = scene_case(suite, "without_sessions", scene_open_without_sessions);
     tcase_add_test(tcase, test_daemon_stops);
     tcase_add_test(tcase, test_daemon_dies);
     tcase_add_test(tcase, test_nothing_is_begun_after_the_end);
+    tcase = scene_case(suite, "virtual_time", events_open_with_proxy);
+    tcase_add_test(tcase, test_lost);
+    tcase_add_test(tcase, test_at_risk_and_safe);
+    tcase_add_test(tcase, test_during_a_blocking_call);
     return suite;
 }

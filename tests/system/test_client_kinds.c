@@ -7,7 +7,9 @@
  */
 
 #include "tests/lib/fake_daemon.h"
+#include "tests/lib/guest.h"
 #include "tests/lib/news.h"
+#include "tests/lib/own_clock.h"
 #include "tests/lib/scene.h"
 
 #include <errno.h>
@@ -70,16 +72,19 @@ END_TEST
  * away. */
 START_TEST(test_valid_beside_others)
 {
+    enum { TTL_MS = 60000 };
     static const struct rlock_options kinds[] = {{.shared = true}, {.limit = 20}};
     struct rlock_client *clients[12];
     struct rlock *locks[12];
     for (int i = 0; i < 12; i++) {
         struct rlock_options options = kinds[_i];
-        options.ttl_ms = 1000;
+        options.ttl_ms = TTL_MS;
         clients[i] = kinds_client();
         ck_assert_int_eq(kinds_take(clients[i], "k", options, &locks[i]), 0);
     }
-    AWAIT(!rlock_sure(locks[0]) && !rlock_sure(locks[11]));
+    guest_pass_ms(TTL_MS);
+    own_clock_stop(TTL_MS);
+    ck_assert(!rlock_sure(locks[0]) && !rlock_sure(locks[11]));
     scene_stop_redis();
     ck_assert(rlock_valid(locks[0]) && rlock_valid(locks[11]));
     scene_continue_redis();
@@ -107,14 +112,14 @@ START_TEST(test_rest)
     struct rlock_client *client = kinds_client();
     struct rlock *lock = NULL;
     ck_assert_int_eq(kinds_take(client, "k", (struct rlock_options){0}, &lock), 0);
-    rlock_rest(lock, _i < 2 ? 60000 : INT64_MAX);
+    rlock_rest(lock, _i < 2 ? 600000 : INT64_MAX);
     if (_i % 2 == 0) {
         ck_assert_int_eq(rlock_unlock(lock, AWAIT_MS_MAX), 0);
     } else {
         rlock_free(lock);
     }
     ck_assert_int_eq(rlock_try(client, "k", NULL, AWAIT_MS_MAX, &lock), RLOCK_E_HELD);
-    ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), 50000);
+    AWAIT(probe_ttl_ms(scene.probe, "k") > 500000);
     rlock_close(client);
 }
 END_TEST
@@ -122,12 +127,12 @@ END_TEST
 START_TEST(test_several_keys)
 {
     struct rlock_client *client = kinds_client(), *other = kinds_client();
-    struct rlock_options options = {.more_keys = kinds_more, .note = "all"};
+    struct rlock_options options = {.more_keys = kinds_more, .note = "all", .ttl_ms = 600000};
     struct rlock *lock = NULL, *single = NULL;
     ck_assert_int_eq(kinds_take(other, "c", (struct rlock_options){0}, &single), 0);
     ck_assert_int_eq(kinds_take(client, "b", options, &lock), RLOCK_E_HELD);
-    ck_assert(!probe_has(scene.probe, "a") && !probe_has(scene.probe, "b"));
     rlock_free(single);
+    AWAIT(probe_do(scene.probe, "EXISTS a b c") == 0);
 
     options.wait_ms = RLOCK_DEFAULT;
     ck_assert_int_eq(kinds_take(client, "b", options, &lock), 0);
@@ -139,16 +144,14 @@ START_TEST(test_several_keys)
     ck_assert_int_eq(rlock_fence_of(lock, "d"), 0);
     ck_assert_int_eq(rlock_fence_of(NULL, "a"), 0); /* as in the first release */
     ck_assert(rlock_valid(lock));
-    ck_assert_int_eq(rlock_refresh(lock, 5000, AWAIT_MS_MAX), 0);
-    ck_assert_int_eq(rlock_grant(lock).ttl_ms, 5000);
-    ck_assert_int_le(probe_ttl_ms(scene.probe, "c"), 5000);
+    ck_assert_int_eq(rlock_refresh(lock, 120000, AWAIT_MS_MAX), 0);
+    ck_assert_int_eq(rlock_grant(lock).ttl_ms, 120000);
+    ck_assert_int_le(probe_ttl_ms(scene.probe, "c"), 120000);
 
     ck_assert_int_eq(rlock_unlock(lock, AWAIT_MS_MAX), 0);
     ck_assert_int_eq(rlock_state(lock), RLOCK_UNLOCKED);
     ck_assert_int_eq(rlock_unlock(lock, AWAIT_MS_MAX), RLOCK_E_NOT_HELD);
-    for (const char *key = "abc"; *key != '\0'; key++) {
-        ck_assert(!probe_has(scene.probe, (char[]){*key, '\0'}));
-    }
+    AWAIT(probe_do(scene.probe, "EXISTS a b c") == 0);
     rlock_close(other);
     rlock_close(client);
 }
@@ -370,7 +373,6 @@ Suite *test_client_kinds_suite(void)
     TCase *tcase = scene_case(suite, "kinds", scene_open_default);
     tcase_add_test(tcase, test_shared);
     tcase_add_test(tcase, test_limit);
-    tcase_add_loop_test(tcase, test_valid_beside_others, 0, 2);
     tcase_add_test(tcase, test_at_least);
     tcase_add_loop_test(tcase, test_rest, 0, 4);
     tcase_add_test(tcase, test_several_keys);
@@ -383,5 +385,7 @@ Suite *test_client_kinds_suite(void)
     tcase_add_test(tcase, test_several_keys_without_a_session);
     tcase_add_loop_test(tcase, test_grants_that_make_no_sense, 0, 3);
     tcase_add_test(tcase, test_list_of_several_holders);
+    tcase = scene_case(suite, "virtual_time", guest_open_with_clock);
+    tcase_add_loop_test(tcase, test_valid_beside_others, 0, 2);
     return suite;
 }

@@ -9,6 +9,7 @@
 #include "tests/lib/await.h"
 #include "tests/lib/fake_daemon.h"
 #include "tests/lib/news.h"
+#include "tests/lib/own_clock.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -193,13 +194,14 @@ START_TEST(test_waiting_is_asked_again)
     static const char *const keys[] = {"m", "n", "o", "p"};
     struct rlock *lock = NULL;
     struct rlock_options options = {.wait_ms = 20000};
+    own_clock_stop(0);
+    own_clock_step(1);
     reconnect_hold();
     int64_t first_id = reconnect_ask("m", &lock);
     (void)reconnect_ask("n", &lock);
     reconnect_break();
     ck_assert_int_eq(rlock_lock_start(reconnect.client, "o", &options, &lock), 0);
     ck_assert_int_eq(rlock_lock_start(reconnect.client, "p", NULL, &lock), 0);
-    (void)poll(NULL, 0, 2);
     reconnect_return();
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
         char text[64];
@@ -519,6 +521,7 @@ START_TEST(test_valid_over_a_break)
 {
     struct rlock *lock = NULL;
     int status;
+    own_clock_stop(0);
     rlock_on_event(reconnect.client, NULL, NULL);
     ck_assert_int_eq(rlock_lock_start(reconnect.client, "k", NULL, &lock), 0);
     fake_daemon_greet(&reconnect.daemon);
@@ -555,10 +558,10 @@ END_TEST
 /* The daemon was restarted while the program was paused for longer than the ttl. */
 START_TEST(test_pause_over_a_break)
 {
-    int64_t valid_until_ms = await_now_ms() + 1100;
-    struct rlock *lock = reconnect_hold_until(valid_until_ms);
+    struct rlock *lock = reconnect_hold();
     fake_daemon_hang_up(&reconnect.daemon);
-    AWAIT(await_now_ms() > valid_until_ms);
+    own_clock_stop(60000);
+    ck_assert(!rlock_sure(lock));
     news_expect(reconnect.client, reconnect.news, RLOCK_EVENT_AWAY);
     reconnect_return();
     reconnect_confirm();

@@ -7,7 +7,9 @@
  */
 
 #include "proto/rlock.h"
+#include "tests/lib/guest.h"
 #include "tests/lib/news.h"
+#include "tests/lib/own_clock.h"
 #include "tests/lib/scene.h"
 
 #include <errno.h>
@@ -26,11 +28,11 @@ static struct rlock_client *open_client(void)
     return client;
 }
 
-/* A request that waited for its own client would end with RLOCK_E_TIMEOUT. */
+/* A request that waited for its own client would time out. */
 static int ask(struct rlock_client *client, const char *key, struct rlock_options options,
                struct rlock **ret_lock)
 {
-    options.wait_ms = 10000;
+    options.wait_ms = LONG_MS;
     return rlock_lock(client, key, &options, LONG_MS, ret_lock);
 }
 
@@ -131,7 +133,7 @@ START_TEST(test_asking_again_after_an_unread_end)
     ck_assert_int_eq(rlock_try(client, "k", NULL, LONG_MS, &first), RLOCK_E_HELD);
     rlock_free(blocker);
 
-    first = hold(client, "k", (struct rlock_options){0});
+    first = hold(client, "k", (struct rlock_options){.ttl_ms = 10 * LONG_MS});
     ck_assert_int_eq(call(other, "force_unlock", "{\"key\":\"k\"}"), 0);
     struct pollfd lost = {.fd = rlock_fd(client), .events = POLLIN};
     ck_assert_int_eq(poll(&lost, 1, LONG_MS), 1);
@@ -148,7 +150,7 @@ END_TEST
  * program that asks for the key again does not need that lock any more. */
 START_TEST(test_asking_again_after_a_loss)
 {
-    const struct rlock_options reader = {.shared = true};
+    const struct rlock_options reader = {.shared = true, .ttl_ms = 10 * LONG_MS};
     struct rlock_client *client = open_client(), *root = open_client();
     struct rlock *lost = hold(client, "k", reader);
     ck_assert_int_eq(call(root, "force_unlock", "{\"key\":\"k\"}"), 0);
@@ -202,7 +204,7 @@ END_TEST
 /* The socket has no room for the reports of all renewals. */
 START_TEST(test_pause_loses_no_lock)
 {
-    enum { MANY = 600, TTL_MS = 2000 };
+    enum { MANY = 600, TTL_MS = 60000 };
     struct rlock_client *client = open_client();
     struct news *news = news_of(client);
     struct rlock *locks[MANY];
@@ -211,7 +213,9 @@ START_TEST(test_pause_loses_no_lock)
         (void)snprintf(key, sizeof(key), "%0300d", i);
         locks[i] = hold(client, key, (struct rlock_options){.ttl_ms = TTL_MS});
     }
-    AWAIT(!rlock_sure(locks[MANY - 1]));
+    guest_pass_ms(2 * TTL_MS);
+    own_clock_stop(2 * TTL_MS);
+    ck_assert(!rlock_sure(locks[MANY - 1]));
     for (int i = 0; i < MANY; i++) {
         while (!rlock_sure(locks[i]) && rlock_state(locks[i]) != RLOCK_LOST) {
             ck_assert_int_eq(rlock_wait(client, LONG_MS), 0);
@@ -289,14 +293,6 @@ struct contender {
     unsigned seed;
 };
 
-static void open_with_journal(void)
-{
-    char extra[SCRATCH_PATH_CAP + 32], path[SCRATCH_PATH_CAP];
-    (void)snprintf(extra, sizeof(extra), "[session]\njournal = %s\n",
-                   scratch_path(path, "journal"));
-    scene_open(extra);
-}
-
 /* The assertions of Check lock a mutex even if they hold. The child that becomes the next daemon
  * would wait for ever if another thread had that mutex during fork(). */
 static void require(bool is_true, const char *what)
@@ -373,7 +369,7 @@ START_TEST(test_restarts_and_cancellations)
         AWAIT(contest.n_grants > n_grants);
         rlock_interrupt(contenders[rand_r(&seed) % N_THREADS].client);
         rlockd_signal(scene.rlockd, i % 10 == 9 ? SIGTERM : SIGKILL);
-        (void)rlockd_wait(scene.rlockd);
+        ck_assert_int_eq(rlockd_wait(scene.rlockd), i % 10 == 9 ? 0 : 128 + SIGKILL);
         rlockd_spawn(scene.rlockd, NULL);
         ck_assert(rlockd_await_ready(scene.rlockd));
     }
@@ -401,11 +397,12 @@ Suite *test_client_session_suite(void)
     tcase_add_test(tcase, test_asking_again_after_an_unread_end);
     tcase_add_test(tcase, test_asking_again_after_a_loss);
     tcase_add_test(tcase, test_many_waiters);
-    tcase_add_test(tcase, test_pause_loses_no_lock);
     tcase_add_test(tcase, test_hanging_daemon_loses_the_lock);
     tcase = scene_case(suite, "short_wait", open_with_short_wait);
     tcase_add_test(tcase, test_hanging_daemon_ends_the_wait);
-    tcase = scene_case(suite, "restarts", open_with_journal);
+    tcase = scene_case(suite, "restarts", scene_open_default);
     tcase_add_test(tcase, test_restarts_and_cancellations);
+    tcase = scene_case(suite, "virtual_time", guest_open_with_clock);
+    tcase_add_test(tcase, test_pause_loses_no_lock);
     return suite;
 }

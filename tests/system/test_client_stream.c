@@ -10,6 +10,7 @@
 #include "tests/lib/await.h"
 #include "tests/lib/fake_daemon.h"
 #include "tests/lib/news.h"
+#include "tests/lib/own_clock.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -309,6 +310,7 @@ static const struct {
 
 START_TEST(test_valid_is_asked_for)
 {
+    own_clock_stop(0);
     struct rlock *lock = stream_hold_until(1);
     int status;
     ck_assert(!rlock_sure(lock));
@@ -353,6 +355,7 @@ START_TEST(test_note_of_a_lock_that_is_freed_meanwhile)
     pid_t pid = stream_fork_reply("\"refresh\"", "\"fence\":7");
     ck_assert_int_eq(rlock_set_note(lock, "n", AWAIT_MS_MAX), 0);
     ck_assert_int_eq(waitpid(pid, &status, 0), pid);
+    ck_assert_int_eq(status, 0);
 }
 END_TEST
 

@@ -6,9 +6,9 @@
  * tests has Go's race detector.
  */
 
-#include "tests/lib/command.h"
 #include "tests/lib/guest.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 Suite *test_go_suite(void);
 
@@ -22,20 +22,19 @@ Suite *test_go_suite(void);
 static const char go_script[] =
     "build=$(realpath \"${RLOCK_BUILD:-build}\") && cd proto/go && "
     "GOCACHE=$build/go go test " GO_FLAGS " -c -o \"$build/test_go\" . && "
-    "exec \"$build/test_go\" -test.parallel 8"; /* the parallel tests mostly wait */
+    "exec \"$build/test_go\" -test.v -test.parallel 8"; /* the parallel tests mostly wait */
 
 START_TEST(test_go)
 {
-    if (command_is_there("go")) {
-        guest_run((const char *[]){"sh", "-c", go_script, NULL});
-    }
+    skip_unless_program("go");
+    guest_run((const char *[]){"sh", "-c", go_script, NULL});
 }
 END_TEST
 
 Suite *test_go_suite(void)
 {
     Suite *suite = suite_create("go");
-    TCase *tcase = scene_case(suite, "go", guest_open);
+    TCase *tcase = scene_case(suite, "go", scene_open_default);
     tcase_add_test(tcase, test_go);
     return suite;
 }

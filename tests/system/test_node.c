@@ -5,9 +5,9 @@
  * Runs the tests of the module for Node.js, if node is installed.
  */
 
-#include "tests/lib/command.h"
 #include "tests/lib/guest.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 Suite *test_node_suite(void);
 
@@ -20,16 +20,24 @@ static const char *const node_tests[] = {
 
 START_TEST(test_node)
 {
-    if (command_is_there("node")) {
-        guest_run((const char *[]){"node", node_tests[_i], NULL});
-    }
+    skip_unless_program("node");
+    guest_run((const char *[]){"node", node_tests[_i], NULL});
+}
+END_TEST
+
+START_TEST(test_virtual_time)
+{
+    skip_unless_program("node");
+    guest_run((const char *[]){"node", "tests/node/test_virtual_time.mjs", NULL});
 }
 END_TEST
 
 Suite *test_node_suite(void)
 {
     Suite *suite = suite_create("node");
-    TCase *tcase = scene_case(suite, "node", guest_open);
+    TCase *tcase = scene_case(suite, "node", scene_open_default);
     tcase_add_loop_test(tcase, test_node, 0, sizeof(node_tests) / sizeof(node_tests[0]));
+    tcase = scene_case(suite, "virtual_time", guest_open_with_clock);
+    tcase_add_test(tcase, test_virtual_time);
     return suite;
 }

@@ -5,24 +5,23 @@
  * Runs the tests of the arguments of the module for Node.js, if node is installed.
  */
 
-#include "tests/lib/command.h"
 #include "tests/lib/guest.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 Suite *test_node_arguments_suite(void);
 
 START_TEST(test_node_arguments)
 {
-    if (command_is_there("node")) {
-        guest_run((const char *[]){"node", "tests/node/test_arguments.mjs", NULL});
-    }
+    skip_unless_program("node");
+    guest_run((const char *[]){"node", "tests/node/test_arguments.mjs", NULL});
 }
 END_TEST
 
 Suite *test_node_arguments_suite(void)
 {
     Suite *suite = suite_create("node arguments");
-    TCase *tcase = scene_case(suite, "node arguments", guest_open);
+    TCase *tcase = scene_case(suite, "node arguments", scene_open_default);
     tcase_add_test(tcase, test_node_arguments);
     return suite;
 }

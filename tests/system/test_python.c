@@ -5,8 +5,10 @@
  * Runs the tests of the Python module: each file of tests/python/ is a program of tests.
  */
 
+#include "tests/lib/command.h"
 #include "tests/lib/guest.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <glob.h>
 
@@ -14,18 +16,56 @@ Suite *test_python_suite(void);
 
 static glob_t python_tests;
 
+#define PYTHON_OPTIONS "-B", "-Wdefault", "-Xfaulthandler"
+
+/* -S hides the installed packages, so that the tests do the same on every machine. */
+static void python_run(const char *path)
+{
+    guest_run((const char *[]){"python3", "-S", PYTHON_OPTIONS, path, NULL});
+}
+
 START_TEST(test_python)
 {
-    guest_run((const char *[]){"python3", "-B", "-Wdefault", "-Xfaulthandler",
-                               python_tests.gl_pathv[_i], NULL});
+    python_run(python_tests.gl_pathv[_i]);
+}
+END_TEST
+
+START_TEST(test_virtual_time)
+{
+    python_run("tests/python/virtual_time.py");
+}
+END_TEST
+
+/* The first Python in PATH might not be the one for which Debian installs its packages. */
+static const char *python_with_redis_py(void)
+{
+    static const char *const programs[] = {"python3", "/usr/bin/python3"};
+    for (size_t i = 0; i < sizeof(programs) / sizeof(programs[0]); i++) {
+        const char *argv[] = {"sh", "-c", "$0 -c 'import redis.exceptions'", programs[i], NULL};
+        if (command_wait(command_start(argv)) == 0) {
+            return programs[i];
+        }
+    }
+    skip_for_packages("python3-redis");
+}
+
+START_TEST(test_with_redis_py)
+{
+    const char *python = python_with_redis_py();
+    guest_run((const char *[]){python, PYTHON_OPTIONS, "tests/python/test_compat.py", NULL});
 }
 END_TEST
 
 Suite *test_python_suite(void)
 {
     Suite *suite = suite_create("python");
-    TCase *tcase = scene_case(suite, "python", guest_open);
-    (void)glob("tests/python/test_*.py", 0, NULL, &python_tests);
+    TCase *tcase = scene_case(suite, "python", scene_open_default);
+    /* Without a match, the pattern itself is run, and fails. */
+    (void)glob("tests/python/test_*.py", GLOB_NOCHECK, NULL, &python_tests);
     tcase_add_loop_test(tcase, test_python, 0, (int)python_tests.gl_pathc);
+    tcase = scene_case(suite, "redis_py", scene_open_default);
+    tcase_add_test(tcase, test_with_redis_py);
+    tcase = scene_case(suite, "virtual_time", guest_open_with_clock);
+    tcase_add_test(tcase, test_virtual_time);
     return suite;
 }

@@ -9,16 +9,28 @@
  */
 
 #include "tests/lib/command.h"
-#include "tests/lib/instrumented.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <limits.h>
 #include <stdio.h>
 
 Suite *test_snippets_suite(void);
 
-#define SNIPPETS "proto/examples/client."
+#define SNIPPETS "$EXAMPLES/client."
+
+/* A lock ends with its connection, and never expires during a test. */
+static void snippet_open(void)
+{
+    char program[SCRATCH_PATH_CAP], path[PATH_MAX];
+    scene_open("[session]\ngrace_max = 0\n[lease]\nttl = 1h\n");
+    setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
+    setenv("RLOCK_BUILD", "build", 0);
+    setenv("PROGRAM", scratch_path(program, "program"), 1);
+    ck_assert_ptr_nonnull(realpath("proto/examples", path));
+    setenv("EXAMPLES", path, 1);
+}
 
 /* Runs a line of shell, which must succeed. */
 static void snippet_shell(const char *line)
@@ -42,33 +54,57 @@ static void snippet_find_rlock(void)
     setenv("PATH", path, 1);
 }
 
-/* Starts a client; it has the lock when this returns. */
-static struct command *snippet_start(const char *const *argv)
+static struct command *snippet_start(const char *script)
 {
-    struct command *command;
-    char locked[64];
-    setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
-    command = command_start(argv);
+    struct command *command = command_start((const char *[]){"sh", "-euc", script, NULL});
+    command->silence_ms_max = 5 * AWAIT_MS_MAX; /* it might have to be compiled */
     command_expect(command, "locked ");
+    command->silence_ms_max = AWAIT_MS_MAX;
+    return command;
+}
+
+static void snippet_expect_done(const char *script)
+{
+    struct command *command = snippet_start(script);
+    command_expect(command, "done");
+    ck_assert_int_eq(command_wait(command), 0);
+    AWAIT(!probe_has(scene.probe, "k"));
+}
+
+/* Switches to copies of the examples whose work takes 1,000 seconds instead of one. */
+static void snippet_prolong_work(void)
+{
+    char copies[SCRATCH_PATH_CAP];
+    setenv("EXAMPLES", scratch_path(copies, "examples"), 1);
+    snippet_shell(
+        "mkdir $EXAMPLES; cd proto/examples; for file in *client.*; do "
+        "sed -E 's/(1[.][.]|step < |range[(]|setTimeout[(])10/&000/; "
+        "s/time.Second/1000 * &/' $file >$EXAMPLES/$file; "
+        "if cmp -s $file $EXAMPLES/$file; then echo $file is unchanged; exit 1; fi; done");
+}
+
+/* Starts such a copy; it has the lock when this returns. */
+static struct command *snippet_start_holder(const char *script)
+{
+    char locked[64];
+    struct command *command = snippet_start(script);
     json_t *key = client_call(scene_client(), "inspect", "{'key':'k'}");
     (void)snprintf(locked, sizeof(locked), "%lld\n", (long long)member_int(key, "fence"));
     command_expect(command, locked);
     return command;
 }
 
-static void snippet_expect_both_ends(const char *const *argv)
+static void snippet_expect_both_ends(const char *script)
 {
-    struct command *command = snippet_start(argv);
-    command_expect(command, "done");
-    ck_assert_int_eq(command_wait(command), 0);
-    ck_assert(!probe_has(scene.probe, "k"));
+    snippet_expect_done(script);
 
-    command = snippet_start(argv);
+    snippet_prolong_work();
+    struct command *command = snippet_start_holder(script);
     client_call(scene_client(), "force_unlock", "{'key':'k'}");
     command_expect(command, "lost");
     ck_assert_int_eq(command_wait(command), 1);
 
-    command = snippet_start(argv);
+    command = snippet_start_holder(script);
     rlockd_signal(scene.rlockd, SIGKILL);
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 128 + SIGKILL);
     command_expect(command, "lost");
@@ -78,37 +114,36 @@ static void snippet_expect_both_ends(const char *const *argv)
 /* Node.js searches for modules beside the program. */
 #define SNIPPET_IN_NODE                                                                    \
     "mkdir -p $PROGRAM/node_modules; ln -sfn $PWD/proto/node $PROGRAM/node_modules/rlock;" \
-    "cp " SNIPPETS "mjs $PROGRAM; exec node $PROGRAM/client.mjs \"$0\""
+    "cp " SNIPPETS "mjs $PROGRAM; exec node $PROGRAM/client.mjs k"
 
 /* tests/go/ says where the module is. */
-#define SNIPPET_IN_GO "cd tests/go; GOCACHE=$PROGRAM.cache go run ../../" SNIPPETS "go \"$0\""
+#define SNIPPET_IN_GO                                          \
+    "export GOCACHE=$(realpath $RLOCK_BUILD)/go; cd tests/go;" \
+    "go build -o $PROGRAM " SNIPPETS "go; exec $PROGRAM k"
 
 /* The include path has the package under the name that `make install` gives it. */
 #define SNIPPET_IN_PHP                                              \
     "mkdir -p $PROGRAM; ln -sfn $PWD/proto/php/src $PROGRAM/Rlock;" \
-    "exec php -n -d include_path=$PROGRAM " SNIPPETS "php \"$0\""
+    "exec php -n -d include_path=$PROGRAM " SNIPPETS "php k"
 
 static const struct snippet_row {
     const char *program;
-    const char *argv[5];
+    const char *script;
 } snippet_rows[] = {
-    {"bash", {"bash", SNIPPETS "bash", "k"}},
-    {"python3", {"python3", "-B", SNIPPETS "py", "k"}},
-    {"python3", {"python3", "-B", "proto/examples/bare_client.py", "k"}},
-    {"node", {"sh", "-ec", SNIPPET_IN_NODE, "k"}},
-    {"go", {"sh", "-ec", SNIPPET_IN_GO, "k"}},
-    {"php", {"sh", "-ec", SNIPPET_IN_PHP, "k"}},
+    {"bash", "exec bash " SNIPPETS "bash k"},
+    {"python3", "exec python3 -B " SNIPPETS "py k"},
+    {"python3", "exec python3 -B $EXAMPLES/bare_client.py k"},
+    {"node", SNIPPET_IN_NODE},
+    {"go", SNIPPET_IN_GO},
+    {"php", SNIPPET_IN_PHP},
 };
 
 START_TEST(test_in_other_languages)
 {
-    char program[SCRATCH_PATH_CAP];
-    setenv("PROGRAM", scratch_path(program, "program"), 1);
+    skip_unless_program(snippet_rows[_i].program);
     setenv("PYTHONPATH", "proto/python", 1);
     snippet_find_rlock();
-    if (command_is_there(snippet_rows[_i].program)) {
-        snippet_expect_both_ends(snippet_rows[_i].argv);
-    }
+    snippet_expect_both_ends(snippet_rows[_i].script);
 }
 END_TEST
 
@@ -118,7 +153,6 @@ static void snippet_install(void)
     char dir[SCRATCH_PATH_CAP];
     setenv("INSTALLED", scratch_path(dir, "installed"), 1);
     setenv("PKG_CONFIG_SYSROOT_DIR", dir, 1);
-    setenv("RLOCK_BUILD", getenv("RLOCK_BUILD") != NULL ? getenv("RLOCK_BUILD") : "build", 1);
     snippet_shell("make -o all install BUILD=$RLOCK_BUILD DESTDIR=$INSTALLED PREFIX=/usr");
     snippet_shell("test -e $INSTALLED/usr/share/man/man3/librlock.3");
     snippet_shell("test -e $INSTALLED/usr/share/man/man7/rlock-protocol.7");
@@ -142,20 +176,15 @@ START_TEST(test_install_after_root)
 END_TEST
 
 #define SNIPPET_PKG_CONFIG "PKG_CONFIG_LIBDIR=$INSTALLED/usr/lib/pkgconfig pkg-config"
+#define SNIPPET_COMPILE \
+    "cc -o $PROGRAM " SNIPPETS "c $(" SNIPPET_PKG_CONFIG " --cflags --libs rlock)"
 
 START_TEST(test_with_the_library)
 {
-    char program[SCRATCH_PATH_CAP], library[SCRATCH_PATH_CAP + 16];
-    const char *run[] = {program, "k", NULL};
-    if (IS_INSTRUMENTED) {
-        fprintf(
-            stderr,
-            "snippets: a library with sanitizers needs a program with them, so none was built\n");
-        return;
-    }
+    char library[SCRATCH_PATH_CAP + 16];
+    skip_if_instrumented(); /* a library with sanitizers needs a program with them */
     snippet_install();
-    setenv("PROGRAM", scratch_path(program, "client"), 1);
-    snippet_shell("cc -o $PROGRAM " SNIPPETS "c $(" SNIPPET_PKG_CONFIG " --cflags --libs rlock)");
+    snippet_shell(SNIPPET_COMPILE);
     snippet_shell("cc -static -o $PROGRAM.static " SNIPPETS "c $(" SNIPPET_PKG_CONFIG
                   " --static --cflags --libs rlock)");
     snippet_shell(
@@ -169,7 +198,7 @@ START_TEST(test_with_the_library)
     snippet_shell("nm -D $PROGRAM | grep -q 'U rlock_open@RLOCK_0$'");
     (void)snprintf(library, sizeof(library), "%s/usr/lib", getenv("INSTALLED"));
     setenv("LD_LIBRARY_PATH", library, 1);
-    snippet_expect_both_ends(run);
+    snippet_expect_both_ends(SNIPPET_COMPILE "; exec $PROGRAM k");
 
     snippet_shell("make uninstall BUILD=$RLOCK_BUILD DESTDIR=$INSTALLED PREFIX=/usr");
     snippet_shell("test -z \"$(find $INSTALLED/usr -type f -o -type l)\"");
@@ -177,41 +206,28 @@ START_TEST(test_with_the_library)
 END_TEST
 
 /* The library in the build directory, as pkg-config describes it there. */
-static void snippet_use_build(const char *program)
+static void snippet_use_build(void)
 {
-    setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
-    setenv("RLOCK_BUILD", getenv("RLOCK_BUILD") != NULL ? getenv("RLOCK_BUILD") : "build", 1);
+    skip_if_instrumented();
     setenv("PKG_CONFIG_PATH", getenv("RLOCK_BUILD"), 1);
     setenv("LD_LIBRARY_PATH", getenv("RLOCK_BUILD"), 1);
-    setenv("PROGRAM", program, 1);
 }
 
 /* A statically linked program, which includes the libraries that librlock needs. */
 START_TEST(test_static)
 {
-    char program[SCRATCH_PATH_CAP];
-    const char *run[] = {program, "k", NULL};
-    if (IS_INSTRUMENTED) {
-        return;
-    }
-    snippet_use_build(scratch_path(program, "static"));
+    snippet_use_build();
     snippet_shell("cc -static -o $PROGRAM " SNIPPETS
                   "c $(pkg-config --static --cflags --libs rlock)");
     snippet_shell("! readelf -dW $PROGRAM | grep NEEDED");
-    struct command *command = snippet_start(run);
-    command_expect(command, "done");
-    ck_assert_int_eq(command_wait(command), 0);
+    snippet_expect_done("exec $PROGRAM k");
 }
 END_TEST
 
 /* The library must report any lack of memory. */
 START_TEST(test_no_memory)
 {
-    char program[SCRATCH_PATH_CAP];
-    if (IS_INSTRUMENTED) {
-        return; /* a sanitizer has a malloc() of its own */
-    }
-    snippet_use_build(scratch_path(program, "no_memory"));
+    snippet_use_build();
     snippet_shell("cc -o $PROGRAM tests/programs/client_no_memory.c "
                   "$(pkg-config --cflags rlock) $RLOCK_BUILD/librlock.a -ljansson");
     snippet_shell("$PROGRAM");
@@ -224,12 +240,9 @@ END_TEST
  * This one acts as another user than the one who has started it. */
 START_TEST(test_path_in_a_setuid_program)
 {
-    char program[SCRATCH_PATH_CAP];
-    const char *run[] = {program, NULL};
-    if (IS_INSTRUMENTED) {
-        return;
-    }
-    snippet_use_build(scratch_path(program, "socket_path"));
+    const char *run[] = {getenv("PROGRAM"), NULL};
+    skip_unless_root();
+    snippet_use_build();
     snippet_shell("cc -o $PROGRAM tests/programs/client_socket_path.c "
                   "$(pkg-config --cflags rlock) $RLOCK_BUILD/librlock.a -ljansson");
     struct command *command = command_start(run);
@@ -246,21 +259,12 @@ END_TEST
 
 START_TEST(test_in_cxx)
 {
-    char program[SCRATCH_PATH_CAP];
-    const char *run[] = {program, "k", NULL};
-    struct command *command;
-    if (IS_INSTRUMENTED || !command_is_there("g++")) {
-        return;
-    }
-    snippet_use_build(scratch_path(program, "cxx"));
+    skip_unless_program("g++");
+    snippet_use_build();
     snippet_shell("g++ -std=c++11 -Wall -Wextra -Wshadow -pedantic -Werror -o $PROGRAM "
                   "tests/programs/client_cxx.cc "
                   "$(pkg-config --cflags --libs rlock)");
-    command = command_start(run);
-    command_expect(command, "locked ");
-    command_expect(command, "done");
-    ck_assert_int_eq(command_wait(command), 0);
-    AWAIT(!probe_has(scene.probe, "k"));
+    snippet_expect_done("exec $PROGRAM k");
 }
 END_TEST
 
@@ -273,16 +277,14 @@ END_TEST
 Suite *test_snippets_suite(void)
 {
     Suite *suite = suite_create("snippets");
-    TCase *tcase = scene_case(suite, "snippets", scene_open_without_sessions);
+    TCase *tcase = scene_case(suite, "snippets", snippet_open);
     tcase_add_loop_test(tcase, test_in_other_languages, 0,
                         sizeof(snippet_rows) / sizeof(snippet_rows[0]));
     tcase_add_test(tcase, test_with_the_library);
     tcase_add_test(tcase, test_install_after_root);
     tcase_add_test(tcase, test_static);
     tcase_add_test(tcase, test_no_memory);
-    if (other_user_is_possible("a program that acts as another user")) {
-        tcase_add_test(tcase, test_path_in_a_setuid_program);
-    }
+    tcase_add_test(tcase, test_path_in_a_setuid_program);
     tcase_add_test(tcase, test_in_cxx);
     tcase_add_test(tcase, test_header_is_strict_c);
     return suite;

@@ -7,8 +7,6 @@ declare(strict_types=1);
 
 namespace Rlock\Tests;
 
-use PHPUnit\Framework\Assert;
-
 /** A real php-fpm that runs as an ordinary user, and a FastCGI client for it. */
 final class Fpm
 {
@@ -24,9 +22,7 @@ final class Fpm
     public function __construct(private readonly Stage $stage, Host $host, string $options = '')
     {
         $program = sprintf('/usr/sbin/php-fpm%d.%d', PHP_MAJOR_VERSION, PHP_MINOR_VERSION);
-        if (!is_executable($program)) {
-            Assert::markTestSkipped("$program is not here");
-        }
+        Stage::needPackage('php-fpm', is_executable($program));
         $this->socket = "$host->socket.fpm";
         $stage->write(basename($host->socket) . '.ini', <<<END
             [global]

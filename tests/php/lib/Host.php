@@ -28,11 +28,16 @@ final class Host
     {
         $redis = "[redis]\nurl = unix://{$this->stage->directory}/redis.sock\n";
         $listen = "[listen]\nsocket = $this->socket\nmode = 0666\n";
-        $this->stage->write("$this->name.conf", $redis . $listen . $options);
+        // Neither a lease nor a session expires while a test waits for a release.
+        $times = "[lease]\nttl = 1h\n[session]\ngrace_max = 1h\n";
+        $this->stage->write("$this->name.conf", $redis . $listen . $times . $options);
     }
 
     public function startDaemon(): void
     {
+        if (isset($this->daemon) && $this->daemon->hasEndedByItself()) {
+            Stage::fail("daemon $this->name has ended before it was killed");
+        }
         $script = "exec rlockd -c $this->name.conf 2>>$this->name.log";
         $this->daemon = $this->stage->start(['sh', '-c', $script]);
         $this->rlock('run', '-q', '-w', '60', '--connect-wait', '60', 'ready', 'true');
@@ -69,10 +74,13 @@ final class Host
         return $lock === null;
     }
 
-    /** Fails long before a lease would expire, or a session without a connection would end. */
+    /** Waits until this host can acquire the key, and leaves the key free for all hosts. */
     public function awaitRelease(string $key): void
     {
-        $this->client->lock($key, wait: 15)->release();
+        $this->client->lock($key, wait: Stage::LONG)->release();
+        // The daemon can reply before Redis has executed the release, or let the lease linger.
+        $redis = stream_socket_client("unix://{$this->stage->directory}/redis.sock");
+        Stage::await(fn () => fwrite($redis, "EXISTS $key\r\n") && fgets($redis) === ":0\r\n");
     }
 
     public function awaitWaiters(string $key, int $count): void

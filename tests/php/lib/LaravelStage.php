@@ -15,7 +15,7 @@ abstract class LaravelStage extends Stage
 
     protected function setUp(): void
     {
-        self::needLibrary('Illuminate/autoload.php');
+        self::needLibrary('php-laravel-framework', 'Illuminate/autoload.php');
         parent::setUp();
         posix_mkfifo("$this->directory/gate", 0600);
         $this->gate = fopen("$this->directory/gate", 'r+e');

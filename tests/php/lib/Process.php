@@ -16,6 +16,7 @@ final class Process
     private $handle;
     private $socket;
     private ?int $earlyStatus;
+    private bool $isKilled = false;
 
     public function __construct(array $command, string $directory, array $variables)
     {
@@ -68,6 +69,12 @@ final class Process
     {
         $this->signal(SIGKILL);
         pcntl_waitpid($this->pid, $status);
+        $this->isKilled = pcntl_wifsignaled($status) && pcntl_wtermsig($status) === SIGKILL;
+    }
+
+    public function hasEndedByItself(): bool
+    {
+        return !$this->isKilled && !proc_get_status($this->handle)['running'];
     }
 
     public function killGroup(): void

@@ -31,6 +31,14 @@ abstract class Stage extends TestCase
         }
     }
 
+    /** tests/lib/phpunit.c reads the name of the Debian package from the message. */
+    public static function needPackage(string $package, bool $isInstalled): void
+    {
+        if (!$isInstalled) {
+            self::markTestSkipped("needs the package $package");
+        }
+    }
+
     public function start(array $command, array $variables = []): Process
     {
         $variables['PATH'] = realpath(getenv('RLOCK_BUILD') ?: 'build') . ':' . getenv('PATH');
@@ -58,12 +66,23 @@ abstract class Stage extends TestCase
         $this->two = new Host($this, 'two');
     }
 
+    protected function assertPostConditions(): void
+    {
+        foreach (['one' => $this->one, 'two' => $this->two] as $name => $host) {
+            if ($host->daemon->hasEndedByItself()) {
+                self::fail("daemon $name has ended:\n" . implode("\n", $this->lines("$name.log")));
+            }
+        }
+    }
+
     protected function tearDown(): void
     {
         foreach (array_reverse($this->processes) as $process) {
             $process->killGroup();
         }
-        exec('rm -rf ' . escapeshellarg($this->directory));
+        if (isset($this->directory)) { // a skip can come before setUp()
+            exec('rm -rf ' . escapeshellarg($this->directory));
+        }
     }
 
     /** Returns the complete lines of a file that another process appends to. */
@@ -84,18 +103,14 @@ abstract class Stage extends TestCase
     }
 
     /** Skips the test unless a file is in the include path, where Debian's packages put theirs. */
-    protected static function needLibrary(string $file): void
+    protected static function needLibrary(string $package, string $file): void
     {
-        if (stream_resolve_include_path($file) === false) {
-            self::markTestSkipped("$file is not here");
-        }
+        self::needPackage($package, stream_resolve_include_path($file) !== false);
     }
 
     protected static function needRedisExtension(): void
     {
-        if (!extension_loaded('redis')) {
-            self::markTestSkipped('the extension redis is not here');
-        }
+        self::needPackage('php-redis', extension_loaded('redis'));
     }
 
     /** Returns the exception of the call, which must be of exactly this class. */

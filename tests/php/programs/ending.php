@@ -30,10 +30,10 @@ $declareTwice = fn () => eval('class Exception {}');
 ini_set('memory_limit', '4M');
 $lock = (new Rlock\Client())->lock('a');
 if ($_SERVER['WITH_CHILD']) {
-    exec('sleep 60 >/dev/null 2>&1 &');
+    exec('sleep 600 >/dev/null 2>&1 &');
 }
 $note('worker', getmypid());
-while (!file_exists('go')) {
+while (!file_exists('go') && $_SERVER['ENDING'] !== 'request_terminate_timeout') {
     usleep(1000);
 }
 

@@ -2,7 +2,7 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests how soon a lock is free after a request under php-fpm has ended, if PHPUnit is installed.
+ * Tests that a lock ends with its request under php-fpm, if PHPUnit is installed.
  */
 
 #include "tests/lib/phpunit.h"
@@ -13,7 +13,7 @@ Suite *test_php_endings_suite(void);
 
 START_TEST(test_endings)
 {
-    phpunit_run("tests/php/alone/EndingsTest.php");
+    phpunit_run("tests/php/endings/EndingsTest.php");
 }
 END_TEST
 

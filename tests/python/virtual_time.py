@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Tests what happens after a ttl has passed. The module's clock stands still until a test advances
+it, and the daemon's clock jumps ahead."""
+
+import gc
+import threading
+import time
+import unittest
+from unittest import mock
+
+from stage import LONG, Case, ask, rlock, state, wait_until
+
+TTL = 60
+
+
+class VirtualTime(Case):
+    now = time.clock_gettime(time.CLOCK_BOOTTIME)
+    is_running = threading.Event()  # cleared while the module's threads are paused
+
+    @classmethod
+    def setUpClass(cls):
+        wait = rlock._keeper.Keeper._wait
+
+        def wait_briefly(keeper, seconds, *args):
+            """Lets the module's threads notice that the clock has moved."""
+            wait(keeper, min(seconds, 0.005), *args)
+            cls.is_running.wait()
+
+        cls.is_running.set()
+        mock.patch("time.clock_gettime", lambda _: cls.now).start()
+        mock.patch("rlock._keeper.Keeper._wait", wait_briefly).start()
+
+    def pass_here(self, seconds):
+        VirtualTime.now += seconds
+
+    def pass_everywhere(self, seconds):
+        ask(f"pass {seconds * 1000}")
+        self.pass_here(seconds)
+
+    def test_locks_survive_a_pause(self):
+        """The pause is longer than the ttl, and the reports of renewals fill the socket."""
+        client = self.open_client()
+        locks = [rlock.lock(f"{i:500}", ttl=TTL, client=client).acquire() for i in range(300)]
+        self.is_running.clear()
+        self.pass_everywhere(3 * TTL)
+        self.is_running.set()
+        wait_until(lambda: all(lock.valid() or lock.lost.is_set() for lock in locks))
+        for lock in locks:
+            lock.release()
+
+    def test_daemon_is_silent_while_a_lock_is_held(self):
+        lock = rlock.lock("k", ttl=100 * TTL, client=self.open_client()).acquire()
+        ask("pause")
+        try:
+            self.pass_here(80 * TTL)
+            wait_until(lambda: lock.at_risk)
+            self.assertTrue(lock.valid())
+            self.pass_here(20 * TTL)
+            self.assertTrue(lock.lost.wait(LONG))
+        finally:
+            ask("continue")
+        self.assertRaisesRegex(rlock.LostError, "expired", lock.release)
+
+    def test_other_keys_of_an_expired_lock(self):
+        lock = rlock.lock("a", "b", ttl=TTL, client=self.open_client()).acquire()
+        rlock.call("force_unlock", key="a")
+        self.pass_everywhere(2 * TTL)
+        self.assertEqual((state("a"), state("b")), ("free", "held"))
+        self.assertRaises(rlock.LostError, lock.release)
+        wait_until(lambda: state("b") == "free")
+
+    def test_dropped_client_keeps_its_locks(self):
+        rlock.call("ping")
+        threads = set(threading.enumerate())
+        rlock.lock("a", client=rlock.Client(), ttl=TTL).acquire()
+        rlock.Client().call("lock", key="b", ttl_ms=TTL * 1000)
+        keepers = set(threading.enumerate()) - threads
+        gc.collect()
+        self.pass_everywhere(TTL)
+        for key in "ab":
+            self.assertEqual(state(key), "held")
+            rlock.call("force_unlock", key=key)
+        self.pass_everywhere(2 * TTL)
+        wait_until(lambda: not any(keeper.is_alive() for keeper in keepers))
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -154,6 +154,16 @@ func TestTryLock(t *testing.T) {
 	mustEqual(t, l.Refresh(ctx), rlock.ErrLockNotHold)
 }
 
+func TestUnlockOfAShortLockReportsALoss(t *testing.T) {
+	c := open(t)
+	for _, command := range [][]string{{"DEL", "deleted"}, {"SET", "overwritten", "foreign"}} {
+		l, err := c.Lock(ctx, command[1], time.Hour, retries(0), long)
+		must(t, err)
+		redis(t, command...)
+		mustEqual(t, l.Unlock(ctx), rlock.ErrLockNotHold)
+	}
+}
+
 func TestRetriesAreUsedUp(t *testing.T) {
 	c := open(t)
 	l := acquire(t, c, "k", nil)

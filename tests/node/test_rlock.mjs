@@ -210,6 +210,14 @@ test("a lock that is lost stops its holder", async () => {
   await assert.rejects(withLock("k", work), { code: "lost" });
 });
 
+test("the release of a short lock without autoRefresh reports a loss", async () => {
+  for (const [command, why, ...value] of [["DEL", "deleted"], ["SET", "taken", "foreign"]]) {
+    const held = await lock(`k/${why}`, { autoRefresh: false });
+    await redis(command, `k/${why}`, ...value);
+    await assert.rejects(held.release(), { code: "lost", data: { why } });
+  }
+});
+
 test("an aborted request leaves nothing behind", async () => {
   const l = await lock("k");
   const patience = new AbortController();

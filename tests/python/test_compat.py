@@ -10,6 +10,7 @@ The tests run with and without redis-py. Its errors of earlier versions are writ
 """
 
 import asyncio
+import functools
 import importlib.util
 import sys
 import threading
@@ -18,7 +19,7 @@ import types
 import unittest
 from unittest import mock
 
-from stage import LONG, Case, redis, rlock, wait_until
+from stage import LONG, Case, FakeDaemon, redis, rlock, wait_until
 import rlock.compat.asyncio
 from rlock.compat import Lock, LockError, LockNotOwnedError
 
@@ -45,15 +46,16 @@ class Compat(Case):
         self.addCleanup(redis, "DEL", "k")
 
     def test_acquire_and_release(self):
-        first, second = lock(), lock()
+        """With a new key, because the lease of a key in frequent use can linger."""
+        first, second = Lock(None, "new"), Lock(None, "new")
         self.assertFalse(first.locked() or first.owned())
         self.assertTrue(first.acquire(blocking=False))
-        self.assertEqual(redis("EXISTS", "k"), ":1")
+        self.assertEqual(redis("EXISTS", "new"), ":1")
         self.assertEqual((first.locked(), first.owned()), (True, True))
         self.assertEqual((second.locked(), second.owned()), (True, False))
         self.assertFalse(second.acquire(blocking=False))
         first.release()
-        self.assertEqual(redis("EXISTS", "k"), ":0")
+        self.assertEqual(redis("EXISTS", "new"), ":0")
         self.assertFalse(first.locked() or first.owned())
         self.assertTrue(second.acquire(blocking=False))
         self.assertFalse(first.acquire(blocking=False))
@@ -104,13 +106,13 @@ class Compat(Case):
 
     def test_what_somebody_has_taken(self):
         acts = (Lock.release, Lock.reacquire, lambda l: l.extend(10), lambda l: l.__exit__(None))
-        for act in acts:
-            held = lock(timeout=1000)
+        for i, act in enumerate(acts):
+            key = f"taken/{i}"  # a new key, whose lease does not linger
+            held = Lock(None, key, timeout=1000)
             self.assertTrue(held.acquire(blocking=False))
-            redis("SET", "k", "a")
+            redis("SET", key, "a")
             with self.assertRaises(LockNotOwnedError):
                 act(held)
-            redis("DEL", "k")
 
     def test_owned_asks_redis(self):
         for timeout in (None, 1000):
@@ -239,6 +241,45 @@ class Compat(Case):
                         compat.Lock(None, "k").acquire(**terms)
             with self.assertRaises(error):
                 compat.Lock(None, "k").locked()
+
+
+class ShortLocks(Case):
+    """Each case has a key of its own, because the lease of a key in frequent use can linger."""
+
+    def check_release(self, kind, finish):
+        for timeout in (None, 1000):
+            for command, *value in (["DEL"], ["SET", "of-another-program"]):
+                key = f"{kind.__module__}/{timeout}/{command}"
+                with self.subTest(key):
+                    held = kind(None, key, timeout=timeout)
+                    finish(held.acquire())
+                    redis(command, key, *value)
+                    with self.assertRaises(LockNotOwnedError):
+                        finish(held.release())
+                    self.assertEqual(redis("DEL", key), ":1" if value else ":0")
+
+    def test_release_reports_a_loss(self):
+        self.check_release(Lock, lambda result: result)
+
+    def test_release_reports_a_loss_in_asyncio(self):
+        self.check_release(rlock.compat.asyncio.Lock, asyncio.run)
+
+    def test_daemon_that_refuses_early_reply(self):
+        """rlockd 0.3.0 does not know the parameter, and keeps the lock."""
+        refusal = {"code": -32602, "message": "no", "data": {"reason": "invalid_params"}}
+        grant = {"fences": {"k": 7}, "valid_until_ms": 4 * 10**15}
+
+        def answer(method):
+            if "early_reply" in daemon.requests[-1].get("params", {}):
+                return "error", refusal
+            return "result", {"hello": FakeDaemon.HELLO, "lock": grant}.get(method, {})
+
+        with FakeDaemon(answer) as daemon:
+            with mock.patch("rlock.Lock", functools.partial(rlock.Lock, client=daemon.client)):
+                with lock():
+                    plain = {"lock": daemon.wait_for("lock")[1]}
+            unlocks = [each["params"] for each in daemon.requests if each["method"] == "unlock"]
+            self.assertEqual(unlocks, [{**plain, "early_reply": False}, plain])
 
 
 class Asyncio(Case):

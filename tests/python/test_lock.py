@@ -144,6 +144,12 @@ class Lock(Case):
                 l.refresh()
             self.assertTrue(l.lost.wait(LONG))
 
+    def test_release_without_auto_refresh_reports_a_loss(self):
+        for command, why, *value in (["DEL", "deleted"], ["SET", "taken", "of-another-program"]):
+            with self.assertRaisesRegex(rlock.LostError, why):
+                with rlock.lock(f"k/{command}", auto_refresh=False):
+                    redis(command, f"k/{command}", *value)
+
     def test_misuse(self):
         l = rlock.lock("k")
         self.assertFalse(l)

@@ -228,6 +228,17 @@ START_TEST(test_refresh)
 }
 END_TEST
 
+START_TEST(test_unlock_without_auto_refresh_reports_a_loss)
+{
+    struct rlock_client *client = client_new();
+    struct rlock *lock = client_hold(client, "k", (struct rlock_options){.no_auto_refresh = true});
+    probe_do(scene.probe, _i == 0 ? "DEL k" : "SET k thief");
+    ck_assert_int_eq(rlock_unlock(lock, CLIENT_MS), RLOCK_E_NOT_HELD);
+    ck_assert_str_eq(rlock_error(client)->why, _i == 0 ? "deleted" : "taken");
+    rlock_close(client);
+}
+END_TEST
+
 /* These checks read nothing from the socket: they only use the clock. */
 START_TEST(test_sure_ends_by_the_clock)
 {
@@ -626,6 +637,7 @@ Suite *test_client_suite(void)
     tcase_add_test(tcase, test_holder_of_refused);
     tcase_add_test(tcase, test_options);
     tcase_add_test(tcase, test_refresh);
+    tcase_add_loop_test(tcase, test_unlock_without_auto_refresh_reports_a_loss, 0, 2);
     tcase_add_test(tcase, test_valid_until_it_is_taken_away);
     tcase_add_test(tcase, test_valid_while_the_daemon_is_stopped);
     tcase_add_test(tcase, test_unavailable);

@@ -23,7 +23,7 @@ enum { IDLE_GRACE_MS = 150, DEAD_MS = 100, GAP_US = 20000 };
 static int64_t oracle_fair_since_us(const struct oracle *oracle)
 {
     const struct world *world = oracle->world;
-    if (!world->plan.may_kill || world->plan.has_stranger || world->plan.trouble != TROUBLE_NONE) {
+    if (!world->plan.may_kill || world->plan.has_stranger) {
         return INT64_MAX;
     }
     return oracle_later(world->disturbed_until_us + REPEAT_MS * 1000, oracle->unheard_until_us);

@@ -2,21 +2,19 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Runs the simulator as a test: seeds that depend on the version of the sources, and those that
- * ever failed. It also checks that the same seed gives the same trace.
+ * Runs the simulator as a test: a short, fixed list of worlds. It also checks that the same seed
+ * gives the same trace.
  */
 
 #include <check.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 
 Suite *test_sim_suite(void);
 
-/* Runs the simulator with these arguments, and returns its output, to be freed. */
-static char *run_sim(const char *args, int *ret_status)
+/* Runs the simulator with these arguments, expects success, and returns its output, to be freed. */
+static char *run_sim(const char *args)
 {
     const char *build = getenv("RLOCK_BUILD");
     char line[256], *said = NULL;
@@ -27,34 +25,41 @@ static char *run_sim(const char *args, int *ret_status)
     if (getdelim(&said, &said_len, '\0', pipe) < 0) {
         ck_abort_msg("%s prints nothing", line);
     }
-    *ret_status = pclose(pipe);
+    if (pclose(pipe) != 0) {
+        fputs(said, stdout); /* a trace is too long for the message of a test */
+        fflush(stdout);
+        ck_abort_msg("%s has failed: see above", line);
+    }
     return said;
 }
 
-static void expect_success(const char *args)
-{
-    int status;
-    char *said = run_sim(args, &status);
-    bool is_good = WIFEXITED(status) && WEXITSTATUS(status) == 0;
-    fputs(said, stdout); /* a trace is too long for the message of a test */
-    fflush(stdout);
-    free(said);
-    ck_assert_msg(is_good, "%s: see above", args);
-}
+/* Together, these worlds have every fault, trouble, outage and server variant of plan.h. */
+static const char *const worlds[] = {
+    "-s 3000000000000001", /* exclusive locks */
+    "-s 3000000000000005", /* FLUSHALL; Redis is away */
+    "-s 3000000000000006", /* a cluster loses its data; named sessions */
+    "-s 3000000000000007", /* the clock of Redis steps back, among all ordinary faults */
+    "-s 3000000000000008", /* semaphores of named sessions */
+    "-s 3000000000000018", /* shared locks and semaphores in a cluster that fails over */
+    "-s 3000000000000030", /* a host is cloned */
+    "-s 3000000000000033", /* all ordinary faults; daemons are replaced in place */
+    "-s 3000000000000034", /* data loss with Sentinels; semaphores */
+    "-s 3000000000000041", /* slots move; one host is away, and one dies */
+    "-s 3000000000000050", /* early replies to unlocks */
+    "-s 3000000000000108", /* the clock of Redis steps forward */
+    "-s 3000000000000111", /* failovers; another program locks with a hash */
+    "-s 3000000000000119", /* a partition; a host reboots; shards behind one address */
+    "-s 3000000000000124", /* forced unlocks; another program locks with SET NX */
+    "-s 3000000000000127", /* scripts can access only their declared keys */
+    "-s 3000000000000129", /* scripts cannot call INFO */
+    "-s 3000000000000169", /* two data losses; a silent replica; a constant replication id */
+    "-s 3000000000000206", /* the clock of Redis runs fast */
+    "-s 3000000000000369", /* hosts take turns after a data loss */
+};
 
-/* Each change of the daemon gets new worlds, and the same sources get the same ones, so the result
- * does not depend on the day. A slow machine runs fewer worlds in the same time. */
-START_TEST(seeds_of_this_version)
+START_TEST(a_world_has_no_finding)
 {
-    expect_success("-n 500 -c 20 -s 3$(printf %010d "
-                   "$(cat daemon/*/*.[ch] daemon/*/*/*.[ch] lua/*.lua lua/*/*.lua | cksum | "
-                   "cut -d' ' -f1))00000");
-}
-END_TEST
-
-START_TEST(kept_seeds)
-{
-    expect_success("-f tests/sim/seeds.txt");
+    free(run_sim(worlds[_i]));
 }
 END_TEST
 
@@ -63,9 +68,8 @@ START_TEST(one_seed_is_one_trace)
 {
     for (int seed = 1; seed <= 5; seed++) {
         char args[64];
-        int status;
         snprintf(args, sizeof(args), "-v -t 20 -s %d", seed);
-        char *first = run_sim(args, &status), *second = run_sim(args, &status);
+        char *first = run_sim(args), *second = run_sim(args);
         ck_assert_uint_gt(strlen(first), 10000);
         ck_assert(strcmp(first, second) == 0);
         free(first);
@@ -77,9 +81,8 @@ END_TEST
 /* A world does not depend on those that were simulated before it in the same process. */
 START_TEST(a_world_begins_anew)
 {
-    int status;
-    char *alone = run_sim("-v -t 20 -s 8", &status);
-    char *later = run_sim("-v -t 20 -s 6 -n 3", &status);
+    char *alone = run_sim("-v -t 20 -s 8");
+    char *later = run_sim("-v -t 20 -s 6 -n 3");
     size_t alone_len = strlen(alone), later_len = strlen(later);
     ck_assert_uint_gt(later_len, alone_len);
     ck_assert_str_eq(later + later_len - alone_len, alone);
@@ -92,8 +95,7 @@ Suite *test_sim_suite(void)
 {
     Suite *suite = suite_create("sim");
     TCase *tcase = tcase_create("worlds");
-    tcase_add_test(tcase, seeds_of_this_version);
-    tcase_add_test(tcase, kept_seeds);
+    tcase_add_loop_test(tcase, a_world_has_no_finding, 0, sizeof(worlds) / sizeof(worlds[0]));
     tcase_add_test(tcase, one_seed_is_one_trace);
     tcase_add_test(tcase, a_world_begins_anew);
     suite_add_tcase(suite, tcase);

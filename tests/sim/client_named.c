@@ -38,6 +38,7 @@ static void slot_send_claim(struct slot *slot)
 static void slot_send_unlock(struct slot *slot)
 {
     struct ev_unlock unlock = {.from = slot_request_by_id(slot)};
+    unlock.forbids_early_reply = unlock.from.lock_id % 4 == 0;
     slot->unlock_id = unlock.from.request_id;
     client_send(slot->client, &(struct event){.kind = EV_UNLOCK, .unlock = unlock});
 }

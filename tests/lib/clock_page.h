@@ -25,8 +25,8 @@ struct clock_page {
     /* A sequence lock: odd while the test stops or starts the clock. */
     _Atomic int64_t sequence;
 
-    /* Counted down by each reading of CLOCK_BOOTTIME. At 0 the clock jumps ahead by jump_ms, or the
-     * reader stops for stall_ms. */
+    /* Counted down by each reading of CLOCK_BOOTTIME. At 0 that clock jumps ahead by jump_ms, and
+     * both clocks by stall_ms, as if the reader had been stopped. */
     _Atomic int64_t countdown;
     _Atomic int64_t jump_ms;
     _Atomic int64_t stall_ms;

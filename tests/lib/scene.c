@@ -11,8 +11,11 @@
 #include "tests/lib/fault_page.h"
 #include "tests/lib/other_user.h"
 
+#include <glob.h>
 #include <limits.h>
+#include <stdio.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -94,6 +97,7 @@ void scene_open_still(void (*open)(const char *extra), const char *extra)
     /* Gaps between leases depend on the clock's phase (core/handoff.c), so it is always the same. */
     scene.clock->boottime_ms -= scene_now_ms() % 1000;
     open(extra);
+    scene.clock->realtime_ms++; /* the daemon's start was a recovery, too */
 }
 
 void scene_open_still_default(void)
@@ -136,7 +140,7 @@ static void scene_ping(int *fd, const char *path, const char *ping)
     }
 }
 
-static _Noreturn void scene_run_pacer(void)
+static _Noreturn void scene_run_pacer(const char *skipped_path)
 {
     static const char ping[] = "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"ping\"}\n";
     int redis_fd = -1, daemon_fd = -1, host_fds[SCENE_HOSTS_MAX];
@@ -144,22 +148,31 @@ static _Noreturn void scene_run_pacer(void)
     closefrom(STDERR_FILENO + 1); /* copies would keep the test's connections open */
     for (;;) {
         scene_ping(&redis_fd, redis_server_socket(scene.redis), "PING\r\n");
-        scene_ping(&daemon_fd, scene.rlockd->socket_path, ping);
+        if (strcmp(scene.rlockd->socket_path, skipped_path) != 0) {
+            scene_ping(&daemon_fd, scene.rlockd->socket_path, ping);
+        }
         for (int i = 0; i < scene_n_hosts; i++) {
-            scene_ping(&host_fds[i], scene_host_paths[i], ping);
+            if (strcmp(scene_host_paths[i], skipped_path) != 0) {
+                scene_ping(&host_fds[i], scene_host_paths[i], ping);
+            }
         }
         (void)poll(NULL, 0, SCENE_STEP_MS - 1); /* scene_pass_ms() sleeps, too */
         scene_pass_ms(SCENE_STEP_MS);
     }
 }
 
-void scene_pace_clock(void)
+void scene_pace_clock_without(const struct rlockd *stopped)
 {
     scene_stop_clock();
     scene_pacer = scratch_fork();
     if (scene_pacer == 0) {
-        scene_run_pacer();
+        scene_run_pacer(stopped != NULL ? stopped->socket_path : "");
     }
+}
+
+void scene_pace_clock(void)
+{
+    scene_pace_clock_without(NULL);
 }
 
 struct rlockd *scene_add_host(const char *extra)
@@ -247,6 +260,24 @@ void scene_stop_redis(void)
 void scene_continue_redis(void)
 {
     ck_assert_int_eq(kill(redis_server_pid(scene.redis), SIGCONT), 0);
+}
+
+int scene_list_sockets(ino_t ret[SCENE_SOCKETS_MAX])
+{
+    char pattern[64];
+    glob_t fds;
+    int n_sockets = 0;
+    (void)snprintf(pattern, sizeof(pattern), "/proc/%d/fd/*", (int)scene.rlockd->pid);
+    ck_assert_int_eq(glob(pattern, GLOB_NOSORT, NULL, &fds), 0);
+    ck_assert_uint_le(fds.gl_pathc, SCENE_SOCKETS_MAX);
+    for (size_t i = 0; i < fds.gl_pathc; i++) {
+        struct stat st;
+        if (stat(fds.gl_pathv[i], &st) == 0 && S_ISSOCK(st.st_mode)) {
+            ret[n_sockets++] = st.st_ino;
+        }
+    }
+    globfree(&fds);
+    return n_sockets;
 }
 
 TCase *scene_case(Suite *suite, const char *name, void (*open)(void))

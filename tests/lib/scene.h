@@ -57,7 +57,7 @@ int64_t scene_now_ms(void);
  *
  * Whatever takes time needs scene_pass_ms() or a running clock: a retry, a renewal, the end of a
  * lingering lease, the gap after a lease that has lasted a second. The timers of libuv keep real time: those for connecting to Redis, for the
- * shutdown and for a replacement.
+ * shutdown and for a replacement. A recovery is named after its time, so let time pass between two losses of data.
  */
 void scene_open_still(void (*open)(const char *extra), const char *extra);
 void scene_open_still_default(void); /* scene_open_still(scene_open, ""), as a fixture */
@@ -68,6 +68,7 @@ void scene_start_clock(void); /* as the machine's clock */
 /* By 5 ms each time that Redis and all daemons have answered a ping. So they never time out on each
  * other, and a stopped one stops the clock. The pings take one connection of each daemon. */
 void scene_pace_clock(void);
+void scene_pace_clock_without(const struct rlockd *stopped);
 
 /* Starts another daemon on the scene's Redis, and waits for its link. The caller frees it. */
 struct rlockd *scene_add_host(const char *extra);
@@ -84,6 +85,11 @@ int64_t scene_stat(const char *name); /* asked over a connection of its own */
 int64_t scene_lock_calls(void);
 void scene_stop_redis(void); /* sends SIGSTOP, and waits until the process is stopped */
 void scene_continue_redis(void);
+
+enum { SCENE_SOCKETS_MAX = 4096 };
+/* Stores the inodes of the daemon's sockets, and returns their number. Its other descriptors come
+ * and go at any time, because threads read the command lines of clients. */
+int scene_list_sockets(ino_t ret[SCENE_SOCKETS_MAX]);
 
 /* A test case with one fixture and enough time. */
 TCase *scene_case(Suite *suite, const char *name, void (*open)(void));

@@ -39,9 +39,26 @@ void session_expect_none(struct client *client, const char *token)
     client_expect_error(client, id, 10, "no_session");
 }
 
+/* The number of all sockets would not do: the daemon can open others meanwhile. */
+static int session_count_open(const ino_t *sockets, int n_sockets)
+{
+    ino_t present[SCENE_SOCKETS_MAX];
+    int n_present = scene_list_sockets(present), n_open = 0;
+    for (int i = 0; i < n_sockets; i++) {
+        for (int j = 0; j < n_present; j++) {
+            if (present[j] == sockets[i]) {
+                n_open++;
+                break;
+            }
+        }
+    }
+    return n_open;
+}
+
 void session_cut(struct client *client)
 {
-    int n_before = rlockd_n_fds(scene.rlockd);
+    ino_t before[SCENE_SOCKETS_MAX];
+    int n_before = scene_list_sockets(before);
     client_close(client);
-    AWAIT(rlockd_n_fds(scene.rlockd) < n_before);
+    AWAIT(session_count_open(before, n_before) < n_before);
 }

@@ -62,12 +62,8 @@ static void clock_add(struct timespec *time, int64_t ms)
 /* The countdown is over: this reading finds that time has passed. */
 static void clock_happen(void)
 {
-    int64_t stall_ms = page->stall_ms;
-    struct timespec stall = {.tv_sec = stall_ms / 1000, .tv_nsec = stall_ms % 1000 * 1000000};
-    page->boottime_ms += page->jump_ms;
-    if (stall_ms > 0) {
-        (void)syscall(SYS_nanosleep, &stall, NULL);
-    }
+    page->realtime_ms += page->stall_ms;
+    page->boottime_ms += page->jump_ms + page->stall_ms;
 }
 
 /* Reads one of the machine's clocks, unless it was stopped at `stopped_ns`, and shifts it. */

@@ -9,6 +9,7 @@
 #include "tests/lib/command.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -22,10 +23,10 @@ static char hosts_instance[64];
 
 static void hosts_open_with(const char *own, const char *other)
 {
-    scene_open(own);
-    hosts_daemon = rlockd_start(redis_server_socket(scene.redis), other);
+    scene_open_still(scene_open, own);
+    hosts_daemon = scene_add_host(other);
     hosts_client = client_open(hosts_daemon->socket_path);
-    AWAIT(client_stat(hosts_client, "redis_up") == 1);
+    scene_pace_clock();
     strcpy(hosts_instance, member_text(client_query(hosts_client, "hello"), "instance"));
     setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
 }
@@ -44,21 +45,11 @@ static void hosts_close(void)
     scene_close();
 }
 
-/* A page of the other host's list. Its daemon may be late on a busy machine. */
+/* A page of the other host's list. */
 static json_t *hosts_page(struct client *client, const char *after, int limit)
 {
-    for (;;) {
-        int id = client_ask(client, "list", "{'instance':'%s','after':'%s','limit':%d}",
-                            hosts_instance, after, limit);
-        const json_t *reply = client_message(client);
-        ck_assert_int_eq(member_int(reply, "id"), id);
-        json_t *result = json_object_get(reply, "result");
-        if (result != NULL) {
-            return result;
-        }
-        const char *message = member_text(json_object_get(reply, "error"), "message");
-        ck_assert_str_eq(message, "the daemon of that host does not answer");
-    }
+    return client_call(client, "list", "{'instance':'%s','after':'%s','limit':%d}", hosts_instance,
+                       after, limit);
 }
 
 static json_t *hosts_list(struct client *client)
@@ -145,6 +136,7 @@ static void hosts_open_with_rules(void)
 /* A client sees the keys that it may lock on its own host. */
 START_TEST(test_rights)
 {
+    skip_unless_root();
     client_lock(hosts_client, "a/1");
     client_lock(hosts_client, "b/1");
     ck_assert_uint_eq(json_array_size(hosts_list(scene_client())), 2);
@@ -157,6 +149,7 @@ END_TEST
 /* Pages of any size have all keys that the client may see, and `next` names no other key. */
 START_TEST(test_rights_in_pages)
 {
+    skip_unless_root();
     static const char *const keys[] = {"0", "1", "2", "a/1", "a/2", "a/3", "b/1", "b/2", "b/3"};
     struct client *client = scene_client_as(OTHER_USER);
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
@@ -315,6 +308,7 @@ START_TEST(test_missing)
     freeReplyObject(redisCommand(old, "SUBSCRIBE rlockd:22222222-2222-4222-8222-222222222222"));
     client_lock(scene_client(), "near");
     rlockd_signal(hosts_daemon, SIGSTOP);
+    scene_pace_clock_without(hosts_daemon);
     said = rlock_says(69, "list", "--all-hosts", NULL);
     rlockd_signal(hosts_daemon, SIGCONT);
     ck_assert_ptr_nonnull(strstr(said, " has not answered\n"));
@@ -341,10 +335,8 @@ Suite *test_all_hosts_suite(void)
     hosts_add(suite, "all", hosts_open_telling, test_told_all);
     hosts_add(suite, "nothing", hosts_open_silent, test_told_nothing);
     hosts_add(suite, "prefix", hosts_open_elsewhere, test_other_prefix);
-    if (other_user_is_possible("the rights of other users")) {
-        hosts_add(suite, "rights", hosts_open_with_rules, test_rights);
-        hosts_add(suite, "pages", hosts_open_with_rules, test_rights_in_pages);
-    }
+    hosts_add(suite, "rights", hosts_open_with_rules, test_rights);
+    hosts_add(suite, "pages", hosts_open_with_rules, test_rights_in_pages);
     hosts_add(suite, "left", hosts_open, test_nothing_is_left);
     hosts_add(suite, "table", hosts_open, test_table);
     hosts_add(suite, "top", hosts_open, test_top);

@@ -11,6 +11,7 @@
 
 #include "tests/lib/nodes.h"
 #include "tests/lib/session.h"
+#include "tests/lib/skip.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -73,7 +74,7 @@ static bool is_logged_before(const struct rlockd *rlockd, const char *first, con
 
 static const char *with_journal(const char *path, char ret[CONF_CAP])
 {
-    (void)snprintf(ret, CONF_CAP, "failover_pause = 0\n[session]\njournal = %s\n", path);
+    (void)snprintf(ret, CONF_CAP, "[session]\njournal = %s\n", path);
     return ret;
 }
 
@@ -94,6 +95,7 @@ static void start_clone_offline(void)
 {
     char conf[CONF_CAP];
     copy_journal();
+    scene_pass_ms(100); /* the original is the older of the two */
     proxy = proxy_start(scratch_path(proxy_path, "proxy.sock"), redis_server_socket(scene.redis));
     proxy_refuse(proxy, true);
     cloned = rlockd_start(proxy_path, with_journal(clone_journal, conf));
@@ -113,7 +115,8 @@ static void set_up(void)
     char conf[CONF_CAP];
     proxy = NULL;
     cloned = NULL;
-    scene_open_with_proxy(with_journal(scratch_path(original_journal, "journal"), conf));
+    scene_open_still(scene_open_with_proxy,
+                     with_journal(scratch_path(original_journal, "journal"), conf));
 }
 
 static void stop_clone(void)
@@ -161,9 +164,11 @@ START_TEST(test_holders_lose_inherited_locks_and_waiters_go_on)
     ck_assert(is_logged_before(cloned, "lost key=", RENAMED)); /* not only at the next renewal */
 
     ck_assert(has_name(scene.rlockd, name));
+    AWAIT(scene_stat("redis_up") == 1); /* the clone has closed its connection */
     client_call(holder, "refresh", "{'key':'k'}");
     client_expect_nothing(waiter);
     client_call(holder, "unlock", "{'key':'k'}");
+    scene_start_clock();
     ck_assert_int_gt(member_int(client_expect_result(waiter, id_of_inherited), "fence"), fence);
 }
 END_TEST
@@ -225,6 +230,7 @@ START_TEST(test_twin_that_answers_late)
     struct name name = name_of(scene.rlockd);
     start_clone_offline();
     rlockd_signal(scene.rlockd, SIGSTOP);
+    scene_start_clock();
     proxy_refuse(proxy, false);
     struct client *client = client_open(cloned->socket_path);
     (void)client_lock(client, "k");
@@ -241,6 +247,7 @@ START_TEST(test_both_connect_at_the_same_moment)
     redis_server_kill(scene.redis);
     proxy_refuse(proxy, false);
     redis_server_restart(scene.redis);
+    scene_start_clock();
     (void)client_lock(scene_client(), "a");
     (void)client_lock(client_open(cloned->socket_path), "b");
     AWAIT(!has_name(cloned, name_of(scene.rlockd)));
@@ -256,6 +263,7 @@ START_TEST(test_daemon_is_not_its_own_twin)
     struct name name = name_of(scene.rlockd);
     struct client *client = session_client(&token, SESSION_LONG_MS);
     (void)client_lock(client, "k");
+    scene_pace_clock();
     proxy_orphan(scene.proxy);
     AWAIT(count_subscribers(name) == 2);
     client_call(client, "replace", "{}");
@@ -281,7 +289,8 @@ static struct rlockd *start_in_cluster(const char *journal)
     char more[CONF_CAP];
     struct rlockd *rlockd = rlockd_prepare_text("");
     ck_assert_int_lt(snprintf(conf, sizeof(conf),
-                              "[listen]\nsocket = %s\n[redis]\nmode = cluster\nurl = %s\n%s",
+                              "[listen]\nsocket = %s\n[redis]\nmode = cluster\nurl = %s\n"
+                              "failover_pause = 0\ntimeout = 1m\n%s",
                               rlockd->socket_path, nodes.url, with_journal(journal, more)),
                      sizeof(conf));
     rlockd_configure_text(rlockd, conf);
@@ -295,14 +304,18 @@ START_TEST(test_cluster)
 {
     char key[NODES_KEY_CAP];
     struct token token;
+    scene.clock = shifted_clock_begin();
     scene.rlockd = start_in_cluster(scratch_path(original_journal, "journal"));
     struct name name = name_of(scene.rlockd);
     struct client *holder = session_client(&token, SESSION_LONG_MS);
     for (int master = 0; master < NODES_MASTERS; master++) {
         (void)client_lock(holder, nodes_key(master, 0, key));
     }
+    scene_stop_clock(); /* the clone waits for the original's answer */
     copy_journal();
     cloned = start_in_cluster(clone_journal);
+    AWAIT(rlockd_log_has(cloned, RENAMED));
+    scene_start_clock();
     struct client *client = client_open(cloned->socket_path);
     for (int master = 0; master < NODES_MASTERS; master++) {
         (void)client_lock(client, nodes_key(master, 1, key));
@@ -328,10 +341,8 @@ Suite *test_clone_suite(void)
     tcase_add_test(tcase, test_daemon_is_not_its_own_twin);
     suite_add_tcase(suite, tcase);
 
-    if (getenv("RLOCK_TEST_RIGHTS") != NULL) {
-        return suite; /* nodes of a cluster need more rights than these */
-    }
     tcase = tcase_create("cluster");
+    tcase_add_checked_fixture(tcase, skip_unless_all_rights, NULL);
     tcase_add_checked_fixture(tcase, nodes_start, nodes_stop);
     tcase_add_test(tcase, test_cluster);
     suite_add_tcase(suite, tcase);

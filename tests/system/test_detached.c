@@ -8,6 +8,7 @@
 #include "tests/lib/command.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -40,6 +41,7 @@ static void detached_expect_no_token(struct client *client, const char *token)
 static void detached_expect_nothing_left(void)
 {
     AWAIT(scene_stat("detached") == 0);
+    scene_pass_ms(100); /* the longest time that a lease lingers */
     AWAIT(scene_stat("keys") == 0);
 }
 
@@ -89,6 +91,7 @@ START_TEST(test_its_time_is_over)
     struct detached lock = detached_take("'key':'k','max_hold_ms':100"),
                     shorter = detached_take("'key':'m','max_hold_ms':60000");
     struct client *client = scene_client();
+    scene_pass_ms(100);
     client_call(client, "lock", "{'key':'k'}"); /* long before the lease is over */
     client_expect_error(client, client_ask(client, "try_lock", "{'key':'m'}"), 1, "held");
     client_expect_error(
@@ -96,6 +99,7 @@ START_TEST(test_its_time_is_over)
         client_ask(client, "refresh", "{'key':'m','token':'%s','max_hold_ms':null}", shorter.token),
         -32602, "invalid_params");
     client_call(client, "refresh", "{'key':'m','token':'%s','max_hold_ms':100}", shorter.token);
+    scene_pass_ms(100);
     client_call(client, "lock", "{'key':'m'}");
     detached_expect_no_token(client, lock.token);
 }
@@ -154,7 +158,7 @@ END_TEST
 
 static void detached_open_with_few(void)
 {
-    scene_open("[limits]\nconnections_per_user = 3\n");
+    scene_open_still(scene_open, "[limits]\nconnections_per_user = 3\n");
 }
 
 START_TEST(test_a_user_has_not_too_many)
@@ -205,9 +209,7 @@ END_TEST
 
 START_TEST(test_another_user)
 {
-    if (!other_user_is_possible("tokens of other users")) {
-        return;
-    }
+    skip_unless_root();
     struct detached lock = detached_take("'key':'k','max_hold_ms':60000");
     other_user_let_in(scene.rlockd->socket_path);
     detached_expect_no_token(scene_client_as(OTHER_USER), lock.token);
@@ -222,7 +224,7 @@ static void detached_open_with_journal(void)
     char extra[256], path[SCRATCH_PATH_CAP];
     (void)snprintf(extra, sizeof(extra), "[session]\njournal = %s\n[log]\nlevel = debug\n",
                    scratch_path(path, "journal"));
-    scene_open(extra);
+    scene_open_still(scene_open, extra);
 }
 
 START_TEST(test_other_runs_of_the_daemon)
@@ -255,10 +257,8 @@ static int64_t detached_memory(struct client *client)
 /* Another daemon on the same Redis stands for another host. */
 static struct client *detached_open_other(struct rlockd **ret)
 {
-    *ret = rlockd_start(redis_server_socket(scene.redis), "");
-    struct client *client = client_open((*ret)->socket_path);
-    AWAIT(client_stat(client, "redis_up") == 1);
-    return client;
+    *ret = scene_add_host("");
+    return client_open((*ret)->socket_path);
 }
 
 static void detached_end_other(struct rlockd *other)
@@ -315,24 +315,20 @@ START_TEST(test_given_back_twice_on_another_host)
 }
 END_TEST
 
-static void detached_open_ahead(void)
-{
-    scene_open_with_clock(scene_open, "");
-    scene_pass_ms(DETACHED_AHEAD_MS);
-}
-
 /* Each host has a clock of its own, by which its clients are told until when a lock is valid. */
 START_TEST(test_the_other_host_has_another_clock)
 {
     struct rlockd *other;
+    struct clock_page *other_clock = shifted_clock_begin();
+    shifted_clock_stop(other_clock);
+    other_clock->boottime_ms = DETACHED_AHEAD_MS;
     struct client *client = detached_open_other(&other);
     struct detached lock = detached_take("'key':'k','max_hold_ms':600000");
-    int64_t asked_at_ms = await_now_ms();
     const json_t *result =
         client_call(client, "refresh", "{'key':'k','token':'%s','ttl_ms':60000}", lock.token);
-    int64_t left_ms = member_int(result, "valid_until_ms") - asked_at_ms;
+    int64_t left_ms = member_int(result, "valid_until_ms") - shifted_clock_now_ms(other_clock);
     ck_assert_int_gt(left_ms, 30000);
-    ck_assert_int_le(left_ms, 60000 + await_now_ms() - asked_at_ms);
+    ck_assert_int_le(left_ms, 60000);
     client_close(client);
     detached_end_other(other);
 }
@@ -350,15 +346,16 @@ START_TEST(test_the_other_host_is_silent)
         (void)rlockd_wait(scene.rlockd);
         AWAIT(probe_n_listening(scene.probe) == 1); /* Redis has noticed */
     }
-    int id = client_ask(client, "lock", "{'key':'k','wait_ms':3000}"); /* is over later */
-    const json_t *data = client_expect_error(
-        client, client_ask(client, "unlock", "{'key':'k','token':'%s'}", lock.token), 4,
-        "unavailable");
+    int unlock = client_ask(client, "unlock", "{'key':'k','token':'%s'}", lock.token);
+    if (_i == 1) {
+        client_call(client, "inspect", "{'key':'m'}"); /* Redis has published the question */
+        scene_pass_ms(1000);
+    }
+    const json_t *data = client_expect_error(client, unlock, 4, "unavailable");
     ck_assert_str_eq(member_text(data, "last_error"),
                      _i == 0 ? "the daemon that has the lock is not there"
                              : "the daemon that has the lock does not answer");
     ck_assert(probe_has(scene.probe, "k"));
-    client_tell(client, "cancel", "{'id':%d}", id);
     if (_i == 1) {
         rlockd_signal(scene.rlockd, SIGCONT);
     }
@@ -411,6 +408,7 @@ START_TEST(test_commands_in_other_runs)
 {
     struct client *before = scene_client();
     client_lock(before, "k");
+    scene_pace_clock(); /* rlock reconnects after a pause */
     struct command *take = rlock_start("take", "k", "--for", "10m", NULL);
     struct command *run = rlock_start("run", "m", "sh", "-c", "echo up; cat", NULL);
     command_expect(run, "up");
@@ -443,6 +441,7 @@ START_TEST(test_take_extend_and_give)
 {
     char *token = rlock_says(0, "take", "k", "--for", "10m", "--note", "deploy", NULL);
     detached_cut(token);
+    scene_pass_ms(1000);
     char *said = rlock_says(3, "take", "-n", "-E3", "--for=1m", "k", NULL);
     ck_assert_ptr_nonnull(strstr(said, "rlock: cannot acquire \"k\": held by a token ("));
     ck_assert_ptr_nonnull(strstr(said, "[deploy], for another 9m"));
@@ -599,7 +598,7 @@ END_TEST
 Suite *test_detached_suite(void)
 {
     Suite *suite = suite_create("detached");
-    TCase *tcase = scene_case(suite, "tokens", scene_open_default);
+    TCase *tcase = scene_case(suite, "tokens", scene_open_still_default);
     tcase_add_test(tcase, test_taken_by_one_and_given_by_another);
     tcase_add_test(tcase, test_tokens_that_are_none);
     tcase_add_test(tcase, test_its_time_is_over);
@@ -614,14 +613,13 @@ Suite *test_detached_suite(void)
     tcase = scene_case(suite, "journal", detached_open_with_journal);
     tcase_add_loop_test(tcase, test_other_runs_of_the_daemon, 0, 2);
     tcase_add_loop_test(tcase, test_commands_in_other_runs, 0, 2);
-    tcase = scene_case(suite, "hosts", scene_open_default);
+    tcase = scene_case(suite, "hosts", scene_open_still_default);
     tcase_add_test(tcase, test_given_back_on_another_host);
     tcase_add_test(tcase, test_given_back_twice_on_another_host);
     tcase_add_loop_test(tcase, test_the_other_host_is_silent, 0, 2);
     tcase_add_test(tcase, test_what_is_sent_to_others);
-    tcase = scene_case(suite, "clocks", detached_open_ahead);
     tcase_add_test(tcase, test_the_other_host_has_another_clock);
-    tcase = scene_case(suite, "rlock", scene_open_default);
+    tcase = scene_case(suite, "rlock", scene_open_still_default);
     tcase_add_test(tcase, test_take_extend_and_give);
     tcase_add_test(tcase, test_extend_several_keys);
     tcase_add_test(tcase, test_extend_as_json);

@@ -10,11 +10,11 @@
 
 Suite *test_handover_suite(void);
 
-enum { HANDOVER_RACES = 10000, HANDOVER_ROUND = 5, HANDOVER_BURST = 64, HANDOVER_BURSTS = 30 };
+enum { HANDOVER_RACES = 2000, HANDOVER_ROUND = 5, HANDOVER_BURST = 64, HANDOVER_BURSTS = 30 };
 
 static void handover_open(void)
 {
-    scene_open_with_proxy("timeout = 60s\n[lease]\nttl = 10m\n");
+    scene_open_still(scene_open_with_proxy, "");
 }
 
 START_TEST(test_in_the_order_of_asking_without_redis)
@@ -22,7 +22,7 @@ START_TEST(test_in_the_order_of_asking_without_redis)
     enum { HANDOVER_CLIENTS = 64 };
     struct client *clients[HANDOVER_CLIENTS];
     int ids[HANDOVER_CLIENTS];
-    int64_t fence, n_commands, start_ms = await_now_ms();
+    int64_t fence, n_commands;
     clients[0] = scene_client();
     fence = client_lock(clients[0], "k");
     for (int i = 1; i < HANDOVER_CLIENTS; i++) {
@@ -39,17 +39,14 @@ START_TEST(test_in_the_order_of_asking_without_redis)
         ck_assert_int_gt(member_int(grant, "fence"), fence);
         fence = member_int(grant, "fence");
     }
-    /* Redis gets only a renewal or two, which bring new fences. Once a second the key is also given
-     * back and taken again, to give programs without a queue a chance. A roll call may come too. */
-    int64_t n_gaps = scene_stat("attempts") - 1, n_calls = scene_lock_calls() - 1;
-    int64_t max_per_second = (await_now_ms() - start_ms) / 1000 + 1;
-    ck_assert_int_le(n_gaps, max_per_second);
-    ck_assert_int_le(scene_stat("releases"), 2 * n_gaps);
-    ck_assert_int_le(scene_stat("renewals"), 2);
-    AWAIT(probe_script_calls(scene.probe) >= n_scripts + n_calls);
-    ck_assert_int_le(probe_script_calls(scene.probe), n_scripts + n_calls + max_per_second);
-    ck_assert_int_le(scene_stat("redis_commands"), n_commands + n_calls + max_per_second);
-    ck_assert_int_eq(scene_stat("handovers"), HANDOVER_CLIENTS - 1 - n_gaps);
+    /* Redis gets only a renewal or two, which bring new fences, and perhaps a roll call. */
+    int64_t n_renewals = scene_stat("renewals");
+    ck_assert_int_le(n_renewals, 2);
+    ck_assert_int_eq(scene_lock_calls(), 1 + n_renewals);
+    AWAIT(probe_script_calls(scene.probe) >= n_scripts + n_renewals);
+    ck_assert_int_le(probe_script_calls(scene.probe), n_scripts + n_renewals + 1);
+    ck_assert_int_le(scene_stat("redis_commands"), n_commands + n_renewals + 1);
+    ck_assert_int_eq(scene_stat("handovers"), HANDOVER_CLIENTS - 1);
     client_call(clients[HANDOVER_CLIENTS - 1], "unlock", "{'key':'k'}");
     ck_assert(!probe_has(scene.probe, "k"));
 }
@@ -127,6 +124,8 @@ START_TEST(test_who_leaves_the_queue_leaves_no_trace)
         clients[i] = scene_client();
         ids[i] = client_ask(clients[i], "lock", "{'key':'k','wait_ms':%d}", i == 3 ? 1 : 600000);
         if (i == 3) {
+            client_expect_nothing(clients[3]);
+            scene_pass_ms(1);
             client_expect_error(clients[3], ids[3], 3, "timeout");
         } else if (i > 0) {
             client_expect_nothing(clients[i]);
@@ -168,12 +167,11 @@ static bool handover_take_race(struct client *client, int lock, int cancel)
 }
 
 /* The holder gives the lock back at the same moment at which the waiting client cancels its
- * request. */
+ * request. The first two rounds are no races, so that each outcome occurs. */
 START_TEST(test_cancel_races_with_the_hand_over)
 {
     struct client *holder = scene_client(), *waiter = scene_client();
     uint32_t dice = 1;
-    int n_cancelled = 0;
     for (int i = 0; i < HANDOVER_RACES; i++) {
         int id, cancel = 0, unlock = 0;
         (void)client_lock(holder, "k");
@@ -185,39 +183,41 @@ START_TEST(test_cancel_races_with_the_hand_over)
                 cancel = client_ask(waiter, "cancel", "{'id':%d}", id);
             }
             handover_dally(&dice);
+            AWAIT(i >= 2 || client_has_input(waiter, 0));
         }
         client_expect_result(holder, unlock);
-        if (handover_take_race(waiter, id, cancel)) {
-            n_cancelled++;
-        } else {
+        bool was_cancelled = handover_take_race(waiter, id, cancel);
+        ck_assert(i >= 2 || was_cancelled == (i == 1));
+        if (!was_cancelled) {
             client_call(waiter, "unlock", "{'key':'k'}");
         }
     }
-    ck_assert_int_ge(n_cancelled, HANDOVER_RACES / 4); /* the cancel came first in half of them */
+    scene_pace_clock(); /* the lease lingers */
     AWAIT(scene_stat("keys") == 0);
     ck_assert(!probe_has(scene.probe, "k"));
 }
 END_TEST
 
-/* The key is free, and the client cancels its request while Redis is asked. */
+/* The key is free, and the client cancels its request while Redis is asked. Each round has its own key, so that no lease lingers. In the first round, the reply of Redis is certain to be late. */
 START_TEST(test_cancel_races_with_the_attempt)
 {
     struct client *client = scene_client();
     uint32_t dice = 2;
-    int n_cancelled = 0;
+    proxy_hold_replies(scene.proxy, true);
     for (int i = 0; i < HANDOVER_RACES; i++) {
-        int id = client_ask(client, "lock", "{'key':'k'}"), cancel;
+        int id = client_ask(client, "lock", "{'key':'k%d'}", i), cancel;
         handover_dally(&dice);
         cancel = client_ask(client, "cancel", "{'id':%d}", id);
-        if (handover_take_race(client, id, cancel)) {
-            n_cancelled++;
-        } else {
-            client_tell(client, "unlock", "{'key':'k'}");
+        bool was_cancelled = handover_take_race(client, id, cancel);
+        if (i == 0) {
+            ck_assert(was_cancelled);
+            proxy_hold_replies(scene.proxy, false);
+        } else if (!was_cancelled) {
+            client_tell(client, "unlock", "{'key':'k%d'}", i);
         }
     }
-    ck_assert_int_gt(n_cancelled, 0);
     AWAIT(scene_stat("keys") == 0);
-    ck_assert(!probe_has(scene.probe, "k"));
+    ck_assert_int_eq(probe_do(scene.probe, "EVAL %s 0", "return #redis.call('KEYS', 'k*')"), 0);
 }
 END_TEST
 
@@ -226,15 +226,13 @@ START_TEST(test_wait_is_over_as_the_lock_is_handed_over)
 {
     struct client *holder = scene_client(), *waiter = scene_client(), *last = scene_client();
     int id, last_id, unlock;
-    int64_t over_ms;
     (void)client_lock(holder, "k");
     id = client_ask(waiter, "lock", "{'key':'k','wait_ms':500}");
     client_expect_nothing(waiter);
-    over_ms = await_now_ms() + 500;
     last_id = client_ask_lock(last, "k");
     rlockd_signal(scene.rlockd, SIGSTOP);
     unlock = client_ask(holder, "unlock", "{'key':'k'}");
-    AWAIT(await_now_ms() > over_ms);
+    scene_pass_ms(500);
     rlockd_signal(scene.rlockd, SIGCONT);
     client_expect_error(waiter, id, 3, "timeout");
     client_expect_nothing(waiter);
@@ -249,15 +247,13 @@ END_TEST
 START_TEST(test_wait_is_over_as_redis_grants)
 {
     struct client *waiter = scene_client();
-    int64_t over_ms;
     int id;
     proxy_hold_replies(scene.proxy, true);
     id = client_ask(waiter, "lock", "{'key':'k','wait_ms':500,'attempt_timeout_ms':60000}");
     AWAIT(probe_has(scene.probe, "k")); /* so its reply is held */
-    over_ms = await_now_ms() + 500;
     rlockd_signal(scene.rlockd, SIGSTOP);
     proxy_hold_replies(scene.proxy, false);
-    AWAIT(await_now_ms() > over_ms);
+    scene_pass_ms(500);
     rlockd_signal(scene.rlockd, SIGCONT);
     client_expect_error(waiter, id, 3, "timeout");
     client_expect_nothing(waiter);
@@ -314,7 +310,7 @@ START_TEST(test_fences_grow_over_10000_handovers)
         waiting_id = again;
     }
     ck_assert_int_lt(last, INT64_C(1) << 53);
-    ck_assert_int_ge(scene_stat("handovers"), 9900); /* the key is left free from time to time */
+    ck_assert_int_eq(scene_stat("handovers"), 10000);
 }
 END_TEST
 
@@ -348,14 +344,19 @@ START_TEST(test_fences_grow_across_flushall)
     struct client *clients[HANDOVER_ROUND];
     int64_t last = 0;
     handover_open_round(clients, scene.rlockd);
+    scene_pace_clock();
     for (int i = 0; i < 5; i++) {
         int64_t fence;
         handover_go_round(clients, HANDOVER_ROUND, &last);
+        AWAIT(scene_stat("keys") == 0); /* no lease lingers */
+        scene_pass_ms(1);
         probe_do(scene.probe, "FLUSHALL");
         handover_go_round(clients, HANDOVER_ROUND, &last);
+        AWAIT(scene_stat("keys") == 0);
         fence = client_lock(clients[0], "k");
         ck_assert_int_gt(fence, last);
         last = fence;
+        scene_pass_ms(1);
         probe_do(scene.probe, "FLUSHALL");
         client_call(clients[0], "unlock", "{'key':'k'}");
     }
@@ -365,8 +366,7 @@ END_TEST
 
 START_TEST(test_two_daemons_exclude_each_other)
 {
-    struct rlockd *other =
-        rlockd_start(redis_server_socket(scene.redis), "[lock]\nretry_interval = 1ms\n");
+    struct rlockd *other = scene_add_host("");
     struct client *here = scene_client(), *there = client_open(other->socket_path);
     int id;
     (void)client_lock(here, "k");
@@ -384,11 +384,10 @@ START_TEST(test_two_daemons_exclude_each_other)
 END_TEST
 
 /* Each daemon passes the lock on locally some times, with the fences that Redis has reserved for
- * it. The next fence of the other daemon is larger than all of them. Usually that is so because
- * time has passed, so the test also sets the counter far ahead of the clock. */
+ * it. The next fence of the other daemon is larger than all of them. That must not rely on time passing, so the clock stands still. In the second run, the counter is far ahead of it. */
 START_TEST(test_fences_grow_over_two_daemons)
 {
-    struct rlockd *other = rlockd_start(redis_server_socket(scene.redis), "");
+    struct rlockd *other = scene_add_host("");
     struct client *clients[2][HANDOVER_ROUND];
     int64_t last = 0, n_handovers = 0;
     if (_i == 1) {

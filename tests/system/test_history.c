@@ -18,7 +18,7 @@ static void history_open_with(const char *log)
     char extra[256], path[SCRATCH_PATH_CAP];
     (void)snprintf(extra, sizeof(extra), "[session]\njournal = %s\n[log]\n%s",
                    scratch_path(path, "journal"), log);
-    scene_open(extra);
+    scene_open_still(scene_open, extra);
 }
 
 static void history_open(void)
@@ -66,6 +66,7 @@ START_TEST(test_how_they_ended)
     client_close(other);
     AWAIT(json_array_size(history_grants(client, "{'key':'gone'}")) == 1);
     client_call(client, "lock", "{'key':'too long','max_hold_ms':1}");
+    scene_pass_ms(1);
     (void)client_expect_notice(client, "lost");
     client_lock(client, "forced");
     (void)client_ask(scene_client(), "force_unlock", "{'key':'forced'}");
@@ -132,19 +133,28 @@ START_TEST(test_many)
 }
 END_TEST
 
+static bool history_knows_command(struct client *client, const char *key)
+{
+    const json_t *lock = client_call(client, "inspect", "{'key':'%s'}", key);
+    const json_t *holder = json_object_get(lock, "holder");
+    return json_is_object(holder) && strstr(member_text(holder, "command"), key) != NULL;
+}
+
 START_TEST(test_rlock)
 {
     char *said = rlock_says(0, "history", NULL);
     ck_assert_str_eq(said, "");
-    do { /* on a busy machine, it may have ended before the daemon has read its command */
-        free(said);
-        ck_assert_int_eq(rlock_status("run", "nightly", "--", "true", NULL), 0);
-        said = rlock_says(0, "history", "nightly", NULL);
-    } while (strstr(said, " rlock\n") != NULL);
+    free(said);
+    struct client *client = scene_client();
+    struct command *run = rlock_start("run", "nightly", "--", "cat", NULL);
+    AWAIT(history_knows_command(client, "nightly"));
+    command_close_input(run);
+    ck_assert_int_eq(command_wait(run), 0);
+    said = rlock_says(0, "history", "nightly", NULL);
     ck_assert_ptr_nonnull(strstr(said, "ENDED"));
     ck_assert_ptr_nonnull(strstr(said, " nightly "));
     ck_assert_ptr_nonnull(strstr(said, " released "));
-    ck_assert_ptr_nonnull(strstr(said, "run nightly -- true"));
+    ck_assert_ptr_nonnull(strstr(said, "run nightly -- cat"));
     free(said);
     said = rlock_says(0, "history", "daily", NULL);
     ck_assert_str_eq(said, "");

@@ -8,6 +8,7 @@
  */
 
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>
 #include <poll.h>
@@ -31,10 +32,10 @@ static int64_t hosts_n_listening(void)
 
 static void hosts_open_with(const char *extra, int n)
 {
-    scene_open(extra);
+    scene_open_still(scene_open, extra);
     hosts[0] = scene.rlockd;
     for (n_hosts = 1; n_hosts < n; n_hosts++) {
-        hosts[n_hosts] = rlockd_start(redis_server_socket(scene.redis), extra);
+        hosts[n_hosts] = scene_add_host(extra);
     }
     AWAIT(hosts_n_listening() == n);
 }
@@ -46,7 +47,8 @@ static void hosts_open_patient(void)
 
 static void hosts_open_usual(void)
 {
-    hosts_open_with("[lock]\nwait = forever\n", 3);
+    hosts_open_with("", 3);
+    scene_pace_clock();
 }
 
 static void hosts_open_lingering(void)
@@ -142,7 +144,7 @@ START_TEST(test_a_place_outlives_a_replacement)
     (void)client_lock(a, "k");
     int b_id = hosts_wait(b, 1), c_id = hosts_wait(c, 2);
     (void)client_call(hosts_client(1), "replace", "{}");
-    AWAIT(hosts_n_listening() == n_hosts);
+    AWAIT(hosts_stat(1, "redis_up") == 1 && hosts_n_listening() == n_hosts);
     (void)client_call(a, "unlock", "{'key':'k'}");
     (void)hosts_expect_grant(b, b_id);
     client_expect_nothing(c);
@@ -240,10 +242,12 @@ START_TEST(test_the_next_in_the_queue_is_stopped)
     int64_t first = client_lock(a, "k"), second, third;
     int b_id = hosts_wait(b, 1), c_id = hosts_wait(c, 2);
     rlockd_signal(hosts[1], SIGSTOP);
+    scene_pace_clock_without(hosts[1]);
     client_call(a, "unlock", "{'key':'k'}");
     second = hosts_expect_grant(c, c_id);
     ck_assert_int_gt(second, first);
     rlockd_signal(hosts[1], SIGCONT);
+    scene_pace_clock();
     AWAIT(hosts_queued() == 1);
     client_expect_nothing(b);
     client_call(c, "unlock", "{'key':'k'}");
@@ -260,6 +264,7 @@ START_TEST(test_the_holders_daemon_dies)
     int id = hosts_wait(b, 1);
     rlockd_signal(hosts[0], SIGKILL);
     rlockd_wait(hosts[0]);
+    scene_pace_clock();
     ck_assert_int_gt(hosts_expect_grant(b, id), first);
     client_call(b, "unlock", "{'key':'k'}");
     hosts_expect_clean();
@@ -302,14 +307,13 @@ START_TEST(test_nobody_may_speak)
 {
     struct client *a = hosts_client(0), *b = hosts_client(1), *c = hosts_client(0);
     int b_id, c_id;
-    if (!probe_is_at_least(scene.probe, 602, "hosts that may not speak")) {
-        return;
-    }
+    skip_unless_redis(scene.probe, 602);
     probe_do(scene.probe, "ACL SETUSER default resetchannels");
     probe_do(scene.probe, "CLIENT KILL TYPE pubsub");
     client_call(a, "lock", "{'key':'k','ttl_ms':1000}");
     b_id = hosts_wait(b, 1);
-    AWAIT(hosts_stat(0, "renewals") >= 2);
+    int64_t renewals = hosts_stat(0, "renewals");
+    AWAIT(hosts_stat(0, "renewals") >= renewals + 2);
     c_id = client_ask_lock(c, "k");
     client_call(a, "unlock", "{'key':'k'}");
     hosts_expect_grant(b, b_id); /* not c, which asked after the renewal had reported b */
@@ -381,6 +385,7 @@ START_TEST(test_nobody_recalls_himself)
     int id;
     client_call(a, "lock", "{'key':'k','ttl_ms':300,'auto_refresh':false}");
     id = hosts_wait(b, 0);
+    scene_pace_clock();
     hosts_expect_grant(b, id);
     client_call(b, "unlock", "{'key':'k'}");
     ck_assert_int_eq(hosts_stat(0, "recalls"), 0);
@@ -439,7 +444,7 @@ START_TEST(test_rights_that_suffice)
     snprintf(extra, sizeof(extra),
              "username = broker\npassword_file = %s\n[lease]\nprefix = p:\n" HOSTS_HOUR, path);
     for (int i = 0; i < 2; i++) {
-        daemons[i] = rlockd_start(redis_server_socket(scene.redis), extra);
+        daemons[i] = scene_add_host(extra);
         clients[i] = client_open(daemons[i]->socket_path);
     }
     AWAIT(hosts_n_listening() == n_hosts + 2);
@@ -474,6 +479,10 @@ START_TEST(test_taken_away)
     if (!is_now) {
         client_expect_nothing(next);
         client_expect_error(holder, client_ask(holder, "unlock", "{'key':'k'}"), 2, "not_held");
+    } else {
+        ck_assert(!probe_has(scene.probe, "k"));
+        scene_pass_ms(30001); /* no message announces the deletion, so the next attempt finds it */
+        scene_pace_clock();
     }
     (void)hosts_expect_grant(next, id);
     (void)client_call(next, "unlock", "{'key':'k'}");
@@ -593,11 +602,10 @@ START_TEST(test_a_poller_takes_its_turns)
         clients[i] = hosts_client(i % 2);
         client_ask(clients[i], "lock", "{'key':'k'}");
     }
-    while (atomic_load(&board->n_turns) < POLLER_TURNS) {
+    while (atomic_load(&board->n_turns) < POLLER_TURNS || hosts_stat(0, "handoffs") == 0) {
         poller_serve(board, clients, n_clients, _i == 1);
     }
     ck_assert_int_eq(atomic_load(&board->n_overlaps), 0);
-    ck_assert_int_gt(hosts_stat(0, "handoffs"), 0);
 }
 END_TEST
 
@@ -607,22 +615,20 @@ START_TEST(test_a_lease_lingers)
 {
     struct client *a = hosts_client(0);
     int64_t n_calls = hosts_stat(0, "attempts") + hosts_stat(0, "renewals");
-    int64_t fence = 0, start_ms = await_now_ms();
+    int64_t fence = 0;
     for (int i = 0; i < 1000; i++) {
         int64_t next = client_lock(a, "k");
         ck_assert_int_gt(next, fence);
         fence = next;
         client_call(a, "unlock", "{'key':'k'}");
     }
-    /* One to get the key, more for fences, and three a second to leave the key free for a
-     * moment. */
-    int64_t n_seconds = (await_now_ms() - start_ms) / 1000 + 1;
-    ck_assert_int_le(hosts_stat(0, "attempts") + hosts_stat(0, "renewals"),
-                     n_calls + 7 + 3 * n_seconds);
+    /* one to get the key, and more for fences */
+    ck_assert_int_le(hosts_stat(0, "attempts") + hosts_stat(0, "renewals"), n_calls + 7);
     ck_assert(member_is(client_call(a, "inspect", "{'key':'k'}"), "state", "free"));
     ck_assert_uint_eq(json_array_size(json_object_get(client_call(a, "list", "{}"), "locks")), 0);
     ck_assert(probe_has(scene.probe, "k"));
-    hosts_expect_clean(); /* after its second */
+    scene_pass_ms(1000);
+    hosts_expect_clean();
 }
 END_TEST
 

@@ -26,9 +26,9 @@ static void journal_open_with(void (*open)(const char *extra), const char *more)
     ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &files), 0);
     files.rlim_cur = files.rlim_max;
     ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &files), 0);
-    (void)snprintf(extra, sizeof(extra), "[lease]\nttl = 1h\n%s[session]\njournal = %s\n", more,
+    (void)snprintf(extra, sizeof(extra), "%s[session]\njournal = %s\n", more,
                    scratch_path(journal_path, "journal"));
-    open(extra);
+    scene_open_still(open, extra);
 }
 
 static void journal_open_default(void)
@@ -212,7 +212,7 @@ START_TEST(test_a_user_above_the_limit_can_return)
     struct client *client = session_client(&token, SESSION_LONG_MS);
     journal_call_all(client, "lock", "row/", "");
     (void)snprintf(extra, sizeof(extra),
-                   "[lease]\nttl = 1h\n[limits]\nmemory_per_user = %dk\n[session]\njournal = %s\n",
+                   "[limits]\nmemory_per_user = %dk\n[session]\njournal = %s\n",
                    (int)(journal_charged(client) / 1024 * 6 / 10), journal_path);
     rlockd_configure(scene.rlockd, redis_server_socket(scene.redis), extra);
     journal_restart(SIGTERM);
@@ -224,8 +224,7 @@ END_TEST
 
 START_TEST(test_no_journal_is_no_charge)
 {
-    struct rlockd *without =
-        rlockd_start(redis_server_socket(scene.redis), "[session]\njournal = none\n");
+    struct rlockd *without = scene_add_host("[session]\njournal = none\n");
     struct client *clients[] = {client_open(without->socket_path), scene_client()};
     int64_t for_lock[2];
     for (int i = 0; i < 2; i++) {
@@ -242,7 +241,7 @@ END_TEST
 
 static void journal_open_lingering(void)
 {
-    journal_open_with(scene_open_with_proxy, "linger = 1h\n");
+    journal_open_with(scene_open_with_proxy, "[lease]\nlinger = 1h\n");
 }
 
 /* In even rounds the client has a session. */

@@ -13,12 +13,11 @@
 #include <stdatomic.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 Suite *test_kinds_suite(void);
 
-enum { KINDS_CLIENTS = 12, KINDS_MS = 400 };
+enum { KINDS_CLIENTS = 12, KINDS_TURNS = 50 };
 
 static struct rlockd *hosts[2];
 
@@ -30,15 +29,15 @@ static struct board {
 
 static void kinds_open_with(const char *extra)
 {
-    scene_open(extra);
+    scene_open_still(scene_open, extra);
     hosts[0] = scene.rlockd;
-    hosts[1] = rlockd_start(redis_server_socket(scene.redis), extra);
+    hosts[1] = scene_add_host(extra);
     board = mmap(NULL, sizeof(*board), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 }
 
 static void kinds_open(void)
 {
-    kinds_open_with("[lock]\nwait = forever\n");
+    kinds_open_with("");
 }
 
 static void kinds_open_resting(void)
@@ -58,22 +57,33 @@ static struct client *kinds_client(int host)
     return client_open(hosts[host]->socket_path);
 }
 
-static int64_t kinds_now_ms(void)
+/* Returns when Redis has noticed, so that no try waits for that daemon. */
+static void kinds_kill_other_host(void)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return now.tv_sec * 1000 + now.tv_nsec / 1000000;
+    rlockd_signal(hosts[1], SIGKILL);
+    AWAIT(probe_n_listening(scene.probe) == 1);
+}
+
+/* All clients go on until the slowest has had its turns. */
+static bool kinds_is_done(void)
+{
+    for (int i = 0; i < KINDS_CLIENTS; i++) {
+        if (board->n_grants[i] < KINDS_TURNS) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Runs each client in a process of its own, which ends by itself. */
-static void kinds_run(void (*loop)(int self, struct client *client, int64_t until_ms))
+static void kinds_run(void (*loop)(int self, struct client *client))
 {
     pid_t pids[KINDS_CLIENTS];
-    int64_t until_ms = kinds_now_ms() + KINDS_MS;
+    scene_pace_clock();
     for (int i = 0; i < KINDS_CLIENTS; i++) {
-        pids[i] = fork();
+        pids[i] = scratch_fork();
         if (pids[i] == 0) {
-            loop(i, kinds_client(i % 2), until_ms);
+            loop(i, kinds_client(i % 2));
             _exit(0);
         }
     }
@@ -81,19 +91,20 @@ static void kinds_run(void (*loop)(int self, struct client *client, int64_t unti
         int status;
         ck_assert_int_eq(waitpid(pids[i], &status, 0), pids[i]);
         ck_assert_int_eq(status, 0);
-        ck_assert_int_gt(board->n_grants[i], 0);
     }
     ck_assert_int_eq(board->n_wrong, 0);
-    ck_assert_int_eq(probe_do(scene.probe, "EXISTS k"), 0);
+    scene_stop_clock();
+    scene_pass_ms(100); /* the longest time that a lease lingers */
+    AWAIT(!probe_has(scene.probe, "k"));
 }
 
 /* --- readers and writers ---------------------------------------------------------------------- */
 
-static void read_or_write(int self, struct client *client, int64_t until_ms)
+static void read_or_write(int self, struct client *client)
 {
     bool is_writer = self < 2;
     _Atomic int *mine = is_writer ? &board->n_writers : &board->n_readers;
-    while (kinds_now_ms() < until_ms) {
+    while (!kinds_is_done()) {
         client_call(client, "lock", is_writer ? "{'key':'k'}" : "{'key':'k','mode':'shared'}");
         atomic_fetch_add(mine, 1);
         board->n_grants[self]++;
@@ -127,9 +138,9 @@ END_TEST
 
 /* --- permits ---------------------------------------------------------------------------------- */
 
-static void take_a_permit(int self, struct client *client, int64_t until_ms)
+static void take_a_permit(int self, struct client *client)
 {
-    while (kinds_now_ms() < until_ms) {
+    while (!kinds_is_done()) {
         client_call(client, "lock", "{'key':'k','limit':3}");
         board->n_wrong += atomic_fetch_add(&board->n_inside, 1) >= 3;
         board->n_grants[self]++;
@@ -150,11 +161,10 @@ START_TEST(test_a_dead_host_gives_its_permits_back)
     client_call(kinds_client(1), "lock", "{'key':'k','limit':2,'ttl_ms':400}");
     struct client *a = kinds_client(0), *b = kinds_client(0);
     client_call(a, "lock", "{'key':'k','limit':2}");
-    rlockd_signal(hosts[1], SIGKILL);
-    int64_t killed_at_ms = kinds_now_ms();
+    kinds_kill_other_host();
     client_expect_error(b, client_ask(b, "try_lock", "{'key':'k','limit':2}"), 1, "held");
-    client_call(b, "lock", "{'key':'k','limit':2}");
-    ck_assert_int_lt(kinds_now_ms() - killed_at_ms, 5000);
+    scene_pass_ms(401);
+    client_call(b, "try_lock", "{'key':'k','limit':2}");
 }
 END_TEST
 
@@ -162,9 +172,9 @@ END_TEST
 
 /* Pairs of four keys in any order. If each client took them in its own order, two would soon
  * deadlock. */
-static void take_a_pair(int self, struct client *client, int64_t until_ms)
+static void take_a_pair(int self, struct client *client)
 {
-    for (int round = self; kinds_now_ms() < until_ms; round++) {
+    for (int round = self; !kinds_is_done(); round++) {
         int one = round % 4, other = (round / 4 + self) % 4;
         if (one == other || self % 3 == 0) {
             client_call(client, "lock", "{'key':'%d'}", one);
@@ -190,9 +200,10 @@ START_TEST(test_at_least)
 {
     static const char once[] = "{'key':'k','at_least_ms':60000,'ttl_ms':100}";
     struct client *a = kinds_client(0), *b = kinds_client(1);
+    scene_pace_clock();
     client_call(b, "try_lock", once);
     client_expect_error(a, client_ask(a, "try_lock", once), 1, "held");
-    rlockd_signal(hosts[1], SIGKILL);
+    kinds_kill_other_host();
     ck_assert_int_gt(probe_do(scene.probe, "PTTL k"), 50000);
     client_expect_error(a, client_ask(a, "try_lock", once), 1, "held");
     probe_do(scene.probe, "DEL k");
@@ -227,7 +238,6 @@ static int64_t kinds_await_rest(struct client *client, const char *key)
 START_TEST(test_rest_after_a_loss)
 {
     struct client *here = kinds_client(0), *there = kinds_client(1);
-    AWAIT(client_stat(there, "redis_up") == 1);
     client_call(here, "lock", "{'key':'crash'}");
     ck_assert_int_gt(probe_ttl_ms(scene.probe, "crash"), 80000); /* if the whole host fails */
     client_close(here);

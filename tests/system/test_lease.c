@@ -13,11 +13,11 @@ Suite *test_lease_suite(void);
 enum { LEASE_TTL_MS = 60000, LEASE_HOLDERS = 3 };
 
 /* The link does not break when a test stops Redis for less than a ttl. */
-#define LEASE_CONF "timeout = 60s\nreconnect_min = 10ms\nreconnect_max = 50ms\n"
+#define LEASE_CONF "timeout = 60s\n"
 
 static void lease_open(void)
 {
-    scene_open_with_clock(scene_open_with_proxy, LEASE_CONF);
+    scene_open_still(scene_open_with_proxy, LEASE_CONF);
 }
 
 static void lease_expect_lost(struct client *client, const char *reason, int64_t fence)
@@ -78,6 +78,7 @@ START_TEST(test_renewed_after_one_timed_out)
     scene_pass_ms(10000);
     AWAIT(scene_stat("renewals") > renewals); /* one without an answer, */
     scene_pass_ms(5000);
+    scene_pace_clock();
     AWAIT(scene_stat("renewals") > renewals + 1); /* and its repetition */
     ck_assert_int_lt(probe_ttl_ms(scene.probe, "k"), 20000);
     proxy_hold_requests(scene.proxy, false);
@@ -168,6 +169,7 @@ START_TEST(test_lost_max_hold)
     json_t *grant = client_call(client, "lock", "{'key':'k','ttl_ms':500,'max_hold_ms':200}");
     int64_t fence = member_int(grant, "fence");
     int id = client_ask_lock(waiter, "k");
+    scene_pass_ms(200);
     lease_expect_lost(client, "max_hold", fence);
     lease_expect_not_held(client, "unlock", "max_hold");
     ck_assert_int_gt(member_int(client_expect_result(waiter, id), "fence"), fence);
@@ -180,10 +182,13 @@ START_TEST(test_lost_ttl)
     json_t *grant = client_call(client, "lock", "{'key':'k','ttl_ms':400,'auto_refresh':false}");
     int64_t fence = member_int(grant, "fence");
     int64_t valid_until_ms = member_int(grant, "valid_until_ms");
+    scene_pass_ms(valid_until_ms - 100 - scene_now_ms());
+    client_expect_nothing(client);
+    scene_pass_ms(100);
     lease_expect_lost(client, "ttl", fence);
-    ck_assert_int_ge(await_now_ms(), valid_until_ms - 100);
     ck_assert_int_eq(scene_stat("renewals"), 0);
     lease_expect_not_held(client, "unlock", "ttl");
+    scene_pace_clock();
     AWAIT(!probe_has(scene.probe, "k"));
 }
 END_TEST
@@ -208,6 +213,7 @@ START_TEST(test_lost_shutdown)
 {
     struct client *client = scene_client();
     int64_t fence = client_lock(client, "k");
+    shifted_clock_stop_monotonic(scene.clock); /* the shutdown waits for the holder */
     rlockd_signal(scene.rlockd, SIGTERM);
     lease_expect_lost(client, "shutdown", fence);
     client_call(client, "unlock", "{'key':'k'}");
@@ -306,6 +312,7 @@ static void lease_risk_redis(void (*silence)(void), void (*speak)(void))
     scene_pass_ms(LEASE_TTL_MS * 6 / 10);
     client_expect_notice(client, "at_risk");
     speak();
+    scene_pace_clock();
     safe = client_expect_notice(client, "safe");
     ck_assert_int_eq(member_int(safe, "fence"), fence);
     ck_assert_int_gt(member_int(safe, "valid_until_ms"), valid_until_ms);
@@ -362,6 +369,7 @@ START_TEST(test_lost_comes_first_after_a_pause)
     ck_assert_str_eq(json_string_value(client_expect_result(client, ping)), "pong");
     ck_assert_str_eq(member_text(client_expect_error(client, unlock, 2, "not_held"), "why"),
                      "expired");
+    scene_pace_clock();
     ck_assert_int_gt(member_int(client_expect_result(waiter, id), "fence"), fence);
     ck_assert_int_gt(scene_stat("attempts"), attempts);
     ck_assert_int_eq(scene_stat("handovers"), 0);

@@ -8,6 +8,7 @@
 
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -54,9 +55,11 @@ START_TEST(test_max_hold_and_ttl)
 {
     struct client *client = scene_client();
     int64_t fence = losses_lock(client, "k", ",'max_hold_ms':1");
+    scene_pass_ms(1);
     losses_expect_lost(client, "max_hold");
     losses_expect("k", fence, "max_hold");
     fence = losses_lock(client, "m", ",'ttl_ms':100,'auto_refresh':false");
+    scene_pass_ms(100);
     losses_expect_lost(client, "ttl");
     losses_expect("m", fence, "ttl");
 }
@@ -67,15 +70,19 @@ START_TEST(test_deleted_taken_and_expired)
     struct client *client = scene_client();
     int64_t fence = losses_lock(client, "k", ",'ttl_ms':300");
     probe_do(scene.probe, "DEL k");
+    scene_pass_ms(100);
     losses_expect_lost(client, "deleted");
     losses_expect("k", fence, "deleted");
     fence = losses_lock(client, "m", ",'ttl_ms':300");
     probe_do(scene.probe, "SET m thief");
+    scene_pass_ms(100);
     losses_expect_lost(client, "taken");
     losses_expect("m", fence, "taken");
     fence = losses_lock(client, "n", ",'ttl_ms':1000");
     scene_stop_redis();
+    scene_pass_ms(600);
     client_expect_notice(client, "at_risk");
+    scene_pass_ms(400);
     losses_expect_lost(client, "expired");
     losses_expect("n", fence, "expired");
     scene_continue_redis();
@@ -101,6 +108,7 @@ START_TEST(test_foreign_text)
 {
     struct client *client = scene_client();
     int64_t fence = losses_lock(client, "a\\\" reason=\\\"\\u00e4\\\\", ",'max_hold_ms':1");
+    scene_pass_ms(1);
     losses_expect_lost(client, "max_hold");
     losses_expect("a\\x22 reason=\\x22\\xc3\\xa4\\x5c", fence, "max_hold");
 }
@@ -110,6 +118,7 @@ START_TEST(test_shutdown_is_no_loss)
 {
     struct client *client = scene_client();
     (void)losses_lock(client, "k", "");
+    shifted_clock_stop_monotonic(scene.clock); /* the shutdown waits for the holder */
     rlockd_signal(scene.rlockd, SIGTERM);
     losses_expect_lost(client, "shutdown");
     client_call(client, "unlock", "{'key':'k'}");
@@ -124,9 +133,11 @@ START_TEST(test_level)
     struct client *client = scene_client();
     int64_t fence;
     (void)losses_lock(client, "k", ",'max_hold_ms':1");
+    scene_pass_ms(1);
     losses_expect_lost(client, "max_hold");
     fence = losses_lock(client, "m", ",'ttl_ms':300");
     probe_do(scene.probe, "DEL m");
+    scene_pass_ms(100);
     losses_expect_lost(client, "deleted");
     losses_expect("m", fence, "deleted");
     ck_assert_int_eq(rlockd_log_count(scene.rlockd, "lost key="), 1);
@@ -135,42 +146,40 @@ END_TEST
 
 static void losses_open_warning(void)
 {
-    scene_open("[log]\nlevel = warning\n");
+    scene_open_still(scene_open, "[log]\nlevel = warning\n");
 }
 
 /* One user loses locks by the hundred, over connections that come and go; another loses one. */
 START_TEST(test_flood_of_another_user)
 {
+    skip_unless_root();
     struct client *client = scene_client(), *flood;
     int64_t fence;
-    int n_lines;
     for (int i = 0; i < LOSSES_FLOOD; i++) {
         flood = scene_client_as(OTHER_USER);
         (void)losses_lock(flood, "flood", ",'max_hold_ms':1");
+        scene_pass_ms(1);
         losses_expect_lost(flood, "max_hold");
         client_close(flood);
     }
     fence = losses_lock(client, "k", ",'max_hold_ms':1");
+    scene_pass_ms(1);
     losses_expect_lost(client, "max_hold");
     losses_expect("k", fence, "max_hold");
-    n_lines = rlockd_log_count(scene.rlockd, "uid=65534");
-    ck_assert_int_ge(n_lines, LOSSES_LINES_MAX);
-    ck_assert_int_lt(n_lines, LOSSES_FLOOD);
+    ck_assert_int_eq(rlockd_log_count(scene.rlockd, "uid=65534"), LOSSES_LINES_MAX);
 }
 END_TEST
 
 Suite *test_losses_suite(void)
 {
     Suite *suite = suite_create("system: losses");
-    TCase *tcase = scene_case(suite, "losses", scene_open_default);
+    TCase *tcase = scene_case(suite, "losses", scene_open_still_default);
     tcase_add_test(tcase, test_max_hold_and_ttl);
     tcase_add_test(tcase, test_deleted_taken_and_expired);
     tcase_add_test(tcase, test_forced);
     tcase_add_test(tcase, test_foreign_text);
     tcase_add_test(tcase, test_shutdown_is_no_loss);
-    if (other_user_is_possible("losses of another user")) {
-        tcase_add_test(tcase, test_flood_of_another_user);
-    }
+    tcase_add_test(tcase, test_flood_of_another_user);
     tcase = scene_case(suite, "only warnings", losses_open_warning);
     tcase_add_test(tcase, test_level);
     return suite;

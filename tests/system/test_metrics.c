@@ -8,7 +8,9 @@
 
 #include "tests/lib/command.h"
 #include "tests/lib/other_user.h"
+#include "tests/lib/port.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -31,7 +33,7 @@ static void metrics_open(void)
     char extra[SCRATCH_PATH_CAP + 64];
     snprintf(extra, sizeof(extra), "[listen]\nmode = 0640\n[metrics]\nlisten = unix://%s\n",
              scratch_path(metrics_path, "metrics.sock"));
-    scene_open(extra);
+    scene_open_still(scene_open, extra);
 }
 
 static int metrics_connect(void)
@@ -137,7 +139,8 @@ START_TEST(test_slow_ones)
     int fds[METRICS_SLOW_ONES];
     struct client *client = scene_client();
     client_query(client, "ping");
-    int n_fds = rlockd_n_fds(scene.rlockd);
+    ino_t sockets[SCENE_SOCKETS_MAX];
+    int n_sockets = scene_list_sockets(sockets);
     for (int i = 0; i < METRICS_SLOW_ONES; i++) {
         fds[i] = metrics_connect();
         if (i % 2 == 0) {
@@ -145,12 +148,12 @@ START_TEST(test_slow_ones)
         }
     }
     client_lock(client, "a");
-    ck_assert_int_le(rlockd_n_fds(scene.rlockd), n_fds + 8);
+    ck_assert_int_le(scene_list_sockets(sockets), n_sockets + 8);
     AWAIT(rlockd_is_asleep(scene.rlockd));
     for (int i = 0; i < METRICS_SLOW_ONES; i++) {
         close(fds[i]);
     }
-    AWAIT(rlockd_n_fds(scene.rlockd) == n_fds);
+    AWAIT(scene_list_sockets(sockets) == n_sockets);
     metrics_expect(metrics_get(), "\nrlockd_leases_held 1\n");
 }
 END_TEST
@@ -198,9 +201,7 @@ END_TEST
 /* Over the daemon's socket, users see only themselves, and an administrator sees all. */
 START_TEST(test_other_users)
 {
-    if (!other_user_is_possible("metrics of users")) {
-        return;
-    }
+    skip_unless_root();
     other_user_let_in(scene.rlockd->socket_path);
     struct client *root = scene_client(), *other = scene_client_as(OTHER_USER);
     client_lock(root, "a");
@@ -227,15 +228,15 @@ static void metrics_move(const char *listen)
     rlockd_reload(scene.rlockd);
 }
 
-/* Reserves a free port on the loopback address. */
+/* Binds a port of the loopback address that stays reserved when the socket is closed. */
 static int metrics_bind(struct sockaddr_in *address)
 {
-    socklen_t len = sizeof(*address);
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     *address =
         (struct sockaddr_in){.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    ck_assert_int_eq(bind(fd, (struct sockaddr *)address, len), 0);
-    ck_assert_int_eq(getsockname(fd, (struct sockaddr *)address, &len), 0);
+    address->sin_port = htons((uint16_t)port_reserve());
+    ck_assert_int_eq(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
+    ck_assert_int_eq(bind(fd, (struct sockaddr *)address, sizeof(*address)), 0);
     return fd;
 }
 

@@ -27,12 +27,12 @@ static void returns_open(void)
     char extra[SCRATCH_PATH_CAP + 64], path[SCRATCH_PATH_CAP];
     (void)snprintf(extra, sizeof(extra), "[session]\njournal = %s\n",
                    scratch_path(path, "journal"));
-    scene_open(extra);
+    scene_open_still(scene_open, extra);
 }
 
 static void returns_open_with_clock(void)
 {
-    scene_open_with_clock(scene_open_with_proxy, "");
+    scene_open_still(scene_open_with_proxy, "");
 }
 
 static void returns_restart(int signo)
@@ -211,6 +211,7 @@ START_TEST(test_a_stopping_daemon_leaves_requests_to_the_next)
 {
     struct client *client = named_client(), *holder = scene_client();
     (void)client_lock(holder, "other");
+    shifted_clock_stop_monotonic(scene.clock); /* the shutdown waits for the holder */
     rlockd_signal(scene.rlockd, SIGTERM);
     (void)client_expect_notice(holder, "lost");
     named_ask(client, 1, "lock", "{'key':'k'}");
@@ -218,6 +219,7 @@ START_TEST(test_a_stopping_daemon_leaves_requests_to_the_next)
     client_close(holder);
     client_expect_end(client);
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
+    shifted_clock_end(); /* the next daemon needs its timers */
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(rlockd_await_ready(scene.rlockd));
     (void)named_lock(named_client(), 1, "k");
@@ -232,6 +234,7 @@ START_TEST(test_without_a_grace_a_stopping_daemon_refuses)
     (void)named_lock(client, 1, "k");
     named_ask(client, 2, "lock", "{'key':'k'}");
     client_expect_nothing(client);
+    shifted_clock_stop_monotonic(scene.clock); /* the shutdown waits for the holder */
     rlockd_signal(scene.rlockd, SIGTERM);
     (void)client_expect_error(client, 2, 9, "shutting_down");
     (void)client_expect_notice(client, "lost");
@@ -247,6 +250,7 @@ START_TEST(test_the_grace_ends)
                       "{'name':'" NAMED_NAME "','closes_for_good':false,'grace_ms':1}");
     (void)named_lock(client, 1, "k");
     session_cut(client);
+    scene_pace_clock();
     AWAIT(!probe_has(scene.probe, "k"));
     client = named_client();
     named_ask(client, 1, "lock", "{'key':'k','had':true}");
@@ -294,6 +298,7 @@ START_TEST(test_a_cut_at_every_point)
     client_expect_nothing(client);
     ck_assert_int_eq(scene_stat("grants"), 2 * (int64_t)LINE_CAP);
     ck_assert_int_eq(scene_stat("unlocks"), 2 * (int64_t)LINE_CAP);
+    scene_pace_clock(); /* the leases linger */
     AWAIT(scene_stat("keys") == 0);
 }
 END_TEST

@@ -8,6 +8,7 @@
 
 #include "tests/lib/named.h"
 #include "tests/lib/other_user.h"
+#include "tests/lib/skip.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -85,7 +86,7 @@ START_TEST(test_the_id_of_a_lock_is_a_positive_integer)
     client_send(client, "{'jsonrpc':'2.0','id':7.0,'method':'lock','params':{'key':'k'}}");
     (void)named_expect(client, "{'result':{'key':'k'}}");
     (void)client_call(client, "unlock", "{'lock':7}");
-    ck_assert(!probe_has(scene.probe, "k"));
+    AWAIT(!probe_has(scene.probe, "k"));
 }
 END_TEST
 
@@ -305,6 +306,7 @@ START_TEST(test_the_cause_of_a_wait)
 {
     struct client *client = named_client();
     (void)named_lock(client, 1, "k");
+    scene_start_clock();
     named_ask(client, 2, "lock", "{'key':'k','wait_ms':1}");
     (void)named_expect(client, "{'id':2,'error':{'code':3,'data':{'cause':'held'}}}");
     scene_stop_redis();
@@ -331,8 +333,11 @@ START_TEST(test_a_short_wait_gets_the_answer_of_redis)
     named_ask(client, 2, "lock", "{'key':'taken',%s}", terms);
     client_expect_nothing(client);
     named_ask(plain, 1, "lock", "{'key':'other','wait_ms':5}");
+    client_expect_nothing(plain);
+    scene_pass_ms(5);
     (void)client_expect_error(plain, 1, 3, "timeout");
     scene_continue_redis();
+    scene_pace_clock();
     for (int i = 0; i < 2; i++) {
         json_t *reply = client_message(client);
         if (member_int(reply, "id") == 1) {
@@ -373,7 +378,7 @@ START_TEST(test_several_keys)
 
     named_ask(client, 3, "unlock", "{'lock':1}");
     (void)named_expect(client, "{'id':3,'result':{'grants':[{},{}]}}");
-    ck_assert(!probe_has(scene.probe, "a") && !probe_has(scene.probe, "b"));
+    AWAIT(!probe_has(scene.probe, "a") && !probe_has(scene.probe, "b"));
 }
 END_TEST
 
@@ -472,6 +477,7 @@ END_TEST
 
 START_TEST(test_a_name_is_valid_for_one_user)
 {
+    skip_unless_root();
     struct client *client = named_client(), *other = scene_client_as(OTHER_USER);
     (void)named_lock(client, 1, "k");
     (void)client_call(other, "hello", NAMED_HELLO);
@@ -483,6 +489,7 @@ END_TEST
 
 START_TEST(test_new_rules_do_not_affect_a_repetition)
 {
+    skip_unless_root();
     struct client *client = scene_client_as(OTHER_USER);
     (void)client_call(client, "hello", NAMED_HELLO);
     named_ask(client, 1, "lock", "{'keys':['a','b']}");
@@ -506,6 +513,7 @@ END_TEST
 /* A client that has not seen the grant has no reason to unlock after an error. */
 START_TEST(test_a_refused_repetition_leaves_nothing)
 {
+    skip_unless_root();
     struct client *client = scene_client_as(OTHER_USER);
     (void)client_call(client, "hello", NAMED_HELLO);
     named_ask(client, 1, "lock", "{'keys':['a','b']}");
@@ -521,6 +529,7 @@ END_TEST
 
 START_TEST(test_a_refresh_obeys_the_rule_of_each_key)
 {
+    skip_unless_root();
     named_configure("[acl]\nallow = nobody a\nallow = nobody b max_ttl=40s\n");
     struct client *client = scene_client_as(OTHER_USER);
     (void)client_call(client, "hello", NAMED_HELLO);
@@ -535,6 +544,7 @@ END_TEST
 /* The second reader is granted at once, so it holds the key when the core sees the refresh. */
 START_TEST(test_an_early_refresh_does_not_evade_a_rule)
 {
+    skip_unless_root();
     named_configure("[acl]\nallow = nobody k max_ttl=40s\n");
     struct client *client = scene_client_as(OTHER_USER);
     (void)client_call(client, "hello", NAMED_HELLO);
@@ -552,7 +562,7 @@ END_TEST
 Suite *test_named_sessions_suite(void)
 {
     Suite *suite = suite_create("named_sessions");
-    TCase *tcase = scene_case(suite, "rules", scene_open_default);
+    TCase *tcase = scene_case(suite, "rules", scene_open_still_default);
     tcase_add_test(tcase, test_hello_tells_no_secret);
     tcase_add_loop_test(tcase, test_mistakes, 0,
                         sizeof(named_mistakes) / sizeof(named_mistakes[0]));
@@ -583,12 +593,10 @@ Suite *test_named_sessions_suite(void)
     tcase_add_loop_test(tcase, test_a_bad_value_fails_only_its_request, 0,
                         sizeof(named_bad_values) / sizeof(named_bad_values[0]));
     tcase_add_test(tcase, test_a_long_line_fails_only_its_request);
-    if (other_user_is_possible("named sessions of other users")) {
-        tcase_add_test(tcase, test_a_name_is_valid_for_one_user);
-        tcase_add_test(tcase, test_new_rules_do_not_affect_a_repetition);
-        tcase_add_test(tcase, test_a_refused_repetition_leaves_nothing);
-        tcase_add_test(tcase, test_a_refresh_obeys_the_rule_of_each_key);
-        tcase_add_test(tcase, test_an_early_refresh_does_not_evade_a_rule);
-    }
+    tcase_add_test(tcase, test_a_name_is_valid_for_one_user);
+    tcase_add_test(tcase, test_new_rules_do_not_affect_a_repetition);
+    tcase_add_test(tcase, test_a_refused_repetition_leaves_nothing);
+    tcase_add_test(tcase, test_a_refresh_obeys_the_rule_of_each_key);
+    tcase_add_test(tcase, test_an_early_refresh_does_not_evade_a_rule);
     return suite;
 }

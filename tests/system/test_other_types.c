@@ -11,10 +11,10 @@
 #include "tests/lib/named.h"
 #include "tests/lib/nodes.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
-#include <unistd.h>
 
 Suite *test_other_types_suite(void);
 
@@ -22,8 +22,6 @@ enum {
     TYPES_EXPIRY_MS = 600000,
     TYPES_TEXT_CAP = 256,
     TYPES_POLL_MS = 100,
-    TYPES_HOLD_MS = 230,
-    TYPES_TURN_MS_MAX = 10000,
 };
 
 static const struct type {
@@ -60,18 +58,20 @@ static struct redisContext *other;
 
 static void open_server(void)
 {
-    scene_open("[lock]\nretry_interval = 5ms\n");
+    scene_open_still_default();
+    scene_pace_clock();
     other = scene.probe;
 }
 
 static void open_cluster(void)
 {
     char text[512];
+    skip_unless_all_rights();
     nodes_start();
     scene.rlockd = rlockd_prepare_text("");
     (void)snprintf(text, sizeof(text),
-                   "[listen]\nsocket = %s\n[lease]\nlinger = 0\n[lock]\nretry_interval = 5ms\n"
-                   "[redis]\nmode = cluster\nurl = %s\nfailover_pause = 0\n",
+                   "[listen]\nsocket = %s\n"
+                   "[redis]\nmode = cluster\nurl = %s\nfailover_pause = 0\ntimeout = 1m\n",
                    scene.rlockd->socket_path, nodes.url);
     rlockd_configure_text(scene.rlockd, text);
     rlockd_spawn(scene.rlockd, NULL);
@@ -162,7 +162,8 @@ static void expect_refusals(void)
         for (int i = 0; i < N_KINDS; i++) {
             put_key(type, TYPES_EXPIRY_MS);
             expect_held(client, client_ask(client, "try_lock", "{%s}", kinds[i]));
-            expect_held(client, client_ask(client, "lock", "{%s,'retry':{'max':1}}", kinds[i]));
+            expect_held(client, client_ask(client, "lock", "{%s,'retry':{'max':1,'interval_ms':5}}",
+                                           kinds[i]));
             named_ask(named, ++named_id, "lock", "{%s,'wait_ms':1}", kinds[i]);
             const json_t *data = client_expect_error(named, named_id, 3, "timeout");
             if (strstr(kinds[i], "detached") == NULL) { /* a detached lock reports no cause */
@@ -233,27 +234,8 @@ END_TEST
 
 /* --- turns ------------------------------------------------------------------------------------ */
 
-/* Plays Symfony's blocking acquire. It exits when it has created the key. */
-static _Noreturn void poll_for_key(void)
-{
-    struct redisContext *redis = probe_open(redis_server_socket(scene.redis));
-    do {
-        (void)poll(NULL, 0, TYPES_POLL_MS);
-    } while (probe_do(redis, "EVAL %s 1 k %d",
-                      "if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end "
-                      "redis.call('ZADD', KEYS[1], 1, 'owner') "
-                      "return redis.call('PEXPIRE', KEYS[1], ARGV[1])",
-                      TYPES_EXPIRY_MS) == 0);
-    _exit(0);
-}
-
-static bool poller_has_key(void)
-{
-    return probe_do(other, "EVAL %s 1 k", "return redis.call('TYPE', KEYS[1]).ok == 'zset'") == 1;
-}
-
-/* One client acquires the key again at once after each release. The daemon has seen the other
- * program before, so that program gets a turn within seconds. */
+/* One client acquires the key again at once after its release. The daemon has seen the other
+ * program before, so once a second it leaves the key free for that program's polling interval. */
 START_TEST(test_a_poller_gets_its_turn)
 {
     struct client *client = scene_client();
@@ -261,22 +243,17 @@ START_TEST(test_a_poller_gets_its_turn)
     int id = begin_wait(client, kinds[0]);
     probe_do(other, "DEL k");
     client_expect_result(client, id);
-    if (scratch_fork() == 0) {
-        poll_for_key();
-    }
-    int64_t end_ms = await_now_ms() + TYPES_TURN_MS_MAX;
-    for (;;) {
-        ck_assert_int_lt(await_now_ms(), end_ms);
-        ck_assert(!client_has_input(client, TYPES_HOLD_MS));
-        client_tell(client, "unlock", "{'key':'k'}");
-        client_expect_nothing(client);
-        id = client_ask(client, "lock", "{'key':'k'}");
-        AWAIT(client_has_input(client, 0) || poller_has_key());
-        if (poller_has_key()) {
-            break;
-        }
-        client_expect_result(client, id);
-    }
+    scene_stop_clock();
+    scene_pass_ms(1000 - scene_now_ms() % 1000);
+    client_call(client, "unlock", "{'key':'k'}");
+    id = client_ask_lock(client, "k");
+    scene_pass_ms(TYPES_POLL_MS);
+    client_call(client, "inspect", "{'key':'another'}"); /* an attempt would precede this */
+    ck_assert(!probe_has(other, "k"));
+
+    put_key(&types[1], TYPES_EXPIRY_MS);
+    scene_pace_clock();
+    AWAIT(has_queue());
     client_expect_nothing(client);
     probe_do(other, "DEL k");
     client_expect_result(client, id);
@@ -380,9 +357,8 @@ END_TEST
 START_TEST(test_type_is_not_permitted)
 {
     struct client *client = scene_client();
-    if (getenv("RLOCK_TEST_RIGHTS") != NULL || !probe_is_at_least(other, 600, "an ACL")) {
-        return;
-    }
+    skip_unless_all_rights();
+    skip_unless_redis(other, 600);
     probe_do(other, "ACL SETUSER default -type");
     put_key(&types[0], TYPES_EXPIRY_MS);
     expect_held(client, client_ask(client, "try_lock", "{'key':'k'}"));
@@ -408,11 +384,9 @@ Suite *test_other_types_suite(void)
     tcase_add_test(tcase, test_rlock_with_an_expiry);
     tcase_add_test(tcase, test_rlock_without_an_expiry);
     tcase_add_test(tcase, test_type_is_not_permitted);
-    if (getenv("RLOCK_TEST_RIGHTS") == NULL) { /* nodes need more rights than these */
-        tcase = tcase_create("cluster");
-        tcase_add_checked_fixture(tcase, open_cluster, close_cluster);
-        tcase_add_test(tcase, test_cluster);
-        suite_add_tcase(suite, tcase);
-    }
+    tcase = tcase_create("cluster");
+    tcase_add_checked_fixture(tcase, open_cluster, close_cluster);
+    tcase_add_test(tcase, test_cluster);
+    suite_add_tcase(suite, tcase);
     return suite;
 }

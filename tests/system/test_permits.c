@@ -15,7 +15,7 @@
 
 Suite *test_permits_suite(void);
 
-enum { PERMITS_HOSTS = 3, PERMITS_CLIENTS = 12, PERMITS_ALL = 4, PERMITS_MS = 500 };
+enum { PERMITS_HOSTS = 3, PERMITS_CLIENTS = 12, PERMITS_ALL = 4, PERMITS_TURNS = 30 };
 
 #define PERMITS_CONF "[lock]\nwait = forever\nretry_interval = 1h\n"
 
@@ -23,10 +23,10 @@ static struct rlockd *hosts[PERMITS_HOSTS];
 
 static void permits_open(void)
 {
-    scene_open(PERMITS_CONF);
+    scene_open_still(scene_open, PERMITS_CONF);
     hosts[0] = scene.rlockd;
     for (int i = 1; i < PERMITS_HOSTS; i++) {
-        hosts[i] = rlockd_start(redis_server_socket(scene.redis), PERMITS_CONF);
+        hosts[i] = scene_add_host(PERMITS_CONF);
     }
 }
 
@@ -128,6 +128,7 @@ START_TEST(test_the_first_gives_up)
     (void)permits_take(0, 2);
     struct client *first = permits_wait(1, 3, 300, 1, &first_id),
                   *next = permits_wait(2, 1, AWAIT_MS_MAX, 2, &next_id);
+    scene_pass_ms(300);
     client_expect_error(first, first_id, 3, "timeout");
     client_expect_result(next, next_id);
 }
@@ -142,6 +143,7 @@ START_TEST(test_the_first_dies)
     (void)permits_wait(1, 3, AWAIT_MS_MAX, 1, &id);
     next = permits_wait(2, 1, AWAIT_MS_MAX, 2, &id);
     rlockd_signal(hosts[1], SIGKILL);
+    scene_pace_clock();
     client_expect_result(next, id);
 }
 END_TEST
@@ -170,23 +172,31 @@ END_TEST
 
 /* --- at random -------------------------------------------------------------------------------- */
 
-/* How many are in use, the largest number that ever was, and how often each client had its turn. */
+/* How many are in use, how often that was too many, and how often each client had its turn. */
 static struct board {
-    _Atomic int n_in_use, n_most;
+    _Atomic int n_in_use, n_excesses;
     _Atomic int n_grants[PERMITS_CLIENTS];
 } * board;
 
+/* All clients go on until the slowest has had its turns. */
+static bool permits_is_done(void)
+{
+    for (int i = 0; i < PERMITS_CLIENTS; i++) {
+        if (board->n_grants[i] < PERMITS_TURNS) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Each client takes as many as its number says. */
-static void permits_loop(int self, int64_t until_ms)
+static void permits_loop(int self)
 {
     struct client *client = permits_client(self % PERMITS_HOSTS);
     int n = self % PERMITS_ALL + 1;
-    while (await_now_ms() < until_ms) {
+    while (!permits_is_done()) {
         client_call(client, "lock", "{'key':'k','limit':4,'permits':%d}", n);
-        int n_in_use = atomic_fetch_add(&board->n_in_use, n) + n;
-        if (n_in_use > board->n_most) {
-            board->n_most = n_in_use;
-        }
+        board->n_excesses += atomic_fetch_add(&board->n_in_use, n) + n > PERMITS_ALL;
         board->n_grants[self]++;
         atomic_fetch_sub(&board->n_in_use, n);
         client_call(client, "unlock", "{'key':'k'}");
@@ -197,21 +207,20 @@ static void permits_loop(int self, int64_t until_ms)
 START_TEST(test_everybody_gets_a_turn)
 {
     pid_t pids[PERMITS_CLIENTS];
-    int64_t until_ms = await_now_ms() + PERMITS_MS;
+    scene_pace_clock();
     board = mmap(NULL, sizeof(*board), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     for (int i = 0; i < PERMITS_CLIENTS; i++) {
-        pids[i] = fork();
+        pids[i] = scratch_fork();
         if (pids[i] == 0) {
-            permits_loop(i, until_ms);
+            permits_loop(i);
         }
     }
     for (int i = 0; i < PERMITS_CLIENTS; i++) {
         int status;
         ck_assert_int_eq(waitpid(pids[i], &status, 0), pids[i]);
         ck_assert_int_eq(status, 0);
-        ck_assert_int_gt(board->n_grants[i], 0);
     }
-    ck_assert_int_eq(board->n_most, PERMITS_ALL);
+    ck_assert_int_eq(board->n_excesses, 0);
     AWAIT(!probe_has(scene.probe, "k") && permits_n_queued() == 0);
 }
 END_TEST

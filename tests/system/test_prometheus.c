@@ -9,6 +9,7 @@
 
 #include "tests/lib/port.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -24,10 +25,12 @@ static int prometheus_port, prometheus_target_port;
 static void prometheus_open(void)
 {
     char extra[64];
+    skip_unless_program("prometheus");
     prometheus_port = port_reserve();
     prometheus_target_port = port_reserve();
     snprintf(extra, sizeof(extra), "[metrics]\nlisten = 127.0.0.1:%d\n", prometheus_target_port);
-    scene_open(extra);
+    scene_open_still(scene_open, extra);
+    shifted_clock_end(); /* Prometheus has the machine's clock */
 }
 
 /* Starts Prometheus with the shipped alerts. It reads the metrics ten times a second, and ends with
@@ -84,10 +87,7 @@ static void prometheus_expect(const char *query, const char *text)
 
 START_TEST(test_prometheus)
 {
-    if (system("command -v prometheus promtool >/dev/null") != 0) {
-        fprintf(stderr, "left out, as prometheus is not installed: its reading of the metrics\n");
-        return;
-    }
+    skip_unless_program("promtool");
     struct client *client = scene_client();
     client_lock(client, "a");
     prometheus_start();
@@ -108,7 +108,6 @@ Suite *test_prometheus_suite(void)
 {
     Suite *suite = suite_create("system: prometheus");
     TCase *tcase = scene_case(suite, "prometheus", prometheus_open);
-    tcase_set_timeout(tcase, 2 * PROMETHEUS_MS_MAX / 1000);
     tcase_add_test(tcase, test_prometheus);
     return suite;
 }

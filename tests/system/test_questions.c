@@ -9,6 +9,7 @@
 #include "tests/lib/command.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <fnmatch.h>
 #include <stdio.h>
@@ -17,6 +18,9 @@
 Suite *test_questions_suite(void);
 
 enum { WEB1, WEB2, DB, N_HOSTS };
+
+/* Keeps a slow Redis from failing a call that the test does not repeat. */
+#define PATIENT "timeout = 1m\n"
 
 static struct rlockd *hosts[N_HOSTS];
 
@@ -39,14 +43,14 @@ static void open_hosts_with(const char *web1, const char *db_name, const char *d
 {
     scene.redis = redis_server_start(NULL);
     hosts[WEB1] = start_host("web1", web1);
-    hosts[WEB2] = start_host("web2", "[lease]\ndescribe = yes\n[log]\nhistory = 2000\n");
+    hosts[WEB2] = start_host("web2", PATIENT "[lease]\ndescribe = yes\n[log]\nhistory = 2000\n");
     hosts[DB] = start_host(db_name, db);
     scene.rlockd = hosts[WEB1];
 }
 
 static void open_hosts(void)
 {
-    open_hosts_with("", "db", "");
+    open_hosts_with(PATIENT, "db", PATIENT);
 }
 
 static void close_hosts(void)
@@ -153,11 +157,15 @@ static void expect_all_pages(const char *option, size_t n_grants)
             continue; /* a daemon was late */
         }
         const json_t *grants = json_object_get(result, "grants");
-        ck_assert_uint_ge(json_array_size(grants), n_grants);
-        for (size_t i = 0; i < n_grants; i++) {
-            long number = strtol(member_text(json_array_get(grants, i), "key"), NULL, 10);
-            ck_assert_int_eq(number, n_grants - i);
+        size_t n_left = n_grants;
+        for (size_t i = 0; i < json_array_size(grants); i++) {
+            const char *key = member_text(json_array_get(grants, i), "key");
+            if (strcmp(key, "start") != 0) { /* the order among hosts depends on their delays */
+                ck_assert_int_eq(strtol(key, NULL, 10), n_left);
+                n_left--;
+            }
         }
+        ck_assert_uint_eq(n_left, 0);
         ck_assert(!member_bool(result, "has_more"));
         json_decref(result);
         return;
@@ -223,23 +231,30 @@ END_TEST
 
 static void open_with_rules_and_secrets(void)
 {
-    open_hosts_with("[acl]\nallow = 65534 a/*\n", "db", "[lease]\ndescribe = no\n");
+    open_hosts_with(PATIENT "[acl]\nallow = 65534 a/*\n", "db", PATIENT "[lease]\ndescribe = no\n");
 }
 
 START_TEST(history_keeps_secrets)
 {
     run_job(DB, "a/hidden", 0);
     expect("history a/hidden --all-hosts", 69, "rlock: *(lease.describe = no)\n");
-    if (!other_user_is_possible("the rights of other users")) {
-        return;
-    }
+}
+END_TEST
+
+START_TEST(history_obeys_the_rules)
+{
+    skip_unless_root();
     run_job(WEB2, "a/1", 0);
     run_job(WEB2, "b/1", 0);
     go_to(WEB2);
     const char *instance = member_text(client_query(scene_client(), "hello"), "instance");
     go_to(WEB1);
     struct client *client = scene_client_as(OTHER_USER);
-    const json_t *page = client_call(client, "history", "{'instance':'%s'}", instance);
+    const json_t *page;
+    do { /* the other daemon can be late */
+        (void)client_ask(client, "history", "{'instance':'%s'}", instance);
+        page = json_object_get(client_message(client), "result");
+    } while (page == NULL);
     const json_t *grants = json_object_get(page, "grants");
     ck_assert_uint_eq(json_array_size(grants), 1);
     ck_assert_str_eq(member_text(json_array_get(grants, 0), "key"), "a/1");
@@ -283,7 +298,7 @@ START_TEST(show_has_the_waiters_of_all_hosts)
     AWAIT(first_waited_ms("deploy") >= 200);
     go_to(WEB2);
     client_ask_lock(scene_client(), "deploy2");
-    (void)client_ask(scene_client(), "lock", "{'key':'deploy','note':'v7'}");
+    (void)client_ask(scene_client(), "lock", "{'key':'deploy','note':'v7','wait_ms':null}");
     expect("show deploy", 0,
            "*\nholder     pid * on web1\nwaiting    1. * on db\n           2. *v7]\n");
     go_to(WEB1);
@@ -328,6 +343,12 @@ START_TEST(show_has_the_holders_of_all_hosts)
 }
 END_TEST
 
+/* A try waits for a hanging daemon for half of the timeout. */
+static void open_with_usual_timeout(void)
+{
+    open_hosts_with("", "db", "");
+}
+
 START_TEST(a_host_without_an_answer_has_its_name)
 {
     static const int signals[] = {SIGSTOP, SIGKILL};
@@ -355,7 +376,7 @@ END_TEST
 
 static void open_with_equal_names(void)
 {
-    open_hosts_with("", "web2", "");
+    open_hosts_with(PATIENT, "web2", PATIENT);
 }
 
 START_TEST(equal_host_names_are_told_apart)
@@ -374,7 +395,7 @@ END_TEST
 
 static void open_with_odd_name(void)
 {
-    open_hosts_with("", "two words\033[2J\nx", "");
+    open_hosts_with(PATIENT, "two words\033[2J\nx", PATIENT);
 }
 
 START_TEST(a_host_name_is_one_harmless_field)
@@ -488,11 +509,14 @@ Suite *test_questions_suite(void)
     tcase_add_test(tcase, show_has_the_waiters_of_all_hosts);
     tcase_add_test(tcase, show_has_one_holder_of_a_lock_that_moves);
     tcase_add_test(tcase, show_has_the_holders_of_all_hosts);
-    tcase_add_loop_test(tcase, a_host_without_an_answer_has_its_name, 0, 2);
+    tcase_add_loop_test(add_case(suite, "silent", open_with_usual_timeout),
+                        a_host_without_an_answer_has_its_name, 0, 2);
     tcase_add_test(tcase, the_gauge_follows_the_oldest_lock);
     tcase_add_test(tcase, a_narrow_terminal_shows_the_job);
     tcase_add_test(tcase, fields_of_a_list_keep_their_places);
-    tcase_add_test(add_case(suite, "secrets", open_with_rules_and_secrets), history_keeps_secrets);
+    tcase = add_case(suite, "secrets", open_with_rules_and_secrets);
+    tcase_add_test(tcase, history_keeps_secrets);
+    tcase_add_test(tcase, history_obeys_the_rules);
     tcase_add_test(add_case(suite, "equal", open_with_equal_names),
                    equal_host_names_are_told_apart);
     tcase_add_test(add_case(suite, "odd", open_with_odd_name), a_host_name_is_one_harmless_field);

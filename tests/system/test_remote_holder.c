@@ -23,10 +23,10 @@ static struct client *remote_asker; /* of the other daemon */
 
 static void remote_open_with(const char *lease)
 {
-    scene_open(HOLDER_TELLS);
-    remote_other = rlockd_start(redis_server_socket(scene.redis), lease);
+    scene_open_still(scene_open, HOLDER_TELLS);
+    remote_other = scene_add_host(lease);
     remote_asker = client_open(remote_other->socket_path);
-    AWAIT(client_stat(remote_asker, "redis_up") == 1);
+    scene_pace_clock();
 }
 
 static void remote_open(void)
@@ -140,7 +140,7 @@ static json_t *remote_refused(struct client *client, const char *wait)
     return json_object_get(data, "holder");
 }
 
-/* The same, until a refusal names somebody: on a busy machine the other daemon may be too late. */
+/* The same, until a refusal names somebody: a short wait can end before Redis has answered. */
 static json_t *remote_refused_by(struct client *client, const char *wait)
 {
     json_t *who;
@@ -193,6 +193,7 @@ START_TEST(test_refusal_without_answer)
     struct client *clients[5];
     client_lock(scene_client(), "k");
     rlockd_signal(scene.rlockd, SIGSTOP);
+    scene_pace_clock_without(scene.rlockd);
     for (int i = 0; i < 5; i++) {
         clients[i] = client_open(remote_other->socket_path);
         client_send(clients[i],
@@ -213,6 +214,7 @@ START_TEST(test_no_answer)
 {
     client_lock(scene_client(), "k");
     rlockd_signal(scene.rlockd, _i == 0 ? SIGKILL : SIGSTOP);
+    scene_pace_clock_without(scene.rlockd);
     if (_i == 0) {
         (void)rlockd_wait(scene.rlockd);
     }
@@ -235,6 +237,7 @@ START_TEST(test_other_answers_do_not_change_the_reply)
              member_text(client_query(other, "hello"), "instance"));
     client_lock(scene_client(), "k");
     rlockd_signal(scene.rlockd, SIGSTOP);
+    scene_pace_clock_without(scene.rlockd);
     int id = client_ask(remote_asker, "inspect", "{'key':'k'}");
     for (int i = 0; i < 20; i++) {
         ck_assert(member_bool(client_call(other, "inspect", "{'key':'m'}"), "abandoned"));
@@ -269,6 +272,7 @@ START_TEST(test_list)
     ck_assert_ptr_null(json_object_get(json_array_get(locks, 2), "elsewhere"));
 
     rlockd_signal(scene.rlockd, SIGSTOP);
+    scene_pace_clock_without(scene.rlockd);
     (void)client_ask(leaver, "list", "{}");
     client_close(leaver);
     leaver = client_open(remote_other->socket_path);

@@ -9,6 +9,7 @@
 #include "proto/version.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -205,7 +206,7 @@ static void replace_open_own_program(void)
              scratch_path(replace_program, "program"));
     ck_assert_int_eq(system(command), 0);
     ck_assert_int_eq(setenv("RLOCKD", replace_program, 1), 0);
-    scene_open("");
+    scene_open_still(scene_open, "");
 }
 
 START_TEST(test_other_program)
@@ -282,17 +283,16 @@ END_TEST
 
 START_TEST(test_other_users_may_not)
 {
-    if (other_user_is_possible("replace by another user")) {
-        struct client *other = scene_client_as(OTHER_USER);
-        (void)client_expect_error(other, client_ask(other, "replace", "{}"), 6, "denied");
-    }
+    skip_unless_root();
+    struct client *other = scene_client_as(OTHER_USER);
+    (void)client_expect_error(other, client_ask(other, "replace", "{}"), 6, "denied");
 }
 END_TEST
 
 Suite *test_replace_suite(void)
 {
     Suite *suite = suite_create("replace");
-    TCase *tcase = scene_case(suite, "replace", scene_open_default);
+    TCase *tcase = scene_case(suite, "replace", scene_open_still_default);
     tcase_add_test(tcase, test_who_holds_and_waits);
     tcase_add_test(tcase, test_lines_and_batches_go_on);
     tcase_add_test(tcase, test_several_keys_go_on);

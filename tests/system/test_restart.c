@@ -22,10 +22,11 @@ Suite *test_restart_suite(void);
 
 enum { RESTART_TIMES = 30, RESTART_CLIENTS = 4 };
 
+/* librlock reads the machine's clock. The long timeout keeps a slow Redis from failing a call. */
 static void restart_open(void)
 {
     char extra[256], path[SCRATCH_PATH_CAP];
-    (void)snprintf(extra, sizeof(extra), "[session]\njournal = %s\n",
+    (void)snprintf(extra, sizeof(extra), "timeout = 1m\n[session]\njournal = %s\n",
                    scratch_path(path, "journal"));
     scene_open(extra);
 }

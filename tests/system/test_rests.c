@@ -8,6 +8,7 @@
 
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 #include <sys/stat.h>
@@ -36,6 +37,7 @@ START_TEST(test_all_are_restored_after_data_loss)
         rests_call_burst(client, "unlock", first, "");
     }
     probe_do(scene.probe, "FLUSHALL");
+    scene_pace_clock();
     (void)client_lock(client, "other"); /* it is granted when the recovery has ended */
     for (int i = 0; i < RESTS_MANY; i++) {
         char key[16];
@@ -51,7 +53,7 @@ static void rests_open_small(void)
     (void)snprintf(extra, sizeof(extra),
                    "[limits]\nmemory_per_user = %dk\n[log]\nhistory = 0\n[session]\njournal = %s\n",
                    RESTS_MEMORY / 1024, scratch_path(rests_journal, "journal"));
-    scene_open_with_clock(scene_open, extra);
+    scene_open_still(scene_open, extra);
 }
 
 /* The ways to leave a key locked. The last one asks for all locks before it releases any. */
@@ -105,6 +107,7 @@ START_TEST(test_they_leave_memory_for_locks)
 
     scene_pass_ms(RESTS_HOUR_MS + 1000);
     AWAIT(scene_stat("keys") == 400);
+    scene_pace_clock();
     ck_assert(rests_call(client, "lock", 0, rests_ways[_i].with_lock));
     ck_assert(rests_call(client, "unlock", 0, rests_ways[_i].with_unlock));
 }
@@ -113,6 +116,7 @@ END_TEST
 /* The other user pays for a key only while it asks for that key. */
 START_TEST(test_they_stay_with_their_user)
 {
+    skip_unless_root();
     struct client *owner = scene_client_as(OTHER_USER), *other = scene_client_as(THIRD_USER);
     int n_rests = rests_fill(owner, &rests_ways[0]);
     for (int i = 0; i < n_rests; i++) {
@@ -128,12 +132,10 @@ END_TEST
 Suite *test_rests_suite(void)
 {
     Suite *suite = suite_create("system: rests");
-    TCase *tcase = scene_case(suite, "many", scene_open_default);
+    TCase *tcase = scene_case(suite, "many", scene_open_still_default);
     tcase_add_test(tcase, test_all_are_restored_after_data_loss);
     tcase = scene_case(suite, "little memory", rests_open_small);
     tcase_add_loop_test(tcase, test_they_leave_memory_for_locks, 0, 3);
-    if (other_user_is_possible("keys that stay locked, with several users")) {
-        tcase_add_test(tcase, test_they_stay_with_their_user);
-    }
+    tcase_add_test(tcase, test_they_stay_with_their_user);
     return suite;
 }

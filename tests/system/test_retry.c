@@ -11,16 +11,17 @@
 Suite *test_retry_suite(void);
 
 /* The link has a long timeout, so that the attempts time out first. */
-#define RETRY_CONF "timeout = 60s\nreconnect_min = 10ms\nreconnect_max = 50ms\n"
+#define RETRY_CONF "timeout = 60s\n"
 
 static void retry_open(void)
 {
     struct client *client;
-    scene_open_with_clock(scene_open_with_proxy, RETRY_CONF);
+    scene_open_still(scene_open_with_proxy, RETRY_CONF);
     AWAIT(probe_n_listening(scene.probe) == 1); /* after which every waiting client tries again */
     client = scene_client();
     client_lock(client, "before"); /* now the proxy has passed that on */
     client_call(client, "unlock", "{'key':'before'}");
+    scene_pace_clock();
 }
 
 /* Without the attempt that retry_open() made. */
@@ -85,6 +86,7 @@ START_TEST(test_wait_over_while_held)
     struct client *client = scene_client();
     json_t *data;
     int id;
+    scene_stop_clock();
     probe_do(scene.probe, "SET k foreign NX PX 600000");
     id = client_ask(client, "lock",
                     "{'key':'k','wait_ms':60000,'retry':{'interval_ms':20000,'max':null}}");
@@ -199,9 +201,9 @@ START_TEST(test_link_breaks_under_an_attempt)
     proxy_hold_replies(scene.proxy, true);
     id = client_ask_lock(client, "k");
     AWAIT(probe_has(scene.probe, "k"));
-    proxy_hold_replies(scene.proxy, false);
     proxy_cut(scene.proxy);
-    /* With or without the first reply, there is one lock, and this client has it. */
+    proxy_hold_replies(scene.proxy, false);
+    /* The next attempt recognizes the lease of the first. */
     client_expect_result(client, id);
     client_call(client, "unlock", "{'key':'k'}");
     AWAIT(!probe_has(scene.probe, "k"));

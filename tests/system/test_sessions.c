@@ -10,6 +10,7 @@
 #include "daemon/survive/journal_file.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/session.h"
+#include "tests/lib/skip.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -58,8 +59,8 @@ START_TEST(test_a_lock_outlives_its_connection)
     ck_assert_str_eq(member_text(held, "key"), "k");
     ck_assert_int_eq(member_int(held, "fence"), fence);
     ck_assert_int_eq(member_int(held, "ttl_ms"), 20000);
-    ck_assert_int_gt(member_int(held, "valid_until_ms"), await_now_ms());
-    ck_assert_int_le(member_int(held, "valid_until_ms"), await_now_ms() + 20000);
+    ck_assert_int_gt(member_int(held, "valid_until_ms"), scene_now_ms());
+    ck_assert_int_le(member_int(held, "valid_until_ms"), scene_now_ms() + 20000);
     ck_assert_uint_eq(json_object_size(held), 4);
     client_call(client, "unlock", "{'key':'k','fence':%lld}", (long long)fence);
     ck_assert(!probe_has(scene.probe, "k"));
@@ -205,18 +206,7 @@ END_TEST
 
 static void session_open_with_short_grace(void)
 {
-    scene_open("[session]\ngrace_max = 2s\n");
-}
-
-/* Longer than a test waits: only the end of the process can end such a session. */
-static void session_open_with_long_grace(void)
-{
-    scene_open("[session]\ngrace_max = 10m\n");
-}
-
-static void session_open_with_clock(void)
-{
-    scene_open_with_clock(scene_open, "");
+    scene_open_still(scene_open, "[session]\ngrace_max = 2s\n");
 }
 
 /* Closes the connection, and waits until the daemon has noticed: it takes in all that was there
@@ -270,7 +260,7 @@ static void session_kill(pid_t pid)
 START_TEST(test_the_process_ends)
 {
     struct token token;
-    pid_t pid = session_fork(&token, _i == 1, 10 * SESSION_LONG_MS);
+    pid_t pid = session_fork(&token, _i == 1, SESSION_LONG_MS);
     ck_assert(probe_has(scene.probe, "k"));
     session_kill(pid);
     AWAIT(!probe_has(scene.probe, "k"));
@@ -407,6 +397,7 @@ END_TEST
 
 START_TEST(test_a_session_of_another_user)
 {
+    skip_unless_root();
     struct token token;
     struct client *client = session_client(&token, SESSION_LONG_MS);
     (void)client_lock(client, "k");
@@ -442,7 +433,7 @@ END_TEST
 
 static void session_open_limited(void)
 {
-    scene_open("[limits]\nconnections_per_user = 4\n");
+    scene_open_still(scene_open, "[limits]\nconnections_per_user = 4\n");
 }
 
 START_TEST(test_no_sessions_at_all)
@@ -523,6 +514,7 @@ START_TEST(test_a_stop_ends_what_has_no_session)
     struct client *lasting = session_client(&token, SESSION_LONG_MS), *plain = scene_client();
     (void)client_lock(lasting, "k");
     (void)client_lock(plain, "m");
+    shifted_clock_stop_monotonic(scene.clock); /* the shutdown waits for the holder */
     rlockd_signal(scene.rlockd, SIGTERM);
     ck_assert_str_eq(member_text(client_expect_notice(plain, "lost"), "reason"), "shutdown");
     (void)client_ask(plain, "unlock", "{'key':'m'}");
@@ -539,6 +531,7 @@ START_TEST(test_who_stays_away_has_nothing)
     int64_t fence = client_lock(session_client(&token, SESSION_SHORT_MS), "k");
     session_stop(session_signals[_i]);
     session_start();
+    scene_pace_clock();
     ck_assert_int_gt(client_lock(scene_client(), "k"), fence);
     session_expect_none(scene_client(), token.text);
 }
@@ -580,7 +573,7 @@ END_TEST
 
 static void session_open_with_proxy(void)
 {
-    scene_open_with_proxy("");
+    scene_open_still(scene_open_with_proxy, "");
 }
 
 /* The daemon was away for longer than the ttl, so somebody else may have had the lock. */
@@ -590,7 +583,8 @@ START_TEST(test_a_lock_runs_out_without_a_daemon)
     struct client *client = session_client(&token, SESSION_LONG_MS);
     int64_t fence = member_int(client_call(client, "lock", "{'key':'k','ttl_ms':200}"), "fence");
     session_stop(session_signals[_i]);
-    AWAIT(!probe_has(scene.probe, "k"));
+    scene_pass_ms(201);
+    ck_assert(!probe_has(scene.probe, "k"));
     session_start();
     client = scene_client();
     const json_t *resumed = session_resume(client, token);
@@ -598,6 +592,7 @@ START_TEST(test_a_lock_runs_out_without_a_daemon)
     ck_assert_int_eq(member_int(session_first(resumed, "lost"), "fence"), fence);
     ck_assert_str_eq(member_text(session_first(resumed, "lost"), "reason"), "expired");
     client_expect_notice(client, "lost");
+    scene_pace_clock();
     ck_assert_int_gt(client_lock(client, "k"), fence);
 }
 END_TEST
@@ -609,7 +604,7 @@ static void session_open_with_journal(void)
     char extra[256];
     (void)snprintf(extra, sizeof(extra), "[session]\njournal = %s\n",
                    scratch_path(session_journal, "journal"));
-    scene_open(extra);
+    scene_open_still(scene_open, extra);
 }
 
 START_TEST(test_a_journal_is_for_one)
@@ -676,8 +671,7 @@ START_TEST(test_a_damaged_journal)
         session_expect_truth(token, round, fences);
         client = scene_client();
         for (int i = 0; i < SESSION_KEYS; i++) {
-            int id = client_ask(client, "try_lock", "{'key':'%u.%d','attempt_timeout_ms':5000}",
-                                round, i);
+            int id = client_ask(client, "try_lock", "{'key':'%u.%d'}", round, i);
             client_expect_error(client, id, 1, "held");
         }
     }
@@ -723,7 +717,7 @@ START_TEST(test_records_without_sense)
         ck_assert_int_eq(rlockd_log_count(scene.rlockd, "damaged or incomplete"), i + 1);
         struct client *client = scene_client();
         session_expect_none(client, token.text);
-        int id = client_ask(client, "try_lock", "{'key':'%d','attempt_timeout_ms':5000}", i);
+        int id = client_ask(client, "try_lock", "{'key':'%d'}", i);
         client_expect_error(client, id, 1, "held");
     }
 }
@@ -732,7 +726,7 @@ END_TEST
 Suite *test_sessions_suite(void)
 {
     Suite *suite = suite_create("system: sessions");
-    TCase *tcase = scene_case(suite, "sessions", scene_open_default);
+    TCase *tcase = scene_case(suite, "sessions", scene_open_still_default);
     tcase_add_test(tcase, test_a_lock_outlives_its_connection);
     tcase_add_loop_test(tcase, test_a_client_that_closes_for_good, 0, 2);
     tcase_add_test(tcase, test_replies_come_late);
@@ -748,9 +742,7 @@ Suite *test_sessions_suite(void)
     tcase_add_test(tcase, test_no_such_session);
     tcase_add_test(tcase, test_back_and_bye);
     tcase_add_test(tcase, test_two_at_once);
-    if (other_user_is_possible("sessions of several users")) {
-        tcase_add_test(tcase, test_a_session_of_another_user);
-    }
+    tcase_add_test(tcase, test_a_session_of_another_user);
     tcase_add_loop_test(tcase, test_a_lock_outlives_the_daemon, 0, 2);
     tcase_add_loop_test(tcase, test_what_was_given_back_stays_so, 0, 2);
     tcase_add_loop_test(tcase, test_a_lock_runs_out_without_a_daemon, 0, 2);
@@ -759,7 +751,7 @@ Suite *test_sessions_suite(void)
     tcase_add_loop_test(tcase, test_who_stays_away_has_nothing, 0, 2);
     tcase = scene_case(suite, "a slow Redis", session_open_with_proxy);
     tcase_add_test(tcase, test_an_attempt_is_taken_back);
-    tcase = scene_case(suite, "time", session_open_with_clock);
+    tcase = scene_case(suite, "time", scene_open_still_default);
     tcase_add_test(tcase, test_grace_ends);
     tcase_add_test(tcase, test_renewals_are_told);
     tcase = scene_case(suite, "a short grace", session_open_with_short_grace);
@@ -772,7 +764,7 @@ Suite *test_sessions_suite(void)
     tcase_add_test(tcase, test_a_journal_is_for_one);
     tcase_add_test(tcase, test_a_damaged_journal);
     tcase_add_test(tcase, test_records_without_sense);
-    tcase = scene_case(suite, "long grace", session_open_with_long_grace);
+    tcase = scene_case(suite, "processes", scene_open_still_default);
     tcase_add_loop_test(tcase, test_the_process_ends, 0, 2);
     return suite;
 }

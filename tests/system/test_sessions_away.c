@@ -13,7 +13,7 @@
 Suite *test_sessions_away_suite(void);
 
 enum {
-    AWAY_SHORT = 100,      /* sessions that end soon */
+    AWAY_SHORT_MS = 10,    /* the grace of a session that ends soon */
     AWAY_PINGS = 1000,     /* in one batch, which the daemon reads in many pieces */
     AWAY_VISITS = 20,      /* the delay after which the batch has come, but is not finished: ... */
     AWAY_VISIT_LEN = 4096, /* ... the daemon reads so much of a connection in that time */
@@ -22,6 +22,7 @@ enum {
     AWAY_REPLIES_LEN = 1 << 19, /* ... which makes at least so many bytes */
     AWAY_KEYS = 1000,           /* a list of them is more than the socket takes */
     AWAY_STATS = 1500,          /* more than fits behind the rest of the list */
+    AWAY_NS_PER_MS = 1000000,
 };
 
 /* --- batches ---------------------------------------------------------------------------------- */
@@ -62,7 +63,6 @@ START_TEST(test_a_batch_that_was_cut_off)
     json_t *replies = client_message(next);
     ck_assert(json_is_array(replies));
     ck_assert_uint_lt(json_array_size(replies), AWAY_PINGS);
-    ck_assert_uint_lt(json_array_size(replies), AWAY_PINGS);
     client_expect_nothing(next);
 }
 END_TEST
@@ -70,19 +70,20 @@ END_TEST
 /* --- the grace -------------------------------------------------------------------------------- */
 
 /* A session that ends soon does not wait for one that left earlier and may return for long, nor
- * until something else wakes the daemon, which may take a second. */
+ * until something else wakes the daemon: no other timer becomes due here. */
 START_TEST(test_a_short_grace_behind_a_long_one)
 {
     struct token token;
     session_cut(session_client(&token, SESSION_LONG_MS));
-    int64_t begun_at_ms = await_now_ms();
-    for (int i = 0; i < AWAY_SHORT; i++) {
-        struct client *client = session_client(&token, 1);
-        (void)client_lock(client, "k");
-        session_cut(client);
-        AWAIT(!probe_has(scene.probe, "k"));
-    }
-    ck_assert_int_lt(await_now_ms() - begun_at_ms, AWAY_SHORT * 50);
+    shifted_clock_stop_monotonic(scene.clock);
+    struct client *client = session_client(&token, AWAY_SHORT_MS);
+    (void)client_lock(client, "k");
+    session_cut(client);
+    scene.clock->stopped_monotonic_ns += AWAY_NS_PER_MS; /* ends the daemon's busy polling */
+    AWAIT(rlockd_is_asleep(scene.rlockd));
+    scene_pass_ms(AWAY_SHORT_MS);
+    scene.clock->stopped_monotonic_ns += (int64_t)AWAY_SHORT_MS * AWAY_NS_PER_MS;
+    AWAIT(!probe_has(scene.probe, "k"));
 }
 END_TEST
 
@@ -153,7 +154,7 @@ START_TEST(test_replies_are_charged)
     int64_t before = away_memory(other);
     (void)away_leave(&token, &id);
     AWAIT(away_memory(other) > before + AWAY_REPLIES_LEN);
-    client_call(other, "force_unlock", "{'key':'busy'}");
+    client_call(other, "force_unlock", "{'key':'busy','now':true}");
     other = scene_client();
     (void)session_resume(other, token);
     ck_assert_uint_eq(json_array_size(client_message(other)), 2 + AWAY_INSPECTS);
@@ -174,13 +175,13 @@ END_TEST
 
 static void away_open_small(void)
 {
-    scene_open("[limits]\noutput_buffer = 256k\n");
+    scene_open_still(scene_open, "[limits]\noutput_buffer = 256k\n");
 }
 
 Suite *test_sessions_away_suite(void)
 {
     Suite *suite = suite_create("system: sessions away");
-    TCase *tcase = scene_case(suite, "away", scene_open_default);
+    TCase *tcase = scene_case(suite, "away", scene_open_still_default);
     tcase_add_test(tcase, test_a_short_grace_behind_a_long_one);
     tcase_add_test(tcase, test_a_batch_that_was_cut_off);
     tcase_add_test(tcase, test_a_line_that_was_cut_off);

@@ -16,11 +16,9 @@ enum { TOLD_TOKEN_CAP = 80, TOLD_HOUR_MS = 3600000 };
 
 static const int told_signals[] = {SIGKILL, SIGTERM};
 
-/* The clock stays in the environment, for the next run of the daemon. */
 static void told_open(void)
 {
-    scene.clock = shifted_clock_begin();
-    scene_open("[lease]\nttl = 10h\n");
+    scene_open_still(scene_open, "[lease]\nttl = 10h\n");
 }
 
 static void told_restart(int signo)
@@ -69,6 +67,7 @@ START_TEST(test_each_key_of_a_token_ends_by_itself)
     client_call(client, "refresh", "{'key':'a','token':'%s',%s}", token,
                 told_endings[_i].extension);
     scene_pass_ms(61000);
+    scene_pace_clock();
     (void)client_lock(client, "b");
     told_expect_held("a");
     client_call(client, "refresh", "{'key':'a','token':'%s'}", token);
@@ -90,6 +89,7 @@ START_TEST(test_a_token_keeps_its_key_until_valid_until)
     int64_t valid_until_ms = member_int(grant, "valid_until_ms");
     client_call(client, "unlock", "{'key':'k'}");
     scene_pass_ms(valid_until_ms - scene_now_ms() - 200);
+    scene_pace_clock();
     (void)client_lock(client, "k");
     ck_assert_int_ge(scene_now_ms(), valid_until_ms);
     AWAIT(scene_stat("detached") == 0);
@@ -106,6 +106,7 @@ START_TEST(test_several_keys_are_held_from_their_grant)
     int id = client_ask(client, "lock", "{'keys':['a','b'],'wait_ms':null}");
     AWAIT(scene_stat("leases_held") == 2);
     scene_pass_ms(TOLD_HOUR_MS);
+    scene_pace_clock();
     client_call(holder, "unlock", "{'key':'b'}");
     (void)client_expect_result(client, id);
     const json_t *unlocked = client_call(client, "unlock", "{'key':'a','at_least_ms':1800000}");

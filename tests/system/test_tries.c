@@ -30,7 +30,7 @@ static struct client *owner, *trier;
 /* Starts one more daemon, and returns a client of it. */
 static struct client *tries_add_host(const char *config)
 {
-    struct rlockd *host = rlockd_start(redis_server_socket(scene.redis), config);
+    struct rlockd *host = scene_add_host(config);
     hosts[n_hosts++] = host;
     struct client *client = client_open(host->socket_path);
     AWAIT(probe_n_listening(scene.probe) == (int64_t)n_hosts + 1);
@@ -41,7 +41,8 @@ static struct client *tries_add_host(const char *config)
 static void tries_set_up(void)
 {
     n_hosts = 0;
-    scene_open_with_proxy(TRIES_CONFIG);
+    scene_open_still(scene_open_with_proxy, TRIES_CONFIG);
+    scene_start_clock();
     owner = scene_client();
     trier = tries_add_host(TRIES_CONFIG);
 }
@@ -167,10 +168,11 @@ START_TEST(test_a_stopped_daemon_costs_the_bound)
 {
     tries_let_linger(owner, "'key':'k'");
     rlockd_signal(scene.rlockd, SIGSTOP);
-    int64_t asked_at_ms = await_now_ms();
+    scene_pace_clock_without(scene.rlockd);
+    int64_t asked_at_ms = scene_now_ms();
     int id = client_ask(trier, "try_lock", "{'key':'k','attempt_timeout_ms':1000}");
     (void)client_expect_error(trier, id, TRIES_HELD, "held");
-    ck_assert_int_ge(await_now_ms() - asked_at_ms, 500);
+    ck_assert_int_ge(scene_now_ms() - asked_at_ms, 500);
     rlockd_signal(scene.rlockd, SIGCONT);
 }
 END_TEST
@@ -197,7 +199,7 @@ END_TEST
 START_TEST(test_a_daemon_without_a_subscription_does_not_wait)
 {
     probe_set_user(scene.probe, "default -subscribe"); /* existing subscriptions stay */
-    hosts[n_hosts++] = rlockd_start(redis_server_socket(scene.redis), TRIES_CONFIG);
+    hosts[n_hosts++] = scene_add_host(TRIES_CONFIG);
     struct client *deaf = client_open(hosts[1]->socket_path);
     client_lock(deaf, "ready");
     client_lock(owner, "k");

@@ -16,8 +16,8 @@ static struct rlockd *wanted_other; /* the other host */
 
 static void wanted_open(void)
 {
-    scene_open("");
-    wanted_other = rlockd_start(redis_server_socket(scene.redis), "");
+    scene_open_still(scene_open, "");
+    wanted_other = scene_add_host("");
 }
 
 static void wanted_close(void)

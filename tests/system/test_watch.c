@@ -10,6 +10,7 @@
 #include "tests/lib/command.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -34,13 +35,12 @@ static struct rlockd *watch_hosts[WATCH_HOSTS];
 
 static void watch_open_with(const char *extra)
 {
-    scene_open(extra);
+    scene_open_still(scene_open, extra);
     watch_hosts[0] = scene.rlockd;
     for (int i = 1; i < WATCH_HOSTS; i++) {
-        watch_hosts[i] = rlockd_start(redis_server_socket(scene.redis), extra);
-        struct client *client = client_open(watch_hosts[i]->socket_path);
-        AWAIT(client_stat(client, "redis_up") == 1);
+        watch_hosts[i] = scene_add_host(extra);
     }
+    scene_pace_clock();
 }
 
 static void watch_open_hosts(void)
@@ -135,7 +135,7 @@ START_TEST(test_each_holder)
 END_TEST
 
 /* If others wait, the key is not reported as free in between, although it is left free for some
- * milliseconds. On a busy machine that may take longer, but not each time. */
+ * milliseconds. */
 START_TEST(test_passed_on)
 {
     enum { TIMES = 5 };
@@ -144,7 +144,6 @@ START_TEST(test_passed_on)
     int64_t fence = member_int(client_call(holders[0], "lock", lock), "fence");
     struct watching watching = watch_begin(_i, "k");
     watch_until(&watching, fence);
-    int n_free = 0;
     for (int i = 0; i < TIMES; i++) {
         struct client *first = holders[i % 2], *next = holders[(i + 1) % 2];
         int id = client_ask(next, "lock", lock);
@@ -152,13 +151,8 @@ START_TEST(test_passed_on)
         client_call(first, "watch", "{'key':'other','seen':1,'wait_ms':150}");
         client_call(first, "unlock", "{'key':'k'}");
         fence = member_int(client_expect_result(next, id), "fence");
-        const json_t *told = watch_next(&watching);
-        n_free += json_is_null(told);
-        if (json_is_null(told)) {
-            watch_until(&watching, fence);
-        }
+        ck_assert_int_eq(member_int(watch_next(&watching), "fence"), fence);
     }
-    ck_assert_int_lt(n_free, TIMES);
 }
 END_TEST
 
@@ -435,6 +429,7 @@ static void watch_open_rules(void)
 
 START_TEST(test_rights)
 {
+    skip_unless_root();
     struct client *client = scene_client_as(OTHER_USER);
     (void)client_expect_error(client, client_ask(client, "watch", "{'key':'k'}"), 6, "denied");
     client_call(client, "watch", "{'key':'mine/k'}");
@@ -466,11 +461,9 @@ Suite *test_watch_suite(void)
     tcase_add_checked_fixture(tcase, watch_open_quiet, watch_close_hosts);
     tcase_add_test(tcase, test_not_told);
     suite_add_tcase(suite, tcase);
-    if (other_user_is_possible("watching as another user")) {
-        tcase = tcase_create("rules");
-        tcase_add_checked_fixture(tcase, watch_open_rules, watch_close_hosts);
-        tcase_add_test(tcase, test_rights);
-        suite_add_tcase(suite, tcase);
-    }
+    tcase = tcase_create("rules");
+    tcase_add_checked_fixture(tcase, watch_open_rules, watch_close_hosts);
+    tcase_add_test(tcase, test_rights);
+    suite_add_tcase(suite, tcase);
     return suite;
 }

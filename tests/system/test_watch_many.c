@@ -8,6 +8,7 @@
 
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 
@@ -27,10 +28,9 @@ static struct rlockd *many_other;
 
 static void many_open_with(const char *extra)
 {
-    scene_open(extra);
-    many_other = rlockd_start(redis_server_socket(scene.redis), "[lease]\ndescribe = yes\n");
-    struct client *client = client_open(many_other->socket_path);
-    AWAIT(client_stat(client, "redis_up") == 1);
+    scene_open_still(scene_open, extra);
+    many_other = scene_add_host("[lease]\ndescribe = yes\n");
+    scene_pace_clock();
 }
 
 static void many_open(void)
@@ -45,7 +45,7 @@ static void many_open_limited(void)
 
 static void many_open_small(void)
 {
-    scene_open("[limits]\nmemory_per_user = 1m\n");
+    scene_open_still(scene_open, "[limits]\nmemory_per_user = 1m\n");
 }
 
 static void many_close(void)
@@ -62,24 +62,28 @@ static int64_t many_seen(struct client *client, const char *key)
     return member_int(client_call(client, "watch", "{'key':'%s'}", key), "seen");
 }
 
-/* Sends `n` watches of the key "k", and waits until the daemon has read them. */
+/* Sends `n` watches of the key "k", and waits until the daemon has read them. No time passes meanwhile, because each watch that comes later causes another query. */
 static void many_watch(struct client *client, int n, int64_t seen)
 {
+    scene_stop_clock();
     for (int i = 0; i < n; i++) {
         (void)client_ask(client, "watch", "{'key':'k','seen':%lld}", (long long)seen);
     }
     client_expect_nothing(client);
+    scene_pace_clock();
 }
 
 /* Sends a watch for each of `n` free keys, and waits until Redis has been asked about all. */
 static void many_watch_keys(struct client *client, int n)
 {
+    scene_stop_clock();
     int64_t before = probe_script_calls(scene.probe);
     for (int i = 0; i < n; i++) {
         (void)client_ask(client, "watch", "{'key':'k%d','seen':1}", i);
     }
     client_expect_nothing(client);
     AWAIT(probe_script_calls(scene.probe) >= before + n);
+    scene_pace_clock();
 }
 
 /* Lets the daemon's timers run for a while, with a watch that times out. */
@@ -95,7 +99,7 @@ static void many_pass_window(void)
 /* The most scripts that one watch can have cost since `start_ms`, however slow the machine is. */
 static int64_t many_scripts_of_one(int64_t start_ms)
 {
-    return MANY_SCRIPTS_OF_ONE + (await_now_ms() - start_ms) / 100;
+    return MANY_SCRIPTS_OF_ONE + (scene_now_ms() - start_ms) / 100;
 }
 
 static void many_expect_holder(struct client *client, int n, int64_t fence)
@@ -117,7 +121,7 @@ START_TEST(test_one_key)
         (void)client_lock(holder, "k");
     }
     int64_t seen = many_seen(client, "k");
-    int64_t start_ms = await_now_ms(), before = probe_script_calls(scene.probe);
+    int64_t start_ms = scene_now_ms(), before = probe_script_calls(scene.probe);
     many_watch(client, MANY_WATCHES, seen);
     many_pass_window();
     int64_t n_scripts = probe_script_calls(scene.probe) - before;
@@ -140,14 +144,14 @@ START_TEST(test_any_seen)
 {
     struct client *client = scene_client();
     int64_t fence = client_lock(client_open(many_other->socket_path), "k");
-    int64_t start_ms = await_now_ms(), before = probe_script_calls(scene.probe);
+    int64_t start_ms = scene_now_ms(), before = probe_script_calls(scene.probe);
     for (int i = 0; i < MANY_WATCHES; i += 2) {
         (void)client_ask(client, "watch", "{'key':'k'}");
         (void)client_ask(client, "watch", "{'key':'k','seen':%d}", i + 1);
     }
     many_expect_holder(client, MANY_WATCHES, fence);
     int64_t n_scripts = probe_script_calls(scene.probe) - before;
-    ck_assert_int_le(n_scripts, MANY_SCRIPTS_OF_ONE + (await_now_ms() - start_ms) / 4);
+    ck_assert_int_le(n_scripts, MANY_SCRIPTS_OF_ONE + (scene_now_ms() - start_ms) / 4);
 }
 END_TEST
 
@@ -235,11 +239,11 @@ START_TEST(test_many_keys)
 {
     struct client *client = scene_client();
     many_watch_keys(client, MANY_WATCHES / 2);
-    int64_t start_ms = await_now_ms(), before = probe_script_calls(scene.probe);
+    int64_t start_ms = scene_now_ms(), before = probe_script_calls(scene.probe);
     many_pass_window();
     int64_t n_scripts = probe_script_calls(scene.probe) - before;
     ck_assert_int_le(n_scripts,
-                     MANY_SCRIPTS_OF_ONE + (await_now_ms() - start_ms) * MANY_ATTEMPTS / 1000);
+                     MANY_SCRIPTS_OF_ONE + (scene_now_ms() - start_ms) * MANY_ATTEMPTS / 1000);
     ck_assert_int_eq(many_seen(client, "k0"), 1); /* a first reply does not wait for a turn */
 }
 END_TEST
@@ -257,6 +261,7 @@ END_TEST
  * that. */
 START_TEST(test_turns_are_per_user)
 {
+    skip_unless_root();
     enum { KEYS = 3000 };
     struct client *greedy = scene_client(), *modest = scene_client_as(OTHER_USER);
     many_watch_keys(greedy, KEYS);
@@ -317,9 +322,7 @@ Suite *test_watch_many_suite(void)
     tcase = many_case(suite, "many keys", many_open_limited);
     tcase_add_test(tcase, test_many_keys);
     tcase_add_test(tcase, test_each_key_has_a_turn);
-    if (other_user_is_possible("watches of two users")) {
-        tcase_add_test(tcase, test_turns_are_per_user);
-    }
+    tcase_add_test(tcase, test_turns_are_per_user);
     tcase_add_test(scene_case(suite, "memory", many_open_small), test_memory);
     return suite;
 }

@@ -29,16 +29,14 @@ static int truth_n_hosts;
 /* Starts the daemon of another host, and connects to it. */
 static struct client *truth_start_host(const char *extra)
 {
-    struct rlockd *host = rlockd_start(redis_server_socket(scene.redis), extra);
+    struct rlockd *host = scene_add_host(extra);
     truth_hosts[truth_n_hosts++] = host;
-    struct client *client = client_open(host->socket_path);
-    AWAIT(client_stat(client, "redis_up") == 1);
-    return client;
+    return client_open(host->socket_path);
 }
 
 static void truth_open_lingering(void)
 {
-    scene_open(TRUTH_LINGERS);
+    scene_open_still(scene_open, TRUTH_LINGERS);
 }
 
 static void truth_close(void)
@@ -79,6 +77,7 @@ START_TEST(test_silent_daemon)
 {
     (void)truth_lock(truth_start_host(""), _i);
     rlockd_signal(truth_hosts[0], SIGSTOP);
+    scene_pace_clock_without(truth_hosts[0]);
     truth_expect_unknown(truth_holder_now());
 }
 END_TEST
@@ -132,10 +131,10 @@ START_TEST(test_vacant_is_not_yet_free)
     (void)truth_lock(holder, TRUTH_EXCLUSIVE);
     int64_t seen = member_int(client_call(client, "watch", "{'key':'k'}"), "seen");
     int id = client_ask(client, "watch", "{'key':'k','seen':%lld}", (long long)seen);
-    int64_t start_ms = await_now_ms();
+    int64_t start_ms = scene_now_ms();
     (void)client_call(holder, "unlock", "{'key':'k'}");
     (void)client_expect_result(client, id);
-    ck_assert_int_ge(await_now_ms() - start_ms, HAND_OVER_MS);
+    ck_assert_int_ge(scene_now_ms() - start_ms, HAND_OVER_MS);
 }
 END_TEST
 
@@ -237,6 +236,7 @@ static TCase *truth_case(Suite *suite, const char *name, void (*open)(void))
 {
     TCase *tcase = tcase_create(name);
     tcase_add_checked_fixture(tcase, open, truth_close);
+    tcase_add_checked_fixture(tcase, scene_pace_clock, NULL);
     suite_add_tcase(suite, tcase);
     return tcase;
 }
@@ -244,7 +244,7 @@ static TCase *truth_case(Suite *suite, const char *name, void (*open)(void))
 Suite *test_watch_truth_suite(void)
 {
     Suite *suite = suite_create("watch_truth");
-    TCase *tcase = truth_case(suite, "hosts", scene_open_default);
+    TCase *tcase = truth_case(suite, "hosts", scene_open_still_default);
     tcase_add_loop_test(tcase, test_not_described, 0, TRUTH_N_KINDS);
     tcase_add_loop_test(tcase, test_silent_daemon, 0, TRUTH_N_KINDS);
     tcase_add_loop_test(tcase, test_other_host_lingers, TRUTH_SHARED, TRUTH_N_KINDS);

@@ -6,21 +6,17 @@
  * stops when told to.
  */
 
+#include "tests/lib/instrumented.h"
 #include "tests/lib/scene.h"
 
 Suite *test_impatience_suite(void);
 
-#if defined(COVERAGE) || defined(__SANITIZE_ADDRESS__)
-/* daemons with a sanitizer or for coverage are slower */
-enum { IMPATIENCE_KEYS = 500 };
-#else
-enum { IMPATIENCE_KEYS = 5000 };
-#endif
-enum { IMPATIENCE_PINGS = 20 };
+enum { IMPATIENCE_KEYS = IS_INSTRUMENTED ? 500 : 5000, IMPATIENCE_PINGS = 20 };
 
+/* On a slow machine, the other client's attempt waits behind many others. */
 static void impatience_open(void)
 {
-    scene_open("");
+    scene_open("timeout = 1m\n");
 }
 
 /*

@@ -6,7 +6,7 @@
  * not reading. Their locks are passed on at once, and nothing of them stays.
  *
  * The clients that die here are processes of their own, which report through a pipe that they are
- * ready.
+ * ready. The clock stands still meanwhile, so a release that waited for a deadline would never come.
  */
 
 #include "tests/lib/scene.h"
@@ -18,11 +18,7 @@
 
 Suite *test_death_suite(void);
 
-enum {
-    DEATH_TRIES = 5, /* a busy machine may delay some of these */
-    DEATH_RELEASE_MS_MAX = 50,
-    DEATH_FLOOD_MS_MAX = 100,
-};
+enum { DEATH_ROUNDS = 10, DEATH_BURST = 50 };
 
 struct victim {
     pid_t pid;
@@ -89,64 +85,47 @@ static void death_kill(pid_t pid)
     ck_assert_int_eq(kill(pid, SIGKILL), 0);
 }
 
-/* The time from the kill of a holder to the next grant, the best of some tries, in ms. */
-static int64_t death_handover_ms(enum death_manner manner)
+static void death_expect_handover(enum death_manner manner)
 {
-    int64_t best_us = INT64_MAX;
-    for (int i = 0; i < DEATH_TRIES; i++) {
-        struct victim victim = death_bear(manner);
-        struct client *waiter = scene_client();
-        int id = client_ask_lock(waiter, "k");
-        int64_t killed_at_us = await_now_us(), took_us;
-        if (manner == DEATH_FLOODING) {
-            int64_t requests = scene_stat("requests");
-            AWAIT(scene_stat("requests") > requests + 1000);
-            killed_at_us = await_now_us();
-        }
-        death_kill(victim.pid);
-        client_expect_result(waiter, id);
-        took_us = await_now_us() - killed_at_us;
-        best_us = took_us < best_us ? took_us : best_us;
-        ck_assert_int_eq(waitpid(victim.pid, NULL, 0), victim.pid);
-        if (victim.heir_pid) {
-            death_kill(victim.heir_pid);
-        }
-        client_close(waiter);
+    struct victim victim = death_bear(manner);
+    struct client *waiter = scene_client();
+    int id = client_ask_lock(waiter, "k");
+    if (manner == DEATH_FLOODING) {
+        int64_t requests = scene_stat("requests");
+        AWAIT(scene_stat("requests") > requests + 1000);
     }
-    return best_us / 1000;
+    death_kill(victim.pid);
+    client_expect_result(waiter, id);
+    ck_assert_int_eq(waitpid(victim.pid, NULL, 0), victim.pid);
+    if (victim.heir_pid) {
+        death_kill(victim.heir_pid);
+    }
 }
 
 START_TEST(test_killed_holder_passes_the_lock_on)
 {
-    ck_assert_int_lt(death_handover_ms(DEATH_QUIET), DEATH_RELEASE_MS_MAX);
+    death_expect_handover(DEATH_QUIET);
 }
 END_TEST
 
 START_TEST(test_killed_holder_whose_child_keeps_the_socket)
 {
-    ck_assert_int_lt(death_handover_ms(DEATH_WITH_HEIR), DEATH_RELEASE_MS_MAX);
+    death_expect_handover(DEATH_WITH_HEIR);
 }
 END_TEST
 
 START_TEST(test_killed_holder_that_was_flooding)
 {
-    ck_assert_int_lt(death_handover_ms(DEATH_FLOODING), DEATH_FLOOD_MS_MAX);
+    death_expect_handover(DEATH_FLOODING);
 }
 END_TEST
 
 START_TEST(test_killed_holder_frees_the_key_in_redis)
 {
-    int64_t best_us = INT64_MAX;
-    for (int i = 0; i < DEATH_TRIES; i++) {
-        struct victim victim = death_bear(DEATH_QUIET);
-        int64_t killed_at_us = await_now_us(), took_us;
-        death_kill(victim.pid);
-        AWAIT(!probe_has(scene.probe, "k"));
-        took_us = await_now_us() - killed_at_us;
-        best_us = took_us < best_us ? took_us : best_us;
-        ck_assert_int_eq(waitpid(victim.pid, NULL, 0), victim.pid);
-    }
-    ck_assert_int_lt(best_us / 1000, DEATH_RELEASE_MS_MAX);
+    struct victim victim = death_bear(DEATH_QUIET);
+    death_kill(victim.pid);
+    AWAIT(!probe_has(scene.probe, "k"));
+    ck_assert_int_eq(waitpid(victim.pid, NULL, 0), victim.pid);
 }
 END_TEST
 
@@ -173,7 +152,7 @@ static _Noreturn void death_speak(int fd, bool is_early)
  * end of the connection, or accepts the connection only afterwards. */
 START_TEST(test_last_words)
 {
-    for (int i = 0; i < 2 * DEATH_TRIES; i++) {
+    for (int i = 0; i < DEATH_ROUNDS; i++) {
         int fds[2];
         pid_t pid;
         char byte;
@@ -280,9 +259,11 @@ START_TEST(test_end_after_lost)
 {
     struct client *client = scene_client();
     client_call(client, "lock", "{'key':'k','ttl_ms':300,'auto_refresh':false}");
+    scene_pass_ms(300);
     client_expect_notice(client, "lost");
     client_ask(client, "unlock", "{'key':'k'}");
     client_close(client);
+    scene_start_clock();
     (void)client_lock(scene_client(), "k"); /* the daemon is well */
     ck_assert_int_eq(scene_stat("lost"), 1);
 }
@@ -292,29 +273,30 @@ START_TEST(test_many_short_connections)
 {
     int n_fds = 0;
     long rss_kib = 0;
-    for (int i = 0; i < 3000; i++) {
+    for (int i = 1; i <= 3000; i++) {
         struct client *client = scene_client();
         if (i % 3 == 0) {
             client_ask(client, "lock", "{'key':'k%d'}", i);
         }
         client_close(client);
-        if (i == 1500) {
-            AWAIT(scene_stat("connections_total") >= i + 1);
+        /* The daemon's memory also depends on how many connections it has at once. */
+        if (i % DEATH_BURST == 0) {
+            AWAIT(scene_stat("connections_total") == i + 1);
             AWAIT(scene_stat("connections") == 1);
+            AWAIT(scene_stat("keys") == 0);
+        }
+        if (i == 1500) {
             n_fds = rlockd_n_fds(scene.rlockd);
             rss_kib = rlockd_rss_kib(scene.rlockd);
         }
     }
-    AWAIT(scene_stat("connections_total") == 3001);
-    AWAIT(scene_stat("connections") == 1);
-    AWAIT(scene_stat("keys") == 0);
-    ck_assert_int_eq(rlockd_n_fds(scene.rlockd), n_fds);
+    AWAIT(rlockd_n_fds(scene.rlockd) <= n_fds); /* a thread might still read a command line */
     /* A connection has some KiB, and 1500 have ended. Sanitizers keep some freed memory. */
     ck_assert_int_lt(rlockd_rss_kib(scene.rlockd), rss_kib + 2048);
 }
 END_TEST
 
-static void death_open(void)
+static void death_open_short(void)
 {
     scene_open("[limits]\noutput_buffer = 64k\n");
 }
@@ -322,18 +304,20 @@ static void death_open(void)
 Suite *test_death_suite(void)
 {
     Suite *suite = suite_create("system: death");
-    TCase *tcase = scene_case(suite, "death", death_open);
-    tcase_add_test(tcase, test_killed_holder_passes_the_lock_on);
-    tcase_add_test(tcase, test_killed_holder_whose_child_keeps_the_socket);
-    tcase_add_test(tcase, test_killed_holder_that_was_flooding);
-    tcase_add_test(tcase, test_killed_holder_frees_the_key_in_redis);
+    TCase *tcase = scene_case(suite, "death", scene_open_default);
     tcase_add_test(tcase, test_last_words);
     tcase_add_test(tcase, test_end_of_a_waiter);
     tcase_add_test(tcase, test_end_of_a_waiter_as_it_is_granted);
     tcase_add_test(tcase, test_half_close_is_the_end);
     tcase_add_test(tcase, test_lock_and_gone);
-    tcase_add_test(tcase, test_unread_replies_cost_the_connection);
-    tcase_add_test(tcase, test_end_after_lost);
     tcase_add_test(tcase, test_many_short_connections);
+    tcase = scene_case(suite, "still clock", scene_open_still_default);
+    tcase_add_test(tcase, test_killed_holder_passes_the_lock_on);
+    tcase_add_test(tcase, test_killed_holder_whose_child_keeps_the_socket);
+    tcase_add_test(tcase, test_killed_holder_that_was_flooding);
+    tcase_add_test(tcase, test_killed_holder_frees_the_key_in_redis);
+    tcase_add_test(tcase, test_end_after_lost);
+    tcase = scene_case(suite, "unread replies", death_open_short);
+    tcase_add_test(tcase, test_unread_replies_cost_the_connection);
     return suite;
 }

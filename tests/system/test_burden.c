@@ -29,6 +29,17 @@ enum {
     BURDEN_RSS_KIB_MAX = (IS_INSTRUMENTED ? 128 : 16) * 1024, /* a sanitizer needs its own */
 };
 
+/* The same line again and again, for many turns of the daemon. */
+static void burden_talk(struct client *client, const char *line)
+{
+    static char text[BURDEN_WRITE_LEN];
+    size_t line_len = strlen(line), len = 0;
+    for (; len + line_len <= sizeof(text); len += line_len) {
+        memcpy(text + len, line, line_len);
+    }
+    client_send_bytes(client, text, len);
+}
+
 /* --- lists ------------------------------------------------------------------------------------ */
 
 static void burden_hold_keys(void)
@@ -62,41 +73,31 @@ static void burden_send_lists(struct client *client)
     free(text);
 }
 
-/* How many new lines have come. */
-static int burden_count_lines(const struct client *client)
-{
-    char bytes[4096];
-    ssize_t len;
-    int n = 0;
-    while ((len = recv(client_fd(client), bytes, sizeof(bytes), MSG_DONTWAIT)) > 0) {
-        for (ssize_t i = 0; i < len; i++) {
-            n += bytes[i] == '\n';
-        }
-    }
-    return n;
-}
-
+/*
+ * Another client sends a list, pings for some dozen turns, and an unlock of the first key. All of
+ * that is served amid the thousand lists, whose replies show when the key was unlocked. The daemon
+ * has all input when it continues, so the order does not depend on when the test gets to run.
+ */
 START_TEST(test_lists_take_turns_with_everybody)
 {
-    struct client *lister, *other;
-    int n_lines, n_pongs = 0, id;
-    burden_hold_keys();
-    lister = scene_client();
-    other = scene_client();
-    client_expect_nothing(other);
+    static const char ping[] = "{\"jsonrpc\":\"2.0\",\"method\":\"ping\"}\n";
+    struct client *lister = scene_client(), *other = scene_client();
+    int n_before_unlock = 0;
+    (void)client_lock(other, "first");
     rlockd_signal(scene.rlockd, SIGSTOP);
     burden_send_lists(lister);
-    id = client_ask(other, "list", "{'limit':1}");
+    int list = client_ask(other, "list", "{'limit':1}");
+    burden_talk(other, ping);
+    burden_talk(other, ping);
+    int unlock = client_ask(other, "unlock", "{'key':'first'}");
     rlockd_signal(scene.rlockd, SIGCONT);
-    client_expect_result(other, id);
-    n_lines = burden_count_lines(lister);
-    ck_assert_int_lt(n_lines, BURDEN_LISTS / 2);
-    while (n_lines < BURDEN_LISTS + 1) {
-        client_expect_nothing(other);
-        n_pongs++;
-        n_lines += burden_count_lines(lister);
+    client_expect_result(other, list);
+    client_expect_result(other, unlock);
+    for (int i = 0; i < BURDEN_LISTS + 1; i++) {
+        n_before_unlock += strstr(client_line(lister), "\"key\":\"first\"") != NULL;
     }
-    ck_assert_int_ge(n_pongs, 10);
+    ck_assert_int_gt(n_before_unlock, 0);
+    ck_assert_int_lt(n_before_unlock, BURDEN_LISTS / 2);
 }
 END_TEST
 
@@ -221,17 +222,6 @@ static void burden_open_short(void)
 
 /* --- memory ----------------------------------------------------------------------------------- */
 
-/* The same line again and again, as much as a turn reads of one client. */
-static void burden_talk(struct client *client, const char *line)
-{
-    static char text[BURDEN_WRITE_LEN];
-    size_t line_len = strlen(line), len = 0;
-    for (; len + line_len <= sizeof(text); len += line_len) {
-        memcpy(text + len, line, line_len);
-    }
-    client_send_bytes(client, text, len);
-}
-
 static const char *const burden_lines[] = {
     "{\"jsonrpc\":\"2.0\",\"id\":null,\"method\":\"ping\"}\n",
     "{\"jsonrpc\":\"2.0\",\"method\":\"unlock\",\"params\":{\"key\":\"k\"}}\n",
@@ -309,7 +299,7 @@ END_TEST
 
 static void burden_open_limited(void)
 {
-    scene_open("timeout = 30s\n[limits]\nwaiting_per_connection = 100\n");
+    scene_open_still(scene_open, "[limits]\nwaiting_per_connection = 100\n");
 }
 
 /* There are more replies than the socket takes, and the client does not read. The daemon does not
@@ -317,15 +307,12 @@ static void burden_open_limited(void)
 START_TEST(test_half_closed_client_that_does_not_read)
 {
     struct client *client = scene_client();
-    int n_fds;
     for (int i = 0; i < 3000; i++) {
         client_ask(client, "hello", "{}");
     }
-    AWAIT(scene_stat("requests") > 3000);
-    n_fds = rlockd_n_fds(scene.rlockd);
     ck_assert_int_eq(shutdown(client_fd(client), SHUT_WR), 0);
-    /* read from /proc, because a request would wake the daemon */
-    AWAIT(rlockd_n_fds(scene.rlockd) < n_fds);
+    /* This waits for POLLHUP, because a request would wake the daemon. */
+    ck_assert_int_eq(poll(&(struct pollfd){.fd = client_fd(client)}, 1, AWAIT_MS_MAX), 1);
     ck_assert_int_eq(scene_stat("connections"), 1);
 }
 END_TEST

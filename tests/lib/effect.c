@@ -163,9 +163,10 @@ void effect_check(const struct effect_row *row)
     setenv("DIR", scratch_dir(), 1);
     setenv("SOCKET", scene.rlockd->socket_path, 1);
     setenv("REDIS", redis_server_socket(scene.redis), 1);
-    if (row->prepare == NULL || row->prepare()) {
-        effect_run_steps(row);
+    if (row->prepare != NULL) {
+        row->prepare();
     }
+    effect_run_steps(row);
     shifted_clock_end();
     if (effect_neighbour != NULL) {
         rlockd_free(effect_neighbour);

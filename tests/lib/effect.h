@@ -31,8 +31,8 @@ struct effect_row {
     /* Whether the daemon behaves as `value` says. Its clients are closed afterwards. */
     bool (*is_there)(void);
     const char *base; /* other options for all steps, with their sections */
-    /* Runs before the daemon starts. False: this machine cannot run the test, and it says so. */
-    bool (*prepare)(void);
+    /* Runs before the daemon starts. It can skip the test, see skip.h. */
+    void (*prepare)(void);
     bool needs_restart; /* these two values need one, although the option's row does not say so */
 };
 

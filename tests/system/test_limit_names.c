@@ -9,6 +9,7 @@
 #include "daemon/base/buf.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 Suite *test_limit_names_suite(void);
 
@@ -87,6 +88,7 @@ END_TEST
 
 START_TEST(test_acl)
 {
+    skip_unless_root();
     scene_open("[acl]\nallow = * * max_locks=1 max_ttl=5s\n");
     struct client *client = scene_client_as(OTHER_USER);
     (void)client_lock(client, "a");
@@ -154,9 +156,7 @@ Suite *test_limit_names_suite(void)
                         sizeof(names_requests) / sizeof(names_requests[0]));
     tcase_add_test(tcase, test_waiting_per_connection);
     tcase_add_loop_test(tcase, test_connections, 0, 2);
-    if (other_user_is_possible("the names of the limits in [acl]")) {
-        tcase_add_test(tcase, test_acl);
-    }
+    tcase_add_test(tcase, test_acl);
     tcase_add_loop_test(tcase, test_lines, 0, sizeof(names_lines) / sizeof(names_lines[0]));
     return suite;
 }

@@ -9,6 +9,7 @@
 #include "tests/lib/effect.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/session.h"
+#include "tests/lib/skip.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -71,20 +72,17 @@ static bool use_group(gid_t gid)
 }
 
 /* Root can give a file to any group, and other users to their own groups. */
-static bool find_second_group(void)
+static void find_second_group(void)
 {
     gid_t groups[GROUPS_MAX];
     int n_groups = getgroups(GROUPS_MAX, groups);
     for (int i = 0; i < n_groups; i++) {
         if (use_group(groups[i])) {
-            return true;
+            return;
         }
     }
-    if (!other_user_is_possible("the group of the socket")) {
-        return false;
-    }
+    skip_unless_root();
     ck_assert(use_group(OTHER_USER));
-    return true;
 }
 
 static bool socket_has_group(void)
@@ -174,11 +172,6 @@ static bool session_is_in_journal(void)
 
 /* --- [acl] ------------------------------------------------------------------------------------ */
 
-static bool needs_other_user(void)
-{
-    return other_user_is_possible("the effect of [acl]");
-}
-
 static bool other_user_can_lock(void)
 {
     struct client *client = scene_client_as(OTHER_USER);
@@ -222,14 +215,11 @@ static bool history_forgets(void)
 }
 
 /* Without systemd's socket, the lines for the journal go to stderr, each behind its priority. */
-static bool needs_no_systemd(void)
+static void needs_no_systemd(void)
 {
     if (access(LOG_SYSTEMD_PATH, F_OK) == 0) {
-        (void)fprintf(stderr, "left out, as it would write to this machine's journal: "
-                              "the effect of log.target\n");
-        return false;
+        skip_for_lack_of("a machine without systemd's journal");
     }
-    return true;
 }
 
 static bool line_has_priority(void)
@@ -268,8 +258,8 @@ static const struct effect_row rows[] = {
     {"session.grace_max", "30m", "2h", .is_there = session_ends_within_an_hour},
     {"session.journal", "$DIR/one", "$DIR/other", .is_there = session_is_in_journal},
     {"session.journal", "$DIR/one", "none", .is_there = session_is_in_journal},
-    {"acl.allow", "65534 key-*", "65534 other", other_user_can_lock, .prepare = needs_other_user},
-    {"acl.admin", "65534", "65533", other_user_can_force, .prepare = needs_other_user},
+    {"acl.allow", "65534 key-*", "65534 other", other_user_can_lock, .prepare = skip_unless_root},
+    {"acl.admin", "65534", "65533", other_user_can_force, .prepare = skip_unless_root},
     {"log.level", "debug", "warning", .is_there = lock_is_logged},
     {"log.history", "2", "500", .is_there = history_forgets},
     {"log.grants", "yes", "no", .is_there = lock_is_logged},

@@ -62,10 +62,9 @@ static bool key_lingers(void)
 
 static struct rlockd *neighbour;
 
-static bool start_neighbour(void)
+static void start_neighbour(void)
 {
     neighbour = effect_start_neighbour("timeout = 1m\n[lease]\nprefix = one/\n");
-    return true;
 }
 
 static struct client *lock_beside_neighbour(void)

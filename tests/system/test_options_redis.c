@@ -6,6 +6,7 @@
  */
 
 #include "tests/lib/effect.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 
@@ -18,27 +19,24 @@ enum { HALF_MINUTE_MS = 30000, HOUR_MS = 3600000 };
 
 /* --- which server, and as which user ---------------------------------------------------------- */
 
-static bool listen_on_port(void)
+static void listen_on_port(void)
 {
-    if (!probe_is_at_least(scene.probe, 700, "the effect of a url with a port")) {
-        return false;
-    }
+    skip_unless_redis(scene.probe, 700);
     (void)probe_do(scene.probe, "CONFIG SET bind 127.0.0.1");
     (void)probe_do(scene.probe, "CONFIG SET port %s", effect_reserve_port("PORT"));
-    return true;
 }
 
-static bool add_user(void)
+static void add_user(void)
 {
     probe_set_user(scene.probe, "one on >right ~* &* +@all");
     effect_write_file("right", "right");
     effect_write_file("wrong", "wrong");
-    return true;
 }
 
-static bool add_user_and_port(void)
+static void add_user_and_port(void)
 {
-    return listen_on_port() && add_user();
+    listen_on_port();
+    add_user();
 }
 
 /* The daemon reads the file again for each connection, without a reload. */
@@ -64,21 +62,19 @@ static bool doctor_names_database_5(void)
     return member_int(json_object_get(doctor, "server"), "database") == 5;
 }
 
-static bool let_redis_evict(void)
+static void let_redis_evict(void)
 {
     (void)probe_do(scene.probe, "CONFIG SET maxmemory-policy allkeys-lru");
     (void)probe_do(scene.probe, "CONFIG SET maxmemory 1gb");
-    return true;
 }
 
 /* --- timeouts --------------------------------------------------------------------------------- */
 
-static bool start_proxy(void)
+static void start_proxy(void)
 {
     scene.proxy =
         proxy_start(scratch_path(scene.proxy_path, "proxy.sock"), redis_server_socket(scene.redis));
     setenv("PROXY", scene.proxy_path, 1);
-    return true;
 }
 
 /* Whether the daemon stops waiting for Redis within half a minute, and replies to the request. */
@@ -195,10 +191,9 @@ static bool others_wait_77_s(void)
 /* --- replicas, of which this Redis has none --------------------------------------------------- */
 
 /* The least rights of the daemon do not include WAIT. */
-static bool allow_wait(void)
+static void allow_wait(void)
 {
     probe_set_user(scene.probe, "default +wait");
-    return true;
 }
 
 static bool misses_replicas(void)

@@ -11,6 +11,7 @@
 #include "tests/lib/authority.h"
 #include "tests/lib/effect.h"
 #include "tests/lib/redis_program.h"
+#include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -82,11 +83,10 @@ static void spawn_sentinel(void)
     sentinel_probe = probe_open(sentinel_socket_path);
 }
 
-static bool start_sentinel(void)
+static void start_sentinel(void)
 {
     prepare_sentinel();
     spawn_sentinel();
-    return true;
 }
 
 static void stop_sentinel(void)
@@ -94,18 +94,20 @@ static void stop_sentinel(void)
     if (sentinel_pid != 0) {
         probe_close(sentinel_probe);
         ck_assert_int_eq(kill(sentinel_pid, SIGKILL), 0);
-        ck_assert_int_eq(waitpid(sentinel_pid, NULL, 0), sentinel_pid);
+        int status;
+        ck_assert_int_eq(waitpid(sentinel_pid, &status, 0), sentinel_pid);
+        ck_assert(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
         sentinel_pid = 0;
     }
     redis_server_stop(other_master);
 }
 
-static bool prepare_passwords(void)
+static void prepare_passwords(void)
 {
+    skip_unless_redis(scene.probe, 602); /* for users of Sentinels */
     prepare_sentinel();
     effect_write_file("right", "right");
     effect_write_file("wrong", "wrong");
-    return probe_is_at_least(scene.probe, 602, "users of Sentinels");
 }
 
 static void spawn_sentinel_with_user(void)
@@ -115,13 +117,10 @@ static void spawn_sentinel_with_user(void)
     probe_set_user(sentinel_probe, "default >unknown");
 }
 
-static bool start_sentinel_with_user(void)
+static void start_sentinel_with_user(void)
 {
-    if (!prepare_passwords()) {
-        return false;
-    }
+    prepare_passwords();
     spawn_sentinel_with_user();
-    return true;
 }
 
 static bool locks_in_master_one(void)

@@ -60,7 +60,7 @@ static void make_papers(const char *owner)
 }
 
 /* Replaces the scene's Redis by one with TLS. It knows only the authority GOOD. */
-static bool start_redis(const char *protocol, const char *wants_certificate)
+static void start_redis(const char *protocol, const char *wants_certificate)
 {
     make_papers("GOOD");
     make_papers("BAD");
@@ -73,22 +73,21 @@ static bool start_redis(const char *protocol, const char *wants_certificate)
         "--tls-ciphers", "CHACHA20", "--tls-ciphersuites", "TLS_AES_256_GCM_SHA384", NULL);
     redis_server_mark_used(scene.redis);
     scene.probe = probe_open(redis_server_socket(scene.redis));
-    return true;
 }
 
-static bool start_1_2(void)
+static void start_1_2(void)
 {
-    return start_redis("TLSv1.2", "no");
+    start_redis("TLSv1.2", "no");
 }
 
-static bool start_1_3(void)
+static void start_1_3(void)
 {
-    return start_redis("TLSv1.3", "no");
+    start_redis("TLSv1.3", "no");
 }
 
-static bool start_mutual(void)
+static void start_mutual(void)
 {
-    return start_redis("TLSv1.2", "yes");
+    start_redis("TLSv1.2", "yes");
 }
 
 static const struct effect_row rows[] = {

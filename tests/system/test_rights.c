@@ -5,9 +5,9 @@
  * Tests which users may do what, with clients of several users. All tests need root.
  */
 
-#include "tests/lib/instrumented.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -86,6 +86,8 @@ END_TEST
 
 static void rights_open_as_other_user(void)
 {
+    skip_unless_root();
+    skip_if_instrumented(); /* a sanitizer cannot look at a process that has changed its user */
     scene.redis = redis_server_start("--unixsocketperm", "777", NULL);
     scene.probe = probe_open(redis_server_socket(scene.redis));
     ck_assert_int_eq(chown(scratch_dir(), OTHER_USER, OTHER_USER), 0);
@@ -120,6 +122,7 @@ END_TEST
 
 static void rights_open_limited(void)
 {
+    skip_unless_root();
     scene_open("[limits]\nconnections_per_user = 3\nlocks_per_user = 2\n");
 }
 
@@ -127,6 +130,10 @@ static void rights_open_limited(void)
  * daemon's user. */
 static void rights_open_among_strangers(void)
 {
+    skip_unless_root();
+    if (system("unshare -U true 2>/dev/null") != 0) {
+        skip_for_lack_of("a user namespace");
+    }
     char path[SCRATCH_PATH_CAP];
     const char *build = getenv("RLOCK_BUILD");
     FILE *script = fopen(scratch_path(path, "contained"), "we");
@@ -148,24 +155,23 @@ START_TEST(test_strangers_are_no_owners)
 }
 END_TEST
 
+static void rights_open(void)
+{
+    skip_unless_root();
+    scene_open_default();
+}
+
 Suite *test_rights_suite(void)
 {
     Suite *suite = suite_create("system: rights");
-    if (!other_user_is_possible("rights of several users")) {
-        return suite;
-    }
-    TCase *tcase = scene_case(suite, "rights", scene_open_default);
+    TCase *tcase = scene_case(suite, "rights", rights_open);
     tcase_add_test(tcase, test_force_unlock_is_for_root);
     tcase_add_test(tcase, test_force_unlock_of_ones_own);
     tcase_add_test(tcase, test_rights_are_those_at_connect);
-    if (!IS_INSTRUMENTED) { /* a sanitizer cannot look at a process that has changed its user */
-        tcase = scene_case(suite, "a daemon without rights", rights_open_as_other_user);
-        tcase_add_test(tcase, test_force_unlock_is_for_the_daemons_user);
-    }
-    if (system("unshare -U true 2>/dev/null") == 0) {
-        tcase = scene_case(suite, "a daemon among strangers", rights_open_among_strangers);
-        tcase_add_test(tcase, test_strangers_are_no_owners);
-    }
+    tcase = scene_case(suite, "a daemon without rights", rights_open_as_other_user);
+    tcase_add_test(tcase, test_force_unlock_is_for_the_daemons_user);
+    tcase = scene_case(suite, "a daemon among strangers", rights_open_among_strangers);
+    tcase_add_test(tcase, test_strangers_are_no_owners);
     tcase = scene_case(suite, "limits of users", rights_open_limited);
     tcase_add_test(tcase, test_limits_are_per_user);
     return suite;

@@ -7,6 +7,7 @@
 
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 
@@ -191,6 +192,7 @@ START_TEST(test_max_locks)
     (void)client_lock(one, "b");
     (void)client_lock(third, "a2");
     client_close(two);
+    AWAIT(scene_stat("claims_waiting") == 0);
     (void)client_lock(one, "a3");
     rules_set("allow = * a* max_locks=3\nallow = * b");
     (void)client_lock(one, "a4");
@@ -227,14 +229,17 @@ START_TEST(test_reload)
 }
 END_TEST
 
+static void rules_open(void)
+{
+    skip_unless_root();
+    scene_open_default();
+}
+
 Suite *test_rules_suite(void)
 {
     Suite *suite = suite_create("system: rules");
-    if (!other_user_is_possible("rules for several users")) {
-        return suite;
-    }
     int n_whos = (int)(sizeof(rules_whos) / sizeof(rules_whos[0]));
-    TCase *tcase = scene_case(suite, "rules", scene_open_default);
+    TCase *tcase = scene_case(suite, "rules", rules_open);
     tcase_add_loop_test(tcase, test_who, 0, n_whos);
     tcase_add_loop_test(tcase, test_admins, 0, n_whos);
     tcase_add_test(tcase, test_denied);

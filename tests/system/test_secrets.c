@@ -9,6 +9,7 @@
 #include "tests/lib/authority.h"
 #include "tests/lib/port.h"
 #include "tests/lib/session.h"
+#include "tests/lib/skip.h"
 #include "tests/lib/wiretap.h"
 
 #include <stdio.h>
@@ -90,7 +91,7 @@ static char *secrets_live(struct token *ret_token)
     (void)client_expect_result(next, id);
     int64_t n_connects = scene_stat("redis_connects");
     probe_do(probe, "CLIENT KILL TYPE normal");
-    AWAIT(scene_stat("redis_connects") > n_connects);
+    AWAIT(scene_stat("redis_connects") > n_connects && scene_stat("redis_up") == 1);
     client_call(next, "unlock", "{'key':'parlament'}");
     return value;
 }
@@ -155,13 +156,12 @@ END_TEST
 Suite *test_secrets_suite(void)
 {
     Suite *suite = suite_create("system: secrets");
-    if (getenv("RLOCK_TEST_RIGHTS") != NULL) {
-        return suite; /* these tests have their own users */
-    }
+    /* These tests have their own users in Redis. */
     TCase *heard = tcase_create("heard");
-    tcase_add_checked_fixture(heard, NULL, secrets_close);
+    tcase_add_checked_fixture(heard, skip_unless_all_rights, secrets_close);
     tcase_add_loop_test(heard, test_who_listens, 0, 2);
     suite_add_tcase(suite, heard);
-    tcase_add_loop_test(scene_case(suite, "refused", NULL), test_a_password_is_refused, 0, 2);
+    tcase_add_loop_test(scene_case(suite, "refused", skip_unless_all_rights),
+                        test_a_password_is_refused, 0, 2);
     return suite;
 }

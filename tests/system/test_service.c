@@ -8,6 +8,7 @@
  */
 
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 #include <sys/socket.h>
@@ -63,7 +64,7 @@ START_TEST(test_nobody_is_refused)
     client_close(early);
     for (int i = 0; i < 2; i++) {
         rlockd_signal(scene.rlockd, ends[i]);
-        (void)rlockd_wait(scene.rlockd);
+        ck_assert_int_eq(rlockd_wait(scene.rlockd), ends[i] == SIGKILL ? 128 + SIGKILL : 0);
         struct client *between = scene_client();
         id = client_ask(between, "lock", "{'key':'b%d'}", i);
         service_start();
@@ -80,9 +81,10 @@ START_TEST(test_descriptors_are_refused)
     int passes = 1;
     socklen_t len = sizeof(passes);
     service_start();
-    if (getsockopt(scene.rlockd->passed_fd, SOL_SOCKET, SO_PASSRIGHTS, &passes, &len) == 0) {
-        ck_assert_int_eq(passes, 0);
+    if (getsockopt(scene.rlockd->passed_fd, SOL_SOCKET, SO_PASSRIGHTS, &passes, &len) != 0) {
+        skip_for_lack_of("Linux 6.16");
     }
+    ck_assert_int_eq(passes, 0);
 }
 END_TEST
 
@@ -103,7 +105,7 @@ START_TEST(test_listen_is_not_used)
     close(scene.rlockd->passed_fd);
     scene.rlockd->passed_fd = service_listen(scene.rlockd->socket_path);
     rlockd_signal(scene.rlockd, SIGTERM);
-    (void)rlockd_wait(scene.rlockd);
+    ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
     service_start();
     (void)client_lock(scene_client(), "k");
 }
@@ -113,11 +115,9 @@ END_TEST
 START_TEST(test_the_socket_is_not_stolen)
 {
     struct stat before, after;
-    char text[256];
     scene.rlockd->passed_fd = 0; /* it stays open here */
     ck_assert_int_eq(stat(scene.rlockd->socket_path, &before), 0);
-    snprintf(text, sizeof(text), "[listen]\nsocket = %s\n", scene.rlockd->socket_path);
-    rlockd_configure_text(scene.rlockd, text);
+    rlockd_configure(scene.rlockd, redis_server_socket(scene.redis), "");
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(!rlockd_await_ready(scene.rlockd));
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 1);

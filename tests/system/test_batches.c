@@ -59,17 +59,18 @@ static void batches_error(json_t *replies, size_t n, int id, int code)
     ck_assert_int_eq(member_int(error, "code"), code);
 }
 
+/* Each round has its own key, because a key that is locked again at once lingers in Redis. */
 START_TEST(test_lock_and_unlock)
 {
     struct client *client = scene_client();
     for (int i = 0; i < BATCHES_TRIES; i++) {
         json_t *replies;
         int64_t fence;
-        client_send(client, "[" LOCK("1", "k") "," UNLOCK("2", "k") "]");
+        client_send(client, "[" LOCK("1", "k%d") "," UNLOCK("2", "k%d") "]", i, i);
         replies = client_message(client);
         fence = member_int(batches_result(replies, 2, 1), "fence");
         ck_assert_int_eq(member_int(batches_result(replies, 2, 2), "fence"), fence);
-        ck_assert(!probe_has(scene.probe, "k"));
+        ck_assert_int_eq(probe_do(scene.probe, "EXISTS k%d", i), 0);
     }
 }
 END_TEST
@@ -217,7 +218,7 @@ START_TEST(test_cancel_of_a_call_that_waits_for_its_turn)
     (void)client_lock(holder, "k");
     client_send(client, "[" LOCK("1", "k") "," LOCK("'two'", "k") "," UNLOCK("3", "k") "," CANCEL(
                             "4", "'two'") "," CANCEL("5", "'two'") "]");
-    client_expect_nothing(holder);
+    client_expect_nothing(client);
     client_call(holder, "unlock", "{'key':'k'}");
     replies = client_message(client);
     (void)batches_result(replies, 5, 1);
@@ -231,6 +232,7 @@ START_TEST(test_cancel_of_a_call_that_waits_for_its_turn)
             ck_assert_str_eq(member_text(json_object_get(error, "data"), "key"), "k");
         }
     }
+    AWAIT(scene_stat("keys") == 0);
     ck_assert(!probe_has(scene.probe, "k"));
     client_send(client, LOCK("'two'", "k")); /* the id is free again */
     ck_assert_ptr_nonnull(json_object_get(client_message(client), "result"));
@@ -262,7 +264,7 @@ START_TEST(test_client_goes_meanwhile)
         struct client *client = scene_client();
         client_send(client, "[" LOCK("1", "k") "," UNLOCK("2", "k") "," LOCK(
                                 "3", "k") "," UNLOCK_QUIETLY("k") "]");
-        client_expect_nothing(holder);
+        client_expect_nothing(client);
         client_close(client);
     }
     AWAIT(scene_stat("connections") == 2); /* of the holder and of the scene */

@@ -9,6 +9,7 @@
 #include "daemon/base/buf.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>
 
@@ -67,6 +68,7 @@ static void costs_open_with_rules(void)
 
 START_TEST(test_history_has_the_keys_of_the_rules)
 {
+    skip_unless_root();
     static const char *const keys[] = {"job/a1", "job", "nightly", "nightly2", "job/b", "other"};
     struct client *root = scene_client();
     struct client *user = scene_client_as(OTHER_USER);
@@ -90,12 +92,13 @@ static struct rlockd *costs_other;
 static struct client *costs_there;
 static char costs_instance[64];
 
+/* The clock stands still, because a daemon waits only half a second for another one. */
 static void costs_open_two_hosts(void)
 {
-    scene_open("[acl]\nallow = * m/* p \u00e9* \u0100*\n");
-    costs_other = rlockd_start(redis_server_socket(scene.redis), "");
+    scene_open_still(scene_open, "[acl]\nallow = * m/* p \u00e9* \u0100*\n");
+    costs_other = scene_add_host("");
     costs_there = client_open(costs_other->socket_path);
-    AWAIT(client_stat(costs_there, "redis_up") == 1);
+    AWAIT(probe_n_listening(scene.probe) == 2);
     (void)snprintf(costs_instance, sizeof(costs_instance), "%s",
                    member_text(client_query(costs_there, "hello"), "instance"));
     AWAIT(json_object_get(
@@ -120,7 +123,7 @@ static int64_t costs_count_published(void)
     return n;
 }
 
-/* The other daemon is stopped, so no call ends before its half second is over. */
+/* The other daemon is stopped, so no call ends. */
 START_TEST(test_calls_to_other_hosts_wait_for_each_other)
 {
     char params[128] = "{}";
@@ -132,11 +135,15 @@ START_TEST(test_calls_to_other_hosts_wait_for_each_other)
     rlockd_signal(costs_other, SIGSTOP);
     int64_t n_before = costs_count_published();
     costs_send(busy, method, params, /* is_batch= */ false);
-    (void)client_message(busy);
+    client_expect_nothing(busy);
+    AWAIT(costs_count_published() > n_before);
+    for (int i = 0; i < COSTS_CALLS; i++) { /* a turn and a trip to Redis for each call */
+        client_call(busy, "inspect", "{'key':'k'}");
+    }
     ck_assert_int_lt(costs_count_published() - n_before, COSTS_CALLS / 2);
 
     rlockd_signal(costs_other, SIGCONT);
-    for (int i = 1; i < COSTS_CALLS; i++) {
+    for (int i = 0; i < COSTS_CALLS; i++) {
         (void)client_message(busy);
     }
     client_expect_nothing(busy);
@@ -152,6 +159,7 @@ START_TEST(test_calls_of_a_client_that_has_gone)
     costs_send(gone, "doctor", "{}", /* is_batch= */ true);
     int id = client_ask(other, "doctor", "{}");
     client_close(gone);
+    scene_start_clock();
     (void)client_expect_result(other, id);
     costs_send(other, "doctor", "{}", /* is_batch= */ false); /* the daemon stops with these */
     (void)client_message(other);
@@ -160,6 +168,7 @@ END_TEST
 
 START_TEST(test_waiting_calls_are_answered_before_a_replacement)
 {
+    scene_start_clock();
     struct client *busy = scene_client();
     rlockd_signal(costs_other, SIGSTOP);
     costs_send(busy, "doctor", "{}", /* is_batch= */ false);
@@ -174,6 +183,7 @@ END_TEST
 /* Each page that the other daemon makes is one request there. */
 START_TEST(test_hidden_keys_of_another_host_are_jumped_over)
 {
+    skip_unless_root();
     static const char *const seen[] = {"m/", "p", "\u00e9z", "\u0100z"};
     enum { N_SEEN = sizeof(seen) / sizeof(seen[0]), N_HIDDEN = 1000 };
     for (int i = 0; i < 3 * N_HIDDEN; i++) {
@@ -187,16 +197,12 @@ START_TEST(test_hidden_keys_of_another_host_are_jumped_over)
     struct client *user = scene_client_as(OTHER_USER);
     int64_t n_before = client_stat(costs_there, "requests");
     const char *after = "";
-    for (size_t i = 0; i < N_SEEN;) {
-        client_ask(user, "list", "{'instance':'%s','after':'%s','limit':1}", costs_instance, after);
-        const json_t *page = json_object_get(client_message(user), "result");
-        if (page == NULL) { /* the other daemon is late on a busy machine */
-            n_before = client_stat(costs_there, "requests");
-            continue;
-        }
+    for (size_t i = 0; i < N_SEEN; i++) {
+        const json_t *page = client_call(user, "list", "{'instance':'%s','after':'%s','limit':1}",
+                                         costs_instance, after);
         const json_t *lock = json_array_get(json_object_get(page, "locks"), 0);
         ck_assert_str_eq(member_text(lock, "key"), seen[i]);
-        after = seen[i++];
+        after = seen[i];
     }
     ck_assert_int_le(client_stat(costs_there, "requests") - n_before, 2 * N_SEEN + 1);
 }
@@ -213,10 +219,8 @@ Suite *test_costs_suite(void)
     tcase_add_loop_test(tcase, test_calls_to_other_hosts_wait_for_each_other, 0, 2);
     tcase_add_test(tcase, test_calls_of_a_client_that_has_gone);
     tcase_add_test(tcase, test_waiting_calls_are_answered_before_a_replacement);
-    if (other_user_is_possible("lists and the history of a user with rules")) {
-        tcase_add_test(tcase, test_hidden_keys_of_another_host_are_jumped_over);
-        tcase = scene_case(suite, "rules", costs_open_with_rules);
-        tcase_add_test(tcase, test_history_has_the_keys_of_the_rules);
-    }
+    tcase_add_test(tcase, test_hidden_keys_of_another_host_are_jumped_over);
+    tcase = scene_case(suite, "rules", costs_open_with_rules);
+    tcase_add_test(tcase, test_history_has_the_keys_of_the_rules);
     return suite;
 }

@@ -52,9 +52,11 @@ static void messages_speak(const struct dialect *spoken)
     probe_do(scene.probe, "SET p:k 11111111-1111-4111-8111-111111111111/%s", dialect->instance);
 }
 
+/* The clock stands still, because the daemon waits only briefly for an answer. */
 static void messages_open(void)
 {
-    scene_open("[lease]\ndescribe = yes\nprefix = p:\n");
+    scene_open_still(scene_open, "[lease]\ndescribe = yes\nprefix = p:\n");
+    AWAIT(probe_n_listening(scene.probe) == 1);
     messages_client = scene_client();
     (void)snprintf(messages_own, sizeof(messages_own), "%s",
                    member_text(client_query(messages_client, "hello"), "instance"));
@@ -135,6 +137,12 @@ START_TEST(test_answers)
     int id = client_ask(messages_client, "inspect", "{'key':'k'}");
     messages_hear(question);
     messages_reply(question, row->answer);
+    if (row->who[0] == '\0') {
+        /* The daemon ignores a malformed answer until its timeout. Messages arrive in order. */
+        messages_ask("1", "p:k");
+        messages_hear(question);
+        scene_start_clock();
+    }
     const json_t *result = client_expect_result(messages_client, id);
     char *who = json_dumps(json_object_get(result, "elsewhere"), JSON_COMPACT);
     messages_write(wanted, row->who);
@@ -188,8 +196,7 @@ START_TEST(test_tokens)
 }
 END_TEST
 
-/* Each page has no key to pass on, and says that more follow. The daemon gives up. If the test
- * answers too late on a busy machine, that ends the list as well. */
+/* Each page has no key to pass on, and says that more follow. The daemon gives up. */
 START_TEST(test_list_without_end)
 {
     enum { PAGES_MAX = 1000 };
@@ -208,8 +215,7 @@ START_TEST(test_list_without_end)
     const json_t *reply = client_message(messages_client), *error = json_object_get(reply, "error");
     ck_assert_int_eq(member_int(reply, "id"), id);
     ck_assert(member_is(json_object_get(error, "data"), "reason", "unavailable"));
-    ck_assert(member_is(error, "message", "the daemon of that host does not answer") ||
-              n_pages == PAGES_MAX);
+    ck_assert_int_eq(n_pages, PAGES_MAX);
 }
 END_TEST
 

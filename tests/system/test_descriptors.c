@@ -25,7 +25,10 @@ static void descriptors_open(const char *extra)
 {
     ck_assert_int_gt(scene_open_on_older_kernel("setsockopt", extra)->n_failed, 0);
     descriptors_listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    ck_assert_int_eq(listen(descriptors_listener, 1), 0); /* on any port */
+    struct sockaddr_in any_port = {.sin_family = AF_INET,
+                                   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    ck_assert_int_eq(bind(descriptors_listener, (struct sockaddr *)&any_port, sizeof(any_port)), 0);
+    ck_assert_int_eq(listen(descriptors_listener, 1), 0);
 }
 
 static void descriptors_open_default(void)
@@ -48,7 +51,6 @@ static int descriptors_make_lingerer(void)
     socklen_t len = sizeof(address);
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     ck_assert_int_eq(getsockname(descriptors_listener, (struct sockaddr *)&address, &len), 0);
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     ck_assert_int_eq(connect(fd, (struct sockaddr *)&address, len), 0);
     while (send(fd, bytes, sizeof(bytes), MSG_DONTWAIT) > 0) {
     }

@@ -18,6 +18,8 @@
 #include "tests/lib/scene.h"
 
 #include <glob.h>
+#include <linux/sockios.h>
+#include <sys/ioctl.h>
 
 Suite *test_examples_suite(void);
 
@@ -39,6 +41,13 @@ static void example_expect(struct client *client, const char *text, const char *
     json_decref(expected);
 }
 
+static bool example_is_read(const struct client *client)
+{
+    int n_unread;
+    ck_assert_int_eq(ioctl(client_fd(client), SIOCOUTQ, &n_unread), 0);
+    return n_unread == 0;
+}
+
 static void example_replay(const char *path)
 {
     struct client *clients[EXAMPLES_CONNECTIONS + 1] = {NULL};
@@ -51,6 +60,8 @@ static void example_replay(const char *path)
         line[strcspn(line, "\n")] = '\0';
         snprintf(where, sizeof(where), "%s:%d", path, ++number);
         if (line[0] == '@') {
+            /* The next connection's requests must not overtake those of this one. */
+            AWAIT(clients[at] == NULL || example_is_read(clients[at]));
             at = atoi(line + 1);
             ck_assert_msg(at >= 1 && at <= EXAMPLES_CONNECTIONS, "%s: no such connection", where);
         }

@@ -16,9 +16,9 @@
  */
 
 #include "tests/lib/fault_page.h"
-#include "tests/lib/instrumented.h"
 #include "tests/lib/preload.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -47,7 +47,8 @@ static struct failures {
 /* --- a client that accepts failures ----------------------------------------------------------- */
 
 struct caller {
-    int fd; /* -1: not connected */
+    int fd;                 /* -1: not connected */
+    int64_t valid_until_ms; /* of the last reply, if that was a grant */
     size_t len;
     char bytes[8192];
 };
@@ -136,6 +137,8 @@ static enum heard caller_ask(struct caller *caller, const char *line)
     while (!is_answer && (message = caller_message(caller)) != NULL) {
         json_t *error = json_object_get(message, "error");
         is_answer = json_object_get(message, "id") != NULL;
+        caller->valid_until_ms = json_integer_value(
+            json_object_get(json_object_get(message, "result"), "valid_until_ms"));
         heard = error != NULL ? HEARD_REFUSAL : HEARD_RESULT;
         if (is_answer && error != NULL && !failures_is_named(error)) {
             failures_abort(json_dumps(error, 0));
@@ -170,7 +173,8 @@ static bool failures_lock(struct caller *caller, const char *key, const char *mo
     for (int i = 0; i < FAILURES_TRIES; i++) {
         enum heard heard = caller_ask(caller, caller_line("lock", key, more));
         if (heard == HEARD_RESULT) {
-            if (!probe_has(failures.probe, key)) {
+            ck_assert_int_gt(caller->valid_until_ms, 0);
+            if (!probe_has(failures.probe, key) && await_now_ms() < caller->valid_until_ms) {
                 failures_abort("granted, but not held in Redis");
             }
             return true;
@@ -307,17 +311,13 @@ START_TEST(test_each_failure)
     const char *sites = getenv("RLOCK_TEST_SITES");
     int stride = sites != NULL && strcmp(sites, "all") == 0 ? 1 : FAILURES_STRIDE;
     int at = 1;
-    if (IS_INSTRUMENTED && row->kind == FAULT_MEMORY) {
-        return;
+    if (row->kind == FAULT_MEMORY) {
+        skip_if_instrumented();
     }
     while (failures_run(row->kind, row->error, at)) {
         at += stride;
     }
     ck_assert_int_ge(at, row->error == FAULT_INTERRUPTED ? 1 : FAILURES_SITES_MIN);
-    if (stride == 1) {
-        printf("failures: %d sites of kind %d, error %d\n", at - 1, (int)row->kind,
-               (int)row->error);
-    }
 }
 END_TEST
 
@@ -333,13 +333,14 @@ START_TEST(test_no_descriptor_for_clients)
     failures.rlockd = rlockd_start(redis_server_socket(failures.redis), "");
     preload_end(FAULT_PAGE_VARIABLE);
     holder = client_open(failures.rlockd->socket_path);
-    client_call(holder, "lock", "{'key':'k','ttl_ms':1500}");
+    (void)client_lock(holder, "k");
+    int64_t began_ms = await_now_ms();
     page->times = INT_MAX / 2;
     page->at = page->n + 1;
     late = client_open(failures.rlockd->socket_path);
-    AWAIT(page->n_failed >= 1);
-    AWAIT(client_stat(holder, "renewals") >= 4); /* more than a ttl */
-    ck_assert_int_lt(page->n_failed, 100);
+    AWAIT(page->n_failed >= 10);
+    ck_assert_int_ge(await_now_ms() - began_ms, 500); /* it pauses for 100 ms after each failure */
+    client_call(holder, "refresh", "{'key':'k'}");
     client_call(holder, "unlock", "{'key':'k'}");
     page->at = INT_MAX;
     client_close(late);

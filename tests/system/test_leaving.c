@@ -166,7 +166,8 @@ START_TEST(test_unlock_and_refresh)
 }
 END_TEST
 
-/* The lock is free at once, without waiting for the replies of Redis. */
+/* The lock is free at once, without waiting for the replies of Redis. The clock stands still,
+ * because only a lease younger than a second is handed over without Redis. */
 START_TEST(test_lock_goes_on_before_the_last_reply)
 {
     struct client *client = scene_client(), *waiter = scene_client();
@@ -249,11 +250,6 @@ START_TEST(test_ended_before_it_was_accepted_on_linux_6_5)
 }
 END_TEST
 
-static void leaving_open_patient(void)
-{
-    scene_open("timeout = 30s\n");
-}
-
 /* A line that is too long ends the connection, too. */
 START_TEST(test_line_too_long)
 {
@@ -288,7 +284,7 @@ Suite *test_leaving_suite(void)
     tcase_add_test(tcase, test_ended_before_it_was_accepted);
     tcase = scene_case(suite, "leaving on an older kernel", leaving_open_on_older_kernel);
     tcase_add_test(tcase, test_ended_before_it_was_accepted_on_linux_6_5);
-    tcase = scene_case(suite, "leaving a Redis that sleeps", leaving_open_patient);
+    tcase = scene_case(suite, "leaving a Redis that sleeps", scene_open_still_default);
     tcase_add_test(tcase, test_lock_goes_on_before_the_last_reply);
     tcase_add_test(tcase, test_closed_socket);
     return suite;

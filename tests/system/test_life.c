@@ -8,14 +8,51 @@
 
 #include "tests/lib/scene.h"
 
+#include <fcntl.h>
 #include <glob.h>
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 Suite *test_life_suite(void);
+
+/* The daemon's clocks, and the test's end of the probe: see programs/preload_virtual_time.c. */
+static struct {
+    _Atomic int64_t realtime_ms, boottime_ms;
+} * life_time;
+static int life_probe_fd;
+
+/* Unlike the scene's clock, virtual time also stops the timer that limits a shutdown. */
+static void life_open_in_virtual_time(void)
+{
+    int fds[2];
+    char number[16];
+    scene.redis = redis_server_start(NULL);
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
+    life_probe_fd = fds[0];
+    ck_assert_int_eq(fcntl(life_probe_fd, F_SETFD, FD_CLOEXEC), 0);
+    snprintf(number, sizeof(number), "%d", fds[1]);
+    setenv("RLOCK_TEST_PROBE", number, 1);
+    life_time = preload_begin("virtual_time", "RLOCK_TEST_TIME", sizeof(*life_time));
+    life_time->realtime_ms = (int64_t)time(NULL) * 1000;
+    life_time->boottime_ms = await_now_ms();
+    scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
+    preload_end("RLOCK_TEST_TIME");
+    close(fds[1]);
+    AWAIT(scene_stat("redis_up") == 1);
+}
+
+/* Lets virtual time pass, and waits until the daemon is idle. False: it has ended instead. */
+static bool life_runs_after_ms(int64_t ms)
+{
+    char byte = 0;
+    life_time->boottime_ms += ms;
+    return send(life_probe_fd, &byte, 1, MSG_NOSIGNAL) == 1 && read(life_probe_fd, &byte, 1) == 1;
+}
 
 static void life_expect_lost_shutdown(struct client *client)
 {
@@ -29,7 +66,6 @@ START_TEST(test_stop_gives_holders_time_to_unlock)
     (void)client_lock(tidy, "tidy");
     (void)client_lock(idle, "idle");
     id = client_ask_lock(waiter, "tidy");
-    int64_t told_at_ms = await_now_ms();
     rlockd_signal(scene.rlockd, SIGTERM);
     life_expect_lost_shutdown(tidy);
     life_expect_lost_shutdown(idle);
@@ -37,8 +73,10 @@ START_TEST(test_stop_gives_holders_time_to_unlock)
     client_expect_error(waiter, client_ask(waiter, "lock", "{'key':'other'}"), 9, "shutting_down");
     client_call(tidy, "unlock", "{'key':'tidy'}");
     ck_assert(!probe_has(scene.probe, "tidy"));
+    ck_assert(life_runs_after_ms(0));
+    ck_assert(life_runs_after_ms(1900)); /* the other holder has 2 s */
+    (void)life_runs_after_ms(200);
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
-    ck_assert_int_ge(await_now_ms() - told_at_ms, 1990); /* the 2 s of "idle" */
     /* A client may still believe in this lock, so it is left to expire. */
     ck_assert(probe_has(scene.probe, "idle"));
     client_expect_end(idle);
@@ -50,13 +88,10 @@ END_TEST
 START_TEST(test_stop_when_idle_is_at_once)
 {
     struct client *client = scene_client();
-    int64_t start_ms;
     (void)client_lock(client, "k");
     client_call(client, "unlock", "{'key':'k'}");
-    start_ms = await_now_ms();
     rlockd_signal(scene.rlockd, SIGINT);
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
-    ck_assert_int_lt(await_now_ms() - start_ms, 2000); /* the time that is given to holders only */
 }
 END_TEST
 
@@ -75,13 +110,11 @@ END_TEST
 START_TEST(test_second_stop_is_at_once)
 {
     struct client *client = scene_client();
-    int64_t start_ms = await_now_ms();
     (void)client_lock(client, "k");
     rlockd_signal(scene.rlockd, SIGTERM);
     life_expect_lost_shutdown(client);
     rlockd_signal(scene.rlockd, SIGTERM);
-    (void)rlockd_wait(scene.rlockd); /* whatever it logs: it could not stop normally */
-    ck_assert_int_lt(await_now_ms() - start_ms, 2000);
+    ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
 }
 END_TEST
 
@@ -110,6 +143,7 @@ START_TEST(test_crash_leaves_only_what_runs_out)
     rlockd_spawn(scene.rlockd, NULL); /* on the socket that was left behind */
     ck_assert(rlockd_await_ready(scene.rlockd));
     client = scene_client();
+    AWAIT(client_stat(client, "redis_up") == 1);
     client_expect_error(client, client_ask(client, "try_lock", "{'key':'k'}"), 1, "held");
     client_expect_error(client, client_ask(client, "unlock", "{'key':'k'}"), 2, "not_held");
     ck_assert(probe_has(scene.probe, "k"));
@@ -279,7 +313,7 @@ START_TEST(test_reload_keeps_the_server)
     AWAIT(life_has_ttl(client, 20000));
     ck_assert(rlockd_log_has(scene.rlockd,
                              "needs a restart: redis.url, redis.password_file, redis.timeout"));
-    ck_assert_int_eq(life_default(client, "attempt_timeout_ms"), 500); /* the whole section */
+    ck_assert_int_eq(life_default(client, "attempt_timeout_ms"), 30000); /* the whole section */
     life_break_link();
     client_expect_error(client, client_ask(client, "try_lock", "{'key':'k'}"), 1, "held");
     (void)client_lock(client, "new");
@@ -493,19 +527,15 @@ START_TEST(test_secrets_stay_secret)
 }
 END_TEST
 
-static void life_open(void)
+static void life_open_with_timeout(void)
 {
-    scene_open("timeout = 500ms\n");
+    scene_open("timeout = 30s\n");
 }
 
 Suite *test_life_suite(void)
 {
     Suite *suite = suite_create("system: life");
-    TCase *tcase = scene_case(suite, "life", life_open);
-    tcase_add_test(tcase, test_stop_gives_holders_time_to_unlock);
-    tcase_add_test(tcase, test_stop_when_idle_is_at_once);
-    tcase_add_test(tcase, test_stop_sends_the_last_reply);
-    tcase_add_test(tcase, test_second_stop_is_at_once);
+    TCase *tcase = scene_case(suite, "life", scene_open_default);
     tcase_add_test(tcase, test_stop_while_redis_is_down);
     tcase_add_test(tcase, test_crash_leaves_only_what_runs_out);
     tcase_add_test(tcase, test_second_instance_does_no_harm);
@@ -516,14 +546,20 @@ Suite *test_life_suite(void)
     tcase_add_test(tcase, test_root_is_warned);
     tcase_add_test(tcase, test_starts_without_redis);
     tcase_add_test(tcase, test_reload);
-    tcase_add_test(tcase, test_reload_keeps_the_server);
     tcase_add_test(tcase, test_reload_puts_the_socket_back);
-    tcase_add_test(tcase, test_reload_says_what_is_later);
     tcase_add_test(tcase, test_manager_knows_about_redis);
     tcase_add_test(tcase, test_config_is_checked);
     tcase_add_loop_test(tcase, test_odd_keys_are_named, 0,
                         (int)(sizeof(life_keys) / sizeof(life_keys[0])));
     tcase_add_test(tcase, test_config_must_be_there);
     tcase_add_test(tcase, test_secrets_stay_secret);
+    tcase = scene_case(suite, "stop", life_open_in_virtual_time);
+    tcase_add_test(tcase, test_stop_gives_holders_time_to_unlock);
+    tcase_add_test(tcase, test_stop_when_idle_is_at_once);
+    tcase_add_test(tcase, test_stop_sends_the_last_reply);
+    tcase_add_test(tcase, test_second_stop_is_at_once);
+    tcase = scene_case(suite, "reload of [redis]", life_open_with_timeout);
+    tcase_add_test(tcase, test_reload_keeps_the_server);
+    tcase_add_test(tcase, test_reload_says_what_is_later);
     return suite;
 }

@@ -10,6 +10,7 @@
 #include "tests/lib/command.h"
 #include "tests/lib/fake_daemon.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -75,7 +76,7 @@ static struct client *limit_restart_full(void)
     (void)snprintf(extra, sizeof(extra), "[limits]\n" LIMIT_NAME " = 1\n[session]\njournal = %s\n",
                    scratch_path(path, "next-journal"));
     rlockd_signal(scene.rlockd, SIGKILL);
-    (void)rlockd_wait(scene.rlockd);
+    ck_assert_int_eq(rlockd_wait(scene.rlockd), 128 + SIGKILL);
     rlockd_configure(scene.rlockd, redis_server_socket(scene.redis), extra);
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(rlockd_await_ready(scene.rlockd));
@@ -134,23 +135,13 @@ START_TEST(test_top)
 }
 END_TEST
 
-/* The modules retry for five seconds, so they run at the same time. */
 START_TEST(test_modules)
 {
-    enum { N_PROGRAMS = sizeof(limit_programs) / sizeof(limit_programs[0]) };
-    struct command *programs[N_PROGRAMS] = {NULL};
-    for (int i = 0; i < N_PROGRAMS; i++) {
-        if (command_is_there(limit_programs[i][0])) {
-            programs[i] = command_start(limit_programs[i]);
-        }
-    }
-    for (int i = 0; i < N_PROGRAMS; i++) {
-        if (programs[i] != NULL) {
-            limit_expect_named(command_line(programs[i]));
-            ck_assert_pstr_eq(command_line(programs[i]), LIMIT_NAME);
-            ck_assert_int_eq(command_wait(programs[i]), 0);
-        }
-    }
+    skip_unless_program(limit_programs[_i][0]);
+    struct command *program = command_start(limit_programs[_i]);
+    limit_expect_named(command_line(program));
+    ck_assert_pstr_eq(command_line(program), LIMIT_NAME);
+    ck_assert_int_eq(command_wait(program), 0);
 }
 END_TEST
 
@@ -179,8 +170,9 @@ START_TEST(test_library_cannot_return)
     const struct rlock_options options = {.ttl_ms = 1500};
     ck_assert_int_eq(rlock_open(scene.rlockd->socket_path, AWAIT_MS_MAX, &client), 0);
     ck_assert_int_eq(rlock_lock(client, "k", &options, AWAIT_MS_MAX, &lock), 0);
-    (void)limit_restart_full();
-    int code = 0;
+    struct client *other = limit_restart_full();
+    int code = rlock_dispatch(client); /* notices the break, and connects again */
+    AWAIT(client_stat(other, "connections_refused") > 0);
     while (code == 0) {
         code = rlock_wait(client, AWAIT_MS_MAX);
     }
@@ -214,7 +206,7 @@ Suite *test_limit_clients_suite(void)
     TCase *tcase = scene_case(suite, "refused", limit_open_full);
     tcase_add_test(tcase, test_commands);
     tcase_add_test(tcase, test_top);
-    tcase_add_test(tcase, test_modules);
+    tcase_add_loop_test(tcase, test_modules, 0, sizeof(limit_programs) / sizeof(limit_programs[0]));
     tcase = scene_case(suite, "others", scene_open_default);
     tcase_add_test(tcase, test_lock_is_refused);
     tcase_add_test(tcase, test_library_and_older_daemon);

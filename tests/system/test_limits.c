@@ -6,6 +6,7 @@
  * the limit's name beyond them, and leave nothing behind.
  */
 
+#include "daemon/base/buf.h"
 #include "tests/lib/instrumented.h"
 #include "tests/lib/scene.h"
 
@@ -60,7 +61,7 @@ START_TEST(test_waiting_per_connection)
     id = client_ask_lock(client, "a");
     (void)client_ask_lock(client, "b");
     limits_expect(client, client_ask(client, "lock", "{'key':'c'}"), "waiting_per_connection");
-    client_close(holder[0]);
+    client_call(holder[0], "unlock", "{'key':'a'}");
     client_expect_result(client, id);
 }
 END_TEST
@@ -133,6 +134,7 @@ START_TEST(test_descriptors)
     for (int i = 0; i < 3; i++) {
         limits_expect_turned_away("connections");
     }
+    AWAIT(probe_n_listening(scene.probe) == 1); /* until then, the subscriber is a normal client */
     ck_assert_int_eq(probe_do(scene.probe, "CLIENT KILL TYPE normal SKIPME yes"), 1);
     AWAIT(scene_stat("redis_connects") > n_connects);
     AWAIT(scene_stat("redis_up") == 1);
@@ -193,17 +195,38 @@ static void limits_crowd(bool all_get_it)
     ck_assert_int_eq(scene_stat("claims_waiting"), 0);
 }
 
+/* Deals all keys to the holders. Redis is stopped until all requests wait for it, so the daemon's
+ * peak of memory is the same in each round, whichever process is faster. */
+static void limits_lock_all(struct client **holders, int n_holders)
+{
+    int n_granted = 0;
+    scene_stop_redis();
+    for (int holder = 0; holder < n_holders; holder++) {
+        struct buf text;
+        buf_init(&text);
+        for (int i = holder; i < LIMITS_KEYS; i += n_holders) {
+            buf_printf(&text,
+                       "{'jsonrpc':'2.0','id':%d,'method':'lock','params':{'key':'key-%d'}}\n", i,
+                       i);
+        }
+        client_send(holders[holder], "%.*s", (int)text.len, buf_bytes(&text));
+        buf_deinit(&text);
+    }
+    AWAIT(scene_stat("claims_waiting") == LIMITS_KEYS);
+    scene_continue_redis();
+    for (int i = 0; i < LIMITS_KEYS; i++) {
+        const char *line = client_line(holders[i % n_holders]);
+        n_granted += line != NULL && strstr(line, "\"result\":") != NULL;
+    }
+    ck_assert_int_eq(n_granted, LIMITS_KEYS);
+}
+
 /* One connection holds ten thousand keys, for which it asks before it reads any reply; then it
  * closes. */
 static void limits_hoard(bool unlock_each)
 {
     struct client *client = scene_client();
-    for (int i = 0; i < LIMITS_KEYS; i++) {
-        client_ask(client, "lock", "{'key':'key-%d'}", i);
-    }
-    for (int i = 0; i < LIMITS_KEYS; i++) {
-        ck_assert_ptr_nonnull(json_object_get(client_message(client), "result"));
-    }
+    limits_lock_all(&client, 1);
     ck_assert_int_eq(scene_stat("leases_held"), LIMITS_KEYS);
     for (int i = 0; i < LIMITS_KEYS && unlock_each; i++) {
         client_tell(client, "unlock", "{'key':'key-%d'}", i);
@@ -227,7 +250,7 @@ START_TEST(test_1000_waiting_connections)
     limits_crowd(true);
     limits_crowd(false);
     ck_assert_int_le(rlockd_rss_kib(scene.rlockd), rss_kib + LIMITS_RSS_KIB_MAX);
-    ck_assert_int_eq(rlockd_n_fds(scene.rlockd), n_fds);
+    AWAIT(rlockd_n_fds(scene.rlockd) <= n_fds); /* a thread might still read a command line */
 }
 END_TEST
 
@@ -257,13 +280,7 @@ static void limits_meet(bool waiters_go_first)
     for (int i = 0; i < LIMITS_HOLDERS; i++) {
         holders[i] = scene_client();
     }
-    for (int i = 0; i < LIMITS_KEYS; i++) {
-        client_ask(holders[i % LIMITS_HOLDERS], "lock", "{'key':'key-%d'}", i);
-    }
-    for (int i = 0; i < LIMITS_KEYS; i++) {
-        ck_assert_ptr_nonnull(
-            json_object_get(client_message(holders[i % LIMITS_HOLDERS]), "result"));
-    }
+    limits_lock_all(holders, LIMITS_HOLDERS);
     for (int i = 0; i < LIMITS_CONNECTIONS; i++) {
         waiters[i] = scene_client();
         ids[i] = client_ask(waiters[i], "lock", "{'key':'key-%d','wait_ms':null}", 10 * i);
@@ -304,7 +321,7 @@ START_TEST(test_1000_waiting_connections_and_10000_held_keys)
         limits_meet(i % 2);
     }
     ck_assert_int_le(rlockd_rss_kib(scene.rlockd), rss_kib + LIMITS_RSS_KIB_MAX);
-    ck_assert_int_eq(rlockd_n_fds(scene.rlockd), n_fds);
+    AWAIT(rlockd_n_fds(scene.rlockd) <= n_fds); /* a thread might still read a command line */
     ck_assert_int_eq(scene_stat("lost"), 0);
     ck_assert_int_eq(scene_stat("request_errors"), 0);
 }
@@ -327,6 +344,11 @@ START_TEST(test_10000_waiting_claims_of_one_connection)
 }
 END_TEST
 
+static void limits_open_patient(void)
+{
+    scene_open("timeout = 1m\n");
+}
+
 Suite *test_limits_suite(void)
 {
     Suite *suite = suite_create("system: limits");
@@ -339,7 +361,7 @@ Suite *test_limits_suite(void)
     tcase_add_test(tcase, test_connections_per_user);
     tcase = scene_case(suite, "descriptors", limits_open_descriptors);
     tcase_add_test(tcase, test_descriptors);
-    tcase = scene_case(suite, "crowds", scene_open_default);
+    tcase = scene_case(suite, "crowds", limits_open_patient);
     tcase_add_test(tcase, test_1000_waiting_connections);
     tcase_add_test(tcase, test_10000_held_keys);
     tcase_add_test(tcase, test_1000_waiting_connections_and_10000_held_keys);

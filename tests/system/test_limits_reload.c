@@ -8,7 +8,9 @@
 
 #include "tests/lib/scene.h"
 
+#include <linux/sockios.h>
 #include <stdio.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 Suite *test_limits_reload_suite(void);
@@ -147,18 +149,25 @@ START_TEST(test_line)
 }
 END_TEST
 
+/* Whether the daemon has read all requests, or has closed the connection. */
+static bool reload_is_read(const struct client *client)
+{
+    int n_unread;
+    ck_assert_int_eq(ioctl(client_fd(client), SIOCOUTQ, &n_unread), 0);
+    return n_unread == 0;
+}
+
 /* The client asks for much, and does not read meanwhile. */
 static bool reload_is_dropped(struct client *client)
 {
     static const char line[] = "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"hello\"}\n";
-    int64_t n_dropped = scene_stat("connections_dropped"), n_requests = scene_stat("requests");
+    int64_t n_dropped = scene_stat("connections_dropped");
     for (int i = 0; i < RELOAD_HELLOS; i++) {
         if (send(client_fd(client), line, sizeof(line) - 1, MSG_NOSIGNAL) < 0) {
             break; /* it was */
         }
     }
-    AWAIT(scene_stat("connections_dropped") > n_dropped ||
-          scene_stat("requests") > n_requests + RELOAD_HELLOS);
+    AWAIT(reload_is_read(client));
     return scene_stat("connections_dropped") > n_dropped;
 }
 

@@ -8,8 +8,8 @@
  */
 
 #include "tests/lib/command.h"
-#include "tests/lib/instrumented.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <sched.h>
 #include <stdio.h>
@@ -18,30 +18,14 @@
 
 Suite *test_namespace_suite(void);
 
-/* This is tried in a process of its own, because there is no way back. */
-static bool namespace_is_possible(void)
-{
-    int status = -1;
-    if (IS_INSTRUMENTED) { /* a leak check starts another process */
-        return false;
-    }
-    pid_t pid = fork();
-    if (pid == 0) {
-        _exit(unshare(CLONE_NEWPID) == 0 ? 0 : 1);
-    }
-    if (pid > 0 && waitpid(pid, &status, 0) == pid && status == 0) {
-        return true;
-    }
-    fprintf(stderr,
-            "left out, as it needs the right to make a pid namespace: clients of another\n");
-    return false;
-}
-
 static void namespace_open(void)
 {
+    skip_if_instrumented(); /* a leak check starts another process */
     scene.redis = redis_server_start(NULL);
     scene.probe = probe_open(redis_server_socket(scene.redis));
-    ck_assert_int_eq(unshare(CLONE_NEWPID), 0); /* applies to the next child: the daemon */
+    if (unshare(CLONE_NEWPID) != 0) { /* applies to the next child: the daemon */
+        skip_for_lack_of("a pid namespace");
+    }
     scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
     AWAIT(scene_stat("redis_up") == 1);
 }
@@ -117,54 +101,70 @@ END_TEST
 
 /* --- clocks ----------------------------------------------------------------------------------- */
 
-/* Each client takes a lock for a second, reports it, and reports again a moment later if the lock
- * has not been lost at once. It exits with 0 when the lock is lost, or with 1 after ten seconds. */
+/* Each client acquires a lock with a ttl of $TTL seconds, reports it, and holds it for $HOLD
+ * seconds. It exits with NAMESPACE_LOST as soon as the lock is lost. */
 static const char *const namespace_clients[][2] = {
-    {"rlock", "\"$RLOCK\" run -t 1 -k 0.1 k -- sh -c 'echo held; sleep .1; echo still; sleep 10'\n"
-              "[ $? = 75 ]"},
+    {"sh", "exec \"$RLOCK\" run -t $TTL -k 0.1 k -- sh -c 'echo held; sleep $HOLD'"},
     {"python3", "PYTHONPATH=proto/python exec python3 -c '\n"
                 "import os, rlock\n"
-                "lock = rlock.lock(\"k\", ttl=1).acquire()\n"
+                "lock = rlock.lock(\"k\", ttl=float(os.environ[\"TTL\"])).acquire()\n"
                 "print(\"held\", flush=True)\n"
-                "if not lock.lost.wait(0.1): print(\"still\", flush=True)\n"
-                "os._exit(0 if lock.lost.wait(10) else 1)'"},
+                "os._exit(75 if lock.lost.wait(float(os.environ[\"HOLD\"])) else 0)'"},
     {"node", "exec node --input-type=module -e '\n"
              "import { lock } from \"./proto/node/rlock.mjs\";\n"
-             "const { signal } = await lock(\"k\", { ttlMs: 1000 });\n"
+             "const { signal } = await lock(\"k\", { ttlMs: 1000 * process.env.TTL });\n"
              "console.log(\"held\");\n"
-             "setTimeout(() => signal.aborted || console.log(\"still\"), 100);\n"
-             "setTimeout(() => process.exit(1), 10000);\n"
-             "signal.addEventListener(\"abort\", () => process.exit(0));'"},
+             "if (signal.aborted) process.exit(75);\n"
+             "setTimeout(() => process.exit(0), 1000 * process.env.HOLD);\n"
+             "signal.addEventListener(\"abort\", () => process.exit(75));'"},
 };
 
-enum { NAMESPACE_CLIENTS = sizeof(namespace_clients) / sizeof(namespace_clients[0]) };
+enum {
+    NAMESPACE_ROWS = 2 * sizeof(namespace_clients) / sizeof(namespace_clients[0]),
+    NAMESPACE_LOST = 75,
+    NAMESPACE_DAY_MS = 86400000,
+};
 
-static bool namespace_has_clocks(void)
+/* The daemon's clock is a day ahead of the machine's, because no namespace can be behind by more
+ * than the uptime. */
+static void namespace_open_ahead(void)
 {
-    if (system("unshare --time --fork true 2>/dev/null") == 0) {
-        return true;
+    if (system("unshare --time --fork true 2>/dev/null") != 0) {
+        skip_for_lack_of("a time namespace");
     }
-    fprintf(stderr, "left out, as it needs the right to make a time namespace: other clocks\n");
-    return false;
+    scene.clock = shifted_clock_begin();
+    scene_pass_ms(NAMESPACE_DAY_MS);
+    scene_open_default();
+    shifted_clock_end();
 }
 
-/* The client neither believes that a valid lock is over, nor that a lock is valid while the daemon
- * hangs. */
-START_TEST(test_clock_of_another_namespace)
+/* Each client has two rows: its clock is half a day behind the daemon's, or as much ahead. */
+static struct command *namespace_start_client(int row, const char *ttl_s, const char *hold_s)
 {
-    const char *const *client = namespace_clients[_i / 2];
-    const char *offset = _i % 2 == 0 ? "1000" : "-30";
-    if (_i / 2 > 0 && !command_is_there(client[0])) {
-        return;
-    }
+    const char *const *client = namespace_clients[row / 2];
+    const char *offset_s = row % 2 == 0 ? "43200" : "129600";
+    skip_unless_program(client[0]);
     ck_assert_int_eq(setenv("RLOCK", rlock_program(), 1), 0);
     ck_assert_int_eq(setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1), 0);
-    struct command *command = command_start((const char *[]){
-        "unshare", "--time", "--boottime", offset, "--fork", "sh", "-c", client[1], NULL});
-    command_expect(command, "held");
-    command_expect(command, "still");
+    ck_assert_int_eq(setenv("TTL", ttl_s, 1), 0);
+    ck_assert_int_eq(setenv("HOLD", hold_s, 1), 0);
+    return command_start((const char *[]){"unshare", "--time", "--boottime", offset_s, "--fork",
+                                          "sh", "-c", client[1], NULL});
+}
+
+START_TEST(test_valid_lock_is_kept_with_another_clock)
+{
+    ck_assert_int_eq(command_wait(namespace_start_client(_i, "3600", "0.1")), 0);
+}
+END_TEST
+
+/* The daemon hangs, so the client must find out by itself that the lock has expired. */
+START_TEST(test_lock_expires_with_another_clock)
+{
+    struct command *command = namespace_start_client(_i, "1", "600");
+    ck_assert_ptr_nonnull(command_line(command)); /* "held", or already the loss */
     rlockd_signal(scene.rlockd, SIGSTOP);
-    ck_assert_int_eq(command_wait(command), 0);
+    ck_assert_int_eq(command_wait(command), NAMESPACE_LOST);
     rlockd_signal(scene.rlockd, SIGCONT);
 }
 END_TEST
@@ -172,14 +172,11 @@ END_TEST
 Suite *test_namespace_suite(void)
 {
     Suite *suite = suite_create("system: namespace");
-    if (namespace_has_clocks()) {
-        TCase *tcase = scene_case(suite, "clocks", scene_open_default);
-        tcase_add_loop_test(tcase, test_clock_of_another_namespace, 0, 2 * NAMESPACE_CLIENTS);
-    }
-    if (namespace_is_possible()) {
-        TCase *tcase = scene_case(suite, "namespace", namespace_open);
-        tcase_add_test(tcase, test_processes_are_not_shown);
-        tcase_add_test(tcase, test_orphans_are_buried);
-    }
+    TCase *tcase = scene_case(suite, "clocks", namespace_open_ahead);
+    tcase_add_loop_test(tcase, test_valid_lock_is_kept_with_another_clock, 0, NAMESPACE_ROWS);
+    tcase_add_loop_test(tcase, test_lock_expires_with_another_clock, 0, NAMESPACE_ROWS);
+    tcase = scene_case(suite, "namespace", namespace_open);
+    tcase_add_test(tcase, test_processes_are_not_shown);
+    tcase_add_test(tcase, test_orphans_are_buried);
     return suite;
 }

@@ -38,8 +38,8 @@ static void reload_open_patient(void)
 START_TEST(test_timeout)
 {
     struct client *client = scene_client();
-    reload_with("timeout = 250ms\nconnect_timeout = 1m\nreconnect_max = 50ms\n");
     (void)client_lock(client, "k");
+    reload_with("timeout = 250ms\nconnect_timeout = 1m\nreconnect_max = 50ms\n");
     proxy_hold_replies(scene.proxy, true);
     client_ask(client, "refresh", "{'key':'k'}");
     AWAIT(rlockd_log_has(scene.rlockd, "no answer from Redis within 250 ms"));

@@ -25,7 +25,7 @@ static void settings_open(const char *extra)
 
 static void settings_open_with_clock(void)
 {
-    scene_open_with_clock(settings_open, "");
+    scene_open_still(settings_open, "");
 }
 
 static const struct {

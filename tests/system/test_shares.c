@@ -8,6 +8,7 @@
 
 #include "tests/lib/other_user.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -40,6 +41,7 @@ static void shares_talk(struct client *client, const char *line)
  * each. */
 START_TEST(test_users_take_turns)
 {
+    skip_unless_root();
     struct client *crowd[SHARES_CROWD], *other = scene_client();
     int64_t requests;
     int id;
@@ -116,6 +118,7 @@ START_TEST(test_gone_amid_a_batch)
         client_send_bytes(client, text, strlen(text));
         client_close(client);
     }
+    AWAIT(scene_stat("connections_total") == 21);
     AWAIT(scene_stat("connections") == 1);
     free(text);
 }
@@ -134,6 +137,7 @@ static void shares_expect_turned_away(struct client *client)
  * gets in, and so does root when all are taken. */
 START_TEST(test_one_user_leaves_room)
 {
+    skip_unless_root();
     for (int i = 0; i < SHARES_CONNECTIONS - 3; i++) {
         client_expect_nothing(scene_client_as(OTHER_USER));
     }
@@ -176,6 +180,7 @@ static int shares_ask_much(struct client *client)
  * of that user, and on no others. Requests that free something still work. */
 START_TEST(test_memory_of_a_user)
 {
+    skip_unless_root();
     struct client *holder = scene_client(), *client = scene_client_as(OTHER_USER);
     struct client *same = scene_client_as(OTHER_USER);
     int id;
@@ -285,6 +290,7 @@ static json_t *shares_find_user(json_t *users, int uid)
 /* Administrators see the activity of all users; other users see only their own. */
 START_TEST(test_what_users_do)
 {
+    skip_unless_root();
     struct client *root = scene_client(), *other = scene_client_as(OTHER_USER);
     json_t *users, *user;
     for (int i = 0; i < 30; i++) {
@@ -330,6 +336,7 @@ static void shares_run_job(uid_t uid, const char *key, int at_least_ms)
  * refers to it. Then that user returns. */
 START_TEST(test_a_user_returns_after_a_minute)
 {
+    skip_unless_root();
     shares_run_job(OTHER_USER, "nightly", 3600000);
     for (int round = 0; round < 3; round++) {
         scene_pass_ms(61000);
@@ -343,24 +350,19 @@ END_TEST
 Suite *test_shares_suite(void)
 {
     Suite *suite = suite_create("system: shares");
-    bool has_users = other_user_is_possible("shares of several users");
-    TCase *tcase = scene_case(suite, "time", scene_open_default);
+    TCase *tcase = scene_case(suite, "time", scene_open_still_default);
     tcase_add_test(tcase, test_a_batch_is_taken_in_pieces);
     tcase_add_test(tcase, test_gone_amid_a_batch);
-    if (has_users) {
-        tcase_add_test(tcase, test_users_take_turns);
-        tcase_add_test(tcase, test_what_users_do);
-        tcase = scene_case(suite, "connections", shares_open_few);
-        tcase_add_test(tcase, test_one_user_leaves_room);
-        tcase = scene_case(suite, "idle users", shares_open_with_clock);
-        tcase_add_test(tcase, test_a_user_returns_after_a_minute);
-    }
+    tcase_add_test(tcase, test_users_take_turns);
+    tcase_add_test(tcase, test_what_users_do);
+    tcase = scene_case(suite, "connections", shares_open_few);
+    tcase_add_test(tcase, test_one_user_leaves_room);
+    tcase = scene_case(suite, "idle users", shares_open_with_clock);
+    tcase_add_test(tcase, test_a_user_returns_after_a_minute);
     tcase = scene_case(suite, "memory", shares_open_small);
     tcase_add_loop_test(tcase, test_who_does_not_read_is_not_read, 0, 2);
     tcase_add_test(tcase, test_who_reads_again_is_read);
     tcase_add_test(tcase, test_who_does_not_read_is_in_nobodys_way);
-    if (has_users) {
-        tcase_add_test(tcase, test_memory_of_a_user);
-    }
+    tcase_add_test(tcase, test_memory_of_a_user);
     return suite;
 }

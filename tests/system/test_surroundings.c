@@ -12,6 +12,7 @@
 #include "tests/lib/scene.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/socket.h>
@@ -87,16 +88,22 @@ START_TEST(test_nobody_reads_the_log)
 }
 END_TEST
 
-/* Starts a daemon whose Redis has a host name, with a name service that hangs at first. */
-static struct rlockd *surroundings_start_with_names(struct evil_redis *redis, const char *more,
-                                                    struct names_page **ret_names)
+static void surroundings_configure(struct rlockd *rlockd, struct evil_redis *redis,
+                                   const char *more)
 {
-    struct rlockd *rlockd = rlockd_prepare_text("");
     char text[SCRATCH_PATH_CAP + 256];
     snprintf(text, sizeof(text),
              "[listen]\nsocket = %s\n[redis]\nurl = redis://redis.example:%d\n%s",
              rlockd->socket_path, evil_redis_port(redis), more);
     rlockd_configure_text(rlockd, text);
+}
+
+/* Starts a daemon whose Redis has a host name, with a name service that hangs at first. */
+static struct rlockd *surroundings_start_with_names(struct evil_redis *redis, const char *more,
+                                                    struct names_page **ret_names)
+{
+    struct rlockd *rlockd = rlockd_prepare_text("");
+    surroundings_configure(rlockd, redis, more);
     *ret_names = preload_begin("names", NAMES_PAGE_VARIABLE, sizeof(**ret_names));
     (*ret_names)->is_hanging = 1;
     rlockd_spawn(rlockd, NULL);
@@ -147,12 +154,14 @@ START_TEST(test_names_hang)
         redis, "connect_timeout = 50ms\nreconnect_min = 1ms\nreconnect_max = 10ms\n", &names);
     struct client *client = client_open(rlockd->socket_path);
     AWAIT(client_stat(client, "redis_failures") >= 3);
-    ck_assert_int_gt(names->n_lookups, 1);
+    AWAIT(names->n_lookups > 1);
     ck_assert(rlockd_log_has(
         rlockd, "the lookup of the host name took longer than [redis] connect_timeout"));
     AWAIT(client_stat(client, "redis_failures") >= 40);
     ck_assert_int_le(names->n_lookups, 16);
     ck_assert(rlockd_log_has(rlockd, "too many lookups of the host name are pending"));
+    surroundings_configure(rlockd, redis, "reconnect_min = 1ms\nreconnect_max = 10ms\n");
+    rlockd_reload(rlockd); /* a busy machine cannot connect within 50 ms */
     names->is_hanging = 0;
     AWAIT(client_stat(client, "redis_up") == 1);
     (void)client_lock(client, "k");
@@ -164,14 +173,18 @@ START_TEST(test_names_hang)
 }
 END_TEST
 
+/* Also true if it is closed by now: a thread opens the command line of a client for a moment. */
 static bool surroundings_is_closed_on_exec(const char *fd)
 {
     char path[320], line[128];
-    unsigned flags = 0;
+    unsigned flags = O_CLOEXEC;
     FILE *file;
     snprintf(path, sizeof(path), "/proc/%d/fdinfo/%s", (int)scene.rlockd->pid, fd);
     file = fopen(path, "re");
-    ck_assert_ptr_nonnull(file);
+    if (file == NULL) {
+        ck_assert_int_eq(errno, ENOENT);
+        return true;
+    }
     while (fgets(line, sizeof(line), file) != NULL && sscanf(line, "flags: %o", &flags) != 1) {
     }
     fclose(file);

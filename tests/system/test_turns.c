@@ -8,6 +8,7 @@
 
 #include "tests/lib/scene.h"
 
+#include <stdio.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -17,8 +18,8 @@ Suite *test_turns_suite(void);
 enum {
     TURNS_WRITE_LEN = 64 * 1024, /* much more than the daemon reads of a client in one turn */
     TURNS_FLOODS = 8,
-    TURNS_FLOOD_MS = 2000,
-    TURNS_WAIT_MS_MAX = 1000, /* with so many processes on a small machine */
+    TURNS_CYCLES = 20,
+    TURNS_TTL_MS = 1500,
     TURNS_HELD = 100,
     TURNS_CROWD = 500,
     TURNS_TALKERS = 300,
@@ -62,15 +63,14 @@ static _Noreturn void turns_flood(void)
     }
 }
 
-/* Clients that never pause take all the daemon's time, but each cycle of another one is done in a
- * moment, and every lease is renewed. */
+/* Clients that never pause take all the daemon's time, but another one gets its locks, and every
+ * lease is renewed. `make attack` measures how long the other client waits. */
 START_TEST(test_floods_keep_nobody_waiting)
 {
     struct client *holder = scene_client(), *other = scene_client();
     pid_t pids[TURNS_FLOODS];
-    int64_t end_ms, longest_us = 0;
     for (int i = 0; i < TURNS_HELD; i++) {
-        client_call(holder, "lock", "{'key':'held-%d','ttl_ms':%d}", i, TURNS_FLOOD_MS);
+        client_call(holder, "lock", "{'key':'held-%d','ttl_ms':%d}", i, TURNS_TTL_MS);
     }
     for (int i = 0; i < TURNS_FLOODS; i++) {
         pids[i] = scratch_fork();
@@ -79,15 +79,16 @@ START_TEST(test_floods_keep_nobody_waiting)
         }
     }
     AWAIT(client_stat(other, "connections") == TURNS_FLOODS + 3); /* with the scene's own */
-    end_ms = await_now_ms() + TURNS_FLOOD_MS;
-    do {
-        int64_t start_us = await_now_us(), took_us;
-        (void)client_lock(other, "k");
-        client_call(other, "unlock", "{'key':'k'}");
-        took_us = await_now_us() - start_us;
-        longest_us = took_us > longest_us ? took_us : longest_us;
-    } while (await_now_ms() < end_ms);
-    ck_assert_int_lt(longest_us / 1000, TURNS_WAIT_MS_MAX);
+    for (int i = 0; i < TURNS_CYCLES; i++) {
+        client_call(other, "lock", "{'key':'k%d'}", i);
+        client_call(other, "unlock", "{'key':'k%d'}", i);
+    }
+    scene_pass_ms(TURNS_TTL_MS / 2);
+    for (int i = 0; i < TURNS_HELD; i++) {
+        char key[32];
+        snprintf(key, sizeof(key), "held-%d", i);
+        AWAIT(probe_ttl_ms(scene.probe, key) > TURNS_TTL_MS / 2);
+    }
     ck_assert_int_eq(client_stat(other, "lost"), 0);
     for (int i = 0; i < TURNS_FLOODS; i++) {
         ck_assert_int_eq(kill(pids[i], SIGKILL), 0);
@@ -97,7 +98,7 @@ START_TEST(test_floods_keep_nobody_waiting)
 }
 END_TEST
 
-/* The same, counted in turns of the loop and not in time: between a request and its reply, each of
+/* The wait, counted in turns of the loop: between a request and its reply, each of
  * the other clients is served once or twice. */
 START_TEST(test_connections_take_turns)
 {
@@ -173,9 +174,10 @@ Suite *test_turns_suite(void)
 {
     Suite *suite = suite_create("system: turns");
     TCase *tcase = scene_case(suite, "turns", scene_open_default);
-    tcase_add_test(tcase, test_floods_keep_nobody_waiting);
     tcase_add_test(tcase, test_connections_take_turns);
     tcase_add_test(tcase, test_no_connection_is_always_first);
     tcase_add_test(tcase, test_new_connections_take_turns_with_old_ones);
+    tcase = scene_case(suite, "floods", scene_open_still_default);
+    tcase_add_test(tcase, test_floods_keep_nobody_waiting);
     return suite;
 }

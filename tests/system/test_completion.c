@@ -49,7 +49,7 @@ static const char *completion_of(const char *word, ...)
 static void completion_open(void)
 {
     struct client *client;
-    scene_open_default();
+    scene_open_still_default();
     client = scene_client();
     client_lock(client, "disk/a");
     client_lock(client, "tape one");

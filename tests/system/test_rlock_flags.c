@@ -18,7 +18,7 @@ enum { TEXT_CAP = 512 };
 static void open_tapped(void)
 {
     char path[SCRATCH_PATH_CAP];
-    scene_open("timeout = 1m\n");
+    scene_open_still_default();
     wiretap_start_at(scene.rlockd->socket_path, path);
     setenv("RLOCK_SOCKET", path, 1);
     setenv("RLOCK", rlock_program(), 1);

@@ -61,12 +61,12 @@ END_TEST
 /* Two hosts have the same line in their crontabs, and the clock of one is late. */
 START_TEST(test_once_in_half_a_day)
 {
-    still_freeze();
     kinds_expect_said(rlock_says(0, "run", "-n", "--at-least", "12h", "k", "echo", "up", NULL),
                       "up\n");
     kinds_expect_said(
         rlock_says(0, "run", "-n", "-E0", "--at-least", "12h", "k", "echo", "up", NULL), "");
     /* The job is done and nobody holds the lock, but it stays taken for half a day. */
+    scene_pass_ms(1000);
     char host[65] = "", wanted[256];
     ck_assert_int_eq(gethostname(host, sizeof(host) - 1), 0);
     snprintf(
@@ -101,7 +101,6 @@ END_TEST
 
 START_TEST(test_several_keys)
 {
-    still_freeze();
     struct command *hold = rlock_start("hold", "-K", "b", "--key=a", "c", NULL);
     char *line = command_line(hold), fences[3][32];
     for (int i = 0; i < 3; i++, line = i < 3 ? command_line(hold) : NULL) {
@@ -117,9 +116,9 @@ START_TEST(test_several_keys)
     command_signal(hold, SIGTERM);
     ck_assert_int_eq(command_wait(hold), 0);
 
-    struct command *run = rlock_start("run", "-t1h", "-K", "b", "-K", "a", "c", "sh", "-c",
+    struct command *run = rlock_start("run", "-K", "b", "-K", "a", "c", "sh", "-c",
                                       "set -- $RLOCK_FENCES; [ $RLOCK_KEY = c ] && "
-                                      "[ $1 = $RLOCK_FENCE ] && [ $3 -lt $2 ] && echo $#; exec cat",
+                                      "[ $1 = $RLOCK_FENCE ] && [ $3 -lt $2 ] && echo $#; cat",
                                       NULL);
     ck_assert_str_eq(command_line(run), "3");
     probe_do(scene.probe, "DEL b");
@@ -164,7 +163,7 @@ END_TEST
 START_TEST(test_verbose)
 {
     struct command *run = rlock_start("run", "--verbose", "k", "true", NULL);
-    command_expect(run, "rlock: acquired \"k\" after ");
+    command_expect(run, "rlock: acquired \"k\" after 0.");
     command_expect(run, " seconds, with fencing token ");
     ck_assert_int_eq(command_wait(run), 0);
 }
@@ -237,20 +236,19 @@ static const struct {
 };
 
 /* rlock checks after a delay whether it waits for itself, so its clock runs while it waits. */
-static bool kinds_has_decided(const struct command *run, struct still *still)
+static bool kinds_has_decided(const struct command *run)
 {
     if (scene_stat("claims_waiting") > 0) {
-        still->now_ms++;
+        scene_pass_ms(1);
     }
     return command_is_readable(run);
 }
 
 START_TEST(test_nested)
 {
-    struct still *still = still_begin(await_now_ms());
     struct command *run =
         rlock_start("run", "k", "sh", "-c", kinds_nests[_i].script, rlock_program(), NULL);
-    AWAIT(kinds_has_decided(run, still));
+    AWAIT(kinds_has_decided(run));
     command_expect_end(run);
     ck_assert_str_eq(run->said != NULL ? run->said : "", kinds_nests[_i].said);
     ck_assert_int_eq(command_wait(run), kinds_nests[_i].status);
@@ -448,7 +446,7 @@ END_TEST
 Suite *test_rlock_kinds_suite(void)
 {
     Suite *suite = suite_create("rlock_kinds");
-    TCase *tcase = scene_case(suite, "kinds", scene_open_default);
+    TCase *tcase = scene_case(suite, "kinds", scene_open_still_default);
     tcase_add_test(tcase, test_shared_and_limited);
     tcase_add_test(tcase, test_once_in_half_a_day);
     tcase_add_test(tcase, test_once_if_it_succeeds);

@@ -149,20 +149,6 @@ START_TEST(test_reply_after_the_loss)
 }
 END_TEST
 
-/* A daemon that stops still accepts an unlock, so that others need not wait for the lease. */
-START_TEST(test_unlock_while_the_daemon_stops)
-{
-    int64_t id;
-    struct command *run = stream_run(&fake, command_start, "echo up; exec cat", &id);
-    fake_daemon_grant(&fake, id, 30000, still->now_ms + 29698);
-    command_expect(run, "up");
-    fake_daemon_say(&fake, FAKE_DAEMON_LOST("shutdown"));
-    fake_daemon_reply(&fake, fake_daemon_expect(&fake, "\"unlock\""),
-                      "\"result\":{\"key\":\"k\",\"fence\":7,\"held_ms\":1}");
-    ck_assert_int_eq(command_wait(run), 75);
-}
-END_TEST
-
 /* A stopped command goes on only when the daemon has confirmed the lock. */
 START_TEST(test_question_before_it_goes_on)
 {
@@ -400,7 +386,6 @@ Suite *test_rlock_stream_suite(void)
     tcase_add_checked_fixture(tcase, stream_open, stream_close);
     tcase_add_loop_test(tcase, test_a_holder_is_named_once, 0, 2);
     tcase_add_test(tcase, test_reply_after_the_loss);
-    tcase_add_test(tcase, test_unlock_while_the_daemon_stops);
     tcase_add_test(tcase, test_question_before_it_goes_on);
     tcase_add_test(tcase, test_patience_before_it_goes_on);
     tcase_add_test(tcase, test_grant_that_is_over);

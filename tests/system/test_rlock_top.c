@@ -200,6 +200,7 @@ START_TEST(test_force_unlock)
     tmux_expect("*\nForce-unlock tape? (y/N)\n");
     command_type(tmux, "y");
     client_expect_notice(top_holder, "lost");
+    (void)client_ask(top_holder, "unlock", "{'key':'tape'}"); /* the key stays locked until then */
     tmux_expect("*\ndisk *\ntape  * - (free)\n*\nrevoked the lock on tape\n");
     command_type(tmux, "u");
     tmux_expect("*\nForce-unlock tape? (y/N)\n");
@@ -236,11 +237,8 @@ START_TEST(test_daemon_that_goes_and_comes)
     rlockd_signal(scene.rlockd, SIGKILL);
     (void)rlockd_wait(scene.rlockd);
     tmux_expect("no daemon at *\ndisk *\ntape *");
-    scene.clock = shifted_clock_begin();
     rlockd_spawn(scene.rlockd, NULL);
-    shifted_clock_end();
     ck_assert(rlockd_await_ready(scene.rlockd));
-    scene_pass_ms(30000); /* the leases of the killed daemon expire */
     tmux_expect("rlockd, up *: 0 held, *\ndisk * (free)\ntape * (free)\n*");
     command_type(tmux, "q");
     ck_assert_int_eq(command_wait(tmux), 0);

@@ -33,7 +33,7 @@ static void open_without_daemon(void)
 static void open_with_daemon(void)
 {
     open_without_daemon();
-    scene_open_default();
+    scene_open_still_default();
     setenv("SOCKET", scene.rlockd->socket_path, 1);
 }
 

@@ -205,8 +205,7 @@ END_TEST
 Suite *test_rlock_warnings_suite(void)
 {
     Suite *suite = suite_create("rlock_warnings");
-    TCase *tcase = scene_case(suite, "daemon", scene_open_default);
-    tcase_add_checked_fixture(tcase, still_freeze, NULL);
+    TCase *tcase = scene_case(suite, "daemon", scene_open_still_default);
     tcase_add_test(tcase, test_bad_values);
     tcase_add_test(tcase, test_take_that_succeeds_without_the_lock);
     tcase_add_test(tcase, test_operands_in_the_wrong_place);

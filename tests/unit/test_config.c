@@ -140,6 +140,7 @@ END_TEST
 /* Every option of the shipped file, without its ;, is valid and has the default value. */
 START_TEST(shipped_file_shows_the_defaults)
 {
+    log_setup(LOG_LEVEL_ERROR, false); /* hides the warning about an empty rule */
     FILE *shipped = fopen("conf/rlockd.conf", "re");
     char *line = NULL, *text = NULL;
     size_t cap = 0, text_len = 0, n = 0, n_options = 0;
@@ -551,6 +552,7 @@ END_TEST
 /* Rules add up, over all files. */
 START_TEST(rules_are_gathered)
 {
+    log_setup(LOG_LEVEL_ERROR, false); /* hides the warning about an empty rule */
     write_more(0, "[acl]\nallow = 1 b\nadmin = 7\n");
     write_more(1, "[acl]\nallow =\n");
     struct config *config = load_ok("[acl]\nallow = 1 a\nallow = 1 a\nadmin = 8 9\n");

@@ -6,6 +6,7 @@
  * output of --show-config, and that output is a configuration with the same meaning.
  */
 
+#include "daemon/base/log.h"
 #include "daemon/config/config.h"
 #include "tests/lib/scratch.h"
 
@@ -241,6 +242,7 @@ static const struct source_row {
 
 START_TEST(a_value_is_shown_with_its_source)
 {
+    log_setup(LOG_LEVEL_ERROR, false); /* hides the warning about an empty rule */
     char stream[64];
     struct stat st;
     ck_assert_int_eq(fstat(STDERR_FILENO, &st), 0);

@@ -253,6 +253,22 @@ START_TEST(test_command_is_ended_when_the_daemon_hangs)
 }
 END_TEST
 
+/* A ping that fails because the connection ends does not show that the lock is sound. */
+START_TEST(test_command_is_ended_when_the_daemon_dies_during_a_ping)
+{
+    time_run("-k5", 30000, 29698);
+    time_go_alone(20000);
+    (void)fake_daemon_expect(&fake, "\"ping\"");
+    fake_daemon_hang_up(&fake);
+    time_go_alone(20997);
+    time_expect_no_signal(SIGTERM);
+    time_go_alone(20998);
+    time_expect_signal(SIGTERM, 20998);
+    still->now_ms = TIME_BEGIN_MS + 29398;
+    time_expect_end(75);
+}
+END_TEST
+
 START_TEST(test_command_goes_on_when_the_lock_is_renewed)
 {
     time_run("-k5", 30000, 29698);
@@ -514,6 +530,7 @@ Suite *test_rlock_time_suite(void)
                         sizeof(time_risks) / sizeof(time_risks[0]));
     tcase_add_test(tcase, test_command_goes_on_with_an_older_daemon);
     tcase_add_test(tcase, test_command_is_ended_when_the_daemon_hangs);
+    tcase_add_test(tcase, test_command_is_ended_when_the_daemon_dies_during_a_ping);
     tcase_add_test(tcase, test_command_goes_on_when_the_lock_is_renewed);
     tcase_add_test(tcase, test_one_key_stays_at_risk);
     tcase_add_test(tcase, test_short_lease_becomes_a_long_one);

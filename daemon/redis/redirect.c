@@ -121,7 +121,14 @@ enum redirect redirect_resume(struct server *server, struct op *op)
     if (op->endpoint->link_state == LINK_STATE_DOWN) {
         return REDIRECT_RETRY;
     }
-    return now_ms >= op->resend_at_ms && redirect_is_ready(op) ? REDIRECT_RETRY : REDIRECT_WAIT;
+    if (now_ms < op->resend_at_ms || !redirect_is_ready(op)) {
+        return REDIRECT_WAIT;
+    }
+    /* A new master begins with a recovery, during which the core would reject the lease. */
+    if (op->kind == FX_ACQUIRE && !op->is_asking && op->endpoint->slot.answer.is_recovering) {
+        return REDIRECT_SKIP;
+    }
+    return REDIRECT_RETRY;
 }
 
 bool redirect_is_half(const struct op *op, const struct redis_answer *answer)

@@ -46,13 +46,12 @@ enum redirect {
     REDIRECT_RETRY,    /* the op was updated: send it again */
     REDIRECT_WAIT,     /* the op was updated: redirect_resume() decides when it is sent */
     REDIRECT_LATER,    /* the op fails: the target is unusable, or there were too many redirects */
-    REDIRECT_SKIP,     /* the op was to restore a lease, whose key is another master's concern */
+    REDIRECT_SKIP,     /* the op is not sent, and the core decides after a roll call */
 };
 enum redirect redirect_follow(struct server *server, struct op *op, const char *error);
 /* Begins the same wait without a redirect, and returns true, if the op's master is connecting. */
 bool redirect_await_connection(const struct server *server, struct op *op);
-/* How to go on with an op that waits: REDIRECT_RETRY, REDIRECT_WAIT, or REDIRECT_LATER if its time
- * is over. */
+/* How to go on with an op that waits. REDIRECT_LATER: its time is over. */
 enum redirect redirect_resume(struct server *server, struct op *op);
 
 /* Whether a release must be repeated: it was sent without its queue (is_alone) and did not find our

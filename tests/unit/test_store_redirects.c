@@ -33,6 +33,7 @@ static struct {
 static struct {
     struct fake_redis *fake;
     enum { TARGET_HEALTHY, TARGET_SILENT, TARGET_CLOSING } health;
+    bool is_recovering;
     int n_calls, n_askings, n_roll_calls;
 } target;
 
@@ -88,7 +89,8 @@ static bool on_target_command(void *ctx, struct fake_client *client, int argc, c
         fake_reply(client, "-ERR from the target\r\n");
     } else {
         target.n_roll_calls++;
-        fake_reply(client, "*9\r\n:0\r\n:1\r\n:0\r\n:1\r\n:0\r\n$0\r\n\r\n:0\r\n:0\r\n:1\r\n");
+        fake_reply(client, target.is_recovering ? "*9\r\n:1\r\n" : "*9\r\n:0\r\n");
+        fake_reply(client, ":1\r\n:0\r\n:1\r\n:0\r\n$0\r\n\r\n:0\r\n:0\r\n:1\r\n");
     }
     return true;
 }
@@ -167,6 +169,20 @@ START_TEST(moved_waits_for_the_slot_map_and_the_connection)
 }
 END_TEST
 
+START_TEST(an_attempt_returns_to_the_core_during_a_recovery)
+{
+    target.is_recovering = true;
+    order_redirected(FX_ACQUIRE, "MOVED");
+    source.names_target = true;
+    FLUSH_UNTIL(store_stage.stats.redis_connects == 2);
+    call_roll(TARGET_ROUTE_ID);
+    FLUSH_UNTIL(store_is_idle(store_stage.store));
+    ck_assert(store_stage_outcome(1)->needs_roll_call);
+    ck_assert_uint_eq(store_stage_outcome(1)->by_route_id, TARGET_ROUTE_ID);
+    ck_assert_int_eq(target.n_calls, 0);
+}
+END_TEST
+
 START_TEST(a_query_waits_for_a_master_from_the_slot_map)
 {
     source.names_target = true;
@@ -232,6 +248,7 @@ Suite *test_store_redirects_suite(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_loop_test(tcase, ask_waits_for_the_connection, 0, N_KINDS);
     tcase_add_loop_test(tcase, moved_waits_for_the_slot_map_and_the_connection, 0, N_KINDS);
+    tcase_add_test(tcase, an_attempt_returns_to_the_core_during_a_recovery);
     tcase_add_test(tcase, a_query_waits_for_a_master_from_the_slot_map);
     tcase_add_test(tcase, a_waiting_renewal_does_not_follow_its_release);
     tcase_add_test(tcase, a_failed_connection_ends_the_wait);

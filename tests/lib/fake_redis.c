@@ -10,6 +10,7 @@
 
 #include "daemon/base/alloc.h"
 #include "daemon/base/buf.h"
+#include "tests/lib/port.h"
 
 #include <arpa/inet.h>
 #include <check.h>
@@ -297,7 +298,7 @@ struct fake_redis *fake_redis_open(uv_loop_t *loop, const char *unix_path, fake_
     fake_redis_set_run_id(fake, "first");
     if (fake->is_tcp) {
         struct sockaddr_in address;
-        ck_assert_int_eq(uv_ip4_addr("127.0.0.1", 0, &address), 0);
+        ck_assert_int_eq(uv_ip4_addr("127.0.0.1", port_reserve(), &address), 0);
         ck_assert_int_eq(uv_tcp_init(loop, &fake->listener.tcp), 0);
         ck_assert_int_eq(uv_tcp_bind(&fake->listener.tcp, (const struct sockaddr *)&address, 0), 0);
     } else {

@@ -26,8 +26,9 @@ static int port_bind(int port, int *ret_fd)
     socklen_t len = sizeof(address);
     int yes = 1;
     *ret_fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (setsockopt(*ret_fd, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes)) == 0 &&
-        bind(*ret_fd, (struct sockaddr *)&address, len) == 0 &&
+    /* With SO_REUSEADDR set, bind() would accept a port that another test has reserved. */
+    if (bind(*ret_fd, (struct sockaddr *)&address, len) == 0 &&
+        setsockopt(*ret_fd, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes)) == 0 &&
         getsockname(*ret_fd, (struct sockaddr *)&address, &len) == 0) {
         return ntohs(address.sin_port);
     }

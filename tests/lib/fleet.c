@@ -27,6 +27,7 @@ enum {
 struct fleet fleet;
 
 static char fleet_port[8];
+static bool fleet_is_replica_frozen;
 
 /* --- servers ---------------------------------------------------------------------------------- */
 
@@ -123,11 +124,13 @@ void fleet_freeze_replica(void)
     ck_assert_int_eq(kill(pid, SIGSTOP), 0);
     ck_assert_int_eq(waitpid(pid, &status, WUNTRACED), pid);
     ck_assert(WIFSTOPPED(status));
+    fleet_is_replica_frozen = true;
 }
 
 void fleet_thaw_replica(void)
 {
     ck_assert_int_eq(kill(redis_server_pid(fleet.replica), SIGCONT), 0);
+    fleet_is_replica_frozen = false;
     AWAIT(fleet_replica_confirms());
 }
 
@@ -238,9 +241,21 @@ static void fleet_let_daemons_work(void)
     }
 }
 
+/* Otherwise the clock could outrun a slow replica, and each WAIT would time out. */
+static void fleet_let_replica_work(void)
+{
+    if (fleet.replica != NULL && redis_server_pid(fleet.replica) != 0 && !fleet_is_replica_frozen) {
+        struct redisContext *replica = probe_open(redis_server_socket(fleet.replica));
+        probe_do(replica, "INFO server");
+        probe_close(replica);
+        fleet_let_daemons_work();
+    }
+}
+
 static void fleet_step_towards(int64_t end_ms)
 {
     int64_t step_ms = end_ms - fleet_now_ms() > FLEET_FAR_MS ? FLEET_LONG_STEP_MS : FLEET_STEP_MS;
+    fleet_let_replica_work();
     fleet_skip_ms(step_ms);
     fleet_let_daemons_work();
 }
@@ -253,13 +268,15 @@ void fleet_pass_ms(int64_t ms)
     }
 }
 
+/* Only the steps count towards the limit, not the real time that they take. */
 void fleet_await_message(struct client *client, int64_t limit_ms)
 {
-    int64_t end_ms = fleet_now_ms() + limit_ms;
+    int64_t end_ms = fleet.clock->boottime_ms + limit_ms;
     fleet_let_daemons_work();
     while (!client_has_input(client, 1)) {
-        ck_assert_msg(fleet_now_ms() < end_ms, "no reply within %lld ms", (long long)limit_ms);
-        fleet_step_towards(end_ms);
+        int64_t left_ms = end_ms - fleet.clock->boottime_ms;
+        ck_assert_msg(left_ms > 0, "no reply within %lld ms", (long long)limit_ms);
+        fleet_step_towards(fleet_now_ms() + left_ms);
     }
 }
 
@@ -272,10 +289,14 @@ json_t *host_lock_within(struct host *host, const char *key, int64_t limit_ms)
     return client_expect_result(host->client, id);
 }
 
+/* Each call uses a new key, because a lingering lease is granted without Redis. */
 void host_await_open(struct host *host, int64_t limit_ms)
 {
-    (void)host_lock_within(host, "a free key", limit_ms);
-    client_call(host->client, "unlock", "{'key':'a free key'}");
+    static int n_keys;
+    char key[32];
+    snprintf(key, sizeof(key), "free key %d", n_keys++);
+    (void)host_lock_within(host, key, limit_ms);
+    client_call(host->client, "unlock", "{'key':'%s'}", key);
 }
 
 void host_expect_refused(struct host *host, const char *key)

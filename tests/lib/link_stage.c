@@ -10,12 +10,11 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/base/log.h"
+#include "tests/lib/await.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-
-enum { LINK_STAGE_GUARD_MS = 20000 };
 
 struct link_stage link_stage;
 
@@ -123,14 +122,14 @@ void link_stage_open(void)
     log_setup(LOG_LEVEL_ERROR, false);
     ck_assert_int_eq(uv_loop_init(&link_stage.loop), 0);
     ck_assert_int_eq(uv_timer_init(&link_stage.loop, &link_stage.guard), 0);
-    uv_timer_start(&link_stage.guard, link_stage_on_guard, LINK_STAGE_GUARD_MS, 0);
+    uv_timer_start(&link_stage.guard, link_stage_on_guard, AWAIT_MS_MAX, 0);
     uv_unref((uv_handle_t *)&link_stage.guard);
     scratch_path(link_stage.path, "fake.sock");
     script_table(link_stage.scripts);
     link_stage.config = (struct link_config){.unix_path = link_stage.path,
                                              .password = &link_stage.password,
-                                             .timeout_ms = 5000,
-                                             .connect_timeout_ms = 5000,
+                                             .timeout_ms = 2 * AWAIT_MS_MAX,
+                                             .connect_timeout_ms = 2 * AWAIT_MS_MAX,
                                              .reconnect_min_ms = 1,
                                              .reconnect_max_ms = 20,
                                              .scripts = link_stage.scripts,

@@ -13,6 +13,7 @@
 #include "tests/lib/port.h"
 #include "tests/lib/probe.h"
 #include "tests/lib/scratch.h"
+#include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
@@ -95,6 +96,7 @@ void nodes_start(void)
 void nodes_start_with(int second_from, int third_from)
 {
     const int first_slots[] = {0, second_from, third_from, NODES_SLOTS};
+    skip_unless_all_rights();
     memcpy(nodes.first_slots, first_slots, sizeof(nodes.first_slots));
     for (int i = 0; i < NODES; i++) {
         nodes.ports[i] = port_reserve_with(NODES_BUS);
@@ -103,13 +105,17 @@ void nodes_start_with(int second_from, int third_from)
         if (i < NODES_MASTERS) {
             nodes_add_slots(i, first_slots[i], first_slots[i + 1]);
         }
-        if (i > 0) {
-            probe_do(nodes.probes[i], "CLUSTER MEET 127.0.0.1 %d", nodes.ports[0]);
+        for (int other = 0; other < i; other++) {
+            probe_do(nodes.probes[i], "CLUSTER MEET 127.0.0.1 %d", nodes.ports[other]);
         }
     }
     AWAIT(nodes_can_follow());
     for (int i = 0; i < NODES; i++) {
         AWAIT(nodes_are_ready(i));
+    }
+    /* The short timeout has sped up the gossip. From now on, a slow node must not count as failed. */
+    for (int i = 0; i < NODES; i++) {
+        probe_do(nodes.probes[i], "CONFIG SET cluster-node-timeout %d", AWAIT_MS_MAX);
     }
     AWAIT(probe_do(nodes.probes[0], "PUBLISH nobody nothing") == 0 &&
           probe_do(nodes.probes[0], "WAIT 1 10") == 1);
@@ -120,6 +126,7 @@ void nodes_start_with(int second_from, int third_from)
 void nodes_start_tls(const char *authority_path, const struct certificate *certificate)
 {
     char port[8];
+    skip_unless_all_rights();
     nodes.ports[0] = port_reserve_with(NODES_BUS);
     snprintf(port, sizeof(port), "%d", nodes.ports[0]);
     nodes.servers[0] = redis_server_start(
@@ -142,6 +149,7 @@ void nodes_stop(void)
 void nodes_start_service(void)
 {
     char port[8];
+    skip_unless_all_rights();
     nodes.ports[0] = port_reserve_with(NODES_BUS);
     snprintf(port, sizeof(port), "%d", nodes.ports[0]);
     nodes.servers[0] =

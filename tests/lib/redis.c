@@ -109,6 +109,7 @@ void redis_server_kill(struct redis_server *server)
     if (server->pid > 0) {
         ck_assert_int_eq(kill(server->pid, SIGKILL), 0);
         ck_assert_int_eq(waitpid(server->pid, &status, 0), server->pid);
+        ck_assert_msg(!WIFSIGNALED(status) || WTERMSIG(status) == SIGKILL, "Redis has crashed");
         server->pid = 0;
     }
 }

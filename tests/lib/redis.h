@@ -10,6 +10,9 @@
 
 #include <sys/types.h>
 
+/* Options of [redis] with which a daemon does not time out on a server that is merely slow. */
+#define REDIS_PATIENT "timeout = 60s\nconnect_timeout = 60s\n"
+
 struct redis_server;
 
 /*

@@ -7,6 +7,9 @@
 
 #include "tests/lib/script_stage.h"
 
+#include "tests/lib/preload.h"
+#include "tests/lib/redis.h"
+
 #include <check.h>
 #include <hiredis/hiredis.h>
 #include <stdarg.h>
@@ -14,12 +17,30 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 enum { STAGE_LINES_MAX = 32, STAGE_LINE_CAP = 256, STAGE_FORMAT_CAP = 4096 };
 
 static const char *replacements[N_SCRIPTS];
 static char lines[STAGE_LINES_MAX][STAGE_LINE_CAP];
 static int n_lines;
+static struct clock_page *server_clock;
+
+struct redis_server *script_stage_start_server(void)
+{
+    server_clock = shifted_clock_begin();
+    shifted_clock_stop(server_clock);
+    struct redis_server *server = redis_server_start(NULL);
+    shifted_clock_end();
+    return server;
+}
+
+/* Valkey 9.1 reads the wall clock once in a millisecond. */
+void script_stage_pass_ms(int64_t ms)
+{
+    server_clock->realtime_ms += ms;
+    (void)nanosleep(&(struct timespec){.tv_nsec = 1100000}, NULL);
+}
 
 const char *script_stage_text(enum script_name name)
 {
@@ -84,6 +105,9 @@ const char *script_stage_call(redisContext *conn, enum script_name name, const c
     ck_assert_int_lt(len, STAGE_FORMAT_CAP);
     freeReplyObject(reply);
 
+    if (server_clock != NULL) {
+        script_stage_pass_ms(1); /* queues are ordered by the time of arrival */
+    }
     va_list args;
     va_start(args, fmt);
     reply = redisvCommand(conn, format, args);

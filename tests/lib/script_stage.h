@@ -33,3 +33,8 @@ const char *script_stage_text(enum script_name name);
 /* Asserts that a line of the last reply is an error that contains `word`. The rest of the text of
  * an error depends on the version of Redis. */
 void script_stage_expect_error(int line, const char *word);
+
+/* Starts a Redis whose clock stands still, so that no expiry depends on the speed of the machine.
+ * The clock advances by a millisecond before each script_stage_call(). */
+struct redis_server *script_stage_start_server(void);
+void script_stage_pass_ms(int64_t ms);

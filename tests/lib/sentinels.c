@@ -2,7 +2,7 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Starts Sentinels, and makes them notice a dead master quickly. SENTINEL DEBUG, where it exists,
+ * Starts Sentinels, which replace the master only when a test asks for it. SENTINEL DEBUG, where it exists,
  * makes them check and talk ten times a second. Once they know each other they talk at their own
  * pace. They wait for four times that before they turn a replica that has become master into a
  * replica again.
@@ -16,6 +16,7 @@
 #include "tests/lib/probe.h"
 #include "tests/lib/redis_program.h"
 #include "tests/lib/scratch.h"
+#include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>
 #include <signal.h>
@@ -54,6 +55,7 @@ static bool sentinels_is_written(struct redisContext *master)
 
 static void sentinels_start_servers(void)
 {
+    skip_unless_all_rights();
     sentinels.server_ports[0] = port_reserve();
     sentinels.server_ports[1] = port_reserve();
     sentinels.servers[0] = sentinels_start_server(0);
@@ -96,8 +98,8 @@ static void sentinels_start_one(int i)
     }
     fprintf(conf,
             "bind 127.0.0.1\nunixsocket %s\ndir %s\nlogfile sentinel-%d.log\n"
-            "sentinel monitor main 127.0.0.1 %d 2\nsentinel down-after-milliseconds main 500\n"
-            "sentinel failover-timeout main 2000\n",
+            "sentinel monitor main 127.0.0.1 %d 2\nsentinel down-after-milliseconds main 60000\n"
+            "sentinel failover-timeout main 60000\n",
             socket_path, scratch_dir(), i, sentinels.server_ports[0]);
     fclose(conf);
     sentinels.pids[i] = scratch_fork();
@@ -108,7 +110,7 @@ static void sentinels_start_one(int i)
     AWAIT(sentinels_can_connect(socket_path));
     sentinels.asked[i] = probe_open(socket_path);
     freeReplyObject(redisCommand(sentinels.asked[i], "SENTINEL DEBUG info-period 500 ask-period "
-                                                     "100 publish-period 100"));
+                                                     "100 publish-period 100 tilt-trigger 60000"));
 }
 
 static bool sentinels_are_ready(int i)
@@ -172,9 +174,27 @@ void sentinels_mislead(int i, int port)
     probe_do(sentinels.asked[i], "SENTINEL MONITOR main 127.0.0.1 %d 3", port);
 }
 
+void sentinels_kill_master(void)
+{
+    redis_server_kill(sentinels.servers[0]);
+    for (int i = 0; i < SENTINELS; i++) {
+        probe_do(sentinels.asked[i],
+                 "SENTINEL SET main down-after-milliseconds 1000 failover-timeout 2000");
+    }
+}
+
+/* A Sentinel refuses until it has a recent report of the replica. */
+static bool sentinels_begin_failover(void)
+{
+    redisReply *reply = redisCommand(sentinels.asked[0], "SENTINEL FAILOVER main");
+    bool has_begun = reply->type == REDIS_REPLY_STATUS;
+    freeReplyObject(reply);
+    return has_begun;
+}
+
 void sentinels_fail_over(void)
 {
-    probe_do(sentinels.asked[0], "SENTINEL FAILOVER main");
+    AWAIT(sentinels_begin_failover());
 }
 
 bool sentinels_name(int port)

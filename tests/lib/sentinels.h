@@ -40,4 +40,6 @@ void sentinels_start_pair(void);
 void sentinels_mislead(int i, int port);
 /* Tells them to make the replica master; returns at once. */
 void sentinels_fail_over(void);
+/* Kills the master, and makes the Sentinels notice that quickly. */
+void sentinels_kill_master(void);
 bool sentinels_name(int port); /* whether all of them name that port as the master's */

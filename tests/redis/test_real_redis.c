@@ -6,8 +6,12 @@
  * forgets the scripts.
  */
 
+#include "tests/lib/await.h"
+#include "tests/lib/command.h"
 #include "tests/lib/link_stage.h"
+#include "tests/lib/port.h"
 #include "tests/lib/redis.h"
+#include "tests/lib/script_stage.h"
 #include "tests/lib/store_stage.h"
 
 #include <hiredis/hiredis.h>
@@ -40,10 +44,13 @@ START_TEST(test_link_comes_and_goes)
     link_stage.config.timeout_ms = link_stage.config.connect_timeout_ms = 100;
     link_reconfigure(link_stage.link, &link_stage.config);
     ck_assert_int_eq(kill(redis_server_pid(server), SIGSTOP), 0);
+    command_await_stop(redis_server_pid(server));
     ck_assert_int_eq(link_stage_ask("PING"), 0);
     link_flush(link_stage.link);
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_DOWN);
     ck_assert_int_eq(link_stage.n_nulls + link_stage.n_replies, 2);
+    link_stage.config.connect_timeout_ms = AWAIT_MS_MAX;
+    link_reconfigure(link_stage.link, &link_stage.config);
     ck_assert_int_eq(kill(redis_server_pid(server), SIGCONT), 0);
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_UP);
     redis_server_stop(server);
@@ -52,14 +59,15 @@ END_TEST
 
 START_TEST(test_link_to_a_replica)
 {
-    server = redis_server_start("--replicaof", "127.0.0.1", "1", NULL);
+    char port[8], reason[96];
+    snprintf(port, sizeof(port), "%d", port_reserve());
+    snprintf(reason, sizeof(reason), "Redis is a replica, not a master; the master is 127.0.0.1:%s",
+             port);
+    server = redis_server_start("--replicaof", "127.0.0.1", port, NULL);
     link_stage.config.unix_path = redis_server_socket(server);
     link_stage_open_link();
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_DOWN);
-    ck_assert_str_eq(
-        link_stage.text,
-        link_stage_failure("cannot use",
-                           "Redis is a replica, not a master; the master is 127.0.0.1:1"));
+    ck_assert_str_eq(link_stage.text, link_stage_failure("cannot use", reason));
     redis_server_stop(server);
 }
 END_TEST
@@ -69,7 +77,7 @@ END_TEST
 static void real_open_store(void)
 {
     store_stage_open_loop();
-    server = redis_server_start(NULL);
+    server = script_stage_start_server();
     redisContext *conn = redisConnectUnix(redis_server_socket(server));
     freeReplyObject(redisCommand(conn, "SET rlockd:fence 1")); /* as a roll call does */
     redisFree(conn);
@@ -142,7 +150,7 @@ START_TEST(test_store_becomes_replica)
 {
     redisContext *probe = redisConnectUnix(redis_server_socket(server));
     ck_assert_int_eq(real_ask(FX_ACQUIRE, 1), ANSWER_OURS);
-    freeReplyObject(redisCommand(probe, "REPLICAOF 127.0.0.1 1"));
+    freeReplyObject(redisCommand(probe, "REPLICAOF 127.0.0.1 %d", port_reserve()));
     ck_assert_int_eq(real_ask(FX_RENEW, 1), ANSWER_TRANSIENT);
     STORE_STAGE_UNTIL(store_stage.state == LINK_DOWN);
     freeReplyObject(redisCommand(probe, "REPLICAOF NO ONE"));

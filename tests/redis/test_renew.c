@@ -6,6 +6,7 @@
  * what it reports of the others.
  */
 
+#include "tests/lib/port.h"
 #include "tests/lib/redis.h"
 #include "tests/lib/script_stage.h"
 
@@ -19,7 +20,7 @@ static redisContext *conn;
 
 static void set_up(void)
 {
-    server = redis_server_start(NULL);
+    server = script_stage_start_server();
     conn = redisConnectUnix(redis_server_socket(server));
 }
 
@@ -81,7 +82,7 @@ START_TEST(test_a_replica_renews_nothing)
 {
     ask("SET a ours PX 5000");
     ask("SET b mine PX 30000");
-    ask("REPLICAOF 127.0.0.1 1");
+    freeReplyObject(redisCommand(conn, "REPLICAOF 127.0.0.1 %d", port_reserve()));
     renew();
     script_stage_expect_error(0, "READONLY");
     script_stage_expect_error(1, "READONLY");

@@ -25,7 +25,7 @@ static redisContext *conn;
 
 static void set_up(void)
 {
-    server = redis_server_start(NULL);
+    server = script_stage_start_server();
     conn = redisConnectUnix(redis_server_socket(server));
 }
 

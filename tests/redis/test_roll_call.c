@@ -7,8 +7,8 @@
  */
 
 #include "daemon/redis/connection/script.h"
-#include "tests/lib/await.h"
 #include "tests/lib/redis.h"
+#include "tests/lib/script_stage.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>
@@ -16,7 +16,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 Suite *test_roll_call_suite(void);
 
@@ -43,7 +42,7 @@ static struct answer {
 
 static void set_up(void)
 {
-    server = redis_server_start(NULL);
+    server = script_stage_start_server();
     conn = redisConnectUnix(redis_server_socket(server));
 }
 
@@ -89,6 +88,7 @@ static void call(const char *member, struct roll_call with)
 {
     struct script scripts[N_SCRIPTS];
     script_table(scripts);
+    script_stage_pass_ms(1); /* a version is a time */
     redisReply *reply = redisCommand(
         conn, "EVAL %s 3 rlockd:history rlockd:hosts rlockd:fence %s %s %lld %d %s %s %lld %d",
         scripts[SCRIPT_HOSTS].text, member, with.version != NULL ? with.version : "0",
@@ -286,7 +286,7 @@ START_TEST(test_a_missing_daemon_is_given_up)
     call(A, (struct roll_call){.version = version});
     call(A, (struct roll_call){.version = answer.version, .named = SHORT});
     ck_assert(answer.is_recovering && answer.wait_ms > 0 && answer.wait_ms <= 1020);
-    (void)usleep((useconds_t)(answer.wait_ms + 1) * 1000);
+    script_stage_pass_ms(answer.wait_ms);
     report(A);
     ck_assert(!answer.is_recovering);
 }
@@ -344,7 +344,9 @@ START_TEST(test_a_daemon_without_a_report_stays_on_the_list)
     strcpy(version, answer.version);
     tell("FLUSHALL");
     call(SHORT, (struct roll_call){.version = version});
-    AWAIT((report(A), !answer.is_recovering));
+    script_stage_pass_ms(answer.wait_ms);
+    report(A);
+    ck_assert(!answer.is_recovering);
     ck_assert_ptr_nonnull(strstr(answer.list, SHORT));
 }
 END_TEST
@@ -358,7 +360,9 @@ START_TEST(test_a_late_daemon_that_ends_the_recovery_gets_another)
     strcpy(version, answer.version);
     tell("FLUSHALL");
     call(SHORT, (struct roll_call){.version = version});
-    AWAIT((call(SHORT, (struct roll_call){.version = version}), !answer.is_recovering));
+    script_stage_pass_ms(answer.wait_ms);
+    call(SHORT, (struct roll_call){.version = version});
+    ck_assert(!answer.is_recovering);
     ck_assert(!answer.is_listed);
     call(SHORT, (struct roll_call){.version = version});
     ck_assert(answer.is_recovering && answer.is_intact && answer.is_listed);

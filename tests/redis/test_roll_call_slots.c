@@ -10,6 +10,7 @@
 #include "daemon/redis/connection/script.h"
 #include "tests/lib/probe.h"
 #include "tests/lib/redis.h"
+#include "tests/lib/script_stage.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>
@@ -44,7 +45,7 @@ struct roll_call {
 
 static void set_up(void)
 {
-    server = redis_server_start(NULL);
+    server = script_stage_start_server();
     conn = probe_open(redis_server_socket(server));
 }
 
@@ -56,6 +57,7 @@ static void tear_down(void)
 
 static struct answer call(struct roll_call with)
 {
+    script_stage_pass_ms(1); /* a version is a time */
     struct script scripts[N_SCRIPTS];
     char carried[64] = "";
     script_table(scripts);
@@ -121,8 +123,8 @@ START_TEST(test_a_change_after_a_restart_is_a_recovery)
 {
     struct answer before = begin_in(1);
     probe_close(conn);
-    redis_server_kill(server);
-    redis_server_restart(server);
+    redis_server_stop(server);
+    server = script_stage_start_server();
     conn = probe_open(redis_server_socket(server));
     struct answer after = change_to(2, &before);
     ck_assert_int_eq(after.state, RECOVERY);

@@ -5,8 +5,8 @@
  * Tests the scripts in a real Redis: calls, their answers, and the contents of the key afterwards.
  */
 
-#include "daemon/base/clock.h"
 #include "daemon/redis/connection/script.h"
+#include "tests/lib/port.h"
 #include "tests/lib/redis.h"
 #include "tests/lib/script_stage.h"
 
@@ -40,7 +40,7 @@ static void open_server(struct redis_server *opened)
 
 static void setup(void)
 {
-    open_server(redis_server_start(NULL));
+    open_server(script_stage_start_server());
 }
 
 static void teardown(void)
@@ -257,8 +257,7 @@ END_TEST
 START_TEST(test_expired)
 {
     DO("SET %s theirs PX 1", KEY);
-    while (run_integer("PTTL %s", KEY) != -2) {
-    }
+    script_stage_pass_ms(2);
     ck_assert_str_eq(call(REFRESH, "theirs", 30000, 0), "gone");
     ck_assert_str_eq(call(UNLOCK, "theirs", 30000, 0), "gone");
     ck_assert_str_eq(call(LOCK, "mine", 30000, 1), "ours fence=N");
@@ -283,17 +282,10 @@ START_TEST(test_fences_grow_when_all_is_lost)
     DO("FLUSHALL");
     DO("SET %s 0", FENCE);
     /* The next millisecond of Redis's clock; the block was smaller than what that is worth. */
+    script_stage_pass_ms(1);
     redisReply *time = run("TIME");
-    char second[32], micros[32];
-    snprintf(second, sizeof(second), "%s", time->element[0]->str);
-    snprintf(micros, sizeof(micros), "%s", time->element[1]->str);
+    long long now_ms = atoll(time->element[0]->str) * 1000 + atoll(time->element[1]->str) / 1000;
     freeReplyObject(time);
-    long long ms = atoll(second) * 1000 + atoll(micros) / 1000, now_ms;
-    do {
-        time = run("TIME");
-        now_ms = atoll(time->element[0]->str) * 1000 + atoll(time->element[1]->str) / 1000;
-        freeReplyObject(time);
-    } while (now_ms == ms);
     long long after = call_for_fence(LOCK, "mine", 30000, 1);
     ck_assert_int_gt(after, before);
     ck_assert_int_ge(after, (now_ms - 1577836800000) * 8192);
@@ -381,7 +373,7 @@ START_TEST(test_replica)
     for (size_t i = 0; i < sizeof(befores) / sizeof(befores[0]); i++) {
         DO("REPLICAOF NO ONE");
         prepare(befores[i]);
-        DO("REPLICAOF 127.0.0.1 1");
+        DO("REPLICAOF 127.0.0.1 %d", port_reserve());
         call(LOCK, "mine", 30000, 1);
         script_stage_expect_error(0, "READONLY");
         call(REFRESH, "mine", 30000, 1);
@@ -707,13 +699,8 @@ START_TEST(test_taken_away_from_several)
     ck_assert_str_eq(give_back_permit(C), "ours");
     expect_holder(NULL);
     /* In its last millisecond, PTTL says 0, and no key can be set for so long. */
-    for (int i = 0; i < 20; i++) {
-        DO("SET %s %s PX 2", KEY, both);
-        int64_t end_ms = clock_now_ms() + 4;
-        while (clock_now_ms() < end_ms) {
-            ck_assert_ptr_null(strstr(give_back_permit(B), "error"));
-        }
-    }
+    DO("SET %s %s PX 1", KEY, both);
+    ck_assert_str_eq(give_back_permit(B), "ours");
 }
 END_TEST
 

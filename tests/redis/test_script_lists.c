@@ -6,9 +6,11 @@
  * the keys share the commands that they can share.
  */
 
+#include "tests/lib/port.h"
 #include "tests/lib/probe.h"
 #include "tests/lib/redis.h"
 #include "tests/lib/script_stage.h"
+#include "tests/lib/skip.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>
@@ -172,7 +174,7 @@ static redisContext *probe, *caller, *listener;
 
 static void set_up(void)
 {
-    server = redis_server_start(NULL);
+    server = script_stage_start_server();
     probe = probe_open(redis_server_socket(server));
     caller = probe_open(redis_server_socket(server));
     listener = probe_open(redis_server_socket(server));
@@ -419,9 +421,7 @@ END_TEST
 /* The ACL for version 0.2.0 permits neither command. */
 START_TEST(test_without_exists_and_mget)
 {
-    if (!probe_is_at_least(probe, 600, "an ACL without EXISTS and MGET")) {
-        return;
-    }
+    skip_unless_redis(probe, 600);
     probe_set_user(probe, "old on >secret ~* &* +@all -exists -mget");
     probe_do(caller, "AUTH old secret");
     check_all_states(&rows[_i]);
@@ -468,7 +468,7 @@ START_TEST(test_a_replica_gives_no_verdict)
     const struct script_row *row = &rows[_i];
     enum before befores[N_BEFORE];
     prepare_all_states(row, befores);
-    probe_do(probe, "REPLICAOF 127.0.0.1 1");
+    probe_do(probe, "REPLICAOF 127.0.0.1 %d", port_reserve());
     call(row, N_BEFORE);
     for (int i = 0; i < N_BEFORE; i++) {
         script_stage_expect_error(i, befores[i] == HASH ? "WRONGTYPE" : "READONLY");
@@ -481,7 +481,7 @@ START_TEST(test_a_replica_refuses_a_usual_call)
 {
     const struct script_row *row = &rows[_i];
     prepare(row, (enum before[]){row->usual, row->usual}, 2);
-    probe_do(probe, "REPLICAOF 127.0.0.1 1");
+    probe_do(probe, "REPLICAOF 127.0.0.1 %d", port_reserve());
     if (row->name == SCRIPT_UNLOCK) { /* its only write is for all keys, so the whole call fails */
         redisReply *reply =
             redisCommand(caller, "EVAL %s 5 k0 k1 q0 q1 " COUNTER " " OWN " 5000 0 " OWN " 5000 0",

@@ -35,7 +35,7 @@ static const char *value_of(int host, const char *kind, char ret[96])
 static void set_up(void)
 {
     char value[96];
-    server = redis_server_start(NULL);
+    server = script_stage_start_server();
     conn = redisConnectUnix(redis_server_socket(server));
     listener = redisConnectUnix(redis_server_socket(server));
     for (int host = 0; host < SHARE_HOSTS - 1; host++) {

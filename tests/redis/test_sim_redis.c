@@ -15,6 +15,7 @@
 #include "tests/lib/port.h"
 #include "tests/lib/probe.h"
 #include "tests/lib/redis.h"
+#include "tests/lib/script_stage.h"
 #include "tests/sim/redis_model.h"
 
 #include <check.h>
@@ -80,7 +81,7 @@ static bool model_lists_channel(void *ctx, size_t number, char ret[MODEL_VALUE_C
 
 static void set_up(void)
 {
-    server = redis_server_start(NULL);
+    server = script_stage_start_server();
     conn = redisConnectUnix(redis_server_socket(server));
     ck_assert_int_eq(conn->err, 0);
     is_redis_6 = probe_version(conn) < 700;
@@ -265,6 +266,7 @@ static void compare(const char *line)
     struct call call;
     char real[SAID_CAP], modelled[SAID_CAP];
     call_parse(&call, line);
+    script_stage_pass_ms(1);
     set_model_clock();
     redisReply *reply = run_real(&call);
     /* A call with wrong arguments would fail in both, and prove nothing. */
@@ -447,7 +449,7 @@ START_TEST(a_replica_refuses)
         if (befores[i] != NULL) {
             compare(befores[i]);
         }
-        freeReplyObject(redisCommand(conn, "REPLICAOF 127.0.0.1 1"));
+        freeReplyObject(redisCommand(conn, "REPLICAOF 127.0.0.1 %d", port_reserve()));
         redis_model_set_replica(model, true);
         for (size_t j = 0; j < sizeof(calls) / sizeof(calls[0]); j++) {
             compare(calls[j]);
@@ -525,13 +527,8 @@ END_TEST
 /* An expired key is gone for every command. */
 START_TEST(what_has_run_out_is_gone)
 {
-    long long left;
     compare("SET k v PX 20");
-    do {
-        redisReply *reply = redisCommand(conn, "PTTL k");
-        left = reply->integer;
-        freeReplyObject(reply);
-    } while (left != -2);
+    script_stage_pass_ms(21);
     compare("GET k");
     compare("EXISTS k");
     compare("PTTL k");

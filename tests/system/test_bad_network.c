@@ -8,15 +8,21 @@
  */
 
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 #include <sys/stat.h>
 
 Suite *test_bad_network_suite(void);
 
+#define NETWORK_RECONNECT "reconnect_min = 5ms\nreconnect_max = 50ms\n"
+#define NETWORK_CONF REDIS_PATIENT NETWORK_RECONNECT
+
 /* Silence is noticed after a fifth of a second. */
-#define NETWORK_CONF \
-    "timeout = 200ms\nconnect_timeout = 500ms\nreconnect_min = 5ms\nreconnect_max = 50ms\n"
+static void network_open_impatient(void)
+{
+    scene_open_still(scene_open_with_proxy, "timeout = 200ms\n" NETWORK_RECONNECT);
+}
 
 static void network_open(void)
 {
@@ -64,7 +70,10 @@ START_TEST(test_silence)
     client_expect_notice(holder, "at_risk");
     scene_pass_ms(500);
     network_expect_lost(holder, "expired");
+    scene_start_clock();
     AWAIT(scene_stat("redis_up") == 0);
+    rlockd_configure(scene.rlockd, scene.proxy_path, NETWORK_CONF);
+    rlockd_reload(scene.rlockd);
     client_expect_nothing(waiter);
     silences[_i](false);
     ck_assert_int_gt(member_int(client_expect_result(waiter, id), "fence"), fence);
@@ -140,9 +149,7 @@ START_TEST(test_late_attempt_without_the_right_to_stop_it)
     struct rlockd *rlockd;
     struct client *client, *other;
     int64_t n_connects;
-    if (!probe_is_at_least(scene.probe, 700, "rights without CLIENT KILL")) {
-        return;
-    }
+    skip_unless_redis(scene.probe, 700);
     char *extra = network_acl(NETWORK_CONF);
     rlockd = rlockd_start(scene.proxy_path, extra);
     other = client_open(rlockd->socket_path);
@@ -153,7 +160,8 @@ START_TEST(test_late_attempt_without_the_right_to_stop_it)
     n_connects = client_stat(other, "redis_connects");
     client = client_open(rlockd->socket_path);
     network_hold(true);
-    client_ask(client, "lock", "{'key':'k','ttl_ms':1000}");
+    (void)client_ask_lock(client, "k");
+    network_hold(true); /* the proxy reads the attempt, which a roll call can precede */
     AWAIT(proxy_held_requests(scene.proxy) > 0);
     client_close(client);
     proxy_orphan(scene.proxy);
@@ -162,6 +170,7 @@ START_TEST(test_late_attempt_without_the_right_to_stop_it)
     proxy_deliver_orphans(scene.proxy);
     AWAIT(probe_has(scene.probe, "k"));
     client_expect_error(other, client_ask(other, "try_lock", "{'key':'k'}"), 1, "held");
+    scene_pass_ms(30000);
     (void)client_lock(other, "k"); /* once it has run out */
     client_close(other);
     rlockd_free(rlockd);
@@ -195,23 +204,22 @@ END_TEST
 START_TEST(test_renewal_is_answered_after_the_loss)
 {
     struct client *client = scene_client();
-    client_call(client, "lock", "{'key':'k','ttl_ms':600}");
+    scene_stop_clock();
+    (void)client_lock(client, "k");
     network_hold_replies(true);
+    scene_pass_ms(20000);
     client_expect_notice(client, "at_risk");
+    AWAIT(probe_ttl_ms(scene.probe, "k") > 10000); /* Redis has executed the renewal */
+    scene_pass_ms(10000);
     network_expect_lost(client, "expired");
     network_hold_replies(false);
-    AWAIT(scene_stat("redis_up") == 1);
+    client_call(client, "inspect", "{'key':'another'}"); /* answered after the renewal */
     client_expect_nothing(client);
     client_expect_error(client, client_ask(client, "unlock", "{'key':'k'}"), 2, "not_held");
+    scene_pass_ms(30001);
     AWAIT(!probe_has(scene.probe, "k")); /* nobody renews it */
 }
 END_TEST
-
-static void network_open_patient(void)
-{
-    scene_open_with_clock(scene_open_with_proxy,
-                          "timeout = 60s\nreconnect_min = 5ms\nreconnect_max = 50ms\n");
-}
 
 /* A renewal is under way when the lock is given back: it must not create the key again. */
 START_TEST(test_unlock_during_a_renewal)
@@ -242,12 +250,16 @@ END_TEST
 START_TEST(test_late_grant)
 {
     struct client *client = scene_client();
+    scene_stop_clock();
     int64_t asked_at_ms = scene_now_ms(), valid_until_ms, ttl_ms;
     network_hold_replies(true);
     client_ask(client, "lock", "{'key':'m','ttl_ms':10000,'attempt_timeout_ms':60000}");
     AWAIT(probe_has(scene.probe, "m"));
     scene_pass_ms(_i == 0 ? 8000 : 10001);
     ck_assert_int_eq(probe_has(scene.probe, "m"), _i == 0);
+    if (_i == 1) {
+        scene_start_clock(); /* for the next attempt */
+    }
     network_hold_replies(false);
     valid_until_ms =
         member_int(json_object_get(client_message(client), "result"), "valid_until_ms");
@@ -351,7 +363,7 @@ END_TEST
 
 static void network_open_by_default(void)
 {
-    scene_open_with_proxy("reconnect_min = 5ms\nreconnect_max = 50ms\n");
+    scene_open_with_proxy("timeout = 60s\n" NETWORK_RECONNECT);
 }
 
 /* Each reply takes a good part of the second that connecting may take. Both connections are made
@@ -375,6 +387,7 @@ START_TEST(test_many_renewals)
     enum { NETWORK_LOCKS = 2000 };
     struct client *client = scene_client();
     int64_t renewals;
+    scene_stop_clock();
     for (int i = 0; i < NETWORK_LOCKS; i++) {
         client_ask(client, "lock", "{'key':'k%d'}", i);
     }
@@ -396,8 +409,9 @@ END_TEST
 Suite *test_bad_network_suite(void)
 {
     Suite *suite = suite_create("system: bad network");
-    TCase *tcase = scene_case(suite, "bad network", network_open);
+    TCase *tcase = scene_case(suite, "silence", network_open_impatient);
     tcase_add_loop_test(tcase, test_silence, 0, sizeof(silences) / sizeof(silences[0]));
+    tcase = scene_case(suite, "bad network", network_open);
     tcase_add_test(tcase, test_killed_with_unread_input);
     tcase_add_test(tcase, test_late_attempt_is_stopped);
     tcase_add_test(tcase, test_late_attempt_without_the_right_to_stop_it);
@@ -408,7 +422,6 @@ Suite *test_bad_network_suite(void)
     tcase_add_test(tcase, test_key_is_evicted);
     tcase_add_loop_test(tcase, test_counter_of_no_use, 0, 2);
     tcase_add_test(tcase, test_cluster_is_refused);
-    tcase = scene_case(suite, "patience", network_open_patient);
     tcase_add_test(tcase, test_unlock_during_a_renewal);
     tcase_add_loop_test(tcase, test_late_grant, 0, 2);
     tcase_add_test(tcase, test_many_renewals);

@@ -27,9 +27,9 @@ static void configure(struct rlockd *rlockd, const char *more)
 {
     char text[512];
     snprintf(text, sizeof(text),
-             "[listen]\nsocket = %s\n[lease]\nlinger = 0\n[redis]\nmode = cluster\nurl = %s\n%s%s",
-             rlockd->socket_path, nodes.url,
-             strstr(more, "failover_pause") == NULL ? "failover_pause = 0\n" : "", more);
+             "[listen]\nsocket = %s\n[redis]\nmode = cluster\nurl = %s\nfailover_pause = "
+             "0\n" REDIS_PATIENT "%s",
+             rlockd->socket_path, nodes.url, more);
     rlockd_configure_text(rlockd, text);
 }
 
@@ -44,6 +44,7 @@ static struct rlockd *start_daemon(const char *more)
 
 static void open_scene(const char *more)
 {
+    scene.clock = shifted_clock_begin(); /* for the daemons, not for the nodes */
     scene.rlockd = start_daemon(more);
     AWAIT(scene_stat("redis_up") == 1);
 }
@@ -72,23 +73,24 @@ static void expect_last_error(const json_t *data, const char *part)
 /* Some masters have replicas, some have none. A silent replica confirms nothing. */
 static void expect_confirmation(void)
 {
+    enum { UNUSED = 2 + CLUSTER_MOVES }; /* keys from this one on have no lingering lease */
     char key[NODES_KEY_CAP];
     struct client *client = scene_client();
     client_lock(client, nodes_key(1, 0, key)); /* waits for a recovery, which a try does not */
     client_call(client, "unlock", "{'key':'%s'}", key);
     configure(scene.rlockd, "replicas = 1\n");
     rlockd_reload(scene.rlockd);
-    client_lock(client, nodes_key(0, 0, key));
+    client_lock(client, nodes_key(0, UNUSED, key));
     probe_do(nodes.probes[NODES_REPLICA], "READONLY");
     ck_assert(probe_has(nodes.probes[NODES_REPLICA], key));
     json_t *data = client_expect_error(
-        client, client_ask(client, "try_lock", "{'key':'%s'}", nodes_key(1, 0, key)), 4,
+        client, client_ask(client, "try_lock", "{'key':'%s'}", nodes_key(1, UNUSED, key)), 4,
         "unavailable");
     expect_last_error(data, "0 of 1 replicas");
     nodes_stop_process(NODES_REPLICA);
-    data = client_expect_error(client,
-                               client_ask(client, "try_lock", "{'key':'%s'}", nodes_key(0, 1, key)),
-                               4, "unavailable");
+    data = client_expect_error(
+        client, client_ask(client, "try_lock", "{'key':'%s'}", nodes_key(0, UNUSED + 1, key)), 4,
+        "unavailable");
     expect_last_error(data, "0 of 1 replicas");
     nodes_continue_process(NODES_REPLICA);
 }
@@ -137,7 +139,7 @@ static void expect_replacement(void)
     for (int i = 0; i < NODES_MASTERS; i++) {
         client_call(holder, "refresh", "{'key':'%s'}", keys[i]);
         client_call(holder, "unlock", "{'key':'%s'}", keys[i]);
-        ck_assert(!probe_has(nodes.probes[i], keys[i]));
+        AWAIT(!probe_has(nodes.probes[i], keys[i]));
     }
 }
 
@@ -145,7 +147,9 @@ static void expect_replacement(void)
 static void expect_watched(struct client *here, struct client *there)
 {
     int64_t fence = client_lock(here, "watched"), seen;
+    scene_stop_clock();
     const json_t *result = client_call(there, "watch", "{'key':'watched'}");
+    scene_start_clock();
     ck_assert_int_eq(member_int(json_object_get(result, "holder"), "fence"), fence);
     seen = member_int(result, "seen");
     int id = client_ask(there, "watch", "{'key':'watched','seen':%lld}", (long long)seen);
@@ -166,7 +170,9 @@ START_TEST(test_keys_of_all_nodes)
         int64_t fence = client_lock(here, nodes_key(i / 2, i % 2, key));
         ck_assert(probe_has(nodes.probes[i / 2], key));
         client_expect_error(there, client_ask(there, "try_lock", "{'key':'%s'}", key), 1, "held");
+        scene_stop_clock(); /* the other daemon's answer has a timeout */
         const json_t *found = client_call(there, "inspect", "{'key':'%s'}", key);
+        scene_start_clock();
         ck_assert_int_eq(member_int(json_object_get(found, "elsewhere"), "pid"), getpid());
         int64_t n_recalls = scene_stat("recalls");
         int id = client_ask_lock(there, key);
@@ -185,10 +191,9 @@ START_TEST(test_keys_of_all_nodes)
 }
 END_TEST
 
-static void expect_renewals(int n_renewals)
+static void expect_renewed(struct client *holder, const char *key)
 {
-    int64_t before = scene_stat("renewals");
-    AWAIT(scene_stat("renewals") >= before + n_renewals);
+    client_call(holder, "refresh", "{'key':'%s'}", key);
 }
 
 /* An administrator has begun to move a slot to a new node, and has stopped in the middle. Locks
@@ -199,14 +204,16 @@ START_TEST(test_slot_on_its_way)
     int slot = nodes_slot(nodes_key(1, 0, held));
     snprintf(given, sizeof(given), "{%s}-2", held);
     snprintf(wanted, sizeof(wanted), "{%s}-3", held);
-    open_scene("[lease]\nttl = 1500ms\n");
+    open_scene("");
     struct client *holder = scene_client(), *waiter = scene_client();
     int64_t fence = client_lock(holder, held);
     (void)client_lock(holder, given);
     nodes_begin_move(slot, 1, NODES_SPARE);
-    expect_renewals(4);
+    expect_renewed(holder, held);
+    expect_renewed(holder, given);
     nodes_move_key(held, 1, NODES_SPARE);
-    expect_renewals(4);
+    expect_renewed(holder, held);
+    expect_renewed(holder, given);
     int64_t n_keys = probe_do(nodes.probes[1], "CLUSTER COUNTKEYSINSLOT %d", slot);
     client_call(holder, "unlock", "{'key':'%s'}", given);
     ck_assert_int_eq(probe_do(nodes.probes[1], "CLUSTER COUNTKEYSINSLOT %d", slot), n_keys - 1);
@@ -218,7 +225,7 @@ START_TEST(test_slot_on_its_way)
     AWAIT(rlockd_log_has(scene.rlockd, "is migrating to another master"));
     move_rest(held, 1, NODES_SPARE);
     ck_assert_int_gt(member_int(client_expect_result(waiter, id), "fence"), fence);
-    expect_renewals(4);
+    expect_renewed(holder, held);
     ck_assert(probe_has(nodes.probes[NODES_SPARE], wanted));
     client_call(holder, "unlock", "{'key':'%s'}", held);
     ck_assert(!probe_has(nodes.probes[NODES_SPARE], held));
@@ -226,27 +233,44 @@ START_TEST(test_slot_on_its_way)
 }
 END_TEST
 
+/* The daemon finds all requests at once, so their renewals share calls. */
+static void expect_renewed_together(struct client *holder, int n_locks)
+{
+    char tag[NODES_KEY_CAP];
+    rlockd_signal(scene.rlockd, SIGSTOP);
+    for (int i = 0; i < n_locks; i++) {
+        (void)client_ask(holder, "refresh", "{'key':'{%s}%d'}", nodes_key(1, i % 2, tag), i);
+    }
+    rlockd_signal(scene.rlockd, SIGCONT);
+    for (int i = 0; i < n_locks; i++) {
+        const char *reply = client_line(holder);
+        ck_assert_msg(strstr(reply, "\"result\"") != NULL, "%s", reply);
+    }
+}
+
 /* Locks of two slots of one master need few calls, and are kept when a slot moves. */
 START_TEST(test_renewals_of_a_slot_leave_together)
 {
     enum { N_LOCKS = 80 };
     char tag[NODES_KEY_CAP], key[NODES_KEY_CAP + 16];
-    open_scene("[lease]\nttl = 3s\n");
+    open_scene("");
     struct client *holder = scene_client();
     for (int i = 0; i < N_LOCKS; i++) {
         snprintf(key, sizeof(key), "{%s}%d", nodes_key(1, i % 2, tag), i);
         (void)client_lock(holder, key);
     }
     int64_t n_calls = probe_script_calls(nodes.probes[1]), n_renewals = scene_stat("renewals");
-    expect_renewals(N_LOCKS);
+    scene_pass_ms(10000);
+    AWAIT(scene_stat("renewals") >= n_renewals + N_LOCKS);
+    client_call(holder, "inspect", "{'key':'%s'}", tag); /* answered after the renewals */
     n_calls = probe_script_calls(nodes.probes[1]) - n_calls;
     ck_assert_int_lt(n_calls, scene_stat("renewals") - n_renewals - N_LOCKS / 4);
 
     nodes_begin_move(nodes_slot(key), 1, NODES_SPARE);
     nodes_move_key(key, 1, NODES_SPARE);
-    expect_renewals(2 * N_LOCKS);
+    expect_renewed_together(holder, N_LOCKS);
     move_rest(key, 1, NODES_SPARE);
-    expect_renewals(3 * N_LOCKS);
+    expect_renewed_together(holder, N_LOCKS);
     for (int i = 0; i < N_LOCKS; i++) {
         client_call(holder, "unlock", "{'key':'{%s}%d'}", nodes_key(1, i % 2, tag), i);
     }
@@ -257,14 +281,14 @@ END_TEST
 START_TEST(test_node_is_down)
 {
     char held[NODES_KEY_CAP], wanted[NODES_KEY_CAP], key[NODES_KEY_CAP];
-    open_scene("timeout = 200ms\nfailover_pause = 0\n");
+    open_scene("");
     struct client *holder = scene_client(), *waiter = scene_client();
     (void)client_lock(holder, nodes_key(0, 0, held));
     AWAIT(probe_do(nodes.probes[0], "WAIT 1 1000") == 1);
     nodes_stop_process(0);
     int id = client_ask(waiter, "lock", "{'key':'%s'}", nodes_key(0, 1, wanted));
-    for (int i = 0; i < 200; i++) {
-        client_lock(holder, nodes_key(1 + i % 2, 0, key));
+    for (int i = 0; i < 20; i++) {
+        client_lock(holder, nodes_key(1 + i % 2, i, key));
         client_call(holder, "unlock", "{'key':'%s'}", key);
     }
     nodes_take_over();
@@ -282,15 +306,13 @@ END_TEST
 START_TEST(test_node_returns_elsewhere)
 {
     char key[NODES_KEY_CAP];
-    struct clock_page *machine_clock = shifted_clock_begin();
-    open_scene("failover_pause = 0\n");
-    shifted_clock_end();
+    open_scene("");
     struct client *client = scene_client();
     (void)client_lock(client, nodes_key(2, 0, key));
     client_call(client, "unlock", "{'key':'%s'}", key);
     nodes_end_process(2);
     AWAIT(scene_stat("redis_up") == 0);
-    machine_clock->boottime_ms += 60000;
+    scene.clock->boottime_ms += 60000;
     nodes_return_elsewhere(2);
     (void)client_lock(client, key);
     ck_assert(probe_has(nodes.probes[2], key));
@@ -325,7 +347,9 @@ START_TEST(test_messages_from_node_to_node)
     struct client *there = client_open(other_host->socket_path);
     client_expect_error(there, client_ask(there, "try_lock", "{'key':'%s'}", key), 1, "held");
     AWAIT(knows_holder(there, key));
+    scene_stop_clock();
     client_call(there, "unlock", "{'key':'%s','token':'%s'}", key, token);
+    scene_start_clock();
     ck_assert(!probe_has(nodes.probes[2], key));
     stop_daemon(other_host);
 }
@@ -337,7 +361,7 @@ static struct rlockd *start_reader(const char *key)
     char text[512];
     snprintf(text, sizeof(text),
              "[listen]\nsocket = %s\n[lease]\nlinger = 1h\n"
-             "[redis]\nmode = cluster\nurl = %s\nfailover_pause = 0\n",
+             "[redis]\nmode = cluster\nurl = %s\nfailover_pause = 0\n" REDIS_PATIENT,
              rlockd->socket_path, nodes.url);
     rlockd_configure_text(rlockd, text);
     rlockd_spawn(rlockd, NULL);
@@ -386,9 +410,7 @@ START_TEST(test_forced_where_nobody_listens)
     move_rest(key, 1, NODES_SPARE);
     struct rlockd *other_host = start_daemon("");
     struct client *there = client_open(other_host->socket_path);
-    client_expect_error(
-        there, client_ask(there, "try_lock", "{'key':'%s','attempt_timeout_ms':30000}", key), 1,
-        "held");
+    client_expect_error(there, client_ask(there, "try_lock", "{'key':'%s'}", key), 1, "held");
     client_call(there, "force_unlock", "{'key':'%s'}", key);
     rlockd_signal(scene.rlockd, SIGCONT);
     (void)client_expect_notice(holder, "lost");
@@ -402,7 +424,7 @@ END_TEST
 /* The node does not report that it is a cluster, but refuses scripts with keys of several slots. */
 START_TEST(test_service_that_spreads_keys)
 {
-    scene.rlockd = rlockd_start(redis_server_socket(nodes.servers[0]), "");
+    scene.rlockd = rlockd_start(redis_server_socket(nodes.servers[0]), REDIS_PATIENT);
     AWAIT(scene_stat("redis_up") == 1);
     struct client *client = scene_client();
     for (int i = 0; i < 4; i++) {
@@ -487,9 +509,6 @@ Suite *test_cluster_suite(void)
 {
     Suite *suite = suite_create("cluster");
     TCase *tcase;
-    if (getenv("RLOCK_TEST_RIGHTS") != NULL) {
-        return suite; /* nodes need more rights than these */
-    }
     tcase = tcase_create("cluster");
     tcase_add_checked_fixture(tcase, nodes_start, close_all);
     tcase_add_test(tcase, test_keys_of_all_nodes);

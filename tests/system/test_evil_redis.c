@@ -50,19 +50,20 @@ static void stage_open_redis(void)
 static void stage_open(void)
 {
     stage_open_redis();
-    stage_start("timeout = 5s\n", "");
+    stage_start(REDIS_PATIENT, "");
     AWAIT(stage_is_up());
 }
 
 static void stage_open_impatient(void)
 {
     stage_open_redis();
-    stage_start("timeout = 200ms\nconnect_timeout = 1s\n", "");
+    stage_start("timeout = 200ms\nconnect_timeout = 60s\n", "");
     AWAIT(stage_is_up());
 }
 
 static void stage_close(void)
 {
+    shifted_clock_start(stage.clock);
     client_close_all();
     rlockd_signal(stage.rlockd, SIGTERM);
     ck_assert_int_eq(rlockd_wait(stage.rlockd), 0);
@@ -113,7 +114,7 @@ static const struct error_row {
      BREAKING},
     {"-ERR Error running script (call to f_0123): @user_script:5: -READONLY You can't write\r\n",
      "ERR Error running script", BREAKING},
-    {"-MASTERDOWN Link with MASTER is down\r\n", "MASTERDOWN Link", TRANSIENT},
+    {"-MASTERDOWN Link with MASTER is down\r\n", "MASTERDOWN Link", BREAKING},
     {"-CLUSTERDOWN The cluster is down\r\n", "CLUSTERDOWN The", TRANSIENT},
     {"-TRYAGAIN Multiple keys request during rehashing of slot\r\n", "TRYAGAIN Multiple",
      TRANSIENT},
@@ -126,13 +127,20 @@ static const struct error_row {
     {"-NOPERM this user has no permissions\r\n", "NOPERM this", REFUSAL},
     {"-ERR The user executing the script can't run this command or subcommand\r\n", "ERR The user",
      REFUSAL},
-    {"-MOVED 1234 10.0.0.1:7000\r\n", "MOVED 1234", REFUSAL},
-    {"-ASK 1234 10.0.0.1:7000\r\n", "ASK 1234", REFUSAL},
+    {"-MOVED 1234 127.0.0.1:0\r\n", "MOVED 1234", REFUSAL},
+    {"-ASK 1234 127.0.0.1:0\r\n", "ASK 1234", REFUSAL},
     {"-UNBLOCKED force unblock from blocking operation\r\n", "UNBLOCKED force", REFUSAL},
     {"-ERR value is not an integer or out of range\r\n", "ERR value", REFUSAL},
     {"-QUEER things happen \x1b[2J\xff\r\n", "QUEER things happen \\x1b[2J\\xff", REFUSAL},
 };
 enum { N_ERRORS = sizeof(error_rows) / sizeof(error_rows[0]) };
+
+/* Returns when the daemon has received so many errors from Redis, and has acted on them. */
+static void stage_await_errors(int64_t n_errors)
+{
+    AWAIT(client_stat(stage.watcher, "redis_errors") >= n_errors);
+    client_expect_nothing(stage.watcher);
+}
 
 START_TEST(test_attempt)
 {
@@ -144,23 +152,39 @@ START_TEST(test_attempt)
     stage_expect_unavailable(row->text);
     /* only one attempt */
     ck_assert_int_eq(evil_redis_n(stage.redis, "lock"), n_before + 1);
-    AWAIT(stage_is_up());
+    evil_redis_be_good(stage.redis);
+    (void)client_lock(client, "other");
+    client_call(client, "unlock", "{'key':'other'}");
 
+    /* No new connection comes up, because that would cause another attempt at any time. */
+    shifted_clock_stop(stage.clock);
+    evil_redis_ignore(stage.redis, "SETNAME", EVIL_ALWAYS);
+    evil_redis_answer(stage.redis, "lock", EVIL_ALWAYS, row->reply);
+    n_before = evil_redis_n(stage.redis, "lock");
+    int64_t n_errors = client_stat(stage.watcher, "redis_errors");
     id = client_ask(client, "lock", "{'key':'k','wait_ms':100,'retry':{'interval_ms':40}}");
+    stage_await_errors(n_errors + 1);
+    stage_pass_ms(40);
+    int n_attempts = row->kind == TRANSIENT ? 2 : 1;
+    stage_await_errors(n_errors + n_attempts);
+    stage_pass_ms(61);
     json_t *data = row->kind == REFUSAL ? client_expect_error(client, id, 4, "unavailable")
                                         : client_expect_error(client, id, 3, "timeout");
     ck_assert_msg(strstr(member_text(data, "last_error"), row->text) != NULL, "expected %s, got %s",
                   row->text, member_text(data, "last_error"));
-    /* Once per interval, and once over each new connection. */
-    ck_assert_int_le(evil_redis_n(stage.redis, "lock"), n_before + 1 +
-                                                            (row->kind == REFUSAL ? 1 : 4) +
-                                                            evil_redis_n_clients(stage.redis) - 1);
-
-    evil_redis_be_good(stage.redis);
-    (void)client_lock(client, "k");
-    client_call(client, "unlock", "{'key':'k'}");
+    /* A subscription that comes up late causes one more. */
+    ck_assert_int_le(evil_redis_n(stage.redis, "lock"), n_before + n_attempts + 1);
 }
 END_TEST
+
+/* The daemon's own retry can still get the bad reply, which fails a refresh that is behind it. */
+static bool stage_is_refreshed(struct client *client)
+{
+    (void)client_ask(client, "refresh", "{'key':'k'}");
+    const json_t *reply = client_message(client);
+    ck_assert_ptr_null(json_object_get(reply, "method")); /* no warning, and no loss */
+    return json_object_get(reply, "result") != NULL;
+}
 
 /* A lock stays held for as long as its lease can be trusted. */
 START_TEST(test_renewal)
@@ -175,7 +199,7 @@ START_TEST(test_renewal)
         client_expect_error(client, client_ask(client, "refresh", "{'key':'k'}"), 4, "unavailable");
     ck_assert_ptr_nonnull(strstr(member_text(data, "last_error"), row->text));
     evil_redis_be_good(stage.redis);
-    AWAIT(stage_is_up());
+    AWAIT(stage_is_refreshed(client));
     after = client_call(client, "refresh", "{'key':'k'}");
     ck_assert_int_eq(member_int(after, "fence"), fence);
     ck_assert_int_ge(member_int(after, "valid_until_ms"), valid_until_ms);
@@ -189,6 +213,7 @@ START_TEST(test_renewal_for_too_long)
 {
     const struct error_row *row = &error_rows[_i];
     struct client *client = stage_client();
+    shifted_clock_stop(stage.clock);
     int64_t valid_until_ms =
         member_int(client_call(client, "lock", "{'key':'k','ttl_ms':30000}"), "valid_until_ms");
     json_t *at_risk;
@@ -202,7 +227,9 @@ START_TEST(test_renewal_for_too_long)
     client_expect_nothing(client);
     stage_pass_ms(10000);
     ck_assert_str_eq(member_text(client_expect_notice(client, "lost"), "reason"), "expired");
-    ck_assert_int_le(evil_redis_n(stage.redis, "refresh"), 200); /* no storm of renewals */
+    /* At most one renewal for each step of the clock, and one for each connection. */
+    int n_renewals = evil_redis_n(stage.redis, "refresh");
+    ck_assert_int_le(n_renewals, 3 + evil_redis_n_clients(stage.redis));
 }
 END_TEST
 
@@ -255,7 +282,8 @@ static void stage_expect_renewals(int64_t ms, int n)
     n += evil_redis_n(stage.redis, "refresh");
     stage_pass_ms(ms);
     AWAIT(evil_redis_n(stage.redis, "refresh") >= n);
-    (void)client_lock(client, "another"); /* answered behind them */
+    client_call(client, "lock", "{'key':'another %d'}", n); /* answered behind them */
+    client_call(client, "unlock", "{'key':'another %d'}", n);
     client_close(client);
 }
 
@@ -264,6 +292,7 @@ static void stage_expect_renewals(int64_t ms, int n)
 START_TEST(test_renewals_go_on)
 {
     struct client *client = stage_client();
+    shifted_clock_stop(stage.clock);
     int64_t fence = member_int(client_call(client, "lock", "{'key':'k','ttl_ms':30000}"), "fence");
     evil_redis_answer(stage.redis, "refresh", 3, "-LOADING Redis is loading\r\n");
     stage_expect_renewals(10000, 1);

@@ -7,6 +7,7 @@
  * tests/unit/test_handshake.c has more answers.
  */
 
+#include "tests/lib/port.h"
 #include "tests/lib/scene.h"
 
 #include <stdio.h>
@@ -31,14 +32,15 @@ enum { FEW_ROWS = sizeof(few_rows) / sizeof(few_rows[0]) };
 /* The lock goes to another client, then to another host, also over a new connection. */
 static void few_expect_locks(void)
 {
-    struct rlockd *other = rlockd_start(redis_server_socket(scene.redis), "");
+    struct rlockd *other = rlockd_start(redis_server_socket(scene.redis), REDIS_PATIENT);
     struct client *holder = scene_client(), *next = scene_client();
     struct client *far = client_open(other->socket_path);
     AWAIT(scene_stat("redis_up") == 1 && client_stat(far, "redis_up") == 1);
     int64_t fence = client_lock(holder, "k");
-    int id = client_ask_lock(next, "k"), far_id = client_ask_lock(far, "k");
+    int id = client_ask_lock(next, "k");
     client_call(holder, "unlock", "{'key':'k'}");
     ck_assert_int_gt(member_int(client_expect_result(next, id), "fence"), fence);
+    int far_id = client_ask_lock(far, "k");
     client_call(next, "refresh", "{'key':'k'}");
     client_call(next, "unlock", "{'key':'k'}");
     (void)client_expect_result(far, far_id);
@@ -54,7 +56,7 @@ START_TEST(test_one_is_missing)
     const struct few_row *row = &few_rows[_i];
     scene.redis = redis_server_start("--rename-command", row->command, "", NULL);
     scene.probe = probe_open(redis_server_socket(scene.redis));
-    scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
+    scene.rlockd = rlockd_start(redis_server_socket(scene.redis), REDIS_PATIENT);
     few_expect_locks();
     ck_assert_int_eq(rlockd_log_count(scene.rlockd, "does not allow"), row->said != NULL);
     ck_assert(row->said == NULL || rlockd_log_has(scene.rlockd, row->said));
@@ -67,7 +69,7 @@ START_TEST(test_all_are_missing)
                                      "", "--rename-command", "SCRIPT", "", "--rename-command",
                                      "ROLE", "", "--rename-command", "SELECT", "", NULL);
     scene.probe = probe_open(redis_server_socket(scene.redis));
-    scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
+    scene.rlockd = rlockd_start(redis_server_socket(scene.redis), REDIS_PATIENT);
     few_expect_locks();
     ck_assert_int_eq(rlockd_log_count(scene.rlockd, "does not allow"), 1);
 }
@@ -89,8 +91,10 @@ END_TEST
 /* INFO and ROLE are not allowed, so only the error of a write shows that this is a replica. */
 START_TEST(test_a_replica_is_found_out)
 {
+    char port[8];
+    snprintf(port, sizeof(port), "%d", port_reserve());
     scene.redis = redis_server_start("--rename-command", "INFO", "", "--rename-command", "ROLE", "",
-                                     "--replicaof", "127.0.0.1", "1", NULL);
+                                     "--replicaof", "127.0.0.1", port, NULL);
     scene.probe = probe_open(redis_server_socket(scene.redis));
     scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
     struct client *client = scene_client();

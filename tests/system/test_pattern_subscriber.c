@@ -36,9 +36,10 @@ static void watch_everything(int rights)
 /* Starts the daemon of a second host, and returns a client of it. */
 static struct client *start_other(void)
 {
-    other = rlockd_start(redis_server_socket(scene.redis), "");
+    other = scene_add_host("");
     struct client *client = client_open(other->socket_path);
     (void)client_lock(client, "warm-up");
+    AWAIT(probe_n_listening(scene.probe) == 2);
     return client;
 }
 
@@ -60,7 +61,8 @@ static bool is_a_host_queued(void)
 static void set_up(void)
 {
     other = NULL;
-    scene_open_default();
+    scene_open_still_default();
+    scene_pace_clock();
 }
 
 static void tear_down(void)

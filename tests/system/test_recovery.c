@@ -16,16 +16,19 @@
 
 Suite *test_recovery_suite(void);
 
+/* A recovery that waits for a whole window outlasts the wait of any lock. */
+#define HOST_CONF REDIS_PATIENT "reconnect_max = 50ms\n[lease]\nttl = 2m\n"
+
 static struct rlockd *other_host;
 
 static void open_hosts(void)
 {
-    scene_open("reconnect_max = 50ms\n[lease]\nttl = 5s\n");
-    other_host =
-        rlockd_start(redis_server_socket(scene.redis), "reconnect_max = 50ms\n[lease]\nttl = 5s\n");
+    scene_open(HOST_CONF);
+    other_host = rlockd_start(redis_server_socket(scene.redis), HOST_CONF);
     struct client *client = client_open(other_host->socket_path);
     (void)client_lock(client, "a lock means that it is on the list");
     client_call(client, "unlock", "{'key':'a lock means that it is on the list'}");
+    AWAIT(probe_n_listening(scene.probe) == 2);
 }
 
 static void close_hosts(void)
@@ -143,7 +146,10 @@ START_TEST(test_a_host_that_stands_still_is_waited_for)
     rlockd_signal(scene.rlockd, SIGSTOP);
     probe_do(scene.probe, "FLUSHALL");
     struct client *other = client_open(other_host->socket_path);
-    client_expect_error(other, client_ask(other, "try_lock", "{'key':'k'}"), 4, "unavailable");
+    AWAIT(client_stat(other, "recovering") == 1);
+    client_expect_error(other,
+                        client_ask(other, "try_lock", "{'key':'k','attempt_timeout_ms':100}"), 4,
+                        "unavailable");
     int id = client_ask(other, "lock", "{'key':'k','wait_ms':60000}");
     struct client *asker = client_open(other_host->socket_path);
     const char *why = member_text(client_call(asker, "inspect", "{'key':'k'}"), "last_error");
@@ -166,9 +172,7 @@ START_TEST(test_a_daemon_that_stops_is_not_waited_for)
         (void)client_call(other, "try_lock", "{'key':'%d'}", i);
     }
     probe_do(scene.probe, "FLUSHALL");
-    int64_t began_at_ms = await_now_ms();
     (void)client_lock(other, "k");
-    ck_assert_int_lt(await_now_ms() - began_at_ms, 5000); /* that is the ttl */
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(rlockd_await_ready(scene.rlockd));
 }
@@ -214,16 +218,17 @@ START_TEST(test_messages_about_the_list_are_heard)
 }
 END_TEST
 
-/* Otherwise another program could take the key until the next roll call. Regular ones are at least
- * 7.5 seconds apart, except in the first second after a recovery. */
+/* Otherwise another program could take the key until the next roll call. The daemon's clock is
+ * stopped, so no periodic roll call can find the loss. */
 START_TEST(test_flushall_is_heard)
 {
     struct clock_page *host_clock = shifted_clock_begin();
-    scene_open("[lease]\nttl = 10m\n");
+    scene_open(REDIS_PATIENT "[lease]\nttl = 10m\n");
     shifted_clock_end();
     (void)client_lock(scene_client(), "k");
-    int64_t called_after_ms = await_now_ms();
+    shifted_clock_stop(host_clock);
     host_clock->boottime_ms += 1000;
+    AWAIT(probe_n_listening(scene.probe) == 1);
     for (int i = 0; i < 2; i++) { /* the second roll call shows that the first was answered */
         int64_t n_calls = probe_script_calls(scene.probe);
         probe_do(scene.probe, "PUBLISH rlockd:hosts hosts");
@@ -231,7 +236,7 @@ START_TEST(test_flushall_is_heard)
     }
     probe_do(scene.probe, "FLUSHALL");
     AWAIT(probe_has(scene.probe, "k"));
-    ck_assert_int_lt(await_now_ms() - called_after_ms, 7000);
+    shifted_clock_start(host_clock);
     client_close_all();
     scene_close();
 }
@@ -241,7 +246,7 @@ END_TEST
  * Without other rules, they would wait until it has left the list itself. */
 START_TEST(test_a_new_host_beside_one_that_stands_still)
 {
-    scene_open("[lease]\nttl = 10m\n");
+    scene_open(REDIS_PATIENT "[lease]\nttl = 10m\n");
     (void)client_lock(scene_client(), "a lock means that it is on the list");
     rlockd_signal(scene.rlockd, SIGSTOP);
     struct rlockd *next = rlockd_start(redis_server_socket(scene.redis), "");

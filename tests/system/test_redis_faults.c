@@ -6,8 +6,11 @@
  * holders and on waiting clients. test_retry.c and test_lease.c have slow and absent servers.
  */
 
+#include "tests/lib/port.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
+#include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -16,8 +19,7 @@ Suite *test_redis_faults_suite(void);
 
 static void faults_open(void)
 {
-    scene_open_with_clock(scene_open,
-                          "timeout = 60s\nreconnect_min = 10ms\nreconnect_max = 50ms\n");
+    scene_open_with_clock(scene_open, REDIS_PATIENT "reconnect_min = 10ms\nreconnect_max = 50ms\n");
     /* The subscription causes a roll call, which must not be the first to meet a test's fault. */
     AWAIT(probe_n_listening(scene.probe) == 1);
 }
@@ -48,11 +50,11 @@ START_TEST(test_scripts_flushed)
         if (i % 20 == 0) {
             probe_do(scene.probe, "SCRIPT FLUSH");
         }
-        (void)client_lock(client, "k");
+        client_call(client, "lock", "{'key':'k%d'}", i); /* a new key never lingers */
         if (i % 20 == 10) {
             probe_do(scene.probe, "SCRIPT FLUSH");
         }
-        client_call(client, "unlock", "{'key':'k'}");
+        client_call(client, "unlock", "{'key':'k%d'}", i);
     }
     (void)client_lock(client, "k");
     probe_do(scene.probe, "SCRIPT FLUSH");
@@ -127,9 +129,11 @@ END_TEST
 START_TEST(test_held_key_becomes_another_type)
 {
     struct client *client = scene_client();
-    client_call(client, "lock", "{'key':'k','ttl_ms':1000}");
+    scene_stop_clock();
+    (void)client_lock(client, "k");
     probe_do(scene.probe, "DEL k");
     probe_do(scene.probe, "LPUSH k a b c");
+    scene_pass_ms(10000);
     ck_assert_str_eq(member_text(client_expect_notice(client, "lost"), "reason"), "taken");
     ck_assert_int_eq(probe_do(scene.probe, "LLEN k"), 3);
 }
@@ -153,9 +157,8 @@ START_TEST(test_not_enough_replicas)
 {
     struct client *client = scene_client(), *waiter = scene_client();
     int id;
-    if (!probe_is_at_least(scene.probe, 700, "scripts refused for want of replicas")) {
-        return;
-    }
+    skip_unless_redis(scene.probe, 700);
+    scene_pace_clock();
     client_lock(client, "k");
     probe_do(scene.probe, "CONFIG SET min-replicas-to-write 1");
     faults_expect_unavailable("other", "NOREPLICAS");
@@ -172,9 +175,8 @@ END_TEST
 START_TEST(test_not_enough_replicas_for_too_long)
 {
     struct client *client = scene_client();
-    if (!probe_is_at_least(scene.probe, 700, "scripts refused for want of replicas")) {
-        return;
-    }
+    skip_unless_redis(scene.probe, 700);
+    scene_pace_clock();
     client_lock(client, "k");
     probe_do(scene.probe, "CONFIG SET min-replicas-to-write 1");
     scene_pass_ms(20000);
@@ -242,9 +244,10 @@ static void faults_write_password(const char *path, const char *password)
 /* Another daemon on the same Redis, with its password in a file. */
 static struct rlockd *faults_start_with_password_at(const char *path, const char *password)
 {
-    char extra[2 * SCRATCH_PATH_CAP];
+    char extra[3 * SCRATCH_PATH_CAP];
     faults_write_password(path, password);
-    snprintf(extra, sizeof(extra), "reconnect_max = 100ms\npassword_file = %s\n", path);
+    snprintf(extra, sizeof(extra), REDIS_PATIENT "reconnect_max = 100ms\npassword_file = %s\n",
+             path);
     return rlockd_start(redis_server_socket(scene.redis), extra);
 }
 
@@ -313,13 +316,14 @@ END_TEST
 /* A reload names another file, which is then used for both connections. */
 START_TEST(test_password_is_reloaded)
 {
-    char path[SCRATCH_PATH_CAP], extra[2 * SCRATCH_PATH_CAP];
+    char path[SCRATCH_PATH_CAP], extra[3 * SCRATCH_PATH_CAP];
     struct rlockd *rlockd = faults_start_with_password("verraten");
     struct client *client = client_open(rlockd->socket_path);
     probe_do(scene.probe, "CONFIG SET requirepass neu");
     AWAIT(client_stat(client, "redis_failures") >= 1);
     faults_write_password(scratch_path(path, "other"), "neu");
-    snprintf(extra, sizeof(extra), "reconnect_max = 100ms\npassword_file = %s\n", path);
+    snprintf(extra, sizeof(extra), REDIS_PATIENT "reconnect_max = 100ms\npassword_file = %s\n",
+             path);
     rlockd_configure(rlockd, redis_server_socket(scene.redis), extra);
     rlockd_signal(rlockd, SIGHUP);
     AWAIT(client_stat(client, "redis_up") == 1);
@@ -358,7 +362,7 @@ START_TEST(test_replica_is_refused)
 {
     struct client *client = scene_client();
     client_call(client, "lock", "{'key':'k','ttl_ms':60000}");
-    probe_do(scene.probe, "REPLICAOF 127.0.0.1 1"); /* a free port: no server listens there */
+    probe_do(scene.probe, "REPLICAOF 127.0.0.1 %d", port_reserve()); /* no server listens there */
     /* The error of Redis, or the daemon's own words if a roll call has noticed the change first. */
     faults_expect_unavailable("other", "replica");
     client_expect_nothing(client); /* a reply of a replica does not confirm a lease */
@@ -371,6 +375,14 @@ START_TEST(test_replica_is_refused)
 }
 END_TEST
 
+static bool faults_is_busy(void)
+{
+    redisReply *reply = redisCommand(scene.probe, "EXISTS k");
+    bool is_busy = reply->type == REDIS_REPLY_ERROR;
+    freeReplyObject(reply);
+    return is_busy;
+}
+
 START_TEST(test_busy)
 {
     struct redisContext *busy = probe_open(redis_server_socket(scene.redis));
@@ -379,6 +391,8 @@ START_TEST(test_busy)
     client_lock(client, "k");
     probe_do(scene.probe, "CONFIG SET lua-time-limit 50");
     probe_post(busy, "EVAL 'while true do end' 0");
+    AWAIT(faults_is_busy());
+    scene_pace_clock();
     scene_pass_ms(20000);
     client_expect_notice(client, "at_risk");
     id = client_ask_lock(waiter, "other");

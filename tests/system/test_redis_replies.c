@@ -112,8 +112,9 @@ static void replies_open(void)
         replies_serve(replies_path);
     }
     scene.clock = shifted_clock_begin();
-    scene.rlockd = rlockd_start(replies_path, "reconnect_min = 1ms\nreconnect_max = 20ms\n"
-                                              "[lease]\nttl = 10m\nlinger = 0\n");
+    scene.rlockd =
+        rlockd_start(replies_path, REDIS_PATIENT "reconnect_min = 1ms\nreconnect_max = 20ms\n"
+                                                 "[lease]\nttl = 10m\n");
     shifted_clock_end();
     AWAIT(scene_stat("redis_up") == 1);
 }
@@ -165,8 +166,8 @@ static const struct replies_row {
      "BUSY Redis is busy running a script."},
     {"-NOSCRIPT No matching script. Please use EVAL.\r\n", REPLIES_REFUSED,
      "NOSCRIPT No matching script. Please use EVAL."},
-    {"-MOVED 3999 127.0.0.1:6381\r\n", REPLIES_REFUSED, "MOVED 3999 127.0.0.1:6381"},
-    {"-ASK 3999 127.0.0.1:6381\r\n", REPLIES_REFUSED, "ASK 3999 127.0.0.1:6381"},
+    {"-MOVED 3999 127.0.0.1:0\r\n", REPLIES_REFUSED, "MOVED 3999 127.0.0.1:0"},
+    {"-ASK 3999 127.0.0.1:0\r\n", REPLIES_REFUSED, "ASK 3999 127.0.0.1:0"},
     {"-CROSSSLOT Keys in request don't hash to the same slot\r\n", REPLIES_REFUSED,
      "CROSSSLOT Keys in request don't hash to the same slot"},
     {"-NOAUTH Authentication required.\r\n", REPLIES_REFUSED, "NOAUTH Authentication required."},
@@ -252,6 +253,15 @@ static void replies_expect_lost(struct client *client, int id, const char *why)
     ck_assert_str_eq(member_text(client_expect_error(client, id, 2, "not_held"), "why"), why);
 }
 
+/* The daemon's own retry can still get the bad reply, which fails a refresh that is behind it. */
+static bool replies_is_refreshed(struct client *client)
+{
+    (void)client_ask(client, "refresh", "{'key':'k'}");
+    const json_t *reply = client_message(client);
+    ck_assert_ptr_null(json_object_get(reply, "method")); /* no warning, and no loss */
+    return json_object_get(reply, "result") != NULL;
+}
+
 START_TEST(test_reply_to_refresh)
 {
     const struct replies_row *row = &replies_rows[_i];
@@ -265,8 +275,7 @@ START_TEST(test_reply_to_refresh)
     } else {
         replies_expect_unavailable(client, id, row);
         replies_say(VERB_REFRESH, NULL);
-        AWAIT(scene_stat("redis_up") == 1);
-        client_call(client, "refresh", "{'key':'k'}");
+        AWAIT(replies_is_refreshed(client));
         client_call(client, "unlock", "{'key':'k'}");
     }
     ck_assert_int_eq(scene_stat("lost"), row->sense == REPLIES_OF_OTHERS);
@@ -306,9 +315,9 @@ START_TEST(test_scripts_are_sent_again)
         replies_say((enum verb)i, "-NOSCRIPT No matching script. Please use EVAL.\r\n");
     }
     for (int i = 0; i < 3; i++) {
-        (void)client_lock(client, "k");
-        client_call(client, "refresh", "{'key':'k'}");
-        client_call(client, "unlock", "{'key':'k'}");
+        client_call(client, "lock", "{'key':'k%d'}", i);
+        client_call(client, "refresh", "{'key':'k%d'}", i);
+        client_call(client, "unlock", "{'key':'k%d'}", i);
     }
     ck_assert_int_eq(scene_stat("redis_errors"), 9);
     ck_assert_int_eq(scene_stat("redis_connects"), 1);
@@ -321,11 +330,11 @@ START_TEST(test_denials)
     struct client *client = scene_client();
     json_t *data;
     int id;
-    replies_say(VERB_INSPECT, "*4\r\n$6\r\nstring\r\n:5000\r\n:0\r\n:0\r\n"); /* who has it */
-    replies_say(VERB_LOCK, "taken remaining_ms=5000");
+    replies_say(VERB_INSPECT, "*4\r\n$6\r\nstring\r\n:500000\r\n:0\r\n:0\r\n"); /* who has it */
+    replies_say(VERB_LOCK, "taken remaining_ms=500000");
     data = client_expect_error(client, client_ask(client, "try_lock", "{'key':'k'}"), 1, "held");
     ck_assert_int_gt(member_int(data, "remaining_ms"), 0);
-    ck_assert_int_le(member_int(data, "remaining_ms"), 5000);
+    ck_assert_int_le(member_int(data, "remaining_ms"), 500000);
     replies_say(VERB_LOCK, "taken remaining_ms=-1"); /* the key has no expiry */
     data = client_expect_error(client, client_ask(client, "try_lock", "{'key':'k'}"), 1, "held");
     ck_assert_ptr_null(json_object_get(data, "remaining_ms"));
@@ -344,9 +353,9 @@ START_TEST(test_denials)
     replies_say(VERB_UNLOCK, "taken");
     id = client_ask(client, "unlock", "{'key':'k'}");
     ck_assert_str_eq(member_text(client_expect_error(client, id, 2, "not_held"), "why"), "taken");
-    (void)client_lock(client, "k");
+    (void)client_lock(client, "new"); /* "k" would linger */
     replies_say(VERB_UNLOCK, "gone");
-    id = client_ask(client, "unlock", "{'key':'k'}");
+    id = client_ask(client, "unlock", "{'key':'new'}");
     ck_assert_str_eq(member_text(client_expect_error(client, id, 2, "not_held"), "why"), "deleted");
     AWAIT(scene_stat("keys") == 0);
     ck_assert_int_eq(scene_stat("redis_connects"), 1);
@@ -363,7 +372,7 @@ START_TEST(test_a_reply_too_many)
     client_call(client, "refresh", "{'key':'k'}");
     replies_say(VERB_REFRESH, NULL);
     AWAIT(scene_stat("redis_connects") >= 2);
-    client_call(client, "refresh", "{'key':'k'}");
+    AWAIT(replies_is_refreshed(client));
     client_call(client, "unlock", "{'key':'k'}");
     ck_assert_int_eq(scene_stat("lost"), 0);
 }

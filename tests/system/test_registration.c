@@ -44,7 +44,7 @@ static void expect_lock_to_wait(struct host *host, int ttl_ms)
 /* Redis can refuse the lock because it is full, but the daemon must not blame the replica. */
 START_TEST(test_a_full_master_delays_no_registration)
 {
-    struct host *host = fleet_add_host("");
+    struct host *host = fleet_add_host("replica_timeout = 60s\n");
     host_stop(host, SIGTERM);
     (void)probe_do(fleet.probe, "CONFIG SET maxmemory 1");
     host_start(host);

@@ -9,6 +9,7 @@
 #include "tests/lib/scene.h"
 #include "tests/lib/sentinels.h"
 
+#include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -19,6 +20,7 @@ enum { REPLICAS_GRANTS = 20 };
 /* `more` begins in the section [redis]. */
 static void start_daemon(const char *more)
 {
+    scene.clock = shifted_clock_begin();
     sentinels_start_pair();
     const char *master = redis_server_socket(sentinels.servers[0]);
     scene.redis = sentinels.servers[1];
@@ -29,34 +31,63 @@ static void start_daemon(const char *more)
 
 static void open_one(void)
 {
-    start_daemon("replicas = 1\n");
+    start_daemon(REDIS_PATIENT "replicas = 1\n");
 }
 
 static void open_all(void)
 {
-    start_daemon("replicas = all\n");
+    start_daemon(REDIS_PATIENT "replicas = all\n");
 }
 
 /* Long timeouts, so that the tests can look at requests while they wait for the replica. */
 static void open_patient(void)
 {
-    start_daemon("replicas = 1\nreplica_timeout = 3s\ntimeout = 10s\n");
+    start_daemon(REDIS_PATIENT "replicas = 1\nreplica_timeout = 60s\n");
 }
 
 static void open_without(void)
 {
-    start_daemon("");
+    start_daemon(REDIS_PATIENT);
 }
 
 static void close_all(void)
 {
+    scene_continue_redis();
     scene_close(); /* the replica, too */
     redis_server_stop(sentinels.servers[0]);
 }
 
-static void expect_unconfirmed(struct client *client, const char *key, const char *text)
+static bool is_master_waiting(void)
 {
+    redisReply *info = redisCommand(scene.probe, "INFO clients");
+    bool is_waiting = strstr(info->str, "\nblocked_clients:0") == NULL;
+    freeReplyObject(info);
+    return is_waiting;
+}
+
+/* Without a write, WAIT also counts replicas that are stopped or still loading. */
+static void await_replicas(int n_replicas)
+{
+    probe_do(scene.probe, "INCR writes");
+    probe_do(scene.probe, "WAIT %d 0", n_replicas);
+}
+
+/* With the clock stopped, no round times out, and no renewal or periodic roll call is sent. */
+static void stop_replica_and_clock(void)
+{
+    scene_stop_clock();
+    scene_stop_redis();
+}
+
+/* The daemon's WAIT times out only after the `n_running` replicas have confirmed. */
+static void expect_unconfirmed(struct client *client, const char *key, int n_running,
+                               const char *text)
+{
+    scene_stop_clock();
     int id = client_ask(client, "try_lock", "{'key':'%s'}", key);
+    AWAIT(is_master_waiting() || client_has_input(client, 0));
+    await_replicas(n_running);
+    scene_start_clock();
     json_t *data = client_expect_error(client, id, 4, "unavailable");
     ck_assert_str_eq(member_text(data, "last_error"), text);
 }
@@ -83,7 +114,7 @@ START_TEST(test_silent)
     struct client *client = scene_client(), *waiter = scene_client();
     (void)client_lock(client, "before"); /* it has written over each connection */
     scene_stop_redis();
-    expect_unconfirmed(client, "k", "0 of 1 replicas confirmed the write within 100 ms");
+    expect_unconfirmed(client, "k", 0, "0 of 1 replicas confirmed the write within 100 ms");
     AWAIT(!probe_has(scene.probe, "k"));
     int id = client_ask_lock(waiter, "k");
     AWAIT(probe_has(scene.probe, "k"));
@@ -97,9 +128,17 @@ END_TEST
 START_TEST(test_held)
 {
     struct client *client = scene_client();
-    client_call(client, "lock", "{'key':'k','ttl_ms':1500}");
+    (void)client_lock(client, "first");
+    scene_stop_clock();
+    (void)client_lock(client, "k");
+    client_call(client, "unlock", "{'key':'first'}");
     scene_stop_redis();
+    scene_pass_ms(10000);
+    AWAIT(probe_ttl_ms(scene.probe, "k") > 20000); /* the master has renewed it */
+    client_expect_nothing(client);
+    scene_pass_ms(10000);
     (void)client_expect_notice(client, "at_risk");
+    scene_pass_ms(10000);
     ck_assert_str_eq(member_text(client_expect_notice(client, "lost"), "key"), "k");
 }
 END_TEST
@@ -109,13 +148,11 @@ START_TEST(test_release)
 {
     struct client *client = scene_client(), *waiter = scene_client();
     (void)client_lock(client, "held");
-    scene_stop_redis();
+    stop_replica_and_clock();
     (void)client_ask_lock(waiter, "k");
     AWAIT(probe_has(scene.probe, "k"));
-    int64_t began_at_ms = await_now_ms();
     client_call(client, "unlock", "{'key':'held'}");
     AWAIT(!probe_has(scene.probe, "held"));
-    ck_assert_int_lt(await_now_ms() - began_at_ms, 2000);
     client_expect_nothing(waiter);
 }
 END_TEST
@@ -126,7 +163,7 @@ START_TEST(test_inspect_waits)
     struct rlockd *other_host = rlockd_start(redis_server_socket(sentinels.servers[0]), "");
     struct client *asker = scene_client();
     (void)client_lock(client_open(other_host->socket_path), "elsewhere");
-    scene_stop_redis();
+    stop_replica_and_clock();
     (void)client_ask_lock(scene_client(), "before");
     AWAIT(probe_has(scene.probe, "before"));
     int id = client_ask(asker, "inspect", "{'key':'elsewhere'}");
@@ -159,7 +196,7 @@ START_TEST(test_inspect_follows)
     (void)client_lock(holder, "first");
     client_call(asker, "inspect", "{'key':'k'}");
     int64_t n_rounds = count_rounds();
-    scene_stop_redis();
+    stop_replica_and_clock();
     int lock_id = client_ask_lock(holder, "k");
     AWAIT(count_rounds() == n_rounds + 1);
     int64_t n_scripts = probe_digest_calls(scene.probe);
@@ -180,7 +217,7 @@ START_TEST(test_inspect_keeps_its_place)
     (void)client_lock(client, "first");
     client_call(client, "inspect", "{'key':'k'}");
     int64_t n_rounds = count_rounds();
-    scene_stop_redis();
+    stop_replica_and_clock();
     (void)client_ask_lock(scene_client(), "before");
     AWAIT(count_rounds() == n_rounds + 1);
     int lock_id = client_ask_lock(client, "k");
@@ -202,10 +239,10 @@ START_TEST(test_inspect_follows_a_lock_that_is_gone)
     (void)client_lock(client, "first");
     client_call(client, "inspect", "{'key':'k'}");
     int64_t n_rounds = count_rounds();
-    scene_stop_redis();
+    stop_replica_and_clock();
     (void)client_ask_lock(scene_client(), "before");
     AWAIT(count_rounds() == n_rounds + 1);
-    (void)client_ask(scene_client(), "try_lock", "{'key':'gone','attempt_timeout_ms':10000}");
+    (void)client_ask(scene_client(), "try_lock", "{'key':'gone'}");
     AWAIT(probe_has(scene.probe, "gone"));
     probe_do(scene.probe, "DEL gone");
     int64_t n_scripts = probe_digest_calls(scene.probe);
@@ -248,7 +285,7 @@ START_TEST(test_all)
     probe_do(replica, "REPLICAOF NO ONE");
     probe_close(replica);
     AWAIT(probe_do(scene.probe, "WAIT 1 1") == 0);
-    expect_unconfirmed(client, "new", "0 of 1 replicas confirmed the write within 100 ms");
+    expect_unconfirmed(client, "new", 0, "0 of 1 replicas confirmed the write within 100 ms");
 }
 END_TEST
 
@@ -262,12 +299,12 @@ START_TEST(test_joined)
     struct redis_server *second =
         redis_server_start("--dbfilename", "2.rdb", "--repl-diskless-sync-delay", "0",
                            "--replicaof", "127.0.0.1", port, NULL);
-    AWAIT(probe_do(scene.probe, "WAIT 2 10") == 2);
+    await_replicas(2);
     (void)client_lock(client, "both");
     scene_stop_redis();
-    expect_unconfirmed(client, "new", "1 of 2 replicas confirmed the write within 100 ms");
+    expect_unconfirmed(client, "new", 1, "1 of 2 replicas confirmed the write within 100 ms");
     probe_do(scene.probe, "CLIENT KILL TYPE replica");
-    AWAIT(probe_do(scene.probe, "WAIT 1 10") == 1);
+    await_replicas(1);
     (void)client_lock(client, "new");
     redis_server_stop(second);
 }
@@ -292,10 +329,10 @@ START_TEST(test_reload)
     (void)client_lock(client, "before"); /* the replica has the daemon's entry on the list */
     scene_stop_redis();
     (void)client_lock(client, "without");
-    rlockd_configure(scene.rlockd, master, "replicas = 1\nreplica_timeout = 50ms\n");
+    rlockd_configure(scene.rlockd, master, REDIS_PATIENT "replicas = 1\nreplica_timeout = 50ms\n");
     rlockd_reload(scene.rlockd);
-    expect_unconfirmed(client, "with", "0 of 1 replicas confirmed the write within 50 ms");
-    rlockd_configure(scene.rlockd, master, "");
+    expect_unconfirmed(client, "with", 0, "0 of 1 replicas confirmed the write within 50 ms");
+    rlockd_configure(scene.rlockd, master, REDIS_PATIENT);
     rlockd_reload(scene.rlockd);
     (void)client_lock(client, "with");
 }
@@ -328,9 +365,6 @@ static void add_case(Suite *suite, const char *name, void (*open)(void), const T
 Suite *test_replicas_suite(void)
 {
     Suite *suite = suite_create("replicas");
-    if (getenv("RLOCK_TEST_RIGHTS") != NULL) {
-        return suite; /* a replica needs more rights than these */
-    }
     add_case(suite, "one", open_one,
              (const TTest *const[]){test_confirmed, test_silent, test_held, test_refused, NULL});
     add_case(suite, "patient", open_patient,

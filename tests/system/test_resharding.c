@@ -12,6 +12,7 @@
 #include "tests/lib/command.h"
 #include "tests/lib/nodes.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -44,8 +45,8 @@ static void start_host(struct host *host, const char *more)
     char text[512];
     host->rlockd = rlockd_prepare_text("");
     snprintf(text, sizeof(text),
-             "[listen]\nsocket = %s\n[lease]\nlinger = 0\n"
-             "[redis]\nmode = cluster\nurl = %s\ntimeout = 20s\n%s",
+             "[listen]\nsocket = %s\n"
+             "[redis]\nmode = cluster\nurl = %s\n" REDIS_PATIENT "%s",
              host->rlockd->socket_path, nodes.url, more);
     rlockd_configure_text(host->rlockd, text);
     rlockd_spawn(host->rlockd, NULL);
@@ -254,9 +255,7 @@ static void rebalance_under_load(int first_weight, int spare_weight)
 START_TEST(test_reshard_and_rebalance)
 {
     char options[256];
-    if (!command_is_there("redis-cli")) {
-        return;
-    }
+    skip_unless_program("redis-cli");
     for (int i = 0; i < N_LOAD_SLOTS; i++) {
         (void)lock_in_slot(&hosts[i % N_HOSTS], "held", load_slots[i]);
     }
@@ -296,8 +295,7 @@ START_TEST(test_first_slot_of_a_new_master)
     abandon_move(SLOT, 1, NODES_SPARE);
     call_in_slot(&hosts[0], "unlock", "held", SLOT);
     nodes_end_move(SLOT, 1, NODES_SPARE);
-    call_in_slot(&hosts[1], "inspect", "held", SLOT);
-    take_turns(SLOT);
+    call_in_slot(&hosts[1], "try_lock", "held", SLOT);
 }
 END_TEST
 
@@ -351,9 +349,7 @@ START_TEST(test_move_between_roll_call_and_again)
     enum { SLOT = 8000 };
     char history[NAME_CAP], key[NAME_CAP];
     struct redisContext *master = nodes.probes[1];
-    if (!probe_is_at_least(master, 602, "a pause of writes")) {
-        return;
-    }
+    skip_unless_redis(master, 602);
     stop_host(&hosts[1]);
     expect_detour_after_a_failed_script();
     (void)lock_in_slot(&hosts[0], "held", SLOT);
@@ -440,9 +436,6 @@ END_TEST
 Suite *test_resharding_suite(void)
 {
     Suite *suite = suite_create("resharding");
-    if (getenv("RLOCK_TEST_RIGHTS") != NULL) {
-        return suite; /* nodes need more rights than these */
-    }
     TCase *tcase = tcase_create("moves");
     tcase_add_checked_fixture(tcase, open_used_cluster, close_cluster);
     tcase_add_test(tcase, test_reshard_and_rebalance);

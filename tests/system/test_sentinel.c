@@ -8,6 +8,7 @@
 
 #include "tests/lib/scene.h"
 #include "tests/lib/sentinels.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 #include <sys/stat.h>
@@ -21,7 +22,7 @@ static void start_daemon(const char *master, const char *more)
     scene.rlockd = rlockd_prepare_text("");
     snprintf(text, sizeof(text),
              "[listen]\nsocket = %s\n[sentinel]\nmaster = %s\n[redis]\nmode = sentinel\n"
-             "url = %s\n%s%s%s\n",
+             "url = %s\n" REDIS_PATIENT "%s%s%s\n",
              scene.rlockd->socket_path, master, sentinels.url, more,
              sentinels.ca_path[0] != '\0' ? "[tls]\nca_file = " : "", sentinels.ca_path);
     rlockd_configure_text(scene.rlockd, text);
@@ -59,7 +60,9 @@ START_TEST(test_failover)
     struct client *holder = scene_client(), *waiter = scene_client();
     int64_t fence = client_lock(holder, "held");
     AWAIT(is_in_new_master("held"));
+    int64_t n_connects = scene_stat("redis_connects");
     sentinels_fail_over();
+    AWAIT(scene_stat("redis_connects") > n_connects);
     AWAIT(rlockd_log_has(scene.rlockd, "recovery has ended, and new locks are granted again"));
     (void)client_lock(waiter, "new");
     ck_assert(is_in_new_master("new") && is_in_new_master("held"));
@@ -71,9 +74,11 @@ END_TEST
 /* The master loses its replica as it does in a failover, and the daemon still uses that master. */
 START_TEST(test_a_promoted_replica_is_missed)
 {
+    scene.clock = shifted_clock_begin();
     start_daemon("main", "");
     struct client *client = scene_client();
     (void)client_lock(client, "first");
+    scene_stop_clock(); /* the replica is missed for some seconds only */
     redis_server_kill(sentinels.servers[1]);
     int id = client_ask(client, "try_lock", "{'key':'long','ttl_ms':600000}");
     client_expect_error(client, id, 4, "unavailable");
@@ -85,10 +90,7 @@ END_TEST
 START_TEST(test_user_of_the_sentinels)
 {
     char path[SCRATCH_PATH_CAP], more[2 * SCRATCH_PATH_CAP];
-    if (!probe_is_at_least(sentinels.asked[0], 602, "users of Sentinels")) {
-        start_daemon("main", "");
-        return;
-    }
+    skip_unless_redis(sentinels.asked[0], 602);
     FILE *file = fopen(scratch_path(path, "password"), "we");
     ck_assert_ptr_nonnull(file);
     fputs("geheim\n", file);
@@ -121,7 +123,7 @@ START_TEST(test_master_is_killed)
     struct client *holder = scene_client(), *waiter = scene_client();
     (void)client_lock(holder, "held");
     AWAIT(is_in_new_master("held"));
-    redis_server_kill(sentinels.servers[0]);
+    sentinels_kill_master();
     int id = client_ask_lock(waiter, "new");
     (void)client_expect_result(waiter, id);
     client_call(holder, "refresh", "{'key':'held'}");
@@ -133,7 +135,7 @@ END_TEST
 /* The connection for WAIT moves, too: the former master confirms the locks of the new one. */
 START_TEST(test_replicas_after_failover)
 {
-    start_daemon("main", "failover_pause = 0\nreplicas = 1\nreplica_timeout = 2s\ntimeout = 5s\n");
+    start_daemon("main", "failover_pause = 0\nreplicas = 1\nreplica_timeout = 2s\n");
     AWAIT(scene_stat("redis_up") == 1);
     struct client *holder = scene_client(), *waiter = scene_client();
     (void)client_lock(holder, "held");
@@ -162,9 +164,6 @@ Suite *test_sentinel_suite(void)
 {
     Suite *suite = suite_create("sentinel");
     TCase *tcase;
-    if (getenv("RLOCK_TEST_RIGHTS") != NULL) {
-        return suite; /* replicas and Sentinels need more rights than these */
-    }
     tcase = tcase_create("sentinel");
     tcase_add_checked_fixture(tcase, sentinels_start, close_all);
     tcase_add_test(tcase, test_failover);

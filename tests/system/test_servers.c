@@ -14,6 +14,7 @@
 #include "tests/lib/authority.h"
 #include "tests/lib/await.h"
 #include "tests/lib/client.h"
+#include "tests/lib/command.h"
 #include "tests/lib/daemon.h"
 #include "tests/lib/nodes.h"
 #include "tests/lib/port.h"
@@ -21,6 +22,7 @@
 #include "tests/lib/probe.h"
 #include "tests/lib/redis.h"
 #include "tests/lib/sentinels.h"
+#include "tests/lib/skip.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -77,7 +79,7 @@ static void start_hosts(const char *redis)
         hosts[i] = rlockd_prepare_text("");
         int len = snprintf(text, sizeof(text),
                            "[listen]\nsocket = %s\n[lock]\nwait = forever\nretry_interval = 1h\n"
-                           "[redis]\nreconnect_min = 1ms\nreconnect_max = 5ms\n%s",
+                           "[redis]\nreconnect_min = 1ms\nreconnect_max = 5ms\n" REDIS_PATIENT "%s",
                            hosts[i]->socket_path, redis);
         ck_assert_int_lt(len, (int)sizeof(text));
         rlockd_configure_text(hosts[i], text);
@@ -168,7 +170,7 @@ static void open_replicas(void)
     char redis[SCRATCH_PATH_CAP + 64];
     sentinels_start_pair();
     master = sentinels.servers[0];
-    snprintf(redis, sizeof(redis), "url = unix://%s\nreplicas = 1\nreplica_timeout = 1s\n",
+    snprintf(redis, sizeof(redis), "url = unix://%s\nreplicas = 1\nreplica_timeout = 60s\n",
              redis_server_socket(master));
     start_hosts(redis);
 }
@@ -180,15 +182,10 @@ static void close_replicas(void)
     redis_server_stop(sentinels.servers[1]);
 }
 
-/* The timeouts of Sentinels and cluster nodes are so long that the master comes back before they
- * choose another one. */
 static void start_sentinel_hosts(void)
 {
     char redis[512];
     master = sentinels.servers[0];
-    for (int i = 0; i < SENTINELS; i++) {
-        probe_do(sentinels.asked[i], "SENTINEL SET main down-after-milliseconds 60000");
-    }
     snprintf(redis, sizeof(redis), "mode = sentinel\nurl = %s\n[sentinel]\nmaster = main\n%s%s\n",
              sentinels.url, sentinels.ca_path[0] != '\0' ? "[tls]\nca_file = " : "",
              sentinels.ca_path);
@@ -218,9 +215,6 @@ static void open_nodes(void)
     char redis[256];
     nodes_start();
     master = nodes.servers[1]; /* of "k" */
-    for (int i = 0; i < NODES; i++) {
-        probe_do(nodes.probes[i], "CONFIG SET cluster-node-timeout 60000");
-    }
     snprintf(redis, sizeof(redis), "mode = cluster\nurl = %s\n", nodes.url);
     start_hosts(redis);
 }
@@ -280,13 +274,16 @@ START_TEST(test_loss_and_recovery)
 {
     struct client *here = client_of(0), *there = client_of(1);
     int64_t fence = member_int(client_call(here, "lock", "{'key':'k','ttl_ms':10000}"), "fence");
+    shifted_clock_stop(machine_clock);
     int id = wait_for_lock(there, here);
     ck_assert_int_eq(kill(redis_server_pid(master), SIGSTOP), 0);
+    command_await_stop(redis_server_pid(master));
     pass_ms(6000);
     int64_t lost_at_ms = member_int(client_expect_notice(here, "at_risk"), "lost_at_ms");
-    pass_ms(lost_at_ms - await_now_ms() - machine_clock->boottime_ms);
+    pass_ms(lost_at_ms - shifted_clock_now_ms(machine_clock));
     ck_assert(member_is(client_expect_notice(here, "lost"), "reason", "expired"));
     pass_ms(1000); /* by Redis's clock the lock ends a little later */
+    shifted_clock_start(machine_clock);
     ck_assert_int_eq(kill(redis_server_pid(master), SIGCONT), 0);
     int64_t next_fence = member_int(client_expect_result(there, id), "fence");
     ck_assert_int_gt(next_fence, fence);
@@ -314,13 +311,15 @@ Suite *test_servers_suite(void)
     };
     Suite *suite = suite_create("servers");
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        if (rows[i].needs_rights && getenv("RLOCK_TEST_RIGHTS") != NULL) {
-            continue;
-        }
         TCase *tcase = tcase_create(rows[i].name);
-        tcase_add_unchecked_fixture(tcase, begin_clock, NULL);
-        tcase_add_unchecked_fixture(tcase, rows[i].open, rows[i].close);
-        tcase_add_unchecked_fixture(tcase, shifted_clock_end, NULL);
+        /* An unchecked fixture cannot skip the tests. */
+        if (rows[i].needs_rights && getenv("RLOCK_TEST_RIGHTS") != NULL) {
+            tcase_add_checked_fixture(tcase, skip_unless_all_rights, NULL);
+        } else {
+            tcase_add_unchecked_fixture(tcase, begin_clock, NULL);
+            tcase_add_unchecked_fixture(tcase, rows[i].open, rows[i].close);
+            tcase_add_unchecked_fixture(tcase, shifted_clock_end, NULL);
+        }
         tcase_add_test(tcase, test_lock);
         tcase_add_test(tcase, test_hand_off);
         tcase_add_test(tcase, test_loss_and_recovery);

@@ -304,25 +304,36 @@ START_TEST(test_unknown_daemons)
 {
     char port[8];
     snprintf(port, sizeof(port), "%d", port_reserve());
+    scene.clock = shifted_clock_begin();
+    scene_stop_clock(); /* Redis's clock ends the stall after three seconds */
     scene.redis = redis_server_start("--port", port, "--bind", "127.0.0.1", NULL);
+    shifted_clock_end();
     scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
-    struct command *doctor = rlock_start("doctor", NULL);
     await_stall(scene.rlockd, "reason", "unknown_hosts");
+    struct command *doctor = rlock_start("doctor", NULL);
+    AWAIT(scene_stat("keys") > 0); /* it has seen the stall, and tests a lock */
+    scene_pass_ms(3001);
+    scene_start_clock();
     command_expect_end(doctor);
     expect_text(doctor->said, "stall  Redis might have lost data: new locks wait for unknown ");
     ck_assert_msg(strstr(doctor->said, "no lock can be acquired") == NULL, "%s", doctor->said);
     (void)command_wait(doctor); /* it fails because this is the only host */
-    ck_assert(rlockd_log_has(scene.rlockd, "new locks wait for unknown daemons"));
+    AWAIT(rlockd_log_has(scene.rlockd, "new locks wait for unknown daemons"));
 }
 END_TEST
 
 /* The only daemon that could register the new one stands still. */
 START_TEST(test_a_sponsor_that_does_not_answer)
 {
+    AWAIT(probe_n_listening(scene.probe) == 1);
     rlockd_signal(scene.rlockd, SIGSTOP);
-    struct rlockd *late = spawn_host(rlockd_prepare(redis_server_socket(scene.redis), ""), "late");
+    scene.clock = shifted_clock_begin();
+    scene_stop_clock(); /* after three seconds, the new daemon would register itself */
+    struct rlockd *late = rlockd_start(redis_server_socket(scene.redis), REDIS_PATIENT);
+    others[n_others++] = late;
     await_stall(late, "text", "new locks wait for another daemon to register this daemon");
     rlockd_signal(scene.rlockd, SIGCONT);
+    scene_start_clock();
     await_registration(late, "k");
     await_stall(late, "reason", "");
 }
@@ -419,10 +430,6 @@ Suite *test_stall_suite(void)
     tcase_add_test(tcase, test_unknown_daemons);
     suite_add_tcase(suite, tcase);
 
-    if (getenv("RLOCK_TEST_RIGHTS") != NULL) {
-        fprintf(stderr, "left out, as they need more rights: replicas and clusters\n");
-        return suite;
-    }
     tcase = tcase_create("replica");
     tcase_add_checked_fixture(tcase, NULL, close_scene);
     tcase_add_test(tcase, test_a_replica_that_does_not_confirm);

@@ -54,7 +54,7 @@ static void tls_configure(struct rlockd *rlockd, const char *tls)
     char text[1024];
     snprintf(text, sizeof(text),
              "[listen]\nsocket = %s\n[redis]\nurl = rediss://127.0.0.1:%s\nreconnect_min = 1ms\n"
-             "reconnect_max = 5ms\nconnect_timeout = 5s\n[tls]\nca_file = %s\n%s",
+             "reconnect_max = 5ms\n" REDIS_PATIENT "[tls]\nca_file = %s\n%s",
              rlockd->socket_path, port, authority_path(authority), tls);
     rlockd_configure_text(rlockd, text);
 }
@@ -134,21 +134,25 @@ START_TEST(test_reconnects)
         AWAIT(probe_n_listening(scene.probe) == 1);
         n_fds = i == 0 ? rlockd_n_fds(scene.rlockd) : n_fds;
     }
-    ck_assert_int_eq(rlockd_n_fds(scene.rlockd), n_fds);
+    AWAIT(rlockd_n_fds(scene.rlockd) <= n_fds);
 }
 END_TEST
 
 /* --- certificates that are refused ------------------------------------------------------------ */
 
-/* The client's error, and the line in the log. */
+static bool tls_is_refused_with(struct client *client, const char *text)
+{
+    int id = client_ask(client, "lock", "{'key':'k','fail_fast':true}");
+    const json_t *data = client_expect_error(client, id, 4, "unavailable");
+    return strstr(member_text(data, "last_error"), text) != NULL;
+}
+
+/* The client's error, and the line in the log. Single attempts can fail for another reason. */
 static void tls_expect_refusal(const char *text)
 {
     struct client *client = scene_client();
     AWAIT(rlockd_log_has(scene.rlockd, text));
-    int id = client_ask(client, "lock", "{'key':'k','fail_fast':true}");
-    const json_t *data = client_expect_error(client, id, 4, "unavailable");
-    ck_assert_msg(strstr(member_text(data, "last_error"), text) != NULL, "%s",
-                  member_text(data, "last_error"));
+    AWAIT(tls_is_refused_with(client, text));
 }
 
 static const struct refusal_row {
@@ -258,7 +262,10 @@ START_TEST(test_plain_text)
     ck_assert_int_eq(chmod(scene.rlockd->conf_path, 0600), 0);
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(rlockd_await_ready(scene.rlockd));
-    int fd = accept(listener, NULL, NULL);
+    int fd;
+    do { /* on a slow machine, an attempt can time out before its greeting */
+        fd = accept(listener, NULL, NULL);
+    } while (recv(fd, heard, 1, MSG_PEEK) == 0);
     tls_expect_refusal("no answer from Redis within 200 ms; the port might not use TLS");
     ssize_t len = recv(fd, heard, sizeof(heard), 0);
     ck_assert_int_gt(len, 0);

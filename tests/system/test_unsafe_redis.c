@@ -11,6 +11,7 @@
 #include "tests/lib/nodes.h"
 #include "tests/lib/scene.h"
 #include "tests/lib/sentinels.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 
@@ -35,7 +36,7 @@ static void start_single(const struct redis_server *server)
 {
     char url[SCRATCH_PATH_CAP + 8];
     snprintf(url, sizeof(url), "unix://%s", redis_server_socket(server));
-    start_daemon("single", url, "");
+    start_daemon("single", url, REDIS_PATIENT);
 }
 
 /* Expects a finding that begins with `cause`, and whose next line has `remedy`. */
@@ -75,7 +76,7 @@ static void start_with_sentinels(int n_named)
         snprintf(url + len, sizeof(url) - len, "%s127.0.0.1:%d", i > 0 ? "," : "",
                  sentinels.ports[i]);
     }
-    start_daemon("sentinel", url, "[sentinel]\nmaster = main\n");
+    start_daemon("sentinel", url, REDIS_PATIENT "[sentinel]\nmaster = main\n");
 }
 
 static void stop_daemon(void)
@@ -92,6 +93,7 @@ START_TEST(test_a_url_that_omits_sentinels)
         char cause[64];
         snprintf(cause, sizeof(cause), "[redis] url names only %d of the 3 Sentinels", n_named);
         start_with_sentinels(n_named);
+        AWAIT(rlockd_log_has(scene.rlockd, cause));
         expect_finding(cause, "all Sentinels in [redis] url");
         ck_assert_int_eq(rlockd_log_count(scene.rlockd, cause), 1);
         stop_daemon();
@@ -99,12 +101,13 @@ START_TEST(test_a_url_that_omits_sentinels)
     start_with_sentinels(SENTINELS);
     expect_no_word("Sentinels");
     ck_assert(!rlockd_log_has(scene.rlockd, "url names only"));
-    if (!probe_is_at_least(sentinels.asked[0], 700, "rights for subcommands")) {
-        return;
-    }
+}
+END_TEST
 
-    /* The rights that version 0.2.0 needed are still enough for locks. */
-    stop_daemon();
+/* The rights that version 0.2.0 needed are still enough for locks. */
+START_TEST(test_sentinels_that_cannot_be_counted)
+{
+    skip_unless_redis(sentinels.asked[0], 700);
     probe_do(sentinels.asked[0], "ACL SETUSER default -sentinel|master");
     start_with_sentinels(1);
     char *said = rlock_says(1, "doctor", NULL);
@@ -124,6 +127,7 @@ START_TEST(test_scripts_without_info)
     ck_assert(!rlockd_log_has(scene.rlockd, "INFO"));
 
     /* The connection was made with INFO, as it is through a proxy that answers INFO itself. */
+    AWAIT(probe_n_listening(scene.probe) == 1);
     probe_do(scene.probe, "ACL SETUSER default -info");
     probe_do(scene.probe, "PUBLISH rlockd:hosts hosts");
     AWAIT(rlockd_log_has(scene.rlockd, "redis: scripts cannot call INFO"));
@@ -215,10 +219,6 @@ Suite *test_unsafe_redis_suite(void)
     tcase_add_test(tcase, test_wait_is_not_needed_without_a_replica);
     suite_add_tcase(suite, tcase);
 
-    if (getenv("RLOCK_TEST_RIGHTS") != NULL) {
-        fprintf(stderr, "left out, as they need more rights: replicas, Sentinels and clusters\n");
-        return suite;
-    }
     tcase = tcase_create("replica");
     tcase_add_checked_fixture(tcase, NULL, scene_close);
     tcase_add_test(tcase, test_a_replica_without_wait);
@@ -227,6 +227,7 @@ Suite *test_unsafe_redis_suite(void)
     tcase = tcase_create("sentinels");
     tcase_add_checked_fixture(tcase, sentinels_start, close_sentinels);
     tcase_add_test(tcase, test_a_url_that_omits_sentinels);
+    tcase_add_test(tcase, test_sentinels_that_cannot_be_counted);
     suite_add_tcase(suite, tcase);
 
     tcase = tcase_create("several servers");

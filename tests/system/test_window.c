@@ -151,10 +151,8 @@ Suite *test_window_suite(void)
     tcase_add_test(tcase, test_a_lease_that_a_refresh_has_extended_is_waited_for);
     tcase_add_loop_test(tcase, test_a_host_that_died_long_ago_is_not_waited_for, 0, 2);
     tcase_add_test(tcase, test_a_restart_does_not_turn_a_long_lease_into_a_window);
-    if (getenv("RLOCK_TEST_RIGHTS") == NULL) { /* Sentinels need more rights than these */
-        tcase = tcase_create("sentinels");
-        tcase_add_test(tcase, test_sentinels_add_five_seconds);
-        suite_add_tcase(suite, tcase);
-    }
+    tcase = tcase_create("sentinels");
+    tcase_add_test(tcase, test_sentinels_add_five_seconds);
+    suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -8,6 +8,8 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/redis/connection/dial.h"
+#include "tests/lib/await.h"
+#include "tests/lib/port.h"
 
 #include <arpa/inet.h>
 #include <check.h>
@@ -75,7 +77,7 @@ static void await_done(void)
 /* Without a name the resolver returns ::1 and 127.0.0.1, and only the second one has a listener. */
 START_TEST(test_next_address)
 {
-    dial_start(&world.dial, NULL, NULL, world.port, 5000);
+    dial_start(&world.dial, NULL, NULL, world.port, AWAIT_MS_MAX);
     ck_assert_int_eq(world.n_done, 0);
     await_done();
     ck_assert_str_eq(world.reason, "");
@@ -87,14 +89,13 @@ END_TEST
 
 START_TEST(test_refused)
 {
-    close(world.listen_fd);
-    dial_start(&world.dial, NULL, _i == 0 ? NULL : "127.0.0.1", world.port, 5000);
+    dial_start(&world.dial, NULL, _i == 0 ? NULL : "127.0.0.1", port_reserve(), AWAIT_MS_MAX);
     await_done();
     ck_assert_str_eq(world.reason, "connection refused");
     end();
     /* The same struct can be used again. */
     world.n_done = 0;
-    dial_start(&world.dial, "/nonexistent/socket", NULL, 0, 5000);
+    dial_start(&world.dial, "/nonexistent/socket", NULL, 0, AWAIT_MS_MAX);
     await_done();
     ck_assert_str_eq(world.reason, "no such file or directory");
     end();
@@ -124,7 +125,7 @@ END_TEST
 START_TEST(test_end)
 {
     dial_start(&world.dial, _i % 2 == 0 ? NULL : "/nonexistent/socket", "127.0.0.1", world.port,
-               5000);
+               AWAIT_MS_MAX);
     for (int i = 0; i < _i / 2 && world.n_done == 0; i++) {
         (void)uv_run(&world.loop, UV_RUN_ONCE);
     }
@@ -137,7 +138,7 @@ END_TEST
 /* The same for a name, whose lookup has a thread, which ends by itself at some later time. */
 START_TEST(test_end_of_a_lookup)
 {
-    dial_start(&world.dial, NULL, "localhost", world.port, 5000);
+    dial_start(&world.dial, NULL, "localhost", world.port, AWAIT_MS_MAX);
     ck_assert_int_eq(world.n_done, 0);
     for (int i = 0; i < _i && world.n_done == 0; i++) {
         (void)uv_run(&world.loop, UV_RUN_ONCE);

@@ -8,11 +8,20 @@
 
 #include "daemon/base/clock.h"
 #include "tests/lib/link_stage.h"
+#include "tests/lib/skip.h"
 
 #include <netdb.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+
+/* With UV_RUN_ONCE, a stall of the test could fire the timer twice without a read in between. */
+#define STAY_UP_UNTIL(condition)                           \
+    while (!(condition)) {                                 \
+        (void)poll(NULL, 0, 1);                            \
+        (void)uv_run(&link_stage.loop, UV_RUN_NOWAIT);     \
+        ck_assert_int_eq(link_stage.state, LINK_STATE_UP); \
+    }
 
 START_TEST(test_commands_in_order)
 {
@@ -156,7 +165,6 @@ START_TEST(test_slow_but_alive)
 {
     enum { N = 6 };
     link_stage_open_fake();
-    link_stage.config.timeout_ms = 60;
     link_stage_open_up();
     link_stage.hook = (struct link_stage_hook){.command = "GET", .reply = ""};
     for (int i = 0; i < N; i++) {
@@ -164,11 +172,12 @@ START_TEST(test_slow_but_alive)
     }
     link_flush(link_stage.link);
     LINK_STAGE_UNTIL(link_stage.log[0] != '\0');
+    link_stage.config.timeout_ms = 60;
+    link_reconfigure(link_stage.link, &link_stage.config);
     for (int i = 0; i < N; i++) { /* more than twice the timeout in all */
         (void)poll(NULL, 0, 25);
         fake_reply(link_stage.client, "$1\r\nx\r\n");
-        LINK_STAGE_UNTIL(link_stage.n_replies == i + 1 || link_stage.n_nulls > 0);
-        ck_assert_int_eq(link_stage.n_nulls, 0);
+        STAY_UP_UNTIL(link_stage.n_replies == i + 1);
     }
 }
 END_TEST
@@ -181,15 +190,12 @@ START_TEST(test_answer_lay_there)
     link_stage.config.timeout_ms = 50;
     link_stage_open_up();
     for (int i = 0; i < 5; i++) {
-        link_stage.hook = (struct link_stage_hook){.command = "GET", .reply = "$1\r\nx\r\n"};
-        link_stage.log[0] = '\0';
-        link_stage.n_replies = 0;
+        link_stage.hook = (struct link_stage_hook){.command = "GET", .reply = ""};
         ck_assert_int_eq(link_stage_ask("GET"), 0);
         link_flush(link_stage.link);
-        LINK_STAGE_UNTIL(link_stage.log[0] != '\0');
+        fake_reply(link_stage.client, "$1\r\nx\r\n");
         (void)poll(NULL, 0, 60);
-        LINK_STAGE_UNTIL(link_stage.n_replies == 1 || link_stage.n_nulls == 1);
-        ck_assert_int_eq(link_stage.n_nulls, 0);
+        STAY_UP_UNTIL(link_stage.n_replies == i + 1);
     }
     ck_assert_int_eq(link_stage.state, LINK_STATE_UP);
 }
@@ -203,7 +209,7 @@ START_TEST(test_keepalive)
     link_stage_open_up();
     link_stage.hook = (struct link_stage_hook){
         .command = "PING", .reply = "-MISCONF Redis is configured to save RDB snapshots\r\n"};
-    LINK_STAGE_UNTIL(strcmp(link_stage.log, "1 PING\n1 PING\n1 PING\n") == 0);
+    STAY_UP_UNTIL(strcmp(link_stage.log, "1 PING\n1 PING\n1 PING\n") == 0);
     ck_assert_int_eq(link_stage.state, LINK_STATE_UP);
     link_stage.hook = (struct link_stage_hook){.command = "PING", .client = 1};
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_CONNECTING);
@@ -224,9 +230,9 @@ START_TEST(test_subscription)
     link_stage_open_link();
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_UP);
     ck_assert_ptr_nonnull(strstr(link_stage.log, "1 SUBSCRIBE channel\n"));
-    LINK_STAGE_UNTIL(strstr(link_stage.log, "1 PING\n1 PING\n") != NULL);
+    STAY_UP_UNTIL(strstr(link_stage.log, "1 PING\n1 PING\n") != NULL);
     fake_reply(link_stage.client, "*3\r\n$7\r\nmessage\r\n$7\r\nchannel\r\n$5\r\nhello\r\n");
-    LINK_STAGE_UNTIL(link_stage.messages[0] != '\0');
+    STAY_UP_UNTIL(link_stage.messages[0] != '\0');
     ck_assert_str_eq(link_stage.messages, "hello\n");
     ck_assert_int_eq(link_stage.state, LINK_STATE_UP);
     link_stage.hook = (struct link_stage_hook){.command = "PING", .client = 1};
@@ -243,7 +249,7 @@ START_TEST(test_nobody_there)
         link_stage.fake = NULL;
     } else if (_i == 2) {
         link_stage.config.unix_path = NULL;
-        link_stage.config.host = "no-such-host.invalid";
+        link_stage.config.host = "no..name"; /* malformed, so no name server is asked */
         link_stage.config.port = 6379;
     } else if (_i == 3) {
         link_stage.config.unix_path = "/a/path/that/is/far/too/long/for/a/socket/address/of/unix/"
@@ -269,8 +275,7 @@ START_TEST(test_name_is_resolved)
 {
     struct addrinfo *addresses;
     if (getaddrinfo("localhost", NULL, NULL, &addresses) != 0) {
-        printf("link: this machine does not know localhost, so names were not resolved\n");
-        return;
+        skip_for_lack_of("the host name localhost");
     }
     freeaddrinfo(addresses);
     link_stage_open_tcp();
@@ -296,12 +301,12 @@ END_TEST
  * it. */
 START_TEST(test_up_for_a_moment)
 {
-    link_stage.config.reconnect_min_ms = 500;
-    link_stage.config.reconnect_max_ms = 2000;
     link_stage_open_link();
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_DOWN);
     link_stage_open_fake();
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_UP);
+    link_stage.config.reconnect_min_ms = link_stage.config.reconnect_max_ms = 3600000;
+    link_reconfigure(link_stage.link, &link_stage.config);
     fake_client_reset(link_stage.client);
     LINK_STAGE_UNTIL(link_stage.state != LINK_STATE_UP);
     ck_assert_int_eq(link_stage.state, LINK_STATE_DOWN);
@@ -382,7 +387,7 @@ END_TEST
 /* After a reload the next attempt need not wait for the pause of the old configuration. */
 START_TEST(test_reconfigure_in_a_pause)
 {
-    link_stage.config.reconnect_min_ms = link_stage.config.reconnect_max_ms = 60000;
+    link_stage.config.reconnect_min_ms = link_stage.config.reconnect_max_ms = 3600000;
     link_stage_open_link();
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_DOWN);
     link_stage.config.reconnect_min_ms = link_stage.config.reconnect_max_ms = 10;

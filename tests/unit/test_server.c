@@ -136,10 +136,22 @@ START_TEST(test_one_is_dead)
 {
     bool is_commands = _i == 0;
     world.config.link.keepalive_ms = 20;
-    world.config.link.timeout_ms = 100;
     open_up();
     link_stage.hook = (struct link_stage_hook){
         .command = "PING", .client = who_said(is_commands ? " SCRIPT LOAD" : " SUBSCRIBE")};
+    /* Only the dead connection gets a short timeout. */
+    struct link_config of_commands = world.config.link;
+    if (is_commands) {
+        of_commands.timeout_ms = 100;
+    } else {
+        world.config.link.timeout_ms = 100;
+    }
+    server_reconfigure(world.server, &world.config);
+    link_reconfigure(server_endpoint(world.server, 0)->link, &of_commands);
+    if (is_commands) {
+        LINK_STAGE_UNTIL(world.state != LINK_STATE_UP);
+        server_reconfigure(world.server, &world.config);
+    }
     LINK_STAGE_UNTIL(world.n_subscribed == 2 && world.state == LINK_STATE_UP);
     ck_assert_int_eq(world.n_ups, is_commands ? 2 : 1);
 }

@@ -16,6 +16,7 @@
 #include "daemon/redis/connection/link_config.h"
 #include "daemon/redis/connection/password.h"
 #include "daemon/redis/topology/cluster.h"
+#include "tests/lib/await.h"
 #include "tests/lib/fake_redis.h"
 
 #include <check.h>
@@ -24,7 +25,7 @@
 
 Suite *test_slots_suite(void);
 
-enum { N_FAKES = 2, GUARD_MS = 10000 };
+enum { N_FAKES = 2 };
 
 static struct world {
     uv_loop_t loop;
@@ -160,7 +161,7 @@ static void set_up(void)
     buf_init(&world.told);
     uv_loop_init(&world.loop);
     uv_timer_init(&world.loop, &world.guard);
-    uv_timer_start(&world.guard, on_guard, GUARD_MS, 0);
+    uv_timer_start(&world.guard, on_guard, AWAIT_MS_MAX, 0);
     for (int i = 0; i < N_FAKES; i++) {
         struct fake *fake = &world.fakes[i];
         *fake = (struct fake){.info = ALL_WELL, .slots = "0-16383 a"};
@@ -175,8 +176,8 @@ static void open_cluster_of(size_t n_named)
     struct host_ports hosts = {.n = n_named};
     static struct link_config config;
     config = (struct link_config){.password = &world.password,
-                                  .timeout_ms = 5000,
-                                  .connect_timeout_ms = 5000,
+                                  .timeout_ms = AWAIT_MS_MAX,
+                                  .connect_timeout_ms = AWAIT_MS_MAX,
                                   .reconnect_min_ms = 1,
                                   .reconnect_max_ms = 20};
     for (size_t i = 0; i < n_named; i++) {

@@ -7,6 +7,7 @@
 
 #include "daemon/base/log.h"
 #include "daemon/redis/topology/sentinel.h"
+#include "tests/lib/await.h"
 #include "tests/lib/fake_redis.h"
 
 #include <check.h>
@@ -15,7 +16,7 @@
 
 Suite *test_votes_suite(void);
 
-enum { N_FAKES = 3, GUARD_MS = 10000 };
+enum { N_FAKES = 3 };
 
 static struct world {
     uv_loop_t loop;
@@ -90,7 +91,7 @@ static void set_up(void)
     log_setup(LOG_LEVEL_ERROR, /* with_priority= */ false);
     uv_loop_init(&world.loop);
     uv_timer_init(&world.loop, &world.guard);
-    uv_timer_start(&world.guard, on_guard, GUARD_MS, 0);
+    uv_timer_start(&world.guard, on_guard, AWAIT_MS_MAX, 0);
 }
 
 /* The first replies of the Sentinels; NULL: that one is not there. */
@@ -172,9 +173,9 @@ END_TEST
 /* The master may have been replaced unnoticed. */
 START_TEST(without_a_majority_the_master_is_left_after_a_while)
 {
+    uint64_t since_ms = uv_now(&world.loop);
     open_all(MASTER_A, MASTER_A, NULL);
     UNTIL(world.n_told == 1);
-    uint64_t since_ms = uv_now(&world.loop);
     world.fakes[1].reply = MASTER_B;
     UNTIL(world.n_told == 2);
     ck_assert_str_eq(world.told, "the Sentinels disagree on where the master is");

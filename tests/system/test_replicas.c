@@ -135,6 +135,7 @@ START_TEST(test_held)
     scene_stop_redis();
     scene_pass_ms(10000);
     AWAIT(probe_ttl_ms(scene.probe, "k") > 20000); /* the master has renewed it */
+    probe_do(scene.probe, "PING");                 /* and has sent its reply */
     client_expect_nothing(client);
     scene_pass_ms(10000);
     (void)client_expect_notice(client, "at_risk");
@@ -261,11 +262,15 @@ START_TEST(test_gone)
     static const char *const keys[] = {"first", "gone", "next"};
     struct client *clients[3];
     int ids[3];
+    (void)client_lock(scene_client(), "before");
+    int64_t n_rounds = count_rounds();
     scene_stop_redis();
     for (int i = 0; i < 3; i++) {
         clients[i] = scene_client();
         ids[i] = client_ask_lock(clients[i], keys[i]);
         AWAIT(probe_has(scene.probe, keys[i]));
+        /* A round looks only at its oldest lock, so "gone" must not join the round of "first". */
+        AWAIT(count_rounds() > n_rounds);
     }
     probe_do(scene.probe, "DEL gone");
     scene_continue_redis();

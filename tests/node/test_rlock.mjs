@@ -428,13 +428,13 @@ test("a worker ends with its lock, and the process goes on", async () => {
   await withLock("k", { waitMs }, () => {});
 });
 
-test("an older daemon is too old at once", async () => {
+test("an older daemon is too old at once", async (t) => {
   const error = { code: -32602, message: "no session", data: { reason: "invalid_params" } };
   const daemon = await FakeDaemon.open(() => ({ error }));
+  t.after(() => daemon.close());
   await assert.rejects(daemon.client.lock("k"), /too old: no session.* needs rlockd 0\.3\.0/);
   const hellos = daemon.requests.filter(({ method }) => method === "hello");
   assert.equal(hellos.length, 1, "it has waited for another daemon");
-  await daemon.close();
 });
 
 test("tryLock hides no error but that somebody has the lock", async () => {

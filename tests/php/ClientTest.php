@@ -101,7 +101,15 @@ final class ClientTest extends Stage
         self::failure(UnavailableException::class, $lock->check(...));
         $this->one->daemon->signal(SIGCONT);
         $this->one->rlock('force-unlock', 'a');
-        self::failure(LostException::class, $lock->check(...));
+        $check = function () use ($lock): bool {
+            try {
+                $lock->check();
+                return true;
+            } catch (UnavailableException) {
+                return false; // a busy machine can exceed the timeout
+            }
+        };
+        self::failure(LostException::class, fn () => self::await($check));
     }
 
     public function testARequestThatWasGivenUpHoldsNothing(): void

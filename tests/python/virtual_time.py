@@ -63,9 +63,13 @@ class VirtualTime(Case):
         self.assertRaisesRegex(rlock.LostError, "expired", lock.release)
 
     def test_other_keys_of_an_expired_lock(self):
-        lock = rlock.lock("a", "b", ttl=TTL, client=self.open_client()).acquire()
+        client = self.open_client()
+        lock = rlock.lock("a", "b", ttl=TTL, client=client).acquire()
         rlock.call("force_unlock", key="a")
+        self.assertTrue(lock.lost.wait(LONG))
         self.pass_everywhere(2 * TTL)
+        client._open().check_deadlines()
+        client.call("ping")  # the daemon has read what the module has sent at the deadline
         self.assertEqual((state("a"), state("b")), ("free", "held"))
         self.assertRaises(rlock.LostError, lock.release)
         wait_until(lambda: state("b") == "free")

@@ -184,7 +184,7 @@ struct rlockd *scene_add_host(const char *extra)
     if (scene_pacer != 0) {
         scene_pace_clock();
     }
-    AWAIT(client_stat(client, "redis_up") == 1);
+    AWAIT(client_stat(client, "redis_up") == 1 && client_stat(client, "stalled") == 0);
     client_close(client);
     return host;
 }

@@ -70,7 +70,7 @@ void scene_start_clock(void); /* as the machine's clock */
 void scene_pace_clock(void);
 void scene_pace_clock_without(const struct rlockd *stopped);
 
-/* Starts another daemon on the scene's Redis, and waits for its link. The caller frees it. */
+/* Starts another daemon on the scene's Redis, and waits until it can grant locks. The caller frees it. */
 struct rlockd *scene_add_host(const char *extra);
 
 /* Ends all clients, and stops the daemon, which must exit with 0. Also a fixture. */

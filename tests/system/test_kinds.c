@@ -107,6 +107,7 @@ static void read_or_write(int self, struct client *client)
     while (!kinds_is_done()) {
         client_call(client, "lock", is_writer ? "{'key':'k'}" : "{'key':'k','mode':'shared'}");
         atomic_fetch_add(mine, 1);
+        client_expect_nothing(client); /* lets the other clients run */
         board->n_grants[self]++;
         board->n_wrong +=
             is_writer ? board->n_readers > 0 || board->n_writers > 1 : board->n_writers > 0;
@@ -143,6 +144,7 @@ static void take_a_permit(int self, struct client *client)
     while (!kinds_is_done()) {
         client_call(client, "lock", "{'key':'k','limit':3}");
         board->n_wrong += atomic_fetch_add(&board->n_inside, 1) >= 3;
+        client_expect_nothing(client); /* lets the other clients run */
         board->n_grants[self]++;
         atomic_fetch_sub(&board->n_inside, 1);
         client_call(client, "unlock", "{'key':'k'}");

@@ -13,7 +13,7 @@
 Suite *test_sessions_away_suite(void);
 
 enum {
-    AWAY_SHORT_MS = 10,    /* the grace of a session that ends soon */
+    AWAY_SHORT_MS = 1,     /* the grace of a session that ends soon */
     AWAY_PINGS = 1000,     /* in one batch, which the daemon reads in many pieces */
     AWAY_VISITS = 20,      /* the delay after which the batch has come, but is not finished: ... */
     AWAY_VISIT_LEN = 4096, /* ... the daemon reads so much of a connection in that time */

@@ -46,6 +46,23 @@ const char *rlock_program(void)
 
 /* --- starting --------------------------------------------------------------------------------- */
 
+/* Removes the directories that this user cannot search from $PATH, such as root's after su(1).
+ * With one of them, a missing program has the status 126 instead of 127. */
+static void command_prune_path(void)
+{
+    const char *path = getenv("PATH");
+    if (path == NULL) {
+        return;
+    }
+    char *rest = strdupa(path), *kept = strdupa(path), *end = kept;
+    for (const char *directory; (directory = strsep(&rest, ":")) != NULL;) {
+        if (access(directory, X_OK) == 0 || errno != EACCES) {
+            end = stpcpy(stpcpy(end, end > kept ? ":" : ""), directory);
+        }
+    }
+    setenv("PATH", kept, 1);
+}
+
 static _Noreturn void command_exec(const char *const *argv)
 {
     sigset_t none;
@@ -57,6 +74,7 @@ static _Noreturn void command_exec(const char *const *argv)
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
     (void)close_range(STDERR_FILENO + 1, ~0U, 0); /* descriptors that libraries have left open */
+    command_prune_path();
     execvp(argv[0], (char *const *)argv);
     _exit(125);
 }

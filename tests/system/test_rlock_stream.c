@@ -195,7 +195,9 @@ START_TEST(test_patience_before_it_goes_on)
     command_signal(run, SIGCONT);
     ck_assert_int_eq(kill(keeper, SIGCONT), 0);
     id = fake_daemon_expect(&fake, "\"ping\"");
-    still_pass_ms(still, 999); /* a busy daemon */
+    for (int i = 0; i < 9; i++) { /* a busy daemon */
+        still_pass_ms(still, 100);
+    }
     still_settle(still);
     while (strstr(fake.request, "\"unlock\"") == NULL) {
         stream_say_renewed(&fake, id);

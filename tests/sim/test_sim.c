@@ -54,7 +54,7 @@ static const char *const worlds[] = {
     "-s 3000000000000129", /* scripts cannot call INFO */
     "-s 3000000000000169", /* two data losses; a silent replica; a constant replication id */
     "-s 3000000000000206", /* the clock of Redis runs fast */
-    "-s 3000000000000369", /* hosts take turns after a data loss */
+    "-s 3000000000000237", /* hosts take turns after a data loss */
 };
 
 START_TEST(a_world_has_no_finding)

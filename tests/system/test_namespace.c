@@ -109,14 +109,15 @@ static const char *const namespace_clients[][2] = {
                 "import os, rlock\n"
                 "lock = rlock.lock(\"k\", ttl=float(os.environ[\"TTL\"])).acquire()\n"
                 "print(\"held\", flush=True)\n"
+                "if not lock.valid(): os._exit(75)\n"
                 "os._exit(75 if lock.lost.wait(float(os.environ[\"HOLD\"])) else 0)'"},
     {"node", "exec node --input-type=module -e '\n"
              "import { lock } from \"./proto/node/rlock.mjs\";\n"
-             "const { signal } = await lock(\"k\", { ttlMs: 1000 * process.env.TTL });\n"
+             "const held = await lock(\"k\", { ttlMs: 1000 * process.env.TTL });\n"
              "console.log(\"held\");\n"
-             "if (signal.aborted) process.exit(75);\n"
+             "if (!held.valid()) process.exit(75);\n"
              "setTimeout(() => process.exit(0), 1000 * process.env.HOLD);\n"
-             "signal.addEventListener(\"abort\", () => process.exit(75));'"},
+             "held.signal.addEventListener(\"abort\", () => process.exit(75));'"},
 };
 
 enum {

@@ -98,6 +98,26 @@ START_TEST(test_floods_keep_nobody_waiting)
 }
 END_TEST
 
+/* A renewal that is due and an attempt are sent to Redis while much input is still unread. */
+START_TEST(test_locks_do_not_wait_for_the_end_of_a_flood)
+{
+    struct client *flood = scene_client(), *other = scene_client();
+    client_call(other, "lock", "{'key':'held','ttl_ms':%d}", TURNS_TTL_MS);
+    int64_t n_attempts = client_stat(flood, "attempts");
+    int64_t n_renewals = client_stat(flood, "renewals");
+    rlockd_signal(scene.rlockd, SIGSTOP);
+    turns_talk(flood);
+    int id = client_ask(flood, "stats", "{}");
+    turns_talk(flood);
+    client_ask(other, "lock", "{'key':'k'}");
+    scene_pass_ms(TURNS_TTL_MS / 2);
+    rlockd_signal(scene.rlockd, SIGCONT);
+    const json_t *stats = client_expect_result(flood, id);
+    ck_assert_int_gt(member_int(stats, "attempts"), n_attempts);
+    ck_assert_int_gt(member_int(stats, "renewals"), n_renewals);
+}
+END_TEST
+
 /* The wait, counted in turns of the loop: between a request and its reply, each of
  * the other clients is served once or twice. */
 START_TEST(test_connections_take_turns)
@@ -179,5 +199,6 @@ Suite *test_turns_suite(void)
     tcase_add_test(tcase, test_new_connections_take_turns_with_old_ones);
     tcase = scene_case(suite, "floods", scene_open_still_default);
     tcase_add_test(tcase, test_floods_keep_nobody_waiting);
+    tcase_add_test(tcase, test_locks_do_not_wait_for_the_end_of_a_flood);
     return suite;
 }

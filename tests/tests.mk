@@ -3,15 +3,15 @@
 #
 # Builds and runs the tests. The Makefile includes this file, and README.md describes the tests.
 
-# The commits of the releases, 0.1.0 and 0.2.0. Programs for them must go on working: see
+# The commits of the releases, 0.1.0 to 0.3.0. Programs for them must go on working: see
 # check-released. Each has a folder in tests/released/.
-RELEASED := cb8b0c0 746c12a3
+RELEASED := cb8b0c0 746c12a3 044f5c6e
 
 # How long `make fuzz` runs each fuzzer.
 FUZZ_SECONDS ?= 60
 # TESTS="frame link": `make check` runs only these suites. The name of a folder means all in it.
 TESTS  ?=
-# How many suites run at the same time; the default is three for each core.
+# How many suites run at the same time; the default is five for each core.
 JOBS   ?=
 
 # ----------------------------------------------------------------------------------------- sources
@@ -48,17 +48,22 @@ $(BUILD)/obj/tests/%.o: private MORE_CFLAGS = $(TEST_CFLAGS)
 
 # ----------------------------------------------------------------------------------------- targets
 
-.PHONY: test test-built check check-built runner check-released check-service check-packages \
-        sim mutants fuzz soak failovers crowd attack coverage
+.PHONY: test test-built test-programs check check-built runner check-long check-released \
+        check-service check-packages sim mutants fuzz soak failovers crowd attack coverage
 
-test: ## unit tests and 50 simulated worlds: 20 seconds, without a Redis; installs nothing
+test: ## unit tests and a few simulated worlds, without a Redis; installs nothing
 	@tests/lib/deps.sh --name
-	@+$(MAKE) --no-print-directory test-built
+	@+$(SUBMAKE) test-built
 
 check: deps ## install what is missing, build, run the main tests (or TESTS="frame link")
-	@+$(MAKE) --no-print-directory check-built
+	@+$(SUBMAKE) check-built
 
-check-released: all ## test programs for the released versions with this one: 5 minutes
+# ONLY="valgrind fuzz": only these steps.
+check-long: deps ## run the checks that are too slow for CI (or ONLY="valgrind fuzz")
+	@.ci/long $(ONLY)
+
+# RELEASED=COMMIT: only this release.
+check-released: all ## test programs for the released versions with this one
 	@failed=0; for commit in $(RELEASED); do tests/released/run.sh $(BUILD) $$commit || failed=1; \
 	  done; exit $$failed
 
@@ -68,12 +73,12 @@ check-service: deb ## test the packages in a booted systemd, from install to pur
 check-packages: deb wheel ## install the clients of all languages in a fresh Debian (root)
 	@tests/packages/run.sh $(BUILD)
 
-# The same worlds each time; `make check` has other ones for each version of the daemon.
-test-built: runner $(BUILD)/sim $(REPLAYS)
-	@$(BUILD)/sim -s 1 -n 50
-	@RLOCK_BUILD=$(BUILD) JOBS=$(JOBS) $(BUILD)/runner unit
+test-programs: runner $(BUILD)/sim $(REPLAYS)
 
-check-built: all runner $(BUILD)/sim $(REPLAYS)
+test-built: test-programs
+	@RLOCK_BUILD=$(BUILD) JOBS=$(JOBS) $(BUILD)/runner sim unit
+
+check-built: all test-programs
 	@RLOCK_BUILD=$(BUILD) JOBS=$(JOBS) $(BUILD)/runner $(TESTS)
 
 # The test runner, with the libraries that its tests preload.
@@ -89,7 +94,7 @@ sim: $(BUILD)/sim ## run the core in simulated worlds (SEEDS=1000: so many; SEED
 
 # MUTANTS="fences-* refresh-*": only these. UPDATE=1 writes the seeds that found them into
 # tests/sim/mutants.txt.
-mutants: ## make mistakes in the source on purpose, and check that the tests find each: 45 minutes
+mutants: ## make mistakes in the source on purpose, and check that the simulator finds each
 	@set -f; tests/sim/mutants.sh $(if $(UPDATE),-u) $(BUILD) $(MUTANTS)
 
 fuzz: $(FUZZERS:%=$(BUILD)/fuzz/%) ## random input for parsers and core (FUZZ_SECONDS=60, clang)
@@ -119,7 +124,7 @@ attack: all $(BUILD)/attack ## check that users of a host cannot harm each other
 
 coverage: ## print the lines and branches that the tests reach
 	@tests/lib/deps.sh lcov
-	@+$(MAKE) --no-print-directory BUILD=$(BUILD)/cov \
+	@+$(SUBMAKE) BUILD=$(BUILD)/cov \
 	  CFLAGS='-O0 -g --coverage -fprofile-update=atomic -DCOVERAGE' \
 	  OBJCOPY=: LDFLAGS=-Wl,-z,muldefs check-built # gcov's own names must stay visible in librlock.a
 	@tests/lib/coverage.sh $(BUILD)/cov

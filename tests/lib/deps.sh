@@ -2,11 +2,12 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 #
-# usage: deps.sh [--name] [PACKAGE...]
+# usage: deps.sh [--name | --optional] [PACKAGE...]
 #
 # Installs the packages that building and testing need, and those given: on Debian and Ubuntu, with
 # apt. Elsewhere it names them. Redis is not needed if $RLOCK_TEST_SERVER names another server.
 # --name: installs nothing, but names what is missing to build the programs and the tests.
+# --optional: also installs the packages without which some tests are skipped.
 set -eu
 
 packages="gcc libc6-dev make pkg-config libuv1-dev libhiredis-dev libjansson-dev uuid-dev
@@ -20,6 +21,12 @@ if [ "${1-}" = --name ]; then
 else
     packages="$packages socat python3 lowdown"
     [ "$server" != redis-server ] || packages="$packages redis-server"
+fi
+if [ "${1-}" = --optional ]; then
+    packages="$packages git g++ prometheus nodejs golang-go tmux python3-redis php-cli php-fpm
+        phpunit php-redis php-symfony-lock php-symfony-framework-bundle php-symfony-yaml
+        php-laravel-framework"
+    shift
 fi
 
 is_debian() {

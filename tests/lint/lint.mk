@@ -3,7 +3,7 @@
 #
 # Checks and formats the source. The Makefile includes this file.
 
-SCRIPTS    := .ci/run conf/rlock.bash-completion \
+SCRIPTS    := .ci/run .ci/long conf/rlock.bash-completion \
     $(sort $(wildcard tests/*/*.sh systemd/debian/*.p*))
 ALL_C      := $(sort $(wildcard daemon/*.[ch] daemon/*/*.[ch] daemon/*/*/*.[ch] proto/*.[ch] \
     proto/*/*.[ch] tests/*.[ch] tests/*/*.[ch]))

@@ -6,8 +6,7 @@
 .PHONY: longlife longlife-built
 
 longlife: ## use two daemons at random for years of virtual time (MINUTES=60, SEED=7)
-	@+$(MAKE) --no-print-directory BUILD=build/san SAN=address,undefined CFLAGS='-O1 -g' \
-	  longlife-built
+	@+$(SUBMAKE) BUILD=build/san SAN=address,undefined CFLAGS='-O1 -g1' longlife-built
 
 longlife-built: $(BUILD)/rlockd $(BUILD)/preload/virtual_time.so
 	@python3 -B tests/longlife/main.py --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(BUILD)

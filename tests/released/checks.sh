@@ -58,8 +58,9 @@ start() {
     stage_wait "$2" "$!" at "$1" "$new/rlock" ping --redis
 }
 
-is_first_release() {
-    [ "$("$old/rlockd" --version)" = "rlockd 0.1.0" ]
+# is_release VERSION: whether the old daemon has that version.
+is_release() {
+    [ "$("$old/rlockd" --version)" = "rlockd $1" ]
 }
 
 at() {

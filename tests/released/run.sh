@@ -37,7 +37,7 @@ build=$(realpath "$1")
 commit=$2
 lists=$here/$commit
 tree=$build/released/$commit
-work=$tree.work
+work=$build/mixed/$commit # a test of the history expects no word "released" in the path of rlock
 # The last commit with the structs of programs without symbol versions.
 unversioned=2fac411
 failed=0
@@ -140,13 +140,15 @@ list_breaks() {
     ' "$work/suites.log"
 }
 
-# check_suites WHAT DIRECTORY KIND: runs the suites of that kind in suites.txt. Those that fail run
-# once more by themselves, because some of the released tests measure time.
+# check_suites WHAT DIRECTORY KIND: runs the suites of that kind in suites.txt. Some released tests
+# depend on the machine's speed, and cannot be mended. So suites that fail run once more by
+# themselves, and the output shows their first failures.
 check_suites() {
     local what=$1 directory=$2 summary again
     # shellcheck disable=SC2046 # a list
     summary=$(run_suites "$directory" $(sed -n "s/^$3 //p" "$lists/suites.txt"))
     again=$(list_breaks | cut -d ' ' -f 1 | sort -u)
+    list_breaks | sed 's/^/  repeat  /'
     # shellcheck disable=SC2086 # a list
     if [ -n "$again" ] && [ -z "$(JOBS=1 run_suites "$directory" $again)" ]; then
         summary= # they have not come to an end

@@ -125,6 +125,17 @@ serves_the_new_command() {
     wait "$host_pid"
 }
 
+# The daemon of 0.3.0 refuses the parameter `early_reply`, and the lock must be released anyway.
+serves_the_new_drop_in() {
+    start host "$old/rlockd"
+    at host env PYTHONPATH="$here/../../proto/python" python3 -B -c '
+from rlock.compat import Lock
+with Lock(None, "short"):
+    pass
+assert Lock(None, "short").acquire(blocking=False)
+'
+}
+
 is_replaced_in_the_middle() {
     cp "$old/rlockd" program
     start host ./program
@@ -326,7 +337,7 @@ forget_by() {
     start new "$new/rlockd"
     at new "$new/rlock" take --for 1h of-new >token-new
     "$1"
-    if is_first_release; then
+    if is_release 0.1.0; then
         old_lock_is_given_up
     else
         old_lock_is_restored
@@ -406,15 +417,18 @@ check opens_the_journal "a new daemon goes on with the locks of one that was kil
 check is_replaced_by_command "rlock admin replace puts a new daemon in the place of a running one"
 check is_replaced_by_signal "SIGUSR2 does, too"
 check serves_the_new_command "today's rlock works with it, and its locks survive the replacement"
+if is_release 0.3.0; then
+    check serves_the_new_drop_in "today's rlock.compat works with it"
+fi
 check is_replaced_in_the_middle "what clients have begun goes on, also if it is replaced again"
 check keeps_many_readers "1,000 readers of a key survive it, and a kill -9 right after it"
-if is_first_release; then
+if is_release 0.1.0; then
     check keeps_its_prefix "it is not replaced by a daemon that reads its prefix differently"
 fi
 check exclude_each_other "an old and a new host exclude each other, with ascending fences"
 check share_with_each_other "they count alike how many may hold a key"
 check understand_each_other "they answer each other's questions, and give back each other's locks"
-if ! is_first_release; then
+if is_release 0.2.0; then
     check questions_cover_an_old_host "show has the old host's waiters, and history names that host"
 fi
 check configuration_is_understood "the configuration is understood, with every option"

@@ -125,8 +125,8 @@ is_named_by_a_late_peer() {
     stall_is_short
 }
 
-if is_first_release; then
-    exit 0 # that version has no windows
+if ! is_release 0.2.0; then
+    exit 0 # no other version has such windows
 fi
 rm -rf "$work/windows"
 mkdir -m 700 "$work/windows"

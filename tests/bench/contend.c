@@ -105,7 +105,7 @@ struct contender {
     unsigned short random[3]; /* the state of erand48() */
     pid_t run_id;             /* keeps the keys apart from those that earlier runs have left */
     int fd;                   /* to the daemon */
-    char lock[128], unlock[128], unlock_and_lock[256]; /* what is said to it */
+    char lock[160], unlock[160], unlock_and_lock[320]; /* what is said to it */
     char bytes[4096];
     size_t len;
     redisContext *redis;
@@ -181,7 +181,7 @@ static void contender_write_requests(struct contender *contender)
 {
     const char *unlock_id = contender->manner == MANNER_NOTIFIED ? "" : "\"id\":2,";
     contender_request(contender->lock, sizeof(contender->lock), "\"id\":1,", "lock", contender->key,
-                      ",\"wait_ms\":null");
+                      ",\"wait_ms\":null,\"renewed\":false");
     contender_request(contender->unlock, sizeof(contender->unlock), unlock_id, "unlock",
                       contender->held_key, "");
     snprintf(contender->unlock_and_lock, sizeof(contender->unlock_and_lock), "%s%s",
@@ -193,8 +193,12 @@ static void contender_open_here(struct contender *contender, const char *path)
     if ((contender->fd = contend_connect(path)) < 0) {
         contend_fail("connect");
     }
-    contender_send(contender, "{\"jsonrpc\":\"2.0\",\"id\":0,\"method\":\"hello\",\"params\":"
-                              "{\"session\":{\"grace_ms\":10000},\"closes_for_good\":true}}\n");
+    char hello[128];
+    snprintf(hello, sizeof(hello),
+             "{\"jsonrpc\":\"2.0\",\"id\":0,\"method\":\"hello\","
+             "\"params\":{\"name\":\"contender-%08d-%d\"}}\n",
+             (int)contender->run_id, contender->self);
+    contender_send(contender, hello);
     contender_answer(contender);
     contender_write_requests(contender);
 }

@@ -161,7 +161,7 @@ static void suite_redirect_reports(const struct suite *suite)
     static const struct {
         const char *variable, *more;
     } sanitizers[] = {
-        {"ASAN_OPTIONS", "handle_abort=1"},
+        {"ASAN_OPTIONS", "handle_abort=1:verify_asan_link_order=0"}, /* tests preload clocks */
         {"UBSAN_OPTIONS", "abort_on_error=1"},
         {"TSAN_OPTIONS", ""},
     };

@@ -128,6 +128,10 @@ void rlockd_spawn(struct rlockd *rlockd, const char *option)
         if (rlockd->passed_fd > 0) {
             rlockd_pass(rlockd->passed_fd);
         }
+        if (rlockd->can_crash) { /* reports go to its log, not to the runner */
+            setenv("ASAN_OPTIONS", "verify_asan_link_order=0", 1);
+            unsetenv("UBSAN_OPTIONS");
+        }
         rlockd_limit_quarantine();
         execl(rlockd_program(), "rlockd", "-c", rlockd->conf_path, option, (char *)NULL);
         _exit(127);
@@ -193,6 +197,12 @@ void rlockd_signal(struct rlockd *rlockd, int signo)
     }
 }
 
+static bool rlockd_is_crash(int signo)
+{
+    return signo == SIGABRT || signo == SIGBUS || signo == SIGFPE || signo == SIGILL ||
+           signo == SIGSEGV;
+}
+
 int rlockd_wait(struct rlockd *rlockd)
 {
     struct pollfd end = {.fd = rlockd_pid_fd(rlockd), .events = POLLIN};
@@ -201,6 +211,10 @@ int rlockd_wait(struct rlockd *rlockd)
     close(end.fd);
     ck_assert_int_eq(waitpid(rlockd->pid, &status, 0), rlockd->pid);
     rlockd->pid = 0;
+    if (!rlockd->can_crash && WIFSIGNALED(status) && rlockd_is_crash(WTERMSIG(status))) {
+        fputs(rlockd_log(rlockd), stderr);
+        ck_abort_msg("the daemon has crashed: %s", strsignal(WTERMSIG(status)));
+    }
     return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 }
 

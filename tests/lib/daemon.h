@@ -14,7 +14,8 @@
 struct rlockd {
     pid_t pid; /* 0: it has ended and was waited for */
     int notify_fd;
-    int passed_fd; /* the socket that it gets from the service manager; 0: none */
+    int passed_fd;  /* the socket that it gets from the service manager; 0: none */
+    bool can_crash; /* the test itself judges a crash, and a sanitizer's report in the log */
     char socket_path[SCRATCH_PATH_CAP];
     char conf_path[SCRATCH_PATH_CAP];
     char log_path[SCRATCH_PATH_CAP];
@@ -40,7 +41,7 @@ bool rlockd_await_ready(struct rlockd *rlockd);               /* false: it has e
 /* After SIGSTOP it returns when the process has stopped. */
 void rlockd_signal(struct rlockd *rlockd, int signo);
 
-/* Waits for its end. Returns the exit status, or 128 + signal. */
+/* Waits for its end. Returns the exit status, or 128 + signal. A crash fails the test. */
 int rlockd_wait(struct rlockd *rlockd);
 
 /* Its whole log since it was prepared; the caller frees it. */

@@ -36,16 +36,12 @@ void *preload_begin(const char *name, const char *variable, size_t len)
     ck_assert_msg(realpath(given, library) != NULL, "there is no %s", given);
     setenv(variable, path, 1);
     setenv("LD_PRELOAD", library, 1);
-    /* A sanitizer's library must be the first. */
-    setenv("ASAN_OPTIONS",
-           "verify_asan_link_order=0:quarantine_size_mb=1:thread_local_quarantine_size_kb=64", 1);
     return page;
 }
 
 void preload_end(const char *variable)
 {
     unsetenv("LD_PRELOAD");
-    unsetenv("ASAN_OPTIONS");
     unsetenv(variable);
 }
 

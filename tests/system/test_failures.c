@@ -253,6 +253,7 @@ static void failures_expect_good_end(int status, bool was_ready)
     bool is_leak = is_start && strstr(log, "LeakSanitizer") != NULL;
 
     if ((strstr(log, "Sanitizer") != NULL && !is_leak) || strstr(log, "Assertion") != NULL ||
+        strstr(log, "runtime error") != NULL ||
         !((status == 0 && was_ready) || is_start ||
           (page->kind == FAULT_MEMORY ? is_out_of_memory : is_loop))) {
         fprintf(stderr, "status %d\n", status);
@@ -284,6 +285,7 @@ static bool failures_run(enum fault_kind kind, enum fault_error error, int at)
     failures.page->error = error;
     failures.page->at = at;
     failures.rlockd = rlockd_prepare(redis_server_socket(failures.redis), extra);
+    failures.rlockd->can_crash = true;
     rlockd_spawn(failures.rlockd, NULL);
     preload_end(FAULT_PAGE_VARIABLE);
     was_ready = failures_await_ready();

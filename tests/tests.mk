@@ -18,7 +18,7 @@ JOBS   ?=
 
 LIB_SRC    := $(wildcard tests/lib/*.c)
 # Suites begin in this order, the long ones first.
-SUITE_SRC  := $(foreach dir,sim system redis unit alone,$(sort $(wildcard tests/$(dir)/test_*.c)))
+SUITE_SRC  := $(foreach dir,sim system redis unit,$(sort $(wildcard tests/$(dir)/test_*.c)))
 FUZZERS    := $(sort $(patsubst tests/fuzz/fuzz_%.c,%,$(wildcard tests/fuzz/fuzz_*.c)))
 REPLAYS    := $(FUZZERS:%=$(BUILD)/fuzz/replay_%)
 SIM_SRC    := $(sort $(filter-out tests/sim/test_%,$(wildcard tests/sim/*.c)))

@@ -163,16 +163,6 @@ char *rlock_says(int status, const char *arg, ...)
     return said;
 }
 
-bool command_is_there(const char *program)
-{
-    const char *argv[] = {"sh", "-c", "command -v \"$0\"", program, NULL};
-    if (command_wait(command_start(argv)) == 0) {
-        return true;
-    }
-    fprintf(stderr, "%s is not here, so what needs it was left out\n", program);
-    return false;
-}
-
 /* --- output ----------------------------------------------------------------------------------- */
 
 /* False: the end. The other side of a terminal reports EIO when no process has it open any more. */

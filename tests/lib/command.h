@@ -28,9 +28,6 @@ int rlock_status(const char *arg, ...);
 char *rlock_says(int status, const char *arg, ...);
 const char *rlock_program(void);
 
-/* Whether this machine has the program. If not, prints that a test is left out. */
-bool command_is_there(const char *program);
-
 /* Starts any program, with pipes, or on a terminal of its own as the leader of that session. */
 struct command *command_start(const char *const *argv);
 struct command *command_start_on_terminal(const char *const *argv);

@@ -16,15 +16,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-bool other_user_is_possible(const char *what)
-{
-    if (geteuid() != 0) {
-        fprintf(stderr, "left out, as it needs root: %s\n", what);
-        return false;
-    }
-    return true;
-}
-
 void other_user_become(uid_t uid)
 {
     ck_assert_int_eq(setegid(uid), 0);

@@ -4,17 +4,14 @@
 
 /*
  * Lets a test connect as another user: the kernel tells the daemon the effective user of the
- * process that connects. Only root can change its user. So a suite that needs this asks first, and
- * says so when it skips its tests.
+ * process that connects. Only root can change its user, so such a test first calls
+ * skip_unless_root().
  */
 
 #include <stdbool.h>
 #include <sys/types.h>
 
 enum { OTHER_USER = 65534, THIRD_USER = 65533 };
-
-/* False: this process is not root. Then a line on stderr says that `what` is left out. */
-bool other_user_is_possible(const char *what);
 
 /* Makes this process act as that user, with its group, until other_user_return(). */
 void other_user_become(uid_t uid);

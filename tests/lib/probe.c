@@ -130,16 +130,6 @@ int probe_version(struct redisContext *probe)
     return 100 * major + minor;
 }
 
-bool probe_is_at_least(struct redisContext *probe, int version, const char *what)
-{
-    bool is_new = probe_version(probe) >= version;
-    if (!is_new) {
-        fprintf(stderr, "left out, as it needs Redis %d.%d: %s\n", version / 100, version % 100,
-                what);
-    }
-    return is_new;
-}
-
 void probe_set_user(struct redisContext *probe, const char *words)
 {
     enum { WORDS_MAX = 48 };

@@ -25,8 +25,6 @@ void probe_post(struct redisContext *probe, const char *command);
 /* The version of the server: 602 is 6.2. Valkey reports that of the Redis with which it is
  * compatible. */
 int probe_version(struct redisContext *probe);
-/* Whether the server is as new as this. If not, prints that `what` is left out. */
-bool probe_is_at_least(struct redisContext *probe, int version, const char *what);
 
 /* ACL SETUSER with a name and rights. Rights for channels are left out if the server has none. */
 void probe_set_user(struct redisContext *probe, const char *words);

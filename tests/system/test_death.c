@@ -6,7 +6,7 @@
  * not reading. Their locks are passed on at once, and nothing of them stays.
  *
  * The clients that die here are processes of their own, which report through a pipe that they are
- * ready. The clock stands still meanwhile, so a release that waited for a deadline would never come.
+ * ready. The clock stands still, so a release that waited for a deadline would never come.
  */
 
 #include "tests/lib/scene.h"

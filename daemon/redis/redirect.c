@@ -89,6 +89,7 @@ bool redirect_await_connection(const struct server *server, struct op *op)
     if (link_state == LINK_STATE_UP || link_state == LINK_STATE_DOWN) {
         return false;
     }
+    op->sent_at_ms = clock_now_ms(); /* the core also measures a query that is never sent */
     (void)redirect_wait(server, op, 0);
     return true;
 }

@@ -46,6 +46,8 @@ void store_rename(struct store *store, const char *instance);
 void store_carry_out(struct store *store, const struct effect *effect);
 /* Sends the commands since the last call. Call this once in each turn of the loop. */
 void store_flush(struct store *store);
+/* Fails the commands that wait for a new master of a cluster (redirect.h). */
+void store_fail_redirected(struct store *store);
 
 /* All commands have been answered. */
 bool store_is_idle(const struct store *store);

@@ -299,6 +299,26 @@ START_TEST(test_first_slot_of_a_new_master)
 }
 END_TEST
 
+START_TEST(test_replacement_does_not_wait_for_a_new_master)
+{
+    enum { SLOT = 8000, UNAVAILABLE = 4 };
+    char key[NAME_CAP];
+    struct client *client = hosts[0].client;
+    (void)lock_in_slot(&hosts[0], "held", SLOT);
+    abandon_move(SLOT, 1, NODES_SPARE);
+    nodes_stop_process(NODES_SPARE);
+    int id = client_ask(client, "unlock", "{'key':'%s'}", name_in_slot("held", SLOT, key));
+    client_query(client, "ping");
+    rlockd_signal(hosts[0].rlockd, SIGUSR2);
+    const json_t *error = client_expect_error(client, id, UNAVAILABLE, "unavailable");
+    ck_assert_str_eq(member_text(error, "last_error"),
+                     "the key's slot is migrating to another master");
+    nodes_continue_process(NODES_SPARE);
+    nodes_end_move(SLOT, 1, NODES_SPARE);
+    (void)lock_in_slot(&hosts[0], "held", SLOT);
+}
+END_TEST
+
 /* Lets more time pass than an entry stays on the list. */
 static void expect_service_for_a_minute(int slot)
 {
@@ -440,6 +460,7 @@ Suite *test_resharding_suite(void)
     tcase_add_checked_fixture(tcase, open_used_cluster, close_cluster);
     tcase_add_test(tcase, test_reshard_and_rebalance);
     tcase_add_test(tcase, test_first_slot_of_a_new_master);
+    tcase_add_test(tcase, test_replacement_does_not_wait_for_a_new_master);
     tcase_add_test(tcase, test_abandoned_moves);
     tcase_add_test(tcase, test_move_between_roll_call_and_again);
     tcase_add_test(tcase, test_recovery_while_a_target_is_down);

@@ -193,6 +193,32 @@ START_TEST(a_query_waits_for_a_master_from_the_slot_map)
 }
 END_TEST
 
+START_TEST(only_some_queries_wait)
+{
+    enum { N_WAITING = 48 };
+    target.health = TARGET_SILENT;
+    source.names_target = true;
+    server_hurry(store_stage.server);
+    STORE_STAGE_UNTIL(store_route_id(store_stage.store, "key", 3) == TARGET_ROUTE_ID);
+    for (int i = 0; i < N_WAITING + 1; i++) {
+        store_stage_order(FX_QUERY, 0, 2 + i);
+    }
+    store_flush(store_stage.store);
+    ck_assert_int_eq(store_stage.n_seen, 1);
+}
+END_TEST
+
+START_TEST(a_clone_drops_its_waiting_release)
+{
+    target.health = TARGET_SILENT;
+    order_redirected(FX_RELEASE, "ASK");
+    FLUSH_UNTIL(fake_redis_n_clients(target.fake) > 0);
+    store_rename(store_stage.store, "00000000-0000-4000-8000-000000000002");
+    ck_assert(store_is_idle(store_stage.store));
+    expect_answer(0, "slot is migrating");
+}
+END_TEST
+
 START_TEST(a_waiting_renewal_does_not_follow_its_release)
 {
     order_redirected(FX_RENEW, "ASK");
@@ -250,6 +276,8 @@ Suite *test_store_redirects_suite(void)
     tcase_add_loop_test(tcase, moved_waits_for_the_slot_map_and_the_connection, 0, N_KINDS);
     tcase_add_test(tcase, an_attempt_returns_to_the_core_during_a_recovery);
     tcase_add_test(tcase, a_query_waits_for_a_master_from_the_slot_map);
+    tcase_add_test(tcase, only_some_queries_wait);
+    tcase_add_test(tcase, a_clone_drops_its_waiting_release);
     tcase_add_test(tcase, a_waiting_renewal_does_not_follow_its_release);
     tcase_add_test(tcase, a_failed_connection_ends_the_wait);
     tcase_add_loop_test(tcase, the_wait_has_a_timeout, 0, 2);

@@ -245,10 +245,16 @@ static void missing_add(char *what)
 
 static bool begins_sanitizer_report(const char *line)
 {
-    return strstr(line, "ERROR: AddressSanitizer") != NULL ||
-           strstr(line, "ERROR: LeakSanitizer") != NULL ||
-           strstr(line, "WARNING: ThreadSanitizer") != NULL ||
-           strstr(line, ": runtime error: ") != NULL;
+    static const char *const marks[] = {
+        "ERROR: AddressSanitizer",  "ERROR: LeakSanitizer",    "ERROR: ThreadSanitizer",
+        "WARNING: ThreadSanitizer", "Sanitizer: CHECK failed", ": runtime error: ",
+    };
+    for (size_t i = 0; i < sizeof(marks) / sizeof(marks[0]); i++) {
+        if (strstr(line, marks[i]) != NULL) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Prints and closes a file with output of the suite, and counts the sanitizers' reports in it.

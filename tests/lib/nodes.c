@@ -113,7 +113,8 @@ void nodes_start_with(int second_from, int third_from)
     for (int i = 0; i < NODES; i++) {
         AWAIT(nodes_are_ready(i));
     }
-    /* The short timeout has sped up the gossip. From now on, a slow node must not count as failed. */
+    /* The short timeout has sped up the gossip. From now on, a slow node must not count as
+     * failed. */
     for (int i = 0; i < NODES; i++) {
         probe_do(nodes.probes[i], "CONFIG SET cluster-node-timeout %d", AWAIT_MS_MAX);
     }

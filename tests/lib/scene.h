@@ -56,8 +56,9 @@ int64_t scene_now_ms(void);
  * out unless the test lets time pass. All processes that the test starts later share the clock.
  *
  * Whatever takes time needs scene_pass_ms() or a running clock: a retry, a renewal, the end of a
- * lingering lease, the gap after a lease that has lasted a second. The timers of libuv keep real time: those for connecting to Redis, for the
- * shutdown and for a replacement. A recovery is named after its time, so let time pass between two losses of data.
+ * lingering lease, the gap after a lease that has lasted a second. The timers of libuv keep real
+ * time: those for connecting to Redis, for the shutdown and for a replacement. A recovery is named
+ * after its time, so let time pass between two losses of data.
  */
 void scene_open_still(void (*open)(const char *extra), const char *extra);
 void scene_open_still_default(void); /* scene_open_still(scene_open, ""), as a fixture */
@@ -70,7 +71,8 @@ void scene_start_clock(void); /* as the machine's clock */
 void scene_pace_clock(void);
 void scene_pace_clock_without(const struct rlockd *stopped);
 
-/* Starts another daemon on the scene's Redis, and waits until it can grant locks. The caller frees it. */
+/* Starts another daemon on the scene's Redis, and waits until it can grant locks. The caller frees
+ * it. */
 struct rlockd *scene_add_host(const char *extra);
 
 /* Ends all clients, and stops the daemon, which must exit with 0. Also a fixture. */

@@ -2,10 +2,10 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Starts Sentinels, which replace the master only when a test asks for it. SENTINEL DEBUG, where it exists,
- * makes them check and talk ten times a second. Once they know each other they talk at their own
- * pace. They wait for four times that before they turn a replica that has become master into a
- * replica again.
+ * Starts Sentinels, which replace the master only when a test asks for it. SENTINEL DEBUG, where it
+ * exists, makes them check and talk ten times a second. Once they know each other they talk at
+ * their own pace. They wait for four times that before they turn a replica that has become master
+ * into a replica again.
  */
 
 #include "tests/lib/sentinels.h"

@@ -198,7 +198,8 @@ START_TEST(test_cancel_races_with_the_hand_over)
 }
 END_TEST
 
-/* The key is free, and the client cancels its request while Redis is asked. Each round has its own key, so that no lease lingers. In the first round, the reply of Redis is certain to be late. */
+/* The key is free, and the client cancels its request while Redis is asked. Each round has its own
+ * key, so that no lease lingers. In the first round, the reply of Redis is certain to be late. */
 START_TEST(test_cancel_races_with_the_attempt)
 {
     struct client *client = scene_client();
@@ -384,7 +385,8 @@ START_TEST(test_two_daemons_exclude_each_other)
 END_TEST
 
 /* Each daemon passes the lock on locally some times, with the fences that Redis has reserved for
- * it. The next fence of the other daemon is larger than all of them. That must not rely on time passing, so the clock stands still. In the second run, the counter is far ahead of it. */
+ * it. The next fence of the other daemon is larger than all of them. That must not rely on time
+ * passing, so the clock stands still. In the second run, the counter is far ahead of it. */
 START_TEST(test_fences_grow_over_two_daemons)
 {
     struct rlockd *other = scene_add_host("");

@@ -4,7 +4,8 @@
 /*
  * Tests the daemon with clocks that the test controls, its own and Redis's: a machine that sleeps,
  * clocks that are set, stalls between any two looks at the clock, timers that come early, and
- * instants beyond what fits into 32 bits. They share one clock, of which Redis reads only CLOCK_REALTIME.
+ * instants beyond what fits into 32 bits. They share one clock, of which Redis reads only
+ * CLOCK_REALTIME.
  */
 
 #include "tests/lib/preload.h"

@@ -62,7 +62,8 @@ static int64_t many_seen(struct client *client, const char *key)
     return member_int(client_call(client, "watch", "{'key':'%s'}", key), "seen");
 }
 
-/* Sends `n` watches of the key "k", and waits until the daemon has read them. No time passes meanwhile, because each watch that comes later causes another query. */
+/* Sends `n` watches of the key "k", and waits until the daemon has read them. No time passes
+ * meanwhile, because each watch that comes later causes another query. */
 static void many_watch(struct client *client, int n, int64_t seen)
 {
     scene_stop_clock();

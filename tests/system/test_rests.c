@@ -40,7 +40,7 @@ START_TEST(test_all_are_restored_after_data_loss)
     scene_pace_clock();
     (void)client_lock(client, "other"); /* it is granted when the recovery has ended */
     for (int i = 0; i < RESTS_MANY; i++) {
-        char key[16];
+        char key[32];
         (void)snprintf(key, sizeof(key), "mail/%d", i);
         ck_assert_msg(probe_has(scene.probe, key), "%s is free", key);
     }

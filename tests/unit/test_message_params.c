@@ -332,7 +332,7 @@ START_TEST(several_keys)
         size_t len = strlen(params);
         snprintf(params + len, sizeof(params) - len, "%s'%d'", i > 0 ? "," : "", i);
         if (i == 31) {
-            char full[1024];
+            char full[sizeof(params) + 2];
             snprintf(full, sizeof(full), "%s]}", params);
             draft_parse("unlock", full);
             ck_assert_uint_eq(draft.message.n_keys, 32);

@@ -14,6 +14,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/filter.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,6 +53,27 @@ void rlockd_configure_text(struct rlockd *rlockd, const char *text)
     ck_assert_int_eq(fclose(file), 0);
 }
 
+/* By default, the kernel queues only ten datagrams. A busy daemon sends its status each second, so
+ * in a long test, unread messages would leave no room for READY=1. */
+static void rlockd_drop_status(int notify_fd)
+{
+    struct sock_filter steps[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, 0),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 'S' << 24 | 'T' << 16 | 'A' << 8 | 'T', 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, 0),        /* drops the datagram */
+        BPF_STMT(BPF_RET | BPF_K, UINT_MAX), /* keeps all of its bytes */
+    };
+    struct sock_fprog filter = {.len = sizeof(steps) / sizeof(steps[0]), .filter = steps};
+    ck_assert_int_eq(setsockopt(notify_fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof(filter)),
+                     0);
+}
+
+void rlockd_receive_status(struct rlockd *rlockd)
+{
+    ck_assert_int_eq(
+        setsockopt(rlockd->notify_fd, SOL_SOCKET, SO_DETACH_FILTER, &(int){0}, sizeof(int)), 0);
+}
+
 static int rlockd_bind_notify(const char *path)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -59,6 +81,7 @@ static int rlockd_bind_notify(const char *path)
     ck_assert_int_ge(fd, 0);
     strncpy(address.sun_path, path, sizeof(address.sun_path) - 1);
     ck_assert_int_eq(bind(fd, (struct sockaddr *)&address, sizeof(address)), 0);
+    rlockd_drop_status(fd);
     return fd;
 }
 
@@ -156,7 +179,10 @@ bool rlockd_await_ready(struct rlockd *rlockd)
         char text[4096];
         ssize_t len;
         ck_assert_int_ge(poll(fds, 2, 100), 0);
-        ck_assert_msg(await_now_ms() < end_ms, "the daemon has not become ready");
+        if (await_now_ms() >= end_ms) {
+            fputs(rlockd_log(rlockd), stderr);
+            ck_abort_msg("the daemon has not become ready");
+        }
         len = recv(rlockd->notify_fd, text, sizeof(text) - 1, MSG_DONTWAIT);
         if (len > 0) {
             text[len] = '\0';

@@ -38,6 +38,9 @@ void rlockd_configure_text(struct rlockd *rlockd, const char *text);
 void rlockd_spawn(struct rlockd *rlockd, const char *option); /* option: "-t", or NULL */
 bool rlockd_await_ready(struct rlockd *rlockd);               /* false: it has exited instead */
 
+/* From now on, notify_fd also receives the STATUS= messages, and the test must read them. */
+void rlockd_receive_status(struct rlockd *rlockd);
+
 /* After SIGSTOP it returns when the process has stopped. */
 void rlockd_signal(struct rlockd *rlockd, int signo);
 

@@ -402,6 +402,10 @@ static void life_await_status(const char *status)
 START_TEST(test_manager_knows_about_redis)
 {
     char down[256];
+    rlockd_signal(scene.rlockd, SIGTERM);
+    ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
+    rlockd_receive_status(scene.rlockd);
+    rlockd_spawn(scene.rlockd, NULL);
     life_await_status("STATUS=holding 0 locks, 0 waiting, Redis connected");
     redis_server_kill(scene.redis);
     snprintf(down, sizeof(down),

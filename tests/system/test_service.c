@@ -168,6 +168,7 @@ static void service_await_status(const char *status)
 START_TEST(test_status_counts)
 {
     struct client *holder = scene_client();
+    rlockd_receive_status(scene.rlockd);
     (void)client_lock(holder, "k");
     service_await_status("STATUS=holding 1 lock, 0 waiting, Redis connected");
     (void)client_ask_lock(scene_client(), "k");

@@ -19,13 +19,14 @@ Suite *test_sessions_random_suite(void);
 
 enum { RANDOM_CONNS = 8, RANDOM_STEPS = 2500, RANDOM_LINE_CAP = 2048, RANDOM_TOKEN_CAP = 80 };
 
-/* `%c` is a key, `%s` the last token that any client was told. Most calls have the id 1 or 2. */
+/* `%c` is a key, `%s` the last token that any client was told. Most calls have the id 1 or 2.
+ * All waits are short, because a key can stay taken for a whole ttl after `force_unlock`. */
 static const char *const random_calls[] = {
     "\"id\":1,\"method\":\"lock\",\"params\":{\"key\":\"%c\",\"wait_ms\":200}",
     "\"id\":2,\"method\":\"lock\",\"params\":{\"key\":\"%c\",\"wait_ms\":0}",
     "\"id\":3,\"method\":\"lock\",\"params\":{\"keys\":[\"a\",\"%c\"],\"wait_ms\":50}",
     ("\"id\":4,\"method\":\"lock\",\"params\":{\"key\":\"%c\",\"detached\":true,"
-     "\"max_hold_ms\":300}"),
+     "\"max_hold_ms\":300,\"wait_ms\":500}"),
     "\"id\":2,\"method\":\"unlock\",\"params\":{\"key\":\"%c\"}",
     "\"method\":\"unlock\",\"params\":{\"key\":\"%c\"}",
     "\"id\":1,\"method\":\"unlock\",\"params\":{\"key\":\"%c\",\"token\":\"%s\"}",

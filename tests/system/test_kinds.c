@@ -165,8 +165,10 @@ START_TEST(test_a_dead_host_gives_its_permits_back)
     client_call(a, "lock", "{'key':'k','limit':2}");
     kinds_kill_other_host();
     client_expect_error(b, client_ask(b, "try_lock", "{'key':'k','limit':2}"), 1, "held");
-    scene_pass_ms(401);
-    client_call(b, "try_lock", "{'key':'k','limit':2}");
+    int id = client_ask(b, "lock", "{'key':'k','limit':2,'wait_ms':5000}");
+    client_expect_nothing(b);
+    scene_pace_clock();
+    client_expect_result(b, id);
 }
 END_TEST
 

@@ -197,7 +197,7 @@ static void permits_loop(int self)
     while (!permits_is_done()) {
         client_call(client, "lock", "{'key':'k','limit':4,'permits':%d}", n);
         board->n_excesses += atomic_fetch_add(&board->n_in_use, n) + n > PERMITS_ALL;
-        client_expect_nothing(client); /* lets the other clients run */
+        (void)poll(NULL, 0, 2); /* gives another host the chance to grant too many */
         board->n_grants[self]++;
         atomic_fetch_sub(&board->n_in_use, n);
         client_call(client, "unlock", "{'key':'k'}");

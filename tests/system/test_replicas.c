@@ -103,6 +103,16 @@ START_TEST(test_confirmed)
         (void)client_lock(client, key);
         ck_assert(probe_has(replica, key));
     }
+
+    /* A running replica is usually faster than the test, even if the daemon does not wait. */
+    stop_replica_and_clock();
+    int id = client_ask_lock(client, "late");
+    AWAIT(is_master_waiting() || client_has_input(client, 0));
+    client_expect_nothing(client);
+    scene_continue_redis();
+    scene_start_clock();
+    client_expect_result(client, id);
+    ck_assert(probe_has(replica, "late"));
     probe_close(replica);
 }
 END_TEST

@@ -205,6 +205,7 @@ START_TEST(test_link_breaks_under_an_attempt)
     proxy_hold_replies(scene.proxy, false);
     /* The next attempt recognizes the lease of the first. */
     client_expect_result(client, id);
+    ck_assert_int_eq(scene_stat("attempts_held"), 0);
     client_call(client, "unlock", "{'key':'k'}");
     AWAIT(!probe_has(scene.probe, "k"));
 }

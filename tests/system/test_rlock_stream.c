@@ -135,7 +135,9 @@ START_TEST(test_reply_after_the_loss)
                      "trap 'exit 0' TERM; echo up; while :; do sleep 0.01; done", &id);
     fake_daemon_grant(&fake, id, 1000, still->now_ms + 10000);
     command_expect(run, "up");
-    still_pass_ms(still, 100); /* a ping is due */
+    still_pass_ms(still, 100); /* a ping is due; rlock never prints anything for its first reply */
+    fake_daemon_reply(&fake, fake_daemon_expect(&fake, "\"ping\""), "\"result\":\"pong\"");
+    still_pass_ms(still, 100);
     (void)snprintf(text, sizeof(text),
                    FAKE_DAEMON_LOST("forced") "{\"jsonrpc\":\"2.0\",\"id\":%lld,"
                                               "\"result\":\"pong\"}\n",

@@ -173,16 +173,12 @@ END_TEST
 
 /* --- the service manager ---------------------------------------------------------------------- */
 
-/* The next message, except those about Redis. */
 static void reload_expect_message(const char *message)
 {
     struct pollfd manager = {.fd = scene.rlockd->notify_fd, .events = POLLIN};
-    char text[512] = "STATUS=";
-    while (strncmp(text, "STATUS=", 7) == 0) {
-        ck_assert_int_eq(poll(&manager, 1, AWAIT_MS_MAX), 1);
-        ssize_t len = recv(manager.fd, text, sizeof(text) - 1, 0);
-        text[len > 0 ? len : 0] = '\0';
-    }
+    char text[512] = "";
+    ck_assert_int_eq(poll(&manager, 1, AWAIT_MS_MAX), 1);
+    ck_assert_int_gt(recv(manager.fd, text, sizeof(text) - 1, 0), 0);
     text[strcspn(text, "\n")] = '\0'; /* the time is not told here */
     ck_assert_str_eq(text, message);
 }

@@ -94,6 +94,7 @@ mix_modules() {
     local file name
     cp -r "$top/proto" "$work/modules"
     cp -r "$tree/tests" "$work/modules"
+    ln -s "$tree/daemon" "$work/modules/daemon" # some tests run examples of the released manual
     if [ -d "$tree/proto/go" ]; then
         rm "$work/modules/proto/go/"*_test.go
         cp "$tree/proto/go/"*_test.go "$work/modules/proto/go"
@@ -148,7 +149,7 @@ check_suites() {
     # shellcheck disable=SC2046 # a list
     summary=$(run_suites "$directory" $(sed -n "s/^$3 //p" "$lists/suites.txt"))
     again=$(list_breaks | cut -d ' ' -f 1 | sort -u)
-    list_breaks | sed 's/^/  repeat  /'
+    list_breaks | sort -u | sed 's/^/  repeat  /'
     # shellcheck disable=SC2086 # a list
     if [ -n "$again" ] && [ -z "$(JOBS=1 run_suites "$directory" $again)" ]; then
         summary= # they have not come to an end

@@ -29,5 +29,6 @@ debian_root() {
     debootstrap --variant=minbase --components="$component" --include="$packages" "$release" \
         "$root" "$uri" >"$root.log" 2>&1 || cannot "debootstrap failed, see $root.log"
     rm -rf "$root"/var/cache/apt/archives/*.deb "$root"/var/lib/apt/lists/*
+    echo '127.0.0.1 localhost' >>"$root/etc/hosts"
     echo "$packages" >"$root/packages"
 }

@@ -12,6 +12,7 @@
 #include "tests/lib/probe.h"
 
 #include <check.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -36,6 +37,9 @@ static const char *skip_package_of(const char *program)
         {"go", "golang-go"},
         {"node", "nodejs"},
         {"php", "php-cli"},
+        /* Without PHPUnit, its tests cannot report what else they need. */
+        {"phpunit", "phpunit php-fpm php-redis php-symfony-lock php-symfony-framework-bundle "
+                    "php-symfony-yaml php-laravel-framework"},
         {"redis-cli", "redis-tools"},
     };
     for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
@@ -59,6 +63,15 @@ void skip_unless_root(void)
     if (geteuid() != 0) {
         skip_for_lack_of("root");
     }
+}
+
+void skip_unless_localhost(void)
+{
+    struct addrinfo *addresses;
+    if (getaddrinfo("localhost", NULL, NULL, &addresses) != 0) {
+        skip_for_lack_of("the host name localhost");
+    }
+    freeaddrinfo(addresses);
 }
 
 void skip_unless_redis(struct redisContext *probe, int version)

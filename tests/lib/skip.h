@@ -23,6 +23,8 @@ _Noreturn void skip_for_packages(const char *packages);
 
 void skip_unless_program(const char *program);
 void skip_unless_root(void);
+/* A system without /etc/hosts might not resolve that name. */
+void skip_unless_localhost(void);
 /* `version` is 602 for Redis 6.2. */
 void skip_unless_redis(struct redisContext *probe, int version);
 /* Replicas, Sentinels and clusters need more permissions than $RLOCK_TEST_RIGHTS gives. */

@@ -12,6 +12,7 @@
 #include "tests/lib/nodes.h"
 #include "tests/lib/preload.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -444,6 +445,7 @@ START_TEST(test_tls)
     char more[SCRATCH_PATH_CAP + 32];
     struct certificate certificate;
     struct authority *authority = authority_new();
+    skip_unless_localhost();
     authority_issue(authority, "DNS:localhost", 3600, &certificate);
     nodes_start_tls(authority_path(authority), &certificate);
     snprintf(more, sizeof(more), "[tls]\nca_file = %s\n", authority_path(authority));

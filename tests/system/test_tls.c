@@ -9,6 +9,7 @@
 #include "tests/lib/authority.h"
 #include "tests/lib/port.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
 
 #include <arpa/inet.h>
 #include <openssl/pem.h>
@@ -249,6 +250,7 @@ END_TEST
  * which waits for the end of a line. */
 START_TEST(test_plain_text)
 {
+    skip_unless_localhost();
     char text[1024], heard[4096];
     tls_make_papers();
     int listener = tls_bind();

@@ -10,7 +10,6 @@
 #include "tests/lib/link_stage.h"
 #include "tests/lib/skip.h"
 
-#include <netdb.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -273,11 +272,7 @@ END_TEST
 /* "localhost" may first be ::1, without a listener: then the next address is tried. */
 START_TEST(test_name_is_resolved)
 {
-    struct addrinfo *addresses;
-    if (getaddrinfo("localhost", NULL, NULL, &addresses) != 0) {
-        skip_for_lack_of("the host name localhost");
-    }
-    freeaddrinfo(addresses);
+    skip_unless_localhost();
     link_stage_open_tcp();
     link_stage.config.host = "localhost";
     link_stage_open_up();

@@ -76,7 +76,8 @@ static const char *judge(const struct acl *acl, const struct wish *wish)
     return said;
 }
 
-#define NO_RULE "no: [acl] has no allow line for uid 1001 and this key"
+/* No account has the ids of these rows. Rules do not apply to the user who runs the test. */
+#define NO_RULE "no: [acl] has no allow line for uid 65521 and this key"
 #define TOO_LONG(max)                  \
     "no: the ttl must be at most " max \
     " ms for this key (max_ttl of the allow line in [acl] of rlockd.conf)"
@@ -86,51 +87,51 @@ static const struct {
     struct wish wish;
     const char *said;
 } judgements[] = {
-    {"", {1001, 1001, "a", 0}, "30000"},
-    {"", {1001, 1001, "a", 86400000}, "86400000"},
+    {"", {65521, 65521, "a", 0}, "30000"},
+    {"", {65521, 65521, "a", 86400000}, "86400000"},
     /* who */
-    {"1001 a", {1001, 1001, "a", 0}, "30000"},
-    {"1002 a", {1001, 1002, "a", 0}, NO_RULE},
-    {"@1002 a", {1001, 1002, "a", 0}, "30000"},
-    {"@1001 a", {1001, 1002, "a", 0}, NO_RULE},
-    {"* a", {1001, 1001, "a", 0}, "30000"},
-    {"root *", {1001, 1001, "a", 0}, NO_RULE},
-    {"1002 b max_ttl=1s max_locks=1", {0, 0, "a", 60000}, "60000"},
-    {"@0 a", {1001, 0, "a", 0}, "30000"},
+    {"65521 a", {65521, 65521, "a", 0}, "30000"},
+    {"65522 a", {65521, 65522, "a", 0}, NO_RULE},
+    {"@65522 a", {65521, 65522, "a", 0}, "30000"},
+    {"@65521 a", {65521, 65522, "a", 0}, NO_RULE},
+    {"* a", {65521, 65521, "a", 0}, "30000"},
+    {"root *", {65521, 65521, "a", 0}, NO_RULE},
+    {"65522 b max_ttl=1s max_locks=1", {0, 0, "a", 60000}, "60000"},
+    {"@0 a", {65521, 0, "a", 0}, "30000"},
     /* which keys */
-    {"* a", {1001, 1001, "ab", 0}, NO_RULE},
-    {"* ab", {1001, 1001, "a", 0}, NO_RULE},
-    {"* a*", {1001, 1001, "a", 0}, "30000"},
-    {"* a*", {1001, 1001, "ab", 0}, "30000"},
-    {"* ab*", {1001, 1001, "a", 0}, NO_RULE},
-    {"* a*", {1001, 1001, "ba", 0}, NO_RULE},
-    {"* *", {1001, 1001, "*", 0}, "30000"},
-    {"*  a \t b/*  c", {1001, 1001, "b/x", 0}, "30000"},
-    {"*  a \t b/*  c", {1001, 1001, "c", 0}, "30000"},
-    {"* a=b", {1001, 1001, "a=b", 0}, "30000"},
+    {"* a", {65521, 65521, "ab", 0}, NO_RULE},
+    {"* ab", {65521, 65521, "a", 0}, NO_RULE},
+    {"* a*", {65521, 65521, "a", 0}, "30000"},
+    {"* a*", {65521, 65521, "ab", 0}, "30000"},
+    {"* ab*", {65521, 65521, "a", 0}, NO_RULE},
+    {"* a*", {65521, 65521, "ba", 0}, NO_RULE},
+    {"* *", {65521, 65521, "*", 0}, "30000"},
+    {"*  a \t b/*  c", {65521, 65521, "b/x", 0}, "30000"},
+    {"*  a \t b/*  c", {65521, 65521, "c", 0}, "30000"},
+    {"* a=b", {65521, 65521, "a=b", 0}, "30000"},
     /* for how long */
-    {"* a max_ttl=10s", {1001, 1001, "a", 0}, "10000"},
-    {"* a max_ttl=1m", {1001, 1001, "a", 0}, "30000"},
-    {"* a max_ttl=10s", {1001, 1001, "a", 10000}, "10000"},
-    {"* a max_ttl=10s", {1001, 1001, "a", 10001}, TOO_LONG("10000")},
-    {"* a max_ttl=10s", {1001, 1001, "a", 30000}, TOO_LONG("10000")},
-    {"* a* max_ttl=10s\n1001 a max_ttl=20s", {1001, 1001, "a", 20001}, TOO_LONG("20000")},
-    {"1001 a max_ttl=20s\n* a* max_ttl=10s", {1001, 1001, "a", 20001}, TOO_LONG("20000")},
-    {"* a max_ttl=10s\n* a", {1001, 1001, "a", 60000}, "60000"},
-    {"* a\n* a max_ttl=10s", {1001, 1001, "a", 60000}, "60000"},
-    {"* a max_ttl=10s\n* b", {1001, 1001, "a", 60000}, TOO_LONG("10000")},
+    {"* a max_ttl=10s", {65521, 65521, "a", 0}, "10000"},
+    {"* a max_ttl=1m", {65521, 65521, "a", 0}, "30000"},
+    {"* a max_ttl=10s", {65521, 65521, "a", 10000}, "10000"},
+    {"* a max_ttl=10s", {65521, 65521, "a", 10001}, TOO_LONG("10000")},
+    {"* a max_ttl=10s", {65521, 65521, "a", 30000}, TOO_LONG("10000")},
+    {"* a* max_ttl=10s\n1001 a max_ttl=20s", {65521, 65521, "a", 20001}, TOO_LONG("20000")},
+    {"65521 a max_ttl=20s\n* a* max_ttl=10s", {65521, 65521, "a", 20001}, TOO_LONG("20000")},
+    {"* a max_ttl=10s\n* a", {65521, 65521, "a", 60000}, "60000"},
+    {"* a\n* a max_ttl=10s", {65521, 65521, "a", 60000}, "60000"},
+    {"* a max_ttl=10s\n* b", {65521, 65521, "a", 60000}, TOO_LONG("10000")},
     /* limits as people type them */
-    {"* a max_ttl = 10s max_locks = 5", {1001, 1001, "a", 0}, "10000 of 5"},
-    {"* a max_ttl= 10s max_locks =5", {1001, 1001, "a", 0}, "10000 of 5"},
-    {"* a max-ttl=10s MAX_LOCKS=5", {1001, 1001, "a", 0}, "10000 of 5"},
-    {"* a max_ttl = 10s", {1001, 1001, "10s", 0}, NO_RULE},
-    {"* max_speed max-ttl/*", {1001, 1001, "max-ttl/a", 0}, "30000"},
+    {"* a max_ttl = 10s max_locks = 5", {65521, 65521, "a", 0}, "10000 of 5"},
+    {"* a max_ttl= 10s max_locks =5", {65521, 65521, "a", 0}, "10000 of 5"},
+    {"* a max-ttl=10s MAX_LOCKS=5", {65521, 65521, "a", 0}, "10000 of 5"},
+    {"* a max_ttl = 10s", {65521, 65521, "10s", 0}, NO_RULE},
+    {"* max_speed max-ttl/*", {65521, 65521, "max-ttl/a", 0}, "30000"},
     /* how many */
-    {"* a max_locks=5", {1001, 1001, "a", 0}, "30000 of 5"},
-    {"* a* max_locks=5\n* a max_locks=6", {1001, 1001, "a", 0}, "30000 of 6"},
-    {"* a* max_locks=6\n* a max_locks=5", {1001, 1001, "a", 0}, "30000 of 6"},
-    {"* a max_locks=5\n* a* max_ttl=1s", {1001, 1001, "a", 0}, "30000"},
-    {"* a* max_ttl=1s\n* a max_locks=5 max_ttl=2s", {1001, 1001, "a", 0}, "2000"},
+    {"* a max_locks=5", {65521, 65521, "a", 0}, "30000 of 5"},
+    {"* a* max_locks=5\n* a max_locks=6", {65521, 65521, "a", 0}, "30000 of 6"},
+    {"* a* max_locks=6\n* a max_locks=5", {65521, 65521, "a", 0}, "30000 of 6"},
+    {"* a max_locks=5\n* a* max_ttl=1s", {65521, 65521, "a", 0}, "30000"},
+    {"* a* max_ttl=1s\n* a max_locks=5 max_ttl=2s", {65521, 65521, "a", 0}, "2000"},
 };
 
 START_TEST(test_judgements)
@@ -161,9 +162,9 @@ START_TEST(test_admins)
     ck_assert_int_eq(acl_set_admins(&acl, "no-such-user", fault), ACL_E_BAD);
     ck_assert_uint_eq(acl.n_admins, 2);
     ck_assert(acl.admins[0].kind == ACL_USER && acl.admins[1].kind == ACL_GROUP);
-    ck_assert_int_eq(acl_set_admins(&acl, "1001", fault), 0); /* in place of them */
+    ck_assert_int_eq(acl_set_admins(&acl, "65521", fault), 0); /* in place of them */
     ck_assert_uint_eq(acl.n_admins, 1);
-    ck_assert_uint_eq(acl.admins[0].id, 1001);
+    ck_assert_uint_eq(acl.admins[0].id, 65521);
     acl_deinit(&acl);
 }
 END_TEST

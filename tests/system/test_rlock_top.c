@@ -214,12 +214,12 @@ END_TEST
 START_TEST(test_long_and_strange_keys)
 {
     struct winsize size = {.ws_row = 8, .ws_col = 60};
-    struct command *tmux = tmux_start();
     char key[301];
     memset(key, 'x', sizeof(key) - 1);
     key[sizeof(key) - 1] = '\0';
     client_lock(top_holder, key);
     client_lock(top_holder, "a\xe2\x80\xae漢字漢字漢字漢字漢字漢字漢字漢字漢字漢字漢字漢字");
+    struct command *tmux = tmux_start(); /* it would count later grants */
     tmux_expect("*\na?漢字漢字漢字漢字漢…        0      0  *\n*\nxxxxxxxxxxxxxxxxxxxxx…       0 *");
     ck_assert_int_eq(ioctl(tmux->out_fd, TIOCSWINSZ, &size), 0);
     tmux_expect("rlockd, *\n"

@@ -269,6 +269,9 @@ static void handle_hello(const struct call *call)
     if (call->message->closes_for_good || call->message->name != NULL) {
         call->session->closes_for_good = call->message->closes_for_good;
     }
+    if (call->message->until_exit) {
+        lifetime_keep_until_exit(call->session);
+    }
     if (call->message->grace_ms >= 0) {
         lifetime_extend(call->session, call->message->grace_ms);
     }

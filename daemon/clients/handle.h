@@ -18,6 +18,7 @@ struct call {
     struct request *request;   /* NULL: a notification */
     uint64_t lock_id;          /* the lock of a named session that the call is about; 0: none */
     bool only_repeats;         /* see struct ev_claim */
+    bool resumes;              /* a `hello` that has returned to an existing session */
     struct rights_quota quota; /* of a claim */
     struct buf keys;           /* of a claim for several keys, in the form of EV_CLAIM */
 };

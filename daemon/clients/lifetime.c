@@ -15,6 +15,7 @@
 #include "daemon/clients/status/refusal.h"
 #include "daemon/clients/status/session_history.h"
 #include "daemon/clients/status/watch.h"
+#include "daemon/core/broker.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -117,13 +118,25 @@ static void lifetime_keep_unsent(struct session *session, bool is_mid_line)
     session->is_kept = true;
 }
 
-/* There is no grace if no process is left that could come back. */
 static int64_t lifetime_grace_end_ms(const struct session *session)
 {
-    return session->has_process_ended ? 0 : clock_now_ms() + session->grace_ms;
+    /* No process is left that could come back. */
+    if (session->has_process_ended) {
+        return 0;
+    }
+    /* The client has asked for no bound, and the watch reports the end of its process. */
+    if (session->lasts_until_exit && session->watch != NULL) {
+        return DEADLINE_NEVER;
+    }
+    return clock_now_ms() + session->grace_ms;
 }
 
-static void lifetime_go_away(struct session *session)
+enum lifetime_cause {
+    LIFETIME_LEFT,    /* the client has closed the connection, or uses another one */
+    LIFETIME_CUT_OFF, /* the daemon has dropped the connection */
+};
+
+static void lifetime_go_away(struct session *session, enum lifetime_cause cause)
 {
     struct batch *batch, *next;
     struct request *request;
@@ -147,8 +160,34 @@ static void lifetime_go_away(struct session *session)
             session_close_batch(session, batch);
         }
     }
-    heap_set(&session->set->due, &session->until, lifetime_grace_end_ms(session));
+    if (cause == LIFETIME_CUT_OFF) {
+        lifetime_cut_off(session);
+    } else {
+        heap_set(&session->set->due, &session->until, lifetime_grace_end_ms(session));
+    }
     session_printed(session);
+}
+
+void lifetime_cut_off(struct session *session)
+{
+    struct session_set *set = session->set;
+    int64_t end_ms = lifetime_grace_end_ms(session);
+    if (!session->has_process_ended) {
+        int64_t valid_ms = broker_session_valid_until(set->broker, session->id, clock_now_ms());
+        end_ms = valid_ms > end_ms ? valid_ms : end_ms;
+    }
+    heap_set(&set->due, &session->until, end_ms);
+}
+
+void lifetime_keep_until_exit(struct session *session)
+{
+    if (session->state != SESSION_CONNECTED || session->lasts_until_exit) {
+        return;
+    }
+    session->lasts_until_exit = true;
+    if (session->token[0] != '\0') {
+        session_make_durable(session);
+    }
 }
 
 void lifetime_extend(struct session *session, int64_t grace_ms)
@@ -229,7 +268,7 @@ struct session *lifetime_resume(struct session *visitor, const char *token, size
         return NULL;
     }
     if (session->conn != NULL) {
-        lifetime_go_away(session);
+        lifetime_go_away(session, LIFETIME_LEFT);
     }
     heap_clear(&set->due, &session->until);
     lifetime_exchange_process(session, visitor);
@@ -273,7 +312,7 @@ static void lifetime_on_conn_end(void *owner, enum conn_end why)
     bool may_return = session->token[0] != '\0' && why != CONN_END_DIED &&
                       !(session->closes_for_good && has_closed);
     if (may_return) {
-        lifetime_go_away(session);
+        lifetime_go_away(session, has_closed ? LIFETIME_LEFT : LIFETIME_CUT_OFF);
     } else if (is_half_open) {
         lifetime_leave(session, /* has_said_bye= */ false);
     } else {

@@ -34,6 +34,12 @@ void lifetime_watch(struct session *session, int death_fd);
 
 /* Keeps the client's locks and requests for `grace_ms` after its connection has ended. */
 void lifetime_extend(struct session *session, int64_t grace_ms);
+/* Keeps them beyond the grace, for as long as the client's process is watched and lives. */
+void lifetime_keep_until_exit(struct session *session);
+/* Sets the end of a session that is away because the daemon has ended its connection. Its client
+ * might not have noticed that, and relies on the validity that it was told last. So the session
+ * lasts until then, even if the grace is shorter. The core must have the session's grants. */
+void lifetime_cut_off(struct session *session);
 /* The session with this token gets the connection of `visitor`, whose own session ends. NULL if
  * there is no such session. The reply to the next request tells the client the state of its
  * locks. */

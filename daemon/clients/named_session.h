@@ -12,7 +12,8 @@
 
 /* Gives the connection of `visitor` to the session with this name, or the name to `visitor` if
  * there is no such session. Returns the session that has the connection. Returns NULL and sets
- * `ret_fault` if the connection cannot have this name. */
+ * `ret_fault` if the connection cannot have this name. The output of a session that was resumed is
+ * kept until session_deliver_kept(), so that no notification overtakes the reply to `hello`. */
 struct session *named_session_enter(struct session *visitor, const char *name, size_t name_len,
                                     const char **ret_fault);
 /* Makes the session follow the rules of named sessions. */

@@ -334,14 +334,13 @@ struct buf *session_open_reply(struct request *request)
 
 void session_drop_kept(struct session *session)
 {
-    session->is_kept = false;
     buf_deinit(&session->kept);
     buf_deinit(&session->lost);
 }
 
-/* Sends the output that was kept for the client, after the reply to `resume`. */
-static void session_deliver(struct session *session)
+void session_deliver_kept(struct session *session)
 {
+    session->is_kept = false;
     buf_append(&session->out, buf_bytes(&session->kept), session->kept.len);
     session_drop_kept(session);
 }
@@ -424,7 +423,7 @@ void session_close_reply(struct request *request)
         buf_append(resumes ? &session->out : session_out(session), "\n", 1);
     }
     if (resumes) {
-        session_deliver(session);
+        session_deliver_kept(session);
     }
     session_finish(session);
     session_printed(session);

@@ -133,11 +133,12 @@ struct session {
     struct buf out;   /* output that the connection sends next */
     struct buf kept;  /* output kept for the client while it is away */
     struct buf lost;  /* locks that it has lost meanwhile, for the reply to `resume` */
-    bool is_kept;     /* output goes to `kept`, until the reply to `resume` */
+    bool is_kept;     /* output goes to `kept`, until the reply to the `hello` that resumes */
     size_t n_charged; /* bytes charged to the user for input and output */
 
     char token[SESSION_TOKEN_LEN + 1]; /* for `resume`; "": cannot be resumed */
     int64_t grace_ms;                  /* how long it outlives its connection */
+    bool lasts_until_exit;             /* a watched process can return after the grace, too */
     struct timer until;                /* when it ends, if that is known */
 
     UT_hash_handle hh, hh_token;
@@ -231,5 +232,7 @@ void session_finish(struct session *session);
 void session_end_request(struct request *request);
 /* The same for all requests and batches of the session. */
 void session_end_requests(struct session *session);
-/* Drops the output that was kept while the client was away, and keeps no more. */
+/* Drops the output that was kept while the client was away. */
 void session_drop_kept(struct session *session);
+/* Sends the output that was kept for the client, and keeps no more. */
+void session_deliver_kept(struct session *session);

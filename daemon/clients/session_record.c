@@ -14,6 +14,15 @@
 
 enum { SESSION_RECORD_DETACHED = -1 /* in place of grace_ms */ };
 
+/* Ends the journal's record of a session with `until_exit`. Daemons before 0.4.0 ignore it. */
+struct session_record_exit {
+    int64_t uptime_s; /* from process_uptime_s(), while the session's process was watched */
+};
+
+static const struct record_field exit_fields[] = {
+    RECORD_FIELD(struct session_record_exit, uptime_s),
+};
+
 void session_record_write(const struct session *session, struct buf *out)
 {
     record_write_int(out, (int64_t)session->id);
@@ -61,7 +70,7 @@ void session_record_await(struct session *session)
     }
 }
 
-void session_record_restore(struct session_set *set, struct record_input *in)
+struct session *session_record_restore(struct session_set *set, struct record_input *in)
 {
     struct session *session = session_record_read(set, in);
     if (session != NULL) {
@@ -71,6 +80,7 @@ void session_record_restore(struct session_set *set, struct record_input *in)
             process_look_up(&session->process); /* before somebody asks for it */
         }
     }
+    return session;
 }
 
 /* The process of any other session still runs when the next daemon starts, so that daemon can look
@@ -86,7 +96,24 @@ bool session_record_write_durable(const struct session_set *set, uint64_t id, st
         session_record_write_command(session, out);
     }
     record_write_int(out, 0);
+    if (session->lasts_until_exit) {
+        RECORD_WRITE(out, exit_fields, &(struct session_record_exit){process_uptime_s()});
+    }
     return true;
+}
+
+void session_record_restore_durable(struct session_set *set, struct record_input *in)
+{
+    struct session_record_exit saved = {0};
+    struct session *session = session_record_restore(set, in);
+    session_record_read_commands(set, in);
+    if (session == NULL || in->at == in->end) {
+        return;
+    }
+    RECORD_READ(in, exit_fields, &saved);
+    /* Another process can have got the pid while no daemon ran, as in a container that restarts.
+     * That process never releases the locks, so the grace must end the session. */
+    session->lasts_until_exit = !process_has_started_after(&session->process, saved.uptime_s);
 }
 
 bool session_record_exists(const struct session_set *set, uint64_t id)
@@ -100,9 +127,12 @@ bool session_record_is_detached(const struct session_set *set, uint64_t id)
     return session != NULL && session->state == SESSION_DETACHED;
 }
 
-void session_record_end_unused(struct session_set *set)
+void session_record_finish(struct session_set *set)
 {
     for (struct session *session = set->all; session != NULL; session = session->hh.next) {
+        if (session->state == SESSION_AWAY) {
+            lifetime_cut_off(session);
+        }
         session_end_idle(session);
     }
 }

@@ -16,16 +16,18 @@ struct session *session_record_read(struct session_set *set, struct record_input
 /* Gives a new session without a connection its state: its client is away, or it is a detached lock
  * and has none. */
 void session_record_await(struct session *session);
-/* Calls the two functions above, for the journal. A session that exists is skipped. */
-void session_record_restore(struct session_set *set, struct record_input *in);
+/* Calls the two functions above, for the journal. A session that exists is skipped: NULL. */
+struct session *session_record_restore(struct session_set *set, struct record_input *in);
 
-/* The journal's record of a session: the above, and the command line of a detached lock. Returns
- * false if there is no such session, or it cannot be resumed. */
+/* The journal's record of a session: the above, the command line of a detached lock, and
+ * `until_exit`. Returns false if there is no such session, or it cannot be resumed. */
 bool session_record_write_durable(const struct session_set *set, uint64_t id, struct buf *out);
+void session_record_restore_durable(struct session_set *set, struct record_input *in);
 bool session_record_exists(const struct session_set *set, uint64_t id);
 bool session_record_is_detached(const struct session_set *set, uint64_t id);
-/* Ends the restored sessions that have no lock. */
-void session_record_end_unused(struct session_set *set);
+/* Sets the end of each restored session, once the core has the grants. Sessions without a lock end
+ * at once. */
+void session_record_finish(struct session_set *set);
 
 /* The first writes the command line of a session's process, if known. The second reads all of them,
  * up to a 0 or the end. So lists can show the command of a process that has ended by the next run.

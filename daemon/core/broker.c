@@ -408,6 +408,22 @@ int64_t broker_needs_session_until(const struct broker *broker, uint64_t session
     return until_ms;
 }
 
+int64_t broker_session_valid_until(const struct broker *broker, uint64_t session_id, int64_t now_ms)
+{
+    const struct session_claims *session = broker_find_session(broker, session_id);
+    const struct claim *claim;
+    int64_t until_ms = 0;
+    if (session == NULL) {
+        return 0;
+    }
+    DL_FOREACH2 (session->claims, claim, own_next) {
+        if (claim_is_reported(claim)) {
+            until_ms = timing_max(until_ms, emit_valid_until_at(broker, claim, now_ms));
+        }
+    }
+    return until_ms;
+}
+
 int64_t broker_valid_until(const struct broker *broker, const struct claim *grant)
 {
     return emit_valid_until(broker, grant);

@@ -75,6 +75,10 @@ size_t broker_count_held(const struct broker *broker, uint64_t session_id);
 /* When the session can end without cutting a lock short: DEADLINE_NEVER while it holds a lock or
  * waits for one, else when its last revoked grant expires, and 0 if it has no claim. */
 int64_t broker_needs_session_until(const struct broker *broker, uint64_t session_id);
+/* The latest validity that the session's client can have been told until `now_ms`; 0 if it has no
+ * grant. The broker need not know the time yet. */
+int64_t broker_session_valid_until(const struct broker *broker, uint64_t session_id,
+                                   int64_t now_ms);
 const struct session_claims *broker_find_session(const struct broker *broker, uint64_t session_id);
 /* Until when the grant's holder may rely on it, if it hears nothing more. The lease may last longer
  * than was asked for, but the next renewal may shorten it. Without auto_refresh, the grant's own

@@ -11,6 +11,8 @@
 
 /* See broker_valid_until(). */
 int64_t emit_valid_until(const struct broker *broker, const struct claim *grant);
+/* The same if the time is `now_ms`. */
+int64_t emit_valid_until_at(const struct broker *broker, const struct claim *grant, int64_t now_ms);
 /* Describes the grants of a held lock, given its first claim. Returns their number. */
 size_t emit_describe_lock(const struct broker *broker, const struct claim *first,
                           struct fx_grant ret[MULTI_LOCK_KEYS_MAX]);

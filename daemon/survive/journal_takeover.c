@@ -57,8 +57,7 @@ static bool journal_takeover_record(struct journal_takeover *takeover, enum jour
     }
     switch (kind) {
     case JOURNAL_SESSION:
-        session_record_restore(journal->sessions, in);
-        session_record_read_commands(journal->sessions, in);
+        session_record_restore_durable(journal->sessions, in);
         return !in->is_bad;
     case JOURNAL_LEASE:
         return journal_takeover_lease(takeover, number, in);
@@ -102,7 +101,7 @@ static bool journal_takeover_v0_1_key(struct journal_takeover *takeover, struct 
 {
     struct journal *journal = takeover->journal;
     while (record_read_int(in) != 0) {
-        session_record_restore(journal->sessions, in);
+        (void)session_record_restore(journal->sessions, in);
     }
     while (lease_values_read_one(journal->values, in)) {
     }
@@ -212,7 +211,7 @@ void journal_takeover_start(struct journal *journal)
     }
     journal_takeover_read(&takeover);
     journal_record_finish(&takeover.reader);
-    session_record_end_unused(journal->sessions);
+    session_record_finish(journal->sessions);
     journal_takeover_rewrite(&takeover);
 }
 

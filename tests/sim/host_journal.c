@@ -44,7 +44,7 @@ bool session_record_is_detached(const struct session_set *set, uint64_t id)
     return false;
 }
 
-void session_record_end_unused(struct session_set *set)
+void session_record_finish(struct session_set *set)
 {
     (void)set;
 }
@@ -73,7 +73,13 @@ bool history_restore_archived(struct history *history, uint64_t number, const ch
     return true;
 }
 
-void session_record_restore(struct session_set *set, struct record_input *in)
+struct session *session_record_restore(struct session_set *set, struct record_input *in)
+{
+    (void)set, (void)in;
+    return NULL;
+}
+
+void session_record_restore_durable(struct session_set *set, struct record_input *in)
 {
     (void)set, (void)in;
 }

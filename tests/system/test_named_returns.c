@@ -134,6 +134,38 @@ START_TEST(test_a_lock_that_was_granted_meanwhile)
 }
 END_TEST
 
+/* The daemon reads another client's request and the `hello` in one turn, so the core emits `wanted`
+ * before it has answered the `hello`. */
+START_TEST(test_no_notification_overtakes_the_reply_to_hello)
+{
+    struct client *client = named_client(), *other = scene_client();
+    named_ask(client, 1, "lock", "{'key':'k','wanted':true}");
+    (void)client_expect_result(client, 1);
+    session_cut(client);
+    client = scene_client();
+    client_expect_nothing(client);
+    client_expect_nothing(other);
+    rlockd_signal(scene.rlockd, SIGSTOP);
+    (void)client_ask(other, _i == 0 ? "lock" : "force_unlock", "{'key':'k'}");
+    int id = client_ask(client, "hello", NAMED_HELLO);
+    rlockd_signal(scene.rlockd, SIGCONT);
+    ck_assert_ptr_null(json_object_get(client_expect_result(client, id), "resumed"));
+}
+END_TEST
+
+START_TEST(test_notifications_follow_a_hello_without_an_id)
+{
+    struct client *client = named_client();
+    (void)named_lock(client, 1, "k");
+    session_cut(client);
+    client = scene_client();
+    client_tell(client, "hello", NAMED_HELLO);
+    client_expect_nothing(client);
+    (void)client_call(scene_client(), "force_unlock", "{'key':'k'}");
+    (void)client_expect_notice(client, "lost");
+}
+END_TEST
+
 START_TEST(test_a_lost_lock_is_not_granted_anew)
 {
     struct client *client = named_client();
@@ -310,6 +342,8 @@ Suite *test_named_returns_suite(void)
     tcase_add_loop_test(tcase, test_a_grant_comes_again, 0, N_RETURNS_BREAKS);
     tcase_add_loop_test(tcase, test_a_request_keeps_its_place, 0, RETURNS_KILL);
     tcase_add_test(tcase, test_a_lock_that_was_granted_meanwhile);
+    tcase_add_loop_test(tcase, test_no_notification_overtakes_the_reply_to_hello, 0, 2);
+    tcase_add_test(tcase, test_notifications_follow_a_hello_without_an_id);
     tcase_add_loop_test(tcase, test_a_lost_lock_is_not_granted_anew, 0, N_RETURNS_BREAKS);
     tcase_add_test(tcase, test_a_loss_that_the_client_never_saw_is_a_new_request);
     tcase_add_loop_test(tcase, test_other_requests_end_with_the_connection, 0, RETURNS_KILL);

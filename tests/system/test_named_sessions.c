@@ -34,6 +34,22 @@ START_TEST(test_hello_tells_no_secret)
 }
 END_TEST
 
+START_TEST(test_hello_tells_where_the_keys_are)
+{
+    const json_t *defaults = json_object_get(client_query(scene_client(), "hello"), "defaults");
+    ck_assert_str_eq(member_text(defaults, "prefix"), "");
+    ck_assert_int_eq(member_int(defaults, "database"), 0);
+
+    char url[SCRATCH_PATH_CAP + 8];
+    (void)snprintf(url, sizeof(url), "%s?db=3", redis_server_socket(scene.redis));
+    struct rlockd *other = rlockd_start(url, "[lease]\nprefix = app:\n");
+    defaults = json_object_get(client_query(client_open(other->socket_path), "hello"), "defaults");
+    ck_assert_str_eq(member_text(defaults, "prefix"), "app:");
+    ck_assert_int_eq(member_int(defaults, "database"), 3);
+    rlockd_free(other);
+}
+END_TEST
+
 static const struct {
     const char *method, *params, *message;
 } named_mistakes[] = {
@@ -564,6 +580,7 @@ Suite *test_named_sessions_suite(void)
     Suite *suite = suite_create("named_sessions");
     TCase *tcase = scene_case(suite, "rules", scene_open_still_default);
     tcase_add_test(tcase, test_hello_tells_no_secret);
+    tcase_add_test(tcase, test_hello_tells_where_the_keys_are);
     tcase_add_loop_test(tcase, test_mistakes, 0,
                         sizeof(named_mistakes) / sizeof(named_mistakes[0]));
     tcase_add_test(tcase, test_other_connections_have_no_lock_ids);

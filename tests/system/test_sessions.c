@@ -531,6 +531,7 @@ START_TEST(test_who_stays_away_has_nothing)
     int64_t fence = client_lock(session_client(&token, SESSION_SHORT_MS), "k");
     session_stop(session_signals[_i]);
     session_start();
+    scene_pass_ms(29700); /* the validity that the client was told */
     scene_pace_clock();
     ck_assert_int_gt(client_lock(scene_client(), "k"), fence);
     session_expect_none(scene_client(), token.text);

@@ -136,10 +136,14 @@ START_TEST(test_a_longer_grace_survives)
 {
     struct token token;
     struct client *client = session_client(&token, 1000);
-    (void)client_lock(client, "k");
+    client_call(client, "lock", "{'key':'k','ttl_ms':20000}");
     (void)session_begin(client, SESSION_LONG_MS);
     told_restart(told_signals[_i]);
-    scene_pass_ms(5000);
+    scene_pass_ms(10000);
+    client = scene_client();
+    AWAIT(member_int(json_object_get(client_call(client, "inspect", "{'key':'k'}"), "lease"),
+                     "remaining_ms") > 10000);
+    scene_pass_ms(11000); /* beyond the validity that the client was told */
     told_expect_held("k");
     ck_assert_uint_eq(told_count(session_resume(scene_client(), token), "held"), 1);
 }
@@ -149,7 +153,7 @@ START_TEST(test_a_shorter_grace_survives)
 {
     struct token token;
     struct client *client = session_client(&token, SESSION_LONG_MS);
-    (void)client_lock(client, "k");
+    client_call(client, "lock", "{'key':'k','ttl_ms':1500}"); /* its validity ends early, too */
     (void)session_begin(client, 1000);
     told_restart(told_signals[_i]);
     scene_pass_ms(2000);

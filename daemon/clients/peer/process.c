@@ -13,12 +13,17 @@
 #include "daemon/base/text.h"
 #include "daemon/clients/peer/cmdline.h"
 
+#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/sysinfo.h>
 #include <unistd.h>
 
 enum { PROCESS_LINE_CAP = 768, PROCESS_TEXT_CAP = 400 };
+
+/* /proc/PID/stat: room for its line, and the numbers of two fields as in proc(5). */
+enum { PROCESS_STAT_CAP = 1024, PROCESS_STAT_NAME = 2, PROCESS_STAT_START = 22 };
 
 void process_open(struct process *process, struct user_set *users, const struct creds *creds)
 {
@@ -84,6 +89,34 @@ void process_log(struct process *process, enum account_log kind, enum log_level 
     va_end(args);
     process_print(process, text);
     log_due(limit, level, "%s %s", line, text);
+}
+
+/* --- its start -------------------------------------------------------------------------------- */
+
+int64_t process_uptime_s(void)
+{
+    struct sysinfo info = {0};
+    (void)sysinfo(&info); /* cannot fail */
+    return info.uptime;
+}
+
+bool process_has_started_after(const struct process *process, int64_t uptime_s)
+{
+    char path[32], text[PROCESS_STAT_CAP];
+    snprintf(path, sizeof(path), "/proc/%d/stat", (int)process->creds.pid);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    ssize_t len = read(fd, text, sizeof(text) - 1);
+    close(fd);
+    text[len > 0 ? len : 0] = '\0';
+    /* The name is in parentheses, and can contain any character. */
+    const char *field = strrchr(text, ')');
+    for (int i = PROCESS_STAT_NAME; i < PROCESS_STAT_START && field != NULL; i++) {
+        field = strchr(field + 1, ' ');
+    }
+    return field != NULL && strtoll(field, NULL, 10) > uptime_s * sysconf(_SC_CLK_TCK);
 }
 
 /* --- its end ---------------------------------------------------------------------------------- */

@@ -30,6 +30,12 @@ void process_look_up(struct process *process);
  * neither can be read. */
 const char *process_cmdline(struct process *process);
 
+/* The seconds since the boot, rounded up, on the clock by which the kernel dates processes. */
+int64_t process_uptime_s(void);
+/* Whether the process that has the pid now is known to have started after that time. This can
+ * block, so it is only for the daemon's start. */
+bool process_has_started_after(const struct process *process, int64_t uptime_s);
+
 /* Logs a message with name=value pairs, followed by the process and its user. Limited for each kind
  * and user. */
 void process_log(struct process *process, enum account_log kind, enum log_level level,

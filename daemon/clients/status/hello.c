@@ -15,6 +15,8 @@
 #include "daemon/core/broker.h"
 #include "daemon/core/key.h"
 
+#include <string.h>
+
 /* ,"session":{...} */
 static void hello_print_session(struct buf *out, const struct session *session)
 {
@@ -104,7 +106,8 @@ void hello_print(struct buf *out, const struct request *request)
     const struct session_set *sessions = session->set;
     const struct session_config *config = &sessions->config;
     const struct terms *defaults = &config->defaults;
-    struct print print = print_buf_open(out, PRINT_ROOM);
+    size_t prefix_len = strlen(config->prefix);
+    struct print print = print_buf_open(out, PRINT_ROOM + print_buf_room(prefix_len));
     rpc_print_open(&print, request->wire_id, "result");
     print_literal(&print, "{\"server\":\"rlockd\"");
     print_optional(&print, "version", config->version);
@@ -120,6 +123,9 @@ void hello_print(struct buf *out, const struct request *request)
     /* released clients accept new members here, but not in the result itself */
     print_number(&print, "now_ms", clock_now_ms());
     print_optional(&print, "describe", hello_describe(config));
+    print_member(&print, "prefix", config->prefix, prefix_len);
+    print_number(&print, "database", config->database);
+    print_json(&print, "until_exit", "false");
     print_literal(&print, "},\"limits\":{");
     print_number(&print, "connections", config->connections_max);
     print_number(&print, "connections_per_user", config->connections_per_user_max);
@@ -135,7 +141,7 @@ void hello_print(struct buf *out, const struct request *request)
     if (has_session && (request->hello.wants_session || request->hello.resumes)) {
         hello_print_session(out, session);
     }
-    if (request->hello.resumes) {
+    if (request->hello.resumes && !session->is_named) {
         hello_print_return(out, session);
     }
     print = print_buf_open(out, PRINT_ROOM);

@@ -183,16 +183,26 @@ void claim_release(struct rlock *lock)
     if (lock->state == RLOCK_WAITING) {
         lock->at_least_ms = 0; /* the program has not used a grant that it has never seen */
     }
-    if (lock->is_claimed && client->end_error.code == 0) {
+    if (lock->is_claimed && client->end_error.code == 0 && !client_is_foreign(client)) {
         if (client->session.state != SESSION_NAMED) {
             r = claim_release_by_key(lock);
         }
         if (r == 0 && client_has_session(client)) {
-            r = send_release(client, lock->id, lock->at_least_ms);
+            int64_t ttl_ms = lock->is_given_up ? 0 : lock->ttl_ms; /* its lease has expired */
+            r = send_release(client, lock->id, lock->at_least_ms, ttl_ms);
         }
     }
     if (r != 0) {
         stream_fail(&client->stream, -r);
     }
     claim_forget(lock);
+}
+
+void claim_free(struct rlock *lock)
+{
+    struct rlock_client *client = lock->client;
+    client_pin(client);
+    claim_release(lock);
+    lock_discard(&client->locks, lock);
+    client_unpin(client);
 }

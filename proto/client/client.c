@@ -13,6 +13,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 void client_end(struct rlock_client *client, const struct rlock_error *error)
 {
@@ -22,6 +23,13 @@ void client_end(struct rlock_client *client, const struct rlock_error *error)
         strcpy(client->end_error.reason, "disconnected");
     }
     stream_end(&client->stream);
+}
+
+/* The pid is compared at each call, because not every kind of fork runs the handlers of
+ * pthread_atfork(3). */
+bool client_is_foreign(const struct rlock_client *client)
+{
+    return client->pid != getpid() && !client->is_shared;
 }
 
 bool client_has_session(const struct rlock_client *client)
@@ -44,6 +52,10 @@ void client_describe(const struct rlock_client *client, int code, struct rlock_e
 
 int client_check(struct rlock_client *client)
 {
+    if (client_is_foreign(client)) {
+        return client_fail(client, -EPERM,
+                           "the client belongs to another process; open a new one after fork()");
+    }
     if (client->end_error.code != 0) {
         client->error = client->end_error;
     }
@@ -64,6 +76,7 @@ int client_fail_not_held(struct rlock *lock)
     }
     error_set(error, RLOCK_E_NOT_HELD, NULL);
     (void)snprintf(error->why, sizeof(error->why), "%s", why);
+    (void)snprintf(error->key, sizeof(error->key), "%s", lock->keys[lock->lost_key].name);
     return RLOCK_E_NOT_HELD;
 }
 
@@ -107,8 +120,9 @@ void client_lose(struct rlock *lock, const char *key, const char *reason, const 
 {
     struct rlock_event event = {.type = RLOCK_EVENT_LOST, .reason = reason, .message = message};
     size_t index = lock_key_index(lock, key);
+    lock->lost_key = index < lock->n_keys ? index : 0;
     lock_leave(lock, RLOCK_LOST, reason);
-    client_tell(lock, index < lock->n_keys ? index : 0, event);
+    client_tell(lock, lock->lost_key, event);
 }
 
 void rlock_on_event(struct rlock_client *client, rlock_event_fn fn, void *ctx)
@@ -118,6 +132,16 @@ void rlock_on_event(struct rlock_client *client, rlock_event_fn fn, void *ctx)
 }
 
 /* ---- accessors ---- */
+
+bool rlock_sure(const struct rlock *lock)
+{
+    return lock != NULL && lock_is_sure(lock) && !client_is_foreign(lock->client);
+}
+
+enum rlock_state rlock_state(const struct rlock *lock)
+{
+    return lock_is_held(lock) && client_is_foreign(lock->client) ? RLOCK_LOST : lock->state;
+}
 
 int rlock_fd(const struct rlock_client *client)
 {

@@ -43,6 +43,15 @@ void flight_remove(struct flights *flights, struct flight *flight)
     free(flight);
 }
 
+int64_t flight_longest_ttl_ms(const struct flights *flights)
+{
+    int64_t ttl_ms = 0;
+    for (const struct flight *flight = flights->all; flight != NULL; flight = flight->hh.next) {
+        ttl_ms = flight->ttl_ms > ttl_ms ? flight->ttl_ms : ttl_ms;
+    }
+    return ttl_ms;
+}
+
 void flight_set_wait(struct flight *flight, struct flight_wait *wait)
 {
     if (flight->wait != NULL) {

@@ -34,6 +34,8 @@ struct flight {
     enum flight_kind kind;
     int64_t lock_id;          /* the lock that gets the outcome; 0: none */
     int64_t sent_at_ms;       /* 0: the request has not been sent yet */
+    int n_writes;             /* on how many connections it has been written */
+    int64_t ttl_ms;           /* of the held lock that a FLIGHT_UNLOCK ends; otherwise 0 */
     bool is_abandoned;        /* the program is not told the outcome */
     struct flight_wait *wait; /* NULL: an event reports the outcome */
     UT_hash_handle hh;
@@ -53,6 +55,10 @@ struct flight *flight_add(struct flights *flights, const struct flight *model);
 /* NULL: there is none with that id. */
 struct flight *flight_find(const struct flights *flights, int64_t id);
 void flight_remove(struct flights *flights, struct flight *flight);
+
+/* The longest ttl among the unlocks in flight: for that long, a daemon that starts can have one of
+ * their locks. */
+int64_t flight_longest_ttl_ms(const struct flights *flights);
 
 /* Sets the blocking call that waits for the flight's reply; NULL ends the wait. */
 void flight_set_wait(struct flight *flight, struct flight_wait *wait);

@@ -218,7 +218,8 @@ static void reply_to_unlock(struct reply *reply)
         return;
     }
     /* A daemon that has restarted does not remember an unlock that it had carried out. */
-    if (reply_is_not_held(reply, "no_session") && lock->was_sure_at_unlock) {
+    bool is_repeated = reply->flight.n_writes > 1;
+    if (reply_is_not_held(reply, "no_session") && is_repeated && lock->was_sure_at_unlock) {
         reply->error.code = 0;
     }
     if (lock->reason[0] == '\0' || lock_is_revoked(lock)) {
@@ -270,6 +271,11 @@ static void reply_init(struct rlock_client *client, const struct flight *flight,
     ret->error.code = 0;
     if (result == NULL) {
         ret->error = *error;
+    }
+    /* The daemon names no key if the request has named the lock by its id. */
+    if (ret->error.code == RLOCK_E_NOT_HELD && ret->error.key[0] == '\0' && ret->lock != NULL) {
+        (void)snprintf(ret->error.key, sizeof(ret->error.key), "%s",
+                       ret->lock->keys[ret->lock->lost_key].name);
     }
     if (reply_is_not_held(ret, "unknown")) { /* programs know this case by another name */
         strcpy(ret->error.why, "no_session");

@@ -23,6 +23,7 @@ enum {
     SESSION_PAUSE_MS_MIN = 8, /* before the second attempt to connect; doubles after each */
     SESSION_DOUBLINGS_MAX = 6,
     SESSION_WAIT_MS = 30000, /* assumed until `hello` reports the daemon's default */
+    SESSION_LATE_MS = 1000,  /* an attempt that is this late was delayed by the program */
 };
 
 /* ---- the beginning and the end ---- */
@@ -50,10 +51,24 @@ int session_begin(struct rlock_client *client)
     return 0;
 }
 
-/* Opens a new connection, and sends `hello`. False: there is no connection. */
+/* Unlocks do not wait for the reply to `hello`, because the program might never read that reply. */
+static int session_send_unlocks(struct rlock_client *client)
+{
+    int r = 0;
+    for (struct flight *flight = client->flights.all; r == 0 && flight != NULL;
+         flight = flight->hh.next) {
+        if (flight->kind == FLIGHT_UNLOCK) {
+            r = send_again(client, flight, NULL);
+        }
+    }
+    return r;
+}
+
+/* Opens a new connection, and sends `hello` and the unlocks. False: there is no connection. */
 static bool session_connect(struct rlock_client *client)
 {
-    if (stream_reconnect(&client->stream) != 0 || send_hello(client) != 0) {
+    if (stream_reconnect(&client->stream) != 0 || send_hello(client) != 0 ||
+        session_send_unlocks(client) != 0) {
         stream_hang_up(&client->stream);
         return false;
     }
@@ -63,14 +78,20 @@ static bool session_connect(struct rlock_client *client)
 
 /* Closing the connection ends the session, too, but the daemon takes that for a crash, and applies
  * lock.rest_after_loss. */
-void session_end(struct rlock_client *client)
+bool session_end(struct rlock_client *client)
 {
+    struct stream *stream = &client->stream;
     if (!client_has_session(client)) {
-        return;
+        return true;
     }
-    if (client->link.state != LINK_DOWN || session_connect(client)) {
-        (void)send_bye(client);
+    (void)send_bye(client);
+    if (!stream_is_usable(stream) && client->session.can_resume) {
+        stream_hang_up(stream);
+        if (session_connect(client)) {
+            (void)send_bye(client);
+        }
     }
+    return stream_is_usable(stream);
 }
 
 /* ---- while there is no connection ---- */
@@ -83,7 +104,7 @@ static void session_pause(struct client_link *link)
     int64_t half_ms = (int64_t)SESSION_PAUSE_MS_MIN / 2 << doublings;
     struct timespec now;
     (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    link->retry_at_ms = deadline_now_ms() + half_ms + now.tv_nsec / 1000 % (half_ms + 1);
+    link->retry_at_ms = link->tried_at_ms + half_ms + now.tv_nsec / 1000 % (half_ms + 1);
     link->n_tries++;
 }
 
@@ -98,7 +119,8 @@ static void session_fail_calls(struct rlock_client *client)
         if ((flight->kind != FLIGHT_CALL && !is_raw_lock) || flight->sent_at_ms == 0) {
             continue;
         }
-        if (is_raw_lock && send_release(client, flight->id, /* at_least_ms= */ 0) != 0) {
+        if (is_raw_lock &&
+            send_release(client, flight->id, /* at_least_ms= */ 0, /* ttl_ms= */ 0) != 0) {
             stream_fail(&client->stream, ENOMEM);
         }
         reply_fail(client, flight, &error);
@@ -122,15 +144,27 @@ void session_break(struct rlock_client *client)
     session_fail_calls(client);
 }
 
+static void session_try(struct rlock_client *client)
+{
+    struct client_link *link = &client->link;
+    link->tried_at_ms = deadline_now_ms();
+    if (!session_connect(client)) {
+        session_pause(link);
+        return;
+    }
+    link->state = LINK_GREETING;
+    /* The program was busy, and this daemon might have been renewing its locks all the time. So the
+     * daemon gets its full time to reply. */
+    if (link->tried_at_ms > link->retry_at_ms + SESSION_LATE_MS) {
+        link->away_since_ms = link->tried_at_ms;
+    }
+}
+
 void session_run(struct rlock_client *client)
 {
     struct client_link *link = &client->link;
     if (link->state == LINK_DOWN && deadline_now_ms() >= link->retry_at_ms) {
-        if (session_connect(client)) {
-            link->state = LINK_GREETING;
-        } else {
-            session_pause(link);
-        }
+        session_try(client);
     }
     if (link->state == LINK_CONFIRMING && client->flights.n_confirms == 0) {
         link->state = LINK_UP;
@@ -149,6 +183,9 @@ static int session_send_again(struct rlock_client *client, struct flight *flight
         (flight->kind == FLIGHT_CONFIRM && !is_held)) {
         flight_remove(&client->flights, flight); /* an unlock has taken its place */
         return 0;
+    }
+    if (flight->kind == FLIGHT_UNLOCK) {
+        return 0; /* it has followed `hello` */
     }
     int r = send_again(client, flight, lock);
     bool is_cancelled = is_waiting && lock->is_cancelled;
@@ -203,6 +240,19 @@ static void session_take_result(struct client_session *session, const json_t *re
     }
 }
 
+/* Daemons before 0.4.0 would refuse the name together with this parameter, so it has a request of
+ * its own. */
+static int session_ask_until_exit(struct rlock_client *client, const json_t *hello)
+{
+    const json_t *defaults = json_object_get(hello, "defaults");
+    if (!client->session.can_resume || json_object_get(defaults, "until_exit") == NULL) {
+        client->session.until_exit = UNTIL_EXIT_NO;
+        return 0;
+    }
+    client->session.until_exit = UNTIL_EXIT_ASKED;
+    return send_until_exit(client);
+}
+
 int session_take_hello(struct rlock_client *client, const json_t *result,
                        const struct rlock_error *error, struct rlock_error *ret_end)
 {
@@ -213,7 +263,8 @@ int session_take_hello(struct rlock_client *client, const json_t *result,
     client->due_at_ms = 0; /* all deadlines depend on this reply */
     if (result != NULL) {
         session_take_result(&client->session, result);
-        return is_back ? session_resume(client) : 0;
+        int r = session_ask_until_exit(client, result);
+        return r == 0 && is_back ? session_resume(client) : r;
     }
     bool is_too_old = strcmp(error->reason, "invalid_params") == 0;
     if (is_back && is_too_old) {

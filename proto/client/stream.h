@@ -65,6 +65,8 @@ int stream_send(struct stream *stream, const char *bytes, size_t len);
 /* Queues bytes, to be sent along with the next ones. */
 int stream_put(struct stream *stream, const char *bytes, size_t len);
 void stream_flush(struct stream *stream);
+/* Whether there is a connection on which no send has failed. */
+bool stream_is_usable(const struct stream *stream);
 /* Records an errno that must end the client, because a line could not be queued. */
 void stream_fail(struct stream *stream, int error);
 
@@ -76,3 +78,6 @@ enum { STREAM_E_MORE = 1 }; /* no whole line has come yet */
  * messages that have arrived are read first, since the last `lost` may be among them.
  */
 int stream_next(struct stream *stream, const char **ret_line, size_t *ret_len);
+/* Sends queued output, and discards all input. Returns STREAM_E_MORE while the connection is open,
+ * 0 if the daemon has closed it after reading everything, and otherwise a negative errno. */
+int stream_drain(struct stream *stream);

@@ -653,6 +653,40 @@ START_TEST(test_bye)
 }
 END_TEST
 
+/* The daemon dies after the grant, before it has read `until_exit`. The program might never call
+ * again, so rlock_lock() itself repeats the request for the next daemon. */
+START_TEST(test_first_lock_waits_for_until_exit)
+{
+    static const char hello[] =
+        "\"result\":{\"session\":{\"grace_ms\":60000},\"defaults\":{\"until_exit\":false}}";
+    static const char request[] = "\"hello\",\"params\":{\"until_exit\":true}";
+    struct fake_daemon *daemon = &reconnect.daemon;
+    struct rlock *lock = NULL;
+    own_clock_stop(0);
+    pid_t pid = scratch_fork();
+    if (pid == 0) {
+        daemon->has_sessions = true;
+        (void)fake_daemon_expect(daemon, "\"hello\"");
+        fake_daemon_reply_to_hello(daemon, hello);
+        fake_daemon_grant(daemon, fake_daemon_expect(daemon, "\"lock\""), 30000, RECONNECT_FAR_MS);
+        (void)fake_daemon_expect(daemon, request);
+        (void)shutdown(daemon->fd, SHUT_RDWR);
+        fake_daemon_accept(daemon);
+        (void)fake_daemon_expect(daemon, "\"hello\"");
+        fake_daemon_reply_to_hello(daemon, hello);
+        (void)fake_daemon_expect(daemon, request);
+        reconnect_expect_question();
+        fake_daemon_say(daemon, "{\"jsonrpc\":\"2.0\",\"id\":\"until_exit\",\"result\":{}}\n");
+        _exit(0);
+    }
+    int status;
+    ck_assert_int_eq(rlock_lock(reconnect.client, "k", NULL, AWAIT_MS_MAX, &lock), 0);
+    ck_assert_int_eq(waitpid(pid, &status, 0), pid);
+    ck_assert_int_eq(status, 0);
+    rlock_interrupt(reconnect.client); /* nobody will answer the `bye` */
+}
+END_TEST
+
 /* A daemon before 0.3.0 has no named sessions, so the client ends with the connection. */
 START_TEST(test_older_daemon)
 {
@@ -698,6 +732,7 @@ Suite *test_client_reconnect_suite(void)
     tcase_add_test(tcase, test_overdue_reply);
     tcase_add_test(tcase, test_one_descriptor);
     tcase_add_test(tcase, test_bye);
+    tcase_add_test(tcase, test_first_lock_waits_for_until_exit);
     tcase_add_test(tcase, test_older_daemon);
     suite_add_tcase(suite, tcase);
     return suite;

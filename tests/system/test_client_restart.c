@@ -1,0 +1,338 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests librlock against the real daemon in programs that call it rarely: the daemon restarts while
+ * the program works, or the program forks.
+ */
+
+#include "proto/rlock.h"
+#include "tests/lib/command.h"
+#include "tests/lib/news.h"
+#include "tests/lib/own_clock.h"
+#include "tests/lib/scene.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+Suite *test_client_restart_suite(void);
+
+enum { LONG_MS = AWAIT_MS_MAX, HOUR_MS = 3600000, REST_MS = 24 * HOUR_MS };
+
+static struct rlock_client *client;
+static struct rlock *lock;
+
+static void hold_with(struct rlock_options options)
+{
+    options.wait_ms = LONG_MS;
+    options.ttl_ms = options.ttl_ms != 0 ? options.ttl_ms : HOUR_MS;
+    ck_assert_int_eq(rlock_open(scene.rlockd->socket_path, LONG_MS, &client), 0);
+    ck_assert_int_eq(rlock_lock(client, "k", &options, LONG_MS, &lock), 0);
+}
+
+static void hold(void)
+{
+    hold_with((struct rlock_options){0});
+}
+
+static void stop_daemon(int signo)
+{
+    rlockd_signal(scene.rlockd, signo);
+    (void)rlockd_wait(scene.rlockd);
+}
+
+/* Holds the daemon's socket open, as systemd does. */
+static void listen_for_daemon(void)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", scene.rlockd->socket_path);
+    (void)unlink(address.sun_path);
+    ck_assert_int_eq(bind(fd, (struct sockaddr *)&address, sizeof(address)), 0);
+    ck_assert_int_eq(listen(fd, SOMAXCONN), 0);
+    scene.rlockd->passed_fd = fd;
+}
+
+static void start_daemon(void)
+{
+    rlockd_spawn(scene.rlockd, NULL);
+    ck_assert(rlockd_await_ready(scene.rlockd));
+}
+
+/* The new daemon must end the lock, and Redis must have the cooldown if there is one. */
+static void expect_released(int64_t rest_ms)
+{
+    struct client *observer = scene_client();
+    own_clock_reset();
+    AWAIT(client_stat(observer, "unlocks") + client_stat(observer, "abandoned") == 1);
+    if (rest_ms > 0) {
+        AWAIT(probe_ttl_ms(scene.probe, "k") > rest_ms - HOUR_MS);
+    } else {
+        AWAIT(!probe_has(scene.probe, "k"));
+    }
+}
+
+/* --- each way to end a lock, after which the program never calls again ------------------------ */
+
+static void end_by_free(void)
+{
+    rlock_free(lock);
+}
+
+static void end_by_close(void)
+{
+    rlock_close(client);
+    client = NULL;
+}
+
+static void end_by_free_and_close(void)
+{
+    end_by_free();
+    end_by_close();
+}
+
+static void end_by_hasty_unlock(void)
+{
+    (void)rlock_unlock(lock, 0);
+    end_by_free();
+}
+
+static void end_by_started_unlock_and_close(void)
+{
+    (void)!rlock_unlock_start(lock);
+    end_by_close();
+}
+
+static const struct ending {
+    void (*end)(void);
+    int64_t rest_ms;
+} endings[] = {
+    {end_by_close, 0}, {end_by_free_and_close, REST_MS}, {end_by_started_unlock_and_close, REST_MS},
+    {end_by_free, 0},  {end_by_free, REST_MS},           {end_by_hasty_unlock, REST_MS},
+};
+enum { N_CLOSINGS = 3, N_ENDINGS = sizeof(endings) / sizeof(endings[0]) };
+
+static struct program {
+    pid_t pid;
+    int fd;
+} program;
+
+static void exchange_byte(int fd)
+{
+    char byte = 0;
+    ck_assert_int_eq(write(fd, &byte, 1), 1);
+    ck_assert_int_eq(read(fd, &byte, 1), 1);
+}
+
+/* Starts a process that holds the lock until end_in_program(), and then lives on. */
+static void start_program(const struct ending *ending)
+{
+    int fds[2];
+    char byte = 0;
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds), 0);
+    program = (struct program){.pid = scratch_fork(), .fd = fds[0]};
+    if (program.pid == 0) {
+        hold();
+        rlock_rest(lock, ending->rest_ms);
+        exchange_byte(fds[1]);
+        ck_assert_int_eq(write(fds[1], &byte, 1), 1);
+        ending->end();
+        for (;;) {
+            (void)pause();
+        }
+    }
+    ck_assert_int_eq(close(fds[1]), 0);
+    ck_assert_int_eq(read(program.fd, &byte, 1), 1);
+}
+
+/* Returns when the library waits for the daemon, or its call has returned. */
+static void end_in_program(void)
+{
+    exchange_byte(program.fd);
+    command_await_idle(program.pid);
+}
+
+static void expect_program_has_released(const struct ending *ending)
+{
+    expect_released(ending->rest_ms);
+    ck_assert_int_eq(waitpid(program.pid, NULL, WNOHANG), 0);
+    ck_assert_int_eq(kill(program.pid, SIGKILL), 0);
+    ck_assert_int_eq(waitpid(program.pid, NULL, 0), program.pid);
+}
+
+START_TEST(test_ending_after_a_restart)
+{
+    start_program(&endings[_i]);
+    stop_daemon(SIGTERM);
+    start_daemon();
+    end_in_program();
+    expect_program_has_released(&endings[_i]);
+}
+END_TEST
+
+START_TEST(test_ending_while_the_socket_waits_for_the_daemon)
+{
+    start_program(&endings[_i]);
+    stop_daemon(SIGKILL);
+    listen_for_daemon();
+    end_in_program();
+    start_daemon();
+    expect_program_has_released(&endings[_i]);
+}
+END_TEST
+
+START_TEST(test_ending_while_nobody_listens)
+{
+    start_program(&endings[_i]);
+    stop_daemon(SIGKILL);
+    end_in_program();
+    listen_for_daemon();
+    start_daemon();
+    expect_program_has_released(&endings[_i]);
+}
+END_TEST
+
+START_TEST(test_closing_when_the_daemon_dies_before_it_reads)
+{
+    start_program(&endings[_i]);
+    rlockd_signal(scene.rlockd, SIGSTOP);
+    end_in_program();
+    listen_for_daemon();
+    stop_daemon(SIGKILL);
+    start_daemon();
+    expect_program_has_released(&endings[_i]);
+}
+END_TEST
+
+/* A client without locks ends after five seconds, but this one still has an unlock to deliver. */
+START_TEST(test_event_loop_delivers_an_unlock_after_a_long_outage)
+{
+    hold();
+    struct news *news = news_of(client);
+    stop_daemon(SIGKILL);
+    news_expect(client, news, RLOCK_EVENT_AWAY);
+    rlock_free(lock);
+    own_clock_stop(LONG_MS);
+    ck_assert_int_eq(rlock_dispatch(client), 0);
+    start_daemon();
+    own_clock_stop(2 * LONG_MS);
+    news_expect(client, news, RLOCK_EVENT_BACK);
+    expect_released(0);
+    rlock_close(client);
+    free(news);
+}
+END_TEST
+
+/* --- what the program is told ----------------------------------------------------------------- */
+
+/* The program notices the break, and then works for longer than the ttl. */
+START_TEST(test_a_kept_lock_is_not_reported_as_lost)
+{
+    hold();
+    stop_daemon(SIGKILL);
+    ck_assert(rlock_valid(lock));
+    start_daemon();
+    own_clock_stop(2 * HOUR_MS);
+    if (_i == 1) {
+        ck_assert_int_eq(rlock_dispatch(client), 0);
+    }
+    ck_assert_int_eq(rlock_unlock(lock, LONG_MS), 0);
+    expect_released(0);
+    rlock_close(client);
+}
+END_TEST
+
+/* The daemon forgets the lock, and the key gets another holder. The program's clock is within the
+ * validity that it was told, or after it. */
+START_TEST(test_an_unknown_lock_is_no_success)
+{
+    hold();
+    stop_daemon(SIGKILL);
+    start_daemon();
+    (void)client_call(scene_client(), "force_unlock", "{'key':'k','now':true}");
+    stop_daemon(SIGTERM);
+    start_daemon();
+    (void)client_lock(scene_client(), "k");
+    own_clock_stop(_i * 2 * HOUR_MS);
+    ck_assert_int_eq(rlock_unlock(lock, LONG_MS), RLOCK_E_NOT_HELD);
+    ck_assert_str_eq(rlock_error(client)->key, "k");
+    rlock_close(client);
+}
+END_TEST
+
+START_TEST(test_the_error_names_the_key_of_an_expired_lock)
+{
+    hold_with((struct rlock_options){.ttl_ms = 2000, .no_auto_refresh = true});
+    struct pollfd lost = {.fd = rlock_fd(client), .events = POLLIN};
+    ck_assert_int_eq(poll(&lost, 1, LONG_MS), 1);
+    ck_assert_int_eq(rlock_refresh(lock, 0, LONG_MS), RLOCK_E_NOT_HELD); /* from the daemon */
+    ck_assert_str_eq(rlock_error(client)->key, "k");
+    ck_assert_int_eq(rlock_refresh(lock, 0, LONG_MS), RLOCK_E_NOT_HELD); /* from the library */
+    ck_assert_str_eq(rlock_error(client)->key, "k");
+    ck_assert_int_eq(rlock_unlock(lock, LONG_MS), RLOCK_E_NOT_HELD);
+    ck_assert_str_eq(rlock_error(client)->key, "k");
+    rlock_close(client);
+}
+END_TEST
+
+/* --- fork ------------------------------------------------------------------------------------- */
+
+static bool is_refused_everything(struct rlock *waiting)
+{
+    struct rlock *other = NULL;
+    int64_t id;
+    rlock_interrupt(client);
+    return rlock_lock(client, "m", NULL, LONG_MS, &other) == -EPERM &&
+           rlock_try_start(client, "m", NULL, &other) == -EPERM &&
+           rlock_call_start(client, "ping", NULL, &id) == -EPERM &&
+           rlock_dispatch(client) == -EPERM && rlock_share(client) == -EPERM &&
+           rlock_cancel(waiting) == -EPERM && !rlock_valid(lock) && !rlock_sure(lock) &&
+           !rlock_wanted(lock) && rlock_state(lock) == RLOCK_LOST &&
+           rlock_refresh(lock, 0, LONG_MS) == -EPERM && rlock_unlock(lock, LONG_MS) == -EPERM;
+}
+
+START_TEST(test_a_child_leaves_the_session_alone)
+{
+    struct client *observer = scene_client();
+    struct rlock *waiting = NULL;
+    int status;
+    (void)client_lock(observer, "busy");
+    hold();
+    ck_assert_int_eq(rlock_lock_start(client, "busy", NULL, &waiting), 0);
+    ck_assert_int_eq(rlock_refresh(lock, 0, LONG_MS), 0);
+    int64_t n_requests = client_stat(observer, "requests");
+    pid_t pid = scratch_fork();
+    if (pid == 0) {
+        bool is_refused = is_refused_everything(waiting);
+        rlock_free(waiting);
+        rlock_free(lock);
+        rlock_close(client);
+        _exit(is_refused ? 0 : 1);
+    }
+    ck_assert_int_eq(waitpid(pid, &status, 0), pid);
+    ck_assert_int_eq(status, 0);
+    ck_assert_int_eq(rlock_unlock(lock, LONG_MS), 0);
+    ck_assert_int_eq(client_stat(observer, "requests"), n_requests + 2); /* unlock and stats */
+    rlock_close(client);
+}
+END_TEST
+
+Suite *test_client_restart_suite(void)
+{
+    Suite *suite = suite_create("client_restart");
+    TCase *tcase = scene_case(suite, "restart", scene_open_default);
+    tcase_add_loop_test(tcase, test_ending_after_a_restart, 0, N_ENDINGS);
+    tcase_add_loop_test(tcase, test_ending_while_the_socket_waits_for_the_daemon, 0, N_ENDINGS);
+    tcase_add_loop_test(tcase, test_ending_while_nobody_listens, 0, N_ENDINGS);
+    tcase_add_loop_test(tcase, test_closing_when_the_daemon_dies_before_it_reads, 0, N_CLOSINGS);
+    tcase_add_test(tcase, test_event_loop_delivers_an_unlock_after_a_long_outage);
+    tcase_add_loop_test(tcase, test_a_kept_lock_is_not_reported_as_lost, 0, 2);
+    tcase_add_loop_test(tcase, test_an_unknown_lock_is_no_success, 0, 2);
+    tcase_add_test(tcase, test_the_error_names_the_key_of_an_expired_lock);
+    tcase_add_test(tcase, test_a_child_leaves_the_session_alone);
+    return suite;
+}

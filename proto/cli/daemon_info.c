@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sysexits.h>
+#include <unistd.h>
 
 enum {
     DAEMON_INFO_VERSION_MS = 5000, /* after this time, the daemon counts as hanging */
@@ -80,8 +81,11 @@ int daemon_info_check_note_change(struct rlock_client *client, const char *name)
 bool daemon_info_hides_note(struct rlock_client *client, const struct args *args, const char *note)
 {
     json_t *hello;
-    /* -E 0 silences this warning as -q does: cron would mail it after every run. */
     if (note == NULL || note[0] == '\0' || !args_tells_conflicts(args)) {
+        return false;
+    }
+    /* The warning is for a person. cron would mail it after every run. */
+    if (!isatty(STDERR_FILENO)) {
         return false;
     }
     if (daemon_info_ask(client, DAEMON_INFO_NOTE_MS, &hello) != 0) {

@@ -87,7 +87,14 @@ END_TEST
 #define HIDDEN                                                                       \
     "rlock: the note is visible only on this host; to show notes on all hosts, set " \
     "lease.describe "                                                                \
-    "= yes in the daemon's configuration\n"
+    "= yes in the daemon's configuration\r\n"
+
+static void expect_on_terminal(const char *script, const char *said)
+{
+    setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
+    const char *argv[] = {"sh", "-c", script, rlock_program(), NULL};
+    expect_result(command_start_on_terminal(argv), 0, said);
+}
 
 START_TEST(test_operands_in_the_wrong_place)
 {
@@ -107,27 +114,37 @@ START_TEST(test_operands_in_the_wrong_place)
 }
 END_TEST
 
+static const char *const scripts_with_notes[] = {
+    "$0 run --note n a true",
+    "$0 hold --stdin --note n b </dev/null >/dev/null",
+    "$0 take --for 1m --note n c >/dev/null",
+    "$0 extend --note n d $($0 take --for 1m d)",
+    "$0 run e $0 note e n",
+};
+
+/* cron would mail the warning after every run. */
+START_TEST(test_hidden_note_without_a_terminal)
+{
+    for (int i = 0; i < COUNT(scripts_with_notes); i++) {
+        expect_script(scripts_with_notes[i], 0, "");
+    }
+}
+END_TEST
+
 START_TEST(test_hidden_note)
 {
-    static const char *const scripts[] = {
-        "$0 run --note n a true",
-        "$0 hold --stdin --note n b </dev/null >/dev/null",
-        "$0 take --for 1m --note n c >/dev/null",
-        "$0 extend --note n d $($0 take --for 1m d)",
-        "$0 run e $0 note e n",
-    };
     static const struct {
         const char *conf, *said;
     } settings[] = {
         {"", HIDDEN}, {"[lease]\ndescribe = no\n", HIDDEN}, {"[lease]\ndescribe = yes\n", ""}};
     rlockd_configure(scene.rlockd, redis_server_socket(scene.redis), settings[_i].conf);
     rlockd_reload(scene.rlockd);
-    for (int i = 0; i < COUNT(scripts); i++) {
-        expect_script(scripts[i], 0, settings[_i].said);
+    for (int i = 0; i < COUNT(scripts_with_notes); i++) {
+        expect_on_terminal(scripts_with_notes[i], settings[_i].said);
     }
-    expect_script("$0 run -q --note n k true", 0, "");
-    expect_script("$0 run -n -E 0 --note n k true", 0, "");
-    expect_script("$0 run --note '' k true", 0, "");
+    expect_on_terminal("$0 run -q --note n k true", "");
+    expect_on_terminal("$0 run -n -E 0 --note n k true", "");
+    expect_on_terminal("$0 run --note '' k true", "");
 }
 END_TEST
 
@@ -210,6 +227,7 @@ Suite *test_rlock_warnings_suite(void)
     tcase_add_test(tcase, test_take_that_succeeds_without_the_lock);
     tcase_add_test(tcase, test_operands_in_the_wrong_place);
     tcase_add_loop_test(tcase, test_hidden_note, 0, 3);
+    tcase_add_test(tcase, test_hidden_note_without_a_terminal);
     tcase = tcase_create("fake daemon");
     tcase_add_checked_fixture(tcase, still_freeze, NULL);
     suite_add_tcase(suite, tcase);

@@ -3,6 +3,8 @@
 """Who holds which key, and the rules for that.
 
     - Holders that exclude each other never overlap, and fencing tokens grow.
+    - A key is not passed on before the validity that a holder was told before its daemon ended,
+      unless that holder has returned, its process has ended, or the key was unlocked by force.
     - A key is not granted while it stays locked for at_least_ms.
     - A lock ends only for a cause, and it does end at max_hold_ms and at the end of its ttl.
 
@@ -60,6 +62,7 @@ class Ledger:
         expect(granted_at <= self._clock.now, f"{hold} is granted in the future")
         expect(hold.valid_until > granted_at, f"{hold} is granted although it is not valid")
         self._check_past(hold, request)
+        self._check_promises(hold, request)
 
         fence = max(hold.fence, key.past.fences.get(hold.kind, 0))
         key.past = Past({**key.past.fences, hold.kind: fence}, key.past.rests_until)
@@ -84,6 +87,24 @@ class Ledger:
             early_ms <= REST_TOLERANCE_MS or hold.key.forced_at >= request.ungranted_at,
             f"{hold} is granted {early_ms} ms before the end of an at_least_ms",
         )
+
+    def _check_promises(self, hold: Hold, request: Request) -> None:
+        """A silent holder receives no `lost`, so its lock counts here even if it has ended."""
+        key = hold.key
+        silent = [
+            other
+            for other in [*key.holds, *key.ended]
+            if hold.granted_at < other.promised_until
+            and other.client.connection is None
+            and other.round <= request.ungranted_round
+            and key.forced_at < other.granted_at
+        ]
+        if silent:
+            expect(
+                can_coexist([hold.kind, *(other.kind for other in silent)]),
+                f"{hold} is granted at {hold.granted_at}, although "
+                + "; ".join(f"{other} is valid until {other.valid_until}" for other in silent),
+            )
 
     def rest(self, hold: Hold, at_least_ms: int) -> None:
         """The key stays locked for at_least_ms after the grant."""
@@ -204,8 +225,10 @@ class Ledger:
         elif now >= ends_at:
             self.run_out(hold)
             return
-        elif now >= hold.renewed_until - LEAD_MS or (client and now >= client.kept_until):
+        elif now >= hold.renewed_until - LEAD_MS:
             hold.is_doubtful = True
+        elif client is not None and now >= max(client.kept_until, hold.promised_until):
+            hold.is_doubtful = True  # its session might be over
 
         is_renewed = hold.auto_refresh and hold.daemon.is_up and not hold.is_abandoned
         if is_renewed and not hold.is_doubtful:

@@ -2,6 +2,7 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """The life of two daemons: periods of random use, each followed by an idle day."""
 
+from busy_jobs import BusyJobs
 from clock import DAY, HOUR, SECOND
 from dice import Dice
 from model import State
@@ -28,6 +29,7 @@ class Life:
         for group in (
             self._operate,
             self._sessions,
+            BusyJobs(world, dice, self._operate),
             UseLocks(world, dice),
             UseQueries(world, dice),
         ):
@@ -63,11 +65,18 @@ class Life:
             self._operate.stop(daemon)
 
     def _end_use(self) -> None:
-        """All clients leave. Detached locks and absent sessions are left to end by themselves."""
+        """All clients leave. Detached locks and absent sessions are left to end by themselves,
+        except for sessions that last as long as their process."""
         self._world.note("--- all clients leave")
         self._operate.start_all()
-        while clients := self._sessions.clients():
-            self._sessions.go(clients[0])
+        while True:
+            lasting = [client for client in self._sessions.clients(State.AWAY) if client.until_exit]
+            if lasting:
+                self._sessions.end_absence(lasting[0])
+            elif clients := self._sessions.clients():
+                self._sessions.go(clients[0])
+            else:
+                return
 
     def _idle_day(self) -> None:
         world = self._world

@@ -107,6 +107,12 @@ class Hold:
     def is_abandoned(self) -> bool:
         return self.client is None and self.token is None
 
+    @property
+    def promised_until(self) -> int:
+        """Until when its holder relies on the lock, unaware that its daemon has ended; or 0."""
+        is_promised = self.client is not None and self in self.client.promised
+        return self.valid_until if is_promised else 0
+
 
 @dataclass(eq=False)
 class Request:
@@ -189,6 +195,7 @@ class Client:
     until_closed: bool = False
     closes_for_good: bool = False
     n_requests: int = 0
+    longest_ttl: int = 0  # of all locks that it has asked for
     pending: dict[int | str, Request] = field(default_factory=dict)
     holds: dict[str, Hold] = field(default_factory=dict)
     lost: dict[str, Hold] = field(default_factory=dict)  # not unlocked after `lost`
@@ -199,10 +206,12 @@ class Client:
     is_named: bool = False
     locks: dict[int, Request] = field(default_factory=dict)  # by id: granted, and not yet unlocked
     grace: int = 0
+    until_exit: bool = False
     left_at: int = 0  # while AWAY: the end of its connection
     kept_until: int = NEVER  # while AWAY: the session must exist until this time
     gone_by: int = NEVER  # while AWAY: the session must be over at this time
     has_outlived_daemon: bool = False
+    promised: list[Hold] = field(default_factory=list)  # its locks when the daemon cut it off
     unanswered: list[Request] = field(default_factory=list)  # locks that might have been granted
     surprises: list[str] = field(default_factory=list)  # those that were, as `resume` has shown
 
@@ -217,6 +226,9 @@ class Client:
     def is_whole(self, lock_id: int) -> bool:
         """Whether no key of the lock is known to be lost."""
         return len(self.holds_of(lock_id)) == len(self.locks[lock_id].keys)
+
+    def has_certain_locks(self) -> bool:
+        return any(not hold.is_doubtful for hold in self.holds.values())
 
     def lost_locks(self) -> list[Json]:
         """Returns the parameters that unlock each lost lock."""

@@ -29,7 +29,7 @@ class Operate(Steps):
         super().__init__(world, dice)
         self._locks = UseLocks(world, dice)
         self._sessions = UseSessions(world, dice)
-        self._spared: list[Daemon] = []
+        self.spared: list[Daemon] = []
 
     def weights(self) -> dict[Step, float]:
         return {
@@ -47,10 +47,10 @@ class Operate(Steps):
 
     def choose_spared(self) -> None:
         """Some faults need a long uptime, so a daemon is often neither ended nor replaced."""
-        self._spared = [
+        self.spared = [
             daemon
             for daemon in self.world.daemons
-            if self.dice.chance(0.7 if daemon in self._spared else 0.25)
+            if self.dice.chance(0.7 if daemon in self.spared else 0.25)
         ]
 
     # Time.
@@ -93,23 +93,32 @@ class Operate(Steps):
     def replace(self) -> None:
         world, client = self.world, self.any_client()
         daemon = client.daemon
-        if daemon in self._spared:
+        if daemon in self.spared:
             return
-        world.advance(START_MS)
-        daemon.read_log()
         if self.dice.chance(0.3):
-            world.note(f"{daemon} gets SIGUSR2")
-            daemon.process.signal(signal.SIGUSR2)
-        elif not is_administrator(client):
+            self.replace_by_signal(daemon)
+        elif is_administrator(client):
+            world.advance(START_MS)
+            daemon.read_log()
+            world.send(client, "replace").must_succeed = True
+            self._await_replacement(daemon)
+            world.finish(list(client.pending.values()))
+        else:
             request = world.call(client, "replace")
             expect(request.error == "denied", f"{request} is not denied")
-            return
-        else:
-            world.send(client, "replace").must_succeed = True
+
+    def replace_by_signal(self, daemon: Daemon) -> None:
+        self.world.advance(START_MS)
+        daemon.read_log()
+        self.world.note(f"{daemon} gets SIGUSR2")
+        daemon.process.signal(signal.SIGUSR2)
+        self._await_replacement(daemon)
+
+    def _await_replacement(self, daemon: Daemon) -> None:
         requests = self._locks.send_many()
         self._await_log(daemon, " serves ")
-        world.finish(requests + list(client.pending.values()))
-        audit(world, daemon)
+        self.world.finish(requests)
+        audit(self.world, daemon)
 
     def _configure(self, daemon: Daemon) -> None:
         daemon.configure(self.dice.options())
@@ -139,13 +148,13 @@ class Operate(Steps):
 
     def restart(self) -> None:
         daemon = self.any_daemon()
-        if daemon not in self._spared:
+        if daemon not in self.spared:
             self.stop(daemon)
             self._start_soon(daemon)
 
     def crash(self) -> None:
         daemon = self.any_daemon()
-        if daemon in self._spared:
+        if daemon in self.spared:
             return
         # The next renewal writes the journal anyway. Only a crash before it shows a missed write.
         for step in (self._locks.refresh, self._locks.use_token, self._sessions.change_grace):
@@ -166,7 +175,7 @@ class Operate(Steps):
         for first in range(0, BULK_KEYS, KEYS_PER_REQUEST):
             keys = names[first:][:KEYS_PER_REQUEST]
             world.ask(client, "try_lock", keys=keys, note=max(NOTES, key=len), ttl_ms=MINUTE)
-        if daemon not in self._spared and self.dice.chance(0.5):
+        if daemon not in self.spared and self.dice.chance(0.5):
             self.kill(daemon)
             self.start(daemon)
             self._sessions.come_back(client)

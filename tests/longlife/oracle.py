@@ -68,6 +68,8 @@ class Oracle:
             self._on_unlock(request)
         elif request.method == "refresh":
             self._on_refresh(request)
+        elif request.method == "hello":
+            client.until_exit |= params.get("until_exit", False)
         elif request.method == "watch" and "seen" in params:
             request.due_at += or_never(params.get("wait_ms"))
         elif request.method == "force_unlock" and is_administrator(client):
@@ -85,6 +87,7 @@ class Oracle:
         if request.method == "lock":
             request.due_at += or_never(params.get("wait_ms", options["lock.wait"]))
         self._note_ungranted(request, self.ledger.round - 1)
+        request.client.longest_ttl = max(request.client.longest_ttl, request.ttl)
         for key in request.keys:
             key.longest_ttl = max(key.longest_ttl, request.ttl)
 
@@ -124,6 +127,7 @@ class Oracle:
         params, now = request.params, self._clock.now
         request.holds = self._find_holds(request)
         request.must_succeed = bool(request.holds)
+        request.client.longest_ttl = max(request.client.longest_ttl, params.get("ttl_ms", 0))
         for hold in request.holds:
             request.must_succeed &= not hold.is_doubtful
             hold.note = params.get("note", hold.note)

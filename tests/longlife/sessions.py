@@ -26,6 +26,7 @@ class Sessions:
         for request in [*client.pending.values(), *client.unanswered]:
             self.forget(request)
         client.pending.clear()
+        client.promised.clear()
         client.state = State.GONE
         self.clients.remove(client)
         if client.owner is not None:
@@ -51,7 +52,8 @@ class Sessions:
         client.state = State.AWAY
         client.lost.clear()
         client.left_at = self._clock.now
-        client.kept_until = client.gone_by = self._clock.now + client.grace
+        grace_end = NEVER if client.until_exit else self._clock.now + client.grace
+        client.kept_until = client.gone_by = grace_end
         for request in client.pending.values():
             request.may_get_no_reply |= not request.is_lock or self._is_in_flight(request)
         if client.is_named:
@@ -90,6 +92,7 @@ class Sessions:
             return
         if client.state is State.CONNECTED:
             self.go_away(client)
+            client.promised = [hold for hold in client.holds.values() if not hold.is_released]
         client.gone_by = NEVER
         client.has_outlived_daemon = True
         for request in client.pending.values():
@@ -108,7 +111,9 @@ class Sessions:
         client.holds.clear()
 
     def on_daemon_start(self, client: Client) -> None:
-        client.gone_by = self._clock.now + client.grace
+        """The session lasts for its grace or for the validity of its locks, whichever is longer."""
+        if not client.until_exit:
+            client.gone_by = self._clock.now + max(client.grace, client.longest_ttl)
 
     def close_round(self) -> None:
         for client in list(self.clients):
@@ -117,11 +122,11 @@ class Sessions:
                     self.give_up_locks(client)
 
     def on_resume_refused(self, client: Client) -> None:
-        left_ms = client.kept_until - self._clock.now
-        has_locks = any(not hold.is_doubtful for hold in client.holds.values())
+        expect(not client.has_certain_locks(), f"the session of {client} is over despite its locks")
+        # A restart drops a session without locks.
         expect(
-            left_ms <= 0 or (client.has_outlived_daemon and not has_locks),
-            f"the session of {client} is over although {left_ms} ms of its grace are left",
+            self._clock.now >= client.kept_until or client.has_outlived_daemon,
+            f"the session of {client} is over before the end of its grace or its process",
         )
         client.token = None
 
@@ -145,6 +150,7 @@ class Sessions:
         client.state = State.CONNECTED
         client.kept_until = client.gone_by = NEVER
         client.has_outlived_daemon = False
+        client.promised.clear()
         client.unanswered.clear()
 
     def _compare_locks(self, client: Client, held: dict[str, Json]) -> None:

@@ -53,12 +53,19 @@ class Steps:
         )
         if dice.chance(0.35):
             self.world.ask(client, "hello", **dice.named_hello(f"the session of {client}"))
+            if dice.chance(0.3):
+                self.keep_until_exit(client)
             return client
         params = dice.some(0.7, session={"grace_ms": dice.duration()})
-        params |= dice.some(0.15, until_closed=True, closes_for_good=True)
+        params |= dice.some(0.15, until_closed=True, closes_for_good=True, until_exit=True)
         if params:
             self.world.ask(client, "hello", **params)
         return client
+
+    def keep_until_exit(self, client: Client) -> None:
+        """Sends a second hello without an id, as the libraries do."""
+        self.world.notify(client, "hello", until_exit=True)
+        self.world.settle()
 
     def say_bye(self, client: Client) -> None:
         self.world.send(client, "bye")

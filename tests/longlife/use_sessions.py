@@ -2,6 +2,7 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """Steps by which clients come, go and return."""
 
+from audit import audit
 from connection import Owner
 from finding import expect
 from model import Client, State
@@ -64,12 +65,19 @@ class UseSessions(Steps):
     def resume(self) -> None:
         away = self.clients(State.AWAY)
         for client in self.dice.sample(away, min(len(away), 1 + len(away) // 3)):
-            if client.owner is not None and self.dice.chance(0.3):
-                self.world.note(f"the process of {client} is killed")
-                self.world.sessions.end(client)
-                self.world.settle()
-            else:
-                self.come_back(client)
+            self.end_absence(client)
+
+    def end_absence(self, client: Client) -> None:
+        if client.owner is not None and self.dice.chance(0.3):
+            self.kill_absent(client)
+        else:
+            self.come_back(client)
+
+    def kill_absent(self, client: Client) -> None:
+        """The locks of the session must end before any time passes."""
+        self.world.note(f"the process of {client} is killed")
+        self.world.sessions.end(client)
+        audit(self.world, client.daemon)
 
     def move(self) -> None:
         """A client resumes its session while the old connection is still open."""
@@ -88,7 +96,7 @@ class UseSessions(Steps):
         if client.is_named:
             self._repeat_requests(client, old_owner)
             return
-        flags = self.dice.some(0.15, until_closed=True, closes_for_good=True)
+        flags = self.dice.some(0.15, until_closed=True, closes_for_good=True, until_exit=True)
         request = world.call(client, "hello", resume=client.token, **flags)
         if old_owner is not None:
             old_owner.kill()
@@ -105,6 +113,9 @@ class UseSessions(Steps):
         is_over = world.clock.now >= client.gone_by
         waiting = list(client.pending.values())
         world.send(client, "hello", **self.dice.named_hello(client.token))
+        # A session keeps until_exit, but this one might have ended and begun anew.
+        if client.until_exit and not client.has_certain_locks():
+            world.notify(client, "hello", until_exit=True)
         released = {hold.lock_id for hold in client.holds.values() if hold.is_released}
         held = [world.repeat(lock) for lock in client.locks.values() if lock.id not in released]
         for request in waiting:

@@ -32,6 +32,8 @@
 
 /* Background processes of most commands end at once, so the parent waits for them this long. */
 enum { RUN_LINGER_MS = 100 };
+/* How long the parent waits for a daemon that restarts, before it leaves the lock to the keeper. */
+enum { RUN_RESTART_MS = 3000 };
 
 struct run {
     struct lock_holder holder;
@@ -176,6 +178,10 @@ static int64_t run_release_parent_at_ms(const struct run *run)
     /* The parent waits for terminated processes, so that the lock is free when rlock exits. */
     if (run->end.cause != RUN_END_NONE || run->end.cancel.at_ms != CLOCK_NEVER_MS) {
         return CLOCK_NEVER_MS;
+    }
+    /* The next daemon releases the lock if the parent ends before the keeper has reconnected. */
+    if (run->holder.is_connected && run->holder.away_at_ms != 0) {
+        return run->ended_at_ms + RUN_RESTART_MS;
     }
     return run->ended_at_ms + RUN_LINGER_MS;
 }

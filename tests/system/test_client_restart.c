@@ -11,6 +11,7 @@
 #include "tests/lib/news.h"
 #include "tests/lib/own_clock.h"
 #include "tests/lib/scene.h"
+#include "tests/lib/still.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -279,6 +280,35 @@ START_TEST(test_the_error_names_the_key_of_an_expired_lock)
 }
 END_TEST
 
+/* --- rlock run -------------------------------------------------------------------------------- */
+
+/* The command ends while the daemon is down, and leaves a process behind. If rlock's first process
+ * ended then, the next daemon would release the lock before the keeper has reconnected. */
+START_TEST(test_background_process_keeps_the_lock_over_a_restart)
+{
+    static const char script[] = "sleep 600 >/dev/null 2>&1 & echo $$; read line";
+    struct still *still = still_begin(await_now_ms());
+    struct command *run = rlock_start("run", "-q", "-t", "1h", "k", "sh", "-c", script, NULL);
+    still_end();
+    pid_t shell = (pid_t)strtol(command_line(run), NULL, 10);
+    stop_daemon(SIGKILL);
+    command_type(run, "\n");
+    AWAIT(kill(shell, 0) != 0);
+    still_pass_ms(still, 1000);
+    still_settle(still);
+    start_daemon();
+    still_pass_ms(still, 1000);
+    ck_assert_int_eq(command_wait(run), 0);
+
+    struct client *observer = scene_client();
+    const json_t *key = client_call(observer, "inspect", "{'key':'k'}");
+    ck_assert_str_eq(member_text(key, "state"), "held");
+    pid_t keeper = (pid_t)member_int(json_object_get(key, "holder"), "pid");
+    ck_assert_int_eq(kill(keeper, SIGTERM), 0);
+    AWAIT(!probe_has(scene.probe, "k"));
+}
+END_TEST
+
 /* --- fork ------------------------------------------------------------------------------------- */
 
 static bool is_refused_everything(struct rlock *waiting)
@@ -333,6 +363,7 @@ Suite *test_client_restart_suite(void)
     tcase_add_loop_test(tcase, test_a_kept_lock_is_not_reported_as_lost, 0, 2);
     tcase_add_loop_test(tcase, test_an_unknown_lock_is_no_success, 0, 2);
     tcase_add_test(tcase, test_the_error_names_the_key_of_an_expired_lock);
+    tcase_add_test(tcase, test_background_process_keeps_the_lock_over_a_restart);
     tcase_add_test(tcase, test_a_child_leaves_the_session_alone);
     return suite;
 }

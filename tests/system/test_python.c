@@ -37,22 +37,29 @@ START_TEST(test_virtual_time)
 END_TEST
 
 /* The first Python in PATH might not be the one for which Debian installs its packages. */
-static const char *python_with_redis_py(void)
+static const char *python_with(const char *statement, const char *packages)
 {
     static const char *const programs[] = {"python3", "/usr/bin/python3"};
     for (size_t i = 0; i < sizeof(programs) / sizeof(programs[0]); i++) {
-        const char *argv[] = {"sh", "-c", "$0 -c 'import redis.exceptions'", programs[i], NULL};
+        const char *argv[] = {"sh", "-c", "$0 -c \"$1\"", programs[i], statement, NULL};
         if (command_wait(command_start(argv)) == 0) {
             return programs[i];
         }
     }
-    skip_for_packages("python3-redis");
+    skip_for_packages(packages);
 }
 
 START_TEST(test_with_redis_py)
 {
-    const char *python = python_with_redis_py();
+    const char *python = python_with("import redis.exceptions", "python3-redis");
     guest_run((const char *[]){python, PYTHON_OPTIONS, "tests/python/test_compat.py", NULL});
+}
+END_TEST
+
+START_TEST(test_with_greenlets)
+{
+    const char *python = python_with("import gevent, eventlet", "python3-gevent python3-eventlet");
+    guest_run((const char *[]){python, PYTHON_OPTIONS, "tests/python/greenlets.py", NULL});
 }
 END_TEST
 
@@ -65,6 +72,8 @@ Suite *test_python_suite(void)
     tcase_add_loop_test(tcase, test_python, 0, (int)python_tests.gl_pathc);
     tcase = scene_case(suite, "redis_py", scene_open_default);
     tcase_add_test(tcase, test_with_redis_py);
+    tcase = scene_case(suite, "greenlets", scene_open_default);
+    tcase_add_test(tcase, test_with_greenlets);
     tcase = scene_case(suite, "virtual_time", guest_open_with_clock);
     tcase_add_test(tcase, test_virtual_time);
     return suite;

@@ -3,6 +3,7 @@
 """What a `with` block does in addition to acquiring and releasing its lock."""
 
 import asyncio
+import dis
 from types import FrameType
 from typing import Any, Dict, Hashable, Optional, Tuple
 
@@ -11,6 +12,10 @@ from rlock._request import Claim
 from rlock._waiting import call_in_loop
 
 _outermost: Dict[Tuple[object, Hashable, str], "Block"] = {}  # by session, owner and key
+
+# The instructions of a `with` statement that look up __enter__(), and those that call or await it.
+_WITH = ("SETUP_WITH", "BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL")
+_CALLING = ("CACHE", "CALL", "GET_AWAITABLE", "LOAD_CONST", "SEND", "YIELD_FROM", "YIELD_VALUE")
 
 
 class Block:
@@ -34,6 +39,14 @@ class Block:
         for place in self._places:
             if _outermost.get(place) is self:
                 del _outermost[place]
+
+    def is_statement(self) -> bool:
+        """Whether a `with` statement has entered the block, which then has to end. A program that
+        calls __enter__(), as through an ExitStack, is free never to call __exit__()."""
+        for opcode in self._frame[1].co_code[self._entered_at :: -2]:
+            if dis.opname[opcode] not in _CALLING:
+                return dis.opname[opcode] in _WITH
+        return False
 
     def _blocks(self, inner: Claim) -> bool:
         """Whether the inner request would wait until this block has ended."""

@@ -4,12 +4,13 @@
 
 import asyncio
 import atexit
+import contextlib
 import functools
 import os
 import threading
 import time
 import weakref
-from typing import Any, Optional, Union
+from typing import Any, Dict, Optional, Union
 
 from rlock import _request
 from rlock._arguments import check
@@ -21,7 +22,8 @@ from rlock._waiting import perform, perform_async
 _WATCH_PAUSE = 0.1  # seconds before a watch asks again after a failure
 
 _sessions: "weakref.WeakSet[Session]" = weakref.WeakSet()
-_starting = threading.RLock()  # reentrant, for signal handlers
+# A mutex for each pid, because the parent's might have been held at the fork.
+_starting: Dict[int, Any] = {}
 
 
 class Client:
@@ -44,27 +46,52 @@ class Client:
         return await perform_async(self._open(), _prepare(method, params))
 
     def close(self) -> None:
-        """Releases all locks of this client. The client can be used again."""
-        if self._session is not None:
-            self._session.close(End.CLOSED)
+        """Releases all locks of this client. The client can be used again. If it has locks and
+        the daemon is away, this waits for a few seconds, and then goes on in the background."""
+        session = self._session
+        if session is not None and session.is_open():
+            session.close(End.CLOSED)
+            _await_farewell(session, time.monotonic() + _request.PATIENCE)
 
     def _open(self) -> Session:
         """Returns the current session. After the exit has begun, daemon threads get no new one."""
         session = self._session
-        if session is not None and session.end is None:
+        if session is not None and session.end is None and session.pid == os.getpid():
             return session
-        with _starting:
+        with _starting.setdefault(os.getpid(), threading.RLock()):  # reentrant, for signal handlers
             session = self._session
             final_end = End.EXIT if threading.current_thread().daemon else None
-            if session is None or session.end not in (None, final_end):
-                session = Session(self.path)
-                _sessions.add(session)
-                if self._finalizer is not None:
-                    self._finalizer()
-                self._finalizer = weakref.finalize(self, Keeper(session).orphan)
-                self._finalizer.atexit = False
-                self._session = session
+            if session is None or session.is_inherited() or session.end not in (None, final_end):
+                session = self._begin_session()
             return session
+
+    def _begin_session(self) -> Session:
+        session = Session(self.path)
+        keeper = Keeper(session)
+        _sessions.add(session)
+        if self._finalizer is not None:
+            self._finalizer()
+        self._finalizer = weakref.finalize(self, keeper.orphan)
+        self._finalizer.atexit = False
+        try:
+            # First, because start() lets other greenlets run, which a native mutex does not stop.
+            self._session = session
+            if session.on_demand is None:
+                keeper.start()
+        except BaseException:
+            session.close(End.CLOSED)
+            raise
+        return session
+
+
+def _await_farewell(session: Session, give_up_at: float) -> None:
+    farewell = session.farewell
+    if farewell is None or session.is_inherited() or session.is_keeper():
+        return
+    with contextlib.suppress(RuntimeError), session.with_keeper():  # no thread can start at exit
+        farewell.ended.wait(give_up_at - time.monotonic())
+    if not farewell.is_delivered and any("at_least_ms" in r.params for r in farewell.unlocks):
+        _request.warn_of_cooldown(session.path)
 
 
 def _prepare(method: str, params: Json) -> _request.Request:
@@ -153,19 +180,23 @@ class Watch:
         return has_changed
 
     def _can_retry(self, session: Session) -> bool:
-        return "seen" in self._params and session.end is None
+        return "seen" in self._params and session.is_open()
 
 
 def _at_exit() -> None:
-    for session in list(_sessions):
+    """Also waits for a client that was closed earlier, if the end of the process is not enough."""
+    sessions = [s for s in list(_sessions) if s.is_open() or (s.farewell and s.farewell.unlocks)]
+    for session in sessions:
         session.close(End.EXIT)
+    give_up_at = time.monotonic() + _request.PATIENCE
+    for session in sessions:
+        _await_farewell(session, give_up_at)
 
 
 def _in_child() -> None:
-    global _starting
-    _starting = threading.RLock()
+    """Lets go of the parent's sockets at once. After a fork in C, the first use does that."""
     for session in list(_sessions):
-        session.disown()
+        session.is_inherited()
 
 
 atexit.register(_at_exit)

@@ -6,6 +6,7 @@ A descriptor is closed only when its object is collected. So its number cannot b
 thread or an event loop still waits for it.
 """
 
+import _socket
 import asyncio
 import contextlib
 import json
@@ -13,7 +14,7 @@ import os
 import select
 import socket
 import weakref
-from typing import List, Optional
+from typing import Any, List, Optional, Tuple
 
 from rlock._errors import Json
 
@@ -27,8 +28,38 @@ _decode = json.JSONDecoder().raw_decode
 
 
 class _Socket(socket.socket):
+    """A child process might have closed the descriptor, and have reused its number."""
+
+    _file: Optional[Tuple[int, int]] = None
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self._file = self._identify()
+
+    def _identify(self, fstat: Any = os.fstat) -> Optional[Tuple[int, int]]:
+        """`fstat` is bound early, because this also runs while the interpreter shuts down."""
+        try:
+            status = fstat(self.fileno())
+        except OSError:
+            return None
+        return status.st_dev, status.st_ino
+
+    def disown(self) -> None:
+        """In a child, replaces the parent's socket by one that is at its end. A greenlet survives
+        a fork and might be waiting for the descriptor, which therefore has to stay open."""
+        if self._file == self._identify():
+            with contextlib.suppress(OSError):  # no descriptor is left
+                ended, peer = _socket.socketpair()
+                peer.close()
+                os.dup2(ended.fileno(), self.fileno(), inheritable=False)
+                ended.close()
+                self._file = self._identify()
+
     def __del__(self) -> None:
-        self.close()  # without the ResourceWarning of the base class
+        if self._file is None or self._file == self._identify():
+            self.close()  # without the ResourceWarning of the base class
+        else:
+            self.detach()
 
 
 class Connection:
@@ -45,11 +76,13 @@ class Connection:
         self.unsent = bytearray()
         self._partial_line = b""
 
-    def send(self, request_id: int, method: str, params: Json) -> bool:
+    def send(self, request_id: Optional[int], method: str, params: Json) -> bool:
         """Returns whether the socket has just become full. receive() then sends the rest."""
         was_full = bool(self.unsent)
         # The id precedes the parameters, so that the daemon knows it if it refuses the line.
         request = {"jsonrpc": "2.0", "id": request_id, "method": method, "params": params}
+        if request_id is None:
+            del request["id"]
         self.unsent += (_encode(request) + "\n").encode()
         self._flush()
         return bool(self.unsent) and not was_full
@@ -86,23 +119,29 @@ class Connection:
         with contextlib.suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
 
-    def close(self) -> None:
-        self._socket.close()
-        self._duplicate.close()
+    def stop_sending(self) -> None:
+        with contextlib.suppress(OSError):
+            self._socket.shutdown(socket.SHUT_WR)
+
+    def disown(self) -> None:
+        self._socket.disown()
+        self._duplicate.disown()
 
 
 class Bell:
-    """Lets one thread wait for a socket, and lets any thread end that wait."""
+    """Lets one thread wait for a socket, and lets any thread of the same process end that wait."""
 
     def __init__(self) -> None:
         self._ringer, self._listener = (_Socket(fileno=end.detach()) for end in socket.socketpair())
         self._ringer.setblocking(False)
         self._fd = self._listener.fileno()
+        self._pid = os.getpid()
 
     def ring(self) -> None:
         """Ends the current wait, or else the next one."""
-        with contextlib.suppress(OSError):  # it has been rung often enough, or is closed
-            self._ringer.send(b"!")
+        if self._pid == os.getpid():
+            with contextlib.suppress(OSError):  # it has been rung often enough
+                self._ringer.send(b"!")
 
     def wait(self, fd: Optional[int], events: int, seconds: float = 3600) -> None:
         """Returns when `fd` has one of the `events`, when the bell rings, or after `seconds`."""
@@ -116,9 +155,9 @@ class Bell:
             fds = [] if fd is None else [fd]
             readers, writers = (fds if events & each else [] for each in (READ, WRITE))
             has_rung = self._fd in select.select([self._fd, *readers], writers, [], seconds)[0]
-        if has_rung:
+        if has_rung and self._pid == os.getpid():
             self._listener.recv(_READ_SIZE)
 
-    def close(self) -> None:
-        self._ringer.close()
-        self._listener.close()
+    def disown(self) -> None:
+        self._ringer.disown()
+        self._listener.disown()

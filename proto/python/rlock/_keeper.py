@@ -3,43 +3,102 @@
 """The background thread of a session. It connects, checks deadlines, and reads the connection when
 no caller does, so that a loss is reported while the program is busy with other things."""
 
+import contextlib
+import math
 import signal
 import threading
-from typing import Optional
+from typing import Optional, Set
 
-from rlock import _request
+from rlock import _request, _uwsgi
 from rlock._connection import READ, WRITE, Connection
 from rlock._errors import Error, Json, error_of, failure
-from rlock._request import now
+from rlock._request import RETRY_MAX, now
 from rlock._session import End, Session
 
 IDLE = 0.01  # seconds without a request, after which this thread reads the connection
-_RETRY_MAX = 0.5  # the longest pause between two attempts to connect
+
+_orphans_on_demand: Set["Keeper"] = set()  # no thread keeps their connections open
+
+
+class _Dismissed(Exception):
+    """The thread has to end, and to leave the session as it is."""
 
 
 class Keeper:
+    """Usually the thread runs for as long as the session. In a process that uWSGI will fork, it
+    runs on demand: only while a caller is within this object's context."""
+
     def __init__(self, session: Session) -> None:
         self._session = session
         self._is_orphan = False  # the Client object has been collected
         self._has_connected = False
+        self._thread: Optional[threading.Thread] = None  # None tells a running thread to end
+        self._n_callers = 0
+        self._callers_mutex = threading.RLock()
+        if _uwsgi.will_fork():
+            session.on_demand = self
+
+    def start(self) -> None:
         # The thread blocks all signals, so that they interrupt the waits of the program.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, [])
         try:
             signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
-            threading.Thread(target=self._run, name="rlock", daemon=True).start()
+            self._thread = threading.Thread(target=self._run, name="rlock", daemon=True)
+            self._thread.start()
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
+    def __enter__(self) -> None:
+        with self._callers_mutex:
+            if self._thread is None:
+                self.start()
+            self._n_callers += 1
+
+    def __exit__(self, *_: object) -> None:
+        with self._callers_mutex:
+            self._n_callers -= 1
+            # A uWSGI without a master turns the process into its first worker.
+            if self._n_callers == 0 and self._thread is not None and _uwsgi.will_fork():
+                thread, self._thread = self._thread, None
+                self._session.keeper_bell.ring()
+                thread.join(_request.PATIENCE)
+
     def orphan(self) -> None:
         """Lets the session end as soon as it has no locks."""
+        session = self._session
         self._is_orphan = True
-        self._session.keeper_bell.ring()
+        session.keeper_bell.ring()
+        if session.on_demand is not None and (session.requests or session.held_by_calls):
+            _orphans_on_demand.add(self)
 
     def _run(self) -> None:
+        session = self._session
+        session.keeper_id = threading.get_ident()
+        with contextlib.suppress(_Dismissed):
+            try:
+                self._serve()
+                session.close(End.CLOSED)
+            except _Dismissed:
+                raise
+            except Exception as error:  # no caller must wait for a thread that has failed
+                session.close(End.CLOSED, f"cannot talk to rlockd at {session.path}: {error!r}")
+            self._deliver_farewell()
+        session.keeper_id = None
+        # After a fork, `threading` has forgotten a surviving greenlet, and would fail to remove it.
+        threading.current_thread()
+
+    def _deliver_farewell(self) -> None:
+        session, farewell = self._session, self._session.farewell
+        if farewell is None or session.is_inherited():
+            return
         try:
-            self._serve()
-        finally:
-            self._session.close(End.CLOSED)  # no caller must wait for a thread that has failed
+            farewell.deliver(session.path, session.name, session.kept_until(), self._wait)
+        except _Dismissed:
+            raise
+        except Exception:  # whatever listens at the socket is no daemon, and has no locks
+            pass
+        session.shut_down()
+        farewell.ended.set()
 
     def _serve(self) -> None:
         session = self._session
@@ -66,7 +125,11 @@ class Keeper:
     ) -> None:
         session = self._session
         fd = connection.keeper_fd if connection is not None and events else None
-        session.keeper_bell.wait(fd, events, max(min(seconds, session.next_due - now()), 0))
+        if session.end is None:
+            seconds = max(min(seconds, session.next_due - now()), 0)
+        session.keeper_bell.wait(fd, events, seconds)
+        if session.is_inherited() or self._thread is None:  # a greenlet survives a fork
+            raise _Dismissed
         session.check_deadlines()
 
     def _connect(self) -> None:
@@ -81,12 +144,15 @@ class Keeper:
             except Error as error:
                 session.fault = self._explain(error)
                 if error.reason == "invalid_params":
+                    session.daemon_seen_at = -math.inf  # this daemon has no named sessions
                     break
+                if self._has_connected:
+                    session.daemon_seen_at = now()
             except OSError as error:
                 session.fault = failure(f"no rlockd at {session.path}: {error}", "unavailable")
             if now() > give_up_at:
                 break
-            self._wait(min(0.005 + (now() - began_at) / 4, _RETRY_MAX))
+            self._wait(min(0.005 + (now() - began_at) / 4, RETRY_MAX))
         session.give_up()
 
     def _greet(self, give_up_at: float) -> None:
@@ -100,10 +166,10 @@ class Keeper:
         reply = None
         try:
             while reply is None and session.end is None:
-                self._wait(_RETRY_MAX, connection, READ)
+                self._wait(RETRY_MAX, connection, READ)
                 # Other messages can be skipped, because all open requests are sent again.
                 reply = next((m for m in connection.receive() if m.get("id", 1) in (0, None)), None)
-                if reply is None and now() > asked_at + _RETRY_MAX:
+                if reply is None and now() > asked_at + RETRY_MAX:
                     session.fault = None
                     if now() > give_up_at:
                         session.give_up()
@@ -122,10 +188,15 @@ class Keeper:
         # clock between the request and now, so this is how far that clock is ahead at most.
         read_at = defaults.get("now_ms", asked_at * 1000) / 1000
         session.clock_ahead = 0 if asked_at - 0.001 <= read_at <= now() else read_at - asked_at
+        session.defaults = defaults
         session.default_wait_ms = defaults["wait_ms"]
+        session.note_ttl(defaults.get("ttl_ms"))
         session.has_grace = hello.get("session", {}).get("grace_ms") != 0
         session.fault = None
         self._has_connected = True
+        # A session that lasts as long as its process needs a keeper that can deliver late unlocks.
+        if "until_exit" in defaults and not _uwsgi.stops_threads():
+            connection.send(None, "hello", {"until_exit": True})
         session.resume(connection)
 
     def _explain(self, error: Error) -> Json:

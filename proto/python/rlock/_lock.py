@@ -3,11 +3,12 @@
 """The Lock class."""
 
 import asyncio
+import os
 import sys
 import threading
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Callable, Dict, Hashable, Optional, Tuple, Type, TypeVar
-from typing import Union, cast
+from typing import TYPE_CHECKING, Any, Callable, Coroutine, Dict, List, Optional, Tuple, Type
+from typing import TypeVar, Union, cast
 
 from rlock import _request
 from rlock._arguments import Duration, check, key_params, milliseconds, seconds
@@ -16,10 +17,12 @@ from rlock._client import Client, default_client
 from rlock._decorator import decorate
 from rlock._errors import ArgumentError, Error, HeldError, Json, LostError, NotHeldError
 from rlock._errors import details_of
+from rlock._owner import Owner, current_owner, returns_coroutine
 from rlock._request import Claim, Request, now
 from rlock._waiting import perform, perform_async, wait_async, wait_for
 
 _TTL_MIN_MS = 100  # the daemon refuses less
+_SWEEP_EVERY = 64  # owners of one object, after which those that have ended are forgotten
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 _Result = TypeVar("_Result")
@@ -48,8 +51,12 @@ class Lock:
 
     In a decorator, a key can be a function that gets the arguments of each call.
 
-    Threads and tasks can share an object. Each of them acquires the lock for itself.
+    Threads and tasks can share an object. Each of them acquires the lock for itself, and one that
+    has tried to acquire it sees only its own request.
     """
+
+    _sweep_at = _SWEEP_EVERY
+    _needs_redis = False  # see Request.needs_redis
 
     def __init__(
         self,
@@ -101,7 +108,7 @@ class Lock:
         self._options = options
 
     def _reset(self) -> None:
-        self._claims: Dict[Hashable, Claim] = {}  # by owner
+        self._claims: Dict[Owner, Claim] = {}  # the last one of each owner, even if it is over
         self._latest: Optional[Claim] = None
         self._tried: Optional[Claim] = None  # acquired by try_lock(), and not yet used in a block
 
@@ -115,23 +122,18 @@ class Lock:
         """Waits for the lock. If an exception interrupts the wait, the request is withdrawn."""
         return self._acquire(None)
 
-    async def acquire_async(self) -> "Lock":
+    @returns_coroutine
+    def acquire_async(self) -> Coroutine[Any, Any, "Lock"]:
         """acquire() for asyncio. Unlike `async with`, it does not cancel the task at a loss."""
-        return await self._acquire_async(None)
+        return self._acquire_async(None, current_owner())
 
     def release(self) -> None:
         """Releases the lock, whatever this call raises. Raises LostError if the lock was lost."""
-        claim, unlock = self._end()
-        if unlock is not None:
-            wait_for(claim.session, unlock)
-        _conclude(claim, unlock)
+        self._release(self._claim())
 
     async def release_async(self) -> None:
         """release() for asyncio. The lock is released even if the task is cancelled meanwhile."""
-        claim, unlock = self._end()
-        if unlock is not None:
-            await wait_async(claim.session, unlock)
-        _conclude(claim, unlock)
+        await self._release_async(self._claim())
 
     def refresh(self, ttl: Optional[Duration] = None, note: Optional[str] = None) -> None:
         """Renews the lease in Redis now, optionally with another ttl or note."""
@@ -150,14 +152,11 @@ class Lock:
         this when a job has succeeded, so that another host can retry a job that has failed."""
         self._claim().unlock_params["at_least_ms"] = milliseconds("at_least", at_least)
 
-    def _forbid_early_reply(self) -> None:
-        """Lets release() report a key that was deleted or overwritten just after the grant."""
-        self._claim().unlock_params["early_reply"] = False
-
     # ---- the state of the lock ----
 
     def valid(self) -> bool:
-        """Whether the lock is certainly held at this moment. This does not ask the daemon."""
+        """Whether the lock is certainly held at this moment. Only if it seems to have expired, as
+        after a pause of the program, this waits up to a second for the daemon to confirm it."""
         return self._latest is not None and self._claim().is_valid()
 
     __bool__ = valid
@@ -187,7 +186,7 @@ class Lock:
     def at_risk(self) -> bool:
         """Whether renewals are failing, so that the lock might soon be lost."""
         claim = self._claim()
-        return claim.is_at_risk or (claim.is_in_doubt and "auto_refresh" not in claim.params)
+        return claim.is_at_risk or (claim.times_doubted > 0 and "auto_refresh" not in claim.params)
 
     # ---- blocks and decorators ----
 
@@ -195,9 +194,13 @@ class Lock:
         return self._acquire(sys._getframe(1))
 
     def __exit__(self, kind: Optional[Type[BaseException]], *_: Any) -> None:
-        claim = self._claim()
+        own = self._claim()
+        claim = own if own.block is not None else self._claim_with_block() or own
         try:
-            self.release()
+            if claim is own:
+                self.release()
+            else:
+                self._release(claim)
         except LostError:
             if kind is None:
                 raise
@@ -208,10 +211,11 @@ class Lock:
         return await self._acquire_async(sys._getframe(1))
 
     async def __aexit__(self, kind: Optional[Type[BaseException]], *_: Any) -> None:
-        claim = self._claim()
+        own = self._claim()
+        claim = own if own.block is not None else self._claim_with_block() or own
         has_cancelled = claim.block is not None and claim.block.stop_guarding()
         try:
-            await self.release_async()
+            await (self.release_async() if claim is own else self._release_async(claim))
         except LostError:
             if kind is None or (has_cancelled and kind is asyncio.CancelledError):
                 raise
@@ -221,8 +225,12 @@ class Lock:
     def __del__(self) -> None:
         """A signal handler can raise just as a block begins or ends, where no `try` covers it."""
         for claim in list(getattr(self, "_claims", {}).values()):
-            if claim.block is not None:
+            if claim.block is None:
+                continue
+            if claim.is_over or not claim.fences or claim.block.is_statement():
                 self._drop(claim, ends_block=True)
+            else:
+                claim.block.leave()  # the program keeps the lock, as with ExitStack.pop_all()
 
     def __call__(self, function: _Function) -> _Function:
         """Each call of the function acquires the lock, and holds it until its work is done. A
@@ -261,10 +269,15 @@ class Lock:
             raise
         return self
 
-    async def _acquire_async(self, frame: Optional[FrameType]) -> "Lock":
+    async def _acquire_async(
+        self, frame: Optional[FrameType], caller: Optional[Owner] = None
+    ) -> "Lock":
         claim = self._prepare()
         try:
             self._register(claim, frame)
+            if caller is not None and caller != claim.owner:
+                claim.caller = caller
+                self._claims.setdefault(caller, claim)
             if not claim.fences:
                 await perform_async(claim.session, claim)
             if frame is not None:
@@ -274,20 +287,35 @@ class Lock:
             raise
         return self
 
+    def _release(self, claim: Claim) -> None:
+        unlock = self._end(claim)
+        if unlock is not None and not claim.session.is_keeper():
+            wait_for(claim.session, unlock)
+        _conclude(claim, unlock)
+
+    async def _release_async(self, claim: Claim) -> None:
+        unlock = self._end(claim)
+        if unlock is not None:
+            await wait_async(claim.session, unlock)
+        _conclude(claim, unlock)
+
     def _prepare(self) -> Claim:
-        owner = _current_owner()
+        owner = current_owner()
         claim, self._tried = self._tried, None
-        if claim is not None:
+        if claim is not None and not claim.session.is_inherited():
             self._claims.pop(claim.owner, None)
-            claim.owner = owner
+            claim.owner = claim.caller = owner
             return claim
         if self._key_params is None:
             raise ArgumentError("a key can be a function only in a decorator")
         previous = self._claims.get(owner)
+        if previous is not None and (previous.owner != owner or previous.session.is_inherited()):
+            previous = None
         if previous is not None and not previous.is_over:
             raise Error("this object holds the lock already", "already_held")
         session = (self._client or default_client())._open()
         claim = Claim(session, {**self._key_params, **self._options}, owner)
+        claim.needs_redis = self._needs_redis
         claim.block = previous and previous.block  # released and acquired again within a block
         return claim
 
@@ -296,47 +324,62 @@ class Lock:
         if frame is not None:
             claim.block = claim.block or Block(claim, self.keys, frame)
             claim.block.enter(frame)
+        if len(self._claims) >= self._sweep_at:
+            self._forget_ended_owners()
+
+    def _forget_ended_owners(self) -> None:
+        for owner, claim in self._claims.copy().items():
+            if owner() is None and claim.is_over and claim.block is None:
+                self._claims.pop(owner, None)
+        self._sweep_at = len(self._claims) + _SWEEP_EVERY
 
     def _claim(self) -> Claim:
-        """Returns the caller's own claim. A thread or task without one acts on that of another, so
-        that a lock can be acquired in one thread and watched or released in another."""
-        claim = self._claims.get(_current_owner())
-        if claim is not None:
-            return claim
-        for claim in list(self._claims.values()):
+        """Returns the caller's own claim. A thread or task that has never had one acts on that of
+        another, so that a lock can be acquired in one thread and watched or released in another."""
+        owner = current_owner()
+        own = self._claims.get(owner)
+        if own is not None and own.owner is owner and not own.is_over:
+            return own
+        claims = [c for c in self._claims_here() if own is None or c.caller == owner]
+        for claim in claims:
             if claim.fences and not claim.is_over:
                 return claim
         if self._latest is None:
             raise NotHeldError("the lock was never taken", "not_held", why="never")
-        return self._latest
+        return self._latest if own is None else max([own, *claims], key=lambda c: c.created_at)
 
-    def _end(self) -> Tuple[Claim, Optional[Request]]:
-        """Ends the caller's claim. Also returns the `unlock`, if one was needed."""
+    def _claim_with_block(self) -> Optional[Claim]:
+        """A block in a generator can end in another thread than the one that has entered it."""
+        for claim in self._claims_here():
+            if claim.block is not None and claim.fences and not claim.is_over:
+                return claim
+        return None
+
+    def _claims_here(self) -> List[Claim]:
+        """Returns the claims that were made in this process."""
+        pid = os.getpid()
+        return [claim for claim in list(self._claims.values()) if claim.session.pid == pid]
+
+    def _end(self, claim: Claim) -> Optional[Request]:
+        """Ends the claim. Returns the `unlock`, if one was needed."""
         self._tried = None
-        claim = self._claim()
         _check_not_over(claim)
         try:
             claim.is_over = True
-            return claim, claim.session.withdraw(claim)
+            if claim.valid_until <= now():
+                claim.session.receive()  # after a pause of the program, renewals wait in the socket
+            unlock: Optional[Request] = claim.session.withdraw(claim)
+            return unlock
         finally:
             self._drop(claim)
 
     def _drop(self, claim: Claim, ends_block: bool = False) -> None:
-        """A claim stays until the end of its block, which must not release another one."""
         if claim.needs_undo:
             claim.session.withdraw(claim)
         claim.is_over = True
         if ends_block and claim.block is not None:
             claim.block.leave()
             claim.block = None
-        if claim.block is None and self._claims.get(claim.owner) is claim:
-            self._claims.pop(claim.owner, None)
-
-
-def _current_owner() -> Hashable:
-    """Identifies the running task, or else the thread."""
-    loop: Optional[asyncio.AbstractEventLoop] = asyncio._get_running_loop()
-    return (loop and asyncio.current_task(loop)) or threading.get_ident()
 
 
 def _check_not_over(claim: Claim) -> None:
@@ -357,6 +400,9 @@ def _conclude(claim: Claim, unlock: Optional[Request]) -> None:
     claim.check()
     if details.get("reason") in ("invalid_params", "limit"):
         unlock.result()
+    is_unconfirmed = unlock.reply == {} or details.get("why") == "unknown"
+    if is_unconfirmed and "at_least_ms" in unlock.params:
+        _request.warn_of_cooldown(claim.session.path)
 
 
 def _prepare_refresh(claim: Claim, ttl: Optional[Duration], note: Optional[str]) -> Request:

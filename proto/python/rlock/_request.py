@@ -6,21 +6,34 @@ An exception from a signal handler can interrupt the handling of a message. The 
 its requests again, so each method here can be repeated.
 """
 
+import logging
 import math
 import time
-from typing import Any, Callable, Dict, Hashable, Optional
+from typing import Any, Callable, Dict, Optional
 
 from rlock._errors import Json, LostError, details_of, error_of
 from rlock._event import Event
+from rlock._owner import Owner
 
 PATIENCE = 5.0  # how long a daemon can take to start, or to send a reply that is due
 GRACE = 60.0  # how long a session outlives its connection, and waits for a missing daemon
+OUTAGE_MAX = 3.0  # how long rlock.compat waits for a Redis that is unreachable
+RETRY_MAX = 0.5  # the longest pause between two attempts to connect
+_CONFIRMATION_POLL = 0.002
 _PATIENCE_AFTER_PAUSE = 1.0  # how long the daemon can take to confirm a lock that seems expired
 
 
 def now() -> float:
     """Reads the clock that the daemon uses, too."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)
+
+
+def warn_of_cooldown(path: str) -> None:
+    """This is no exception, because the background thread might still deliver the `unlock`."""
+    logging.getLogger("rlock").warning(
+        "rlockd at %s has not confirmed a release with rest(): the key might become free too early",
+        path,
+    )
 
 
 class Request:
@@ -31,6 +44,7 @@ class Request:
         self.created_at = now()
         self.due = math.inf  # when the session has to act, unless a message arrives before
         self.is_cleanup = False  # an `unlock` of the library, which stays open until its reply
+        self.needs_redis = False  # the wait ends when Redis has been unreachable for OUTAGE_MAX
         self.id = 0  # 0 until it is submitted
         self.times_sent = 0
         self.needs_undo = False  # the daemon might keep something unless the request is withdrawn
@@ -63,19 +77,20 @@ class Claim(Request):
     is running out is only in doubt, and the session asks the daemon about it.
     """
 
-    def __init__(self, session: Any, params: Json, owner: Hashable) -> None:
+    def __init__(self, session: Any, params: Json, owner: Owner) -> None:
         super().__init__("lock", params, PATIENCE)
         self.session = session
         self.owner = owner
+        self.caller = owner  # differs if acquire_async() runs in a task of its own
         self.block: Any = None  # the `with` block that will release the lock
         self.is_over = False  # the program has released the lock, or the request has failed
         self.valid_until = 0.0
         self.ttl = 0.0
-        self.is_in_doubt = False
+        self.times_doubted = 0  # since the last renewal
         self.is_at_risk = False
         self.loss: Optional[str] = None  # why the lock was lost
-        self.lost = Event()
-        self.wanted = Event()
+        self.lost = Event() if session.on_demand is None else _EventOnDemand(self)
+        self.wanted = Event() if session.on_demand is None else _EventOnDemand(self)
         self.unlock_params: Json = {}  # in addition to `lock`
 
     def on_reply(self, reply: Json, clock_ahead: float) -> None:
@@ -109,15 +124,19 @@ class Claim(Request):
 
     def set_validity(self, valid_until: float) -> None:
         if self.loss is None and valid_until != self.valid_until:
-            self.is_in_doubt = False
+            self.times_doubted = 0
             self.due = valid_until - self.ttl / 4
             self.valid_until = valid_until
 
     def doubt(self, at: float) -> None:
         """The daemon can confirm the lock until it expires. If this call is late because the
         program was paused, the daemon gets as much time as was missed, up to a limit."""
-        self.is_in_doubt = True
+        self.times_doubted += 1
         self.due = max(self.valid_until, at + min(at - self.due, _PATIENCE_AFTER_PAUSE))
+
+    def has_missed_its_chance(self, at: float) -> bool:
+        """Whether the program was paused during the doubt, and so could not reconnect."""
+        return self.times_doubted == 1 and at - self.due > _PATIENCE_AFTER_PAUSE
 
     def lose(self, why: str) -> None:
         if self.loss is None:
@@ -133,12 +152,42 @@ class Claim(Request):
             self.due = self.valid_until
 
     def is_valid(self) -> bool:
-        if self.is_over or not self.fences or self.session.end is not None:
+        if self.is_over or not self.fences or not self.session.is_open():
             return False
-        if self.valid_until <= now():
-            self.session.receive()  # after a pause of the program, renewals wait in the socket
+        if self.valid_until <= now() or self.session.on_demand is not None:
+            self._catch_up()
         return self.loss is None and now() < self.valid_until
+
+    def _catch_up(self) -> None:
+        """After a pause of the program, renewals wait in the socket. If the daemon has restarted
+        meanwhile, there are none, and the keeper has to reconnect and ask."""
+        session = self.session
+        session.receive()
+        if self.loss is not None or now() < self.valid_until or session.is_keeper():
+            return
+        give_up_at = time.monotonic() + _PATIENCE_AFTER_PAUSE
+        with session.with_keeper():
+            while self.needs_undo and self.loss is None and self.valid_until <= now():
+                if time.monotonic() > give_up_at:
+                    return
+                time.sleep(_CONFIRMATION_POLL)
 
     def check(self) -> None:
         if self.loss is not None:
             raise LostError(f"the lock was lost: {self.loss}", "not_held", why=self.loss)
+
+
+class _EventOnDemand(Event):
+    """An event of a claim whose session has a keeper only during calls."""
+
+    def __init__(self, claim: Claim) -> None:
+        super().__init__()
+        self._claim = claim
+
+    def is_set(self) -> bool:
+        self._claim.is_valid()
+        return super().is_set()
+
+    def wait(self, timeout: Optional[float] = None) -> bool:
+        with self._claim.session.with_keeper():
+            return self.is_set() or super().wait(timeout)

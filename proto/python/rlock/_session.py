@@ -6,22 +6,29 @@ There is one way to recover: connect again under the same name, and send all ope
 It repairs a broken connection, and also a change that was interrupted. A signal handler can raise
 between a system call and the use of its result, and a handler or finalizer can call the library in
 the middle of another call. The next change then finds `_is_changing` set, and drops the connection.
+
+A session belongs to the process that has created it. A fork in C runs none of Python's hooks, so
+every use compares the pid, and does so before it touches the mutex.
 """
 
+import contextlib
 import enum
 import itertools
 import math
 import os
 import threading
-from typing import Any, Callable, Dict, List, Optional
+from typing import Any, Callable, ContextManager, Dict, List, Optional
 
 from rlock import _request
 from rlock._connection import Bell, Connection
 from rlock._errors import Json, UnavailableError, details_of, failure
+from rlock._farewell import Farewell
 from rlock._request import Claim, Request, now
 
 _LOCKING = ("lock", "try_lock")
 _REPEATABLE = (*_LOCKING, "inspect", "list", "ping", "refresh", "stats", "watch")
+_PROBES_PER_OUTAGE = 3
+_TTL_MAX_MS = 86_400_000  # the daemon refuses more
 
 
 class End(enum.Enum):
@@ -36,30 +43,63 @@ class Session:
     def __init__(self, path: str) -> None:
         self.path = path
         self.name = os.urandom(16).hex()
+        self.pid = os.getpid()
         self.end: Optional[End] = None
+        self.farewell: Optional[Farewell] = None  # what the keeper has to deliver after the end
         self.mutex: Any = threading.RLock()  # never acquired twice, but it knows its owner
         self.connection: Optional[Connection] = None  # None until the daemon has answered `hello`
         self.connections: List[Connection] = []  # to close any of these might end the session
         self.needs_connection = False
         self.fault: Optional[Json] = None  # why the last attempt to connect has failed
+        self.defaults: Json = {}  # from the reply to `hello`
         self.default_wait_ms: Optional[int] = None
+        self.longest_ttl_ms = 0.0  # of all requests so far, and of the daemon's default
+        self.daemon_seen_at = -math.inf  # while disconnected: when a daemon last ran
         self.clock_ahead = 0.0  # of the daemon
         self.has_grace = True  # the daemon keeps the locks when the connection breaks
         self.requests: Dict[int, Request] = {}  # in the order of their ids
         self.last_id = 0
         self.next_due = math.inf  # no request is due earlier
+        self.keeper_id: Optional[int] = None  # of its thread
+        self.on_demand: Optional[ContextManager[None]] = None  # if set, the keeper runs only in it
         self.keeper_bell = Bell()
         self.reader_bell = Bell()
         self.waiting: List[Request] = []  # those of blocked threads
         self.reading_loop: object = None  # the event loop that is handling messages
         self.held_by_calls: Dict[str, int] = {}  # the ids of the locks of call(), by key
         self._lost_by_calls: Dict[str, int] = {}
+        self._probe_at = math.inf  # when to ask next whether Redis is reachable
+        self._probe: Optional[Request] = None
+        self._n_failed_probes = 0
         self._ids = itertools.count(1)
         self._is_changing = False
+
+    def is_inherited(self) -> bool:
+        """Whether the session is that of a parent process. It has then ended in this process."""
+        if self.pid == os.getpid():
+            return False
+        if self.end is not End.FORK:
+            self._disown()
+        return True
+
+    def is_open(self) -> bool:
+        return not self.is_inherited() and self.end is None
+
+    def is_keeper(self) -> bool:
+        """A finalizer can call the library in the keeper's thread, and must not wait for it."""
+        return self.keeper_id == threading.get_ident()
+
+    def with_keeper(self) -> ContextManager[None]:
+        """Returns a context in which the keeper runs."""
+        if self.on_demand is None or self.is_inherited() or self.is_keeper():
+            return contextlib.nullcontext()
+        return self.on_demand
 
     def _change(self, action: Callable[..., Any], *args: Any) -> Any:
         """Runs an action under the mutex, unless the session has ended. A `with` statement would
         not do: in several versions of Python, a signal at its start or end leaks the mutex."""
+        if self.pid != os.getpid() and self.is_inherited():
+            return None
         mutex, result = self.mutex, None
         is_nested = mutex._is_owned()
         try:
@@ -94,21 +134,25 @@ class Session:
             # A program that uses call() can acquire a lost lock again without unlocking it.
             for key in self._lost_by_calls.keys() & _keys_of(request.params):
                 self._unlock(lock=self._lost_by_calls.pop(key))
+        if "ttl_ms" in request.params:
+            self.note_ttl(request.params["ttl_ms"])
         request.id = self.last_id = next(self._ids)
         request.needs_undo = True
         self.requests[request.id] = request
         self._send(request)
+        if request.needs_redis and self._probe_at == math.inf:
+            self._probe_at = now() + _request.OUTAGE_MAX / _PROBES_PER_OUTAGE
+            self.next_due = min(self.next_due, self._probe_at)
+            self.keeper_bell.ring()
         if self.connection is None:
             self.needs_connection = True
             self.keeper_bell.ring()
 
     def _unlock(self, **params: Any) -> Request:
-        """Sends an `unlock` until it has a reply. Nobody waits for it while the daemon is away."""
+        """Sends an `unlock` until it has a reply, even if its caller has stopped waiting."""
         request = Request("unlock", params, _request.PATIENCE)
         request.is_cleanup = True
         self._add(request)
-        if self.connection is None:
-            request.finish({})
         return request
 
     def _send(self, request: Request) -> None:
@@ -262,14 +306,56 @@ class Session:
                 self._fail(request, self.outage())
             elif request.loss is not None:
                 self._withdraw(request)
-            elif request.is_in_doubt:
-                request.lose("expired")
-            else:
+            elif not request.times_doubted or (
+                self.connection is None and request.has_missed_its_chance(at)
+            ):
                 request.doubt(at)
                 self._send(request)
-        self.next_due = min((each.due for each in list(self.requests.values())), default=math.inf)
+            else:
+                self._abandon(request, "expired")
+        if self._probe_at <= at:
+            self._probe_redis(at)
+        self.next_due = min([self._probe_at, *(each.due for each in list(self.requests.values()))])
+
+    def _probe_redis(self, at: float) -> None:
+        """Ends the waits that need Redis. `fail_fast` does not end one behind a holder of this
+        host, because the daemon makes no attempt for it."""
+        probe, self._probe = self._probe, None
+        reply = probe.reply if probe is not None else None
+        is_down = reply is not None and reply.get("result", {}).get("redis_up") == 0
+        self._n_failed_probes = self._n_failed_probes + 1 if is_down else 0
+        waiting = [r for r in list(self.requests.values()) if r.needs_redis and r.reply is None]
+        if self._n_failed_probes >= _PROBES_PER_OUTAGE:
+            for request in waiting:
+                self._fail(request, failure("rlockd cannot reach Redis", "unavailable"))
+        elif waiting:
+            self._probe_at = at + _request.OUTAGE_MAX / _PROBES_PER_OUTAGE
+            if self.connection is not None:
+                self._probe = Request("stats", {}, _request.PATIENCE)
+                self._add(self._probe)
+            return
+        self._probe_at, self._n_failed_probes = math.inf, 0
+
+    def _abandon(self, claim: Claim, why: str) -> None:
+        """Reports a loss that the daemon does not know of. It might still have the lock, and would
+        renew it until an `unlock` comes."""
+        claim.lose(why)
+        self._withdraw(claim)
 
     # ---- the connection ----
+
+    def note_ttl(self, ttl_ms: object) -> None:
+        if isinstance(ttl_ms, (int, float)) and ttl_ms > self.longest_ttl_ms:
+            self.longest_ttl_ms = min(ttl_ms, _TTL_MAX_MS)
+
+    def kept_until(self) -> float:
+        """Until when a daemon that starts can find a lock of this session, and renew it."""
+        return self.daemon_seen_at + self.longest_ttl_ms / 1000
+
+    def _might_have_locks(self) -> bool:
+        requests = list(self.requests.values())
+        has_asked = any(r.is_cleanup or (r.times_sent and r.method in _LOCKING) for r in requests)
+        return self.has_grace and (has_asked or bool(self.held_by_calls))
 
     def outage(self) -> Json:
         return self.fault or failure(f"no rlockd at {self.path}: it does not answer", "unavailable")
@@ -290,6 +376,8 @@ class Session:
         self.reader_bell.ring()
 
     def _disconnect(self) -> None:
+        if self.connection is not None:
+            self.daemon_seen_at = now()
         self.connection = None
         self.needs_connection = True
         self.keeper_bell.ring()
@@ -297,50 +385,83 @@ class Session:
         broken = failure("the connection to the daemon has broken", "disconnected")
         for request in list(self.requests.values()):
             is_repeatable = request.method in _REPEATABLE and not request.params.get("detached")
-            if request.times_sent and not is_repeatable:
+            if request.times_sent and not is_repeatable and not request.is_cleanup:
                 self._fail(request, broken)
 
     def give_up(self) -> None:
-        """Fails all requests because the daemon is missing. The next request tries again."""
-        self._change(self._give_up, self.outage(), "disconnected")
+        """Fails all calls because the daemon is missing. The keeper goes on trying while a daemon
+        could return with locks of this session, and otherwise at the next request."""
+        self._change(self._give_up)
+
+    def _give_up(self) -> None:
+        if "until_exit" not in self.defaults:  # rlockd 0.3.0 frees locks that are still valid
+            self._lose_all("disconnected")
+        self._fail_calls(self.outage())
+        self.needs_connection = self._might_have_locks() and now() < self.kept_until()
+
+    def _held_claims(self) -> List[Claim]:
+        return [r for r in list(self.requests.values()) if isinstance(r, Claim) and r.fences]
 
     def _lose_all(self, why: str) -> None:
-        for request in list(self.requests.values()):
-            if isinstance(request, Claim) and request.fences:
-                request.lose(why)
+        for claim in self._held_claims():
+            self._abandon(claim, why)
 
-    def _give_up(self, reply: Json, why: str) -> None:
-        self._lose_all(why)
+    def _fail_calls(self, reply: Json) -> None:
         for request in list(self.requests.values()):
-            if not (isinstance(request, Claim) and request.fences):
+            if not request.fences:
                 self._fail(request, reply)
-        self.needs_connection = False
 
-    def close(self, end: End) -> None:
+    # ---- the end ----
+
+    def close(self, end: End, message: str = "the client was closed") -> None:
         """Releases all locks. At the program's exit, holders and waiters are not notified: only
         daemon threads are left, and they end with the process."""
-        self._change(self._close, end)
+        self._change(self._close, end, message)
 
-    def _close(self, end: End) -> None:
-        self._send(Request("bye", {}, 0))
+    def _close(self, end: End, message: str) -> None:
+        for claim in self._held_claims():
+            if end is End.CLOSED:
+                claim.lose("closed")
+            if "at_least_ms" in claim.unlock_params:
+                self._withdraw(claim)
+        bye = Request("bye", {}, 0)
+        bye.id = next(self._ids)
+        self._send(bye)
+        if self._might_have_locks():
+            unlocks = [each for each in list(self.requests.values()) if _outlasts_bye(each)]
+            self.farewell = Farewell(unlocks, bye, self.connection)
+        if self.connection is not None:
+            self.daemon_seen_at = now()
         self.connection = None
         if end is End.CLOSED:
-            self._give_up(failure("the client was closed", "unavailable"), "closed")
-        for connection in self.connections:
-            connection.shut_down()
+            self._fail_calls(failure(message, "unavailable"))
+        if self.farewell is None:
+            self.shut_down()
         self.end = end
         self.keeper_bell.ring()
-        self.connections = []
         self.requests.clear()
 
-    def disown(self) -> None:
-        """Called in a child after fork(). The parent's connection goes on."""
+    def shut_down(self) -> None:
+        for connection in self.connections:
+            connection.shut_down()
+        self.connections = []
+
+    def _disown(self) -> None:
+        """Ends the session in a child, while the parent's connection goes on. The mutex is not
+        used, because a thread that the child lacks might hold it."""
         self.end = End.FORK
         self.connection = None
         for connection in self.connections:
-            connection.close()
-        self.keeper_bell.close()
-        self.reader_bell.close()
+            connection.disown()
+        self.keeper_bell.disown()
+        self.reader_bell.disown()
+        for request in list(self.requests.values()):  # greenlets and tasks survive a fork
+            request.finish(failure("the request is the parent process's", "unavailable"))
+
+
+def _outlasts_bye(request: Request) -> bool:
+    """Whether this is an `unlock` that `bye` cannot replace."""
+    return request.is_cleanup and not request.params.keys().isdisjoint(("at_least_ms", "token"))
 
 
 def _keys_of(params: Json) -> List[str]:

@@ -38,6 +38,22 @@ async def perform_async(session: Session, request: Request) -> Any:
 
 
 def wait_for(session: Session, request: Request) -> None:
+    if session.on_demand is None:
+        _wait_in_thread(session, request)
+    else:
+        with session.with_keeper():
+            _wait_in_thread(session, request)
+
+
+async def wait_async(session: Session, request: Request) -> None:
+    if session.on_demand is None:
+        await _wait_in_loop(session, request)
+    else:
+        with session.with_keeper():
+            await _wait_in_loop(session, request)
+
+
+def _wait_in_thread(session: Session, request: Request) -> None:
     is_nested = session.mutex._is_owned()  # a signal handler or finalizer has interrupted a change
     try:
         if is_nested:
@@ -78,7 +94,7 @@ def _leave(session: Session, request: Request, is_nested: bool) -> None:
         session.mutex.acquire()
 
 
-async def wait_async(session: Session, request: Request) -> None:
+async def _wait_in_loop(session: Session, request: Request) -> None:
     loop = asyncio.get_running_loop()
     finished = loop.create_future()
 

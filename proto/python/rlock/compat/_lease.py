@@ -5,9 +5,11 @@
 import contextlib
 import threading
 import time
-from typing import Iterator, Optional
+from typing import Any, Iterator, Optional, Set
 
 import rlock
+from rlock._owner import Owner
+from rlock._request import Claim
 
 TTL_MIN = 0.1  # the daemon refuses less
 TTL_MAX = 86400.0  # the daemon refuses more
@@ -21,13 +23,20 @@ def ttl_for(lifetime: float) -> float:
 class Lease:
     """A lock that lives longer than the longest ttl is renewed by a timer."""
 
-    def __init__(self, lock: rlock.Lock, lifetime: Optional[float]) -> None:
+    def __init__(self, lock: rlock.Lock, claim: Claim, lifetime: Optional[float]) -> None:
         self.lock = lock
-        self.mutex = threading.RLock()  # orders the refreshes of several threads
+        self.claim = claim
+        self.outsiders: Set[Owner] = set()  # who was refused, or had the lease before this one
+        self._mutex = threading.RLock()
         self._ends_at: Optional[float] = None  # None: the daemon renews the lock
         self._timer: Optional[threading.Timer] = None
         if lifetime:
             self._live_for(float(lifetime))
+
+    @property
+    def mutex(self) -> Any:
+        """Orders the refreshes of several threads. It might have been held at a fork."""
+        return threading.RLock() if self.claim.session.is_inherited() else self._mutex
 
     def _left(self) -> float:
         return 0 if self._ends_at is None else self._ends_at - time.monotonic()
@@ -56,11 +65,11 @@ class Lease:
     def _live_for(self, lifetime: float) -> None:
         self._ends_at = time.monotonic() + lifetime
         self.stop()
-        if lifetime > TTL_MAX:
+        if lifetime > TTL_MAX and not self.claim.session.is_inherited():
             self._start_timer()
 
     def stop(self) -> None:
-        if self._timer is not None:
+        if self._timer is not None and not self.claim.session.is_inherited():
             self._timer.cancel()
 
     def _start_timer(self) -> None:

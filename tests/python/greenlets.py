@@ -1,0 +1,83 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Tests forks in programs whose threads are greenlets. Unlike threads, those survive a fork."""
+
+import unittest
+
+from stage import Case, run_program
+
+PATCHES = {
+    "gevent": "from gevent import monkey; monkey.patch_all()",
+    "eventlet": "import eventlet; eventlet.monkey_patch()",
+}
+
+# eventlet requires that a child replaces its hub, as the workers of gunicorn do.
+FORK = """
+import os, signal, sys, threading, time
+import rlock
+
+signal.alarm(50)
+held = rlock.lock("k").acquire()
+pid = os.fork()
+if pid == 0:
+    signal.alarm(50)
+    if "eventlet" in sys.modules:
+        eventlet.hubs.use_hub()
+    else:
+        while not has_ended:
+            time.sleep(0.001)
+    assert not held.valid() and not rlock.try_lock("k")
+    with rlock.lock("of-the-child"):
+        pass
+    sys.exit()
+assert os.waitpid(pid, 0) == (pid, 0)
+held.refresh()
+held.release()
+"""
+
+NOTICE_THE_END = """
+import rlock
+has_ended, run = [], rlock._keeper.Keeper._run
+rlock._keeper.Keeper._run = lambda keeper: (run(keeper), has_ended.append(True))
+"""
+
+WAITER = """
+import os, signal, gevent, rlock
+
+def wait():
+    try:
+        with rlock.lock("k"):
+            return "granted"
+    except rlock.UnavailableError:
+        return "refused"
+
+held = rlock.lock("k").acquire()
+waiter = gevent.spawn(wait)
+while rlock.call("stats")["claims_waiting"] == 0:
+    pass
+pid = os.fork()
+if pid == 0:
+    signal.alarm(50)
+    os._exit(waiter.get() != "refused")
+assert os.waitpid(pid, 0) == (pid, 0)
+held.release()
+assert waiter.get() == "granted"
+"""
+
+
+class Greenlets(Case):
+    def check(self, *parts):
+        done = run_program("\n".join(parts), "-Wignore")
+        self.assertEqual((done.returncode, done.stderr.decode()), (0, ""))
+
+    def test_child_is_silent(self):
+        for name, patch in PATCHES.items():
+            with self.subTest(name):
+                self.check(patch, NOTICE_THE_END, FORK)
+
+    def test_waiter_is_not_granted_in_the_child(self):
+        self.check(PATCHES["gevent"], WAITER)
+
+
+if __name__ == "__main__":
+    unittest.main()

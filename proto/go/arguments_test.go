@@ -107,6 +107,7 @@ var optionRows = []struct {
 	{rlock.Options{MaxHold: 10 * time.Minute}, sentParams{"max_hold_ms": 600000}},
 	{rlock.Options{Note: "busy"}, sentParams{"note": "busy"}},
 	{rlock.Options{Wanted: true}, sentParams{"wanted": true}},
+	{rlock.Options{FailFast: true}, sentParams{"fail_fast": true}},
 }
 
 // Effect of Client.Acquire(key, options)

@@ -38,8 +38,11 @@ func (c *Client) Call(ctx context.Context, method string, params map[string]any,
 	c.session.readBriefly(func() bool { return len(reply) > 0 })
 	select {
 	case m := <-reply:
-		if m.Error == errDisconnected {
+		if m.Error == errDisconnected || (method == "unlock" && !m.isFromDaemon()) {
 			c.session.settleRawCall(r, reply, &target, fences)
+		}
+		if method == "unlock" {
+			c.session.loseUnlocked(m)
 		}
 		if m.Error != nil {
 			return m.Error
@@ -96,27 +99,61 @@ func (s *session) recordRawCall(method string, m *message, fences map[string]int
 	}
 }
 
+// loseUnlocked notifies the holder of a Lock that an `unlock` of Call has released. That happens if
+// a goroutine unlocks a key that another goroutine of the client holds.
+func (s *session) loseUnlocked(m *message) {
+	type grant struct {
+		Key   string
+		Fence int64
+	}
+	var released struct {
+		grant
+		Grants []grant
+	}
+	if m.Error != nil || m.decodeResult(&released) != nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, g := range append(released.Grants, released.grant) {
+		if g.Fence == 0 || s.rawLocks[g.Key] == g.Fence {
+			continue
+		}
+		for _, r := range s.requests {
+			if r.lock != nil && r.lock.fences[g.Key] == g.Fence {
+				r.lock.lose("unlocked")
+			}
+		}
+	}
+}
+
 // settleRawCall makes sure that a call without a known result leaves no lock behind.
 func (s *session) settleRawCall(r *request, reply <-chan *message, target *unlockParams,
 	fences map[string]int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case !r.isSent || s.isClosed:
+	case s.isClosed:
 		s.forget(r)
 	case r.method == "unlock":
+		s.forget(r)
 		// Without the fencing token, this could release a newer grant of the key.
 		for key, fence := range fences {
-			s.call("unlock", unlockParams{Key: key, Fence: fence}, nil)
+			s.unlock(unlockParams{Key: key, Fence: fence, AtLeastMS: target.AtLeastMS}, nil)
+			if s.rawLocks[key] == fence {
+				delete(s.rawLocks, key)
+			}
 		}
+	case !r.isSent:
+		s.forget(r)
 	case r.method == "lock" || r.method == "try_lock" || r.method == "watch":
-		s.call("unlock", unlockParams{Lock: r.id}, nil)
+		s.unlock(unlockParams{Lock: r.id}, nil)
 		// A detached lock has no id once it is granted, so only its token releases it.
 		r.isRepeatable = false
 		r.onReply = func(m *message) {
 			if token := m.Result.Token; token != "" {
 				params := unlockParams{Key: target.Key, Keys: target.Keys, Token: token}
-				s.call("unlock", params, nil)
+				s.unlock(params, nil)
 			}
 		}
 		if len(reply) > 0 {

@@ -24,8 +24,12 @@ type Socket string
 type Client struct {
 	session *session
 
-	mu      sync.Mutex               // guards flights
-	flights map[string]chan struct{} // by key; closed when the running SingleflightLock returns
+	closing sync.Once
+	probes  chan struct{} // has an element for each monitor that is asking the daemon
+
+	mu       sync.Mutex          // guards the maps
+	flights  map[string]*flight  // by key
+	monitors map[string]*monitor // by key
 }
 
 // NewClient returns a client of the daemon at the socket.
@@ -37,7 +41,12 @@ func NewClient(socket Socket) *Client {
 	if path == "" {
 		path = defaultSocket
 	}
-	c := &Client{session: newSession(path), flights: map[string]chan struct{}{}}
+	c := &Client{
+		session:  newSession(path),
+		probes:   make(chan struct{}, maxProbes),
+		flights:  map[string]*flight{},
+		monitors: map[string]*monitor{},
+	}
 	runtime.SetFinalizer(c, (*Client).finalize)
 	return c
 }
@@ -54,6 +63,8 @@ type Options struct {
 	MaxHold time.Duration // the daemon takes the lock away after this time
 	Note    string        // a text that others see in `rlock list`
 	Wanted  bool          // close the channel Lock.Wanted when others begin to wait
+
+	FailFast bool // fail with ErrUnavailable instead of waiting for Redis or for the end of a stall
 }
 
 // Acquire waits until the lock is granted or the context ends. The daemon renews the lock until
@@ -74,7 +85,7 @@ func (c *Client) Acquire(ctx context.Context, key string, options *Options) (*Lo
 // panics. The context of work is cancelled when ctx ends or the lock is lost.
 //
 // If the lock was lost, the error matches ErrLost, whatever work has returned. Otherwise it is the
-// error of Acquire or of work, or else the daemon's refusal of a call of Lock.Rest.
+// error of Acquire or of work, or else the failure of a call of Lock.Rest.
 func (c *Client) Do(ctx context.Context, key string,
 	work func(context.Context, *Lock) error) (err error) {
 	l, err := c.Acquire(ctx, key, nil)
@@ -91,7 +102,7 @@ func (c *Client) Do(ctx context.Context, key string,
 		switch ended := l.Unlock(context.Background()); {
 		case errors.Is(ended, ErrLost) && err != nil:
 			err = fmt.Errorf("%w (the work returned: %v)", ended, err)
-		case ended == errReleased || errors.Is(ended, ErrUnavailable):
+		case ended == errReleased || (errors.Is(ended, ErrUnavailable) && !l.isCoolingDown()):
 			// The work was protected, and the lock has ended all the same.
 		case err == nil:
 			err = ended
@@ -100,16 +111,28 @@ func (c *Client) Do(ctx context.Context, key string,
 	return work(ctx, l)
 }
 
-// Close releases all locks of the client, fails its pending calls, and closes the connection. If
-// the daemon is not running, the locks end with the program, or a minute after the daemon's start.
+// Close releases all locks of the client, fails its pending calls, and closes the connection. It
+// waits at most 5 seconds for a daemon that is restarting. After that, the client delivers the
+// releases in the background, and the end of the program releases the locks, too. Close returns an
+// error only if the daemon has not confirmed the cooldown of a call of Lock.Rest.
 //
 // A client that is dropped without Close keeps its locks. Once it has none, the garbage collector
 // closes it.
-func (c *Client) Close() error {
-	if conn := c.session.close(); conn != nil {
-		<-conn.closed
-	}
-	return nil
+func (c *Client) Close() (err error) {
+	c.closing.Do(func() {
+		done, cooldowns := c.session.close()
+		if done != nil {
+			receive(context.Background(), done, replyTime)
+		}
+		for _, reply := range cooldowns {
+			if len(reply) == 0 {
+				err = errNoCooldown
+			} else if m := <-reply; m.Error != nil {
+				err = m.Error
+			}
+		}
+	})
+	return err
 }
 
 // finalize closes a client that the program has dropped. While the session has locks, the decision

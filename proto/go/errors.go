@@ -37,6 +37,10 @@ var (
 		Message: "the lock was released before",
 		Data:    map[string]any{"why": "released"},
 	}
+	errNoCooldown = &Error{
+		Reason:  "unavailable",
+		Message: "rlockd has not confirmed that the key stays locked after its release",
+	}
 
 	errTooOld = errors.New("this module needs rlockd 0.3.0 or later")
 )
@@ -90,6 +94,16 @@ func (e *Error) Is(target error) bool {
 		return e.Reason == "timeout"
 	}
 	return false
+}
+
+// Timeout reports whether a deadline has passed, for os.IsTimeout and net.Error.
+func (e *Error) Timeout() bool {
+	return e.Reason == "timeout"
+}
+
+// Temporary is the same as Timeout. It completes net.Error, as in context.DeadlineExceeded.
+func (e *Error) Temporary() bool {
+	return e.Timeout()
 }
 
 // why returns why a lock is not held. It is empty for other errors, and for nil.

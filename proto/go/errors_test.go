@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -65,6 +66,37 @@ func TestErrorsOfAHeldKey(t *testing.T) {
 	if !errors.As(err, &refusal) || refusal.Reason != "held" {
 		t.Fatalf("%v has no reason", err)
 	}
+}
+
+func TestMissedDeadlineIsATimeout(t *testing.T) {
+	c := open(t)
+	acquire(t, c, "k", nil)
+	err := missDeadline(t, c, "k")
+	if failure, ok := err.(net.Error); !ok || !failure.Timeout() || !os.IsTimeout(err) {
+		t.Fatalf("%v is no timeout", err)
+	}
+	if _, err := c.Acquire(ctx, "k", &rlock.Options{NoWait: true}); os.IsTimeout(err) {
+		t.Fatalf("%v is a timeout", err)
+	}
+}
+
+// A goroutine that cleans up after a failed Call can release the lock of another goroutine.
+func TestUnlockOfCallNotifiesTheHolder(t *testing.T) {
+	c := open(t)
+	other := acquire(t, c, "other", nil)
+	for _, keys := range [][]string{nil, {"second"}} {
+		l := acquire(t, c, "k", &rlock.Options{Keys: keys})
+		must(t, c.Call(ctx, "unlock", map[string]any{"keys": append(keys, "k")}, nil))
+		if l.Valid() || l.Context().Err() == nil {
+			t.Fatal("the holder was not notified")
+		}
+		mustBe(t, l.Unlock(ctx), rlock.ErrLost)
+	}
+	must(t, other.Unlock(ctx))
+}
+
+func TestAutoRefreshWithoutAnInterval(t *testing.T) {
+	mustSay(t, acquire(t, open(t), "k", nil).AutoRefresh(0, long), "interval")
 }
 
 // stopWrites makes Redis refuse writes, until the end of the test.

@@ -5,6 +5,9 @@ package rlock
 
 import "time"
 
+// timerSlack is how late a timer can be in a program that was not paused.
+const timerSlack = 20 * time.Millisecond
+
 // lease tracks a held lock with the client's own clock, so that the holder is notified in time even
 // if the daemon hangs. The daemon normally renews after a third of the span. If it does not:
 //
@@ -95,7 +98,7 @@ func (l *Lock) check(now time.Duration) {
 	case l.state == lockLost:
 		// A program need not call Unlock for a lock that has expired.
 		l.release()
-	case delay > e.span/20:
+	case delay > e.span/20 || (now >= e.validUntil && delay > timerSlack):
 		// The program was paused, so renewals might be unread, or left out for a full socket. The
 		// wait for the answer is no longer than the pause, so a short pause delays little.
 		if delay > answerTime {
@@ -111,7 +114,8 @@ func (l *Lock) check(now time.Duration) {
 		closeOnce(e.atRisk)
 		l.scheduleCheck(e.validUntil)
 	default:
+		// The daemon might come back and renew the keys, so they need an `unlock`.
 		l.lose("expired")
-		l.scheduleCheck(now)
+		l.release()
 	}
 }

@@ -41,7 +41,10 @@ func openMockLease(t *testing.T) *mockLease {
 				Params struct{ Had bool }
 			}
 			switch err := requests.Decode(&request); {
-			case err != nil || request.Method == "bye":
+			case err != nil:
+				return
+			case request.Method == "bye":
+				fmt.Fprintf(client, `{"id":%d,%s}`+"\n", request.ID, mockBye)
 				return
 			case request.Params.Had:
 				asked <- struct{}{}

@@ -24,8 +24,9 @@ type Lock struct {
 	// The session's mutex guards the remaining members.
 	state     lockState
 	lease     lease
-	loss      *Error // why the lock was lost, or nil
-	atLeastMS int64  // set by Rest
+	loss      *Error        // why the lock was lost, or nil
+	grantedAt time.Duration // the bootTime at which the daemon sent the grant
+	atLeastMS int64         // set by Rest
 }
 
 func newLock(s *session, params *lockParams) *Lock {
@@ -129,8 +130,8 @@ func (l *Lock) refresh(ctx context.Context, note *string) error {
 }
 
 // Rest keeps the key locked for atLeast after the grant, even if the lock is released earlier. It
-// takes effect with Unlock. Call it when a job has succeeded, so that another host can retry a job
-// that has failed.
+// takes effect with Unlock or Client.Close. Call it when a job has succeeded, so that another host
+// can retry a job that has failed.
 func (l *Lock) Rest(atLeast time.Duration) {
 	l.session.mu.Lock()
 	defer l.session.mu.Unlock()
@@ -142,12 +143,20 @@ func (l *Lock) Rest(atLeast time.Duration) {
 //
 // Unlock waits at most 5 seconds for the daemon's reply. A context that has already ended is
 // ignored, so that a deferred Unlock reports its result. If the context ends during the wait, the
-// daemon has another half second.
+// daemon has another half second. Without a reply, the client delivers the release in the
+// background. If the cooldown of Rest depends on that, the error matches ErrUnavailable.
 func (l *Lock) Unlock(ctx context.Context) error {
 	if ctx.Err() != nil {
 		ctx = context.Background()
 	}
 	return l.publicError(l.unlock(ctx))
+}
+
+// isCoolingDown reports whether the key should still be locked because of Rest.
+func (l *Lock) isCoolingDown() bool {
+	l.session.mu.Lock()
+	defer l.session.mu.Unlock()
+	return l.needsCooldown()
 }
 
 func (l *Lock) unlock(ctx context.Context) error {
@@ -157,6 +166,7 @@ func (l *Lock) unlock(ctx context.Context) error {
 		return l.whyNotHeld()
 	}
 	loss, wasValid := l.loss, bootTime() < l.lease.validUntil
+	needsCooldown := l.needsCooldown()
 	reply := l.release()
 	l.session.mu.Unlock()
 
@@ -168,11 +178,17 @@ func (l *Lock) unlock(ctx context.Context) error {
 	switch {
 	case loss != nil:
 		return loss
-	case m == nil && !wasValid:
+	case !m.isFromDaemon() && !wasValid:
 		return lostError("expired")
+	case m == nil && needsCooldown && ctx.Err() == nil:
+		// The cooldown is dropped if the program exits before the daemon is back.
+		return errNoCooldown
 	case m == nil:
 		// The request stays open, so the daemon releases the lock when it is back.
 		return ctx.Err()
+	case wasValid && m.Error.why() == "unknown" && needsCooldown:
+		// No daemon is known to have carried out the request.
+		return errNoCooldown
 	case wasValid && m.Error.why() == "unknown":
 		// A daemon that has restarted does not know that it has already released the lock.
 		return nil

@@ -46,7 +46,7 @@ func openMock(t *testing.T, serve func(net.Conn)) *rlock.Client {
 }
 
 // answering replies to a request with the members that the table has for its method, and to others
-// not at all. An empty text, or `bye`, closes the connection.
+// not at all, except to `bye`. An empty text, or `bye`, closes the connection.
 func answering(members map[string]string) func(net.Conn) {
 	return func(client net.Conn) {
 		for requests := json.NewDecoder(client); ; {
@@ -54,7 +54,11 @@ func answering(members map[string]string) func(net.Conn) {
 				ID     int64
 				Method string
 			}
-			if requests.Decode(&request) != nil || request.Method == "bye" {
+			if requests.Decode(&request) != nil {
+				return
+			}
+			if request.Method == "bye" {
+				fmt.Fprintf(client, `{"id":%d,%s}`+"\n", request.ID, mockBye)
 				return
 			}
 			if text, ok := members[request.Method]; ok && text == "" {
@@ -71,6 +75,7 @@ const (
 	mockHello = `"result":{"session":{"grace_ms":60000},` +
 		`"defaults":{"now_ms":1,"attempt_timeout_ms":10}}`
 	mockGrant = `"result":{"fences":{"k":7},"valid_until_ms":600001,"valid_for_ms":600000}`
+	mockBye   = `"result":"bye"`
 )
 
 func mockError(reason, why string) string {

@@ -8,6 +8,7 @@ package rlock
 import (
 	"crypto/rand"
 	"encoding/hex"
+	"fmt"
 	"time"
 )
 
@@ -16,25 +17,32 @@ const (
 	maxRetryPause = 500 * time.Millisecond
 )
 
-// run connects again and again, until the session is closed or the daemon has been away for too
-// long. After that, the next request begins a session with another name.
+// run connects again and again, until shouldReconnect ends that. The next request starts it again.
 func (s *session) run() {
-	name, lastOpen := randomName(), time.Now()
+	lastOpen := time.Now()
 	for {
-		err := s.serve(name)
+		err := s.serve()
 
 		s.mu.Lock()
 		if s.isOpen {
 			lastOpen = time.Now()
-		}
-		away, patience := time.Since(lastOpen), startTime
-		if s.isDurable {
-			patience = graceTime
+			s.giveUpAt, s.hasGivenUp = lastOpen.Add(startTime), false
+			if s.isDurable {
+				s.giveUpAt = lastOpen.Add(s.graceTime)
+			}
 		}
 		s.onBreak(err)
-		if s.isClosed || err == errTooOld || away > patience {
-			s.abandon(unreachableError(s.path, err), "disconnected")
-			s.isRunning = false
+		if !s.hasGivenUp && time.Now().After(s.giveUpAt) {
+			s.failCallers(unreachableError(s.path, err))
+			s.hasGivenUp = true
+		}
+		away := time.Since(lastOpen)
+		if !s.shouldReconnect(away) {
+			s.abandon(unreachableError(s.path, err))
+			s.isRunning, s.hasGivenUp = false, true
+			if s.isClosed {
+				closeOnce(s.ended)
+			}
 			s.mu.Unlock()
 			return
 		}
@@ -48,11 +56,31 @@ func (s *session) run() {
 	}
 }
 
+// shouldReconnect decides whether to try another connection after the daemon was away for a time.
+func (s *session) shouldReconnect(away time.Duration) bool {
+	switch {
+	case s.failure == errTooOld:
+		return false
+	case s.isClosed && !s.isDurable:
+		// `bye` has been answered, or the session has ended with its connection.
+		return false
+	case !s.hasGivenUp:
+		return true
+	default:
+		// The next daemon keeps the session's locks for as long as this process lives, so it must
+		// get their releases, even if the program makes no further call.
+		return s.isDurable && s.mightHaveLocks() && away < maxTTL
+	}
+}
+
 // serve makes one connection, and returns why it has ended.
 //
 // There is no time limit for `hello`: closing the connection would end the session, and with it the
 // locks that a slow daemon still holds. Locks and callers have time limits of their own.
-func (s *session) serve(name string) error {
+func (s *session) serve() error {
+	if err := s.chooseName(); err != nil {
+		return err
+	}
 	conn, err := dial(s.path)
 	if err != nil {
 		return err
@@ -60,17 +88,17 @@ func (s *session) serve(name string) error {
 	defer conn.close()
 
 	s.mu.Lock()
-	if s.isClosed {
+	if s.isClosed && !s.isDurable {
 		s.mu.Unlock()
 		return errClosed
 	}
 	s.conn, s.failure = conn, nil
 	s.lastID++
-	askedAt := bootTime()
-	conn.send(s.lastID, "hello", helloParams{Name: name, GraceMS: millis(graceTime)})
+	helloID, askedAt := s.lastID, bootTime()
+	conn.send(helloID, "hello", helloParams{Name: s.name, GraceMS: millis(graceTime)})
 	s.mu.Unlock()
 
-	m, err := conn.receive()
+	m, early, err := receiveHello(conn, helloID)
 	switch {
 	case err != nil:
 		return err
@@ -80,16 +108,32 @@ func (s *session) serve(name string) error {
 		return m.Error
 	}
 	s.mu.Lock()
-	s.onOpen(&m.Result, askedAt)
+	s.onOpen(&m.Result, askedAt, early)
 	s.mu.Unlock()
 	return s.readAll(conn)
 }
 
-// randomName returns the name of a session, which is a secret.
-func randomName() string {
+// receiveHello returns the reply to `hello`, or an error about the whole connection, which has no
+// id. rlockd 0.3.0 can send other messages first to a client that returns to its session.
+func receiveHello(conn *connection, id int64) (reply *message, early []*message, err error) {
+	for {
+		m, err := conn.receive()
+		if err != nil || (m.Method == "" && (m.ID == id || m.ID == 0)) {
+			return m, early, err
+		}
+		early = append(early, m)
+	}
+}
+
+// chooseName gives the session a random name, unless it has one.
+func (s *session) chooseName() error {
+	if s.name != "" {
+		return nil
+	}
 	var random [16]byte
 	if _, err := rand.Read(random[:]); err != nil {
-		panic(err) // the kernel has no source of randomness
+		return fmt.Errorf("cannot get random bytes for the session's name: %w", err)
 	}
-	return hex.EncodeToString(random[:])
+	s.name = hex.EncodeToString(random[:])
+	return nil
 }

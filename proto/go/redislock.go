@@ -49,11 +49,13 @@ func (c *Client) TryLock(ctx context.Context, key string, expiration time.Durati
 // is granted in order, and as soon as the lock is free.
 //
 // The error is ErrFailedToPreemptLock if others held the lock until the end. It matches
-// context.DeadlineExceeded if the context or the attempts have timed out.
+// context.DeadlineExceeded if the context or the attempts have timed out. It matches
+// ErrUnavailable once Redis has been unusable for 3 seconds, whatever the strategy allows.
 func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 	retry RetryStrategy, timeout time.Duration) (granted *Lock, err error) {
 	granted, err = c.try(ctx, key, expiration, timeout)
-	mightSucceed := err == ErrFailedToPreemptLock || errors.Is(err, context.DeadlineExceeded)
+	mightSucceed := err == ErrFailedToPreemptLock || errors.Is(err, context.DeadlineExceeded) ||
+		lastErrorOf(err) != ""
 	if !mightSucceed || ctx.Err() != nil {
 		return granted, err
 	}
@@ -71,16 +73,18 @@ func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 			_ = l.Unlock(ctx)
 		}
 	}()
-	for isWaiting {
-		receive[struct{}](ctx, l.settled, pause)
-		if isClosed(l.settled) || ctx.Err() != nil {
-			break
-		}
+	redis := c.startMonitor(key)
+	defer c.stopMonitor(key, redis)
+	for isWaiting && awaitNextAttempt(ctx, l, redis, pause) {
 		pause, isWaiting = retry.Next()
 	}
 	reply := l.withdraw()
 	if reply == nil {
 		return l.outcome()
+	}
+
+	if isClosed(redis.failed) && ctx.Err() == nil {
+		return nil, redis.err
 	}
 
 	// The reply to the withdrawal says what was in the way.
@@ -100,24 +104,50 @@ func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 	}
 }
 
+// awaitNextAttempt waits for the pause between two attempts. It returns false if the wait for the
+// lock has ended before.
+func awaitNextAttempt(ctx context.Context, l *Lock, redis *monitor, pause time.Duration) bool {
+	timer := time.NewTimer(pause)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-l.settled:
+	case <-redis.failed:
+	case <-ctx.Done():
+	}
+	return !isClosed(l.settled) && !isClosed(redis.failed) && ctx.Err() == nil
+}
+
+// flight is the call of SingleflightLock that asks the daemon for a key.
+type flight struct {
+	ended chan struct{}
+	err   error // the result of the call, once ended is closed
+}
+
 // SingleflightLock is like Lock, but of the goroutines that want a key, only one at a time asks the
-// daemon and uses up its attempts.
+// daemon and uses up its attempts. If Redis is unusable, they all fail together.
 func (c *Client) SingleflightLock(ctx context.Context, key string, expiration time.Duration,
 	retry RetryStrategy, timeout time.Duration) (*Lock, error) {
 	for {
 		c.mu.Lock()
-		flight := c.flights[key]
-		if flight == nil {
-			c.flights[key] = make(chan struct{})
+		f := c.flights[key]
+		if f == nil {
+			f = &flight{ended: make(chan struct{})}
+			c.flights[key] = f
 			c.mu.Unlock()
 			defer c.endFlight(key)
-			return c.Lock(ctx, key, expiration, retry, timeout)
+			l, err := c.Lock(ctx, key, expiration, retry, timeout)
+			f.err = err
+			return l, err
 		}
 		c.mu.Unlock()
 		select {
-		case <-flight:
+		case <-f.ended:
 		case <-ctx.Done():
 			return nil, ctx.Err()
+		}
+		if isOutage(f.err) {
+			return nil, f.err
 		}
 	}
 }
@@ -125,7 +155,7 @@ func (c *Client) SingleflightLock(ctx context.Context, key string, expiration ti
 func (c *Client) endFlight(key string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	close(c.flights[key])
+	close(c.flights[key].ended)
 	delete(c.flights, key)
 }
 
@@ -150,6 +180,9 @@ func (c *Client) try(ctx context.Context, key string,
 // ErrLockNotHold when it is lost. A refresh can take as long as the timeout. If one fails,
 // AutoRefresh continues for as long as the lock lasts.
 func (l *Lock) AutoRefresh(interval, timeout time.Duration) error {
+	if interval <= 0 {
+		return errors.New("rlock: the interval of AutoRefresh must be positive")
+	}
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for l.ctx.Err() == nil {

@@ -28,15 +28,20 @@ func (l *Lock) release() <-chan *message {
 		reply <- &message{} // the daemon has never seen the request
 		return reply
 	}
-	s.call("unlock", unlockParams{Lock: id, AtLeastMS: l.atLeastMS}, func(m *message) {
-		if m.reason() == "invalid_params" {
-			// The lock is still held. Release it without at_least_ms, and report the refusal.
-			s.call("unlock", unlockParams{Lock: id}, func(*message) { reply <- m })
-		} else {
-			reply <- m
-		}
-	})
+	s.unlock(unlockParams{Lock: id, AtLeastMS: l.atLeastMS}, func(m *message) { reply <- m })
 	return reply
+}
+
+// needsCooldown reports whether only the `unlock` can tell the daemon to keep the key locked.
+func (l *Lock) needsCooldown() bool {
+	return l.atLeastMS > l.params.AtLeastMS && bootTime() < l.grantedAt+duration(l.atLeastMS)
+}
+
+// refuse fails a waiting request without the daemon, which might still grant it.
+func (l *Lock) refuse(err *Error) {
+	l.refusal = err
+	l.release()
+	close(l.settled)
 }
 
 func (l *Lock) end() {
@@ -104,6 +109,7 @@ func (l *Lock) onAnswer(m *message) {
 	} else {
 		l.state = lockHeld
 		l.fences = m.Result.Fences
+		l.grantedAt = duration(m.Result.ValidUntilMS-m.Result.ValidForMS) - l.session.clockOffset
 		l.params.Had = true
 		l.extend(m.Result.validity)
 	}

@@ -11,13 +11,16 @@ import (
 
 const clockBoottime = 7
 
-// bootTime reads the clock that the daemon uses. It keeps running while the machine sleeps.
+var programStart = time.Now()
+
+// bootTime reads the clock that the daemon uses. It keeps running while the machine sleeps. If a
+// sandbox denies that clock, Go's monotonic clock replaces it, with another clockOffset.
 func bootTime() time.Duration {
 	var now syscall.Timespec
 	_, _, err := syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, clockBoottime,
 		uintptr(unsafe.Pointer(&now)), 0)
 	if err != 0 {
-		panic(err)
+		return time.Since(programStart)
 	}
 	return time.Duration(now.Nano())
 }

@@ -22,7 +22,7 @@ Suite *test_go_suite(void);
 static const char go_script[] =
     "build=$(realpath \"${RLOCK_BUILD:-build}\") && cd proto/go && "
     "GOCACHE=$build/go go test " GO_FLAGS " -c -o \"$build/test_go\" . && "
-    "exec \"$build/test_go\" -test.v -test.parallel 8"; /* the parallel tests mostly wait */
+    "exec \"$build/test_go\" -test.v -test.parallel 32"; /* the parallel tests mostly wait */
 
 START_TEST(test_go)
 {

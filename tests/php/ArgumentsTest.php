@@ -90,6 +90,27 @@ final class ArgumentsTest extends Stage
         self::assertSame(getmypid(), $failure->data['holder']['pid']);
     }
 
+    /** Effect of Client.lock(failFast) */
+    public function testFailFast(): void
+    {
+        $this->redis->kill();
+        $lock = fn (...$options) => self::failure(
+            UnavailableException::class,
+            fn () => $this->one->client->lock('a', ...$options),
+        );
+        self::assertSame('timeout', $lock(wait: 0.05)->reason);
+        self::assertSame('unavailable', $lock(wait: self::LONG, failFast: true)->reason);
+    }
+
+    /** Effect of Client.lockUnlessOutage(key, shared) */
+    public function testTheLockOfTheAdapters(): void
+    {
+        $this->one->client->lockUnlessOutage('a', shared: true);
+        $this->one->client->lockUnlessOutage('b', shared: false);
+        self::assertSame('shared', $this->two->client->inspect('a')['mode']);
+        self::assertSame('exclusive', $this->two->client->inspect('b')['mode']);
+    }
+
     /** Effect of Client(socket, timeout) */
     public function testWithoutADaemon(): void
     {

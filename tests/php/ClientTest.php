@@ -65,6 +65,22 @@ final class ClientTest extends Stage
         self::assertSame("[false,null]\ntrue\n", $script->finish());
     }
 
+    public function testAChildCannotWorkUnderTheLockOfItsParent(): void
+    {
+        $script = $this->one->php('$lock = $client->lock("a");
+            if (pcntl_fork() === 0) {
+                $run = fn () => $lock->run(fn () => print("works "));
+                foreach ([$lock->check(...), $lock->refresh(...), $run] as $call) {
+                    try { $call(); } catch (Rlock\LostException) { echo "lost "; }
+                }
+                exit(json_encode([$lock->isWanted(), $client->inspect("a")["state"]]));
+            }
+            pcntl_wait($status);
+            $lock->run(fn () => print(" works"));
+            try { $lock->run(fn () => print(" again")); } catch (Rlock\LostException) {}');
+        self::assertSame('lost lost lost [false,"held"] works', $script->finish());
+    }
+
     public function testAWaitOutlastsAllOtherTimeouts(): void
     {
         $held = $this->two->client->lock('a');
@@ -88,9 +104,25 @@ final class ClientTest extends Stage
         $grant = ['fence' => 7, 'fences' => ['a' => 7]];
         $say(['id' => $id, 'result' => $grant + ['valid_for_ms' => 0]]);
         $say(['method' => 'at_risk', 'params' => ['lock' => $id, 'lost_at_ms' => 1]]);
+        fgets($connection); // until_exit
         self::assertTrue(json_decode(fgets($connection))->params->had);
         $say(['id' => $id, 'result' => $grant + ['valid_for_ms' => 600_000]]);
         self::assertSame('true', $script->finish());
+    }
+
+    public function testANotificationCanPrecedeTheReplyToHello(): void
+    {
+        $server = stream_socket_server("unix://$this->directory/fake.sock");
+        $script = $this->one->php('$client = new Rlock\Client("fake.sock", 60);
+            echo $client->lock("a")->fence, "\n";');
+        $connection = stream_socket_accept($server, self::LONG);
+        $say = fn (array $message) => fwrite($connection, json_encode($message) . "\n");
+        [$hello, $lock] = [json_decode(fgets($connection)), json_decode(fgets($connection))];
+        $loss = ['lock' => $lock->id, 'reason' => 'forced', 'message' => 'an earlier grant'];
+        $say(['method' => 'lost', 'params' => $loss]);
+        $say(['id' => $hello->id, 'result' => ['defaults' => ['wait_ms' => null]]]);
+        $say(['id' => $lock->id, 'result' => ['fence' => 7, 'fences' => [], 'valid_for_ms' => 9]]);
+        $script->expect('7');
     }
 
     public function testAnOldReplyDoesNotConfirmALock(): void

@@ -36,6 +36,29 @@ final class LaravelQueueTest extends LaravelStage
         self::assertStringEndsWith(':8', $this->heldKey($this->one));
     }
 
+    public function testAnIdleWorkerReleasesTheLockWhenTheDaemonIsBack(): void
+    {
+        $this->dispatch('new ShipOrder(7)');
+        $worker = $this->artisan($this->one, 'queue:work', '--sleep=0.1');
+        $this->awaitRun(1);
+        $key = $this->heldKey($this->one);
+        $this->one->daemon->kill();
+        $this->endTask();
+        self::await(fn () => str_contains($worker->line(), 'Processed'));
+        $this->one->startDaemon();
+        $this->two->awaitRelease($key);
+        self::assertSame('', $this->log());
+    }
+
+    public function testAnOutageOfRedisFailsTheAttempt(): void
+    {
+        $this->schedule('$schedule->call(fn () => (new Rlock\Laravel\WithoutOverlapping(7))
+            ->handle(new ShipOrder(7), fn () => exit(1)));');
+        $this->redis->kill();
+        $this->artisan($this->one, 'schedule:run')->finish();
+        self::assertStringContainsString('UnavailableException', $this->log());
+    }
+
     public function testALossIsReportedWithoutRepeatingTheJob(): void
     {
         $this->dispatch('new ShipOrder(7)');

@@ -144,6 +144,20 @@ final class LaravelScheduleTest extends LaravelStage
         self::assertTrue($this->two->isTaken($this->heldKey($this->one)));
     }
 
+    public function testAChildOfTheLastHookDoesNotEndTheRun(): void
+    {
+        $this->schedule(self::BACKGROUND . '
+            ->after(fn () => pcntl_fork() && pcntl_wait($status) && work());');
+        $this->artisan($this->one, 'schedule:run');
+        $this->awaitRun(1);
+        $key = $this->heldKey($this->one);
+        $this->endTask();
+        $this->awaitRun(2);
+        self::assertTrue($this->two->isTaken($key));
+        $this->endTask();
+        $this->two->awaitRelease($key);
+    }
+
     public function testTheLockReturnsToARestartedDaemon(): void
     {
         $this->schedule(self::BACKGROUND . '->description("caf\xe9 " . str_repeat("é", 200));');
@@ -153,13 +167,12 @@ final class LaravelScheduleTest extends LaravelStage
         $holder = $this->one->client->inspect($key)['holder'];
         self::assertStringStartsWith('caf? é', $holder['note']);
 
-        $this->one->daemon->kill();
-        unlink($this->one->socket);
-        $server = stream_socket_server("unix://{$this->one->socket}");
+        $server = $this->one->replaceDaemon();
         $connection = stream_socket_accept($server, self::LONG);
         fgets($connection); // hello
         $params = json_decode(fgets($connection))->params;
         self::assertSame([$key, true], [$params->key, $params->had]);
+        self::assertTrue(json_decode(fgets($connection))->params->until_exit);
     }
 
     /** @dataProvider commands */

@@ -26,6 +26,30 @@ final class SignalsTest extends Stage
         $this->one->awaitRelease('a');
     }
 
+    public static function childEndings(): array
+    {
+        return ['returns' => ['return;'], 'throws' => ['throw new DomainException();']];
+    }
+
+    /** @dataProvider childEndings */
+    public function testAHandlerForksDuringAWait(string $ending): void
+    {
+        $held = $this->two->client->lock('a');
+        $script = $this->one->php('pcntl_async_signals(true);
+            pcntl_signal(SIGUSR1, function () {
+                if (pcntl_fork() === 0) { ' . $ending . ' }
+                pcntl_wait($status);
+                echo "child has ended\n";
+            });
+            try { $client->lock("a", wait: INF); echo "locked\n"; }
+            catch (DomainException | Rlock\UnavailableException) {}');
+        $this->one->awaitWaiters('a', 1);
+        $script->signal(SIGUSR1);
+        $script->expect('child has ended');
+        $held->release();
+        self::assertSame("locked\n", $script->finish());
+    }
+
     public static function interruptions(): array
     {
         // PHP 8.2 itself can crash if a handler throws while the arguments of a call are prepared.

@@ -114,7 +114,99 @@ final class SymfonyTest extends Stage
     public function testAnOutageIsNotATakenLock(): void
     {
         $this->redis->kill();
-        self::failure(LockAcquiringException::class, $this->here->createLock('a')->acquire(...));
+        foreach (['acquire', 'acquireRead'] as $acquire) {
+            $lock = $this->here->createLock('a');
+            self::failure(LockAcquiringException::class, $lock->$acquire(...));
+        }
+    }
+
+    public static function outages(): array
+    {
+        return ['Redis is dead' => [SIGKILL], 'Redis is silent' => [SIGSTOP]];
+    }
+
+    /** @dataProvider outages */
+    public function testAnOutageEndsEveryWait(int $signal): void
+    {
+        $this->one->client->lock('here');
+        $this->two->client->lock('there');
+        $wait = fn (string $key) => array_map(
+            fn (string $acquire) => $this->script($this->one, "\$start = hrtime(true);
+                try { \$factory->createLock('$key')->$acquire(true); }
+                catch (" . LockAcquiringException::class . ') {
+                    echo hrtime(true) - $start >= 3e9 ? "failed\n" : "too early\n"; }'),
+            ['acquire', 'acquireRead'],
+        );
+        $scripts = [...$wait('here'), ...$wait('there')];
+        $this->one->awaitWaiters('here', 2);
+        $this->one->awaitWaiters('there', 2);
+        $this->redis->signal($signal);
+        foreach ([...$scripts, ...$wait('free')] as $script) {
+            $script->expect('failed');
+        }
+    }
+
+    /** The test plays the daemon, whose refusals it can then order freely. */
+    public function testHiccupsStallsAndRestartsDoNotEndAWait(): void
+    {
+        $server = $this->one->replaceDaemon();
+        $script = $this->script($this->one, 'echo $factory->createLock("a", null)->acquire(true);
+            echo "\n"; fgets(STDIN);');
+        $connection = stream_socket_accept($server, self::LONG);
+        $answer = function (array $reply) use (&$connection): void {
+            do {
+                $request = json_decode(fgets($connection));
+            } while ($request->method !== 'lock');
+            fwrite($connection, json_encode(['id' => $request->id] + $reply) . "\n");
+        };
+        $data = ['reason' => 'unavailable', 'last_error' => 'text'];
+        $hiccup = ['error' => ['message' => '', 'data' => $data]];
+        $stall = ['error' => ['message' => '', 'data' => $data + ['stall' => ['text' => '']]]];
+
+        $answer($hiccup);
+        for ($end = hrtime(true) + 3.1e9; hrtime(true) < $end;) {
+            $answer($stall);
+        }
+        $answer($hiccup);
+        fclose($connection);
+        $connection = stream_socket_accept($server, self::LONG);
+        $answer(['result' => ['fence' => 7, 'fences' => ['a' => 7], 'valid_for_ms' => 9]]);
+        $script->expect('1');
+    }
+
+    public function testAWaiterKeepsItsPlaceWhileRedisWorks(): void
+    {
+        $held = $this->one->client->lock('a');
+        $script = $this->script($this->one, 'echo $factory->createLock("a")->acquire(true);');
+        $this->one->awaitWaiters('a', 1);
+        self::await(fn () => $this->one->client->inspect('a')['waiting'][0]['waited_ms'] > 4000);
+        $held->release();
+        self::assertSame('1', $script->finish());
+    }
+
+    public function testADestructorReleasesWhileTheDaemonRestarts(): void
+    {
+        $script = $this->script($this->one, '$lock = $factory->createLock("a"); $lock->acquire();
+            echo "locked\n"; fgets(STDIN); unset($lock); fgets(STDIN);');
+        $script->expect('locked');
+        $this->one->killDaemonDuring($script->proceed(...));
+        $this->one->startDaemon();
+        $this->two->awaitRelease('a');
+        self::assertSame('', $script->finish());
+    }
+
+    public function testAForkedChildDoesNotShareALock(): void
+    {
+        $script = $this->script($this->one, '
+            $locks = array_map($factory->createLock(...), ["a", "b", "c"]);
+            array_map(fn ($lock) => $lock->acquire(), $locks);
+            if (pcntl_fork() === 0) {
+                $locks[0]->release();
+                exit(json_encode([$locks[1]->acquire(), $locks[1]->isAcquired()]));
+            }
+            pcntl_wait($status);
+            echo json_encode(array_map(fn ($lock) => $lock->isAcquired(), $locks));');
+        self::assertSame('[false,false][true,true,true]', $script->finish());
     }
 
     /** @dataProvider modes */

@@ -7,6 +7,7 @@ declare(strict_types=1);
 
 namespace Rlock;
 
+use Rlock\Internal\OutageWatch;
 use Rlock\Internal\Seconds;
 use Rlock\Internal\Session;
 
@@ -45,6 +46,7 @@ final class Client
      * @param ?float $maxHold take the lock away after this time
      * @param ?string $note a text that others see in `rlock list`
      * @param bool $wanted let Lock::isWanted() report that others are waiting
+     * @param bool $failFast fail as soon as an attempt cannot reach Redis, instead of retrying
      * @throws TimeoutException if others had the lock for the whole wait
      * @throws UnavailableException if the daemon or Redis is down
      * @throws RlockException if the daemon refuses the request
@@ -60,6 +62,7 @@ final class Client
         ?float $maxHold = null,
         ?string $note = null,
         bool $wanted = false,
+        bool $failFast = false,
     ): Lock {
         $params = is_array($key) ? ['keys' => array_values($key)] : ['key' => $key];
         $params += Seconds::toParams(compact('wait', 'ttl', 'atLeast', 'maxHold'));
@@ -68,6 +71,9 @@ final class Client
         $params['renewed'] = false; // nobody reads notifications while the program works
         if ($shared) {
             $params['mode'] = 'shared';
+        }
+        if ($failFast) {
+            $params['fail_fast'] = true;
         }
         return Session::of($this->socket)->acquire($params, $this->timeout);
     }
@@ -104,5 +110,12 @@ final class Client
     public function inspect(string $key): array
     {
         return Session::of($this->socket)->call('inspect', ['key' => $key], $this->timeout);
+    }
+
+    /** @internal Waits for a lock without a time limit, unless an outage of Redis lasts. */
+    public function lockUnlessOutage(string $key, bool $shared): Lock
+    {
+        $watch = new OutageWatch(Session::of($this->socket), $key, $this->timeout);
+        return $watch->acquire($shared);
     }
 }

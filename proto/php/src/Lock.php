@@ -37,11 +37,13 @@ final class Lock
      * @template T
      * @param callable(Lock): T $work
      * @return T
-     * @throws LostException if the lock was lost. An exception of $work takes precedence.
+     * @throws LostException if the lock was lost. An exception of $work takes precedence. $work is
+     *     not called if the lock was released before, or belongs to the parent of this process.
      * @throws UnavailableException if that is unknown, although $work has finished
      */
     public function run(callable $work): mixed
     {
+        $this->requireOwnership();
         try {
             $result = $work($this);
         } catch (\Throwable $failure) {
@@ -65,9 +67,7 @@ final class Lock
      */
     public function check(): float
     {
-        if (!$this->session->has($this->request)) {
-            throw new LostException('not_held', 'this process does not hold the lock any more');
-        }
+        $this->requireOwnership();
         return $this->session->check($this->request);
     }
 
@@ -126,5 +126,12 @@ final class Lock
     public function __serialize(): array
     {
         throw new \LogicException('a lock cannot be serialized, because it ends with its request');
+    }
+
+    private function requireOwnership(): void
+    {
+        if (!$this->session->has($this->request)) {
+            throw new LostException('not_held', 'this process does not hold the lock any more');
+        }
     }
 }

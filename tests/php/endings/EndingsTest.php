@@ -64,6 +64,27 @@ final class EndingsTest extends Stage
         $this->two->awaitRelease('a');
     }
 
+    public function testTheRequestEndsWhileTheDaemonRestarts(): void
+    {
+        $connection = $this->requestPage(new Fpm($this, $this->one), 'memory limit', true);
+        $this->one->killDaemonDuring(fn () => $this->write('go', ''));
+        $this->one->startDaemon();
+        $this->two->awaitRelease('a');
+    }
+
+    /** The request can end without a daemon, so the session must not last as long as the worker. */
+    public function testTheSessionIsNotTiedToTheWorker(): void
+    {
+        $fpm = new Fpm($this, $this->one);
+        $this->write('page.php', '<?php require "Rlock/autoload.php";
+            (new Rlock\Client(timeout: 0.1))->tryLock("a");');
+        $server = $this->one->replaceDaemon();
+        $request = $fpm->request('page.php');
+        $sent = stream_get_contents(stream_socket_accept($server, self::LONG));
+        self::assertStringContainsString('"lock"', $sent);
+        self::assertStringNotContainsString('until_exit', $sent);
+    }
+
     public function testTheRequestEndsWithoutADaemon(): void
     {
         $fpm = new Fpm($this, $this->one, 'php_flag[display_errors] = on');

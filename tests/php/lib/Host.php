@@ -24,12 +24,12 @@ final class Host
         $this->startDaemon();
     }
 
-    public function configure(string $options): void
+    public function configure(string $options, string $graceMax = '1h'): void
     {
         $redis = "[redis]\nurl = unix://{$this->stage->directory}/redis.sock\n";
         $listen = "[listen]\nsocket = $this->socket\nmode = 0666\n";
         // Neither a lease nor a session expires while a test waits for a release.
-        $times = "[lease]\nttl = 1h\n[session]\ngrace_max = 1h\n";
+        $times = "[lease]\nttl = 1h\n[session]\ngrace_max = $graceMax\n";
         $this->stage->write("$this->name.conf", $redis . $listen . $times . $options);
     }
 
@@ -47,6 +47,34 @@ final class Host
     {
         $this->daemon->kill();
         $this->startDaemon();
+    }
+
+    /** Kills the daemon, and listens on its socket instead. Returns the listening socket. */
+    public function replaceDaemon()
+    {
+        $this->daemon->kill();
+        unlink($this->socket);
+        $server = stream_socket_server("unix://$this->socket");
+        chmod($this->socket, 0666);
+        return $server;
+    }
+
+    /** Kills the daemon, and returns when a client has tried to reconnect. No daemon runs then. */
+    public function killDaemonDuring(callable $action): void
+    {
+        $server = $this->replaceDaemon();
+        $action();
+        $connection = stream_socket_accept($server, Stage::LONG);
+        fclose($server);
+        fclose($connection);
+    }
+
+    /** Waits until a lock has been held for this much longer. It must not end before. */
+    public function awaitHolding(string $key, int $ms): void
+    {
+        $heldMs = fn () => $this->client->inspect($key)['held_ms'] ?? Stage::fail("$key is free");
+        $end = $heldMs() + $ms;
+        Stage::await(fn () => $heldMs() > $end);
     }
 
     public function start(string ...$command): Process

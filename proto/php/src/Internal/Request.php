@@ -29,6 +29,9 @@ final class Request
     /** When the request was last sent. */
     public float $sentAt = 0.0;
 
+    /** How often the request was written to a connection that was still open. */
+    public int $deliveries = 0;
+
     /** @var ?Message The latest reply; null while a reply is pending. */
     public ?array $reply = null;
 

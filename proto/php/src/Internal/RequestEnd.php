@@ -23,7 +23,8 @@ final class RequestEnd extends \php_user_filter
 
     /**
      * Returns resources that call $callback when they are closed. The callback can use all older
-     * resources, but must not load a class.
+     * resources, but must not load a class. PHP has shut down its extensions by then, so the
+     * callback must not use their state either: preg_match() would use freed memory.
      *
      * @return list<resource>
      */

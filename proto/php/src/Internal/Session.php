@@ -26,12 +26,25 @@ final class Session
     private const HELLO_ID = 0;
     private const RECONNECT_MICROSECONDS = 50_000;
     private const MAX_RESTART_SECONDS = 60.0;
+    private const MAX_END_SECONDS = 3.0;
+    private const RETRY_SECONDS = 0.1;
     private const MAX_GRACE_MS = 315_360_000_000;
+
+    /** A separate line without an id, because daemon 0.3.0 refuses the parameter. */
+    private const UNTIL_EXIT =
+        '{"jsonrpc":"2.0","method":"hello","params":{"until_exit":true}}' . "\n";
+
+    /** Whether the process ends with the PHP request. The worker of a web server lives on. */
+    private const IS_SCRIPT = PHP_SAPI === 'cli';
 
     /** @var array<string, self> Sessions last as long as the PHP request. */
     private static array $all = [];
 
-    private readonly string $name;
+    /** When the PHP request began to end. All sessions count their last wait from this time. */
+    private static ?float $endedAt = null;
+
+    /** The first line of each connection. It has the secret name of the session. */
+    private readonly string $hello;
     private readonly int|false $pid;
     private ?Connection $connection = null;
 
@@ -50,7 +63,12 @@ final class Session
 
     private function __construct(private readonly string $socket)
     {
-        $this->name = bin2hex(random_bytes(16));
+        $params = ['name' => bin2hex(random_bytes(16))];
+        // Where `until_exit` has no effect, a script gets all the time that the daemon allows.
+        if (self::IS_SCRIPT) {
+            $params['grace_ms'] = self::MAX_GRACE_MS;
+        }
+        $this->hello = (new Request(self::HELLO_ID, 'hello', $params))->toLine();
         $this->pid = getmypid();
         // Later, the request might be ending, or a deployment might have removed the files.
         class_exists(UnavailableException::class);
@@ -63,19 +81,36 @@ final class Session
         return self::$all[getmypid() . " $socket"] ??= new self($socket);
     }
 
+    /** Makes one brief attempt to deliver the unlocks that no daemon has confirmed. */
+    public static function retryUnlocks(): void
+    {
+        foreach (self::$all as $session) {
+            if ($session->pid === getmypid() && $session->requests('unlock') !== []) {
+                try {
+                    $session->exchange('ping', [], self::RETRY_SECONDS);
+                } catch (RlockException) {
+                    // The unlocks stay in the table.
+                }
+            }
+        }
+    }
+
     /** Returns whether this process has acquired the lock and has not released it. */
     public function has(Request $lock): bool
     {
         return $this->pid === getmypid() && isset($this->table[$lock->id]);
     }
 
-    /** @param array<string, mixed> $params */
-    public function acquire(array $params, float $timeout): Lock
+    /**
+     * @param array<string, mixed> $params
+     * @param ?\Closure(): void $whileWaiting is called repeatedly, and can throw to end the wait
+     */
+    public function acquire(array $params, float $timeout, ?\Closure $whileWaiting = null): Lock
     {
         $lock = new Request(++$this->lastId, 'lock', $params, $timeout);
         try {
             $this->post($lock);
-            $this->await($lock, $lock->createdAt);
+            $this->await($lock, $lock->createdAt, $whileWaiting);
             if ($lock->isGranted()) {
                 return new Lock($this, $lock);
             }
@@ -113,6 +148,16 @@ final class Session
      */
     public function call(string $method, array $params, float $timeout): array
     {
+        return $this->exchange($method, $params, $timeout)->result();
+    }
+
+    /**
+     * Sends a request other than `lock`, and returns it when it has its reply.
+     *
+     * @param array<string, mixed> $params
+     */
+    private function exchange(string $method, array $params, float $timeout): Request
+    {
         $request = new Request(++$this->lastId, $method, $params, $timeout);
         try {
             $this->post($request);
@@ -120,7 +165,7 @@ final class Session
         } finally {
             unset($this->table[$request->id]);
         }
-        return $request->result();
+        return $request;
     }
 
     public function release(Request $lock): void
@@ -139,16 +184,42 @@ final class Session
             $this->await($unlock, $unlock->createdAt);
             $unlock->result();
         } catch (LostException $loss) {
-            // A restarted daemon does not know the unlocks that its predecessor has carried out.
-            if (($loss->data['why'] ?? null) !== 'unknown') {
-                $lock->loss ??= $loss;
+            if ($lock->loss === null && !$this->hasLasted($lock, $unlock, $loss)) {
+                $lock->loss = $loss;
             }
         } catch (UnavailableException) {
-            // The work was protected. The daemon releases the lock later, or its lease expires.
+            // The work was protected. If Redis is down, the daemon releases the lock later. If the
+            // daemon is down, the unlock stays in the table for the next connection.
         }
         if ($lock->loss !== null) {
             throw $lock->loss;
         }
+    }
+
+    /** Decides whether a lock has lasted, if it seemed valid but its unlock got `not_held`. */
+    private function hasLasted(Request $lock, Request $unlock, LostException $refusal): bool
+    {
+        if (($refusal->data['why'] ?? null) !== 'unknown') {
+            return false;
+        }
+        // A restarted daemon does not know the unlocks that its predecessor has carried out.
+        if ($unlock->deliveries > 1) {
+            return true;
+        }
+        // The daemon has forgotten the lock. If it has only lost its journal, the leases are still
+        // in Redis and belong to nobody. Otherwise, the keys were free for others.
+        foreach ((array) ($lock->params['keys'] ?? $lock->params['key']) as $key) {
+            try {
+                $state = $this->call('inspect', ['key' => $key], $lock->timeout);
+            } catch (RlockException) {
+                continue; // the validity that the daemon has confirmed is the only evidence
+            }
+            $hasHolder = isset($state['elsewhere']) || isset($state['foreign']);
+            if ($state['state'] !== 'elsewhere' || $hasHolder) {
+                return false;
+            }
+        }
+        return true;
     }
 
     /** Ends a lock in any state, without waiting for the reply. */
@@ -176,11 +247,16 @@ final class Session
     {
         $request->reply = null;
         $request->sentAt = Seconds::now();
-        $this->connection?->send($request->toLine($this->defaultWait));
+        if ($this->pid !== getmypid()) {
+            return; // await() reports this
+        }
+        if ($this->connection?->send($request->toLine($this->defaultWait))) {
+            $request->deliveries++;
+        }
     }
 
     /** Reads until the request has its reply. The time limit counts from $start. */
-    private function await(Request $request, float $start): void
+    private function await(Request $request, float $start, ?\Closure $whileWaiting = null): void
     {
         while ($request->reply === null) {
             $deadline = $start + ($request->wait($this->defaultWait) ?? 0.0) + $request->timeout;
@@ -191,11 +267,29 @@ final class Session
             }
             // A signal handler can have read the reply in the meantime.
             $receive = fn (): bool => $request->reply !== null || $this->receive();
-            if (!Signals::deferDuring($receive) && $isLate) {
+            if (Signals::deferDuring($receive)) {
+                continue;
+            }
+            if ($isLate) {
                 $message = "rlockd at $this->socket does not reply";
                 throw new UnavailableException('unavailable', $message);
             }
+            $whileWaiting?->__invoke();
         }
+    }
+
+    /** A signal handler can fork during a call, which then continues in both processes. */
+    private function refuseChild(): void
+    {
+        if ($this->pid !== getmypid()) {
+            throw new UnavailableException('unavailable', 'the call belongs to the parent process');
+        }
+    }
+
+    /** @return array<int, Request> the open requests with this method */
+    private function requests(string $method): array
+    {
+        return array_filter($this->table, fn (Request $open): bool => $open->method === $method);
     }
 
     private function isConnected(): bool
@@ -212,6 +306,7 @@ final class Session
             usleep(self::RECONNECT_MICROSECONDS);
         }
         while (!$this->isConnected()) {
+            $this->refuseChild();
             try {
                 Signals::deferDuring($this->connect(...));
             } catch (UnavailableException $failure) {
@@ -226,49 +321,83 @@ final class Session
     /** Begins the session or returns to it, and sends all open requests. */
     private function connect(): void
     {
+        $this->refuseChild();
         $connection = $this->connection = $this->greet();
         $this->requestEnd = RequestEnd::watch(function () use ($connection): void {
             if ($this->connection === $connection && $this->pid === getmypid()) {
-                $this->end($connection);
+                $this->end();
             }
         });
+        $lines = '';
         foreach ($this->table as $request) {
-            $this->send($request);
+            $request->reply = null;
+            $request->sentAt = Seconds::now();
+            $request->deliveries++;
+            $lines .= $request->toLine($this->defaultWait);
         }
+        // After a restart of the daemon, a script can work for any time without a call. One write
+        // lets the daemon read that together with the requests, before it reports a grant.
+        $connection->send(self::IS_SCRIPT ? $lines . self::UNTIL_EXIT : $lines);
     }
 
     private function greet(): Connection
     {
-        $params = ['name' => $this->name];
-        // A script can work for long without a call, and the daemon notices when its process ends.
-        // The worker of a web server outlives the request, so it keeps the default.
-        if (PHP_SAPI === 'cli') {
-            $params['grace_ms'] = self::MAX_GRACE_MS;
-        }
         $connection = new Connection($this->socket);
-        $connection->send((new Request(self::HELLO_ID, 'hello', $params))->toLine());
+        $connection->send($this->hello);
         return $connection;
     }
 
     /** Releases all locks. PHP cannot open a socket with close-on-exec, so fclose() would not. */
-    private function end(Connection $connection): void
+    private function end(): void
     {
-        $isAlive = $connection->send("\n");
-        $connection->shutDown();
-        if ($isAlive || $this->table === []) {
-            return;
-        }
-        // The daemon was restarted, and keeps the locks until the session returns.
         try {
-            $this->greet()->shutDown();
+            if ($this->table !== []) {
+                $this->reachDaemon();
+            }
         } catch (\Throwable) {
-            // No daemon runs. The next one releases the locks after the grace time.
+            // Nobody can handle a failure any more. The daemon ends the session by itself later.
+        }
+        $this->connection?->shutDown();
+    }
+
+    /**
+     * Waits briefly until a running daemon has the connection and all unlocks. A daemon that is
+     * restarted keeps the locks until the session returns. This cannot use await(), which
+     * dispatches signals; see RequestEnd::watch().
+     */
+    private function reachDaemon(): void
+    {
+        $timeout = min(max(array_column($this->table, 'timeout')), self::MAX_END_SECONDS);
+        $deadline = (self::$endedAt ??= Seconds::now()) + $timeout;
+        $ping = new Request(++$this->lastId, 'ping', []);
+        $this->table = $this->requests('unlock') + [$ping->id => $ping];
+        $this->send($ping);
+        while ($ping->reply === null) {
+            $isLate = Seconds::now() >= $deadline;
+            if ($this->receive()) {
+                continue;
+            }
+            if (!$this->isConnected()) {
+                try {
+                    $this->connection = $this->greet();
+                    array_map($this->send(...), $this->table);
+                } catch (UnavailableException) {
+                    // The daemon has not started yet.
+                }
+            }
+            if ($isLate) {
+                return;
+            }
+            if (!$this->isConnected()) {
+                usleep(self::RECONNECT_MICROSECONDS);
+            }
         }
     }
 
     /** Handles the next message. Returns false if none has arrived for a moment. */
     private function receive(): bool
     {
+        $this->refuseChild();
         $line = $this->connection?->receive();
         if ($line === null) {
             return false;

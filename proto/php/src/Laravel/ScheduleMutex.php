@@ -30,11 +30,15 @@ final class ScheduleMutex implements EventMutex
     /** @var array<string, Keeper> The keepers that this process has started, by key. */
     private array $keepers = [];
 
+    /** A forked child also finds the socket of an inherited keeper, but must not stop it. */
+    private readonly int|false $pid;
+
     public function __construct(
         private readonly Settings $settings,
         private readonly ExceptionHandler $handler,
         Dispatcher $events,
     ) {
+        $this->pid = getmypid();
         $events->listen(ScheduledTaskFinished::class, function (ScheduledTaskFinished $run): void {
             $this->leaveToTask($run->task);
         });
@@ -90,8 +94,11 @@ final class ScheduleMutex implements EventMutex
             return;
         }
         $key = $this->keyOf($event);
-        $keeper = $this->keepers[$key] ?? Keeper::inherited($key);
+        $keeper = $this->keepers[$key] ?? null;
         unset($this->keepers[$key]);
+        if ($this->pid === getmypid()) {
+            $keeper ??= Keeper::inherited($key);
+        }
         try {
             $keeper?->stop();
         } catch (RlockException $loss) {

@@ -35,22 +35,22 @@ final class RlockStore implements BlockingStoreInterface, BlockingSharedLockStor
 
     public function save(Key $key): void
     {
-        $this->acquire($key, self::WRITE, wait: 0);
+        $this->acquire($key, self::WRITE, blocking: false);
     }
 
     public function waitAndSave(Key $key): void
     {
-        $this->acquire($key, self::WRITE, wait: INF);
+        $this->acquire($key, self::WRITE, blocking: true);
     }
 
     public function saveRead(Key $key): void
     {
-        $this->acquire($key, self::READ, wait: 0);
+        $this->acquire($key, self::READ, blocking: false);
     }
 
     public function waitAndSaveRead(Key $key): void
     {
-        $this->acquire($key, self::READ, wait: INF);
+        $this->acquire($key, self::READ, blocking: true);
     }
 
     /** Only checks the lock, because the daemon renews it. */
@@ -89,7 +89,7 @@ final class RlockStore implements BlockingStoreInterface, BlockingSharedLockStor
         }
     }
 
-    private function acquire(Key $key, string $mode, float $wait): void
+    private function acquire(Key $key, string $mode, bool $blocking): void
     {
         if ($this->exists($key)) {
             if ($key->hasState($mode)) {
@@ -100,8 +100,11 @@ final class RlockStore implements BlockingStoreInterface, BlockingSharedLockStor
                 "rlockd cannot change \"$key\" from $change lock: release the lock first"
             );
         }
+        $shared = $mode === self::READ;
         try {
-            $lock = $this->client->lock((string) $key, $wait, shared: $mode === self::READ);
+            $lock = $blocking
+                ? $this->client->lockUnlessOutage((string) $key, $shared)
+                : $this->client->lock((string) $key, wait: 0, shared: $shared);
         } catch (TimeoutException $failure) {
             throw new LockConflictedException($failure->getMessage(), previous: $failure);
         } catch (RlockException $failure) {

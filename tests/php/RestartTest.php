@@ -1,0 +1,128 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Tests;
+
+use Rlock\LostException;
+
+/** Tests how the locks of a script last and end when the daemon is restarted. */
+final class RestartTest extends Stage
+{
+    public function testASilentScriptKeepsItsLockUntilItIsKilled(): void
+    {
+        $this->one->configure('', graceMax: '100ms');
+        $this->one->restartDaemon();
+        $script = $this->one->php('$client->lock("a", ttl: 3); echo "locked\n"; fgets(STDIN);');
+        $script->expect('locked');
+        $this->one->restartDaemon();
+        $this->one->awaitHolding('a', 3200);
+        $script->kill();
+        $this->two->awaitRelease('a');
+    }
+
+    public static function endings(): array
+    {
+        return [
+            'release' => ['$lock->release(); fgets(STDIN);'],
+            'run' => ['$lock->run(fn () => null); fgets(STDIN);'],
+            'release after the confirmed time' => ['$lock->release(); fgets(STDIN);', true],
+            'release and exit' => ['$lock->release();'],
+        ];
+    }
+
+    /** @dataProvider endings */
+    public function testAReleaseWaitsForTheDaemon(string $ending, bool $isUnsure = false): void
+    {
+        $this->one->configure("[lock]\nrest_after_loss = 1h\n");
+        $script = $this->one->php('$lock = $client->lock("a");'
+            . ($isUnsure ? '$lock->refresh();' : '') . 'echo "locked\n"; fgets(STDIN);' . $ending);
+        $script->expect('locked');
+        $this->one->killDaemonDuring($script->proceed(...));
+        $this->one->startDaemon();
+        $this->two->awaitRelease('a');
+        self::assertSame('', $script->finish());
+    }
+
+    /** With the system's allocator, the C library can overwrite the memory that PHP has freed. */
+    public function testAScriptEndsWithItsLockWhileTheDaemonRestarts(): void
+    {
+        $code = 'require "Rlock/autoload.php"; (new Rlock\Client())->lock("a");
+            echo "locked\n"; fgets(STDIN);';
+        $variables = ['USE_ZEND_ALLOC=0', 'MALLOC_PERTURB_=165'];
+        $script = $this->one->start('env', ...$variables, ...[PHP_BINARY, '-n', '-r', $code]);
+        $script->expect('locked');
+        $this->one->killDaemonDuring($script->proceed(...));
+        $this->one->startDaemon();
+        self::assertSame('', $script->finish());
+        $this->two->awaitRelease('a');
+    }
+
+    public static function laterSteps(): array
+    {
+        return ['the next call' => ['$client->inspect("b"); fgets(STDIN);'], 'the end' => ['']];
+    }
+
+    /**
+     * Without the unlock, the key would stay locked for `rest_after_loss`.
+     *
+     * @dataProvider laterSteps
+     */
+    public function testAnUnlockThatFoundNoDaemonIsSentLater(string $step): void
+    {
+        $this->one->configure("[lock]\nrest_after_loss = 1h\n");
+        $this->one->restartDaemon();
+        $script = $this->one->php('$hasty = new Rlock\Client(timeout: 1);
+            $locks = [$hasty->lock("a", wait: 60), $hasty->lock("c", wait: 60, atLeast: 600)];
+            echo "locked\n"; fgets(STDIN);
+            array_map(fn ($lock) => $lock->release(), $locks);
+            echo "released\n"; fgets(STDIN);' . $step);
+        $script->expect('locked');
+        $this->one->daemon->kill();
+        $script->proceed();
+        $script->expect('released');
+        $this->one->startDaemon();
+        $script->proceed();
+        $this->two->awaitRelease('a');
+        self::assertSame('', $script->finish());
+        self::assertTrue($this->two->isTaken('c'));
+    }
+
+    public static function successors(): array
+    {
+        return ['has finished' => [false], 'still works' => [true]];
+    }
+
+    /** @dataProvider successors */
+    public function testAForgottenLockWhoseKeyHadAnotherHolderIsLost(bool $stillWorks): void
+    {
+        $lock = $this->one->client->lock(['a', 'b'], ttl: 600);
+        $this->one->daemon->kill();
+        unlink("{$this->one->socket}.journal");
+        $this->two->rlock('force-unlock', '--now', 'b');
+        $stillWorks ? $this->two->client->lock('b') : $this->two->awaitRelease('b');
+        $this->one->startDaemon();
+        self::failure(LostException::class, fn () => $lock->run(fn () => null));
+    }
+
+    public function testAnUnlockWhoseReplyWasLostIsASuccess(): void
+    {
+        $script = $this->one->php('$lock = $client->lock("a"); echo "locked\n"; fgets(STDIN);
+            $lock->release();');
+        $script->expect('locked');
+        $server = $this->one->replaceDaemon();
+        $script->proceed();
+        $connection = stream_socket_accept($server, self::LONG);
+        fgets($connection); // hello
+        self::assertSame('unlock', json_decode(fgets($connection))->method);
+        $this->two->rlock('force-unlock', '--now', 'a'); // as if that unlock had been carried out
+        unlink("{$this->one->socket}.journal");
+        fclose($server);
+        fclose($connection);
+        $this->one->startDaemon();
+        self::assertSame('', $script->finish());
+    }
+}

@@ -55,12 +55,7 @@ final class Request
         public readonly float $timeout = 0.0,
     ) {
         $this->createdAt = Seconds::now();
-        array_walk_recursive($params, static function (mixed $value): void {
-            if (is_string($value) && preg_match('/\A[^\x00]*+\z/u', $value) !== 1) {
-                $problem = 'keys and notes must be valid UTF-8 without NUL bytes';
-                throw new RlockException('invalid_params', $problem);
-            }
-        });
+        self::checkTexts($params);
     }
 
     /** Returns whether this is a lock whose grant has arrived. */
@@ -162,5 +157,18 @@ final class Request
             $message = Seconds::explain($message);
         }
         return new $class($data['reason'], $message, $data);
+    }
+
+    /** @param array<mixed> $values */
+    private static function checkTexts(array $values): void
+    {
+        foreach ($values as $value) {
+            if (is_array($value)) {
+                self::checkTexts($value);
+            } elseif (is_string($value) && preg_match('/\A[^\x00]*+\z/u', $value) !== 1) {
+                $problem = 'keys and notes must be valid UTF-8 without NUL bytes';
+                throw new RlockException('invalid_params', $problem);
+            }
+        }
     }
 }

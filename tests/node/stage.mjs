@@ -104,10 +104,15 @@ export class FakeDaemon {
     this.say({ method, params });
   }
 
-  async close() {
-    await this.client.close();
+  /** Ends the connection, and accepts no other. */
+  vanish() {
     this.socket?.destroy();
     this.#server.close();
+  }
+
+  async close() {
+    await this.client.close();
+    this.vanish();
     await rm(this.directory, { recursive: true });
   }
 }

@@ -4,6 +4,8 @@
 // Tests what watches and locks do in outages, and that errors say what was in the way.
 
 import assert from "node:assert/strict";
+import net from "node:net";
+import { StringDecoder } from "node:string_decoder";
 import { test } from "node:test";
 
 import { Client, lock } from "../../proto/node/rlock.mjs";
@@ -153,4 +155,81 @@ test("a character can be split between two reads", async (t) => {
   const line = Buffer.from(`${JSON.stringify({ id, result: "\u20ac".repeat(100_000) })}\n`);
   daemon.socket.write(line);
   assert.equal(await asked, "\u20ac".repeat(100_000));
+});
+
+test("a notification can come before the reply to hello", async (t) => {
+  const daemon = await FakeDaemon.open((method) => {
+    if (method === "lock") return { result: FakeDaemon.grant(LONG_MS) };
+    if (method === "hello") daemon.notify("wanted", { lock: 1, key: "k", fence: 7 });
+    return { result: FakeDaemon.hello };
+  });
+  t.after(() => daemon.close());
+  const held = await daemon.client.lock("k");
+  daemon.socket.destroy();
+  await daemon.client.call("ping");
+  assert(held.valid());
+});
+
+test("until_exit is the second line of each connection, if the daemon knows it", async (t) => {
+  const hello = { ...FakeDaemon.hello, defaults: { until_exit: false } };
+  const results = { hello, lock: FakeDaemon.grant(LONG_MS) };
+  const daemon = await FakeDaemon.open((method) => ({ result: results[method] ?? {} }));
+  t.after(() => daemon.close());
+  const untilExit = { jsonrpc: "2.0", method: "hello", params: { until_exit: true } };
+  await daemon.client.lock("k");
+  assert.deepEqual(daemon.requests[1], untilExit);
+  for (const isKnown of [true, false]) {
+    results.hello = isKnown ? hello : FakeDaemon.hello;
+    daemon.requests = [];
+    daemon.socket.destroy();
+    await daemon.read("lock");
+    assert.deepEqual(daemon.requests.slice(1, -1), isKnown ? [untilExit] : []);
+  }
+});
+
+const MALFORMED_REPLIES = [
+  {},
+  { result: null },
+  { result: 0 },
+  { result: { fence: 7 } },
+  { result: { valid_until_ms: "soon" } },
+  { error: "no" },
+  { error: { data: { limit: "connections" } } },
+];
+
+for (const reply of MALFORMED_REPLIES) {
+  test(`the reply ${JSON.stringify(reply)} fails the call`, { timeout: LONG_MS }, async (t) => {
+    const { client } = await replying(t, reply);
+    await assert.rejects(client.withLock("k", assert.fail), { code: "unavailable" });
+  });
+}
+
+test("a renewal without a validity ends the lock", async (t) => {
+  const daemon = await replying(t, { result: FakeDaemon.grant(LONG_MS) });
+  const held = await daemon.client.lock("k");
+  daemon.notify("renewed", { lock: (await daemon.read("lock")).id });
+  await aborted(held.signal);
+});
+
+test("an exception in a timer or socket callback fails the call, not the program", async (t) => {
+  const breakages = [
+    [net.Socket.prototype, "connect"],
+    [net.Socket.prototype, "write"],
+    [StringDecoder.prototype, "write"],
+  ];
+  for (const [object, name] of breakages) {
+    const daemon = await replying(t, { result: FakeDaemon.grant(LONG_MS) });
+    const held = await daemon.client.lock("k");
+    const waiting = daemon.client.call("watch", { key: "k" });
+    await daemon.read("watch");
+    const original = object[name];
+    const { mock } = t.mock.method(object, name, function (...args) {
+      if (new Error().stack.split("\n", 7).join().includes("/rlock.mjs")) throw new Error("broken");
+      return original.apply(this, args);
+    });
+    daemon.socket.destroy();
+    await assert.rejects(waiting, { code: "unavailable", message: /broken/ });
+    mock.restore();
+    assert(held.signal.aborted);
+  }
 });

@@ -298,10 +298,11 @@ test("locks are given up while the daemon is away", async () => {
   const waiting = lock("k", { signal: patience.signal });
   await waitUntil(somebodyWaits);
   await ask("kill");
-  await l.release();
+  const release = l.release();
   patience.abort();
   await assert.rejects(waiting);
   await ask("start");
+  await release;
   await waitUntil(isQuiet);
   await waitUntil(async () => (await redis("EXISTS", "k")) === ":0");
 });
@@ -552,4 +553,26 @@ test("a refused argument is caught by the handlers of every version", async () =
     assert(!(error instanceof class extends RlockError {}));
   }
   assert(!((await lock("k", { ttl: 1 }).catch((caught) => caught)) instanceof RlockError));
+});
+
+test("a refused caller cannot release the lock of another caller of its client", async () => {
+  const held = await lock("k");
+  for (const options of [{ waitMs: 0 }, { waitMs: 1 }, { signal: AbortSignal.timeout(1) }]) {
+    await assert.rejects(withLock("k", options, assert.fail));
+  }
+  await held.refresh();
+  await held.release();
+});
+
+test("a lock stays when the program drops it and its client", async () => {
+  setFlagsFromString("--expose-gc");
+  const collect = runInNewContext("gc");
+  const acquire = async (client) => [new WeakRef(client), new WeakRef(await client.lock("k"))];
+  const [client, held] = await acquire(new Client());
+  await waitUntil(() => {
+    collect();
+    return client.deref() === undefined;
+  });
+  assert.equal(await tryLock("k"), null);
+  await held.deref().release();
 });

@@ -12,10 +12,8 @@
 Suite *test_node_suite(void);
 
 static const char *const node_tests[] = {
-    "tests/node/test_rlock.mjs",
-    "tests/node/test_outages.mjs",
-    "tests/node/test_pauses.mjs",
-    "tests/node/test_load.mjs",
+    "tests/node/test_rlock.mjs", "tests/node/test_outages.mjs", "tests/node/test_pauses.mjs",
+    "tests/node/test_load.mjs",  "tests/node/test_clocks.mjs",
 };
 
 START_TEST(test_node)
@@ -32,6 +30,21 @@ START_TEST(test_virtual_time)
 }
 END_TEST
 
+/* Like guest_open_with_clock(), but a daemon that is started later gets the clock, too. */
+static void open_with_lasting_clock(void)
+{
+    scene.clock = shifted_clock_begin();
+    scene_open("timeout = 1m\n");
+}
+
+START_TEST(test_restarts)
+{
+    skip_unless_program("node");
+    guest_run(
+        (const char *[]){"env", "-u", "LD_PRELOAD", "node", "tests/node/test_restarts.mjs", NULL});
+}
+END_TEST
+
 Suite *test_node_suite(void)
 {
     Suite *suite = suite_create("node");
@@ -39,5 +52,7 @@ Suite *test_node_suite(void)
     tcase_add_loop_test(tcase, test_node, 0, sizeof(node_tests) / sizeof(node_tests[0]));
     tcase = scene_case(suite, "virtual_time", guest_open_with_clock);
     tcase_add_test(tcase, test_virtual_time);
+    tcase = scene_case(suite, "restarts", open_with_lasting_clock);
+    tcase_add_test(tcase, test_restarts);
     return suite;
 }

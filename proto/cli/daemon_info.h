@@ -17,6 +17,7 @@ int daemon_info_check_options(struct rlock_client *client, const struct args *ar
 int daemon_info_check_note_change(struct rlock_client *client, const char *name);
 
 /* Whether the note deserves daemon_info_warn_of_note(): lease.describe hides it from other hosts,
- * standard error is a terminal, and the options do not ask for silence. Daemons before 0.3.0 do not report that setting. */
+ * standard error is a terminal, and the options do not ask for silence. Daemons before 0.3.0 do not
+ * report that setting. */
 bool daemon_info_hides_note(struct rlock_client *client, const struct args *args, const char *note);
 void daemon_info_warn_of_note(void);

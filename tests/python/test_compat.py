@@ -17,9 +17,10 @@ import threading
 import time
 import types
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from stage import LONG, Case, FakeDaemon, redis, rlock, wait_until
+from stage import LONG, Case, FakeDaemon, ask, redis, restart, rlock, wait_until
 import rlock.compat.asyncio
 from rlock.compat import Lock, LockError, LockNotOwnedError
 
@@ -280,6 +281,118 @@ class ShortLocks(Case):
                     plain = {"lock": daemon.wait_for("lock")[1]}
             unlocks = [each["params"] for each in daemon.requests if each["method"] == "unlock"]
             self.assertEqual(unlocks, [{**plain, "early_reply": False}, plain])
+
+
+class SharedObject(Case):
+    def test_refused_thread(self):
+        with lock(thread_local=False) as held, ThreadPoolExecutor(1) as thread:
+            self.assertFalse(thread.submit(held.acquire, blocking=False).result())
+            self.assertFalse(thread.submit(held.owned).result())
+            self.assertRaises(LockError, thread.submit(held.release).result)
+            self.assertFalse(held.acquire(blocking=False))  # the holder can still release it
+
+    def test_refused_task(self):
+        async def contend(held):
+            with self.assertRaises(asyncio.TimeoutError):
+                await asyncio.wait_for(held.acquire(), 0.01)
+            self.assertFalse(await held.owned())
+
+        async def main():
+            async with rlock.compat.asyncio.Lock(None, "k") as held:
+                await asyncio.ensure_future(contend(held))
+
+        asyncio.run(main())
+
+
+class Outages(Case):
+    KINDS = ((Lock, lambda result: result), (rlock.compat.asyncio.Lock, asyncio.run))
+
+    def test_redis_goes_away_during_the_wait(self):
+        """The holder is another program, or on this host, where the daemon makes no attempts."""
+        redis("SET", "foreign", "of-another-program")
+        self.addCleanup(redis, "DEL", "foreign")
+        rlock.call("ping")
+        self.addCleanup(wait_until, lambda: rlock.call("stats")["redis_up"])
+        with lock(timeout=1000), mock.patch("rlock._request.OUTAGE_MAX", 0.1):
+            threads = ThreadPoolExecutor(4)
+            waits = [
+                threads.submit(lambda k, run, key: run(k(None, key).acquire()), *kind, key)
+                for kind in self.KINDS
+                for key in ("foreign", "k")
+            ]
+            self.wait_for_waiters(4)
+            ask("pause Redis")
+            try:
+                for each in waits:
+                    self.assertRaises(rlock.compat.UnavailableError, each.result, LONG)
+            finally:
+                ask("continue Redis")
+        threads.shutdown()
+
+    def test_restart_does_not_end_the_wait(self):
+        with ThreadPoolExecutor(1) as thread:
+            with lock():
+                waiter = lock(thread_local=False)
+                waiting = thread.submit(waiter.acquire)
+                self.wait_for_waiters(1)
+                restart()
+            self.assertTrue(waiting.result(LONG))
+            thread.submit(waiter.release).result()
+
+    def attempts(self, finish, *causes):
+        """Acquires from a daemon that fails once for each cause. Returns what the call gives."""
+        left = [{"reason": "unavailable", **cause} for cause in causes]
+        grant = {"fences": {"k": 7}, "valid_until_ms": 4 * 10**15}
+
+        def answer(method):
+            if method == "lock" and left:
+                return "error", {"code": 4, "message": "no", "data": left.pop(0)}
+            return "result", {"hello": FakeDaemon.HELLO, "lock": grant}.get(method, {})
+
+        with FakeDaemon(answer) as daemon, mock.patch("rlock._request.OUTAGE_MAX", 0.001):
+            with mock.patch("rlock.Lock", functools.partial(rlock.Lock, client=daemon.client)):
+                return finish()
+
+    def test_what_ends_the_wait(self):
+        down, stall = {"last_error": "refused"}, {"last_error": "recovery", "stall": {}}
+        for kind, finish in self.KINDS:
+
+            def acquire(**terms):
+                return lambda: finish(kind(None, "k").acquire(**terms))
+
+            self.assertTrue(self.attempts(acquire(), down, stall, stall, down))
+            for terms, causes in (
+                ({}, [{"last_error": "WRONGTYPE"}]),
+                ({"blocking": False}, [down]),
+                ({"blocking_timeout": 0.01}, [stall] * 3),
+            ):
+                with self.assertRaises(rlock.compat.UnavailableError):
+                    self.attempts(acquire(**terms), *causes)
+
+
+class Database(Case):
+    def requests_of(self, defaults, late_reply=None):
+        hello = {**FakeDaemon.HELLO, "defaults": {"wait_ms": None, **defaults}}
+        grant = {"fences": {"k": 7}, "valid_until_ms": 4 * 10**15}
+        results = {"hello": hello, "lock": grant, "unlock": {}, "ping": "pong"}
+        with FakeDaemon(lambda m: ("result", results[m]) if m in results else None) as daemon:
+            with mock.patch("rlock.Lock", functools.partial(rlock.Lock, client=daemon.client)):
+                with self.assertLogs("rlock.compat", "WARNING") as logs:
+                    for _ in range(3):
+                        with Lock(redis_client(0), "k"):
+                            pass
+                    if late_reply is not None:
+                        daemon.reply(daemon.wait_for("doctor")[1], "result", late_reply)
+                        daemon.client.call("ping")
+        self.assertEqual(len(logs.output), 1)
+        return [each["method"] for each in daemon.requests]
+
+    def test_from_hello(self):
+        self.assertNotIn("doctor", self.requests_of({"prefix": "a/", "database": 0}))
+
+    def test_nobody_waits_for_the_doctor_of_an_old_daemon(self):
+        methods = self.requests_of({}, {"server": {"prefix": "", "database": 3}})
+        self.assertEqual(methods.count("doctor"), 1)
 
 
 class Asyncio(Case):

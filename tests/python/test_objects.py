@@ -48,6 +48,63 @@ class SharedObject(Case):
         self.assertFalse(lock.valid())
         lock.acquire().release()
 
+    def test_thread_that_has_tried_sees_only_its_own(self):
+        def be_refused():
+            self.assertRaises(rlock.HeldError, lock.acquire)
+
+        def assert_outside():
+            self.assertFalse(lock.valid())
+            self.assertRaises(rlock.NotHeldError, lock.release)
+
+        lock = rlock.lock("k", wait=0)
+        with ThreadPoolExecutor(1) as refused, ThreadPoolExecutor(1) as earlier:
+            earlier.submit(lambda: lock.acquire().release()).result()
+            with lock:
+                refused.submit(be_refused).result()
+                for thread in (refused, earlier):
+                    thread.submit(assert_outside).result()
+
+    def test_task_that_has_tried_sees_only_its_own(self):
+        async def contend(acquire):
+            with self.assertRaises((rlock.WaitTimeoutError, asyncio.TimeoutError)):
+                await acquire()
+            self.assertFalse(lock.valid())
+
+        async def main():
+            async with lock:
+                await asyncio.ensure_future(
+                    contend(lambda: asyncio.wait_for(lock.acquire_async(), 0.01))
+                )
+            await asyncio.wait_for(lock.acquire_async(), LONG)  # in a task of its own
+            lock.release()
+
+        lock = rlock.lock("k")
+        asyncio.run(main())
+
+    def test_block_ends_in_a_thread_that_has_tried(self):
+        def dependency():
+            with lock:
+                yield
+
+        lock, steps = rlock.lock("k"), dependency()
+        lock.acquire().release()
+        with ThreadPoolExecutor(1) as thread:
+            thread.submit(next, steps).result()
+            next(steps, None)
+
+    def test_ended_tasks_are_forgotten(self):
+        async def work():
+            async with lock:
+                pass
+
+        async def main():
+            for _ in range(300):
+                await asyncio.ensure_future(work())
+
+        lock = rlock.lock("k")
+        asyncio.run(main())
+        self.assertLess(len(lock._claims), 100)
+
     def test_block_does_not_release_the_lock_of_another_thread(self):
         lock = rlock.lock("k")
         with ThreadPoolExecutor(1) as thread:
@@ -154,6 +211,23 @@ class Clients(Case):
             rlock.lock("k", client=rlock.Client()).acquire().release()
             asyncio.run(use_async())
         wait_until(lambda: all(now <= then for now, then in zip(self.count(), before)))
+
+    def test_kept_lock_outlives_its_object(self):
+        async def keep_async():
+            async with contextlib.AsyncExitStack() as stack:
+                await stack.enter_async_context(rlock.lock("c", client=client))
+                stack.pop_all()
+
+        client = self.open_client()
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(rlock.lock("a", client=client))
+            stack.pop_all()
+        with contextlib.nullcontext():
+            rlock.lock("b", client=client).__enter__()
+        asyncio.run(keep_async())
+        gc.collect()
+        states = [client.call("inspect", key=key)["state"] for key in "abc"]
+        self.assertEqual(states, ["held"] * 3)
 
     def test_call_acquires_a_lost_lock_again(self):
         """It does not wait for the lease of the lost lock."""

@@ -1,0 +1,150 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Tests that whatever ends a lock reaches a daemon that was away. The daemon keeps the locks of a
+living process, so a release that is dropped leaves the key locked."""
+
+import threading
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
+
+from stage import LONG, Case, FakeDaemon, ask, redis, restart, rlock, wait_until
+from tap import TappedCase
+
+HOUR = 3600
+
+
+def is_free(key="k"):
+    return redis("EXISTS", key) == ":0"
+
+
+def impatiently():
+    return mock.patch.multiple("rlock._request", PATIENCE=0.02, GRACE=0.02)
+
+
+class Hello(TappedCase):
+    def test_until_exit_on_each_connection(self):
+        client = self.open_client()
+        client.call("ping")
+        client._open()._change(client._open()._disconnect)
+        client.call("ping")
+        self.assertEqual(self.tap.sent("hello")[1::2], [{"until_exit": True}] * 2)
+
+    def test_not_in_a_worker_without_threads(self):
+        uwsgi = mock.Mock(worker_id=lambda: 1, has_threads=0)
+        with mock.patch.dict("sys.modules", uwsgi=uwsgi):
+            self.open_client().call("ping")
+        self.assertEqual(len(self.tap.sent("hello")), 1)
+
+    def test_notification_before_the_reply(self):
+        def answer(method):
+            daemon.notify("renewed", lock=7, key="k", fence=1, valid_until_ms=1)
+            return "result", FakeDaemon.HELLO if method == "hello" else "pong"
+
+        with FakeDaemon(answer) as daemon:
+            self.assertEqual(daemon.client.call("ping"), "pong")
+
+    def test_nonsense_fails_the_call_and_not_the_thread(self):
+        with FakeDaemon(lambda _: ("result", {})) as daemon:
+            with mock.patch("threading.excepthook") as hook:
+                with self.assertRaisesRegex(rlock.UnavailableError, "cannot talk to rlockd"):
+                    daemon.client.call("ping")
+        hook.assert_not_called()
+
+
+class DaemonIsAway(Case):
+    def setUp(self):
+        super().setUp()
+        self.addCleanup(redis, "DEL", "k")
+        self.client = self.open_client()
+        self.lock = rlock.lock("k", ttl=HOUR, client=self.client).acquire()
+        self.session = self.client._open()
+
+    def kill(self):
+        ask("kill")
+        wait_until(lambda: self.session.connection is None)
+
+    def assert_rests(self):
+        wait_until(lambda: rlock.call("inspect", key="k")["state"] == "resting")
+
+    def assert_waits(self, act, has_begun):
+        self.lock.rest(HOUR)
+        self.kill()
+        with ThreadPoolExecutor(1) as thread, mock.patch("rlock._request.PATIENCE", LONG):
+            is_back = threading.Event()
+            ended = thread.submit(lambda: (act(), is_back.is_set())[-1])
+            wait_until(has_begun)
+            is_back.set()
+            ask("start")
+            self.assertTrue(ended.result(LONG))
+        self.assert_rests()
+
+    def test_release_waits(self):
+        self.assert_waits(self.lock.release, lambda: not self.lock)
+
+    def test_close_waits(self):
+        self.assert_waits(self.client.close, lambda: self.session.end)
+
+    def test_exit_waits(self):
+        with mock.patch("rlock._client._sessions", [self.session]):
+            self.assert_waits(rlock._client._at_exit, lambda: self.session.end)
+
+    def test_close_is_delivered_later(self):
+        self.kill()
+        with impatiently():
+            self.client.close()
+        ask("start")
+        wait_until(is_free)
+
+    def test_daemon_dies_before_it_reads_bye(self):
+        ask("pause")
+        with impatiently():
+            self.client.close()
+        restart()
+        wait_until(is_free)
+
+    def test_undelivered_rest_is_reported(self):
+        self.lock.rest(HOUR)
+        self.kill()
+        for act in (self.lock.release, self.client.close):
+            with impatiently(), self.assertLogs("rlock", "WARNING"):
+                act()
+        ask("start")
+        self.assert_rests()
+
+    def test_release_is_delivered_after_the_grace(self):
+        given_up, give_up = threading.Event(), self.session.give_up
+        self.session.give_up = lambda: (give_up(), given_up.set())
+        with impatiently():
+            self.kill()
+            self.lock.release()
+            self.assertTrue(given_up.wait(LONG))
+        ask("start")
+        wait_until(is_free)
+
+    def test_lock_that_was_reported_as_lost(self):
+        """The daemon still has it, and the program never calls again."""
+        self.kill()
+        self.session.shorten(self.lock._latest, rlock._request.now())
+        self.assertTrue(self.lock.lost.wait(LONG))
+        ask("start")
+        wait_until(is_free)
+
+    def test_busy_program_asks_first(self):
+        """The keeper does not run during the restart, and the known validity passes."""
+        may_go_on, is_blocked = threading.Event(), threading.Event()
+        self.addCleanup(may_go_on.set)
+        with mock.patch.object(self.session.keeper_bell, "wait") as wait:
+            wait.side_effect = lambda *_: (is_blocked.set(), may_go_on.wait())
+            self.session.keeper_bell.ring()
+            self.assertTrue(is_blocked.wait(LONG))
+        restart()
+        self.session.shorten(self.lock._latest, rlock._request.now() - LONG)
+        with mock.patch("rlock._request._PATIENCE_AFTER_PAUSE", LONG):
+            may_go_on.set()
+            self.assertTrue(self.lock.valid())
+        self.lock.release()
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -80,10 +80,12 @@ class Connection:
         """Returns whether the socket has just become full. receive() then sends the rest."""
         was_full = bool(self.unsent)
         # The id precedes the parameters, so that the daemon knows it if it refuses the line.
-        request = {"jsonrpc": "2.0", "id": request_id, "method": method, "params": params}
-        if request_id is None:
-            del request["id"]
-        self.unsent += (_encode(request) + "\n").encode()
+        id_member = "" if request_id is None else f'"id":{request_id},'
+        if method == "unlock" and len(params) == 1 and type(params.get("lock")) is int:
+            call = f'"method":"unlock","params":{{"lock":{params["lock"]}}}'  # json is slow
+        else:
+            call = f'"method":{_encode(method)},"params":{_encode(params)}'
+        self.unsent += f'{{"jsonrpc":"2.0",{id_member}{call}}}\n'.encode()
         self._flush()
         return bool(self.unsent) and not was_full
 

@@ -27,10 +27,6 @@ type monitor struct {
 	failed chan struct{} // closed when Redis has been unusable for outageTime
 	err    *Error        // set before failed is closed
 
-	// spareKey is inspected if the key is held on this host, because the daemon does not ask Redis
-	// about such a key. It is empty once the daemon's rules have denied it.
-	spareKey string
-
 	stop    context.CancelFunc
 	waiters int // the client's mutex guards it
 }
@@ -42,7 +38,7 @@ func (c *Client) startMonitor(key string) *monitor {
 	m := c.monitors[key]
 	if m == nil || isClosed(m.failed) {
 		ctx, stop := context.WithCancel(context.Background())
-		m = &monitor{failed: make(chan struct{}), spareKey: key + ".probe", stop: stop}
+		m = &monitor{failed: make(chan struct{}), stop: stop}
 		c.monitors[key] = m
 		go c.runMonitor(ctx, key, m)
 	}
@@ -70,7 +66,7 @@ func (c *Client) runMonitor(ctx context.Context, key string, m *monitor) {
 			return
 		}
 		c.probes <- struct{}{}
-		failure := c.probe(ctx, key, m)
+		failure := c.probe(ctx, key)
 		<-c.probes
 
 		switch elapsed := time.Since(began); {
@@ -94,28 +90,37 @@ func (c *Client) runMonitor(ctx context.Context, key string, m *monitor) {
 
 // probe returns why the daemon cannot use Redis for the key, or the empty string. A stall is no
 // failure, because it ends by itself.
-func (c *Client) probe(ctx context.Context, key string, m *monitor) string {
+func (c *Client) probe(ctx context.Context, key string) string {
 	var found struct {
 		State     string
 		LastError string `json:"last_error"`
 		Stall     any
 	}
 	err := c.Call(ctx, "inspect", map[string]any{"key": key, "limit": 0}, &found)
-	if err == nil && found.State == "held" && m.spareKey != "" {
-		err = c.Call(ctx, "inspect", map[string]any{"key": m.spareKey, "limit": 0}, nil)
-	}
 	var refusal *Error
 	switch {
 	case found.Stall != nil:
 		return ""
-	case errors.As(err, &refusal) && refusal.Reason == "denied":
-		m.spareKey = ""
-		return ""
+	case found.State == "held":
+		// The daemon does not ask Redis about a key that is held on this host.
+		return c.probeConnection(ctx)
 	case errors.As(err, &refusal) && refusal.Data["stall"] == nil:
 		return lastErrorOf(err)
 	default:
 		return found.LastError
 	}
+}
+
+// probeConnection is like probe, but only asks whether the daemon is connected to Redis.
+func (c *Client) probeConnection(ctx context.Context) string {
+	var gauges struct {
+		RedisUp int `json:"redis_up"`
+		Stalled int
+	}
+	if c.Call(ctx, "stats", nil, &gauges) != nil || gauges.RedisUp == 1 || gauges.Stalled == 1 {
+		return ""
+	}
+	return "rlockd cannot reach Redis"
 }
 
 // lastErrorOf returns why the daemon could not use Redis, and is empty for other errors.

@@ -25,6 +25,8 @@ Json = dict[str, Any]
 
 PATIENCE = 5.0  # seconds that the daemon is allowed to be late, for example while it restarts
 PAUSE = 0.05  # seconds between two attempts to connect
+# It has no id, so that rlockd 0.3.0, which does not know the parameter, ignores it.
+UNTIL_EXIT = b'{"jsonrpc":"2.0","method":"hello","params":{"until_exit":true}}\n'
 
 
 class Error(Exception):
@@ -57,11 +59,15 @@ class Request:
 
 
 class Session:
-    """A named session. It connects on first use, and again whenever the connection has ended."""
+    """A named session. It connects on first use, and again whenever the connection has ended.
+
+    The daemon keeps its locks through a restart for as long as this process lives. So if release()
+    fails because the daemon is away, the lock ends only with the next call or with the process."""
 
     def __init__(self) -> None:
         self.path = os.environ.get("RLOCK_SOCKET") or "/run/rlockd/rlockd.sock"
         self.name = secrets.token_hex(16)
+        self.pid = os.getpid()
         self.requests: dict[int, Request] = {}
         self.last_id = 0
         self.socket: socket.socket | None = None
@@ -113,9 +119,14 @@ class Session:
 
     def send(self, request: Request) -> None:
         """Without a connection it does nothing, because connect() sends the whole table."""
+        self.write(request.to_line())
+
+    def write(self, line: bytes) -> None:
+        if os.getpid() != self.pid:
+            raise Error("unavailable", "a child process needs a session of its own")
         try:
             if self.socket is not None:
-                self.socket.sendall(request.to_line())
+                self.socket.sendall(line)
         except (BrokenPipeError, ConnectionResetError):
             self.disconnect()
 
@@ -170,6 +181,7 @@ class Session:
             time.sleep(PAUSE)
             return
         self.send(Request(0, "hello", {"name": self.name}))
+        self.write(UNTIL_EXIT)
         for request in self.requests.values():
             self.send(request)
 

@@ -8,7 +8,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from stage import LONG, Case, FakeDaemon, ask, redis, restart, rlock, wait_until
+from stage import LONG, Case, FakeDaemon, ask, redis, restart, rlock, run_program, wait_until
 from tap import TappedCase
 
 HOUR = 3600
@@ -29,6 +29,14 @@ class Hello(TappedCase):
         client._open()._change(client._open()._disconnect)
         client.call("ping")
         self.assertEqual(self.tap.sent("hello")[1::2], [{"until_exit": True}] * 2)
+
+    def test_bare_client(self):
+        done = run_program(
+            "sys.path.append('proto/examples'); import bare_client\n"
+            "bare_client.Session().call('ping')",
+            "-B",
+        )
+        self.assertEqual((done.stderr, self.tap.last("hello")), (b"", {"until_exit": True}))
 
     def test_not_in_a_worker_without_threads(self):
         uwsgi = mock.Mock(worker_id=lambda: 1, has_threads=0)

@@ -129,6 +129,27 @@ class ForkInC(Program):
         )
 
 
+class BareClient(Program):
+    def test_child_cannot_use_the_session(self):
+        self.check(
+            """
+            sys.path.append("proto/examples")
+            import bare_client
+            lock = bare_client.Session().lock(key="k")
+
+            def act():
+                try:
+                    lock.release()
+                except bare_client.Error:
+                    return
+                raise AssertionError("the child has released the parent's lock")
+
+            in_child(act)
+            require(lock.valid_for() > 0)
+            """
+        )
+
+
 class BeforeTheFork(Program):
     """A thread that waits for the interpreter's lock at a fork in C makes the child hang."""
 

@@ -25,7 +25,8 @@ fi
 if [ "${1-}" = --optional ]; then
     packages="$packages git g++ prometheus nodejs golang-go tmux python3-redis php-cli php-fpm
         phpunit php-redis php-symfony-lock php-symfony-framework-bundle php-symfony-yaml
-        php-laravel-framework uwsgi-core uwsgi-plugin-python3 gunicorn python3-gevent celery"
+        php-laravel-framework uwsgi-core uwsgi-plugin-python3 gunicorn python3-gevent
+        python3-eventlet celery"
     shift
 fi
 

@@ -64,6 +64,18 @@ held.release()
 assert waiter.get() == "granted"
 """
 
+# The package is used before the patches, as under gunicorn with --preload.
+TWO_CLIENTS = """
+import signal, gevent
+
+def job():
+    with rlock.lock("k", client=rlock.Client()):
+        pass
+
+gevent.joinall([gevent.spawn(job) for _ in range(2)], raise_error=True)
+assert not signal.pthread_sigmask(signal.SIG_BLOCK, [])
+"""
+
 
 class Greenlets(Case):
     def check(self, *parts):
@@ -77,6 +89,9 @@ class Greenlets(Case):
 
     def test_waiter_is_not_granted_in_the_child(self):
         self.check(PATCHES["gevent"], WAITER)
+
+    def test_no_signal_stays_blocked(self):
+        self.check("import rlock; rlock.call('ping')", PATCHES["gevent"], TWO_CLIENTS)
 
 
 if __name__ == "__main__":

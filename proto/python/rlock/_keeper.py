@@ -40,13 +40,14 @@ class Keeper:
 
     def start(self) -> None:
         # The thread blocks all signals, so that they interrupt the waits of the program.
-        mask = signal.pthread_sigmask(signal.SIG_BLOCK, [])
+        # Under gevent, start() lets another greenlet get here, which must not restore a full mask.
+        signals = signal.valid_signals() - signal.pthread_sigmask(signal.SIG_BLOCK, [])
         try:
-            signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+            signal.pthread_sigmask(signal.SIG_BLOCK, signals)
             self._thread = threading.Thread(target=self._run, name="rlock", daemon=True)
             self._thread.start()
         finally:
-            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, signals)
 
     def __enter__(self) -> None:
         with self._callers_mutex:

@@ -35,7 +35,7 @@ struct flight {
     int64_t lock_id;          /* the lock that gets the outcome; 0: none */
     int64_t sent_at_ms;       /* 0: the request has not been sent yet */
     int n_writes;             /* on how many connections it has been written */
-    int64_t ttl_ms;           /* of the held lock that a FLIGHT_UNLOCK ends; otherwise 0 */
+    int64_t ttl_ms;           /* of the lock that a FLIGHT_UNLOCK ends; otherwise 0 */
     bool is_abandoned;        /* the program is not told the outcome */
     struct flight_wait *wait; /* NULL: an event reports the outcome */
     UT_hash_handle hh;

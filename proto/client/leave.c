@@ -10,6 +10,7 @@
 
 #include "proto/client/deadline.h"
 
+#include <errno.h>
 #include <poll.h>
 
 enum {
@@ -59,6 +60,13 @@ void leave_session(struct rlock_client *client)
 {
     int64_t deadline_ms = deadline_after(LEAVE_PATIENCE_MS);
     bool has_locks = client->claimed != NULL || flight_longest_ttl_ms(&client->flights) > 0;
+    if (client->end_error.code != 0) {
+        /* The client has given up on a daemon that was away, which might be back by now. */
+        if (client->end_error.code == -ECONNRESET && client->session.can_resume) {
+            (void)session_end(client);
+        }
+        return;
+    }
     if (!has_locks || !client->session.can_resume) {
         (void)session_end(client);
         return;

@@ -23,6 +23,7 @@ enum {
     SESSION_PAUSE_MS_MIN = 8, /* before the second attempt to connect; doubles after each */
     SESSION_DOUBLINGS_MAX = 6,
     SESSION_WAIT_MS = 30000, /* assumed until `hello` reports the daemon's default */
+    SESSION_TTL_MS = 30000,  /* likewise */
     SESSION_LATE_MS = 1000,  /* an attempt that is this late was delayed by the program */
 };
 
@@ -48,6 +49,7 @@ int session_begin(struct rlock_client *client)
     session->state = SESSION_ASKED;
     session->can_resume = true;
     session->wait_ms = SESSION_WAIT_MS;
+    session->ttl_ms = SESSION_TTL_MS;
     return 0;
 }
 
@@ -132,31 +134,38 @@ void session_break(struct rlock_client *client)
 {
     struct client_link *link = &client->link;
     bool was_up = link->state == LINK_UP;
+    int64_t now_ms = deadline_now_ms();
+    /* A daemon has answered `hello` long ago, and the program was too busy to finish the return. */
+    bool was_back = link->state == LINK_CONFIRMING && now_ms > link->tried_at_ms + SESSION_LATE_MS;
     stream_hang_up(&client->stream);
     link->state = LINK_DOWN;
-    if (was_up) {
-        link->away_since_ms = link->retry_at_ms = deadline_now_ms();
+    if (was_up || was_back) {
+        link->away_since_ms = link->retry_at_ms = now_ms;
         link->n_tries = 0;
-        client_deliver(client, &(struct rlock_event){.type = RLOCK_EVENT_AWAY});
     } else {
         session_pause(link);
+    }
+    if (was_up) {
+        client_deliver(client, &(struct rlock_event){.type = RLOCK_EVENT_AWAY});
     }
     session_fail_calls(client);
 }
 
+/* While the program is busy, a daemon can come back and renew its locks. So the time by which an
+ * attempt is late does not count as time without a daemon. */
 static void session_try(struct rlock_client *client)
 {
     struct client_link *link = &client->link;
     link->tried_at_ms = deadline_now_ms();
-    if (!session_connect(client)) {
-        session_pause(link);
-        return;
+    int64_t late_ms = link->tried_at_ms - link->retry_at_ms;
+    bool is_connected = session_connect(client);
+    if (late_ms > SESSION_LATE_MS) {
+        link->away_since_ms = is_connected ? link->tried_at_ms : link->away_since_ms + late_ms;
     }
-    link->state = LINK_GREETING;
-    /* The program was busy, and this daemon might have been renewing its locks all the time. So the
-     * daemon gets its full time to reply. */
-    if (link->tried_at_ms > link->retry_at_ms + SESSION_LATE_MS) {
-        link->away_since_ms = link->tried_at_ms;
+    if (is_connected) {
+        link->state = LINK_GREETING;
+    } else {
+        session_pause(link);
     }
 }
 
@@ -234,6 +243,7 @@ static void session_take_result(struct client_session *session, const json_t *re
     const json_t *defaults = json_object_get(result, "defaults");
     session->state = SESSION_NAMED;
     session->can_resume = field_int(json_object_get(result, "session"), "grace_ms", 0) > 0;
+    session->ttl_ms = field_int(defaults, "ttl_ms", session->ttl_ms);
     session_compare_clocks(session, defaults);
     if (json_object_get(defaults, "wait_ms") != NULL) {
         session->wait_ms = field_int(defaults, "wait_ms", RLOCK_FOREVER);

@@ -209,6 +209,36 @@ START_TEST(test_closing_when_the_daemon_dies_before_it_reads)
 }
 END_TEST
 
+START_TEST(test_freeing_a_lock_whose_grant_is_unread)
+{
+    hold(); /* from now on, the session lasts as long as this process */
+    ck_assert_int_eq(rlock_unlock(lock, LONG_MS), 0);
+    ck_assert_int_eq(rlock_lock_start(client, "k", NULL, &lock), 0);
+    AWAIT(scene_stat("grants") == 2);
+    stop_daemon(SIGKILL);
+    start_daemon();
+    rlock_free(lock);
+    expect_released(0);
+    rlock_close(client);
+}
+END_TEST
+
+/* The client gives up, and the daemon returns with the lock after all. */
+START_TEST(test_closing_a_client_that_has_ended)
+{
+    hold();
+    stop_daemon(SIGKILL);
+    int64_t ahead_ms = 0;
+    while (rlock_dispatch(client) == 0) {
+        ahead_ms += 500;
+        own_clock_stop(ahead_ms);
+    }
+    start_daemon();
+    rlock_close(client);
+    expect_released(0);
+}
+END_TEST
+
 /* A client without locks ends after five seconds, but this one still has an unlock to deliver. */
 START_TEST(test_event_loop_delivers_an_unlock_after_a_long_outage)
 {
@@ -241,6 +271,34 @@ START_TEST(test_a_kept_lock_is_not_reported_as_lost)
     if (_i == 1) {
         ck_assert_int_eq(rlock_dispatch(client), 0);
     }
+    ck_assert_int_eq(rlock_unlock(lock, LONG_MS), 0);
+    expect_released(0);
+    rlock_close(client);
+}
+END_TEST
+
+/* The program's last call before its work comes during (0) or after (1) the first restart. */
+START_TEST(test_a_second_restart_gets_its_own_time)
+{
+    hold();
+    stop_daemon(SIGKILL);
+    if (_i == 0) {
+        ck_assert(rlock_valid(lock));
+    }
+    start_daemon();
+    if (_i == 1) {
+        ck_assert(rlock_valid(lock));
+        struct pollfd reply = {.fd = rlock_fd(client), .events = POLLIN};
+        ck_assert_int_eq(poll(&reply, 1, LONG_MS), 1);
+    }
+    stop_daemon(SIGKILL);
+    own_clock_stop(2 * HOUR_MS);
+    for (int i = 0; i < 2; i++) { /* the reply to `hello`, and the end of the connection */
+        ck_assert_int_eq(rlock_dispatch(client), 0);
+    }
+    ck_assert_int_eq(rlock_state(lock), RLOCK_HELD);
+    start_daemon();
+    own_clock_stop(2 * HOUR_MS + 1000);
     ck_assert_int_eq(rlock_unlock(lock, LONG_MS), 0);
     expect_released(0);
     rlock_close(client);
@@ -359,8 +417,11 @@ Suite *test_client_restart_suite(void)
     tcase_add_loop_test(tcase, test_ending_while_the_socket_waits_for_the_daemon, 0, N_ENDINGS);
     tcase_add_loop_test(tcase, test_ending_while_nobody_listens, 0, N_ENDINGS);
     tcase_add_loop_test(tcase, test_closing_when_the_daemon_dies_before_it_reads, 0, N_CLOSINGS);
+    tcase_add_test(tcase, test_freeing_a_lock_whose_grant_is_unread);
+    tcase_add_test(tcase, test_closing_a_client_that_has_ended);
     tcase_add_test(tcase, test_event_loop_delivers_an_unlock_after_a_long_outage);
     tcase_add_loop_test(tcase, test_a_kept_lock_is_not_reported_as_lost, 0, 2);
+    tcase_add_loop_test(tcase, test_a_second_restart_gets_its_own_time, 0, 2);
     tcase_add_loop_test(tcase, test_an_unknown_lock_is_no_success, 0, 2);
     tcase_add_test(tcase, test_the_error_names_the_key_of_an_expired_lock);
     tcase_add_test(tcase, test_background_process_keeps_the_lock_over_a_restart);

@@ -130,6 +130,49 @@ class DaemonIsAway(Case):
         ask("start")
         wait_until(is_free)
 
+    def test_lease_that_ends_after_the_release_is_no_loss(self):
+        def answer(method):
+            if method == "unlock":
+                data = {"reason": "not_held", "why": "expired"}
+                return "error", {"code": 2, "message": "expired", "data": data}
+            return "result", FakeDaemon.HELLO
+
+        self.kill()
+        with FakeDaemon(answer) as daemon, ThreadPoolExecutor(1) as thread:
+            with mock.patch("rlock._request.PATIENCE", LONG):
+                released = thread.submit(self.lock.release)
+                wait_until(lambda: any(r.is_cleanup for r in list(self.session.requests.values())))
+            self.session.path = daemon.client.path
+            try:
+                released.result(LONG)
+            finally:
+                self.client.close()
+        ask("start")
+        rlock.call("force_unlock", key="k", now=True)
+
+    def test_endings_share_one_wait(self):
+        self.kill()
+        with mock.patch("rlock._request.PATIENCE", LONG):
+            self.assertGreater(self.session.patience_for_ending(), 1)
+            later = rlock._request.now() + LONG
+            with mock.patch("rlock._session.now", lambda: later):
+                self.assertEqual(self.session.patience_for_ending(), 1)
+        ask("start")
+        self.lock.release()
+
+    def test_release_without_a_thread_is_reported(self):
+        """In the process that uWSGI forks, only the next call can deliver the release."""
+        with mock.patch.dict("sys.modules", uwsgi=mock.Mock(worker_id=int, mule_id=int)):
+            client = self.open_client()
+            lock = rlock.lock("m", ttl=HOUR, client=client).acquire()
+            self.kill()
+            with impatiently(), self.assertLogs("rlock", "WARNING"):
+                lock.release()
+            ask("start")
+            client.call("ping")
+        wait_until(lambda: is_free("m"))
+        self.lock.release()
+
     def test_lock_that_was_reported_as_lost(self):
         """The daemon still has it, and the program never calls again."""
         self.kill()

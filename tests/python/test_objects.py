@@ -81,6 +81,30 @@ class SharedObject(Case):
         lock = rlock.lock("k")
         asyncio.run(main())
 
+    def test_threads_of_a_pool_take_turns_to_release(self):
+        lock = rlock.lock("k", wait=0)
+        with ThreadPoolExecutor(1) as one, ThreadPoolExecutor(1) as other:
+            for acquirer, releaser in ((one, one), (other, one), (one, other)):
+                acquirer.submit(lock.acquire).result()
+                self.assertFalse(releaser is not acquirer and releaser.submit(lock.valid).result())
+                releaser.submit(lock.refresh).result()
+                releaser.submit(lock.release).result()
+
+    def test_refused_task_releases_nothing_through_another_task(self):
+        async def contend():
+            with self.assertRaises(rlock.HeldError):
+                await lock.acquire_async()
+            with self.assertRaises(rlock.NotHeldError):
+                await asyncio.shield(lock.release_async())
+
+        async def main():
+            await lock.acquire_async()
+            await asyncio.ensure_future(contend())
+            await asyncio.shield(lock.release_async())
+
+        lock = rlock.lock("k", wait=0)
+        asyncio.run(main())
+
     def test_block_ends_in_a_thread_that_has_tried(self):
         def dependency():
             with lock:

@@ -50,8 +50,9 @@ class Client:
         the daemon is away, this waits for a few seconds, and then goes on in the background."""
         session = self._session
         if session is not None and session.is_open():
+            give_up_at = time.monotonic() + session.patience_for_ending()
             session.close(End.CLOSED)
-            _await_farewell(session, time.monotonic() + _request.PATIENCE)
+            _await_farewell(session, give_up_at)
 
     def _open(self) -> Session:
         """Returns the current session. After the exit has begun, daemon threads get no new one."""
@@ -186,9 +187,9 @@ class Watch:
 def _at_exit() -> None:
     """Also waits for a client that was closed earlier, if the end of the process is not enough."""
     sessions = [s for s in list(_sessions) if s.is_open() or (s.farewell and s.farewell.unlocks)]
+    give_up_at = time.monotonic() + max((s.patience_for_ending() for s in sessions), default=0)
     for session in sessions:
         session.close(End.EXIT)
-    give_up_at = time.monotonic() + _request.PATIENCE
     for session in sessions:
         _await_farewell(session, give_up_at)
 

@@ -41,7 +41,8 @@ class Keeper:
     def start(self) -> None:
         # The thread blocks all signals, so that they interrupt the waits of the program.
         # Under gevent, start() lets another greenlet get here, which must not restore a full mask.
-        signals = signal.valid_signals() - signal.pthread_sigmask(signal.SIG_BLOCK, [])
+        blocked = signal.pthread_sigmask(signal.SIG_BLOCK, [])
+        signals = signal.valid_signals().difference(blocked)
         try:
             signal.pthread_sigmask(signal.SIG_BLOCK, signals)
             self._thread = threading.Thread(target=self._run, name="rlock", daemon=True)

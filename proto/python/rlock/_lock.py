@@ -22,6 +22,8 @@ from rlock._request import Claim, Request, now
 from rlock._waiting import perform, perform_async, wait_async, wait_for
 
 _TTL_MIN_MS = 100  # the daemon refuses less
+# After these losses, nobody else gets the key before the lock's last validity has passed.
+_LOSSES_AT_EXPIRY = ("expired", "shutdown", "ttl")
 _SWEEP_EVERY = 64  # owners of one object, after which those that have ended are forgotten
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
@@ -52,7 +54,7 @@ class Lock:
     In a decorator, a key can be a function that gets the arguments of each call.
 
     Threads and tasks can share an object. Each of them acquires the lock for itself, and one that
-    has tried to acquire it sees only its own request.
+    has tried to acquire it sees only its own request. One that was refused releases nothing.
     """
 
     _sweep_at = _SWEEP_EVERY
@@ -129,28 +131,30 @@ class Lock:
 
     def release(self) -> None:
         """Releases the lock, whatever this call raises. Raises LostError if the lock was lost."""
-        self._release(self._claim())
+        self._release(self._claim_to_act_on(current_owner()))
 
-    async def release_async(self) -> None:
+    @returns_coroutine
+    def release_async(self) -> Coroutine[Any, Any, None]:
         """release() for asyncio. The lock is released even if the task is cancelled meanwhile."""
-        await self._release_async(self._claim())
+        return self._release_for(current_owner())
 
     def refresh(self, ttl: Optional[Duration] = None, note: Optional[str] = None) -> None:
         """Renews the lease in Redis now, optionally with another ttl or note."""
-        claim = self._claim()
+        claim = self._claim_to_act_on(current_owner())
         perform(claim.session, _prepare_refresh(claim, ttl, note))
 
     async def refresh_async(
         self, ttl: Optional[Duration] = None, note: Optional[str] = None
     ) -> None:
         """refresh() for asyncio."""
-        claim = self._claim()
+        claim = self._claim_to_act_on(current_owner())
         await perform_async(claim.session, _prepare_refresh(claim, ttl, note))
 
     def rest(self, at_least: Duration) -> None:
         """Keeps the key locked for this long after the grant, even if it is released earlier. Call
         this when a job has succeeded, so that another host can retry a job that has failed."""
-        self._claim().unlock_params["at_least_ms"] = milliseconds("at_least", at_least)
+        claim = self._claim_to_act_on(current_owner())
+        claim.unlock_params["at_least_ms"] = milliseconds("at_least", at_least)
 
     # ---- the state of the lock ----
 
@@ -293,6 +297,9 @@ class Lock:
             wait_for(claim.session, unlock)
         _conclude(claim, unlock)
 
+    async def _release_for(self, caller: Owner) -> None:
+        await self._release_async(self._claim_to_act_on(caller))
+
     async def _release_async(self, claim: Claim) -> None:
         unlock = self._end(claim)
         if unlock is not None:
@@ -333,10 +340,10 @@ class Lock:
                 self._claims.pop(owner, None)
         self._sweep_at = len(self._claims) + _SWEEP_EVERY
 
-    def _claim(self) -> Claim:
+    def _claim(self, owner: Optional[Owner] = None) -> Claim:
         """Returns the caller's own claim. A thread or task that has never had one acts on that of
         another, so that a lock can be acquired in one thread and watched or released in another."""
-        owner = current_owner()
+        owner = owner or current_owner()
         own = self._claims.get(owner)
         if own is not None and own.owner is owner and not own.is_over:
             return own
@@ -347,6 +354,17 @@ class Lock:
         if self._latest is None:
             raise NotHeldError("the lock was never taken", "not_held", why="never")
         return self._latest if own is None else max([own, *claims], key=lambda c: c.created_at)
+
+    def _claim_to_act_on(self, owner: Owner) -> Claim:
+        """Like _claim(). But the threads of a pool acquire and release one object in turns, so a
+        caller whose own lock was released can act on a grant that no block is going to release."""
+        own = self._claim(owner)
+        if not own.is_over or not own.fences or own.loss is not None or own.block is not None:
+            return own
+        for claim in self._claims_here():
+            if claim.fences and not claim.is_over and claim.block is None:
+                return claim
+        return own
 
     def _claim_with_block(self) -> Optional[Claim]:
         """A block in a generator can end in another thread than the one that has entered it."""
@@ -393,16 +411,21 @@ def _conclude(claim: Claim, unlock: Optional[Request]) -> None:
         claim.check()
         return
     details = details_of(unlock.reply or {})
-    if details.get("why", "unknown") != "unknown":
-        claim.lose(details["why"])
-    elif claim.valid_until <= unlock.created_at:
+    why, was_valid = details.get("why"), unlock.created_at < claim.valid_until
+    # A lease that has run out while the unlock waited for the daemon has protected all the work.
+    if why in _LOSSES_AT_EXPIRY and unlock.is_delayed and was_valid:
+        why = "unknown"
+    if why is not None and why != "unknown":
+        claim.lose(why)
+    elif not was_valid:
         claim.lose("expired")  # the daemon cannot tell, so the clock decides
     claim.check()
     if details.get("reason") in ("invalid_params", "limit"):
         unlock.result()
-    is_unconfirmed = unlock.reply == {} or details.get("why") == "unknown"
-    if is_unconfirmed and "at_least_ms" in unlock.params:
+    if (unlock.reply == {} or why == "unknown") and "at_least_ms" in unlock.params:
         _request.warn_of_cooldown(claim.session.path)
+    if unlock.reply == {} and claim.session.on_demand is not None:
+        _request.warn_of_pending_release(claim.session.path)
 
 
 def _prepare_refresh(claim: Claim, ttl: Optional[Duration], note: Optional[str]) -> Request:

@@ -36,7 +36,17 @@ def warn_of_cooldown(path: str) -> None:
     )
 
 
+def warn_of_pending_release(path: str) -> None:
+    logging.getLogger("rlock").warning(
+        "rlockd at %s has not confirmed a release: the key might stay locked until this process"
+        " calls rlock again or ends",
+        path,
+    )
+
+
 class Request:
+    is_delayed = False  # the request has had to wait for a new connection
+
     def __init__(self, method: str, params: Json, patience: float) -> None:
         self.method = method
         self.params = params

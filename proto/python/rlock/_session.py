@@ -27,6 +27,7 @@ from rlock._request import Claim, Request, now
 
 _LOCKING = ("lock", "try_lock")
 _REPEATABLE = (*_LOCKING, "inspect", "list", "ping", "refresh", "stats", "watch")
+_ENDING_PATIENCE_MIN = 1.0  # seconds; enough to reconnect to a daemon that has come back
 _PROBES_PER_OUTAGE = 3
 _TTL_MAX_MS = 86_400_000  # the daemon refuses more
 
@@ -68,6 +69,7 @@ class Session:
         self.reading_loop: object = None  # the event loop that is handling messages
         self.held_by_calls: Dict[str, int] = {}  # the ids of the locks of call(), by key
         self._lost_by_calls: Dict[str, int] = {}
+        self._endings_until = math.inf  # see patience_for_ending()
         self._probe_at = math.inf  # when to ask next whether Redis is reachable
         self._probe: Optional[Request] = None
         self._n_failed_probes = 0
@@ -148,9 +150,17 @@ class Session:
             self.needs_connection = True
             self.keeper_bell.ring()
 
+    def patience_for_ending(self) -> float:
+        """How long a release or close waits for the daemon. Those of one outage share most of that
+        time, so that a program with many locks can still end soon."""
+        if self.connection is not None:
+            return _request.PATIENCE
+        self._endings_until = min(self._endings_until, now() + _request.PATIENCE)
+        return min(max(self._endings_until - now(), _ENDING_PATIENCE_MIN), _request.PATIENCE)
+
     def _unlock(self, **params: Any) -> Request:
         """Sends an `unlock` until it has a reply, even if its caller has stopped waiting."""
-        request = Request("unlock", params, _request.PATIENCE)
+        request = Request("unlock", params, self.patience_for_ending())
         request.is_cleanup = True
         self._add(request)
         return request
@@ -371,7 +381,9 @@ class Session:
         self.connections = [connection]
         self.connection = connection
         self.needs_connection = True
+        self._endings_until = math.inf
         for request in list(self.requests.values()):
+            request.is_delayed = True
             self._send(request)
         self.reader_bell.ring()
 

@@ -218,6 +218,22 @@ for (const [name, prepare] of Object.entries(GIVING_UP)) {
   });
 }
 
+test("the releases of one outage share their wait", async (t) => {
+  const client = openClient(t);
+  const locks = [await client.lock("a"), await client.lock("b")];
+  askSync("kill");
+  await idle(100);
+  for (const waitMs of [5000, 1000]) {
+    const isSettled = observe(locks.pop().release());
+    await idle(waitMs - 100);
+    assert.ok(!isSettled());
+    await idle(200);
+    assert.ok(isSettled());
+  }
+  askSync("start");
+  await finish(client.call("ping"));
+});
+
 test("close() does not wait for a missing daemon if the client has no lock", async (t) => {
   const client = openClient(t);
   await client.call("ping");

@@ -102,7 +102,7 @@ func (c *Client) Do(ctx context.Context, key string,
 		switch ended := l.Unlock(context.Background()); {
 		case errors.Is(ended, ErrLost) && err != nil:
 			err = fmt.Errorf("%w (the work returned: %v)", ended, err)
-		case ended == errReleased || (errors.Is(ended, ErrUnavailable) && !l.isCoolingDown()):
+		case ended == errReleased || (errors.Is(ended, ErrUnavailable) && ended != errNoCooldown):
 			// The work was protected, and the lock has ended all the same.
 		case err == nil:
 			err = ended
@@ -127,7 +127,7 @@ func (c *Client) Close() (err error) {
 		for _, reply := range cooldowns {
 			if len(reply) == 0 {
 				err = errNoCooldown
-			} else if m := <-reply; m.Error != nil {
+			} else if m := <-reply; m.Error != nil && !m.awaitsRedis() {
 				err = m.Error
 			}
 		}

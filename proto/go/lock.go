@@ -152,13 +152,6 @@ func (l *Lock) Unlock(ctx context.Context) error {
 	return l.publicError(l.unlock(ctx))
 }
 
-// isCoolingDown reports whether the key should still be locked because of Rest.
-func (l *Lock) isCoolingDown() bool {
-	l.session.mu.Lock()
-	defer l.session.mu.Unlock()
-	return l.needsCooldown()
-}
-
 func (l *Lock) unlock(ctx context.Context) error {
 	l.session.mu.Lock()
 	if l.state == lockEnded {
@@ -180,7 +173,7 @@ func (l *Lock) unlock(ctx context.Context) error {
 		return loss
 	case !m.isFromDaemon() && !wasValid:
 		return lostError("expired")
-	case m == nil && needsCooldown && ctx.Err() == nil:
+	case !m.isFromDaemon() && needsCooldown && (m != nil || ctx.Err() == nil):
 		// The cooldown is dropped if the program exits before the daemon is back.
 		return errNoCooldown
 	case m == nil:

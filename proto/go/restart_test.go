@@ -128,10 +128,13 @@ func TestReleaseOutlastsItsCall(t *testing.T) {
 }
 
 func TestDoReportsAnUnconfirmedCooldown(t *testing.T) {
-	for _, reply := range []string{mockError("not_held", "unknown"), mockError("unavailable", "")} {
+	for reply, withRest := range map[string]error{
+		mockError("not_held", "unknown"): rlock.ErrUnavailable,
+		mockError("unavailable", ""):     nil, // the daemon has the cooldown, and waits for Redis
+	} {
 		c := openMock(t, answering(map[string]string{
 			"hello": mockHello, "lock": mockGrant, "unlock": reply}))
-		for rest, wanted := range map[time.Duration]error{0: nil, time.Hour: rlock.ErrUnavailable} {
+		for rest, wanted := range map[time.Duration]error{0: nil, time.Hour: withRest} {
 			mustBe(t, c.Do(ctx, "k", func(_ context.Context, l *rlock.Lock) error {
 				l.Rest(rest)
 				return nil

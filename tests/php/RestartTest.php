@@ -83,7 +83,9 @@ final class RestartTest extends Stage
         $script->expect('locked');
         $this->one->daemon->kill();
         $script->proceed();
-        $script->expect('released');
+        $warning = "rlockd at {$this->one->socket} has not confirmed a release: the key might stay"
+            . ' locked until this process calls Rlock again or ends';
+        array_map($script->expect(...), [$warning, $warning, 'released']);
         $this->one->startDaemon();
         $script->proceed();
         $this->two->awaitRelease('a');
@@ -106,6 +108,16 @@ final class RestartTest extends Stage
         $stillWorks ? $this->two->client->lock('b') : $this->two->awaitRelease('b');
         $this->one->startDaemon();
         self::failure(LostException::class, fn () => $lock->run(fn () => null));
+    }
+
+    public function testAnotherReaderIsNoLoss(): void
+    {
+        $lock = $this->one->client->lock('a', ttl: 600, shared: true);
+        $this->two->client->lock('a', shared: true);
+        $this->one->daemon->kill();
+        unlink("{$this->one->socket}.journal");
+        $this->one->startDaemon();
+        self::assertSame('done', $lock->run(fn () => 'done'));
     }
 
     public function testAnUnlockWhoseReplyWasLostIsASuccess(): void

@@ -190,6 +190,10 @@ final class Session
         } catch (UnavailableException) {
             // The work was protected. If Redis is down, the daemon releases the lock later. If the
             // daemon is down, the unlock stays in the table for the next connection.
+            if (self::IS_SCRIPT && isset($this->table[$unlock->id])) {
+                error_log("rlockd at $this->socket has not confirmed a release: the key might stay"
+                    . ' locked until this process calls Rlock again or ends');
+            }
         }
         if ($lock->loss !== null) {
             throw $lock->loss;
@@ -208,6 +212,7 @@ final class Session
         }
         // The daemon has forgotten the lock. If it has only lost its journal, the leases are still
         // in Redis and belong to nobody. Otherwise, the keys were free for others.
+        $canHaveOtherHolders = isset($lock->params['mode']) || isset($lock->params['limit']);
         foreach ((array) ($lock->params['keys'] ?? $lock->params['key']) as $key) {
             try {
                 $state = $this->call('inspect', ['key' => $key], $lock->timeout);
@@ -215,7 +220,8 @@ final class Session
                 continue; // the validity that the daemon has confirmed is the only evidence
             }
             $hasHolder = isset($state['elsewhere']) || isset($state['foreign']);
-            if ($state['state'] !== 'elsewhere' || $hasHolder) {
+            $wasFree = $state['state'] !== 'elsewhere' || $hasHolder;
+            if ($canHaveOtherHolders ? $state['state'] === 'free' : $wasFree) {
                 return false;
             }
         }

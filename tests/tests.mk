@@ -63,7 +63,7 @@ check-long: deps ## run the checks that are too slow for CI (or ONLY="valgrind f
 	@.ci/long $(ONLY)
 
 # RELEASED=COMMIT: only this release.
-check-released: all ## test programs for the released versions with this one
+check-released: all runner ## test programs for the released versions with this one
 	@failed=0; for commit in $(RELEASED); do tests/released/run.sh $(BUILD) $$commit || failed=1; \
 	  done; exit $$failed
 

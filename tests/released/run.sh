@@ -10,6 +10,7 @@
 #     released tests --+-- released modules ---------+-- rlockd, rlock, librlock.so of today
 #                      +-- today's modules ----------+
 #                      `-- released programs in C ---'
+#     today's tests ------ today's libraries ----------- the released rlockd
 #
 # upgrade.sh tests the state that a released daemon leaves, and hosts that still run one.
 # wide_windows.sh tests that an upgrade ends the long stalls of version 0.2.0. Each release has two
@@ -18,6 +19,7 @@
 # suites.txt    The suites to run. Those after "programs" use the released modules and programs in
 #               C, and those after "modules" use today's modules. Single tests in them that
 #               look inside the daemon, where users do not, stand after "inside" and do not count.
+#               Those after "daemon" are today's suites, and run with the released daemon.
 # changed.txt   The tests that are allowed to fail, because they expect a wrong result or a wording
 #               for people. Any other failure shows an incompatible change. A line has the test's
 #               name, a blank, and what has changed. A test of the Python module has its file and
@@ -163,6 +165,22 @@ check_suites() {
     fi
 }
 
+# Libraries are often upgraded before the daemon of their host.
+check_released_daemon() {
+    local suites what="today's libraries with the released daemon"
+    suites=$(sed -n 's/^daemon //p' "$lists/suites.txt")
+    [ -n "$suites" ] || return 0
+    # shellcheck disable=SC2086 # a list
+    if RLOCK_BUILD=$build RLOCKD=$tree/build/rlockd \
+        timeout 600 "$build/runner" $suites >"$work/daemon.log" 2>&1; then
+        echo "  ok      $what"
+    else
+        echo "  FAILED  $what"
+        tail "$work/daemon.log" | sed 's/^/          /'
+        failed=1
+    fi
+}
+
 # --- programs with older structs ------------------------------------------------------------------
 
 # A library without symbol versions, only for the linker.
@@ -198,4 +216,5 @@ timeout 120 "$here/upgrade.sh" "$build" "$tree/build" "$work" || failed=1
 timeout 120 "$here/wide_windows.sh" "$build" "$tree/build" "$work" || failed=1
 check_suites "the released tests, programs and modules" "$work/programs" programs
 check_suites "the released tests of the modules, with those of today" "$work/modules" modules
+check_released_daemon
 exit "$failed"

@@ -87,6 +87,18 @@ START_TEST(test_next_address)
 }
 END_TEST
 
+/* Neither the lookup nor a further address shortens the time for an address. */
+START_TEST(test_each_step_has_the_whole_timeout)
+{
+    dial_start(&world.dial, NULL, NULL, world.port, 10 * AWAIT_MS_MAX);
+    while (world.n_done == 0) {
+        ck_assert_uint_gt(uv_timer_get_due_in(&world.dial.timer), 9 * AWAIT_MS_MAX);
+        (void)uv_run(&world.loop, UV_RUN_ONCE);
+    }
+    end();
+}
+END_TEST
+
 START_TEST(test_refused)
 {
     dial_start(&world.dial, NULL, _i == 0 ? NULL : "127.0.0.1", port_reserve(), AWAIT_MS_MAX);
@@ -156,6 +168,7 @@ Suite *test_dial_suite(void)
     TCase *tcase = tcase_create("dial");
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, test_next_address);
+    tcase_add_test(tcase, test_each_step_has_the_whole_timeout);
     tcase_add_loop_test(tcase, test_refused, 0, 2);
     tcase_add_test(tcase, test_no_answer);
     tcase_add_loop_test(tcase, test_end, 0, 8);

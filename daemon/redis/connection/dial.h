@@ -36,7 +36,7 @@ struct dial {
     struct resolve *resolve; /* NULL: no name is being looked up */
     uv_connect_t connect;
     struct addrinfo *addresses, *next;
-    int64_t until_ms;
+    int64_t timeout_ms;
     char reason[96];
     int n_open; /* handles */
     bool has_conn, is_done, is_ending;
@@ -44,8 +44,8 @@ struct dial {
 
 void dial_init(struct dial *dial, uv_loop_t *loop, const struct dial_sinks *sinks);
 
-/* `unix_path`, or NULL with a host and port. They are not kept. `timeout_ms` is for everything
- * together. */
+/* `unix_path`, or NULL with a host and port. They are not kept. `timeout_ms` applies to the
+ * lookup, and then to each address. */
 void dial_start(struct dial *dial, const char *unix_path, const char *host, int port,
                 int64_t timeout_ms);
 

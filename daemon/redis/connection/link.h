@@ -9,6 +9,10 @@
  * good; a replica is refused. It keeps its own deadlines. After a break it reconnects by itself,
  * with the pauses of backoff.h.
  *
+ * connect_timeout_ms applies to each step, so that a distant or busy server can be reached: to the
+ * lookup, to each address, and to each wait for input during the handshakes of TLS and Redis. Both
+ * handshakes together end after LINK_HANDSHAKE_STEPS_MAX times that timeout.
+ *
  * A link with a channel subscribes to it instead of loading scripts. It takes no commands, and
  * passes on the messages of the channel.
  *
@@ -51,6 +55,8 @@ struct link_sinks {
 /* the link is not up: nothing was queued, and the callback will not be called */
 enum { LINK_E_DOWN = 1 };
 enum { LINK_WORDS_MAX = 16 }; /* of link_ask() */
+/* Enough for TLS, both rounds of the handshake, and a step for each script. */
+enum { LINK_HANDSHAKE_STEPS_MAX = 15 };
 
 /* The configuration and its strings are copied; password, scripts, the ctx of the sinks and stats
  * are borrowed. Connecting begins in the first turn of the loop. */

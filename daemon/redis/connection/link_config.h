@@ -34,7 +34,7 @@ struct link_config {
     const char *username;      /* NULL: the default user */
     struct password *password; /* borrowed; read again for each connection */
     int64_t timeout_ms; /* a connection that leaves a command unanswered for so long is dropped */
-    int64_t connect_timeout_ms; /* for connecting and the handshake */
+    int64_t connect_timeout_ms; /* for each step of connecting; see link.h */
     int64_t reconnect_min_ms, reconnect_max_ms;
     size_t reply_max;     /* bytes; 0: the default of resp.h. It cannot change later */
     int64_t keepalive_ms; /* after such a silence the daemon sends a PING; 0: 15 s */

@@ -35,6 +35,7 @@ void pipeline_init(struct pipeline *pipeline, size_t reply_max, struct stats *st
     pipeline->stats = stats;
     pipeline->on_broken = on_broken;
     pipeline->on_message = NULL;
+    pipeline->on_input = NULL;
     pipeline->ctx = ctx;
     pipeline->stream = NULL;
     pipeline->tls = NULL;
@@ -157,6 +158,9 @@ static void pipeline_on_read(uv_stream_t *stream, ssize_t n_read, const uv_buf_t
         return;
     }
     pipeline->heard_at_ms = clock_now_ms();
+    if (pipeline->on_input != NULL) {
+        pipeline->on_input(pipeline->ctx);
+    }
     if (pipeline->tls == NULL) {
         resp_feed(pipeline->resp, room->base, (size_t)n_read);
     } else {

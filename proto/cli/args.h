@@ -52,5 +52,7 @@ bool args_tells_conflicts(const struct args *args);
 
 /* The key on the command line, then those of -K, then NULL. */
 const char *args_key(const struct args *args, size_t at);
+/* Whether --connect-wait has changed the default. */
+bool args_has_connect_wait(const struct args *args);
 /* How long the daemon may be away while nothing is held. */
 int64_t args_patience_ms(const struct args *args);

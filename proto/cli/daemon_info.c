@@ -18,8 +18,7 @@ enum {
     DAEMON_INFO_WHAT_CAP = 128,
 };
 
-/* Returns 0 and the result of `hello`, which the caller frees, or an error code. */
-static int daemon_info_ask(struct rlock_client *client, int timeout_ms, json_t **ret_hello)
+int daemon_info_ask(struct rlock_client *client, int timeout_ms, json_t **ret_hello)
 {
     char *result;
     int code = rlock_call(client, "hello", NULL, timeout_ms, &result);
@@ -33,7 +32,31 @@ static int daemon_info_ask(struct rlock_client *client, int timeout_ms, json_t *
 
 /* --- the version ------------------------------------------------------------------------------ */
 
-/* Checks that the daemon has version 0.2.0 or later, which the option `name` needs. */
+const char *daemon_info_find_new_option(const struct args *args)
+{
+    /* Version 0.1.0 would refuse only the unlock, after the command has run. */
+    if (args->on_success) {
+        return "--on-success";
+    }
+    if (args->yield_signo != 0) {
+        return "--yield";
+    }
+    return args->permits != 0 ? "--permits" : NULL;
+}
+
+int daemon_info_check_version(const json_t *hello, const char *name)
+{
+    const char *version = reply_text(hello, "version");
+    if (strverscmp(version, "0.2.0") >= 0) {
+        return 0;
+    }
+    text_warn("%s needs rlockd 0.2.0 or later, but the running daemon has version %s; install a "
+              "newer rlockd and run \"rlock admin replace\"",
+              name, version);
+    return EX_USAGE;
+}
+
+/* Asks for the daemon's version, and checks it. */
 static int daemon_info_require_0_2(struct rlock_client *client, const char *name)
 {
     json_t *hello;
@@ -44,31 +67,15 @@ static int daemon_info_require_0_2(struct rlock_client *client, const char *name
         (void)text_warn_failure(code, rlock_error(client), what);
         return EX_UNAVAILABLE;
     }
-    const char *version = reply_text(hello, "version");
-    int status = 0;
-    if (strverscmp(version, "0.2.0") < 0) {
-        text_warn("%s needs rlockd 0.2.0 or later, but the running daemon has version %s; install "
-                  "a newer rlockd and run \"rlock admin replace\"",
-                  name, version);
-        status = EX_USAGE;
-    }
+    int status = daemon_info_check_version(hello, name);
     json_decref(hello);
     return status;
 }
 
 int daemon_info_check_options(struct rlock_client *client, const struct args *args)
 {
-    /* Version 0.1.0 would refuse only the unlock, after the command has run. */
-    if (args->on_success) {
-        return daemon_info_require_0_2(client, "--on-success");
-    }
-    if (args->yield_signo != 0) {
-        return daemon_info_require_0_2(client, "--yield");
-    }
-    if (args->permits != 0) {
-        return daemon_info_require_0_2(client, "--permits");
-    }
-    return 0;
+    const char *name = daemon_info_find_new_option(args);
+    return name != NULL ? daemon_info_require_0_2(client, name) : 0;
 }
 
 int daemon_info_check_note_change(struct rlock_client *client, const char *name)

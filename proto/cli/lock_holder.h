@@ -20,6 +20,7 @@
  */
 
 #include "proto/cli/args.h"
+#include "proto/cli/retry.h"
 #include "proto/cli/signals.h"
 #include "proto/rlock.h"
 
@@ -27,6 +28,11 @@
 #include <stdint.h>
 
 struct pollfd;
+
+enum {
+    HOLDER_REPLY_MS_MAX = 5000, /* for the reply to a ping; then the daemon counts as hanging */
+    HOLDER_PROGRESS_MS = 1000,  /* between two questions about the holder, while rlock waits */
+};
 
 enum lock_holder_state {
     HOLDER_WAITING = 1,
@@ -44,7 +50,7 @@ struct lock_holder {
     struct rlock *lock; /* NULL: no lock has been requested */
     struct signals signals;
     int timer_fd;
-    int64_t opened_at_ms;
+    struct retry retry;
     int64_t asked_at_ms; /* when the lock was asked for */
     enum lock_holder_state state;
     bool is_connected;          /* also true while librlock reconnects */
@@ -81,8 +87,11 @@ struct lock_holder {
 /* Connects, and takes over the signals. Returns 0, or an exit status after a message. The caller
  * calls lock_holder_close() in both cases. */
 int lock_holder_open(struct lock_holder *holder, const struct args *args);
-/* Waits for the lock. False: it was not granted, or a signal came; then *ret_status is set. */
+/* Waits for the lock, with the retries of retry.h, which can replace `client`. False: the lock was
+ * not granted, or a signal came; then *ret_status is set. */
 bool lock_holder_take(struct lock_holder *holder, int *ret_status);
+/* Replaces a client that has ended. False: there is none now, and `failure` says why. */
+bool lock_holder_reconnect(struct lock_holder *holder);
 /* Instead of acquiring a lock: closes the connection, and relies on an outer rlock, which
  * terminates this process if its lock is lost. */
 void lock_holder_nest(struct lock_holder *holder);

@@ -22,7 +22,6 @@
 
 enum { QUERY_E_SAID = 1 << 20 }; /* outside the daemon's codes: see query_fail() */
 enum {
-    QUERY_MS_MAX = 5000,   /* then the daemon counts as hanging */
     QUERY_PAUSE_MS = 1000, /* between two pings */
     QUERY_RETRY_MS = 20,   /* between two attempts to connect */
     QUERY_LONG_MS = 2000,
@@ -146,7 +145,8 @@ static int query_await(struct query *query)
         }
         code = rlock_call_start(query->client, "ping", NULL, &query->ping_id);
         if (code == 0) {
-            code = query_wait(query, QUERY_MS_MAX);
+            int64_t left_ms = query->hang_until_ms - clock_now_ms();
+            code = query_wait(query, (int)clock_later(left_ms, QUERY_MS_MAX));
         }
         if (code == 0) {
             code = query_wait(query, QUERY_PAUSE_MS);
@@ -156,13 +156,19 @@ static int query_await(struct query *query)
     return code;
 }
 
+void query_listen(struct query *query)
+{
+    query->call_id = query->ping_id = 0;
+    rlock_on_event(query->client, query_on_event, query);
+}
+
 int query_open(struct query *query)
 {
     int status = query_connect(&query->client, query->patience_ms, "");
     if (status != 0) {
         return query_fail(query, status);
     }
-    rlock_on_event(query->client, query_on_event, query);
+    query_listen(query);
     return 0;
 }
 

@@ -13,6 +13,8 @@
 
 struct args;
 
+enum { QUERY_MS_MAX = 5000 }; /* without a reply for this long, the daemon counts as hanging */
+
 struct query {
     struct rlock_client *client; /* NULL: not connected yet */
     json_t *result;              /* of the last call; good until the next one */
@@ -20,6 +22,7 @@ struct query {
     int status;                  /* the exit status after a message of the command's own; 0: none */
     int timeout_ms;              /* for the reply; -1: no limit as long as the daemon reacts */
     int64_t patience_ms;         /* how long to wait for a daemon that is not running */
+    int64_t hang_until_ms;       /* the daemon does not count as hanging before this instant */
     bool ends_with_reader;       /* the command ends when nobody reads its output any more */
     int64_t call_id, ping_id;    /* in flight; 0: none */
     /* of a lock request: after two seconds, its holder is printed; otherwise NULL */
@@ -45,6 +48,8 @@ int query_fail(struct query *query, int status);
 int query_say_failure(struct query *query, int code, const char *what);
 /* Connects now instead of at the first call. Returns 0 or the code of query_fail(). */
 int query_open(struct query *query);
+/* Instead of query_open(), for a caller that has set `client` to a new connection. */
+void query_listen(struct query *query);
 
 /*
  * Calls a method and waits for the reply. The wait has no limit as long as the daemon answers

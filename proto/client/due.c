@@ -79,6 +79,9 @@ int64_t due_doubt_at_ms(const struct rlock *lock)
 static int64_t due_give_up_waiting_ms(const struct rlock *lock)
 {
     const struct client_link *link = &lock->client->link;
+    if (lock->keeps_waiting) {
+        return DEADLINE_NEVER;
+    }
     if (client_is_away(lock->client)) {
         return deadline_later(due_wait_until_ms(lock), link->away_since_ms + DUE_START_MS);
     }

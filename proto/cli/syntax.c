@@ -439,8 +439,9 @@ static const struct syntax_command command_run = {
                   "Use an --at-least time shorter than the period, to allow for late clocks.\n"
                   "--max-hold ends a job that hangs, which would block all later runs.",
                   "0 3 * * *  rlock run -n -E 0 --at-least 1h --max-hold 6h nightly -- backup\n"},
-                 {"A semaphore: at most four jobs run at once, and the others wait.",
-                  "rlock run -w forever --limit 4 gpus -- train small-model\n"}},
+                 {"One deploy at a time. -o releases the lock when ./deploy exits, so that a\n"
+                  "server that it has started neither keeps the lock nor is terminated with it.",
+                  "rlock run -o -w 10m deploy/web -- ./deploy production\n"}},
     .guesses = {"lock", "acquire", "exec", "flock", "with"},
     .run = run_command,
 };

@@ -272,6 +272,10 @@ static void handle_hello(const struct call *call)
     if (call->message->until_exit) {
         lifetime_keep_until_exit(call->session);
     }
+    if (call->message->leftover_pid != 0 || call->message->leftover_command != NULL) {
+        session_set_leftover(call->session, (pid_t)call->message->leftover_pid,
+                             call->message->leftover_command, call->message->leftover_command_len);
+    }
     if (call->message->grace_ms >= 0) {
         lifetime_extend(call->session, call->message->grace_ms);
     }

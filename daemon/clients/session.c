@@ -38,6 +38,21 @@ struct session *session_new(struct session_set *set, uint64_t id, const struct p
     return session;
 }
 
+void session_set_leftover(struct session *session, pid_t pid, const char *command, size_t len)
+{
+    struct user *user = session->requests.user;
+    if (session->leftover_command != NULL) {
+        user_discharge(user, MESSAGE_NOTE_MAX);
+        free(session->leftover_command);
+    }
+    session->leftover_pid = pid;
+    session->leftover_command = NULL;
+    if (command != NULL) {
+        user_charge_anyway(user, MESSAGE_NOTE_MAX);
+        session->leftover_command = alloc_copy(command, len);
+    }
+}
+
 void session_count(const struct session *session, int sign)
 {
     struct stats *stats = session->set->stats;
@@ -384,6 +399,7 @@ void session_clear(struct session *session)
     buf_deinit(&session->out);
     buf_deinit(&session->kept);
     buf_deinit(&session->lost);
+    session_set_leftover(session, 0, NULL, 0);
     user_recharge(user, &session->n_charged, 0);
     user_discharge(user, SESSION_BYTES);
     rights_close(&session->rights);

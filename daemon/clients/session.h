@@ -141,6 +141,11 @@ struct session {
     bool lasts_until_exit;             /* a watched process can return after the grace, too */
     struct timer until;                /* when it ends, if that is known */
 
+    /* A process for which the client keeps its locks, as the client has described it. It is not
+     * saved, because the client repeats it. */
+    pid_t leftover_pid;     /* 0: none, or unknown */
+    char *leftover_command; /* NULL: none */
+
     UT_hash_handle hh, hh_token;
     struct session *next; /* in set->over */
 };
@@ -150,6 +155,8 @@ struct session {
 struct session *session_new(struct session_set *set, uint64_t id, const struct process *process);
 /* Frees everything that the session owns, but not the struct itself. */
 void session_clear(struct session *session);
+/* Replaces the description of the leftover process, and charges it. `command` can be NULL. */
+void session_set_leftover(struct session *session, pid_t pid, const char *command, size_t len);
 /* Adds `sign` to the session counts. Detached locks do not count as connections. */
 void session_count(const struct session *session, int sign);
 

@@ -56,6 +56,7 @@ static const struct integer {
      AT(fence)},
     {"refresh", "{'key':'a','ttl_ms':", "}", "ttl_ms", 100, 86400000, false, AT(terms.ttl_ms)},
     {"list", "{'limit':", "}", "limit", 1, 1000, false, AT(limit)},
+    {"hello", "{'leftover_pid':", "}", "leftover_pid", 1, INT32_MAX, false, AT(leftover_pid)},
     {"hello", "{'session':{'grace_ms':", "}}", "session.grace_ms", 0, INT64_C(315360000000), false,
      AT(grace_ms)},
 #undef AT

@@ -2,7 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Describes the holder of a key by what the kernel says about its process.
+ * Describes the holder of a key by what the kernel says about its process, and by the note and
+ * the leftover process that its client has reported.
  */
 
 #include "daemon/clients/status/holder.h"
@@ -59,7 +60,9 @@ void holder_print_client(struct print *print, struct session *session, const str
     print_positive(print, "max_hold_ms", holder_max_hold_ms(claim, clock_now_ms()));
     print_positive(print, "permits", claim->terms.permits > 1 ? claim->terms.permits : 0);
     print_flag(print, "detached", session->state == SESSION_DETACHED);
+    print_positive(print, "leftover_pid", session->leftover_pid);
     if (with_texts) {
+        print_optional(print, "leftover_command", session->leftover_command);
         print_optional(print, "command", process_cmdline(&session->process));
         print_optional(print, "note", claim->note);
     }

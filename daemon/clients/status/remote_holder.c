@@ -167,6 +167,8 @@ bool remote_holder_copy(const json_t *result, char ret[HOLDER_OBJECT_MAX])
     remote_holder_copy_text(&print, result, "user");
     remote_holder_copy_text(&print, result, "command");
     remote_holder_copy_text(&print, result, "note");
+    remote_holder_copy_number(&print, result, "leftover_pid");
+    remote_holder_copy_text(&print, result, "leftover_command");
     remote_holder_copy_number(&print, result, "held_ms");
     remote_holder_copy_number(&print, result, "max_hold_ms");
     remote_holder_copy_number(&print, result, "at_least_ms");

@@ -8,7 +8,8 @@
 
 #include "proto/cli/child.h"
 
-#include "proto/cli/descendants.h"
+#include "proto/cli/agents.h"
+#include "proto/cli/proc.h"
 #include "proto/cli/text.h"
 #include "proto/rlock.h"
 
@@ -65,11 +66,25 @@ bool child_spawn(struct child *child, char **argv, const struct signals *signals
     return child->pid > 0;
 }
 
+enum descendants_scope child_scope(const struct child *child)
+{
+    char name[PROC_NAME_CAP];
+    if (child->has_ended) {
+        return child->last_scope;
+    }
+    /* An agent that has forked into the background has left only its name. */
+    if (agents_is_program(proc_name(child->pid, name)) || agents_is_agent(child->pid)) {
+        return DESCENDANTS_ALL;
+    }
+    return DESCENDANTS_WITHOUT_AGENTS;
+}
+
 bool child_look(struct child *child)
 {
     pid_t pid;
     int status;
     bool was_stopped = false;
+    child->last_scope = child_scope(child); /* before the command is reaped */
     while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED | WCONTINUED)) > 0) {
         if (pid != child->pid) {
             continue; /* another descendant */
@@ -88,12 +103,12 @@ bool child_look(struct child *child)
 
 void child_signal(const struct child *child, int signo)
 {
-    descendants_kill(-child->pid, signo);
+    descendants_signal_group(child_scope(child), child->pid, signo);
 }
 
 void child_end(const struct child *child, int signo)
 {
-    descendants_signal(child->has_ended ? 0 : child->pid, signo);
+    descendants_signal(child_scope(child), child->has_ended ? 0 : child->pid, signo);
 }
 
 void child_forward(const struct child *child, int signo)
@@ -103,7 +118,8 @@ void child_forward(const struct child *child, int signo)
     } else if (signals_is_for_job(signo)) {
         child_signal(child, signo);
     } else if (child->has_ended) {
-        descendants_signal_children(signo); /* the topmost background processes */
+        /* the topmost background processes */
+        descendants_signal_children(child_scope(child), signo);
     } else {
         descendants_kill(child->pid, signo);
     }

@@ -7,6 +7,7 @@
  * leaves behind.
  */
 
+#include "proto/cli/descendants.h"
 #include "proto/cli/signals.h"
 
 #include <stdbool.h>
@@ -18,8 +19,9 @@ struct child {
     bool is_stopped;
     int stop_signo; /* the signal that stopped it */
     bool has_ended;
-    int status;     /* once it has ended, as from wait(2) */
-    bool has_heirs; /* some of its descendants still run, in whatever group */
+    int status;                        /* once it has ended, as from wait(2) */
+    bool has_heirs;                    /* some of its descendants still run, in whatever group */
+    enum descendants_scope last_scope; /* once it has ended, the result of child_scope() */
 };
 
 /* Executes argv[0], searched in $PATH, in this process. */
@@ -34,6 +36,10 @@ bool child_spawn(struct child *child, char **argv, const struct signals *signals
 /* Collects the states of the command and its descendants. They become children of this process when
  * their parents end. True: the command was stopped. */
 bool child_look(struct child *child);
+
+/* The descendants that belong to the job, and that the following functions signal. Agents belong to
+ * it only if the command itself is one. */
+enum descendants_scope child_scope(const struct child *child);
 
 /* Signals the command's process group. TERM and HUP also continue it, since a stopped process does
  * not react to them. */

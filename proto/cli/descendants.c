@@ -2,74 +2,38 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Finds and signals all descendants of this process. /proc names the parent of each process; the
+ * Finds and signals the descendants of this process. /proc names the parent of each process; the
  * family tree follows from that.
  */
 
 #include "proto/cli/descendants.h"
 
+#include "proto/cli/agents.h"
+#include "proto/cli/parent.h"
+#include "proto/cli/proc.h"
+
 #include <dirent.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 enum { DESCENDANTS_AGAIN_MS = 5 }; /* between rounds of KILL, for newly started processes */
+enum { DESCENDANTS_CHILDREN_MAX = 1024 };
 
 struct relative {
     pid_t pid, parent;
-    bool is_ours;
+    bool is_spared; /* outside the scope */
 };
 
-/* Reads the beginning of a file in the process's folder of /proc; "" if the process has ended.
- * Returns the length. */
-static size_t descendants_read(pid_t pid, const char *name, char *ret, size_t cap)
-{
-    char path[64];
-    snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, name);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t len = fd >= 0 ? read(fd, ret, cap - 1) : 0;
-    if (fd >= 0) {
-        close(fd);
-    }
-    ret[len > 0 ? len : 0] = '\0';
-    return len > 0 ? (size_t)len : 0;
-}
+/* The descendants at one moment. Each comes after its parent. */
+struct family {
+    struct relative *members;
+    size_t n;
+};
 
-pid_t descendants_parent(pid_t pid)
-{
-    char text[512];
-    int parent = 0;
-    (void)descendants_read(pid, "stat", text, sizeof(text));
-    const char *name_end = strrchr(text, ')'); /* a name may have anything in it */
-    return name_end != NULL && sscanf(name_end + 1, " %*c %d", &parent) == 1 ? parent : 0;
-}
-
-bool descendants_is_named(pid_t pid, const char *name)
-{
-    char text[32];
-    (void)descendants_read(pid, "comm", text, sizeof(text));
-    text[strcspn(text, "\n")] = '\0';
-    return strcmp(text, name) == 0;
-}
-
-static bool descendants_ignores(pid_t pid, int signo)
-{
-    static const char title[] = "\nSigIgn:";
-    char text[4096];
-    (void)descendants_read(pid, "status", text, sizeof(text));
-    const char *line = strstr(text, title);
-    if (line == NULL) {
-        return false;
-    }
-    unsigned long long ignored = strtoull(line + strlen(title), NULL, 16);
-    return (ignored >> (signo - 1) & 1) != 0;
-}
+/* --- finding ---------------------------------------------------------------------------------- */
 
 /* All processes; the caller frees them. */
 static size_t descendants_list(struct relative **ret)
@@ -89,7 +53,7 @@ static size_t descendants_list(struct relative **ret)
             *ret = more;
         }
         if (pid > 0) {
-            (*ret)[n++] = (struct relative){.pid = pid, .parent = descendants_parent(pid)};
+            (*ret)[n++] = (struct relative){.pid = pid, .parent = proc_parent(pid)};
         }
     }
     if (dir != NULL) {
@@ -98,34 +62,108 @@ static size_t descendants_list(struct relative **ret)
     return n;
 }
 
-static bool descendants_has_parent(const struct relative *all, size_t n, const struct relative *one)
+/* Adds the children of `parent` to the family, from the other processes that follow its members. */
+static void descendants_adopt(struct family *family, size_t n_processes, pid_t parent)
 {
-    for (size_t i = 0; i < n; i++) {
-        if (all[i].pid == one->parent) {
-            return all[i].is_ours;
+    for (size_t i = family->n; i < n_processes; i++) {
+        struct relative child = family->members[i];
+        if (child.parent == parent) {
+            family->members[i] = family->members[family->n];
+            family->members[family->n++] = child;
+        }
+    }
+}
+
+/* Spares the member and its descendants. */
+static void descendants_spare(struct family *family, size_t at)
+{
+    family->members[at].is_spared = true;
+    for (size_t i = at + 1; i < family->n; i++) {
+        if (family->members[i].parent == family->members[at].pid) {
+            descendants_spare(family, i);
+        }
+    }
+}
+
+/* Whether an agent is running by itself. The keeper of a nested rlock collects orphans, too. */
+static bool descendants_is_free_agent(const struct relative *one)
+{
+    bool is_orphan = one->parent == getpid() || parent_is_keeper(one->parent);
+    return is_orphan && agents_is_agent(one->pid);
+}
+
+static void descendants_spare_agents(struct family *family)
+{
+    for (size_t agent = 0; agent < family->n; agent++) {
+        if (!descendants_is_free_agent(&family->members[agent])) {
+            continue;
+        }
+        for (size_t i = 0; i < family->n; i++) {
+            if (i == agent ||
+                agents_is_helper(family->members[i].pid, family->members[agent].pid)) {
+                descendants_spare(family, i);
+            }
+        }
+    }
+}
+
+/* The caller frees the members. */
+static struct family descendants_find(enum descendants_scope scope)
+{
+    struct family family = {0};
+    size_t n_processes = descendants_list(&family.members);
+    descendants_adopt(&family, n_processes, getpid());
+    for (size_t i = 0; i < family.n; i++) {
+        descendants_adopt(&family, n_processes, family.members[i].pid);
+    }
+    if (scope == DESCENDANTS_WITHOUT_AGENTS) {
+        descendants_spare_agents(&family);
+    }
+    return family;
+}
+
+pid_t descendants_find_child(enum descendants_scope scope)
+{
+    struct family family = descendants_find(scope);
+    pid_t pid = 0;
+    for (size_t i = 0; i < family.n && pid == 0; i++) {
+        if (!family.members[i].is_spared) {
+            pid = family.members[i].pid;
+        }
+    }
+    free(family.members);
+    return pid;
+}
+
+static bool descendants_is_spared(const struct family *family, pid_t pid)
+{
+    for (size_t i = 0; i < family->n; i++) {
+        if (family->members[i].pid == pid) {
+            return family->members[i].is_spared;
         }
     }
     return false;
 }
 
-/* All processes, with is_ours set for the descendants; the caller frees them. */
-static size_t descendants_find(struct relative **ret)
+/* Every process of the job descends from a child of this process. That child stays listed until it
+ * is reaped, so the search cannot miss a process that forks into the background meanwhile. */
+bool descendants_are_agents(void)
 {
-    size_t n = descendants_list(ret), n_found = 1;
-    struct relative *all = *ret;
-    pid_t self = getpid();
-    while (n_found > 0) { /* one generation in each pass */
-        n_found = 0;
-        for (size_t i = 0; i < n; i++) {
-            if (!all[i].is_ours &&
-                (all[i].parent == self || descendants_has_parent(all, n, &all[i]))) {
-                all[i].is_ours = true;
-                n_found++;
-            }
-        }
+    pid_t children[DESCENDANTS_CHILDREN_MAX];
+    struct family family = descendants_find(DESCENDANTS_WITHOUT_AGENTS);
+    size_t n_children = proc_own_children(children, DESCENDANTS_CHILDREN_MAX);
+    bool are_agents = family.n > 0;
+    for (size_t i = 0; i < family.n; i++) {
+        are_agents = are_agents && family.members[i].is_spared;
     }
-    return n;
+    for (size_t i = 0; i < n_children; i++) { /* the search does not find hidden processes */
+        are_agents = are_agents && descendants_is_spared(&family, children[i]);
+    }
+    free(family.members);
+    return are_agents;
 }
+
+/* --- signalling ------------------------------------------------------------------------------- */
 
 void descendants_kill(pid_t pid, int signo)
 {
@@ -135,79 +173,85 @@ void descendants_kill(pid_t pid, int signo)
     }
 }
 
-void descendants_signal(pid_t group, int signo)
+/* A signal to a whole group cannot miss a process that is just being started. So its members are
+ * signalled one by one only if an agent has stayed in the group, as git's credential cache does. */
+static void descendants_kill_group(const struct family *family, pid_t group, int signo)
 {
-    struct relative *all;
-    size_t n = descendants_find(&all);
-    if (group > 0) {
+    bool has_agent = false;
+    for (size_t i = 0; i < family->n && !has_agent; i++) {
+        has_agent = family->members[i].is_spared && getpgid(family->members[i].pid) == group;
+    }
+    if (!has_agent) {
         descendants_kill(-group, signo);
+        return;
     }
-    for (size_t i = 0; i < n; i++) {
-        if (all[i].is_ours && (group == 0 || getpgid(all[i].pid) != group)) {
-            descendants_kill(all[i].pid, signo);
+    for (size_t i = 0; i < family->n; i++) {
+        if (!family->members[i].is_spared && getpgid(family->members[i].pid) == group) {
+            descendants_kill(family->members[i].pid, signo);
         }
     }
-    free(all);
 }
 
-void descendants_signal_children(int signo)
+void descendants_signal_group(enum descendants_scope scope, pid_t group, int signo)
 {
-    struct relative *all;
-    size_t n = descendants_list(&all);
-    pid_t self = getpid();
-    for (size_t i = 0; i < n; i++) {
-        if (all[i].parent == self) {
-            descendants_kill(all[i].pid, signo);
-        }
-    }
-    free(all);
+    struct family family = descendants_find(scope);
+    descendants_kill_group(&family, group, signo);
+    free(family.members);
 }
 
-void descendants_terminate_unaware(pid_t group, int signo)
+void descendants_signal(enum descendants_scope scope, pid_t group, int signo)
 {
-    struct relative *all;
-    size_t n = descendants_find(&all);
-    for (size_t i = 0; i < n; i++) {
-        if (!all[i].is_ours) {
-            continue;
-        }
-        bool has_received = group == 0 || getpgid(all[i].pid) == group;
-        if (!has_received || descendants_ignores(all[i].pid, signo)) {
-            descendants_kill(all[i].pid, SIGTERM);
+    struct family family = descendants_find(scope);
+    if (group > 0) {
+        descendants_kill_group(&family, group, signo);
+    }
+    for (size_t i = 0; i < family.n; i++) {
+        const struct relative *one = &family.members[i];
+        if (!one->is_spared && (group == 0 || getpgid(one->pid) != group)) {
+            descendants_kill(one->pid, signo);
         }
     }
-    free(all);
+    free(family.members);
 }
 
-pid_t descendants_find_child(char ret_command[DESCENDANTS_COMMAND_CAP])
+void descendants_signal_children(enum descendants_scope scope, int signo)
 {
-    struct relative *all;
-    size_t n = descendants_list(&all), len;
-    pid_t pid = 0, self = getpid();
-    for (size_t i = 0; i < n && pid == 0; i++) {
-        pid = all[i].parent == self ? all[i].pid : 0;
+    struct family family = descendants_find(scope);
+    for (size_t i = 0; i < family.n; i++) {
+        const struct relative *one = &family.members[i];
+        if (!one->is_spared && one->parent == getpid()) {
+            descendants_kill(one->pid, signo);
+        }
     }
-    free(all);
-    len = descendants_read(pid, "cmdline", ret_command, DESCENDANTS_COMMAND_CAP);
-    for (size_t i = 0; i + 1 < len; i++) { /* a NUL behind each argument */
-        ret_command[i] = ret_command[i] != '\0' ? ret_command[i] : ' ';
+    free(family.members);
+}
+
+void descendants_terminate_unaware(enum descendants_scope scope, pid_t group, int signo)
+{
+    struct family family = descendants_find(scope);
+    for (size_t i = 0; i < family.n; i++) {
+        const struct relative *one = &family.members[i];
+        bool has_received = group == 0 || getpgid(one->pid) == group;
+        if (!one->is_spared && (!has_received || proc_ignores(one->pid, signo))) {
+            descendants_kill(one->pid, SIGTERM);
+        }
     }
-    return pid;
+    free(family.members);
 }
 
 /* Reaps descendants that have ended. False: none is left. */
-static bool descendants_is_left(void)
+static bool descendants_is_left(enum descendants_scope scope)
 {
     pid_t pid;
     while ((pid = waitpid(-1, NULL, WNOHANG)) > 0) {
     }
-    return pid == 0;
+    return pid == 0 && (scope == DESCENDANTS_ALL || !descendants_are_agents());
 }
 
-void descendants_end_all(void)
+void descendants_end_all(enum descendants_scope scope)
 {
-    while (descendants_is_left()) {
-        descendants_signal(0, SIGKILL);
+    while (descendants_is_left(scope)) {
+        descendants_signal(scope, 0, SIGKILL);
         (void)poll(NULL, 0, DESCENDANTS_AGAIN_MS);
     }
 }

@@ -3,33 +3,37 @@
 #pragma once
 
 /*
- * All descendants of this process: its children, their children, and so on. With prctl(2)'s
+ * The descendants of this process: its children, their children, and so on. With prctl(2)'s
  * PR_SET_CHILD_SUBREAPER, processes remain its descendants when their parents have ended.
  */
 
 #include <stdbool.h>
 #include <sys/types.h>
 
+enum descendants_scope {
+    DESCENDANTS_ALL = 1,
+    /* Leaves out the agents (agents.h) whose starting process has ended, with their helpers and
+     * descendants. An agent that a process of the job still supervises is part of the job. */
+    DESCENDANTS_WITHOUT_AGENTS,
+};
+
 /* As kill(2). TERM and HUP also continue stopped processes, which would not act on them. */
 void descendants_kill(pid_t pid, int signo);
 /* Sends the signal to each descendant, once. `group`: a process group to signal as a whole; 0:
  * none. Processes of other users, such as set-user-id programs, do not get it. */
-void descendants_signal(pid_t group, int signo);
+void descendants_signal(enum descendants_scope scope, pid_t group, int signo);
+/* Sends the signal to that process group only. */
+void descendants_signal_group(enum descendants_scope scope, pid_t group, int signo);
 /* Sends the signal to the children of this process, but not to their descendants. */
-void descendants_signal_children(int signo);
+void descendants_signal_children(enum descendants_scope scope, int signo);
 /* Sends TERM to each descendant that is unaware of an earlier signal: it is not in the process
  * group that has received the signal (0: all descendants have), or it ignores the signal. */
-void descendants_terminate_unaware(pid_t group, int signo);
+void descendants_terminate_unaware(enum descendants_scope scope, pid_t group, int signo);
 
 /* Kills and reaps descendants until none is left. */
-void descendants_end_all(void);
+void descendants_end_all(enum descendants_scope scope);
 
-enum { DESCENDANTS_COMMAND_CAP = 128 };
-
-/* The pid of a child, and its command line. 0: there is none. */
-pid_t descendants_find_child(char ret_command[DESCENDANTS_COMMAND_CAP]);
-
-/* The pid of a process's parent; 0 if the process has ended. */
-pid_t descendants_parent(pid_t pid);
-/* Whether a process has that name, as prctl(2) sets it with PR_SET_NAME. */
-bool descendants_is_named(pid_t pid, const char *name);
+/* The pid of a child; 0: none was found. */
+pid_t descendants_find_child(enum descendants_scope scope);
+/* Whether there are descendants, and DESCENDANTS_WITHOUT_AGENTS leaves out all of them. */
+bool descendants_are_agents(void);

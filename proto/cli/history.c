@@ -221,7 +221,7 @@ static const char *history_how(const struct table *table, const json_t *grant,
 static void history_add_row(struct table *table, const json_t *grant, int64_t late_ms)
 {
     char ended[TEXT_TIME_CAP], pid[TEXT_AGE_CAP], user[REPLY_USER_CAP], waited[TEXT_AGE_CAP];
-    char held[TEXT_AGE_CAP], how[TEXT_AGE_CAP];
+    char held[TEXT_AGE_CAP], how[TEXT_AGE_CAP], job[REPLY_JOB_CAP];
     int64_t in_ms = -history_age_ms(grant) - late_ms;
     bool is_terminal = table->terminal_width > 0;
     const char *cells[N_HISTORY_COLUMNS] = {
@@ -233,7 +233,7 @@ static void history_add_row(struct table *table, const json_t *grant, int64_t la
         [HISTORY_WAITED] = text_age(reply_int(grant, "waited_ms", -1), waited),
         [HISTORY_HELD] = text_age(reply_int(grant, "held_ms", -1), held),
         [HISTORY_HOW] = history_how(table, grant, how),
-        [HISTORY_COMMAND] = is_terminal ? reply_command(grant) : reply_text(grant, "command"),
+        [HISTORY_COMMAND] = is_terminal ? reply_command(grant, job) : reply_text(grant, "command"),
     };
     table_add(table, cells);
 }

@@ -71,7 +71,7 @@ static const char *list_describe_job(const struct table *table, const json_t *lo
     if (reply_int(holder, "pid", 0) <= 0) {
         return "(" REPLY_CONTAINER ")";
     }
-    return table->terminal_width > 0 ? reply_command(holder) : reply_text(holder, "command");
+    return table->terminal_width > 0 ? reply_command(holder, room) : reply_job(holder, room);
 }
 
 /* `holder` is NULL if no holder is known. */

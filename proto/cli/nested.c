@@ -7,8 +7,8 @@
 
 #include "proto/cli/nested.h"
 
-#include "proto/cli/descendants.h"
 #include "proto/cli/parent.h"
+#include "proto/cli/proc.h"
 #include "proto/cli/text.h"
 
 #include <stdbool.h>
@@ -102,12 +102,12 @@ bool nested_is_under(pid_t pid)
     if (pid <= 0) {
         return false;
     }
-    for (pid_t ancestor = getppid(); ancestor > 1; ancestor = descendants_parent(ancestor)) {
-        if (!descendants_is_named(ancestor, PARENT_KEEPER_NAME)) {
+    for (pid_t ancestor = getppid(); ancestor > 1; ancestor = proc_parent(ancestor)) {
+        if (!parent_is_keeper(ancestor)) {
             continue;
         }
-        pid_t guard = descendants_parent(ancestor);
-        if (pid == ancestor || pid == descendants_parent(guard)) {
+        pid_t guard = proc_parent(ancestor);
+        if (pid == ancestor || pid == proc_parent(guard)) {
             return true;
         }
     }

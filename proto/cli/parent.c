@@ -15,7 +15,7 @@
 
 #include "proto/cli/child.h"
 #include "proto/cli/clock.h"
-#include "proto/cli/descendants.h"
+#include "proto/cli/proc.h"
 #include "proto/cli/terminal.h"
 #include "proto/cli/text.h"
 
@@ -30,6 +30,8 @@
 #include <sys/wait.h>
 #include <sysexits.h>
 #include <unistd.h>
+
+#define PARENT_KEEPER_NAME "rlock-keeper"
 
 enum { PARENT_TOLD_MS = 50 }; /* a service manager signals all processes within that time */
 
@@ -56,7 +58,7 @@ static void parent_hide_guard(void)
 /* Waits for the end of the keeper, and for signals. A signal that reaches the guard was sent to all
  * of rlock's processes, as a service manager does, and therefore to the command as well.
  * `keeper_fd` is the other end of the keeper's guard_fd. */
-static _Noreturn void parent_guard(const struct run_pipe *pipe, int keeper_fd,
+static _Noreturn void parent_guard(const struct parent *parent, int keeper_fd,
                                    const sigset_t *taken)
 {
     int held_fd = -1, is_needed = 1;
@@ -73,14 +75,14 @@ static _Noreturn void parent_guard(const struct run_pipe *pipe, int keeper_fd,
         (void)poll(fds, 2, -1);
         if (fds[1].revents != 0 && read(fds[1].fd, &info, sizeof(info)) == sizeof(info) &&
             parent_weighs((int)info.ssi_signo)) {
-            run_pipe_say(pipe, RUN_PIPE_TOLD, (int)info.ssi_signo);
+            run_pipe_say(&parent->pipe, RUN_PIPE_TOLD, (int)info.ssi_signo);
         }
         if (fds[0].revents != 0) {
             is_needed = run_pipe_take(keeper_fd, &held_fd);
         }
     } while (is_needed > 0);
     if (is_needed < 0) {
-        descendants_end_all();
+        descendants_end_all(parent->scope);
     }
     _exit(0);
 }
@@ -100,7 +102,7 @@ static void parent_fork_keeper(struct parent *parent, int keeper_fd, const struc
     }
     if (keeper > 0) {
         close(parent->pipe.guard_fd);
-        parent_guard(&parent->pipe, keeper_fd, &signals->taken);
+        parent_guard(parent, keeper_fd, &signals->taken);
     }
     close(keeper_fd);
     (void)prctl(PR_SET_NAME, PARENT_KEEPER_NAME);
@@ -130,10 +132,16 @@ int parent_fork(struct parent *parent, struct signals *signals)
         return 1;
     }
     close(pipe[0]);
-    *parent = (struct parent){.pipe = {.fd = pipe[1], .guard_fd = guard[1]}};
+    parent->pipe = (struct run_pipe){.fd = pipe[1], .guard_fd = guard[1]};
     parent_fork_keeper(parent, guard[0], signals);
     signals_follow(signals, parent->pipe.fd);
     return 0;
+}
+
+bool parent_is_keeper(pid_t pid)
+{
+    char name[PROC_NAME_CAP];
+    return strcmp(proc_name(pid, name), PARENT_KEEPER_NAME) == 0;
 }
 
 /* ---- the parent ---- */
@@ -234,7 +242,7 @@ static void parent_lose_keeper(struct parent_wait *state)
 {
     int status;
     if (waitpid(state->parent->guard_pid, &status, 0) < 0 || !WIFEXITED(status)) {
-        descendants_end_all();
+        descendants_end_all(state->parent->scope);
     }
     text_warn(
         "the keeper of the lock was killed, so the command and its descendants were killed, too");

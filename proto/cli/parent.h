@@ -16,16 +16,16 @@
  *   the parent does the same.
  */
 
+#include "proto/cli/descendants.h"
 #include "proto/cli/run_pipe.h"
 #include "proto/cli/signals.h"
 
 #include <sys/types.h>
 
-#define PARENT_KEEPER_NAME "rlock-keeper"
-
 struct parent {
     struct run_pipe pipe;
     pid_t guard_pid;
+    enum descendants_scope scope; /* what is killed if the keeper is killed; set by the caller */
 };
 
 /* Starts the other two processes. Returns 1 in the parent, and 0 in the keeper, whose signals are
@@ -34,3 +34,6 @@ int parent_fork(struct parent *parent, struct signals *signals);
 
 /* Runs the parent until it ends. Returns its exit status. */
 int parent_wait(struct parent *parent, struct signals *signals);
+
+/* Whether the process is the keeper of any rlock. */
+bool parent_is_keeper(pid_t pid);

@@ -114,13 +114,28 @@ const char *reply_user(const json_t *holder, bool with_host, char ret[REPLY_USER
     return ret;
 }
 
-const char *reply_command(const json_t *holder)
+const char *reply_job(const json_t *holder, char room[REPLY_JOB_CAP])
 {
-    bool is_remote = json_object_get(holder, "user") != NULL;
-    if (is_remote && json_object_get(holder, "command") == NULL) {
-        return "(see lease.describe)";
+    const char *command = reply_text(holder, "leftover_command");
+    int64_t pid = reply_int(holder, "leftover_pid", 0);
+    if (pid == 0 && command[0] == '\0') {
+        return reply_text(holder, "command");
     }
-    return reply_text(holder, "command");
+    if (command[0] == '\0') {
+        snprintf(room, REPLY_JOB_CAP, "pid %" PRId64 " (left behind)", pid);
+    } else if (pid == 0) {
+        snprintf(room, REPLY_JOB_CAP, "%.256s (left behind)", command);
+    } else {
+        snprintf(room, REPLY_JOB_CAP, "%.256s (pid %" PRId64 ", left behind)", command, pid);
+    }
+    return room;
+}
+
+const char *reply_command(const json_t *holder, char room[REPLY_JOB_CAP])
+{
+    const char *job = reply_job(holder, room);
+    bool is_remote = json_object_get(holder, "user") != NULL;
+    return is_remote && job[0] == '\0' ? "(see lease.describe)" : job;
 }
 
 const char *reply_daemon(const json_t *daemon, char ret[REPLY_DAEMON_CAP])
@@ -133,9 +148,9 @@ const char *reply_daemon(const json_t *daemon, char ret[REPLY_DAEMON_CAP])
 
 const char *reply_holder(const json_t *holder, char ret[TEXT_HOLDER_CAP])
 {
-    char user[TEXT_USER_CAP], process[REPLY_PROCESS_CAP];
+    char user[TEXT_USER_CAP], process[REPLY_PROCESS_CAP], job[REPLY_JOB_CAP];
     const char *host = reply_text(holder, "host"), *name = reply_text(holder, "user");
-    const char *command = reply_text(holder, "command"), *note = reply_text(holder, "note");
+    const char *command = reply_job(holder, job), *note = reply_text(holder, "note");
     if (host[0] != '\0' && name[0] == '\0') { /* it is being handed over there */
         snprintf(ret, TEXT_HOLDER_CAP, "host %s", host);
     } else {

@@ -44,8 +44,12 @@ const char *reply_process(const json_t *holder, const char *before, char ret[REP
 /* The holder's user: "ada", or "ada@db2" `with_host` if that is known. Returns ret. */
 enum { REPLY_USER_CAP = TEXT_USER_CAP + 80 };
 const char *reply_user(const json_t *holder, bool with_host, char ret[REPLY_USER_CAP]);
-/* The holder's command, or a hint if its host does not disclose commands. */
-const char *reply_command(const json_t *holder);
+/* What runs under the lock: the holder's command, or the process that the command has left behind,
+ * as in "sleep 600 (pid 12, left behind)"; "" if that is not known. The result can be `room`. */
+enum { REPLY_JOB_CAP = 320 };
+const char *reply_job(const json_t *holder, char room[REPLY_JOB_CAP]);
+/* The same, or a hint if the holder's host does not disclose commands. */
+const char *reply_command(const json_t *holder, char room[REPLY_JOB_CAP]);
 /* A daemon by its host; or by its instance, as the log names it. Returns ret. */
 enum { REPLY_DAEMON_CAP = 65 };
 const char *reply_daemon(const json_t *daemon, char ret[REPLY_DAEMON_CAP]);

@@ -7,14 +7,17 @@
  * for the other two processes, and run_end.h for when the command is terminated.
  *
  * The parent ends with the command. Processes that the command has left in the background go on,
- * with the keeper and the lock, unless the job was cancelled by a signal.
+ * with the keeper and the lock, unless the job was cancelled by a signal. Agents (agents.h) go on
+ * without the lock.
  */
 
+#include "proto/cli/agents.h"
 #include "proto/cli/child.h"
 #include "proto/cli/clock.h"
 #include "proto/cli/commands.h"
 #include "proto/cli/daemon_info.h"
 #include "proto/cli/descendants.h"
+#include "proto/cli/leftover.h"
 #include "proto/cli/lock_holder.h"
 #include "proto/cli/max_hold.h"
 #include "proto/cli/nested.h"
@@ -34,6 +37,9 @@
 enum { RUN_LINGER_MS = 100 };
 /* How long the parent waits for a daemon that restarts, before it leaves the lock to the keeper. */
 enum { RUN_RESTART_MS = 3000 };
+/* A background process can change its program without a signal to the keeper. So the keeper looks
+ * at these processes again after a time that doubles up to this limit. */
+enum { RUN_LOOK_MS_MAX = 5000 };
 
 struct run {
     struct lock_holder holder;
@@ -43,6 +49,8 @@ struct run {
     struct max_hold max_hold;
     sigset_t forwarded;  /* the signals that were forwarded to the running command */
     int64_t ended_at_ms; /* when the command ended; or CLOCK_NEVER_MS */
+    bool has_leftovers;  /* the command has ended, but other processes of the job still run */
+    int64_t look_at_ms;  /* when to look at these processes again */
     bool is_released;    /* the parent was told to end */
     bool must_continue;  /* the command was stopped, and is to go on */
 };
@@ -79,19 +87,37 @@ static void run_cancel(struct run *run, int signo, pid_t group)
 
 /* --- what the command and the parent do ------------------------------------------------------- */
 
+/* Finds out whether the command, which has ended, has left processes of the job behind. */
+static void run_look_at_leftovers(struct run *run)
+{
+    enum descendants_scope scope = child_scope(&run->child);
+    int64_t now_ms = clock_now_ms();
+    int64_t pause_ms = clock_later(now_ms - run->ended_at_ms, RUN_LINGER_MS / 2);
+    run->look_at_ms = now_ms + clock_earlier(pause_ms, RUN_LOOK_MS_MAX);
+    run->has_leftovers =
+        run->child.has_heirs && (scope == DESCENDANTS_ALL || !descendants_are_agents());
+    pid_t pid = run->has_leftovers && run->is_released ? descendants_find_child(scope) : 0;
+    if (pid > 0) {
+        leftover_report(&run->holder, pid);
+    }
+}
+
 static void run_look_at_child(struct run *run)
 {
     if (child_look(&run->child)) {
         run_pipe_say(&run->parent.pipe, RUN_PIPE_STOPPED, run->child.stop_signo);
     }
-    if (!run->child.has_ended || run->ended_at_ms != CLOCK_NEVER_MS) {
+    if (!run->child.has_ended) {
         return;
     }
-    run->ended_at_ms = clock_now_ms();
-    int signo = run_find_cancelling_signal(run);
-    if (signo != 0) {
-        run_cancel(run, signo, run->child.pid);
+    if (run->ended_at_ms == CLOCK_NEVER_MS) {
+        run->ended_at_ms = clock_now_ms();
+        int signo = run_find_cancelling_signal(run);
+        if (signo != 0) {
+            run_cancel(run, signo, run->child.pid);
+        }
     }
+    run_look_at_leftovers(run);
 }
 
 /* Continues the stopped command; if the lock was lost meanwhile, it gets TERM first. */
@@ -151,20 +177,6 @@ static void run_take_signals(struct run *run)
     }
 }
 
-/* Names a background process that keeps the lock, which people who start a service in this way do
- * not expect. */
-static void run_say_who_is_left(const struct run *run)
-{
-    const struct args *args = run->holder.args;
-    char command[DESCENDANTS_COMMAND_CAP];
-    pid_t pid = descendants_find_child(command);
-    if (pid > 0 && !args->is_quiet && run->holder.state != HOLDER_NESTED) {
-        text_warn("%s stays locked as long as pid %d runs, which the command has left behind: %s "
-                  "(with -o the lock is released when the command ends)",
-                  args->operand, (int)pid, command);
-    }
-}
-
 /* When the parent ends, although processes that the command has left behind still run. */
 static int64_t run_release_parent_at_ms(const struct run *run)
 {
@@ -190,7 +202,11 @@ static int64_t run_release_parent_at_ms(const struct run *run)
  * do not wait for the keeper. */
 static void run_release_parent(struct run *run)
 {
-    run_say_who_is_left(run);
+    pid_t pid = descendants_find_child(child_scope(&run->child));
+    if (pid > 0) {
+        leftover_warn(&run->holder, pid);
+        leftover_report(&run->holder, pid);
+    }
     run_pipe_say(&run->parent.pipe, RUN_PIPE_LEAVES, child_exit_status(&run->child));
     run->is_released = true;
     child_leave_standard_fds();
@@ -225,7 +241,7 @@ static bool run_set_environment(const struct lock_holder *holder)
 static bool run_is_over(const struct run *run)
 {
     const struct lock_holder *holder = &run->holder;
-    if (!run->child.has_ended || !run->child.has_heirs) {
+    if (!run->child.has_ended || !run->has_leftovers) {
         return run->child.has_ended;
     }
     if (run->end.cause == RUN_END_NONE) {
@@ -238,6 +254,9 @@ static bool run_is_over(const struct run *run)
 static int64_t run_wake_at_ms(const struct run *run)
 {
     int64_t at_ms = clock_earlier(run_end_due_at_ms(&run->end), run_release_parent_at_ms(run));
+    if (run->has_leftovers) {
+        at_ms = clock_earlier(at_ms, run->look_at_ms);
+    }
     return clock_earlier(at_ms, max_hold_due_at_ms(&run->max_hold));
 }
 
@@ -257,8 +276,12 @@ static void run_turn(struct run *run)
             run_pipe_entrust(&run->parent.pipe, fd);
         }
         holder->has_returned = false;
+        run->look_at_ms = 0; /* a new daemon needs the report again */
     }
     run_take_signals(run);
+    if (run->has_leftovers && clock_now_ms() >= run->look_at_ms) {
+        run_look_at_child(run);
+    }
     if (run->must_continue) {
         run_continue(run);
     }
@@ -328,6 +351,15 @@ static void run_check_at_least(const struct lock_holder *holder)
               holder->args->operand, reason);
 }
 
+/* The status for the history. A job that rlock has terminated never looks like a success. After a
+ * loss, the history has the daemon's reason instead. */
+static int run_recorded_status(const struct run *run)
+{
+    int status = child_exit_status(&run->child);
+    bool hides_failure = run->end.cause == RUN_END_PARENT && status == EXIT_SUCCESS;
+    return run->end.cause == RUN_END_RISK || hides_failure ? EX_TEMPFAIL : status;
+}
+
 /* Runs the keeper until it ends. Returns the exit status, for the parent if that still runs. */
 static int run_keep(struct run *run)
 {
@@ -338,12 +370,13 @@ static int run_keep(struct run *run)
         rlock_rest(holder->lock, holder->args->at_least_ms);
     }
     if (run->child.has_ended) {
-        rlock_set_exit_status(holder->lock, child_exit_status(&run->child));
+        rlock_set_exit_status(holder->lock, run_recorded_status(run));
     }
-    /* A lock that could not be renewed in time cannot be released in time either. Closing the
-     * connection is enough; the daemon does the rest. */
-    bool is_hopeless = run->end.cause == RUN_END_RISK && holder->state == HOLDER_HELD;
-    if (!is_hopeless && lock_holder_give_back(holder) != 0) {
+    /* A lock that could not be renewed in time cannot be released in time either, so rlock does not
+     * wait for the reply. */
+    if (run->end.cause == RUN_END_RISK && holder->state == HOLDER_HELD) {
+        (void)!rlock_unlock_start(holder->lock);
+    } else if (lock_holder_give_back(holder) != 0) {
         status = EX_TEMPFAIL;
     }
     if (status == EXIT_SUCCESS && holder->args->on_success) {
@@ -384,6 +417,8 @@ int run_command(const struct args *args)
         if (run.holder.state == HOLDER_NESTED && args->max_hold_ms == 0) {
             child_become(args->rest, &run.holder.signals); /* the outer rlock supervises it */
         }
+        run.parent.scope =
+            agents_is_program(args->rest[0]) ? DESCENDANTS_ALL : DESCENDANTS_WITHOUT_AGENTS;
         int side = parent_fork(&run.parent, &run.holder.signals);
         if (side > 0) {
             return parent_wait(&run.parent, &run.holder.signals);

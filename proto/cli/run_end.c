@@ -121,7 +121,7 @@ static void run_end_terminate_leftovers(const struct run_end *end)
 {
     const struct run_end_cancel *cancel = &end->cancel;
     if (signals_is_stop(cancel->signo)) {
-        descendants_terminate_unaware(cancel->group, cancel->signo);
+        descendants_terminate_unaware(child_scope(end->child), cancel->group, cancel->signo);
     } else {
         child_end(end->child, SIGTERM);
     }

@@ -237,7 +237,7 @@ int sandbox_command(const struct args *args)
 
     if (sandbox.supervisor.was_killed || sandbox.reaper.was_killed) {
         text_warn("a process of the sandbox was killed; removing the rest of the sandbox");
-        descendants_end_all();
+        descendants_end_all(DESCENDANTS_ALL);
         sandbox_folder_remove(sandbox.folder);
     }
     return status;

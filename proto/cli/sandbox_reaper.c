@@ -11,6 +11,7 @@
 #include "proto/cli/child.h"
 #include "proto/cli/clock.h"
 #include "proto/cli/descendants.h"
+#include "proto/cli/proc.h"
 #include "proto/cli/text.h"
 
 #include <errno.h>
@@ -131,7 +132,7 @@ static void sandbox_reaper_end_descendants(struct sandbox_reaper *reaper)
     if (!reaper->command.has_heirs) {
         return;
     }
-    descendants_signal(0, SIGTERM);
+    descendants_signal(DESCENDANTS_ALL, 0, SIGTERM);
     if (reaper->is_shell && !reaper->command.has_ended) {
         sandbox_reaper_signal(reaper, SIGHUP);
     }
@@ -141,13 +142,14 @@ static void sandbox_reaper_end_descendants(struct sandbox_reaper *reaper)
 
     int64_t end_ms = clock_now_ms() + SANDBOX_REAPER_KILL_MS;
     while (clock_now_ms() < end_ms) {
-        descendants_signal(0, SIGKILL);
+        descendants_signal(DESCENDANTS_ALL, 0, SIGKILL);
         if (sandbox_reaper_await_descendants(reaper, SANDBOX_REAPER_AGAIN_MS)) {
             return;
         }
     }
-    char command[DESCENDANTS_COMMAND_CAP];
-    pid_t pid = descendants_find_child(command);
+    char command[128];
+    pid_t pid = descendants_find_child(DESCENDANTS_ALL);
+    (void)proc_command(pid, command, sizeof(command));
     text_warn("cannot terminate process %d (%s), which was started in the sandbox; it might belong "
               "to another user",
               (int)pid, command);

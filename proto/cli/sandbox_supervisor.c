@@ -244,7 +244,7 @@ int sandbox_supervisor_run(const char *folder, const struct sandbox_programs *pr
         }
         status = EXIT_SUCCESS;
     }
-    descendants_end_all(); /* the servers have nothing to save */
+    descendants_end_all(DESCENDANTS_ALL); /* the servers have nothing to save */
     sandbox_folder_remove(folder);
     return status;
 }

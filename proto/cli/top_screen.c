@@ -169,7 +169,8 @@ static size_t top_screen_command_width(const json_t *holder)
     if (json_is_true(json_object_get(holder, "detached"))) {
         return 0;
     }
-    size_t width = text_width(reply_text(holder, "command"));
+    char job[REPLY_JOB_CAP];
+    size_t width = text_width(reply_job(holder, job));
     return width < TOP_SCREEN_COMMAND_WIDTH ? width : TOP_SCREEN_COMMAND_WIDTH;
 }
 
@@ -190,7 +191,7 @@ static void top_screen_holder(const struct top_key *key, size_t width, char ret[
         snprintf(ret + len, TEXT_HOLDER_CAP - len, "%s", reply_absence(key->lock, rest));
     } else if (text_width(ret) < width) {
         size_t room = width - text_width(ret);
-        snprintf(ret + len, TEXT_HOLDER_CAP - len, "%s", reply_text(holder, "command"));
+        snprintf(ret + len, TEXT_HOLDER_CAP - len, "%s", reply_job(holder, rest));
         text_clean(ret + len);
         shorten_command(ret + len, key->name, room);
     }

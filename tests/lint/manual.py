@@ -4,7 +4,7 @@
 """Checks the Markdown files against each other and against the source. Run it at the top.
 
 - Every link leads to a file and a heading that exist.
-- The manual has an entry for each option, command and C function, and for no other options.
+- The manual has an entry for each option, command, agent and C function, and for no others.
 - Every code block of README.md and of the recipes has a name, by which a test runs it.
 
 metrics.sh checks the metrics and alerts.
@@ -97,6 +97,15 @@ def check_rlock():
     yield from compare("command", commands, find(r"^### rlock ([\w-]+)", page), page)
 
 
+def check_agents():
+    page = DOCS / "rlock.md"
+    programs = find(r'^    \{"(.+?)", ".*", AGENT_\w+\},$', "proto/cli/agents.c")
+    (section,) = find(r"^### Agents\n((?:(?!#).*\n)*)", page)
+    last_cells = " ".join(re.findall(r"^\| .+ \| (`.+`) \|$", section, re.MULTILINE))
+    described = [line.split()[0] for line in re.findall(r"`(.+?)`", last_cells)]
+    yield from compare("agent", programs, described, page)
+
+
 def check_rlockd():
     page = DOCS / "rlockd.md"
     long_flags = [f"--{name}" for name in find(r'\{"([\w-]+)", \w+_argument', "daemon/main.c")]
@@ -142,6 +151,7 @@ def check_all():
             yield from check_examples(page, page in [readme, DOCS / "recipes.md"])
     yield from check_configuration()
     yield from check_rlock()
+    yield from check_agents()
     yield from check_rlockd()
     yield from check_c_library()
 

@@ -5,6 +5,7 @@ them. The systemd units are in tests/service/checks.sh."""
 
 import os
 import shutil
+import signal
 import sqlite3
 import subprocess
 import sys
@@ -78,6 +79,26 @@ class TestCommands(Stage):
             self.expect_line(deploys[version], f"deploy {version}")
         self.finish(deploys[2])
         self.assertIn("exit=0", self.one.run(example("deploy-show")))
+
+    def test_a_server_of_a_deploy_does_not_keep_the_lock(self):
+        self.provide("deploy", "exec 3<&0; cat <&3 &")
+        for name in ["deploy", "first-run"]:
+            deploy = self.one.start("VERSION=1\n" + example(name))
+            self.assertEqual(deploy.wait(), 0)
+            self.two.await_free("deploy/web")
+            deploy.stdin.write("the server runs\n")
+            deploy.stdin.flush()
+            self.expect_line(deploy, "the server runs")
+            self.finish(deploy)
+
+    def test_a_script_that_locks_itself_covers_its_last_step(self):
+        self.provide("script", example("self-locking") + "\nsh -c 'echo $PPID; cat'; true")
+        script = self.one.start("./script")
+        os.kill(int(script.stdout.readline()), signal.SIGTERM)
+        self.assertEqual(script.wait(), 128 + signal.SIGTERM)
+        self.two.run("rlock run -n sync true", status=1)
+        script.stdin.close()
+        self.two.await_free("sync")
 
     def test_a_pipeline_holds_its_lock_across_steps_and_hosts(self):
         self.one.run(example("ci-take"))

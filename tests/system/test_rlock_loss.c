@@ -34,6 +34,12 @@ static void loss_open(void)
     scene_open_without_sessions();
 }
 
+static void loss_open_with_sessions(void)
+{
+    scene.clock = shifted_clock_begin();
+    scene_open_default();
+}
+
 /* Lets the time pass until then. */
 static void loss_pass_to_ms(int64_t at_ms)
 {
@@ -99,6 +105,53 @@ START_TEST(test_redis_stops_and_the_command_obeys)
     loss_pass_to_ms(valid_until_ms - LOSS_TTL_MS * 28 / 100); /* TERM is due at 70% of the ttl */
     ck_assert_int_eq(command_wait(run), 75); /* even if the command exits with another status */
     scene_continue_redis();
+}
+END_TEST
+
+/* Whatever the command does with SIGTERM, the history and a counter say that it was terminated. */
+START_TEST(test_terminated_job_is_recorded)
+{
+    static const char *const scripts[] = {LOSS_ECHO, "trap 'exit 0' TERM; echo up; cat"};
+    ck_assert_int_eq(rlock_status("run", "other", "false", NULL), 1);
+    struct command *run = rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", scripts[_i], NULL);
+    command_expect(run, "up");
+    loss_pass_to_ms(loss_put_at_risk(run) - LOSS_TTL_MS * 28 / 100);
+    ck_assert_int_eq(command_wait(run), 75);
+    AWAIT(scene_stat("unlocks") + scene_stat("abandoned") == 2);
+    char *history = rlock_says(0, "history", "k", NULL);
+    ck_assert_msg(strstr(history, " exit=75 ") != NULL, "%s", history);
+    ck_assert_int_eq(scene_stat("jobs_terminated"), 1);
+    free(history);
+    scene_continue_redis();
+}
+END_TEST
+
+/* The daemon reads the unlock only after rlock has ended. */
+START_TEST(test_terminated_job_is_recorded_by_a_daemon_that_hung)
+{
+    struct command *run = rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", LOSS_ECHO, NULL);
+    command_expect(run, "up");
+    rlockd_signal(scene.rlockd, SIGSTOP);
+    command_await_stop(scene.rlockd->pid);
+    scene_pass_ms(LOSS_TTL_MS * 8 / 10);
+    ck_assert_int_eq(command_wait(run), 75);
+    rlockd_signal(scene.rlockd, SIGCONT);
+    AWAIT(!probe_has(scene.probe, "k"));
+    ck_assert_int_eq(scene_stat("jobs_terminated"), 1);
+}
+END_TEST
+
+START_TEST(test_job_of_a_killed_rlock_is_no_success)
+{
+    struct command *run = rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c",
+                                      "trap 'exit 0' TERM; echo up; cat", NULL);
+    command_expect(run, "up");
+    command_signal(run, SIGKILL);
+    AWAIT(scene_stat("unlocks") == 1);
+    ck_assert_int_eq(command_wait_signal(run), SIGKILL);
+    char *history = rlock_says(0, "history", "k", NULL);
+    ck_assert_msg(strstr(history, " exit=75 ") != NULL, "%s", history);
+    free(history);
 }
 END_TEST
 
@@ -409,6 +462,10 @@ Suite *test_rlock_loss_suite(void)
     tcase_add_test(tcase, test_daemon_hangs);
     tcase_add_test(tcase, test_daemon_is_told_to_stop);
     tcase_add_test(tcase, test_daemon_is_told_to_stop_and_the_command_ignores_term);
+    tcase = scene_case(suite, "history", loss_open_with_sessions);
+    tcase_add_loop_test(tcase, test_terminated_job_is_recorded, 0, 2);
+    tcase_add_test(tcase, test_terminated_job_is_recorded_by_a_daemon_that_hung);
+    tcase_add_test(tcase, test_job_of_a_killed_rlock_is_no_success);
     tcase = scene_case(suite, "loss", loss_open);
     tcase_add_test(tcase, test_lock_is_deleted);
     tcase_add_test(tcase, test_whole_group_ends_with_the_lock);

@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/proc.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { PROC_PATH_CAP = 64 };
+enum { PROC_FORKED_FLAG = 0x40 }; /* the kernel's PF_FORKNOEXEC */
+
+/* Reads the beginning of a file in the process's folder. Returns the length. */
+static size_t proc_read(pid_t pid, const char *name, char *ret, size_t cap)
+{
+    char path[PROC_PATH_CAP];
+    snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, name);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t len = fd >= 0 ? read(fd, ret, cap - 1) : 0;
+    if (fd >= 0) {
+        close(fd);
+    }
+    ret[len > 0 ? len : 0] = '\0';
+    return len > 0 ? (size_t)len : 0;
+}
+
+struct proc_stat {
+    int parent;
+    unsigned flags;
+};
+
+static struct proc_stat proc_read_stat(pid_t pid)
+{
+    char text[512];
+    struct proc_stat stat = {0};
+    (void)proc_read(pid, "stat", text, sizeof(text));
+    const char *name_end = strrchr(text, ')'); /* a name may have anything in it */
+    if (name_end != NULL) {
+        (void)sscanf(name_end + 1, " %*c %d %*d %*d %*d %*d %u", &stat.parent, &stat.flags);
+    }
+    return stat;
+}
+
+pid_t proc_parent(pid_t pid)
+{
+    return proc_read_stat(pid).parent;
+}
+
+bool proc_is_forked(pid_t pid)
+{
+    return (proc_read_stat(pid).flags & PROC_FORKED_FLAG) != 0;
+}
+
+size_t proc_own_children(pid_t *ret, size_t cap)
+{
+    FILE *file = fopen("/proc/thread-self/children", "re");
+    if (file == NULL) {
+        return 0;
+    }
+    size_t n = 0;
+    while (n < cap && fscanf(file, "%d", &ret[n]) == 1) {
+        n++;
+    }
+    (void)fclose(file);
+    return n;
+}
+
+const char *proc_name(pid_t pid, char ret[PROC_NAME_CAP])
+{
+    (void)proc_read(pid, "comm", ret, PROC_NAME_CAP);
+    ret[strcspn(ret, "\n")] = '\0';
+    return ret;
+}
+
+size_t proc_command(pid_t pid, char *ret, size_t cap)
+{
+    size_t len = proc_read(pid, "cmdline", ret, cap);
+    /* A program that sets its own title pads it with blanks or NULs. */
+    while (len > 0 && (ret[len - 1] == '\0' || ret[len - 1] == ' ')) {
+        ret[--len] = '\0';
+    }
+    size_t first_len = strlen(ret);
+    for (size_t i = first_len; i < len; i++) {
+        if (ret[i] == '\0') {
+            ret[i] = ' ';
+        }
+    }
+    return first_len;
+}
+
+bool proc_ignores(pid_t pid, int signo)
+{
+    static const char title[] = "\nSigIgn:";
+    char text[4096];
+    (void)proc_read(pid, "status", text, sizeof(text));
+    const char *line = strstr(text, title);
+    if (line == NULL) {
+        return false;
+    }
+    unsigned long long ignored = strtoull(line + strlen(title), NULL, 16);
+    return (ignored >> (signo - 1) & 1) != 0;
+}
+
+/* --- pipes ------------------------------------------------------------------------------------ */
+
+struct pipe_end {
+    char name[PROC_PATH_CAP]; /* "pipe:[INODE]" */
+    bool is_writable;
+};
+
+/* False: the descriptor is not a pipe. It only examines the link, because the file itself can be on
+ * a disk that hangs. */
+static bool proc_find_pipe_end(pid_t pid, int fd, struct pipe_end *ret)
+{
+    static const char prefix[] = "pipe:";
+    char path[PROC_PATH_CAP];
+    struct stat link;
+    *ret = (struct pipe_end){0};
+    snprintf(path, sizeof(path), "/proc/%d/fd/%d", (int)pid, fd);
+    if (readlink(path, ret->name, sizeof(ret->name) - 1) < 0 || lstat(path, &link) != 0) {
+        return false;
+    }
+    ret->is_writable = (link.st_mode & S_IWUSR) != 0;
+    return strncmp(ret->name, prefix, strlen(prefix)) == 0;
+}
+
+bool proc_has_other_end(pid_t pid, pid_t owner, int fd)
+{
+    char path[PROC_PATH_CAP];
+    struct pipe_end end, other;
+    if (!proc_find_pipe_end(owner, fd, &end)) {
+        return false;
+    }
+    snprintf(path, sizeof(path), "/proc/%d/fd", (int)pid);
+    DIR *dir = opendir(path);
+    if (dir == NULL) {
+        return false;
+    }
+    const struct dirent *entry;
+    bool is_found = false;
+    while (!is_found && (entry = readdir(dir)) != NULL) {
+        is_found = entry->d_name[0] != '.' &&
+                   proc_find_pipe_end(pid, (int)strtol(entry->d_name, NULL, 10), &other) &&
+                   strcmp(other.name, end.name) == 0 && other.is_writable != end.is_writable;
+    }
+    closedir(dir);
+    return is_found;
+}

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Reads what /proc says about one process. For a process that has been reaped, each function
+ * returns 0, false or an empty text.
+ */
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <sys/types.h>
+
+pid_t proc_parent(pid_t pid);
+/* Whether the process has not executed a program since it was forked. */
+bool proc_is_forked(pid_t pid);
+
+enum { PROC_NAME_CAP = 32 };
+/* The name of the program, or what prctl(2) has set with PR_SET_NAME. Returns ret. */
+const char *proc_name(pid_t pid, char ret[PROC_NAME_CAP]);
+
+/* Stores the beginning of the command line, with blanks between the arguments. It is empty once the
+ * process has ended. Returns the length of the first argument. */
+size_t proc_command(pid_t pid, char *ret, size_t cap);
+
+/* Stores the children of this process, also those that /proc hides because it is mounted with
+ * `hidepid`. Returns their number, which is 0 if the kernel does not list children. */
+size_t proc_own_children(pid_t *ret, size_t cap);
+
+bool proc_ignores(pid_t pid, int signo);
+
+/* Whether descriptor `fd` of the process `owner` is a pipe whose other end `pid` has open. */
+bool proc_has_other_end(pid_t pid, pid_t owner, int fd);

@@ -2,8 +2,9 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Runs rlockd with real programs that others wrote, such as application servers. Each row of
- * tests/servers/programs.ini is a test case of the same name, with a Redis and two daemons.
+ * Runs rlockd with real programs that others wrote: application servers, and commands under `rlock
+ * run`. Each row of the tables in tests/servers is a test case of the same name, with a Redis and
+ * two daemons.
  */
 
 #include "tests/lib/guest.h"
@@ -14,18 +15,20 @@
 
 Suite *test_real_programs_suite(void);
 
-#define PROGRAMS_TABLE "tests/servers/programs.ini"
-
 enum { ROWS_MAX = 64 };
 
-static char *rows[ROWS_MAX]; /* the names of the table's sections */
+static struct row {
+    char name[64];      /* the name of the table's section */
+    const char *script; /* the program that runs the row */
+} rows[ROWS_MAX];
+static int n_rows;
 
 START_TEST(test_row)
 {
     struct rlockd *other = scene_add_host("");
     setenv("OTHER_RLOCK_SOCKET", other->socket_path, 1);
-    guest_run((const char *[]){"python3", "-S", "-B", "-Xfaulthandler", "tests/servers/run.py",
-                               rows[_i], NULL});
+    guest_run((const char *[]){"python3", "-S", "-B", "-Xfaulthandler", rows[_i].script,
+                               rows[_i].name, NULL});
     rlockd_signal(other, SIGTERM);
     ck_assert_int_eq(rlockd_wait(other), 0);
     rlockd_free(other);
@@ -34,28 +37,34 @@ END_TEST
 
 START_TEST(test_missing_table)
 {
-    ck_abort_msg("cannot read " PROGRAMS_TABLE);
+    ck_abort_msg("cannot read a table in tests/servers");
 }
 END_TEST
 
-Suite *test_real_programs_suite(void)
+static void add_table(Suite *suite, const char *path, const char *script)
 {
-    Suite *suite = suite_create("real_programs");
-    FILE *table = fopen(PROGRAMS_TABLE, "re");
+    FILE *table = fopen(path, "re");
     if (table == NULL) {
-        tcase_add_test(scene_case(suite, "table", scene_open_default), test_missing_table);
-        return suite;
+        tcase_add_test(scene_case(suite, path, scene_open_default), test_missing_table);
+        return;
     }
-    int n_rows = 0;
-    for (char line[256], name[64]; fgets(line, sizeof(line), table) != NULL;) {
-        if (sscanf(line, "[%63[^]]", name) == 1 && strcmp(name, "DEFAULT") != 0) {
-            assert(n_rows < ROWS_MAX);
-            rows[n_rows] = strdup(name);
-            TCase *tcase = scene_case(suite, rows[n_rows], scene_open_default);
+    for (char line[256]; fgets(line, sizeof(line), table) != NULL;) {
+        assert(n_rows < ROWS_MAX);
+        struct row *row = &rows[n_rows];
+        if (sscanf(line, "[%63[^]]", row->name) == 1 && strcmp(row->name, "DEFAULT") != 0) {
+            row->script = script;
+            TCase *tcase = scene_case(suite, row->name, scene_open_default);
             tcase_add_loop_test(tcase, test_row, n_rows, n_rows + 1);
             n_rows++;
         }
     }
     (void)fclose(table);
+}
+
+Suite *test_real_programs_suite(void)
+{
+    Suite *suite = suite_create("real_programs");
+    add_table(suite, "tests/servers/programs.ini", "tests/servers/run.py");
+    add_table(suite, "tests/servers/commands.ini", "tests/servers/commands.py");
     return suite;
 }

@@ -6,12 +6,12 @@
  * A connection, one lock on it, and the signals: the part that `run` and `hold` have in common.
  * Everything happens in lock_holder_turn(), which waits for the next event of any kind.
  *
- * HOW LONG THE LOCK IS SURE. The daemon reports each renewal, but a daemon that hangs is as silent
- * as one between two renewals. So rlock sends it a ping every tenth of the ttl. The reply proves
- * that all earlier reports have arrived. `valid_until_ms` is always the latest instant that the
- * daemon has vouched for; with several keys, the earliest of theirs. It stands still when Redis is
- * away, when the daemon hangs or has died, and when the connection is broken: one rule covers all
- * of these.
+ * HOW LONG THE LOCK IS SURE. The daemon reports each renewal, which counts as soon as it arrives.
+ * But a daemon that hangs is as silent as one between two renewals. So rlock sends it a ping every
+ * tenth of the ttl. The reply proves that all earlier reports have arrived. `valid_until_ms` is
+ * always the latest instant that the daemon has vouched for; with several keys, the earliest of
+ * theirs. It stands still when Redis is away, when the daemon hangs or has died, and when the
+ * connection is broken: one rule covers all of these.
  *
  * While the daemon says that the lock is ours and does not call it at risk, the lock is sound,
  * whatever the clock says. The steps before its end are counted in parts of `span_ms`: the ttl of

@@ -68,10 +68,20 @@ static void time_reply_refreshed(int64_t id)
     fake_daemon_reply(&fake, id, reply);
 }
 
+static void time_say_renewed(void)
+{
+    char notice[256];
+    time_told_until_ms = time_valid_until_ms;
+    (void)snprintf(notice, sizeof(notice),
+                   "{\"jsonrpc\":\"2.0\",\"method\":\"renewed\",\"params\":{\"key\":\"k\","
+                   "\"fence\":7,\"valid_until_ms\":%lld}}\n",
+                   (long long)time_valid_until_ms);
+    fake_daemon_say(&fake, notice);
+}
+
 /* Replies as a daemon that works, but renews only when the test says so. */
 static void time_reply(void)
 {
-    char notice[256];
     int64_t id = fake_daemon_hear(&fake);
     if (time_is_older && strstr(fake.request, "\"refresh\"") != NULL) {
         time_reply_refreshed(id);
@@ -83,12 +93,7 @@ static void time_reply(void)
         return;
     }
     if (time_valid_until_ms != time_told_until_ms) {
-        time_told_until_ms = time_valid_until_ms;
-        (void)snprintf(notice, sizeof(notice),
-                       "{\"jsonrpc\":\"2.0\",\"method\":\"renewed\",\"params\":{\"key\":\"k\","
-                       "\"fence\":7,\"valid_until_ms\":%lld}}\n",
-                       (long long)time_valid_until_ms);
-        fake_daemon_say(&fake, notice);
+        time_say_renewed();
     }
     fake_daemon_reply(&fake, id, "\"result\":\"pong\"");
 }
@@ -265,6 +270,62 @@ START_TEST(test_command_is_ended_when_the_daemon_dies_during_a_ping)
     time_go_alone(20998);
     time_expect_signal(SIGTERM, 20998);
     still->now_ms = TIME_BEGIN_MS + 29398;
+    time_expect_end(75);
+}
+END_TEST
+
+/* The daemon reports a renewal between two pings, and then hangs or dies. */
+static void time_renew_and_fall_silent(bool dies)
+{
+    time_go(9000);
+    time_go_alone(10000);
+    time_valid_until_ms += 10000;
+    time_say_renewed();
+    still_settle(still);
+    if (dies) {
+        fake_daemon_hang_up(&fake);
+    }
+}
+
+START_TEST(test_times_count_from_the_last_renewal)
+{
+    int64_t patience_ms = _i == 0 ? 150 : 0; /* for the reply of a daemon that hangs */
+    time_run("-k5", 30000, 29698);
+    time_renew_and_fall_silent(/* dies= */ _i == 1);
+    for (int64_t at_ms = 11000; at_ms <= 30000; at_ms += 1000) {
+        time_go_alone(at_ms);
+    }
+    time_go_alone(10000 + 20997);
+    time_expect_no_signal(SIGTERM);
+    time_go_alone(10000 + 20998);
+    time_go_alone(10000 + 20998 + patience_ms);
+    time_expect_signal(SIGTERM, 10000 + 20998 + patience_ms);
+    time_go_alone(10000 + 29397);
+    time_expect_no_signal(SIGKILL);
+    if (_i == 0) {
+        time_go_alone(10000 + 29398);
+    }
+    still->now_ms = TIME_BEGIN_MS + 10000 + 29398 + patience_ms;
+    time_expect_end(75);
+    time_expect_signal(SIGKILL, 10000 + 29398 + patience_ms);
+}
+END_TEST
+
+START_TEST(test_hold_counts_from_the_last_renewal)
+{
+    time_start((const char *[]){rlock_program(), "hold", "k", NULL});
+    time_valid_until_ms = time_told_until_ms = TIME_BEGIN_MS + 29698;
+    fake_daemon_grant(&fake, fake_daemon_hear(&fake), 30000, time_valid_until_ms);
+    command_expect(command, "k 7\n");
+    time_renew_and_fall_silent(/* dies= */ false);
+    for (int64_t at_ms = 11000; at_ms <= 39000; at_ms += 1000) {
+        time_go_alone(at_ms);
+    }
+    time_go_alone(10000 + 29698);
+    command_expect_silence(command);
+    still->now_ms += 20; /* for a last reply */
+    command_expect(command, "lost k: the daemon does not reply\n");
+    fake_daemon_hang_up(&fake);
     time_expect_end(75);
 }
 END_TEST
@@ -531,6 +592,8 @@ Suite *test_rlock_time_suite(void)
     tcase_add_test(tcase, test_command_goes_on_with_an_older_daemon);
     tcase_add_test(tcase, test_command_is_ended_when_the_daemon_hangs);
     tcase_add_test(tcase, test_command_is_ended_when_the_daemon_dies_during_a_ping);
+    tcase_add_loop_test(tcase, test_times_count_from_the_last_renewal, 0, 2);
+    tcase_add_test(tcase, test_hold_counts_from_the_last_renewal);
     tcase_add_test(tcase, test_command_goes_on_when_the_lock_is_renewed);
     tcase_add_test(tcase, test_one_key_stays_at_risk);
     tcase_add_test(tcase, test_short_lease_becomes_a_long_one);

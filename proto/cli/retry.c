@@ -19,8 +19,8 @@
 
 enum {
     RETRY_MS_MAX = 60000,
-    RETRY_PAUSE_MS_MIN = 100, /* doubles after each attempt */
-    RETRY_PAUSE_MS_MAX = 1000,
+    RETRY_PAUSE_MS_MIN = 125, /* doubles after each attempt, up to a second */
+    RETRY_DOUBLINGS_MAX = 3,
     RETRY_OFFER_MS_MAX = 1000, /* how long Redis keeps a free key for a host that has queued */
 };
 
@@ -33,10 +33,7 @@ struct retry retry_begin(const struct args *args)
 {
     int64_t now_ms = clock_now_ms();
     int64_t for_ms = retry_is_wanted(args) ? clock_earlier(args->at_least_ms / 2, RETRY_MS_MAX) : 0;
-    return (struct retry){.args = args,
-                          .begun_at_ms = now_ms,
-                          .until_ms = now_ms + for_ms,
-                          .pause_ms = RETRY_PAUSE_MS_MIN};
+    return (struct retry){.args = args, .begun_at_ms = now_ms, .until_ms = now_ms + for_ms};
 }
 
 int64_t retry_daemon_until_ms(const struct retry *retry, int64_t since_ms)
@@ -95,15 +92,16 @@ static json_t *retry_ask(struct rlock_client *client, const char *method, const 
 }
 
 /* Whether the reply to `inspect` shows that a process holds the key, or has held it. */
-static bool retry_is_taken(const json_t *lock)
+static bool retry_is_taken(const struct retry *retry, const json_t *lock)
 {
     const char *state = reply_text(lock, "state");
     if (strcmp(state, "elsewhere") != 0) {
         return strcmp(state, "held") == 0 || reply_is_resting(lock);
     }
-    /* Redis has a lease of this host that no process uses. */
+    /* Redis has a lease of this host that no process uses. That is the cooldown of a job that has
+     * lost its lock, unless one of these attempts can have set it. */
     if (json_is_true(json_object_get(lock, "abandoned"))) {
-        return false;
+        return retry->failure.code == 0 && retry->n_pauses > 0;
     }
     /* The key might only have been offered to a host that died in the queue. */
     int64_t left_ms = reply_int(json_object_get(lock, "lease"), "remaining_ms", INT64_MAX);
@@ -114,8 +112,11 @@ static bool retry_is_taken(const json_t *lock)
 static bool retry_is_own_grant(const struct retry *retry, struct rlock_client *client,
                                const char *key, const json_t *lock)
 {
-    if (!reply_is_resting(lock)) {
+    if (reply_count_holders(lock) > 0) {
         return reply_int(reply_find_holder(lock, 0), "pid", 0) == getpid();
+    }
+    if (!reply_is_resting(lock) && !json_is_true(json_object_get(lock, "abandoned"))) {
+        return false;
     }
     json_t *history = retry_ask(client, "history", key);
     const json_t *last = json_array_get(json_object_get(history, "grants"), 0);
@@ -131,9 +132,8 @@ static bool retry_doubts_holder(const struct retry *retry, struct rlock_client *
 {
     const char *key = error->key[0] != '\0' ? error->key : retry->args->operand;
     json_t *lock = retry_ask(client, "inspect", key);
-    bool is_taken = retry_is_taken(lock);
-    bool is_own =
-        is_taken && retry->has_lost_daemon && retry_is_own_grant(retry, client, key, lock);
+    bool is_own = retry->has_lost_daemon && retry_is_own_grant(retry, client, key, lock);
+    bool is_taken = is_own || retry_is_taken(retry, lock);
     json_decref(lock);
     /* In these two cases the job might run on no host, so the status of -E would hide a failure. */
     if (is_own) {
@@ -151,13 +151,15 @@ static bool retry_doubts_holder(const struct retry *retry, struct rlock_client *
 /* Up to half of each pause is left out at random, because cron starts all hosts at once. */
 static int64_t retry_pause(struct retry *retry, int64_t until_ms)
 {
-    int64_t now_ms = clock_now_ms(), half_ms = retry->pause_ms / 2;
+    int64_t now_ms = clock_now_ms();
     struct timespec noise;
     if (now_ms >= until_ms) {
         return CLOCK_NEVER_MS;
     }
     (void)clock_gettime(CLOCK_MONOTONIC, &noise);
-    retry->pause_ms = clock_earlier(retry->pause_ms * 2, RETRY_PAUSE_MS_MAX);
+    int64_t doublings = clock_earlier(retry->n_pauses, RETRY_DOUBLINGS_MAX);
+    int64_t half_ms = ((int64_t)RETRY_PAUSE_MS_MIN << doublings) / 2;
+    retry->n_pauses++;
     return clock_earlier(now_ms + half_ms + noise.tv_nsec / 1000 % (half_ms + 1), until_ms);
 }
 

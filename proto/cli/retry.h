@@ -29,8 +29,8 @@
 struct retry {
     const struct args *args;
     int64_t begun_at_ms;
-    int64_t until_ms;           /* the last attempt begins at this instant */
-    int64_t pause_ms;           /* the upper bound of the next pause */
+    int64_t until_ms; /* the last attempt begins at this instant */
+    unsigned n_pauses;
     int64_t absent_since_ms;    /* the first failure to connect in a row; 0: none */
     bool has_lost_daemon;       /* a connection has broken; the caller can set it, too */
     struct rlock_error failure; /* the last temporary error of a request; code 0: none */

@@ -332,22 +332,38 @@ START_TEST(test_request_outlasts_a_long_restart)
 }
 END_TEST
 
-/* The next daemon still has the grant that was never delivered, or its cooldown. */
+/* A job on this host has lost its lock, and its cooldown still lasts. */
+START_TEST(test_abandoned_key_counts_at_the_second_refusal)
+{
+    const char *abandoned = STATE("elsewhere", ",\"abandoned\":true");
+    start(commands[_i], "-n --at-least 1h");
+    fake_daemon_reply(&fake, hear_first_request(), HELD);
+    fake_daemon_reply(&fake, hear("inspect"), abandoned);
+    go(PAUSE_MS_MAX);
+    fake_daemon_reply(&fake, hear_next_request(), HELD);
+    fake_daemon_reply(&fake, hear("inspect"), abandoned);
+    fake_daemon_reply(&fake, hear("inspect"), abandoned);
+    expect_end("rlock: cannot acquire \"k\": ", CONFLICT);
+}
+END_TEST
+
+/* The next daemon finds a grant that was never delivered: held, released or expired. */
 START_TEST(test_own_grant_is_no_holder)
 {
+    const char *ended[] = {NULL, STATE("resting", ""), STATE("elsewhere", ",\"abandoned\":true")};
     char reply[256];
     start(commands[_i % COUNT(commands)], "-n --at-least 1h");
     (void)hear_first_request();
     fake_daemon_hang_up(&fake);
     go(PAUSE_MS_MAX);
     fake_daemon_reply(&fake, hear_first_request(), HELD);
-    if (_i < COUNT(commands)) {
+    if (ended[_i / COUNT(commands)] == NULL) {
         snprintf(reply, sizeof(reply), STATE("held", ",\"holders\":[{\"pid\":%d}]"), command->pid);
         fake_daemon_reply(&fake, hear("inspect"), reply);
     } else {
         snprintf(reply, sizeof(reply), "\"result\":{\"grants\":[{\"pid\":%d,\"ended_ms_ago\":5}]}",
                  command->pid);
-        fake_daemon_reply(&fake, hear("inspect"), STATE("resting", ""));
+        fake_daemon_reply(&fake, hear("inspect"), ended[_i / COUNT(commands)]);
         fake_daemon_reply(&fake, hear("history"), reply);
     }
     expect_end("rlock: cannot acquire \"k\": the daemon stopped before it could deliver", 69);
@@ -406,7 +422,8 @@ Suite *test_rlock_retry_suite(void)
     tcase_add_loop_test(tcase, test_holder_ends_the_wait, 0, n * COUNT(holders));
     tcase_add_loop_test(tcase, test_refusal_without_a_holder, 0, n * COUNT(no_holders));
     tcase_add_test(tcase, test_request_outlasts_a_long_restart);
-    tcase_add_loop_test(tcase, test_own_grant_is_no_holder, 0, 2 * n);
+    tcase_add_loop_test(tcase, test_own_grant_is_no_holder, 0, 3 * n);
+    tcase_add_loop_test(tcase, test_abandoned_key_counts_at_the_second_refusal, 0, n);
     tcase_add_test(tcase, test_daemon_dies_before_it_tells_its_version);
     tcase_add_test(tcase, test_outer_lock_is_found_after_a_hang);
     suite_add_tcase(suite, tcase);

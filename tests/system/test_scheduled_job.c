@@ -211,6 +211,28 @@ START_TEST(test_daemon_restarts_before_rlock_reads_the_grant)
 }
 END_TEST
 
+/* --- a long job ------------------------------------------------------------------------------- */
+
+/* The recipe's ttl for a maintenance of ten minutes. In the worst case, Redis stops just before a
+ * renewal, so the lease is not renewed for a third of the ttl and those ten minutes. */
+START_TEST(test_long_job_survives_a_maintenance)
+{
+    const int64_t minute_ms = 60000, ttl_ms = 31 * minute_ms;
+    struct command *line = rlock_start("run", "-n", "-E", "0", "--at-least", "1h", "--ttl", "31m",
+                                       "job", "--", "sh", "-c", "echo up; exec cat", NULL);
+    command_expect(line, "up\n");
+    kill_redis();
+    scene_pass_ms(ttl_ms / 3 + 10 * minute_ms);
+    AWAIT(stat_of(scene.rlockd, "at_risk") == 1);
+    command_expect(line, "job is at risk");
+    restart_redis();
+    command_expect(line, "job is safe again\n");
+    ck_assert_int_eq(count_runs(start_line(other->socket_path)), 0);
+    command_close_input(line);
+    ck_assert_int_eq(count_runs(line), 0);
+}
+END_TEST
+
 Suite *test_scheduled_job_suite(void)
 {
     Suite *suite = suite_create("scheduled_job");
@@ -222,6 +244,7 @@ Suite *test_scheduled_job_suite(void)
     tcase_add_loop_test(tcase, test_reply_is_late_or_lost, 0, 2);
     tcase_add_loop_test(tcase, test_daemon_restarts_before_the_reply, 0, 2);
     tcase_add_loop_test(tcase, test_daemon_restarts_before_rlock_reads_the_grant, 0, 2);
+    tcase_add_test(tcase, test_long_job_survives_a_maintenance);
     suite_add_tcase(suite, tcase);
     return suite;
 }

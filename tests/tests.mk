@@ -27,6 +27,9 @@ PRELOADS   := $(sort \
 SOAK_SRC   := $(sort $(wildcard tests/soak/*.c))
 FAILOVERS_SRC := $(sort $(wildcard tests/failovers/*.c)) tests/lib/port.c \
     $(filter-out tests/soak/soak.c,$(SOAK_SRC))
+CRON_SRC   := tests/cron/cron.c tests/failovers/servers.c \
+    $(addprefix tests/lib/,client.c command.c daemon.c fork_safe.c match.c other_user.c port.c \
+      preload.c probe.c proxy.c redis.c scene.c scratch.c skip.c)
 ATTACK_SRC := $(sort $(wildcard tests/attack/*.c))
 # The simulator: the core, the store and the scripts, without libuv, hiredis and clocks.
 SIM_OBJ   := $(call obj,$(wildcard daemon/core/*.c daemon/core/*/*.c) $(SIM_SRC) \
@@ -49,7 +52,7 @@ $(BUILD)/obj/tests/%.o: private MORE_CFLAGS = $(TEST_CFLAGS)
 # ----------------------------------------------------------------------------------------- targets
 
 .PHONY: test test-built test-programs check check-built runner check-long check-released \
-        check-service check-packages sim mutants fuzz soak failovers crowd attack coverage
+        check-service check-packages sim mutants fuzz soak failovers cron crowd attack coverage
 
 test: ## unit tests and a few simulated worlds, without a Redis; installs nothing
 	@tests/lib/deps.sh --name
@@ -114,6 +117,10 @@ failovers: all $(BUILD)/failovers ## let Redis forget locks again and again (TIM
 	@$(BUILD)/failovers -n $(TIMES) $(if $(REPLICAS),-r $(REPLICAS)) $(if $(CLUSTER),-c) \
 	    $(BUILD)/rlockd $(OLD)
 
+NIGHTS ?= 50
+cron: all $(BUILD)/cron ## run a cron job on 20 hosts, each time with a fault (NIGHTS=50, SEED=7)
+	@RLOCK_BUILD=$(BUILD) $(BUILD)/cron -n $(NIGHTS) $(if $(SEED),-s $(SEED))
+
 HOSTS ?= 1000
 crowd: all ## measure how soon very many hosts set their locks again (HOSTS=1000)
 	@tests/failovers/crowd.sh $(BUILD) $(HOSTS)
@@ -171,6 +178,10 @@ $(BUILD)/failovers: $(call obj,$(FAILOVERS_SRC)) $(BUILD)/librlock.a
 $(BUILD)/soak $(BUILD)/failovers:
 	$(call say,LINK)
 	$(Q)$(LINK) -lhiredis -ljansson
+
+$(BUILD)/cron: $(call obj,$(CRON_SRC))
+	$(call say,LINK)
+	$(Q)$(LINK) $(TEST_LIBS) -lhiredis -ljansson -lutil
 
 $(BUILD)/attack: $(call obj,$(ATTACK_SRC))
 	$(call say,LINK)

@@ -41,7 +41,7 @@ void child_become(char **argv, const struct signals *signals)
     _exit(is_missing ? CHILD_NOT_FOUND : CHILD_NOT_EXECUTABLE);
 }
 
-/* In the new process, which still has its parent's memory: nothing there may be changed. */
+/* In the new process, which might still have its parent's memory: nothing there may be changed. */
 static _Noreturn void child_begin(char **argv, const struct signals *signals, pid_t parent)
 {
     (void)setpgid(0, 0);
@@ -52,10 +52,30 @@ static _Noreturn void child_begin(char **argv, const struct signals *signals, pi
     child_become(argv, signals);
 }
 
-bool child_spawn(struct child *child, char **argv, const struct signals *signals)
+/* vfork() would block this process while the new one waits, or is stopped by Ctrl-Z. */
+static pid_t child_spawn_at_gate(char **argv, const struct signals *signals,
+                                 const struct run_pipe *pipe)
+{
+    pid_t parent = getpid(), pid = fork();
+    if (pid == 0) {
+        run_pipe_await_gate(pipe);
+        child_begin(argv, signals, parent);
+    }
+    if (pid > 0) {
+        (void)setpgid(pid, pid);
+    }
+    return pid;
+}
+
+bool child_spawn(struct child *child, char **argv, const struct signals *signals,
+                 const struct run_pipe *pipe)
 {
     pid_t parent = getpid();
     *child = (struct child){0};
+    if (pipe->gate_fd >= 0) {
+        child->pid = child_spawn_at_gate(argv, signals, pipe);
+        return child->pid > 0;
+    }
     /* Half the cost of fork() and exec. This process goes on when the child has executed, hence
      * when it has its process group; there is no signal handler that could run in both. */
     pid_t pid = vfork(); /* NOLINT(clang-analyzer-security.insecureAPI.vfork) */

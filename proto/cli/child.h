@@ -8,6 +8,7 @@
  */
 
 #include "proto/cli/descendants.h"
+#include "proto/cli/run_pipe.h"
 #include "proto/cli/signals.h"
 
 #include <stdbool.h>
@@ -30,8 +31,10 @@ _Noreturn void child_become(char **argv, const struct signals *signals);
 /*
  * Starts argv[0], searched in $PATH. If it cannot be executed the process says so and ends with 127
  * or 126. When this process dies, it gets SIGTERM. False: there is no process, errno says why.
+ * On a terminal, the process first waits at the gate of `pipe`.
  */
-bool child_spawn(struct child *child, char **argv, const struct signals *signals);
+bool child_spawn(struct child *child, char **argv, const struct signals *signals,
+                 const struct run_pipe *pipe);
 
 /* Collects the states of the command and its descendants. They become children of this process when
  * their parents end. True: the command was stopped. */

@@ -5,7 +5,8 @@
  * The parent process of `rlock run`: starts the other two, passes on signals and waits for the
  * command's status. Also the guard, which has little to do.
  *
- *     terminal: Ctrl-C ----------> parent --> keeper --> the command's group
+ *     Ctrl-C, terminal lent -----> the command's group; relay --> parent --> rlock's group
+ *     Ctrl-C otherwise ----------> parent --> keeper --> the command's group
  *     somebody: TERM to rlock ---> parent --> the same
  *     service manager: TERM -----> parent and guard: so the command has got it, too, and does not
  *                                  get it a second time
@@ -16,7 +17,8 @@
 #include "proto/cli/child.h"
 #include "proto/cli/clock.h"
 #include "proto/cli/proc.h"
-#include "proto/cli/terminal.h"
+#include "proto/cli/shell_job.h"
+#include "proto/cli/terminal_relay.h"
 #include "proto/cli/text.h"
 
 #include <errno.h>
@@ -33,7 +35,11 @@
 
 #define PARENT_KEEPER_NAME "rlock-keeper"
 
-enum { PARENT_TOLD_MS = 50 }; /* a service manager signals all processes within that time */
+enum {
+    PARENT_TOLD_MS = 50,       /* a service manager signals all processes within that time */
+    PARENT_ECHO_MS = 1000,     /* a wrapper passes a signal on to rlock within that time */
+    PARENT_FOREGROUND_MS = 50, /* how often a background job looks for the foreground */
+};
 
 /* Whether the parent waits to see if this signal was sent to the guard, too. */
 static bool parent_weighs(int signo)
@@ -41,19 +47,19 @@ static bool parent_weighs(int signo)
     return signo != SIGCHLD && signo != SIGCONT && signo != SIGTSTP;
 }
 
-/* ---- the guard ---- */
-
 /* Renames this process, so that `pkill rlock` does not hit it. */
-static void parent_hide_guard(void)
+static void parent_hide(const char *name)
 {
-    static const char name[] = "lock-guard";
+    size_t size = strlen(name) + 1;
     char *begin = program_invocation_name, *end = environ[0];
     (void)prctl(PR_SET_NAME, name);
-    if (end > begin && (size_t)(end - begin) > sizeof(name)) { /* the arguments lie there */
+    if (end > begin && (size_t)(end - begin) > size) { /* the arguments lie there */
         memset(begin, 0, (size_t)(end - begin));
-        memcpy(begin, name, sizeof(name));
+        memcpy(begin, name, size);
     }
 }
+
+/* ---- the guard ---- */
 
 /* Waits for the end of the keeper, and for signals. A signal that reaches the guard was sent to all
  * of rlock's processes, as a service manager does, and therefore to the command as well.
@@ -65,7 +71,7 @@ static _Noreturn void parent_guard(const struct parent *parent, int keeper_fd,
     sigset_t all;
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, NULL);
-    parent_hide_guard();
+    parent_hide("lock-guard");
     child_leave_standard_fds(); /* programs that read the output need not wait for the guard */
     child_leave_descriptors();
     struct pollfd fds[] = {{.fd = keeper_fd, .events = POLLIN},
@@ -111,10 +117,13 @@ static void parent_fork_keeper(struct parent *parent, int keeper_fd, const struc
 
 int parent_fork(struct parent *parent, struct signals *signals)
 {
-    int pipe[2], guard[2];
+    int pipe[2], guard[2], gate[2] = {-1, -1};
     signals_take_terminal(signals);
+    parent->terminal = terminal_open();
+    bool has_terminal = parent->terminal.fd >= 0;
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pipe) != 0 ||
-        socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, guard) != 0) {
+        socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, guard) != 0 ||
+        (has_terminal && socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, gate) != 0)) {
         text_warn("cannot start the command: socketpair failed (%s)", strerror(errno));
         return -1;
     }
@@ -124,15 +133,19 @@ int parent_fork(struct parent *parent, struct signals *signals)
         text_warn("cannot start the command: fork failed (%s)", strerror(errno));
         return -1;
     }
+    if (has_terminal) {
+        close(gate[parent->guard_pid > 0 ? 1 : 0]);
+    }
     if (parent->guard_pid > 0) {
         close(pipe[1]);
         close(guard[0]);
         close(guard[1]);
-        parent->pipe.fd = pipe[0];
+        parent->pipe = (struct run_pipe){.fd = pipe[0], .guard_fd = -1, .gate_fd = gate[0]};
         return 1;
     }
     close(pipe[0]);
-    parent->pipe = (struct run_pipe){.fd = pipe[1], .guard_fd = guard[1]};
+    terminal_close(&parent->terminal);
+    parent->pipe = (struct run_pipe){.fd = pipe[1], .guard_fd = guard[1], .gate_fd = gate[1]};
     parent_fork_keeper(parent, guard[0], signals);
     signals_follow(signals, parent->pipe.fd);
     return 0;
@@ -149,8 +162,13 @@ bool parent_is_keeper(pid_t pid)
 struct parent_wait {
     struct parent *parent;
     struct signals *signals;
-    struct terminal terminal;
-    bool is_running; /* the command has started */
+    struct terminal *terminal;
+    pid_t relay_pid;
+    int relay_fd;        /* -1: there is no relay */
+    bool is_running;     /* the command has started */
+    bool is_interrupted; /* Ctrl-C was typed */
+    /* For each signal: until when it counts as the echo of one that the parent has repeated. */
+    int64_t echo_until_ms[NSIG];
     /* For each signal: how often it was sent to the parent, minus how often to the guard. */
     int balance[NSIG];
     int64_t pass_at_ms; /* when the signals in `balance` are forwarded; or CLOCK_NEVER_MS */
@@ -192,32 +210,142 @@ static void parent_reap(void)
     }
 }
 
+/* Whether the parent has sent this signal to its own group. A wrapper in that group, such as
+ * timeout(1) or sudo, sends it to the parent again. */
+static bool parent_is_echo(const struct parent_wait *state, int signo, pid_t sender)
+{
+    return sender == getpid() ||
+           (clock_now_ms() < state->echo_until_ms[signo] && shell_job_descends(getpid(), sender));
+}
+
+static void parent_continue_command(struct parent_wait *state)
+{
+    state->terminal->was_told_to_stop = false;
+    terminal_offer(state->terminal);
+    run_pipe_pass(&state->parent->pipe, SIGCONT);
+}
+
+static void parent_take_signal(struct parent_wait *state, int signo, pid_t sender)
+{
+    if (signo == SIGCHLD) {
+        parent_reap();
+    } else if (signo == SIGTTIN || signo == SIGTTOU) {
+        terminal_settle_claim(state->terminal, signo);
+    } else if (signo == SIGCONT) {
+        parent_continue_command(state);
+    } else if (signo == SIGTSTP) {
+        state->terminal->was_told_to_stop = true;
+        run_pipe_pass(&state->parent->pipe, signo);
+    } else if (sender == SIGNALS_KERNEL) {
+        state->is_interrupted |= signo == SIGINT;
+        run_pipe_pass(&state->parent->pipe, signo);
+    } else if (state->is_running && parent_weighs(signo)) {
+        parent_weigh_signal(state, signo, PARENT_ITSELF);
+    } else {
+        run_pipe_pass(&state->parent->pipe, signo);
+    }
+}
+
 static void parent_take_signals(struct parent_wait *state)
 {
     int signo;
-    bool is_sent;
-    while ((signo = signals_read(state->signals->fd, &is_sent)) != 0) {
-        if (signo == SIGCHLD) {
-            parent_reap();
-        } else if (state->is_running && is_sent && parent_weighs(signo)) {
-            parent_weigh_signal(state, signo, PARENT_ITSELF);
-        } else {
-            run_pipe_pass(&state->parent->pipe, signo);
+    pid_t sender;
+    while ((signo = signals_read_sender(state->signals->fd, &sender)) != 0) {
+        if (!parent_is_echo(state, signo, sender)) {
+            parent_take_signal(state, signo, sender);
         }
     }
 }
+
+/* ---- the parent and the terminal ---- */
+
+static bool parent_start_relay(struct parent_wait *state)
+{
+    int fds[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) != 0) {
+        return false;
+    }
+    state->relay_pid = fork();
+    if (state->relay_pid == 0) {
+        close(fds[0]);
+        close(state->parent->pipe.fd); /* this copy would hide the death of the parent */
+        parent_hide(TERMINAL_RELAY_NAME);
+        terminal_relay_run(fds[1], state->terminal->fd, state->terminal->group);
+    }
+    close(fds[1]);
+    if (!terminal_relay_await(fds[0])) {
+        close(fds[0]);
+        return false;
+    }
+    state->relay_fd = fds[0];
+    return true;
+}
+
+/* Prepares the terminal for the command, which waits at the gate. */
+static void parent_share_terminal(struct parent_wait *state, pid_t group)
+{
+    state->terminal->group = group;
+    signals_take_claims(state->signals);
+    if (!parent_start_relay(state)) {
+        state->terminal->policy = TERMINAL_ON_DEMAND; /* Ctrl-C would miss a calling script */
+    }
+    terminal_offer(state->terminal);
+    run_pipe_open_gate(&state->parent->pipe);
+}
+
+/* Handles the signals that the terminal has sent to the command's group. */
+static void parent_take_keys(struct parent_wait *state)
+{
+    int signo;
+    while (state->relay_fd >= 0 && (signo = terminal_relay_next(state->relay_fd)) != 0) {
+        if (!terminal_repeat(state->terminal, signo)) {
+            continue;
+        }
+        state->echo_until_ms[signo] = clock_now_ms() + PARENT_ECHO_MS;
+        if (sigismember(&state->signals->taken, signo) == 1) {
+            state->is_interrupted |= signo == SIGINT;
+            run_pipe_pass(&state->parent->pipe, RUN_PIPE_TYPED + signo);
+        }
+    }
+}
+
+static void parent_stop_relay(struct parent_wait *state)
+{
+    if (state->relay_fd >= 0) {
+        terminal_relay_stop(state->relay_fd, state->relay_pid);
+        parent_take_keys(state);
+        close(state->relay_fd);
+    }
+    state->relay_fd = -1;
+}
+
+/* The command has ended. Other processes of it might still be in the foreground. */
+static void parent_reclaim_terminal(struct parent_wait *state)
+{
+    terminal_take_back(state->terminal);
+    parent_stop_relay(state);
+    state->terminal->group = 0;
+}
+
+/* ---- the parent's loop ---- */
 
 static void parent_take_word(struct parent_wait *state, enum run_pipe_word word, int value)
 {
     switch (word) {
     case RUN_PIPE_RUNS:
-        terminal_open(&state->terminal, value);
+        if (state->terminal->fd >= 0) {
+            parent_share_terminal(state, value);
+        }
         state->is_running = true;
         break;
     case RUN_PIPE_STOPPED:
-        if (terminal_settle_stop(&state->terminal, value)) {
-            run_pipe_pass(&state->parent->pipe, SIGCONT);
+        if (terminal_settle_stop(state->terminal, value)) {
+            parent_continue_command(state);
         }
+        break;
+    case RUN_PIPE_EXITED:
+        parent_reclaim_terminal(state);
+        run_pipe_pass(&state->parent->pipe, RUN_PIPE_ALL_TYPED);
         break;
     case RUN_PIPE_TOLD:
         if (state->is_running) {
@@ -263,28 +391,49 @@ static void parent_take_words(struct parent_wait *state)
     }
 }
 
+/* The timeout for poll(2). */
+static int parent_patience_ms(const struct parent_wait *state)
+{
+    int64_t now_ms = clock_now_ms(), at_ms = state->pass_at_ms;
+    if (terminal_awaits_foreground(state->terminal)) {
+        at_ms = clock_earlier(at_ms, now_ms + PARENT_FOREGROUND_MS);
+    }
+    return at_ms == CLOCK_NEVER_MS ? -1 : (int)clock_later(at_ms - now_ms, 0);
+}
+
 int parent_wait(struct parent *parent, struct signals *signals)
 {
     struct parent_wait state = {.parent = parent,
                                 .signals = signals,
-                                .terminal = {.fd = -1},
+                                .terminal = &parent->terminal,
+                                .relay_fd = -1,
                                 .pass_at_ms = CLOCK_NEVER_MS,
                                 .status = -1};
     parent_reap(); /* others may have ended while rlock waited for the lock */
     while (state.status < 0) {
         struct pollfd fds[] = {{.fd = signals->fd, .events = POLLIN},
-                               {.fd = parent->pipe.fd, .events = POLLIN}};
-        int64_t left_ms = state.pass_at_ms - clock_now_ms();
-        bool is_waiting = state.pass_at_ms != CLOCK_NEVER_MS;
-        (void)poll(fds, 2, is_waiting ? (int)clock_later(left_ms, 0) : -1);
+                               {.fd = parent->pipe.fd, .events = POLLIN},
+                               {.fd = state.relay_fd, .events = POLLIN}};
+        (void)poll(fds, 3, parent_patience_ms(&state));
+        parent_take_keys(&state);
+        if ((fds[2].revents & POLLHUP) != 0) { /* SIGKILL for the command's group */
+            parent_stop_relay(&state);
+        }
         parent_take_words(&state);
         if (state.status < 0) {
             parent_take_signals(&state);
+        }
+        if (state.status < 0 && terminal_awaits_foreground(state.terminal)) {
+            terminal_offer(state.terminal);
         }
         if (state.status < 0 && clock_now_ms() >= state.pass_at_ms) {
             parent_forward_signals(&state);
         }
     }
-    terminal_close(&state.terminal);
+    parent_reclaim_terminal(&state);
+    terminal_close(state.terminal);
+    if (state.is_interrupted) {
+        terminal_end_interrupted(state.status);
+    }
     return state.status;
 }

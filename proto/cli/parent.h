@@ -14,11 +14,14 @@
  * - The guard only keeps the keeper's connection open. If the keeper is killed, its children become
  *   the guard's, which kills them and then ends. That closes the connection. If both are killed,
  *   the parent does the same.
+ *
+ * On a terminal, the parent has a second child, the relay: see terminal_relay.h.
  */
 
 #include "proto/cli/descendants.h"
 #include "proto/cli/run_pipe.h"
 #include "proto/cli/signals.h"
+#include "proto/cli/terminal.h"
 
 #include <sys/types.h>
 
@@ -26,13 +29,14 @@ struct parent {
     struct run_pipe pipe;
     pid_t guard_pid;
     enum descendants_scope scope; /* what is killed if the keeper is killed; set by the caller */
+    struct terminal terminal;     /* only in the parent */
 };
 
 /* Starts the other two processes. Returns 1 in the parent, and 0 in the keeper, whose signals are
  * those that the parent passes on. -1: it failed, after a message. */
 int parent_fork(struct parent *parent, struct signals *signals);
 
-/* Runs the parent until it ends. Returns its exit status. */
+/* Runs the parent until it ends. Returns its exit status, unless a typed Ctrl-C ends it. */
 int parent_wait(struct parent *parent, struct signals *signals);
 
 /* Whether the process is the keeper of any rlock. */

@@ -23,6 +23,7 @@
 #include "proto/cli/nested.h"
 #include "proto/cli/parent.h"
 #include "proto/cli/run_end.h"
+#include "proto/cli/terminal.h"
 #include "proto/cli/text.h"
 
 #include <errno.h>
@@ -47,7 +48,7 @@ struct run {
     struct child child;
     struct run_end end;
     struct max_hold max_hold;
-    sigset_t forwarded;  /* the signals that were forwarded to the running command */
+    sigset_t forwarded;  /* the signals that were forwarded to the running command, or typed */
     int64_t ended_at_ms; /* when the command ended; or CLOCK_NEVER_MS */
     bool has_leftovers;  /* the command has ended, but other processes of the job still run */
     int64_t look_at_ms;  /* when to look at these processes again */
@@ -102,20 +103,29 @@ static void run_look_at_leftovers(struct run *run)
     }
 }
 
+/* The command has ended, and all signals that it has received are known. */
+static void run_note_end(struct run *run)
+{
+    run->ended_at_ms = clock_now_ms();
+    int signo = run_find_cancelling_signal(run);
+    if (signo != 0) {
+        run_cancel(run, signo, run->child.pid);
+    }
+}
+
 static void run_look_at_child(struct run *run)
 {
+    bool had_ended = run->child.has_ended;
     if (child_look(&run->child)) {
         run_pipe_say(&run->parent.pipe, RUN_PIPE_STOPPED, run->child.stop_signo);
     }
     if (!run->child.has_ended) {
         return;
     }
-    if (run->ended_at_ms == CLOCK_NEVER_MS) {
-        run->ended_at_ms = clock_now_ms();
-        int signo = run_find_cancelling_signal(run);
-        if (signo != 0) {
-            run_cancel(run, signo, run->child.pid);
-        }
+    if (!had_ended && run->parent.pipe.gate_fd >= 0) {
+        run_pipe_say(&run->parent.pipe, RUN_PIPE_EXITED, 0); /* a typed key might be in flight */
+    } else if (!had_ended) {
+        run_note_end(run);
     }
     run_look_at_leftovers(run);
 }
@@ -155,6 +165,10 @@ static void run_take_signal(struct run *run, int signo)
         run_lose_parent(run);
     } else if (signo == SIGCONT) {
         run->must_continue = !run->child.has_ended;
+    } else if (signo == RUN_PIPE_ALL_TYPED) {
+        run_note_end(run);
+    } else if (signo > RUN_PIPE_TYPED) {
+        sigaddset(&run->forwarded, signo - RUN_PIPE_TYPED);
     } else {
         run_forward(run, signo);
     }
@@ -311,7 +325,7 @@ static int run_child(struct run *run)
     run->ended_at_ms = CLOCK_NEVER_MS;
     sigemptyset(&run->forwarded);
     if (!run_set_environment(holder) ||
-        !child_spawn(&run->child, holder->args->rest, &holder->signals)) {
+        !child_spawn(&run->child, holder->args->rest, &holder->signals, &run->parent.pipe)) {
         text_warn("cannot start the command: %s", strerror(errno));
         return EX_OSERR;
     }
@@ -429,5 +443,8 @@ int run_command(const struct args *args)
         }
     }
     lock_holder_close(&run.holder);
+    if (run.holder.signals.is_interrupted) { /* while rlock waited for the lock */
+        terminal_end_interrupted(status);
+    }
     return status;
 }

@@ -60,6 +60,20 @@ void run_pipe_pass(const struct run_pipe *pipe, int signo)
     (void)!send(pipe->fd, &signo, sizeof(signo), MSG_NOSIGNAL);
 }
 
+void run_pipe_await_gate(const struct run_pipe *pipe)
+{
+    char byte;
+    /* These copies would hide the death of the keeper. */
+    close(pipe->fd);
+    close(pipe->guard_fd);
+    (void)!recv(pipe->gate_fd, &byte, 1, 0);
+}
+
+void run_pipe_open_gate(const struct run_pipe *pipe)
+{
+    (void)shutdown(pipe->gate_fd, SHUT_WR);
+}
+
 int run_pipe_take(int keeper_fd, int *held_fd)
 {
     char byte;

@@ -80,6 +80,12 @@ void signals_take_terminal(struct signals *signals)
     signals_add(signals, list, sizeof(list) / sizeof(list[0]));
 }
 
+void signals_take_claims(struct signals *signals)
+{
+    static const int list[] = {SIGTTIN, SIGTTOU};
+    signals_add(signals, list, sizeof(list) / sizeof(list[0]));
+}
+
 void signals_close(struct signals *signals)
 {
     close(signals->fd);
@@ -90,23 +96,34 @@ void signals_close(struct signals *signals)
     signals->own_fd = -1;
 }
 
-int signals_read(int fd, bool *ret_is_sent)
+int signals_read_sender(int fd, pid_t *ret_sender)
 {
     struct signalfd_siginfo info;
     if (read(fd, &info, sizeof(info)) != sizeof(info)) {
         return 0;
     }
-    *ret_is_sent = info.ssi_code <= 0; /* as by kill(2) */
+    bool is_sent = info.ssi_code <= 0; /* as by kill(2) */
+    *ret_sender = is_sent ? (pid_t)info.ssi_pid : SIGNALS_KERNEL;
     return (int)info.ssi_signo;
+}
+
+int signals_read(int fd, bool *ret_is_sent)
+{
+    pid_t sender = SIGNALS_KERNEL;
+    int signo = signals_read_sender(fd, &sender);
+    *ret_is_sent = sender != SIGNALS_KERNEL;
+    return signo;
 }
 
 int signals_next(struct signals *signals)
 {
     bool is_sent;
-    if (signals->own_fd < 0) {
-        return signals_read(signals->fd, &is_sent);
-    }
     int signo = 0;
+    if (signals->own_fd < 0) {
+        signo = signals_read(signals->fd, &is_sent);
+        signals->is_interrupted |= signo == SIGINT && !is_sent;
+        return signo;
+    }
     ssize_t len = signals->fd >= 0 ? recv(signals->fd, &signo, sizeof(signo), MSG_DONTWAIT) : -1;
     if (len == 0) {
         close(signals->fd);

@@ -9,11 +9,13 @@
 
 #include <signal.h>
 #include <stdbool.h>
+#include <sys/types.h>
 
 struct signals {
     int fd;     /* readable when a signal has come; -1: none can come */
     int own_fd; /* after signals_follow(): the signals sent to this very process; -1 before */
     sigset_t taken;
+    bool is_interrupted; /* signals_next() has returned the SIGINT of a typed Ctrl-C */
     sigset_t mask_before;
     struct sigaction chld_before;
     struct sigaction pipe_before;
@@ -30,12 +32,18 @@ void signals_take(struct signals *signals);
 void signals_take_others(struct signals *signals);
 /* The same for TSTP, CONT and WINCH, which matter once a command runs. */
 void signals_take_terminal(struct signals *signals);
+/* The same for TTIN and TTOU, with which the kernel stops a group that uses the terminal in the
+ * background. */
+void signals_take_claims(struct signals *signals);
 void signals_close(struct signals *signals);
 
 int signals_next(struct signals *signals); /* the next signal; 0: none */
 /* Reads the next signal from `fd` or `own_fd`; 0: none. *ret_is_sent: a process has sent it, not
  * the kernel, as it does for Ctrl-C. */
 int signals_read(int fd, bool *ret_is_sent);
+/* The same with the sender's pid, which is 0 in another pid namespace, or SIGNALS_KERNEL. */
+int signals_read_sender(int fd, pid_t *ret_sender);
+enum { SIGNALS_KERNEL = -1 };
 
 /* From now on signals_next() returns the numbers that another process writes to this socket, an int
  * each. SIGKILL: that process has closed the socket or ended. */

@@ -3,27 +3,56 @@
 #pragma once
 
 /*
- * Shares the terminal between rlock and its command.
+ * Shares the terminal between the command of `rlock run` and the rest of the shell's job.
  *
- * The terminal stays with rlock's own process group, as if there were only one, so that Ctrl-C and
- * Ctrl-Z reach a whole pipeline or script. rlock passes them on. If the command reads the terminal
- * or changes its settings, the kernel stops it, because it is a background group. Only then is the
- * terminal lent to it.
+ * The command has a process group of its own, and only one group can be in the foreground. Programs
+ * such as Ansible do not prompt in the background, so the terminal is lent to the command whenever
+ * the job is in the foreground. The relay then reports keys such as Ctrl-C, which rlock repeats for
+ * its own group, so that they still reach a calling script.
+ *
+ * If another process of the job might use the terminal, as a pager does, the terminal stays with
+ * rlock's group, and rlock forwards the keys. It is then lent only when the kernel has stopped the
+ * command for using it.
  */
 
 #include <stdbool.h>
 #include <sys/types.h>
 
-struct terminal {
-    int fd;       /* the controlling terminal; -1: there is none */
-    pid_t group;  /* the command's */
-    bool is_lent; /* the command's group is in the foreground */
+enum terminal_policy {
+    TERMINAL_UNDECIDED = 0, /* the job has not been in the foreground yet */
+    TERMINAL_ALWAYS,        /* lend it whenever the job is in the foreground */
+    TERMINAL_ON_DEMAND,     /* lend it when the command is stopped for using it */
 };
 
-void terminal_open(struct terminal *terminal, pid_t group);
+struct terminal {
+    int fd;      /* the controlling terminal; -1: there is none */
+    pid_t group; /* the process group of the running command; 0: none. Set by the caller. */
+    enum terminal_policy policy;
+    bool is_lent;          /* another process might have changed the foreground group since */
+    bool was_told_to_stop; /* rlock has forwarded TSTP, and no CONT since. Set by the caller. */
+};
+
+struct terminal terminal_open(void);
 void terminal_close(struct terminal *terminal); /* takes the terminal back if it is lent */
+
+/* Lends the terminal if the job is in the foreground and the policy allows it. */
+void terminal_offer(struct terminal *terminal);
+/* Whether terminal_offer() must be retried from time to time. No event announces the foreground:
+ * `fg` sends no signal to a job that is running. */
+bool terminal_awaits_foreground(const struct terminal *terminal);
+void terminal_take_back(struct terminal *terminal);
 
 /* Handles a stop of the command by that signal. True: the command must be continued at once.
  * Otherwise the shell or another process continues it; if it is the shell, this process has been
  * stopped and continued meanwhile. */
 bool terminal_settle_stop(struct terminal *terminal, int signo);
+/* Handles TTIN or TTOU for rlock's own group: another process of the job wants the terminal. */
+void terminal_settle_claim(struct terminal *terminal, int signo);
+
+/* Repeats a signal that the relay has reported for rlock's own group, including this process.
+ * False: the signal concerns only the command, and was not repeated. */
+bool terminal_repeat(const struct terminal *terminal, int signo);
+
+/* For an rlock that would exit with that status after a typed Ctrl-C. Ends this process by SIGINT
+ * if a calling shell would otherwise go on with its script or loop. */
+void terminal_end_interrupted(int status);

@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <pty.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -281,6 +282,34 @@ void command_await_idle(pid_t pid)
 {
     AWAIT(command_status_has(pid, "\nShdPnd:\t0000000000000000\n"));
     AWAIT(command_status_has(pid, "\nState:\tS"));
+}
+
+/* --- an interactive shell --------------------------------------------------------------------- */
+
+struct command *command_start_shell(void)
+{
+    const char *argv[] = {"bash", "--norc", "--noprofile", "--noediting", "-i", NULL};
+    struct command *shell;
+    char directory[PATH_MAX];
+    ck_assert_ptr_nonnull(realpath(rlock_program(), directory));
+    *strrchr(directory, '/') = '\0';
+    if (scene.rlockd != NULL) {
+        setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
+    }
+    setenv("RLOCK_DIRECTORY", directory, 1);
+    shell = command_start_on_terminal(argv);
+    command_type(shell, "PS1='rea''dy> ' PATH=\"$RLOCK_DIRECTORY:$PATH\"\n");
+    command_expect(shell, "ready> ");
+    return shell;
+}
+
+void command_expect_status(struct command *shell, int status)
+{
+    char wanted[32];
+    command_expect(shell, "ready> ");
+    command_type(shell, "echo status=$?.\n");
+    snprintf(wanted, sizeof(wanted), "status=%d.\r\n", status);
+    command_expect(shell, wanted);
 }
 
 /* --- its end ---------------------------------------------------------------------------------- */

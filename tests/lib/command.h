@@ -49,6 +49,11 @@ void command_signal(const struct command *command, int signo);
 void command_await_stop(pid_t pid); /* waits until that process is stopped */
 void command_await_idle(pid_t pid); /* waits until it has read its signals, and sleeps again */
 
+/* Starts an interactive Bash on a terminal, with rlock in its $PATH and the prompt "ready> ". */
+struct command *command_start_shell(void);
+/* Waits for its next prompt, and expects that status of the last command. */
+void command_expect_status(struct command *shell, int status);
+
 /* Waits for its exit, which must not be by a signal. Returns the status, and frees the command. */
 int command_wait(struct command *command);
 /* The same for a program that a signal must end. Returns the signal. */

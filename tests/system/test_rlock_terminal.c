@@ -12,7 +12,6 @@
 #include "tests/lib/scene.h"
 #include "tests/lib/still.h"
 
-#include <limits.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
@@ -27,30 +26,6 @@ Suite *test_rlock_terminal_suite(void);
 /* A loop, because a shell may miss a signal that comes just before it starts a program and waits
  * for it. */
 #define TERMINAL_LOOP "\"echo u''p; while :; do sleep 0.01; done\""
-
-static struct command *terminal_shell(void)
-{
-    const char *argv[] = {"bash", "--norc", "--noprofile", "--noediting", "-i", NULL};
-    struct command *shell;
-    char directory[PATH_MAX];
-    ck_assert_ptr_nonnull(realpath(rlock_program(), directory));
-    *strrchr(directory, '/') = '\0';
-    setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
-    setenv("RLOCK_DIRECTORY", directory, 1);
-    shell = command_start_on_terminal(argv);
-    command_type(shell, "PS1='rea''dy> ' PATH=\"$RLOCK_DIRECTORY:$PATH\"\n");
-    command_expect(shell, "ready> ");
-    return shell;
-}
-
-static void terminal_expect_status(struct command *shell, int status)
-{
-    char wanted[32];
-    command_expect(shell, "ready> ");
-    command_type(shell, "echo status=$?.\n");
-    snprintf(wanted, sizeof(wanted), "status=%d.\r\n", status);
-    command_expect(shell, wanted);
-}
 
 static void terminal_exit(struct command *shell)
 {
@@ -67,16 +42,16 @@ static void terminal_expect_free(void)
 
 START_TEST(test_keys_that_end)
 {
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     command_type(shell, "rlock run k sh -c " TERMINAL_LOOP "\n");
     command_expect(shell, "up\r\n");
     command_type(shell, CTRL_C);
-    terminal_expect_status(shell, 130);
+    command_expect_status(shell, 130);
     terminal_expect_free();
     command_type(shell, "rlock run k sh -c " TERMINAL_LOOP "\n");
     command_expect(shell, "up\r\n");
     command_type(shell, CTRL_BACKSLASH);
-    terminal_expect_status(shell, 131);
+    command_expect_status(shell, 131);
     terminal_exit(shell);
 }
 END_TEST
@@ -84,24 +59,24 @@ END_TEST
 /* When the command reads the terminal, it gets it, and Ctrl-C reaches it directly. */
 START_TEST(test_ctrl_c_to_a_reader)
 {
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     command_type(shell, "rlock run k cat\n");
     command_type(shell, "one\n");
     command_expect(shell, "one\r\none\r\n");
     command_type(shell, CTRL_C);
-    terminal_expect_status(shell, 130);
+    command_expect_status(shell, 130);
     terminal_exit(shell);
 }
 END_TEST
 
 START_TEST(test_ctrl_c_while_waiting)
 {
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     client_lock(scene_client(), "k");
     command_type(shell, "rlock run k true\n");
     AWAIT(scene_stat("claims_waiting") == 1);
     command_type(shell, CTRL_C);
-    terminal_expect_status(shell, 130);
+    command_expect_status(shell, 130);
     AWAIT(scene_stat("claims_waiting") == 0);
     terminal_exit(shell);
 }
@@ -109,24 +84,24 @@ END_TEST
 
 START_TEST(test_reading_the_terminal)
 {
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     command_type(shell, "rlock run k sh -c 'read -r a; read -r b; echo \"$b-$a\"'\n");
     command_type(shell, "one\ntwo\n");
     command_expect(shell, "two-one\r\n");
-    terminal_expect_status(shell, 0);
+    command_expect_status(shell, 0);
     /* The same for a command that changes the terminal's settings, as for a password. */
     command_type(shell, "rlock run k bash -c 'read -rsp \"na\"\"me? \" a; echo; echo \"[$a]\"'\n");
     command_expect(shell, "name? ");
     command_type(shell, "secret\n");
     command_expect(shell, "\r\n[secret]\r\n");
-    terminal_expect_status(shell, 0);
+    command_expect_status(shell, 0);
     terminal_exit(shell);
 }
 END_TEST
 
 START_TEST(test_ctrl_z_and_fg)
 {
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     command_type(shell, "rlock run k cat\n");
     command_type(shell, "one\n");
     command_expect(shell, "one\r\none\r\n");
@@ -140,14 +115,14 @@ START_TEST(test_ctrl_z_and_fg)
         command_expect(shell, "more\r\nmore\r\n");
     }
     command_type(shell, CTRL_D);
-    terminal_expect_status(shell, 0);
+    command_expect_status(shell, 0);
     terminal_exit(shell);
 }
 END_TEST
 
 START_TEST(test_ctrl_z_stops_one_that_does_not_read)
 {
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     /* Not sh: some start programs with vfork(), and cannot be stopped at times. */
     command_type(shell, "rlock run k bash -c " TERMINAL_LOOP "\n");
     command_expect(shell, "up\r\n");
@@ -157,7 +132,7 @@ START_TEST(test_ctrl_z_stops_one_that_does_not_read)
     command_type(shell, "bg\n");
     command_expect(shell, "ready> ");
     command_type(shell, "kill %1; wait %1\n");
-    terminal_expect_status(shell, 143);
+    command_expect_status(shell, 143);
     terminal_expect_free();
     terminal_exit(shell);
 }
@@ -165,7 +140,7 @@ END_TEST
 
 START_TEST(test_reader_in_the_background)
 {
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     command_type(shell, "rlock run k cat &\n");
     AWAIT(scene_stat("leases_held") == 1);
     do { /* bash reports jobs when it prompts */
@@ -182,7 +157,7 @@ START_TEST(test_reader_in_the_background)
     command_type(shell, "one\n");
     command_expect(shell, "one\r\none\r\n");
     command_type(shell, CTRL_D);
-    terminal_expect_status(shell, 0);
+    command_expect_status(shell, 0);
     terminal_exit(shell);
 }
 END_TEST
@@ -190,7 +165,7 @@ END_TEST
 /* rlock asks about the lock before the command goes on. */
 START_TEST(test_lock_lost_while_stopped)
 {
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     command_type(shell, "rlock run k cat\n");
     command_type(shell, "one\n");
     command_expect(shell, "one\r\none\r\n");
@@ -200,7 +175,7 @@ START_TEST(test_lock_lost_while_stopped)
     client_call(scene_client(), "force_unlock", "{'key':'k'}");
     command_type(shell, "fg\n");
     command_expect(shell, "lost k");
-    terminal_expect_status(shell, 75);
+    command_expect_status(shell, 75);
     terminal_exit(shell);
 }
 END_TEST
@@ -208,7 +183,7 @@ END_TEST
 /* The job waits for the lock, and gets and loses it while it is stopped. */
 START_TEST(test_lock_lost_before_the_command_began)
 {
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     struct client *holder = scene_client();
     client_lock(holder, "k");
     command_type(shell, "rlock run k echo ra''n\n");
@@ -221,7 +196,7 @@ START_TEST(test_lock_lost_before_the_command_began)
     client_call(holder, "force_unlock", "{'key':'k'}");
     command_type(shell, "fg\n");
     command_expect(shell, "rlock: cannot acquire \"k\": the lock was granted, but ended");
-    terminal_expect_status(shell, 75);
+    command_expect_status(shell, 75);
     terminal_exit(shell);
 }
 END_TEST
@@ -242,7 +217,7 @@ static int64_t terminal_remaining_ms(struct client *client)
 START_TEST(test_lock_kept_while_stopped)
 {
     struct still *still = still_begin(scene_now_ms());
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     struct client *client = scene_client();
     command_type(shell, "rlock run -t 1h k cat\n");
     command_type(shell, "one\n");
@@ -259,24 +234,24 @@ START_TEST(test_lock_kept_while_stopped)
     command_expect(shell, "rlock run -t 1h k cat\r\n");
     command_type(shell, "two\n" CTRL_D);
     command_expect(shell, "two\r\ntwo\r\n");
-    terminal_expect_status(shell, 0);
+    command_expect_status(shell, 0);
     terminal_exit(shell);
 }
 END_TEST
 
 START_TEST(test_nothing_of_the_terminal_is_inherited)
 {
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     command_type(shell, "rlock run k sh -c 'ls /proc/self/fd | tr \"\\n\" .; echo'\n");
     command_expect(shell, "0.1.2.3.\r\n"); /* the last is the directory */
-    terminal_expect_status(shell, 0);
+    command_expect_status(shell, 0);
     terminal_exit(shell);
 }
 END_TEST
 
 START_TEST(test_pipelines_and_scripts)
 {
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     /* The program at the end of a pipeline keeps the terminal. */
     command_type(shell,
                  "rlock run k echo u''p | sh -c 'cat; read -r a </dev/tty; echo \"[$a]\"'\n");
@@ -294,7 +269,7 @@ START_TEST(test_pipelines_and_scripts)
     command_type(shell, "sh -c 'rlock run k sh -c " TERMINAL_LOOP "; sleep 600'\n");
     command_expect(shell, "up\r\n");
     command_type(shell, CTRL_C);
-    terminal_expect_status(shell, 130);
+    command_expect_status(shell, 130);
     terminal_exit(shell);
 }
 END_TEST
@@ -302,13 +277,13 @@ END_TEST
 START_TEST(test_window_size)
 {
     struct winsize size = {.ws_row = 33, .ws_col = 99};
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     command_type(shell, "rlock run k bash -c 'trap \"stty size; exit\" WINCH; echo u\"\"p; while "
                         ":; do sleep 0.01; done'\n");
     command_expect(shell, "up\r\n");
     ck_assert_int_eq(ioctl(shell->out_fd, TIOCSWINSZ, &size), 0);
     command_expect(shell, "33 99\r\n");
-    terminal_expect_status(shell, 0);
+    command_expect_status(shell, 0);
     terminal_exit(shell);
 }
 END_TEST
@@ -333,7 +308,7 @@ END_TEST
 START_TEST(test_who_is_waited_for)
 {
     struct client *first = scene_client(), *second = scene_client();
-    struct command *shell = terminal_shell();
+    struct command *shell = command_start_shell();
     char wanted[128];
     client_call(first, "lock", "{'key':'k','note':'first\\u001b[31m'}");
     client_ask_lock(second, "k");

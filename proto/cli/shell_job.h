@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * The other processes in rlock's process group, which an interactive shell treats as one job:
+ * calling scripts and wrappers, the rest of a pipeline, and other steps of a parallel make.
+ */
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+/* Whether one of them might use the terminal while the command runs. True in case of doubt. It
+ * waits for processes that are still starting, usually for a few milliseconds. */
+bool shell_job_needs_terminal(int terminal_fd);
+
+/* Whether a Bash in this group has started rlock, directly or through wrappers. */
+bool shell_job_has_calling_bash(void);
+/* Whether the process descends from one in this group. */
+bool shell_job_has_started(pid_t pid);
+/* The relay of an rlock whose command has that process group; 0: none. */
+pid_t shell_job_find_relay(pid_t group);
+
+bool shell_job_descends(pid_t pid, pid_t ancestor);
+/* Whether the process has the signal settings of a shell with job control. */
+bool shell_job_is_interactive_shell(pid_t pid);

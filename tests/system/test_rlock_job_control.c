@@ -1,0 +1,317 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Compares `rlock run` with flock(1) in a terminal, under an interactive Bash. Each row of a table
+ * is a dialogue, in which $L and $M stand for the wrapper with two different locks.
+ *
+ * A step that begins with ">" is typed, and one with "<" is expected on the screen. "=N" waits for
+ * the shell's prompt and expects that status. The small programs that the rows use are in
+ * tests/programs/terminal/.
+ */
+
+#include "tests/lib/command.h"
+#include "tests/lib/scene.h"
+#include "tests/lib/skip.h"
+
+#include <limits.h>
+#include <sched.h>
+#include <stdio.h>
+#include <sys/ioctl.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+Suite *test_rlock_job_control_suite(void);
+
+#define CTRL_C ">\x03"
+#define CTRL_X ">\x18"
+#define CTRL_Z ">\x1a"
+#define CTRL_BACKSLASH ">\x1c"
+#define RESIZE "resize"
+#define HANG_UP "hang up"
+
+#define ANSWER "<question? ", ">yes\n", "<answer: yes."
+#define SUSPEND CTRL_Z, "<Stopped", "<ready> "
+
+/* Whole dialogues. The pager ends while the command still runs. */
+#define ASKS ANSWER, "=0"
+#define PAGES "<line 20", ">40g", "<line 60", ">q", "=0"
+#define INTERRUPTS "<running.", CTRL_C, "=130"
+#define SUSPENDS "<running.", SUSPEND, ">touch go; fg\n", ANSWER, "=0"
+
+#define JOB_N(rows) ((int)(sizeof(rows) / sizeof((rows)[0])))
+
+struct job_row {
+    const char *line; /* is typed first */
+    const char *steps[12];
+};
+
+static const struct job_row job_rows[] = {
+    /* A program that prompts only in the foreground, behind wrappers. */
+    {"$L ask", {ASKS}},
+    {"$L -c ask", {ASKS}},
+    {"$L sh -c 'ask; :'", {ASKS}},
+    {"sh -c '$L ask; :'", {ASKS}},
+    {"bash -c '$L ask; :'", {ASKS}},
+    {"env nice $L env nice ask", {ASKS}},
+    {"timeout 600 $L ask", {ASKS}},
+    {"sh -c 'timeout --foreground 600 $L timeout --foreground 600 ask; :'", {ASKS}},
+    {"command time $L time ask", {ANSWER, "=0"}},
+    {"make -s -f <(printf 'a:\\n\\t$L ask; :')", {ASKS}},
+    {"$L $M ask", {ASKS}},
+    {"$L sh -c '$M ask && ask'", {ANSWER, ANSWER, "=0"}},
+    {"rlock sandbox -- $L ask", {ASKS}},
+    {"sh -c 'sleep 600 & $L ask && kill $!'", {ASKS}},
+    {"echo \"$($L ask)\"", {ASKS}},
+    {"sh -c 'a=$($L ask) && echo \"$a\"'", {ASKS}},
+
+    /* The same with redirections and filters. */
+    {"$L ask >log 2>&1 && cat log", {ASKS}},
+    {"$L ask | tee log", {ASKS}},
+    {"$L ask 2>&1 | grep . | (tee log; :)", {ASKS}},
+    {"$L ask | while read -r a; do echo \"$a\"; done", {ASKS}},
+    {"sh -c '$L ask; :' 2>&1 | tee log", {ASKS}},
+    {"sh -c '$L ask | tee log'", {ASKS}},
+    {"bash -c 'exec > >(tee log) 2>&1; $L ask; exec >&- 2>&-; wait $!'", {ASKS}},
+    {"echo y | $L ask", {ASKS}},
+    {"yes | $L ask", {ASKS}},
+
+    /* A prompt that relies on the kernel's stops, and an editor. */
+    {"$L prompt", {ASKS}},
+    {"sh -c '$L prompt | sh -c \"while read -r a; do echo \\$a; done\"'", {ASKS}},
+    {"$L nano -t text && cat text",
+     {"<Exit", ">edi", "<edi", ">ted.", CTRL_X, "<edited.\r\n", "=0"}},
+
+    /* Other processes of the job use the terminal. */
+    {"$L lines | less", {PAGES}},
+    {"sh -c '$L lines | less'", {PAGES}},
+    {"bash -c '$L lines | tee log | less'", {PAGES}},
+    {"sh -c '$L lines; :' | less", {PAGES}},
+    {"$L $M lines | less", {PAGES}},
+    {"$L sh -c 'lines | less'", {PAGES}},
+    {"$L lines | { read -r a; prompt; }", {ASKS}},
+    {"sh -c '$L lines | { read -r a; prompt; }'", {ASKS}},
+    {"prompt | $L cat", {ASKS}},
+    {"sh -c '$L work & await started; prompt; touch go; wait'", {ASKS}},
+    {"bash -c '{ $L work; :; } & await started; prompt; touch go; wait'", {ASKS}},
+    {"make -s -j2 -f <(printf 'a: b c\\nb:; $L work\\nc:; await started; prompt; >go')", {ASKS}},
+    {"printf '%s\\n' \"$L work\" \"await started; $M prompt; >go\" | xargs -P2 -I@ sh -c @",
+     {ASKS}},
+    /* The first command still has the terminal when the second one prompts. */
+    {"sh -c '$L sh -c \"prompt; work\" & await started; $M prompt; >go; wait'",
+     {ANSWER, ANSWER, "=0"}},
+    /* The command has the terminal when the next program of the pipeline needs it. */
+    {"$L sh -c 'prompt; work' | { cat & await started; prompt; >go; wait; }",
+     {"<question? ", ">one\n", ANSWER, "=0"}},
+
+    /* Ctrl-C and Ctrl-\ end the callers, too. */
+    {"for i in 1 2; do $L work; done", {INTERRUPTS}},
+    {"sh -c 'for i in 1 2; do $L work; done'", {INTERRUPTS}},
+    {"bash -c 'for i in 1 2; do $L work; done'", {INTERRUPTS}},
+    {"sh -c 'for i in 1 2; do $L work 3; done'", {INTERRUPTS}},
+    {"bash -c 'for i in 1 2; do $L work 3; done'", {INTERRUPTS}},
+    {"bash -c 'for i in 1 2; do $L work 0; done'", {INTERRUPTS}},
+    {"bash -c 'for i in 1 2; do $L $M work 3; done'", {INTERRUPTS}},
+    {"bash -c 'for i in 1 2; do $L work | tee log; done'", {INTERRUPTS}},
+    {"bash -c 'for i in 1 2; do $L work | while read -r a; do echo $a; done; done'", {INTERRUPTS}},
+    {"sh -c 'for i in 1 2; do $L work; done'", {"<running.", CTRL_BACKSLASH, "=131"}},
+    /* The prompt of an interactive shell keeps Ctrl-C to itself. */
+    {"bash -c 'PS1=$0 $L sh -i; echo \"[$?]\"' in''ner:",
+     {"<inner:", CTRL_C, "<inner:", ">exit 4\n", "<[4]", "=0"}},
+
+    /* Ctrl-Z, bg and fg. */
+    {"$L bash -c 'work; ask'", {SUSPENDS}},
+    {"bash -c '$L bash -c \"work; ask\"; :' | tee log", {SUSPENDS}},
+    {"$L $M bash -c 'work; ask'", {SUSPENDS}},
+    {"$L sh -c 'work; await-foreground; ask' &", {"<running.", ">touch go; fg\n", ANSWER, "=0"}},
+    {"$L bash -c 'work; await-foreground; ask'",
+     {"<running.", SUSPEND, ">bg; touch go; await ended; fg\n", ANSWER, "=0"}},
+    {"$L lines | less",
+     {"<line 20", SUSPEND, ">fg\n", "<| less", "<line 20", ">40g", "<line 60", ">q", "=0"}},
+    {"$L ask & wait $!", {"<in the background", "=1"}},
+
+    /* The caller gets the terminal back. */
+    {"sh -c '$L true; ask'", {ASKS}},
+    {"sh -c '$L sh -c \"work &\"; ask; touch go'", {ASKS}},
+
+    {"bash -c 'trap \"stty size\" WINCH; $L bash -c \"trap \\>go WINCH; . work\"; :'",
+     {"<running.", RESIZE, "<33 99", "=0"}},
+    /* Only the foreground group gets SIGHUP when the leader of the session ends. */
+    {"exec sh -c 'sh -c \"trap \\\">hung-up\\\" HUP; $L work; :\"; :'", {"<running.", HANG_UP}},
+};
+
+/* With and without a terminal of sudo's own. */
+static const struct job_row job_sudo_rows[] = {
+    {"$L setpriv --reuid nobody sudo -p 'pass''word: ' ask",
+     {"<password: ", ">secret\n", ANSWER, "=0"}},
+    {"sudo $L ask", {ASKS}},
+    {"sh -c 'sudo $L ask; :'", {ASKS}},
+    {"sudo $L work", {"<running.", CTRL_C, "=130"}},
+    {"sudo $L bash -c 'work; ask'", {SUSPENDS}},
+};
+
+/* What flock(1) does not offer: a process group of its own, and the supervision. */
+static const struct job_row job_own_rows[] = {
+    {"sh -c '$L sh -c \"trap \\\"kill 0\\\" EXIT\"; echo \"[$?]\"; ask'", {"<[143]", ANSWER, "=0"}},
+    {"sh -c '$L bash -c \"kill -INT -- -\\$\\$\"; echo \"[$?]\"; ask'", {"<[130]", ANSWER, "=0"}},
+    {"sh -c '$L sh -c \"kill -KILL 0\"; echo \"[$?]\"; ask'", {"<[137]", ANSWER, "=0"}},
+    /* The status of a command that catches the key. */
+    {"$L work 3", {"<running.", CTRL_C, "=3"}},
+    {"sh -c 'trap : INT; $L work 3; exit'", {"<running.", CTRL_C, "=3"}},
+    /* The key cancels the job, so the lock is free afterwards. */
+    {"$L sh -c 'sleep 600 & exec work 0'",
+     {"<running.", CTRL_C, "<left behind after", "=0", ">rlock run -n k true\n", "=0"}},
+    /* The command gets the key once, also if a wrapper passes signals on. */
+    {"$L count", {"<running.", CTRL_C, "<keys: 1.", "=0"}},
+    {"$L $M count", {"<running.", CTRL_C, "<keys: 1.", "=0"}},
+    {"rlock sandbox -- $L count", {"<running.", CTRL_C, "<keys: 1.", "=0"}},
+    {"timeout --foreground 600 $L count", {"<running.", CTRL_C, "<keys: 1.", "=0"}},
+    /* Ctrl-C during the wait for the lock. */
+    {"$L work &",
+     {"<running.", ">bash -c 'for i in 1 2; do rlock run --verbose k true; done'\n", "<waiting for",
+      CTRL_C, "=130", ">touch go; wait\n", "=0"}},
+    /* The keeper is killed, and rlock itself. */
+    {"sh -c '$L sh -c \"kill -KILL \\$PPID; work\"; echo \"[$?]\"; ask'", {"<[75]", ANSWER, "=0"}},
+    {"sh -c 'sh -c \"exec $L sh -c \\\"kill -KILL \\$\\$; work\\\"\"; await-foreground; ask'",
+     {ASKS}},
+};
+
+enum job_wrapper { JOB_FLOCK, JOB_RLOCK, JOB_N_WRAPPERS };
+
+/* --- dialogues -------------------------------------------------------------------------------- */
+
+static struct command *job_shell(enum job_wrapper wrapper)
+{
+    char programs[PATH_MAX], path[3 * PATH_MAX];
+    ck_assert_ptr_nonnull(realpath("tests/programs/terminal", programs));
+    snprintf(path, sizeof(path), "%s:%s", programs, getenv("PATH"));
+    setenv("PATH", path, 1);
+    setenv("L", wrapper == JOB_FLOCK ? "flock k" : "rlock run k", 1);
+    setenv("M", wrapper == JOB_FLOCK ? "flock m" : "rlock run m", 1);
+    setenv("HOME", scratch_dir(), 1);
+    setenv("TERM", "vt100", 1);
+    unsetenv("LESS");
+    unsetenv("MAKEFLAGS");
+    struct command *shell = command_start_shell();
+    command_type(shell, "cd; ulimit -c 0\n");
+    command_expect(shell, "ready> ");
+    return shell;
+}
+
+static void job_hang_up(struct command *shell)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "%s/hung-up", scratch_dir());
+    close(shell->out_fd);
+    shell->in_fd = shell->out_fd = -1;
+    ck_assert_int_eq(command_wait_signal(shell), SIGHUP);
+    AWAIT(access(path, F_OK) == 0);
+}
+
+static void job_play(const struct job_row *row, enum job_wrapper wrapper)
+{
+    static const struct winsize size = {.ws_row = 33, .ws_col = 99};
+    static const char *const optional[] = {"less", "nano", "time"};
+    for (int i = 0; i < JOB_N(optional); i++) {
+        if (strstr(row->line, optional[i]) != NULL && strstr(row->line, "timeout") == NULL) {
+            skip_unless_program(optional[i]);
+        }
+    }
+    struct command *shell = job_shell(wrapper);
+    command_type(shell, row->line);
+    command_type(shell, "\n");
+    for (const char *const *step = row->steps; *step != NULL; step++) {
+        const char *text = *step + 1;
+        if (**step == '>') {
+            command_type(shell, text);
+        } else if (**step == '<') {
+            command_expect(shell, text);
+        } else if (**step == '=') {
+            command_expect_status(shell, (int)strtol(text, NULL, 10));
+            command_expect(shell, "ready> ");
+        } else if (strcmp(*step, RESIZE) == 0) {
+            ck_assert_int_eq(ioctl(shell->out_fd, TIOCSWINSZ, &size), 0);
+        } else {
+            ck_assert_str_eq(*step, HANG_UP);
+            job_hang_up(shell);
+            return;
+        }
+    }
+    command_type(shell, "exit 0\n"); /* Bash refuses if a job is stopped */
+    ck_assert_int_eq(command_wait(shell), 0);
+}
+
+START_TEST(test_flock)
+{
+    job_play(&job_rows[_i], JOB_FLOCK);
+}
+END_TEST
+
+START_TEST(test_like_flock)
+{
+    job_play(&job_rows[_i], JOB_RLOCK);
+}
+END_TEST
+
+START_TEST(test_beyond_flock)
+{
+    job_play(&job_own_rows[_i], JOB_RLOCK);
+}
+END_TEST
+
+/* --- sudo ------------------------------------------------------------------------------------- */
+
+static void job_replace_file(const char *target, const char *text)
+{
+    char path[SCRATCH_PATH_CAP];
+    FILE *file = fopen(scratch_path(path, "etc"), "we");
+    ck_assert_ptr_nonnull(file);
+    fputs(text, file);
+    ck_assert_int_eq(fclose(file), 0);
+    ck_assert_int_eq(chmod(path, 0440), 0);
+    ck_assert_int_eq(mount(path, target, NULL, MS_BIND, NULL), 0);
+}
+
+/* Only this test sees these rules and passwords. The password of "nobody" is "secret". */
+static void job_configure_sudo(bool uses_pty)
+{
+    char rules[256];
+    skip_unless_program("sudo");
+    skip_unless_root();
+    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
+        skip_for_lack_of("a mount namespace");
+    }
+    snprintf(rules, sizeof(rules),
+             "Defaults %suse_pty, !env_reset, !fqdn, !syslog, !lecture, !pam_session\n"
+             "Defaults timestamp_timeout=0\n"
+             "root, nobody ALL=(ALL) ALL\n",
+             uses_pty ? "" : "!");
+    job_replace_file("/etc/sudoers", rules);
+    job_replace_file("/etc/shadow",
+                     "root:*:20000::::::\n"
+                     "nobody:$5$test$WWrwa4obi8ax3SJ0b/3aylCurOaJAsIBh2K09KObHWA:20000::::::\n");
+}
+
+START_TEST(test_sudo_like_flock)
+{
+    int variant = _i / JOB_N_WRAPPERS;
+    job_configure_sudo(/* uses_pty= */ variant % 2 == 1);
+    job_play(&job_sudo_rows[variant / 2], _i % JOB_N_WRAPPERS);
+}
+END_TEST
+
+Suite *test_rlock_job_control_suite(void)
+{
+    Suite *suite = suite_create("rlock_job_control");
+    TCase *tcase = tcase_create("flock"); /* it needs no daemon */
+    tcase_add_loop_test(tcase, test_flock, 0, JOB_N(job_rows));
+    suite_add_tcase(suite, tcase);
+    tcase = scene_case(suite, "rlock", scene_open_default);
+    tcase_add_loop_test(tcase, test_like_flock, 0, JOB_N(job_rows));
+    tcase = scene_case(suite, "sudo", scene_open_default);
+    tcase_add_loop_test(tcase, test_sudo_like_flock, 0, JOB_N(job_sudo_rows) * 2 * JOB_N_WRAPPERS);
+    tcase = scene_case(suite, "own", scene_open_default);
+    tcase_add_loop_test(tcase, test_beyond_flock, 0, JOB_N(job_own_rows));
+    return suite;
+}

@@ -24,11 +24,12 @@ static const struct notice_loss {
     [ENDING_EXPIRED] = {"the lease could not be renewed in time", LOG_LEVEL_WARNING,
                         "Redis did not confirm the renewal in time; check the connection to Redis"},
     [ENDING_TAKEN] = {"another client has overwritten the key in Redis", LOG_LEVEL_WARNING,
-                      "another client has overwritten the key in Redis"},
+                      "another host or another program has written the key in Redis"},
     [ENDING_DELETED] = {"the key is gone from Redis", LOG_LEVEL_WARNING,
                         "the key was deleted or evicted, or Redis lost data"},
-    [ENDING_FORCED] = {"an administrator forced the lock open", LOG_LEVEL_WARNING,
-                       "the force_unlock line in this log names the administrator"},
+    [ENDING_FORCED] =
+        {"an administrator forced the lock open", LOG_LEVEL_WARNING,
+         "the force_unlock line in the log of the administrator's host names the user"},
     [ENDING_MAX_HOLD] = {"the lock reached its maximum hold time", LOG_LEVEL_NOTICE,
                          "held for longer than max_hold allows"},
     [ENDING_TTL] =

@@ -78,6 +78,19 @@ static void peers_take_other(struct peers *peers, json_t *daemon)
     }
 }
 
+/* The daemon might not know the name of a running daemon yet, and that of version 0.3.0 also lists
+ * a name that several running daemons have. */
+static void peers_take_gone(struct peers *peers, const json_t *gone, const json_t *daemons)
+{
+    json_t *host;
+    size_t i;
+    json_array_foreach (gone, i, host) {
+        if (json_is_string(host) && peers_count_named(daemons, json_string_value(host)) == 0) {
+            json_array_append(peers->gone, host);
+        }
+    }
+}
+
 void peers_take(struct peers *peers, const json_t *doctor)
 {
     peers_deinit(peers);
@@ -94,7 +107,7 @@ void peers_take(struct peers *peers, const json_t *doctor)
     for (size_t i = 0; i < n_others; i++) {
         peers_take_other(peers, json_array_get(daemons, i));
     }
-    json_array_extend(peers->gone, json_object_get(doctor, "gone"));
+    peers_take_gone(peers, json_object_get(doctor, "gone"), daemons);
     json_decref(daemons);
 
     if (json_is_true(json_object_get(doctor, "has_more"))) {

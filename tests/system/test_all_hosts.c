@@ -231,10 +231,25 @@ START_TEST(test_top)
     const char *argv[] = {rlock_program(), "top", "--all-hosts", NULL};
     setenv("TERM", "xterm", 1);
     client_lock(hosts_client, "far");
+    client_lock(hosts_client, "wide");
+    (void)client_ask(client_open(hosts_daemon->socket_path), "lock", "{'key':'far'}");
+    AWAIT(client_stat(hosts_client, "claims_waiting") == 1);
     struct command *top = command_start_on_terminal(argv);
+    command_expect(top, ": 2 held, 1 waiting on all hosts");
     command_expect(top, "far ");
     command_type(top, "q");
     ck_assert_int_eq(command_wait(top), 0);
+}
+END_TEST
+
+START_TEST(test_hint_of_a_forced_lock)
+{
+    client_lock(hosts_client, "k");
+    client_call(scene_client(), "force_unlock", "{'key':'k'}");
+    client_expect_notice(hosts_client, "lost");
+    ck_assert(rlockd_log_has(hosts_daemon, "in the log of the administrator's host"));
+    ck_assert(rlockd_log_has(scene.rlockd, "force_unlock key="));
+    ck_assert(!rlockd_log_has(hosts_daemon, "force_unlock key="));
 }
 END_TEST
 
@@ -340,6 +355,7 @@ Suite *test_all_hosts_suite(void)
     hosts_add(suite, "left", hosts_open, test_nothing_is_left);
     hosts_add(suite, "table", hosts_open, test_table);
     hosts_add(suite, "top", hosts_open, test_top);
+    hosts_add(suite, "hint", hosts_open, test_hint_of_a_forced_lock);
     hosts_add(suite, "permits", hosts_open, test_permits);
     hosts_add(suite, "taken away", hosts_open, test_permits_are_taken_away);
     hosts_add(suite, "many", hosts_open, test_many_keys);

@@ -52,6 +52,18 @@ enum session_state {
     SESSION_OVER,     /* only its memory is left, until the end of the turn */
 };
 
+/* What `doctor` reports so that a remedy can name the right files. The texts are borrowed until the
+ * next reload; NULL: there is none. */
+struct session_setup {
+    const char *config_file; /* in which to change these settings */
+    const char *service;     /* the name of the daemon's systemd unit, without ".service" */
+    const char *journal;     /* as configured, also if it could not be opened */
+    const char *password_file;
+    const char *ca_file, *ca_path, *cert_file, *key_file, *server_name;
+    bool has_tls;
+    bool is_cluster;
+};
+
 struct session_config {
     const char *version, *instance; /* for hello; borrowed */
     struct terms defaults;
@@ -68,6 +80,7 @@ struct session_config {
     const char *prefix;    /* of every key in Redis; borrowed */
     int64_t database;      /* of Redis */
     const struct acl *acl; /* borrowed until the next reload */
+    struct session_setup setup;
 };
 
 /* The kinds of timers in `session_set.due`. */

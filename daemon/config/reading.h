@@ -33,7 +33,8 @@ struct config_place {
 struct config_reading {
     struct config *config;
     struct config_place here;
-    const char *section; /* the current section; NULL: none yet; "": an unknown one */
+    const char *setup_file; /* see struct config; NULL: no file has set such an option yet */
+    const char *section;    /* the current section; NULL: none yet; "": an unknown one */
     struct config_place given[N_OPTIONS]; /* where each option was set last */
     const char *derived[N_OPTIONS];       /* the source of a value that no file sets */
     struct config_place *rules_given;     /* for each rule of [acl] */

@@ -27,7 +27,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-static_assert(HANDSHAKE_REFUSED_CAP >= TEXT_SAFE_CAP, "room for an error of Redis");
+/* A Redis with more keys might be a cache whose entries the script other_data cannot examine. */
+enum { SURVEY_FEW_KEYS = 20 };
 
 /* A survey under way. */
 struct surveyor {
@@ -43,6 +44,7 @@ struct surveyor {
 struct survey_call {
     struct surveyor *surveyor;
     struct survey_master *master;
+    const struct endpoint *endpoint;
     const struct survey_question *question;
 };
 
@@ -50,9 +52,13 @@ struct survey_question {
     const char *words[5]; /* of the command, and NULL */
     bool has_key;         /* the second word is the name of a key */
     bool has_database;    /* the fourth word is the number of the database */
+    bool has_prefix;      /* the fourth word is the prefix of the locks */
     bool takes_errors;    /* take() also gets an error reply */
     void (*take)(const struct survey_call *call, const struct resp_value *value);
 };
+
+static void survey_ask(struct surveyor *surveyor, struct survey_master *master,
+                       const struct endpoint *endpoint, const struct survey_question *question);
 
 static void survey_add(struct surveyor *surveyor, const char *instance, size_t len)
 {
@@ -117,16 +123,92 @@ static void survey_take_channels(const struct survey_call *call, const struct re
     }
 }
 
+/* Adds an error to the master's `refusals`, unless it is there already or does not fit. */
+static void survey_keep_refusal(struct survey_master *master, const struct resp_value *value)
+{
+    char safe[TEXT_REASON_CAP];
+    size_t len = strlen(master->refusals);
+    size_t added_len = strlen(text_reason(value->text, safe));
+    if (strstr(master->refusals, safe) == NULL && len + added_len + 2 <= sizeof(master->refusals)) {
+        strcpy(stpcpy(master->refusals + len, len > 0 ? "\n" : ""), safe);
+    }
+}
+
+static void survey_take_no_other_data(const struct survey_call *call,
+                                      const struct resp_value *value)
+{
+    call->master->has_only_locks = value->kind == RESP_INTEGER && value->integer == 0;
+}
+
+/* The reply has a line "dbN:keys=N,..." for each database with keys. */
+static void survey_take_keyspace(const struct survey_call *call, const struct resp_value *value)
+{
+    static const struct survey_question no_other_data = {.words = {"EVAL", script_other_data, "0"},
+                                                         .has_database = true,
+                                                         .takes_errors = true,
+                                                         .take = survey_take_no_other_data};
+    if (value->kind != RESP_TEXT) {
+        return;
+    }
+    for (const char *line = strstr(value->text, "\ndb"); line != NULL;
+         line = strstr(line + 1, "\ndb")) {
+        char *end;
+        bool is_own = strtoll(line + strlen("\ndb"), &end, 10) == call->surveyor->config->database;
+        if (!is_own || !resp_begins(end, ":keys=") ||
+            strtoll(end + strlen(":keys="), NULL, 10) > SURVEY_FEW_KEYS) {
+            return;
+        }
+    }
+    survey_ask(call->surveyor, call->master, call->endpoint, &no_other_data);
+}
+
+/* Whether the policy can be changed without harm depends on what else Redis stores. */
 static void survey_take_memory(const struct survey_call *call, const struct resp_value *value)
 {
+    static const struct survey_question keyspace = {
+        .words = {"INFO", "keyspace"}, .takes_errors = true, .take = survey_take_keyspace};
     if (value->kind == RESP_TEXT) {
         handshake_read_policy(value, call->master->policy);
+    }
+    if (call->master->policy[0] != '\0') {
+        survey_ask(call->surveyor, call->master, call->endpoint, &keyspace);
     }
 }
 
 static void survey_take_wait(const struct survey_call *call, const struct resp_value *value)
 {
     call->master->refuses_wait = value->kind == RESP_ERROR;
+    if (value->kind == RESP_ERROR) {
+        survey_keep_refusal(call->master, value);
+    }
+}
+
+static void survey_take_script_info(const struct survey_call *call, const struct resp_value *value)
+{
+    call->master->hides_info = value->kind != RESP_INTEGER;
+    if (value->kind == RESP_ERROR) {
+        survey_keep_refusal(call->master, value);
+    }
+}
+
+static void survey_take_permissions(const struct survey_call *call, const struct resp_value *value)
+{
+    struct survey_master *master = call->master;
+    if (value->kind == RESP_TEXT && value->len < sizeof(master->lacks)) {
+        master->knows_permissions = true;
+        memcpy(master->lacks, value->text, value->len + 1);
+    }
+}
+
+/* A command that the handshake could not use is reported only if Redis still refuses it. */
+static void survey_take_repetition(const struct survey_call *call, const struct resp_value *value)
+{
+    struct link_facts handshake;
+    if (value->kind == RESP_ERROR) {
+        link_describe(call->endpoint->link, &handshake);
+        memcpy(call->master->link.refused, handshake.refused, sizeof(handshake.refused));
+        survey_keep_refusal(call->master, value);
+    }
 }
 
 static void survey_take_other_data(const struct survey_call *call, const struct resp_value *value)
@@ -151,7 +233,7 @@ static bool survey_is_redirect(const char *error)
            resp_begins(error, "TRYAGAIN");
 }
 
-/* The survey leaves out what a master does not allow, and keeps the first such error. */
+/* The survey leaves out what a master does not allow, and keeps the errors. */
 static void survey_on_reply(void *ctx, const struct resp_value *value, const char *text)
 {
     struct survey_call *call = ctx;
@@ -160,8 +242,13 @@ static void survey_on_reply(void *ctx, const struct resp_value *value, const cha
         snprintf(call->master->error, sizeof(call->master->error), "%s", text);
     } else if (value->kind != RESP_ERROR || call->question->takes_errors) {
         call->question->take(call, value);
-    } else if (refused[0] == '\0' && !survey_is_redirect(value->text)) {
-        (void)text_safe(value->text, value->len, refused);
+    } else if (!survey_is_redirect(value->text)) {
+        char safe[TEXT_REASON_CAP];
+        survey_keep_refusal(call->master, value);
+        if (refused[0] == '\0') {
+            snprintf(refused, HANDSHAKE_REFUSED_CAP, "%.*s", HANDSHAKE_REFUSED_CAP - 1,
+                     text_reason(value->text, safe));
+        }
     }
     survey_end_call(call->surveyor);
     free(call);
@@ -185,6 +272,23 @@ static const struct survey_question survey_other_data = {.words = {"EVAL", scrip
                                                          .has_database = true,
                                                          .takes_errors = true,
                                                          .take = survey_take_other_data};
+static const struct survey_question survey_permissions = {
+    .words = {"EVAL", script_permissions, "0"},
+    .has_prefix = true,
+    .takes_errors = true,
+    .take = survey_take_permissions};
+/* What the last roll call has found can be out of date. */
+static const struct survey_question survey_script_info = {
+    .words = {"EVAL", "return (string.find(redis.call('INFO', 'replication'), 'master_replid:'))",
+              "0"},
+    .takes_errors = true,
+    .take = survey_take_script_info};
+/* The commands that handshake_print_refused() can name. */
+static const struct survey_question survey_repetitions[] = {
+    {.words = {"INFO", "server"}, .takes_errors = true, .take = survey_take_repetition},
+    {.words = {"CLIENT", "ID"}, .takes_errors = true, .take = survey_take_repetition},
+    {.words = {"SCRIPT", "LOAD", "return"}, .takes_errors = true, .take = survey_take_repetition},
+};
 
 static void survey_ask(struct surveyor *surveyor, struct survey_master *master,
                        const struct endpoint *endpoint, const struct survey_question *question)
@@ -196,12 +300,16 @@ static void survey_ask(struct surveyor *surveyor, struct survey_master *master,
         snprintf(database, sizeof(database), "%" PRId64, surveyor->config->database);
         asked.words[3] = database;
     }
+    if (asked.has_prefix) {
+        asked.words[3] = surveyor->config->prefix;
+    }
     if (asked.has_key) {
         roll_call_name(endpoint, asked.words[1], key);
         asked.words[1] = key;
     }
     struct survey_call *call = alloc_bytes(sizeof(*call));
-    *call = (struct survey_call){.surveyor = surveyor, .master = master, .question = question};
+    *call = (struct survey_call){
+        .surveyor = surveyor, .master = master, .endpoint = endpoint, .question = question};
     if (link_ask(endpoint->link, asked.words, survey_on_reply, call) == 0) {
         surveyor->n_pending++;
     } else {
@@ -210,18 +318,37 @@ static void survey_ask(struct surveyor *surveyor, struct survey_master *master,
     }
 }
 
+/* An administrator might have added the permissions since the connection was made. */
+static void survey_repeat_refused(struct surveyor *surveyor, struct survey_master *master,
+                                  const struct endpoint *endpoint)
+{
+    for (size_t i = 0; i < sizeof(survey_repetitions) / sizeof(survey_repetitions[0]); i++) {
+        if (strstr(master->link.refused, survey_repetitions[i].words[0]) != NULL) {
+            survey_ask(surveyor, master, endpoint, &survey_repetitions[i]);
+        }
+    }
+    master->link.refused[0] = '\0';
+}
+
 static void survey_ask_master(struct surveyor *surveyor, struct survey_master *master,
                               const struct endpoint *endpoint)
 {
     link_describe(endpoint->link, &master->link);
     master->hides_info = endpoint->hides_info;
     master->is_sharded = endpoint->is_sharded;
+    memcpy(master->roll_call_error, endpoint->roll_call_error, sizeof(master->roll_call_error));
+    memcpy(master->deaf_reason, endpoint->deaf_reason, sizeof(master->deaf_reason));
+    survey_repeat_refused(surveyor, master, endpoint);
     if (master == &surveyor->survey.masters[0]) {
         survey_ask(surveyor, master, endpoint, &survey_recovery);
         survey_ask(surveyor, master, endpoint, &survey_hosts);
         survey_ask(surveyor, master, endpoint, &survey_channels);
     }
     survey_ask(surveyor, master, endpoint, &survey_memory);
+    survey_ask(surveyor, master, endpoint, &survey_permissions);
+    if (endpoint->hides_info) {
+        survey_ask(surveyor, master, endpoint, &survey_script_info);
+    }
     if (endpoint->has_replica) {
         survey_ask(surveyor, master, endpoint, &survey_wait);
     }

@@ -6,8 +6,8 @@
  * Asks Redis what people want to know when hosts do not exclude each other: whose data it has,
  * which daemons use it, and whether it is set up in a way that makes locks unsafe.
  *
- * All commands leave at once. In a cluster, every master is asked about its own setup, and the
- * master of slot 0 answers the other questions.
+ * In a cluster, every master is asked about its own setup, and the master of slot 0 answers the
+ * other questions. No command changes any data.
  */
 
 #include "daemon/redis/connection/handshake.h"
@@ -27,6 +27,7 @@ struct survey_config {
 };
 
 enum { SURVEY_DATA_CAP = 10, SURVEY_INSTANCE_CAP = 37, SURVEY_OTHERS_MAX = 200 };
+enum { SURVEY_LACKS_CAP = 384 };
 
 struct survey_master {
     struct link_facts link;
@@ -36,6 +37,14 @@ struct survey_master {
     bool is_sharded;                   /* several servers share this address */
     bool refuses_wait;                 /* it has a replica, but does not allow WAIT */
     bool has_other_data; /* no prefix is set, and the database has keys that are not rlockd's */
+    bool has_only_locks; /* it evicts keys, and shows no sign of another program's data */
+    /* The missing permissions, as lua/permissions.lua names them, if it could check them. */
+    bool knows_permissions;
+    char lacks[SURVEY_LACKS_CAP];
+    /* Printable errors; "": there is none. */
+    char refusals[TEXT_REASON_CAP];        /* the replies to the survey, separated by newlines */
+    char roll_call_error[TEXT_REASON_CAP]; /* of the last roll call */
+    char deaf_reason[TEXT_REASON_CAP];     /* of the connection for messages */
 };
 
 struct survey {

@@ -19,6 +19,14 @@ const json_t *doctor_facts_daemon(const json_t *facts, size_t index)
     return json_array_get(json_object_get(facts, "others"), index - 1);
 }
 
+const json_t *doctor_facts_master(const json_t *facts, size_t index)
+{
+    if (index == 0) {
+        return json_object_get(facts, "redis");
+    }
+    return json_array_get(json_object_get(facts, "more_masters"), index - 1);
+}
+
 bool doctor_facts_has_answered(const json_t *daemon)
 {
     return reply_text(daemon, "error")[0] == '\0';
@@ -94,9 +102,12 @@ void doctor_facts_print(const json_t *facts)
     }
     findings_print_line("host", "%s, rlockd %s", doctor_facts_name(facts, self, name),
                         reply_text(self, "version"));
+    const char *address = reply_text(redis, "address");
+    const char *version = reply_text(redis, "version");
     findings_print_line("redis", "%s, version %s, database %" PRId64 ", %s",
-                        reply_text(redis, "address"), reply_text(redis, "version"),
-                        reply_int(self, "database", 0), prefix);
+                        address[0] != '\0' ? address : "address unknown",
+                        version[0] != '\0' ? version : "unknown", reply_int(self, "database", 0),
+                        prefix);
     if (reply_text(redis, "data")[0] != '\0') {
         findings_print_line("locks", "%s: hosts that print the same name here exclude each other",
                             reply_text(redis, "data"));

@@ -20,6 +20,8 @@ const char *doctor_facts_name(const json_t *facts, const json_t *daemon,
                               char ret[DOCTOR_FACTS_NAME_CAP]);
 /* Returns this host's daemon for index 0, then the other daemons, then NULL. */
 const json_t *doctor_facts_daemon(const json_t *facts, size_t index);
+/* Returns each master of Redis in turn, then NULL. */
+const json_t *doctor_facts_master(const json_t *facts, size_t index);
 bool doctor_facts_has_answered(const json_t *daemon);
 bool doctor_facts_have_same_host_name(const json_t *daemon, const json_t *other);
 

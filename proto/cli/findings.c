@@ -71,7 +71,7 @@ void findings_add_remedy(struct findings *findings, const char *fmt, ...)
         json_t *latest = json_array_get(findings->json, json_array_size(findings->json) - 1);
         (void)json_array_append_new(json_object_get(latest, "remedy"), findings_make_string(line));
     } else {
-        findings_print_line(findings->n_remedy_lines == 0 ? "type" : "", "%s", line);
+        findings_print_line(findings->n_remedy_lines == 0 ? "remedy" : "", "%s", line);
     }
     findings->n_remedy_lines++;
 }

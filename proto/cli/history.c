@@ -13,6 +13,7 @@
 #include "proto/cli/commands.h"
 #include "proto/cli/peers.h"
 #include "proto/cli/query.h"
+#include "proto/cli/remedy.h"
 #include "proto/cli/reply.h"
 #include "proto/cli/table.h"
 #include "proto/cli/text.h"
@@ -160,8 +161,10 @@ static int history_ask_all_hosts(struct history *history, struct query *query)
         return code;
     }
     if (history->is_daemon_old) {
-        peers_miss(&history->peers, "the daemon of this host is too old to ask other hosts for "
-                                    "their history; run: sudo rlock admin replace");
+        peers_miss(&history->peers,
+                   "the daemon of this host is too old to ask other hosts for "
+                   "their history; run: %s",
+                   remedy_replace().text);
         return 0;
     }
     const json_t *daemon;
@@ -314,7 +317,7 @@ int history_command(struct query *query, const struct args *args)
     if (code == 0) {
         history_report(&history, query);
     } else if (code == RLOCK_E_METHOD_NOT_FOUND) {
-        text_warn("history needs a newer daemon; run: sudo rlock admin replace");
+        text_warn("history needs a newer daemon; run: %s", remedy_replace().text);
         code = query_fail(query, EX_UNAVAILABLE);
     }
     json_decref(history.grants);

@@ -27,6 +27,7 @@ lint: all man ## check the structure, the documents, and all code with its linte
 	@tests/lint/manual.py
 	@tests/lint/manual_test.py
 	@tests/lint/log_lines.py
+	@tests/lint/remedies.sh
 	@tests/lint/walk.sh
 	@tests/lint/circles.sh $(BUILD)
 	@tests/lint/sizes.sh

@@ -424,6 +424,65 @@ is_purged() {
     fails runs rlockd
 }
 
+# --- the remedies of rlock doctor -----------------------------------------------------------------
+
+# obey TEXT COMMAND...: runs the remedy that begins with this text in the output of the command.
+obey() {
+    local text=$1 said remedy
+    shift
+    said=$("$@" 2>&1) || true
+    echo "$said"
+    remedy=$(grep -o "$text.*" <<<"$said")
+    type_in <<<"$remedy"
+}
+
+# Runs remedy_restart(). The files and the unit are those of the instance.
+cures_a_missing_password() {
+    local pid report
+    export RLOCK_SOCKET=/run/rlockd@jobs/rlockd.sock
+    pid=$(main_pid)
+    redis-cli config set requirepass s3cret
+    systemctl restart rlockd@jobs
+    report=$(rlock doctor) || true
+    echo "$report"
+    (umask 077 && echo s3cret >"$(grep -o '/etc/[^ ]*\.password' <<<"$report")")
+    grep -o 'password_file = [^,]*' <<<"$report" >>"$(grep -o '/etc/[^ ]*\.conf' <<<"$report")"
+    obey 'sudo systemctl restart' rlock doctor
+    rlock run demo true
+    [ "$(main_pid)" = "$pid" ]
+    redis-cli -a s3cret config set requirepass ''
+    rm /etc/rlockd/rlockd@jobs.password
+    sed -i /password_file/d /etc/rlockd/rlockd@jobs.conf
+    systemctl restart rlockd@jobs
+}
+
+cures_a_missing_group() {
+    useradd carol
+    obey 'sudo usermod -aG' as carol rlock doctor
+    as carol rlock run demo true
+}
+
+cures_a_service_that_is_down() {
+    systemctl stop rlockd@jobs.service rlockd@jobs.socket
+    systemctl disable --now rlockd.service rlockd.socket
+    obey 'sudo systemctl enable' rlock doctor
+    rlock run demo true
+
+    configure '[redis]' 'url = nonsense'
+    fails systemctl restart rlockd
+    fails rlock ping
+    await systemctl -q is-failed rlockd.socket
+    rm /etc/rlockd/rlockd.conf.d/check.conf
+    await obey 'sudo systemctl restart' rlock doctor # systemd refuses for another second or two
+    rlock run demo true
+
+    systemctl mask --now rlockd.service
+    systemctl stop rlockd.socket
+    obey 'sudo systemctl unmask' rlock doctor
+    systemctl start rlockd rlockd@jobs
+    rlock run demo true
+}
+
 # --- the manual, word for word --------------------------------------------------------------------
 
 follows_the_readme() {
@@ -492,6 +551,9 @@ check opens_its_socket_often "its socket can be opened again and again"
 check reads_its_credential "the password comes as a credential; rlockd -t accepts it at any time"
 check keeps_another_group "the socket keeps the group that an administrator gave it"
 check runs_another_one "rlockd@jobs: another daemon with a Redis of its own"
+check cures_a_missing_password "doctor's remedy for a password names the files of rlockd@jobs"
+check cures_a_missing_group "its remedy for a user without the group works"
+check cures_a_service_that_is_down "so do those for a service that is stopped, failed or masked"
 check serves_containers "a container gets the socket, and not the journal beside it"
 check socket_follows_no_link "root follows no link of the daemon's user when it opens the socket"
 check upgrade_follows_no_link "nor when it upgrades the package"

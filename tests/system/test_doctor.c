@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests `rlock doctor`: what it finds, and that what it says to type helps. The other host is a
- * second daemon.
+ * Tests `rlock doctor`: what it finds. The other host is a second daemon. test_causes.c and
+ * test_remedies.c test its remedies.
  */
 
 #include "tests/lib/command.h"
@@ -87,15 +87,6 @@ static void doctor_expect(const char *text)
     doctor_expect_at(scene.rlockd, text);
 }
 
-/* Runs the first redis-cli command that it prints, as a person would. */
-static void doctor_obey(void)
-{
-    const char *const argv[] = {
-        "sh", "-c", "sh -ec \"$(\"$0\" doctor | sed -n '/^type *redis-cli /{s/^type *//p;q}')\"",
-        rlock_program(), NULL};
-    ck_assert_int_eq(command_wait(command_start(argv)), 0);
-}
-
 /* Returns the report of --json; the caller frees it. */
 static json_t *doctor_report(const char *socket, int status)
 {
@@ -176,37 +167,6 @@ START_TEST(test_eviction)
     doctor_expect(NULL); /* without a limit, Redis evicts nothing */
     probe_do(scene.probe, "CONFIG SET maxmemory 100mb");
     doctor_expect("maxmemory-policy is allkeys-lru\n");
-    skip_unless_program("redis-cli");
-    probe_do(scene.probe, "ACL SETUSER default +config"); /* which the daemon does not need */
-    doctor_obey();
-    doctor_expect(NULL);
-}
-END_TEST
-
-static const struct {
-    const char *rights, *want;
-} doctor_rights[] = {
-    {"-pubsub", "NOPERM"},
-    {"-info", "Redis does not allow "},
-    {"-set", "no lock can be acquired: "},
-    {"resetkeys ~rlockd:*", "no lock can be acquired: "},
-};
-
-/* The rights that it prints are enough. */
-START_TEST(test_missing_rights)
-{
-    char command[128];
-    skip_unless_redis(scene.probe, 700);
-    snprintf(command, sizeof(command), "ACL SETUSER default %s", doctor_rights[_i].rights);
-    probe_do(scene.probe, command);
-    probe_do(scene.probe, "CLIENT KILL TYPE normal"); /* all but this one */
-    AWAIT(scene_stat("redis_up") == 1);
-    doctor_expect(doctor_rights[_i].want);
-    skip_unless_program("redis-cli");
-    probe_do(scene.probe, "ACL SETUSER default +acl");
-    doctor_obey();
-    AWAIT(scene_stat("redis_up") == 1);
-    probe_do(scene.probe, "ACL SETUSER default ~* &* +@all");
 }
 END_TEST
 
@@ -241,7 +201,7 @@ START_TEST(test_new_locks_wait)
     rlockd_signal(doctor_other, SIGSTOP);
     doctor_has_silent_host = true;
     probe_do(scene.probe, "FLUSHALL");
-    doctor_expect("type   nothing: new locks are granted when ");
+    doctor_expect("remedy nothing: new locks are granted when ");
     rlockd_signal(doctor_other, SIGCONT);
 }
 END_TEST
@@ -406,8 +366,6 @@ Suite *test_doctor_suite(void)
     tcase_add_test(tcase, test_json);
     tcase_add_test(tcase, test_two_at_once);
     tcase_add_test(tcase, test_eviction);
-    tcase_add_loop_test(tcase, test_missing_rights, 0,
-                        sizeof(doctor_rights) / sizeof(doctor_rights[0]));
     tcase_add_test(tcase, test_replica);
     tcase_add_test(tcase, test_redis_is_gone);
     tcase_add_test(tcase, test_new_locks_wait);

@@ -393,6 +393,16 @@ START_TEST(equal_host_names_are_told_apart)
 }
 END_TEST
 
+START_TEST(a_reboot_among_equal_names_is_no_stop)
+{
+    stop_host(DB);
+    rlockd_free(hosts[DB]);
+    hosts[DB] = start_host("web2", PATIENT);
+    expect("history none --all-hosts", 0, "");
+    ck_assert_ptr_null(json_object_get(client_query(scene_client(), "doctor"), "gone"));
+}
+END_TEST
+
 static void open_with_odd_name(void)
 {
     open_hosts_with(PATIENT, "two words\033[2J\nx", PATIENT);
@@ -519,6 +529,8 @@ Suite *test_questions_suite(void)
     tcase_add_test(tcase, history_obeys_the_rules);
     tcase_add_test(add_case(suite, "equal", open_with_equal_names),
                    equal_host_names_are_told_apart);
+    tcase_add_test(add_case(suite, "reboot", open_with_equal_names),
+                   a_reboot_among_equal_names_is_no_stop);
     tcase_add_test(add_case(suite, "odd", open_with_odd_name), a_host_name_is_one_harmless_field);
     return suite;
 }

@@ -205,7 +205,7 @@ START_TEST(test_every_master_of_a_cluster)
 
     nodes_stop_process(1);
     snprintf(cause, sizeof(cause), "the daemon cannot use Redis at 127.0.0.1:%d", nodes.ports[1]);
-    expect_finding(cause, "start Redis");
+    expect_finding(cause, "whether Redis hangs");
     nodes_continue_process(1);
 }
 END_TEST

@@ -46,6 +46,36 @@ static void doctor_print_self(struct print *print, const struct session_config *
     print_number(print, "time_ms", clock_wall_ms());
 }
 
+/* Prints a member of any length, unless its text is NULL or empty. */
+static void doctor_print_text(struct buf *out, const char *name, const char *text)
+{
+    struct print print = print_buf_open(out, print_buf_room(text != NULL ? strlen(text) : 0));
+    print_optional(&print, name, text);
+    print_buf_close(out, &print);
+}
+
+/* Only this host's clients get these facts, and no other daemon. */
+static void doctor_print_setup(struct buf *out, const struct session_config *config)
+{
+    const struct session_setup *setup = &config->setup;
+    print_buf_text(out, ",\"setup\":{");
+    doctor_print_text(out, "config_file", setup->config_file);
+    doctor_print_text(out, "service", setup->service);
+    doctor_print_text(out, "journal", setup->journal);
+    doctor_print_text(out, "password_file", setup->password_file);
+    doctor_print_text(out, "ca_file", setup->ca_file);
+    doctor_print_text(out, "ca_path", setup->ca_path);
+    doctor_print_text(out, "cert_file", setup->cert_file);
+    doctor_print_text(out, "key_file", setup->key_file);
+    doctor_print_text(out, "server_name", setup->server_name);
+    struct print print = print_buf_open(out, PRINT_ROOM);
+    print_flag(&print, "has_journal", config->has_journal);
+    print_flag(&print, "has_tls", setup->has_tls);
+    print_flag(&print, "is_cluster", setup->is_cluster);
+    print_literal(&print, "}");
+    print_buf_close(out, &print);
+}
+
 /* --- asking ----------------------------------------------------------------------------------- */
 
 /* Counts one answer. After the last, replies to the request. */
@@ -129,7 +159,14 @@ static void doctor_print_master(struct buf *out, const struct survey_master *mas
     print_flag(&print, "is_sharded", master->is_sharded);
     print_flag(&print, "refuses_wait", master->refuses_wait);
     print_flag(&print, "has_other_data", master->has_other_data);
+    print_flag(&print, "has_only_locks", master->has_only_locks);
+    if (master->knows_permissions) {
+        print_member(&print, "lacks", master->lacks, strlen(master->lacks));
+    }
     print_buf_close(out, &print);
+    doctor_print_text(out, "refusals", master->refusals);
+    doctor_print_text(out, "roll_call_error", master->roll_call_error);
+    doctor_print_text(out, "deaf_reason", master->deaf_reason);
 }
 
 static void doctor_print_redis(struct buf *out, const struct survey *survey)
@@ -186,13 +223,13 @@ static size_t doctor_count_host(const char *const *hosts, size_t n_hosts, const 
     return n_equal;
 }
 
-/* A host gets a new daemon when it boots. So a host counts as back if exactly one listed daemon has
- * its name; a name that several daemons share identifies no host. */
+/* A host gets a new daemon when it boots. So a host counts as back if any listed daemon has its
+ * name, also if several hosts share that name. */
 static bool doctor_note_if_gone(void *ctx, const char *instance, const char *host)
 {
     struct doctor_gone *gone = ctx;
     const struct survey *survey = gone->survey;
-    if (doctor_count_host(gone->running, survey->n_others + 1, host) == 1 ||
+    if (doctor_count_host(gone->running, survey->n_others + 1, host) > 0 ||
         doctor_count_host(gone->found, gone->n_found, host) > 0) {
         return true;
     }
@@ -246,6 +283,7 @@ static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey
     doctor_print_self(&print, &sessions->config);
     print_literal(&print, "}");
     print_buf_close(&request->doctor.json, &print);
+    doctor_print_setup(&request->doctor.json, &sessions->config);
     doctor_print_redis(&request->doctor.json, survey);
     doctor_print_more_masters(&request->doctor.json, survey);
     doctor_print_gone(&request->doctor.json, sessions, survey);

@@ -1,0 +1,334 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Runs the commands that `rlock doctor` advises, and checks that each cures its finding and harms
+ * no other user of Redis. tests/service/checks.sh runs those that need systemd.
+ *
+ * A comment "Runs NAME()" tells tests/lint/remedies.sh that a command has a test.
+ */
+
+#include "tests/lib/authority.h"
+#include "tests/lib/command.h"
+#include "tests/lib/diagnosis.h"
+#include "tests/lib/fake_daemon.h"
+#include "tests/lib/nodes.h"
+#include "tests/lib/port.h"
+#include "tests/lib/scene.h"
+#include "tests/lib/sentinels.h"
+#include "tests/lib/skip.h"
+
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+#include <unistd.h>
+
+Suite *test_remedies_suite(void);
+
+enum { TEXT_CAP = 1024 };
+
+static void open_redis(void)
+{
+    skip_unless_program("redis-cli");
+    skip_unless_all_rights();
+    scene.redis = redis_server_start(NULL);
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    redis_server_mark_used(scene.redis);
+}
+
+/* `user` NULL: the default user. */
+static void start_daemon(const char *user, const char *extra)
+{
+    char url[TEXT_CAP];
+    (void)snprintf(url, sizeof(url), "unix://%s%s%s", user != NULL ? user : "",
+                   user != NULL ? ":any@" : "", redis_server_socket(scene.redis));
+    diagnosis_start_daemon(url, extra);
+}
+
+static void expect_text(const char *remedy, const char *text)
+{
+    ck_assert_msg(strstr(remedy, text) != NULL, "no \"%s\" in: %s", text, remedy);
+}
+
+static void expect_no_command(const char *remedy)
+{
+    ck_assert_msg(strstr(remedy, "redis-cli") == NULL, "%s", remedy);
+}
+
+/* --- permissions ------------------------------------------------------------------------------ */
+
+/* Whether the connection's user is allowed to run the command. */
+static bool is_allowed(struct redisContext *connection, const char *command, const char *name)
+{
+    redisReply *reply = redisCommand(connection, command, name);
+    ck_assert_ptr_nonnull(reply);
+    bool is_error = reply->type == REDIS_REPLY_ERROR;
+    freeReplyObject(reply);
+    return !is_error;
+}
+
+static struct redisContext *log_in(const char *user)
+{
+    struct redisContext *connection = probe_open(redis_server_socket(scene.redis));
+    probe_do(connection, "AUTH %s any", user);
+    return connection;
+}
+
+/* Returns a bit for each thing that the user can do, and that the daemon does not need. */
+static unsigned list_other_rights(const char *user)
+{
+    static const char *const uses[][2] = {
+        {"STRLEN %s", "app:cart"}, {"STRLEN %s", "secret"},    {"STRLEN %s", "aXb c'd:k"},
+        {"SPUBLISH %s x", "news"}, {"CLIENT %s", "LIST"},      {"CONFIG GET %s", "port"},
+        {"SCRIPT %s", "FLUSH"},    {"STRLEN %s", "a*b_c'd:k"},
+    };
+    struct redisContext *application = log_in(user);
+    unsigned rights = 0;
+    for (unsigned i = 0; i < sizeof(uses) / sizeof(uses[0]); i++) {
+        rights |= (unsigned)is_allowed(application, uses[i][0], uses[i][1]) << i;
+    }
+    probe_close(application);
+    return rights;
+}
+
+#define ALL "~* &* +@all "
+
+static const struct {
+    const char *user, *rights, *prefix;
+    const char *id;
+    const char *added; /* on Redis 7 and later, which report exactly what is missing */
+} shared_users[] = {
+    {"shop", ALL "-@dangerous", "", "redis_denies", " shop +info +role '+client|kill'\n"},
+    {"default", ALL "-info", "", "no_info", " default +info\n"},
+    {"it's;$(x)", ALL "-pubsub", "", "redis_denies", " 'it'\\''s;$(x)' +pubsub\n"},
+    {"shop", ALL "-script", "", "redis_denies", " shop '+script|load'\n"},
+    {"shop", ALL "-set", "", "lock_failed", " shop +set\n"},
+    {"shop", ALL "-evalsha", "", "lock_failed", " shop +evalsha\n"},
+    {"shop", ALL "-subscribe", "", "no_messages", " shop +subscribe\n"},
+    {"shop", ALL "-@pubsub", "", "redis_denies", " shop +publish +subscribe +pubsub\n"},
+    {"shop", "~* resetchannels &orders +@all", "", "no_messages",
+     " shop '&rlockd:*' '&__redis__:invalidate'\n"},
+    {"shop", "~app:* &* +@all", "app:locks:", "redis_denies", " shop '~rlockd:*'\n"},
+    {"shop", "~app:* ~rlockd:* &* +@all", "a*b c'd:", "lock_failed",
+     " shop '~a\\*b[^!-~]c'\\''d:*'\n"},
+};
+
+/* Runs remedy_acl(). An application logs in as the same user as the daemon. */
+START_TEST(test_shared_user)
+{
+    char text[TEXT_CAP];
+    const char *user = shared_users[_i].user;
+    bool is_exact = probe_version(scene.probe) >= 700;
+    skip_unless_redis(scene.probe, 602);
+    (void)snprintf(text, sizeof(text), "%s reset on nopass %s", user, shared_users[_i].rights);
+    probe_set_user(scene.probe, text);
+    struct redisContext *subscriber = log_in(user);
+    bool has_subscribed = is_allowed(subscriber, "SUBSCRIBE %s", "orders");
+    unsigned rights = list_other_rights(user);
+    (void)snprintf(text, sizeof(text), REDIS_PATIENT "[lease]\nprefix = %s\n",
+                   shared_users[_i].prefix);
+    start_daemon(strcmp(user, "default") != 0 ? user : NULL, text);
+
+    const char *remedy = diagnosis_await(shared_users[_i].id, "");
+    if (is_exact) {
+        expect_text(remedy, shared_users[_i].added);
+    }
+    diagnosis_type(remedy, "OK\n");
+    diagnosis_await_cure();
+    ck_assert_uint_eq(list_other_rights(user), rights);
+    ck_assert_int_eq(probe_do(scene.probe, "PUBLISH orders one"), has_subscribed);
+    probe_close(subscriber);
+}
+END_TEST
+
+/* A user without any command gets those of the manual, and no other. */
+START_TEST(test_commands_of_the_manual)
+{
+    const char *const argv[] = {"tests/lib/rights.sh", NULL};
+    probe_set_user(scene.probe, "shop on nopass ~* &* -@all");
+    start_daemon("shop", REDIS_PATIENT);
+    char *line = strdup(diagnosis_await("redis_denies", ""));
+    diagnosis_type(line, "OK\n");
+    diagnosis_await_cure();
+
+    struct command *manual = command_start(argv);
+    char *rest = NULL;
+    size_t n_added = 0;
+    for (const char *at = line; *at != '\n'; at++) {
+        n_added += *at == '+';
+    }
+    for (char *rule = strtok_r(command_line(manual), " ", &rest); rule != NULL;
+         rule = strtok_r(NULL, " ", &rest)) {
+        if (rule[0] == '+' && strcmp(rule, "+select") != 0) { /* which database 0 does not need */
+            expect_text(line, rule);
+            n_added--;
+        }
+    }
+    ck_assert_uint_eq(n_added, 0);
+    ck_assert_int_eq(command_wait(manual), 0);
+    free(line);
+}
+END_TEST
+
+/* Only all keys would be enough, and the application must not get them. */
+START_TEST(test_some_keys_and_no_prefix)
+{
+    probe_set_user(scene.probe, "shop on nopass ~app:* ~rlockd:* &* +@all");
+    start_daemon("shop", REDIS_PATIENT);
+    const char *remedy = diagnosis_await("lock_failed", "");
+    expect_text(remedy, "a user of its own");
+    ck_assert_msg(strstr(remedy, "~*") == NULL, "%s", remedy);
+}
+END_TEST
+
+/* No permission brings back a command that the server lacks. */
+START_TEST(test_renamed_command)
+{
+    scene.redis = redis_server_start("--rename-command", "CLIENT", "", NULL);
+    start_daemon(NULL, REDIS_PATIENT);
+    const char *remedy = diagnosis_await("redis_denies", "CLIENT");
+    expect_text(remedy, "rename-command");
+    expect_no_command(remedy);
+}
+END_TEST
+
+START_TEST(test_wait)
+{
+    skip_unless_program("redis-cli");
+    sentinels_start_pair();
+    scene.redis = sentinels.servers[0];
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    probe_do(scene.probe, "ACL SETUSER default -wait");
+    start_daemon(NULL, REDIS_PATIENT);
+    diagnosis_type(diagnosis_await("no_wait", ""), "OK\n");
+    diagnosis_await_cure();
+    redis_server_stop(sentinels.servers[1]);
+}
+END_TEST
+
+/* Each node of a cluster has its own users. */
+START_TEST(test_one_master_of_a_cluster)
+{
+    skip_unless_program("redis-cli");
+    nodes_start();
+    probe_do(nodes.probes[2], "ACL SETUSER default -info");
+    diagnosis_start_daemon(nodes.url, REDIS_PATIENT "mode = cluster\n");
+    diagnosis_type(diagnosis_await("redis_denies", "INFO"), "OK\n");
+    diagnosis_await_cure();
+}
+END_TEST
+
+static void close_nodes(void)
+{
+    scene_close();
+    nodes_stop();
+}
+
+/* --- eviction --------------------------------------------------------------------------------- */
+
+static void let_redis_evict(void)
+{
+    probe_do(scene.probe, "CONFIG SET maxmemory-policy allkeys-lru");
+    probe_do(scene.probe, "CONFIG SET maxmemory 100mb");
+}
+
+/* Runs remedy_policy(), on a Redis that needs the daemon's certificates. */
+START_TEST(test_policy_over_tls)
+{
+    char port[16];
+    char url[64];
+    char text[TEXT_CAP];
+    struct certificate own;
+    skip_unless_program("redis-cli");
+    skip_unless_all_rights();
+    struct authority *authority = authority_new();
+    authority_issue(authority, "IP:127.0.0.1", /* ends_in_s= */ 3600, &own);
+    (void)snprintf(port, sizeof(port), "%d", port_reserve());
+    scene.redis = redis_server_start("--bind", "127.0.0.1", "--tls-port", port, "--tls-cert-file",
+                                     own.cert_path, "--tls-key-file", own.key_path,
+                                     "--tls-ca-cert-file", authority_path(authority), NULL);
+    redis_server_mark_used(scene.redis);
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    let_redis_evict();
+    (void)snprintf(url, sizeof(url), "rediss://127.0.0.1:%s", port);
+    (void)snprintf(text, sizeof(text),
+                   REDIS_PATIENT "[tls]\nca_file = %s\ncert_file = %s\nkey_file = %s\n",
+                   authority_path(authority), own.cert_path, own.key_path);
+    diagnosis_start_daemon(url, text);
+    (void)client_lock(scene_client(), "held");
+
+    diagnosis_type(diagnosis_await("eviction", ""), "OK\n");
+    diagnosis_await_cure();
+    authority_free(authority);
+}
+END_TEST
+
+static const char *const caches[] = {
+    "redis.call('SET', 'page', 'text')",
+    "redis.call('SET', 'page', 'text', 'EX', 3600)",
+    "redis.call('SELECT', 1) redis.call('SET', 'page', 'text', 'EX', 3600)",
+};
+
+START_TEST(test_policy_of_a_cache_stays)
+{
+    let_redis_evict();
+    probe_do(scene.probe, "EVAL %s 0", caches[_i]);
+    start_daemon(NULL, REDIS_PATIENT "[lease]\nprefix = locks:\n");
+    const char *remedy = diagnosis_await("eviction", "");
+    expect_text(remedy, "keep the policy");
+    expect_no_command(remedy);
+}
+END_TEST
+
+/* --- the daemon ------------------------------------------------------------------------------- */
+
+/* Runs remedy_replace(). The real daemon takes the place of one that is too old for doctor. */
+START_TEST(test_replace)
+{
+    static struct fake_daemon old;
+    static const char head[] = "to start the installed version: ";
+    start_daemon(NULL, REDIS_PATIENT);
+    fake_daemon_open(&old);
+    struct command *doctor = rlock_start("doctor", "--socket", old.path, NULL);
+    fake_daemon_accept(&old); /* doctor first tests whether it can connect */
+    fake_daemon_hang_up(&old);
+    fake_daemon_accept(&old);
+    int64_t id = fake_daemon_hear(&old);
+    while (strstr(old.request, "\"doctor\"") == NULL) {
+        fake_daemon_reply(&old, id, "\"result\":{}");
+        id = fake_daemon_hear(&old);
+    }
+    fake_daemon_reply(&old, id, "\"error\":{\"code\":-32601,\"message\":\"no such method\"}");
+    command_expect(doctor, head);
+    char *line = strdup(command_line(doctor));
+    ck_assert_int_eq(command_wait(doctor), 1);
+    expect_text(line, old.path);
+    fake_daemon_close(&old);
+
+    (void)unlink(old.path);
+    ck_assert_int_eq(symlink(scene.rlockd->socket_path, old.path), 0);
+    diagnosis_type(line, "replaced\n");
+    free(line);
+}
+END_TEST
+
+Suite *test_remedies_suite(void)
+{
+    Suite *suite = suite_create("remedies");
+    TCase *tcase = scene_case(suite, "one server", open_redis);
+    tcase_add_loop_test(tcase, test_shared_user, 0, sizeof(shared_users) / sizeof(shared_users[0]));
+    tcase_add_test(tcase, test_commands_of_the_manual);
+    tcase_add_test(tcase, test_some_keys_and_no_prefix);
+    tcase_add_loop_test(tcase, test_policy_of_a_cache_stays, 0, sizeof(caches) / sizeof(caches[0]));
+    tcase_add_test(tcase, test_replace);
+
+    tcase = scene_case(suite, "special servers", NULL);
+    tcase_add_test(tcase, test_renamed_command);
+    tcase_add_test(tcase, test_wait);
+    tcase_add_test(tcase, test_policy_over_tls);
+
+    tcase = tcase_create("cluster");
+    tcase_add_checked_fixture(tcase, NULL, close_nodes);
+    tcase_add_test(tcase, test_one_master_of_a_cluster);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

@@ -27,7 +27,7 @@ struct args {
     int64_t n_lines;     /* history: the most locks to print; 0: the default */
     bool is_shared;
     int64_t kill_after_ms;
-    int64_t connect_wait_ms; /* how long the daemon may be away */
+    int64_t connect_wait_ms; /* how long the daemon may be away; or RLOCK_DEFAULT */
     int conflict_status;
     int yield_signo; /* run: signal for the command when others begin to wait; 0: none */
     bool is_nested;  /* run: a lock that is held around this process is enough */
@@ -52,7 +52,7 @@ bool args_tells_conflicts(const struct args *args);
 
 /* The key on the command line, then those of -K, then NULL. */
 const char *args_key(const struct args *args, size_t at);
-/* Whether --connect-wait has changed the default. */
+/* Whether --connect-wait was given. */
 bool args_has_connect_wait(const struct args *args);
 /* How long the daemon may be away while nothing is held. */
 int64_t args_patience_ms(const struct args *args);

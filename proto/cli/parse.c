@@ -25,7 +25,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { PARSE_KILL_AFTER_MS = 5000, PARSE_CONNECT_WAIT_MS = 5000, PARSE_STATUS_MAX = 255 };
+enum { PARSE_KILL_AFTER_MS = 5000, PARSE_STATUS_MAX = 255 };
 
 struct parser {
     struct mistake_line line;
@@ -445,7 +445,7 @@ enum parse_result parse_line(char **words, const struct syntax_command **ret_com
     struct parser parser = {.line = {.words = words}, .args = ret_args};
     *ret_args = (struct args){.wait_ms = RLOCK_DEFAULT,
                               .kill_after_ms = PARSE_KILL_AFTER_MS,
-                              .connect_wait_ms = PARSE_CONNECT_WAIT_MS,
+                              .connect_wait_ms = RLOCK_DEFAULT,
                               .conflict_status = 1};
     enum parse_result result = parse_until_name(&parser);
     if (result == PARSE_COMMAND) {

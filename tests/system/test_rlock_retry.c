@@ -181,12 +181,12 @@ END_TEST
 START_TEST(test_connect_wait_limits_the_wait_for_the_daemon)
 {
     fake_daemon_die(&fake);
-    start(commands[_i], "-n --at-least 1h --connect-wait 7s");
-    expect_end_at(7000, "no daemon at ");
+    start(commands[_i], "-n --at-least 1h --connect-wait 5s");
+    expect_end_at(5000, "no daemon at ");
     start(commands[_i], "-n --at-least 1h --connect-wait 0");
     expect_end("no daemon at ", 69);
     start(commands[_i], "-n --at-least 1h --connect-wait 5m");
-    expect_end_at(7000 + 60000, "no daemon at ");
+    expect_end_at(5000 + 60000, "no daemon at ");
 }
 END_TEST
 

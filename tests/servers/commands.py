@@ -88,8 +88,9 @@ class CommandTest(unittest.TestCase):
             assert time.monotonic() < end, "the playbook does not end"
             if select.select([keyboard], [], [], 0.1)[0]:
                 screen += os.read(keyboard, 4096)
-            elif b"Deploy?" in screen:
-                # Ansible discards pending input after it has asked, so one answer is not enough.
+            elif b"TASK [pause]" in screen:
+                # Ansible buffers its question if it writes to a pipe. It discards pending input
+                # before it reads, so one answer is not enough.
                 os.write(keyboard, b"go\r")
         self.assertTrue(b"answer=go" in screen, "Ansible has not waited for the answer")
         self.assertEqual(shell.wait(LONG), 0)

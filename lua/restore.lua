@@ -11,6 +11,8 @@
 --
 -- A call has one lock. The reply has the form that parts/reply.lua describes.
 
+-- #include "parts/probe.lua"
+
 -- #include "parts/reply.lua"
 -- #include "parts/value.lua"
 

@@ -44,7 +44,8 @@ SIM_OBJ   := $(call obj,$(wildcard daemon/core/*.c daemon/core/*/*.c) $(SIM_SRC)
 
 TEST_PACKAGES := check lua5.1
 TEST_CFLAGS = $(eval TEST_CFLAGS := $$(shell pkg-config --cflags $(TEST_PACKAGES)))$(TEST_CFLAGS)
-SIM_LIBS   = $(eval SIM_LIBS := $$(shell pkg-config --libs lua5.1 uuid libxxhash))$(SIM_LIBS)
+SIM_PACKAGES := lua5.1 libcrypto uuid libxxhash
+SIM_LIBS   = $(eval SIM_LIBS := $$(shell pkg-config --libs $(SIM_PACKAGES)))$(SIM_LIBS)
 TEST_LIBS  = $(eval TEST_LIBS := $$(shell pkg-config --libs $(TEST_PACKAGES)))$(TEST_LIBS)
 
 $(BUILD)/obj/tests/%.o: private MORE_CFLAGS = $(TEST_CFLAGS)

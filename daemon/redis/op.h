@@ -29,6 +29,8 @@ struct op {
     struct endpoint *endpoint;
     enum effect_kind kind;
     bool has_text;      /* the script is sent with its text, so that Redis cannot have lost it */
+    bool has_relied;    /* it was resent by digest, after another call had uploaded the script */
+    unsigned n_uploads; /* the endpoint's count for the script when the op was sent */
     bool is_asking;     /* send ASKING first: the key has moved before its slot; see redirect.h */
     bool is_alone;      /* the call names only the lock's key, because its slot is moving */
     int n_hops;         /* how often the op was redirected */

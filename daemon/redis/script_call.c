@@ -199,14 +199,19 @@ bool script_call_can_share(const struct op *a, const struct op *b)
     return op_script_name(a) == op_script_name(b) && op_needs_queue(a) == op_needs_queue(b);
 }
 
-static void script_call_add_script(struct words *words, const struct op *first)
+static bool script_call_has_text(const struct op *first)
 {
-    const struct script *script = &first->endpoint->scripts[op_script_name(first)];
-    bool has_text = script->digest[0] == '\0';
+    bool has_text = first->endpoint->scripts[op_script_name(first)].digest[0] == '\0';
     for (const struct op *op = first; op != NULL; op = op->next) {
         has_text |= op->has_text;
     }
-    if (has_text) {
+    return has_text;
+}
+
+static void script_call_add_script(struct words *words, const struct op *first)
+{
+    const struct script *script = &first->endpoint->scripts[op_script_name(first)];
+    if (script_call_has_text(first)) {
         words_add_text(words, "EVAL");
         words_add(words, script->text, script->text_len);
     } else {
@@ -261,9 +266,12 @@ int script_call_send(struct op *first, reply_fn on_done)
     struct link *link = first->endpoint->link;
     struct words words;
     script_call_build(&words, first);
+    unsigned *n_uploads = &first->endpoint->n_uploads[op_script_name(first)];
+    *n_uploads += script_call_has_text(first);
     int64_t now_ms = clock_now_ms();
     for (struct op *op = first; op != NULL; op = op->next) {
         op->sent_at_ms = now_ms;
+        op->n_uploads = *n_uploads;
     }
     if (first->is_asking && link_ask(link, asking, reply_ignore, NULL) != 0) {
         return LINK_E_DOWN;
@@ -271,8 +279,17 @@ int script_call_send(struct op *first, reply_fn on_done)
     return link_send(link, words.argc, words.argv, words.argv_len, on_done, first);
 }
 
+bool script_call_is_uploaded(const struct op *op)
+{
+    return op->endpoint->n_uploads[op_script_name(op)] != op->n_uploads;
+}
+
 void script_call_reload(const struct op *op)
 {
+    if (script_call_is_uploaded(op)) {
+        return;
+    }
+    op->endpoint->n_uploads[op_script_name(op)]++;
     const char *load[] = {"SCRIPT", "LOAD", op->endpoint->scripts[op_script_name(op)].text, NULL};
     (void)link_ask(op->endpoint->link, load, reply_ignore, NULL);
 }

@@ -23,5 +23,9 @@ bool script_call_can_share(const struct op *a, const struct op *b);
  * `on_done` gets `first` as its ctx. */
 int script_call_send(struct op *first, reply_fn on_done);
 
-/* Loads the op's script, which Redis has lost, for later calls on the op's route. */
+/* Whether the text of the op's script was sent on the op's route after the op itself. */
+bool script_call_is_uploaded(const struct op *op);
+
+/* Loads the op's script, which Redis has lost, for later calls on the op's route. Does nothing if
+ * the script is uploaded already. */
 void script_call_reload(const struct op *op);

@@ -39,7 +39,7 @@ struct fake_client {
 struct fake_redis {
     uv_loop_t *loop;
     union fake_handle listener;
-    bool is_tcp, are_subscriptions_shown;
+    bool is_tcp, are_subscriptions_shown, are_probes_shown;
     fake_redis_fn on_command;
     void (*on_client)(void *ctx, struct fake_client *client); /* NULL: the test needs no call */
     void *ctx;
@@ -164,6 +164,11 @@ static void fake_reply_info(struct fake_client *client)
     fake_reply(client, reply);
 }
 
+static bool fake_is_probe(int argc, char **argv)
+{
+    return argc == 3 && strcmp(argv[0], "EVALSHA") == 0 && strcmp(argv[2], "0") == 0;
+}
+
 static void fake_answer(struct fake_client *client, int argc, char **argv)
 {
     char reply[64];
@@ -176,6 +181,8 @@ static void fake_answer(struct fake_client *client, int argc, char **argv)
         fake_reply(client, reply);
     } else if (argc == 4 && strcmp(argv[0], "CLIENT") == 0 && strcmp(argv[1], "KILL") == 0) {
         fake_reply(client, ":1\r\n");
+    } else if (fake_is_probe(argc, argv)) {
+        fake_reply(client, "-NOSCRIPT No matching script. Please use EVAL.\r\n");
     } else if (strcmp(argv[0], "SCRIPT") == 0) {
         fake_reply(client, "$40\r\n0123456789abcdef0123456789abcdef01234567\r\n");
     } else if (strcmp(argv[0], "SUBSCRIBE") == 0) {
@@ -238,8 +245,10 @@ static void fake_on_read(uv_stream_t *stream, ssize_t n_read, const uv_buf_t *ro
     buf_append(&client->in, room->base, (size_t)n_read);
     while (client->fake != NULL && fake_take_command(client, &argc, argv)) {
         fake_client_judge(client, argv[0]);
-        bool is_answered = !client->is_subscription &&
-                           client->fake->on_command(client->fake->ctx, client, argc, argv);
+        bool is_hidden = client->is_subscription ||
+                         (fake_is_probe(argc, argv) && !client->fake->are_probes_shown);
+        bool is_answered =
+            !is_hidden && client->fake->on_command(client->fake->ctx, client, argc, argv);
         if (!is_answered && client->fake != NULL) {
             fake_answer(client, argc, argv);
         }
@@ -279,6 +288,11 @@ static void fake_on_connection(uv_stream_t *listener, int status)
 void fake_redis_show_subscriptions(struct fake_redis *fake)
 {
     fake->are_subscriptions_shown = true;
+}
+
+void fake_redis_show_probes(struct fake_redis *fake)
+{
+    fake->are_probes_shown = true;
 }
 
 void fake_redis_on_client(struct fake_redis *fake,

@@ -6,7 +6,8 @@
  * A fake Redis on the test's own loop, on a Unix socket or, for what only TCP can do, on a port of
  * the loopback address. Commands that the test does not answer itself are answered as a healthy
  * master would. The second connection of a daemon, which subscribes, is answered too, but neither
- * counted nor shown, unless the test asks for it.
+ * counted nor shown, unless the test asks for it. The same goes for the calls by which a handshake
+ * asks for scripts: the fake has none.
  */
 
 #include <stdbool.h>
@@ -25,6 +26,8 @@ struct fake_redis *fake_redis_open(uv_loop_t *loop, const char *unix_path, fake_
                                    void *ctx);
 /* Connections that subscribe are shown and counted as well. */
 void fake_redis_show_subscriptions(struct fake_redis *fake);
+/* Calls of scripts without keys are shown as well. */
+void fake_redis_show_probes(struct fake_redis *fake);
 void fake_redis_on_client(struct fake_redis *fake,
                           void (*on_client)(void *ctx, struct fake_client *client));
 /* closes all connections, too; the memory is freed when libuv has closed the handles */

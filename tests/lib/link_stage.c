@@ -152,6 +152,7 @@ void link_stage_open_fake(void)
 {
     link_stage.fake =
         fake_redis_open(&link_stage.loop, link_stage.path, link_stage_on_command, NULL);
+    fake_redis_show_probes(link_stage.fake);
 }
 
 void link_stage_open_tcp(void)

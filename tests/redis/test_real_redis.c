@@ -10,6 +10,7 @@
 #include "tests/lib/command.h"
 #include "tests/lib/link_stage.h"
 #include "tests/lib/port.h"
+#include "tests/lib/probe.h"
 #include "tests/lib/redis.h"
 #include "tests/lib/script_stage.h"
 #include "tests/lib/store_stage.h"
@@ -53,6 +54,27 @@ START_TEST(test_link_comes_and_goes)
     link_reconfigure(link_stage.link, &link_stage.config);
     ck_assert_int_eq(kill(redis_server_pid(server), SIGCONT), 0);
     LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_UP);
+    redis_server_stop(server);
+}
+END_TEST
+
+/* Redis has all scripts but the first. The calls that ask for them leave no trace. */
+START_TEST(test_only_missing_scripts_are_loaded)
+{
+    server = redis_server_start(NULL);
+    struct redisContext *probe = probe_open(redis_server_socket(server));
+    for (int i = 1; i < N_SCRIPTS; i++) {
+        probe_do(probe, "SCRIPT LOAD %s", link_stage.scripts[i].text);
+    }
+    link_stage.config.unix_path = redis_server_socket(server);
+    link_stage_open_up();
+    /* five times INFO, ROLE and twice CLIENT; a call for each script; one SCRIPT LOAD */
+    ck_assert_uint_eq(link_stage.stats.redis_commands, 8 + N_SCRIPTS + 1);
+    for (int i = 0; i < N_SCRIPTS; i++) {
+        ck_assert_int_eq(probe_do(probe, "EVALSHA %s 0", link_stage.scripts[i].digest), 0);
+    }
+    ck_assert_int_eq(probe_do(probe, "DBSIZE"), 0);
+    probe_close(probe);
     redis_server_stop(server);
 }
 END_TEST
@@ -167,6 +189,7 @@ Suite *test_real_redis_suite(void)
     TCase *tcase = tcase_create("link");
     tcase_add_checked_fixture(tcase, link_stage_open, link_stage_close);
     tcase_add_test(tcase, test_link_comes_and_goes);
+    tcase_add_test(tcase, test_only_missing_scripts_are_loaded);
     tcase_add_test(tcase, test_link_to_a_replica);
     suite_add_tcase(suite, tcase);
 

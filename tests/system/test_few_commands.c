@@ -7,6 +7,7 @@
  * tests/unit/test_handshake.c has more answers.
  */
 
+#include "daemon/redis/connection/script.h"
 #include "tests/lib/port.h"
 #include "tests/lib/scene.h"
 
@@ -108,10 +109,11 @@ START_TEST(test_scripts_are_sent_whole)
 {
     scene.redis = redis_server_start("--rename-command", "SCRIPT", "", NULL);
     scene.probe = probe_open(redis_server_socket(scene.redis));
-    scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
+    scene.rlockd = rlockd_start(redis_server_socket(scene.redis), REDIS_PATIENT);
     (void)client_lock(scene_client(), "k");
     ck_assert_int_eq(probe_do(scene.probe, "EXISTS k"), 1);
-    ck_assert_int_eq(probe_digest_calls(scene.probe), 0); /* which would have failed */
+    /* Only the handshake has used digests, to ask for each script. */
+    ck_assert_int_eq(probe_digest_calls(scene.probe), N_SCRIPTS);
 }
 END_TEST
 

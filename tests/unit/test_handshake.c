@@ -30,7 +30,7 @@ START_TEST(test_handshake)
         at = strchr(at, '\n') + 1;
     }
     ck_assert_str_eq(at, "");
-    *strstr(link_stage.log, "1 SCRIPT LOAD ") = '\0';
+    *strstr(link_stage.log, "1 EVALSHA ") = '\0';
     ck_assert_str_eq(link_stage.log,
                      "1 AUTH user secret\n1 INFO server\n1 INFO persistence\n1 INFO cluster\n"
                      "1 INFO replication\n1 INFO memory\n1 ROLE\n1 CLIENT ID\n1 SELECT 3\n1 CLIENT "
@@ -39,7 +39,32 @@ START_TEST(test_handshake)
                      "0123456789abcdef0123456789abcdef01234567");
     ck_assert_uint_eq(link_stage.stats.redis_up, 1);
     ck_assert_uint_eq(link_stage.stats.redis_connects, 1);
-    ck_assert_uint_eq(link_stage.stats.redis_writes, 1);
+    ck_assert_uint_eq(link_stage.stats.redis_writes, 2);
+    ck_assert_uint_eq(link_stage.stats.redis_errors, 0);
+}
+END_TEST
+
+/* Replies to the call that asks for a script. Only the first one shows that Redis has it. */
+static const char *const probe_replies[] = {
+    ":0\r\n",
+    "-NOPERM this user has no permissions\r\n",
+    "-invalid request\r\n",
+    "+OK\r\n",
+};
+
+START_TEST(test_probe)
+{
+    bool has_scripts = _i == 0;
+    link_stage_open_fake();
+    link_stage.hook = (struct link_stage_hook){.command = "EVALSHA", .reply = probe_replies[_i]};
+    link_stage_open_link();
+    LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_UP);
+    ck_assert_int_eq(strstr(link_stage.log, "SCRIPT LOAD") == NULL, has_scripts);
+    ck_assert_uint_eq(link_stage.stats.redis_writes, has_scripts ? 1 : 2);
+    for (int i = 0; i < N_SCRIPTS; i++) {
+        const struct script *script = &link_stage.scripts[i];
+        ck_assert_int_eq(strcmp(script->digest, script->sha1) == 0, has_scripts);
+    }
 }
 END_TEST
 
@@ -273,6 +298,7 @@ Suite *test_handshake_suite(void)
     TCase *tcase = tcase_create("handshake");
     tcase_add_checked_fixture(tcase, link_stage_open, link_stage_close);
     tcase_add_test(tcase, test_handshake);
+    tcase_add_loop_test(tcase, test_probe, 0, sizeof(probe_replies) / sizeof(probe_replies[0]));
     tcase_add_test(tcase, test_handshake_waits);
     tcase_add_loop_test(tcase, test_versions, 0, sizeof(versions) / sizeof(versions[0]));
     tcase_add_loop_test(tcase, test_handshake_refused, 0,

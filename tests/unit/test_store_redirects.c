@@ -73,7 +73,7 @@ static bool on_source_command(void *ctx, struct fake_client *client, int argc, c
 /* An error is the one reply that fits every kind of command. */
 static bool on_target_command(void *ctx, struct fake_client *client, int argc, char **argv)
 {
-    (void)ctx, (void)argc;
+    (void)ctx;
     if (target.health == TARGET_CLOSING) {
         fake_client_close(client);
     }
@@ -81,7 +81,7 @@ static bool on_target_command(void *ctx, struct fake_client *client, int argc, c
         return true;
     }
     target.n_askings += strcmp(argv[0], "ASKING") == 0;
-    if (strcmp(argv[0], "EVALSHA") != 0) {
+    if (strcmp(argv[0], "EVALSHA") != 0 || argc == 3) { /* the handshake's calls have no keys */
         return false;
     }
     if (strcmp(argv[3], "pre:key") == 0) {
@@ -112,6 +112,7 @@ static void set_up(void)
     store_stage_open_loop();
     store_stage.fake = fake_redis_open(&store_stage.loop, NULL, on_source_command, NULL);
     target.fake = fake_redis_open(&store_stage.loop, NULL, on_target_command, NULL);
+    fake_redis_show_probes(target.fake);
     store_stage.follows_redirects = true;
     store_stage.config.cluster =
         (struct host_ports){.n = 1, .list = {{"127.0.0.1", fake_redis_port(store_stage.fake)}}};

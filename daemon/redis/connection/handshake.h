@@ -16,10 +16,11 @@
  *     CLIENT ID       remembered for CLIENT KILL, see below
  *     SELECT          the database, if it is not 0
  *     CLIENT SETNAME  rlockd
- *     SCRIPT LOAD     each script
+ *     EVALSHA         each script without keys, which does nothing: does Redis have the script?
  *
  * A second write follows when all replies were good:
  *
+ *     SCRIPT LOAD     each script that Redis lacks
  *     CLIENT KILL ID  the previous connection, if it was with the same run of the same server. None
  *                     of its late commands may come after the first one of this connection
  *
@@ -54,7 +55,8 @@ enum handshake_stage {
     HANDSHAKE_CLIENT_ID,
     HANDSHAKE_SELECT,
     HANDSHAKE_SETNAME,
-    HANDSHAKE_SCRIPT,
+    HANDSHAKE_PROBE,
+    HANDSHAKE_SCRIPT, /* the first stage of the second round */
     HANDSHAKE_TRACKING,
     HANDSHAKE_SUBSCRIBE,
     HANDSHAKE_SUBSCRIBE_HOSTS,
@@ -66,7 +68,7 @@ enum handshake_stage {
 /* A position in the order above. */
 struct handshake_step {
     enum handshake_stage stage;
-    size_t part; /* HANDSHAKE_INFO: the section; HANDSHAKE_SCRIPT: the script */
+    size_t part; /* HANDSHAKE_INFO: the section; HANDSHAKE_PROBE and _SCRIPT: the script */
 };
 
 enum { HANDSHAKE_RUN_ID_CAP = 64, HANDSHAKE_VERSION_CAP = 32 };
@@ -80,6 +82,8 @@ struct handshake_self {
 struct handshake {
     /* the next command to send, and the next one to be answered */
     struct handshake_step sent, answered;
+    enum handshake_stage round_end; /* the first stage that is not part of the current round */
+    unsigned missing_scripts;       /* scripts that Redis lacks: bits by their numbers */
     struct handshake_self self, former;
     char version[HANDSHAKE_VERSION_CAP];
     char policy[32];  /* see handshake_read_policy() */

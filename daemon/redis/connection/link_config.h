@@ -41,7 +41,7 @@ struct link_config {
     bool strict;          /* refuse a server that evicts keys */
     const char *channel;  /* the channel to subscribe to; NULL: the connection is for commands */
     const char *hosts_channel; /* a second channel, for changes of the list of hosts */
-    struct script *scripts;    /* each handshake loads them, and fills in their digests */
+    struct script *scripts;    /* a handshake loads missing ones, and fills in the digests */
     size_t n_scripts;
 };
 

@@ -26,7 +26,8 @@ if [ "${1-}" = --optional ]; then
     packages="$packages git g++ prometheus nodejs golang-go tmux python3-redis php-cli php-fpm
         phpunit php-redis php-symfony-lock php-symfony-framework-bundle php-symfony-yaml
         php-laravel-framework uwsgi-core uwsgi-plugin-python3 gunicorn python3-gevent
-        python3-eventlet celery"
+        python3-eventlet celery gpg gpg-agent dirmngr openssh-client openssh-server ansible-core
+        dbus-x11 dbus-bin dbus-daemon"
     shift
 fi
 
@@ -52,11 +53,11 @@ has_programs() {
     done
 }
 
-# Prints the installed servers that the tests use. Each package has a service of the same name.
-# php-fpm only depends on such a package, whose name includes the version of PHP.
+# Prints the services of the installed servers that the tests use. Except for ssh, each has the name
+# of its package. php-fpm only depends on such a package, whose name includes the version of PHP.
 list_services() {
     dpkg-query -W -f '${db:Status-Status} ${Package}\n' redis-server prometheus 'php[0-9]*-fpm' \
-        2>/dev/null | sed -n 's/^installed //p'
+        openssh-server 2>/dev/null | sed -n 's/openssh-server$/ssh/; s/^installed //p'
 }
 
 if [ -n "$name_only" ] && has_libraries; then
@@ -94,11 +95,11 @@ if [ "$(id -u)" != 0 ]; then
 fi
 echo "deps: installing$missing"
 
-# The tests start redis-server, prometheus and php-fpm themselves. So these services are not started
-# now (the packages ask policy-rc.d) nor at the next boot, unless they were installed before.
+# The tests start redis-server, prometheus, php-fpm and sshd themselves. So these services are not
+# started now (the packages ask policy-rc.d) nor at boot, unless they were installed before.
 policy=/usr/sbin/policy-rc.d
 case " $missing " in
-*" redis-server "* | *" prometheus "* | *" php-fpm "*)
+*" redis-server "* | *" prometheus "* | *" php-fpm "* | *" openssh-server "*)
     if [ ! -e "$policy" ]; then
         trap '$as_root rm -f "$policy"' EXIT
         trap 'exit 130' INT

@@ -104,6 +104,9 @@ bool agents_is_helper(pid_t pid, pid_t agent)
         return true;
     }
     /* One pipe is not enough: in `ssh host job | consumer`, the master writes to the consumer. */
-    return proc_has_other_end(agent, pid, STDIN_FILENO) &&
-           proc_has_other_end(agent, pid, STDOUT_FILENO);
+    if (!proc_has_other_end(agent, pid, STDIN_FILENO)) {
+        return false;
+    }
+    /* `ssh -W`, which ProxyJump runs, moves its output to another descriptor. */
+    return proc_writes_to(pid, agent);
 }

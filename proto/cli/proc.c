@@ -150,3 +150,23 @@ bool proc_has_other_end(pid_t pid, pid_t owner, int fd)
     closedir(dir);
     return is_found;
 }
+
+bool proc_writes_to(pid_t writer, pid_t reader)
+{
+    char path[PROC_PATH_CAP];
+    snprintf(path, sizeof(path), "/proc/%d/fd", (int)writer);
+    DIR *dir = opendir(path);
+    if (dir == NULL) {
+        return false;
+    }
+    const struct dirent *entry;
+    bool is_found = false;
+    while (!is_found && (entry = readdir(dir)) != NULL) {
+        struct pipe_end end;
+        int fd = (int)strtol(entry->d_name, NULL, 10);
+        is_found = entry->d_name[0] != '.' && proc_find_pipe_end(writer, fd, &end) &&
+                   end.is_writable && proc_has_other_end(reader, writer, fd);
+    }
+    closedir(dir);
+    return is_found;
+}

@@ -31,3 +31,5 @@ bool proc_ignores(pid_t pid, int signo);
 
 /* Whether descriptor `fd` of the process `owner` is a pipe whose other end `pid` has open. */
 bool proc_has_other_end(pid_t pid, pid_t owner, int fd);
+/* Whether `writer` has a pipe open for writing, on any descriptor, that `reader` reads. */
+bool proc_writes_to(pid_t writer, pid_t reader);

@@ -111,7 +111,9 @@ int64_t permits_wanted(const struct key *key)
     bool extends_lease = key->lease != NULL && permits_fit(key->lease, head);
     /* Only semaphores count permits. For readers, any larger number asks to let new readers in. */
     if (lock_kind_of(head->terms.limit) != LOCK_COUNTED) {
-        return extends_lease ? key->lease->n_permits + 1 : 1;
+        /* Below -O2, GCC 14 compiles `c ? lease->n_permits + 1 : 1` to an unconditional load. */
+        int64_t n_held = extends_lease ? key->lease->n_permits : 0;
+        return n_held + 1;
     }
     int64_t n_in_use = extends_lease ? key->n_in_use : 0;
     /* The sum can exceed the limit. The head then waits for the holders on this host, too. */

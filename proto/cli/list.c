@@ -9,6 +9,7 @@
 #include "proto/cli/commands.h"
 #include "proto/cli/hosts.h"
 #include "proto/cli/query.h"
+#include "proto/cli/remedy.h"
 #include "proto/cli/reply.h"
 #include "proto/cli/table.h"
 #include "proto/cli/text.h"
@@ -157,7 +158,7 @@ static int list_ask_hosts(struct query *query, struct hosts *hosts)
         }
     }
     if (code == RLOCK_E_METHOD_NOT_FOUND) {
-        text_warn("--all-hosts needs a newer daemon; run: sudo rlock admin replace");
+        text_warn("--all-hosts needs a newer daemon; run: %s", remedy_replace().text);
         return query_fail(query, EX_UNAVAILABLE);
     }
     if (peers_warn(&hosts->peers) > 0) {

@@ -27,7 +27,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-enum { NO_DAEMON_GROUPS_MAX = 1024, NO_DAEMON_PATH_CAP = 512 };
+enum { NO_DAEMON_GROUPS_MAX = 1024, NO_DAEMON_PATH_CAP = 512, NO_DAEMON_SERVICE_CAP = 72 };
 
 /* Does nothing if there is no room for a further remedy. */
 __attribute__((format(printf, 2, 3))) static void no_daemon_add_remedy(
@@ -101,9 +101,11 @@ static void no_daemon_diagnose_rights(struct no_daemon_diagnosis *diagnosis)
                              "you are in the group %s, but this login is older: log in again",
                              group->gr_name);
     } else {
-        no_daemon_add_remedy(diagnosis,
-                             "join the group %s, and log in again: sudo usermod -aG %s %s",
-                             group->gr_name, group->gr_name, user != NULL ? user->pw_name : "USER");
+        struct shell_line names = {0};
+        shell_line_add(&names, group->gr_name);
+        shell_line_add(&names, user != NULL ? user->pw_name : "USER");
+        no_daemon_add_remedy(diagnosis, "join the group %s, and log in again: sudo usermod -aG %s",
+                             group->gr_name, names.text);
     }
 }
 
@@ -125,7 +127,7 @@ static void no_daemon_offer_socket(struct no_daemon_diagnosis *diagnosis, const 
     struct shell_line quoted = {0};
     shell_line_add(&quoted, path);
     no_daemon_add_remedy(
-        diagnosis, "a daemon listens on another socket; to use it: %s%s",
+        diagnosis, "a daemon listens on another socket, perhaps with other locks; to use it: %s%s",
         socket_path_is_from_option() ? "--socket " : "export RLOCK_SOCKET=", quoted.text);
 }
 
@@ -151,37 +153,63 @@ static void no_daemon_offer_others(struct no_daemon_diagnosis *diagnosis, const 
     }
 }
 
-/* States of the service in systemd, and what to type then. */
+/* States of the service in systemd, and what to type then. The service's name follows each text. */
 static const struct {
-    const char *state, *sentence;
+    const char *state, *text;
 } no_daemon_states[] = {
-    {"LoadState=not-found", "rlockd is not installed as a service; install the package rlockd, or "
-                            "run \"sudo make install\" in the source and follow README.md"},
-    {"LoadState=masked", "the service is masked: sudo systemctl unmask rlockd"},
-    {"ActiveState=failed", "the service has failed; find the cause with \"journalctl -u rlockd -n "
-                           "20\", then: sudo systemctl restart rlockd"},
-    {"ActiveState=inactive", "the service is not started: sudo systemctl enable --now rlockd"},
-    {"ActiveState=activating", "the service is starting; try again in a moment"},
-    {"ActiveState=active",
-     "the service listens on another socket; to see which: systemctl show -p Listen "
-     "rlockd.socket"},
+    {"LoadState=masked", "the service is masked, perhaps on purpose: sudo systemctl unmask"},
+    {"ActiveState=failed", "after you have removed the cause: sudo systemctl restart"},
+    {"ActiveState=inactive", "the service is not started: sudo systemctl enable --now"},
+    {"ActiveState=activating", "try again in a moment, because systemd is starting"},
+    {"ActiveState=active", "the service listens on another socket; to see which: "
+                           "systemctl list-sockets | grep"},
 };
 
-static const char *no_daemon_service(void)
+/* The socket of the service rlockd@NAME is in /run/rlockd@NAME. The name needs no quotes. */
+static void no_daemon_name_service(char ret[NO_DAEMON_SERVICE_CAP])
 {
-    char said[256] = "";
-    FILE *systemctl = popen("systemctl show -p LoadState -p ActiveState rlockd 2>/dev/null", "re");
+    char name[NO_DAEMON_SERVICE_CAP - sizeof("rlockd@")];
+    char end = '\0';
+    bool is_instance =
+        sscanf(rlock_socket_path(), "/run/rlockd@%63[A-Za-z0-9_.-]%c", name, &end) == 2 &&
+        end == '/';
+    snprintf(ret, NO_DAEMON_SERVICE_CAP, "rlockd%s%s", is_instance ? "@" : "",
+             is_instance ? name : "");
+}
+
+static void no_daemon_diagnose_service(struct no_daemon_diagnosis *diagnosis)
+{
+    char service[NO_DAEMON_SERVICE_CAP], command[NO_DAEMON_PATH_CAP], said[256] = "";
+    no_daemon_name_service(service);
+    snprintf(command, sizeof(command), "systemctl show -p LoadState -p ActiveState %s 2>/dev/null",
+             service);
+    FILE *systemctl = popen(command, "re");
     if (systemctl != NULL) {
         (void)!fread(said, 1, sizeof(said) - 1, systemctl);
         pclose(systemctl);
     }
+    if (strstr(said, "LoadState=not-found") != NULL) {
+        no_daemon_add_remedy(diagnosis,
+                             "rlockd is not installed as a service; install the package "
+                             "rlockd, or follow README.md to install it from the source");
+        return;
+    }
+    if (strstr(said, "ActiveState=failed") != NULL) {
+        no_daemon_add_remedy(diagnosis, "the service has failed; its log: journalctl -u %s -n 20",
+                             service);
+    }
+    /* A masked service is also inactive, and needs both remedies. */
     for (size_t i = 0; i < sizeof(no_daemon_states) / sizeof(no_daemon_states[0]); i++) {
         if (strstr(said, no_daemon_states[i].state) != NULL) {
-            return no_daemon_states[i].sentence;
+            no_daemon_add_remedy(diagnosis, "%s %s", no_daemon_states[i].text, service);
         }
     }
-    return "this host has no systemd, so start the daemon yourself: rlockd -c "
-           "/etc/rlockd/rlockd.conf";
+    if (strstr(said, "ActiveState=") == NULL) {
+        no_daemon_add_remedy(diagnosis,
+                             "this host has no systemd, so start the daemon yourself: rlockd -c "
+                             "/etc/rlockd/%s.conf",
+                             service);
+    }
 }
 
 /* --- messages --------------------------------------------------------------------------------- */
@@ -196,6 +224,13 @@ void no_daemon_diagnose(int code, struct no_daemon_diagnosis *ret)
     }
     snprintf(ret->problem, sizeof(ret->problem), "no daemon at %s: %s", no_daemon_place(place),
              rlock_strerror(code));
+    /* Another daemon is no substitute for a service that is down: it can have other locks. */
+    if (strncmp(rlock_socket_path(), "/run/rlockd", strlen("/run/rlockd")) == 0 &&
+        access("/run/systemd/system", F_OK) == 0) {
+        no_daemon_diagnose_service(ret);
+        no_daemon_offer_others(ret, rlock_socket_path());
+        return;
+    }
     no_daemon_offer_others(ret, rlock_socket_path());
     if (ret->n_remedies > 0) {
         return;
@@ -204,7 +239,7 @@ void no_daemon_diagnose(int code, struct no_daemon_diagnosis *ret)
         no_daemon_add_remedy(ret, "check that %s names the daemon's listen.socket",
                              socket_path_origin());
     }
-    no_daemon_add_remedy(ret, "%s", no_daemon_service());
+    no_daemon_diagnose_service(ret);
 }
 
 int no_daemon_say(const char *what, int code)

@@ -463,7 +463,6 @@ cures_a_missing_group() {
 }
 
 cures_a_service_that_is_down() {
-    systemctl stop rlockd@jobs.service rlockd@jobs.socket
     systemctl disable --now rlockd.service rlockd.socket
     obey 'sudo systemctl enable' rlock doctor
     rlock run demo true
@@ -478,9 +477,15 @@ cures_a_service_that_is_down() {
 
     systemctl mask --now rlockd.service
     systemctl stop rlockd.socket
-    obey 'sudo systemctl unmask' rlock doctor
-    systemctl start rlockd rlockd@jobs
+    obey 'sudo systemctl' rlock doctor # sudo systemctl unmask, and the command that starts it
     rlock run demo true
+
+    export RLOCK_SOCKET=/run/rlockd@jobs/rlockd.sock
+    systemctl stop rlockd.service rlockd.socket rlockd@jobs.service rlockd@jobs.socket
+    obey 'sudo systemctl enable' rlock doctor
+    rlock run demo true
+    systemctl disable rlockd@jobs
+    systemctl start rlockd
 }
 
 # --- the manual, word for word --------------------------------------------------------------------

@@ -59,6 +59,7 @@ struct shell_job_process {
 struct shell_job {
     enum shell_job_input input; /* rlock's own */
     bool is_raw;                /* a program has set the terminal to deliver single keys */
+    bool stops_writers;         /* with `stty tostop`, even output needs the foreground */
     bool is_typed;              /* an interactive shell waits for rlock itself */
     struct shell_job_process busy_caller; /* an ancestor as it was when first found running */
 };
@@ -201,6 +202,9 @@ static bool shell_job_is_harmless_peer(const struct shell_job *job,
     if (peer->state == 'Z' || strcmp(peer->name, TERMINAL_RELAY_NAME) == 0) {
         return true;
     }
+    if (job->stops_writers) {
+        return false;
+    }
     switch (shell_job_input_of(peer->pid)) {
     case SHELL_JOB_TERMINAL: /* as in `yes | rlock run ...`, but not `cat | rlock run ...` */
         return shell_job_is_filter(peer) && shell_job_sleeps_in(peer, "pipe_write");
@@ -256,8 +260,10 @@ static enum shell_job_verdict shell_job_judge_peer(const struct shell_job *job, 
 
 static enum shell_job_verdict shell_job_judge(struct shell_job *job, int terminal_fd)
 {
-    struct termios modes;
-    job->is_raw = tcgetattr(terminal_fd, &modes) != 0 || (modes.c_lflag & ICANON) == 0;
+    struct termios modes = {0};
+    (void)tcgetattr(terminal_fd, &modes); /* a terminal that has gone counts as raw */
+    job->is_raw = (modes.c_lflag & ICANON) == 0;
+    job->stops_writers = (modes.c_lflag & TOSTOP) != 0;
     enum shell_job_verdict verdict = shell_job_judge_callers(job);
     DIR *dir = opendir("/proc");
     if (dir == NULL) {

@@ -55,8 +55,10 @@ void terminal_relay_run(int fd, int terminal_fd, pid_t group)
         (void)poll(fds, 2, -1);
         terminal_relay_report(fds[1].fd, fd);
     }
-    if (tcgetpgrp(terminal_fd) == group) {
-        (void)tcsetpgrp(terminal_fd, home);
+    /* A calling script that has read the terminal since rlock's death has been stopped for that. */
+    if (tcgetpgrp(terminal_fd) == group && tcsetpgrp(terminal_fd, home) == 0 &&
+        setpgid(0, home) == 0) {
+        (void)kill(0, SIGCONT);
     }
     _exit(0);
 }

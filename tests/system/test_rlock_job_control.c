@@ -92,6 +92,7 @@ static const struct job_row job_rows[] = {
     {"$L sh -c 'lines | less'", {PAGES}},
     {"$L lines | { read -r a; prompt; }", {ASKS}},
     {"sh -c '$L lines | { read -r a; prompt; }'", {ASKS}},
+    {"stty tostop; sh -c '$L work | cat'", {INTERRUPTS}},
     {"prompt | $L cat", {ASKS}},
     {"sh -c '$L work & await started; prompt; touch go; wait'", {ASKS}},
     {"bash -c '{ $L work; :; } & await started; prompt; touch go; wait'", {ASKS}},
@@ -116,9 +117,6 @@ static const struct job_row job_rows[] = {
     {"bash -c 'for i in 1 2; do $L work | tee log; done'", {INTERRUPTS}},
     {"bash -c 'for i in 1 2; do $L work | while read -r a; do echo $a; done; done'", {INTERRUPTS}},
     {"sh -c 'for i in 1 2; do $L work; done'", {"<running.", CTRL_BACKSLASH, "=131"}},
-    /* The prompt of an interactive shell keeps Ctrl-C to itself. */
-    {"bash -c 'PS1=$0 $L sh -i; echo \"[$?]\"' in''ner:",
-     {"<inner:", CTRL_C, "<inner:", ">exit 4\n", "<[4]", "=0"}},
 
     /* Ctrl-Z, bg and fg. */
     {"$L bash -c 'work; ask'", {SUSPENDS}},
@@ -167,6 +165,10 @@ static const struct job_row job_own_rows[] = {
     {"$L $M count", {"<running.", CTRL_C, "<keys: 1.", "=0"}},
     {"rlock sandbox -- $L count", {"<running.", CTRL_C, "<keys: 1.", "=0"}},
     {"timeout --foreground 600 $L count", {"<running.", CTRL_C, "<keys: 1.", "=0"}},
+    /* The prompt of an interactive shell keeps Ctrl-C to itself. rlock handles the signals in order,
+     * so it has dealt with the key when the new window size has reached its group. */
+    {"bash -c '(trap \"echo \\$L\" WINCH; . work) & await started; PS1=$0 $L sh -i; >go' in''ner:",
+     {"<inner:", CTRL_C, "<inner:", RESIZE, "<rlock run k", ">exit\n", "=0"}},
     /* Ctrl-C during the wait for the lock. */
     {"$L work &",
      {"<running.", ">bash -c 'for i in 1 2; do rlock run --verbose k true; done'\n", "<waiting for",

@@ -158,17 +158,19 @@ static const struct job_row job_own_rows[] = {
     {"$L work 3", {"<running.", CTRL_C, "=3"}},
     {"sh -c 'trap : INT; $L work 3; exit'", {"<running.", CTRL_C, "=3"}},
     /* The key cancels the job, so the lock is free afterwards. */
-    {"$L sh -c 'sleep 600 & exec work 0'",
+    {"$L sh -c 'trap \"\" INT; sleep 600 & trap - INT; exec work 0'",
      {"<running.", CTRL_C, "<left behind after", "=0", ">rlock run -n k true\n", "=0"}},
     /* The command gets the key once, also if a wrapper passes signals on. */
-    {"$L count", {"<running.", CTRL_C, "<keys: 1.", "=0"}},
-    {"$L $M count", {"<running.", CTRL_C, "<keys: 1.", "=0"}},
-    {"rlock sandbox -- $L count", {"<running.", CTRL_C, "<keys: 1.", "=0"}},
-    {"timeout --foreground 600 $L count", {"<running.", CTRL_C, "<keys: 1.", "=0"}},
-    /* The prompt of an interactive shell keeps Ctrl-C to itself. rlock handles the signals in order,
-     * so it has dealt with the key when the new window size has reached its group. */
+    {"$L count INT", {"<running.", CTRL_C, "<signals: 1.", "=0"}},
+    {"$L $M count INT", {"<running.", CTRL_C, "<signals: 1.", "=0"}},
+    {"rlock sandbox -- $L count INT", {"<running.", CTRL_C, "<signals: 1.", "=0"}},
+    {"timeout --foreground 600 $L count INT", {"<running.", CTRL_C, "<signals: 1.", "=0"}},
+    /* The prompt of an interactive shell keeps Ctrl-C to itself. rlock handles the signals in
+     * order, so it has dealt with the key when the new window size has reached its group. */
     {"bash -c '(trap \"echo \\$L\" WINCH; . work) & await started; PS1=$0 $L sh -i; >go' in''ner:",
      {"<inner:", CTRL_C, "<inner:", RESIZE, "<rlock run k", ">exit\n", "=0"}},
+    /* After fg, the command gets SIGCONT once. */
+    {"$L count CONT", {"<running.", SUSPEND, ">fg\n", "<signals: 1.", "=0"}},
     /* Ctrl-C during the wait for the lock. */
     {"$L work &",
      {"<running.", ">bash -c 'for i in 1 2; do rlock run --verbose k true; done'\n", "<waiting for",

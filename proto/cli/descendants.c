@@ -9,13 +9,13 @@
 #include "proto/cli/descendants.h"
 
 #include "proto/cli/agents.h"
-#include "proto/cli/parent.h"
 #include "proto/cli/proc.h"
 
 #include <dirent.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -34,6 +34,12 @@ struct family {
 };
 
 /* --- finding ---------------------------------------------------------------------------------- */
+
+bool descendants_is_keeper(pid_t pid)
+{
+    char name[PROC_NAME_CAP];
+    return strcmp(proc_name(pid, name), DESCENDANTS_KEEPER_NAME) == 0;
+}
 
 /* All processes; the caller frees them. */
 static size_t descendants_list(struct relative **ret)
@@ -88,7 +94,7 @@ static void descendants_spare(struct family *family, size_t at)
 /* Whether an agent is running by itself. The keeper of a nested rlock collects orphans, too. */
 static bool descendants_is_free_agent(const struct relative *one)
 {
-    bool is_orphan = one->parent == getpid() || parent_is_keeper(one->parent);
+    bool is_orphan = one->parent == getpid() || descendants_is_keeper(one->parent);
     return is_orphan && agents_is_agent(one->pid);
 }
 

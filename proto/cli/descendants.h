@@ -10,6 +10,10 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
+/* The name of the process of `rlock run` that collects the command's orphans; see parent.h. */
+#define DESCENDANTS_KEEPER_NAME "rlock-keeper"
+bool descendants_is_keeper(pid_t pid);
+
 enum descendants_scope {
     DESCENDANTS_ALL = 1,
     /* Leaves out the agents (agents.h) whose starting process has ended, with their helpers and

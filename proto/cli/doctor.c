@@ -5,7 +5,8 @@
  * `rlock doctor`: prints which hosts share this host's locks, and the remedy for each problem.
  *
  * The daemon reports the facts (daemon/clients/status/doctor.h), and the command judges them
- * (doctor_state.h). It also acquires a lock as a test, because Redis might allow only some commands.
+ * (doctor_state.h). It also acquires a lock as a test, because Redis might allow only some
+ * commands.
  */
 
 #include "proto/cli/args.h"

@@ -16,5 +16,6 @@
 
 /* Whether the error says that the daemon's Redis user lacks a permission. */
 bool doctor_permissions_is_denial(const char *error);
-/* Adds to the remedy of the latest finding how to grant all permissions that are known to be missing. `master` NULL: at every master. */
+/* Adds to the remedy of the latest finding how to grant all permissions that are known to be
+ * missing. `master` NULL: at every master. */
 void doctor_permissions_advise(struct doctor *doctor, const json_t *master, const char *error);

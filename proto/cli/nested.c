@@ -7,7 +7,7 @@
 
 #include "proto/cli/nested.h"
 
-#include "proto/cli/parent.h"
+#include "proto/cli/descendants.h"
 #include "proto/cli/proc.h"
 #include "proto/cli/text.h"
 
@@ -103,7 +103,7 @@ bool nested_is_under(pid_t pid)
         return false;
     }
     for (pid_t ancestor = getppid(); ancestor > 1; ancestor = proc_parent(ancestor)) {
-        if (!parent_is_keeper(ancestor)) {
+        if (!descendants_is_keeper(ancestor)) {
             continue;
         }
         pid_t guard = proc_parent(ancestor);

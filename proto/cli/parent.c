@@ -16,7 +16,6 @@
 
 #include "proto/cli/child.h"
 #include "proto/cli/clock.h"
-#include "proto/cli/proc.h"
 #include "proto/cli/shell_job.h"
 #include "proto/cli/terminal_relay.h"
 #include "proto/cli/text.h"
@@ -32,8 +31,6 @@
 #include <sys/wait.h>
 #include <sysexits.h>
 #include <unistd.h>
-
-#define PARENT_KEEPER_NAME "rlock-keeper"
 
 enum {
     PARENT_TOLD_MS = 50,       /* a service manager signals all processes within that time */
@@ -111,7 +108,7 @@ static void parent_fork_keeper(struct parent *parent, int keeper_fd, const struc
         parent_guard(parent, keeper_fd, &signals->taken);
     }
     close(keeper_fd);
-    (void)prctl(PR_SET_NAME, PARENT_KEEPER_NAME);
+    (void)prctl(PR_SET_NAME, DESCENDANTS_KEEPER_NAME);
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
 }
 
@@ -149,12 +146,6 @@ int parent_fork(struct parent *parent, struct signals *signals)
     parent_fork_keeper(parent, guard[0], signals);
     signals_follow(signals, parent->pipe.fd);
     return 0;
-}
-
-bool parent_is_keeper(pid_t pid)
-{
-    char name[PROC_NAME_CAP];
-    return strcmp(proc_name(pid, name), PARENT_KEEPER_NAME) == 0;
 }
 
 /* ---- the parent ---- */

@@ -38,6 +38,3 @@ int parent_fork(struct parent *parent, struct signals *signals);
 
 /* Runs the parent until it ends. Returns its exit status, unless a typed Ctrl-C ends it. */
 int parent_wait(struct parent *parent, struct signals *signals);
-
-/* Whether the process is the keeper of any rlock. */
-bool parent_is_keeper(pid_t pid);

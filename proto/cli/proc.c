@@ -14,8 +14,7 @@
 enum { PROC_PATH_CAP = 64 };
 enum { PROC_FORKED_FLAG = 0x40 }; /* the kernel's PF_FORKNOEXEC */
 
-/* Reads the beginning of a file in the process's folder. Returns the length. */
-static size_t proc_read(pid_t pid, const char *name, char *ret, size_t cap)
+size_t proc_read(pid_t pid, const char *name, char *ret, size_t cap)
 {
     char path[PROC_PATH_CAP];
     snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, name);

@@ -11,6 +11,9 @@
 #include <stddef.h>
 #include <sys/types.h>
 
+/* Reads the beginning of a file in the process's folder. Returns the length. */
+size_t proc_read(pid_t pid, const char *name, char *ret, size_t cap);
+
 pid_t proc_parent(pid_t pid);
 /* Whether the process has not executed a program since it was forked. */
 bool proc_is_forked(pid_t pid);

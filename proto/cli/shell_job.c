@@ -17,7 +17,6 @@
 #include "proto/cli/terminal_relay.h"
 
 #include <dirent.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
@@ -66,19 +65,6 @@ struct shell_job {
 
 /* --- one process ------------------------------------------------------------------------------ */
 
-/* Reads the beginning of a file in the process's folder of /proc; "" if that fails. */
-static void shell_job_read(pid_t pid, const char *name, char *ret, size_t cap)
-{
-    char path[64];
-    snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, name);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t len = fd >= 0 ? read(fd, ret, cap - 1) : 0;
-    if (fd >= 0) {
-        close(fd);
-    }
-    ret[len > 0 ? len : 0] = '\0';
-}
-
 /* False: the process has ended, or is hidden. */
 static bool shell_job_look(pid_t pid, struct shell_job_process *ret)
 {
@@ -86,7 +72,7 @@ static bool shell_job_look(pid_t pid, struct shell_job_process *ret)
     enum { PPID = 4, PGRP = 5, SESSION = 6, UTIME = 14, STIME = 15 };
     unsigned long fields[STIME + 1];
     char text[1024];
-    shell_job_read(pid, "stat", text, sizeof(text));
+    (void)proc_read(pid, "stat", text, sizeof(text));
     char *name = strchr(text, '('), *name_end = strrchr(text, ')');
     if (name == NULL || name_end == NULL || strlen(name_end) < strlen(") S ")) {
         return false;
@@ -120,7 +106,7 @@ static bool shell_job_is_running(const struct shell_job_process *process)
 static bool shell_job_sleeps_in(const struct shell_job_process *process, const char *text)
 {
     char function[128];
-    shell_job_read(process->pid, "wchan", function, sizeof(function));
+    (void)proc_read(process->pid, "wchan", function, sizeof(function));
     return strstr(function, text) != NULL;
 }
 

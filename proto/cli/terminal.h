@@ -54,5 +54,5 @@ void terminal_settle_claim(struct terminal *terminal, int signo);
 bool terminal_repeat(const struct terminal *terminal, int signo);
 
 /* For an rlock that would exit with that status after a typed Ctrl-C. Ends this process by SIGINT
- * if a calling shell would otherwise go on with its script or loop. */
+ * if the command has failed, and a calling shell would otherwise go on with its script or loop. */
 void terminal_end_interrupted(int status);

@@ -112,7 +112,6 @@ static const struct job_row job_rows[] = {
     {"bash -c 'for i in 1 2; do $L work; done'", {INTERRUPTS}},
     {"sh -c 'for i in 1 2; do $L work 3; done'", {INTERRUPTS}},
     {"bash -c 'for i in 1 2; do $L work 3; done'", {INTERRUPTS}},
-    {"bash -c 'for i in 1 2; do $L work 0; done'", {INTERRUPTS}},
     {"bash -c 'for i in 1 2; do $L $M work 3; done'", {INTERRUPTS}},
     {"bash -c 'for i in 1 2; do $L work | tee log; done'", {INTERRUPTS}},
     {"bash -c 'for i in 1 2; do $L work | while read -r a; do echo $a; done; done'", {INTERRUPTS}},
@@ -157,6 +156,7 @@ static const struct job_row job_own_rows[] = {
     /* The status of a command that catches the key. */
     {"$L work 3", {"<running.", CTRL_C, "=3"}},
     {"sh -c 'trap : INT; $L work 3; exit'", {"<running.", CTRL_C, "=3"}},
+    {"bash -c '$L work 0 && ask'", {"<running.", CTRL_C, ANSWER, "=0"}},
     /* The key cancels the job, so the lock is free afterwards. */
     {"$L sh -c 'trap \"\" INT; sleep 600 & trap - INT; exec work 0'",
      {"<running.", CTRL_C, "<left behind after", "=0", ">rlock run -n k true\n", "=0"}},

@@ -22,6 +22,7 @@ enum {
     RETRY_PAUSE_MS_MIN = 125, /* doubles after each attempt, up to a second */
     RETRY_DOUBLINGS_MAX = 3,
     RETRY_OFFER_MS_MAX = 1000, /* how long Redis keeps a free key for a host that has queued */
+    RETRY_SOME_KEYS_MS = 3000, /* how long a host that fails to get all keys can hold some */
 };
 
 bool retry_is_wanted(const struct args *args)
@@ -146,6 +147,19 @@ static bool retry_doubts_holder(const struct retry *retry, struct rlock_client *
     return !is_taken;
 }
 
+/* Whether the holder might be a host that has got some of the keys, and will skip the job because an
+ * unanswered attempt of this host has locked another one. */
+static bool retry_suspects_rival(struct retry *retry)
+{
+    if (retry->args->n_more_keys == 0 || (retry->failure.code == 0 && !retry->has_lost_daemon)) {
+        return false;
+    }
+    if (retry->refused_since_ms == 0) {
+        retry->refused_since_ms = clock_now_ms();
+    }
+    return clock_now_ms() < retry->refused_since_ms + RETRY_SOME_KEYS_MS;
+}
+
 /* --- the next attempt ------------------------------------------------------------------------- */
 
 /* Up to half of each pause is left out at random, because cron starts all hosts at once. */
@@ -170,7 +184,8 @@ int64_t retry_plan(struct retry *retry, struct rlock_client *client, struct rloc
     }
     if (error->code == RLOCK_E_HELD) {
         retry->absent_since_ms = 0;
-        bool is_doubted = retry_doubts_holder(retry, client, error);
+        bool is_doubted = retry_doubts_holder(retry, client, error) ||
+                          (error->code == RLOCK_E_HELD && retry_suspects_rival(retry));
         return is_doubted ? retry_pause(retry, retry->until_ms) : CLOCK_NEVER_MS;
     }
     if (!retry_is_temporary(error)) {
@@ -182,7 +197,7 @@ int64_t retry_plan(struct retry *retry, struct rlock_client *client, struct rloc
         }
         return retry_pause(retry, retry_daemon_until_ms(retry, retry->absent_since_ms));
     }
-    retry->absent_since_ms = 0;
+    retry->absent_since_ms = retry->refused_since_ms = 0;
     retry->has_lost_daemon |= error->code != RLOCK_E_UNAVAILABLE;
     retry->failure = *error;
     return retry_pause(retry, retry->until_ms);

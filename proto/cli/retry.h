@@ -17,7 +17,8 @@
  * and skip the job, so this host must be the one that runs it. Two rules ensure that:
  *
  *   - A refusal counts only if `inspect` confirms a holder or a cooldown. The key might have been
- *     taken by an attempt of this host that the daemon is about to undo.
+ *     taken by an attempt of this host that the daemon is about to undo. After a failure, a holder
+ *     of one of several keys counts only if it stays.
  *   - A request without a reply is not withdrawn before the time is over. The daemon might have
  *     granted it, and releasing that lock would begin the cooldown.
  */
@@ -32,6 +33,7 @@ struct retry {
     int64_t until_ms; /* the last attempt begins at this instant */
     unsigned n_pauses;
     int64_t absent_since_ms;    /* the first failure to connect in a row; 0: none */
+    int64_t refused_since_ms;   /* the first refusal of several keys since `failure`; 0: none */
     bool has_lost_daemon;       /* a connection has broken; the caller can set it, too */
     struct rlock_error failure; /* the last temporary error of a request; code 0: none */
 };

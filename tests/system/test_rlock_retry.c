@@ -305,6 +305,23 @@ START_TEST(test_refusal_without_a_holder)
 }
 END_TEST
 
+/* Another host might hold the first key only until it is refused the second one, which the
+ * unanswered attempt of this host has locked. A holder that stays is no such host. */
+START_TEST(test_holder_of_one_key_counts_if_it_stays)
+{
+    start(commands[_i], "-n --at-least 1h -Kj");
+    fake_daemon_reply(&fake, hear_first_request(), DOWN);
+    go(PAUSE_MS_MAX);
+    fake_daemon_reply(&fake, hear_next_request(), HELD);
+    fake_daemon_reply(&fake, hear("inspect"), STATE("elsewhere", ""));
+    go(PAUSE_MS_MAX + 3000);
+    fake_daemon_reply(&fake, hear_next_request(), HELD);
+    fake_daemon_reply(&fake, hear("inspect"), STATE("elsewhere", ""));
+    fake_daemon_reply(&fake, hear("inspect"), STATE("elsewhere", ""));
+    expect_end("rlock: cannot acquire \"k\": ", CONFLICT);
+}
+END_TEST
+
 /* --- a daemon that dies in the middle of a request -------------------------------------------- */
 
 /* The request keeps its id, so that the next daemon repeats a grant that it finds in the
@@ -420,6 +437,7 @@ Suite *test_rlock_retry_suite(void)
     tcase_add_loop_test(tcase, test_path_that_cannot_be_a_socket, 0, n);
     tcase_add_loop_test(tcase, test_signal_before_the_daemon_has_replied, 0, 2);
     tcase_add_loop_test(tcase, test_holder_ends_the_wait, 0, n * COUNT(holders));
+    tcase_add_loop_test(tcase, test_holder_of_one_key_counts_if_it_stays, 0, COUNT(commands));
     tcase_add_loop_test(tcase, test_refusal_without_a_holder, 0, n * COUNT(no_holders));
     tcase_add_test(tcase, test_request_outlasts_a_long_restart);
     tcase_add_loop_test(tcase, test_own_grant_is_no_holder, 0, 3 * n);

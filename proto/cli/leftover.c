@@ -51,15 +51,14 @@ static bool leftover_shares_pids(struct rlock_client *client)
            daemon.pid > 0;
 }
 
-void leftover_report(const struct lock_holder *holder, pid_t pid)
+void leftover_report(struct lock_holder *holder, pid_t pid)
 {
-    int64_t id;
-    if (!holder->is_connected || holder->away_at_ms != 0) {
+    if (!holder->is_connected || holder->away_at_ms != 0 || holder->is_leftover_refused) {
         return;
     }
     json_t *params = json_pack("{s:o}", "leftover_command", leftover_pack_command(pid));
     if (leftover_shares_pids(holder->client)) {
         json_object_set_new(params, "leftover_pid", json_integer(pid));
     }
-    query_start(holder->client, "hello", params, &id); /* daemons before 0.4.0 refuse it */
+    query_start(holder->client, "hello", params, &holder->leftover_id);
 }

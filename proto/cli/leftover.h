@@ -15,4 +15,4 @@
 void leftover_warn(const struct lock_holder *holder, pid_t pid);
 /* Reports the process to the daemon, which shows it with the holder. The daemon forgets the report
  * when it restarts or is replaced, so the caller repeats it. */
-void leftover_report(const struct lock_holder *holder, pid_t pid);
+void leftover_report(struct lock_holder *holder, pid_t pid);

@@ -68,20 +68,22 @@ struct lock_holder {
     bool is_lost_early;
     bool is_wanted; /* others have begun to wait; the caller clears it */
 
-    size_t asked_key;        /* while waiting: the number of the key that `inspect` asks about */
-    int64_t inspect_id;      /* the `inspect` or `ping` in flight; 0: none */
-    int64_t inspect_at_ms;   /* when it was sent, or when the next one is due */
-    int64_t inspected_at_ms; /* when the last one with a reply was sent */
-    int64_t ping_id;         /* while waiting: a further `ping` in flight; 0: none */
-    bool has_returned;       /* set after a reconnect; the caller clears it */
-    int64_t away_at_ms;      /* when the connection broke; 0: connected */
-    int64_t ping_at_ms;      /* when the reply to ping_id, or the next ping, is due */
-    bool is_returning;       /* the unlock has no reply yet */
-    bool is_released;        /* the daemon has accepted the unlock */
-    pid_t pid;               /* under which the daemon knows this process */
-    bool is_nested;          /* a process around this one holds the lock and waits for this one */
-    char *shown_holder;      /* the holder as printed last; NULL: none yet */
-    int64_t shown_at_ms;     /* when shown_holder was printed */
+    size_t asked_key;         /* while waiting: the number of the key that `inspect` asks about */
+    int64_t inspect_id;       /* the `inspect` or `ping` in flight; 0: none */
+    int64_t inspect_at_ms;    /* when it was sent, or when the next one is due */
+    int64_t inspected_at_ms;  /* when the last one with a reply was sent */
+    int64_t ping_id;          /* while waiting: a further `ping` in flight; 0: none */
+    int64_t leftover_id;      /* the last call of leftover_report(); 0: none */
+    bool is_leftover_refused; /* by a daemon before 0.4.0 */
+    bool has_returned;        /* set after a reconnect; the caller clears it */
+    int64_t away_at_ms;       /* when the connection broke; 0: connected */
+    int64_t ping_at_ms;       /* when the reply to ping_id, or the next ping, is due */
+    bool is_returning;        /* the unlock has no reply yet */
+    bool is_released;         /* the daemon has accepted the unlock */
+    pid_t pid;                /* under which the daemon knows this process */
+    bool is_nested;           /* a process around this one holds the lock and waits for this one */
+    char *shown_holder;       /* the holder as printed last; NULL: none yet */
+    int64_t shown_at_ms;      /* when shown_holder was printed */
 };
 
 /* Connects, and takes over the signals. Returns 0, or an exit status after a message. The caller

@@ -22,6 +22,7 @@
 #include "proto/cli/max_hold.h"
 #include "proto/cli/nested.h"
 #include "proto/cli/parent.h"
+#include "proto/cli/proc.h"
 #include "proto/cli/run_end.h"
 #include "proto/cli/terminal.h"
 #include "proto/cli/text.h"
@@ -51,6 +52,7 @@ struct run {
     sigset_t forwarded;  /* the signals that were forwarded to the running command, or typed */
     int64_t ended_at_ms; /* when the command ended; or CLOCK_NEVER_MS */
     bool has_leftovers;  /* the command has ended, but other processes of the job still run */
+    pid_t named_pid;     /* the one of them that the last look has reported; 0: none */
     int64_t look_at_ms;  /* when to look at these processes again */
     bool is_released;    /* the parent was told to end */
     bool must_continue;  /* the command was stopped, and is to go on */
@@ -93,13 +95,17 @@ static void run_look_at_leftovers(struct run *run)
 {
     enum descendants_scope scope = child_scope(&run->child);
     int64_t now_ms = clock_now_ms();
+    /* A server can leave many orphans, and each of them sends SIGCHLD. */
+    if (now_ms < run->look_at_ms && proc_parent(run->named_pid) == getpid()) {
+        return;
+    }
     int64_t pause_ms = clock_later(now_ms - run->ended_at_ms, RUN_LINGER_MS / 2);
     run->look_at_ms = now_ms + clock_earlier(pause_ms, RUN_LOOK_MS_MAX);
     run->has_leftovers =
         run->child.has_heirs && (scope == DESCENDANTS_ALL || !descendants_are_agents());
-    pid_t pid = run->has_leftovers && run->is_released ? descendants_find_child(scope) : 0;
-    if (pid > 0) {
-        leftover_report(&run->holder, pid);
+    run->named_pid = run->has_leftovers && run->is_released ? descendants_find_child(scope) : 0;
+    if (run->named_pid > 0) {
+        leftover_report(&run->holder, run->named_pid);
     }
 }
 

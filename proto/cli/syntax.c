@@ -437,6 +437,7 @@ static const struct syntax_command command_run = {
         {"75", "the lock was lost, or the time of --max-hold has passed"}, STATUS_NO_PROGRAM),
     .examples = {{"In the crontab of every host: one host runs the job, the others skip it.\n"
                   "Use an --at-least time shorter than the period, to allow for late clocks.\n"
+                  "With it, -n waits up to a minute for Redis or the daemon.\n"
                   "--max-hold ends a job that hangs, which would block all later runs.",
                   "0 3 * * *  rlock run -n -E 0 --at-least 1h --max-hold 6h nightly -- backup\n"},
                  {"One deploy at a time. -o releases the lock when ./deploy exits, so that a\n"
@@ -466,7 +467,8 @@ static const struct syntax_command command_hold = {
                          {"75", "the lock was lost"}),
     .examples = {{"Block all deploys until you press Ctrl-C.",
                   "rlock hold --note 'database maintenance' deploy/web\n"},
-                 {"Hold a lock across several commands of a Bash script.",
+                 {"Hold a lock in a Bash script. If the script is killed, the lock is released\n"
+                  "while its current step still runs; \"rlock run\" prevents that.",
                   "coproc rlock hold --stdin -w 1m stock\n"
                   "read -r key fence <&\"${COPROC[0]}\" || exit\n"
                   "./count-stock && ./reorder\n"

@@ -158,6 +158,7 @@ struct parent_wait {
     int relay_fd;        /* -1: there is no relay */
     bool is_running;     /* the command has started */
     bool is_interrupted; /* Ctrl-C was typed */
+    sigset_t kept_keys;  /* the signals of keys that were typed at a prompt of the command */
     /* For each signal: until when it counts as the echo of one that the parent has repeated. */
     int64_t echo_until_ms[NSIG];
     /* For each signal: how often it was sent to the parent, minus how often to the guard. */
@@ -284,18 +285,32 @@ static void parent_share_terminal(struct parent_wait *state, pid_t group)
     run_pipe_open_gate(&state->parent->pipe);
 }
 
+static void parent_repeat_key(struct parent_wait *state, int signo)
+{
+    terminal_repeat(signo);
+    state->echo_until_ms[signo] = clock_now_ms() + PARENT_ECHO_MS;
+    if (sigismember(&state->signals->taken, signo) == 1) {
+        state->is_interrupted |= signo == SIGINT;
+        run_pipe_pass(&state->parent->pipe, RUN_PIPE_TYPED + signo);
+    }
+}
+
 /* Handles the signals that the terminal has sent to the command's group. */
 static void parent_take_keys(struct parent_wait *state)
 {
+    /* One of these has an event once the command has ended. */
+    struct pollfd ends[] = {{.fd = state->parent->pipe.fd, .events = POLLIN},
+                            {.fd = state->relay_fd}};
     int signo;
     while (state->relay_fd >= 0 && (signo = terminal_relay_next(state->relay_fd)) != 0) {
-        if (!terminal_repeat(state->terminal, signo)) {
+        /* Ctrl-C at the prompt of an interactive shell only clears the line. */
+        if (signals_is_stop(signo) && shell_job_is_interactive_shell(state->terminal->group)) {
             continue;
         }
-        state->echo_until_ms[signo] = clock_now_ms() + PARENT_ECHO_MS;
-        if (sigismember(&state->signals->taken, signo) == 1) {
-            state->is_interrupted |= signo == SIGINT;
-            run_pipe_pass(&state->parent->pipe, RUN_PIPE_TYPED + signo);
+        if (signals_is_stop(signo) && terminal_is_at_prompt(state->terminal, ends, 2)) {
+            sigaddset(&state->kept_keys, signo);
+        } else {
+            parent_repeat_key(state, signo);
         }
     }
 }
@@ -318,6 +333,21 @@ static void parent_reclaim_terminal(struct parent_wait *state)
     state->terminal->group = 0;
 }
 
+static void parent_settle_stop(struct parent_wait *state, int signo)
+{
+    switch (terminal_settle_stop(state->terminal, signo)) {
+    case TERMINAL_STOP_STAYS:
+        break;
+    case TERMINAL_STOP_ENDS:
+        parent_continue_command(state);
+        break;
+    case TERMINAL_STOP_ORPHANED:
+        parent_stop_relay(state); /* it would keep the command's group from being orphaned */
+        run_pipe_pass(&state->parent->pipe, RUN_PIPE_ORPHANED);
+        break;
+    }
+}
+
 /* ---- the parent's loop ---- */
 
 static void parent_take_word(struct parent_wait *state, enum run_pipe_word word, int value)
@@ -330,12 +360,13 @@ static void parent_take_word(struct parent_wait *state, enum run_pipe_word word,
         state->is_running = true;
         break;
     case RUN_PIPE_STOPPED:
-        if (terminal_settle_stop(state->terminal, value)) {
-            parent_continue_command(state);
-        }
+        parent_settle_stop(state, value);
         break;
     case RUN_PIPE_EXITED:
         parent_reclaim_terminal(state);
+        if (value > 128 && sigismember(&state->kept_keys, value - 128) == 1) {
+            parent_repeat_key(state, value - 128); /* the command has died of the key after all */
+        }
         run_pipe_pass(&state->parent->pipe, RUN_PIPE_ALL_TYPED);
         break;
     case RUN_PIPE_TOLD:
@@ -400,6 +431,7 @@ int parent_wait(struct parent *parent, struct signals *signals)
                                 .relay_fd = -1,
                                 .pass_at_ms = CLOCK_NEVER_MS,
                                 .status = -1};
+    sigemptyset(&state.kept_keys);
     parent_reap(); /* others may have ended while rlock waited for the lock */
     while (state.status < 0) {
         struct pollfd fds[] = {{.fd = signals->fd, .events = POLLIN},

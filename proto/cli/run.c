@@ -129,7 +129,8 @@ static void run_look_at_child(struct run *run)
         return;
     }
     if (!had_ended && run->parent.pipe.gate_fd >= 0) {
-        run_pipe_say(&run->parent.pipe, RUN_PIPE_EXITED, 0); /* a typed key might be in flight */
+        /* A typed key might be in flight. */
+        run_pipe_say(&run->parent.pipe, RUN_PIPE_EXITED, child_exit_status(&run->child));
     } else if (!had_ended) {
         run_note_end(run);
     }
@@ -165,6 +166,17 @@ static void run_forward(struct run *run, int signo)
     }
 }
 
+/* Sends HUP and CONT, as the kernel does for a stopped group that is orphaned. When the keeper has
+ * left the session, the command's group is orphaned, too: if it survives, it gets EIO from the
+ * terminal instead of another stop. setsid() succeeds only once. */
+static void run_orphan(struct run *run)
+{
+    if (!run->child.has_ended && setsid() > 0) {
+        run_forward(run, SIGHUP);
+        run->must_continue = true;
+    }
+}
+
 static void run_take_signal(struct run *run, int signo)
 {
     if (signo == SIGKILL) {
@@ -173,6 +185,8 @@ static void run_take_signal(struct run *run, int signo)
         run->must_continue = !run->child.has_ended;
     } else if (signo == RUN_PIPE_ALL_TYPED) {
         run_note_end(run);
+    } else if (signo == RUN_PIPE_ORPHANED) {
+        run_orphan(run);
     } else if (signo > RUN_PIPE_TYPED) {
         sigaddset(&run->forwarded, signo - RUN_PIPE_TYPED);
     } else {

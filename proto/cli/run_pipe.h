@@ -15,7 +15,7 @@ struct run_pipe {
 enum run_pipe_word {
     RUN_PIPE_RUNS = 1, /* the command has a process, with that pid */
     RUN_PIPE_STOPPED,  /* that signal has stopped the command; SIGCONT continues it */
-    RUN_PIPE_EXITED,   /* the command has ended; only on a terminal, see RUN_PIPE_ALL_TYPED */
+    RUN_PIPE_EXITED,   /* the command has ended, with that status; only on a terminal */
     RUN_PIPE_TOLD,     /* the guard was sent that signal */
     RUN_PIPE_ENDS,     /* all three processes end, with that status */
     RUN_PIPE_LEAVES,   /* only the parent ends, as background processes are left */
@@ -25,6 +25,8 @@ enum run_pipe_word {
 enum {
     /* The reply to RUN_PIPE_EXITED: all signals that the command has received are reported. */
     RUN_PIPE_ALL_TYPED = 1000,
+    /* A reply to RUN_PIPE_STOPPED: the command waits for a terminal that it can never get. */
+    RUN_PIPE_ORPHANED,
     /* Plus a signal number: the terminal has sent that signal to the command's group. */
     RUN_PIPE_TYPED = 2000,
 };

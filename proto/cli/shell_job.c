@@ -51,6 +51,7 @@ struct shell_job_process {
     pid_t pid, parent, group, session;
     char name[PROC_NAME_CAP];
     char state;
+    bool blocks_sigint;
     unsigned long ticks; /* the processor time that it has used */
 };
 
@@ -69,8 +70,8 @@ struct shell_job {
 static bool shell_job_look(pid_t pid, struct shell_job_process *ret)
 {
     /* the fields of proc_pid_stat(5) */
-    enum { PPID = 4, PGRP = 5, SESSION = 6, UTIME = 14, STIME = 15 };
-    unsigned long fields[STIME + 1];
+    enum { PPID = 4, PGRP = 5, SESSION = 6, UTIME = 14, STIME = 15, BLOCKED = 32 };
+    unsigned long fields[BLOCKED + 1];
     char text[1024];
     (void)proc_read(pid, "stat", text, sizeof(text));
     char *name = strchr(text, '('), *name_end = strrchr(text, ')');
@@ -78,7 +79,7 @@ static bool shell_job_look(pid_t pid, struct shell_job_process *ret)
         return false;
     }
     char *at = name_end + strlen(") S");
-    for (int i = PPID; i <= STIME; i++) {
+    for (int i = PPID; i <= BLOCKED; i++) {
         fields[i] = strtoul(at, &at, 10);
     }
     *ret = (struct shell_job_process){.pid = pid,
@@ -86,6 +87,7 @@ static bool shell_job_look(pid_t pid, struct shell_job_process *ret)
                                       .group = (pid_t)fields[PGRP],
                                       .session = (pid_t)fields[SESSION],
                                       .state = name_end[strlen(") ")],
+                                      .blocks_sigint = (fields[BLOCKED] >> (SIGINT - 1) & 1) != 0,
                                       .ticks = fields[UTIME] + fields[STIME]};
     snprintf(ret->name, sizeof(ret->name), "%.*s", (int)(name_end - name - 1), name + 1);
     return true;
@@ -164,16 +166,18 @@ static bool shell_job_is_harmless_caller(const struct shell_job *job,
     if (kill(caller->pid, 0) != 0 && strcmp(caller->name, "sudo") != 0) {
         return false;
     }
+    /* A caller that reads the output might prompt after any line, as with < <(rlock run ...).
+     * Only Bash shows that it waits for all of it: it blocks INT during $(rlock run ...). */
+    if (shell_job_sleeps_in(caller, "pipe_read") ||
+        proc_has_other_end(caller->pid, getpid(), STDOUT_FILENO)) {
+        return caller->blocks_sigint && !job->is_raw;
+    }
     if (shell_job_waits_for_child(caller)) {
         return true;
     }
     /* An editor or a menu that runs rlock goes on reading keys. */
     if (job->is_raw) {
         return false;
-    }
-    /* It collects the output, as in $(rlock run ...). */
-    if (shell_job_sleeps_in(caller, "pipe_read")) {
-        return true;
     }
     /* A wrapper with an event loop passes on its input. It neither reads the terminal itself
      * (wait_woken) nor passes the time until its next step. */
@@ -308,6 +312,29 @@ bool shell_job_has_calling_bash(void)
         }
     }
     return false;
+}
+
+/* Whether the parent of this member of the group is a shell that can continue it. */
+static bool shell_job_has_controller(pid_t pid)
+{
+    pid_t parent = proc_parent(pid);
+    if (parent == 0) {
+        return getpgid(pid) >= 0; /* the parent is hidden, unless the process has just ended */
+    }
+    return getpgid(parent) != getpgrp() && getsid(parent) == getsid(0);
+}
+
+bool shell_job_is_orphaned(void)
+{
+    DIR *dir = opendir("/proc");
+    pid_t pid = getpid();
+    if (dir != NULL) {
+        while (pid != 0 && !shell_job_has_controller(pid)) {
+            pid = shell_job_next(dir, getpgrp());
+        }
+        closedir(dir);
+    }
+    return pid == 0;
 }
 
 bool shell_job_has_started(pid_t pid)

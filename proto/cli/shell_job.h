@@ -16,6 +16,8 @@ bool shell_job_needs_terminal(int terminal_fd);
 
 /* Whether a Bash in this group has started rlock, directly or through wrappers. */
 bool shell_job_has_calling_bash(void);
+/* Whether this group is orphaned: no shell can continue it. False in case of doubt. */
+bool shell_job_is_orphaned(void);
 /* Whether the process descends from one in this group. */
 bool shell_job_has_started(pid_t pid);
 /* The relay of an rlock whose command has that process group; 0: none. */

@@ -30,7 +30,8 @@ void signals_take(struct signals *signals);
 /* The same for the other signals that would end rlock, such as USR1, ALRM and the real-time
  * signals. Signals for a fault of rlock itself, such as SEGV, keep their default action. */
 void signals_take_others(struct signals *signals);
-/* The same for TSTP, CONT and WINCH, which matter once a command runs. */
+/* The same for TSTP, CONT and WINCH, which matter once a command runs. CONT is taken even if it was
+ * ignored, because it continues a process all the same. */
 void signals_take_terminal(struct signals *signals);
 /* The same for TTIN and TTOU, with which the kernel stops a group that uses the terminal in the
  * background. */

@@ -8,13 +8,15 @@
  * The command has a process group of its own, and only one group can be in the foreground. Programs
  * such as Ansible do not prompt in the background, so the terminal is lent to the command whenever
  * the job is in the foreground. The relay then reports keys such as Ctrl-C, which rlock repeats for
- * its own group, so that they still reach a calling script.
+ * its own group, so that they still reach a calling script. A key that is typed at the prompt of an
+ * interactive program is left to that program.
  *
  * If another process of the job might use the terminal, as a pager does, the terminal stays with
  * rlock's group, and rlock forwards the keys. It is then lent only when the kernel has stopped the
  * command for using it.
  */
 
+#include <poll.h>
 #include <stdbool.h>
 #include <sys/types.h>
 
@@ -42,16 +44,23 @@ void terminal_offer(struct terminal *terminal);
 bool terminal_awaits_foreground(const struct terminal *terminal);
 void terminal_take_back(struct terminal *terminal);
 
-/* Handles a stop of the command by that signal. True: the command must be continued at once.
- * Otherwise the shell or another process continues it; if it is the shell, this process has been
+enum terminal_stop {
+    TERMINAL_STOP_STAYS = 0, /* the shell or another process continues the command */
+    TERMINAL_STOP_ENDS,      /* the command must be continued at once */
+    TERMINAL_STOP_ORPHANED,  /* the command waits for a terminal that the job can never get */
+};
+
+/* Handles a stop of the command by that signal. Under a shell with job control, this process is
  * stopped and continued meanwhile. */
-bool terminal_settle_stop(struct terminal *terminal, int signo);
+enum terminal_stop terminal_settle_stop(struct terminal *terminal, int signo);
 /* Handles TTIN or TTOU for rlock's own group: another process of the job wants the terminal. */
 void terminal_settle_claim(struct terminal *terminal, int signo);
 
-/* Repeats a signal that the relay has reported for rlock's own group, including this process.
- * False: the signal concerns only the command, and was not repeated. */
-bool terminal_repeat(const struct terminal *terminal, int signo);
+/* Whether a key that was just typed went to a program that reads single keys, such as a pager. It
+ * waits briefly for such a program's prompt, but not beyond an event on one of `fds`. */
+bool terminal_is_at_prompt(const struct terminal *terminal, struct pollfd *fds, nfds_t n_fds);
+/* Repeats a signal that the relay has reported for rlock's own group, including this process. */
+void terminal_repeat(int signo);
 
 /* For an rlock that would exit with that status after a typed Ctrl-C. Ends this process by SIGINT
  * if the command has failed, and a calling shell would otherwise go on with its script or loop. */

@@ -40,6 +40,10 @@ Suite *test_rlock_job_control_suite(void);
 #define INTERRUPTS "<running.", CTRL_C, "=130"
 #define SUSPENDS "<running.", SUSPEND, ">touch go; fg\n", ANSWER, "=0"
 
+/* rlock handles signals in order, so it has judged the key when the new size reaches its group. */
+#define GO_ON_RESIZE "bash -c \"trap \\>go WINCH; . work\" >/dev/null & await started; "
+#define KEEPS_KEY "<running.", CTRL_C, "<interrupted.", RESIZE
+
 #define JOB_N(rows) ((int)(sizeof(rows) / sizeof((rows)[0])))
 
 struct job_row {
@@ -64,7 +68,7 @@ static const struct job_row job_rows[] = {
     {"rlock sandbox -- $L ask", {ASKS}},
     {"sh -c 'sleep 600 & $L ask && kill $!'", {ASKS}},
     {"echo \"$($L ask)\"", {ASKS}},
-    {"sh -c 'a=$($L ask) && echo \"$a\"'", {ASKS}},
+    {"bash -c 'a=$($L ask) && echo \"$a\"'", {ASKS}},
 
     /* The same with redirections and filters. */
     {"$L ask >log 2>&1 && cat log", {ASKS}},
@@ -79,6 +83,7 @@ static const struct job_row job_rows[] = {
 
     /* A prompt that relies on the kernel's stops, and an editor. */
     {"$L prompt", {ASKS}},
+    {"sh -c 'a=$($L prompt) && echo \"$a\"'", {ASKS}},
     {"sh -c '$L prompt | sh -c \"while read -r a; do echo \\$a; done\"'", {ASKS}},
     {"$L nano -t text && cat text",
      {"<Exit", ">edi", "<edi", ">ted.", CTRL_X, "<edited.\r\n", "=0"}},
@@ -99,6 +104,11 @@ static const struct job_row job_rows[] = {
     {"make -s -j2 -f <(printf 'a: b c\\nb:; $L work\\nc:; await started; prompt; >go')", {ASKS}},
     {"printf '%s\\n' \"$L work\" \"await started; $M prompt; >go\" | xargs -P2 -I@ sh -c @",
      {ASKS}},
+    /* A script prompts while it reads the command's output. */
+    {"bash -c 'while read -r a; do prompt; >go; done < <($L work)'", {ASKS}},
+    {"bash -c 'while read -r -u 3 a; do prompt; >go; done 3< <($L work | cat)'", {ASKS}},
+    {"while read -r a; do . prompt; >go; done < <($L work)", {ASKS}},
+    {"bash -c '{ sed q; prompt; >go; } < <($L work)'", {ASKS}},
     /* The first command still has the terminal when the second one prompts. */
     {"sh -c '$L sh -c \"prompt; work\" & await started; $M prompt; >go; wait'",
      {ANSWER, ANSWER, "=0"}},
@@ -116,6 +126,8 @@ static const struct job_row job_rows[] = {
     {"bash -c 'for i in 1 2; do $L work | tee log; done'", {INTERRUPTS}},
     {"bash -c 'for i in 1 2; do $L work | while read -r a; do echo $a; done; done'", {INTERRUPTS}},
     {"sh -c 'for i in 1 2; do $L work; done'", {"<running.", CTRL_BACKSLASH, "=131"}},
+    {"sh -c 'for i in 1 2; do $L sh -c \"stty -icanon; exec work\"; done'", {INTERRUPTS}},
+    {"bash -c 'for i in 1 2; do $L $M sh -c \"stty -icanon; exec work 130\"; done'", {INTERRUPTS}},
 
     /* Ctrl-Z, bg and fg. */
     {"$L bash -c 'work; ask'", {SUSPENDS}},
@@ -127,6 +139,11 @@ static const struct job_row job_rows[] = {
     {"$L lines | less",
      {"<line 20", SUSPEND, ">fg\n", "<| less", "<line 20", ">40g", "<line 60", ">q", "=0"}},
     {"$L ask & wait $!", {"<in the background", "=1"}},
+
+    /* No shell can continue an orphaned job, so it must not wait for the terminal. */
+    {"( (await go; $L prompt; >ended) & ); >go; await ended", {"<question? ", "=0"}},
+    {"( (await go; $L $M prompt; >ended) & ); >go; await ended", {"<question? ", "=0"}},
+    {"(trap '' HUP; (await go; $L prompt; >ended) & ); >go; await ended", {"<question? ", "=0"}},
 
     /* The caller gets the terminal back. */
     {"sh -c '$L true; ask'", {ASKS}},
@@ -169,6 +186,14 @@ static const struct job_row job_own_rows[] = {
      * order, so it has dealt with the key when the new window size has reached its group. */
     {"bash -c '(trap \"echo \\$L\" WINCH; . work) & await started; PS1=$0 $L sh -i; >go' in''ner:",
      {"<inner:", CTRL_C, "<inner:", RESIZE, "<rlock run k", ">exit\n", "=0"}},
+    /* So does a program that reads single keys: the caller and a server survive. */
+    {"sh -c '" GO_ON_RESIZE "$L keys; ask'", {KEEPS_KEY, ASKS}},
+    {"sh -c '" GO_ON_RESIZE "$L keys readline; ask'", {KEEPS_KEY, ASKS}},
+    {"bash -c '" GO_ON_RESIZE "$L bash -c \"keys; (await stop; >alive) & exit 3\"; exit'",
+     {KEEPS_KEY, "=3", ">rlock run -n k true || { >stop; await alive; echo $?.; }\n", "<0.", "=0"}},
+    /* A script sees that the lock was lost, even after Ctrl-C. */
+    {"bash -c '$L sh -c \"trap \\\"kill -KILL \\$PPID\\\" INT; work 0; await go\"; echo \"[$?]\"'",
+     {"<running.", CTRL_C, "<[75]", "=0"}},
     /* After fg, the command gets SIGCONT once. */
     {"$L count CONT", {"<running.", SUSPEND, ">fg\n", "<signals: 1.", "=0"}},
     /* Ctrl-C during the wait for the lock. */

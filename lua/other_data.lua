@@ -1,8 +1,9 @@
 -- SPDX-License-Identifier: MIT
 -- SPDX-FileCopyrightText: The rlockd authors
 --
--- other_data: returns 1 if the database has keys that rlockd did not write, and 0 if none was
--- found. It changes nothing, and its cost does not depend on the size of the database.
+-- other_data: returns 1 if the database has keys that rlockd did not write, 0 if it has none, and
+-- nil if the script could not examine every key. It changes nothing, and its cost does not depend
+-- on the size of the database.
 --
 -- The script is only for `rlock doctor`, so it is sent with EVAL each time. It skips any test for
 -- which the daemon's user lacks a permission. Unlike the other scripts, it reads keys that its
@@ -12,6 +13,7 @@
 
 local DATABASE = ARGV[1]
 
+local OTHER_DATA, NO_OTHER_DATA, UNKNOWN = 1, 0, false -- Redis replies nil for false
 local SAMPLE_SIZE = 50
 local PERMANENT_KEYS = {'rlockd:fence', 'rlockd:history', 'rlockd:hosts'}
 
@@ -53,32 +55,43 @@ local function has_permanent_keys()
 end
 
 -- Reads only the beginning of a string, because an application's value can be huge.
-local function is_other_data(key)
+local function examine_key(key)
     if begins(key, OWN_PREFIX) then
-        return false
+        return NO_OTHER_DATA
     end
     local key_type = try('TYPE', key)
-    if not key_type or key_type.ok == 'none' then
-        return false
+    if not key_type then
+        return UNKNOWN
+    elseif key_type.ok == 'none' then
+        return NO_OTHER_DATA
     elseif key_type.ok ~= 'string' then
-        return true
+        return OTHER_DATA
     end
     local text = try('GETRANGE', key, '0', tostring(VALUE_LEN))
-    return text ~= nil and not begins(text, OWN_PREFIX) and not is_value(text)
+    if not text then
+        return UNKNOWN
+    end
+    return (begins(text, OWN_PREFIX) or is_value(text)) and NO_OTHER_DATA or OTHER_DATA
 end
 
 -- Finds data that expires, such as a cache. The permissions in the manual do not include SCAN.
-local function has_other_keys_in_sample()
+local function examine_sample()
     local page = try('SCAN', '0', 'COUNT', tostring(SAMPLE_SIZE))
-    for _, key in ipairs(page and page[2] or {}) do
-        if is_other_data(key) then
-            return true
-        end
+    if not page then
+        return UNKNOWN
     end
-    return false
+    local is_complete = page[1] == '0'
+    for _, key in ipairs(page[2]) do
+        local result = examine_key(key)
+        if result == OTHER_DATA then
+            return OTHER_DATA
+        end
+        is_complete = is_complete and result ~= UNKNOWN
+    end
+    return is_complete and NO_OTHER_DATA or UNKNOWN
 end
 
-if has_permanent_keys() or has_other_keys_in_sample() then
-    return 1
+if has_permanent_keys() then
+    return OTHER_DATA
 end
-return 0
+return examine_sample()

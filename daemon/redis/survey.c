@@ -27,7 +27,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A Redis with more keys might be a cache whose entries the script other_data cannot examine. */
+/* A Redis with more keys might be a cache, and the script other_data examines only a sample. */
 enum { SURVEY_FEW_KEYS = 20 };
 
 /* A survey under way. */
@@ -197,6 +197,8 @@ static void survey_take_permissions(const struct survey_call *call, const struct
     if (value->kind == RESP_TEXT && value->len < sizeof(master->lacks)) {
         master->knows_permissions = true;
         memcpy(master->lacks, value->text, value->len + 1);
+    } else if (value->kind == RESP_ERROR && resp_begins(value->text, "NOPERM ")) {
+        survey_keep_refusal(master, value);
     }
 }
 

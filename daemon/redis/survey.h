@@ -37,7 +37,7 @@ struct survey_master {
     bool is_sharded;                   /* several servers share this address */
     bool refuses_wait;                 /* it has a replica, but does not allow WAIT */
     bool has_other_data; /* no prefix is set, and the database has keys that are not rlockd's */
-    bool has_only_locks; /* it evicts keys, and shows no sign of another program's data */
+    bool has_only_locks; /* it evicts keys, and a check of every key found no other data */
     /* The missing permissions, as lua/permissions.lua names them, if it could check them. */
     bool knows_permissions;
     char lacks[SURVEY_LACKS_CAP];

@@ -15,6 +15,7 @@
 #include "proto/cli/doctor_causes.h"
 #include "proto/cli/doctor_facts.h"
 #include "proto/cli/doctor_hosts.h"
+#include "proto/cli/doctor_permissions.h"
 #include "proto/cli/doctor_redis.h"
 #include "proto/cli/no_daemon.h"
 #include "proto/cli/query.h"
@@ -63,7 +64,8 @@ static void doctor_judge_journal(struct doctor *doctor)
 
 /* --- new locks -------------------------------------------------------------------------------- */
 
-/* No lock is attempted while Redis rejects the roll call, so that request only times out. */
+/* No lock is attempted while Redis rejects the roll call, so that request only times out. Not
+ * every roll call uses every command, so the latest one might have succeeded. */
 static void doctor_report_lock_failure(struct doctor *doctor, const char *error)
 {
     const json_t *master;
@@ -73,8 +75,27 @@ static void doctor_report_lock_failure(struct doctor *doctor, const char *error)
             break;
         }
     }
+    if (strstr(error, "no answer from Redis in time") != NULL &&
+        doctor_permissions_lacks_essential(doctor)) {
+        doctor_problem(doctor, "lock_failed", "no lock can be acquired: Redis denies a command");
+        doctor_permissions_advise(doctor, NULL, "");
+        return;
+    }
     doctor_problem(doctor, "lock_failed", "no lock can be acquired: %s", error);
     doctor_causes_advise(doctor, master, error);
+}
+
+/* An error of Redis is no failure of the daemon. */
+static int doctor_try_unlock(struct query *query, struct doctor *doctor)
+{
+    int code = query_ask(query, "unlock", "rlock-doctor");
+    const char *error = query->error.last_error;
+    if (code <= 0 || error[0] == '\0') {
+        return code;
+    }
+    doctor_problem(doctor, "lock_failed", "a lock cannot be released: %s", error);
+    doctor_causes_advise(doctor, NULL, error);
+    return 0;
 }
 
 /* Acquires and releases a lock. If the rules of [acl] deny this user the key, the test has no
@@ -85,7 +106,7 @@ static int doctor_try_lock(struct query *query, struct doctor *doctor)
         query, "lock", json_pack("{s:s, s:i}", "key", "rlock-doctor", "wait_ms", DOCTOR_LOCK_MS));
     const struct rlock_error error = query->error;
     if (code == 0) {
-        return query_ask(query, "unlock", "rlock-doctor");
+        return doctor_try_unlock(query, doctor);
     }
     if (error.last_error[0] != '\0') {
         doctor_report_lock_failure(doctor, error.last_error);
@@ -131,7 +152,8 @@ static bool doctor_is_early(const json_t *facts, bool is_up)
     const json_t *redis = json_object_get(facts, "redis");
     const json_t *more_masters = json_object_get(facts, "more_masters");
     bool is_early = doctor_has(redis, "is_connecting") || doctor_has(redis, "is_deaf");
-    bool has_error = reply_text(redis, "error")[0] != '\0';
+    bool has_error = reply_text(redis, "error")[0] != '\0' ||
+                     doctor_permissions_is_denial(reply_text(redis, "roll_call_error"));
     for (size_t i = 0; i < json_array_size(more_masters); i++) {
         const json_t *master = json_array_get(more_masters, i);
         is_early |= doctor_has(master, "is_connecting");
@@ -199,10 +221,11 @@ static int doctor_examine(struct query *query, struct doctor *doctor)
         doctor_hosts_judge(doctor);
         doctor_redis_judge_prefix(doctor);
     }
-    if (reply_text(doctor->redis, "error")[0] != '\0') {
-        return 0;
+    if (reply_text(doctor->redis, "error")[0] == '\0') {
+        code = doctor_judge_new_locks(query, doctor);
     }
-    return doctor_judge_new_locks(query, doctor);
+    doctor_permissions_judge_rest(doctor);
+    return code;
 }
 
 /* Reports why the check cannot begin or continue. As text, that is an error message on stderr. */
@@ -275,12 +298,16 @@ static void doctor_print_json(const struct doctor *doctor, int status)
 
 int doctor_command(struct query *query, const struct args *args)
 {
-    struct doctor doctor = {.findings = {.json = args->is_json ? json_array() : NULL}};
+    struct doctor doctor = {
+        .acl_lines = json_object(),
+        .findings = {.json = args->is_json ? json_array() : NULL},
+    };
     int status = doctor_check(query, &doctor);
     if (args->is_json) {
         doctor_print_json(&doctor, status);
     }
     json_decref(doctor.findings.json);
+    json_decref(doctor.acl_lines);
     json_decref(doctor.facts);
     return query_fail(query, status); /* even for 0, so that query_run() prints nothing more */
 }

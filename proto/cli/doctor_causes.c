@@ -166,8 +166,12 @@ static void causes_advise_restart(struct doctor *doctor)
 void doctor_causes_advise_change(struct doctor *doctor, const char *change)
 {
     const char *file = reply_text(doctor->setup, "config_file");
-    doctor_remedy(doctor, "%s (in %s)", change,
-                  file[0] != '\0' ? file : "the daemon's configuration");
+    if (file[0] != '\0') { /* the present setting can be in an earlier file */
+        doctor_remedy(doctor, "%s (put the new setting in %s, where no other file overrides it)",
+                      change, file);
+    } else {
+        doctor_remedy(doctor, "%s (in the daemon's configuration)", change);
+    }
     causes_advise_restart(doctor);
 }
 
@@ -200,12 +204,12 @@ static void causes_advise_password(struct doctor *doctor)
 }
 
 /* Without eviction, a full cache refuses its application's writes. So there is a command only for
- * a Redis that shows no sign of other data. */
+ * a Redis that has no other data. An empty cache has none either, so the line has a condition. */
 void doctor_causes_advise_policy(struct doctor *doctor, const json_t *master)
 {
     const struct shell_line line = remedy_policy(doctor->setup, reply_text(master, "address"));
     if (doctor_has(master, "has_only_locks") && !line.is_cut) {
-        doctor_remedy(doctor, "%s", line.text);
+        doctor_remedy(doctor, "%s  # only if no program uses this Redis as a cache", line.text);
         doctor_remedy(doctor, "as an administrator of Redis (--user NAME --askpass, if it needs a "
                               "login); also on the replicas, and in redis.conf");
     } else {

@@ -13,7 +13,8 @@
 enum { PERMISSIONS_ERROR_CAP = 1100, PERMISSIONS_RULE_CAP = 1024 };
 
 enum permissions_need {
-    PERMISSIONS_ALWAYS,
+    PERMISSIONS_ESSENTIAL, /* locks or messages fail without the command */
+    PERMISSIONS_USEFUL,
     PERMISSIONS_WITH_DATABASE, /* other than 0 */
     PERMISSIONS_WITH_CLUSTER,
 };
@@ -23,35 +24,35 @@ static const struct permissions_command {
     const char *name;
     enum permissions_need need;
 } permissions_commands[] = {
-    {"eval", PERMISSIONS_ALWAYS},
-    {"evalsha", PERMISSIONS_ALWAYS},
-    {"script|load", PERMISSIONS_ALWAYS},
-    {"get", PERMISSIONS_ALWAYS},
-    {"mget", PERMISSIONS_ALWAYS},
-    {"set", PERMISSIONS_ALWAYS},
-    {"del", PERMISSIONS_ALWAYS},
-    {"exists", PERMISSIONS_ALWAYS},
-    {"pttl", PERMISSIONS_ALWAYS},
-    {"type", PERMISSIONS_ALWAYS},
-    {"pexpire", PERMISSIONS_ALWAYS},
-    {"persist", PERMISSIONS_ALWAYS},
-    {"time", PERMISSIONS_ALWAYS},
-    {"zadd", PERMISSIONS_ALWAYS},
-    {"zrem", PERMISSIONS_ALWAYS},
-    {"zrange", PERMISSIONS_ALWAYS},
-    {"zcard", PERMISSIONS_ALWAYS},
-    {"publish", PERMISSIONS_ALWAYS},
-    {"subscribe", PERMISSIONS_ALWAYS},
-    {"ping", PERMISSIONS_ALWAYS},
-    {"info", PERMISSIONS_ALWAYS},
-    {"role", PERMISSIONS_ALWAYS},
+    {"eval", PERMISSIONS_USEFUL},
+    {"evalsha", PERMISSIONS_ESSENTIAL},
+    {"script|load", PERMISSIONS_USEFUL},
+    {"get", PERMISSIONS_ESSENTIAL},
+    {"mget", PERMISSIONS_USEFUL},
+    {"set", PERMISSIONS_ESSENTIAL},
+    {"del", PERMISSIONS_ESSENTIAL},
+    {"exists", PERMISSIONS_USEFUL},
+    {"pttl", PERMISSIONS_ESSENTIAL},
+    {"type", PERMISSIONS_USEFUL},
+    {"pexpire", PERMISSIONS_ESSENTIAL},
+    {"persist", PERMISSIONS_ESSENTIAL},
+    {"time", PERMISSIONS_ESSENTIAL},
+    {"zadd", PERMISSIONS_ESSENTIAL},
+    {"zrem", PERMISSIONS_ESSENTIAL},
+    {"zrange", PERMISSIONS_ESSENTIAL},
+    {"zcard", PERMISSIONS_ESSENTIAL},
+    {"publish", PERMISSIONS_ESSENTIAL},
+    {"subscribe", PERMISSIONS_ESSENTIAL},
+    {"ping", PERMISSIONS_USEFUL},
+    {"info", PERMISSIONS_USEFUL},
+    {"role", PERMISSIONS_USEFUL},
     {"select", PERMISSIONS_WITH_DATABASE},
-    {"pubsub", PERMISSIONS_ALWAYS},
-    {"wait", PERMISSIONS_ALWAYS},
-    {"client|id", PERMISSIONS_ALWAYS},
-    {"client|setname", PERMISSIONS_ALWAYS},
-    {"client|kill", PERMISSIONS_ALWAYS},
-    {"client|tracking", PERMISSIONS_ALWAYS},
+    {"pubsub", PERMISSIONS_USEFUL},
+    {"wait", PERMISSIONS_USEFUL},
+    {"client|id", PERMISSIONS_USEFUL},
+    {"client|setname", PERMISSIONS_USEFUL},
+    {"client|kill", PERMISSIONS_USEFUL},
+    {"client|tracking", PERMISSIONS_USEFUL},
     {"cluster|info", PERMISSIONS_WITH_CLUSTER},
     {"cluster|slots", PERMISSIONS_WITH_CLUSTER},
     {"asking", PERMISSIONS_WITH_CLUSTER},
@@ -265,22 +266,36 @@ static void permissions_add_rules(struct shell_line *line, const struct doctor *
 
 /* --- the remedy ------------------------------------------------------------------------------- */
 
+enum permissions_advice { PERMISSIONS_NO_LINE, PERMISSIONS_LINE_ABOVE, PERMISSIONS_NEW_LINE };
+
 static const char *permissions_user(const json_t *master)
 {
     const char *user = reply_text(master, "user");
     return user[0] != '\0' ? user : "default";
 }
 
-/* Returns whether it has printed a line. */
-static bool permissions_advise_line(struct doctor *doctor, const json_t *master,
-                                    const struct permissions_gaps *gaps)
+/* Remembers the line, and returns whether the text already has it. In JSON, each finding needs its
+ * whole remedy. */
+static bool permissions_note_line(struct doctor *doctor, const char *address, const char *line)
+{
+    bool is_repeated = strcmp(reply_text(doctor->acl_lines, address), line) == 0;
+    (void)json_object_set_new_nocheck(doctor->acl_lines, address, json_string_nocheck(line));
+    return is_repeated && doctor->findings.json == NULL;
+}
+
+static enum permissions_advice permissions_advise_line(struct doctor *doctor, const json_t *master,
+                                                       const struct permissions_gaps *gaps)
 {
     const char *address = reply_text(master, "address");
     const struct shell_line head = remedy_acl(doctor->setup, address, permissions_user(master));
     struct shell_line line = head;
     permissions_add_rules(&line, doctor, gaps);
+    bool is_repeated = permissions_note_line(doctor, address, line.text);
     if (line.len == head.len || line.is_cut) {
-        return false;
+        return PERMISSIONS_NO_LINE;
+    }
+    if (is_repeated) {
+        return PERMISSIONS_LINE_ABOVE;
     }
     doctor_remedy(doctor, "%s", line.text);
     if (address[0] == '\0') {
@@ -291,7 +306,7 @@ static bool permissions_advise_line(struct doctor *doctor, const json_t *master,
         permissions_add_channels(&line);
         doctor_remedy(doctor, "and, unless the user has all channels: %s", line.text);
     }
-    return true;
+    return PERMISSIONS_NEW_LINE;
 }
 
 static void permissions_advise_care(struct doctor *doctor, const char *user)
@@ -313,16 +328,21 @@ void doctor_permissions_advise(struct doctor *doctor, const json_t *master, cons
     const char *user = permissions_user(doctor->redis);
     const json_t *each;
     bool has_line = false;
+    bool has_new_line = false;
     bool needs_all_keys = false;
     for (size_t i = 0; (each = doctor_facts_master(doctor->facts, i)) != NULL; i++) {
         if (master == NULL || each == master) {
             const struct permissions_gaps gaps = permissions_find(doctor, each, error);
-            has_line |= permissions_advise_line(doctor, each, &gaps);
+            enum permissions_advice advice = permissions_advise_line(doctor, each, &gaps);
+            has_line |= advice != PERMISSIONS_NO_LINE;
+            has_new_line |= advice == PERMISSIONS_NEW_LINE;
             needs_all_keys |= gaps.lock_keys && reply_text(doctor->self, "prefix")[0] == '\0';
         }
     }
-    if (has_line) {
+    if (has_new_line) {
         permissions_advise_care(doctor, user);
+    } else if (has_line) {
+        doctor_remedy(doctor, "add the permissions as shown above");
     }
     if (needs_all_keys) {
         doctor_remedy(doctor,
@@ -335,5 +355,66 @@ void doctor_permissions_advise(struct doctor *doctor, const json_t *master, cons
                       "compare the permissions of the Redis user %s with rlockd-operations(7); "
                       "the ACL log of Redis names what was denied",
                       user);
+    }
+}
+
+/* --- permissions that no other finding explains ----------------------------------------------- */
+
+static bool permissions_has_essential_gap(const json_t *master)
+{
+    for (size_t i = 0; i < PERMISSIONS_N_COMMANDS; i++) {
+        if (permissions_commands[i].need == PERMISSIONS_ESSENTIAL &&
+            permissions_has_word(reply_text(master, "lacks"), permissions_commands[i].name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool doctor_permissions_lacks_essential(const struct doctor *doctor)
+{
+    const json_t *master;
+    for (size_t i = 0; (master = doctor_facts_master(doctor->facts, i)) != NULL; i++) {
+        if (permissions_has_essential_gap(master)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Commands that this setup never uses do not count. */
+static bool permissions_has_gap(const struct doctor *doctor, const json_t *master)
+{
+    struct permissions_gaps gaps;
+    permissions_read_check(&gaps, master);
+    permissions_read_errors(&gaps, reply_text(master, "refusals")); /* the check needs EVAL */
+    for (size_t i = 0; i < PERMISSIONS_N_COMMANDS; i++) {
+        if (gaps.commands[i] && permissions_is_needed(doctor, permissions_commands[i].need)) {
+            return true;
+        }
+    }
+    return gaps.own_keys || gaps.lock_keys || gaps.channels;
+}
+
+void doctor_permissions_judge_rest(struct doctor *doctor)
+{
+    const json_t *master;
+    for (size_t i = 0; (master = doctor_facts_master(doctor->facts, i)) != NULL; i++) {
+        const char *address = reply_text(master, "address");
+        if (json_object_get(doctor->acl_lines, address) != NULL ||
+            !permissions_has_gap(doctor, master)) {
+            continue;
+        }
+        if (permissions_has_essential_gap(master)) {
+            doctor_problem(doctor, "redis_denies",
+                           "Redis at %s denies commands that locks or messages between hosts need",
+                           address);
+        } else {
+            findings_add(&doctor->findings, FINDINGS_ADVICE, "missing_permissions",
+                         "Redis at %s denies some of the permissions that rlockd-operations(7) "
+                         "lists for the daemon",
+                         address);
+        }
+        doctor_permissions_advise(doctor, master, "");
     }
 }

@@ -19,3 +19,8 @@ bool doctor_permissions_is_denial(const char *error);
 /* Adds to the remedy of the latest finding how to grant all permissions that are known to be
  * missing. `master` NULL: at every master. */
 void doctor_permissions_advise(struct doctor *doctor, const json_t *master, const char *error);
+/* Whether a master reports a missing command without which locks or messages fail. */
+bool doctor_permissions_lacks_essential(const struct doctor *doctor);
+/* Adds a finding for each master that reports missing permissions, unless an earlier finding has
+ * advised on them. So it is called last. */
+void doctor_permissions_judge_rest(struct doctor *doctor);

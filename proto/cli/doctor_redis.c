@@ -46,6 +46,11 @@ static void doctor_redis_judge_access(struct doctor *doctor, const json_t *maste
         doctor_problem(doctor, "redis_unusable", "the daemon cannot use %s: %s", name, error);
         doctor_causes_advise(doctor, master, error);
     }
+}
+
+static void doctor_redis_judge_commands(struct doctor *doctor, const json_t *master,
+                                        const char *name)
+{
     if (reply_text(master, "refused")[0] != '\0') {
         doctor_redis_judge_refusal(doctor, master, name);
     } else if (doctor_has(master, "is_deaf")) {
@@ -134,8 +139,10 @@ void doctor_redis_judge(struct doctor *doctor)
         if (doctor_facts_master(doctor->facts, 1) != NULL) {
             snprintf(name, sizeof(name), "Redis at %s", reply_text(master, "address"));
         }
+        /* The gravest finding is first, because a shared remedy is printed only once. */
         doctor_redis_judge_access(doctor, master, name);
         doctor_redis_judge_safety(doctor, master, name);
+        doctor_redis_judge_commands(doctor, master, name);
     }
 }
 

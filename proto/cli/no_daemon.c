@@ -122,12 +122,14 @@ static bool no_daemon_is_trusted(const char *path)
            access(path, W_OK) == 0;
 }
 
+/* Only its path suggests that the socket is a daemon's. */
 static void no_daemon_offer_socket(struct no_daemon_diagnosis *diagnosis, const char *path)
 {
     struct shell_line quoted = {0};
     shell_line_add(&quoted, path);
     no_daemon_add_remedy(
-        diagnosis, "a daemon listens on another socket, perhaps with other locks; to use it: %s%s",
+        diagnosis,
+        "another socket might belong to a daemon, perhaps with other locks; to use it: %s%s",
         socket_path_is_from_option() ? "--socket " : "export RLOCK_SOCKET=", quoted.text);
 }
 

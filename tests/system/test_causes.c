@@ -156,7 +156,9 @@ START_TEST(test_later_file_overrides)
     ck_assert_int_ge(fputs("[redis]\nstrict = yes\n", file), 0);
     ck_assert_int_eq(fclose(file), 0);
     rlockd_reload(scene.rlockd);
-    expect_text(diagnosis_await("redis_unusable", "WRONGPASS"), path);
+    const char *remedy = diagnosis_await("redis_unusable", "WRONGPASS");
+    expect_text(remedy, path);
+    expect_text(remedy, "(put the new setting in "); /* the old one is in the main file */
 }
 END_TEST
 

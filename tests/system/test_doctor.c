@@ -352,6 +352,7 @@ START_TEST(test_another_socket)
     setenv("RLOCK_SOCKET", "/no/such/socket", 1);
     const char *argv[] = {rlock_program(), "doctor", NULL};
     struct command *command = command_start(argv);
+    command_expect(command, "might belong to a daemon"); /* only its path suggests that */
     command_expect(command, "to use it: export RLOCK_SOCKET=/");
     ck_assert_int_eq(command_wait(command), 69);
 }

@@ -140,23 +140,32 @@ START_TEST(test_shared_user)
 }
 END_TEST
 
+/* The manual's rules, to be freed. */
+static char *read_manual_rules(void)
+{
+    const char *const argv[] = {"tests/lib/rights.sh", NULL};
+    struct command *manual = command_start(argv);
+    char *rules = strdup(command_line(manual));
+    ck_assert_int_eq(command_wait(manual), 0);
+    return rules;
+}
+
 /* A user without any command gets those of the manual, and no other. */
 START_TEST(test_commands_of_the_manual)
 {
-    const char *const argv[] = {"tests/lib/rights.sh", NULL};
     probe_set_user(scene.probe, "shop on nopass ~* &* -@all");
     start_daemon("shop", REDIS_PATIENT);
     char *line = strdup(diagnosis_await("redis_denies", ""));
     diagnosis_type(line, "OK\n");
     diagnosis_await_cure();
 
-    struct command *manual = command_start(argv);
+    char *rules = read_manual_rules();
     char *rest = NULL;
     size_t n_added = 0;
     for (const char *at = line; *at != '\n'; at++) {
         n_added += *at == '+';
     }
-    for (char *rule = strtok_r(command_line(manual), " ", &rest); rule != NULL;
+    for (char *rule = strtok_r(rules, " ", &rest); rule != NULL;
          rule = strtok_r(NULL, " ", &rest)) {
         if (rule[0] == '+' && strcmp(rule, "+select") != 0) { /* which database 0 does not need */
             expect_text(line, rule);
@@ -164,8 +173,99 @@ START_TEST(test_commands_of_the_manual)
         }
     }
     ck_assert_uint_eq(n_added, 0);
-    ck_assert_int_eq(command_wait(manual), 0);
+    free(rules);
     free(line);
+}
+END_TEST
+
+/* Gives the user "shop" the manual's rules, except for the one that begins at `rule`, if any. */
+static void set_manual_user(const char *rules, const char *rule)
+{
+    char text[TEXT_CAP];
+    const char *end = rule != NULL ? rule : rules + strlen(rules);
+    (void)snprintf(text, sizeof(text), "shop reset on nopass %.*s%s", (int)(end - rules), rules,
+                   end + strcspn(end, " "));
+    probe_set_user(scene.probe, text);
+}
+
+/* Returns the text of a single run, to be freed. This is the only host, so the status is 1. */
+static char *run_doctor(void)
+{
+    return rlock_says(1, "doctor", NULL);
+}
+
+static size_t count_text(const char *said, const char *text)
+{
+    size_t n = 0;
+    for (const char *at = strstr(said, text); at != NULL; at = strstr(at + 1, text)) {
+        n++;
+    }
+    return n;
+}
+
+enum { N_MANUAL_COMMANDS = 29 };
+
+/* The first run has the remedy. It is advice exactly if locks and messages work safely. */
+START_TEST(test_each_command_of_the_manual)
+{
+    static const char dispensable[] = "+eval +mget +exists +type +ping +role +wait "
+                                      "+client|setname +client|kill +client|tracking ";
+    char url[TEXT_CAP];
+    char name[64];
+    skip_unless_redis(scene.probe, 700);
+    char *rules = read_manual_rules();
+    ck_assert_uint_eq(count_text(rules, "+"), N_MANUAL_COMMANDS);
+    const char *rule = strchr(rules, '+');
+    for (int i = 0; i < _i; i++) {
+        rule = strchr(rule + 1, '+');
+    }
+    (void)snprintf(name, sizeof(name), "%.*s ", (int)strcspn(rule, " "), rule);
+    set_manual_user(rules, rule);
+    (void)snprintf(url, sizeof(url), "unix://shop:any@%s?db=%d", redis_server_socket(scene.redis),
+                   strcmp(name, "+select ") == 0);
+    diagnosis_start_daemon(url, REDIS_PATIENT);
+
+    char *said = run_doctor();
+    const char *line = strstr(said, "redis-cli ");
+    ck_assert_msg(line != NULL && strstr(said, "no answer") == NULL, "%s: %s", name, said);
+    bool has_problem = count_text(said, "\nwrong ") > count_text(said, "no other host uses");
+    ck_assert_msg(has_problem == (strstr(dispensable, name) == NULL), "%s: %s", name, said);
+    diagnosis_type(line, "OK\n");
+    free(said);
+    diagnosis_await_cure();
+    said = run_doctor();
+    ck_assert_msg(strstr(said, "ACL") == NULL && strstr(said, "advice") == NULL, "%s", said);
+    free(said);
+    free(rules);
+}
+END_TEST
+
+/* Database 0 needs no SELECT, and a single server none of the commands for a cluster. */
+START_TEST(test_no_advice_for_unused_commands)
+{
+    skip_unless_redis(scene.probe, 602);
+    char *rules = read_manual_rules();
+    set_manual_user(rules, strstr(rules, "+select"));
+    start_daemon("shop", REDIS_PATIENT);
+    diagnosis_await_cure();
+    char *said = run_doctor();
+    ck_assert_msg(strstr(said, "ACL") == NULL && strstr(said, "advice") == NULL, "%s", said);
+    free(said);
+    free(rules);
+}
+END_TEST
+
+START_TEST(test_one_line_for_two_findings)
+{
+    skip_unless_redis(scene.probe, 700);
+    probe_set_user(scene.probe, "shop on nopass " ALL "-@dangerous");
+    start_daemon("shop", REDIS_PATIENT);
+    expect_text(diagnosis_await("redis_denies", ""), "ACL SETUSER");
+    expect_text(diagnosis_await("no_info", ""), "ACL SETUSER");
+    char *said = run_doctor();
+    ck_assert_msg(count_text(said, "ACL SETUSER") == 1, "%s", said);
+    ck_assert_msg(count_text(said, "as an administrator") == 1, "%s", said);
+    free(said);
 }
 END_TEST
 
@@ -231,12 +331,27 @@ static void let_redis_evict(void)
     probe_do(scene.probe, "CONFIG SET maxmemory 100mb");
 }
 
-/* Runs remedy_policy(), on a Redis that needs the daemon's certificates. */
+/* Returns a relative path for an absolute one, which is valid only in this directory. */
+static const char *make_relative(const char *path, char ret[TEXT_CAP])
+{
+    char directory[TEXT_CAP];
+    ck_assert_ptr_nonnull(getcwd(directory, sizeof(directory)));
+    char *end = stpcpy(ret, "tests/..");
+    for (size_t n = count_text(directory, "/"); n > 0; n--) {
+        end = stpcpy(end, "/..");
+    }
+    (void)snprintf(end, TEXT_CAP - (size_t)(end - ret), "%s", path);
+    return ret;
+}
+
+/* Runs remedy_policy(), on a Redis that needs the daemon's certificates, and in another directory
+ * than the daemon's. */
 START_TEST(test_policy_over_tls)
 {
     char port[16];
     char url[64];
-    char text[TEXT_CAP];
+    char text[4 * TEXT_CAP];
+    char path[TEXT_CAP];
     struct certificate own;
     skip_unless_program("redis-cli");
     skip_unless_all_rights();
@@ -252,11 +367,13 @@ START_TEST(test_policy_over_tls)
     (void)snprintf(url, sizeof(url), "rediss://127.0.0.1:%s", port);
     (void)snprintf(text, sizeof(text),
                    REDIS_PATIENT "[tls]\nca_file = %s\ncert_file = %s\nkey_file = %s\n",
-                   authority_path(authority), own.cert_path, own.key_path);
+                   make_relative(authority_path(authority), path), own.cert_path, own.key_path);
     diagnosis_start_daemon(url, text);
     (void)client_lock(scene_client(), "held");
 
-    diagnosis_type(diagnosis_await("eviction", ""), "OK\n");
+    (void)snprintf(text, sizeof(text), "cd / && %s", diagnosis_await("eviction", ""));
+    diagnosis_type(text, "OK\n");
+    expect_text(text, "noeviction  # only if ");
     diagnosis_await_cure();
     authority_free(authority);
 }
@@ -276,6 +393,23 @@ START_TEST(test_policy_of_a_cache_stays)
     const char *remedy = diagnosis_await("eviction", "");
     expect_text(remedy, "keep the policy");
     expect_no_command(remedy);
+}
+END_TEST
+
+/* Without any one of these permissions, the daemon cannot tell a cache from locks. */
+static const char *const blind_users[] = {ALL "-scan", ALL "-type", ALL "-getrange",
+                                          "~locks:* ~rlockd:* &* +@all"};
+
+START_TEST(test_policy_of_unseen_data_stays)
+{
+    char text[TEXT_CAP];
+    skip_unless_redis(scene.probe, 602);
+    (void)snprintf(text, sizeof(text), "shop on nopass %s", blind_users[_i]);
+    probe_set_user(scene.probe, text);
+    let_redis_evict();
+    probe_do(scene.probe, "SET page text EX 3600");
+    start_daemon("shop", REDIS_PATIENT "[lease]\nprefix = locks:\n");
+    expect_no_command(diagnosis_await("eviction", ""));
 }
 END_TEST
 
@@ -317,7 +451,12 @@ Suite *test_remedies_suite(void)
     TCase *tcase = scene_case(suite, "one server", open_redis);
     tcase_add_loop_test(tcase, test_shared_user, 0, sizeof(shared_users) / sizeof(shared_users[0]));
     tcase_add_test(tcase, test_commands_of_the_manual);
+    tcase_add_loop_test(tcase, test_each_command_of_the_manual, 0, N_MANUAL_COMMANDS);
+    tcase_add_test(tcase, test_no_advice_for_unused_commands);
+    tcase_add_test(tcase, test_one_line_for_two_findings);
     tcase_add_test(tcase, test_some_keys_and_no_prefix);
+    tcase_add_loop_test(tcase, test_policy_of_unseen_data_stays, 0,
+                        sizeof(blind_users) / sizeof(blind_users[0]));
     tcase_add_loop_test(tcase, test_policy_of_a_cache_stays, 0, sizeof(caches) / sizeof(caches[0]));
     tcase_add_test(tcase, test_replace);
 

@@ -54,6 +54,22 @@ static void doctor_print_text(struct buf *out, const char *name, const char *tex
     print_buf_close(out, &print);
 }
 
+/* Clients have another working directory, so a relative path is made absolute. */
+static void doctor_print_path(struct buf *out, const char *name, const char *path)
+{
+    char directory[PATH_MAX];
+    if (path == NULL || path[0] == '/' || getcwd(directory, sizeof(directory)) == NULL) {
+        doctor_print_text(out, name, path);
+        return;
+    }
+    struct buf absolute;
+    buf_init(&absolute);
+    buf_printf(&absolute, "%s/%s", strcmp(directory, "/") != 0 ? directory : "", path);
+    buf_append(&absolute, "", 1);
+    doctor_print_text(out, name, buf_bytes(&absolute));
+    buf_deinit(&absolute);
+}
+
 /* Only this host's clients get these facts, and no other daemon. */
 static void doctor_print_setup(struct buf *out, const struct session_config *config)
 {
@@ -61,12 +77,12 @@ static void doctor_print_setup(struct buf *out, const struct session_config *con
     print_buf_text(out, ",\"setup\":{");
     doctor_print_text(out, "config_file", setup->config_file);
     doctor_print_text(out, "service", setup->service);
-    doctor_print_text(out, "journal", setup->journal);
-    doctor_print_text(out, "password_file", setup->password_file);
-    doctor_print_text(out, "ca_file", setup->ca_file);
-    doctor_print_text(out, "ca_path", setup->ca_path);
-    doctor_print_text(out, "cert_file", setup->cert_file);
-    doctor_print_text(out, "key_file", setup->key_file);
+    doctor_print_path(out, "journal", setup->journal);
+    doctor_print_path(out, "password_file", setup->password_file);
+    doctor_print_path(out, "ca_file", setup->ca_file);
+    doctor_print_path(out, "ca_path", setup->ca_path);
+    doctor_print_path(out, "cert_file", setup->cert_file);
+    doctor_print_path(out, "key_file", setup->key_file);
     doctor_print_text(out, "server_name", setup->server_name);
     struct print print = print_buf_open(out, PRINT_ROOM);
     print_flag(&print, "has_journal", config->has_journal);

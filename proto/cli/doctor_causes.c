@@ -204,12 +204,13 @@ static void causes_advise_password(struct doctor *doctor)
 }
 
 /* Without eviction, a full cache refuses its application's writes. So there is a command only for
- * a Redis that has no other data. An empty cache has none either, so the line has a condition. */
+ * a Redis that has no other data. An empty cache has none either, so a condition follows. */
 void doctor_causes_advise_policy(struct doctor *doctor, const json_t *master)
 {
     const struct shell_line line = remedy_policy(doctor->setup, reply_text(master, "address"));
     if (doctor_has(master, "has_only_locks") && !line.is_cut) {
-        doctor_remedy(doctor, "%s  # only if no program uses this Redis as a cache", line.text);
+        doctor_remedy(doctor, "%s", line.text);
+        doctor_remedy(doctor, "run it only if no program uses this Redis as a cache,");
         doctor_remedy(doctor, "as an administrator of Redis (--user NAME --askpass, if it needs a "
                               "login); also on the replicas, and in redis.conf");
     } else {

@@ -147,8 +147,8 @@ static bool retry_doubts_holder(const struct retry *retry, struct rlock_client *
     return !is_taken;
 }
 
-/* Whether the holder might be a host that has got some of the keys, and will skip the job because an
- * unanswered attempt of this host has locked another one. */
+/* Whether the holder might be a host that has got some of the keys, and will skip the job because
+ * an unanswered attempt of this host has locked another one. */
 static bool retry_suspects_rival(struct retry *retry)
 {
     if (retry->args->n_more_keys == 0 || (retry->failure.code == 0 && !retry->has_lost_daemon)) {

@@ -373,7 +373,7 @@ START_TEST(test_policy_over_tls)
 
     (void)snprintf(text, sizeof(text), "cd / && %s", diagnosis_await("eviction", ""));
     diagnosis_type(text, "OK\n");
-    expect_text(text, "noeviction  # only if ");
+    expect_text(text, "noeviction\nrun it only if ");
     diagnosis_await_cure();
     authority_free(authority);
 }

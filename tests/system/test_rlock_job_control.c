@@ -13,6 +13,7 @@
 #include "tests/lib/command.h"
 #include "tests/lib/scene.h"
 #include "tests/lib/skip.h"
+#include "tests/lib/still.h"
 
 #include <limits.h>
 #include <sched.h>
@@ -188,7 +189,6 @@ static const struct job_row job_own_rows[] = {
      {"<inner:", CTRL_C, "<inner:", RESIZE, "<rlock run k", ">exit\n", "=0"}},
     /* So does a program that reads single keys: the caller and a server survive. */
     {"sh -c '" GO_ON_RESIZE "$L keys; ask'", {KEEPS_KEY, ASKS}},
-    {"sh -c '" GO_ON_RESIZE "$L keys readline; ask'", {KEEPS_KEY, ASKS}},
     {"bash -c '" GO_ON_RESIZE "$L bash -c \"keys; (await stop; >alive) & exit 3\"; exit'",
      {KEEPS_KEY, "=3", ">rlock run -n k true || { >stop; await alive; echo $?.; }\n", "<0.", "=0"}},
     /* A script sees that the lock was lost, even after Ctrl-C. */
@@ -289,6 +289,38 @@ START_TEST(test_beyond_flock)
 }
 END_TEST
 
+/* Advances rlock's clock by a millisecond. Returns whether the file exists. */
+static bool job_ticks_until(struct still *still, const char *name)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "%s/%s", scratch_dir(), name);
+    still->now_ms++;
+    return access(path, F_OK) == 0;
+}
+
+/* Readline is in canonical mode for a moment after Ctrl-C. rlock waits only briefly for its prompt,
+ * so rlock's clock stands still during that moment. */
+START_TEST(test_key_at_a_prompt_that_returns)
+{
+    static const struct winsize size = {.ws_row = 33, .ws_col = 99};
+    struct still *still = still_begin(await_now_ms());
+    struct command *shell = job_shell(JOB_RLOCK);
+    still_end();
+    command_type(shell, "sh -c '" GO_ON_RESIZE "rlock run -t 1h k keys readline; >done; ask'\n");
+    AWAIT(job_ticks_until(still, "reading"));
+    command_expect(shell, "running.");
+    command_type(shell, "\x03");
+    command_expect(shell, "interrupted.");
+    ck_assert_int_eq(ioctl(shell->out_fd, TIOCSWINSZ, &size), 0);
+    AWAIT(job_ticks_until(still, "done"));
+    command_expect(shell, "question? ");
+    command_type(shell, "yes\n");
+    command_expect_status(shell, 0);
+    command_type(shell, "exit 0\n");
+    ck_assert_int_eq(command_wait(shell), 0);
+}
+END_TEST
+
 /* --- sudo ------------------------------------------------------------------------------------- */
 
 static void job_replace_file(const char *target, const char *text)
@@ -342,5 +374,6 @@ Suite *test_rlock_job_control_suite(void)
     tcase_add_loop_test(tcase, test_sudo_like_flock, 0, JOB_N(job_sudo_rows) * 2 * JOB_N_WRAPPERS);
     tcase = scene_case(suite, "own", scene_open_default);
     tcase_add_loop_test(tcase, test_beyond_flock, 0, JOB_N(job_own_rows));
+    tcase_add_test(tcase, test_key_at_a_prompt_that_returns);
     return suite;
 }

@@ -246,8 +246,8 @@ START_TEST(test_lookalike_keeps_the_lock)
         /* a process with an agent among its arguments */
         "sh -c 'read line' gpg-agent --daemon <&3 &",
         /* an agent's program that has not forked, as `ssh-agent COMMAND` is at first */
-        "cp /bin/sh \"$0\"; \"$0\" -c 'read line' <&3 & "
-        "until grep -q ssh-agent /proc/$!/comm; do :; done",
+        ("cp /bin/sh \"$0\"; \"$0\" -c 'read line' <&3 & "
+         "until grep -q ssh-agent /proc/$!/comm; do :; done"),
     };
     char path[SCRATCH_PATH_CAP], script[256];
     snprintf(script, sizeof(script), "exec 3<&0; %s", scripts[_i]);

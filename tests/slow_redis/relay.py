@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Relays that make a server slow in virtual time. They never look at the bytes, so TLS passes."""
+"""Relays that make a server slow in virtual time. They never change the bytes, so TLS passes."""
 
 import socket
 from collections import deque
@@ -13,6 +13,7 @@ Address = Path | int  # a Unix socket, or a port of the loopback address
 ROUND_TRIP_MS = 300
 TURN_MS = 300
 TURN_BYTES = 16 * 1024
+TLS_HELLO = b"\x16\x03\x01"  # the beginning of a client's first record
 
 
 def _endpoint(address: Address) -> tuple[socket.AddressFamily, str | tuple[str, int]]:
@@ -124,7 +125,9 @@ class Relay:
 
     def _move(self, connection: Connection) -> bool:
         if request := connection.requests.read():
-            self.n_request_bytes += len(request)
+            # OpenSSL decides the size of that record: 1.5 kB with a post-quantum key.
+            if not request.startswith(TLS_HELLO):
+                self.n_request_bytes += len(request)
             self.add_request(connection, request)
         if reply := connection.replies.read():
             self.add_reply(connection, reply)

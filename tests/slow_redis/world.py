@@ -40,6 +40,18 @@ class Server(Redis):
         self.process.has_worked()
         expect(self.process.status is None, "a server does not start")
 
+    def is_working_aside(self) -> bool:
+        """Whether a child or another thread runs, as for a replica's copy. They need real time."""
+        pid = self.process.pid
+        try:
+            tasks = Path(f"/proc/{pid}/task")
+            pids = (tasks / f"{pid}/children").read_text().split()
+            pids += [task.name for task in tasks.iterdir() if task.name != str(pid)]
+            stats = [Path(f"/proc/{other}/stat").read_text() for other in pids]
+        except OSError:
+            return False
+        return any(stat.rpartition(") ")[2][0] in "RD" for stat in stats)
+
 
 class World:
     def __init__(self, directory: Path, build: Path, relay_class: type[Relay]) -> None:
@@ -121,7 +133,10 @@ class World:
             if condition():
                 return
             expect(self.clock.now < end and time.monotonic() < hangs_at, f"no {what} in time")
-            self.clock.advance(STEP_MS)
+            if any(server.is_working_aside() for server in self.servers):
+                time.sleep(0.001)
+            else:
+                self.clock.advance(STEP_MS)
 
     def pass_ms(self, ms: int) -> None:
         end = self.clock.now + ms

@@ -178,9 +178,9 @@ static const char *agent_socket(void)
 static void end_agent(pid_t agent)
 {
     int status;
-    ck_assert_int_eq(kill(agent, SIGUSR1), 0);
+    ck_assert_int_eq(kill(agent, SIGALRM), 0);
     AWAIT(waitpid(agent, &status, WNOHANG) == agent);
-    ck_assert(WIFSIGNALED(status) && WTERMSIG(status) == SIGUSR1);
+    ck_assert(WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM);
 }
 
 START_TEST(test_agent_beside_a_leftover)

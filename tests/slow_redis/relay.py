@@ -39,12 +39,12 @@ class Stream:
         self.chunks.append((self.last_due, data))
 
     def read(self) -> bytes:
-        """Raises ConnectionError at the end of the stream."""
+        """Raises ConnectionError at the end of the stream, once all its bytes are delivered."""
         try:
             data = self.source.recv(1 << 20)
         except BlockingIOError:
             return b""
-        if not data:
+        if not data and not self.chunks:
             raise ConnectionResetError
         return data
 

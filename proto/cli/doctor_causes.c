@@ -37,7 +37,7 @@ static const struct cause {
      "Redis cannot save its data: free space on its disk, or correct what its log reports",
      NULL},
     {{"max number of clients"},
-     "raise maxclients in Redis, or find the program that keeps so many connections open",
+     "raise maxclients in Redis, or find the program that uses up these connections",
      NULL},
     {{"NOREPLICAS "},
      "bring back the replicas of Redis: fewer are in sync than its min-replicas-to-write requires",

@@ -63,7 +63,7 @@ enum { PERMISSIONS_N_COMMANDS = sizeof(permissions_commands) / sizeof(permission
 struct permissions_gaps {
     const char *reported; /* the words of lua/permissions.lua; NULL: it could not check */
     bool commands[PERMISSIONS_N_COMMANDS];
-    bool own_keys; /* those that begin with "rlockd:" */
+    bool own_keys; /* the keys that begin with "rlockd:" */
     bool lock_keys;
     bool channels;
 };

@@ -127,45 +127,59 @@ static bool proc_find_pipe_end(pid_t pid, int fd, struct pipe_end *ret)
     return strncmp(ret->name, prefix, strlen(prefix)) == 0;
 }
 
-bool proc_has_other_end(pid_t pid, pid_t owner, int fd)
+/* The caller closes the result. NULL: the descriptors cannot be listed. */
+static DIR *proc_open_descriptors(pid_t pid)
 {
     char path[PROC_PATH_CAP];
-    struct pipe_end end, other;
-    if (!proc_find_pipe_end(owner, fd, &end)) {
-        return false;
-    }
     snprintf(path, sizeof(path), "/proc/%d/fd", (int)pid);
-    DIR *dir = opendir(path);
-    if (dir == NULL) {
+    return opendir(path);
+}
+
+/* Finds the next pipe among the descriptors of the process. False: there is none. */
+static bool proc_next_pipe_end(DIR *descriptors, pid_t pid, struct pipe_end *ret)
+{
+    const struct dirent *entry;
+    while ((entry = readdir(descriptors)) != NULL) {
+        if (entry->d_name[0] != '.' &&
+            proc_find_pipe_end(pid, (int)strtol(entry->d_name, NULL, 10), ret)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool proc_has_opposite(pid_t pid, const struct pipe_end *end)
+{
+    DIR *descriptors = proc_open_descriptors(pid);
+    if (descriptors == NULL) {
         return false;
     }
-    const struct dirent *entry;
+    struct pipe_end other;
     bool is_found = false;
-    while (!is_found && (entry = readdir(dir)) != NULL) {
-        is_found = entry->d_name[0] != '.' &&
-                   proc_find_pipe_end(pid, (int)strtol(entry->d_name, NULL, 10), &other) &&
-                   strcmp(other.name, end.name) == 0 && other.is_writable != end.is_writable;
+    while (!is_found && proc_next_pipe_end(descriptors, pid, &other)) {
+        is_found = strcmp(other.name, end->name) == 0 && other.is_writable != end->is_writable;
     }
-    closedir(dir);
+    closedir(descriptors);
     return is_found;
+}
+
+bool proc_has_other_end(pid_t pid, pid_t owner, int fd)
+{
+    struct pipe_end end;
+    return proc_find_pipe_end(owner, fd, &end) && proc_has_opposite(pid, &end);
 }
 
 bool proc_writes_to(pid_t writer, pid_t reader)
 {
-    char path[PROC_PATH_CAP];
-    snprintf(path, sizeof(path), "/proc/%d/fd", (int)writer);
-    DIR *dir = opendir(path);
-    if (dir == NULL) {
+    DIR *descriptors = proc_open_descriptors(writer);
+    if (descriptors == NULL) {
         return false;
     }
-    const struct dirent *entry;
+    struct pipe_end end;
     bool is_found = false;
-    while (!is_found && (entry = readdir(dir)) != NULL) {
-        struct pipe_end end;
-        int fd = (int)strtol(entry->d_name, NULL, 10);
-        is_found = entry->d_name[0] != '.' && proc_find_pipe_end(writer, fd, &end) &&
-                   end.is_writable && proc_has_other_end(reader, writer, fd);
+    while (!is_found && proc_next_pipe_end(descriptors, writer, &end)) {
+        is_found = end.is_writable && proc_has_opposite(reader, &end);
     }
-    closedir(dir);
+    closedir(descriptors);
     return is_found;
 }

@@ -26,8 +26,8 @@ const char *proc_name(pid_t pid, char ret[PROC_NAME_CAP]);
  * process has ended. Returns the length of the first argument. */
 size_t proc_command(pid_t pid, char *ret, size_t cap);
 
-/* Stores the children of this process, also those that /proc hides because it is mounted with
- * `hidepid`. Returns their number, which is 0 if the kernel does not list children. */
+/* Stores the children of this process, including children that /proc hides because of `hidepid`.
+ * Returns their number, which is 0 if the kernel does not list children. */
 size_t proc_own_children(pid_t *ret, size_t cap);
 
 bool proc_ignores(pid_t pid, int signo);

@@ -148,7 +148,7 @@ static bool retry_doubts_holder(const struct retry *retry, struct rlock_client *
 }
 
 /* Whether the holder might be a host that has got some of the keys, and will skip the job because
- * an unanswered attempt of this host has locked another one. */
+ * an unanswered attempt of this host has locked another key. */
 static bool retry_suspects_rival(struct retry *retry)
 {
     if (retry->args->n_more_keys == 0 || (retry->failure.code == 0 && !retry->has_lost_daemon)) {

@@ -249,10 +249,10 @@ START_TEST(test_lookalike_keeps_the_lock)
         ("cp /bin/sh \"$0\"; \"$0\" -c 'read line' <&3 & "
          "until grep -q ssh-agent /proc/$!/comm; do :; done"),
     };
-    char path[SCRATCH_PATH_CAP], script[256];
+    char path[2 * SCRATCH_PATH_CAP], script[256];
+    snprintf(path, sizeof(path), "%s/ssh-agent", scratch_dir());
     snprintf(script, sizeof(script), "exec 3<&0; %s", scripts[_i]);
-    struct command *run =
-        rlock_start("run", "k", "sh", "-c", script, scratch_path(path, "ssh-agent"), NULL);
+    struct command *run = rlock_start("run", "k", "sh", "-c", script, path, NULL);
     command_expect(run, "k stays locked as long as pid");
     ck_assert_int_eq(rlock_status("run", "-n", "k", "true", NULL), 1);
     command_close_input(run);

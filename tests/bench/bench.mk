@@ -5,10 +5,12 @@
 
 BENCH_SRC := $(sort $(wildcard tests/bench/*.c))
 BENCH_BIN := $(patsubst tests/bench/%.c,$(BUILD)/bench/%,$(BENCH_SRC))
+BENCH_LIB := $(call obj,$(sort $(wildcard tests/bench/lib/*.c)))
 
 .PHONY: bench costs
 
-# OLD=PATH: measures that rlockd in the same run. ROWS=languages: only the modules and their peers.
+# OLD=PATH: measures that rlockd in the same run.
+# ROWS="paced redis": only these groups of rows; run.sh lists the groups.
 bench: all $(BENCH_BIN) ## compare the speed with programs that lock directly: 12 minutes
 	@RLOCK_BUILD=$(BUILD) tests/bench/run.sh
 
@@ -17,7 +19,7 @@ bench: all $(BENCH_BIN) ## compare the speed with programs that lock directly: 1
 costs: all ## measure each method at its usual size and at ten times that size: 2 minutes
 	@python3 -B tests/bench/costs.py $(or $(OLD),$(BUILD)/rlockd) $(ROWS)
 
-$(BUILD)/bench/%: $(BUILD)/obj/tests/bench/%.o $(INNER_OBJ)
+$(BUILD)/bench/%: $(BUILD)/obj/tests/bench/%.o $(BENCH_LIB) $(INNER_OBJ)
 	@mkdir -p $(@D)
 	$(call say,LINK)
 	$(Q)$(LINK) $(PKG_LIBS)

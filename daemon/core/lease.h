@@ -352,8 +352,8 @@ bool lease_rests(const struct lease *lease, int64_t now_ms);
 /* --- fencing tokens --------------------------------------------------------------------------- */
 
 /* An acquire reserves LEASE_FENCES_MIN tokens, and a renewal up to LEASE_FENCES_MAX. The clock
- * adds 8,192 tokens in each millisecond (lua/parts/fence.lua). So up to 128,000 acquires a second
- * keep the counter below the clock, and tokens grow even if Redis loses the counter. */
+ * adds 8,192 tokens in each millisecond (lua/parts/first_fence.lua). So up to 128,000 acquires a
+ * second keep the counter below the clock, and tokens grow even if Redis loses the counter. */
 enum { LEASE_FENCES_MIN = 64, LEASE_FENCES_MAX = 1 << 20 };
 
 /* How many tokens the next renewal should reserve: 0 while more than half of the block is left,

@@ -35,23 +35,22 @@ local function answer_each(answer)
     return lines
 end
 
--- Whether none of KEYS[from] to KEYS[to] exists.
-local function none_exists(from, to)
-    local count = redis.pcall('EXISTS', unpack(KEYS, from, to))
+local function no_host_waits()
+    if not HAS_QUEUES then
+        return true
+    end
+    local first, last = N_REQUESTS + 1, 2 * N_REQUESTS
+    local count = redis.pcall('EXISTS', unpack(KEYS, first, last))
     if type(count) == 'number' then
         return count == 0
     end
     -- The ACL for version 0.2.0 does not permit EXISTS.
-    for i = from, to do
+    for i = first, last do
         if redis.call('PTTL', KEYS[i]) ~= -2 then
             return false
         end
     end
     return true
-end
-
-local function no_host_waits()
-    return not HAS_QUEUES or none_exists(N_REQUESTS + 1, 2 * N_REQUESTS)
 end
 
 -- Returns a list with the text of each lock. An item is no string if the lock is missing, has
@@ -68,10 +67,16 @@ local function read_texts()
     return texts
 end
 
-local time
+local call_time
 
--- Returns the seconds and the microseconds of the clock, which is read once in a call.
+-- Returns the seconds and the microseconds of the clock, as a list. It is read once in a call.
+local function read_time()
+    call_time = call_time or redis.call('TIME')
+    return call_time
+end
+
+-- The same as two numbers.
 local function read_clock()
-    time = time or redis.call('TIME')
+    local time = read_time()
     return tonumber(time[1]), tonumber(time[2])
 end

@@ -90,12 +90,14 @@ lua_names() {
 
 # Prints a script with the parts that it includes, as Redis gets it.
 lua_expand() {
-    awk -F '"' -v directory="$(dirname "$1")" '
-        /^-- #include "/ {
-            while ((getline line <(directory "/" $2)) > 0) print line
-            next
-        }
-        { print }' "$1"
+    local line include='^ *-- #include "(.*)"$' root=${1%/*}
+    while IFS= read -r line; do
+        if [[ $line =~ $include ]]; then
+            lua_expand "${root%/parts}/${BASH_REMATCH[1]}"
+        else
+            printf '%s\n' "$line"
+        fi
+    done <"$1"
 }
 
 # A part is checked with the names of its neighbours. A script is checked together with its parts,
@@ -109,7 +111,7 @@ lint_lua() {
         options=(--formatter plain --codes)
         for part in "$parts"/*.lua; do
             for name in $(lua_names "$part"); do
-                options+=(--ignore "211/$name")
+                options+=(--ignore "2[13]1/$name")
                 [[ $file != */parts/* ]] || options+=(--read-globals "$name")
             done
         done

@@ -525,6 +525,40 @@ START_TEST(test_each_request_has_its_own_arguments)
 }
 END_TEST
 
+/* Only the usual call of lock.lua replies with numbers. It is the cheap one. */
+START_TEST(test_free_keys_get_the_usual_call)
+{
+    probe_do(probe, "SET " COUNTER " 8000000000000000");
+    redisReply *reply = redisCommand(caller,
+                                     "EVAL %s 5 a b qa qb " COUNTER " one 10000 5 0 queue 0 "
+                                     "two 10000 1 0 queue 0",
+                                     script_stage_text(SCRIPT_LOCK));
+    ck_assert_uint_eq(reply->elements, 2);
+    ck_assert_int_eq(reply->element[0]->integer, 8000000000000000);
+    ck_assert_int_eq(reply->element[1]->integer, 8000000000000005);
+    freeReplyObject(reply);
+}
+END_TEST
+
+/* Redis refuses the ttl of "b". In the second round, a taken key makes the call an unusual one. */
+START_TEST(test_a_failed_write_fails_only_its_own_lock)
+{
+    probe_do(probe, "SET " COUNTER " 8000000000000000");
+    if (_i == 1) {
+        probe_do(probe, "SET d " OTHER " PX 10000");
+    }
+    script_stage_call(caller, SCRIPT_LOCK,
+                      "9 a b c d qa qb qc qd " COUNTER " one 10000 5 0 quiet 0 two 0 1 0 quiet 0 "
+                      "three 30000 70 0 quiet 0 four 10000 2 0 quiet 0");
+    ck_assert_int_eq(script_stage_field(0, "fence"), 8000000000000000);
+    script_stage_expect_error(1, "invalid expire time");
+    ck_assert_int_eq(script_stage_field(2, "fence"), 8000000000000006);
+    expect_key(COUNTER, "8000000000000078", -1, -1);
+    ck_assert_int_eq(probe_do(probe, "EXISTS b"), 0);
+    expect_key("c", "three", 20001, 30000);
+}
+END_TEST
+
 START_TEST(test_one_key_rests_among_plain_unlocks)
 {
     probe_do(probe, "MSET a one b two c three");
@@ -573,6 +607,8 @@ Suite *test_script_lists_suite(void)
     tcase_add_loop_test(tcase, test_a_replica_gives_no_verdict, 0, N_ROWS);
     tcase_add_loop_test(tcase, test_a_replica_refuses_a_usual_call, 0, N_ROWS);
     tcase_add_test(tcase, test_each_request_has_its_own_arguments);
+    tcase_add_test(tcase, test_free_keys_get_the_usual_call);
+    tcase_add_loop_test(tcase, test_a_failed_write_fails_only_its_own_lock, 0, 2);
     tcase_add_test(tcase, test_one_key_rests_among_plain_unlocks);
     tcase_add_loop_test(tcase, test_a_blocked_counter_fails_locks_but_not_renewals, 0, 2);
     suite_add_tcase(suite, tcase);

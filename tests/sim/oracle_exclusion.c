@@ -216,7 +216,7 @@ static enum exception oracle_fence_exception(struct oracle *oracle, const struct
 }
 
 /* If Redis and all daemons lose their state, the tokens continue from the clock
- * (lua/parts/fence.lua). So the tokens must not outrun the clock. */
+ * (lua/parts/first_fence.lua). So the tokens must not outrun the clock. */
 static void oracle_judge_fence_lead(struct oracle *oracle, int64_t fence)
 {
     const int64_t year_2020_ms = INT64_C(1577836800000), fences_per_ms = 8192, lead_ms_max = 100;

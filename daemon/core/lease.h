@@ -224,6 +224,9 @@ struct lease {
     /* Before this time, an unlock need not wait for the release (linger.h). It is not saved,
      * because the next run of the daemon has no subscription at first. */
     int64_t fresh_until_ms;
+    /* The end of USE_LINGERING if the lease only waits for a joint release (linger.h); otherwise 0.
+     * It is not saved, so the next run of the daemon releases such a lease at once. */
+    int64_t joint_release_at_ms;
 };
 
 /* The memory that a user pays for a lease. The last term is for the lease's value in the store, and

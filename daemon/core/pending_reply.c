@@ -102,6 +102,17 @@ void pending_reply_answer_unlocks(struct broker *broker, struct lease *lease)
     }
 }
 
+bool pending_reply_all_can_be_early(const struct lease *lease)
+{
+    const struct pending_reply *pending;
+    DL_FOREACH (lease->pending_replies, pending) {
+        if (!pending->can_be_early) {
+            return false;
+        }
+    }
+    return lease->pending_replies != NULL;
+}
+
 void pending_reply_answer_early(struct broker *broker, struct lease *lease)
 {
     struct pending_reply *pending, *next;

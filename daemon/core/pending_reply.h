@@ -41,6 +41,8 @@ void pending_reply_settle(struct broker *broker, struct lease *lease);
 
 /* The lease has been passed on or given back: unlocks are done. */
 void pending_reply_answer_unlocks(struct broker *broker, struct lease *lease);
+/* Whether replies are pending, and each is for an unlock that accepts an early reply. */
+bool pending_reply_all_can_be_early(const struct lease *lease);
 /* The lease is about to be released: answers the unlocks that accept an early reply. */
 void pending_reply_answer_early(struct broker *broker, struct lease *lease);
 /* The lease will not be passed on or given back: unlocks are refused. `why` is for not_held,

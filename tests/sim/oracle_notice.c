@@ -50,8 +50,8 @@ bool oracle_has_come_back(const struct host *host, const struct model_entry *ent
            lease_values_find_uuid(store_values(host->store), entry->value, entry->value_len) == 0;
 }
 
-/* Whether an unlock can be answered while Redis still has the lease: the lease lingers, or the
- * holder accepts an early reply and Redis has just confirmed the lease. */
+/* Whether an unlock can be answered while Redis still has the lease: the lease lingers for the
+ * next claim, or the holder accepts an early reply and Redis has just confirmed the lease. */
 static bool oracle_may_answer_early(const struct oracle *oracle, const struct ask *unlock,
                                     const struct model_entry *entry)
 {
@@ -60,7 +60,7 @@ static bool oracle_may_answer_early(const struct oracle *oracle, const struct as
     if (host_linger_ms(host) == 0 || !oracle_invites_inquiries(entry)) {
         return false;
     }
-    if (oracle_lingers(host, unlock->key)) {
+    if (oracle_lingers_for_claim(host, unlock->key)) {
         return true;
     }
     if (!unlock->accepts_early_reply) {

@@ -29,6 +29,11 @@ bool oracle_lingers(const struct host *host, int key)
     return found != NULL && key_has_lease(found) && found->lease->use == USE_LINGERING;
 }
 
+bool oracle_lingers_for_claim(const struct host *host, int key)
+{
+    return oracle_lingers(host, key) && oracle_find_key(host, key)->lease->joint_release_at_ms == 0;
+}
+
 bool oracle_invites_inquiries(const struct model_entry *entry)
 {
     return entry->value[strlen("xxxxxxxx-xxxx-")] == '8';

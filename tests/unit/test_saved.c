@@ -68,7 +68,7 @@ static const struct broker broker_values = {
     /* closed_until_ms, fence_end */ 2, 3, false, NULL, 0, {0}, {0}, NULL, NULL, NULL, NULL, NULL,
     NULL, /* n_multi_locks */ 1, NULL, 0, NULL,
     /* is_stopping */ true, /* last_claim_id, last_lease_id, last_command_id */ 101, 102, 103,
-    0, NULL,
+    0, 0, 0, NULL,
 };
 
 static const struct session_claims session_claims_values = {
@@ -107,7 +107,7 @@ static const struct lease lease_values = {
     /* shortening */ {0, 1, 2, 3},
     /* fences */ {1, 2, 3, 0, true},
     /* handoff */ {1, 2, true, true, true, true},
-    /* fresh_until_ms */ 0,
+    /* fresh_until_ms, joint_release_at_ms */ 0, 0,
 };
 
 static const struct lease_command lease_command_values = {

@@ -7,6 +7,8 @@ import os
 import pickle
 import signal
 import socket
+import subprocess
+import sys
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
@@ -507,6 +509,26 @@ class Fork(Case):
             pass
         os.kill(pid, signal.SIGKILL)
         os.waitpid(pid, 0)
+
+    def test_command_after_exec(self):
+        """The pid and the program stay the same, so no earlier command line can be reused."""
+        program = """if True:
+            import os, sys, time, rlock
+            client, shown = rlock.Client(), ""
+            client.call("lock", key=sys.argv[2])
+            while " " not in shown:  # the name is shown until the command line has been read
+                time.sleep(0.001)
+                shown = client.call("inspect", key=sys.argv[2])["holder"]["command"]
+            client.close()
+            print(shown.split()[-1], flush=True)
+            if sys.argv[2] == "first":
+                os.execl(sys.executable, sys.executable, "-c", sys.argv[1], sys.argv[1], "second")
+        """
+        output = subprocess.check_output(
+            [sys.executable, "-c", program, program, "first"],
+            env={**os.environ, "PYTHONPATH": os.path.dirname(os.path.dirname(rlock.__file__))},
+        )
+        self.assertEqual(output.split(), [b"first", b"second"])
 
     def test_while_threads_are_busy(self):
         is_over = threading.Event()

@@ -8,6 +8,9 @@
  * The kernel reads it under a lock of that process, which may be held for half a minute while the
  * process maps much memory. So threads read it. The loop never waits for them, and neither does the
  * daemon when it ends.
+ *
+ * It is read anew for each connection. An exec changes it, but not the pid, the start time or
+ * necessarily the name of the process, so nothing cheaper shows that an earlier text is still true.
  */
 
 #include <sys/types.h>

@@ -10,7 +10,7 @@ BENCH_LIB := $(call obj,$(sort $(wildcard tests/bench/lib/*.c)))
 .PHONY: bench costs
 
 # OLD=PATH: measures that rlockd in the same run.
-# ROWS="paced redis": only these groups of rows; run.sh lists the groups.
+# ROWS="redis keys": only these groups of rows; run.sh lists the groups.
 bench: all $(BENCH_BIN) ## compare the speed with programs that lock directly: 12 minutes
 	@RLOCK_BUILD=$(BUILD) tests/bench/run.sh
 

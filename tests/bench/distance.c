@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -23,6 +24,7 @@
 
 enum {
     DISTANCE_ENDS_MAX = 2 * 4096,
+    DISTANCE_EVENTS_MAX = 64,
     DISTANCE_PIECE_MAX = 1 << 16,
     DISTANCE_AWAKE_NS = 80000, /* a sleeping process may wake up so much too late */
 };
@@ -37,8 +39,10 @@ struct piece {
 };
 
 /* The first one listens. The others are in pairs: what comes from one goes to the other. */
-static struct pollfd ends[DISTANCE_ENDS_MAX];
-static nfds_t n_ends = 1;
+static int ends[DISTANCE_ENDS_MAX];
+static int n_ends;
+/* With poll(), each connection would delay the others, and direct programs have many. */
+static int epoll_fd;
 static struct piece *pieces; /* in the order of their times */
 
 static int64_t distance_now_ns(void)
@@ -55,16 +59,25 @@ static struct sockaddr_un distance_address(const char *path)
     return address;
 }
 
+static void distance_add_end(int fd)
+{
+    struct epoll_event event = {.events = EPOLLIN, .data.u32 = (uint32_t)n_ends};
+    if (epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &event) != 0) {
+        err(1, "epoll_ctl");
+    }
+    ends[n_ends++] = fd;
+}
+
 static void distance_accept(const struct sockaddr_un *to)
 {
-    int from = accept4(ends[0].fd, NULL, NULL, SOCK_CLOEXEC);
+    int from = accept4(ends[0], NULL, NULL, SOCK_CLOEXEC);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (from < 0 || n_ends + 2 > DISTANCE_ENDS_MAX ||
         connect(fd, (const struct sockaddr *)to, sizeof(*to)) != 0) {
         err(1, "a connection");
     }
-    ends[n_ends++] = (struct pollfd){.fd = from, .events = POLLIN};
-    ends[n_ends++] = (struct pollfd){.fd = fd, .events = POLLIN};
+    distance_add_end(from);
+    distance_add_end(fd);
 }
 
 static int distance_other(int end)
@@ -75,11 +88,10 @@ static int distance_other(int end)
 static void distance_take(int from, int64_t delay_ns)
 {
     static char bytes[DISTANCE_PIECE_MAX];
-    ssize_t len = recv(ends[from].fd, bytes, sizeof(bytes), MSG_DONTWAIT);
+    ssize_t len = recv(ends[from], bytes, sizeof(bytes), MSG_DONTWAIT);
     if (len <= 0) {
         len = 0;
-        ends[from].events = 0;
-        ends[from].fd = ~ends[from].fd; /* poll() ignores it; it is still written to */
+        (void)epoll_ctl(epoll_fd, EPOLL_CTL_DEL, ends[from], NULL); /* it is still written to */
     }
     struct piece *piece = malloc(sizeof(*piece) + (size_t)len);
     *piece = (struct piece){
@@ -90,7 +102,7 @@ static void distance_take(int from, int64_t delay_ns)
 
 static void distance_deliver(struct piece *piece)
 {
-    int fd = ends[piece->to].fd < 0 ? ~ends[piece->to].fd : ends[piece->to].fd;
+    int fd = ends[piece->to];
     if (piece->len == 0) {
         (void)shutdown(fd, SHUT_WR);
     }
@@ -110,8 +122,9 @@ static void distance_wait(void)
 {
     int64_t left_ns = pieces != NULL ? pieces->due_ns - DISTANCE_AWAKE_NS - distance_now_ns() : 0;
     struct timespec left = {.tv_sec = left_ns / 1000000000, .tv_nsec = left_ns % 1000000000};
+    struct pollfd any_end = {.fd = epoll_fd, .events = POLLIN};
     if ((pieces == NULL || left_ns > 0) &&
-        ppoll(ends, n_ends, pieces != NULL ? &left : NULL, NULL) < 0) {
+        ppoll(&any_end, 1, pieces != NULL ? &left : NULL, NULL) < 0) {
         err(1, "ppoll");
     }
 }
@@ -123,10 +136,9 @@ int main(int argc, char **argv)
     }
     struct sockaddr_un at = distance_address(argv[1]), to = distance_address(argv[2]);
     int64_t delay_ns = atoll(argv[3]) * 1000;
-    ends[0] =
-        (struct pollfd){.fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), .events = POLLIN};
-    if (bind(ends[0].fd, (struct sockaddr *)&at, sizeof(at)) != 0 ||
-        listen(ends[0].fd, 4096) != 0) {
+    epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    distance_add_end(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    if (bind(ends[0], (struct sockaddr *)&at, sizeof(at)) != 0 || listen(ends[0], 4096) != 0) {
         err(1, "%s", argv[1]);
     }
     (void)prctl(PR_SET_TIMERSLACK, 1); /* else a wait takes 50 µs longer */
@@ -135,17 +147,14 @@ int main(int argc, char **argv)
         while (pieces != NULL && pieces->due_ns <= distance_now_ns()) {
             distance_deliver(pieces);
         }
-        if (poll(ends, n_ends, 0) <= 0) {
-            continue;
-        }
-        nfds_t n = n_ends;
-        for (nfds_t i = 1; i < n; i++) {
-            if (ends[i].revents != 0) {
-                distance_take((int)i, delay_ns);
+        struct epoll_event events[DISTANCE_EVENTS_MAX];
+        int n = epoll_wait(epoll_fd, events, DISTANCE_EVENTS_MAX, 0);
+        for (int i = 0; i < n; i++) {
+            if (events[i].data.u32 == 0) {
+                distance_accept(&to);
+            } else {
+                distance_take((int)events[i].data.u32, delay_ns);
             }
-        }
-        if (ends[0].revents != 0) {
-            distance_accept(&to);
         }
     }
 }

@@ -10,13 +10,13 @@
 # pace SOCKET RATE HOLD-MS MS SEED [METER...]
 pace() {
     if [ "$who" = direct ]; then manner=direct; else manner=awaited; fi
-    setsid -w "$build/bench/paced" $manner "$@"
+    run_client "$build/bench/paced" $manner "$@"
 }
 
 start_warm_servers() {
     start_redis remote 1
     start_hosts "$who" 1
-    pace "$sockets" 2000 1 200 1 >/dev/null
+    pace "$sockets" 2000 1 100 1 >/dev/null
 }
 
 # Prints the µs that Redis and the daemon use in a second.
@@ -39,20 +39,21 @@ measure_paced() {
             run[8] - idle[1] * run[6], run[7] }'
 }
 
-# paced RATE HOLD-MS MS [REDIS-MUST-BE SCRIPTS-MUST-BE]: a load and its rows
+# paced ROUNDS RATE HOLD-MS MS [REDIS-MUST-BE SCRIPTS-MUST-BE]: a load and its rows
 paced() {
     if [ ! -d "$dir/idle" ]; then
         in_turns 1 "$rivals" measure_idle
         mv "$dir/runs" "$dir/idle"
     fi
-    in_turns "$rounds" "$rivals" measure_paced "$1" "$2" "$3"
-    compare "$1 locks/s held for $2 ms, remote Redis: acquire, µs" 1
-    [ $(($1 * $3)) -lt 1000000 ] || compare '  acquire, 99th percentile, µs' 2
+    in_turns "$1" "$rivals" measure_paced "$2" "$3" "$4"
+    n_locks=$(($2 * $4 / 1000))
+    compare "$2 locks/s held for $3 ms, remote Redis: acquire, µs" 1
+    [ $n_locks -lt 500 ] || compare '  acquire, 99th percentile, µs' 2
     compare '  release, µs' 3
-    [ $(($1 * $3)) -lt 1000000 ] || compare '  release, 99th percentile, µs' 4
+    [ $n_locks -lt 500 ] || compare '  release, 99th percentile, µs' 4
     compare '  processor time of clients and daemon, µs a lock' 5
-    compare '  processor time of Redis, µs a lock' 6 rlockd "${4-}"
-    compare '  scripts for a lock' 7 rlockd "${5-}"
+    compare '  processor time of Redis, µs a lock' 6 rlockd "${5-}"
+    compare '  scripts for a lock' 7 rlockd "${6-}"
 }
 
 # The rows of what paced() has subtracted.

@@ -26,13 +26,14 @@ const unlock = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call(
 
 func withRedis(path string) func(key string) error {
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: path})
+	script := redis.NewScript(unlock)
 	n := 0
 	return func(key string) error {
 		n++
 		if ok, err := client.SetNX(key, n, 30*time.Second).Result(); err != nil || !ok {
 			return fmt.Errorf("not locked: %v", err)
 		}
-		return client.Eval(unlock, []string{key}, n).Err()
+		return script.Run(client, []string{key}, n).Err()
 	}
 }
 

@@ -84,35 +84,36 @@ trap 'exit 130' INT TERM
 if wants languages || wants local; then find_peers; fi
 
 if wants paced; then
-    paced 20 5 2500
-    paced 20 200 2500
+    paced "$rounds" 20 5 2000
+    paced "$rounds" 20 200 2000
 fi
 if wants paced || wants redis; then
-    paced 500 5 2000 '<= 1.4' 'value <= 1.2'
-    ! wants paced || paced 500 200 2000
+    paced $((3 * rounds)) 500 5 1000 '<= 1.4' 'value <= 1.2'
+    ! wants paced || paced "$rounds" 500 200 2000
     idle_rows
 fi
 
 if wants redis; then
     instructions 'value <= 130000'
-    saturate "$rivals piped" remote new 64
+    # The scheduler decides how many requests share a script call, so these rounds differ the most.
+    saturate $((3 * rounds)) "$rivals piped" remote new 64
     compare 'New keys, 64 clients, remote Redis: cycles/s' 1 rlockd '>= 1.0'
     compare '  processor time of Redis, µs a cycle' 9 rlockd '<= 0.75'
 fi
 
 if wants keys; then
-    saturate "$rivals piped" remote new 1
+    saturate "$rounds" "$rivals piped" remote new 1
     compare 'New keys, one client, remote Redis: cycles/s' 1 rlockd '>= 1.7'
-    saturate "$rivals piped" remote zipf 16 4 awaited
+    saturate "$rounds" "$rivals piped" remote zipf 16 4 awaited
     compare 'Zipf, 16 clients on 4 hosts, remote Redis: cycles/s' 1 rlockd '>= 1.1'
     compare '  the 99th percentile of the wait, ms' 8 rlockd '<= 0.3'
-    saturate "$rivals" remote own 1
+    saturate "$rounds" "$rivals" remote own 1
     compare 'Same key, one client, remote Redis: cycles/s' 1 rlockd '>= 27'
-    saturate "$rivals" remote one 2 2 paired
+    saturate "$rounds" "$rivals" remote one 2 2 paired
     # shellcheck disable=SC2016 # for awk
     compare 'Two hosts in turns, remote Redis: µs a hand-over' '(1e6 / ($2 > 0 ? $2 : 1))'
     compare '  scripts for a grant' 10
-    saturate "$rivals notified" local one 64
+    saturate "$rounds" "$rivals notified$peers" local one 64
     compare 'One key, 64 clients, local Redis: hand-overs/s' 2 rlockd '>= 4' notified '>= 4'
     compare '  the longest wait, ms' 3 rlockd '<= 0.2' notified '<= 0.2'
 fi
@@ -124,18 +125,18 @@ if wants languages; then
 fi
 
 if wants local; then
-    saturate "$rivals piped" local new 1
+    saturate "$rounds" "$rivals piped" local new 1
     compare 'New keys, one client, local Redis: cycles/s' 1
-    saturate "$rivals piped" local new 64
+    saturate "$rounds" "$rivals piped" local new 64
     compare 'New keys, 64 clients, local Redis: cycles/s' 1
     compare '  processor time of Redis, µs a cycle' 9
-    saturate "$rivals piped notified" local own 1
+    saturate "$rounds" "$rivals piped notified$peers" local own 1
     compare 'Same key, one client, local Redis: cycles/s' 1 rlockd '>= 1.15' notified '>= 2.2'
-    saturate "$rivals piped notified plain$peers" local own 64
+    saturate "$rounds" "$rivals piped notified plain$peers" local own 64
     compare 'Same key for each of 64 clients, local Redis: cycles/s' 1 \
         rlockd '>= 1.3' notified '>= 2.2'
     compare '  processor time of Redis, µs a cycle' 9 plain '<= 0.25'
-    saturate "$rivals notified" local one 16 2 paired
+    saturate "$rounds" "$rivals notified" local one 16 2 paired
     compare 'One key, two hosts with 8 clients each: hand-overs/s' 2 rlockd '>= 8' notified '>= 8'
     row "  the first host's share, %" rlockd rlockd 5 ''
     row '  the longest wait in grants, beside the mean' rlockd rlockd 6 '<= 4' rlockd 7

@@ -5,10 +5,10 @@
 # A part of run.sh: the loads in which clients lock and unlock without a pause. The clients are
 # those of contend.c, and of peer.py, peer.cjs and peer.go for other languages.
 
-# Sets $peers to the installed Redis libraries that can run many clients, and $pairs to each
-# installed Redis library with our module for the same language.
+peers='' # the installed Redis libraries that can run many clients
+pairs='' # each installed Redis library, a comma, and our module for the same language
+
 find_peers() {
-    peers='' pairs=''
     if python3 -c 'import redis' 2>/dev/null; then
         peers="$peers redis-py" pairs="$pairs redis-py,python"
     fi
@@ -27,7 +27,7 @@ find_peers() {
 
 # contend MANNER KEYS SOCKETS CLIENTS MS [METER...]: fails if two clients held a key at once
 contend() {
-    numbers=$(setsid -w "$build/bench/contend" "$@")
+    numbers=$(run_client "$build/bench/contend" "$@")
     if [ "$(echo "$numbers" | cut -d ' ' -f 4)" != 0 ]; then
         echo "bench: two clients were inside at once" >&2
         exit 1
@@ -39,29 +39,30 @@ contend() {
 measure_saturated() {
     start_redis "$1" 10
     start_hosts "$who" "$4"
+    if [ "$1" = local ] && [ "$3" = 1 ]; then separate_client; fi
     case $who in
     direct | piped | notified) manner=$who ;;
     *) manner=$5 ;;
     esac
     case $who in
-    redis-py | python) setsid -w python3 "$here/peer.py" "$who" "$2" "$sockets" "$3" "$ms" ;;
-    node-redlock | node) setsid -w node "$here/peer.cjs" "$who" "$2" "$sockets" "$3" "$ms" ;;
-    go-redis | go) setsid -w "$dir/peer" "$who" "$2" "$sockets" "$ms" ;;
+    redis-py | python) run_client python3 "$here/peer.py" "$who" "$2" "$sockets" "$3" "$ms" ;;
+    node-redlock | node) run_client node "$here/peer.cjs" "$who" "$2" "$sockets" "$3" "$ms" ;;
+    go-redis | go) run_client "$dir/peer" "$who" "$2" "$sockets" "$ms" ;;
     *) contend "$manner" "$2" "$sockets" "$3" "$ms" "$redis_pid" "$dir/redis.sock" ;;
     esac
 }
 
-# saturate 'WHO...' local|remote KEYS CLIENTS [HOSTS MANNER]: a load. MANNER is that of the clients
-# of rlockd. The columns are those of contend.c; 9 is Redis's processor time, and 10 its scripts.
+# saturate ROUNDS 'WHO...' local|remote KEYS CLIENTS [HOSTS MANNER]: a load. MANNER is that of the
+# clients of rlockd. The columns are those of contend.c, then Redis's µs (9) and scripts (10).
 saturate() {
-    in_turns "$rounds" "$1" measure_saturated "$2" "$3" "$4" "${5:-1}" "${6:-awaited}"
+    in_turns "$1" "$2" measure_saturated "$3" "$4" "$5" "${6:-1}" "${7:-awaited}"
 }
 
 # languages LOAD local|remote KEYS PYTHON-MUST-BE OTHERS-MUST-BE: each module beside the library
 # that its programs would use otherwise
 languages() {
     for pair in $pairs; do
-        saturate "${pair%,*} ${pair#*,}" "$2" "$3" 1
+        saturate "$rounds" "${pair%,*} ${pair#*,}" "$2" "$3" 1
         # shellcheck disable=SC2016 # for awk
         compare "$1" '(1e6 / $1)' python "$4" node "$5" go "$5"
     done
@@ -71,7 +72,7 @@ measure_beside_poller() {
     start_redis local 10
     start_hosts rlockd 1
     start contend "$build/bench/contend" notified one "$socket" 3 10000
-    setsid -w python3 "$here/peer.py" "$who" one "$redis" 1 9000
+    run_client python3 "$here/peer.py" "$who" one "$redis" 1 9000
     wait "$pid"
     pids=${pids#* }
 }

@@ -14,7 +14,7 @@ counter() {
 stand() {
     start_redis local 10
     start_hosts "$who" 1
-    setsid -w "$build/bench/stand" "$1" "$sockets" "$2" "$3" \
+    run_client "$build/bench/stand" "$1" "$sockets" "$2" "$3" \
         "${daemon_pid:-$redis_pid}" "$redis_pid"
 }
 
@@ -54,7 +54,7 @@ many_leases() {
 measure_replacement() {
     start_redis local 10
     start_hosts "$who" 1
-    setsid -w "$build/bench/pause" "$socket" 1000 10 5
+    run_client "$build/bench/pause" "$socket" 1000 10 5
 }
 
 replacement() {

@@ -8,6 +8,8 @@
 # first, so many clients in the same session would slow down the servers.
 
 pids='' # the newest first
+all_cores=$(awk '$1 == "Cpus_allowed_list:" { print $2 }' /proc/self/status)
+client_cores=$all_cores
 
 # start NAME PROGRAM...: starts it with the log NAME.log, and sets $pid
 start() {
@@ -16,6 +18,21 @@ start() {
     setsid "$@" >>"$log" 2>&1 &
     pid=$!
     pids="$pid $pids"
+}
+
+# run_client PROGRAM...
+run_client() { setsid -w taskset -c "$client_cores" "$@"; }
+
+# Gives the client one core and the running servers the others, until end_servers(). One client and
+# a local server take turns. If the kernel puts them on one core, as it does for some programs, no
+# idle core has to be woken, and in a virtual machine they run three times as fast.
+separate_client() {
+    cores=$(echo "$all_cores" |
+        awk -v RS=, -F - '{ for (core = $1 + 0; core <= $NF + 0; core++) print core }')
+    server_cores=$(echo "$cores" | tail -n +2 | paste -s -d ,)
+    [ -n "$server_cores" ] || return 0
+    client_cores=$(echo "$cores" | head -n 1)
+    for pid in $pids; do taskset -a -p -c "$server_cores" "$pid" >/dev/null; done
 }
 
 # await_socket PATH: waits until the process that was started last has created it
@@ -31,7 +48,7 @@ end_servers() {
     for pid in $pids; do
         if kill -s "$1" "$pid" 2>/dev/null; then wait "$pid" 2>/dev/null || :; fi
     done
-    pids=''
+    pids='' client_cores=$all_cores
     rm -f "$dir"/*.sock "$journals"/*
 }
 

@@ -30,8 +30,9 @@ function holds(value, ratio, must,    part, x) {
 
 BEGIN {
     printf "%s.\n", machine
-    printf "Medians of %d rounds; the range is that of the rounds' ratios. ", rounds
-    printf "A run without pauses takes %d ms.\n", ms
+    printf "Medians of usually %d rounds in turns, and the range of the rounds' ratios.\n", rounds
+    printf "A run without pauses takes %d ms. ", ms
+    print "A single client and its local servers run on different cores."
     print "Each run has a new Redis and new daemons of its own. In the loads with a given rate,"
     print "Redis runs with hz 1, and the processor time of idle servers is subtracted.\n"
     line = "| %s | %-26s | %6s | %-11s | %6s | %-15s | %-5s |\n"

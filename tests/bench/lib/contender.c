@@ -17,6 +17,18 @@ enum { CONTENDER_RETRY_MS = 10, CONTENDER_START_MS_MAX = 10000, CONTENDER_REQUES
     "if redis.call('get',KEYS[1]) == ARGV[1] then return redis.call('del',KEYS[1]) else return 0 " \
     "end"
 
+/*
+ * Clients wait in poll(), as the libraries do. A process that sleeps in recv() on a Unix socket is
+ * also woken when its peer reads the request. That wake-up costs both sides processor time, and it
+ * does not exist with a Redis on another host.
+ */
+static void contender_await_input(int fd)
+{
+    if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, -1) < 0) {
+        err(1, "poll");
+    }
+}
+
 /* -- through the daemon -- */
 
 static int contender_connect(const char *path)
@@ -44,6 +56,7 @@ static void contender_answer(struct contender *contender)
 {
     char *end;
     while (!(end = memchr(contender->bytes, '\n', contender->len))) {
+        contender_await_input(contender->fd);
         ssize_t got = recv(contender->fd, contender->bytes + contender->len,
                            sizeof(contender->bytes) - 1 - contender->len, 0);
         if (got <= 0) {
@@ -109,16 +122,31 @@ static void contender_unlock_here(struct contender *contender)
 
 /* -- directly -- */
 
+/* As redisGetReply(), except that it waits in poll(). */
+static redisReply *contender_redis_reply(redisContext *redis)
+{
+    void *reply = NULL;
+    for (int is_sent = 0; !is_sent && redis->err == 0;) {
+        (void)redisBufferWrite(redis, &is_sent);
+    }
+    while (redis->err == 0 && redisGetReplyFromReader(redis, &reply) == REDIS_OK && reply == NULL) {
+        contender_await_input(redis->fd);
+        (void)redisBufferRead(redis);
+    }
+    if (reply == NULL) {
+        errx(1, "Redis: %s", redis->errstr);
+    }
+    return reply;
+}
+
 /* Reads the reply to the oldest open command. Returns whether it is a status, OK. */
 static bool contender_redis_says_ok(struct contender *contender)
 {
-    redisReply *reply = NULL;
-    bool is_ok;
-    if (redisGetReply(contender->redis, (void **)&reply) != REDIS_OK ||
-        reply->type == REDIS_REPLY_ERROR) {
-        errx(1, "Redis: %s", reply ? reply->str : contender->redis->errstr);
+    redisReply *reply = contender_redis_reply(contender->redis);
+    if (reply->type == REDIS_REPLY_ERROR) {
+        errx(1, "Redis: %s", reply->str);
     }
-    is_ok = reply->type == REDIS_REPLY_STATUS;
+    bool is_ok = reply->type == REDIS_REPLY_STATUS;
     if (reply->type == REDIS_REPLY_STRING) { /* SCRIPT LOAD */
         snprintf(contender->digest, sizeof(contender->digest), "%s", reply->str);
     }

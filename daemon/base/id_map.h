@@ -32,7 +32,10 @@ void id_map_deinit(struct id_map *id_map); /* does not free the items */
 void *id_map_find(const struct id_map *id_map, uint64_t id); /* NULL if the id is absent */
 /* The id must not be 0, or in the table already. */
 void id_map_add(struct id_map *id_map, uint64_t id, void *item);
-void id_map_remove(struct id_map *id_map, uint64_t id); /* no-op if it is not there */
+/* Adds the id, which must not be 0, or replaces its item. */
+void id_map_set(struct id_map *id_map, uint64_t id, void *item);
+/* Returns the removed item, or NULL if the id is absent. */
+void *id_map_remove(struct id_map *id_map, uint64_t id);
 /* Makes room for so many ids, so that the table need not grow step by step. */
 void id_map_reserve(struct id_map *id_map, size_t n_items);
 /* Gives memory back if the table is mostly empty. Do not call it while going through the table. */

@@ -46,12 +46,24 @@ START_TEST(what_was_added_is_found)
             if (is_wanted && !are_in[id]) {
                 id_map_add(&id_map, id, &things[id]);
             } else if (!is_wanted) {
-                id_map_remove(&id_map, id);
+                ck_assert_ptr_eq(id_map_remove(&id_map, id), are_in[id] ? &things[id] : NULL);
             }
             are_in[id] = is_wanted;
         }
         expect_these(&id_map, are_in);
     }
+    id_map_deinit(&id_map);
+}
+END_TEST
+
+START_TEST(setting_adds_or_replaces)
+{
+    struct id_map id_map = {0};
+    id_map_set(&id_map, 7, &things[1]);
+    ck_assert_ptr_eq(id_map_find(&id_map, 7), &things[1]);
+    id_map_set(&id_map, 7, &things[2]);
+    ck_assert_ptr_eq(id_map_find(&id_map, 7), &things[2]);
+    ck_assert_uint_eq(id_map.n_items, 1);
     id_map_deinit(&id_map);
 }
 END_TEST
@@ -78,6 +90,7 @@ Suite *test_id_map_suite(void)
     Suite *suite = suite_create("id_map");
     TCase *tcase = tcase_create("id_map");
     tcase_add_loop_test(tcase, what_was_added_is_found, 0, 5);
+    tcase_add_test(tcase, setting_adds_or_replaces);
     tcase_add_test(tcase, memory_is_given_back);
     suite_add_tcase(suite, tcase);
     return suite;

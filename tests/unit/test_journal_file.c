@@ -333,6 +333,7 @@ START_TEST(a_record_without_room_leaves_none)
     limit_file_len(JOURNAL_SPACE_START_LEN);
     ck_assert_int_eq(journal_file_put(file, 1, record, JOURNAL_SPACE_START_LEN), -EFBIG);
     free(record);
+    ck_assert_uint_eq(journal_file_n_records(file), 0);
     reopen();
     ck_assert_int_eq(find(), 0);
 }

@@ -45,14 +45,13 @@ const char *buf_bytes(const struct buf *buf)
     return buf->data != NULL ? buf->data + buf->start : "";
 }
 
-char *buf_reserve(struct buf *buf, size_t room)
+/* Closes the gap, or moves the bytes to a larger allocation. This is rare; inlined, it would
+ * double the cost of every buf_reserve(). */
+__attribute__((noinline)) static void buf_make_room(struct buf *buf, size_t room)
 {
     size_t needed;
     bool is_too_much = __builtin_add_overflow(buf->len, room, &needed);
     assert(!is_too_much);
-    if (buf->data != NULL && room <= buf->cap - buf->start - buf->len) {
-        return buf->data + buf->start + buf->len;
-    }
     if (buf->start >= buf->len && needed <= buf->cap && buf->data != NULL) {
         memcpy(buf->data, buf->data + buf->start, buf->len);
     } else {
@@ -68,7 +67,14 @@ char *buf_reserve(struct buf *buf, size_t room)
         buf->cap = cap;
     }
     buf->start = 0;
-    return buf->data + buf->len;
+}
+
+char *buf_reserve(struct buf *buf, size_t room)
+{
+    if (buf->data == NULL || room > buf->cap - buf->start - buf->len) {
+        buf_make_room(buf, room);
+    }
+    return buf->data + buf->start + buf->len;
 }
 
 void buf_commit(struct buf *buf, size_t len)

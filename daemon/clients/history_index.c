@@ -66,7 +66,7 @@ static unsigned history_label_symbol(const struct history_label *label, size_t a
     return (label->number >> 8 * (sizeof(label->number) - 1 - byte)) & 0xff;
 }
 
-static unsigned history_label_bit(const struct history_label *label, uint32_t bit)
+static inline unsigned history_label_bit(const struct history_label *label, uint32_t bit)
 {
     unsigned symbol = history_label_symbol(label, bit / HISTORY_SYMBOL_BITS);
     return (symbol >> (HISTORY_SYMBOL_BITS - 1 - bit % HISTORY_SYMBOL_BITS)) & 1;

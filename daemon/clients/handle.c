@@ -286,10 +286,11 @@ static void handle_hello(const struct call *call)
 
 static void handle_bye(const struct call *call)
 {
+    lifetime_leave(call->session, /* has_said_bye= */ true);
     if (call->request != NULL) {
         handle_status(call);
     }
-    lifetime_leave(call->session, /* has_said_bye= */ true);
+    lifetime_cancel_requests(call->session);
 }
 
 /* The next program answers, or this one if it is not replaced. */

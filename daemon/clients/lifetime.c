@@ -21,6 +21,13 @@
 #include <errno.h>
 #include <string.h>
 
+enum {
+    LIFETIME_CANCELS_MAX = 64, /* requests that a leaving session cancels at a time */
+    /* The work of one lifetime_tick(), counted in dropped requests: about a millisecond. */
+    LIFETIME_TICK_MAX = 2048,
+    LIFETIME_TIMER_COST = 128,
+};
+
 /* The drawing in session.h. A new session may be one that an earlier program had, in any state. */
 static const bool lifetime_changes[][SESSION_OVER + 1] = {
     [0] = {[SESSION_CONNECTED] = true,
@@ -44,20 +51,25 @@ static void lifetime_change(struct session *session, enum session_state state)
 
 /* --- the end ---------------------------------------------------------------------------------- */
 
-static void lifetime_post_gone(struct session *session, bool has_said_bye)
+static void lifetime_post_gone(struct session *session, struct ev_gone gone)
 {
+    gone.session_id = session->id;
     if (session->has_spoken) {
-        session_post(session,
-                     &(struct event){.kind = EV_SESSION_GONE, .gone = {session->id, has_said_bye}});
+        session_post(session, &(struct event){.kind = EV_SESSION_GONE, .gone = gone});
     }
 }
 
 /* The caller may still look at the session, so its memory stays until the end of the turn. */
+static void lifetime_forget(struct session *session)
+{
+    session_close_process(session);
+    LL_PREPEND(session->set->over, session);
+}
+
 static void lifetime_end(struct session *session)
 {
-    session_history_add_all(session);
     /* also after LEAVING: it may have taken a lock in the same line */
-    lifetime_post_gone(session, /* has_said_bye= */ false);
+    lifetime_post_gone(session, (struct ev_gone){0});
     session_count(session, -1);
     lifetime_change(session, SESSION_OVER);
     if (session->conn != NULL) {
@@ -66,27 +78,59 @@ static void lifetime_end(struct session *session)
     }
     process_watch_close(session->watch);
     session_clear(session);
-    LL_PREPEND(session->set->over, session);
+    if (session->has_spoken) { /* the history names its process for each lock that ends */
+        id_map_add(&session->set->departing, session->id, session);
+    } else {
+        lifetime_forget(session);
+    }
 }
 
-/* Gives back all locks, and cancels those that are waited for. The core replies to the other
- * requests as soon as Redis has answered, or did not answer in time. */
+void lifetime_on_departed(struct session_set *set, uint64_t session_id)
+{
+    struct session *session = id_map_find(&set->departing, session_id);
+    if (session != NULL) {
+        id_map_remove(&set->departing, session_id);
+        lifetime_forget(session);
+    }
+}
+
+/* Cancels the next waiting requests of a leaving session. The rest waits for the user's turn. */
+static void lifetime_cancel_some(void *ctx)
+{
+    struct session *session = ctx;
+    struct request_table *requests = &session->requests;
+    for (int i = 0; i < LIFETIME_CANCELS_MAX && requests->cursor != NULL; i++) {
+        struct request *request = requests->cursor;
+        requests->cursor = request->next;
+        if (request_is_claim(request) && request->parked == NULL) {
+            session_cancel(request);
+        }
+        watch_hurry(request);
+    }
+    if (requests->cursor != NULL) {
+        conn_set_add_job(&session->set->conns, requests->user, &session->cancelling);
+    }
+}
+
 void lifetime_leave(struct session *session, bool has_said_bye)
 {
-    struct request *request;
     if (session->state != SESSION_CONNECTED) {
         return; /* it is leaving already */
     }
     session_drop_token(session);
     conn_stop_reading(session->conn);
     lifetime_change(session, SESSION_LEAVING);
-    lifetime_post_gone(session, has_said_bye);
-    DL_FOREACH (session->requests.all, request) {
-        if (request_is_claim(request) && request->parked == NULL) {
-            session_cancel(request);
-        }
-        watch_hurry(request);
-    }
+    lifetime_post_gone(session,
+                       (struct ev_gone){.has_said_bye = has_said_bye, .is_connected = true});
+    session->cancelling = (struct conn_job){.run = lifetime_cancel_some, .ctx = session};
+}
+
+/* The core replies to the other requests as soon as Redis has answered, or did not answer in
+ * time. */
+void lifetime_cancel_requests(struct session *session)
+{
+    session->requests.cursor = session->requests.all;
+    lifetime_cancel_some(session);
     session_finish(session);
 }
 
@@ -315,6 +359,7 @@ static void lifetime_on_conn_end(void *owner, enum conn_end why)
         lifetime_go_away(session, has_closed ? LIFETIME_LEFT : LIFETIME_CUT_OFF);
     } else if (is_half_open) {
         lifetime_leave(session, /* has_said_bye= */ false);
+        lifetime_cancel_requests(session);
     } else {
         lifetime_end(session);
     }
@@ -403,26 +448,34 @@ static void lifetime_on_timer(uv_timer_t *timer)
     (void)timer;
 }
 
-static void lifetime_carry_out(struct session_set *set, struct timer *due)
+/* Returns the cost, see LIFETIME_TICK_MAX. */
+static size_t lifetime_carry_out(struct session_set *set, struct timer *due)
 {
+    size_t cost = LIFETIME_TIMER_COST;
     if (due->kind == SESSION_DUE_WATCHER) {
         watch_tick(set);
     } else if (due->kind == SESSION_DUE_REFUSAL) {
         refusal_end(due);
     } else {
-        lifetime_end(CONTAINER_OF(due, struct session, until));
+        struct session *session = CONTAINER_OF(due, struct session, until);
+        cost += HASH_CNT(hh_name, session->requests.by_name);
+        lifetime_end(session);
     }
+    return cost;
 }
 
-void lifetime_tick(struct session_set *set)
+bool lifetime_tick(struct session_set *set)
 {
     struct timer *next = heap_peek(&set->due);
     if (next == NULL) {
-        return;
+        return false;
     }
     int64_t now_ms = clock_now_ms();
-    for (; next != NULL && next->at_ms <= now_ms; next = heap_peek(&set->due)) {
-        lifetime_carry_out(set, next);
+    for (size_t cost = 0; next != NULL && next->at_ms <= now_ms; next = heap_peek(&set->due)) {
+        if (cost >= LIFETIME_TICK_MAX) {
+            return true;
+        }
+        cost += lifetime_carry_out(set, next);
     }
     /* The timer may still be set for something later. */
     uint64_t in_ms = next != NULL ? (uint64_t)(next->at_ms - now_ms) : 0;
@@ -430,6 +483,7 @@ void lifetime_tick(struct session_set *set)
                       uv_timer_get_due_in(&set->timer) > in_ms)) {
         uv_timer_start(&set->timer, lifetime_on_timer, in_ms, /* repeat= */ 0);
     }
+    return false;
 }
 
 static void lifetime_free_over(struct session_set *set)
@@ -465,12 +519,17 @@ static void lifetime_on_empty(void *ctx)
 void lifetime_end_all(struct session_set *set, void (*on_empty)(void *ctx), void *ctx)
 {
     struct session *session, *next;
-    set->is_stopping = true;
     set->on_empty = on_empty;
     set->on_empty_ctx = ctx;
     conn_set_write(&set->conns);
     HASH_ITER (hh, set->all, session, next) {
         lifetime_end(session);
     }
+    /* The core gets no more events, so it ends none of their locks. */
+    for (size_t at = 0; (session = id_map_next(&set->departing, &at)) != NULL;) {
+        session_history_add_closing(session);
+        lifetime_forget(session);
+    }
+    id_map_deinit(&set->departing);
     conn_set_close(&set->conns, lifetime_on_empty, set);
 }

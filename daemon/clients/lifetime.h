@@ -15,8 +15,11 @@
 /* `set` is zeroed except for config, users, broker, stats and its callbacks. */
 void lifetime_begin_all(struct session_set *set, uv_loop_t *loop);
 void lifetime_reconfigure(struct session_set *set, const struct session_config *config);
-/* Handles the timers that are due. Call it in each turn, before output is written. */
-void lifetime_tick(struct session_set *set);
+/* Handles a bounded number of the timers that are due. Call it in each turn, before output is
+ * written. Returns true if it should be called again without waiting. */
+bool lifetime_tick(struct session_set *set) MUST_CHECK;
+/* Carries out FX_DEPARTED. */
+void lifetime_on_departed(struct session_set *set, uint64_t session_id);
 /* Ends the turn, and has its output written. */
 void lifetime_flush(struct session_set *set);
 /* Ends all sessions, after writing as much output as the sockets take. Calls on_empty when the last
@@ -44,6 +47,8 @@ void lifetime_cut_off(struct session *session);
  * there is no such session. The reply to the next request tells the client the state of its
  * locks. */
 struct session *lifetime_resume(struct session *visitor, const char *token, size_t token_len);
-/* The client says goodbye, or sends nothing more: its locks are given back, and its connection ends
- * after the last reply. */
+/* The client says goodbye, or sends nothing more: its locks are given back. The caller must call
+ * lifetime_cancel_requests() next. */
 void lifetime_leave(struct session *session, bool has_said_bye);
+/* Cancels the waiting requests of a leaving session. Its connection ends after the last reply. */
+void lifetime_cancel_requests(struct session *session);

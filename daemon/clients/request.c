@@ -158,6 +158,9 @@ void request_free(struct request_set *set, struct request_table *table, struct r
     if (request->canonical.len > 0) {
         HASH_DELETE(hh_name, table->by_name, request);
     }
+    if (table->cursor == request) {
+        table->cursor = request->next;
+    }
     DL_DELETE(table->all, request);
     table->n_long -= request_is_long(request);
     if (request_takes_turn(request)) {

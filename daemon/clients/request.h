@@ -158,6 +158,7 @@ struct request {
 struct request_table {
     struct user *user;
     struct request *all;
+    struct request *cursor;  /* the next request of a walk that takes several turns, or NULL */
     struct request *by_name; /* requests that have an id */
     size_t n_long;           /* see request_may_take_long(); and calls that are parked */
 };

@@ -20,9 +20,10 @@ enum {
     SESSION_JOURNAL_BYTES = 320, /* the most that its record takes, with a command line */
     SESSION_BYTES = sizeof(struct session) + sizeof(struct conn) + sizeof(struct process_watch) +
                     SESSION_JOURNAL_BYTES,
-    SESSION_KEPT_FREE = 8 * 1024, /* buffers always allowed, so that a user can unlock */
-    SESSION_FREE_FOR_LOCK = 256,  /* allowed on top for each lock, so that a user can resume */
-    SESSION_HANG_UP_MS = 2000,    /* for the client to read the last output */
+    SESSION_KEPT_FREE = 8 * 1024,  /* buffers always allowed, so that a user can unlock */
+    SESSION_FREE_FOR_LOCK = 256,   /* allowed on top for each lock, so that a user can resume */
+    SESSION_HANG_UP_MS = 2000,     /* for the client to read the last output */
+    SESSION_END_REQUEST_COST = 64, /* see conn_set_spend() */
 };
 
 struct session *session_new(struct session_set *set, uint64_t id, const struct process *process)
@@ -75,6 +76,12 @@ struct session *session_find(const struct session_set *set, uint64_t id)
     return session;
 }
 
+struct session *session_find_owner(const struct session_set *set, uint64_t id)
+{
+    struct session *session = session_find(set, id);
+    return session != NULL ? session : id_map_find(&set->departing, id);
+}
+
 struct session *session_find_token(const struct session_set *set, const char *token, size_t len,
                                    const struct user *user)
 {
@@ -123,6 +130,7 @@ void session_drop_token(struct session *session)
 
 void session_give_up(struct session *session)
 {
+    session_drop_token(session);
     heap_set(&session->set->due, &session->until, 0);
 }
 
@@ -379,6 +387,7 @@ void session_end_request(struct request *request)
 void session_end_requests(struct session *session)
 {
     while (session->requests.all != NULL) {
+        conn_set_spend(&session->set->conns, SESSION_END_REQUEST_COST);
         session_end_request(session->requests.all);
     }
     session_post_list(session->set);
@@ -394,6 +403,7 @@ void session_clear(struct session *session)
     HASH_DEL(set->all, session);
     session_drop_token(session);
     heap_clear(&set->due, &session->until);
+    conn_set_remove_job(&set->conns, &session->cancelling);
     rpc_close(&session->unread);
     session_end_requests(session);
     buf_deinit(&session->out);
@@ -401,9 +411,13 @@ void session_clear(struct session *session)
     buf_deinit(&session->lost);
     session_set_leftover(session, 0, NULL, 0);
     user_recharge(user, &session->n_charged, 0);
-    user_discharge(user, SESSION_BYTES);
     rights_close(&session->rights);
-    process_close(&session->process, set->users);
+}
+
+void session_close_process(struct session *session)
+{
+    user_discharge(session->requests.user, SESSION_BYTES);
+    process_close(&session->process, session->set->users);
 }
 
 void session_hang_up(struct session *session)

@@ -49,7 +49,7 @@ enum session_state {
     SESSION_AWAY,     /* its client has no connection, and may come back */
     SESSION_LEAVING,  /* its locks are given back; open requests are still answered */
     SESSION_DETACHED, /* it has no client, see detach.h and session_replies_to_daemon() */
-    SESSION_OVER,     /* only its memory is left, until the end of the turn */
+    SESSION_OVER, /* only its memory is left, and its process until the core has ended its locks */
 };
 
 /* What `doctor` reports so that a remedy can name the right files. The texts are borrowed until the
@@ -103,9 +103,10 @@ struct session_set {
     struct watch_set watches;         /* see watch.h */
     struct session *all, *by_token;
     size_t n_away;
-    struct session *over; /* to be freed at the end of the turn */
-    struct heap due;      /* looked at in each turn, see enum session_due */
-    uv_timer_t timer;     /* wakes the loop for `due` */
+    struct id_map departing; /* by id: sessions that are OVER, and await FX_DEPARTED */
+    struct session *over;    /* to be freed at the end of the turn */
+    struct heap due;         /* looked at in each turn, see enum session_due */
+    uv_timer_t timer;        /* wakes the loop for `due` */
     uint64_t last_session_id;
     struct rights_book rights;
     struct broker *broker; /* read only, for the status methods */
@@ -116,7 +117,6 @@ struct session_set {
     void *post_ctx;                     /* for post() and on_replace() */
     struct daemon_messages *messages;   /* the way to other daemons; borrowed */
     const struct survey_config *survey; /* for asking Redis about itself; borrowed */
-    bool is_stopping;                   /* lifetime_end_all() has been called */
     void (*on_empty)(void *ctx); /* after lifetime_end_all(): the last connection is closed */
     void *on_empty_ctx;
 };
@@ -138,6 +138,7 @@ struct session {
     struct rights rights;
 
     struct request_table requests;
+    struct conn_job cancelling; /* LEAVING: cancels the next requests, from requests.cursor on */
     struct batch *batches;
     struct rpc unread; /* the rest of a batch that takes several visits to read */
     struct batch *unread_batch;
@@ -166,8 +167,10 @@ struct session {
 /* Makes a session, takes over the process, and charges the memory to its user. The caller sets its
  * state, and calls session_count(). */
 struct session *session_new(struct session_set *set, uint64_t id, const struct process *process);
-/* Frees everything that the session owns, but not the struct itself. */
+/* Frees everything that the session owns, except its process and the struct itself. */
 void session_clear(struct session *session);
+/* Closes the process of a cleared session. The caller frees the struct. */
+void session_close_process(struct session *session);
 /* Replaces the description of the leftover process, and charges it. `command` can be NULL. */
 void session_set_leftover(struct session *session, pid_t pid, const char *command, size_t len);
 /* Adds `sign` to the session counts. Detached locks do not count as connections. */
@@ -182,6 +185,8 @@ static inline bool session_replies_to_daemon(const struct session *session)
 }
 
 struct session *session_find(const struct session_set *set, uint64_t id);
+/* The same, but also finds a session that is over while the core still ends its locks. */
+struct session *session_find_owner(const struct session_set *set, uint64_t id);
 /* NULL if this user has no session with the token. `user` NULL matches any user. */
 struct session *session_find_token(const struct session_set *set, const char *token, size_t len,
                                    const struct user *user);
@@ -192,7 +197,7 @@ void session_drop_token(struct session *session);
 void session_print_token(const unsigned char bytes[SESSION_TOKEN_LEN / 2],
                          char ret[SESSION_TOKEN_LEN]);
 
-/* Schedules the session's end for the end of this turn. */
+/* Schedules the end of a session without a connection for now. Its token is invalid at once. */
 void session_give_up(struct session *session);
 /* Schedules the end of a session without a connection if it has no request, and has lost or
  * released all its keys. */

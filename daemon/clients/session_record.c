@@ -87,8 +87,8 @@ struct session *session_record_restore(struct session_set *set, struct record_in
  * its command line up. */
 bool session_record_write_durable(const struct session_set *set, uint64_t id, struct buf *out)
 {
-    const struct session *session = session_find(set, id);
-    if (session == NULL || session->token[0] == '\0') {
+    const struct session *session = session_find_owner(set, id);
+    if (session == NULL) {
         return false;
     }
     session_record_write(session, out);
@@ -130,7 +130,9 @@ bool session_record_is_detached(const struct session_set *set, uint64_t id)
 void session_record_finish(struct session_set *set)
 {
     for (struct session *session = set->all; session != NULL; session = session->hh.next) {
-        if (session->state == SESSION_AWAY) {
+        if (session->token[0] == '\0') { /* the last run was releasing its locks */
+            session_give_up(session);
+        } else if (session->state == SESSION_AWAY) {
             lifetime_cut_off(session);
         }
         session_end_idle(session);

@@ -20,13 +20,14 @@ void session_record_await(struct session *session);
 struct session *session_record_restore(struct session_set *set, struct record_input *in);
 
 /* The journal's record of a session: the above, the command line of a detached lock, and
- * `until_exit`. Returns false if there is no such session, or it cannot be resumed. */
+ * `until_exit`. Returns false if there is no such session. A session that has ended while the core
+ * still has its locks is written without a token. */
 bool session_record_write_durable(const struct session_set *set, uint64_t id, struct buf *out);
 void session_record_restore_durable(struct session_set *set, struct record_input *in);
 bool session_record_exists(const struct session_set *set, uint64_t id);
 bool session_record_is_detached(const struct session_set *set, uint64_t id);
-/* Sets the end of each restored session, once the core has the grants. Sessions without a lock end
- * at once. */
+/* Sets the end of each restored session, once the core has the grants. Sessions without a lock or
+ * without a token end at once. */
 void session_record_finish(struct session_set *set);
 
 /* The first writes the command line of a session's process, if known. The second reads all of them,

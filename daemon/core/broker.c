@@ -9,6 +9,7 @@
 #include "daemon/core/broker.h"
 
 #include "daemon/core/client_events.h"
+#include "daemon/core/departure.h"
 #include "daemon/core/disown.h"
 #include "daemon/core/emit.h"
 #include "daemon/core/grant.h"
@@ -32,11 +33,7 @@
 
 #include <assert.h>
 
-enum {
-    /* the most that are settled in one step, which takes some tenths of a millisecond */
-    BROKER_DEADLINES_MAX = 256,
-    BROKER_DEADLINES_BESIDE = 16, /* the same if there is another event to handle */
-};
+enum { BROKER_BESIDE_PART = 4 };
 
 struct broker *broker_new(const struct broker_settings *settings, struct user_set *users,
                           struct stats *stats)
@@ -113,22 +110,50 @@ static void broker_on_settings(struct broker *broker, const struct broker_settin
 
 static void broker_on_deadline(struct broker *broker, struct timer *timer)
 {
-    if (timer->kind == TIMER_CLAIM) {
-        key_time_out_claim(broker, CONTAINER_OF(timer, struct claim_wait, timer)->claim);
-    } else {
+    switch ((enum timer_kind)timer->kind) {
+    case TIMER_KEY:
         key_touch(broker, CONTAINER_OF(timer, struct key, timer));
+        break;
+    case TIMER_CLAIM:
+        key_time_out_claim(broker, CONTAINER_OF(timer, struct claim_wait, timer)->claim);
+        break;
+    case TIMER_DEPARTURE:
+        departure_continue(broker, timer);
+        break;
     }
     settle_touched(broker);
 }
 
-/* Settles keys whose deadlines have come, but not so many that the event waits for long. The next
- * step settles the rest. */
+/* How many deadlines or orphans a step handles beside an event other than EV_TIME. */
+static size_t broker_beside_max(const struct broker *broker)
+{
+    return broker->settings.deadlines_max / BROKER_BESIDE_PART;
+}
+
+/* Handles at most `n_max` deadlines that have come, and returns their number. */
+static size_t broker_take_deadlines(struct broker *broker, size_t n_max)
+{
+    size_t n_taken = 0;
+    struct timer *timer;
+    for (; n_taken < n_max && (timer = timers_take(broker)) != NULL; n_taken++) {
+        broker_on_deadline(broker, timer);
+    }
+    return n_taken;
+}
+
+/* Settles keys whose deadlines have come, but not so many that the event waits for long. Later
+ * steps settle the rest. A turn of the loop has one EV_TIME and any number of other events, so
+ * these events share one bound while deadlines are overdue. */
 static void broker_expire(struct broker *broker, enum event_kind kind)
 {
-    int n_left = kind == EV_TIME ? BROKER_DEADLINES_MAX : BROKER_DEADLINES_BESIDE;
-    struct timer *timer;
-    while (n_left-- > 0 && (timer = timers_take(broker)) != NULL) {
-        broker_on_deadline(broker, timer);
+    size_t n_max = broker->settings.deadlines_max;
+    if (kind == EV_TIME) {
+        (void)broker_take_deadlines(broker, n_max);
+    } else if (broker->n_due_beside < n_max) {
+        broker->n_due_beside += broker_take_deadlines(broker, broker_beside_max(broker));
+    }
+    if (kind == EV_TIME || timers_next(broker) > broker->now_ms) {
+        broker->n_due_beside = 0;
     }
 }
 
@@ -163,6 +188,7 @@ static void broker_catch_up(struct broker *broker, const struct event *event)
     }
     struct key *key = broker_key_of(broker, event);
     if (key != NULL) {
+        departure_catch_up(broker, key);
         key_touch(broker, key);
         settle_touched(broker);
     }
@@ -212,6 +238,11 @@ static void broker_on_other_host(struct broker *broker, const struct event *even
 
 static void broker_on_claim(struct broker *broker, const struct ev_claim *claim)
 {
+    /* The request has followed `bye` in its line. */
+    if (broker_is_departing(broker, claim->from.session_id)) {
+        emit_refused(broker, &claim->from, REFUSED_CANCELLED);
+        return;
+    }
     if (claim->from.lock_id != 0 && named_events_repeat(broker, claim)) {
         return;
     }
@@ -238,6 +269,16 @@ static void broker_on_refresh(struct broker *broker, const struct ev_refresh *re
     } else {
         client_events_refresh(broker, refresh);
     }
+}
+
+static void broker_on_gone(struct broker *broker, const struct ev_gone *gone)
+{
+    size_t n_max = broker_beside_max(broker);
+    /* Many more sessions might end in this turn. */
+    if (broker_has_departures(broker)) {
+        n_max /= BROKER_BESIDE_PART;
+    }
+    departure_begin(broker, gone, n_max);
 }
 
 static void broker_dispatch(struct broker *broker, const struct event *event)
@@ -267,7 +308,7 @@ static void broker_dispatch(struct broker *broker, const struct event *event)
         emit_reply(broker, FX_ECHOED, &event->echo);
         break;
     case EV_SESSION_GONE:
-        client_events_gone(broker, &event->gone);
+        broker_on_gone(broker, &event->gone);
         break;
     case EV_SESSION_DURABLE:
         client_events_make_durable(broker, event->durable_session_id);
@@ -442,8 +483,23 @@ static bool broker_may_leave(const struct key *key)
     return key->n_durable > 0 || (key->lease == NULL && key->acquiring == NULL);
 }
 
+bool broker_is_departing(const struct broker *broker, uint64_t session_id)
+{
+    const struct session_claims *session =
+        broker_has_departures(broker) ? broker_find_session(broker, session_id) : NULL;
+    return session != NULL && session->is_gone;
+}
+
+bool broker_has_departures(const struct broker *broker)
+{
+    return broker->n_departures > 0;
+}
+
 bool broker_is_idle(const struct broker *broker)
 {
+    if (broker_has_departures(broker)) {
+        return false;
+    }
     const struct key *key = broker->keys.all;
     while (key != NULL && broker_may_leave(key)) {
         key = key->next;
@@ -467,12 +523,7 @@ struct broker *broker_free(struct broker *broker)
     if (broker == NULL) {
         return NULL;
     }
-    while (broker->sessions.n_items > 0) { /* removing sessions moves others to another place */
-        const struct session_claims *session;
-        for (size_t at = 0; (session = id_map_next(&broker->sessions, &at)) != NULL;) {
-            client_events_gone(broker, &(struct ev_gone){.session_id = session->id});
-        }
-    }
+    departure_end_all(broker);
     while (broker->multi_locks != NULL) {
         multi_lock_free(broker, broker->multi_locks);
     }

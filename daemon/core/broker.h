@@ -85,6 +85,11 @@ const struct session_claims *broker_find_session(const struct broker *broker, ui
  * end may come first. */
 int64_t broker_valid_until(const struct broker *broker, const struct claim *grant);
 
+/* Whether this session, or any, has ended and still has claims. The next steps end those claims
+ * (departure.h). */
+bool broker_is_departing(const struct broker *broker, uint64_t session_id);
+bool broker_has_departures(const struct broker *broker);
+
 /* Whether the daemon may stop after EV_STOP: no lock is held, waited for or being given back,
  * except those that outlive the daemon. */
 bool broker_is_idle(const struct broker *broker);

@@ -110,6 +110,13 @@ struct claim {
     struct claim *next_of_lock;        /* the claim on the next key of the same lock */
 };
 
+/* The end of a session, see departure.h. It is not saved: a replacement waits for it. */
+struct departure {
+    struct ev_gone how;
+    struct timer timer; /* due until the session's last claim has ended */
+    struct user *user;  /* the user who has the timer; NULL during the first slice */
+};
+
 /* Everything that the core knows of a session. */
 struct session_claims {
     uint64_t id;
@@ -124,6 +131,8 @@ struct session_claims {
      * the key's hash. */
     uint64_t *endings;
     uint32_t endings_cap, n_endings, endings_at;
+    bool is_gone; /* the session has ended, and `departure` is set */
+    struct departure departure;
 };
 
 /* Creates a claim in the session's list. It is not yet in the key's queue. `user` is borrowed. */
@@ -167,6 +176,12 @@ static inline bool claim_is_reported(const struct claim *claim)
 static inline bool claim_is_held(const struct claim *claim)
 {
     return claim_is_active(claim) || claim->state == CLAIM_CLOSING;
+}
+
+/* Whether the claim's session has ended, see departure.h. */
+static inline bool claim_is_orphan(const struct claim *claim)
+{
+    return claim->session->is_gone;
 }
 
 void session_claims_remember(struct session_claims *session, const char *key, size_t key_len,

@@ -8,6 +8,7 @@
 #include "daemon/core/client_events.h"
 
 #include "daemon/core/charge.h"
+#include "daemon/core/departure.h"
 #include "daemon/core/emit.h"
 #include "daemon/core/grant.h"
 #include "daemon/core/handoff.h"
@@ -124,6 +125,8 @@ struct claim *client_events_claim(struct broker *broker, const struct ev_claim *
     struct user *user = user_open(broker->users, from->user_id);
     struct key *key = key_get(broker, user, from->key, from->key_len);
     key_touch(broker, key);
+    departure_catch_up(broker, key);
+    departure_make_room(broker, user);
     /* Claims with different lock ids queue like those of different clients. */
     struct claim *mine = from->lock_id == 0 ? key_find_claim(key, session) : NULL;
     if (mine != NULL && claim_is_taken_away(mine)) {
@@ -361,32 +364,4 @@ void client_events_make_durable(struct broker *broker, uint64_t session_id)
     struct session_claims *session = client_events_get_session(broker, session_id);
     session->is_durable = true;
     emit_journal_session(broker, session);
-}
-
-void client_events_gone(struct broker *broker, const struct ev_gone *gone)
-{
-    struct session_claims *session = id_map_find(&broker->sessions, gone->session_id);
-    if (session == NULL) {
-        return;
-    }
-    struct claim *claim;
-    while ((claim = session->claims) != NULL) {
-        if (claim->state == CLAIM_WAITING) {
-            key_dequeue(broker, claim);
-            key_end_claim(broker, claim);
-        } else {
-            broker->stats->abandoned++;
-            if (!gone->has_said_bye) {
-                grant_let_rest(broker, claim);
-            }
-            grant_end(broker, claim, ENDING_RELEASED);
-        }
-    }
-    emit_journal_session(broker, session);
-    id_map_remove(&broker->sessions, session->id);
-    id_map_deinit(&session->locks);
-    id_map_deinit(&session->keys);
-    id_map_deinit(&session->waiting_keys);
-    free(session->endings);
-    free(session);
 }

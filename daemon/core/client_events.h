@@ -26,6 +26,3 @@ void client_events_force(struct broker *broker, const struct ev_force *asked);
 
 /* Locks that the session takes from now on are to outlive the daemon. */
 void client_events_make_durable(struct broker *broker, uint64_t session_id);
-
-/* The session has ended: its locks are given back, and its waiting claims are dropped. */
-void client_events_gone(struct broker *broker, const struct ev_gone *gone);

@@ -63,3 +63,5 @@ void emit_notice(struct broker *broker, enum effect_kind kind, const struct clai
                  enum ending reason);
 /* Repeats a notice that the client might have missed. It is not counted again. */
 void emit_notice_again(struct broker *broker, enum effect_kind kind, const struct claim *grant);
+
+void emit_departed(struct broker *broker, uint64_t session_id);

@@ -123,7 +123,7 @@ void grant_head(struct broker *broker, struct key *key)
     struct claim *claim = key->waiting;
     struct lease *lease = key->lease;
     assert(claim != NULL && key_has_lease(key) && permits_admit_head(key));
-    assert(lease->fences.next < lease->fences.end);
+    assert(lease->fences.next < lease->fences.end && !claim_is_orphan(claim));
     key_dequeue(broker, claim);
     key_add_grant(broker, claim, claim->multi_lock != NULL ? CLAIM_RESERVED : CLAIM_GRANTED);
     key->n_granted++;
@@ -185,7 +185,10 @@ static void grant_lose_for_multi_lock(struct broker *broker, struct claim *grant
     grant_drop(broker, grant);
 }
 
-void grant_let_rest(const struct broker *broker, const struct claim *grant)
+/* Writes of a holder that has crashed or lost its lock may still arrive. So the key of an exclusive
+ * lock rests for `rest_after_loss` after its end, unless the holder has given it back. The expiry
+ * in Redis is longer than the lease by the same time, for the case that this host fails. */
+static void grant_let_rest(const struct broker *broker, const struct claim *grant)
 {
     int64_t rest_ms = broker->settings.rest_after_loss_ms;
     if (rest_ms > 0 && claim_is_reported(grant)) {
@@ -195,9 +198,22 @@ void grant_let_rest(const struct broker *broker, const struct claim *grant)
     }
 }
 
+/* The grant ends with its session. Without `bye`, its holder might have crashed. */
+static void grant_abandon(struct broker *broker, const struct claim *grant)
+{
+    broker->stats->abandoned++;
+    if (!grant->session->departure.how.has_said_bye) {
+        grant_let_rest(broker, grant);
+    }
+}
+
 void grant_end(struct broker *broker, struct claim *grant, enum ending ending)
 {
     struct key *key = grant->key;
+    if (claim_is_orphan(grant)) {
+        grant_abandon(broker, grant);
+        ending = ENDING_RELEASED;
+    }
     bool is_given_back = ending == ENDING_RELEASED && claim_is_held(grant);
     assert(grant->state != CLAIM_WAITING && key_has_lease(key));
     key_touch(broker, key);

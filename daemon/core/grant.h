@@ -23,17 +23,11 @@ void grant_restart_age(struct broker *broker, struct claim *grant);
  *                                 lease has ended
  *     EXPIRED, TAKEN, DELETED     the lease is over: its holder is told `lost`, unless it has been
  *
- * A grant that was taken away already is freed, whatever the ending.
+ * A grant that was taken away already is freed, whatever the ending. An orphan always ends as
+ * RELEASED, because its session has ended first.
  */
 void grant_end(struct broker *broker, struct claim *grant, enum ending ending);
 
-/*
- * Writes of a holder that has crashed or lost its lock may still arrive. So the key of an exclusive
- * lock rests for `rest_after_loss` after its end, unless the holder has given it back. grant_end()
- * does this for each ending but RELEASED, whose caller knows whether the holder has crashed. The
- * expiry in Redis is longer than the lease by the same time, for the case that this host fails.
- */
-void grant_let_rest(const struct broker *broker, const struct claim *grant);
 /* Ends all grants, in the order in which they were granted, since their lease is over. */
 void grant_end_all(struct broker *broker, struct key *key, enum ending ending);
 

@@ -42,6 +42,11 @@ bool key_has_attempt(const struct key *key)
     return key->acquiring != NULL && key->acquiring->command != NULL;
 }
 
+bool key_has_orphan_head(const struct key *key)
+{
+    return key->waiting != NULL && claim_is_orphan(key->waiting);
+}
+
 struct key_attempts *key_attempts(struct key *key)
 {
     if (key->attempts == &key_no_attempts) {

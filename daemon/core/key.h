@@ -77,6 +77,8 @@ bool key_has_lease(const struct key *key);
 /* How many clients know that they were granted the key, see claim_is_reported(). */
 uint32_t key_n_reported(const struct key *key);
 bool key_has_attempt(const struct key *key); /* also one that waits for the connection */
+/* Whether the first waiting claim belongs to a session that has ended. */
+bool key_has_orphan_head(const struct key *key);
 
 /* The session's oldest claim on the key, in any state; NULL: there is none. */
 struct claim *key_find_claim(const struct key *key, const struct session_claims *session);

@@ -151,7 +151,8 @@ bool multi_lock_settle(struct broker *broker)
         multi_lock->is_touched = false;
         if (multi_lock->is_broken) {
             multi_lock_give_back(broker, multi_lock);
-        } else if (multi_lock_last(multi_lock)->state == CLAIM_WAITING) {
+        } else if (multi_lock_last(multi_lock)->state == CLAIM_WAITING ||
+                   claim_is_orphan(multi_lock_last(multi_lock))) {
             continue;
         } else if (multi_lock->n_claims < multi_lock->asked.n_keys) {
             multi_lock_ask_next(broker, multi_lock);

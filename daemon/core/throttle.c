@@ -34,11 +34,13 @@ struct waiting_query {
     char key[];
 };
 
-/* The user's place in one of the two queues of a route. */
+/* Each user has these lanes for a route. All but the first are in the urgent queue. */
+enum throttle_lane { LANE_PATIENT, LANE_AWAITED, LANE_RENEWALS, LANE_RELEASES, N_LANES };
+
 static struct fair_queue_lane *throttle_lane(struct user *user, const struct route *route,
-                                             enum urgency urgency)
+                                             enum throttle_lane lane)
 {
-    return user_lane_to_redis(user, (route->id - ROUTE_ID_MIN) * 2 + (urgency == THROTTLE_PATIENT));
+    return user_lane_to_redis(user, (route->id - ROUTE_ID_MIN) * N_LANES + lane);
 }
 
 static bool throttle_has_room(const struct broker *broker, const struct route *route)
@@ -48,6 +50,32 @@ static bool throttle_has_room(const struct broker *broker, const struct route *r
 }
 
 /* --- keys ------------------------------------------------------------------------------------- */
+
+/* Whether a request, here or on another host, waits for the key's renewal or release. */
+static bool throttle_is_awaited(const struct key *key)
+{
+    const struct lease *lease;
+    KEY_FOREACH_RELEASING (key, lease) {
+        if (lease->pending_replies != NULL) {
+            return true;
+        }
+    }
+    if (key_has_lease(key) && key->lease->pending_replies != NULL) {
+        return true;
+    }
+    return (key->waiting != NULL && key->grants == NULL) || key->inquiries != NULL;
+}
+
+static enum throttle_lane throttle_choose_lane(const struct key *key, enum urgency urgency)
+{
+    if (urgency == THROTTLE_PATIENT) {
+        return LANE_PATIENT;
+    }
+    if (throttle_is_awaited(key)) {
+        return LANE_AWAITED;
+    }
+    return key_has_lease(key) ? LANE_RENEWALS : LANE_RELEASES;
+}
 
 bool throttle_may_send(struct broker *broker, struct key *key, enum urgency urgency)
 {
@@ -60,11 +88,14 @@ bool throttle_may_send(struct broker *broker, struct key *key, enum urgency urge
     if (broker->let_through == key || (is_free && throttle_has_room(broker, route))) {
         return true;
     }
-    if (own != &route->urgent && own != queue) {
+    enum throttle_lane chosen = throttle_choose_lane(key, urgency);
+    struct fair_queue_lane *lane = throttle_lane(key->user, route, chosen);
+    bool has_place = own == &route->urgent || own == queue;
+    if (!has_place || (chosen == LANE_AWAITED && key->turn->queue_item.lane != lane)) {
         key_leave_queue(key);
         key->turn = alloc_bytes(sizeof(*key->turn));
         *key->turn = (struct key_turn){.queue_item.kind = QUEUED_KEY, .queue = queue, .key = key};
-        fair_queue_push(queue, throttle_lane(key->user, route, urgency), &key->turn->queue_item);
+        fair_queue_push(queue, lane, &key->turn->queue_item);
     }
     return false;
 }
@@ -116,7 +147,7 @@ void throttle_query(struct broker *broker, enum effect_kind kind, const struct e
         waiting_query_free(broker, query);
         return;
     }
-    fair_queue_push(&route->patient, throttle_lane(query->user, route, THROTTLE_PATIENT),
+    fair_queue_push(&route->patient, throttle_lane(query->user, route, LANE_PATIENT),
                     &query->queue_item);
 }
 

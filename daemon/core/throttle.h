@@ -12,6 +12,10 @@
  *
  *      urgent    keys with a renewal or a release: three turns of four, if others wait too
  *      patient   keys with an attempt, and queries
+ *
+ * In the urgent queue, a user has three lanes that take turns: commands for which a request waits,
+ * other renewals, and other releases. So the releases of a session that has ended delay neither the
+ * unlocks nor the renewals of the user's other programs.
  */
 
 #include "daemon/core/state.h"

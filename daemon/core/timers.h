@@ -3,9 +3,9 @@
 #pragma once
 
 /*
- * Deadlines of keys and claims, in a heap for each user. Users whose deadlines have come take
- * turns: if ten thousand waits of one user end in the same millisecond, they do not delay the
- * renewal of another user's lock.
+ * Deadlines of keys, claims and ended sessions, in a heap for each user. Users whose deadlines have
+ * come take turns: if ten thousand waits of one user end in the same millisecond, they do not delay
+ * the renewal of another user's lock.
  */
 
 #include "daemon/core/state.h"

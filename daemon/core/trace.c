@@ -371,6 +371,9 @@ void trace_effect(struct buf *out, const struct effect *effect)
     case FX_JOURNAL:
         trace_change(out, &effect->change);
         break;
+    case FX_DEPARTED:
+        buf_printf(out, "%" PRIu64 " departed", effect->departed_session_id);
+        break;
     case FX_AT_RISK:
     case FX_SAFE:
     case FX_RENEWED:

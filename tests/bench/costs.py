@@ -18,12 +18,13 @@ import signal
 import sys
 from pathlib import Path
 
-from costs_rows import GROUPS
+from costs_rows import GROUPS, is_end
 from costs_stage import Bystander, Skipped, Stage
 
 ROOT = Path(__file__).resolve().parents[2]
 GROWTH_MAX = 3  # work that is proportional to the size has up to 10
 WAIT_SECONDS_MAX = 0.25  # a quarter of a ttl of one second
+END_WAIT_SECONDS_MAX = 0.05  # in the rows in which many locks end
 RUN_SECONDS_MAX = 90
 
 
@@ -48,7 +49,7 @@ def measure(program, config, rows, n):
     try:
         with Stage(program, config(n)) as stage:
             for name, n_units, run in rows(stage, n):
-                with contextlib.closing(Bystander(stage.here)) as bystander:
+                with contextlib.closing(Bystander(stage.here, is_end(name))) as bystander:
                     before = stage.cpu_seconds()
                     n_done = run()
                     cost = (stage.cpu_seconds() - before) / (n_units or n_done)
@@ -74,7 +75,8 @@ def print_group(title, usual, tenfold):
         if growth > GROWTH_MAX:
             failures.append(f"{title}: {name}: the cost grows {growth:.1f} times")
         is_pause = name.startswith("replace")  # an administrator pauses all clients on purpose
-        if wait > WAIT_SECONDS_MAX and not is_pause:
+        wait_max = END_WAIT_SECONDS_MAX if is_end(name) else WAIT_SECONDS_MAX
+        if wait > wait_max and not is_pause:
             failures.append(f"{title}: {name}: another client waits {wait * 1e3:.0f} ms")
     return failures
 

@@ -6,15 +6,17 @@
 A group is a generator. It prepares a stage of size `n`, and yields its rows one after the other. A
 row is a name, the number of units among which its cost is divided, and the function to measure. If
 the number is None, the function returns it. The name begins with the methods that the row measures;
-a question of another daemon begins with "?".
+a question of another daemon begins with "?". The name of a row in which many locks or requests end
+begins with "end" or "bye: for each".
 """
 
 import json
 import socket
 import time
 import urllib.request
+from collections.abc import Callable, Iterator
 
-from costs_stage import OTHER_USER, Client, request
+from costs_stage import OTHER_USER, Client, Daemon, Stage, request
 
 CALLS = 300
 ROW_SECONDS = 1
@@ -23,6 +25,8 @@ DETACHED = {"detached": True, "max_hold_ms": 3600000, **LONG}
 RULES = "[acl]\nallow = * seen/* zebra\n"
 
 GROUPS = []
+
+Row = tuple[str, int, Callable[[], None]]
 
 
 def group(quantity, usual, config=lambda n: ""):
@@ -49,6 +53,10 @@ def again(name, once):
 
 def method_of(name):
     return name.split(":")[0].split(",")[0]
+
+
+def is_end(name: str) -> bool:
+    return name.startswith(("end", "bye: for each"))
 
 
 def repeated(name, client, **params):
@@ -125,6 +133,69 @@ def locks(stage, n):
     holder = here.client()
     yield "hello: resume, for each lock", n, lambda: holder.call("hello", resume=token)
     yield "bye: for each lock", n, lambda: (holder.call("bye"), here.wait_for("keys", 0))
+
+
+def ending(name: str, n_units: int, daemon: Daemon, end: Callable[[], object]) -> Row:
+    """A row that lasts until the daemon has released all keys in Redis."""
+
+    def run() -> None:
+        end()
+        daemon.wait_for("keys", 0)
+
+    return f"end: {name}", n_units, run
+
+
+def hang_up(clients: list[Client]) -> Callable[[], None]:
+    def run() -> None:
+        for client in clients:
+            client.socket.shutdown(socket.SHUT_RDWR)
+
+    return run
+
+
+@group("locks that end together", 5000, lambda n: "[log]\ngrants = yes\n")
+def ends(stage: Stage, n: int) -> Iterator[Row]:
+    here = stage.here
+
+    def holders(n_sessions: int, **hello: object) -> list[Client]:
+        clients = connect(here, n_sessions)
+        for i, client in enumerate(clients):
+            client.call("hello", **hello)
+            hold(client, n // n_sessions, f"job/{i}")
+        return clients
+
+    yield ending("one session", n, here, hang_up(holders(1)))
+    yield ending("five sessions", n, here, hang_up(holders(5, session={"grace_ms": 1})))
+    yield ending("sessions with 50 locks", n, here, hang_up(holders(n // 50)))
+
+    reader = here.client()
+    reader.call("hello", name="a-session-with-many-readers")
+    shared = [request(i + 1, "lock", key="k", mode="shared", **LONG) for i in range(n)]
+    reader.exchange(shared, n)
+    yield ending("readers of one key", n, here, hang_up([reader]))
+
+    (holder,), waiters = holders(1), connect(here, 10)
+    claims = [request(i, "lock", key=f"job/0/{i}", wait_ms=None) for i in range(n // 10)]
+    for client in waiters:
+        client.exchange(claims, 0)
+    here.wait_for("claims_waiting", n)
+
+    def leave() -> None:
+        for client in waiters:
+            client.exchange([request(n, "bye")], 0)
+        here.wait_for("claims_waiting", 0)
+
+    yield "end: waiting requests", n, leave
+    holder.call("bye")
+    here.wait_for("keys", 0)
+
+    end = time.monotonic() + 1 + n / 10000
+    for first in range(0, n, 25):
+        keys = [f"job/{i}" for i in range(first, first + 25)]
+        hold_ms = max(int((end - time.monotonic()) * 1000), 1)
+        here.admin.call("lock", keys=keys, **{**DETACHED, "max_hold_ms": hold_ms})
+    time.sleep(max(end - time.monotonic() - 0.1, 0))
+    yield ending("detached locks, at max_hold_ms", n, here, lambda: None)
 
 
 @group("keys that the user cannot see", 5000, lambda n: RULES)

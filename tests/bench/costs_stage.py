@@ -189,29 +189,38 @@ class Stage:
 class Bystander:
     """Another user's process, which pings a daemon while a row is measured.
 
-    It reports the most processor time that the daemon used between one ping and its reply. Unlike
-    the wait itself, that hardly depends on what else the machine does.
+    With `uses_locks`, it also acquires and releases new keys, both as that user and as the user
+    of the row's clients.
+
+    It reports the most processor time that the daemon used between one request and its reply.
+    Unlike the wait itself, that hardly depends on what else the machine does.
     """
 
-    def __init__(self, daemon):
+    def __init__(self, daemon, uses_locks):
         self.pipe, other_end = multiprocessing.Pipe()
         self.process = multiprocessing.get_context("fork").Process(
-            target=self.run, args=(daemon, other_end), daemon=True
+            target=self.run, args=(daemon, other_end, uses_locks), daemon=True
         )
         self.process.start()
         other_end.close()
         self.pipe.recv()
 
     @staticmethod
-    def run(daemon, pipe):
+    def run(daemon, pipe, uses_locks):
         client = Client(daemon.path, BYSTANDER if os.geteuid() == 0 else None)
         client.call("ping")
+        lockers = [client, Client(daemon.path)] if uses_locks else []
         pipe.send("ready")
         longest = 0
         while not pipe.poll(0.01):
-            before = daemon.cpu_seconds()
-            client.call("ping")
-            longest = max(longest, daemon.cpu_seconds() - before)
+            calls = [(client, "ping", {})]
+            for i, locker in enumerate(lockers):
+                params = {"key": f"seen/bystander/{i}/{time.monotonic_ns()}"}
+                calls += [(locker, "lock", params), (locker, "unlock", params)]
+            for caller, method, params in calls:
+                before = daemon.cpu_seconds()
+                caller.call(method, **params)
+                longest = max(longest, daemon.cpu_seconds() - before)
         pipe.send(longest)
 
     def longest_wait(self):

@@ -206,6 +206,7 @@ static void world_take(struct world *world, const struct effect *effect)
     case FX_WANTED:
     case FX_ENDED:
     case FX_NOTED:
+    case FX_DEPARTED:
         break;
     case FX_LOST: {
         int key = key_index(effect->notice.key, effect->notice.key_len);
@@ -573,6 +574,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
         .locks_per_user_max = 6,
         .attempts_per_user_max = 1000,
         .commands_max = 3,
+        .deadlines_max = DEADLINES_MAX,
     };
     if (len / 3 + (size_t)N_ROUNDS * N_KEYS >= N_REQUESTS) {
         return 0;

@@ -65,6 +65,7 @@ struct story *story_new(void)
         .locks_per_user_max = 1000,
         .attempts_per_user_max = 1000,
         .commands_max = COMMANDS_MAX,
+        .deadlines_max = DEADLINES_MAX,
     };
     story->users.bytes_max = SIZE_MAX;
     story->broker = broker_new(&story->settings, &story->users, &story->stats);

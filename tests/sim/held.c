@@ -19,7 +19,7 @@ size_t held_list(const struct broker *broker, struct held ret[HELD_MAX])
     while ((key = broker_next(broker, key)) != NULL) {
         const struct claim *grant;
         DL_FOREACH (key->grants, grant) {
-            if (grant->state == CLAIM_GRANTED) {
+            if (grant->state == CLAIM_GRANTED && !claim_is_orphan(grant)) {
                 assert(n_held < HELD_MAX);
                 ret[n_held++] = (struct held){
                     .session_id = grant->session->id,

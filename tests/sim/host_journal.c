@@ -9,6 +9,7 @@
 #include "daemon/clients/session.h"
 #include "daemon/clients/session_record.h"
 #include "daemon/config/config.h"
+#include "daemon/core/departure.h"
 #include "daemon/core/save/journal_record.h"
 #include "daemon/core/state.h"
 #include "daemon/survive/journal_file.h"
@@ -25,10 +26,13 @@
 /* The journal is compared with the broker in every eighth step, because that takes long. */
 enum { HOST_JUDGED_EVERY = 8 };
 
-/* Sessions are those of client_return.c, and need no record. */
+/* The sessions that the journal has as ended, while a daemon reads it. */
+static struct buf host_ended_sessions;
+
+/* Sessions are those of client_return.c. Their record says only whether they have ended. */
 bool session_record_write_durable(const struct session_set *set, uint64_t id, struct buf *out)
 {
-    (void)set, (void)id, (void)out;
+    record_write_int(out, broker_is_departing(set->broker, id) ? (int64_t)id : 0);
     return true;
 }
 
@@ -46,7 +50,13 @@ bool session_record_is_detached(const struct session_set *set, uint64_t id)
 
 void session_record_finish(struct session_set *set)
 {
-    (void)set;
+    struct record_input in = {.at = buf_bytes(&host_ended_sessions)};
+    in.end = in.at + host_ended_sessions.len;
+    while (in.at < in.end) {
+        struct ev_gone gone = {.session_id = (uint64_t)record_read_int(&in)};
+        departure_begin(set->broker, &gone, /* n_max= */ 0);
+    }
+    buf_deinit(&host_ended_sessions);
 }
 
 /* Nor is there a history. */
@@ -81,7 +91,11 @@ struct session *session_record_restore(struct session_set *set, struct record_in
 
 void session_record_restore_durable(struct session_set *set, struct record_input *in)
 {
-    (void)set, (void)in;
+    int64_t ended_id = record_read_int(in);
+    (void)set;
+    if (ended_id != 0) {
+        record_write_int(&host_ended_sessions, ended_id);
+    }
 }
 
 void session_record_read_commands(struct session_set *set, struct record_input *in)
@@ -121,14 +135,13 @@ void host_end_journal(struct host *host)
 
 void host_open_notes(struct host *host)
 {
-    static struct session_set no_sessions; /* the journal only sets flags in it */
     const struct config config = {.session.journal = (char[]){"journal"}};
     host->journal = (struct journal){0};
     if (host->journal_fd >= 0) {
         int r = journal_open(&host->journal, &config, dup(host->journal_fd), host->instance_name,
                              /* is_replacement= */ false);
         assert(r == 0 && host->journal.file != NULL);
-        host->journal.sessions = &no_sessions;
+        host->journal.sessions = &host->sessions;
     }
 }
 

@@ -65,14 +65,15 @@ enum { SAVED_SESSION = 7 };
 /* clang-format off */
 static const struct broker broker_values = {
     {0}, NULL, /* now_ms */ 1, {0}, {0}, {0}, NULL, false, NULL, NULL, 0, NULL, NULL,
-    /* closed_until_ms, fence_end */ 2, 3, false, NULL, 0, {0}, {0}, NULL, NULL, NULL, NULL, NULL,
-    NULL, /* n_multi_locks */ 1, NULL, 0, NULL,
+    /* closed_until_ms, fence_end */ 2, 3, false, NULL, 0, {0}, 0, 0, {0}, NULL, NULL, NULL, NULL,
+    NULL, NULL, /* n_multi_locks */ 1, NULL, 0, NULL,
     /* is_stopping */ true, /* last_claim_id, last_lease_id, last_command_id */ 101, 102, 103,
     0, 0, 0, NULL,
 };
 
 static const struct session_claims session_claims_values = {
     SAVED_SESSION, NULL, {0}, 0, 0, {0}, {0}, /* is_durable */ true, NULL, 0, 0, 0,
+    false, {{0}, {0}, NULL},
 };
 
 static const struct key key_values = {
@@ -250,13 +251,13 @@ END_TEST
 /* clang-format off */
 static const struct session_set set_values = {
     {0}, NULL, {0}, /* requests */ {{0}, {0}, {0}, /* last_id */ 101}, 0, {0}, {0}, {0}, NULL, {0},
-    NULL, NULL, 0, NULL, {0}, {0}, /* last_session_id */ 102, {0}, NULL, NULL,
+    NULL, NULL, 0, {0}, NULL, {0}, {0}, /* last_session_id */ 102, {0}, NULL, NULL,
     /* started_at_ms */ 1,
-    NULL, NULL, NULL, NULL, NULL, false, NULL, NULL,
+    NULL, NULL, NULL, NULL, NULL, NULL, NULL,
 };
 
 static const struct user user_values = {
-    0, 0, 0, 0, 0, NULL, 0, {0}, {0}, NULL, 0, {0}, {0}, 0, 0, 0, 0,
+    0, 0, 0, 0, 0, NULL, 0, {0}, {0}, {0}, NULL, 0, {0}, {0}, 0, 0, 0, 0,
     /* n_requests, n_bytes_read, n_denied, n_delays */ 1, 2, 3, 4, 0, 0, NULL, {{0}},
     /* is_idle, idle_since_ms */ false, 0, NULL, NULL, {0},
 };
@@ -270,12 +271,12 @@ static const struct conn conn_values = {
 static const struct session leaving_values = {
     0, NULL, SESSION_LEAVING, NULL, {{0}, NULL, NULL, NULL}, NULL, false,
     /* is_shared, closes_for_good, is_named, has_spoken */ true, true, true, true,
-    {0}, {0}, NULL, {}, NULL, 0, 0, {0}, {0}, {0}, false, 0, "", 0, false, {0}, 0, NULL,
-    {0}, {0}, NULL,
+    {0}, {0}, {{0}, NULL, NULL}, NULL, {}, NULL, 0, 0, {0}, {0}, {0}, false, 0,
+    "", 0, false, {0}, 0, NULL, {0}, {0}, NULL,
 };
 static const struct session away_values = {
     0, NULL, SESSION_AWAY, NULL, {{0}, NULL, NULL, NULL}, NULL, false, false, false, false, false,
-    {0}, {0}, NULL, {}, NULL, 0, 0, {0}, {0}, {0}, /* is_kept */ true, 0,
+    {0}, {0}, {{0}, NULL, NULL}, NULL, {}, NULL, 0, 0, {0}, {0}, {0}, /* is_kept */ true, 0,
     TOKEN, /* grace_ms, lasts_until_exit, until */ 1, true, {2, 0, 0}, 0, NULL, {0}, {0}, NULL,
 };
 

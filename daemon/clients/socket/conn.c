@@ -36,6 +36,7 @@ enum {
     CONN_OPEN_COST = 4096, /* for opening or closing a connection */
     CONN_JOB_COST = 4096,
     CONN_TOLD_TURNS = 8,
+    CONN_CLOSINGS_MAX = 12, /* as many as one turn can close */
 };
 
 /* What contains an item of conn_set.ready. */
@@ -47,7 +48,7 @@ static void conn_on_poll(uv_poll_t *poll, int status, int events);
 
 static void conn_watch(struct conn *conn)
 {
-    int events = conn->is_paused ? UV_DISCONNECT : UV_READABLE;
+    int events = conn->is_paused ? UV_DISCONNECT : UV_DISCONNECT | UV_READABLE;
     bool is_broken = conn->state == CONN_DRAINING && conn->drained == CONN_END_ERROR;
     events = conn->state == CONN_OPEN && !conn->is_ready ? events : 0;
     events |= conn->is_socket_full && !is_broken ? UV_WRITABLE : 0;
@@ -62,11 +63,22 @@ static void conn_watch(struct conn *conn)
     }
 }
 
+/* Thousands of clients can end in the same instant. Only the first of them keep their places among
+ * the user's other connections, which would otherwise wait for all of them. */
+static struct fair_queue_lane *conn_choose_lane(const struct conn *conn)
+{
+    bool is_closing = conn->is_hung_up || conn->state == CONN_DRAINING;
+    if (is_closing && ++conn->set->n_closings > CONN_CLOSINGS_MAX) {
+        return &conn->user->closing;
+    }
+    return &conn->user->reading;
+}
+
 static void conn_mark_ready(struct conn *conn)
 {
     if (conn->queue_item.lane == NULL && conn_state_reads(conn->state)) {
         conn->ready_at = conn->set->n_turns;
-        fair_queue_push(&conn->set->ready, &conn->user->reading, &conn->queue_item);
+        fair_queue_push(&conn->set->ready, conn_choose_lane(conn), &conn->queue_item);
     }
 }
 
@@ -382,6 +394,10 @@ static void conn_on_poll(uv_poll_t *poll, int status, int events)
         conn_drain(conn, CONN_END_ERROR);
         return;
     }
+    if (events & UV_DISCONNECT) {
+        conn->is_hung_up = true;
+        conn_unpause(conn);
+    }
     if (events & UV_READABLE) {
         /* Stop polling a connection that has been queued for many turns. Not earlier: the change
          * takes three system calls, which cost more than a few needless reports. */
@@ -389,10 +405,6 @@ static void conn_on_poll(uv_poll_t *poll, int status, int events)
             conn->queue_item.lane != NULL && conn->set->n_turns > conn->ready_at + CONN_TOLD_TURNS;
         conn_watch(conn);
         conn_mark_ready(conn);
-    }
-    if (events & UV_DISCONNECT) {
-        conn->is_hung_up = true;
-        conn_unpause(conn);
     }
     if (events & UV_WRITABLE) {
         conn->is_socket_full = false;
@@ -472,6 +484,7 @@ static void conn_set_on_check(uv_check_t *check)
     set->has_read = false;
     set->turn_left = CONN_TURN_MAX;
     set->n_turns++;
+    set->n_closings = 0;
     while (set->turn_left > 0 && (item = fair_queue_pop(&set->ready)) != NULL) {
         if (item->kind == CONN_ITEM_JOB) {
             const struct conn_job *job = CONTAINER_OF(item, struct conn_job, queue_item);

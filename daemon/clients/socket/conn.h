@@ -11,7 +11,8 @@
  * connection is read for at most CONN_VISIT_LEN bytes at a time, and fewer if they cause much work,
  * even if that stops inside a line. A turn has a limit as well; connections that were not served
  * are first in the next one. New connections wait in the same queue, so that the cost of accepting
- * them is their user's.
+ * them is their user's. If many connections end together, they take turns with their user's other
+ * connections.
  *
  * Writing: output is collected, and written once a turn by conn_set_write(). A client that does not
  * read its replies is disconnected when they exceed the limit. A client that has closed its side
@@ -99,6 +100,7 @@ struct conn_set {
     bool has_read;  /* since the loop has last polled */
     struct busy_poll busy_poll;
     uint64_t n_turns;
+    size_t n_closings;            /* ending connections that were queued since the last turn */
     size_t turn_left, visit_left; /* see conn_set_spend() */
     char read_buf[CONN_VISIT_LEN];
 };
@@ -121,7 +123,7 @@ struct conn {
     bool is_dirty;         /* in set->dirty */
     bool is_socket_full;
     bool is_paused;   /* not read until the client reads its replies */
-    bool is_hung_up;  /* the client left while paused: its input is read after all */
+    bool is_hung_up;  /* the client sends no more: its input is read, even if it was paused */
     bool is_mid_line; /* the last byte sent did not end a line: `out` begins with its rest */
     struct conn *prev_dirty, *next_dirty;
     struct frame frame;

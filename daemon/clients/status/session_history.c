@@ -104,36 +104,29 @@ void session_history_add(struct session *session, const struct fx_notice *ended)
                                       .fence = ended->fence,
                                       .held_ms = ended->held_ms,
                                       .waited_ms = ended->waited_ms,
-                                      .ending = ended->reason,
+                                      .ending = ended->is_abandoned ? HISTORY_GONE : ended->reason,
                                       .permits = ended->permits,
                                       .exit_status = ended->exit_status,
                                   });
 }
 
-/* Whether the claim is a lock that ends with its session. When the daemon stops, the locks that it
- * has not taken away go on in its next run. */
-static bool session_history_ends(const struct session_set *set, const struct claim *claim)
-{
-    return claim->state == CLAIM_CLOSING || (claim->state == CLAIM_GRANTED && !set->is_stopping);
-}
-
-void session_history_add_all(struct session *session)
+void session_history_add_closing(struct session *session)
 {
     const struct session_claims *claims = broker_find_session(session->set->broker, session->id);
     const struct claim *claim;
     int64_t now_ms = clock_now_ms();
     DL_FOREACH2 (claims != NULL ? claims->claims : NULL, claim, own_next) {
-        if (session_history_ends(session->set, claim)) {
-            session_history_keep(
-                session, &(struct history_record){
-                             .key = claim->key->name,
-                             .key_len = claim->key->name_len,
-                             .fence = claim->fence,
-                             .held_ms = now_ms - claim->granted_at_ms,
-                             .waited_ms = claim->granted_at_ms - claim->asked_at_ms,
-                             .ending = claim->state == CLAIM_CLOSING ? claim->ending : HISTORY_GONE,
-                             .permits = claim->terms.permits,
-                         });
+        if (claim->state == CLAIM_CLOSING) {
+            session_history_keep(session,
+                                 &(struct history_record){
+                                     .key = claim->key->name,
+                                     .key_len = claim->key->name_len,
+                                     .fence = claim->fence,
+                                     .held_ms = now_ms - claim->granted_at_ms,
+                                     .waited_ms = claim->granted_at_ms - claim->asked_at_ms,
+                                     .ending = claim->ending,
+                                     .permits = claim->terms.permits,
+                                 });
         }
     }
 }

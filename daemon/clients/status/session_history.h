@@ -14,8 +14,9 @@ struct session;
 
 /* Carries out FX_ENDED. */
 void session_history_add(struct session *session, const struct fx_notice *ended);
-/* Adds the locks that a session still holds when it ends. */
-void session_history_add_all(struct session *session);
+/* Adds the session's locks that the stopping daemon has taken away, and that were not released. Its
+ * other locks go on in the next run. */
+void session_history_add_closing(struct session *session);
 
 /* Prints the whole response to `history`, without the newline. */
 void session_history_reply(struct buf *out, const struct request *request);

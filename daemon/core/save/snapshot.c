@@ -37,6 +37,7 @@ static const struct record_field session_fields[] = {
 void snapshot_write(const struct broker *broker, struct buf *out)
 {
     assert(route_all_under_way(broker) == 0 && broker->touched == NULL);
+    assert(!broker_has_departures(broker));
     RECORD_WRITE(out, broker_fields, broker);
     record_write_int(out, (int64_t)broker->sessions.n_items);
     const struct session_claims *session;

@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Keeps a timer of the session due for as long as the session has claims. So its claims take turns
+ * with all other deadlines, and share their bound for each step (timers.h, broker.c).
+ */
+
+#include "daemon/core/departure.h"
+
+#include "daemon/core/emit.h"
+#include "daemon/core/grant.h"
+#include "daemon/core/key.h"
+#include "daemon/core/timers.h"
+
+enum { DEPARTURE_CATCH_UP_MAX = 16 }; /* claims that are looked at in each list of a key */
+
+static void departure_end_claim(struct broker *broker, struct claim *claim)
+{
+    if (claim->state == CLAIM_WAITING) {
+        key_dequeue(broker, claim);
+        key_end_claim(broker, claim);
+    } else {
+        grant_end(broker, claim, ENDING_RELEASED);
+    }
+}
+
+/* The claims of an unanswered request for several keys end together. */
+static void departure_end_orphan(struct broker *broker, struct claim *claim)
+{
+    const struct multi_lock *multi_lock = claim->multi_lock;
+    if (multi_lock == NULL) {
+        departure_end_claim(broker, claim);
+        return;
+    }
+    for (size_t i = 0; i < multi_lock->n_claims; i++) {
+        if (multi_lock->claims[i] != NULL) {
+            departure_end_claim(broker, multi_lock->claims[i]);
+        }
+    }
+}
+
+static void departure_finish(struct broker *broker, struct session_claims *session)
+{
+    struct departure *departure = &session->departure;
+    if (departure->user != NULL) {
+        timers_clear(broker, departure->user, &departure->timer);
+        user_close(broker->users, departure->user);
+        broker->n_departures--;
+    }
+    emit_journal_session(broker, session);
+    emit_departed(broker, session->id);
+    id_map_remove(&broker->sessions, session->id);
+    id_map_deinit(&session->locks);
+    id_map_deinit(&session->keys);
+    id_map_deinit(&session->waiting_keys);
+    free(session->endings);
+    free(session);
+}
+
+static void departure_slice(struct broker *broker, struct session_claims *session, size_t n_max)
+{
+    struct departure *departure = &session->departure;
+    for (size_t i = 0; i < n_max && session->claims != NULL; i++) {
+        departure_end_orphan(broker, session->claims);
+    }
+    if (session->claims == NULL) {
+        departure_finish(broker, session);
+        return;
+    }
+    if (departure->user == NULL) {
+        departure->user = session->claims->user;
+        user_hold(departure->user);
+        broker->n_departures++;
+        /* After a crash, the next run must release the remaining locks, too. */
+        emit_journal_session(broker, session);
+    }
+    timers_set(broker, departure->user, &departure->timer, broker->now_ms);
+}
+
+void departure_begin(struct broker *broker, const struct ev_gone *gone, size_t n_max)
+{
+    struct session_claims *session = id_map_find(&broker->sessions, gone->session_id);
+    if (session == NULL) {
+        emit_departed(broker, gone->session_id);
+    } else if (!session->is_gone) {
+        session->is_gone = true;
+        session->departure = (struct departure){.how = *gone, .timer.kind = TIMER_DEPARTURE};
+        departure_slice(broker, session, n_max);
+    }
+}
+
+void departure_continue(struct broker *broker, struct timer *timer)
+{
+    departure_slice(broker, CONTAINER_OF(timer, struct session_claims, departure.timer), 1);
+}
+
+void departure_make_room(struct broker *broker, const struct user *user)
+{
+    struct timer *next = broker->n_departures > 0 ? heap_peek(&user->timers) : NULL;
+    if (next != NULL && next->kind == TIMER_DEPARTURE) {
+        departure_continue(broker, next);
+    }
+}
+
+static void departure_catch_up_among(struct broker *broker, struct claim *claim)
+{
+    for (int i = 0; i < DEPARTURE_CATCH_UP_MAX && claim != NULL; i++) {
+        struct claim *next = claim->next;
+        if (claim_is_orphan(claim)) {
+            departure_end_orphan(broker, claim);
+        }
+        claim = next;
+    }
+}
+
+void departure_catch_up(struct broker *broker, struct key *key)
+{
+    if (broker->n_departures > 0) {
+        departure_catch_up_among(broker, key->waiting);
+        departure_catch_up_among(broker, key->grants);
+    }
+}
+
+void departure_end_all(struct broker *broker)
+{
+    while (broker->sessions.n_items > 0) { /* removing sessions moves others to another place */
+        struct session_claims *session;
+        for (size_t at = 0; (session = id_map_next(&broker->sessions, &at)) != NULL;) {
+            departure_slice(broker, session, SIZE_MAX);
+        }
+    }
+}

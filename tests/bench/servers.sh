@@ -98,8 +98,8 @@ start_daemon() {
     await_socket "$socket"
 }
 
-# start_hosts WHO HOSTS: starts the daemons that WHO needs, if any, and waits until they grant
-# locks. Sets $sockets to those that its clients use, and $daemon_pid to the last daemon or ''.
+# start_hosts WHO HOSTS: starts the daemons that WHO needs, if any, and waits until the last one
+# grants locks. Sets $sockets to those that its clients use, and $daemon_pid to that daemon or ''.
 # shellcheck disable=SC2034 # for the other parts
 start_hosts() {
     sockets='' daemon_pid=''
@@ -112,6 +112,6 @@ start_hosts() {
     for host in $(seq "$2"); do
         start_daemon "$1" "$host"
         sockets=${sockets:+$sockets,}$socket daemon_pid=$pid
-        RLOCK_SOCKET=$socket "$build/rlock" run -q "first$host" true
     done
+    RLOCK_SOCKET=$socket "$build/rlock" run -q first true
 }

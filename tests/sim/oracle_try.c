@@ -8,6 +8,8 @@
  */
 
 #include "daemon/core/key.h"
+#include "daemon/redis/lease_values.h"
+#include "daemon/redis/store.h"
 #include "tests/sim/oracle_state.h"
 
 #include <inttypes.h>
@@ -52,6 +54,14 @@ static bool oracle_releases_unseen(const struct host *host, int key)
            lease_has_served(lease) && !lease_has_rest(lease);
 }
 
+/* Where no CLIENT KILL is allowed, a late attempt can queue a value that its daemon has forgotten.
+ * If the key was offered to that value, Redis has the offer, and not the host's unused lease. */
+static bool oracle_is_stale_offer(const struct host *host, const struct model_entry *entry)
+{
+    return !host->world->plan.may_kill &&
+           lease_values_find_uuid(store_values(host->store), entry->value, entry->value_len) == 0;
+}
+
 void oracle_note_try(const struct oracle *oracle, struct ask *ask)
 {
     const struct key *here = oracle_find_key(ask->host, ask->key);
@@ -68,8 +78,11 @@ void oracle_note_try(const struct oracle *oracle, struct ask *ask)
             continue;
         }
         const struct model_entry *entry = oracle_has_in_redis(oracle, host, ask->key);
-        if (entry != NULL && (lingers || oracle_invites_inquiries(entry)) &&
-            host->subscription.is_open && ask->host->subscription.is_open) {
+        if (entry == NULL || oracle_is_stale_offer(host, entry)) {
+            continue;
+        }
+        if ((lingers || oracle_invites_inquiries(entry)) && host->subscription.is_open &&
+            ask->host->subscription.is_open) {
             ask->lingering.host = host;
             ask->lingering.instance = host->instance;
             (void)snprintf(ask->lingering.value, sizeof(ask->lingering.value), "%.95s",

@@ -56,6 +56,7 @@ static const char *const worlds[] = {
     "-s 3000000000000206", /* the clock of Redis runs fast */
     "-s 3000000000000237", /* hosts take turns after a data loss */
     "-s 4000000000000004", /* sessions end in slices */
+    "-s 5000000000000035", /* new keys, whose releases leave together */
 };
 
 START_TEST(a_world_has_no_finding)

@@ -97,10 +97,13 @@ void departure_continue(struct broker *broker, struct timer *timer)
 
 void departure_make_room(struct broker *broker, const struct user *user)
 {
-    struct timer *next = broker->n_departures > 0 ? heap_peek(&user->timers) : NULL;
-    if (next != NULL && next->kind == TIMER_DEPARTURE) {
+    do {
+        struct timer *next = broker->n_departures > 0 ? heap_peek(&user->timers) : NULL;
+        if (next == NULL || next->kind != TIMER_DEPARTURE) {
+            return;
+        }
         departure_continue(broker, next);
-    }
+    } while (user->n_claims >= broker->settings.locks_per_user_max);
 }
 
 static void departure_catch_up_among(struct broker *broker, struct claim *claim)

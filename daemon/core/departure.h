@@ -24,8 +24,8 @@ void departure_continue(struct broker *broker, struct timer *timer);
 /* Ends the orphans among the key's first grants and waiting claims before their turn, so that a
  * request finds the key as if their sessions had ended in one step. */
 void departure_catch_up(struct broker *broker, struct key *key);
-/* Ends one orphan of the user, if its turn is the user's next. Called for each new claim, so that
- * orphans do not keep the user at a limit. */
+/* Ends one orphan of the user, or as many as exceed locks_per_user, unless other deadlines of the
+ * user come first. Called for each new claim, so that orphans do not keep the user at a limit. */
 void departure_make_room(struct broker *broker, const struct user *user);
 /* Ends all sessions at once, at the end of the broker. */
 void departure_end_all(struct broker *broker);

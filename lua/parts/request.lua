@@ -32,8 +32,8 @@ local function reject_data(request)
     error('WRONGTYPE the key holds a ' .. key_type .. ', which is not a lock', 0)
 end
 
--- Returns the text of the lock, or false if there is no such key. `known` is its item from
--- read_texts(), if the script has called that.
+-- Returns the text of the lock, or false if there is no such key. `known` is the lock's text if the
+-- script has already read it, as with read_texts(); anything but a string is ignored.
 local function read_lock(request, known)
     if type(known) == 'string' then
         return known

@@ -9,6 +9,7 @@
 #include "tests/sim/oracle.h"
 
 #include "daemon/base/alloc.h"
+#include "daemon/core/state.h"
 #include "tests/sim/oracle_state.h"
 
 #include <assert.h>
@@ -265,6 +266,22 @@ void oracle_peer_gone(struct oracle *oracle, uint64_t session_id)
     }
     oracle_drop_asks(oracle, NULL, session_id);
     oracle_sweep(oracle);
+}
+
+/* A daemon can die between two slices of a session's end. Unless the journal has that session, the
+ * next daemon cannot know that the remaining holders have gone, and lets their leases expire. */
+void oracle_host_goes(struct oracle *oracle, const struct host *host)
+{
+    for (int i = 0; i < oracle->world->plan.n_keys; i++) {
+        const char *name = client_key_name(i);
+        const struct key *key = broker_find(host->broker, name, strlen(name));
+        const struct claim *grant;
+        DL_FOREACH (key != NULL ? key->grants : NULL, grant) {
+            if (claim_is_orphan(grant) && !grant->session->is_durable) {
+                oracle_note_left(oracle, host, i);
+            }
+        }
+    }
 }
 
 void oracle_host_gone(struct oracle *oracle, const struct host *host)

@@ -57,7 +57,7 @@ enum __attribute__((packed)) lease_state { LEASE_ACQUIRING = 1, LEASE_HELD, LEAS
  */
 enum __attribute__((packed)) lease_use {
     USE_ACTIVE = 0,
-    USE_LINGERING, /* the lease is kept for a moment, for the next local claim (linger.h) */
+    USE_LINGERING, /* kept for the next local claim, or until a joint release (linger.h) */
     USE_REVOKED,   /* the lease gets no more grants and no more renewals */
 };
 

@@ -49,7 +49,8 @@ struct user {
     size_t n_to_redis;
     /* The user's deadlines, see core/timers.h. */
     struct heap timers;
-    struct timer next_timer; /* the place of its earliest timer among those of all users */
+    struct timer next_timer;      /* the place of its earliest timer among those of all users */
+    struct departure *departures; /* ended sessions that have claims, see core/departure.h */
 
     /* Sums over all its clients, see clients/peer/account.h. */
     size_t n_sessions;     /* including refused ones */

@@ -113,8 +113,9 @@ struct claim {
 /* The end of a session, see departure.h. It is not saved: a replacement waits for it. */
 struct departure {
     struct ev_gone how;
-    struct timer timer; /* due until the session's last claim has ended */
-    struct user *user;  /* the user who has the timer; NULL during the first slice */
+    struct timer timer;            /* due until the session's last claim has ended */
+    struct user *user;             /* the user who has the timer; NULL during the first slice */
+    struct departure *prev, *next; /* in user->departures */
 };
 
 /* Everything that the core knows of a session. */

@@ -45,6 +45,7 @@ static void departure_finish(struct broker *broker, struct session_claims *sessi
     struct departure *departure = &session->departure;
     if (departure->user != NULL) {
         timers_clear(broker, departure->user, &departure->timer);
+        DL_DELETE(departure->user->departures, departure);
         user_close(broker->users, departure->user);
         broker->n_departures--;
     }
@@ -56,6 +57,19 @@ static void departure_finish(struct broker *broker, struct session_claims *sessi
     id_map_deinit(&session->waiting_keys);
     free(session->endings);
     free(session);
+}
+
+/* Orphans do not count against max_locks, because a new claim would have to search all of them for
+ * one of its rule. This pass is not sliced: it costs far less than ending the claims. */
+static void departure_free_quotas(struct user *user, const struct session_claims *session)
+{
+    struct claim *claim = session->claims;
+    for (; claim != NULL && user->quotas != NULL; claim = claim->own_next) {
+        if (claim->quota_id != 0) {
+            user_give_quota(user, claim->quota_id);
+            claim->quota_id = 0;
+        }
+    }
 }
 
 static void departure_slice(struct broker *broker, struct session_claims *session, size_t n_max)
@@ -71,7 +85,9 @@ static void departure_slice(struct broker *broker, struct session_claims *sessio
     if (departure->user == NULL) {
         departure->user = session->claims->user;
         user_hold(departure->user);
+        DL_APPEND(departure->user->departures, departure);
         broker->n_departures++;
+        departure_free_quotas(departure->user, session);
         /* After a crash, the next run must release the remaining locks, too. */
         emit_journal_session(broker, session);
     }
@@ -97,13 +113,12 @@ void departure_continue(struct broker *broker, struct timer *timer)
 
 void departure_make_room(struct broker *broker, const struct user *user)
 {
-    do {
-        struct timer *next = broker->n_departures > 0 ? heap_peek(&user->timers) : NULL;
-        if (next == NULL || next->kind != TIMER_DEPARTURE) {
+    while (user->departures != NULL) {
+        departure_continue(broker, &user->departures->timer);
+        if (user->n_claims < broker->settings.locks_per_user_max) {
             return;
         }
-        departure_continue(broker, next);
-    } while (user->n_claims >= broker->settings.locks_per_user_max);
+    }
 }
 
 static void departure_catch_up_among(struct broker *broker, struct claim *claim)

@@ -11,8 +11,8 @@
  *                                 '---- no claim is left --------'--> FX_DEPARTED
  *
  * Until its turn, such a claim is an orphan. It stays in its key's lists and is charged to its
- * user, but it is never granted, and its client gets no reply or notice about it. Whatever ends an
- * orphan first, it counts as released by the end of its session (grant.h).
+ * user, except for max_locks. It is never granted or refused, and its client gets no notice about
+ * it. Whatever ends an orphan first, it counts as released by the end of its session (grant.h).
  */
 
 #include "daemon/core/state.h"
@@ -24,8 +24,8 @@ void departure_continue(struct broker *broker, struct timer *timer);
 /* Ends the orphans among the key's first grants and waiting claims before their turn, so that a
  * request finds the key as if their sessions had ended in one step. */
 void departure_catch_up(struct broker *broker, struct key *key);
-/* Ends one orphan of the user, or as many as exceed locks_per_user, unless other deadlines of the
- * user come first. Called for each new claim, so that orphans do not keep the user at a limit. */
+/* Ends one orphan of the user, or as many as keep the user at locks_per_user. Called for each new
+ * claim. */
 void departure_make_room(struct broker *broker, const struct user *user);
 /* Ends all sessions at once, at the end of the broker. */
 void departure_end_all(struct broker *broker);

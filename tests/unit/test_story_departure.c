@@ -166,6 +166,51 @@ START_TEST(a_session_that_has_gone_gets_no_lock)
 }
 END_TEST
 
+START_TEST(a_waiter_that_has_gone_is_not_refused)
+{
+    story_claim(story, GONE, 1, "a", CLAIM());
+    story_claim(story, 1, 1, "a", CLAIM());
+    story_gone(story, GONE);
+    story_skip(story);
+    story_stop(story);
+    story_expect(story, "[   0] 1:1 refused a shutting_down\n");
+}
+END_TEST
+
+/* The renewal of "a" is due before the first slice. */
+START_TEST(orphans_make_room_while_other_deadlines_are_overdue)
+{
+    story_settings(story)->locks_per_user_max = 3;
+    story_apply(story);
+    hold(2, CLAIM(.ttl_ms = 60000));
+    story_claim(story, 1, 1, "a", CLAIM());
+    story_answer(story, 3, ANSWER_OURS);
+    story_sleep_until(story, 500);
+    story_gone(story, GONE);
+    story_claim(story, 1, 2, "b", CLAIM());
+    ck_assert_uint_eq(story_stats(story)->claims_waiting, 1);
+    story_skip(story);
+}
+END_TEST
+
+START_TEST(orphans_do_not_count_against_their_rule)
+{
+    hold(3, CLAIM());
+    struct ev_claim asked = CLAIM();
+    asked.quota_id = 7;
+    asked.quota_max = 1;
+    story_claim(story, GONE, 4, "a", asked);
+    story_claim(story, GONE, 5, "b", CLAIM());
+    story_gone(story, GONE);
+    story_claim(story, 1, 1, "c", asked);
+    story_until(story, 0);
+    ck_assert_uint_eq(story_stats(story)->claims_waiting, 1);
+    story_skip(story);
+    story_claim(story, 1, 2, "d", asked);
+    story_expect(story, "[   0] 1:2 refused d limit max_locks\n");
+}
+END_TEST
+
 START_TEST(a_lock_that_expires_before_its_slice_is_not_lost)
 {
     hold(3, CLAIM(.max_hold_ms = 10));
@@ -206,6 +251,9 @@ Suite *test_story_departure_suite(void)
     tcase_add_test(between, a_try_for_several_keys_gets_them_too);
     tcase_add_test(between, the_key_passes_a_waiter_that_has_gone);
     tcase_add_test(between, a_session_that_has_gone_gets_no_lock);
+    tcase_add_test(between, a_waiter_that_has_gone_is_not_refused);
+    tcase_add_test(between, orphans_make_room_while_other_deadlines_are_overdue);
+    tcase_add_test(between, orphans_do_not_count_against_their_rule);
     tcase_add_test(between, a_lock_that_expires_before_its_slice_is_not_lost);
     tcase_add_test(between, a_stop_waits_for_locks_that_would_outlive_it);
     suite_add_tcase(suite, between);

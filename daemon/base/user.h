@@ -43,6 +43,7 @@ struct user {
     /* The user's places in queues. */
     struct fair_queue_lane reading; /* connections with unread input */
     struct fair_queue_lane closing; /* the same, of many that clients have closed together */
+    size_t n_closings; /* ending connections that were queued since `reading` was empty */
     struct fair_queue_lane listing; /* requests for a list */
     /* keys and requests for Redis, by queue; see user_lane_to_redis() */
     struct fair_queue_lane **to_redis;

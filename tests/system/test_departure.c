@@ -14,7 +14,8 @@
 
 Suite *test_departure_suite(void);
 
-enum { DEPARTURE_LOCKS = 4000, DEPARTURE_AT_ONCE = 100, DEPARTURE_SESSIONS = 200 };
+enum { DEPARTURE_LOCKS = 4000, DEPARTURE_AT_ONCE = 100, DEPARTURE_SESSIONS = 400 };
+enum { DEPARTURE_WORKERS = 64 };
 
 #define DEPARTURE_HELLO "{'name':'a-session-with-many-locks'}"
 
@@ -125,20 +126,33 @@ START_TEST(test_waiting_requests_are_cancelled_in_slices)
 }
 END_TEST
 
-START_TEST(test_connections_that_close_together)
+/* Closes `n` connections with one lock each, and returns how many locks end before the next request
+ * of another client. */
+static int64_t departure_close_together(int n)
 {
     struct client *other = scene_client(), *clients[DEPARTURE_SESSIONS];
-    for (int i = 0; i < DEPARTURE_SESSIONS; i++) {
+    for (int i = 0; i < n; i++) {
         clients[i] = scene_client();
         client_call(clients[i], "lock", "{'key':'job/%d'}", i);
     }
     client_expect_nothing(other);
     rlockd_signal(scene.rlockd, SIGSTOP);
-    for (int i = 0; i < DEPARTURE_SESSIONS; i++) {
+    for (int i = 0; i < n; i++) {
         client_close(clients[i]);
     }
-    ck_assert_int_lt(departure_continue(other, "abandoned"), DEPARTURE_SESSIONS / 2);
+    return departure_continue(other, "abandoned");
+}
+
+START_TEST(test_connections_that_close_together)
+{
+    ck_assert_int_lt(departure_close_together(DEPARTURE_SESSIONS), DEPARTURE_SESSIONS / 2);
     AWAIT(departure_count_in_redis() == 0);
+}
+END_TEST
+
+START_TEST(test_no_request_overtakes_the_end_of_a_pool_of_workers)
+{
+    ck_assert_int_eq(departure_close_together(DEPARTURE_WORKERS), DEPARTURE_WORKERS);
 }
 END_TEST
 
@@ -218,6 +232,7 @@ Suite *test_departure_suite(void)
     tcase_add_test(tcase, test_bye_is_answered_after_the_last_lock);
     tcase_add_test(tcase, test_waiting_requests_are_cancelled_in_slices);
     tcase_add_test(tcase, test_connections_that_close_together);
+    tcase_add_test(tcase, test_no_request_overtakes_the_end_of_a_pool_of_workers);
     tcase_add_test(tcase, test_graces_that_end_together);
     tcase_add_loop_test(tcase, test_no_release_is_lost, 0,
                         sizeof(departure_events) / sizeof(departure_events[0]));

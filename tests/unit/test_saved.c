@@ -257,7 +257,7 @@ static const struct session_set set_values = {
 };
 
 static const struct user user_values = {
-    0, 0, 0, 0, 0, NULL, 0, {0}, {0}, {0}, NULL, 0, {0}, {0}, NULL, 0, 0, 0, 0,
+    0, 0, 0, 0, 0, NULL, 0, {0}, {0}, 0, {0}, NULL, 0, {0}, {0}, NULL, 0, 0, 0, 0,
     /* n_requests, n_bytes_read, n_denied, n_delays */ 1, 2, 3, 4, 0, 0, NULL, {{0}},
     /* is_idle, idle_since_ms */ false, 0, NULL, NULL, {0},
 };

@@ -36,7 +36,7 @@ enum {
     CONN_OPEN_COST = 4096, /* for opening or closing a connection */
     CONN_JOB_COST = 4096,
     CONN_TOLD_TURNS = 8,
-    CONN_CLOSINGS_MAX = 12, /* as many as one turn can close */
+    CONN_CLOSINGS_MAX = 40, /* see conn_choose_lane() */
 };
 
 /* What contains an item of conn_set.ready. */
@@ -64,14 +64,19 @@ static void conn_watch(struct conn *conn)
 }
 
 /* Thousands of clients can end in the same instant. Only the first of them keep their places among
- * the user's other connections, which would otherwise wait for all of them. */
+ * the user's other connections, which would otherwise wait for all of them. The two lanes take
+ * turns, so a later request follows at least twice CONN_CLOSINGS_MAX of them. */
 static struct fair_queue_lane *conn_choose_lane(const struct conn *conn)
 {
-    bool is_closing = conn->is_hung_up || conn->state == CONN_DRAINING;
-    if (is_closing && ++conn->set->n_closings > CONN_CLOSINGS_MAX) {
-        return &conn->user->closing;
+    struct user *user = conn->user;
+    if (user->reading.first == NULL) {
+        user->n_closings = 0;
     }
-    return &conn->user->reading;
+    bool is_closing = conn->is_hung_up || conn->state == CONN_DRAINING;
+    if (is_closing && ++user->n_closings > CONN_CLOSINGS_MAX) {
+        return &user->closing;
+    }
+    return &user->reading;
 }
 
 static void conn_mark_ready(struct conn *conn)
@@ -484,7 +489,6 @@ static void conn_set_on_check(uv_check_t *check)
     set->has_read = false;
     set->turn_left = CONN_TURN_MAX;
     set->n_turns++;
-    set->n_closings = 0;
     while (set->turn_left > 0 && (item = fair_queue_pop(&set->ready)) != NULL) {
         if (item->kind == CONN_ITEM_JOB) {
             const struct conn_job *job = CONTAINER_OF(item, struct conn_job, queue_item);

@@ -100,7 +100,6 @@ struct conn_set {
     bool has_read;  /* since the loop has last polled */
     struct busy_poll busy_poll;
     uint64_t n_turns;
-    size_t n_closings;            /* ending connections that were queued since the last turn */
     size_t turn_left, visit_left; /* see conn_set_spend() */
     char read_buf[CONN_VISIT_LEN];
 };

@@ -47,7 +47,7 @@ void lifetime_cut_off(struct session *session);
  * there is no such session. The reply to the next request tells the client the state of its
  * locks. */
 struct session *lifetime_resume(struct session *visitor, const char *token, size_t token_len);
-/* The client says goodbye, or sends nothing more: its locks are given back. The caller must call
+/* The client says goodbye, or sends nothing more: its locks are released. The caller must call
  * lifetime_cancel_requests() next. */
 void lifetime_leave(struct session *session, bool has_said_bye);
 /* Cancels the waiting requests of a leaving session. Its connection ends after the last reply. */

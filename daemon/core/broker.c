@@ -141,7 +141,7 @@ static size_t broker_take_deadlines(struct broker *broker, size_t n_max)
     return n_taken;
 }
 
-/* Settles keys whose deadlines have come, but not so many that the event waits for long. Later
+/* Settles a bounded number of keys whose deadlines have come, so that the event is not late. Later
  * steps settle the rest. A turn of the loop has one EV_TIME and any number of other events, so
  * these events share one bound while deadlines are overdue. */
 static void broker_expire(struct broker *broker, enum event_kind kind)

@@ -186,7 +186,7 @@ static void grant_lose_for_multi_lock(struct broker *broker, struct claim *grant
 }
 
 /* Writes of a holder that has crashed or lost its lock may still arrive. So the key of an exclusive
- * lock rests for `rest_after_loss` after its end, unless the holder has given it back. The expiry
+ * lock rests for `rest_after_loss` after its end, unless the holder has released it. The expiry
  * in Redis is longer than the lease by the same time, for the case that this host fails. */
 static void grant_let_rest(const struct broker *broker, const struct claim *grant)
 {

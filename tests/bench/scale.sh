@@ -64,7 +64,7 @@ replacement() {
     row "$load" rlockd plain 1 '<= 50'
 }
 
-# So many daemons take long to start, so all rounds use the same ones.
+# A thousand daemons take long to start, so all rounds use the same ones.
 measure_many_hosts() {
     start_redis local 10
     start_hosts small "$hosts"

@@ -209,15 +209,22 @@ static const char *client_show(const struct client *client)
                                                                                             : text;
 }
 
-static json_t *client_reply(struct client *client, int id, const char *part)
+/* Checks that the last message is a reply with this id and part, and returns the part. */
+static json_t *client_last_reply(struct client *client, int id, const char *part)
 {
-    json_t *message = client_message(client);
+    json_t *message = client->last;
     json_t *got = json_object_get(message, part);
     ck_assert_msg(got != NULL, "expected the %s of %d, got %s", part, id, client_show(client));
     ck_assert_msg(json_integer_value(json_object_get(message, "id")) == id,
                   "expected the %s of %d, got %s", part, id, client_show(client));
     ck_assert_uint_eq(json_object_size(message), 3);
     return got;
+}
+
+static json_t *client_reply(struct client *client, int id, const char *part)
+{
+    (void)client_message(client);
+    return client_last_reply(client, id, part);
 }
 
 json_t *client_expect_result(struct client *client, int id)
@@ -253,6 +260,17 @@ json_t *client_expect_notice(struct client *client, const char *method)
     ck_assert_msg(member_is(message, "method", method) && !json_object_get(message, "id"),
                   "expected the notice %s, got %s", method, client_show(client));
     return json_object_get(message, "params");
+}
+
+void client_expect_result_and_notice(struct client *client, int id, const char *method)
+{
+    const json_t *first = client_message(client);
+    if (member_is(first, "method", method) && json_object_get(first, "id") == NULL) {
+        (void)client_expect_result(client, id);
+    } else {
+        (void)client_last_reply(client, id, "result");
+        (void)client_expect_notice(client, method);
+    }
 }
 
 void client_expect_end(struct client *client)

@@ -190,6 +190,13 @@ struct rlockd *scene_add_host(const char *extra)
     return host;
 }
 
+void scene_await_subscriptions(int n_daemons)
+{
+    /* Once the new daemon is connected, Redis has dropped the subscription of its predecessor. */
+    AWAIT(scene_stat("redis_up") == 1);
+    AWAIT(probe_n_listening(scene.probe) == n_daemons);
+}
+
 void scene_open_default(void)
 {
     scene_open("");

@@ -74,6 +74,9 @@ void scene_pace_clock_without(const struct rlockd *stopped);
 /* Starts another daemon on the scene's Redis, and waits until it can grant locks. The caller frees
  * it. */
 struct rlockd *scene_add_host(const char *extra);
+/* After a replacement of the scene's daemon, waits until all daemons receive messages again. A
+ * daemon subscribes on a second connection, which can be ready later than `redis_up` is 1. */
+void scene_await_subscriptions(int n_daemons);
 
 /* Ends all clients, including the one of scene_stat(). */
 void scene_close_clients(void);

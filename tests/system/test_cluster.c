@@ -456,13 +456,17 @@ START_TEST(test_tls)
 }
 END_TEST
 
-/* Whether the daemon knows that another one shares its locks; `ret_data` gets their name. */
+/* Whether the daemon knows that another one shares its locks; `ret_data` gets their name. A daemon
+ * that has just started cannot read that name until it knows the cluster's slots. */
 static bool cluster_is_shared(struct client *client, char ret_data[32])
 {
     const json_t *result = client_call(client, "doctor", "{}");
     const json_t *redis = json_object_get(result, "redis");
     const json_t *others = json_object_get(result, "others");
-    snprintf(ret_data, 32, "%s", json_string_value(json_object_get(redis, "data")));
+    if (json_object_get(redis, "data") == NULL) {
+        return false;
+    }
+    snprintf(ret_data, 32, "%s", member_text(redis, "data"));
     return json_object_get(redis, "error") == NULL && json_object_get(redis, "is_deaf") == NULL &&
            json_array_size(others) == 1 &&
            json_object_get(json_array_get(others, 0), "error") == NULL;

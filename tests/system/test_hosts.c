@@ -498,8 +498,7 @@ START_TEST(test_taken_away_from_several)
     (void)client_call(a, "lock", "{'key':'k','limit':2}");
     (void)client_call(b, "lock", "{'key':'k','limit':2}");
     int id = hosts_wait(next, 1);
-    (void)client_call(a, "force_unlock", "{'key':'k'}");
-    (void)client_expect_notice(a, "lost");
+    client_expect_result_and_notice(a, client_ask(a, "force_unlock", "{'key':'k'}"), "lost");
     (void)client_expect_notice(b, "lost");
     client_close(a);
     client_expect_nothing(next);

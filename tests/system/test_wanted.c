@@ -72,7 +72,7 @@ START_TEST(test_told_by_the_next_program)
     struct client *holder = scene_client();
     client_call(holder, "lock", "{'key':'k','wanted':true}");
     client_query(scene_client(), "replace");
-    AWAIT(scene_stat("redis_up") == 1); /* it hears other hosts again */
+    scene_await_subscriptions(2);
     (void)client_ask(wanted_client(_i), "lock", "{'key':'k','wait_ms':null}");
     (void)client_expect_notice(holder, "wanted");
 }

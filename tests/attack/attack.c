@@ -59,9 +59,9 @@ enum {
     WAIT_US_MAX = 50000,
     /* the processes that must wake up, one after another, until the good user has its reply */
     WAKES = 4,
-    NOISE_US = 5000, /* by how much a p99 may vary by itself */
-    /* limits.memory_per_user, and an eighth more for what the allocator wastes */
-    MEMORY_KIB_MAX = 72 * 1024,
+    NOISE_US = 5000,                              /* by how much a p99 may vary by itself */
+    MEMORY_PER_USER_KIB = 128 * 1024,             /* the default of limits.memory_per_user */
+    MEMORY_KIB_MAX = MEMORY_PER_USER_KIB * 9 / 8, /* an eighth more for the allocator's waste */
 };
 
 static struct stage {

@@ -175,13 +175,17 @@ $(BUILD)/preload/%.so: tests/programs/preload_%.c $(wildcard tests/lib/*_page.h)
 	$(Q)$(CC) -D_GNU_SOURCE -I. -std=gnu11 -O1 -g $(WARNINGS) $(if $(SAN),-DWITHOUT_MEMORY) \
 	    -fPIC -shared -o $@ $< -ldl
 
-# All sources are compiled again, to instrument them.
+# The sources are compiled again, to instrument them. A fuzzer gets either the daemon or the client
+# library, because their internal names can be the same.
+FUZZED_SRC = $(filter-out daemon/main.c,$(DAEMON_SRC))
+$(BUILD)/fuzz/client: private FUZZED_SRC = $(CLIENT_SRC)
+$(BUILD)/fuzz/client: $(PIC_OBJ)
 $(BUILD)/fuzz/%: tests/fuzz/fuzz_%.c $(INNER_OBJ)
 	@mkdir -p $(@D)
 	$(call say,FUZZ)
 	$(Q)clang $(ALL_CPPFLAGS) $(PKG_CFLAGS) -std=gnu11 -g -O1 $(WARNINGS) \
 	    -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -o $@ $< \
-	    $(filter-out daemon/main.c,$(DAEMON_SRC)) $(WIRE_SRC) $(CLIENT_SRC) $(PKG_LIBS)
+	    $(FUZZED_SRC) $(WIRE_SRC) $(PKG_LIBS)
 
 $(BUILD)/sim: $(SIM_OBJ)
 	$(call say,LINK)

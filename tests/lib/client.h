@@ -38,7 +38,8 @@ json_t *client_expect_result(struct client *client, int id); /* the result */
 json_t *client_expect_error(struct client *client, int id, int code, const char *reason);
 json_t *client_expect_error_of_null(struct client *client, int code);    /* id null: the error */
 json_t *client_expect_notice(struct client *client, const char *method); /* the params */
-/* Both, in either order: replies and messages of Redis reach a daemon on separate connections. */
+/* Expects the result and the notification in either order, because the daemon receives Redis's
+ * replies and published messages on separate connections. */
 void client_expect_result_and_notice(struct client *client, int id, const char *method);
 void client_expect_end(struct client *client);
 /* Shows with a ping that nothing else has come. */

@@ -176,7 +176,14 @@ void scene_pace_clock(void)
     scene_pace_clock_without(NULL);
 }
 
-struct rlockd *scene_add_host(const char *extra)
+static bool scene_is_subscribed(struct client *client)
+{
+    const char *instance = member_text(client_call(client, "hello", "{}"), "instance");
+    return probe_do(scene.probe, "EVAL %s 0 rlockd:%s",
+                    "return #redis.call('PUBSUB', 'CHANNELS', ARGV[1])", instance) == 1;
+}
+
+struct rlockd *scene_add_host_without_subscription(const char *extra)
 {
     struct rlockd *host = rlockd_start(redis_server_socket(scene.redis), extra);
     struct client *client = client_open(host->socket_path);
@@ -186,6 +193,15 @@ struct rlockd *scene_add_host(const char *extra)
         scene_pace_clock();
     }
     AWAIT(client_stat(client, "redis_up") == 1 && client_stat(client, "stalled") == 0);
+    client_close(client);
+    return host;
+}
+
+struct rlockd *scene_add_host(const char *extra)
+{
+    struct rlockd *host = scene_add_host_without_subscription(extra);
+    struct client *client = client_open(host->socket_path);
+    AWAIT(scene_is_subscribed(client));
     client_close(client);
     return host;
 }

@@ -71,11 +71,13 @@ void scene_start_clock(void); /* as the machine's clock */
 void scene_pace_clock(void);
 void scene_pace_clock_without(const struct rlockd *stopped);
 
-/* Starts another daemon on the scene's Redis, and waits until it can grant locks. The caller frees
- * it. */
+/* Starts another daemon on the scene's Redis, and waits until it can grant locks and receives
+ * messages. The caller frees it. */
 struct rlockd *scene_add_host(const char *extra);
-/* After a replacement of the scene's daemon, waits until all daemons receive messages again. A
- * daemon subscribes on a second connection, which can be ready later than `redis_up` is 1. */
+/* Starts a daemon that Redis does not allow to subscribe, and waits until it can grant locks. */
+struct rlockd *scene_add_host_without_subscription(const char *extra);
+/* After a replacement of the scene's daemon, waits until all daemons receive messages again.
+ * `redis_up` alone does not show that, because it waits at most TWIN_WAIT_MS for a subscription. */
 void scene_await_subscriptions(int n_daemons);
 
 /* Ends all clients, including the one of scene_stat(). */

@@ -65,6 +65,22 @@ static void stop_daemon(struct rlockd *rlockd)
     rlockd_free(rlockd);
 }
 
+/* Whether another daemon answers this one, and shares its locks. `ret_data` gets the identifier
+ * `redis.data`, which `doctor` omits until the daemon knows the cluster's slots. */
+static bool cluster_is_shared(struct client *client, char ret_data[32])
+{
+    const json_t *result = client_call(client, "doctor", "{}");
+    const json_t *redis = json_object_get(result, "redis");
+    const json_t *others = json_object_get(result, "others");
+    if (json_object_get(redis, "data") == NULL) {
+        return false;
+    }
+    snprintf(ret_data, 32, "%s", member_text(redis, "data"));
+    return json_object_get(redis, "error") == NULL && json_object_get(redis, "is_deaf") == NULL &&
+           json_array_size(others) == 1 &&
+           json_object_get(json_array_get(others, 0), "error") == NULL;
+}
+
 static void expect_last_error(const json_t *data, const char *part)
 {
     const char *text = member_text(data, "last_error");
@@ -166,6 +182,8 @@ START_TEST(test_keys_of_all_nodes)
     open_scene("[lease]\ndescribe = yes\n");
     struct rlockd *other_host = start_daemon("");
     struct client *here = scene_client(), *there = client_open(other_host->socket_path);
+    char data[32];
+    AWAIT(cluster_is_shared(there, data));
     for (int i = 0; i < NODES_MASTERS * 2; i++) {
         char key[NODES_KEY_CAP];
         int64_t fence = client_lock(here, nodes_key(i / 2, i % 2, key));
@@ -455,22 +473,6 @@ START_TEST(test_tls)
     authority_free(authority);
 }
 END_TEST
-
-/* Whether the daemon knows that another one shares its locks; `ret_data` gets their name. A daemon
- * that has just started cannot read that name until it knows the cluster's slots. */
-static bool cluster_is_shared(struct client *client, char ret_data[32])
-{
-    const json_t *result = client_call(client, "doctor", "{}");
-    const json_t *redis = json_object_get(result, "redis");
-    const json_t *others = json_object_get(result, "others");
-    if (json_object_get(redis, "data") == NULL) {
-        return false;
-    }
-    snprintf(ret_data, 32, "%s", member_text(redis, "data"));
-    return json_object_get(redis, "error") == NULL && json_object_get(redis, "is_deaf") == NULL &&
-           json_array_size(others) == 1 &&
-           json_object_get(json_array_get(others, 0), "error") == NULL;
-}
 
 START_TEST(test_doctor)
 {

@@ -207,6 +207,7 @@ START_TEST(test_malformed_messages)
     };
     struct rlockd *one = spaces_start("one", "");
     spaces_lock(one);
+    AWAIT(probe_n_listening(scene.probe) == 1);
     for (size_t i = 0; i < sizeof(messages) / sizeof(messages[0]); i++) {
         spaces_publish(messages[i]);
     }

@@ -174,6 +174,7 @@ START_TEST(test_inspect_waits)
     struct rlockd *other_host = rlockd_start(redis_server_socket(sentinels.servers[0]), "");
     struct client *asker = scene_client();
     (void)client_lock(client_open(other_host->socket_path), "elsewhere");
+    AWAIT(probe_n_listening(scene.probe) == 2);
     stop_replica_and_clock();
     (void)client_ask_lock(scene_client(), "before");
     AWAIT(probe_has(scene.probe, "before"));

@@ -199,7 +199,7 @@ END_TEST
 START_TEST(test_a_daemon_without_a_subscription_does_not_wait)
 {
     probe_set_user(scene.probe, "default -subscribe"); /* existing subscriptions stay */
-    hosts[n_hosts++] = scene_add_host(TRIES_CONFIG);
+    hosts[n_hosts++] = scene_add_host_without_subscription(TRIES_CONFIG);
     struct client *deaf = client_open(hosts[1]->socket_path);
     client_lock(deaf, "ready");
     client_lock(owner, "k");

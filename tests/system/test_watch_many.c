@@ -214,7 +214,8 @@ START_TEST(test_replaced)
                        "{'jsonrpc':'2.0','id':2,'method':'watch','params':{'key':'k','seen':1}}]");
     client_expect_nothing(batch);
     (void)client_query(scene_client(), "replace");
-    scene_await_subscriptions(2); /* or the other host's answer about its holder is lost */
+    /* Without a subscription, the daemon would miss the other host's answer. */
+    scene_await_subscriptions(2);
     int64_t fence = client_lock(client_open(many_other->socket_path), "k");
     many_expect_holder(client, MANY_WATCHES, fence);
     const json_t *result = json_object_get(json_array_get(client_message(batch), 1), "result");

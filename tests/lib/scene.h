@@ -74,7 +74,7 @@ void scene_pace_clock_without(const struct rlockd *stopped);
 /* Starts another daemon on the scene's Redis, and waits until it can grant locks and receives
  * messages. The caller frees it. */
 struct rlockd *scene_add_host(const char *extra);
-/* Starts a daemon that Redis does not allow to subscribe, and waits until it can grant locks. */
+/* Like scene_add_host(), for a test that has removed the permission to subscribe from Redis. */
 struct rlockd *scene_add_host_without_subscription(const char *extra);
 /* After a replacement of the scene's daemon, waits until all daemons receive messages again.
  * `redis_up` alone does not show that, because it waits at most TWIN_WAIT_MS for a subscription. */

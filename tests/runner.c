@@ -88,14 +88,20 @@ static double now_s(void)
     return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
 }
 
-/* Selects the suite of this name, or those in the folder of this name; NULL: all. Returns how many
- * there are. */
+static bool is_in_folder(const struct suite *suite, const char *folder)
+{
+    size_t len = strlen(folder);
+    return strncmp(suite->folder, folder, len) == 0 &&
+           (suite->folder[len] == '\0' || suite->folder[len] == '/');
+}
+
+/* Selects the suite of this name, or those in the folder of this name and its subfolders; NULL:
+ * all. Returns how many there are. */
 static int suites_choose(const char *name)
 {
     int n = 0;
     for (size_t i = 0; i < N_SUITES; i++) {
-        if (name == NULL || strcmp(suites[i].name, name) == 0 ||
-            strcmp(suites[i].folder, name) == 0) {
+        if (name == NULL || strcmp(suites[i].name, name) == 0 || is_in_folder(&suites[i], name)) {
             suites[i].is_chosen = true;
             n++;
         }

@@ -16,12 +16,12 @@ JOBS   ?=
 
 # ----------------------------------------------------------------------------------------- sources
 
-LIB_SRC    := $(wildcard tests/lib/*.c)
+LIB_SRC    := $(call below,tests/lib,*.c)
 # Suites begin in this order, the long ones first.
-SUITE_SRC  := $(foreach dir,sim system redis unit,$(sort $(wildcard tests/$(dir)/test_*.c)))
+SUITE_SRC  := $(call below,$(addprefix tests/,sim system redis unit),test_*.c)
 FUZZERS    := $(sort $(patsubst tests/fuzz/fuzz_%.c,%,$(wildcard tests/fuzz/fuzz_*.c)))
 REPLAYS    := $(FUZZERS:%=$(BUILD)/fuzz/replay_%)
-SIM_SRC    := $(sort $(filter-out tests/sim/test_%,$(wildcard tests/sim/*.c)))
+SIM_SRC    := $(filter-out tests/sim/test_%,$(call below,tests/sim,*.c))
 PRELOADS   := $(sort \
     $(patsubst tests/programs/preload_%.c,%,$(wildcard tests/programs/preload_*.c)))
 SOAK_SRC   := $(sort $(wildcard tests/soak/*.c))
@@ -32,7 +32,7 @@ CRON_SRC   := tests/cron/cron.c tests/failovers/servers.c \
       preload.c probe.c proxy.c redis.c scene.c scratch.c skip.c)
 ATTACK_SRC := $(sort $(wildcard tests/attack/*.c))
 # The simulator: the core, the store and the scripts, without libuv, hiredis and clocks.
-SIM_OBJ   := $(call obj,$(wildcard daemon/core/*.c daemon/core/*/*.c) $(SIM_SRC) \
+SIM_OBJ   := $(call obj,$(call below,daemon/core,*.c) $(SIM_SRC) \
     $(filter-out daemon/base/clock.c daemon/base/log.c,$(wildcard daemon/base/*.c)) \
     $(addprefix daemon/redis/,answer.c channel.c hint.c lease_values.c op.c outbox.c redirect.c \
       roll_call.c roll_call_slot.c script_call.c store.c connection/script.c \

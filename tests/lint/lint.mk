@@ -4,9 +4,8 @@
 # Checks and formats the source. The Makefile includes this file.
 
 SCRIPTS    := .ci/run .ci/long conf/rlock.bash-completion \
-    $(sort $(wildcard tests/*/*.sh systemd/debian/*.p*))
-ALL_C      := $(sort $(wildcard daemon/*.[ch] daemon/*/*.[ch] daemon/*/*/*.[ch] proto/*.[ch] \
-    proto/*/*.[ch] tests/*.[ch] tests/*/*.[ch]))
+    $(call below,tests,*.sh) $(sort $(wildcard systemd/debian/*.p*))
+ALL_C      := $(call below,daemon proto tests,*.[ch])
 LINTERS := clang-format clang-tidy shellcheck mandoc black mypy gofmt flake8 eslint tsc luacheck \
     php phpcs
 TIDY_FLAGS = -std=gnu11 $(ALL_CPPFLAGS) -Iproto $(PKG_CFLAGS)

@@ -126,7 +126,7 @@ def check_c_library():
 def check_examples(page, must_all_be_named):
     tested = find(r"^[^#\n]*\bexample ([\w-]+)", "tests/service/checks.sh")
     tested += find(r"/examples/([\w-]+)\"", "tests/packages/image.sh")
-    for test in Path("tests").glob("*/test_*.py"):
+    for test in Path("tests").rglob("test_*.py"):
         tested += find(r'^[^#\n]*\bexample\("([\w-]+)', test)
     for test in Path("tests/php").rglob("*.php"):
         tested += find(r"::example\('([\w-]+)", test)

@@ -19,7 +19,8 @@ Suite *test_runner_suite(void);
 static const char runner_script[] =
     "unset CK_RUN_CASE CK_RUN_SUITE RLOCK_TEST_REQUIRE_PACKAGES; ulimit -c 0;"
     "outcomes=tests/programs/runner_outcomes.c; mkdir \"$1/gen\";"
-    "sed -n 's/^OUTCOME(\\([a-z_]*\\),.*/SUITE(unit, \\1)/p' $outcomes >\"$1/gen/suites.h\";"
+    "sed -n 's|^OUTCOME(\\([a-z_]*\\),.*|SUITE(of_\\1/inner, \\1)|p' $outcomes"
+    "    >\"$1/gen/suites.h\";"
     "gcc -D_GNU_SOURCE -I. -I\"$1\" -o \"$1/runner\" tests/runner.c $outcomes"
     "    $(pkg-config --cflags --libs check);"
     "cd \"$1\"; eval \"$2\"";
@@ -37,6 +38,8 @@ static const struct {
     {"./runner steady failing", 1, "Repeated: 0\n75%: Checks: 4, Failures: 1, Errors: 0\n"},
     {"./runner steady crashing", 1, "Repeated: 0\n75%: Checks: 4, Failures: 0, Errors: 1\n"},
     {"./runner steady slow", 0, "Repeated: 1\n100%: Checks: 4, Failures: 0, Errors: 0\n"},
+    /* A folder includes its subfolders, but not of_slow_and_crashing. */
+    {"./runner of_steady/inner of_slow", 0, "100%: Checks: 4, Failures: 0, Errors: 0\n"},
     {"./runner hanging", 1, "Repeated: 1\n50%: Checks: 2, Failures: 0, Errors: 1\n"},
     {"./runner slow_and_crashing", 1, "Repeated: 0\n0%: Checks: 2, Failures: 0, Errors: 2\n"},
     {"./runner steady bare", 0, "deps.sh nodejs tmux\nSkipped: 2, Repeated: 0\n100%: Checks: 2,"},

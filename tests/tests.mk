@@ -153,7 +153,7 @@ coverage: ## print the lines and branches that the tests reach
 # ------------------------------------------------------------------------------------------- rules
 
 $(BUILD)/runner: $(call obj,tests/runner.c tests/sim/redis_model.c tests/sim/redis_lua.c \
-    proto/cli/top_keys.c proto/cli/reply.c proto/cli/shorten.c proto/cli/text.c \
+    $(addprefix proto/cli/,inspect/top_keys.c query/reply.c base/shorten.c base/text.c) \
     $(LIB_SRC) $(SUITE_SRC)) $(INNER_OBJ) \
     $(BUILD)/librlock.a
 	$(call say,LINK)

@@ -12,16 +12,16 @@
  *           `--> parse, help, complete --> syntax
  */
 
-#include "proto/cli/args.h"
-#include "proto/cli/child.h"
-#include "proto/cli/complete.h"
-#include "proto/cli/help.h"
-#include "proto/cli/parse.h"
-#include "proto/cli/query.h"
-#include "proto/cli/signals.h"
-#include "proto/cli/socket_path.h"
-#include "proto/cli/syntax.h"
-#include "proto/cli/text.h"
+#include "proto/cli/base/args.h"
+#include "proto/cli/base/socket_path.h"
+#include "proto/cli/base/text.h"
+#include "proto/cli/process/child.h"
+#include "proto/cli/process/signals.h"
+#include "proto/cli/query/query.h"
+#include "proto/cli/syntax/complete.h"
+#include "proto/cli/syntax/help.h"
+#include "proto/cli/syntax/parse.h"
+#include "proto/cli/syntax/syntax.h"
 #include "proto/version.h"
 
 #include <errno.h>

@@ -152,11 +152,11 @@ def check_libraries() -> Iterator[str]:
 
 def check_flags() -> Iterator[str]:
     """A test of the command must use each flag, by its name or its letter."""
-    table = read("proto/cli/syntax.c")
+    table = read("proto/cli/syntax/syntax.c")
     flags = re.findall(r'\.name = "--([\w-]+)",(?:\s+\.letter = "-(\w)")?', table)
     tests = without_comments(read("tests/system/test_rlock_*.c"))
     if not flags:
-        yield "proto/cli/syntax.c has no table of flags in the expected form"
+        yield "proto/cli/syntax/syntax.c has no table of flags in the expected form"
     for name, letter in flags:
         spellings = f"--{name}|-{letter}" if letter else f"--{name}"
         if not re.search(f'[" ]({spellings})[" =]', tests):

@@ -90,7 +90,7 @@ def flags_in_tables(page):
 
 def check_rlock():
     page = DOCS / "rlock.md"
-    table = "proto/cli/syntax.c"
+    table = "proto/cli/syntax/syntax.c"
     spellings = " ".join(find(r"^    \.(?:name|letter|aliases) = (.*)$", table))
     flags = re.findall(r'"(-[\w-]+)"', spellings)
     yield from compare("option", flags, flags_in_tables(page), page)
@@ -100,7 +100,7 @@ def check_rlock():
 
 def check_agents():
     page = DOCS / "rlock.md"
-    programs = find(r'^    \{"(.+?)", ".*", AGENT_\w+\},$', "proto/cli/agents.c")
+    programs = find(r'^    \{"(.+?)", ".*", AGENT_\w+\},$', "proto/cli/process/agents.c")
     (section,) = find(r"^### Agents\n((?:(?!#).*\n)*)", page)
     last_cells = " ".join(re.findall(r"^\| .+ \| (`.+`) \|$", section, re.MULTILINE))
     described = [line.split()[0] for line in re.findall(r"`(.+?)`", last_cells)]

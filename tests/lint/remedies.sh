@@ -3,8 +3,8 @@
 # SPDX-FileCopyrightText: The rlockd authors
 #
 # Checks that a test runs every command that `rlock doctor` advises. The commands are the functions
-# of proto/cli/remedy.h, and the texts with "sudo" in proto/cli/no_daemon.c. A test names a function
-# in a comment, "Runs remedy_acl()", and quotes such a text.
+# of proto/cli/admin/remedy.h, and the texts with "sudo" in proto/cli/query/no_daemon.c. A test
+# names a function in a comment, "Runs remedy_acl()", and quotes such a text.
 set -eu
 
 tests=(tests/system/test_remedies.c tests/service/checks.sh)
@@ -16,17 +16,17 @@ while read -r name; do
         echo "remedies: no test runs $name()" >&2
         failed=1
     fi
-done < <(grep -oE '\bremedy_[a-z_]+\(' proto/cli/remedy.h | tr -d '(')
+done < <(grep -oE '\bremedy_[a-z_]+\(' proto/cli/admin/remedy.h | tr -d '(')
 
 while read -r command; do
     if ! grep -qF "$command" "${tests[@]}"; then
         echo "remedies: no test runs \"$command\"" >&2
         failed=1
     fi
-done < <(grep -oE ': sudo [a-z]+ [a-zA-Z-]+' proto/cli/no_daemon.c | cut -c 3-)
+done < <(grep -oE ': sudo [a-z]+ [a-zA-Z-]+' proto/cli/query/no_daemon.c | cut -c 3-)
 
-if grep -nE "\"([^\"]*[ :])?($programs)[ \"]" proto/cli/doctor*.[ch] >&2; then
-    echo "remedies: a command belongs in proto/cli/remedy.c, with a test that runs it" >&2
+if grep -nE "\"([^\"]*[ :])?($programs)[ \"]" proto/cli/admin/doctor*.[ch] >&2; then
+    echo "remedies: a command belongs in proto/cli/admin/remedy.c, with a test that runs it" >&2
     failed=1
 fi
 exit "$failed"

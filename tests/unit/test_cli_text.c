@@ -5,7 +5,7 @@
  * Tests how rlock prints times and foreign text for people.
  */
 
-#include "proto/cli/text.h"
+#include "proto/cli/base/text.h"
 
 #include <check.h>
 #include <string.h>

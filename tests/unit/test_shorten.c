@@ -5,9 +5,9 @@
  * Tests which part of a command line is shown in a narrow column.
  */
 
-#include "proto/cli/shorten.h"
+#include "proto/cli/base/shorten.h"
 
-#include "proto/cli/text.h"
+#include "proto/cli/base/text.h"
 #include "tests/sim/dice.h"
 
 #include <check.h>

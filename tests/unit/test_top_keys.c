@@ -5,7 +5,7 @@
  * Tests how `rlock top` merges the daemon's lists, at times that the test chooses.
  */
 
-#include "proto/cli/top_keys.h"
+#include "proto/cli/inspect/top_keys.h"
 
 #include <check.h>
 #include <stdio.h>

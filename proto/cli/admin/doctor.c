@@ -1,0 +1,313 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * `rlock doctor`: prints which hosts share this host's locks, and the remedy for each problem.
+ *
+ * The daemon reports the facts (daemon/clients/status/doctor.h), and the command judges them
+ * (doctor_state.h). It also acquires a lock as a test, because Redis might allow only some
+ * commands.
+ */
+
+#include "proto/cli/admin/doctor_causes.h"
+#include "proto/cli/admin/doctor_facts.h"
+#include "proto/cli/admin/doctor_hosts.h"
+#include "proto/cli/admin/doctor_permissions.h"
+#include "proto/cli/admin/doctor_redis.h"
+#include "proto/cli/admin/remedy.h"
+#include "proto/cli/base/args.h"
+#include "proto/cli/base/clock.h"
+#include "proto/cli/base/text.h"
+#include "proto/cli/commands.h"
+#include "proto/cli/query/no_daemon.h"
+#include "proto/cli/query/query.h"
+#include "proto/cli/query/reply.h"
+#include "proto/cli/query/stall.h"
+
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sysexits.h>
+
+enum {
+    DOCTOR_CONNECT_MS = 5000,
+    DOCTOR_REDIS_MS = 3000, /* until the daemon must have connected to Redis */
+    DOCTOR_PAUSE_MS = 50,
+    DOCTOR_STALL_MS = 1500,    /* a shorter stall is not reported */
+    DOCTOR_HARMLESS_MS = 3000, /* a stall that ends within this time is no finding */
+    DOCTOR_LOCK_MS = DOCTOR_HARMLESS_MS + 1000,
+};
+
+/* --- the daemon ------------------------------------------------------------------------------- */
+
+/* Locks work without a journal, so its lack does not change the exit status. */
+static void doctor_judge_journal(struct doctor *doctor)
+{
+    const char *path = reply_text(doctor->setup, "journal");
+    if (doctor->setup == NULL || doctor_has(doctor->setup, "has_journal")) {
+        return;
+    }
+    if (path[0] == '\0') {
+        findings_add(&doctor->findings, FINDINGS_NOTE, "journal_off",
+                     "[session] journal is none: locks do not survive a restart of the daemon");
+        return;
+    }
+    findings_add(&doctor->findings, FINDINGS_ADVICE, "no_journal",
+                 "the daemon could not open its journal %s: locks do not survive a restart of the "
+                 "daemon",
+                 path);
+    doctor_remedy(doctor, "let the daemon's user create that file; the daemon has logged the error "
+                          "at its start");
+    doctor_causes_advise_change(doctor, "or set [session] journal to another path on tmpfs");
+}
+
+/* --- new locks -------------------------------------------------------------------------------- */
+
+/* No lock is attempted while Redis rejects the roll call, so that request only times out. Not
+ * every roll call uses every command, so the latest one might have succeeded. */
+static void doctor_report_lock_failure(struct doctor *doctor, const char *error)
+{
+    const json_t *master;
+    for (size_t i = 0; (master = doctor_facts_master(doctor->facts, i)) != NULL; i++) {
+        if (reply_text(master, "roll_call_error")[0] != '\0') {
+            error = reply_text(master, "roll_call_error");
+            break;
+        }
+    }
+    if (strstr(error, "no answer from Redis in time") != NULL &&
+        doctor_permissions_lacks_essential(doctor)) {
+        doctor_problem(doctor, "lock_failed", "no lock can be acquired: Redis denies a command");
+        doctor_permissions_advise(doctor, NULL, "");
+        return;
+    }
+    doctor_problem(doctor, "lock_failed", "no lock can be acquired: %s", error);
+    doctor_causes_advise(doctor, master, error);
+}
+
+/* An error of Redis is no failure of the daemon. */
+static int doctor_try_unlock(struct query *query, struct doctor *doctor)
+{
+    int code = query_ask(query, "unlock", "rlock-doctor");
+    const char *error = query->error.last_error;
+    if (code <= 0 || error[0] == '\0') {
+        return code;
+    }
+    doctor_problem(doctor, "lock_failed", "a lock cannot be released: %s", error);
+    doctor_causes_advise(doctor, NULL, error);
+    return 0;
+}
+
+/* Acquires and releases a lock. If the rules of [acl] deny this user the key, the test has no
+ * result. */
+static int doctor_try_lock(struct query *query, struct doctor *doctor)
+{
+    int code = query_call(
+        query, "lock", json_pack("{s:s, s:i}", "key", "rlock-doctor", "wait_ms", DOCTOR_LOCK_MS));
+    const struct rlock_error error = query->error;
+    if (code == 0) {
+        return doctor_try_unlock(query, doctor);
+    }
+    if (error.last_error[0] != '\0') {
+        doctor_report_lock_failure(doctor, error.last_error);
+    } else if (code == RLOCK_E_LIMIT) {
+        findings_add(&doctor->findings, FINDINGS_NOTE, "lock_untested", "cannot test a lock: %s",
+                     error.message);
+    }
+    return code > 0 ? 0 : code;
+}
+
+/* Reports a stall, and tests a lock unless the stall can outlast the test. */
+static int doctor_judge_new_locks(struct query *query, struct doctor *doctor)
+{
+    const json_t *stall = NULL;
+    char text[TEXT_HOLDER_CAP];
+    int code = stall_ask(query, DOCTOR_STALL_MS, &stall);
+    if (code != 0) {
+        return code;
+    }
+    if (stall == NULL) {
+        return doctor_try_lock(query, doctor);
+    }
+    if (reply_int(stall, "remaining_ms", 0) <= DOCTOR_HARMLESS_MS) {
+        findings_add(&doctor->findings, FINDINGS_STALL, "short_stall", "%s",
+                     reply_stall(stall, text));
+        return doctor_try_lock(query, doctor);
+    }
+    doctor_problem(doctor, "long_stall", "%s", reply_stall(stall, text));
+    if (strcmp(reply_text(stall, "reason"), "replica") == 0) {
+        doctor_remedy(doctor, "repair or stop the replica that lags; its master lists it in the "
+                              "section replication of INFO");
+    } else {
+        doctor_remedy(doctor, DOCTOR_PATIENCE);
+    }
+    return 0;
+}
+
+/* --- the command ------------------------------------------------------------------------------ */
+
+/* Whether the daemon has just started, and is still connecting. */
+static bool doctor_is_early(const json_t *facts, bool is_up)
+{
+    const json_t *redis = json_object_get(facts, "redis");
+    const json_t *more_masters = json_object_get(facts, "more_masters");
+    bool is_early = doctor_has(redis, "is_connecting") || doctor_has(redis, "is_deaf");
+    bool has_error = reply_text(redis, "error")[0] != '\0' ||
+                     doctor_permissions_is_denial(reply_text(redis, "roll_call_error"));
+    for (size_t i = 0; i < json_array_size(more_masters); i++) {
+        const json_t *master = json_array_get(more_masters, i);
+        is_early |= doctor_has(master, "is_connecting");
+        has_error |= reply_text(master, "error")[0] != '\0';
+    }
+    return is_early || (!is_up && !has_error);
+}
+
+/* The facts are complete only after the first roll call, which `redis_up` waits for. */
+static int doctor_ask_once(struct query *query, bool *ret_is_early)
+{
+    int code = query_ask(query, "stats", NULL);
+    if (code != 0) {
+        return code;
+    }
+    bool is_up = reply_int(query->result, "redis_up", 0) == 1;
+    code = query_ask(query, "doctor", NULL);
+    *ret_is_early = code == 0 && doctor_is_early(query->result, is_up);
+    return code;
+}
+
+static int doctor_ask(struct query *query)
+{
+    int64_t end_ms = clock_now_ms() + DOCTOR_REDIS_MS;
+    bool is_early = false;
+    int code = doctor_ask_once(query, &is_early);
+    while (code == 0 && is_early && clock_now_ms() < end_ms) {
+        (void)poll(NULL, 0, DOCTOR_PAUSE_MS);
+        code = doctor_ask_once(query, &is_early);
+    }
+    return code;
+}
+
+/* The variable alone is not enough, because --socket can name another daemon. */
+static bool doctor_is_in_sandbox(void)
+{
+    const char *folder = getenv("RLOCK_SANDBOX");
+    const char *socket = rlock_socket_path();
+    if (folder == NULL || folder[0] == '\0') {
+        return false;
+    }
+    return strncmp(socket, folder, strlen(folder)) == 0 && socket[strlen(folder)] == '/';
+}
+
+/* Returns the code of the last call. */
+static int doctor_examine(struct query *query, struct doctor *doctor)
+{
+    int code = doctor_ask(query);
+    if (code != 0) {
+        return code;
+    }
+    doctor->facts = json_incref(query->result);
+    doctor->self = json_object_get(doctor->facts, "server");
+    doctor->redis = json_object_get(doctor->facts, "redis");
+    doctor->setup = json_object_get(doctor->facts, "setup");
+    if (doctor->findings.json == NULL) {
+        doctor_facts_print(doctor->facts);
+    }
+    doctor_redis_judge(doctor);
+    doctor_judge_journal(doctor);
+    if (doctor_is_in_sandbox()) {
+        findings_add(&doctor->findings, FINDINGS_NOTE, "sandbox",
+                     "this is a sandbox: its Redis and its locks are private");
+    } else {
+        doctor_hosts_judge(doctor);
+        doctor_redis_judge_prefix(doctor);
+    }
+    if (reply_text(doctor->redis, "error")[0] == '\0') {
+        code = doctor_judge_new_locks(query, doctor);
+    }
+    doctor_permissions_judge_rest(doctor);
+    return code;
+}
+
+/* Reports why the check cannot begin or continue. As text, that is an error message on stderr. */
+static void doctor_give_up(struct doctor *doctor, const char *id,
+                           const struct no_daemon_diagnosis *diagnosis)
+{
+    bool is_json = doctor->findings.json != NULL;
+    if (is_json) {
+        doctor_problem(doctor, id, "%s", diagnosis->problem);
+    } else {
+        text_warn("%s", diagnosis->problem);
+    }
+    for (size_t i = 0; i < diagnosis->n_remedies; i++) {
+        if (is_json) {
+            doctor_remedy(doctor, "%s", diagnosis->remedies[i]);
+        } else {
+            text_warn("%s", diagnosis->remedies[i]);
+        }
+    }
+}
+
+/* Reports a call that has failed. Returns the exit status. */
+static int doctor_report_failure(struct query *query, struct doctor *doctor, int code)
+{
+    if (code == RLOCK_E_METHOD_NOT_FOUND) {
+        struct no_daemon_diagnosis too_old = {
+            .problem = "the daemon is too old for \"rlock doctor\"",
+            .n_remedies = 1,
+        };
+        snprintf(too_old.remedies[0], sizeof(too_old.remedies[0]),
+                 "to start the installed version: %s", remedy_replace().text);
+        doctor_give_up(doctor, "old_daemon", &too_old);
+        return EXIT_FAILURE;
+    }
+    (void)query_say_failure(query, code, "");
+    if (doctor->findings.json != NULL) {
+        doctor_problem(doctor, "daemon_failed", "the daemon does not reply, or refuses the check");
+        doctor_remedy(doctor, "look for the cause in the daemon's log");
+    }
+    return query->status;
+}
+
+/* Returns the exit status. */
+static int doctor_check(struct query *query, struct doctor *doctor)
+{
+    struct rlock_client *client = NULL;
+    int code = rlock_open(NULL, DOCTOR_CONNECT_MS, &client);
+    rlock_close(client);
+    if (code != 0) {
+        struct no_daemon_diagnosis diagnosis;
+        no_daemon_diagnose(code, &diagnosis);
+        doctor_give_up(doctor, "no_daemon", &diagnosis);
+        return EX_UNAVAILABLE;
+    }
+    code = doctor_examine(query, doctor);
+    if (code != 0) {
+        return doctor_report_failure(query, doctor, code);
+    }
+    return doctor->findings.n_problems > 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+}
+
+static void doctor_print_json(const struct doctor *doctor, int status)
+{
+    json_t *report = json_pack("{s:b}", "ok", status == EXIT_SUCCESS);
+    doctor_facts_add_json(report, doctor->facts);
+    (void)json_object_set(report, "findings", doctor->findings.json);
+    text_print_json(report);
+    json_decref(report);
+}
+
+int doctor_command(struct query *query, const struct args *args)
+{
+    struct doctor doctor = {
+        .acl_lines = json_object(),
+        .findings = {.json = args->is_json ? json_array() : NULL},
+    };
+    int status = doctor_check(query, &doctor);
+    if (args->is_json) {
+        doctor_print_json(&doctor, status);
+    }
+    json_decref(doctor.findings.json);
+    json_decref(doctor.acl_lines);
+    json_decref(doctor.facts);
+    return query_fail(query, status); /* even for 0, so that query_run() prints nothing more */
+}

@@ -1,0 +1,246 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/admin/doctor_causes.h"
+
+#include "proto/cli/admin/doctor_permissions.h"
+#include "proto/cli/admin/remedy.h"
+#include "proto/cli/query/reply.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { CAUSES_TEXT_CAP = 1536, CAUSES_WORDS_MAX = 4 };
+
+#define CAUSES_CREDENTIALS "/run/credentials/"
+
+/* The first row that matches counts, so specific words stand before general ones. */
+static const struct cause {
+    const char *words[CAUSES_WORDS_MAX]; /* any of them */
+    const char *action;                  /* what to do outside the daemon; or NULL */
+    const char *change;                  /* what to change in its configuration; or NULL */
+} causes[] = {
+    /* states that end by themselves */
+    {{"might have lost data", "may have forgotten locks"}, DOCTOR_PATIENCE, NULL},
+    {{"LOADING "}, "nothing: Redis is still loading its data", NULL},
+    {{"is migrating", "TRYAGAIN"},
+     "wait until the slot has moved; if the move was abandoned, see Cluster in "
+     "rlockd-operations(7)",
+     NULL},
+
+    /* a Redis that runs, but does not serve the daemon */
+    {{"OOM command"},
+     "Redis is full: raise its maxmemory, or let the programs that use it delete data; do not "
+     "turn on eviction, which can drop locks",
+     NULL},
+    {{"MISCONF "},
+     "Redis cannot save its data: free space on its disk, or correct what its log reports",
+     NULL},
+    {{"max number of clients"},
+     "raise maxclients in Redis, or find the program that uses up these connections",
+     NULL},
+    {{"NOREPLICAS "},
+     "bring back the replicas of Redis: fewer are in sync than its min-replicas-to-write requires",
+     NULL},
+    {{"no replica of Redis", "replicas confirmed the write"},
+     "repair the replicas of Redis that lag or are missing; [redis] replicas says how many must "
+     "confirm",
+     NULL},
+    {{"BUSY Redis", "BUSY Valkey"},
+     "a script of another program blocks Redis: wait for its end, or ask its owner to stop it",
+     NULL},
+    {{"DENIED "},
+     "Redis is in protected mode, and refuses other hosts: give it a password, as in "
+     "rlockd-operations(7)",
+     NULL},
+    {{"which is not a lock"},
+     "nothing for other locks: only the key of this test, rlock-doctor, has another program's data",
+     NULL},
+    {{"WRONGTYPE "},
+     "another program has written a key that begins with \"rlockd:\": stop all jobs, and move that "
+     "program's data to other keys",
+     NULL},
+    {{"unknown command", "unknown subcommand", "Unknown subcommand"},
+     "this server does not offer the command: remove its rename-command from redis.conf, or use a "
+     "Redis or proxy that offers it",
+     NULL},
+
+    /* the wrong server, or the wrong kind */
+    {{"is a replica", "become a replica", "READONLY ", "MASTERDOWN "},
+     "if a failover is running, wait for its end, and do not promote this replica by hand",
+     "otherwise set [redis] url to the master that the other hosts use"},
+    {{"its role is sentinel"}, NULL, "set [redis] mode = sentinel, and [sentinel] master"},
+    {{"runs as a cluster", "MOVED ", "SELECT is not allowed in cluster"},
+     NULL,
+     "set [redis] mode = cluster, with database 0 in [redis] url"},
+    {{"is not a cluster", "cluster support disabled"}, NULL, "set [redis] mode = single"},
+    {{"DB index is out of range"},
+     NULL,
+     "end [redis] url with the number of the database that the other hosts use"},
+    {{"not in the Redis protocol", "is not Redis", "is not a master"},
+     NULL,
+     "this is not a master of Redis: correct the address and port in [redis] url"},
+
+    /* Sentinels and clusters */
+    {{"know no master named"}, NULL, "set [sentinel] master to the name that the Sentinels use"},
+    {{"Sentinels disagree"},
+     "wait for the end of the failover; if this lasts, the daemon's log quotes each Sentinel",
+     NULL},
+    {{"no Sentinel answers", "Sentinels answer"},
+     "start the Sentinels that are down; the daemon's log has the error of each",
+     "or, if they run, correct [redis] url or the login in [sentinel]"},
+    {{"CLUSTERDOWN ", "cluster is down", "no slots are assigned"},
+     "bring back the failed masters of the cluster, or assign its missing slots",
+     NULL},
+
+    /* TLS */
+    {{"certificate has expired"},
+     "renew the certificate of Redis, or correct this host's clock",
+     NULL},
+    {{"certificate is not for"},
+     NULL,
+     "set [tls] server_name to a name in the certificate of Redis"},
+    {{"unknown authority"},
+     NULL,
+     "set [tls] ca_file to the certificate of the authority that has issued the certificate of "
+     "Redis"},
+    {{"certificate is not accepted"}, "give Redis a certificate without that fault", NULL},
+    {{"client certificate"},
+     NULL,
+     "set [tls] cert_file and key_file to a valid certificate from an authority that Redis trusts"},
+    {{"not use TLS"},
+     NULL,
+     "name the TLS port of Redis in [redis] url, or begin it with redis:// if Redis has none"},
+    {{"TLS handshake", "TLS failed"},
+     NULL,
+     "make [tls] min_version, ciphers and ciphersuites agree with the settings of Redis"},
+
+    /* the way to the server */
+    {{"host name"},
+     "make sure that this host can resolve the name of Redis quickly",
+     "or correct that name in [redis] url"},
+    {{"socket path is too long"}, NULL, "name a shorter path in [redis] url"},
+    {{"permission denied", "operation not permitted"},
+     "allow the daemon's user to connect: check the mode and group of the socket of Redis, or "
+     "this host's firewall",
+     NULL},
+    {{"connection refused", "no such file or directory"},
+     "start Redis, or make it listen on that address",
+     "or, if the other hosts use another address, correct [redis] url"},
+    {{"connection reset", "closed the connection", "broken pipe"},
+     "check whether Redis is restarting, or whether a proxy closes its connections",
+     "or, if that port uses TLS, begin [redis] url with rediss://"},
+    {{"timed out", "unreachable"},
+     "check that the host of Redis is up, and that the network and its firewalls let this host "
+     "through",
+     "or, if Redis is far away, raise [redis] connect_timeout"},
+    {{"no answer from Redis in time"},
+     "read the daemon's log: it quotes the error if Redis rejects a script; otherwise check "
+     "whether "
+     "Redis is overloaded",
+     NULL},
+    {{"no answer from", "handshake took longer"},
+     "check whether Redis hangs, is overloaded or is cut off",
+     "or, if Redis is always that slow, raise [redis] timeout and connect_timeout"},
+};
+
+static const struct cause *causes_find(const char *error)
+{
+    for (size_t i = 0; i < sizeof(causes) / sizeof(causes[0]); i++) {
+        for (size_t k = 0; k < CAUSES_WORDS_MAX && causes[i].words[k] != NULL; k++) {
+            if (strstr(error, causes[i].words[k]) != NULL) {
+                return &causes[i];
+            }
+        }
+    }
+    return NULL;
+}
+
+static void causes_advise_restart(struct doctor *doctor)
+{
+    bool loses_locks = doctor->setup != NULL && !doctor_has(doctor->setup, "has_journal");
+    doctor_remedy(doctor, "then%s: %s", loses_locks ? ", when no job here holds a lock" : "",
+                  remedy_restart(doctor->setup).text);
+}
+
+void doctor_causes_advise_change(struct doctor *doctor, const char *change)
+{
+    const char *file = reply_text(doctor->setup, "config_file");
+    if (file[0] != '\0') { /* the present setting can be in an earlier file */
+        doctor_remedy(doctor, "%s (put the new setting in %s, where no other file overrides it)",
+                      change, file);
+    } else {
+        doctor_remedy(doctor, "%s (in the daemon's configuration)", change);
+    }
+    causes_advise_restart(doctor);
+}
+
+/* A service gets its password as a credential, which systemd copies from a file in /etc. */
+static void causes_advise_password(struct doctor *doctor)
+{
+    char change[CAUSES_TEXT_CAP];
+    const char *service = reply_text(doctor->setup, "service");
+    const char *file = reply_text(doctor->setup, "password_file");
+    bool is_credential = strncmp(file, CAUSES_CREDENTIALS, strlen(CAUSES_CREDENTIALS)) == 0;
+    if (service[0] != '\0' && (file[0] == '\0' || is_credential)) {
+        doctor_remedy(doctor,
+                      "write the password of Redis into /etc/rlockd/%s.password, with the mode 600",
+                      service);
+        snprintf(change, sizeof(change),
+                 "set [redis] password_file = " CAUSES_CREDENTIALS
+                 "%s.service/redis-password, and check [redis] username",
+                 service);
+        doctor_causes_advise_change(doctor, change);
+    } else if (file[0] != '\0') {
+        doctor_remedy(doctor, "write the password of Redis into %s%s",
+                      is_credential ? "the source of the credential " : "", file);
+        doctor_causes_advise_change(doctor, "check that [redis] username names an enabled user");
+    } else {
+        doctor_remedy(doctor, "write the password of Redis into a file of the daemon's user, with "
+                              "the mode 600");
+        doctor_causes_advise_change(doctor, "set [redis] password_file to that file, check "
+                                            "[redis] username, and leave no password in the url");
+    }
+}
+
+/* Without eviction, a full cache refuses its application's writes. So there is a command only for
+ * a Redis that has no other data. An empty cache has none either, so a condition follows. */
+void doctor_causes_advise_policy(struct doctor *doctor, const json_t *master)
+{
+    const struct shell_line line = remedy_policy(doctor->setup, reply_text(master, "address"));
+    if (doctor_has(master, "has_only_locks") && !line.is_cut) {
+        doctor_remedy(doctor, "%s", line.text);
+        doctor_remedy(doctor, "run it only if no program uses this Redis as a cache,");
+        doctor_remedy(doctor, "as an administrator of Redis (--user NAME --askpass, if it needs a "
+                              "login); also on the replicas, and in redis.conf");
+    } else {
+        doctor_remedy(doctor, "if this Redis stores only locks, set its maxmemory-policy to "
+                              "noeviction, also on the replicas and in redis.conf");
+    }
+    doctor_remedy(doctor, "if it is also a cache, keep the policy, or the cache's writes fail when "
+                          "it is full; see Moving to another Redis in rlockd-operations(7)");
+}
+
+void doctor_causes_advise(struct doctor *doctor, const json_t *master, const char *error)
+{
+    const struct cause *cause = causes_find(error);
+    if (doctor_permissions_is_denial(error)) {
+        doctor_permissions_advise(doctor, master, error);
+    } else if (strstr(error, "maxmemory-policy") != NULL) {
+        doctor_causes_advise_policy(doctor, master);
+    } else if (strstr(error, "without any password configured") != NULL) {
+        doctor_causes_advise_change(doctor, "this Redis has no password: set [redis] username, or "
+                                            "remove the password from [redis]");
+    } else if (strstr(error, "NOAUTH ") != NULL || strstr(error, "WRONGPASS ") != NULL) {
+        causes_advise_password(doctor);
+    } else if (cause == NULL) {
+        doctor_remedy(doctor, "look for the cause in the logs of the daemon and of Redis");
+    } else {
+        if (cause->action != NULL) {
+            doctor_remedy(doctor, "%s", cause->action);
+        }
+        if (cause->change != NULL) {
+            doctor_causes_advise_change(doctor, cause->change);
+        }
+    }
+}

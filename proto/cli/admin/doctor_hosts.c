@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/admin/doctor_hosts.h"
+
+#include "proto/cli/admin/doctor_causes.h"
+#include "proto/cli/admin/doctor_facts.h"
+#include "proto/cli/base/text.h"
+#include "proto/cli/query/reply.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+enum { DOCTOR_CLOCK_MS = 5000 }; /* by which clocks may differ */
+
+static void doctor_hosts_judge_clock(struct doctor *doctor, const json_t *daemon, const char *name)
+{
+    int64_t ahead_ms = reply_int(daemon, "clock_ahead_ms", 0);
+    char age[TEXT_AGE_CAP];
+    if (ahead_ms > DOCTOR_CLOCK_MS || ahead_ms < -DOCTOR_CLOCK_MS) {
+        doctor_problem(doctor, "clock_differs",
+                       "the clock of %s is %s %s that of this host, so cron starts jobs %s", name,
+                       text_age(ahead_ms > 0 ? ahead_ms : -ahead_ms, age),
+                       ahead_ms > 0 ? "ahead of" : "behind",
+                       ahead_ms > 0 ? "earlier there" : "later there");
+        doctor_remedy(doctor, "synchronize the clocks of both hosts with NTP");
+        doctor_remedy(doctor, "if Redis runs on one of them, stop all jobs first, because locks "
+                              "expire early when its clock jumps forward");
+    }
+}
+
+/* Each of the two hosts reports the other, so only one of them must follow the advice. */
+static void doctor_hosts_advise_agreement(struct doctor *doctor, const char *name,
+                                          const char *setting)
+{
+    doctor_remedy(doctor,
+                  "if both hosts run the same jobs, choose one of them, this host or %s, and stop "
+                  "its jobs, because their locks do not move",
+                  name);
+    doctor_remedy(doctor, "give it the other host's %s, and restart its daemon", setting);
+}
+
+static void doctor_hosts_judge_other(struct doctor *doctor, const json_t *daemon)
+{
+    char name[DOCTOR_FACTS_NAME_CAP];
+    int64_t own = reply_int(doctor->self, "database", 0), its = reply_int(daemon, "database", 0);
+    const char *prefix = reply_text(doctor->self, "prefix");
+    (void)doctor_facts_name(doctor->facts, daemon, name);
+    if (!doctor_facts_has_answered(daemon)) {
+        return;
+    }
+    if (own != its) {
+        doctor_problem(doctor, "other_database",
+                       "%s uses database %" PRId64 " of this Redis, and this host database %" PRId64
+                       ": the two hosts do not exclude each other",
+                       name, its, own);
+        doctor_hosts_advise_agreement(doctor, name, "database in [redis] url");
+    }
+    if (strcmp(prefix, reply_text(daemon, "prefix")) != 0) {
+        doctor_problem(doctor, "other_prefix",
+                       "%s uses the prefix \"%s\", and this host \"%s\": the two hosts do not "
+                       "exclude each other",
+                       name, reply_text(daemon, "prefix"), prefix);
+        doctor_hosts_advise_agreement(doctor, name, "[lease] prefix");
+    }
+    doctor_hosts_judge_clock(doctor, daemon, name);
+}
+
+/* Counts the daemons with this daemon's host name, from the index `first` on. A daemon that does
+ * not answer might be an earlier daemon of the same host, so it does not count. */
+static size_t doctor_hosts_count_namesakes(const json_t *facts, const json_t *daemon, size_t first)
+{
+    const json_t *other;
+    size_t n = 0;
+    for (size_t i = first; (other = doctor_facts_daemon(facts, i)) != NULL; i++) {
+        n += doctor_facts_has_answered(other) && doctor_facts_have_same_host_name(daemon, other);
+    }
+    return n;
+}
+
+/* Locks work between hosts with the same name, but people cannot tell their holders apart. */
+static void doctor_hosts_judge_names(struct doctor *doctor)
+{
+    const json_t *daemon;
+    for (size_t i = 0; (daemon = doctor_facts_daemon(doctor->facts, i)) != NULL; i++) {
+        size_t n = doctor_hosts_count_namesakes(doctor->facts, daemon, 0);
+        bool is_last = doctor_hosts_count_namesakes(doctor->facts, daemon, i + 1) == 0;
+        if (n < 2 || !is_last || !doctor_facts_has_answered(daemon)) {
+            continue;
+        }
+        findings_add(&doctor->findings, FINDINGS_ADVICE, "same_host_name",
+                     "%zu daemons have the same host name, \"%s\": their locks are not affected, "
+                     "but their holders are hard to tell apart",
+                     n, reply_text(daemon, "host"));
+        doctor_remedy(doctor, "give each host or container a name of its own, unless other "
+                              "programs rely on the present one");
+    }
+}
+
+static void doctor_hosts_judge_only_host(struct doctor *doctor)
+{
+    const char *address = reply_text(doctor->redis, "address");
+    bool is_own = address[0] == '/' || strncmp(address, "127.", 4) == 0 ||
+                  strncmp(address, "localhost:", 10) == 0 || strncmp(address, "::1:", 4) == 0;
+    doctor_problem(doctor, "no_other_host",
+                   "no other host uses this Redis%s: locks exclude only processes on this host",
+                   is_own ? ", which is on this host" : "");
+    doctor_remedy(doctor, "nothing, if this is the only host, or if the other daemons have yet to "
+                          "be started");
+    doctor_causes_advise_change(doctor, "otherwise stop the jobs here, and set [redis] url to the "
+                                        "Redis that all hosts share");
+}
+
+void doctor_hosts_judge(struct doctor *doctor)
+{
+    const json_t *daemon;
+    for (size_t i = 1; (daemon = doctor_facts_daemon(doctor->facts, i)) != NULL; i++) {
+        doctor_hosts_judge_other(doctor, daemon);
+    }
+    doctor_hosts_judge_names(doctor);
+    bool is_alone = doctor_facts_daemon(doctor->facts, 1) == NULL;
+    if (is_alone && reply_text(doctor->redis, "error")[0] == '\0') {
+        doctor_hosts_judge_only_host(doctor);
+    }
+}

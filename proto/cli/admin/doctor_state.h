@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * The state that the parts of `rlock doctor` share:
+ *
+ *     doctor.c              asks the daemon, tests a lock, and judges the daemon itself
+ *     doctor_redis.c        judges each master, and the Sentinels
+ *     doctor_hosts.c        judges the other hosts
+ *     doctor_causes.c       finds the remedy for an error
+ *     doctor_permissions.c  finds the permissions that the daemon's Redis user lacks
+ */
+
+#include "proto/cli/admin/findings.h"
+
+#include <jansson.h>
+#include <stdbool.h>
+
+struct doctor {
+    json_t *facts;       /* the daemon's reply; NULL: there is none */
+    const json_t *self;  /* its member `server` */
+    const json_t *redis; /* its member `redis` */
+    const json_t *setup; /* its member `setup`; NULL: the daemon is older than version 0.4.0 */
+    json_t *acl_lines;   /* by the address of a master: the latest ACL line that was advised */
+    struct findings findings;
+};
+
+#define DOCTOR_PATIENCE                                                                        \
+    "nothing: new locks are granted when the hosts that do not answer are back, or when that " \
+    "time has passed"
+
+/* Begins a finding that makes the exit status 1. A remedy follows each. */
+#define doctor_problem(doctor, id, ...) \
+    findings_add(&(doctor)->findings, FINDINGS_PROBLEM, id, __VA_ARGS__)
+#define doctor_remedy(doctor, ...) findings_add_remedy(&(doctor)->findings, __VA_ARGS__)
+
+static inline bool doctor_has(const json_t *object, const char *flag)
+{
+    return json_is_true(json_object_get(object, flag));
+}

@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/admin/remedy.h"
+
+#include "proto/cli/base/socket_path.h"
+#include "proto/cli/query/reply.h"
+#include "proto/rlock.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+static void remedy_add(struct shell_line *line, const char *first, const char *second)
+{
+    shell_line_add(line, first);
+    shell_line_add(line, second);
+}
+
+static void remedy_add_tls(struct shell_line *line, const json_t *setup)
+{
+    static const struct {
+        const char *member, *option;
+    } files[] = {
+        {"ca_file", "--cacert"}, {"ca_path", "--cacertdir"}, {"cert_file", "--cert"},
+        {"key_file", "--key"},   {"server_name", "--sni"},
+    };
+    shell_line_add(line, "--tls");
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        if (reply_text(setup, files[i].member)[0] != '\0') {
+            remedy_add(line, files[i].option, reply_text(setup, files[i].member));
+        }
+    }
+}
+
+/* The address is HOST:PORT or the path of a socket. If it is unknown, the line has placeholders,
+ * because redis-cli would otherwise change whichever Redis runs on this host. */
+static struct shell_line remedy_connect(const json_t *setup, const char *address)
+{
+    struct shell_line line = {0};
+    const char *colon = strrchr(address, ':');
+    const char *key_file = reply_text(setup, "key_file");
+    bool has_tls = json_is_true(json_object_get(setup, "has_tls"));
+    if (has_tls && key_file[0] != '\0' && access(key_file, R_OK) != 0) {
+        shell_line_add(&line, "sudo");
+    }
+    shell_line_add(&line, "redis-cli");
+    if (address[0] == '/') {
+        remedy_add(&line, "-s", address);
+    } else if (colon != NULL) {
+        char host[SHELL_LINE_CAP];
+        snprintf(host, sizeof(host), "%.*s", (int)(colon - address), address);
+        remedy_add(&line, "-h", host);
+        remedy_add(&line, "-p", colon + 1);
+    } else {
+        remedy_add(&line, "-h", "HOST");
+        remedy_add(&line, "-p", "PORT");
+    }
+    if (has_tls) {
+        remedy_add_tls(&line, setup);
+    }
+    return line;
+}
+
+struct shell_line remedy_acl(const json_t *setup, const char *address, const char *user)
+{
+    struct shell_line line = remedy_connect(setup, address);
+    remedy_add(&line, "ACL", "SETUSER");
+    shell_line_add(&line, user);
+    return line;
+}
+
+struct shell_line remedy_policy(const json_t *setup, const char *address)
+{
+    struct shell_line line = remedy_connect(setup, address);
+    remedy_add(&line, "CONFIG", "SET");
+    remedy_add(&line, "maxmemory-policy", "noeviction");
+    return line;
+}
+
+struct shell_line remedy_restart(const json_t *setup)
+{
+    struct shell_line line = {0};
+    const char *service = reply_text(setup, "service");
+    if (service[0] == '\0') {
+        remedy_add(&line, "restart", "the");
+        shell_line_add(&line, "daemon");
+        return line;
+    }
+    remedy_add(&line, "sudo", "systemctl");
+    remedy_add(&line, "restart", service);
+    return line;
+}
+
+/* sudo drops RLOCK_SOCKET, so the line names the socket. */
+struct shell_line remedy_replace(void)
+{
+    struct shell_line line = {0};
+    remedy_add(&line, "sudo", "rlock");
+    remedy_add(&line, "admin", "replace");
+    if (socket_path_origin() != NULL) {
+        remedy_add(&line, "--socket", rlock_socket_path());
+    }
+    return line;
+}

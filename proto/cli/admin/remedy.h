@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * The commands that `rlock doctor` advises. Each must be safe on a Redis or a host that others use
+ * too, so advice that needs a decision is a sentence and no command.
+ *
+ * tests/lint/remedies.sh requires a test that runs each of these commands, and rejects commands
+ * that doctor spells out elsewhere. `setup` is that member of the daemon's reply to `doctor`, or
+ * NULL.
+ */
+
+#include "proto/cli/base/shell_line.h"
+
+#include <jansson.h>
+
+/* The beginning of a line that adds permissions to a user of the Redis at `address`. The caller
+ * appends the rules. */
+struct shell_line remedy_acl(const json_t *setup, const char *address, const char *user);
+/* Stops the eviction of keys. This is safe only if Redis stores nothing but locks. */
+struct shell_line remedy_policy(const json_t *setup, const char *address);
+/* Restarts the daemon. The result is a sentence unless the daemon runs as a known service. */
+struct shell_line remedy_restart(const json_t *setup);
+/* Replaces the daemon that rlock talks to by the installed program. */
+struct shell_line remedy_replace(void);

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/base/args.h"
+
+#include "proto/rlock.h"
+
+enum { ARGS_CONNECT_WAIT_MS = 5000 }; /* without --connect-wait */
+
+bool args_tells_conflicts(const struct args *args)
+{
+    return args->is_verbose || (!args->is_quiet && args->conflict_status != 0);
+}
+
+const char *args_key(const struct args *args, size_t at)
+{
+    return at == 0 ? args->operand : args->more_keys[at - 1];
+}
+
+bool args_has_connect_wait(const struct args *args)
+{
+    return args->connect_wait_ms != RLOCK_DEFAULT;
+}
+
+int64_t args_patience_ms(const struct args *args)
+{
+    int64_t most_ms = args_has_connect_wait(args) ? args->connect_wait_ms : ARGS_CONNECT_WAIT_MS;
+    return args->wait_ms >= 0 && args->wait_ms < most_ms ? args->wait_ms : most_ms;
+}

@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Acquires the lock of `rlock run` and `rlock hold`: sends the request, waits for the decision,
+ * repeats the attempt as retry.h plans it, and reports a failure.
+ */
+
+#include "proto/cli/lock/lock_holder.h"
+
+#include "proto/cli/base/clock.h"
+#include "proto/cli/base/text.h"
+#include "proto/cli/process/nested.h"
+#include "proto/cli/query/daemon_info.h"
+#include "proto/cli/query/no_daemon.h"
+#include "proto/cli/query/query.h"
+#include "proto/cli/query/refusal.h"
+
+#include <sysexits.h>
+
+enum { HOLDER_NESTED_MS = 50 }; /* until rlock checks whether it waits for itself */
+
+/* -E applies only if another process has the lock, not if that could not be found out. */
+static int lock_holder_say_refusal(const struct lock_holder *holder)
+{
+    const struct args *args = holder->args;
+    const struct rlock_error error = holder->failure; /* a copy, since the next error replaces it */
+    int64_t waited_ms = clock_now_ms() - holder->retry.begun_at_ms;
+    char what[REFUSAL_BEGIN_CAP];
+    if (holder->client == NULL) {
+        return no_daemon_say(refusal_begin(args->operand, what), error.code);
+    }
+    if (refusal_is_conflict(&error)) {
+        return refusal_say_conflict(holder->client, args, &error, waited_ms,
+                                    args_tells_conflicts(args));
+    }
+    if (refusal_say_failure(args, &error, waited_ms) == EX_USAGE) {
+        return EX_USAGE;
+    }
+    return EX_UNAVAILABLE;
+}
+
+/* False: the daemon hangs, or has been away for too long. */
+static bool lock_holder_see_life(struct lock_holder *holder)
+{
+    int64_t now_ms = clock_now_ms();
+    if (holder->away_at_ms != 0) {
+        holder->ping_at_ms = retry_daemon_until_ms(&holder->retry, holder->away_at_ms);
+        return now_ms < holder->ping_at_ms;
+    }
+    if (!holder->is_connected || now_ms < holder->ping_at_ms) {
+        return true;
+    }
+    if (holder->ping_id != 0 && now_ms < holder->retry.until_ms) {
+        holder->ping_at_ms = holder->retry.until_ms;
+        return true;
+    }
+    /* If it is far too late, this process was stopped or the machine slept: the daemon gets another
+     * chance. */
+    if (holder->ping_id != 0 && now_ms < holder->ping_at_ms + HOLDER_PROGRESS_MS) {
+        return false;
+    }
+    if (holder->ping_id == 0) {
+        query_start(holder->client, "ping", NULL, &holder->ping_id);
+    }
+    holder->ping_at_ms = now_ms + HOLDER_REPLY_MS_MAX;
+    return true;
+}
+
+/* Whether a signal has ended the wait. If so, this prints a message and sets *ret_status. Closing
+ * the connection then withdraws the request, or releases the lock. */
+static bool lock_holder_is_interrupted(struct lock_holder *holder, int *ret_status)
+{
+    char name[SIGNALS_NAME_CAP];
+    int signo;
+    while ((signo = signals_next(&holder->signals)) != 0) {
+        if (signo != SIGCHLD) {
+            text_warn("stopped waiting for \"%s\": received %s", holder->args->operand,
+                      signals_name(signo, name));
+            *ret_status = 128 + signo;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Waits for the decision. False, after a message: the wait is over without one. */
+static bool lock_holder_wait(struct lock_holder *holder, int *ret_status)
+{
+    const char *key = holder->args->operand;
+    char what[REFUSAL_BEGIN_CAP];
+    while (holder->state == HOLDER_WAITING && holder->is_connected) {
+        lock_holder_turn(holder, holder->ping_at_ms, NULL);
+        if (lock_holder_is_interrupted(holder, ret_status)) {
+            return false;
+        }
+        if (holder->state == HOLDER_WAITING && holder->is_nested) {
+            *ret_status = nested_refuse(holder->args, args_key(holder->args, holder->asked_key));
+            return false;
+        }
+        if (holder->state == HOLDER_WAITING && !lock_holder_see_life(holder)) {
+            no_daemon_say_silent(refusal_begin(key, what));
+            *ret_status = EX_UNAVAILABLE;
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Checks the grant. False, after a message: the lock has ended already. */
+static bool lock_holder_is_usable(struct lock_holder *holder, int *ret_status)
+{
+    const struct args *args = holder->args;
+    char what[REFUSAL_BEGIN_CAP];
+    /* This can take a moment, so it comes before the check of the lease. */
+    holder->is_note_hidden = daemon_info_hides_note(holder->client, args, args->note);
+    /* If this process was stopped while it waited, the grant may be old. */
+    if (clock_now_ms() >= holder->valid_until_ms) {
+        lock_holder_ask(holder, HOLDER_REPLY_MS_MAX);
+    }
+    if (holder->state != HOLDER_HELD || clock_now_ms() >= holder->valid_until_ms) {
+        text_warn("%sthe lock was granted, but ended before rlock could use it",
+                  refusal_begin(args->operand, what));
+        *ret_status = EX_TEMPFAIL;
+        return false;
+    }
+    refusal_say_grant(args, holder->grant.waited_ms, holder->grant.fence);
+    return true;
+}
+
+/* Sends the request for the lock. */
+static void lock_holder_request(struct lock_holder *holder)
+{
+    const struct args *args = holder->args;
+    struct rlock_options options = {.ttl_ms = args->ttl_ms,
+                                    .wait_ms = args->wait_ms,
+                                    .shared = args->is_shared,
+                                    .limit = args->limit,
+                                    .permits = args->permits,
+                                    .at_least_ms = args->on_success ? 0 : args->at_least_ms,
+                                    .more_keys = args->n_more_keys > 0 ? args->more_keys : NULL,
+                                    .max_hold_ms = args->max_hold_ms,
+                                    .note = args->note,
+                                    .wanted = args->yield_signo != 0};
+    if (args->wait_ms > 0) { /* waiting for the daemon counts */
+        options.wait_ms =
+            clock_later(holder->retry.begun_at_ms + args->wait_ms - clock_now_ms(), 1);
+    }
+    holder->asked_at_ms = clock_now_ms();
+    holder->inspect_at_ms = holder->asked_at_ms + HOLDER_NESTED_MS;
+    holder->ping_at_ms = clock_now_ms() + HOLDER_PROGRESS_MS;
+    if (rlock_lock_start(holder->client, args->operand, &options, &holder->lock) != 0) {
+        holder->state = HOLDER_REFUSED;
+        holder->failure = *rlock_error(holder->client);
+    } else if (retry_is_wanted(args)) {
+        rlock_keep_waiting(holder->lock); /* lock_holder_see_life() sets the limit */
+    }
+}
+
+/* Makes one attempt, whose outcome is in `state`. False, after a message: the wait is over without
+ * an outcome. */
+static bool lock_holder_attempt(struct lock_holder *holder, int *ret_status)
+{
+    rlock_free(holder->lock);
+    holder->lock = NULL;
+    holder->state = HOLDER_WAITING;
+    if (!holder->is_connected && retry_is_wanted(holder->args) && !lock_holder_reconnect(holder)) {
+        return true;
+    }
+    lock_holder_request(holder);
+    return lock_holder_wait(holder, ret_status);
+}
+
+/* Waits for the next attempt. False, after a message: there is none. */
+static bool lock_holder_pause(struct lock_holder *holder, int *ret_status)
+{
+    struct rlock_error error = holder->failure; /* a copy, since an event can replace it */
+    int64_t at_ms = retry_plan(&holder->retry, holder->client, &error);
+    if (at_ms == CLOCK_NEVER_MS) {
+        holder->failure = error;
+        *ret_status = lock_holder_say_refusal(holder);
+        return false;
+    }
+    do {
+        lock_holder_turn(holder, at_ms, NULL);
+        if (lock_holder_is_interrupted(holder, ret_status)) {
+            return false;
+        }
+    } while (clock_now_ms() < at_ms);
+    return true;
+}
+
+bool lock_holder_take(struct lock_holder *holder, int *ret_status)
+{
+    if (!retry_is_wanted(holder->args)) { /* otherwise retry_connect() has checked them */
+        *ret_status = daemon_info_check_options(holder->client, holder->args);
+        if (*ret_status != 0) {
+            return false;
+        }
+    }
+    while (lock_holder_attempt(holder, ret_status)) {
+        if (holder->state != HOLDER_REFUSED && holder->is_connected) {
+            return lock_holder_is_usable(holder, ret_status);
+        }
+        if (!lock_holder_pause(holder, ret_status)) {
+            break;
+        }
+    }
+    return false;
+}

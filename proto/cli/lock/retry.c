@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/lock/retry.h"
+
+#include "proto/cli/base/text.h"
+#include "proto/cli/query/daemon_info.h"
+#include "proto/cli/query/no_daemon.h"
+#include "proto/cli/query/query.h"
+#include "proto/cli/query/reply.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+enum {
+    RETRY_MS_MAX = 60000,
+    RETRY_PAUSE_MS_MIN = 125, /* doubles after each attempt, up to a second */
+    RETRY_DOUBLINGS_MAX = 3,
+    RETRY_OFFER_MS_MAX = 1000, /* how long Redis keeps a free key for a host that has queued */
+    RETRY_SOME_KEYS_MS = 3000, /* how long a host that fails to get all keys can hold some */
+};
+
+bool retry_is_wanted(const struct args *args)
+{
+    return args->wait_ms == 0 && args->at_least_ms > 0;
+}
+
+struct retry retry_begin(const struct args *args)
+{
+    int64_t now_ms = clock_now_ms();
+    int64_t for_ms = retry_is_wanted(args) ? clock_earlier(args->at_least_ms / 2, RETRY_MS_MAX) : 0;
+    return (struct retry){.args = args, .begun_at_ms = now_ms, .until_ms = now_ms + for_ms};
+}
+
+int64_t retry_daemon_until_ms(const struct retry *retry, int64_t since_ms)
+{
+    const struct args *args = retry->args;
+    if (!retry_is_wanted(args)) {
+        return since_ms + args_patience_ms(args);
+    }
+    if (!args_has_connect_wait(args)) {
+        return retry->until_ms;
+    }
+    return clock_earlier(since_ms + args->connect_wait_ms, retry->until_ms);
+}
+
+/* --- what a failure means --------------------------------------------------------------------- */
+
+/* Whether Redis refuses for a reason that only an administrator can remove. */
+static bool retry_is_denied_by_redis(const struct rlock_error *error)
+{
+    static const char *const codes[] = {"WRONGTYPE", "NOPERM", "NOAUTH", "WRONGPASS"};
+    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
+        if (strstr(error->last_error, codes[i]) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool retry_is_temporary(const struct rlock_error *error)
+{
+    switch (error->code) {
+    case RLOCK_E_UNAVAILABLE:
+        return !retry_is_denied_by_redis(error);
+    case RLOCK_E_SHUTTING_DOWN:
+    case -ENOENT:
+    case -ECONNREFUSED:
+    case -ECONNRESET:
+    case -ETIMEDOUT:
+        return true;
+    default:
+        return false;
+    }
+}
+
+/* Calls a method with a key. Returns the result, which the caller frees; NULL after an error. */
+static json_t *retry_ask(struct rlock_client *client, const char *method, const char *key)
+{
+    json_t *params = json_pack("{s:s}", "key", key);
+    char *text = json_dumps(params, JSON_COMPACT), *reply = NULL;
+    (void)!rlock_call(client, method, text, QUERY_MS_MAX, &reply);
+    json_t *result = reply != NULL ? json_loads(reply, 0, NULL) : NULL;
+    free(reply);
+    free(text);
+    json_decref(params);
+    return result;
+}
+
+/* Whether the reply to `inspect` shows that a process holds the key, or has held it. */
+static bool retry_is_taken(const struct retry *retry, const json_t *lock)
+{
+    const char *state = reply_text(lock, "state");
+    if (strcmp(state, "elsewhere") != 0) {
+        return strcmp(state, "held") == 0 || reply_is_resting(lock);
+    }
+    /* Redis has a lease of this host that no process uses. That is the cooldown of a job that has
+     * lost its lock, unless one of these attempts can have set it. */
+    if (json_is_true(json_object_get(lock, "abandoned"))) {
+        return retry->failure.code == 0 && retry->n_pauses > 0;
+    }
+    /* The key might only have been offered to a host that died in the queue. */
+    int64_t left_ms = reply_int(json_object_get(lock, "lease"), "remaining_ms", INT64_MAX);
+    return reply_text(lock, "silent_host")[0] == '\0' || left_ms > RETRY_OFFER_MS_MAX;
+}
+
+/* Whether the key is locked because of a grant to this very process, which never arrived. */
+static bool retry_is_own_grant(const struct retry *retry, struct rlock_client *client,
+                               const char *key, const json_t *lock)
+{
+    if (reply_count_holders(lock) > 0) {
+        return reply_int(reply_find_holder(lock, 0), "pid", 0) == getpid();
+    }
+    if (!reply_is_resting(lock) && !json_is_true(json_object_get(lock, "abandoned"))) {
+        return false;
+    }
+    json_t *history = retry_ask(client, "history", key);
+    const json_t *last = json_array_get(json_object_get(history, "grants"), 0);
+    bool is_own = reply_int(last, "pid", 0) == getpid() &&
+                  reply_int(last, "ended_ms_ago", 0) <= clock_now_ms() - retry->begun_at_ms;
+    json_decref(history);
+    return is_own;
+}
+
+/* Checks a refusal because of a holder. Returns whether another attempt makes sense. */
+static bool retry_doubts_holder(const struct retry *retry, struct rlock_client *client,
+                                struct rlock_error *error)
+{
+    const char *key = error->key[0] != '\0' ? error->key : retry->args->operand;
+    json_t *lock = retry_ask(client, "inspect", key);
+    bool is_own = retry->has_lost_daemon && retry_is_own_grant(retry, client, key, lock);
+    bool is_taken = is_own || retry_is_taken(retry, lock);
+    json_decref(lock);
+    /* In these two cases the job might run on no host, so the status of -E would hide a failure. */
+    if (is_own) {
+        error->code = RLOCK_E_UNAVAILABLE;
+        snprintf(error->message, sizeof(error->message),
+                 "the daemon stopped before it could deliver the lock, and the key stays locked");
+    } else if (!is_taken && retry->failure.code != 0) {
+        *error = retry->failure;
+    }
+    return !is_taken;
+}
+
+/* Whether the holder might be a host that has got some of the keys, and will skip the job because
+ * an unanswered attempt of this host has locked another key. */
+static bool retry_suspects_rival(struct retry *retry)
+{
+    if (retry->args->n_more_keys == 0 || (retry->failure.code == 0 && !retry->has_lost_daemon)) {
+        return false;
+    }
+    if (retry->refused_since_ms == 0) {
+        retry->refused_since_ms = clock_now_ms();
+    }
+    return clock_now_ms() < retry->refused_since_ms + RETRY_SOME_KEYS_MS;
+}
+
+/* --- the next attempt ------------------------------------------------------------------------- */
+
+/* Up to half of each pause is left out at random, because cron starts all hosts at once. */
+static int64_t retry_pause(struct retry *retry, int64_t until_ms)
+{
+    int64_t now_ms = clock_now_ms();
+    struct timespec noise;
+    if (now_ms >= until_ms) {
+        return CLOCK_NEVER_MS;
+    }
+    (void)clock_gettime(CLOCK_MONOTONIC, &noise);
+    int64_t doublings = clock_earlier(retry->n_pauses, RETRY_DOUBLINGS_MAX);
+    int64_t half_ms = ((int64_t)RETRY_PAUSE_MS_MIN << doublings) / 2;
+    retry->n_pauses++;
+    return clock_earlier(now_ms + half_ms + noise.tv_nsec / 1000 % (half_ms + 1), until_ms);
+}
+
+int64_t retry_plan(struct retry *retry, struct rlock_client *client, struct rlock_error *error)
+{
+    if (!retry_is_wanted(retry->args)) {
+        return CLOCK_NEVER_MS;
+    }
+    if (error->code == RLOCK_E_HELD) {
+        retry->absent_since_ms = 0;
+        bool is_doubted = retry_doubts_holder(retry, client, error) ||
+                          (error->code == RLOCK_E_HELD && retry_suspects_rival(retry));
+        return is_doubted ? retry_pause(retry, retry->until_ms) : CLOCK_NEVER_MS;
+    }
+    if (!retry_is_temporary(error)) {
+        return CLOCK_NEVER_MS;
+    }
+    if (client == NULL) {
+        if (retry->absent_since_ms == 0) {
+            retry->absent_since_ms = clock_now_ms();
+        }
+        return retry_pause(retry, retry_daemon_until_ms(retry, retry->absent_since_ms));
+    }
+    retry->absent_since_ms = retry->refused_since_ms = 0;
+    retry->has_lost_daemon |= error->code != RLOCK_E_UNAVAILABLE;
+    retry->failure = *error;
+    return retry_pause(retry, retry->until_ms);
+}
+
+void retry_sleep(int64_t until_ms)
+{
+    (void)poll(NULL, 0, (int)clock_later(until_ms - clock_now_ms(), 0));
+}
+
+/* --- connecting ------------------------------------------------------------------------------- */
+
+/* Sends `hello` if an option needs the daemon's version. --nested needs a reply, too, because
+ * nested_leave_out() takes silence to mean that there is no outer lock. Returns 0 or an error code;
+ * *ret_status is the result of checking the version. */
+static int retry_greet(const struct retry *retry, struct rlock_client *client, int *ret_status)
+{
+    const char *option = daemon_info_find_new_option(retry->args);
+    json_t *hello;
+    if (option == NULL && !retry->args->is_nested) {
+        return 0;
+    }
+    int64_t timeout_ms = clock_later(retry->until_ms - clock_now_ms(), QUERY_MS_MAX);
+    int code = daemon_info_ask(client, (int)timeout_ms, &hello);
+    if (code == 0) {
+        *ret_status = option != NULL ? daemon_info_check_version(hello, option) : 0;
+        json_decref(hello);
+    }
+    return code;
+}
+
+static int retry_say_unconnected(const struct rlock_client *client, int code, const char *what)
+{
+    if (client == NULL) {
+        return no_daemon_say(what, code);
+    }
+    if (code == -ETIMEDOUT) {
+        no_daemon_say_silent(what);
+    } else {
+        (void)text_warn_failure(code, rlock_error(client), what);
+    }
+    return EX_UNAVAILABLE;
+}
+
+int retry_connect(struct retry *retry, struct rlock_client **client, const char *what)
+{
+    for (;;) {
+        int status = 0;
+        rlock_close(*client);
+        *client = NULL;
+        struct rlock_error error = {.code = rlock_open(NULL, QUERY_MS_MAX, client)};
+        if (error.code == 0) {
+            error.code = retry_greet(retry, *client, &status);
+        }
+        if (error.code == 0) {
+            return status;
+        }
+        int64_t at_ms = retry_plan(retry, *client, &error);
+        if (at_ms == CLOCK_NEVER_MS) {
+            return retry_say_unconnected(*client, error.code, what);
+        }
+        retry_sleep(at_ms);
+    }
+}

@@ -1,0 +1,485 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * `rlock run`: runs a command while the lock is held, and holds the lock until all of the command
+ * has ended. It waits for the lock as a single process. The rest is the keeper's part; see parent.h
+ * for the other two processes, and run_end.h for when the command is terminated.
+ *
+ * The parent ends with the command. Processes that the command has left in the background go on,
+ * with the keeper and the lock, unless the job was cancelled by a signal. Agents (agents.h) go on
+ * without the lock.
+ */
+
+#include "proto/cli/base/clock.h"
+#include "proto/cli/base/text.h"
+#include "proto/cli/commands.h"
+#include "proto/cli/lock/leftover.h"
+#include "proto/cli/lock/lock_holder.h"
+#include "proto/cli/lock/max_hold.h"
+#include "proto/cli/lock/run_end.h"
+#include "proto/cli/process/agents.h"
+#include "proto/cli/process/child.h"
+#include "proto/cli/process/descendants.h"
+#include "proto/cli/process/nested.h"
+#include "proto/cli/process/parent.h"
+#include "proto/cli/process/proc.h"
+#include "proto/cli/process/terminal.h"
+#include "proto/cli/query/daemon_info.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+/* Background processes of most commands end at once, so the parent waits for them this long. */
+enum { RUN_LINGER_MS = 100 };
+/* How long the parent waits for a daemon that restarts, before it leaves the lock to the keeper. */
+enum { RUN_RESTART_MS = 3000 };
+/* A background process can change its program without a signal to the keeper. So the keeper looks
+ * at these processes again after a time that doubles up to this limit. */
+enum { RUN_LOOK_MS_MAX = 5000 };
+
+struct run {
+    struct lock_holder holder;
+    struct parent parent;
+    struct child child;
+    struct run_end end;
+    struct max_hold max_hold;
+    sigset_t forwarded;  /* the signals that were forwarded to the running command, or typed */
+    int64_t ended_at_ms; /* when the command ended; or CLOCK_NEVER_MS */
+    bool has_leftovers;  /* the command has ended, but other processes of the job still run */
+    pid_t named_pid;     /* the one of them that the last look has reported; 0: none */
+    int64_t look_at_ms;  /* when to look at these processes again */
+    bool is_released;    /* the parent was told to end */
+    bool must_continue;  /* the command was stopped, and is to go on */
+};
+
+/* --- a cancelled job -------------------------------------------------------------------------- */
+
+/* The forwarded signal that has cancelled the command, which has ended; 0: none. */
+static int run_find_cancelling_signal(const struct run *run)
+{
+    static const int stop_signals[] = {SIGTERM, SIGINT, SIGQUIT};
+    int status = child_exit_status(&run->child);
+    for (size_t i = 0; i < sizeof(stop_signals) / sizeof(stop_signals[0]); i++) {
+        if (sigismember(&run->forwarded, stop_signals[i]) == 1) {
+            return stop_signals[i];
+        }
+    }
+    /* HUP also means "reload", after which a command can succeed as usual. */
+    if (status != EXIT_SUCCESS && sigismember(&run->forwarded, SIGHUP) == 1) {
+        return SIGHUP;
+    }
+    /* Any other signal counts only if it has killed the command. */
+    if (status > 128 && sigismember(&run->forwarded, status - 128) == 1) {
+        return status - 128;
+    }
+    return 0;
+}
+
+/* Terminates the processes that the command has left behind, unless they end at once. */
+static void run_cancel(struct run *run, int signo, pid_t group)
+{
+    int64_t at_ms = clock_earlier(run->end.cancel.at_ms, clock_now_ms() + RUN_LINGER_MS);
+    run->end.cancel = (struct run_end_cancel){.at_ms = at_ms, .signo = signo, .group = group};
+}
+
+/* --- what the command and the parent do ------------------------------------------------------- */
+
+/* Finds out whether the command, which has ended, has left processes of the job behind. */
+static void run_look_at_leftovers(struct run *run)
+{
+    enum descendants_scope scope = child_scope(&run->child);
+    int64_t now_ms = clock_now_ms();
+    /* A server can leave many orphans, and each of them sends SIGCHLD. */
+    if (now_ms < run->look_at_ms && proc_parent(run->named_pid) == getpid()) {
+        return;
+    }
+    int64_t pause_ms = clock_later(now_ms - run->ended_at_ms, RUN_LINGER_MS / 2);
+    run->look_at_ms = now_ms + clock_earlier(pause_ms, RUN_LOOK_MS_MAX);
+    run->has_leftovers =
+        run->child.has_heirs && (scope == DESCENDANTS_ALL || !descendants_are_agents());
+    run->named_pid = run->has_leftovers && run->is_released ? descendants_find_child(scope) : 0;
+    if (run->named_pid > 0) {
+        leftover_report(&run->holder, run->named_pid);
+    }
+}
+
+/* The command has ended, and all signals that it has received are known. */
+static void run_note_end(struct run *run)
+{
+    run->ended_at_ms = clock_now_ms();
+    int signo = run_find_cancelling_signal(run);
+    if (signo != 0) {
+        run_cancel(run, signo, run->child.pid);
+    }
+}
+
+static void run_look_at_child(struct run *run)
+{
+    bool had_ended = run->child.has_ended;
+    if (child_look(&run->child)) {
+        run_pipe_say(&run->parent.pipe, RUN_PIPE_STOPPED, run->child.stop_signo);
+    }
+    if (!run->child.has_ended) {
+        return;
+    }
+    if (!had_ended && run->parent.pipe.gate_fd >= 0) {
+        /* A typed key might be in flight. */
+        run_pipe_say(&run->parent.pipe, RUN_PIPE_EXITED, child_exit_status(&run->child));
+    } else if (!had_ended) {
+        run_note_end(run);
+    }
+    run_look_at_leftovers(run);
+}
+
+/* Continues the stopped command; if the lock was lost meanwhile, it gets TERM first. */
+static void run_continue(struct run *run)
+{
+    run_end_confirm_lock(&run->end);
+    run_end_settle(&run->end);
+    child_signal(&run->child, SIGCONT);
+    run->must_continue = false;
+}
+
+/* The parent has ended, as it was told to, or because it was killed. */
+static void run_lose_parent(struct run *run)
+{
+    if (!run->is_released) {
+        run->end.parent_killed_at_ms = clock_now_ms();
+    } else if (run->holder.is_connected) {
+        (void)!rlock_inherit(run->holder.client); /* if this fails, the old connection stays */
+    }
+}
+
+static void run_forward(struct run *run, int signo)
+{
+    child_forward(&run->child, signo);
+    if (!run->child.has_ended) {
+        sigaddset(&run->forwarded, signo);
+    } else if (signals_is_stop(signo)) {
+        run_cancel(run, signo, /* group= */ 0);
+    }
+}
+
+/* Sends HUP and CONT, as the kernel does for a stopped group that is orphaned. When the keeper has
+ * left the session, the command's group is orphaned, too: if it survives, it gets EIO from the
+ * terminal instead of another stop. setsid() succeeds only once. */
+static void run_orphan(struct run *run)
+{
+    if (!run->child.has_ended && setsid() > 0) {
+        run_forward(run, SIGHUP);
+        run->must_continue = true;
+    }
+}
+
+static void run_take_signal(struct run *run, int signo)
+{
+    if (signo == SIGKILL) {
+        run_lose_parent(run);
+    } else if (signo == SIGCONT) {
+        run->must_continue = !run->child.has_ended;
+    } else if (signo == RUN_PIPE_ALL_TYPED) {
+        run_note_end(run);
+    } else if (signo == RUN_PIPE_ORPHANED) {
+        run_orphan(run);
+    } else if (signo > RUN_PIPE_TYPED) {
+        sigaddset(&run->forwarded, signo - RUN_PIPE_TYPED);
+    } else {
+        run_forward(run, signo);
+    }
+}
+
+static void run_take_signals(struct run *run)
+{
+    struct signals *signals = &run->holder.signals;
+    int signo;
+    bool is_sent;
+    while ((signo = signals_read(signals->own_fd, &is_sent)) != 0) {
+        if (signo == SIGCHLD) {
+            run_look_at_child(run);
+        } else if (run->is_released) { /* before that, the parent passes them on */
+            run_forward(run, signo);
+        }
+    }
+    while ((signo = signals_next(signals)) != 0) {
+        run_take_signal(run, signo);
+    }
+}
+
+/* When the parent ends, although processes that the command has left behind still run. */
+static int64_t run_release_parent_at_ms(const struct run *run)
+{
+    if (run->is_released) {
+        return CLOCK_NEVER_MS;
+    }
+    /* Processes that cannot be killed keep the lock, but must not block the caller. */
+    if (run->end.cause == RUN_END_CANCEL && run_end_has_failed(&run->end)) {
+        return run->ended_at_ms;
+    }
+    /* The parent waits for terminated processes, so that the lock is free when rlock exits. */
+    if (run->end.cause != RUN_END_NONE || run->end.cancel.at_ms != CLOCK_NEVER_MS) {
+        return CLOCK_NEVER_MS;
+    }
+    /* The next daemon releases the lock if the parent ends before the keeper has reconnected. */
+    if (run->holder.is_connected && run->holder.away_at_ms != 0) {
+        return run->ended_at_ms + RUN_RESTART_MS;
+    }
+    return run->ended_at_ms + RUN_LINGER_MS;
+}
+
+/* For processes that have survived SIGKILL, which without /proc might not have reached them. */
+static void run_explain_survivors(const struct run *run)
+{
+    if (run->has_leftovers && run_end_has_failed(&run->end) && !proc_is_usable()) {
+        text_warn("processes of the command are still running: without /proc, rlock can only "
+                  "signal the command's process group");
+    }
+}
+
+/* The parent ends with the command. The keeper lets go of the output, so that programs that read it
+ * do not wait for the keeper. */
+static void run_release_parent(struct run *run)
+{
+    pid_t pid = descendants_find_child(child_scope(&run->child));
+    if (pid > 0) {
+        leftover_warn(&run->holder, pid);
+        leftover_report(&run->holder, pid);
+    }
+    run_explain_survivors(run);
+    run_pipe_say(&run->parent.pipe, RUN_PIPE_LEAVES, child_exit_status(&run->child));
+    run->is_released = true;
+    child_leave_standard_fds();
+}
+
+/* --- from the beginning to the end ------------------------------------------------------------ */
+
+/* Sets the environment variables that describe the lock. False: no memory. */
+static bool run_set_environment(const struct lock_holder *holder)
+{
+    enum { FENCE_MAX = 24 };
+    char fences[(ARGS_MORE_KEYS_MAX + 1) * FENCE_MAX], *at = fences;
+    const char *key;
+    if (holder->state == HOLDER_NESTED) {
+        return true; /* the outer rlock has set the variables */
+    }
+    for (size_t i = 0; (key = args_key(holder->args, i)) != NULL; i++) {
+        at += snprintf(at, FENCE_MAX, "%s%lld", i > 0 ? " " : "",
+                       (long long)rlock_fence_of(holder->lock, key));
+    }
+    if (!nested_tell(holder->args, holder->lock) ||
+        setenv("RLOCK_KEY", holder->args->operand, 1) != 0 ||
+        setenv("RLOCK_FENCES", fences, 1) != 0) {
+        return false;
+    }
+    fences[strcspn(fences, " ")] = '\0';
+    return setenv("RLOCK_FENCE", fences, 1) == 0;
+}
+
+/* Whether all processes of the command have ended, or those that are left no longer keep the
+ * lock. */
+static bool run_is_over(const struct run *run)
+{
+    const struct lock_holder *holder = &run->holder;
+    if (!run->child.has_ended || !run->has_leftovers) {
+        return run->child.has_ended;
+    }
+    if (run->end.cause == RUN_END_NONE) {
+        return holder->args->lets_go;
+    }
+    return run_end_has_failed(&run->end) &&
+           (holder->state == HOLDER_LOST || clock_now_ms() >= holder->valid_until_ms);
+}
+
+static int64_t run_wake_at_ms(const struct run *run)
+{
+    int64_t at_ms = clock_earlier(run_end_due_at_ms(&run->end), run_release_parent_at_ms(run));
+    if (run->has_leftovers) {
+        at_ms = clock_earlier(at_ms, run->look_at_ms);
+    }
+    return clock_earlier(at_ms, max_hold_due_at_ms(&run->max_hold));
+}
+
+static void run_turn(struct run *run)
+{
+    struct lock_holder *holder = &run->holder;
+    struct pollfd own = {.fd = holder->signals.own_fd, .events = POLLIN};
+    bool was_connected = holder->is_connected;
+    lock_holder_turn(holder, run_wake_at_ms(run), &own);
+    if (was_connected && !holder->is_connected && holder->state != HOLDER_LOST) {
+        text_warn("%s is at risk: the daemon has gone, so the lease is not renewed",
+                  holder->args->operand);
+    }
+    if (holder->has_returned) {
+        int fd = rlock_share(holder->client);
+        if (fd >= 0) {
+            run_pipe_entrust(&run->parent.pipe, fd);
+        }
+        holder->has_returned = false;
+        run->look_at_ms = 0; /* a new daemon needs the report again */
+    }
+    run_take_signals(run);
+    if (run->has_leftovers && clock_now_ms() >= run->look_at_ms) {
+        run_look_at_child(run);
+    }
+    if (run->must_continue) {
+        run_continue(run);
+    }
+}
+
+/* Others have begun to wait, and the command wants to know. */
+static void run_yield(struct run *run)
+{
+    const struct args *args = run->holder.args;
+    run->holder.is_wanted = false;
+    if (!run->child.has_ended && run->holder.state == HOLDER_HELD) {
+        if (args->is_verbose) {
+            char name[SIGNALS_NAME_CAP];
+            text_warn("sending %s to the command because other processes wait for \"%s\" (--yield)",
+                      signals_name(args->yield_signo, name), args->operand);
+        }
+        child_signal(&run->child, args->yield_signo);
+    }
+}
+
+/* Runs the command until it ends. Returns its status, or EX_TEMPFAIL. */
+static int run_child(struct run *run)
+{
+    struct lock_holder *holder = &run->holder;
+    run->end = run_end_begin(holder, &run->child);
+    run->max_hold = max_hold_begin(holder);
+    run->ended_at_ms = CLOCK_NEVER_MS;
+    sigemptyset(&run->forwarded);
+    if (!run_set_environment(holder) ||
+        !child_spawn(&run->child, holder->args->rest, &holder->signals, &run->parent.pipe)) {
+        text_warn("cannot start the command: %s", strerror(errno));
+        return EX_OSERR;
+    }
+    if (!proc_is_usable()) {
+        descendants_set_group(run->child.pid);
+        run_pipe_name_group(&run->parent.pipe, run->child.pid);
+    }
+    child_leave_descriptors(); /* the command has its own copies */
+    run_pipe_say(&run->parent.pipe, RUN_PIPE_RUNS, run->child.pid);
+    while (!run_is_over(run)) {
+        if (run->holder.is_wanted) {
+            run_yield(run);
+        }
+        run_turn(run);
+        if (run_is_over(run)) {
+            break;
+        }
+        max_hold_settle(&run->max_hold, holder);
+        run_end_settle(&run->end);
+        if (clock_now_ms() >= run_release_parent_at_ms(run)) {
+            run_release_parent(run);
+        }
+    }
+    if (run->end.cause == RUN_END_NONE || run->end.cause == RUN_END_CANCEL) {
+        return child_exit_status(&run->child);
+    }
+    run_explain_survivors(run);
+    return EX_TEMPFAIL;
+}
+
+/* Warns if the unlock after a success was not confirmed, because the job might then run again. */
+static void run_check_at_least(const struct lock_holder *holder)
+{
+    const char *reason = "the daemon does not reply";
+    if (holder->state == HOLDER_NESTED || holder->is_released) {
+        return;
+    }
+    if (holder->failure.code != 0) {
+        reason = holder->failure.message;
+    }
+    text_warn("the command has succeeded, but \"%s\" might not stay locked for --at-least: %s",
+              holder->args->operand, reason);
+}
+
+/* The status for the history. A job that rlock has terminated never looks like a success. After a
+ * loss, the history has the daemon's reason instead. */
+static int run_recorded_status(const struct run *run)
+{
+    int status = child_exit_status(&run->child);
+    bool hides_failure = run->end.cause == RUN_END_PARENT && status == EXIT_SUCCESS;
+    return run->end.cause == RUN_END_RISK || hides_failure ? EX_TEMPFAIL : status;
+}
+
+/* Runs the keeper until it ends. Returns the exit status, for the parent if that still runs. */
+static int run_keep(struct run *run)
+{
+    struct lock_holder *holder = &run->holder;
+    int status = run_child(run);
+    run_pipe_entrust(&run->parent.pipe, -1); /* the guard ends while the lock is given back */
+    if (status == EXIT_SUCCESS && holder->args->on_success) {
+        rlock_rest(holder->lock, holder->args->at_least_ms);
+    }
+    if (run->child.has_ended) {
+        rlock_set_exit_status(holder->lock, run_recorded_status(run));
+    }
+    /* A lock that could not be renewed in time cannot be released in time either, so rlock does not
+     * wait for the reply. */
+    if (run->end.cause == RUN_END_RISK && holder->state == HOLDER_HELD) {
+        (void)!rlock_unlock_start(holder->lock);
+    } else if (lock_holder_give_back(holder) != 0) {
+        status = EX_TEMPFAIL;
+    }
+    if (status == EXIT_SUCCESS && holder->args->on_success) {
+        run_check_at_least(holder);
+    }
+    return status;
+}
+
+/* Acquires the keys that no outer rlock holds, and removes the other keys from `args`. False: the
+ * command must not run, and *ret_status is set. */
+static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_status)
+{
+    const char *key = args->operand;
+    if (!nested_leave_out(holder->client, args, ret_status)) {
+        return false;
+    }
+    if (args->operand == NULL) {
+        args->operand = key; /* for messages */
+        lock_holder_nest(holder);
+        return true;
+    }
+    (void)!rlock_share(holder->client); /* a broken connection is noticed later */
+    if (!lock_holder_take(holder, ret_status)) {
+        return false;
+    }
+    if (holder->is_note_hidden) {
+        daemon_info_warn_of_note();
+    }
+    return true;
+}
+
+int run_command(const struct args *args)
+{
+    static struct run run; /* never closed in the parent: the keeper uses its connection */
+    struct args wanted = *args;
+    int status = lock_holder_open(&run.holder, &wanted);
+    if (status == 0 && run_acquire(&run.holder, &wanted, &status)) {
+        if (run.holder.state == HOLDER_NESTED && args->max_hold_ms == 0) {
+            child_become(args->rest, &run.holder.signals); /* the outer rlock supervises it */
+        }
+        run.parent.scope =
+            agents_is_program(args->rest[0]) ? DESCENDANTS_ALL : DESCENDANTS_WITHOUT_AGENTS;
+        int side = parent_fork(&run.parent, &run.holder.signals);
+        if (side > 0) {
+            return parent_wait(&run.parent, &run.holder.signals);
+        }
+        status = side < 0 ? EX_OSERR : run_keep(&run);
+        if (side == 0) {
+            run_pipe_say(&run.parent.pipe, RUN_PIPE_ENDS, status);
+        }
+    }
+    lock_holder_close(&run.holder);
+    if (run.holder.signals.is_interrupted) { /* while rlock waited for the lock */
+        terminal_end_interrupted(status);
+    }
+    return status;
+}

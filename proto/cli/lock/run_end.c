@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/lock/run_end.h"
+
+#include "proto/cli/base/clock.h"
+#include "proto/cli/base/text.h"
+#include "proto/cli/base/value.h"
+#include "proto/cli/process/descendants.h"
+
+#include <string.h>
+
+enum {
+    /* counted back from valid_until, which is 1% before the end of the span: at 70% */
+    RUN_END_TERM_LEAD_PERCENT = 29,
+    RUN_END_KILL_LEAD_MS_MIN = 20,
+    /* for the daemon's reply, during which nothing else is handled */
+    RUN_END_PATIENCE_MS_MAX = 1000,
+    RUN_END_AGAIN_MS = 10,   /* between rounds of KILL, for newly started processes */
+    RUN_END_DEATH_MS = 1000, /* a process that survives KILL for this long cannot be killed */
+};
+
+struct run_end run_end_begin(struct lock_holder *holder, struct child *child)
+{
+    return (struct run_end){.holder = holder,
+                            .child = child,
+                            .parent_killed_at_ms = CLOCK_NEVER_MS,
+                            .cancel.at_ms = CLOCK_NEVER_MS,
+                            .killed_at_ms = CLOCK_NEVER_MS};
+}
+
+/* --- when signals are due --------------------------------------------------------------------- */
+
+/* The cause for which TERM is due, now or in the future. */
+static enum run_end_cause run_end_find_cause(const struct run_end *end)
+{
+    if (end->parent_killed_at_ms != CLOCK_NEVER_MS) {
+        return RUN_END_PARENT;
+    }
+    if (end->holder->state == HOLDER_LOST) {
+        return RUN_END_LOSS;
+    }
+    if (end->cancel.at_ms <= clock_now_ms()) {
+        return RUN_END_CANCEL;
+    }
+    return RUN_END_RISK;
+}
+
+/* The earliest of the events after which the time of -k begins. */
+static int64_t run_end_event_at_ms(const struct run_end *end)
+{
+    int64_t at_ms = clock_earlier(end->parent_killed_at_ms, end->cancel.at_ms);
+    if (end->holder->state == HOLDER_LOST) {
+        return clock_earlier(at_ms, end->holder->lost_at_ms);
+    }
+    return at_ms;
+}
+
+static int64_t run_end_term_at_ms(const struct run_end *end)
+{
+    const struct lock_holder *holder = end->holder;
+    int64_t risk_at_ms = holder->valid_until_ms - holder->span_ms * RUN_END_TERM_LEAD_PERCENT / 100;
+    if (!lock_holder_is_at_risk(holder)) {
+        risk_at_ms = clock_later(risk_at_ms, holder->sound_until_ms);
+    }
+    return clock_earlier(run_end_event_at_ms(end), risk_at_ms);
+}
+
+/* How long before valid_until KILL is sent: the kernel needs time to end the processes. */
+static int64_t run_end_kill_lead_ms(const struct lock_holder *holder)
+{
+    return clock_later(holder->span_ms / 100, RUN_END_KILL_LEAD_MS_MIN);
+}
+
+/* When the time of -k has passed. */
+static int64_t run_end_grace_until_ms(const struct run_end *end)
+{
+    return run_end_event_at_ms(end) + end->holder->args->kill_after_ms;
+}
+
+static int64_t run_end_kill_at_ms(const struct run_end *end)
+{
+    const struct lock_holder *holder = end->holder;
+    /* Another process might have the key already, so the end of the lease means nothing. */
+    if (holder->is_lost_early) {
+        return run_end_grace_until_ms(end);
+    }
+    return clock_earlier(run_end_grace_until_ms(end),
+                         holder->valid_until_ms - run_end_kill_lead_ms(holder));
+}
+
+/* When the next signal is due, up to the first KILL. */
+static int64_t run_end_signal_at_ms(const struct run_end *end)
+{
+    if (end->cause != RUN_END_NONE) {
+        return run_end_kill_at_ms(end);
+    }
+    return clock_earlier(run_end_term_at_ms(end), run_end_kill_at_ms(end));
+}
+
+bool run_end_has_failed(const struct run_end *end)
+{
+    return clock_now_ms() >= end->killed_at_ms + RUN_END_DEATH_MS;
+}
+
+int64_t run_end_due_at_ms(const struct run_end *end)
+{
+    if (end->killed_at_ms == CLOCK_NEVER_MS) {
+        return run_end_signal_at_ms(end);
+    }
+    if (run_end_has_failed(end)) {
+        return clock_now_ms() + RUN_END_DEATH_MS;
+    }
+    return clock_now_ms() + RUN_END_AGAIN_MS;
+}
+
+/* --- the signals ------------------------------------------------------------------------------ */
+
+/* A process that has received a stop signal might be cleaning up, which TERM would interrupt. */
+static void run_end_terminate_leftovers(const struct run_end *end)
+{
+    const struct run_end_cancel *cancel = &end->cancel;
+    if (signals_is_stop(cancel->signo)) {
+        descendants_terminate_unaware(child_scope(end->child), cancel->group, cancel->signo);
+    } else {
+        child_end(end->child, SIGTERM);
+    }
+    if (!end->holder->args->is_quiet) {
+        char name[SIGNALS_NAME_CAP];
+        text_warn("terminating the processes that the command has left behind after %s",
+                  signals_name(cancel->signo, name));
+    }
+}
+
+static void run_end_terminate(const struct run_end *end)
+{
+    if (end->cause == RUN_END_CANCEL) {
+        run_end_terminate_leftovers(end);
+        return;
+    }
+    child_end(end->child, SIGTERM);
+    if (end->cause == RUN_END_PARENT) {
+        text_warn("sent SIGTERM to the command because rlock was killed");
+    } else if (end->cause == RUN_END_LOSS) {
+        text_warn("sent SIGTERM to the command"); /* the line before it has the reason */
+    } else {
+        text_warn("sent SIGTERM to the command because the lease of \"%s\" was not renewed in time",
+                  end->holder->args->operand);
+    }
+}
+
+static void run_end_kill(struct run_end *end, int64_t now_ms)
+{
+    const struct args *args = end->holder->args;
+    char grace[VALUE_TIME_CAP];
+    child_end(end->child, SIGKILL);
+    end->killed_at_ms = now_ms;
+    if (now_ms >= run_end_grace_until_ms(end)) {
+        text_warn("sent SIGKILL to the processes that were still running after %s (-k)",
+                  value_print_time(args->kill_after_ms, grace));
+    } else {
+        text_warn("sent SIGKILL to the command because the lease of \"%s\" is about to expire (-t)",
+                  args->operand);
+    }
+}
+
+void run_end_confirm_lock(const struct run_end *end)
+{
+    int64_t patience_ms = RUN_END_PATIENCE_MS_MAX;
+    if (!end->child->is_stopped) { /* a stopped command does no harm meanwhile */
+        patience_ms = clock_earlier(run_end_kill_lead_ms(end->holder) / 2, patience_ms);
+    }
+    lock_holder_ask(end->holder, patience_ms);
+}
+
+void run_end_settle(struct run_end *end)
+{
+    if (end->killed_at_ms != CLOCK_NEVER_MS) {
+        child_end(end->child, SIGKILL); /* the processes might have started new ones */
+        return;
+    }
+    if (clock_now_ms() < run_end_signal_at_ms(end)) {
+        return;
+    }
+    if (end->parent_killed_at_ms == CLOCK_NEVER_MS) {
+        run_end_confirm_lock(end);
+    }
+    int64_t now_ms = clock_now_ms();
+    if (now_ms < run_end_signal_at_ms(end)) {
+        return;
+    }
+    if (end->cause == RUN_END_NONE) {
+        end->cause = run_end_find_cause(end);
+    }
+    if (now_ms >= run_end_kill_at_ms(end)) {
+        run_end_kill(end, now_ms);
+    } else {
+        run_end_terminate(end);
+    }
+}

@@ -1,0 +1,282 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Finds and signals the descendants of this process. /proc names the parent of each process; the
+ * family tree follows from that.
+ */
+
+#include "proto/cli/process/descendants.h"
+
+#include "proto/cli/process/agents.h"
+#include "proto/cli/process/proc.h"
+
+#include <dirent.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { DESCENDANTS_AGAIN_MS = 5 }; /* between rounds of KILL, for newly started processes */
+enum { DESCENDANTS_CHILDREN_MAX = 1024 };
+
+struct relative {
+    pid_t pid, parent;
+    bool is_spared; /* outside the scope */
+};
+
+/* The descendants at one moment. Each comes after its parent. */
+struct family {
+    struct relative *members;
+    size_t n;
+};
+
+static pid_t descendants_known_group; /* see descendants_set_group(); 0: none */
+
+/* --- finding ---------------------------------------------------------------------------------- */
+
+bool descendants_is_keeper(pid_t pid)
+{
+    char name[PROC_NAME_CAP];
+    return strcmp(proc_name(pid, name), DESCENDANTS_KEEPER_NAME) == 0;
+}
+
+/* All processes; the caller frees them. */
+static size_t descendants_list(struct relative **ret)
+{
+    DIR *dir = proc_is_usable() ? opendir("/proc") : NULL;
+    const struct dirent *entry;
+    size_t n = 0, cap = 0;
+    *ret = NULL;
+    while (dir != NULL && (entry = readdir(dir)) != NULL) {
+        pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
+        if (n == cap) {
+            cap = 2 * cap + 256;
+            struct relative *more = realloc(*ret, cap * sizeof(*more));
+            if (more == NULL) {
+                break;
+            }
+            *ret = more;
+        }
+        if (pid > 0) {
+            (*ret)[n++] = (struct relative){.pid = pid, .parent = proc_parent(pid)};
+        }
+    }
+    if (dir != NULL) {
+        closedir(dir);
+    }
+    return n;
+}
+
+/* Adds the children of `parent` to the family, from the other processes that follow its members. */
+static void descendants_adopt(struct family *family, size_t n_processes, pid_t parent)
+{
+    for (size_t i = family->n; i < n_processes; i++) {
+        struct relative child = family->members[i];
+        if (child.parent == parent) {
+            family->members[i] = family->members[family->n];
+            family->members[family->n++] = child;
+        }
+    }
+}
+
+/* Spares the member and its descendants. */
+static void descendants_spare(struct family *family, size_t at)
+{
+    family->members[at].is_spared = true;
+    for (size_t i = at + 1; i < family->n; i++) {
+        if (family->members[i].parent == family->members[at].pid) {
+            descendants_spare(family, i);
+        }
+    }
+}
+
+/* Whether an agent is running by itself. The keeper of a nested rlock collects orphans, too. */
+static bool descendants_is_free_agent(const struct relative *one)
+{
+    bool is_orphan = one->parent == getpid() || descendants_is_keeper(one->parent);
+    return is_orphan && agents_is_agent(one->pid);
+}
+
+static void descendants_spare_agents(struct family *family)
+{
+    for (size_t agent = 0; agent < family->n; agent++) {
+        if (!descendants_is_free_agent(&family->members[agent])) {
+            continue;
+        }
+        for (size_t i = 0; i < family->n; i++) {
+            if (i == agent ||
+                agents_is_helper(family->members[i].pid, family->members[agent].pid)) {
+                descendants_spare(family, i);
+            }
+        }
+    }
+}
+
+/* The caller frees the members. */
+static struct family descendants_find(enum descendants_scope scope)
+{
+    struct family family = {0};
+    size_t n_processes = descendants_list(&family.members);
+    descendants_adopt(&family, n_processes, getpid());
+    for (size_t i = 0; i < family.n; i++) {
+        descendants_adopt(&family, n_processes, family.members[i].pid);
+    }
+    if (scope == DESCENDANTS_WITHOUT_AGENTS) {
+        descendants_spare_agents(&family);
+    }
+    return family;
+}
+
+pid_t descendants_find_child(enum descendants_scope scope)
+{
+    struct family family = descendants_find(scope);
+    pid_t pid = 0;
+    for (size_t i = 0; i < family.n && pid == 0; i++) {
+        if (!family.members[i].is_spared) {
+            pid = family.members[i].pid;
+        }
+    }
+    free(family.members);
+    return pid;
+}
+
+static bool descendants_is_spared(const struct family *family, pid_t pid)
+{
+    for (size_t i = 0; i < family->n; i++) {
+        if (family->members[i].pid == pid) {
+            return family->members[i].is_spared;
+        }
+    }
+    return false;
+}
+
+/* Every process of the job descends from a child of this process. That child stays listed until it
+ * is reaped, so the search cannot miss a process that forks into the background meanwhile. */
+bool descendants_are_agents(void)
+{
+    pid_t children[DESCENDANTS_CHILDREN_MAX];
+    struct family family = descendants_find(DESCENDANTS_WITHOUT_AGENTS);
+    size_t n_children = proc_own_children(children, DESCENDANTS_CHILDREN_MAX);
+    bool are_agents = family.n > 0;
+    for (size_t i = 0; i < family.n; i++) {
+        are_agents = are_agents && family.members[i].is_spared;
+    }
+    for (size_t i = 0; i < n_children; i++) { /* the search does not find hidden processes */
+        are_agents = are_agents && descendants_is_spared(&family, children[i]);
+    }
+    free(family.members);
+    return are_agents;
+}
+
+/* --- signalling ------------------------------------------------------------------------------- */
+
+void descendants_kill(pid_t pid, int signo)
+{
+    (void)kill(pid, signo);
+    if (signo == SIGTERM || signo == SIGHUP) {
+        (void)kill(pid, SIGCONT);
+    }
+}
+
+void descendants_set_group(pid_t group)
+{
+    descendants_known_group = group;
+}
+
+/* A child in the group proves that the group's number has not been reused. */
+static void descendants_kill_known_group(int signo)
+{
+    pid_t group = descendants_known_group;
+    siginfo_t info;
+    if (group > 0 && waitid(P_PGID, (id_t)group, &info, WEXITED | WNOHANG | WNOWAIT) == 0) {
+        descendants_kill(-group, signo);
+    }
+}
+
+/* A signal to a whole group cannot miss a process that is just being started. So its members are
+ * signalled one by one only if an agent has stayed in the group, as git's credential cache does. */
+static void descendants_kill_group(const struct family *family, pid_t group, int signo)
+{
+    bool has_agent = false;
+    for (size_t i = 0; i < family->n && !has_agent; i++) {
+        has_agent = family->members[i].is_spared && getpgid(family->members[i].pid) == group;
+    }
+    if (!has_agent) {
+        descendants_kill(-group, signo);
+        return;
+    }
+    for (size_t i = 0; i < family->n; i++) {
+        if (!family->members[i].is_spared && getpgid(family->members[i].pid) == group) {
+            descendants_kill(family->members[i].pid, signo);
+        }
+    }
+}
+
+void descendants_signal_group(enum descendants_scope scope, pid_t group, int signo)
+{
+    struct family family = descendants_find(scope);
+    descendants_kill_group(&family, group, signo);
+    free(family.members);
+}
+
+void descendants_signal(enum descendants_scope scope, pid_t group, int signo)
+{
+    struct family family = descendants_find(scope);
+    if (group > 0) {
+        descendants_kill_group(&family, group, signo);
+    } else {
+        descendants_kill_known_group(signo);
+    }
+    for (size_t i = 0; i < family.n; i++) {
+        const struct relative *one = &family.members[i];
+        if (!one->is_spared && (group == 0 || getpgid(one->pid) != group)) {
+            descendants_kill(one->pid, signo);
+        }
+    }
+    free(family.members);
+}
+
+void descendants_signal_children(enum descendants_scope scope, int signo)
+{
+    struct family family = descendants_find(scope);
+    for (size_t i = 0; i < family.n; i++) {
+        const struct relative *one = &family.members[i];
+        if (!one->is_spared && one->parent == getpid()) {
+            descendants_kill(one->pid, signo);
+        }
+    }
+    free(family.members);
+}
+
+void descendants_terminate_unaware(enum descendants_scope scope, pid_t group, int signo)
+{
+    struct family family = descendants_find(scope);
+    for (size_t i = 0; i < family.n; i++) {
+        const struct relative *one = &family.members[i];
+        bool has_received = group == 0 || getpgid(one->pid) == group;
+        if (!one->is_spared && (!has_received || proc_ignores(one->pid, signo))) {
+            descendants_kill(one->pid, SIGTERM);
+        }
+    }
+    free(family.members);
+}
+
+/* Reaps descendants that have ended. False: none is left. */
+static bool descendants_is_left(enum descendants_scope scope)
+{
+    pid_t pid;
+    while ((pid = waitpid(-1, NULL, WNOHANG)) > 0) {
+    }
+    return pid == 0 && (scope == DESCENDANTS_ALL || !descendants_are_agents());
+}
+
+void descendants_end_all(enum descendants_scope scope)
+{
+    while (descendants_is_left(scope)) {
+        descendants_signal(scope, 0, SIGKILL);
+        (void)poll(NULL, 0, DESCENDANTS_AGAIN_MS);
+    }
+}

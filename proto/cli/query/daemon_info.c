@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/query/daemon_info.h"
+
+#include "proto/cli/base/text.h"
+#include "proto/cli/query/reply.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+enum {
+    DAEMON_INFO_VERSION_MS = 5000, /* after this time, the daemon counts as hanging */
+    DAEMON_INFO_NOTE_MS = 1000,    /* a warning is not worth a longer delay */
+    DAEMON_INFO_WHAT_CAP = 128,
+};
+
+int daemon_info_ask(struct rlock_client *client, int timeout_ms, json_t **ret_hello)
+{
+    char *result;
+    int code = rlock_call(client, "hello", NULL, timeout_ms, &result);
+    if (code != 0) {
+        return code;
+    }
+    *ret_hello = json_loads(result, 0, NULL);
+    free(result);
+    return 0;
+}
+
+/* --- the version ------------------------------------------------------------------------------ */
+
+const char *daemon_info_find_new_option(const struct args *args)
+{
+    /* Version 0.1.0 would refuse only the unlock, after the command has run. */
+    if (args->on_success) {
+        return "--on-success";
+    }
+    if (args->yield_signo != 0) {
+        return "--yield";
+    }
+    return args->permits != 0 ? "--permits" : NULL;
+}
+
+int daemon_info_check_version(const json_t *hello, const char *name)
+{
+    const char *version = reply_text(hello, "version");
+    if (strverscmp(version, "0.2.0") >= 0) {
+        return 0;
+    }
+    text_warn("%s needs rlockd 0.2.0 or later, but the running daemon has version %s; install a "
+              "newer rlockd and run \"rlock admin replace\"",
+              name, version);
+    return EX_USAGE;
+}
+
+/* Asks for the daemon's version, and checks it. */
+static int daemon_info_require_0_2(struct rlock_client *client, const char *name)
+{
+    json_t *hello;
+    int code = daemon_info_ask(client, DAEMON_INFO_VERSION_MS, &hello);
+    if (code != 0) {
+        char what[DAEMON_INFO_WHAT_CAP];
+        snprintf(what, sizeof(what), "cannot check whether the daemon supports %s: ", name);
+        (void)text_warn_failure(code, rlock_error(client), what);
+        return EX_UNAVAILABLE;
+    }
+    int status = daemon_info_check_version(hello, name);
+    json_decref(hello);
+    return status;
+}
+
+int daemon_info_check_options(struct rlock_client *client, const struct args *args)
+{
+    const char *name = daemon_info_find_new_option(args);
+    return name != NULL ? daemon_info_require_0_2(client, name) : 0;
+}
+
+int daemon_info_check_note_change(struct rlock_client *client, const char *name)
+{
+    return daemon_info_require_0_2(client, name);
+}
+
+/* --- notes ------------------------------------------------------------------------------------ */
+
+bool daemon_info_hides_note(struct rlock_client *client, const struct args *args, const char *note)
+{
+    json_t *hello;
+    if (note == NULL || note[0] == '\0' || !args_tells_conflicts(args)) {
+        return false;
+    }
+    /* The warning is for a person. cron would mail it after every run. */
+    if (!isatty(STDERR_FILENO)) {
+        return false;
+    }
+    if (daemon_info_ask(client, DAEMON_INFO_NOTE_MS, &hello) != 0) {
+        return false;
+    }
+    const char *describe = reply_text(json_object_get(hello, "defaults"), "describe");
+    bool is_hidden = describe[0] != '\0' && strcmp(describe, "yes") != 0;
+    json_decref(hello);
+    return is_hidden;
+}
+
+void daemon_info_warn_of_note(void)
+{
+    (void)fflush(stdout); /* the token stays the first line if both streams go to one file */
+    text_warn("the note is visible only on this host; to show notes on all hosts, set "
+              "lease.describe = yes in the daemon's configuration");
+}

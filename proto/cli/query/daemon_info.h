@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Checks options against the running daemon's version and configuration. Only a command that uses
+ * such an option sends the additional request, which is `hello`.
+ */
+
+#include "proto/cli/base/args.h"
+#include "proto/rlock.h"
+
+#include <jansson.h>
+
+/* Returns 0 and the result of `hello`, which the caller frees, or an error code. */
+int daemon_info_ask(struct rlock_client *client, int timeout_ms, json_t **ret_hello);
+/* The first option of a lock request that needs version 0.2.0; NULL: there is none. */
+const char *daemon_info_find_new_option(const struct args *args);
+/* Checks that the daemon supports that option. Returns 0, or an exit status after a message. */
+int daemon_info_check_version(const json_t *hello, const char *name);
+
+/* Checks that the daemon supports all options of a lock request. Returns 0, or an exit status after
+ * a message. */
+int daemon_info_check_options(struct rlock_client *client, const struct args *args);
+/* The same for changing a note. `name` is the option or command that the user has typed. */
+int daemon_info_check_note_change(struct rlock_client *client, const char *name);
+
+/* Whether the note deserves daemon_info_warn_of_note(): lease.describe hides it from other hosts,
+ * standard error is a terminal, and the options do not ask for silence. Daemons before 0.3.0 do not
+ * report that setting. */
+bool daemon_info_hides_note(struct rlock_client *client, const struct args *args, const char *note);
+void daemon_info_warn_of_note(void);

@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Finds out why there is no daemon to talk to.
+ *
+ * The group is that of the socket, or of a directory on the way to it. Other daemons are found by
+ * the paths of the sockets that listen on this host. systemctl tells about the service.
+ */
+
+#include "proto/cli/query/no_daemon.h"
+
+#include "proto/cli/base/shell_line.h"
+#include "proto/cli/base/socket_path.h"
+#include "proto/cli/base/text.h"
+#include "proto/rlock.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <pwd.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+enum { NO_DAEMON_GROUPS_MAX = 1024, NO_DAEMON_PATH_CAP = 512, NO_DAEMON_SERVICE_CAP = 72 };
+
+/* Does nothing if there is no room for a further remedy. */
+__attribute__((format(printf, 2, 3))) static void no_daemon_add_remedy(
+    struct no_daemon_diagnosis *diagnosis, const char *fmt, ...)
+{
+    if (diagnosis->n_remedies == NO_DAEMON_REMEDIES_MAX) {
+        return;
+    }
+    va_list args;
+    va_start(args, fmt);
+    vsnprintf(diagnosis->remedies[diagnosis->n_remedies++], NO_DAEMON_TEXT_CAP, fmt, args);
+    va_end(args);
+}
+
+/* The path of the socket, and the option or variable that names it. Returns ret. */
+static const char *no_daemon_place(char ret[NO_DAEMON_PATH_CAP])
+{
+    const char *origin = socket_path_origin();
+    if (origin == NULL) {
+        return rlock_socket_path();
+    }
+    snprintf(ret, NO_DAEMON_PATH_CAP, "%.400s, which %s names", rlock_socket_path(), origin);
+    return ret;
+}
+
+/* --- rights ----------------------------------------------------------------------------------- */
+
+/* The group that is allowed to use the socket; 0: no group but root's is. */
+static gid_t no_daemon_group(const char *path)
+{
+    char place[NO_DAEMON_PATH_CAP];
+    struct stat status;
+    char *end;
+    snprintf(place, sizeof(place), "%s", path);
+    mode_t wanted = S_IWGRP;
+    while (stat(place, &status) != 0) {
+        end = strrchr(place, '/');
+        if (errno != EACCES || end == NULL || end == place) {
+            return 0;
+        }
+        *end = '\0'; /* this directory may be the one that is closed */
+        wanted = S_IXGRP;
+    }
+    return (status.st_mode & wanted) != 0 ? status.st_gid : 0;
+}
+
+/* Whether the system knows the user as a member: then only this login does not know it yet. */
+static bool no_daemon_is_member(const struct passwd *user, gid_t group)
+{
+    gid_t groups[NO_DAEMON_GROUPS_MAX];
+    int n = NO_DAEMON_GROUPS_MAX;
+    bool is_member = false;
+    (void)getgrouplist(user->pw_name, user->pw_gid, groups, &n);
+    for (int i = 0; i < n && i < NO_DAEMON_GROUPS_MAX; i++) {
+        is_member |= groups[i] == group;
+    }
+    return is_member;
+}
+
+static void no_daemon_diagnose_rights(struct no_daemon_diagnosis *diagnosis)
+{
+    char place[NO_DAEMON_PATH_CAP];
+    gid_t gid = no_daemon_group(rlock_socket_path());
+    const struct group *group = getgrgid(gid);
+    const struct passwd *user = getpwuid(geteuid());
+    snprintf(diagnosis->problem, sizeof(diagnosis->problem), "not allowed to use %s",
+             no_daemon_place(place));
+    if (gid == 0) {
+        no_daemon_add_remedy(diagnosis, "check the permissions of the socket and its directories");
+    } else if (group == NULL) {
+        no_daemon_add_remedy(diagnosis,
+                             "join the group %u; for a container, use --group-add or "
+                             "supplementalGroups",
+                             (unsigned)gid);
+    } else if (user != NULL && no_daemon_is_member(user, group->gr_gid)) {
+        no_daemon_add_remedy(diagnosis,
+                             "you are in the group %s, but this login is older: log in again",
+                             group->gr_name);
+    } else {
+        struct shell_line names = {0};
+        shell_line_add(&names, group->gr_name);
+        shell_line_add(&names, user != NULL ? user->pw_name : "USER");
+        no_daemon_add_remedy(diagnosis, "join the group %s, and log in again: sudo usermod -aG %s",
+                             group->gr_name, names.text);
+    }
+}
+
+/* --- the service ------------------------------------------------------------------------------ */
+
+/* Whether another user cannot have made the socket, to play the daemon. */
+static bool no_daemon_is_trusted(const char *path)
+{
+    const struct passwd *daemon = getpwnam("rlockd");
+    struct stat status;
+    return stat(path, &status) == 0 &&
+           (status.st_uid == 0 || status.st_uid == geteuid() ||
+            (daemon != NULL && status.st_uid == daemon->pw_uid)) &&
+           access(path, W_OK) == 0;
+}
+
+/* Only its path suggests that the socket is a daemon's. */
+static void no_daemon_offer_socket(struct no_daemon_diagnosis *diagnosis, const char *path)
+{
+    struct shell_line quoted = {0};
+    shell_line_add(&quoted, path);
+    no_daemon_add_remedy(
+        diagnosis,
+        "another socket might belong to a daemon, perhaps with other locks; to use it: %s%s",
+        socket_path_is_from_option() ? "--socket " : "export RLOCK_SOCKET=", quoted.text);
+}
+
+/* Offers the sockets of other daemons on this host that this user is allowed to use. */
+static void no_daemon_offer_others(struct no_daemon_diagnosis *diagnosis, const char *path)
+{
+    /* address, references, protocol, flags, type, state, inode, path */
+    static const char form[] = "%*s %*s %*s %lx %*s %*s %*s %511s";
+    const unsigned long listening = 0x10000; /* __SO_ACCEPTCON */
+    char line[NO_DAEMON_PATH_CAP + 128], other[NO_DAEMON_PATH_CAP];
+    FILE *sockets = fopen("/proc/net/unix", "re");
+    unsigned long flags;
+    while (sockets != NULL && diagnosis->n_remedies < NO_DAEMON_REMEDIES_MAX &&
+           fgets(line, sizeof(line), sockets) != NULL) {
+        if (sscanf(line, form, &flags, other) == 2 && (flags & listening) != 0 && other[0] == '/' &&
+            strstr(other, "rlockd") != NULL && strcmp(other, path) != 0 &&
+            no_daemon_is_trusted(other)) {
+            no_daemon_offer_socket(diagnosis, other);
+        }
+    }
+    if (sockets != NULL) {
+        fclose(sockets);
+    }
+}
+
+/* States of the service in systemd, and what to type then. The service's name follows each text. */
+static const struct {
+    const char *state, *text;
+} no_daemon_states[] = {
+    {"LoadState=masked", "the service is masked, perhaps on purpose: sudo systemctl unmask"},
+    {"ActiveState=failed", "after you have removed the cause: sudo systemctl restart"},
+    {"ActiveState=inactive", "the service is not started: sudo systemctl enable --now"},
+    {"ActiveState=activating", "try again in a moment, because systemd is starting"},
+    {"ActiveState=active", "the service listens on another socket; to see which: "
+                           "systemctl list-sockets | grep"},
+};
+
+/* The socket of the service rlockd@NAME is in /run/rlockd@NAME. The name needs no quotes. */
+static void no_daemon_name_service(char ret[NO_DAEMON_SERVICE_CAP])
+{
+    char name[NO_DAEMON_SERVICE_CAP - sizeof("rlockd@")];
+    char end = '\0';
+    bool is_instance =
+        sscanf(rlock_socket_path(), "/run/rlockd@%63[A-Za-z0-9_.-]%c", name, &end) == 2 &&
+        end == '/';
+    snprintf(ret, NO_DAEMON_SERVICE_CAP, "rlockd%s%s", is_instance ? "@" : "",
+             is_instance ? name : "");
+}
+
+static void no_daemon_diagnose_service(struct no_daemon_diagnosis *diagnosis)
+{
+    char service[NO_DAEMON_SERVICE_CAP], command[NO_DAEMON_PATH_CAP], said[256] = "";
+    no_daemon_name_service(service);
+    snprintf(command, sizeof(command), "systemctl show -p LoadState -p ActiveState %s 2>/dev/null",
+             service);
+    FILE *systemctl = popen(command, "re");
+    if (systemctl != NULL) {
+        (void)!fread(said, 1, sizeof(said) - 1, systemctl);
+        pclose(systemctl);
+    }
+    if (strstr(said, "LoadState=not-found") != NULL) {
+        no_daemon_add_remedy(diagnosis,
+                             "rlockd is not installed as a service; install the package "
+                             "rlockd, or follow README.md to install it from the source");
+        return;
+    }
+    if (strstr(said, "ActiveState=failed") != NULL) {
+        no_daemon_add_remedy(diagnosis, "the service has failed; its log: journalctl -u %s -n 20",
+                             service);
+    }
+    /* A masked service is also inactive, and needs both remedies. */
+    for (size_t i = 0; i < sizeof(no_daemon_states) / sizeof(no_daemon_states[0]); i++) {
+        if (strstr(said, no_daemon_states[i].state) != NULL) {
+            no_daemon_add_remedy(diagnosis, "%s %s", no_daemon_states[i].text, service);
+        }
+    }
+    if (strstr(said, "ActiveState=") == NULL) {
+        no_daemon_add_remedy(diagnosis,
+                             "this host has no systemd, so start the daemon yourself: rlockd -c "
+                             "/etc/rlockd/%s.conf; in a container, mount the directory of its "
+                             "socket, see rlockd-deployment(7)",
+                             service);
+    }
+}
+
+/* --- messages --------------------------------------------------------------------------------- */
+
+void no_daemon_diagnose(int code, struct no_daemon_diagnosis *ret)
+{
+    char place[NO_DAEMON_PATH_CAP];
+    *ret = (struct no_daemon_diagnosis){0};
+    if (code == -EACCES) {
+        no_daemon_diagnose_rights(ret);
+        return;
+    }
+    snprintf(ret->problem, sizeof(ret->problem), "no daemon at %s: %s", no_daemon_place(place),
+             rlock_strerror(code));
+    /* Another daemon is no substitute for a service that is down: it can have other locks. */
+    if (strncmp(rlock_socket_path(), "/run/rlockd", strlen("/run/rlockd")) == 0 &&
+        access("/run/systemd/system", F_OK) == 0) {
+        no_daemon_diagnose_service(ret);
+        no_daemon_offer_others(ret, rlock_socket_path());
+        return;
+    }
+    no_daemon_offer_others(ret, rlock_socket_path());
+    if (ret->n_remedies > 0) {
+        return;
+    }
+    if (socket_path_origin() != NULL) {
+        no_daemon_add_remedy(ret, "check that %s names the daemon's listen.socket",
+                             socket_path_origin());
+    }
+    no_daemon_diagnose_service(ret);
+}
+
+int no_daemon_say(const char *what, int code)
+{
+    const char *origin = socket_path_origin();
+    if (code == -EACCES) {
+        struct no_daemon_diagnosis diagnosis = {0};
+        no_daemon_diagnose_rights(&diagnosis);
+        text_warn("%s%s: %s", what, diagnosis.problem, diagnosis.remedies[0]);
+    } else if (origin != NULL) {
+        text_warn("%sno daemon at %s: %s; check the path in %s, or start the daemon", what,
+                  rlock_socket_path(), rlock_strerror(code), origin);
+    } else {
+        text_warn("%sno daemon at %s: %s; \"rlock doctor\" prints the remedy", what,
+                  rlock_socket_path(), rlock_strerror(code));
+    }
+    return EX_UNAVAILABLE;
+}
+
+void no_daemon_say_silent(const char *what)
+{
+    text_warn("%sthe daemon does not reply", what);
+    text_warn("check whether the rlockd at %s is stopped or overloaded", rlock_socket_path());
+}

@@ -6,7 +6,7 @@
 #include "daemon/base/host_names.h"
 #include "daemon/clients/session.h"
 #include "daemon/clients/status/doctor.h"
-#include "daemon/core/route.h"
+#include "daemon/core/state/route.h"
 #include "daemon/daemon_messages.h"
 #include "daemon/redis/connection/link.h"
 #include "daemon/redis/roll_call.h"

@@ -48,10 +48,10 @@ struct user {
     /* keys and requests for Redis, by queue; see user_lane_to_redis() */
     struct fair_queue_lane **to_redis;
     size_t n_to_redis;
-    /* The user's deadlines, see core/timers.h. */
+    /* The user's deadlines, see core/state/timers.h. */
     struct heap timers;
     struct timer next_timer;      /* the place of its earliest timer among those of all users */
-    struct departure *departures; /* ended sessions that have claims, see core/departure.h */
+    struct departure *departures; /* ended sessions that have claims, see core/events/departure.h */
 
     /* Sums over all its clients, see clients/peer/account.h. */
     size_t n_sessions;     /* including refused ones */

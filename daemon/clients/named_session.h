@@ -5,7 +5,8 @@
 /*
  * Named sessions. The client chooses a secret name, and sends it on each new connection. Then it
  * sends all its open requests again, and the core recognizes the locks by their ids
- * (core/named_events.h). So the daemon keeps no reply or notification for a client that is away.
+ * (core/events/named_events.h). So the daemon keeps no reply or notification for a client that is
+ * away.
  */
 
 #include "daemon/clients/session.h"

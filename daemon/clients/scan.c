@@ -12,9 +12,9 @@
 #include "daemon/base/name.h"
 #include "daemon/clients/peer/rights.h"
 #include "daemon/core/broker.h"
-#include "daemon/core/key.h"
-#include "daemon/core/key_order.h"
-#include "daemon/core/key_table.h"
+#include "daemon/core/state/key.h"
+#include "daemon/core/state/key_order.h"
+#include "daemon/core/state/key_table.h"
 
 #include <string.h>
 

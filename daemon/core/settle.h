@@ -11,7 +11,7 @@
  * checks with broker_is_due() is remembered. So no other code has to compute when to wake up.
  */
 
-#include "daemon/core/state.h"
+#include "daemon/core/state/state.h"
 
 /* Settles all keys that were touched. A key ends if nobody wants it and no answer of Redis is due.
  * It stays readable until the end of the step. */

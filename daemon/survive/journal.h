@@ -31,7 +31,7 @@ enum journal_kind {
     JOURNAL_SESSION = 1, /* clients/session_record.h */
     JOURNAL_LEASE,       /* its value in Redis (redis/lease_values.h), and the lease */
     JOURNAL_GRANT,       /* the id of its session, and the grant */
-    JOURNAL_HOSTS,       /* core/last_run.h */
+    JOURNAL_HOSTS,       /* core/recovery/last_run.h */
     JOURNAL_HISTORY,     /* a page of clients/history.h */
     JOURNAL_CLOSED,      /* from 0.1.0: until when nothing new is granted after a failover */
     JOURNAL_NAMES,       /* the text of base/host_names.h */

@@ -5,8 +5,8 @@
 
 #include "daemon/clients/session_record.h"
 #include "daemon/core/effect.h"
-#include "daemon/core/last_run.h"
-#include "daemon/core/recovery.h"
+#include "daemon/core/recovery/last_run.h"
+#include "daemon/core/recovery/recovery.h"
 #include "daemon/core/save/journal_record.h"
 #include "daemon/redis/lease_values.h"
 #include "daemon/survive/journal_file.h"

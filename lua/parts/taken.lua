@@ -8,7 +8,7 @@
 --     quiet   the caller only tries, and has notified the holders before
 --
 -- In addition, a try can have an inquiry_id. The daemons whose leases can linger then respond when
--- they have released what no client uses (daemon/core/tries.h).
+-- they have released what no client uses (daemon/core/turns/tries.h).
 
 -- Returns the fields `notified` and `inquired`.
 local function notify_holders(request, text)

@@ -94,7 +94,7 @@ void scene_open_still(void (*open)(const char *extra), const char *extra)
 {
     scene.clock = shifted_clock_begin();
     scene_stop_clock();
-    /* Gaps between leases depend on the clock's phase (core/handoff.c), so it is always the
+    /* Gaps between leases depend on the clock's phase (core/turns/handoff.c), so it is always the
      * same. */
     scene.clock->boottime_ms -= scene_now_ms() % 1000;
     open(extra);

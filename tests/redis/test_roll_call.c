@@ -3,7 +3,7 @@
 
 /*
  * Tests the script of the roll call in a real Redis: when a doubt begins, whom it waits for, and
- * when it ends. Each test breaks if one rule of daemon/core/recovery.h is left out.
+ * when it ends. Each test breaks if one rule of daemon/core/recovery/recovery.h is left out.
  */
 
 #include "daemon/redis/connection/script.h"

@@ -8,7 +8,7 @@
 #include "tests/sim/held.h"
 
 #include "daemon/core/broker.h"
-#include "daemon/core/key.h"
+#include "daemon/core/state/key.h"
 
 #include <assert.h>
 

@@ -9,7 +9,7 @@
 #include "tests/sim/oracle.h"
 
 #include "daemon/base/alloc.h"
-#include "daemon/core/state.h"
+#include "daemon/core/state/state.h"
 #include "tests/sim/oracle_state.h"
 
 #include <assert.h>

@@ -7,7 +7,7 @@
  * first rule also holds while daemons are paused and links are slow.
  */
 
-#include "daemon/core/key.h"
+#include "daemon/core/state/key.h"
 #include "daemon/redis/lease_values.h"
 #include "daemon/redis/store.h"
 #include "tests/sim/oracle_state.h"

@@ -6,9 +6,9 @@
  * that are odd or incomplete. Stories test what the next run does with ordinary ones.
  */
 
-#include "daemon/core/key.h"
 #include "daemon/core/save/journal_record.h"
 #include "daemon/core/save/key_record.h"
+#include "daemon/core/state/key.h"
 #include "tests/lib/story.h"
 
 #include <check.h>

@@ -5,7 +5,7 @@
  * Tests the table of keys, compared with a plain array.
  */
 
-#include "daemon/core/key_table.h"
+#include "daemon/core/state/key_table.h"
 
 #include "tests/sim/dice.h"
 

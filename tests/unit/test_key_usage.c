@@ -5,10 +5,10 @@
  * Tests which keys the table of usages remembers. The stories test what follows from a usage.
  */
 
-#include "daemon/core/key_usage.h"
+#include "daemon/core/state/key_usage.h"
 
 #include "daemon/core/broker.h"
-#include "daemon/core/key.h"
+#include "daemon/core/state/key.h"
 
 #include <check.h>
 #include <stdio.h>

@@ -11,7 +11,7 @@
 #include "daemon/clients/peer/process.h"
 #include "daemon/clients/peer/rights.h"
 #include "daemon/config/acl.h"
-#include "daemon/core/key_table.h"
+#include "daemon/core/state/key_table.h"
 #include "tests/sim/dice.h"
 
 #include <check.h>

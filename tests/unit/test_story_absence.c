@@ -7,9 +7,9 @@
  */
 
 #include "daemon/core/broker.h"
-#include "daemon/core/last_run.h"
-#include "daemon/core/route.h"
+#include "daemon/core/recovery/last_run.h"
 #include "daemon/core/save/snapshot.h"
+#include "daemon/core/state/route.h"
 #include "tests/lib/story.h"
 
 #include <check.h>

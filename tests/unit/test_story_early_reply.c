@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests when an unlock is answered before Redis has confirmed the release (core/linger.h). See
- * tests/lib/story.h for how to read a trace.
+ * Tests when an unlock is answered before Redis has confirmed the release (core/turns/linger.h).
+ * See tests/lib/story.h for how to read a trace.
  */
 
 #include "tests/lib/story.h"

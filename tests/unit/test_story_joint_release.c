@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests which releases wait for each other on a busy host, and for how long (core/linger.h). See
- * tests/lib/story.h for how to read a trace.
+ * Tests which releases wait for each other on a busy host, and for how long (core/turns/linger.h).
+ * See tests/lib/story.h for how to read a trace.
  */
 
 #include "tests/lib/story.h"

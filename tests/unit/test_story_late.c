@@ -6,7 +6,7 @@
  * waited for a replica. See tests/lib/story.h for how to read a trace.
  */
 
-#include "daemon/core/key.h"
+#include "daemon/core/state/key.h"
 #include "tests/lib/story.h"
 
 #include <check.h>

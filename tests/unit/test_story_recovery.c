@@ -8,9 +8,9 @@
 
 #include "daemon/base/buf.h"
 #include "daemon/core/broker.h"
-#include "daemon/core/host_list.h"
-#include "daemon/core/last_run.h"
-#include "daemon/core/route.h"
+#include "daemon/core/recovery/host_list.h"
+#include "daemon/core/recovery/last_run.h"
+#include "daemon/core/state/route.h"
 #include "tests/lib/story.h"
 
 #include <check.h>

@@ -6,7 +6,7 @@
  * the other. See tests/lib/story.h for how to read a trace.
  */
 
-#include "daemon/core/route.h"
+#include "daemon/core/state/route.h"
 #include "tests/lib/story.h"
 
 #include <check.h>

@@ -2,8 +2,9 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests both sides of a try for a key that another host has: the host that inquires (core/tries.h)
- * and the host that responds (core/inquiry.h). See tests/lib/story.h for how to read a trace.
+ * Tests both sides of a try for a key that another host has: the host that inquires
+ * (core/turns/tries.h) and the host that responds (core/turns/inquiry.h). See tests/lib/story.h for
+ * how to read a trace.
  */
 
 #include "tests/lib/story.h"

@@ -5,7 +5,7 @@
  * Tests how the core changes the ttl of a lease, by `refresh` or from one holder to the next.
  */
 
-#include "daemon/core/state.h"
+#include "daemon/core/state/state.h"
 #include "tests/lib/story.h"
 
 #include <check.h>

@@ -2,13 +2,13 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests the window of daemon/core/window.h: which leases widen it, and for how long a renewal
- * counts while a replica confirms nothing. See tests/lib/story.h for how to read a trace.
+ * Tests the window of daemon/core/recovery/window.h: which leases widen it, and for how long a
+ * renewal counts while a replica confirms nothing. See tests/lib/story.h for how to read a trace.
  */
 
 #include "daemon/core/broker.h"
-#include "daemon/core/key.h"
-#include "daemon/core/route.h"
+#include "daemon/core/state/key.h"
+#include "daemon/core/state/route.h"
 #include "tests/lib/story.h"
 
 #include <check.h>

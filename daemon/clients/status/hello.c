@@ -13,7 +13,7 @@
 #include "daemon/base/clock.h"
 #include "daemon/clients/print_buf.h"
 #include "daemon/core/broker.h"
-#include "daemon/core/key.h"
+#include "daemon/core/state/key.h"
 
 #include <string.h>
 

@@ -10,7 +10,7 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/core/broker.h"
-#include "daemon/core/key.h"
+#include "daemon/core/state/key.h"
 
 #include <limits.h>
 #include <string.h>

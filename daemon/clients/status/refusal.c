@@ -18,7 +18,7 @@
 #include "daemon/clients/status/remote_holder.h"
 #include "daemon/clients/status/stall.h"
 #include "daemon/core/broker.h"
-#include "daemon/core/key.h"
+#include "daemon/core/state/key.h"
 #include "daemon/core/trace.h"
 
 #include <stdio.h>

@@ -14,7 +14,7 @@
 #include "daemon/clients/status/holder.h"
 #include "daemon/clients/status/status.h"
 #include "daemon/core/broker.h"
-#include "daemon/core/key.h"
+#include "daemon/core/state/key.h"
 
 #include <jansson.h>
 #include <limits.h>

@@ -14,8 +14,8 @@
 #include "daemon/clients/session.h"
 #include "daemon/clients/status/status.h"
 #include "daemon/core/broker.h"
-#include "daemon/core/claim.h"
-#include "daemon/core/key.h"
+#include "daemon/core/state/claim.h"
+#include "daemon/core/state/key.h"
 #include "daemon/core/trace.h"
 #include "proto/wire/print.h"
 

@@ -7,7 +7,7 @@
 #include "daemon/base/log.h"
 #include "daemon/base/text.h"
 #include "daemon/clients/session.h"
-#include "daemon/core/route.h"
+#include "daemon/core/state/route.h"
 #include "proto/wire/print.h"
 
 #include <assert.h>

@@ -4,8 +4,8 @@
 
 /*
  * Explains a stall: a time in which the daemon is connected to a master, but grants no new lock
- * there. core/recovery.h has the rules; this file only reads the core's state, and puts it into
- * words for replies and for the log.
+ * there. core/recovery/recovery.h has the rules; this file only reads the core's state, and puts it
+ * into words for replies and for the log.
  */
 
 #include "daemon/base/host_names.h"

@@ -17,8 +17,8 @@
 #include "daemon/clients/status/metrics.h"
 #include "daemon/clients/status/stall.h"
 #include "daemon/core/broker.h"
-#include "daemon/core/claim.h"
-#include "daemon/core/key.h"
+#include "daemon/core/state/claim.h"
+#include "daemon/core/state/key.h"
 
 #include <unistd.h>
 

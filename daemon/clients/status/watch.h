@@ -13,7 +13,7 @@
  *   - A reply never rests on a look that began before its request.
  *   - A key is reported as free only if no daemon that has it in Redis has a holder. A key that is
  *     vacant for a moment between two holders is not reported as free, except during the long gap
- *     for a program that polls (core/handoff.c).
+ *     for a program that polls (core/turns/handoff.c).
  *   - A holder that is known to have ended is reported as unknown until the next one is known.
  *   - A turn of the loop serves a limited number of watchers, and users take turns.
  */

@@ -16,7 +16,7 @@
 #include "daemon/clients/status/remote_holder.h"
 #include "daemon/clients/status/watch_question.h"
 #include "daemon/core/broker.h"
-#include "daemon/core/key.h"
+#include "daemon/core/state/key.h"
 #include "proto/wire/message.h"
 
 #include <assert.h>

@@ -12,7 +12,7 @@
 #include "daemon/clients/status/holder.h"
 #include "daemon/clients/status/remote_holder.h"
 #include "daemon/core/broker.h"
-#include "daemon/core/key.h"
+#include "daemon/core/state/key.h"
 
 #include <string.h>
 

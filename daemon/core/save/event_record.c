@@ -8,8 +8,8 @@
 
 #include "daemon/core/save/event_record.h"
 
-#include "daemon/core/claim.h"
 #include "daemon/core/save/key_record.h"
+#include "daemon/core/state/claim.h"
 
 #define EVENT(member) RECORD_FIELD(struct event, member)
 

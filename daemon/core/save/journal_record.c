@@ -12,10 +12,10 @@
 
 #include "daemon/core/save/journal_record.h"
 
-#include "daemon/core/emit.h"
-#include "daemon/core/key.h"
-#include "daemon/core/release.h"
+#include "daemon/core/leases/release.h"
 #include "daemon/core/save/key_record.h"
+#include "daemon/core/state/emit.h"
+#include "daemon/core/state/key.h"
 
 #define JOURNAL_RECORD_NO_SESSION UINT64_MAX /* an id that no client ever gets */
 

@@ -12,10 +12,10 @@
 
 #include "daemon/core/save/key_record.h"
 
-#include "daemon/core/charge.h"
-#include "daemon/core/key.h"
-#include "daemon/core/pending_reply.h"
-#include "daemon/core/timers.h"
+#include "daemon/core/leases/pending_reply.h"
+#include "daemon/core/state/charge.h"
+#include "daemon/core/state/key.h"
+#include "daemon/core/state/timers.h"
 
 #include <string.h>
 

@@ -10,7 +10,7 @@
 
 #include "daemon/base/buf.h"
 #include "daemon/base/record.h"
-#include "daemon/core/state.h"
+#include "daemon/core/state/state.h"
 
 void key_record_write(const struct key *key, struct buf *out);
 /* The sessions of the key's claims must have been read. */

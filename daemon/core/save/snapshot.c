@@ -12,11 +12,11 @@
 #include "daemon/core/save/snapshot.h"
 
 #include "daemon/core/broker.h"
-#include "daemon/core/key_table.h"
-#include "daemon/core/multi_lock.h"
-#include "daemon/core/route.h"
+#include "daemon/core/events/multi_lock.h"
 #include "daemon/core/save/event_record.h"
 #include "daemon/core/save/key_record.h"
+#include "daemon/core/state/key_table.h"
+#include "daemon/core/state/route.h"
 
 #include <assert.h>
 

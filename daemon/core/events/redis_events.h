@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Handles what comes from Redis: answers to commands and queries, and the state of a link.
+ */
+
+#include "daemon/core/state/state.h"
+
+void redis_events_command(struct broker *broker, const struct ev_outcome *outcome);
+void redis_events_query(struct broker *broker, const struct ev_queried *queried);
+void redis_events_link(struct broker *broker, const struct ev_link *link);
+void redis_events_routed(struct broker *broker);

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Moves each try through its stages. A try counts the responses to its own inquiry, so tries that
+ * arrive later neither delay it nor profit from responses that are older than they are.
+ */
+
+#include "daemon/core/turns/tries.h"
+
+#include "daemon/core/state/key.h"
+
+enum {
+    TRIES_IDS_PER_MS = 1000,
+    TRIES_WAIT_PART = 2, /* responses get this part of attempt_timeout_ms: 2 is half */
+};
+
+bool tries_is_try(const struct claim *claim)
+{
+    return claim->terms.wait_ms == 0;
+}
+
+/* Command ids begin anew after a restart, when responses to the last run might still arrive. */
+static uint64_t tries_inquiry_id(const struct broker *broker, const struct lease_command *attempt)
+{
+    return (uint64_t)broker->now_ms * TRIES_IDS_PER_MS + attempt->id % TRIES_IDS_PER_MS + 1;
+}
+
+/* When the last attempt of a try in TRY_WAITING is due. */
+static int64_t tries_last_attempt_at(const struct broker *broker, const struct claim *claim)
+{
+    const struct claim_try *trying = &claim->wait->trying;
+    if (trying->n_responses >= trying->n_inquired &&
+        !key_is_being_freed(claim->key, broker->now_ms)) {
+        return trying->not_before_ms;
+    }
+    int64_t bound_ms = claim->asked_at_ms + claim->terms.attempt_timeout_ms / TRIES_WAIT_PART;
+    return timing_max(trying->not_before_ms, bound_ms);
+}
+
+void tries_on_sent(struct broker *broker, struct key *key, struct lease_command *attempt)
+{
+    bool has_inquired = false;
+    attempt->ask.inquiry_id = 0;
+    for (struct claim *claim = key->waiting; claim != NULL && tries_is_try(claim);
+         claim = claim->next) {
+        struct claim_try *trying = &claim->wait->trying;
+        switch (trying->stage) {
+        case TRY_NEW:
+        case TRY_FIRST: /* the earlier attempt was not answered, or served other claims */
+            attempt->ask.inquiry_id = tries_inquiry_id(broker, attempt);
+            *trying = (struct claim_try){.stage = TRY_FIRST, .inquiry_id = attempt->ask.inquiry_id};
+            break;
+        case TRY_WAITING:
+            /* An attempt that is made earlier, for another reason, must not refuse this try. */
+            if (tries_last_attempt_at(broker, claim) <= broker->now_ms) {
+                trying->stage = TRY_LAST;
+            }
+            break;
+        case TRY_LAST:
+            break;
+        }
+        has_inquired |= trying->n_inquired > 0;
+    }
+    attempt->ask.is_quiet = has_inquired && attempt->ask.inquiry_id == 0;
+}
+
+/* How long a daemon that does not respond needs to release a lingering lease; 0: there is no such
+ * lease. If leases linger on this host, they probably do so there. */
+static int64_t tries_estimate_ms(const struct broker *broker, const struct ev_outcome *outcome)
+{
+    if (!outcome->is_told || broker->settings.linger_ms == 0) {
+        return 0;
+    }
+    int64_t round_trip_ms = broker->now_ms - outcome->sent_at_ms;
+    return 2 * round_trip_ms + 2;
+}
+
+/* Returns false if no daemon is about to release the key, or was asked to. */
+static bool tries_begin_waiting(const struct broker *broker, struct claim *claim,
+                                const struct ev_outcome *outcome)
+{
+    struct claim_wait *wait = claim->wait;
+    int64_t estimate_ms = tries_estimate_ms(broker, outcome);
+    if (outcome->n_inquired == 0 && estimate_ms == 0 &&
+        !key_is_being_freed(claim->key, broker->now_ms)) {
+        return false;
+    }
+    wait->trying.stage = TRY_WAITING;
+    wait->trying.n_inquired = outcome->n_inquired;
+    wait->trying.not_before_ms = broker->now_ms + estimate_ms;
+    wait->try_at_ms = tries_last_attempt_at(broker, claim);
+    return true;
+}
+
+/* Returns false if the try must be refused. Otherwise sets its try_at_ms. */
+static bool tries_may_go_on(const struct broker *broker, struct claim *claim,
+                            const struct ev_outcome *outcome)
+{
+    claim->wait->n_attempts++;
+    switch (claim->wait->trying.stage) {
+    case TRY_NEW:
+        /* The attempt is older than the try, and the key might have been unlocked in between. */
+        claim->wait->try_at_ms = broker->now_ms;
+        return true;
+    case TRY_FIRST:
+        return tries_begin_waiting(broker, claim, outcome);
+    case TRY_WAITING:
+        claim->wait->try_at_ms = tries_last_attempt_at(broker, claim);
+        return true;
+    case TRY_LAST:
+        break;
+    }
+    return false;
+}
+
+struct claim *tries_on_taken(struct broker *broker, struct key *key,
+                             const struct ev_outcome *outcome)
+{
+    struct claim *claim = key->waiting;
+    while (claim != NULL && tries_is_try(claim)) {
+        struct claim *next = claim->next;
+        if (!tries_may_go_on(broker, claim, outcome)) {
+            key_refuse_claim(broker, claim, REFUSED_HELD);
+        }
+        claim = next;
+    }
+    return claim;
+}
+
+void tries_refuse_behind_waiter(struct broker *broker, struct key *key)
+{
+    struct claim *claim, *next;
+    if (key->n_tries == 0 || tries_is_try(key->waiting)) {
+        return;
+    }
+    DL_FOREACH_SAFE (key->waiting, claim, next) {
+        if (tries_is_try(claim)) {
+            key_refuse_claim(broker, claim, REFUSED_HELD);
+        }
+    }
+}
+
+int64_t tries_due_at(const struct key *key)
+{
+    int64_t due_at_ms = DEADLINE_NEVER;
+    for (const struct claim *claim = key->waiting; claim != NULL && tries_is_try(claim);
+         claim = claim->next) {
+        due_at_ms = timing_min(due_at_ms, claim->wait->try_at_ms);
+    }
+    return due_at_ms;
+}
+
+/* Something for which the try might wait has happened. */
+static void tries_reschedule(struct broker *broker, struct claim *claim)
+{
+    struct claim_wait *wait = claim->wait;
+    struct key *key = claim->key;
+    if (wait->trying.stage == TRY_WAITING) {
+        wait->try_at_ms = tries_last_attempt_at(broker, claim);
+        key_attempts(key)->at_ms = timing_min(key->attempts->at_ms, wait->try_at_ms);
+        key_touch(broker, key);
+    }
+}
+
+/* A response can arrive before Redis's answer to the attempt, because it has its own connection. */
+void tries_on_response(struct broker *broker, const struct ev_hint *response)
+{
+    struct key *key = key_find(broker, response->key, response->key_len);
+    if (key == NULL) {
+        return;
+    }
+    for (struct claim *claim = key->waiting; claim != NULL && tries_is_try(claim);
+         claim = claim->next) {
+        struct claim_wait *wait = claim->wait;
+        if (wait->trying.inquiry_id != response->inquiry_id) {
+            continue;
+        }
+        wait->trying.n_responses++;
+        tries_reschedule(broker, claim);
+    }
+}
+
+void tries_on_released(struct broker *broker, struct key *key)
+{
+    for (struct claim *claim = key->waiting; claim != NULL && tries_is_try(claim);
+         claim = claim->next) {
+        tries_reschedule(broker, claim);
+    }
+}

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Decides when a try, a claim with wait_ms 0, is refused because another host has the key.
+ *
+ * Redis cannot tell a lease that a client holds from one that only lingers (linger.h). So the first
+ * attempt for a try sends an inquiry to each daemon whose lease can linger. That daemon releases
+ * what it does not use, and then responds (inquiry.h). The attempt after the responses is the last.
+ *
+ *              attempt sent             taken, and a              all have responded, or half of
+ *                                       daemon was notified       attempt_timeout_ms has passed
+ *      TRY_NEW -----------> TRY_FIRST --------------> TRY_WAITING -------------------> TRY_LAST
+ *                               |                                                          |
+ *                               +--> taken, and no daemon was: refused   taken: refused <--+
+ *
+ * A response does not say whether the key is free; only Redis does. If a message is lost or a
+ * daemon is stopped, the last attempt is merely made later.
+ *
+ * An attempt can also overtake a release of this host that has to be sent again. The last attempt
+ * then waits for that release, as for a response.
+ *
+ * Daemons before version 0.3.0 release a lingering lease, but do not respond. For them, the last
+ * attempt waits for an estimated time.
+ *
+ * A try does not wait behind a claim that waits: any attempt that finds the key taken refuses it.
+ */
+
+#include "daemon/core/state/state.h"
+
+bool tries_is_try(const struct claim *claim);
+
+/* The attempt is about to be sent. Records for which tries it counts, and sets its inquiry. */
+void tries_on_sent(struct broker *broker, struct key *key, struct lease_command *attempt);
+
+/* An attempt has found the key taken. Each try at the head of the queue is refused, or waits for
+ * another attempt. Returns the first claim after these tries; NULL: there is none. */
+struct claim *tries_on_taken(struct broker *broker, struct key *key,
+                             const struct ev_outcome *outcome);
+
+/* Refuses all tries for the key if the first claim in its queue is one that waits. */
+void tries_refuse_behind_waiter(struct broker *broker, struct key *key);
+
+/* When a try at the head of the queue needs the next attempt; DEADLINE_NEVER: there is no try. */
+int64_t tries_due_at(const struct key *key);
+
+/* Handles EV_RESPONSE. */
+void tries_on_response(struct broker *broker, const struct ev_hint *response);
+/* Redis has confirmed a release of this host for the key, or the release was given up. */
+void tries_on_released(struct broker *broker, struct key *key);

@@ -4,7 +4,7 @@
 #include "daemon/introductions.h"
 
 #include "daemon/base/host_names.h"
-#include "daemon/clients/session.h"
+#include "daemon/clients/session/session.h"
 #include "daemon/clients/status/doctor.h"
 #include "daemon/core/state/route.h"
 #include "daemon/daemon_messages.h"

@@ -16,7 +16,7 @@
 #include "daemon/base/table.h"
 #include "daemon/base/text.h"
 #include "daemon/clients/print_buf.h"
-#include "daemon/clients/session.h"
+#include "daemon/clients/session/session.h"
 #include "daemon/clients/status/doctor.h"
 #include "daemon/redis/connection/link.h"
 #include "daemon/redis/topology/endpoint.h"

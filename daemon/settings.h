@@ -8,7 +8,7 @@
  * The settings borrow their texts, so the configuration must stay as long as the part uses them.
  */
 
-#include "daemon/clients/session.h"
+#include "daemon/clients/session/session.h"
 #include "daemon/config/config.h"
 #include "daemon/core/event.h"
 #include "daemon/redis/topology/server.h"

@@ -10,11 +10,11 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/base/text.h"
-#include "daemon/clients/lifetime.h"
-#include "daemon/clients/named_session.h"
-#include "daemon/clients/remote_history.h"
-#include "daemon/clients/remote_list.h"
-#include "daemon/clients/status/watch.h"
+#include "daemon/clients/remote/remote_history.h"
+#include "daemon/clients/remote/remote_list.h"
+#include "daemon/clients/session/lifetime.h"
+#include "daemon/clients/session/named_session.h"
+#include "daemon/clients/watch/watch.h"
 #include "daemon/core/event.h"
 
 /* The cost of a reply, as conn_set_spend() counts it. The reply is made later in the turn, so the

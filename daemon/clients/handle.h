@@ -6,7 +6,7 @@
  * Carries out a call that call.c has parsed and admitted.
  */
 
-#include "daemon/clients/session.h"
+#include "daemon/clients/session/session.h"
 
 /* A call on its way to its handler. */
 struct call {

@@ -9,7 +9,7 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/clients/print_buf.h"
-#include "daemon/clients/session.h"
+#include "daemon/clients/session/session.h"
 #include "daemon/clients/status/refusal.h"
 #include "daemon/core/broker.h"
 

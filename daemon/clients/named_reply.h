@@ -7,7 +7,7 @@
  * keys it has. Each function sends the reply, and frees the request.
  */
 
-#include "daemon/clients/request.h"
+#include "daemon/clients/session/request.h"
 
 /* For FX_GRANTED and FX_REPEATED. */
 void named_reply_granted(struct request *request, const struct fx_reply *reply);

@@ -6,7 +6,7 @@
  * Notifies the holder of a lock: `at_risk`, `safe`, `renewed`, `wanted` and `lost`.
  */
 
-#include "daemon/clients/session.h"
+#include "daemon/clients/session/session.h"
 #include "daemon/core/effect.h"
 
 /* Sends the notification, unless the session has ended. A detached lock has no client to notify, so

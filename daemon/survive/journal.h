@@ -28,14 +28,14 @@ struct session_set;
 
 /* The kinds of records, in the order in which they are read. The numbers are part of the format. */
 enum journal_kind {
-    JOURNAL_SESSION = 1, /* clients/session_record.h */
+    JOURNAL_SESSION = 1, /* clients/session/session_record.h */
     JOURNAL_LEASE,       /* its value in Redis (redis/lease_values.h), and the lease */
     JOURNAL_GRANT,       /* the id of its session, and the grant */
     JOURNAL_HOSTS,       /* core/recovery/last_run.h */
-    JOURNAL_HISTORY,     /* a page of clients/history.h */
+    JOURNAL_HISTORY,     /* a page of clients/history/history.h */
     JOURNAL_CLOSED,      /* from 0.1.0: until when nothing new is granted after a failover */
     JOURNAL_NAMES,       /* the text of base/host_names.h */
-    JOURNAL_ARCHIVE,     /* a record of clients/history_archive.h */
+    JOURNAL_ARCHIVE,     /* a record of clients/history/history_archive.h */
 };
 
 /* The id of a record is its kind, followed by the number of its session, lease, claim, page or

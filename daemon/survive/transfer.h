@@ -14,7 +14,7 @@
  */
 
 #include "daemon/base/record.h"
-#include "daemon/clients/session.h"
+#include "daemon/clients/session/session.h"
 
 void transfer_pause(struct session_set *sessions, bool is_held);
 bool transfer_is_ready(const struct session_set *sessions);

@@ -15,7 +15,7 @@ enum v0_1_journal_kind {
     V0_1_JOURNAL_KEY = 1,
     V0_1_JOURNAL_CLOSED,  /* 0.1.0: until when nothing new is granted after a failover */
     V0_1_JOURNAL_HOSTS,   /* what core/recovery/last_run.h writes */
-    V0_1_JOURNAL_HISTORY, /* the number of a page of clients/history.h, and the page */
+    V0_1_JOURNAL_HISTORY, /* the number of a page of clients/history/history.h, and the page */
 };
 
 /* Calls `take` for each undamaged record of the file, in no particular order. */

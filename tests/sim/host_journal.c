@@ -6,8 +6,8 @@
  * file in memory. It belongs to the host, and stays when a daemon is killed.
  */
 
-#include "daemon/clients/session.h"
-#include "daemon/clients/session_record.h"
+#include "daemon/clients/session/session.h"
+#include "daemon/clients/session/session_record.h"
 #include "daemon/config/config.h"
 #include "daemon/core/events/departure.h"
 #include "daemon/core/save/journal_record.h"

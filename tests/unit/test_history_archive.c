@@ -5,7 +5,7 @@
  * Tests which records the history keeps when other keys flood it, and that the next run has them.
  */
 
-#include "daemon/clients/history.h"
+#include "daemon/clients/history/history.h"
 
 #include "daemon/base/id_map.h"
 #include "tests/sim/dice.h"

@@ -5,7 +5,7 @@
  * Tests searches in the history: their results, compared with a plain array, and their cost.
  */
 
-#include "daemon/clients/history.h"
+#include "daemon/clients/history/history.h"
 
 #include "daemon/base/buf.h"
 #include "tests/sim/dice.h"

@@ -10,8 +10,8 @@
  * These are written, read back and compared.
  */
 
-#include "daemon/clients/lifetime.h"
-#include "daemon/clients/session_record.h"
+#include "daemon/clients/session/lifetime.h"
+#include "daemon/clients/session/session_record.h"
 #include "daemon/config/acl.h"
 #include "daemon/core/leases/pending_reply.h"
 #include "daemon/core/leases/release.h"

@@ -6,7 +6,7 @@
  * bounded number of keys, so the turns measure the work.
  */
 
-#include "daemon/clients/scan.h"
+#include "daemon/clients/status/scan.h"
 
 #include "daemon/clients/peer/process.h"
 #include "daemon/clients/peer/rights.h"

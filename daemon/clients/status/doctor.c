@@ -12,7 +12,7 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/clients/print_buf.h"
-#include "daemon/clients/status/remote.h"
+#include "daemon/clients/remote/remote.h"
 #include "daemon/redis/survey.h"
 
 #include <jansson.h>

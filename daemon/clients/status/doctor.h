@@ -9,7 +9,7 @@
  * a question of the same name. The reply has facts only; `rlock doctor` says what is wrong.
  */
 
-#include "daemon/clients/session.h"
+#include "daemon/clients/session/session.h"
 
 /* Answers the request when all others have replied, or after half a second. */
 void doctor_begin(struct request *request);

@@ -12,7 +12,7 @@
  * at_least_ms if the key stays taken for so long.
  */
 
-#include "daemon/clients/session.h"
+#include "daemon/clients/session/session.h"
 #include "proto/wire/print.h"
 
 struct claim;

@@ -14,8 +14,8 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/clients/print_buf.h"
+#include "daemon/clients/remote/remote_holder.h"
 #include "daemon/clients/status/holder.h"
-#include "daemon/clients/status/remote_holder.h"
 #include "daemon/clients/status/stall.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/state/key.h"

@@ -11,7 +11,7 @@
  *                        again and again are not slowed down
  */
 
-#include "daemon/clients/session.h"
+#include "daemon/clients/session/session.h"
 #include "daemon/core/effect.h"
 
 /* Replies to the claim, at once or when the holder is known. */

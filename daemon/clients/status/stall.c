@@ -6,7 +6,7 @@
 #include "daemon/base/clock.h"
 #include "daemon/base/log.h"
 #include "daemon/base/text.h"
-#include "daemon/clients/session.h"
+#include "daemon/clients/session/session.h"
 #include "daemon/core/state/route.h"
 #include "proto/wire/print.h"
 

@@ -9,7 +9,7 @@
  * it is first shown.
  */
 
-#include "daemon/clients/session.h"
+#include "daemon/clients/session/session.h"
 #include "daemon/core/effect.h"
 
 /* Begins the response to the request, up to its result. */

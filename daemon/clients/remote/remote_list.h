@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Lists the keys of another host: a `list` with the instance of its daemon (remote_page.h).
+ */
+
+#include "daemon/clients/session/session.h"
+#include "proto/wire/rpc.h"
+
+/* Asks the daemon that the request names, and replies. `ctx` is the struct request. */
+void remote_list_ask(void *ctx);
+
+/* Answers the question of another daemon. */
+void remote_list_take_question(struct session_set *sessions, const struct rpc_call *call);

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Detached locks: they need no connection, and are held until somebody with the token unlocks them
+ * or their time is over.
+ *
+ * Each belongs to a session of its own, which never has a client, and takes the lock along when the
+ * daemon restarts. For clients the token has two parts:
+ *
+ *     token of the session, 32 digits . instance of the daemon that has it
+ *
+ * The second part tells other hosts which daemon to ask.
+ */
+
+#include "daemon/clients/session/session.h"
+#include "daemon/daemon_messages.h"
+
+#define DETACH_UNKNOWN "the token is unknown, or its lock has ended"
+
+enum { DETACH_TOKEN_CAP = SESSION_TOKEN_LEN + 1 + DAEMON_INSTANCE_LEN + 1 };
+
+/* The name of the limit that forbids one more detached lock, or NULL. */
+const char *detach_limit(const struct session *client);
+/* Makes the session that is to own the lock that the client asks for. */
+struct session *detach_open(const struct session *client);
+/* The session of the lock with this token; NULL if the token is invalid, the lock is over, or the
+ * client may not use it. */
+struct session *detach_find(const struct session *client, const char *token, size_t token_len);
+
+void detach_token(const struct session *session, char ret[DETACH_TOKEN_CAP]);

@@ -1,0 +1,302 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Decides for each `watch` request whether the sighting of its key is the reply:
+ *
+ *      start ---> decide ---> reply
+ *                  ^  |-----> PENDING: the reply needs a look that begins after the request
+ *                  |  '-----> SETTLED: the client has seen this
+ *                  |             |
+ *                  '-- WOKEN <---'  the look has ended, the holder has changed, or wait_ms is over
+ */
+
+#include "daemon/clients/watch/watch.h"
+
+#include "daemon/base/clock.h"
+#include "daemon/clients/print_buf.h"
+#include "daemon/clients/remote/remote_holder.h"
+#include "daemon/clients/status/holder.h"
+#include "daemon/clients/status/refusal.h"
+#include "daemon/clients/watch/watch_look.h"
+#include "daemon/core/broker.h"
+
+#include <assert.h>
+#include <string.h>
+
+enum {
+    WATCH_TURN_MAX = 128,   /* timers, and watchers, in one turn: about a millisecond */
+    WATCH_REPLY_ROOM = 256, /* for all of a reply but its id, key and holder */
+};
+
+/* --- replies ---------------------------------------------------------------------------------- */
+
+/* `holder` is JSON. `silent_host` is the holder's host if its daemon has not answered, or NULL. */
+static void watch_reply_with_host(struct request *request, int64_t seen, const char *holder,
+                                  const char *silent_host)
+{
+    struct buf *out = session_open_reply(request);
+    size_t room = WATCH_REPLY_ROOM + request->wire_id.len + 6 * request->key.len + strlen(holder);
+    struct print print = print_buf_open(out, room + 6 * (size_t)HOST_NAMES_HOST_MAX);
+    rpc_print_open(&print, request->wire_id, "result");
+    print_literal(&print, "{");
+    print_member(&print, "key", request->key.bytes, request->key.len);
+    print_json(&print, "holder", holder);
+    print_optional(&print, "silent_host", silent_host);
+    print_number(&print, "seen", seen);
+    print_literal(&print, "}");
+    rpc_print_close(&print);
+    print_buf_close(out, &print);
+    session_close_reply(request);
+}
+
+static void watch_reply(struct request *request, int64_t seen, const char *holder)
+{
+    watch_reply_with_host(request, seen, holder, /* silent_host= */ NULL);
+}
+
+static void watch_reply_here(struct request *request, int64_t seen)
+{
+    struct session_set *sessions = request->session->set;
+    const struct key *key = broker_find(sessions->broker, request->key.bytes, request->key.len);
+    char holder[HOLDER_OBJECT_MAX];
+    bool fits = holder_print_object(holder_find(key), sessions, holder);
+    assert(fits);
+    watch_reply(request, seen, holder);
+}
+
+static void watch_reply_described(struct request *request, const struct sighting *sighting)
+{
+    char holder[HOLDER_OBJECT_MAX];
+    bool is_told = remote_holder_age(sighting->text, clock_now_ms() - sighting->at_ms, holder);
+    watch_reply(request, sighting->seen, is_told ? holder : "{}");
+}
+
+static void watch_refuse(struct request *request, const struct sighting *failed)
+{
+    struct fx_reply refused = {
+        .key = request->key.bytes,
+        .key_len = request->key.len,
+        .refusal = failed->limit != NULL ? REFUSED_LIMIT : REFUSED_UNAVAILABLE,
+        .limit = failed->limit,
+        .last_error = failed->text,
+        .remaining_ms = -1,
+    };
+    session_count_error(request->session->set, (enum wire_error)refused.refusal);
+    request->session->process.user->n_denied += refused.refusal == REFUSED_LIMIT;
+    refusal_reply(request, &refused);
+}
+
+/* --- the decision ----------------------------------------------------------------------------- */
+
+/* Whether the holder that the client has seen is known to have ended. The key has no holder on this
+ * host. */
+static bool watch_has_ended(const struct watcher *watcher)
+{
+    const struct watched *key = watcher->interest->key;
+    int64_t here = watcher_seen(key->set->sessions->config.instance, 0, NULL, 0);
+    return watcher->seen > WATCHER_NOBODY &&
+           (watcher->seen == key->ended_seen || watcher_is_same_host(watcher->seen, here));
+}
+
+/* The `seen` that a reply would have now. If it is the watcher's own, there is no news. 0: there is
+ * nothing to report but an error. */
+static int64_t watch_seen_now(const struct watcher *watcher)
+{
+    const struct sighting *sighting = &watcher->interest->key->sighting;
+    if (sighting->kind == SIGHTING_FAILED && watch_has_ended(watcher)) {
+        /* Not "free": Redis might be away for this host only, and another host has the key. */
+        return WATCHER_UNKNOWN;
+    }
+    if (sighting->kind == SIGHTING_TAKEN && sighting->seen != WATCHER_UNKNOWN &&
+        watcher_is_same_host(watcher->seen, sighting->seen) && !watch_has_ended(watcher)) {
+        /* The holder is most likely still the same, and its daemon is being replaced. */
+        return watcher->seen;
+    }
+    return sighting->seen;
+}
+
+/* Whether the sighting is a reason to reply before the request's deadline. */
+static bool watch_is_news(const struct watcher *watcher, int64_t seen_now)
+{
+    if (watcher->seen == 0) {
+        return true;
+    }
+    if (watcher->interest->key->sighting.kind == SIGHTING_VACANT) {
+        return false;
+    }
+    return seen_now != 0 && seen_now != watcher->seen;
+}
+
+static void watch_reply_sighting(struct request *request, const struct sighting *sighting,
+                                 int64_t seen)
+{
+    if (seen == 0) {
+        watch_refuse(request, sighting);
+    } else if (seen == WATCHER_NOBODY) {
+        watch_reply(request, seen, "null");
+    } else if (sighting->kind == SIGHTING_HERE) {
+        watch_reply_here(request, seen);
+    } else if (sighting->kind == SIGHTING_DESCRIBED) {
+        watch_reply_described(request, sighting);
+    } else if (sighting->kind == SIGHTING_TAKEN) {
+        watch_reply_with_host(request, seen, "{}", sighting->text);
+    } else {
+        watch_reply(request, seen, "{}");
+    }
+}
+
+static void watch_decide(struct watcher *watcher)
+{
+    struct watched *key = watcher->interest->key;
+    const struct sighting *sighting = &key->sighting;
+    bool is_current = watch_look_here(key) || sighting->look_id > watcher->since_id;
+    int64_t seen_now = watch_seen_now(watcher);
+    bool is_due =
+        clock_now_ms() >= watcher->request->watch.until_ms || watch_is_news(watcher, seen_now);
+    if (is_due && is_current) {
+        watch_reply_sighting(watcher->request, sighting, seen_now);
+        return;
+    }
+    if (is_due || sighting->kind == SIGHTING_NONE) {
+        watcher_move(watcher, WATCHER_PENDING);
+        /* A look in flight is enough if it began after the request and will end soon. */
+        if (key->look.id <= watcher->since_id || key->look.state == LOOK_AWAITING) {
+            watch_look_soon(key);
+        }
+        return;
+    }
+    watcher_move(watcher, WATCHER_SETTLED);
+    if (sighting->kind == SIGHTING_VACANT && watcher->seen != WATCHER_NOBODY) {
+        watch_look_confirm(key);
+    }
+}
+
+/* --- requests --------------------------------------------------------------------------------- */
+
+void watch_begin(struct request *request)
+{
+    struct session *session = request->session;
+    request->watch.watcher = watcher_new(&session->set->watches, request->key.bytes,
+                                         request->key.len, session->requests.user);
+    request->watch.watcher->request = request;
+    request->watch.watcher->seen = request->watch.seen;
+    watch_look_join(request->watch.watcher->interest);
+}
+
+/* From now on, the watcher is woken at its deadline, and only later looks count for it. */
+static void watch_set_bounds(struct request *request)
+{
+    struct session_set *sessions = request->session->set;
+    request->watch.watcher->since_id = sessions->requests.last_id;
+    watch_set_timer(&sessions->watches, &request->watch.watcher->timer, WATCH_DUE_WATCHER,
+                    request->watch.until_ms);
+}
+
+void watch_start(struct request *request)
+{
+    if (request->watch.watcher == NULL) {
+        return; /* it was cancelled */
+    }
+    watch_set_bounds(request);
+    watch_decide(request->watch.watcher);
+}
+
+void watch_resume(struct request *request)
+{
+    watch_begin(request);
+    if (request->parked == NULL) {
+        watch_set_bounds(request);
+        watcher_move(request->watch.watcher, WATCHER_WOKEN);
+    }
+}
+
+void watch_hurry(struct request *request)
+{
+    if (!request_is_watching(request)) {
+        return;
+    }
+    request->watch.until_ms = 0;
+    if (request->watch.watcher->state != WATCHER_NEW) {
+        watcher_move(request->watch.watcher, WATCHER_WOKEN);
+    }
+}
+
+void watch_cancel(struct request *request)
+{
+    watcher_free(request->watch.watcher);
+    request->watch.watcher = NULL;
+    if (request->parked != NULL) {
+        session_withdraw(request);
+    } else {
+        session_cancel(request);
+    }
+}
+
+/* --- all watches ------------------------------------------------------------------------------ */
+
+void watch_changed(struct session_set *sessions, const char *key, size_t key_len)
+{
+    struct watched *watched = watched_find(&sessions->watches, key, key_len);
+    if (watched != NULL) {
+        (void)watch_look_here(watched);
+    }
+    watch_question_changed(&sessions->watches, key, key_len);
+}
+
+static void watch_on_timer(struct watch_set *set, struct timer *due)
+{
+    heap_clear(&set->timers, due);
+    switch ((enum watch_due)due->kind) {
+    case WATCH_DUE_WATCHER:
+        watcher_move(CONTAINER_OF(due, struct watcher, timer), WATCHER_WOKEN);
+        break;
+    case WATCH_DUE_KEY:
+        watch_look_on_key_due(CONTAINER_OF(due, struct watched, timer));
+        break;
+    case WATCH_DUE_USER:
+        watch_look_on_user_due(set, CONTAINER_OF(due, struct watch_user, timer));
+        break;
+    case WATCH_DUE_QUESTION:
+        watch_question_answer(set, due);
+        break;
+    }
+}
+
+void watch_tick(struct session_set *sessions)
+{
+    struct watch_set *set = &sessions->watches;
+    int64_t now_ms = clock_now_ms();
+    for (int i = 0; i < WATCH_TURN_MAX && heap_next_ms(&set->timers) <= now_ms; i++) {
+        watch_on_timer(set, heap_peek(&set->timers));
+    }
+    for (int i = 0; i < WATCH_TURN_MAX && fair_queue_peek(&set->woken) != NULL; i++) {
+        watch_decide(CONTAINER_OF(fair_queue_pop(&set->woken), struct watcher, queue_item));
+    }
+    /* What is left waits for a later turn, so that the loop serves other clients in between. */
+    int64_t next_ms = heap_next_ms(&set->timers);
+    if (fair_queue_peek(&set->woken) != NULL || next_ms <= now_ms) {
+        heap_set(set->due, &set->tick, now_ms + 1);
+    } else if (next_ms != DEADLINE_NEVER) {
+        heap_set(set->due, &set->tick, next_ms);
+    } else {
+        heap_clear(set->due, &set->tick);
+    }
+}
+
+void watch_open(struct session_set *sessions)
+{
+    struct watch_set *set = &sessions->watches;
+    set->sessions = sessions;
+    set->due = &sessions->due;
+    set->tick.kind = SESSION_DUE_WATCHER;
+    heap_init(&set->timers);
+}
+
+void watch_close(struct session_set *sessions)
+{
+    struct watch_set *set = &sessions->watches;
+    watch_question_close_all(set);
+    id_map_deinit(&set->looks);
+    heap_deinit(&set->timers);
+}

@@ -18,7 +18,7 @@ JOBS   ?=
 
 LIB_SRC    := $(call below,tests/lib,*.c)
 # Suites begin in this order, the long ones first.
-SUITE_SRC  := $(call below,$(addprefix tests/,sim system redis unit),test_*.c)
+SUITE_SRC  := $(call below,$(addprefix tests/,sim libraries release system redis unit),test_*.c)
 FUZZERS    := $(sort $(patsubst tests/fuzz/fuzz_%.c,%,$(wildcard tests/fuzz/fuzz_*.c)))
 REPLAYS    := $(FUZZERS:%=$(BUILD)/fuzz/replay_%)
 SIM_SRC    := $(filter-out tests/sim/test_%,$(call below,tests/sim,*.c))

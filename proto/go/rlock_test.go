@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // SPDX-FileCopyrightText: The rlockd authors
 
-// These tests need a daemon. tests/system/test_go.c runs them with one, and carries out the
+// These tests need a daemon. tests/libraries/test_go.c runs them with one, and carries out the
 // requests that tests/lib/guest.h lists.
 
 package rlock_test

@@ -131,7 +131,12 @@ def tested_arguments(tests: str, options: str, row: Optional[str]) -> Set[Argume
 
 # The arguments, the files of their tests, the name of the options, the start of a row of options.
 LIBRARIES = [
-    (c_arguments, "tests/system/test_client_arguments.c", "rlock_options", r"^    {{\.(\w+) = "),
+    (
+        c_arguments,
+        "tests/libraries/c/test_client_arguments.c",
+        "rlock_options",
+        r"^    {{\.(\w+) = ",
+    ),
     (python_arguments, "tests/python/test_*arguments.py", "Lock", r'^    \({"(\w+)": '),
     (node_arguments, "tests/node/test_arguments.mjs", "LockOptions", r"^  \[{ (\w+): "),
     (go_arguments, "proto/go/arguments_test.go", "Options", r"^\t{rlock\.Options{(\w+): "),
@@ -154,13 +159,13 @@ def check_flags() -> Iterator[str]:
     """A test of the command must use each flag, by its name or its letter."""
     table = read("proto/cli/syntax/syntax.c")
     flags = re.findall(r'\.name = "--([\w-]+)",(?:\s+\.letter = "-(\w)")?', table)
-    tests = without_comments(read("tests/system/test_rlock_*.c"))
+    tests = without_comments(read("tests/system/rlock/test_rlock_*.c"))
     if not flags:
         yield "proto/cli/syntax/syntax.c has no table of flags in the expected form"
     for name, letter in flags:
         spellings = f"--{name}|-{letter}" if letter else f"--{name}"
         if not re.search(f'[" ]({spellings})[" =]', tests):
-            yield f"rlock --{name} has no test: see tests/system/test_rlock_flags.c"
+            yield f"rlock --{name} has no test: see tests/system/rlock/test_rlock_flags.c"
 
 
 def main() -> int:

@@ -4,8 +4,8 @@
 #
 # Checks that conf/rlockd.conf has every row of daemon/config/options.def in its section: the
 # sentence as a comment, then the option with its default behind a ;. It must have no other options.
-# Each option also needs a row in a suite tests/system/test_options_*.c, which tests its effect at
-# the start and after a reload. arguments.py demands the same of the arguments of the libraries.
+# Each option also needs a row in a suite tests/system/daemon/test_options_*.c, which tests its
+# effect at the start and after a reload. arguments.py demands the same of the arguments of the libraries.
 set -eu
 
 failed=0
@@ -33,10 +33,11 @@ while IFS= read -r line; do
         complain "conf/rlockd.conf has no such option: $line"
 done < <(grep '^\[[a-z]*\] ;' <<<"$shown")
 
-tested=$(sed -nE 's/^ *\{"(\w+\.\w+)",.*/\1/p' tests/system/test_options_*.c)
+tested=$(sed -nE 's/^ *\{"(\w+\.\w+)",.*/\1/p' tests/system/daemon/test_options_*.c)
 while read -r option; do
     grep -qxF -- "$option" <<<"$tested" ||
-        complain "$option has no test of its effect: add a row to tests/system/test_options_*.c"
+        complain "$option has no test of its effect:" \
+            "add a row to tests/system/daemon/test_options_*.c"
 done < <(sed -nE 's/^OPTION\((\w+), (\w+),.*/\1.\2/p' daemon/config/options.def)
 tests/lint/arguments.py || failed=1
 exit "$failed"

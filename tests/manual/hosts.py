@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 """A private Redis and two hosts for the tests of the manual. A host is a daemon of its own.
-tests/system/test_manual.c runs the tests."""
+tests/release/test_manual.c runs the tests."""
 
 import json
 import os

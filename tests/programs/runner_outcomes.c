@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Suites with known outcomes, which system/test_runner.c links with the runner. Some misbehave
- * only in their first run, as a race would.
+ * Suites with known outcomes, which system/runner/test_runner.c links with the runner. Some
+ * misbehave only in their first run, as a race would.
  */
 
 #include "tests/lib/skip.h"

@@ -3,7 +3,7 @@
 """usage: commands.py ROW
 
 Runs the program of a row of commands.ini under `rlock run`, with the lines that the manual prints.
-tests/system/test_real_programs.c provides Redis and the daemons of two hosts.
+tests/system/real_programs/test_real_programs.c provides Redis and the daemons of two hosts.
 """
 
 import os

@@ -3,7 +3,8 @@
 """usage: run.py ROW
 
 Runs the server of a row of programs.ini on two hosts, through a killed worker, a restart of the
-daemon, a reload and a shutdown. tests/system/test_real_programs.c provides Redis and both daemons.
+daemon, a reload and a shutdown. tests/system/real_programs/test_real_programs.c provides Redis and
+both daemons.
 """
 
 import os

@@ -9,7 +9,7 @@ namespace Rlock\Tests;
 
 use PHPUnit\Framework\TestCase;
 
-/** Gives each test a private Redis and two hosts. tests/system/test_php.c runs the tests. */
+/** Gives each test a private Redis and two hosts. tests/libraries/test_php.c runs the tests. */
 abstract class Stage extends TestCase
 {
     /** Seconds, which a good run never needs. */

@@ -14,7 +14,7 @@
  * a suite's only failures are tests that reached their time limit, the suite runs once more at the
  * end. The summary counts these tests, and the skipped ones (lib/skip.h).
  *
- * gen/suites.h is made from the names of the files: tests/unit/test_frame.c defines
+ * gen/suites.h is made from the names of the files: tests/unit/proto/test_frame.c defines
  * test_frame_suite() and is called "frame" here. Knows nothing about any test.
  */
 

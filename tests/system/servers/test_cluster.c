@@ -3,7 +3,7 @@
 
 /*
  * Tests the daemon with a real Redis Cluster: its keys, slots that move, nodes that fail.
- * tests/unit/test_slots.c tests which node is believed about the slots.
+ * tests/unit/store/test_slots.c tests which node is believed about the slots.
  */
 
 #include "daemon/redis/topology/key_names.h"

@@ -4,7 +4,7 @@
 /*
  * Tests the daemon with a Redis that forbids some commands, as managed services do: it works
  * without those that only help, and says so. The commands are disabled by renaming them;
- * tests/unit/test_handshake.c has more answers.
+ * tests/unit/store/test_handshake.c has more answers.
  */
 
 #include "daemon/redis/connection/script.h"

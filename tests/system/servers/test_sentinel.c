@@ -3,7 +3,7 @@
 
 /*
  * Tests the daemon with real Sentinels: locks after a failover, and which master the daemon
- * believes in. tests/unit/test_votes.c tests how votes are counted.
+ * believes in. tests/unit/store/test_votes.c tests how votes are counted.
  */
 
 #include "tests/lib/scene.h"

@@ -3,7 +3,8 @@
 
 /*
  * Tests cloned machines: a second daemon starts with a copy of the journal, and so with the name
- * and the locks of the first. tests/unit/test_twin.c covers the orders in which messages arrive.
+ * and the locks of the first. tests/unit/host/test_twin.c covers the orders in which messages
+ * arrive.
  *
  *     client ... original ............... redis-server
  *     client ... clone ..... proxy ....../

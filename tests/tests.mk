@@ -16,20 +16,21 @@ JOBS   ?=
 
 # ----------------------------------------------------------------------------------------- sources
 
-LIB_SRC    := $(call below,tests/lib,*.c)
+LIB_SRC    := $(filter-out tests/lib/preload/%,$(call below,tests/lib,*.c))
 # Suites begin in this order, the long ones first.
 SUITE_SRC  := $(call below,$(addprefix tests/,sim libraries release system redis unit),test_*.c)
 FUZZERS    := $(sort $(patsubst tests/fuzz/fuzz_%.c,%,$(wildcard tests/fuzz/fuzz_*.c)))
 REPLAYS    := $(FUZZERS:%=$(BUILD)/fuzz/replay_%)
 SIM_SRC    := $(filter-out tests/sim/test_%,$(call below,tests/sim,*.c))
 PRELOADS   := $(sort \
-    $(patsubst tests/programs/preload_%.c,%,$(wildcard tests/programs/preload_*.c)))
+    $(patsubst tests/lib/preload/preload_%.c,%,$(wildcard tests/lib/preload/preload_*.c)))
 SOAK_SRC   := $(sort $(wildcard tests/soak/*.c))
 FAILOVERS_SRC := $(sort $(wildcard tests/failovers/*.c)) tests/lib/port.c \
     $(filter-out tests/soak/soak.c,$(SOAK_SRC))
 CRON_SRC   := tests/cron/cron.c tests/failovers/servers.c \
-    $(addprefix tests/lib/,client.c command.c daemon.c fork_safe.c match.c other_user.c port.c \
-      preload.c probe.c proxy.c redis.c scene.c scratch.c skip.c)
+    $(addprefix tests/lib/,fork_safe.c match.c other_user.c port.c scratch.c skip.c \
+      real/client.c real/command.c real/daemon.c real/probe.c real/redis.c \
+      fake/preload.c fake/proxy.c fixtures/scene.c)
 ATTACK_SRC := $(sort $(wildcard tests/attack/*.c))
 # The simulator: the core, the store and the scripts, without libuv, hiredis and clocks.
 SIM_OBJ   := $(call obj,$(call below,daemon/core,*.c) $(SIM_SRC) \
@@ -57,7 +58,7 @@ $(BUILD)/obj/tests/%.o: private MORE_CFLAGS = $(TEST_CFLAGS)
         musl-syntax
 
 test: ## unit tests and a few simulated worlds, without a Redis; installs nothing
-	@tests/lib/deps.sh --name
+	@tests/lib/scripts/deps.sh --name
 	@+$(SUBMAKE) test-built
 
 check: deps ## install what is missing, build, run the main tests (or TESTS="frame link")
@@ -144,11 +145,11 @@ attack: all $(BUILD)/attack ## check that users of a host cannot harm each other
 	@$(BUILD)/attack $(BUILD)/rlockd $(ROWS)
 
 coverage: ## print the lines and branches that the tests reach
-	@tests/lib/deps.sh lcov
+	@tests/lib/scripts/deps.sh lcov
 	@+$(SUBMAKE) BUILD=$(BUILD)/cov \
 	  CFLAGS='-O0 -g --coverage -fprofile-update=atomic -DCOVERAGE' \
 	  OBJCOPY=: LDFLAGS=-Wl,-z,muldefs check-built # gcov's own names must stay visible in librlock.a
-	@tests/lib/coverage.sh $(BUILD)/cov
+	@tests/lib/scripts/coverage.sh $(BUILD)/cov
 
 # ------------------------------------------------------------------------------------------- rules
 
@@ -169,7 +170,8 @@ $(BUILD)/fuzz/replay_client: $(BUILD)/librlock.a
 
 # Libraries that tests preload into processes. They have no sanitizer, because they are loaded
 # first.
-$(BUILD)/preload/%.so: tests/programs/preload_%.c $(wildcard tests/lib/*_page.h) tests/lib/still.h
+$(BUILD)/preload/%.so: tests/lib/preload/preload_%.c $(wildcard tests/lib/fake/*_page.h) \
+    tests/lib/fake/still.h
 	@mkdir -p $(@D)
 	$(call say,LINK)
 	$(Q)$(CC) -D_GNU_SOURCE -I. -std=gnu11 -O1 -g $(WARNINGS) $(if $(SAN),-DWITHOUT_MEMORY) \

@@ -2,7 +2,7 @@
 // SPDX-FileCopyrightText: The rlockd authors
 
 // These tests need a daemon. tests/libraries/test_go.c runs them with one, and carries out the
-// requests that tests/lib/guest.h lists.
+// requests that tests/lib/real/guest.h lists.
 
 package rlock_test
 

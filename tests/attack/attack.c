@@ -24,7 +24,7 @@
 #include "tests/attack/evil.h"
 #include "tests/attack/good.h"
 #include "tests/attack/wire.h"
-#include "tests/lib/redis_program.h"
+#include "tests/lib/real/redis_program.h"
 
 #include <fcntl.h>
 #include <ftw.h>

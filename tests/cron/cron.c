@@ -15,8 +15,8 @@
  */
 
 #include "tests/failovers/servers.h"
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <limits.h>
 #include <stdio.h>

@@ -8,7 +8,7 @@
 #include "tests/failovers/servers.h"
 
 #include "tests/lib/port.h"
-#include "tests/lib/redis_program.h"
+#include "tests/lib/real/redis_program.h"
 #include "tests/soak/look.h"
 
 #include <fcntl.h>

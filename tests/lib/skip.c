@@ -7,9 +7,9 @@
 
 #include "tests/lib/skip.h"
 
-#include "tests/lib/command.h"
 #include "tests/lib/instrumented.h"
-#include "tests/lib/probe.h"
+#include "tests/lib/real/command.h"
+#include "tests/lib/real/probe.h"
 
 #include <check.h>
 #include <netdb.h>

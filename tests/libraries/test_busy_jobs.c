@@ -7,8 +7,8 @@
  * The jobs read calls and print outcomes in the format of proto/cases.txt.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

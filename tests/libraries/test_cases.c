@@ -7,11 +7,11 @@
  * $RLOCK_CASES names such a program for another language, which then replaces the bare client.
  */
 
-#include "tests/lib/command.h"
+#include "tests/lib/fake/wiretap.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/match.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
-#include "tests/lib/wiretap.h"
 
 #include <stdio.h>
 

@@ -6,8 +6,8 @@
  * tests has Go's race detector.
  */
 
-#include "tests/lib/guest.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/guest.h"
 #include "tests/lib/skip.h"
 
 Suite *test_go_suite(void);

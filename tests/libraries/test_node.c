@@ -5,8 +5,8 @@
  * Runs the tests of the module for Node.js, if node is installed.
  */
 
-#include "tests/lib/guest.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/guest.h"
 #include "tests/lib/skip.h"
 
 Suite *test_node_suite(void);

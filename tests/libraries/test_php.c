@@ -5,7 +5,7 @@
  * Runs the tests of the client for PHP, if PHPUnit is installed.
  */
 
-#include "tests/lib/phpunit.h"
+#include "tests/lib/real/phpunit.h"
 
 #include <check.h>
 #include <glob.h>

@@ -5,7 +5,7 @@
  * Tests that a lock ends with its request under php-fpm, if PHPUnit is installed.
  */
 
-#include "tests/lib/phpunit.h"
+#include "tests/lib/real/phpunit.h"
 
 #include <check.h>
 

@@ -5,9 +5,9 @@
  * Runs the tests of the Python module: each file of tests/python/ is a program of tests.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/guest.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
+#include "tests/lib/real/guest.h"
 #include "tests/lib/skip.h"
 
 #include <glob.h>

@@ -8,9 +8,9 @@
  * pkg-config alone.
  */
 
-#include "tests/lib/command.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <limits.h>

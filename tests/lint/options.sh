@@ -5,7 +5,8 @@
 # Checks that conf/rlockd.conf has every row of daemon/config/options.def in its section: the
 # sentence as a comment, then the option with its default behind a ;. It must have no other options.
 # Each option also needs a row in a suite tests/system/daemon/test_options_*.c, which tests its
-# effect at the start and after a reload. arguments.py demands the same of the arguments of the libraries.
+# effect at the start and after a reload. arguments.py demands the same of the arguments of the
+# libraries.
 set -eu
 
 failed=0

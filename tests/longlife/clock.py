@@ -2,8 +2,8 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """Virtual time, and processes that run in it.
 
-tests/programs/preload_virtual_time.c is the other end. The clocks of all servers stand still until
-the test moves them, and the test moves them only while all servers are idle.
+tests/lib/preload/preload_virtual_time.c is the other end. The clocks of all servers stand still
+until the test moves them, and the test moves them only while all servers are idle.
 """
 
 import ctypes

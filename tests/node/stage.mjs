@@ -2,7 +2,7 @@
 // SPDX-FileCopyrightText: The rlockd authors
 
 // Shared helpers of the tests for Node.js. tests/libraries/test_node.c runs the tests, with a
-// daemon and a Redis, and carries out the requests that tests/lib/guest.h lists.
+// daemon and a Redis, and carries out the requests that tests/lib/real/guest.h lists.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";

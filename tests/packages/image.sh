@@ -12,7 +12,7 @@ set -eu
 build=$1
 root=$2
 here=$(dirname "$0")
-"$here/../lib/deps.sh" podman runc python3-yaml docker-compose iproute2
+"$here/../lib/scripts/deps.sh" podman runc python3-yaml docker-compose iproute2
 
 dir=$(mktemp -d /tmp/rlockd-image.XXXXXX)
 finish() {

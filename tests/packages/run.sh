@@ -14,6 +14,6 @@ here=$(dirname "$0")
 release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 
 rm -rf "$build/debian/$release"
-"$here/../lib/debian.sh" "$build" "$release" true
+"$here/../lib/scripts/debian.sh" "$build" "$release" true
 "$here/image.sh" "$build" "$build/debian/$release"
-exec "$here/../lib/debian.sh" "$build" "$release" tests/packages/languages.sh "$build"
+exec "$here/../lib/scripts/debian.sh" "$build" "$release" tests/packages/languages.sh "$build"

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 """Shared helpers of the tests for Python. tests/libraries/test_python.c runs the tests, with a
-daemon and a Redis, and carries out the requests that tests/lib/guest.h lists."""
+daemon and a Redis, and carries out the requests that tests/lib/real/guest.h lists."""
 
 import json
 import os

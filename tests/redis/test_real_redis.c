@@ -7,13 +7,13 @@
  */
 
 #include "tests/lib/await.h"
-#include "tests/lib/command.h"
-#include "tests/lib/link_stage.h"
+#include "tests/lib/fixtures/link_stage.h"
+#include "tests/lib/fixtures/script_stage.h"
+#include "tests/lib/fixtures/store_stage.h"
 #include "tests/lib/port.h"
-#include "tests/lib/probe.h"
-#include "tests/lib/redis.h"
-#include "tests/lib/script_stage.h"
-#include "tests/lib/store_stage.h"
+#include "tests/lib/real/command.h"
+#include "tests/lib/real/probe.h"
+#include "tests/lib/real/redis.h"
 
 #include <hiredis/hiredis.h>
 #include <signal.h>

@@ -6,9 +6,9 @@
  * what it reports of the others.
  */
 
+#include "tests/lib/fixtures/script_stage.h"
 #include "tests/lib/port.h"
-#include "tests/lib/redis.h"
-#include "tests/lib/script_stage.h"
+#include "tests/lib/real/redis.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>

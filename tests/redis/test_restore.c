@@ -6,8 +6,8 @@
  * what.
  */
 
-#include "tests/lib/redis.h"
-#include "tests/lib/script_stage.h"
+#include "tests/lib/fixtures/script_stage.h"
+#include "tests/lib/real/redis.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>

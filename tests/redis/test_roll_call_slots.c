@@ -8,9 +8,9 @@
  */
 
 #include "daemon/redis/connection/script.h"
-#include "tests/lib/probe.h"
-#include "tests/lib/redis.h"
-#include "tests/lib/script_stage.h"
+#include "tests/lib/fixtures/script_stage.h"
+#include "tests/lib/real/probe.h"
+#include "tests/lib/real/redis.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>

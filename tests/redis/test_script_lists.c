@@ -6,10 +6,10 @@
  * the keys share the commands that they can share.
  */
 
+#include "tests/lib/fixtures/script_stage.h"
 #include "tests/lib/port.h"
-#include "tests/lib/probe.h"
-#include "tests/lib/redis.h"
-#include "tests/lib/script_stage.h"
+#include "tests/lib/real/probe.h"
+#include "tests/lib/real/redis.h"
 #include "tests/lib/skip.h"
 
 #include <check.h>

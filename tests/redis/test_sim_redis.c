@@ -12,10 +12,10 @@
 
 #include "daemon/redis/connection/script.h"
 #include "tests/lib/await.h"
+#include "tests/lib/fixtures/script_stage.h"
 #include "tests/lib/port.h"
-#include "tests/lib/probe.h"
-#include "tests/lib/redis.h"
-#include "tests/lib/script_stage.h"
+#include "tests/lib/real/probe.h"
+#include "tests/lib/real/redis.h"
 #include "tests/sim/redis_model.h"
 
 #include <check.h>

@@ -6,7 +6,7 @@
  */
 
 #include "daemon/redis/topology/slot.h"
-#include "tests/lib/redis.h"
+#include "tests/lib/real/redis.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>

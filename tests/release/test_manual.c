@@ -6,7 +6,7 @@
  * servers.
  */
 
-#include "tests/lib/command.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <check.h>

@@ -4,7 +4,7 @@
 /* Runs the quick checks of tests/portability/, which need no other system than this one. */
 
 #include "tests/lib/await.h"
-#include "tests/lib/command.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <stdlib.h>

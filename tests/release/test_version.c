@@ -6,7 +6,7 @@
  * or installing its packages would do nothing. It is asked in a history of its own.
  */
 
-#include "tests/lib/command.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/scratch.h"
 #include "tests/lib/skip.h"
 

@@ -7,8 +7,8 @@
 
 : "${new:?}" "${old:?}"
 n_failed=0
-# shellcheck source=tests/lib/stage.sh
-. "$(dirname "$0")/../lib/stage.sh"
+# shellcheck source=tests/lib/scripts/stage.sh
+. "$(dirname "$0")/../lib/scripts/stage.sh"
 
 # check FUNCTION DESCRIPTION: runs it, and shows its output if it fails.
 check() {

@@ -19,8 +19,8 @@ base=$build/service/base
 root=
 limit_s=600 # only ends checks that hang: all of them take half a minute
 
-# shellcheck source=tests/lib/debian_root.sh
-. "$here/../lib/debian_root.sh"
+# shellcheck source=tests/lib/scripts/debian_root.sh
+. "$here/../lib/scripts/debian_root.sh"
 
 # --- the system -----------------------------------------------------------------------------------
 
@@ -37,7 +37,7 @@ list_packages() {
 prepare() {
     # Of the same release as this one, since the packages were built here.
     debian_root "$base" "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$(list_packages)"
-    "$here/../lib/deps.sh" systemd-container || cannot "there is no systemd-nspawn"
+    "$here/../lib/scripts/deps.sh" systemd-container || cannot "there is no systemd-nspawn"
     root=$(mktemp -d "$build/service/run.XXXXXX")
     cp -a --reflink=auto "$base/." "$root"
     cp "$build"/rlockd_*.deb "$build"/librlock0_*.deb "$here/checks.sh" "$root/root"

@@ -119,7 +119,7 @@ class Host:
 
 
 class Job:
-    """`rlock run` with the clock of tests/lib/still.h. Its command runs until its input ends."""
+    """`rlock run` with the clock of lib/fake/still.h. Its command runs until its input ends."""
 
     def __init__(self, service: "Service", host: Host, key: str) -> None:
         self.key = key
@@ -184,7 +184,7 @@ class Service(World):
     def replace_token(self) -> None:
         """The previous token is no longer accepted."""
         token = secrets.token_hex(TOKEN_BYTES // 2)
-        rights = subprocess.check_output(["tests/lib/rights.sh"], text=True).strip()
+        rights = subprocess.check_output(["tests/lib/scripts/rights.sh"], text=True).strip()
         for server in self.servers:
             if "redis_version:6.0." in server.call("INFO server"):  # no permissions for channels
                 rights = re.sub(r"resetchannels|&\S+", "", rights)
@@ -225,7 +225,7 @@ class Service(World):
             self._settle_jobs()
 
     def _settle_jobs(self) -> None:
-        """See still_settle() in tests/lib/still.c."""
+        """See still_settle() in tests/lib/fake/still.c."""
         goals = [(job, job.n_idles.value + 2) for job in self.jobs]
         self.await_jobs(
             lambda: all(job.n_idles.value >= n or not job.is_running() for job, n in goals),

@@ -43,7 +43,7 @@ def unix(world: World) -> Setup:
 
 def login(world: World) -> Setup:
     """TCP with a database, and a user that has only the permissions of the manual."""
-    rights = subprocess.check_output(["tests/lib/rights.sh"], text=True).strip()
+    rights = subprocess.check_output(["tests/lib/scripts/rights.sh"], text=True).strip()
     port = world.reserve_port()
     master = world.add_server(f"port {port}")
     if "redis_version:6.0." in master.call("INFO server"):  # it has no permissions for channels

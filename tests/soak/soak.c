@@ -20,7 +20,7 @@
  * and excuses only clients that held a lock at that moment.
  */
 
-#include "tests/lib/redis_program.h"
+#include "tests/lib/real/redis_program.h"
 #include "tests/soak/history.h"
 #include "tests/soak/look.h"
 #include "tests/soak/ring.h"

@@ -7,9 +7,9 @@
  */
 
 #include "proto/rlock.h"
-#include "tests/lib/own_clock.h"
-#include "tests/lib/scene.h"
-#include "tests/lib/wiretap.h"
+#include "tests/lib/fake/own_clock.h"
+#include "tests/lib/fake/wiretap.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <errno.h>
 #include <stdio.h>

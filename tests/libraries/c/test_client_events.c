@@ -5,9 +5,9 @@
  * Tests librlock's non-blocking calls and its events against the real daemon.
  */
 
-#include "tests/lib/guest.h"
-#include "tests/lib/news.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/news.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/guest.h"
 
 #include <errno.h>
 

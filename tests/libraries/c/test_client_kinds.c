@@ -6,11 +6,11 @@
  * for a while.
  */
 
-#include "tests/lib/fake_daemon.h"
-#include "tests/lib/guest.h"
-#include "tests/lib/news.h"
-#include "tests/lib/own_clock.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fake/fake_daemon.h"
+#include "tests/lib/fake/own_clock.h"
+#include "tests/lib/fixtures/news.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/guest.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -7,11 +7,11 @@
  */
 
 #include "proto/rlock.h"
-#include "tests/lib/command.h"
-#include "tests/lib/news.h"
-#include "tests/lib/own_clock.h"
-#include "tests/lib/scene.h"
-#include "tests/lib/still.h"
+#include "tests/lib/fake/own_clock.h"
+#include "tests/lib/fake/still.h"
+#include "tests/lib/fixtures/news.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -7,10 +7,10 @@
  */
 
 #include "proto/rlock.h"
-#include "tests/lib/guest.h"
-#include "tests/lib/news.h"
-#include "tests/lib/own_clock.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fake/own_clock.h"
+#include "tests/lib/fixtures/news.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/guest.h"
 
 #include <errno.h>
 #include <pthread.h>

@@ -8,9 +8,9 @@
  */
 
 #include "tests/lib/await.h"
-#include "tests/lib/fake_daemon.h"
-#include "tests/lib/news.h"
-#include "tests/lib/own_clock.h"
+#include "tests/lib/fake/fake_daemon.h"
+#include "tests/lib/fake/own_clock.h"
+#include "tests/lib/fixtures/news.h"
 
 #include <errno.h>
 #include <stdio.h>

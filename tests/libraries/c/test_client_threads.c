@@ -7,7 +7,7 @@
  */
 
 #include "proto/rlock.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -31,7 +31,7 @@ abstract class Stage extends TestCase
         }
     }
 
-    /** tests/lib/phpunit.c reads the name of the Debian package from the message. */
+    /** tests/lib/real/phpunit.c reads the name of the Debian package from the message. */
     public static function needPackage(string $package, bool $isInstalled): void
     {
         if (!$isInstalled) {

@@ -7,8 +7,8 @@
  */
 
 #include "daemon/clients/drain.h"
-#include "tests/lib/command.h"
-#include "tests/lib/session.h"
+#include "tests/lib/fixtures/session.h"
+#include "tests/lib/real/command.h"
 
 #include <sys/socket.h>
 

@@ -15,9 +15,9 @@
  * in the environment tests all.
  */
 
-#include "tests/lib/fault_page.h"
-#include "tests/lib/preload.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fake/fault_page.h"
+#include "tests/lib/fake/preload.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/skip.h"
 
 #include <limits.h>

@@ -6,7 +6,7 @@
  * stop, crash.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <fcntl.h>
 #include <glob.h>
@@ -19,7 +19,7 @@
 
 Suite *test_life_suite(void);
 
-/* The daemon's clocks, and the test's end of the probe: see programs/preload_virtual_time.c. */
+/* The daemon's clocks, and the test's end of the probe: see lib/preload/preload_virtual_time.c. */
 static struct {
     _Atomic int64_t realtime_ms, boottime_ms;
 } * life_time;

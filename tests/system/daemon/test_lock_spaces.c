@@ -6,9 +6,9 @@
  * tests it with the daemons of the releases.
  */
 
-#include "tests/lib/nodes.h"
-#include "tests/lib/scene.h"
-#include "tests/lib/sentinels.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/nodes.h"
+#include "tests/lib/real/sentinels.h"
 #include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>

@@ -8,8 +8,8 @@
  * rlock on a node whose daemon has only the socket for containers.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <sched.h>

@@ -6,9 +6,9 @@
  */
 
 #include "daemon/base/log_systemd.h"
-#include "tests/lib/effect.h"
+#include "tests/lib/fixtures/effect.h"
+#include "tests/lib/fixtures/session.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/session.h"
 #include "tests/lib/skip.h"
 
 #include <errno.h>

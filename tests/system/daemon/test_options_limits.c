@@ -6,7 +6,7 @@
  * bounds, and that a lower limit takes nothing away.
  */
 
-#include "tests/lib/effect.h"
+#include "tests/lib/fixtures/effect.h"
 
 #include <stdio.h>
 #include <sys/socket.h>

@@ -5,7 +5,7 @@
  * Tests the effect of each option of [lease] and [lock]. See effect.h.
  */
 
-#include "tests/lib/effect.h"
+#include "tests/lib/fixtures/effect.h"
 
 #include <stdio.h>
 

@@ -5,7 +5,7 @@
  * Tests the effect of each option of [redis], except `mode`. See effect.h.
  */
 
-#include "tests/lib/effect.h"
+#include "tests/lib/fixtures/effect.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

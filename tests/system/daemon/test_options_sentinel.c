@@ -8,9 +8,9 @@
  * One Sentinel watches two masters: the scene's Redis as "one", and a second Redis as "other".
  */
 
-#include "tests/lib/authority.h"
-#include "tests/lib/effect.h"
-#include "tests/lib/redis_program.h"
+#include "tests/lib/fixtures/effect.h"
+#include "tests/lib/real/authority.h"
+#include "tests/lib/real/redis_program.h"
 #include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>

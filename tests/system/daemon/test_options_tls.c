@@ -6,8 +6,8 @@
  * connection, and with the other they do not. See effect.h.
  */
 
-#include "tests/lib/authority.h"
-#include "tests/lib/effect.h"
+#include "tests/lib/fixtures/effect.h"
+#include "tests/lib/real/authority.h"
 
 #include <openssl/pem.h>
 #include <stdio.h>

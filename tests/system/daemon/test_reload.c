@@ -5,7 +5,7 @@
  * Tests how a reload changes the connections to Redis, one option at a time, as seen from outside.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <poll.h>
 #include <stdio.h>

@@ -7,7 +7,7 @@
  * daemon. Here the test is the manager; `make check-service` does the same with a real one.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

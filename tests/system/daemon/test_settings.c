@@ -6,7 +6,7 @@
  * daemon runs with other values than the defaults.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 Suite *test_settings_suite(void);
 

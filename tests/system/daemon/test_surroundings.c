@@ -6,10 +6,10 @@
  * service that hangs, programs that it might start, and its command line.
  */
 
-#include "tests/lib/evil_redis.h"
-#include "tests/lib/names_page.h"
-#include "tests/lib/preload.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fake/evil_redis.h"
+#include "tests/lib/fake/names_page.h"
+#include "tests/lib/fake/preload.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -6,12 +6,12 @@
  * names the right file, and that the finding goes when the cause is removed.
  */
 
-#include "tests/lib/authority.h"
-#include "tests/lib/command.h"
-#include "tests/lib/diagnosis.h"
-#include "tests/lib/names_page.h"
+#include "tests/lib/fake/names_page.h"
+#include "tests/lib/fixtures/diagnosis.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/port.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/real/authority.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

@@ -6,9 +6,9 @@
  * test_remedies.c test its remedies.
  */
 
-#include "tests/lib/command.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/port.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

@@ -8,14 +8,14 @@
  * A comment "Runs NAME()" tells tests/lint/remedies.sh that a command has a test.
  */
 
-#include "tests/lib/authority.h"
-#include "tests/lib/command.h"
-#include "tests/lib/diagnosis.h"
-#include "tests/lib/fake_daemon.h"
-#include "tests/lib/nodes.h"
+#include "tests/lib/fake/fake_daemon.h"
+#include "tests/lib/fixtures/diagnosis.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/port.h"
-#include "tests/lib/scene.h"
-#include "tests/lib/sentinels.h"
+#include "tests/lib/real/authority.h"
+#include "tests/lib/real/command.h"
+#include "tests/lib/real/nodes.h"
+#include "tests/lib/real/sentinels.h"
 #include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>
@@ -143,7 +143,7 @@ END_TEST
 /* The manual's rules, to be freed. */
 static char *read_manual_rules(void)
 {
-    const char *const argv[] = {"tests/lib/rights.sh", NULL};
+    const char *const argv[] = {"tests/lib/scripts/rights.sh", NULL};
     struct command *manual = command_start(argv);
     char *rules = strdup(command_line(manual));
     ck_assert_int_eq(command_wait(manual), 0);

@@ -7,10 +7,10 @@
  * text. test_doctor.c tests that any finding makes it fail.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/nodes.h"
-#include "tests/lib/scene.h"
-#include "tests/lib/sentinels.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
+#include "tests/lib/real/nodes.h"
+#include "tests/lib/real/sentinels.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

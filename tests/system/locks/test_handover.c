@@ -6,7 +6,7 @@
  * Redis gets.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 Suite *test_handover_suite(void);
 

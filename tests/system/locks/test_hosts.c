@@ -7,7 +7,7 @@
  * tests show that it happens without them as well.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>

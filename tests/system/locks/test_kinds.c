@@ -7,8 +7,8 @@
  * it.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <stdatomic.h>
 #include <sys/mman.h>

@@ -6,7 +6,7 @@
  * is told when the lock is at risk, safe again, or lost, for each reason.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 Suite *test_lease_suite(void);
 

@@ -6,7 +6,7 @@
  * the content of Redis.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <unistd.h>
 

@@ -9,8 +9,8 @@
  *     client ... scene.rlockd ... proxy ... redis-server
  */
 
-#include "tests/lib/named.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/named.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <stdio.h>
 #include <sys/stat.h>

@@ -7,10 +7,10 @@
  * error.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/named.h"
-#include "tests/lib/nodes.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/named.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
+#include "tests/lib/real/nodes.h"
 #include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>

@@ -6,7 +6,7 @@
  * Redis. The daemons never try again by themselves, so a message that is missing is noticed.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <stdatomic.h>
 #include <sys/mman.h>

@@ -6,8 +6,8 @@
  * leave their user enough memory for other locks.
  */
 
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/scene.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

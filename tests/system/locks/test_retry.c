@@ -6,7 +6,7 @@
  * Redis slow, absent or back again. The proxy plays the slow network.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 Suite *test_retry_suite(void);
 

@@ -8,8 +8,8 @@
  * CLOCK_REALTIME.
  */
 
-#include "tests/lib/preload.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fake/preload.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <stdio.h>
 

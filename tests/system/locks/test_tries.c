@@ -9,7 +9,7 @@
  *     owner ... scene.rlockd ... proxy .... redis-server
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 Suite *test_tries_suite(void);
 

@@ -6,9 +6,9 @@
  * one: in the protocol, in librlock and by `rlock run --yield`.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/news.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/news.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 Suite *test_wanted_suite(void);
 

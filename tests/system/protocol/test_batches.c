@@ -7,7 +7,7 @@
  * call.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <stdio.h>
 

@@ -6,7 +6,7 @@
  * and one of version 0.1.0. It may also be one of a later version, or send nonsense.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <hiredis/hiredis.h>
 #include <poll.h>

@@ -14,8 +14,8 @@
  * tests/lib/match.h says what may stand in an expected message.
  */
 
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/match.h"
-#include "tests/lib/scene.h"
 
 #include <glob.h>
 #include <linux/sockios.h>

@@ -6,7 +6,7 @@
  * the daemon go on. test_stream.c tests the stream of bytes.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 Suite *test_input_suite(void);
 

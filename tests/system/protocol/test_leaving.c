@@ -7,8 +7,8 @@
  * connection is closed, even if Redis has to be asked first.
  */
 
-#include "tests/lib/fault_page.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fake/fault_page.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <fcntl.h>
 #include <sys/socket.h>

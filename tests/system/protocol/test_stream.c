@@ -6,7 +6,7 @@
  * with other things than bytes in it.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -7,8 +7,8 @@
  * two daemons.
  */
 
-#include "tests/lib/guest.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/guest.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
  * with the default ttl. The limits are the counts of version 0.2.0.
  */
 
-#include "tests/lib/fleet.h"
+#include "tests/lib/fixtures/fleet.h"
 
 #include <hiredis/hiredis.h>
 #include <stdlib.h>

@@ -6,7 +6,7 @@
  * servers that speak Redis's protocol reject other keys. Redis does not, so the test reads MONITOR.
  */
 
-#include "tests/lib/fleet.h"
+#include "tests/lib/fixtures/fleet.h"
 
 #include <hiredis/hiredis.h>
 #include <stdlib.h>

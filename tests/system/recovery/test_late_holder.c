@@ -6,7 +6,7 @@
  * nobody else has acquired, and never takes a lock away from a successor.
  */
 
-#include "tests/lib/fleet.h"
+#include "tests/lib/fixtures/fleet.h"
 
 #include <signal.h>
 

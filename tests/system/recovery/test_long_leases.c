@@ -6,7 +6,7 @@
  * that stops responding costs no other lock. The daemons have the default, `replicas = 0`.
  */
 
-#include "tests/lib/fleet.h"
+#include "tests/lib/fixtures/fleet.h"
 
 Suite *test_long_leases_suite(void);
 

@@ -6,7 +6,7 @@
  * stopped. These daemons still restore their leases and rests, and still wait for each other.
  */
 
-#include "tests/lib/fleet.h"
+#include "tests/lib/fixtures/fleet.h"
 
 #include <signal.h>
 

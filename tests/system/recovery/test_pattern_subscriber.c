@@ -8,7 +8,7 @@
  * Each test runs with and without the right to use PUBSUB.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <hiredis/hiredis.h>
 

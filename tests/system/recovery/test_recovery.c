@@ -6,9 +6,9 @@
  * without its data. The locks must be there again, and no host may get one that another has.
  */
 
+#include "tests/lib/fake/preload.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/port.h"
-#include "tests/lib/preload.h"
-#include "tests/lib/scene.h"
 
 #include <hiredis/hiredis.h>
 #include <stdlib.h>

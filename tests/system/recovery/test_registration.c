@@ -6,7 +6,7 @@
  * replica has the entry, and another daemon knows it.
  */
 
-#include "tests/lib/fleet.h"
+#include "tests/lib/fixtures/fleet.h"
 
 #include <signal.h>
 #include <string.h>

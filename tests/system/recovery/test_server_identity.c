@@ -10,7 +10,7 @@
  * history, and the roll call finds that id unchanged.
  */
 
-#include "tests/lib/fleet.h"
+#include "tests/lib/fixtures/fleet.h"
 
 Suite *test_server_identity_suite(void);
 

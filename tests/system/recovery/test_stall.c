@@ -6,11 +6,11 @@
  * other hosts are daemons with host names of their own.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/nodes.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/port.h"
-#include "tests/lib/scene.h"
-#include "tests/lib/sentinels.h"
+#include "tests/lib/real/command.h"
+#include "tests/lib/real/nodes.h"
+#include "tests/lib/real/sentinels.h"
 
 #include <stdio.h>
 

@@ -6,8 +6,8 @@
  * leases, and no longer because of a long lease.
  */
 
-#include "tests/lib/fleet.h"
-#include "tests/lib/sentinels.h"
+#include "tests/lib/fixtures/fleet.h"
+#include "tests/lib/real/sentinels.h"
 
 #include <signal.h>
 #include <stdio.h>

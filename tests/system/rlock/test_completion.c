@@ -5,8 +5,8 @@
  * Tests the completion of `rlock` in bash: it is called as bash calls it, with the words of a line.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -5,9 +5,9 @@
  * Tests that each flag and operand of rlock that belongs into a request reaches the daemon.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
-#include "tests/lib/wiretap.h"
+#include "tests/lib/fake/wiretap.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <stdio.h>
 

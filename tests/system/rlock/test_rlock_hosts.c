@@ -7,8 +7,8 @@
  * begins and when it ends.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <stdio.h>
 

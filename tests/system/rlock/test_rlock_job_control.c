@@ -10,10 +10,10 @@
  * tests/programs/terminal/.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fake/still.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
-#include "tests/lib/still.h"
 
 #include <limits.h>
 #include <sched.h>

@@ -9,9 +9,9 @@
  * RLOCK_TEST_ROUNDS=500 kills that often, at random.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
-#include "tests/lib/still.h"
+#include "tests/lib/fake/still.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <stdio.h>
 #include <sys/prctl.h>

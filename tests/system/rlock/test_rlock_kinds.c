@@ -6,10 +6,10 @@
  * those of flock(1), and how `list` and `show` present several holders.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/fake_daemon.h"
-#include "tests/lib/scene.h"
-#include "tests/lib/still.h"
+#include "tests/lib/fake/fake_daemon.h"
+#include "tests/lib/fake/still.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <stdio.h>
 

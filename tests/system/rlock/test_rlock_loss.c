@@ -7,8 +7,8 @@
  * leaves more time than AWAIT_MS_MAX. test_rlock_time.c tests the exact times.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <stdio.h>
 #include <sys/prctl.h>

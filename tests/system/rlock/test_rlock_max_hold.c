@@ -5,8 +5,8 @@
  * Tests `rlock run --max-hold`. The test advances the clock of rlock, the daemon and Redis.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <stdio.h>
 

@@ -7,9 +7,9 @@
  */
 
 #include "tests/lib/await.h"
-#include "tests/lib/command.h"
-#include "tests/lib/fake_daemon.h"
-#include "tests/lib/still.h"
+#include "tests/lib/fake/fake_daemon.h"
+#include "tests/lib/fake/still.h"
+#include "tests/lib/real/command.h"
 
 #include <signal.h>
 #include <stdio.h>

@@ -7,11 +7,11 @@
  */
 
 #include "proto/version.h"
-#include "tests/lib/command.h"
+#include "tests/lib/fake/still.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
-#include "tests/lib/still.h"
 
 #include <dirent.h>
 #include <fcntl.h>

@@ -9,10 +9,10 @@
  */
 
 #include "tests/lib/await.h"
-#include "tests/lib/command.h"
-#include "tests/lib/redis_program.h"
+#include "tests/lib/fake/still.h"
+#include "tests/lib/real/command.h"
+#include "tests/lib/real/redis_program.h"
 #include "tests/lib/scratch.h"
-#include "tests/lib/still.h"
 
 #include <dirent.h>
 #include <limits.h>

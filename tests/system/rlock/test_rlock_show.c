@@ -5,8 +5,8 @@
  * Tests the commands of rlock that show something, and force-unlock and call.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <stdio.h>
 #include <unistd.h>

@@ -6,8 +6,8 @@
  * daemon stands still, so the test would hang if either of them waited for a deadline.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 Suite *test_rlock_speed_suite(void);
 

@@ -3,8 +3,8 @@
 
 /* Tests the rlock of `make static` in a root directory that has only itself and the socket. */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

@@ -8,9 +8,9 @@
  * appears in their own line: u''p prints up.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
-#include "tests/lib/still.h"
+#include "tests/lib/fake/still.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <stdio.h>
 #include <sys/ioctl.h>

@@ -6,9 +6,9 @@
  * --socket. tests/lint/manual.py compares the options and commands with the manual.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
-#include "tests/lib/wiretap.h"
+#include "tests/lib/fake/wiretap.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <inttypes.h>
 #include <limits.h>

@@ -6,8 +6,8 @@
  * last of its processes has ended.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

@@ -7,9 +7,9 @@
  * `make cron` has the same with twenty hosts and faults at random instants.
  */
 
-#include "tests/lib/command.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/port.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/real/command.h"
 
 Suite *test_scheduled_job_suite(void);
 

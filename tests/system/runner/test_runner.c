@@ -6,7 +6,7 @@
  * programs/runner_outcomes.c.
  */
 
-#include "tests/lib/command.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/scratch.h"
 
 #include <check.h>

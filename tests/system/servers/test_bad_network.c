@@ -7,7 +7,7 @@
  * time the tests check which client believes that it holds the lock, and the content of Redis.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

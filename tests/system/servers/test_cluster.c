@@ -8,10 +8,10 @@
 
 #include "daemon/redis/topology/key_names.h"
 #include "daemon/redis/topology/slot.h"
-#include "tests/lib/authority.h"
-#include "tests/lib/nodes.h"
-#include "tests/lib/preload.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fake/preload.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/authority.h"
+#include "tests/lib/real/nodes.h"
 #include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>

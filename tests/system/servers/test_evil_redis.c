@@ -6,8 +6,8 @@
  * replies, and everything that can go wrong in the handshake.
  */
 
-#include "tests/lib/evil_redis.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fake/evil_redis.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <stdio.h>
 

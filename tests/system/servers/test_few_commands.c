@@ -8,8 +8,8 @@
  */
 
 #include "daemon/redis/connection/script.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/port.h"
-#include "tests/lib/scene.h"
 
 #include <stdio.h>
 

@@ -6,8 +6,8 @@
  * holders and on waiting clients. test_retry.c and test_lease.c have slow and absent servers.
  */
 
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/port.h"
-#include "tests/lib/scene.h"
 #include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>

@@ -12,10 +12,10 @@
  */
 
 #include "daemon/redis/connection/script.h"
-#include "tests/lib/fake_redis.h"
-#include "tests/lib/scene.h"
-#include "tests/lib/script_reply.h"
-#include "tests/lib/verb.h"
+#include "tests/lib/fake/fake_redis.h"
+#include "tests/lib/fake/script_reply.h"
+#include "tests/lib/fake/verb.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <stdatomic.h>
 #include <stdio.h>

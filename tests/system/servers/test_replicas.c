@@ -6,8 +6,8 @@
  * stopped. scene.redis is the replica, scene.probe looks into the master.
  */
 
-#include "tests/lib/scene.h"
-#include "tests/lib/sentinels.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/sentinels.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>

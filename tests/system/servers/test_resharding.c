@@ -9,9 +9,9 @@
 
 #include "daemon/redis/topology/key_names.h"
 #include "daemon/redis/topology/slot.h"
-#include "tests/lib/command.h"
-#include "tests/lib/nodes.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
+#include "tests/lib/real/nodes.h"
 #include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>

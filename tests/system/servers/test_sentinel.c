@@ -6,8 +6,8 @@
  * believes in. tests/unit/store/test_votes.c tests how votes are counted.
  */
 
-#include "tests/lib/scene.h"
-#include "tests/lib/sentinels.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/sentinels.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

@@ -11,17 +11,17 @@
  * Servers and daemons start once for the three, since a cluster needs seconds for that.
  */
 
-#include "tests/lib/authority.h"
 #include "tests/lib/await.h"
-#include "tests/lib/client.h"
-#include "tests/lib/command.h"
-#include "tests/lib/daemon.h"
-#include "tests/lib/nodes.h"
+#include "tests/lib/fake/preload.h"
 #include "tests/lib/port.h"
-#include "tests/lib/preload.h"
-#include "tests/lib/probe.h"
-#include "tests/lib/redis.h"
-#include "tests/lib/sentinels.h"
+#include "tests/lib/real/authority.h"
+#include "tests/lib/real/client.h"
+#include "tests/lib/real/command.h"
+#include "tests/lib/real/daemon.h"
+#include "tests/lib/real/nodes.h"
+#include "tests/lib/real/probe.h"
+#include "tests/lib/real/redis.h"
+#include "tests/lib/real/sentinels.h"
 #include "tests/lib/skip.h"
 
 #include <signal.h>

@@ -6,9 +6,9 @@
  * sentence. test_servers.c tests that locks work the same with TLS.
  */
 
-#include "tests/lib/authority.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/port.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/real/authority.h"
 #include "tests/lib/skip.h"
 
 #include <arpa/inet.h>

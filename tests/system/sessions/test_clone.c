@@ -10,8 +10,8 @@
  *     client ... clone ..... proxy ....../
  */
 
-#include "tests/lib/nodes.h"
-#include "tests/lib/session.h"
+#include "tests/lib/fixtures/session.h"
+#include "tests/lib/real/nodes.h"
 #include "tests/lib/skip.h"
 
 #include <fcntl.h>

@@ -9,7 +9,7 @@
  * ready. The clock stands still, so a release that waited for a deadline would never come.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <errno.h>
 #include <sys/socket.h>

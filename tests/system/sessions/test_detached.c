@@ -5,9 +5,9 @@
  * Tests locks that belong to no connection, but to anyone who has their token.
  */
 
-#include "tests/lib/command.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

@@ -6,8 +6,8 @@
  * it runs out, and which leases a crash leaves behind.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/session.h"
+#include "tests/lib/fixtures/session.h"
+#include "tests/lib/real/command.h"
 
 #include <stdio.h>
 #include <sys/resource.h>

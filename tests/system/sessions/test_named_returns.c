@@ -6,7 +6,7 @@
  * again.
  */
 
-#include "tests/lib/named.h"
+#include "tests/lib/fixtures/named.h"
 
 #include <inttypes.h>
 #include <stdio.h>

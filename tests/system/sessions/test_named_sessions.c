@@ -6,7 +6,7 @@
  * after a connection has broken.
  */
 
-#include "tests/lib/named.h"
+#include "tests/lib/fixtures/named.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/skip.h"
 

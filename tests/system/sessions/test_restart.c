@@ -6,8 +6,8 @@
  * holders and waiting clients go on.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include "proto/rlock.h"
 

@@ -8,8 +8,8 @@
 
 #include "daemon/survive/journal.h"
 #include "daemon/survive/journal_file.h"
+#include "tests/lib/fixtures/session.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/session.h"
 #include "tests/lib/skip.h"
 
 #include <fcntl.h>

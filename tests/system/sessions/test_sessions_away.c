@@ -6,7 +6,7 @@
  * away.
  */
 
-#include "tests/lib/session.h"
+#include "tests/lib/fixtures/session.h"
 
 #include <stdio.h>
 

@@ -6,7 +6,7 @@
  * break, come back and replace the program in between. When all are closed, nothing may be left.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <stdio.h>
 #include <stdlib.h>

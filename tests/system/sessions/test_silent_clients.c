@@ -6,7 +6,7 @@
  * connection, because it is working.
  */
 
-#include "tests/lib/named.h"
+#include "tests/lib/fixtures/named.h"
 #include "tests/lib/skip.h"
 
 #include <errno.h>

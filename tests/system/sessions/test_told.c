@@ -6,7 +6,7 @@
  * when the daemon is restarted or killed.
  */
 
-#include "tests/lib/session.h"
+#include "tests/lib/fixtures/session.h"
 
 #include <stdio.h>
 

@@ -5,8 +5,8 @@
  * Runs tests/slow_redis/run.py for each kind of setup, with a distant and with a busy Redis.
  */
 
-#include "tests/lib/authority.h"
-#include "tests/lib/command.h"
+#include "tests/lib/real/authority.h"
+#include "tests/lib/real/command.h"
 
 #include <check.h>
 #include <stdio.h>

@@ -6,9 +6,9 @@
  * scene.rlockd; the other hosts are more daemons on the same Redis.
  */
 
-#include "tests/lib/command.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>

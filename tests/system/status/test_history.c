@@ -5,8 +5,8 @@
  * Tests the history: the last locks of a host that have ended, and how.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <stdio.h>
 #include <unistd.h>

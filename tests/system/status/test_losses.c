@@ -6,8 +6,8 @@
  * foreign text nor another user's noise can hide them.
  */
 
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/scene.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

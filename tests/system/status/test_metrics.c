@@ -6,10 +6,10 @@
  * blocks nobody.
  */
 
-#include "tests/lib/command.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/port.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <arpa/inet.h>

@@ -7,8 +7,8 @@
  * install, and .ci/run does.
  */
 
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/port.h"
-#include "tests/lib/scene.h"
 #include "tests/lib/skip.h"
 
 #include <fcntl.h>

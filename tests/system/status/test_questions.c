@@ -6,9 +6,9 @@
  * lock, and who waits; and is a job hanging. Three daemons have host names of their own.
  */
 
-#include "tests/lib/command.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
 #include <fnmatch.h>

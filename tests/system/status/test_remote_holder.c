@@ -6,8 +6,8 @@
  * other host is another daemon on the same Redis.
  */
 
-#include "tests/lib/command.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
 
 #include <stdio.h>
 #include <unistd.h>

@@ -6,8 +6,8 @@
  * of other clients. The watchers are on the scene's daemon, and holders on a second one.
  */
 
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/scene.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

@@ -7,7 +7,7 @@
  * scene's daemon.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>

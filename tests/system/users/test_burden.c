@@ -7,8 +7,8 @@
  */
 
 #include "proto/wire/message.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/instrumented.h"
-#include "tests/lib/scene.h"
 
 #include <stdio.h>
 #include <sys/socket.h>

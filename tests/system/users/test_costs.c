@@ -7,8 +7,8 @@
  */
 
 #include "daemon/base/buf.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/scene.h"
 #include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>

@@ -7,7 +7,7 @@
  * it finds all of that input in one turn.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <stdio.h>
 #include <sys/socket.h>

@@ -6,8 +6,8 @@
  * not refuse them: other clients must not notice.
  */
 
-#include "tests/lib/fault_page.h"
-#include "tests/lib/scene.h"
+#include "tests/lib/fake/fault_page.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <arpa/inet.h>
 #include <sys/socket.h>

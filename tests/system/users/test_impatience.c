@@ -6,8 +6,8 @@
  * stops when told to.
  */
 
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/instrumented.h"
-#include "tests/lib/scene.h"
 
 Suite *test_impatience_suite(void);
 

@@ -7,8 +7,8 @@
  */
 
 #include "daemon/base/buf.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/instrumented.h"
-#include "tests/lib/scene.h"
 
 #include <sys/resource.h>
 

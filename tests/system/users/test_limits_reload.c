@@ -6,7 +6,7 @@
  * applies at once, and nobody loses a lock or a connection.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <linux/sockios.h>
 #include <stdio.h>

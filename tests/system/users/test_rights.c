@@ -5,8 +5,8 @@
  * Tests which users may do what, with clients of several users. All tests need root.
  */
 
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/scene.h"
 #include "tests/lib/skip.h"
 
 #include <sys/stat.h>

@@ -5,8 +5,8 @@
  * Tests the rules of [acl], each with clients of real users and groups. All tests need root.
  */
 
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/scene.h"
 #include "tests/lib/skip.h"
 
 #include <stdio.h>

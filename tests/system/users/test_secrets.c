@@ -6,11 +6,11 @@
  * level, nor readable in the traffic to Redis over TLS.
  */
 
-#include "tests/lib/authority.h"
+#include "tests/lib/fake/wiretap.h"
+#include "tests/lib/fixtures/session.h"
 #include "tests/lib/port.h"
-#include "tests/lib/session.h"
+#include "tests/lib/real/authority.h"
 #include "tests/lib/skip.h"
-#include "tests/lib/wiretap.h"
 
 #include <stdio.h>
 #include <sys/stat.h>

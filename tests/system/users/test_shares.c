@@ -6,8 +6,8 @@
  * Tests with several users need root.
  */
 
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
-#include "tests/lib/scene.h"
 #include "tests/lib/skip.h"
 
 #include <errno.h>

@@ -6,7 +6,7 @@
  * served in a moment.
  */
 
-#include "tests/lib/scene.h"
+#include "tests/lib/fixtures/scene.h"
 
 #include <stdio.h>
 #include <sys/socket.h>

@@ -9,7 +9,7 @@
 #include "daemon/core/save/journal_record.h"
 #include "daemon/core/save/key_record.h"
 #include "daemon/core/state/key.h"
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

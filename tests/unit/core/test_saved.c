@@ -20,7 +20,7 @@
 #include "daemon/core/state/key.h"
 #include "daemon/survive/transfer.h"
 #include "daemon/survive/v0_1_state.h"
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 #include <string.h>

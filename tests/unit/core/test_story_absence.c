@@ -10,7 +10,7 @@
 #include "daemon/core/recovery/last_run.h"
 #include "daemon/core/save/snapshot.h"
 #include "daemon/core/state/route.h"
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

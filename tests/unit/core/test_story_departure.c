@@ -3,10 +3,10 @@
 
 /*
  * Tests that the claims of an ended session end in slices, and what other clients see meanwhile.
- * See tests/lib/story.h for how to read a trace.
+ * See tests/lib/fixtures/story.h for how to read a trace.
  */
 
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 #include <stdio.h>

@@ -3,12 +3,12 @@
 
 /*
  * Tests the core when answers of Redis are late, lost or refused, and when the state of a lease is
- * uncertain. See tests/lib/story.h for how to read a trace.
+ * uncertain. See tests/lib/fixtures/story.h for how to read a trace.
  */
 
 #include "daemon/base/stats.h"
 #include "daemon/base/user.h"
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

@@ -3,10 +3,10 @@
 
 /*
  * Tests when an unlock is answered before Redis has confirmed the release (core/turns/linger.h).
- * See tests/lib/story.h for how to read a trace.
+ * See tests/lib/fixtures/story.h for how to read a trace.
  */
 
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

@@ -3,10 +3,10 @@
 
 /*
  * Tests which releases wait for each other on a busy host, and for how long (core/turns/linger.h).
- * See tests/lib/story.h for how to read a trace.
+ * See tests/lib/fixtures/story.h for how to read a trace.
  */
 
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

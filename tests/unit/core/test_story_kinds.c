@@ -3,10 +3,10 @@
 
 /*
  * Tests the core with shared and limited keys, requests for several keys, and keys that stay taken
- * for a while. Time is virtual; see tests/lib/story.h for how to read a trace.
+ * for a while. Time is virtual; see tests/lib/fixtures/story.h for how to read a trace.
  */
 
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

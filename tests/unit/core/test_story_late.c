@@ -3,11 +3,11 @@
 
 /*
  * Tests answers that arrive after later commands of the same lease, for example because they have
- * waited for a replica. See tests/lib/story.h for how to read a trace.
+ * waited for a replica. See tests/lib/fixtures/story.h for how to read a trace.
  */
 
 #include "daemon/core/state/key.h"
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

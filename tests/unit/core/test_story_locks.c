@@ -3,10 +3,10 @@
 
 /*
  * Tests how the core grants locks, passes them on and gives them back. Time is virtual; see
- * tests/lib/story.h for how to read a trace.
+ * tests/lib/fixtures/story.h for how to read a trace.
  */
 
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

@@ -6,7 +6,7 @@
  * is the named one.
  */
 
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 #include <stdio.h>

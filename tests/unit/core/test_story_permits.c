@@ -3,10 +3,10 @@
 
 /*
  * Tests the core with claims that need several permits of a limit at once. Time is virtual; see
- * tests/lib/story.h for how to read a trace.
+ * tests/lib/fixtures/story.h for how to read a trace.
  */
 
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

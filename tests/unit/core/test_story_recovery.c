@@ -3,7 +3,7 @@
 
 /*
  * Tests the core when Redis may have forgotten locks: they are set again, and nothing new is
- * granted before all hosts have done so. See tests/lib/story.h for how to read a trace.
+ * granted before all hosts have done so. See tests/lib/fixtures/story.h for how to read a trace.
  */
 
 #include "daemon/base/buf.h"
@@ -11,7 +11,7 @@
 #include "daemon/core/recovery/host_list.h"
 #include "daemon/core/recovery/last_run.h"
 #include "daemon/core/state/route.h"
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

@@ -3,11 +3,11 @@
 
 /*
  * Tests the core with two masters that share the keys: trouble at one does not affect the keys of
- * the other. See tests/lib/story.h for how to read a trace.
+ * the other. See tests/lib/fixtures/story.h for how to read a trace.
  */
 
 #include "daemon/core/state/route.h"
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

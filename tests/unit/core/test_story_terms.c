@@ -4,10 +4,10 @@
 /*
  * Tests the core with requests on special terms: a single attempt, an error at once if Redis is
  * away, other hosts' lingering leases, and a wait behind a local holder first. See
- * tests/lib/story.h for how to read a trace.
+ * tests/lib/fixtures/story.h for how to read a trace.
  */
 
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

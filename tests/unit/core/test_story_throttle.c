@@ -3,10 +3,11 @@
 
 /*
  * Tests how the core limits the commands under way to Redis: one user asks for very much, and
- * another one must not notice. Time is virtual; see tests/lib/story.h for how to read a trace.
+ * another one must not notice. Time is virtual; see tests/lib/fixtures/story.h for how to read a
+ * trace.
  */
 
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 #include <stdio.h>

@@ -3,11 +3,11 @@
 
 /*
  * Tests both sides of a try for a key that another host has: the host that inquires
- * (core/turns/tries.h) and the host that responds (core/turns/inquiry.h). See tests/lib/story.h for
- * how to read a trace.
+ * (core/turns/tries.h) and the host that responds (core/turns/inquiry.h). See
+ * tests/lib/fixtures/story.h for how to read a trace.
  */
 
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

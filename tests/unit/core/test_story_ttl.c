@@ -6,7 +6,7 @@
  */
 
 #include "daemon/core/state/state.h"
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

@@ -3,10 +3,10 @@
 
 /*
  * Tests how the core shares a key with other hosts: recall, passing on, offers, and leases that
- * linger. Time is virtual; see tests/lib/story.h for how to read a trace.
+ * linger. Time is virtual; see tests/lib/fixtures/story.h for how to read a trace.
  */
 
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

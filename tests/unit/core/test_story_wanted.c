@@ -6,7 +6,7 @@
  * key while nobody did before.
  */
 
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

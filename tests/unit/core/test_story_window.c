@@ -3,13 +3,14 @@
 
 /*
  * Tests the window of daemon/core/recovery/window.h: which leases widen it, and for how long a
- * renewal counts while a replica confirms nothing. See tests/lib/story.h for how to read a trace.
+ * renewal counts while a replica confirms nothing. See tests/lib/fixtures/story.h for how to read a
+ * trace.
  */
 
 #include "daemon/core/broker.h"
 #include "daemon/core/state/key.h"
 #include "daemon/core/state/route.h"
-#include "tests/lib/story.h"
+#include "tests/lib/fixtures/story.h"
 
 #include <check.h>
 

@@ -6,7 +6,7 @@
  * ids, which are equal however they are spelled. test_message_params.c tests each parameter.
  */
 
-#include "tests/lib/draft.h"
+#include "tests/lib/fixtures/draft.h"
 
 #include <check.h>
 #include <stdio.h>

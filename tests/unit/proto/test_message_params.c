@@ -6,7 +6,7 @@
  * and the error's sentence.
  */
 
-#include "tests/lib/draft.h"
+#include "tests/lib/fixtures/draft.h"
 
 #include <check.h>
 #include <stdio.h>

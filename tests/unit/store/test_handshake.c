@@ -9,7 +9,7 @@
 #include "daemon/base/clock.h"
 #include "daemon/redis/connection/handshake.h"
 #include "daemon/redis/connection/resp.h"
-#include "tests/lib/link_stage.h"
+#include "tests/lib/fixtures/link_stage.h"
 
 #include <string.h>
 

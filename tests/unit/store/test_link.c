@@ -7,7 +7,7 @@
  */
 
 #include "daemon/base/clock.h"
-#include "tests/lib/link_stage.h"
+#include "tests/lib/fixtures/link_stage.h"
 #include "tests/lib/skip.h"
 
 #include <poll.h>

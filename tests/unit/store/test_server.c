@@ -7,7 +7,7 @@
 
 #include "daemon/redis/topology/key_names.h"
 #include "daemon/redis/topology/server.h"
-#include "tests/lib/link_stage.h"
+#include "tests/lib/fixtures/link_stage.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -17,7 +17,7 @@
 #include "daemon/redis/connection/password.h"
 #include "daemon/redis/topology/cluster.h"
 #include "tests/lib/await.h"
-#include "tests/lib/fake_redis.h"
+#include "tests/lib/fake/fake_redis.h"
 
 #include <check.h>
 #include <stdio.h>

@@ -11,7 +11,7 @@
 #include "daemon/redis/answer.h"
 #include "daemon/redis/connection/resp.h"
 #include "daemon/redis/roll_call.h"
-#include "tests/lib/store_stage.h"
+#include "tests/lib/fixtures/store_stage.h"
 
 #include <fcntl.h>
 #include <malloc.h>

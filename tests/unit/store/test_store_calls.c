@@ -7,7 +7,7 @@
  */
 
 #include "daemon/redis/script_call.h"
-#include "tests/lib/store_stage.h"
+#include "tests/lib/fixtures/store_stage.h"
 
 #include <stdio.h>
 #include <string.h>

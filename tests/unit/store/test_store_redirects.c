@@ -10,8 +10,8 @@
 #include "daemon/redis/connection/link.h"
 #include "daemon/redis/topology/endpoint.h"
 #include "daemon/redis/topology/slot.h"
-#include "tests/lib/script_reply.h"
-#include "tests/lib/store_stage.h"
+#include "tests/lib/fake/script_reply.h"
+#include "tests/lib/fixtures/store_stage.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -7,7 +7,7 @@
  */
 
 #include "daemon/redis/connection/tls.h"
-#include "tests/lib/authority.h"
+#include "tests/lib/real/authority.h"
 
 #include <check.h>
 #include <openssl/ssl.h>

@@ -8,7 +8,7 @@
 #include "daemon/base/log.h"
 #include "daemon/redis/topology/sentinel.h"
 #include "tests/lib/await.h"
-#include "tests/lib/fake_redis.h"
+#include "tests/lib/fake/fake_redis.h"
 
 #include <check.h>
 #include <stdio.h>

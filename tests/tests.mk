@@ -153,7 +153,7 @@ coverage: ## print the lines and branches that the tests reach
 
 # ------------------------------------------------------------------------------------------- rules
 
-$(BUILD)/runner: $(call obj,tests/runner.c tests/sim/redis_model.c tests/sim/redis_lua.c \
+$(BUILD)/runner: $(call obj,tests/runner.c tests/sim/redis/redis_model.c tests/sim/redis/redis_lua.c \
     $(addprefix proto/cli/,inspect/top_keys.c query/reply.c base/shorten.c base/text.c) \
     $(LIB_SRC) $(SUITE_SRC)) $(INNER_OBJ) \
     $(BUILD)/librlock.a

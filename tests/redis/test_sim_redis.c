@@ -16,7 +16,7 @@
 #include "tests/lib/port.h"
 #include "tests/lib/real/probe.h"
 #include "tests/lib/real/redis.h"
-#include "tests/sim/redis_model.h"
+#include "tests/sim/redis/redis_model.h"
 
 #include <check.h>
 #include <hiredis/hiredis.h>

@@ -8,11 +8,11 @@
 
 #include "tests/sim/outage.h"
 
-#include "tests/sim/client.h"
-#include "tests/sim/clone.h"
-#include "tests/sim/host.h"
-#include "tests/sim/oracle.h"
-#include "tests/sim/sim_server.h"
+#include "tests/sim/hosts/client.h"
+#include "tests/sim/hosts/clone.h"
+#include "tests/sim/hosts/host.h"
+#include "tests/sim/oracle/oracle.h"
+#include "tests/sim/redis/sim_server.h"
 
 #include <inttypes.h>
 

@@ -1,0 +1,435 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Follows each master through a data loss, and decides at the end of the recovery whether the
+ * promise allowed it to end without the daemons that are still absent:
+ *
+ *     data loss ---> first roll call ---> reports ---> a reply says that the recovery has ended
+ *     all daemons    the wait begins      the reporters     an absent daemon is exposed to an
+ *     are absent                          are back          exception, or its leases are protected
+ *
+ * A recovery that ends too early exposes nobody. It is found by the overlap that it causes.
+ */
+
+#include "tests/sim/oracle/oracle_state.h"
+
+#include <string.h>
+
+/* A daemon that reaches its master for this long has made a roll call, and restored its leases. */
+enum { RETURN_MS = ROLL_CALL_EVERY_MS + 2000 };
+/* A daemon changes the slot of its roll calls within this time after a move. */
+enum { SWITCH_MS = 6000 };
+
+int oracle_master_of(const struct oracle *oracle, int key)
+{
+    return oracle->world->server->slots.list[key].owner;
+}
+
+static bool oracle_is_other_server(const struct oracle *oracle, const struct master_note *master)
+{
+    const struct model_identity *identity = redis_model_identity(oracle->world->server->model);
+    return identity->run != master->run || identity->history != master->history;
+}
+
+bool oracle_is_in_doubt(const struct oracle *oracle, int key)
+{
+    const struct master_note *master = &oracle->masters[oracle_master_of(oracle, key)];
+    return master->is_recovering || master->loss != LOSS_NONE ||
+           redis_model_identity(oracle->world->server->model)->run != master->run;
+}
+
+/* --- data losses ------------------------------------------------------------------------------ */
+
+/* Some daemon might restore its lease or rest at a master that no longer has the slot. */
+static void oracle_except_if_moving(struct oracle *oracle, int key)
+{
+    const struct world *world = oracle->world;
+    if (world->plan.n_masters > 1 && sim_slots_is_unsettled(&world->server->slots, key)) {
+        oracle_except(oracle, key, EXCEPTION_MOVING_SLOT);
+    }
+}
+
+/* Whether two daemons might have a lease of the key, because of an exception. */
+static bool oracle_is_doubled(const struct oracle *oracle, int key)
+{
+    for (int i = 0; i < oracle->world->plan.n_hosts; i++) {
+        if (oracle->current[i] != NULL && oracle->current[i]->leases[key].is_displaced) {
+            return true;
+        }
+    }
+    int64_t now_us = oracle->world->now_us;
+    return oracle_has_overlap(oracle, key) || oracle_has_cut_rest(oracle, key) ||
+           now_us < oracle->periods[key][EXCEPTION_FORCED].until_us ||
+           now_us < oracle->periods[key][EXCEPTION_CLOCK_STEP].until_us;
+}
+
+/* Both daemons restore the key, and the later command wins. */
+static void oracle_except_if_doubled(struct oracle *oracle, int key)
+{
+    if (oracle_is_doubled(oracle, key)) {
+        oracle_except(oracle, key, EXCEPTION_SECOND_LOSS);
+        oracle->is_doubled[key] = true;
+    }
+}
+
+static void oracle_note_data_loss(struct oracle *oracle, enum loss loss)
+{
+    const struct plan *plan = &oracle->world->plan;
+    for (int key = 0; key < plan->n_keys; key++) {
+        oracle_except_if_doubled(oracle, key);
+        oracle_except_if_moving(oracle, key);
+        if (oracle->rests[key].is_abandoned) {
+            oracle->rests[key].exception = EXCEPTION_LOST_REST;
+        }
+    }
+    for (size_t i = 0; i < oracle->n_tenures; i++) {
+        if (oracle->tenures[i].host == NULL) {
+            oracle->tenures[i].exception = EXCEPTION_PLAIN_SET;
+        }
+    }
+    for (int i = 0; i < plan->n_masters; i++) {
+        struct master_note *master = &oracle->masters[i];
+        if (master->loss != LOSS_OF_ANYTHING) {
+            master->loss = loss;
+        }
+        master->lost_at_us = oracle->world->now_us;
+        master->is_loss_noticed = master->has_informed_report = false;
+        for (struct daemon_note *daemon = oracle->daemons; daemon != NULL; daemon = daemon->next) {
+            daemon->at[i].is_absent = daemon->at[i].window_ms != 0;
+            daemon->at[i].awaited_ms = 0;
+        }
+    }
+    memset(oracle->ends, 0, sizeof(oracle->ends)); /* a restored lease can end earlier */
+}
+
+void oracle_forgot(struct oracle *oracle)
+{
+    oracle_note_data_loss(oracle, LOSS_OF_ANYTHING);
+}
+
+void oracle_promoted(struct oracle *oracle, bool was_confirming)
+{
+    for (int i = 0; i < oracle->world->plan.n_masters; i++) {
+        struct master_note *master = &oracle->masters[i];
+        master->former_loss = master->loss;
+        master->former_noticed_at_us = master->noticed_at_us;
+    }
+    oracle_note_data_loss(oracle, was_confirming ? LOSS_OF_UNCONFIRMED : LOSS_OF_ANYTHING);
+}
+
+/* Whether a lease of the key might still be missing at its master. */
+static bool oracle_is_unrestored(const struct oracle *oracle, int key)
+{
+    int master = oracle_master_of(oracle, key);
+    for (int i = 0; i < oracle->world->plan.n_hosts; i++) {
+        const struct daemon_note *daemon = oracle->current[i];
+        if (daemon != NULL && daemon->at[master].is_absent && !daemon->host->is_dead) {
+            return true;
+        }
+    }
+    return oracle->masters[master].loss != LOSS_NONE;
+}
+
+void oracle_routed(struct oracle *oracle, int key)
+{
+    if (key < oracle->world->plan.n_keys && oracle_is_unrestored(oracle, key)) {
+        oracle_except_if_moving(oracle, key);
+    }
+}
+
+/* --- absent daemons --------------------------------------------------------------------------- */
+
+static void oracle_note_return(struct oracle *oracle, struct daemon_note *daemon, int master)
+{
+    daemon->at[master].is_absent = false;
+    for (int key = 0; key < oracle->world->plan.n_keys; key++) {
+        struct lease_note *lease = &daemon->leases[key];
+        if (oracle_master_of(oracle, key) == master) {
+            memset(lease->is_exposed_to, 0, sizeof(lease->is_exposed_to));
+            lease->is_displaced = false;
+        }
+    }
+}
+
+void oracle_note_returns(struct oracle *oracle)
+{
+    const struct world *world = oracle->world;
+    int64_t due_since_us = world->now_us - RETURN_MS * 1000;
+    for (int i = 0; i < world->plan.n_hosts; i++) {
+        for (int master = 0; master < world->plan.n_masters; master++) {
+            if (oracle->current[i]->at[master].is_absent &&
+                oracle->masters[master].lost_at_us < due_since_us &&
+                oracle_reaches_since_us(oracle, &world->hosts[i]) < due_since_us) {
+                oracle_note_return(oracle, oracle->current[i], master);
+            }
+        }
+    }
+}
+
+/* The daemon has acquired a new lease of the key, or has granted a lock on its old lease. */
+static void oracle_overtake(struct oracle *oracle, const struct daemon_note *daemon, int key,
+                            bool is_new_lease)
+{
+    for (int i = 0; i < oracle->world->plan.n_hosts; i++) {
+        struct daemon_note *other = oracle->current[i];
+        if (other != NULL && other != daemon && !other->host->is_dead &&
+            oracle_lease_exception(oracle, other, key) != EXCEPTION_NONE &&
+            other->at[oracle_master_of(oracle, key)].is_absent) {
+            struct lease_note *lease = &other->leases[key];
+            lease->is_displaced |= is_new_lease;
+            lease->displaced_at_us = oracle->world->now_us;
+            lease->displaced_by = oracle_lease_exception(oracle, other, key);
+        }
+    }
+}
+
+void oracle_note_acquired(struct oracle *oracle, const struct daemon_note *daemon, int key)
+{
+    oracle_overtake(oracle, daemon, key, /* is_new_lease= */ true);
+}
+
+void oracle_note_granted(struct oracle *oracle, const struct daemon_note *daemon, int key)
+{
+    oracle_overtake(oracle, daemon, key, /* is_new_lease= */ false);
+}
+
+void oracle_note_foreign_value(struct oracle *oracle, int key)
+{
+    for (struct daemon_note *daemon = oracle->daemons; daemon != NULL; daemon = daemon->next) {
+        if (daemon->at[oracle_master_of(oracle, key)].is_absent) {
+            oracle_expose(oracle, daemon, key, EXCEPTION_PLAIN_SET);
+        }
+    }
+}
+
+static void oracle_expose_at(struct oracle *oracle, struct daemon_note *daemon, int master,
+                             enum exception exception)
+{
+    for (int key = 0; key < oracle->world->plan.n_keys; key++) {
+        if (oracle_master_of(oracle, key) == master) {
+            oracle_expose(oracle, daemon, key, exception);
+        }
+    }
+}
+
+/* Whether so much time has passed since that instant, by the fastest clock. */
+static bool oracle_has_passed(const struct oracle *oracle, int64_t since_us, int64_t ms)
+{
+    return oracle->world->now_us - since_us >= ms * 990;
+}
+
+/* While the first slot moves, daemons can make their roll calls in different slots, and then each
+ * slot has a recovery of its own. */
+static bool oracle_may_be_apart(const struct oracle *oracle, int number)
+{
+    int64_t moved_us = sim_slots_roll_call_moved_us(&oracle->world->server->slots, number);
+    return moved_us != 0 && moved_us + SWITCH_MS * 1000 > oracle->masters[number].lost_at_us;
+}
+
+/* The roll call has ended the recovery without this daemon. */
+static void oracle_give_up(struct oracle *oracle, struct daemon_note *daemon,
+                           const struct roll_call_note *roll_call)
+{
+    int number = roll_call->master;
+    const struct master_note *master = &oracle->masters[number];
+    const struct membership *membership = &daemon->at[number];
+    if (oracle_may_be_apart(oracle, number) &&
+        membership->heard_ms[roll_call->caller->host->idx] == 0) {
+        oracle_expose_at(oracle, daemon, number, EXCEPTION_UNKNOWN_HOLDER);
+    }
+
+    /* Nothing excuses a recovery that has not waited for a daemon that it knew. */
+    if (!oracle_has_passed(oracle, master->noticed_at_us, membership->awaited_ms)) {
+        return;
+    }
+
+    /* The daemon was away for its whole window. A replica must have had its long leases. */
+    bool has_waited = oracle_has_passed(oracle, master->noticed_at_us, membership->window_ms);
+    if (has_waited || oracle_has_passed(oracle, membership->called_at_us, membership->window_ms)) {
+        oracle_expose_at(oracle, daemon, number, EXCEPTION_LOST_REST);
+        if (master->loss == LOSS_OF_ANYTHING) {
+            oracle_expose_at(oracle, daemon, number, EXCEPTION_LONG_LEASE);
+        }
+    }
+    if (has_waited) {
+        return;
+    }
+
+    /* Neither the data nor a reporter knew the daemon's entry. */
+    bool has_waited_for_unknown = master->has_informed_report ||
+                                  oracle_has_passed(oracle, master->noticed_at_us, UNKNOWN_WAIT_MS);
+    if (master->loss == LOSS_OF_ANYTHING && has_waited_for_unknown) {
+        oracle_expose_at(oracle, daemon, number, EXCEPTION_UNKNOWN_HOLDER);
+    }
+}
+
+/* --- roll calls ------------------------------------------------------------------------------- */
+
+void oracle_before_call(struct oracle *oracle, int number)
+{
+    struct master_note *master = &oracle->masters[number];
+    if (master->loss != LOSS_NONE && !master->is_loss_noticed) {
+        for (struct daemon_note *daemon = oracle->daemons; daemon != NULL; daemon = daemon->next) {
+            daemon->at[number].awaited_ms = 0;
+        }
+        oracle_await_listed(oracle, number);
+    }
+}
+
+/* Whether the roll call must assume a data loss, because it finds another server. Without INFO,
+ * each connection might lead to another server. */
+static bool oracle_seems_loss(const struct oracle *oracle, const struct roll_call_note *roll_call)
+{
+    return oracle_is_other_server(oracle, &oracle->masters[roll_call->master]) ||
+           (roll_call->is_first && oracle->world->plan.variant == VARIANT_NO_INFO);
+}
+
+/* Whether the roll calls have changed to another slot since the caller's last report, or just
+ * before it. That slot can have another version than the caller, or no history at all. */
+static bool oracle_is_other_slot(const struct oracle *oracle,
+                                 const struct roll_call_note *roll_call)
+{
+    int64_t moved_us =
+        sim_slots_roll_call_moved_us(&oracle->world->server->slots, roll_call->master);
+    int64_t restored_at_us = roll_call->caller->at[roll_call->master].restored_at_us;
+    const struct master_note *master = &oracle->masters[roll_call->master];
+    if (roll_call->version == master->version || moved_us == 0) {
+        return false;
+    }
+    if (moved_us + SWITCH_MS * 1000 > restored_at_us) {
+        return true;
+    }
+    /* A delayed report can be executed in the former slot long after the move. And a daemon that
+     * was away during the move makes its detour when it has returned. */
+    int64_t now_us = oracle->world->now_us;
+    bool has_returned =
+        oracle_reaches_since_us(oracle, roll_call->caller->host) > now_us - SWITCH_MS * 1000;
+    return master->renamed_at_us == now_us && (roll_call->is_first || has_returned);
+}
+
+/* Whether the manual names a reason for a recovery that begins with this roll call. */
+static bool oracle_is_cause(const struct oracle *oracle, const struct roll_call_note *roll_call)
+{
+    const struct master_note *master = &oracle->masters[roll_call->master];
+    if ((master->loss != LOSS_NONE && !master->is_loss_noticed) ||
+        oracle_seems_loss(oracle, roll_call) || oracle_is_other_slot(oracle, roll_call)) {
+        return true;
+    }
+    /* The caller has missed the last recovery, or has attended one in another slot. */
+    const struct membership *membership = &roll_call->caller->at[roll_call->master];
+    bool has_missed =
+        membership->restored_at_us < master->began_at_us ||
+        (membership->restored_version != master->version && roll_call->version != master->version);
+    return !master->is_recovering && !roll_call->is_new && has_missed;
+}
+
+/* The recovery must now wait for the daemons that the reporter has heard of. */
+static void oracle_note_report(struct oracle *oracle, const struct roll_call_note *roll_call)
+{
+    int number = roll_call->master;
+    struct daemon_note *reporter = roll_call->caller;
+    reporter->at[number].restored_at_us = oracle->world->now_us;
+    reporter->at[number].restored_version = roll_call->version;
+    oracle_note_return(oracle, reporter, number);
+    if (oracle->masters[number].loss == LOSS_NONE) {
+        return;
+    }
+    oracle->masters[number].has_informed_report |= reporter->at[number].is_up_to_date;
+    if (!oracle_daemon_is_current(oracle, reporter)) {
+        return;
+    }
+    for (struct daemon_note *daemon = oracle->daemons; daemon != NULL; daemon = daemon->next) {
+        struct membership *membership = &daemon->at[number];
+        membership->awaited_ms =
+            oracle_later(membership->awaited_ms, membership->heard_ms[reporter->host->idx]);
+    }
+}
+
+static void oracle_end_recovery(struct oracle *oracle, const struct roll_call_note *roll_call)
+{
+    int number = roll_call->master;
+    TRACE(oracle->world, "oracle: master %d has recovered from its data loss", number);
+    for (struct daemon_note *daemon = oracle->daemons; daemon != NULL; daemon = daemon->next) {
+        if (daemon->at[number].is_absent) {
+            oracle_give_up(oracle, daemon, roll_call);
+        }
+    }
+    oracle->masters[number].loss = LOSS_NONE;
+}
+
+/* A former master can still end the recovery from an earlier data loss, and then gives up on the
+ * daemons that have been away for their whole window. */
+void oracle_executed_by_former(struct oracle *oracle, const struct sim_call *executed)
+{
+    struct roll_call_note roll_call;
+    if (!oracle_read_roll_call(oracle, executed, &roll_call) || roll_call.is_recovery) {
+        return;
+    }
+    struct master_note *master = &oracle->masters[roll_call.master];
+    enum loss loss = master->former_loss;
+    if (loss == LOSS_NONE) {
+        return;
+    }
+    master->former_loss = LOSS_NONE;
+    for (struct daemon_note *daemon = oracle->daemons; daemon != NULL; daemon = daemon->next) {
+        const struct membership *membership = &daemon->at[roll_call.master];
+        if (membership->is_absent &&
+            oracle_has_passed(oracle, master->former_noticed_at_us, membership->window_ms)) {
+            oracle_expose_at(oracle, daemon, roll_call.master, EXCEPTION_LOST_REST);
+            if (loss == LOSS_OF_ANYTHING) {
+                oracle_expose_at(oracle, daemon, roll_call.master, EXCEPTION_LONG_LEASE);
+            }
+        }
+    }
+}
+
+/* The exception for a key that two daemons restore lasts for one lease after the recovery. */
+static void oracle_follow_doubled(struct oracle *oracle, const struct roll_call_note *roll_call)
+{
+    for (int key = 0; key < oracle->world->plan.n_keys; key++) {
+        if (oracle_master_of(oracle, key) != roll_call->master) {
+            continue;
+        }
+        /* Without a data loss, only a lock that was deleted without notice is restored twice. */
+        bool is_deleted = oracle->world->now_us < oracle->deleted_until_us[key] ||
+                          oracle_has_overlap(oracle, key) || oracle_has_cut_rest(oracle, key);
+        if (oracle_seems_loss(oracle, roll_call) ||
+            (is_deleted && oracle_is_other_slot(oracle, roll_call))) {
+            oracle_except_if_doubled(oracle, key);
+        }
+        if (oracle->is_doubled[key]) {
+            oracle_except(oracle, key, EXCEPTION_SECOND_LOSS);
+            oracle->is_doubled[key] = roll_call->is_recovery;
+        }
+    }
+}
+
+void oracle_follow_recovery(struct oracle *oracle, const struct roll_call_note *roll_call)
+{
+    struct master_note *master = &oracle->masters[roll_call->master];
+    const struct model_identity *identity = redis_model_identity(oracle->world->server->model);
+    int64_t now_us = oracle->world->now_us;
+    oracle_follow_doubled(oracle, roll_call);
+    if (oracle_is_cause(oracle, roll_call)) {
+        master->began_at_us = now_us;
+        master->set_back_us = 0;
+    }
+    if (master->loss != LOSS_NONE && !master->is_loss_noticed) {
+        master->is_loss_noticed = true;
+        master->noticed_at_us = now_us;
+    }
+    master->version = roll_call->version;
+    master->run = identity->run;
+    master->history = identity->history;
+    master->is_recovering = roll_call->is_recovery;
+    if (roll_call->has_restored || roll_call->is_new) {
+        oracle_note_report(oracle, roll_call);
+    }
+    if (master->loss != LOSS_NONE && !roll_call->is_recovery) {
+        oracle_end_recovery(oracle, roll_call);
+    }
+    if (roll_call->is_listed && !roll_call->is_recovery) {
+        roll_call->caller->at[roll_call->master].is_up_to_date = true;
+    }
+}

@@ -13,9 +13,9 @@
 
     <!-- A test's fixture is allowed to be a whole application in one file. -->
     <rule ref="PSR1.Classes.ClassDeclaration">
-        <exclude-pattern>*/tests/php/*</exclude-pattern>
+        <exclude-pattern>*/tests/libraries/php/*</exclude-pattern>
     </rule>
     <rule ref="PSR1.Files.SideEffects">
-        <exclude-pattern>*/tests/php/*</exclude-pattern>
+        <exclude-pattern>*/tests/libraries/php/*</exclude-pattern>
     </rule>
 </ruleset>

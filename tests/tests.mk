@@ -4,7 +4,7 @@
 # Builds and runs the tests. The Makefile includes this file, and README.md describes the tests.
 
 # The commits of the releases, 0.1.0 to 0.3.0. Programs for them must go on working: see
-# check-released. Each has a folder in tests/released/.
+# check-released. Each has a folder in tests/release/released/.
 RELEASED := cb8b0c0 746c12a3 044f5c6e
 
 # How long `make fuzz` runs each fuzzer.
@@ -19,19 +19,19 @@ JOBS   ?=
 LIB_SRC    := $(filter-out tests/lib/preload/%,$(call below,tests/lib,*.c))
 # Suites begin in this order, the long ones first.
 SUITE_SRC  := $(call below,$(addprefix tests/,sim libraries release system redis unit),test_*.c)
-FUZZERS    := $(sort $(patsubst tests/fuzz/fuzz_%.c,%,$(wildcard tests/fuzz/fuzz_*.c)))
+FUZZERS    := $(patsubst tests/stress/fuzz/fuzz_%.c,%,$(call below,tests/stress/fuzz,fuzz_*.c))
 REPLAYS    := $(FUZZERS:%=$(BUILD)/fuzz/replay_%)
 SIM_SRC    := $(filter-out tests/sim/test_%,$(call below,tests/sim,*.c))
 PRELOADS   := $(sort \
     $(patsubst tests/lib/preload/preload_%.c,%,$(wildcard tests/lib/preload/preload_*.c)))
-SOAK_SRC   := $(sort $(wildcard tests/soak/*.c))
-FAILOVERS_SRC := $(sort $(wildcard tests/failovers/*.c)) tests/lib/port.c \
-    $(filter-out tests/soak/soak.c,$(SOAK_SRC))
-CRON_SRC   := tests/cron/cron.c tests/failovers/servers.c \
+SOAK_SRC   := $(sort $(wildcard tests/stress/soak/*.c))
+FAILOVERS_SRC := $(sort $(wildcard tests/stress/failovers/*.c)) tests/lib/port.c \
+    $(filter-out tests/stress/soak/soak.c,$(SOAK_SRC))
+CRON_SRC   := tests/stress/cron/cron.c tests/stress/failovers/servers.c \
     $(addprefix tests/lib/,fork_safe.c match.c other_user.c port.c scratch.c skip.c \
       real/client.c real/command.c real/daemon.c real/probe.c real/redis.c \
       fake/preload.c fake/proxy.c fixtures/scene.c)
-ATTACK_SRC := $(sort $(wildcard tests/attack/*.c))
+ATTACK_SRC := $(sort $(wildcard tests/stress/attack/*.c))
 # The simulator: the core, the store and the scripts, without libuv, hiredis and clocks.
 SIM_OBJ   := $(call obj,$(call below,daemon/core,*.c) $(SIM_SRC) \
     $(filter-out daemon/base/clock.c daemon/base/log.c,$(wildcard daemon/base/*.c)) \
@@ -70,14 +70,14 @@ check-long: deps ## run the checks that are too slow for CI (or ONLY="valgrind f
 
 # RELEASED=COMMIT: only this release.
 check-released: all runner ## test programs for the released versions with this one
-	@failed=0; for commit in $(RELEASED); do tests/released/run.sh $(BUILD) $$commit || failed=1; \
-	  done; exit $$failed
+	@failed=0; for commit in $(RELEASED); do \
+	  tests/release/released/run.sh $(BUILD) $$commit || failed=1; done; exit $$failed
 
 check-service: deb ## test the packages in a booted systemd, from install to purge (root)
-	@tests/service/run.sh $(BUILD)
+	@tests/release/service/run.sh $(BUILD)
 
 check-packages: deb wheel ## install the clients of all languages in a fresh Debian (root)
-	@tests/packages/run.sh $(BUILD)
+	@tests/release/packages/run.sh $(BUILD)
 
 test-programs: runner $(BUILD)/sim $(REPLAYS)
 
@@ -118,9 +118,9 @@ mutants: ## make mistakes in the source on purpose, and check that the simulator
 fuzz: $(FUZZERS:%=$(BUILD)/fuzz/%) ## random input for parsers and core (FUZZ_SECONDS=60, clang)
 	@set -e; for name in $(FUZZERS); do mkdir -p $(BUILD)/fuzz/found/$$name; \
 	  $(BUILD)/fuzz/$$name -max_total_time=$(FUZZ_SECONDS) -max_len=4096 \
-	    $$(test -e tests/fuzz/dict/$$name && echo -dict=tests/fuzz/dict/$$name) \
+	    $$(test -e tests/stress/fuzz/dict/$$name && echo -dict=tests/stress/fuzz/dict/$$name) \
 	    -print_final_stats=1 -verbosity=0 -artifact_prefix=$(BUILD)/fuzz/$$name- \
-	    $(BUILD)/fuzz/found/$$name tests/fuzz/corpus/$$name; done
+	    $(BUILD)/fuzz/found/$$name tests/stress/fuzz/corpus/$$name; done
 
 MINUTES ?= 1
 soak: all $(BUILD)/soak ## kill and stop real processes at random (MINUTES=30, SEED=7)
@@ -138,7 +138,7 @@ cron: all $(BUILD)/cron ## run a cron job on 20 hosts, each time with a fault (N
 
 HOSTS ?= 1000
 crowd: all ## measure how soon very many hosts set their locks again (HOSTS=1000)
-	@tests/failovers/crowd.sh $(BUILD) $(HOSTS)
+	@tests/stress/failovers/crowd.sh $(BUILD) $(HOSTS)
 
 # ROWS="pings connects": only these attacks.
 attack: all $(BUILD)/attack ## check that users of a host cannot harm each other (root)
@@ -153,15 +153,16 @@ coverage: ## print the lines and branches that the tests reach
 
 # ------------------------------------------------------------------------------------------- rules
 
-$(BUILD)/runner: $(call obj,tests/runner.c tests/sim/redis/redis_model.c tests/sim/redis/redis_lua.c \
+$(BUILD)/runner: $(call obj,tests/runner.c \
+    tests/sim/redis/redis_model.c tests/sim/redis/redis_lua.c \
     $(addprefix proto/cli/,inspect/top_keys.c query/reply.c base/shorten.c base/text.c) \
     $(LIB_SRC) $(SUITE_SRC)) $(INNER_OBJ) \
     $(BUILD)/librlock.a
 	$(call say,LINK)
 	$(Q)$(LINK) $(TEST_LIBS) $(PKG_LIBS) -lutil
 
-$(BUILD)/fuzz/replay_%: $(BUILD)/obj/tests/fuzz/fuzz_%.o $(BUILD)/obj/tests/fuzz/replay.o \
-    $(INNER_OBJ)
+$(BUILD)/fuzz/replay_%: $(BUILD)/obj/tests/stress/fuzz/fuzz_%.o \
+    $(BUILD)/obj/tests/stress/fuzz/replay.o $(INNER_OBJ)
 	@mkdir -p $(@D)
 	$(call say,LINK)
 	$(Q)$(LINK) $(PKG_LIBS)
@@ -182,7 +183,7 @@ $(BUILD)/preload/%.so: tests/lib/preload/preload_%.c $(wildcard tests/lib/fake/*
 FUZZED_SRC = $(filter-out daemon/main.c,$(DAEMON_SRC))
 $(BUILD)/fuzz/client: private FUZZED_SRC = $(CLIENT_SRC)
 $(BUILD)/fuzz/client: $(PIC_OBJ)
-$(BUILD)/fuzz/%: tests/fuzz/fuzz_%.c $(INNER_OBJ)
+$(BUILD)/fuzz/%: tests/stress/fuzz/fuzz_%.c $(INNER_OBJ)
 	@mkdir -p $(@D)
 	$(call say,FUZZ)
 	$(Q)clang $(ALL_CPPFLAGS) $(PKG_CFLAGS) -std=gnu11 -g -O1 $(WARNINGS) \

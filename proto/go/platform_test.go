@@ -50,7 +50,7 @@ func parsePackage(t *testing.T, system *build.Context, positions *token.FileSet,
 }
 
 // A build for another system first compiles the standard library, which is slow. A type check needs
-// only its declarations. tests/packages/install_go.sh does the real builds.
+// only its declarations. tests/release/packages/install_go.sh does the real builds.
 func TestTypesOnOtherSystems(t *testing.T) {
 	build.Default.CgoEnabled = false // or the importer runs the C compiler
 	positions := token.NewFileSet()

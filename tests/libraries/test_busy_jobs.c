@@ -34,13 +34,14 @@ static const struct busy_language {
 } busy_languages[] = {
     {"cc",
      "export PKG_CONFIG_PATH=$BUILD;"
-     "cc -o $PROGRAM tests/programs/case_client.c $(pkg-config --cflags --libs rlock jansson)",
+     "cc -o $PROGRAM tests/libraries/programs/case_client.c "
+     "$(pkg-config --cflags --libs rlock jansson)",
      "LD_LIBRARY_PATH=$BUILD exec $PROGRAM", BUSY_READING},
-    {"python3", NULL, "exec python3 -B tests/python/case_client.py", BUSY_STOPPED},
-    {"node", NULL, "exec node tests/node/busy_job.mjs", BUSY_READING},
-    {"go", "cd tests/go; GOCACHE=$BUILD/go go build -o $PROGRAM case_client.go", "exec $PROGRAM",
-     BUSY_STOPPED},
-    {"php", NULL, "exec php -n tests/php/case_client.php", BUSY_READING},
+    {"python3", NULL, "exec python3 -B tests/libraries/python/case_client.py", BUSY_STOPPED},
+    {"node", NULL, "exec node tests/libraries/node/busy_job.mjs", BUSY_READING},
+    {"go", "cd tests/libraries/go; GOCACHE=$BUILD/go go build -o $PROGRAM case_client.go",
+     "exec $PROGRAM", BUSY_STOPPED},
+    {"php", NULL, "exec php -n tests/libraries/php/case_client.php", BUSY_READING},
 };
 
 static struct command *busy_start_script(const char *script)

@@ -19,22 +19,23 @@ Suite *test_cases_suite(void);
 
 #define CASES_PATH "proto/cases.txt"
 
-#define CASES_IN_C                                                                             \
-    "export PKG_CONFIG_PATH=$BUILD LD_LIBRARY_PATH=$BUILD;"                                    \
-    "cc -o $PROGRAM tests/programs/case_client.c $(pkg-config --cflags --libs rlock jansson);" \
+#define CASES_IN_C                                           \
+    "export PKG_CONFIG_PATH=$BUILD LD_LIBRARY_PATH=$BUILD;"  \
+    "cc -o $PROGRAM tests/libraries/programs/case_client.c " \
+    "$(pkg-config --cflags --libs rlock jansson);"           \
     "exec $PROGRAM"
 #define CASES_IN_GO \
-    "cd tests/go; GOCACHE=$BUILD/go go build -o $PROGRAM case_client.go; exec $PROGRAM"
+    "cd tests/libraries/go; GOCACHE=$BUILD/go go build -o $PROGRAM case_client.go; exec $PROGRAM"
 
 static const struct {
     const char *program, *script;
 } cases_clients[] = {
     {"cc", CASES_IN_C},
-    {"python3", "exec python3 -B tests/python/case_client.py"},
-    {"python3", "exec ${RLOCK_CASES:-python3 -B tests/programs/bare_case_client.py}"},
-    {"node", "exec node tests/node/case_client.mjs"},
+    {"python3", "exec python3 -B tests/libraries/python/case_client.py"},
+    {"python3", "exec ${RLOCK_CASES:-python3 -B tests/libraries/programs/bare_case_client.py}"},
+    {"node", "exec node tests/libraries/node/case_client.mjs"},
     {"go", CASES_IN_GO},
-    {"php", "exec php -n tests/php/case_client.php"},
+    {"php", "exec php -n tests/libraries/php/case_client.php"},
 };
 
 static const char *cases_where; /* the line of the file, for failures */

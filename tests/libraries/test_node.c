@@ -12,10 +12,10 @@
 Suite *test_node_suite(void);
 
 static const char *const node_tests[] = {
-    "tests/node/test_rlock.mjs",  "tests/node/test_outages.mjs",
-    "tests/node/test_pauses.mjs", "tests/node/test_load.mjs",
-    "tests/node/test_clocks.mjs", "tests/node/test_package.mjs",
-    "tests/node/test_double.mjs", "tests/node/test_double_and_daemon.mjs",
+    "tests/libraries/node/test_rlock.mjs",  "tests/libraries/node/test_outages.mjs",
+    "tests/libraries/node/test_pauses.mjs", "tests/libraries/node/test_load.mjs",
+    "tests/libraries/node/test_clocks.mjs", "tests/libraries/node/test_package.mjs",
+    "tests/libraries/node/test_double.mjs", "tests/libraries/node/test_double_and_daemon.mjs",
 };
 
 START_TEST(test_node)
@@ -28,7 +28,7 @@ END_TEST
 START_TEST(test_virtual_time)
 {
     skip_unless_program("node");
-    guest_run((const char *[]){"node", "tests/node/test_virtual_time.mjs", NULL});
+    guest_run((const char *[]){"node", "tests/libraries/node/test_virtual_time.mjs", NULL});
 }
 END_TEST
 
@@ -42,8 +42,8 @@ static void open_with_lasting_clock(void)
 START_TEST(test_restarts)
 {
     skip_unless_program("node");
-    guest_run(
-        (const char *[]){"env", "-u", "LD_PRELOAD", "node", "tests/node/test_restarts.mjs", NULL});
+    guest_run((const char *[]){"env", "-u", "LD_PRELOAD", "node",
+                               "tests/libraries/node/test_restarts.mjs", NULL});
 }
 END_TEST
 

@@ -14,7 +14,7 @@ Suite *test_node_arguments_suite(void);
 START_TEST(test_node_arguments)
 {
     skip_unless_program("node");
-    guest_run((const char *[]){"node", "tests/node/test_arguments.mjs", NULL});
+    guest_run((const char *[]){"node", "tests/libraries/node/test_arguments.mjs", NULL});
 }
 END_TEST
 

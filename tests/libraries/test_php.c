@@ -25,7 +25,7 @@ Suite *test_php_suite(void)
     Suite *suite = suite_create("php");
     TCase *tcase = tcase_create("php");
     /* Without a match, the pattern itself is run, and fails. */
-    (void)glob("tests/php/*Test.php", GLOB_NOCHECK, NULL, &php_tests);
+    (void)glob("tests/libraries/php/*Test.php", GLOB_NOCHECK, NULL, &php_tests);
     tcase_add_loop_test(tcase, test_php, 0, (int)php_tests.gl_pathc);
     suite_add_tcase(suite, tcase);
     return suite;

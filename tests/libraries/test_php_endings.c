@@ -13,7 +13,7 @@ Suite *test_php_endings_suite(void);
 
 START_TEST(test_endings)
 {
-    phpunit_run("tests/php/endings/EndingsTest.php");
+    phpunit_run("tests/libraries/php/endings/EndingsTest.php");
 }
 END_TEST
 

@@ -2,7 +2,7 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Runs the tests of the Python module: each file of tests/python/ is a program of tests.
+ * Runs the tests of the Python module: each file of tests/libraries/python/ is a program of tests.
  */
 
 #include "tests/lib/fixtures/scene.h"
@@ -32,7 +32,7 @@ END_TEST
 
 START_TEST(test_virtual_time)
 {
-    python_run("tests/python/virtual_time.py");
+    python_run("tests/libraries/python/virtual_time.py");
 }
 END_TEST
 
@@ -51,8 +51,8 @@ static const char *python_with(const char *statement, const char *packages)
 
 /* With redis-py, rlock.compat has other error classes. */
 static const char *const redis_py_tests[] = {
-    "tests/python/test_compat.py",
-    "tests/python/test_errors.py",
+    "tests/libraries/python/test_compat.py",
+    "tests/libraries/python/test_errors.py",
 };
 
 START_TEST(test_with_redis_py)
@@ -65,7 +65,8 @@ END_TEST
 START_TEST(test_with_greenlets)
 {
     const char *python = python_with("import gevent, eventlet", "python3-gevent python3-eventlet");
-    guest_run((const char *[]){python, PYTHON_OPTIONS, "tests/python/greenlets.py", NULL});
+    guest_run(
+        (const char *[]){python, PYTHON_OPTIONS, "tests/libraries/python/greenlets.py", NULL});
 }
 END_TEST
 
@@ -74,7 +75,7 @@ Suite *test_python_suite(void)
     Suite *suite = suite_create("python");
     TCase *tcase = scene_case(suite, "python", scene_open_default);
     /* Without a match, the pattern itself is run, and fails. */
-    (void)glob("tests/python/test_*.py", GLOB_NOCHECK, NULL, &python_tests);
+    (void)glob("tests/libraries/python/test_*.py", GLOB_NOCHECK, NULL, &python_tests);
     tcase_add_loop_test(tcase, test_python, 0, (int)python_tests.gl_pathc);
     tcase = scene_case(suite, "redis_py", scene_open_default);
     tcase_add_loop_test(tcase, test_with_redis_py, 0,

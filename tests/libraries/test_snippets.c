@@ -116,9 +116,9 @@ static void snippet_expect_both_ends(const char *script)
     "mkdir -p $PROGRAM/node_modules; ln -sfn $PWD/proto/node $PROGRAM/node_modules/rlock;" \
     "cp " SNIPPETS "mjs $PROGRAM; exec node $PROGRAM/client.mjs k"
 
-/* tests/go/ says where the module is. */
-#define SNIPPET_IN_GO                                          \
-    "export GOCACHE=$(realpath $RLOCK_BUILD)/go; cd tests/go;" \
+/* tests/libraries/go/ says where the module is. */
+#define SNIPPET_IN_GO                                                    \
+    "export GOCACHE=$(realpath $RLOCK_BUILD)/go; cd tests/libraries/go;" \
     "go build -o $PROGRAM " SNIPPETS "go; exec $PROGRAM k"
 
 /* The include path has the package under the name that `make install` gives it. */
@@ -228,7 +228,7 @@ END_TEST
 START_TEST(test_no_memory)
 {
     snippet_use_build();
-    snippet_shell("cc -o $PROGRAM tests/programs/client_no_memory.c "
+    snippet_shell("cc -o $PROGRAM tests/libraries/programs/client_no_memory.c "
                   "$(pkg-config --cflags rlock) $RLOCK_BUILD/librlock.a -ljansson");
     snippet_shell("$PROGRAM");
     AWAIT(scene_stat("leases_held") == 0 && !probe_has(scene.probe, "k") &&
@@ -243,7 +243,7 @@ START_TEST(test_path_in_a_setuid_program)
     const char *run[] = {getenv("PROGRAM"), NULL};
     skip_unless_root();
     snippet_use_build();
-    snippet_shell("cc -o $PROGRAM tests/programs/client_socket_path.c "
+    snippet_shell("cc -o $PROGRAM tests/libraries/programs/client_socket_path.c "
                   "$(pkg-config --cflags rlock) $RLOCK_BUILD/librlock.a -ljansson");
     struct command *command = command_start(run);
     ck_assert_str_eq(command_line(command), scene.rlockd->socket_path);
@@ -262,7 +262,7 @@ START_TEST(test_in_cxx)
     skip_unless_program("g++");
     snippet_use_build();
     snippet_shell("g++ -std=c++11 -Wall -Wextra -Wshadow -pedantic -Werror -o $PROGRAM "
-                  "tests/programs/client_cxx.cc "
+                  "tests/libraries/programs/client_cxx.cc "
                   "$(pkg-config --cflags --libs rlock)");
     snippet_expect_done("exec $PROGRAM k");
 }

@@ -137,10 +137,10 @@ LIBRARIES = [
         "rlock_options",
         r"^    {{\.(\w+) = ",
     ),
-    (python_arguments, "tests/python/test_*arguments.py", "Lock", r'^    \({"(\w+)": '),
-    (node_arguments, "tests/node/test_arguments.mjs", "LockOptions", r"^  \[{ (\w+): "),
+    (python_arguments, "tests/libraries/python/test_*arguments.py", "Lock", r'^    \({"(\w+)": '),
+    (node_arguments, "tests/libraries/node/test_arguments.mjs", "LockOptions", r"^  \[{ (\w+): "),
     (go_arguments, "proto/go/arguments_test.go", "Options", r"^\t{rlock\.Options{(\w+): "),
-    (php_arguments, "tests/php/ArgumentsTest.php", "", None),  # has no table of options
+    (php_arguments, "tests/libraries/php/ArgumentsTest.php", "", None),  # has no table of options
 ]
 
 

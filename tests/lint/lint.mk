@@ -35,11 +35,11 @@ lint: all man ## check the structure, the documents, and all code with its linte
 	@tests/lint/style.sh $(ALL_C)
 	shellcheck $(SCRIPTS)
 	mandoc -T lint -W warning $(MAN_PAGES:%=$(BUILD)/man/%)
-	black --quiet --check --line-length 100 proto/python tests/python
+	black --quiet --check --line-length 100 proto/python tests/libraries/python
 	mypy --strict --cache-dir /dev/null proto/python/rlock
-	tests/node/check_types.sh $(BUILD)
+	tests/libraries/node/check_types.sh $(BUILD)
 	! gofmt -l proto tests | grep .
-	cd tests/go && GOCACHE=$(abspath $(BUILD))/go go vet . rlock
+	cd tests/libraries/go && GOCACHE=$(abspath $(BUILD))/go go vet . rlock
 	@tests/lint/new_files_test.sh
 	@+$(MAKE) --no-print-directory lint-new FILES=
 	printf '%s\n' $(filter %.c,$(filter-out tests/%,$(ALL_C))) | grep -xFf tests/lint/old_files.txt | \
@@ -49,4 +49,4 @@ format: ## format all C files
 	@tests/lint/style.sh --fix $(ALL_C)
 
 node-module: ## regenerate the files of proto/node that are made from rlock.mjs and rlock.d.mts
-	@node tests/node/generate.mjs
+	@node tests/libraries/node/generate.mjs

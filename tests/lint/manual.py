@@ -124,11 +124,11 @@ def check_c_library():
 
 
 def check_examples(page, must_all_be_named):
-    tested = find(r"^[^#\n]*\bexample ([\w-]+)", "tests/service/checks.sh")
-    tested += find(r"/examples/([\w-]+)\"", "tests/packages/image.sh")
+    tested = find(r"^[^#\n]*\bexample ([\w-]+)", "tests/release/service/checks.sh")
+    tested += find(r"/examples/([\w-]+)\"", "tests/release/packages/image.sh")
     for test in Path("tests").rglob("test_*.py"):
         tested += find(r'^[^#\n]*\bexample\("([\w-]+)', test)
-    for test in Path("tests/php").rglob("*.php"):
+    for test in Path("tests/libraries/php").rglob("*.php"):
         tested += find(r"::example\('([\w-]+)", test)
     for name in find(r"^<!-- example: (\S+) -->$", page):
         if name not in tested:
@@ -140,7 +140,7 @@ def check_examples(page, must_all_be_named):
         is_drawing = block[0].startswith("```text")
         if not is_drawing and not lines_before[-1].startswith("<!-- example: "):
             line = len(lines_before) + 1
-            yield f"{page}:{line}: this block has no name; see tests/manual/examples.py"
+            yield f"{page}:{line}: this block has no name; see tests/release/manual/examples.py"
 
 
 def check_no_prefix():

@@ -37,8 +37,8 @@ untyped=("    public \$a;" '' "    public function f(\$b)" '    {' '    }')
 without_braces=('int f(int a)' '{' '    if (a)' '        return 1;' '    return 0;' '}')
 
 write tests/runner.c "${without_braces[@]}"
-write tests/python/stage.py 'import os'
-write tests/node/stage.mjs 'unknown();'
+write tests/libraries/python/stage.py 'import os'
+write tests/libraries/node/stage.mjs 'unknown();'
 write build/gen/made.c "${without_braces[@]}"
 write tests/new/untyped.py 'def f(a):' '    return a'
 write tests/new/modern.mjs 'export class A {' '  #a() {}' '  #b() {}' '}' 'await globalThis?.a;'

@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Runs the tests of the manual. Each test file in tests/manual is a program that starts its own
- * servers.
+ * Runs the tests of the manual. Each test file in tests/release/manual is a program that starts its
+ * own servers.
  */
 
 #include "tests/lib/real/command.h"
@@ -46,7 +46,7 @@ Suite *test_manual_suite(void)
     Suite *suite = suite_create("manual");
     TCase *tcase = tcase_create("manual");
     /* Without a match, the pattern itself is run, and fails. */
-    (void)glob("tests/manual/test_*.py", GLOB_NOCHECK, NULL, &manual_tests);
+    (void)glob("tests/release/manual/test_*.py", GLOB_NOCHECK, NULL, &manual_tests);
     tcase_add_loop_test(tcase, test_manual, 0, (int)manual_tests.gl_pathc);
     suite_add_tcase(suite, tcase);
     return suite;

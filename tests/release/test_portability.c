@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* SPDX-FileCopyrightText: The rlockd authors */
 
-/* Runs the quick checks of tests/portability/, which need no other system than this one. */
+/* Runs the quick checks of tests/release/portability/, which need no other system than this one. */
 
 #include "tests/lib/await.h"
 #include "tests/lib/real/command.h"
@@ -35,7 +35,7 @@ END_TEST
 
 START_TEST(test_no_function_is_newer_than_glibc_2_28)
 {
-    portability_check("tests/portability/glibc_symbols.sh \"$RLOCK_BUILD\"");
+    portability_check("tests/release/portability/glibc_symbols.sh \"$RLOCK_BUILD\"");
 }
 END_TEST
 

@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Replays the fuzzers' corpora (tests/fuzz/corpus): inputs that once reached new code, and inputs
- * that once found a bug.
+ * Replays the fuzzers' corpora (tests/stress/fuzz/corpus): inputs that once reached new code, and
+ * inputs that once found a bug.
  */
 
 #include "tests/lib/scratch.h"
@@ -27,7 +27,7 @@ START_TEST(the_corpus_passes)
     glob_t inputs = {0};
     snprintf(program, sizeof(program), "%s/fuzz/replay_%s", build != NULL ? build : "build",
              fuzzers[_i]);
-    snprintf(pattern, sizeof(pattern), "tests/fuzz/corpus/%s/*", fuzzers[_i]);
+    snprintf(pattern, sizeof(pattern), "tests/stress/fuzz/corpus/%s/*", fuzzers[_i]);
     ck_assert_int_eq(glob(pattern, 0, NULL, &inputs), 0);
     ck_assert_uint_gt(inputs.gl_pathc, 10);
     char **argv = calloc(inputs.gl_pathc + 2, sizeof(*argv));

@@ -4,7 +4,7 @@
 /*
  * Virtual time for a server with an epoll loop, loaded with LD_PRELOAD. All clocks stand still
  * until the test moves them, so no timeout depends on the speed of the machine.
- * tests/longlife/clock.py is the other end.
+ * tests/stress/longlife/clock.py is the other end.
  *
  * RLOCK_TEST_TIME names a file with the time: CLOCK_REALTIME and CLOCK_BOOTTIME in milliseconds.
  *

@@ -51,7 +51,7 @@ void phpunit_run(const char *path)
                           "--stop-on-failure",
                           phpunit_skip_option(),
                           "--bootstrap",
-                          "tests/php/bootstrap.php",
+                          "tests/libraries/php/bootstrap.php",
                           path,
                           NULL};
     skip_unless_program("phpunit");

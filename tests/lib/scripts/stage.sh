@@ -2,9 +2,9 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 #
-# Sourced by the scripts in tests/released, which need several daemons and restart Redis. Starts
-# servers on Unix sockets in the current directory. They end with this shell: first the daemons in
-# $rlockd_pid, and then Redis, so that the daemons can release their locks.
+# Sourced by the scripts in tests/release/released, which need several daemons and restart Redis.
+# Starts servers on Unix sockets in the current directory. They end with this shell: first the
+# daemons in $rlockd_pid, and then Redis, so that the daemons can release their locks.
 
 redis_pid='' rlockd_pid=''
 

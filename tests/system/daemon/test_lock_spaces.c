@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests the warning about daemons that have another prefix or database. tests/released/upgrade.sh
- * tests it with the daemons of the releases.
+ * Tests the warning about daemons that have another prefix or database.
+ * tests/release/released/upgrade.sh tests it with the daemons of the releases.
  */
 
 #include "tests/lib/fixtures/scene.h"

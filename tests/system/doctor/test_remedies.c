@@ -3,7 +3,7 @@
 
 /*
  * Runs the commands that `rlock doctor` advises, and checks that each cures its finding and harms
- * no other user of Redis. tests/service/checks.sh runs those that need systemd.
+ * no other user of Redis. tests/release/service/checks.sh runs those that need systemd.
  *
  * A comment "Runs NAME()" tells tests/lint/remedies.sh that a command has a test.
  */

@@ -3,8 +3,8 @@
 
 /*
  * Runs rlockd with real programs that others wrote: application servers, and commands under `rlock
- * run`. Each row of the tables in tests/servers is a test case of the same name, with a Redis and
- * two daemons.
+ * run`. Each row of the tables in tests/system/real_programs is a test case of the same name, with
+ * a Redis and two daemons.
  */
 
 #include "tests/lib/fixtures/scene.h"
@@ -37,7 +37,7 @@ END_TEST
 
 START_TEST(test_missing_table)
 {
-    ck_abort_msg("cannot read a table in tests/servers");
+    ck_abort_msg("cannot read a table in tests/system/real_programs");
 }
 END_TEST
 
@@ -64,7 +64,9 @@ static void add_table(Suite *suite, const char *path, const char *script)
 Suite *test_real_programs_suite(void)
 {
     Suite *suite = suite_create("real_programs");
-    add_table(suite, "tests/servers/programs.ini", "tests/servers/run.py");
-    add_table(suite, "tests/servers/commands.ini", "tests/servers/commands.py");
+    add_table(suite, "tests/system/real_programs/programs.ini",
+              "tests/system/real_programs/run.py");
+    add_table(suite, "tests/system/real_programs/commands.ini",
+              "tests/system/real_programs/commands.py");
     return suite;
 }

@@ -7,7 +7,7 @@
  *
  * A step that begins with ">" is typed, and one with "<" is expected on the screen. "=N" waits for
  * the shell's prompt and expects that status. The small programs that the rows use are in
- * tests/programs/terminal/.
+ * tests/system/rlock/terminal/.
  */
 
 #include "tests/lib/fake/still.h"
@@ -213,7 +213,7 @@ enum job_wrapper { JOB_FLOCK, JOB_RLOCK, JOB_N_WRAPPERS };
 static struct command *job_shell(enum job_wrapper wrapper)
 {
     char programs[PATH_MAX], path[3 * PATH_MAX];
-    ck_assert_ptr_nonnull(realpath("tests/programs/terminal", programs));
+    ck_assert_ptr_nonnull(realpath("tests/system/rlock/terminal", programs));
     snprintf(path, sizeof(path), "%s:%s", programs, getenv("PATH"));
     setenv("PATH", path, 1);
     setenv("L", wrapper == JOB_FLOCK ? "flock k" : "rlock run k", 1);

@@ -3,7 +3,7 @@
 
 /*
  * Tests that the runner's exit status and summary say what has happened, with the suites of
- * programs/runner_outcomes.c.
+ * system/runner/runner_outcomes.c.
  */
 
 #include "tests/lib/real/command.h"
@@ -18,7 +18,7 @@ Suite *test_runner_suite(void);
 /* Builds a runner in the directory $1, and runs the command $2 there. */
 static const char runner_script[] =
     "unset CK_RUN_CASE CK_RUN_SUITE RLOCK_TEST_REQUIRE_PACKAGES; ulimit -c 0;"
-    "outcomes=tests/programs/runner_outcomes.c; mkdir \"$1/gen\";"
+    "outcomes=tests/system/runner/runner_outcomes.c; mkdir \"$1/gen\";"
     "sed -n 's|^OUTCOME(\\([a-z_]*\\),.*|SUITE(of_\\1/inner, \\1)|p' $outcomes"
     "    >\"$1/gen/suites.h\";"
     "gcc -D_GNU_SOURCE -I. -I\"$1\" -o \"$1/runner\" tests/runner.c $outcomes"

@@ -2,7 +2,7 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Runs tests/slow_redis/run.py for each kind of setup, with a distant and with a busy Redis.
+ * Runs tests/system/slow_redis/run.py for each kind of setup, with a distant and with a busy Redis.
  */
 
 #include "tests/lib/real/authority.h"
@@ -24,9 +24,10 @@ static void slow_redis_run(const char *setup, const char *slowness)
     struct authority *authority = authority_new();
     struct certificate certificate;
     authority_issue(authority, "IP:127.0.0.1", 24 * 3600, &certificate);
-    struct command *command = command_start((const char *[]){
-        "env", "PYTHONPATH=tests/longlife", "python3", "-B", "tests/slow_redis/run.py", setup,
-        slowness, certificate.cert_path, certificate.key_path, authority_path(authority), NULL});
+    struct command *command = command_start(
+        (const char *[]){"env", "PYTHONPATH=tests/stress/longlife", "python3", "-B",
+                         "tests/system/slow_redis/run.py", setup, slowness, certificate.cert_path,
+                         certificate.key_path, authority_path(authority), NULL});
     command->silence_ms_max = SLOW_REDIS_LIMIT_S * 1000;
     command_expect_end(command);
     if (command->said != NULL) {

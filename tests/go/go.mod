@@ -1,7 +1,0 @@
-module case_client
-
-go 1.19
-
-require rlock v0.4.0
-
-replace rlock => ../../proto/go

@@ -1,0 +1,7 @@
+module case_client
+
+go 1.19
+
+require rlock v0.4.0
+
+replace rlock => ../../../proto/go

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+// usage: node job.js double|daemon
+//
+// Tests a locked function in TypeScript. See tests/release/packages/install_node.sh.
+
+import { strict as assert } from "node:assert";
+import { Lock, RlockError, withLock } from "rlock";
+import { Controller, enable } from "rlock/testing";
+
+function job<T>(work: (lock: Lock) => T): Promise<T> {
+  return withLock("job", { waitMs: 0 }, work);
+}
+
+const isHeld = (error: unknown) => error instanceof RlockError && error.code === "held";
+
+async function main(double: Controller | undefined) {
+  const first: number = await job((lock) => lock.fence);
+  assert.ok((await job((lock) => lock.fence)) > first);
+  await job(() => assert.rejects(job(() => {}), isHeld));
+  if (double) {
+    double.makeBusy("job");
+    await assert.rejects(job(() => {}), isHeld);
+    // @ts-expect-error The types are not `any`.
+    assert.throws(() => double.makeBusy(1));
+  }
+  console.log("passed");
+}
+
+main(process.argv[2] === "double" ? enable() : undefined);

@@ -1,0 +1,340 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+// Runs the same tests against the test double and the real daemon, so that they cannot drift apart.
+
+import assert from "node:assert/strict";
+import { renameSync } from "node:fs";
+import { test } from "node:test";
+
+import { Client, RlockError, call, lock, tryLock, withLock } from "../../../proto/node/rlock.mjs";
+import { enable } from "../../../proto/node/testing.mjs";
+import { LONG_MS, aborted, isQuiet, makeDice, range, redis, waitUntil } from "./stage.mjs";
+
+const REDIS_SOCKET = process.env.REDIS_SOCKET;
+
+/** Keeps the daemon from connecting to Redis, or lets it connect again. */
+function moveRedisSocket(path) {
+  renameSync(process.env.REDIS_SOCKET, path);
+  process.env.REDIS_SOCKET = path;
+}
+
+const reachesRedis = () => call("inspect", { key: "unused" }).then(Boolean, () => false);
+
+const otherProgram = new Client();
+
+// The controller, by real means.
+const daemon = {
+  makeBusy: (key) => otherProgram.call("lock", { key }),
+  async makeFree(key) {
+    await otherProgram.close();
+    await redis("DEL", key);
+  },
+  async lose(key) {
+    const { holders } = await call("inspect", { key, limit: 10 });
+    await otherProgram.call("force_unlock", { key, now: true });
+    for (const { fence } of holders) {
+      await waitUntil(() => call("refresh", { key, fence }).then(() => false, Boolean));
+    }
+  },
+  async makeUnavailable() {
+    moveRedisSocket(`${REDIS_SOCKET}~`);
+    await redis("CLIENT", "KILL", "TYPE", "normal");
+    await waitUntil(async () => !(await reachesRedis()));
+  },
+  async makeAvailable() {
+    moveRedisSocket(REDIS_SOCKET);
+    await waitUntil(reachesRedis);
+  },
+};
+
+let keyCount = 0;
+
+/** The body gets the controller, and three unused keys in the order of their bytes. */
+function testBoth(name, body) {
+  const newKeys = () => ["a", "b", "c"].map((letter) => `${letter}${keyCount++}`);
+  test(`${name}: the double`, { timeout: LONG_MS }, async (t) => {
+    const double = enable();
+    t.after(() => double.disable());
+    await body(double, ...newKeys());
+  });
+  test(`${name}: the daemon`, { timeout: LONG_MS }, async () => {
+    await body(daemon, ...newKeys());
+    await waitUntil(isQuiet);
+  });
+}
+
+async function isFree(key, options) {
+  const held = await tryLock(key, options);
+  await held?.release();
+  return held !== null;
+}
+
+testBoth("an exclusive lock excludes all clients", async (_, key) => {
+  const other = new Client();
+  const held = await lock(key, { note: "mine" });
+  assert(held.valid() && !held.isAtRisk && !held.signal.aborted);
+  assert.deepEqual(held.fences, { [key]: held.fence });
+  assert.equal(await other.tryLock(key), null);
+  assert(!(await isFree(key, { shared: true })) && !(await isFree(key, { limit: 2 })));
+  await held.refresh({ note: "still mine", ttlMs: 20_000 });
+  for (const [waitMs, code] of [[0, "held"], [5, "timeout"]]) {
+    const error = await other.lock(key, { waitMs }).catch((error) => error);
+    assert(error instanceof RlockError);
+    const { fence, note, pid } = error.data.holder;
+    assert.deepEqual([error.code, error.data.key], [code, key]);
+    assert.deepEqual([fence, note, pid], [held.fence, "still mine", process.pid]);
+  }
+  await held.release();
+  await held.release();
+  assert(!held.valid() && !held.signal.aborted);
+  await assert.rejects(held.refresh(), { code: "not_held" });
+  assert(await other.withLock(key, (next) => next.fence > held.fence));
+  await other.close();
+});
+
+testBoth("waiting calls are served in order, with growing fencing tokens", async (_, key) => {
+  const grants = [];
+  const visit = (i) => withLock(key, ({ fence }) => grants.push({ i, fence }));
+  await Promise.all(range(10).map(visit));
+  assert.deepEqual(grants.map(({ i }) => i), range(10));
+  assert(grants.slice(1).every(({ fence }, i) => fence > grants[i].fence));
+});
+
+testBoth("shared locks wait behind an exclusive one, until that gives up", async (_, key) => {
+  const readers = [await lock(key, { shared: true }), await lock(key, { shared: true })];
+  const abort = new AbortController();
+  const writer = lock(key, { signal: abort.signal });
+  assert(!(await isFree(key, { shared: true })));
+  await assert.rejects(lock(key, { shared: true, waitMs: 5 }), { code: "timeout" });
+  const late = lock(key, { shared: true });
+  abort.abort();
+  await assert.rejects(writer, { name: "AbortError" });
+  for (const reader of [await late, ...readers]) await reader.release();
+  assert(await isFree(key));
+});
+
+testBoth("a semaphore counts permits, and a large request is not overtaken", async (_, key) => {
+  const two = await lock(key, { limit: 3, permits: 2 });
+  assert(await isFree(key, { limit: 3 }));
+  assert(!(await isFree(key, { limit: 2 })) && !(await isFree(key, { shared: true })));
+  const large = lock(key, { limit: 3, permits: 2 });
+  await assert.rejects(lock(key, { limit: 3, waitMs: 5 }), { code: "timeout" });
+  await two.release();
+  await (await large).release();
+});
+
+testBoth("several keys are acquired in order, all or none", async (_, a, b, c) => {
+  const blocker = await lock(b);
+  await assert.rejects(lock([c, b, a], { waitMs: 0 }), (error) => error.data.key === b);
+  assert(await isFree(a));
+  const all = lock([c, b, a]);
+  assert(!(await isFree(a)) && (await isFree(c)));
+  await blocker.release();
+  const held = await all;
+  assert.deepEqual(Object.keys(held.fences).sort(), [a, b, c]);
+  assert.equal(held.fence, held.fences[c]);
+  await held.release();
+  await Promise.all(range(6).map((i) => withLock(i % 2 ? [a, b] : [b, a], () => {})));
+});
+
+testBoth("a lock that is granted while its signal aborts is released", async (_, key) => {
+  const abort = new AbortController();
+  const asked = lock(key, { signal: abort.signal });
+  abort.abort();
+  await assert.rejects(asked, { name: "AbortError" });
+  await withLock(key, () => {});
+});
+
+testBoth("a cooldown keeps a key locked", async (service, a, b, c) => {
+  await withLock(a, { atLeastMs: LONG_MS }, (held) => held.rest(1));
+  await withLock(b, (held) => held.rest(LONG_MS));
+  for (const key of [a, b]) {
+    await assert.rejects(lock(key, { waitMs: 5 }), { code: "timeout" });
+    await service.makeFree(key);
+    await withLock(key, () => {});
+  }
+  const beganMs = Date.now();
+  await withLock(c, { atLeastMs: 50 }, () => {});
+  await withLock(c, () => assert(Date.now() - beganMs >= 45));
+});
+
+testBoth("rest() does nothing to a shared lock, and a refused time releases", async (_, key) => {
+  await withLock(key, { shared: true }, (held) => held.rest(LONG_MS));
+  assert(await isFree(key));
+  await assert.rejects(withLock(key, (held) => held.rest(1e12)), { code: "invalid_params" });
+  await withLock(key, () => {});
+});
+
+testBoth("a busy key is refused until it is free", async (service, key) => {
+  await service.makeBusy(key);
+  assert(!(await isFree(key)) && !(await isFree(key, { shared: true })));
+  for (const [waitMs, code, cause] of [[0, "held"], [5, "timeout", "held"]]) {
+    const error = await lock(key, { waitMs }).catch((error) => error);
+    assert.deepEqual([error.code, error.data.key, error.data.cause], [code, key, cause]);
+    assert(["host", "user", "pid", "held_ms"].every((name) => name in error.data.holder));
+  }
+  const waiting = lock(key, { waitMs: Infinity });
+  await service.makeFree(key);
+  await (await waiting).release();
+});
+
+testBoth("a lost lock reports it, and the next holder has a larger token", async (service, key) => {
+  const lost = { name: "RlockError", code: "lost", data: { why: "forced" } };
+  const held = await lock(key, { atLeastMs: LONG_MS });
+  const { signal, atRisk } = held;
+  const waiting = lock(key);
+  await service.lose(key);
+  assert(signal.aborted && atRisk.aborted && held.isAtRisk && !held.valid());
+  assert.throws(() => signal.throwIfAborted(), lost);
+  await assert.rejects(held.refresh(), { code: "not_held", data: { why: "forced" } });
+  const next = await waiting;
+  assert(next.fence > held.fence);
+  await assert.rejects(held.release(), lost);
+  assert(next.valid());
+  await next.release();
+  await assert.rejects(withLock(key, () => service.lose(key)), lost);
+});
+
+testBoth("all holders of a shared key lose it", async (service, key) => {
+  const readers = [await lock(key, { shared: true }), await lock(key, { shared: true })];
+  await service.lose(key);
+  for (const reader of readers) await assert.rejects(reader.release(), { code: "lost" });
+});
+
+testBoth("after the loss of one key, the others stay until the release", async (service, a, b) => {
+  const held = await lock([a, b]);
+  await service.lose(a);
+  assert(held.signal.aborted && !(await isFree(b)));
+  await assert.rejects(held.release(), { code: "lost" });
+  await withLock([a, b], () => {});
+});
+
+testBoth("a lock ends at maxHoldMs, or without a refresh", async (_, key) => {
+  const limited = await lock(key, { maxHoldMs: 5 });
+  await aborted(limited.signal);
+  assert(!(await isFree(key)));
+  await assert.rejects(limited.release(), { code: "lost", data: { why: "max_hold" } });
+  const manual = await lock(key, { autoRefresh: false, ttlMs: 300 });
+  await withLock(key, () => aborted(manual.signal));
+  await assert.rejects(manual.release(), { code: "lost" });
+});
+
+testBoth("a holder learns that others wait, but not that they try", async (_, key) => {
+  const held = await lock(key, { wanted: true });
+  assert(!(await isFree(key)) && !held.wanted.aborted);
+  const second = lock(key, { wanted: true });
+  const third = lock(key);
+  await aborted(held.wanted);
+  await held.release();
+  await aborted((await second).wanted);
+  await (await second).release();
+  await (await third).release();
+});
+
+testBoth("close() ends a client's locks and waits, and applies rest()", async (service, a, b) => {
+  const client = new Client();
+  const held = await client.lock(a);
+  (await client.lock(b)).rest(LONG_MS);
+  const failed = assert.rejects(client.lock(a, { atLeastMs: LONG_MS }), { code: "unavailable" });
+  await client.close();
+  await failed;
+  await assert.rejects(held.release(), { code: "lost", data: { why: "closed" } });
+  assert(!(await isFree(b)));
+  await service.makeFree(b);
+  await client.withLock(a, () => {});
+  await client.close();
+});
+
+testBoth("in an outage, new locks fail or wait, and held ones stay", async (service, a, b, c) => {
+  const [kept, released] = [await lock(a), await lock(c)];
+  await service.makeUnavailable();
+  const unavailable = (error) => error.code === "unavailable" && Boolean(error.data.last_error);
+  await assert.rejects(tryLock(b), unavailable);
+  await assert.rejects(lock(b, { waitMs: 5 }), unavailable);
+  await assert.rejects(lock(b, { failFast: true, waitMs: Infinity }), unavailable);
+  await assert.rejects(lock(a, { failFast: true, waitMs: 5 }), { code: "timeout" });
+  await assert.rejects(kept.refresh(), unavailable);
+  assert(kept.valid() && !(await isFree(a)));
+  await released.release();
+  const waiting = lock(b, { waitMs: Infinity });
+  await service.makeAvailable();
+  await (await waiting).release();
+  await kept.release();
+});
+
+testBoth("a lock is lost in an outage that lasts for its ttl", async (service, key) => {
+  const held = await lock(key, { ttlMs: 300 });
+  await service.makeUnavailable();
+  await aborted(held.signal);
+  await service.makeAvailable();
+  await assert.rejects(held.release(), { code: "lost", data: { why: "expired" } });
+  await withLock(key, () => {});
+});
+
+test("the mock timers of node:test do not affect a real lock", async (t) => {
+  if (!t.mock.timers) return t.skip("needs Node.js 18.19");
+  const client = new Client();
+  t.after(() => client.close());
+  t.mock.timers.enable();
+  await client.withLock("timers", (held) => assert(held.valid()));
+});
+
+// --- the two are compared directly ---------------------------------------------------------------
+
+async function compare(observe) {
+  const real = await observe();
+  const double = enable();
+  try {
+    assert.deepEqual(await observe(), real);
+  } finally {
+    double.disable();
+  }
+}
+
+const outcomeOf = (promise) => promise.then(() => "ok", ({ code, message }) => [code, message]);
+
+test("both accept the same arguments, and refuse the others in the same words", async () => {
+  const bounds = { ttlMs: 864e5, waitMs: 31536e7, maxHoldMs: 31536e7, limit: 1e6 };
+  const options = [
+    ...Object.entries(bounds).flatMap(([name, max]) =>
+      [0, max, max + 1, Infinity, null].map((value) => ({ [name]: value })),
+    ),
+    ...[-1, 0, 6048e5 + 1, Infinity].map((atLeastMs) => ({ atLeastMs })),
+    ...[0, 1.5, 2, 3, "2"].map((permits) => ({ permits, limit: 2 })),
+    ...["", "\n", "é".repeat(128), "é".repeat(129), 5, null].map((note) => ({ note })),
+    ...[{ ttlMs: 99 }, { permits: 1 }, { failFast: 1 }, { autoRefresh: null }, { wait: 1 }],
+    ...[{ limit: 2 }, { atLeastMs: 0 }, { atLeastMs: 1 }].map((o) => ({ ...o, shared: true })),
+    { limit: 1, atLeastMs: 1 },
+  ];
+  const keys = ["", "a\n", "\x7f", "\x85", "rlockd:a", "__proto__", "é".repeat(256), 5, []];
+  keys.push("é".repeat(257), ["a", "a"], ["a", ""], ...[32, 33].map((n) => range(n).map(String)));
+  const changes = [{ ttlMs: 99 }, { ttlMs: Infinity }, { note: 5 }, { note: "" }];
+  const uses = [
+    ...options.map((each) => ["k", each, () => {}]),
+    ...keys.map((each) => [each, {}, () => {}]),
+    ...changes.map((each) => ["k", {}, (held) => held.refresh(each)]),
+  ];
+  await compare(async () => {
+    const outcomes = [];
+    for (const use of uses) outcomes.push([use, await outcomeOf(withLock(...use))]);
+    return outcomes;
+  });
+});
+
+test("both grant the same of many random tries", async () => {
+  const kinds = [{}, { shared: true }, { limit: 2 }, { limit: 3 }, { limit: 3, permits: 2 }];
+  const keys = ["x", "y", ["y", "x"]];
+  await compare(async () => {
+    const dice = makeDice(1);
+    const [locks, outcomes] = [[], []];
+    for (const _ of range(300)) {
+      const held = await tryLock(keys[dice(3)], kinds[dice(5)]);
+      outcomes.push(held !== null);
+      if (held) locks.push(held);
+      if (locks.length > 0 && dice(3) === 0) await locks.splice(dice(locks.length), 1)[0].release();
+    }
+    for (const held of locks) await held.release();
+    return outcomes;
+  });
+});

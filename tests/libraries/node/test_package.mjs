@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+// Tests that the package loads in every way, and on systems that have no daemon.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { after, test } from "node:test";
+import vm from "node:vm";
+
+import * as source from "../../../proto/node/rlock.mjs";
+import { LONG_MS } from "./stage.mjs";
+
+const project = mkdtempSync(`${tmpdir()}/rlock-`);
+cpSync("proto/node", `${project}/node_modules/rlock`, { recursive: true });
+after(() => rmSync(project, { recursive: true }));
+
+// Like Jest and Node.js 18, Node.js then cannot require() an ES module.
+const FLAGS = process.features.require_module ? ["--no-experimental-require-module"] : [];
+
+const node = (...args) => execFileSync(process.execPath, args, { timeout: LONG_MS }).toString();
+
+/** Runs an ES module in the project. It has `assert` and `require`. */
+function run(program) {
+  const prelude = `
+    import assert from "node:assert/strict";
+    import { createRequire } from "node:module";
+    const require = createRequire(import.meta.url);`;
+  writeFileSync(`${project}/main.mjs`, prelude + program);
+  node(...FLAGS, `${project}/main.mjs`);
+}
+
+test("the generated files are up to date", () => {
+  node("tests/libraries/node/generate.mjs", "--check");
+});
+
+test("require and import give the same objects, and the names of the source", () => {
+  run(`
+    import * as imported from "rlock";
+    import { enable } from "rlock/testing";
+    assert.deepEqual(Object.keys(imported), ${JSON.stringify(Object.keys(source))});
+    assert.deepEqual({ ...require("rlock") }, { ...imported });
+    assert.deepEqual({ ...require("rlock/testing") }, { enable });
+    await imported.withLock("k", () =>
+      assert.rejects(require("rlock").lock("k", { waitMs: 0 }), imported.RlockError));`);
+});
+
+test("a copy of rlock.mjs works alone, and obeys the double", () => {
+  cpSync("proto/node/rlock.mjs", `${project}/copy.mjs`);
+  run(`
+    import { tryLock, withLock } from "./copy.mjs";
+    await withLock("k", (held) => assert(held.valid()));
+    require("rlock/testing").enable().makeBusy("k");
+    assert.equal(await tryLock("k"), null);`);
+});
+
+for (const platform of ["win32", "darwin", "linux"]) {
+  test(`without a daemon on ${platform}, a lock fails with advice, and the double works`, () => {
+    run(`
+      Object.defineProperty(process, "platform", { value: "${platform}" });
+      delete process.getuid;
+      const fs = require("node:fs");
+      const { openSync } = fs;
+      fs.openSync = (path, ...rest) => openSync(/^.proc/.test(path) ? "/none" : path, ...rest);
+      // On Linux, a daemon gets five seconds to start. Elsewhere, no time may be needed.
+      let nowMs = 0;
+      const now = () => (nowMs += process.platform === "linux" ? 10_000 : 0);
+      Object.defineProperty(performance, "now", { value: now });
+      process.env.RLOCK_SOCKET = "/nowhere";
+      const { withLock } = await import("rlock");
+      const message = /^no rlockd at .nowhere: .*"rlock.testing"$/;
+      await assert.rejects(withLock("k", assert.fail), { code: "unavailable", message });
+      require("rlock/testing").enable();
+      await withLock("k", (held) => assert(held.valid()));`);
+  });
+}
+
+test("a mock can build an error with a message, or with nothing", () => {
+  for (const args of [[], ["mocked"]]) {
+    const error = new source.RlockError(...args);
+    assert.deepEqual([error.message, error.code, error.data], [args[0] ?? "", "internal", {}]);
+  }
+});
+
+/** Returns a require() that loads each module anew in another realm, as Jest does. */
+function requireIn(context, from) {
+  const outer = createRequire(from);
+  return (id) => {
+    if (id.startsWith("node:")) return outer(id);
+    const path = outer.resolve(id);
+    const module = { exports: {} };
+    const names = ["module", "exports", "require"];
+    const load = vm.compileFunction(readFileSync(path, "utf8"), names, { parsingContext: context });
+    load(module, module.exports, requireIn(context, path));
+    return module.exports;
+  };
+}
+
+test("the package works in another realm, whose timers stand still", async () => {
+  // As with fake timers in jsdom: a timer is a number, and setImmediate() is missing.
+  const clocks = { setTimeout: () => 1, clearTimeout() {}, performance: { now: () => 0 } };
+  const context = vm.createContext({ process, Buffer, AbortController, ...clocks });
+  const require = requireIn(context, `${project}/main.cjs`);
+  const { Client, RlockError } = require("rlock");
+  const client = new Client();
+  const useLocks = () =>
+    client.withLock(["a", "b"], async () => {
+      assert.equal(await client.tryLock("a"), null);
+      await assert.rejects(client.lock("b", { waitMs: 0 }), RlockError);
+      await assert.rejects(client.lock([]), vm.runInContext("TypeError", context));
+    });
+  await useLocks();
+  const double = require("rlock/testing").enable();
+  await useLocks();
+  double.makeBusy("a");
+  assert.equal(await require("rlock").tryLock("a"), null);
+  await assert.rejects(client.lock("a"), { code: "timeout" });
+  double.disable();
+  await client.close();
+});

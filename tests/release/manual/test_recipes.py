@@ -1,0 +1,259 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Runs the examples of daemon/docs/recipes.md on two hosts, and checks what the text says about
+them. The systemd units are in tests/release/service/checks.sh."""
+
+import os
+import shutil
+import signal
+import sqlite3
+import subprocess
+import sys
+import unittest
+
+from examples import example
+from hosts import LONG, Stage, rlock
+
+
+def command_of(crontab_line):
+    return crontab_line.split(maxsplit=5)[5]
+
+
+class TestScheduledJob(Stage):
+    def setUp(self):
+        super().setUp()
+        self.start_hosts()
+
+    def test_one_host_runs_it(self):
+        self.provide_job("backup")
+        command = command_of(example("cron"))
+        first = self.one.start(command)
+        self.expect_line(first, "backup --all")
+        self.assertEqual(self.two.run(command), "")
+        self.finish(first)
+        self.assertEqual(self.two.run(command), "", "a late host has run the job again")
+
+    def test_a_failure_of_redis_is_reported(self):
+        self.redis.kill()
+        self.redis.wait()
+        self.assertIn("nightly-backup", self.one.run(command_of(example("cron")), status=69))
+
+    def test_only_a_failed_job_is_retried(self):
+        command = command_of(example("cron-retry"))
+        self.provide("backup", "exit 3")
+        self.one.run(command, status=3)
+        self.two.await_free("nightly-backup")
+        self.provide_job("backup")
+        self.assertEqual(self.two.run(command), "backup --all\n")
+        self.assertEqual(self.one.run(command), "")
+
+
+class TestCommands(Stage):
+    def setUp(self):
+        super().setUp()
+        self.start_hosts()
+
+    def test_clients_follow_the_leader(self):
+        self.provide_job("scheduler")
+        watcher = self.two.start(example("leader-watch"))
+        self.expect_line(watcher, "the leader is on -")
+        leader = self.one.start("rlock run scheduler/leader scheduler")
+        line = watcher.stdout.readline()
+        while line == "the leader is on ?\n":
+            line = watcher.stdout.readline()
+        self.assertEqual(line, f"the leader is on {os.uname().nodename}\n")
+        self.finish(leader)
+
+    def test_deploys_run_in_order(self):
+        self.provide_job("deploy")
+        deploys = []
+        for version, host in enumerate([self.one, self.two, self.two]):
+            deploys.append(host.start(f"VERSION={version}\n" + example("deploy")))
+            if version == 0:
+                self.expect_line(deploys[0], "deploy 0")
+            else:
+                host.await_waiters("deploy/web", version)
+        self.assertIn("release 0", self.one.run(example("deploy-show")))
+        for version in [1, 2]:
+            self.finish(deploys[version - 1])
+            self.expect_line(deploys[version], f"deploy {version}")
+        self.finish(deploys[2])
+        self.assertIn("exit=0", self.one.run(example("deploy-show")))
+
+    def test_a_server_of_a_deploy_does_not_keep_the_lock(self):
+        self.provide("deploy", "exec 3<&0; cat <&3 &")
+        for name in ["deploy", "first-run"]:
+            deploy = self.one.start("VERSION=1\n" + example(name))
+            self.assertEqual(deploy.wait(), 0)
+            self.two.await_free("deploy/web")
+            deploy.stdin.write("the server runs\n")
+            deploy.stdin.flush()
+            self.expect_line(deploy, "the server runs")
+            self.finish(deploy)
+
+    def test_a_script_that_locks_itself_covers_its_last_step(self):
+        self.provide("script", example("self-locking") + "\nsh -c 'echo $PPID; cat'; true")
+        script = self.one.start("./script")
+        os.kill(int(script.stdout.readline()), signal.SIGTERM)
+        self.assertEqual(script.wait(), 128 + signal.SIGTERM)
+        self.two.run("rlock run -n sync true", status=1)
+        script.stdin.close()
+        self.two.await_free("sync")
+
+    def test_a_pipeline_holds_its_lock_across_steps_and_hosts(self):
+        self.one.run(example("ci-take"))
+        self.assertEqual((self.directory / "staging.token").stat().st_mode & 0o777, 0o600)
+        self.two.run("rlock run -n staging true", status=1)
+        self.two.run(example("ci-extend"))
+        self.assertGreater(self.one.inspect("staging")["holder"]["max_hold_ms"], 3600000)
+        self.two.run(example("ci-give"))
+        self.two.run("rlock run -n staging true")
+
+    def test_a_pipeline_learns_of_a_lost_lock(self):
+        self.one.run(example("ci-take"))
+        self.one.run("rlock force-unlock staging")
+        self.one.run(example("ci-extend"), status=1)
+        self.one.run(example("ci-give"), status=1)
+
+    def test_the_semaphore_has_four_permits(self):
+        self.provide_job("train")
+        large = self.one.start(example("semaphore-permits"))
+        self.expect_line(large, "train large-model")
+        for host in [self.one, self.two]:
+            self.expect_line(host.start(example("semaphore")), "train small-model")
+        fifth = self.two.start(example("semaphore"))
+        self.two.await_waiters("gpus", 1)
+        self.finish(large)
+        self.expect_line(fifth, "train small-model")
+
+
+class TestPrograms(Stage):
+    def setUp(self):
+        super().setUp()
+        self.start_hosts()
+
+    def test_an_order_is_charged_once(self):
+        charged = []
+        names = {"is_paid": charged.__contains__, "charge": charged.append}
+        pay = self.run_python(self.one, example("order"), **names)["pay"]
+        with self.two.lock("order/7"):
+            self.assertEqual([pay(7), pay(8)], [409, 200])
+        self.assertEqual([pay(7), pay(7)], [200, 200])
+        self.assertEqual(charged, [8, 7])
+        self.redis.kill()
+        self.redis.wait()
+        self.assertEqual(pay(9), 503)
+
+    def test_the_database_rejects_a_late_writer(self):
+        db = sqlite3.connect(":memory:")
+        self.addCleanup(db.close)
+        db.execute(example("fence-table"))
+        db.execute("INSERT INTO stock (item, amount) VALUES ('nail', 0)")
+
+        def lose_the_lock_and_count(item):
+            self.two.run(f"rlock force-unlock --now stock/{item}")
+            successor = self.run_python(self.two, example("fence-code"), count_on_shelf=lambda _: 2)
+            successor["recount"](db, item)
+            return 1
+
+        code = example("fence-code")
+        late = self.run_python(self.one, code, count_on_shelf=lose_the_lock_and_count)
+        with self.assertRaisesRegex(RuntimeError, "taken it over"):
+            late["recount"](db, "nail")
+        self.assertEqual(db.execute("SELECT amount FROM stock").fetchall(), [(2,)])
+
+
+class TestTesting(Stage):
+    def test_the_tests_of_an_application_pass(self):
+        self.provide("pytest", "exec python3 -m unittest")
+        (self.directory / "test_loss.py").write_text(example("test-lost"))
+        self.assertIn("Ran 1 test", self.finish(self.start(example("test-sandbox"))))
+        self.assertEqual(list(self.directory.glob("rlock-sandbox.*")), [])
+
+    def test_the_status_of_the_tests_is_kept(self):
+        self.provide("pytest", "exit 3")
+        self.finish(self.start(example("test-sandbox")), status=3)
+
+
+def python_with(modules):
+    for python in filter(shutil.which, [sys.executable, "/usr/bin/python3"]):
+        if subprocess.run([python, "-c", f"import {modules}"], capture_output=True).returncode == 0:
+            return python
+    return None
+
+
+CELERY_APPLICATION = """
+from celery import Celery
+app = Celery(broker="{url}", backend="{url}")
+
+def fetch_transactions(account_id):
+    return rlock.call("inspect", key=f"account/{{account_id}}")["state"]
+"""
+
+CELERY_CLIENT = f"""
+import time
+from tasks import rlock, sync_account
+
+with rlock.lock("account/7"):
+    blocked = sync_account.delay(7)
+    print(sync_account.delay(8).get({LONG}))
+    give_up_at = time.monotonic() + {LONG}
+    while blocked.state == "PENDING" and time.monotonic() < give_up_at:
+        time.sleep(0.01)
+    print(blocked.state, type(blocked.result), str(blocked.result).partition(" (")[0])
+print(blocked.get({LONG}))
+"""
+
+
+class TestCelery(Stage):
+    def test_a_task_is_retried_until_its_key_is_free(self):
+        """The error of the first attempt reaches the client through the JSON result backend."""
+        python = python_with("celery, redis")
+        if python is None:
+            self.skipTest("Celery or redis-py is not installed")
+        self.start_hosts()
+        url = self.start_redis("queue")[1].replace("unix:", "redis+socket:")
+        application = CELERY_APPLICATION.format(url=url)
+        (self.directory / "tasks.py").write_text(example("celery") + application)
+        (self.directory / "client.py").write_text(CELERY_CLIENT)
+        worker = f"{python} -B -m celery --app tasks worker --concurrency 1 --without-mingle"
+        self.one.start(f"exec {worker} >worker.log 2>&1")
+        retry = f"RETRY {rlock.HeldError} somebody else holds the lock"
+        self.assertEqual(self.two.run(f"{python} -B client.py"), f"held\n{retry}\nheld\n")
+
+
+class TestMigration(Stage):
+    def setUp(self):
+        super().setUp()
+        self.start_hosts(example("migrate-conf"))
+        self.redis_socket = self.directory / "redis.sock"
+
+    def test_the_lock_has_the_key_of_the_library(self):
+        client = shutil.which("redis-cli") or shutil.which("valkey-cli")
+        self.provide("redis-cli", f'shift 2; exec {client} -s {self.redis_socket} "$@"')
+        self.assertEqual(self.one.run(example("migrate-check")), "1\n")
+
+    def test_old_and_new_programs_exclude_each_other(self):
+        python = python_with("redis")
+        if python is None:
+            self.skipTest("redis-py is not installed")
+        preamble = (
+            "import redis, rlock, sys\n"
+            f"redis_client = redis.Redis(unix_socket_path='{self.redis_socket}')\n"
+            "def ship(order): print('ship', order, flush=True); sys.stdin.read()\n"
+        )
+        (self.directory / "old.py").write_text(preamble + example("migrate-before"))
+        (self.directory / "new.py").write_text(preamble + example("migrate-after"))
+        old = self.one.start(f"{python} -B old.py")
+        self.expect_line(old, "ship 7")
+        new = self.two.start(f"{python} -B new.py")
+        self.two.await_waiters("order/7", 1)
+        self.finish(old)
+        self.expect_line(new, "ship 7")
+        try_lock = "print(redis_client.lock('shop:order/7').acquire(blocking=False))"
+        (self.directory / "try.py").write_text(preamble + try_lock)
+        self.assertEqual(self.one.run(f"{python} -B try.py"), "False\n")
+        self.finish(new)
+
+
+unittest.main()

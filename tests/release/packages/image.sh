@@ -1,0 +1,80 @@
+#!/bin/bash
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# usage: image.sh BUILD ROOT
+#
+# Builds the image with the command of the manual, and runs test_image.py. podman plays `docker`,
+# with a storage of its own, in which the system in ROOT stands in for the base images. Says so if
+# podman cannot run here.
+set -eu
+
+build=$1
+root=$2
+here=$(dirname "$0")
+"$here/../../lib/scripts/deps.sh" podman runc python3-yaml docker-compose iproute2
+
+dir=$(mktemp -d /tmp/rlockd-image.XXXXXX)
+finish() {
+    status=$?
+    trap - EXIT INT TERM
+    docker rm --all --force --time 0 >/dev/null 2>&1 || :
+    docker rmi --all --force >/dev/null 2>&1 || :
+    umount "$dir/storage/overlay" 2>/dev/null || :
+    [ "$status" -eq 0 ] || tail -n 10 "$dir"/*.log
+    rm -rf "$dir"
+    exit "$status"
+}
+
+cat >"$dir/docker" <<END
+#!/bin/sh
+exec podman --root "$dir/storage" --runroot "$dir/run" --tmpdir "$dir/tmp" "\$@"
+END
+# The containers share the network of their caller, in which the examples' names mean loopback.
+cat >"$dir/containers.conf" <<END
+[containers]
+netns = "host"
+base_hosts_file = "$dir/hosts"
+default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
+[engine]
+runtime = "runc"
+pull_policy = "never"
+END
+echo '127.0.0.1 redis redis.example.net redis.example.org' | cat /etc/hosts - >"$dir/hosts"
+chmod 755 "$dir" "$dir/docker"
+export PATH=$dir:$PATH CONTAINERS_CONF=$dir/containers.conf
+export BUILDAH_FORMAT=docker BUILDAH_ISOLATION=chroot
+export DISABLE_HC_SYSTEMD=true # the tests run the health check themselves
+trap finish EXIT
+trap 'exit 1' INT TERM
+
+base=$(sed -n 's/^ARG BASE=//p' conf/Containerfile)
+tar -C "$root" -c . | docker import - "$base" >"$dir/import.log" 2>&1
+if ! docker run --rm "$base" true >"$dir/first.log" 2>&1; then
+    echo "containers: left out: none can run here: $(tail -n 1 "$dir/first.log")"
+    exit 0
+fi
+
+python3 -B tests/release/manual/examples.py "$dir/examples"
+sh -e "$dir/examples/image-build" >"$dir/build.log" 2>&1
+# The command that 0.3.0 has documented. The layers of the first build are used again.
+docker build -t from-build -f "$build/Containerfile" "$build" >"$dir/from-build.log" 2>&1
+docker run --rm from-build --version >>"$dir/from-build.log"
+
+python=$(sed -n 's/^ *image: \(.*python.*\)/\1/p' conf/compose.yaml)
+mkdir "$dir/empty"
+printf 'FROM %s\nRUN apt-get update && apt-get install -y --no-install-recommends python3\n' \
+    "$base" | docker build -t "$python" -f - "$dir/empty" >"$dir/python.log" 2>&1
+# An application with nothing but rlock. It runs `rlock stats` under a lock.
+{
+    echo 'FROM scratch'
+    cat "$dir/examples/image-copy"
+    echo 'USER 1000'
+    echo 'CMD ["rlock", "run", "k", "--", "rlock", "stats"]'
+} | docker build -t my-app -f - "$dir/empty" >"$dir/my-app.log" 2>&1
+
+# shellcheck disable=SC2016 # for the inner shell
+PYTHONPATH=tests/release/manual \
+    unshare --net sh -ec 'ip link set lo up; exec /usr/bin/python3 -B "$0"' \
+    "$here/test_image.py"
+echo "containers: work"

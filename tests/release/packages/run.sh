@@ -1,0 +1,20 @@
+#!/bin/bash
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# usage: run.sh BUILD
+#
+# Installs the packages in BUILD and the modules of each language in a fresh Debian, as their users
+# do, and takes a lock with each; and makes and runs the image of conf/Containerfile. It needs root.
+# Exit status 77: it cannot run here.
+set -eu
+
+build=$1
+here=$(dirname "$0")
+release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+
+rm -rf "$build/debian/$release"
+"$here/../../lib/scripts/debian.sh" "$build" "$release" true
+"$here/image.sh" "$build" "$build/debian/$release"
+exec "$here/../../lib/scripts/debian.sh" "$build" "$release" \
+    tests/release/packages/languages.sh "$build"

@@ -1,0 +1,456 @@
+#!/bin/bash
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# usage: upgrade.sh NEW OLD WORK
+#
+# Tests the upgrade of a host, and old and new hosts on one Redis: with the programs of two builds,
+# and the C programs that run.sh has put into WORK. Prints a line for each check.
+set -eu
+
+new=$1 old=$2 work=$3 host_pid='' old_pid='' quoted_pid=''
+here=$(realpath "$(dirname "$0")")
+# shellcheck source=tests/release/released/checks.sh
+. "$here/checks.sh"
+
+# Everything about each lock, except times and the data that the daemon reads from /proc.
+list_locks() {
+    at "$1" "$2" list --json | python3 -c '
+import json, sys
+for lock in json.load(sys.stdin)["locks"]:
+    lease = lock["lease"]["ttl_ms"]
+    holders = [(holder["fence"], holder["uid"], holder.get("note")) for holder in lock["holders"]]
+    print(lock["key"], lock["state"], lock.get("mode"), lock.get("limit"), lease, holders)
+'
+}
+
+# --- the state of an old daemon -------------------------------------------------------------------
+
+# Locks of each kind, held by released programs until `end` is closed. `next` waits for one of them.
+hold_all() {
+    local -x LD_LIBRARY_PATH=$old # today's librlock has no session with that daemon
+    [ -p end ] || mkfifo end
+    exec 8<>end
+    at "$1" "$old/rlock" run --note 'a note' -K second first -- cat end 8>&- &
+    holders=$!
+    at "$1" "$old/rlock" run --limit 3 --ttl 20 few -- cat end 8>&- &
+    holders="$holders $!"
+    at "$1" "$old/rlock" run --shared shared -- cat end 8>&- &
+    holders="$holders $!"
+    at "$1" "$old/rlock" take --for 1h detached >token
+    until_true all_are_held "$1"
+    at "$1" "$old/rlock" run -w 1m first -- true 8>&- &
+    next=$!
+    until_true waits "$1" first
+    list_locks "$1" "$old/rlock" >before
+}
+
+all_are_held() {
+    [ "$(list_locks "$1" "$old/rlock" | grep -c ' held ')" = 5 ]
+}
+
+waits() {
+    at "$1" "$new/rlock" show --json "$2" | grep -q '"waiting_count":1'
+}
+
+# All locks go on with the new daemon, and are given back.
+all_goes_on() {
+    local pid
+    until_true waits "$1" first
+    list_locks "$1" "$new/rlock" >after
+    diff before after
+    exec 8>&-
+    for pid in $holders $next; do
+        wait "$pid"
+    done
+    at "$1" "$new/rlock" give detached "$(cat token)"
+    until_true nothing_is_held "$1"
+}
+
+nothing_is_held() {
+    [ -z "$(list_locks "$1" "$new/rlock")" ]
+}
+
+opens_the_journal() {
+    start host "$old/rlockd"
+    hold_all host
+    kill -KILL "$host_pid"
+    wait "$host_pid" || true
+    start host "$new/rlockd"
+    all_goes_on host
+    kill -TERM "$host_pid"
+    wait "$host_pid"
+}
+
+# replace_by COMMAND...: replaces the program on disk, and then the running one, as administrators
+# do.
+replace_by() {
+    cp "$old/rlockd" program
+    start host ./program
+    hold_all host
+    cp "$new/rlockd" next
+    mv next program
+    "$@"
+    until_true test "/proc/$host_pid/exe" -ef program
+    all_goes_on host
+    kill -TERM "$host_pid"
+    wait "$host_pid"
+}
+
+is_replaced_by_command() {
+    replace_by at host "$old/rlock" admin replace
+}
+
+is_replaced_by_signal() {
+    # shellcheck disable=SC2016 # start() sets it
+    replace_by eval 'kill -USR2 "$host_pid"'
+}
+
+# Between the unpacking of a package and the replacement, today's rlock meets the old daemon. The
+# command leaves a process behind, which keeps the lock after rlock itself has ended.
+serves_the_new_command() {
+    cp "$old/rlockd" program
+    start host ./program
+    [ -p end ] || mkfifo end
+    exec 8<>end
+    at host "$new/rlock" run -K second first -- sh -c 'cat end >/dev/null 2>&1 &' 8>&-
+    exits 1 at host "$new/rlock" run -n second -- true
+    cp "$new/rlockd" next
+    mv next program
+    at host "$new/rlock" admin replace
+    exits 1 at host "$new/rlock" run -n first -- true
+    exec 8>&-
+    until_true nothing_is_held host
+    kill -TERM "$host_pid"
+    wait "$host_pid"
+}
+
+# The daemon of 0.3.0 refuses the parameter `early_reply`, and the lock must be released anyway.
+serves_the_new_drop_in() {
+    start host "$old/rlockd"
+    at host env PYTHONPATH="$here/../../../proto/python" python3 -B -c '
+from rlock.compat import Lock
+with Lock(None, "short"):
+    pass
+assert Lock(None, "short").acquire(blocking=False)
+'
+}
+
+is_replaced_in_the_middle() {
+    cp "$old/rlockd" program
+    start host ./program
+    cp "$new/rlockd" next
+    mv next program
+    python3 "$here/half_done.py" host.sock env RLOCK_SOCKET=host.sock "$new/rlock" admin replace
+    kill -TERM "$host_pid"
+    wait "$host_pid"
+}
+
+# Version 0.1.0 takes the quotes as part of the prefix, so its locks have other names in Redis.
+keeps_its_prefix() {
+    cp "$old/rlockd" program
+    mkdir quoted.conf.d
+    printf '[lease]\nprefix = "app:"\n' >quoted.conf.d/prefix.conf
+    start quoted ./program
+    at quoted "$old/rlock" take --for 1h named >token
+    cp "$new/rlockd" next
+    mv next program
+    exits 1 at quoted "$old/rlock" admin replace
+    exits 1 test "/proc/$quoted_pid/exe" -ef program
+    at quoted "$old/rlock" give named "$(cat token)"
+}
+
+keeps_many_readers() {
+    cp "$old/rlockd" program
+    start host ./program
+    cp "$new/rlockd" next
+    mv next program
+    coproc readers { python3 "$here/readers.py" host.sock 1000; }
+    ask_readers lock
+    at host "$old/rlock" admin replace
+    test "/proc/$host_pid/exe" -ef program
+    kill -KILL "$host_pid"
+    wait "$host_pid" || true
+    start host ./program
+    ask_readers resume
+    exits 1 at host "$new/rlock" run -n many -- true
+    ask_readers unlock
+    at host "$new/rlock" run -n many -- true
+    kill -TERM "$host_pid"
+    wait "$host_pid"
+}
+
+# ask_readers STEP: fails if readers.py ends instead of reporting success.
+ask_readers() {
+    echo "$1" >&"${readers[1]}"
+    read -r _ <&"${readers[0]}"
+}
+
+# --- an old and a new host on one Redis -----------------------------------------------------------
+
+start_both() {
+    start old "$old/rlockd"
+    start new "$new/rlockd"
+}
+
+# take_turns HOST BUILD: each command finds no other one at work, and has a larger fence than all
+# before.
+take_turns() {
+    for _ in $(seq 20); do
+        # shellcheck disable=SC2016 # the variable is the command's
+        at "$1" "$2/rlock" run turns -- \
+            sh -c 'mkdir inside && echo "$RLOCK_FENCE" >>fences && rmdir inside'
+    done
+}
+
+exclude_each_other() {
+    local pid pids=()
+    start_both
+    rm -f fences
+    for _ in 1 2; do
+        take_turns old "$old" &
+        pids+=($!)
+        take_turns new "$new" &
+        pids+=($!)
+    done
+    for pid in "${pids[@]}"; do
+        wait "$pid"
+    done
+    [ "$(wc -l <fences)" = 80 ]
+    sort -n -c fences
+}
+
+# One holder on each host, and then no more are allowed on either.
+share_with_each_other() {
+    local host pids=()
+    start_both
+    [ -p end ] || mkfifo end
+    exec 8<>end
+    for host in old new; do
+        at "$host" "${!host}/rlock" run --limit 2 few -- cat end 8>&- &
+        pids+=($!)
+        at "$host" "${!host}/rlock" run --shared shared -- cat end 8>&- &
+        pids+=($!)
+    done
+    for host in old new; do
+        until_true holds "$host" few
+        until_true holds "$host" shared
+    done
+    for host in old new; do
+        exits 1 at "$host" "${!host}/rlock" run -n --limit 2 few -- true
+        exits 1 at "$host" "${!host}/rlock" run -n shared -- true
+        exits 0 at "$host" "${!host}/rlock" run -n --shared shared -- true
+    done
+    exec 8>&-
+    wait "${pids[@]}"
+}
+
+holds() {
+    list_locks "$1" "$new/rlock" | grep -q "^$2 held "
+}
+
+# Each tells the other one who holds a lock, and takes back what was taken there. So does a new
+# daemon in the place of the old one, which goes by the old one's name.
+understand_each_other() {
+    cp "$old/rlockd" program
+    start old ./program
+    start new "$new/rlockd"
+    ask_each_other
+    cp "$new/rlockd" next
+    mv next program
+    at old "$old/rlock" admin replace
+    until_true test "/proc/$old_pid/exe" -ef program
+    ask_each_other
+}
+
+ask_each_other() {
+    local here there
+    for here in old new; do
+        [ "$here" = old ] && there=new || there=old
+        at "$here" "${!here}/rlock" take --for 1h "of-$here" >token
+        until_true names_holder "$there" "of-$here"
+        at "$there" "${!there}/rlock" give "of-$here" "$(cat token)"
+        until_true nothing_is_held "$here"
+    done
+}
+
+names_holder() {
+    at "$1" "${!1}/rlock" show --json "$2" | grep '"elsewhere":{"host":'
+}
+
+# A host of 0.2.0 tells how many processes wait there, but cannot share its history.
+questions_cover_an_old_host() {
+    local waiter
+    start_both
+    exits 3 at new "$new/rlock" run backup -- sh -c 'exit 3'
+    at new "$new/rlock" take --for 1h deploy >token
+    at old "$old/rlock" run -w 1m deploy -- true &
+    waiter=$!
+    until_true shows_old_waiter
+    at new "$new/rlock" give deploy "$(cat token)"
+    wait "$waiter"
+    exits 69 at new "$new/rlock" history backup --all-hosts >said 2>&1
+    grep ' exit=3 ' said
+    grep 'too old to share its history' said
+    # The old daemon would refuse an unlock with an exit status, and the lock would end as `gone`.
+    exits 3 at old "$new/rlock" run report -- sh -c 'exit 3'
+    exits 69 at old "$new/rlock" history report --all-hosts >said 2>&1
+    grep ' released ' said
+    grep 'too old to ask other hosts' said
+}
+
+# The first warning needs a question to a running daemon, and the second one an announcement.
+warns_about_old_hosts() {
+    mkdir -p other.conf.d later.conf.d
+    printf '[lease]\nprefix = other:\n' >other.conf.d/prefix.conf
+    printf '[redis]\nurl = unix:///proc/self/cwd/redis.sock?db=2\n' >later.conf.d/database.conf
+    start other "$old/rlockd"
+    start warned "$new/rlockd" 2>warned.log
+    until_true grep 'another prefix: .* uses the prefix "other:"' warned.log
+    if is_release 0.3.0; then
+        start later "$old/rlockd"
+        until_true grep 'another database: .* uses database 2' warned.log
+    fi
+}
+
+shows_old_waiter() {
+    at new "$new/rlock" show deploy | grep "^waiting    1 on $(uname -n)"
+}
+
+# --- Redis forgets all locks ----------------------------------------------------------------------
+
+# A daemon of version 0.1.0 cannot say which locks it has, so new ones wait for 31 seconds.
+# Therefore these checks run beside the others, each with a Redis of its own.
+#
+# begin_to_forget HOW: in the directory HOW.
+begin_to_forget() {
+    mkdir "$1"
+    (
+        set +e
+        (cd "$1" && set -e && forget_by "$1") >"$1.log" 2>&1
+        echo $? >"$1.status"
+    ) &
+}
+
+flushall() {
+    stage_ask_redis flushall
+}
+
+restart() {
+    # shellcheck disable=SC2154 # stage_start_redis sets it
+    kill -KILL "$redis_pid"
+    wait "$redis_pid" || true
+    stage_start_redis
+}
+
+# Each host has a lock, and the new one keeps its own.
+forget_by() {
+    stage_start_redis
+    start old "$old/rlockd"
+    at old "$old/rlock" take --for 1h of-old >token-old
+    start new "$new/rlockd"
+    at new "$new/rlock" take --for 1h of-new >token-new
+    "$1"
+    if is_release 0.1.0; then
+        old_lock_is_given_up
+    else
+        old_lock_is_restored
+    fi
+    exits 1 at old "$old/rlock" run -n of-new -- true
+    at new "$new/rlock" give of-new "$(cat token-new)"
+}
+
+# Both hosts grant new locks again, sooner than if either had waited for the other in vain.
+old_lock_is_restored() {
+    at new "$new/rlock" run -w 20s fresh -- true
+    at old "$old/rlock" run -w 20s fresh -- true
+    exits 1 at new "$new/rlock" run -n of-old -- true
+    at old "$old/rlock" give of-old "$(cat token-old)"
+}
+
+# The new host gets the lock only when the old one no longer holds it.
+old_lock_is_given_up() {
+    local began=$SECONDS
+    at new "$new/rlock" run -w 1m of-old -- env RLOCK_SOCKET=old.sock "$new/rlock" list --json >seen
+    [ $((SECONDS - began)) -le 40 ] # one pause of 31 s, on a busy machine
+    cat seen
+    exits 1 grep '"of-old"' seen
+}
+
+has_forgotten() {
+    while [ ! -e "$1.status" ]; do sleep 0.1; done
+    cat "$1.log"
+    [ "$(cat "$1.status")" = 0 ]
+}
+
+keeps_locks_after_flushall() {
+    has_forgotten flushall
+}
+
+keeps_locks_after_restart() {
+    has_forgotten restart
+}
+
+# --- configuration, programs ----------------------------------------------------------------------
+
+configuration_is_understood() {
+    "$new/rlockd" -t -c "$old/../conf/rlockd.conf"
+    sed 's/^;\([a-z_]* = .\)/\1/' "$old/../conf/rlockd.conf" >every-option.conf
+    "$old/rlockd" -t -c every-option.conf
+    "$new/rlockd" -t -c every-option.conf
+}
+
+# run_program PROGRAM: runs it with today's library. The memory behind its options has zeroes, a
+# number, or an address.
+run_program() {
+    local behind
+    start host "$new/rlockd"
+    for behind in 0 4 0x7ffe595b41c8; do
+        at host "$work/$1" "$behind"
+    done
+}
+
+released_program_runs() {
+    run_program program
+}
+
+unversioned_program_runs() {
+    run_program unversioned/program
+}
+
+rm -rf "$work/hosts"
+mkdir -m 700 "$work/hosts"
+cd "$work/hosts"
+stage_begin released
+trap stage_end EXIT
+stage_start_redis
+export LD_LIBRARY_PATH=$new # that of released programs, too
+begin_to_forget flushall
+begin_to_forget restart
+check opens_the_journal "a new daemon goes on with the locks of one that was killed"
+check is_replaced_by_command "rlock admin replace puts a new daemon in the place of a running one"
+check is_replaced_by_signal "SIGUSR2 does, too"
+check serves_the_new_command "today's rlock works with it, and its locks survive the replacement"
+if is_release 0.3.0; then
+    check serves_the_new_drop_in "today's rlock.compat works with it"
+fi
+check is_replaced_in_the_middle "what clients have begun goes on, also if it is replaced again"
+check keeps_many_readers "1,000 readers of a key survive it, and a kill -9 right after it"
+if is_release 0.1.0; then
+    check keeps_its_prefix "it is not replaced by a daemon that reads its prefix differently"
+fi
+check exclude_each_other "an old and a new host exclude each other, with ascending fences"
+check share_with_each_other "they count alike how many may hold a key"
+check understand_each_other "they answer each other's questions, and give back each other's locks"
+if is_release 0.2.0; then
+    check questions_cover_an_old_host "show has the old host's waiters, and history names that host"
+fi
+if ! is_release 0.1.0; then
+    check warns_about_old_hosts "the log names an old host that has another prefix or database"
+fi
+check configuration_is_understood "the configuration is understood, with every option"
+check released_program_runs "a program in C runs with today's librlock.so"
+check unversioned_program_runs "so does one that was linked without versions of functions"
+check keeps_locks_after_flushall "no lock has two holders after FLUSHALL, and new hosts lose none"
+check keeps_locks_after_restart "nor after a restart of Redis without data"
+[ "$n_failed" = 0 ]

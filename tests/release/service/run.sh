@@ -1,0 +1,88 @@
+#!/bin/bash
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# usage: run.sh BUILD
+#
+# Tests the packages in BUILD in a small Debian with a booted systemd. It needs root, and no systemd
+# outside. The system is made once and kept in BUILD/service/base. Each run uses a copy, which is
+# deleted at the end. Prints a line for each check. Exit status 1: a check has failed; 77: it cannot
+# run here.
+#
+#     this script -- systemd-nspawn -- systemd --+-- rlockd.socket, rlockd.service
+#           `--------- nsenter ----------------> +-- redis-server
+set -eu
+
+build=$(realpath "$1")
+here=$(realpath "$(dirname "$0")")
+base=$build/service/base
+root=
+limit_s=600 # only ends checks that hang: all of them take half a minute
+
+# shellcheck source=tests/lib/scripts/debian_root.sh
+. "$here/../../lib/scripts/debian_root.sh"
+
+# --- the system -----------------------------------------------------------------------------------
+
+# The dependencies of the packages, and the usual programs of a host. Of alternatives, the first
+# one.
+list_packages() {
+    {
+        echo systemd, systemd-sysv, dbus, passwd, redis-server
+        dpkg-deb -f "$build"/rlockd_*.deb Depends
+        dpkg-deb -f "$build"/librlock0_*.deb Depends
+    } | tr ',' '\n' | sed -E 's/^ *([^ ]+).*/\1/' | grep -v rlock | sort -u | paste -sd,
+}
+
+prepare() {
+    # Of the same release as this one, since the packages were built here.
+    debian_root "$base" "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$(list_packages)"
+    "$here/../../lib/scripts/deps.sh" systemd-container || cannot "there is no systemd-nspawn"
+    root=$(mktemp -d "$build/service/run.XXXXXX")
+    cp -a --reflink=auto "$base/." "$root"
+    cp "$build"/rlockd_*.deb "$build"/librlock0_*.deb "$here/checks.sh" "$root/root"
+    python3 -B "$here/../manual/examples.py" "$root/root/examples"
+}
+
+# --- its life -------------------------------------------------------------------------------------
+
+nspawn_pid='' init_pid=''
+
+# If there is a systemd outside, it must know of the container's processes.
+boot() {
+    local keep=--keep-unit
+    [ ! -d /run/systemd/system ] || keep=
+    systemd-nspawn -D "$root" --boot --register=no ${keep:+"$keep"} --private-network \
+        --machine="rlockd-$$" --console=pipe </dev/null >"$build/service/console.log" 2>&1 &
+    nspawn_pid=$!
+    until inside test -S /run/systemd/private 2>/dev/null; do
+        kill -0 "$nspawn_pid" 2>/dev/null ||
+            cannot "no system boots here, see $build/service/console.log"
+        sleep 0.1
+        init_pid=$(pgrep -P "$nspawn_pid" || true)
+    done
+    inside timeout "$limit_s" systemctl is-system-running --wait >/dev/null || true # or degraded
+}
+
+inside() {
+    [ -n "$init_pid" ] && nsenter -t "$init_pid" -m -u -i -n -p -r -w -- \
+        env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8 HOME=/root TERM=dumb "$@"
+}
+
+# All its processes end with the first one.
+# shellcheck disable=SC2317 # called by the trap
+end() {
+    [ -z "$init_pid" ] || kill -KILL "$init_pid" 2>/dev/null || true
+    [ -z "$nspawn_pid" ] || wait "$nspawn_pid" 2>/dev/null || true
+    [ -z "$root" ] || rm -rf "$root"
+}
+
+trap end EXIT
+trap 'exit 130' INT
+trap 'exit 143' TERM HUP
+prepare
+boot
+status=0
+inside timeout --foreground "$limit_s" bash /root/checks.sh || status=$?
+[ "$status" != 124 ] || echo "  FAILED  the next check has not ended within $limit_s seconds"
+[ "$status" = 0 ]

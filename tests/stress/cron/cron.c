@@ -1,0 +1,451 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * usage: RLOCK_BUILD=DIR cron [-n NIGHTS] [-s SEED]
+ *
+ * Twenty daemons with the default settings run the cron line of daemon/docs/recipes.md, with a
+ * fault at that second. Each night, the job must run exactly once, and all lines must exit with 0
+ * and print nothing. When the fault is over, one more host starts the line, as if its clock were
+ * late.
+ *
+ * Seven nights of ten use a single Redis, which the first host reaches through a proxy. The others
+ * use the Sentinels of tests/stress/failovers/servers.h. The seed chooses the order of the hosts
+ * and all delays, but the real processes can still decide a race differently.
+ */
+
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
+#include "tests/stress/failovers/servers.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum {
+    N_HOSTS = 20,
+    LINE_CAP = 256,
+    PAUSE_MS_MAX = 10000,
+    DOWN_MS_MAX = 8000, /* for a server that restarts, and for lost replies */
+    JOB_MS_MAX = 300,
+    SENTINEL_POLL_MS = 100, /* each question takes a new TCP connection */
+    LEAD_MS_MAX = 1000,     /* how long the favoured host has for winning */
+    SILENCE_MS = 120000,    /* twice as long as rlock retries */
+};
+
+#define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
+#define RECIPE_KEY "nightly-backup"
+
+static struct cron {
+    int n_nights;
+    unsigned short random[3];
+    char recipe[LINE_CAP]; /* the command of the crontab line */
+    struct rlockd *hosts[N_HOSTS];
+    struct redis_server *redis; /* NULL with Sentinels */
+    struct proxy *proxy;
+    int n_failed;
+} cron = {.n_nights = 50};
+
+static struct night {
+    char key[32];
+    char runs_path[SCRATCH_PATH_CAP]; /* the job appends a line with the number of its host */
+    int order[N_HOSTS];               /* the hosts, in the order in which their lines start */
+    struct command *lines[N_HOSTS];   /* in the same order */
+    int n_started;
+} night;
+
+static int draw(int below)
+{
+    return (int)(nrand48(cron.random) % below);
+}
+
+static void pass_up_to_ms(int ms)
+{
+    (void)usleep((useconds_t)draw(ms * 1000));
+}
+
+/* --- the lines -------------------------------------------------------------------------------- */
+
+static void read_recipe(void)
+{
+    char line[LINE_CAP];
+    FILE *page = fopen("daemon/docs/recipes.md", "re");
+    ck_assert_ptr_nonnull(page);
+    do {
+        ck_assert_ptr_nonnull(fgets(line, sizeof(line), page));
+    } while (strcmp(line, "<!-- example: cron -->\n") != 0);
+    ck_assert_int_eq(fscanf(page, "```crontab %*s %*s %*s %*s %*s %255[^\n]", cron.recipe), 1);
+    ck_assert_ptr_nonnull(strstr(cron.recipe, RECIPE_KEY));
+    (void)fclose(page);
+}
+
+/* Puts rlock and the recipe's program `backup` into $PATH. */
+static void install_programs(void)
+{
+    char path[PATH_MAX], rlock[PATH_MAX];
+    snprintf(path, sizeof(path), "%s/backup", scratch_dir());
+    FILE *script = fopen(path, "we");
+    ck_assert_ptr_nonnull(script);
+    (void)fputs("#!/bin/sh\necho \"$HOST\" >>\"$RUNS\"\nsleep \"$JOB_SECONDS\"\n", script);
+    ck_assert_int_eq(fclose(script), 0);
+    ck_assert_int_eq(chmod(path, 0700), 0);
+    snprintf(path, sizeof(path), "%s/rlock", scratch_dir());
+    ck_assert_ptr_nonnull(realpath(rlock_program(), rlock));
+    ck_assert_int_eq(symlink(rlock, path), 0);
+    snprintf(path, sizeof(path), "%s:/usr/bin:/bin", scratch_dir());
+    setenv("PATH", path, 1);
+}
+
+/* Each night has its own key, because the last night's key stays locked for an hour. */
+static struct command *start_line(int host)
+{
+    char line[2 * LINE_CAP], number[16];
+    const char *key = strstr(cron.recipe, RECIPE_KEY);
+    snprintf(line, sizeof(line), "%.*s%s%s", (int)(key - cron.recipe), cron.recipe, night.key,
+             key + strlen(RECIPE_KEY));
+    snprintf(number, sizeof(number), "%d", host);
+    setenv("HOST", number, 1);
+    setenv("RLOCK_SOCKET", cron.hosts[host]->socket_path, 1);
+    struct command *command = command_start((const char *[]){"sh", "-c", line, NULL});
+    command->silence_ms_max = SILENCE_MS;
+    return command;
+}
+
+static void start_lines_up_to(int n)
+{
+    for (; night.n_started < n; night.n_started++) {
+        night.lines[night.n_started] = start_line(night.order[night.n_started]);
+    }
+}
+
+/* Starts the lines that precede a fault of Redis: often none, because the first one usually
+ * wins. */
+static void start_early_lines(void)
+{
+    start_lines_up_to(draw(2) == 0 ? 0 : 1 + draw(3));
+    pass_up_to_ms(10);
+}
+
+/* Starts the first line, and waits until Redis has granted its attempt, unless that takes long. */
+static void let_first_host_win(void)
+{
+    struct redisContext *probe = probe_open(redis_server_socket(cron.redis));
+    start_lines_up_to(1);
+    int64_t end_ms = await_now_ms() + LEAD_MS_MAX;
+    while (!probe_has(probe, night.key) && await_now_ms() < end_ms) {
+    }
+    probe_close(probe);
+}
+
+/* Waits for the end of a line. False, after a message: cron would have sent a mail. */
+static bool finish_line(struct command *line, int host)
+{
+    command_expect_end(line);
+    bool is_silent = line->said_len == 0;
+    if (!is_silent) {
+        printf("    host %d has printed: %s", host, line->said);
+    }
+    int status = command_wait(line);
+    if (status != 0) {
+        printf("    host %d has exited with %d\n", host, status);
+    }
+    return is_silent && status == 0;
+}
+
+/* --- faults: each of them starts all lines, and returns when the fault is over ---------------- */
+
+static void outlast_ms(int most_ms)
+{
+    start_lines_up_to(N_HOSTS);
+    pass_up_to_ms(most_ms);
+}
+
+static void pause_redis(void)
+{
+    struct redisContext *probe = probe_open(redis_server_socket(cron.redis));
+    start_early_lines();
+    probe_do(probe, "CLIENT PAUSE %d", 1 + draw(PAUSE_MS_MAX));
+    start_lines_up_to(N_HOSTS);
+    probe_do(probe, "PING");
+    probe_close(probe);
+}
+
+static void stop_redis(void)
+{
+    start_early_lines();
+    ck_assert_int_eq(kill(redis_server_pid(cron.redis), SIGSTOP), 0);
+    outlast_ms(PAUSE_MS_MAX);
+    ck_assert_int_eq(kill(redis_server_pid(cron.redis), SIGCONT), 0);
+}
+
+static void restart_redis(void)
+{
+    start_early_lines();
+    redis_server_kill(cron.redis);
+    outlast_ms(DOWN_MS_MAX);
+    redis_server_restart(cron.redis);
+}
+
+static void lose_replies(void)
+{
+    for (int i = 0; i < N_HOSTS; i++) { /* the host with the proxy starts first */
+        if (night.order[i] == 0) {
+            night.order[i] = night.order[0];
+            night.order[0] = 0;
+        }
+    }
+    proxy_hold_replies(cron.proxy, true);
+    if (draw(5) != 0) {
+        let_first_host_win();
+    }
+    proxy_hold_requests(cron.proxy, draw(2) == 0);
+    outlast_ms(DOWN_MS_MAX);
+    if (draw(3) != 0) { /* otherwise the replies are only late */
+        proxy_cut(cron.proxy);
+    }
+    proxy_hold_requests(cron.proxy, false);
+    proxy_hold_replies(cron.proxy, false);
+}
+
+static void restart_daemon(int signo)
+{
+    struct rlockd *host = cron.hosts[night.order[0]];
+    switch (draw(4)) {
+    case 0: /* before the line connects, or in the middle of its request */
+        start_lines_up_to(draw(2));
+        pass_up_to_ms(5);
+        break;
+    case 1: /* while the job runs or ends */
+        let_first_host_win();
+        pass_up_to_ms(JOB_MS_MAX);
+        break;
+    default: /* around the grant */
+        let_first_host_win();
+        break;
+    }
+    rlockd_signal(host, signo);
+    start_lines_up_to(N_HOSTS);
+    (void)rlockd_wait(host);
+    pass_up_to_ms(DOWN_MS_MAX);
+    rlockd_spawn(host, NULL);
+    ck_assert(rlockd_await_ready(host));
+}
+
+static void terminate_daemon(void)
+{
+    restart_daemon(SIGTERM);
+}
+
+static void kill_daemon(void)
+{
+    restart_daemon(SIGKILL);
+}
+
+static void await_other_master(int old)
+{
+    start_lines_up_to(N_HOSTS);
+    for (int master = old; master < 0 || master == old; master = servers_master()) {
+        (void)poll(NULL, 0, SENTINEL_POLL_MS);
+    }
+}
+
+static void kill_master(void)
+{
+    int master = servers_master();
+    start_early_lines();
+    servers_signal(master, SIGKILL);
+    await_other_master(master);
+    servers_restart(master, /* keeps_data= */ false);
+}
+
+static void stop_master(void)
+{
+    int master = servers_master();
+    start_early_lines();
+    servers_signal(master, SIGSTOP);
+    await_other_master(master);
+    servers_signal(master, SIGCONT);
+}
+
+/* The old master still accepts writes for a moment, so the lines start one by one. */
+static void order_failover(void)
+{
+    int master = servers_master();
+    while (!servers_order_failover()) {
+        (void)poll(NULL, 0, SENTINEL_POLL_MS);
+    }
+    pass_up_to_ms(500);
+    while (night.n_started < N_HOSTS) {
+        start_lines_up_to(night.n_started + 1);
+        pass_up_to_ms(100);
+    }
+    await_other_master(master);
+}
+
+struct fault {
+    const char *name;
+    void (*strike)(void);
+};
+
+static const struct fault single_faults[] = {
+    {"replies are lost", lose_replies},      {"Redis is paused", pause_redis},
+    {"a daemon is killed", kill_daemon},     {"Redis restarts empty", restart_redis},
+    {"a daemon restarts", terminate_daemon}, {"Redis is stopped", stop_redis},
+};
+
+static const struct fault sentinel_faults[] = {
+    {"the master is killed", kill_master},
+    {"a failover is ordered", order_failover},
+    {"the master is stopped", stop_master},
+};
+
+/* --- the nights ------------------------------------------------------------------------------- */
+
+static void await_calm(void)
+{
+    while (cron.redis == NULL && !servers_are_ready()) {
+        (void)poll(NULL, 0, SENTINEL_POLL_MS);
+    }
+    for (int i = 0; i < N_HOSTS; i++) {
+        struct client *client = client_open(cron.hosts[i]->socket_path);
+        AWAIT(client_stat(client, "redis_up") == 1 && client_stat(client, "stalled") == 0);
+        client_close(client);
+    }
+}
+
+static void begin_night(int number)
+{
+    char seconds[16];
+    night = (struct night){0};
+    snprintf(night.key, sizeof(night.key), RECIPE_KEY "-%d", number);
+    setenv("RUNS", scratch_path(night.runs_path, "runs"), 1);
+    snprintf(seconds, sizeof(seconds), "0.%03d", draw(JOB_MS_MAX));
+    setenv("JOB_SECONDS", seconds, 1);
+    for (int i = 0; i < N_HOSTS; i++) {
+        int other = draw(i + 1);
+        night.order[i] = night.order[other];
+        night.order[other] = i;
+    }
+}
+
+/* Prints the hosts on which the job has run, and returns their number. */
+static int print_runs(void)
+{
+    char line[16];
+    int n_runs = 0;
+    FILE *runs = fopen(night.runs_path, "re");
+    for (; runs != NULL && fgets(line, sizeof(line), runs) != NULL; n_runs++) {
+        int host = (int)strtol(line, NULL, 10);
+        printf(" ran on host %d%s", host, host == night.order[0] ? ", the first to start" : "");
+    }
+    if (runs != NULL) {
+        (void)fclose(runs);
+    }
+    return n_runs;
+}
+
+static void run_night(int number, const struct fault *fault)
+{
+    bool is_quiet = true;
+    begin_night(number);
+    int64_t begin_ms = await_now_ms();
+    fault->strike();
+    for (int i = 0; i < N_HOSTS; i++) {
+        is_quiet &= finish_line(night.lines[i], night.order[i]);
+    }
+    printf("night %2d: %-22s %4.1f s:", number, fault->name,
+           (double)(await_now_ms() - begin_ms) / 1000);
+    /* The late host must not make up for a job that has run nowhere. */
+    bool has_run = access(night.runs_path, F_OK) == 0;
+    await_calm();
+    int late_host = draw(N_HOSTS);
+    is_quiet &= finish_line(start_line(late_host), late_host);
+    bool is_good = print_runs() == 1 && has_run && is_quiet;
+    printf("%s%s\n", has_run ? "" : " (the late one, or none)", is_good ? "" : " FAILED");
+    cron.n_failed += !is_good;
+}
+
+static void run_nights(int first, int last, const struct fault *faults, int n_faults)
+{
+    await_calm();
+    for (int number = first; number <= last; number++) {
+        run_night(number, &faults[(number - first) % n_faults]);
+    }
+    for (int i = 0; i < N_HOSTS; i++) {
+        rlockd_free(cron.hosts[i]);
+    }
+}
+
+static void start_single_redis(void)
+{
+    char proxy_path[SCRATCH_PATH_CAP];
+    cron.redis = redis_server_start(NULL);
+    const char *redis_path = redis_server_socket(cron.redis);
+    cron.proxy = proxy_start(scratch_path(proxy_path, "proxy.sock"), redis_path);
+    for (int i = 0; i < N_HOSTS; i++) {
+        cron.hosts[i] = rlockd_start(i == 0 ? proxy_path : redis_path, "");
+    }
+}
+
+static void start_sentinels(void)
+{
+    char redis[SERVERS_CONF_CAP], text[2 * SERVERS_CONF_CAP];
+    servers_open(scratch_dir(), /* is_cluster= */ false);
+    servers_configure(redis);
+    for (int i = 0; i < N_HOSTS; i++) {
+        struct rlockd *host = cron.hosts[i] = rlockd_prepare_text("");
+        snprintf(text, sizeof(text), "[listen]\nsocket = %s\n%s", host->socket_path, redis);
+        rlockd_configure_text(host, text);
+        rlockd_spawn(host, NULL);
+        ck_assert(rlockd_await_ready(host));
+    }
+}
+
+START_TEST(test_job_runs_once_each_night)
+{
+    int n_single = cron.n_nights * 7 / 10;
+    read_recipe();
+    install_programs();
+    start_single_redis();
+    run_nights(1, n_single, single_faults, COUNT(single_faults));
+    proxy_stop(cron.proxy);
+    redis_server_stop(cron.redis);
+    cron.redis = NULL;
+    start_sentinels();
+    run_nights(n_single + 1, cron.n_nights, sentinel_faults, COUNT(sentinel_faults));
+    printf("the job ran exactly once and silently in %d of %d nights\n",
+           cron.n_nights - cron.n_failed, cron.n_nights);
+    ck_assert_msg(cron.n_failed == 0, "RLOCK_TEST_KEEP=1 keeps the logs of the next run");
+}
+END_TEST
+
+int main(int argc, char **argv)
+{
+    unsigned long seed = (unsigned long)time(NULL);
+    for (int option; (option = getopt(argc, argv, "n:s:")) != -1;) {
+        if (option == 'n') {
+            cron.n_nights = (int)strtol(optarg, NULL, 10);
+        } else if (option == 's') {
+            seed = strtoul(optarg, NULL, 10);
+        } else {
+            return 64;
+        }
+    }
+    cron.random[1] = (unsigned short)seed;
+    cron.random[2] = (unsigned short)(seed >> 16);
+    (void)setvbuf(stdout, NULL, _IOLBF, 0);
+    (void)signal(SIGPIPE, SIG_IGN);
+    printf("make cron SEED=%lu NIGHTS=%d\n", seed, cron.n_nights);
+
+    Suite *suite = suite_create("cron");
+    TCase *tcase = tcase_create("nights");
+    tcase_set_timeout(tcase, (cron.n_nights + 1) * (double)SILENCE_MS / 1000);
+    tcase_add_test(tcase, test_job_runs_once_each_night);
+    suite_add_tcase(suite, tcase);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_NORMAL);
+    int n_failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return n_failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

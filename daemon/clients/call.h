@@ -12,12 +12,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-struct batch;
 struct rpc_call;
-struct session;
-
-/* Takes a call that has been parsed. `batch` NULL: it came alone. */
-void call_take(struct session *session, struct batch *batch, const struct rpc_call *call);
 
 /*
  * Carries out the question of another daemon (daemon_messages.h). Each is a JSON-RPC method:
@@ -26,6 +21,7 @@ void call_take(struct session *session, struct batch *batch, const struct rpc_ca
  *     unlock, refresh  what a client there asks for, about a detached lock here (remote_token.h)
  *     doctor           the version, prefix and database of this daemon (doctor.h)
  *     list             the keys that are held or wanted here (remote_list.h)
+ *     history          the past grants of this daemon (remote_history.h)
  *
  * `sessions` is a struct session_set. False: there is no such question.
  */

@@ -17,8 +17,6 @@ build=$1
 # One a line: a file, and the other one that it uses.
 on_purpose='
 daemon/clients/session/lifetime daemon/clients/call
-daemon/clients/remote/remote_page daemon/clients/call
-daemon/clients/remote/remote_token daemon/clients/call
 '
 
 includes() {

@@ -51,7 +51,8 @@ void remote_history_ask(void *ctx)
                     remote_history_on_answer);
 }
 
-void remote_history_take_question(struct session_set *sessions, const struct rpc_call *call)
+struct session *remote_history_admit_question(struct session_set *sessions,
+                                              const struct rpc_call *call)
 {
-    remote_page_take_question(sessions, call, "{\"grants\":[],\"next\":null}");
+    return remote_page_admit_question(sessions, call, "{\"grants\":[],\"next\":null}");
 }

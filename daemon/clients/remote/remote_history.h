@@ -12,5 +12,6 @@
 /* Asks the daemon that the request names, and replies. `ctx` is the struct request. */
 void remote_history_ask(void *ctx);
 
-/* Answers the question of another daemon. */
-void remote_history_take_question(struct session_set *sessions, const struct rpc_call *call);
+/* Admits the `history` of another daemon, as remote_page_admit_question() does. */
+struct session *remote_history_admit_question(struct session_set *sessions,
+                                              const struct rpc_call *call);

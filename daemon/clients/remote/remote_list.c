@@ -111,7 +111,8 @@ void remote_list_ask(void *ctx)
     remote_list_ask_page(request, request->list.after, request->list.page_len);
 }
 
-void remote_list_take_question(struct session_set *sessions, const struct rpc_call *call)
+struct session *remote_list_admit_question(struct session_set *sessions,
+                                           const struct rpc_call *call)
 {
-    remote_page_take_question(sessions, call, "{\"locks\":[],\"next\":null}");
+    return remote_page_admit_question(sessions, call, "{\"locks\":[],\"next\":null}");
 }

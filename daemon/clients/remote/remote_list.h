@@ -12,5 +12,6 @@
 /* Asks the daemon that the request names, and replies. `ctx` is the struct request. */
 void remote_list_ask(void *ctx);
 
-/* Answers the question of another daemon. */
-void remote_list_take_question(struct session_set *sessions, const struct rpc_call *call);
+/* Admits the `list` of another daemon, as remote_page_admit_question() does. */
+struct session *remote_list_admit_question(struct session_set *sessions,
+                                           const struct rpc_call *call);

@@ -9,7 +9,6 @@
 
 #include "daemon/clients/remote/remote_page.h"
 
-#include "daemon/clients/call.h"
 #include "daemon/clients/session/lifetime.h"
 
 #include <jansson.h>
@@ -124,17 +123,17 @@ static struct session *remote_page_open_session(struct session_set *sessions)
     return session;
 }
 
-void remote_page_take_question(struct session_set *sessions, const struct rpc_call *call,
-                               const char *empty_page)
+struct session *remote_page_admit_question(struct session_set *sessions,
+                                           const struct rpc_call *call, const char *empty_page)
 {
     if (!sessions->config.tells_holder) {
         daemon_messages_refuse(sessions->messages, call->id, &MESSAGE_ERROR(WIRE_DENIED));
-        return;
+        return NULL;
     }
     bool is_shared = remote_page_shares(&sessions->config, json_object_get(call->params, "space"));
     if (!is_shared || json_object_del(call->params, "space") != 0) {
         remote_answer(sessions, call->id, empty_page);
-        return;
+        return NULL;
     }
-    call_take(remote_page_open_session(sessions), /* batch= */ NULL, call);
+    return remote_page_open_session(sessions);
 }

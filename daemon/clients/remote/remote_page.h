@@ -33,6 +33,8 @@ void remote_page_fail(struct request *request, enum wire_error error, const char
 /* Whether the client is allowed to see a key of the answer. */
 bool remote_page_may_see(struct request *request, const json_t *key);
 
-/* Answers the question of another daemon. `empty_page` is the result for another space. */
-void remote_page_take_question(struct session_set *sessions, const struct rpc_call *call,
-                               const char *empty_page);
+/* Removes `space` from the question of another daemon, and returns a new session in which the
+ * caller must carry out the question. Returns NULL if it has already answered: with a refusal, or
+ * with `empty_page` for another space. */
+struct session *remote_page_admit_question(struct session_set *sessions,
+                                           const struct rpc_call *call, const char *empty_page);

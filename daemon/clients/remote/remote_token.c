@@ -2,12 +2,11 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Sends requests about a detached lock to the daemon that has it, and carries out those of others.
+ * Sends requests about a detached lock to the daemon that has it, and admits those of others.
  */
 
 #include "daemon/clients/remote/remote_token.h"
 
-#include "daemon/clients/call.h"
 #include "daemon/clients/remote/remote.h"
 #include "daemon/clients/session/detach.h"
 
@@ -67,7 +66,8 @@ void remote_token_ask(struct session *session, const struct rpc_call *call,
 
 /* --- being asked ------------------------------------------------------------------------------ */
 
-void remote_token_take_question(struct session_set *sessions, const struct rpc_call *call)
+struct session *remote_token_admit_question(struct session_set *sessions,
+                                            const struct rpc_call *call)
 {
     const json_t *token = json_object_get(call->params, "token");
     struct session *session =
@@ -79,7 +79,7 @@ void remote_token_take_question(struct session_set *sessions, const struct rpc_c
         struct message_error error = MESSAGE_ERROR(WIRE_NO_SESSION);
         error.message = DETACH_UNKNOWN;
         daemon_messages_refuse(sessions->messages, call->id, &error);
-    } else {
-        call_take(session, /* batch= */ NULL, call);
+        return NULL;
     }
+    return session;
 }

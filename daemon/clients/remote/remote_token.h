@@ -20,5 +20,7 @@
 void remote_token_ask(struct session *session, const struct rpc_call *call,
                       const struct message *message, struct request *request);
 
-/* Carries out such a request of another daemon. */
-void remote_token_take_question(struct session_set *sessions, const struct rpc_call *call);
+/* Returns the session in which the caller must carry out such a request of another daemon. If no
+ * detached lock has the token, refuses the request and returns NULL. */
+struct session *remote_token_admit_question(struct session_set *sessions,
+                                            const struct rpc_call *call);

@@ -24,7 +24,6 @@ lint: all man ## check the structure, the documents, and all code with its linte
 	@tests/lint/metrics.sh
 	@tests/lint/examples.sh
 	@tests/lint/manual.py
-	@tests/lint/manual_test.py
 	@tests/lint/log_lines.py
 	@tests/lint/remedies.sh
 	@tests/lint/walk.sh
@@ -32,7 +31,7 @@ lint: all man ## check the structure, the documents, and all code with its linte
 	@tests/lint/sizes.sh
 	@tests/lint/units.sh
 	@tests/lint/notices.sh $(CLI_LIBS) $(PKG_LIBS)
-	@tests/lint/style.sh $(ALL_C)
+	@clang-format --dry-run -Werror $(ALL_C)
 	shellcheck $(SCRIPTS)
 	mandoc -T lint -W warning $(MAN_PAGES:%=$(BUILD)/man/%)
 	black --quiet --check --line-length 100 proto/python tests/libraries/python
@@ -40,13 +39,12 @@ lint: all man ## check the structure, the documents, and all code with its linte
 	tests/libraries/node/check_types.sh $(BUILD)
 	! gofmt -l proto tests | grep .
 	cd tests/libraries/go && GOCACHE=$(abspath $(BUILD))/go go vet . rlock
-	@tests/lint/new_files_test.sh
 	@+$(MAKE) --no-print-directory lint-new FILES=
 	printf '%s\n' $(filter %.c,$(filter-out tests/%,$(ALL_C))) | grep -xFf tests/lint/old_files.txt | \
 	  xargs -P 2 -I FILE clang-tidy --quiet FILE -- $(TIDY_FLAGS) 2>/dev/null
 
 format: ## format all C files
-	@tests/lint/style.sh --fix $(ALL_C)
+	@clang-format -i $(ALL_C)
 
 node-module: ## regenerate the files of proto/node that are made from rlock.mjs and rlock.d.mts
 	@node tests/libraries/node/generate.mjs

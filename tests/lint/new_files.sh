@@ -53,7 +53,7 @@ language_of() {
 
 # A header is compiled by itself, so that it is checked whichever file includes it.
 lint_c() {
-    run_linter "$here/style.sh" "$@"
+    run_linter clang-format --dry-run -Werror "$@"
     # shellcheck disable=SC2086 # a list
     run_linter xargs -a <(printf '%s\n' "$@") -d '\n' -P "$(nproc)" -I FILE \
         clang-tidy --quiet FILE -- -x c -fno-caret-diagnostics ${TIDY_FLAGS-}

@@ -5,7 +5,7 @@
 # usage: install_go.sh BUILD
 #
 # Installs the Go module outside the checkout in each way that its README describes, and acquires a
-# lock from the daemon in BUILD. It also builds and vets the module for other systems. It needs no
+# lock in `rlock sandbox`. It also builds and vets the module for other systems. It needs no
 # network.
 set -eu
 
@@ -13,38 +13,7 @@ top=$(realpath "$(dirname "$0")/../../..")
 build=$(realpath "$1")
 command -v go >/dev/null || "$top/tests/lib/scripts/deps.sh" golang-go git
 dir=$(mktemp -d)
-pids=()
-
-finish() {
-    if [ ${#pids[@]} -gt 0 ]; then
-        kill "${pids[@]}" || true
-        wait
-    fi
-    rm -rf "$dir"
-}
-trap finish EXIT
-
-await_socket() {
-    for _ in $(seq 600); do
-        [ ! -S "$1" ] || return 0
-        sleep 0.05
-    done
-    echo "install_go: nothing listens at $1" >&2
-    cat "$dir"/*.log >&2
-    return 1
-}
-
-start_servers() {
-    "${RLOCK_TEST_SERVER:-redis-server}" --port 0 --unixsocket "$dir/redis.sock" --save '' \
-        --dir "$dir" >"$dir/redis.log" &
-    pids+=($!)
-    await_socket "$dir/redis.sock"
-    printf '[listen]\nsocket = %s\n[redis]\nurl = unix://%s\n[session]\njournal = none\n' \
-        "$RLOCK_SOCKET" "$dir/redis.sock" >"$dir/rlockd.conf"
-    "$build/rlockd" -c "$dir/rlockd.conf" 2>"$dir/rlockd.log" &
-    pids+=($!)
-    await_socket "$RLOCK_SOCKET"
-}
+trap 'rm -rf "$dir"' EXIT
 
 # Go accepts only module paths with a host name, so git maps that name to a local repository.
 make_repository() {
@@ -79,7 +48,7 @@ check() (
     installed=$(go list -m -f '{{.Dir}}' rlock)
     grep -qF '# rlock for Go' "$installed/README.md"
     cmp "$top/LICENSE" "$installed/LICENSE"
-    timeout 60 ./client key >said
+    timeout 60 "$build/rlock" sandbox -- ./client key >said
     grep -q '^locked [1-9]' said
     grep -qx 'done' said
     echo "Go, from a $1: works"
@@ -95,9 +64,8 @@ check_system() (
     echo "Go, for $1: builds"
 )
 
-export RLOCK_SOCKET=$dir/rlockd.sock GIT_CONFIG_GLOBAL=$dir/gitconfig GIT_CONFIG_NOSYSTEM=1
+export GIT_CONFIG_GLOBAL=$dir/gitconfig GIT_CONFIG_NOSYSTEM=1
 export GOENV=off GOFLAGS=-modcacherw GOCACHE=$build/go GOPATH=$dir/gopath GOSUMDB=off
-start_servers
 make_repository
 module=git.example.org/rlockd.git/proto/go
 

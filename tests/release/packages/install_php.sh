@@ -12,26 +12,9 @@ set -eu
 top=$(realpath "$(dirname "$0")/../../..")
 build=$(realpath "$1")
 work=$(mktemp -d)
-pids=()
-export RLOCK_SOCKET=$work/rlockd.sock COMPOSER_HOME=$work/home COMPOSER_CACHE_DIR=$work/cache
+trap 'rm -rf "$work"' EXIT
+export COMPOSER_HOME=$work/home COMPOSER_CACHE_DIR=$work/cache
 export COMPOSER_ALLOW_SUPERUSER=1 COMPOSER_NO_INTERACTION=1
-
-finish() {
-    kill "${pids[@]}" 2>/dev/null || true
-    wait
-    rm -rf "$work"
-}
-trap finish EXIT
-
-start_servers() {
-    timeout 120 "${RLOCK_TEST_SERVER:-redis-server}" --port 0 --unixsocket "$work/redis.sock" \
-        --save '' --dir "$work" >"$work/redis.log" &
-    pids+=($!)
-    printf '[listen]\nsocket = %s\n[redis]\nurl = unix://%s\n[session]\njournal = none\n' \
-        "$RLOCK_SOCKET" "$work/redis.sock" >"$work/rlockd.conf"
-    timeout 120 "$build/rlockd" -c "$work/rlockd.conf" 2>"$work/rlockd.log" &
-    pids+=($!)
-}
 
 # Shows Composer's output only if it fails.
 quiet_composer() {
@@ -51,12 +34,12 @@ check() {
     diff -r "$top/proto/php" vendor/rlock/rlock --exclude .git
     sed "s|'Rlock/autoload.php'|'vendor/autoload.php'|" "$top/proto/examples/client.php" >client.php
     # The include path must not offer another installation.
-    timeout 60 php -d include_path=. client.php k | grep -x 'done' >/dev/null
+    timeout 60 "$build/rlock" sandbox -- php -d include_path=. client.php k >said
+    grep -qx 'done' said
     echo "PHP, $1: works"
 }
 
 cmp "$top/LICENSE" "$top/proto/php/LICENSE"
-start_servers
 
 # Path and artifact repositories take the version from composer.json, so the field is intended.
 quiet_composer validate --strict --no-check-version --working-dir "$top/proto/php"

@@ -15,23 +15,8 @@ python=/usr/bin/python3
 "$top/tests/lib/scripts/deps.sh" git python3-pip python3-pytest python3-setuptools python3-wheel
 
 dir=$(mktemp -d)
-servers=()
-trap 'kill "${servers[@]}" 2>/dev/null; wait; rm -rf "$dir"' EXIT
+trap 'rm -rf "$dir"' EXIT
 cd "$dir"
-export RLOCK_SOCKET=$dir/rlockd.sock
-
-"${RLOCK_TEST_SERVER:-redis-server}" --port 0 --unixsocket "$dir/redis.sock" --save '' >redis.log &
-servers+=($!)
-cat >rlockd.conf <<END
-[listen]
-socket = $RLOCK_SOCKET
-[redis]
-url = unix://$dir/redis.sock
-[session]
-journal = none
-END
-"$build/rlockd" -c rlockd.conf 2>rlockd.log &
-servers+=($!)
 
 pip() {
     timeout 120 "$python" -m pip --isolated "$@" --quiet --no-index --no-build-isolation \
@@ -70,7 +55,9 @@ check() {
     cmp "$top/LICENSE" "$(find "$target" -name LICENSE)"
     grep -qF '# rlock for Python' "$target"/rlock-*.dist-info/METADATA
     grep -qF 'License-File: LICENSE' "$target"/rlock-*.dist-info/METADATA
-    PYTHONPATH=$target timeout 60 "$python" -S "$top/proto/examples/client.py" k | grep -qx 'done'
+    PYTHONPATH=$target timeout 60 "$build/rlock" sandbox -- \
+        "$python" -S "$top/proto/examples/client.py" k >said
+    grep -qx 'done' said
     check_tests "$target"
     echo "Python, $1: works"
 }

@@ -12,10 +12,11 @@
 Suite *test_node_suite(void);
 
 static const char *const node_tests[] = {
-    "tests/libraries/node/test_rlock.mjs",  "tests/libraries/node/test_outages.mjs",
-    "tests/libraries/node/test_pauses.mjs", "tests/libraries/node/test_load.mjs",
-    "tests/libraries/node/test_clocks.mjs", "tests/libraries/node/test_package.mjs",
-    "tests/libraries/node/test_double.mjs", "tests/libraries/node/test_double_and_daemon.mjs",
+    "tests/libraries/node/test_rlock.mjs",     "tests/libraries/node/test_outages.mjs",
+    "tests/libraries/node/test_pauses.mjs",    "tests/libraries/node/test_load.mjs",
+    "tests/libraries/node/test_clocks.mjs",    "tests/libraries/node/test_package.mjs",
+    "tests/libraries/node/test_double.mjs",    "tests/libraries/node/test_double_and_daemon.mjs",
+    "tests/libraries/node/test_arguments.mjs",
 };
 
 START_TEST(test_node)

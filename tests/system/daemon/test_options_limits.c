@@ -18,6 +18,7 @@ enum {
     MANY_LOCKS = 4000,   /* need more than 1 MiB */
     MANY_REPLIES = 3000, /* to hello: more than 1 MiB */
     DAY_MS = 86400000,
+    POLLED_KEYS = 10,
 };
 
 /* Whether the next message is a refusal. If so, it must name this limit. */
@@ -164,11 +165,39 @@ START_TEST(test_effect)
 }
 END_TEST
 
+/* The exact rate needs a clock that stands still, which the rows do not have. */
+static void open_with_one_attempt_a_second(void)
+{
+    scene_open_still(scene_open, "timeout = 6s\n[lock]\nwait = 1h\nretry_interval = 90ms\n"
+                                 "[limits]\nattempts_per_user = 1\n");
+}
+
+/* There is one attempt a second for ten keys of other programs, so each key is tried again after
+ * ten seconds. */
+START_TEST(test_rate_of_attempts)
+{
+    struct client *client = scene_client();
+    char key[] = "k0";
+    for (int i = 0; i < POLLED_KEYS; i++, key[1]++) {
+        probe_do(scene.probe, "SET %s other PX %d", key, DAY_MS);
+        (void)client_ask_lock(client, key);
+    }
+    AWAIT(client_stat(client, "attempts_held") == POLLED_KEYS);
+    scene_pass_ms(5000);
+    client_expect_nothing(client);
+    ck_assert_int_lt(client_stat(client, "attempts"), 2 * POLLED_KEYS);
+    scene_pass_ms(5000);
+    AWAIT(client_stat(client, "attempts") >= 2 * POLLED_KEYS);
+}
+END_TEST
+
 Suite *test_options_limits_suite(void)
 {
     Suite *suite = suite_create("system: options limits");
     TCase *tcase = tcase_create("effects");
     tcase_add_loop_test(tcase, test_effect, 0, sizeof(rows) / sizeof(rows[0]));
     suite_add_tcase(suite, tcase);
+    tcase = scene_case(suite, "rate", open_with_one_attempt_a_second);
+    tcase_add_test(tcase, test_rate_of_attempts);
     return suite;
 }

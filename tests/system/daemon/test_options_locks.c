@@ -31,10 +31,11 @@ static bool is_renewed_within_a_tenth(void)
     return EFFECT_HAPPENS(probe_ttl_ms(scene.probe, effect_key()) > DAY_MS - HOUR_MS);
 }
 
-static bool ends_a_tenth_early(void)
+static bool ends_a_fifth_early(void)
 {
     const json_t *grant = client_call(scene_client(), "lock", "{'key':'%s'}", effect_key());
-    return member_int(grant, "valid_until_ms") < scene_now_ms() + DAY_MS - DAY_MS / 10;
+    ck_assert_int_eq(member_int(grant, "ttl_ms"), DAY_MS);
+    return member_int(grant, "valid_until_ms") <= scene_now_ms() + DAY_MS - DAY_MS / 5;
 }
 
 static bool key_has_prefix(void)
@@ -147,12 +148,19 @@ static bool gives_up_after_one_attempt(void)
     return effect_gets_reply(wait_for_foreign_key());
 }
 
-static bool is_taken_away_within_an_hour(void)
+/* The daemon handles its deadlines before the unlock, so a notice precedes the reply. */
+static bool is_lost_after_half_an_hour(void)
 {
     struct client *client = scene_client();
     (void)client_lock(client, effect_key());
-    scene_pass_ms(HOUR_MS);
-    return effect_has_message(client);
+    scene_pass_ms(30 * MINUTE_MS);
+    (void)client_ask(client, "unlock", "{'key':'never held'}");
+    const json_t *message = client_message(client);
+    if (!member_is(message, "method", "lost")) {
+        return false;
+    }
+    ck_assert_str_eq(member_text(json_object_get(message, "params"), "reason"), "max_hold");
+    return true;
 }
 
 static bool stays_locked_after_a_crash(void)
@@ -169,7 +177,7 @@ static bool stays_locked_after_a_crash(void)
 static const struct effect_row rows[] = {
     {"lease.ttl", "1h", "3h", .is_there = key_expires_within_two_hours},
     {"lease.renew_fraction", "20", "2", is_renewed_within_a_tenth, .base = LONG_LEASES},
-    {"lease.drift", "20%", "2%", ends_a_tenth_early, .base = LONG_LEASES},
+    {"lease.drift", "20%", "2%", ends_a_fifth_early, .base = LONG_LEASES},
     {"lease.prefix", "one/", "other/", .is_there = key_has_prefix},
     {"lease.prefix", "one/", "other/", .is_there = doctor_names_prefix},
     {"lease.prefix", "one/", "other/", neighbour_sees_user, .prepare = start_neighbour},
@@ -182,7 +190,7 @@ static const struct effect_row rows[] = {
     {"lock.wait", "30m", "2h", wait_ends_within_an_hour, .base = LONG_LEASES},
     {"lock.retry_interval", "5m", "1h", retries_every_ten_minutes, .base = LONG_LEASES},
     {"lock.retry_max", "0", "1000000", .is_there = gives_up_after_one_attempt},
-    {"lock.max_hold", "30m", "2h", is_taken_away_within_an_hour, .base = LONG_LEASES},
+    {"lock.max_hold", "30m", "2h", is_lost_after_half_an_hour, .base = LONG_LEASES},
     {"lock.rest_after_loss", "1h", "0", .is_there = stays_locked_after_a_crash},
 };
 

@@ -7,17 +7,9 @@
 # Each file can be understood after those that it uses: no file uses itself by way of others. X.c
 # and X.h are one here. They use Y if one of them includes Y.h, or if the linker finds in Y.o what
 # X.o needs.
-#
-# A few files use each other on purpose. They stand in the list below and are left out here. Do not
-# hide such a use behind a function pointer: readers would miss it, too.
 set -eu
 
 build=$1
-
-# One a line: a file, and the other one that it uses.
-on_purpose='
-daemon/clients/session/lifetime daemon/clients/call
-'
 
 includes() {
     find daemon proto -name '*.[ch]' -exec grep -Eo '^ *# *include *".*/.*\.h"' /dev/null {} + |
@@ -44,7 +36,7 @@ symbols() {
 }
 
 # tsort names the files on each circle that it comes across.
-{ includes; symbols; } | sort -u | grep -vxF "$on_purpose" | tsort 2>&1 >/dev/null | awk '
+{ includes; symbols; } | sort -u | tsort 2>&1 >/dev/null | awk '
     / input contains a loop:$/ { if (circle) print circle; circle = "circles:"; next }
     { circle = circle " " $2 }
     END { if (circle) { print circle; exit 1 } }' >&2

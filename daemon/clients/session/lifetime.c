@@ -10,7 +10,6 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/base/stats.h"
-#include "daemon/clients/call.h"
 #include "daemon/clients/history/session_history.h"
 #include "daemon/clients/peer/cmdline.h"
 #include "daemon/clients/status/refusal.h"
@@ -414,17 +413,12 @@ struct session *lifetime_open(struct session_set *set, const struct process *pro
 
 /* --- all sessions ----------------------------------------------------------------------------- */
 
-void lifetime_begin_all(struct session_set *set, uv_loop_t *loop)
+void lifetime_begin_all(struct session_set *set, uv_loop_t *loop, struct conn_sinks sinks)
 {
-    static const struct conn_sinks sinks = {
-        .on_open = lifetime_on_open,
-        .on_line = call_take_line,
-        .on_more = call_take_more,
-        .on_long_line = call_take_long_line,
-        .on_read = lifetime_on_read,
-        .on_flushed = lifetime_on_flushed,
-        .on_end = lifetime_on_conn_end,
-    };
+    sinks.on_open = lifetime_on_open;
+    sinks.on_read = lifetime_on_read;
+    sinks.on_flushed = lifetime_on_flushed;
+    sinks.on_end = lifetime_on_conn_end;
     set->started_at_ms = clock_now_ms();
     set->conns.users = set->users;
     heap_init(&set->due);

@@ -12,8 +12,9 @@
 
 #include "daemon/clients/session/session.h"
 
-/* `set` is zeroed except for config, users, broker, stats and its callbacks. */
-void lifetime_begin_all(struct session_set *set, uv_loop_t *loop);
+/* `set` is zeroed except for config, users, broker, stats and its callbacks. `sinks` has only the
+ * callbacks that take a client's lines (call.h); the others are set here. */
+void lifetime_begin_all(struct session_set *set, uv_loop_t *loop, struct conn_sinks sinks);
 void lifetime_reconfigure(struct session_set *set, const struct session_config *config);
 /* Handles a bounded number of the timers that are due. Call it in each turn, before output is
  * written. Returns true if it should be called again without waiting. */

@@ -332,7 +332,7 @@ static void saved_open_set(struct session_set *set, uv_loop_t *loop, struct user
     set->stats = &stats;
     set->config = (struct session_config){.line_max = 1000, .output_max = 1000, .acl = &acl};
     ck_assert_int_eq(uv_loop_init(loop), 0);
-    lifetime_begin_all(set, loop);
+    lifetime_begin_all(set, loop, (struct conn_sinks){0}); /* no client sends a line */
 }
 
 static struct session *saved_add_session(struct session_set *set)

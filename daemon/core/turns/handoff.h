@@ -22,7 +22,9 @@
  * it. So the key is sometimes left free for a moment, a gap, before it is offered to the next host.
  *
  * Messages from other hosts come through Redis and are hints: they only make a host ask Redis. If
- * one is lost, the hand-over takes longer, and nothing else goes wrong.
+ * one is lost, the hand-over takes longer, and nothing else goes wrong. A hand-over therefore takes
+ * two round trips, a release and an acquire. One would suffice only if a host trusted the message
+ * of another host, or kept another connection blocked in Redis.
  */
 
 #include "daemon/core/state/state.h"

@@ -14,7 +14,8 @@
  *
  * The settings say how long a lease lingers. With LINGER_AUTO, it depends on the key: one that is
  * taken again and again is kept for a few of its usual pauses, from 25 to 100 ms. A key that is
- * taken only now and then is not kept for its next use.
+ * taken only now and then is not kept for its next use. Neither is a key on which the daemon has
+ * noticed another program, because such a program cannot recall a lease.
  *
  * The unlock of a lingering lease is answered at once. The unlock of a fresh lease, one that Redis
  * has just confirmed, can get an early reply: the lease is released, but the reply does not wait

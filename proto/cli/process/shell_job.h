@@ -11,7 +11,15 @@
 #include <sys/types.h>
 
 /* Whether one of them might use the terminal while the command runs. True in case of doubt. It
- * waits for processes that are still starting, usually for a few milliseconds. */
+ * waits for processes that are still starting, usually for a few milliseconds. True for:
+ *
+ *   - a pipeline with a pager, or with a program that produces the command's input slowly;
+ *   - a pipeline in a script with any program other than a common filter, such as tee or grep;
+ *   - `rlock run ... &` in a script, and parallel steps, as with `make -j` or `xargs -P`;
+ *   - a caller that reads the command's output, except for `$(rlock run ...)` in Bash;
+ *   - a caller that sleeps while it waits, as Python's subprocess.run() does with a timeout;
+ *   - any pipeline after `stty tostop`;
+ *   - a calling script of another user, as with `sudo -u` without its option use_pty. */
 bool shell_job_needs_terminal(int terminal_fd);
 
 /* Whether a Bash in this group has started rlock, directly or through wrappers. */

@@ -39,12 +39,12 @@ part() { # NAME LINES_MIN BRANCHES_MIN PATTERN...
 echo "reached by the tests:"
 part core 95 85 "$PWD/daemon/core/*.c"
 part proto 95 85 "$PWD/proto/wire/frame.c" "$PWD/proto/wire/rpc.c" \
-    "$PWD/proto/message*.c" "$PWD/proto/wire/print.c"
+    "$PWD/proto/wire/message*.c" "$PWD/proto/wire/print.c"
 part all 90 0 "$PWD/daemon/*.c" "$PWD/proto/*.c"
 
 echo "lines of core and proto that are not reached:"
 run_lcov --extract "$info" "$PWD/daemon/core/*.c" "$PWD/proto/wire/frame.c" \
-    "$PWD/proto/wire/rpc.c" "$PWD/proto/message*.c" "$PWD/proto/wire/print.c" \
+    "$PWD/proto/wire/rpc.c" "$PWD/proto/wire/message*.c" "$PWD/proto/wire/print.c" \
     --output-file "$info.part"
 awk -F '[:,]' -v top="$PWD/" '
     $1 == "SF" { file = $2; sub(top, "", file) }

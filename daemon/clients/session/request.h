@@ -110,7 +110,7 @@ struct request_doctor {
 struct request_watch {
     int64_t seen;            /* the parameter of that name; 0: none */
     int64_t until_ms;        /* when the request is answered at the latest */
-    struct watcher *watcher; /* NULL: the request was cancelled; see status/watch.h */
+    struct watcher *watcher; /* NULL: the request was cancelled; see watch/watch.h */
 };
 
 struct request {
@@ -131,7 +131,7 @@ struct request {
     enum wire_error error; /* 0: none */
     const char *fault;     /* the message, or NULL for the default; WIRE_LIMIT: the limit's name */
 
-    bool is_remote;             /* the reply depends on another daemon, see status/remote.h */
+    bool is_remote;             /* the reply depends on another daemon, see remote/remote.h */
     remote_answer_fn on_answer; /* takes that daemon's answer */
 
     /* The member that `method` names. The other methods need no data. */

@@ -41,10 +41,11 @@ check_tests() (
     # The history shows that the real daemon has granted these locks.
     # shellcheck disable=SC2016 # for the inner shell
     timeout 60 "$build/rlock" sandbox -- sh -ec \
-        '$0 -m pytest --quiet --noconftest -k one_at_a_time; $1 history order/7' \
+        '$0 -m pytest --quiet --noconftest -k one_at_a_time & echo $! >pid; wait $!
+        $1 history order/7' \
         "$python" "$build/rlock" | tee report
     grep -q '^1 passed, 1 deselected in' report
-    grep -q 'pytest --quiet' report
+    grep -qE " order/7 +$(cat pid) " report
 )
 
 # check NAME SOURCE: installs the source into a directory of that name, and uses it.

@@ -562,7 +562,7 @@ check cures_a_service_that_is_down "so do those for a service that is stopped, f
 check serves_containers "a container gets the socket, and not the journal beside it"
 check socket_follows_no_link "root follows no link of the daemon's user when it opens the socket"
 check upgrade_follows_no_link "nor when it upgrades the package"
-check holds_a_lock_for_a_service "a lock from a service's first step to its last, as in rlock(1)"
+check holds_a_lock_for_a_service "a lock from a service's first step to its last, as in the recipes"
 check keeps_processes_hidden "processes that the host hides stay hidden (hidepid)"
 check restarts_without_refusing "restarted: clients that come meanwhile wait and get their locks"
 check is_killed_without_refusing "kill -9, three times: the same"

@@ -479,25 +479,42 @@ void conn_set_write(struct conn_set *set)
     }
 }
 
+/* Serves the queue until the turn is used up. The turn also ends before the next visit of a user
+ * who has used up a visit. Each request of another user takes several turns, so a flood must not
+ * make them long. */
+static void conn_set_serve(struct conn_set *set)
+{
+    const struct fair_queue_lane *flooded_lane = NULL;
+    struct fair_queue_item *item;
+    while (set->turn_left > 0 && (item = fair_queue_peek(&set->ready)) != NULL) {
+        const struct fair_queue_lane *lane = item->lane;
+        if (lane == flooded_lane) {
+            return;
+        }
+        (void)fair_queue_pop(&set->ready);
+        if (item->kind == CONN_ITEM_JOB) {
+            const struct conn_job *job = CONTAINER_OF(item, struct conn_job, queue_item);
+            conn_set_spend(set, CONN_JOB_COST);
+            job->run(job->ctx);
+            continue;
+        }
+        conn_visit(CONTAINER_OF(item, struct conn, queue_item));
+        if (flooded_lane == NULL && conn_set_is_spent(set)) {
+            flooded_lane = lane;
+        }
+    }
+}
+
 /* The loop has reported all sockets with input. The replies to the last turn are written, and then
  * these sockets are read. The main loop handles the requests in the prepare phase. */
 static void conn_set_on_check(uv_check_t *check)
 {
     struct conn_set *set = check->data;
-    struct fair_queue_item *item;
     conn_set_write(set);
     set->has_read = false;
     set->turn_left = CONN_TURN_MAX;
     set->n_turns++;
-    while (set->turn_left > 0 && (item = fair_queue_pop(&set->ready)) != NULL) {
-        if (item->kind == CONN_ITEM_JOB) {
-            const struct conn_job *job = CONTAINER_OF(item, struct conn_job, queue_item);
-            conn_set_spend(set, CONN_JOB_COST);
-            job->run(job->ctx);
-        } else {
-            conn_visit(CONTAINER_OF(item, struct conn, queue_item));
-        }
-    }
+    conn_set_serve(set);
 }
 
 void conn_set_add_job(struct conn_set *set, struct user *user, struct conn_job *job)

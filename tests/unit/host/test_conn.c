@@ -14,7 +14,8 @@
 
 Suite *test_conn_suite(void);
 
-/* A line is one letter. The daemon answers "?", and only records the others. */
+/* A line is one letter. The daemon answers "?", and only records the others. "w" causes more
+ * work than one visit allows, but less than a turn. */
 static struct client {
     int fd;
     struct conn *conn;
@@ -49,6 +50,8 @@ static bool on_line(void *owner, const char *line, size_t len)
     if (line[0] == '?') {
         buf_append(&client->out, "!\n", 2);
         conn_flush_later(client->conn);
+    } else if (line[0] == 'w') {
+        conn_set_spend(&set, 31000);
     }
     return true;
 }
@@ -77,19 +80,23 @@ static void turn(void)
     (void)uv_run(&loop, UV_RUN_NOWAIT);
 }
 
-static void set_up(void)
+static void open_clients(uid_t second_uid, void (*flushed)(void *owner))
 {
-    static const struct conn_sinks sinks = {
-        .on_open = on_open, .on_read = on_read, .on_line = on_line, .on_flushed = on_flushed};
-    struct user *user = user_open(&users, 0);
+    const struct conn_sinks sinks = {
+        .on_open = on_open, .on_read = on_read, .on_line = on_line, .on_flushed = flushed};
     ck_assert_int_eq(uv_loop_init(&loop), 0);
     set = (struct conn_set){.users = &users, .line_max = 100, .output_max = 100};
     conn_set_init(&set, &loop, &sinks);
-    open_client(&first, user);
-    open_client(&second, user);
+    open_client(&first, user_open(&users, 0));
+    open_client(&second, user_open(&users, second_uid));
     while (n_open < 2) {
         turn();
     }
+}
+
+static void set_up(void)
+{
+    open_clients(0, on_flushed);
     ck_assert_int_eq(write(first.fd, "?\n", 2), 2);
 }
 
@@ -114,6 +121,24 @@ START_TEST(test_a_client_that_never_pauses_delays_no_reply)
 }
 END_TEST
 
+static void ignore_flush(void *owner)
+{
+    (void)owner;
+}
+
+/* Each request of another user takes several turns, so a flood must keep them short. */
+START_TEST(test_a_flood_gets_one_visit_in_each_turn)
+{
+    open_clients(1, ignore_flush);
+    ck_assert_int_eq(write(first.fd, "w\nw\nw\n", 6), 6);
+    ck_assert_int_eq(write(second.fd, "a\n", 2), 2);
+    turn();
+    ck_assert_str_eq(lines, "wa");
+    turn();
+    ck_assert_str_eq(lines, "waw");
+}
+END_TEST
+
 Suite *test_conn_suite(void)
 {
     Suite *suite = suite_create("conn");
@@ -121,6 +146,9 @@ Suite *test_conn_suite(void)
     tcase_add_checked_fixture(tcase, set_up, NULL);
     tcase_add_test(tcase, test_a_client_that_was_just_answered_overtakes_nobody);
     tcase_add_test(tcase, test_a_client_that_never_pauses_delays_no_reply);
+    suite_add_tcase(suite, tcase);
+    tcase = tcase_create("users");
+    tcase_add_test(tcase, test_a_flood_gets_one_visit_in_each_turn);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -142,8 +142,8 @@ static size_t broker_take_deadlines(struct broker *broker, size_t n_max)
 }
 
 /* Settles a bounded number of keys whose deadlines have come, so that the event is not late. Later
- * steps settle the rest. A turn of the loop has one EV_TIME and any number of other events, so
- * these events share one bound while deadlines are overdue. */
+ * steps settle the rest. Each EV_TIME is followed by any number of other events, so these events
+ * share one bound while deadlines are overdue. */
 static void broker_expire(struct broker *broker, enum event_kind kind)
 {
     size_t n_max = broker->settings.deadlines_max;

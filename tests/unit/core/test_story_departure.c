@@ -62,11 +62,11 @@ START_TEST(a_turn_ends_few_locks_however_many_events_it_has)
 {
     hold(MANY / 2, CLAIM());
     story_gone(story, GONE);
-    ck_assert_uint_eq(n_held(), MANY / 2 - 16);
+    ck_assert_uint_eq(n_held(), MANY / 2 - 4);
     for (int i = 0; i < 100; i++) {
         story_hearing(story);
     }
-    ck_assert_uint_eq(n_held(), MANY / 2 - 16 - DEADLINES_MAX);
+    ck_assert_uint_eq(n_held(), MANY / 2 - 4 - DEADLINES_MAX);
     story_until(story, 0);
     ck_assert_uint_eq(story_stats(story)->leases_held, 0);
     ck_assert_uint_eq(story_stats(story)->abandoned, MANY / 2);

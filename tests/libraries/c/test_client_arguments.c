@@ -405,6 +405,19 @@ START_TEST(test_timeout)
 }
 END_TEST
 
+/* The kernel counts the timeout of a connect in ticks, and can end it early on a busy machine. Here
+ * the library's clock is slower than the kernel's, which has the same effect. */
+START_TEST(test_open_does_not_end_early)
+{
+    own_clock_stop(0);
+    own_clock_step(1);
+    int64_t began_ms = await_now_ms();
+    ck_assert_int_eq(time_open(NULL), -ETIMEDOUT);
+    ck_assert_int_ge(await_now_ms() - began_ms, SHORT_MS);
+    own_clock_reset();
+}
+END_TEST
+
 Suite *test_client_arguments_suite(void)
 {
     Suite *suite = suite_create("system: client arguments");
@@ -420,6 +433,7 @@ Suite *test_client_arguments_suite(void)
     tcase_add_test(tcase, test_callback);
     tcase_add_test(tcase, test_codes);
     tcase_add_loop_test(tcase, test_timeout, 0, sizeof(timeout_rows) / sizeof(timeout_rows[0]));
+    tcase_add_test(tcase, test_open_does_not_end_early);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -85,6 +85,7 @@ struct ask {
     bool accepts_early_reply;
     /* a claim: how many that were made later, on other hosts, were granted before it */
     uint64_t n_overtakers;
+    uint64_t n_short_turns; /* a claim: turns of its host that ended early while it waited */
     /* a try: a lease of its key that lingered on another host when the try was made */
     struct {
         const struct host *host; /* NULL: there was none */
@@ -267,6 +268,11 @@ struct oracle {
     size_t n_fences[CLIENT_KEYS_MAX];
     int64_t paused_until_us[HOSTS_MAX]; /* the end of the last pause */
     int64_t absent_until_us[HOSTS_MAX]; /* the end of the last long absence of a named client */
+    /* the host that has granted each key last, and the time of its first grant in that turn */
+    struct {
+        const struct host *host;
+        int64_t began_at_us;
+    } turns[CLIENT_KEYS_MAX];
     uint64_t claimed_seq[HOSTS_MAX][CLIENT_KEYS_MAX];
     /* a lease that nobody wants may be there so long */
     int64_t kept_until_us[HOSTS_MAX][CLIENT_KEYS_MAX];

@@ -42,12 +42,33 @@ static bool oracle_has_short_turns(const struct oracle *oracle, const struct ask
            ask->asked_at_us < oracle->absent_until_us[ask->host->idx];
 }
 
+/* Notes that the key has passed to another host. If the former host has kept it for long, that
+ * turn has ended early for the claims that still wait there. */
+static void oracle_follow_turns(struct oracle *oracle, const struct ask *granted)
+{
+    const struct world *world = oracle->world;
+    const struct host *former = oracle->turns[granted->key].host;
+    if (granted->host == former) {
+        return;
+    }
+    int64_t kept_us = world->now_us - oracle->turns[granted->key].began_at_us;
+    bool was_long = world->plan.free_every_ms != 0 && kept_us >= world->plan.free_every_ms * 1000;
+    for (size_t i = 0; was_long && i < oracle->n_asks; i++) {
+        struct ask *ask = &oracle->asks[i];
+        ask->n_short_turns += ask->key == granted->key && ask->host == former &&
+                              ask->asked_at_us <= oracle->turns[granted->key].began_at_us;
+    }
+    oracle->turns[granted->key].host = granted->host;
+    oracle->turns[granted->key].began_at_us = world->now_us;
+}
+
 /*
  * A claim waits for those that were made before it, give or take one host's batch. Between its
  * asking and its being granted, each other host has two turns at the most: one that was under way
  * or next when it was made, and one more if its own host's turn was under way and not for it. In a
  * turn, as many claims are served as the host has slots. Not counted is what is served while the
- * host may be leaving the key free for others: that is for a moment only.
+ * host may be leaving the key free for others: that is for a moment only. Each turn of its own host
+ * that ends early gives the other hosts one more turn.
  */
 void oracle_judge_turns(struct oracle *oracle, const struct ask *granted)
 {
@@ -55,7 +76,8 @@ void oracle_judge_turns(struct oracle *oracle, const struct ask *granted)
     if (plan->has_readers || (plan->limit != 0 && plan->has_writers)) {
         return; /* later ones are granted beside earlier ones */
     }
-    uint64_t n_max = 2 * (uint64_t)((plan->n_hosts - 1) * plan->n_clients * CLIENT_SLOTS);
+    oracle_follow_turns(oracle, granted);
+    uint64_t n_per_round = (uint64_t)((plan->n_hosts - 1) * plan->n_clients * CLIENT_SLOTS);
     int64_t fair_since_us = oracle_fair_since_us(oracle);
     for (size_t i = 0; i < oracle->n_asks; i++) {
         struct ask *ask = &oracle->asks[i];
@@ -66,7 +88,7 @@ void oracle_judge_turns(struct oracle *oracle, const struct ask *granted)
             oracle_has_paused(oracle, ask->host, ask->asked_at_ms)) {
             continue;
         }
-        if (++ask->n_overtakers > n_max) {
+        if (++ask->n_overtakers > (2 + ask->n_short_turns) * n_per_round) {
             world_judge(oracle->world,
                         "turns: #%" PRIu64 " waits for %s while %" PRIu64 " later ones are served",
                         ask->request_id, client_key_name(ask->key), ask->n_overtakers);

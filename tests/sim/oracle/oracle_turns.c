@@ -143,7 +143,8 @@ void oracle_judge_recall(struct oracle *oracle, const struct ask *granted)
 
 /* Somebody has the key, or may have it, or a daemon that has died left it to run out, or one whose
  * link is down cannot give it back: it may not even know of a command that was executed late. Where
- * there are journals, it may be offered to the next daemon, which does not want it. */
+ * there are journals, it may be offered to the next daemon, which does not want it. A lease
+ * whose release Redis has lost also keeps the key. */
 static bool oracle_is_taken(struct oracle *oracle, int key)
 {
     const struct world *world = oracle->world;
@@ -167,7 +168,12 @@ static bool oracle_is_taken(struct oracle *oracle, int key)
         if (oracle->kept_until_us[i][key] > world->now_us + ORPHAN_US) {
             return true;
         }
-        if (host->instance != 0 && oracle_has_in_redis(oracle, host, key) != NULL) {
+        const struct model_entry *entry =
+            host->instance != 0 ? oracle_has_in_redis(oracle, host, key) : NULL;
+        if (entry != NULL && oracle_has_lost_release(oracle, key, entry->value)) {
+            return true;
+        }
+        if (entry != NULL) {
             owner = host;
         }
     }

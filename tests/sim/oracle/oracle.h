@@ -118,8 +118,6 @@ void oracle_ran_out(struct oracle *oracle, const char *key, size_t key_len);
 void oracle_forgot(struct oracle *oracle);
 /* A replica takes over. `was_confirming`: it has every write for which a daemon has waited. */
 void oracle_promoted(struct oracle *oracle, bool was_confirming);
-/* After one of these two, Redis has loaded older data. */
-void oracle_rolled_back(struct oracle *oracle);
 /* In a cluster, the key's slot moves, or a daemon hears who has it. */
 void oracle_routed(struct oracle *oracle, int key);
 void oracle_clock_stepped(struct oracle *oracle); /* forward */

@@ -14,7 +14,6 @@
 
 #include "tests/sim/oracle/oracle_state.h"
 
-#include <stdio.h>
 #include <string.h>
 
 /* A daemon that reaches its master for this long has made a roll call, and restored its leases. */
@@ -74,33 +73,10 @@ static void oracle_except_if_doubled(struct oracle *oracle, int key)
     }
 }
 
-static void oracle_copy_value(const struct oracle *oracle, int key, char ret[MODEL_STRING_CAP])
-{
-    const char *name = client_key_name(key);
-    const struct model_entry *entry =
-        redis_model_find(oracle->world->server->model, name, strlen(name));
-    snprintf(ret, MODEL_STRING_CAP, "%s", entry != NULL ? entry->value : "");
-}
-
-void oracle_rolled_back(struct oracle *oracle)
-{
-    for (int key = 0; key < oracle->world->plan.n_keys; key++) {
-        oracle_copy_value(oracle, key, oracle->rollbacks[key].after);
-    }
-}
-
-bool oracle_has_lost_release(const struct oracle *oracle, int key, const char *value)
-{
-    return strstr(oracle->rollbacks[key].after, value) != NULL &&
-           strstr(oracle->rollbacks[key].before, value) == NULL;
-}
-
 static void oracle_note_data_loss(struct oracle *oracle, enum loss loss)
 {
     const struct plan *plan = &oracle->world->plan;
     for (int key = 0; key < plan->n_keys; key++) {
-        oracle_copy_value(oracle, key, oracle->rollbacks[key].before);
-        oracle->rollbacks[key].after[0] = '\0';
         oracle_except_if_doubled(oracle, key);
         oracle_except_if_moving(oracle, key);
         if (oracle->rests[key].is_abandoned) {

@@ -240,10 +240,6 @@ struct oracle {
     int64_t host_gone_at_us;              /* when a daemon died or ended, the last time */
     /* what was in Redis at the last look; "": nothing */
     char values[CLIENT_KEYS_MAX][MODEL_VALUE_CAP];
-    /* the value of each key just before and just after Redis last went back to older data */
-    struct {
-        char before[MODEL_STRING_CAP], after[MODEL_STRING_CAP];
-    } rollbacks[CLIENT_KEYS_MAX];
     /* another host waits: claims after that one are not served by that lease */
     struct {
         char value[MODEL_VALUE_CAP];
@@ -306,8 +302,6 @@ bool oracle_is_client_key(const char *name, size_t len);
 void oracle_peer_gone(struct oracle *oracle, uint64_t session_id);
 /* Whether the daemon has stood still since that instant of its clock. */
 bool oracle_has_paused(const struct oracle *oracle, const struct host *host, int64_t since_ms);
-/* Whether Redis has lost the release of the lease with this value, which then has to expire. */
-bool oracle_has_lost_release(const struct oracle *oracle, int key, const char *value);
 /* The lease is left to run out, perhaps after one more renewal. */
 void oracle_note_left(struct oracle *oracle, const struct host *host, int key);
 /* A lease that nobody wants may be there for so long. */

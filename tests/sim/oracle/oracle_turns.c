@@ -170,7 +170,7 @@ static bool oracle_is_taken(struct oracle *oracle, int key)
         }
         const struct model_entry *entry =
             host->instance != 0 ? oracle_has_in_redis(oracle, host, key) : NULL;
-        if (entry != NULL && oracle_has_lost_release(oracle, key, entry->value)) {
+        if (entry != NULL && oracle_has_come_back(host, entry)) {
             return true;
         }
         if (entry != NULL) {

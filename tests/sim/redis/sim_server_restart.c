@@ -61,7 +61,6 @@ static void sim_server_start_run(struct sim_server *server, const struct model_d
         now->n_entries = now->n_members = 0;
     } else if (data != now) {
         *now = server->restored = *data;
-        oracle_rolled_back(server->world->oracle);
     }
     const char *const flush[] = {"SCRIPT", "FLUSH"};
     redis_model_run(server->model, 2, flush, (const size_t[]){6, 5});

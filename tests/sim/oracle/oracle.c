@@ -226,10 +226,7 @@ static void oracle_drop_asks(struct oracle *oracle, const struct host *host, uin
     for (size_t i = 0; i < oracle->n_asks;) {
         const struct ask *ask = &oracle->asks[i];
         if (host != NULL ? ask->host == host : ask->session_id == session_id) {
-            /* A request for several keys has held some of them until now. */
-            if (ask->is_one_of_two) {
-                oracle_note_kept(oracle, ask->host, ask->key, ORPHAN_US);
-            }
+            oracle_note_kept(oracle, ask->host, ask->key, ORPHAN_US); /* it was wanted until now */
             oracle->asks[i] = oracle->asks[--oracle->n_asks];
         } else {
             i++;

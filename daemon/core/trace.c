@@ -259,6 +259,9 @@ static void trace_command(struct buf *out, enum effect_kind kind, const struct f
     if (command->at_once > 0) {
         buf_printf(out, ", %" PRId64 " at once", command->at_once);
     }
+    if (command->is_at_front) {
+        buf_printf(out, ", at the front");
+    }
     if (command->rest_ms > 0) {
         buf_printf(out, " rests %" PRId64, command->rest_ms);
     }

@@ -61,7 +61,7 @@ static void words_add_number(struct words *words, int64_t number)
 static const char *script_call_if_taken(const struct fx_command *command)
 {
     if (command->may_queue) {
-        return "queue";
+        return command->is_at_front ? "front" : "queue";
     }
     return command->is_quiet ? "quiet" : "notify";
 }

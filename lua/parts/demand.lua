@@ -36,7 +36,11 @@ local function take_permits(request, holders, demand)
 end
 
 local function ask_for_more(request, holders, demand)
-    -- The hosts that have waited longer come first.
+    if request.if_taken == 'front' then
+        give_up_place(request)
+        demand.has_turn = true
+    end
+    -- Otherwise the hosts that have waited longer come first.
     if not demand.has_turn and not serve_queue(request, holders, request.value) then
         return
     elseif not has_room(request, holders) then
@@ -44,7 +48,7 @@ local function ask_for_more(request, holders, demand)
     end
     if count_free(request, holders) >= demand.at_once then
         take_permits(request, holders, demand)
-    elseif request.if_taken == 'queue' then
+    elseif may_queue(request) then
         demand.has_turn = true -- the permits stay free until there are enough for the caller
         return
     end
@@ -99,7 +103,7 @@ local function answer_demand(request, holders, demand)
         return OURS .. field('permits', own.permits) .. field('waiting', queue_length(request))
     end
     local remaining_ms = time_until_free(request, holders)
-    local is_queued = request.if_taken == 'queue' and request.queue
+    local is_queued = may_queue(request) and request.queue
     if is_queued then
         queue_for_permits(request, demand, remaining_ms)
     else

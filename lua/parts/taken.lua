@@ -4,17 +4,22 @@
 -- Notifies the holders of a key that a request has found it taken. The argument if_taken is:
 --
 --     queue   the caller waits in the queue, and the holders are recalled
+--     front   like queue, but the caller needs several permits to finish its turn, and comes first
 --     notify  the caller only tries, and a holder should release a lease that lingers
 --     quiet   the caller only tries, and has notified the holders before
 --
 -- In addition, a try can have an inquiry_id. The daemons whose leases can linger then respond when
 -- they have released what no client uses (daemon/core/turns/tries.h).
 
+local function may_queue(request)
+    return request.if_taken == 'queue' or request.if_taken == 'front'
+end
+
 -- Returns the fields `notified` and `inquired`.
 local function notify_holders(request, text)
     local own_instance = instance_of(request.value)
     local holders = list_holders(text, own_instance)
-    local has_inquiry, is_recall = request.inquiry_id ~= '0', request.if_taken == 'queue'
+    local has_inquiry, is_recall = request.inquiry_id ~= '0', may_queue(request)
     if is_recall then
         for _, value in ipairs(holders) do
             publish(channel_of(value), 'recall', request.key)
@@ -47,7 +52,7 @@ end
 -- Notifies the holders, and returns the line of the reply.
 local function answer_taken(request, text, remaining_ms)
     local is_foreign = not is_value(text) and not begins(text, OWN_PREFIX)
-    local n_queued = request.if_taken == 'queue' and queue_length(request)
+    local n_queued = may_queue(request) and queue_length(request)
     return TAKEN .. field('remaining_ms', remaining_ms) .. field('queued', n_queued)
         .. field('foreign', is_foreign) .. notify_holders(request, text)
 end

@@ -58,6 +58,7 @@
 #include "daemon/core/state/emit.h"
 #include "daemon/core/state/key.h"
 #include "daemon/core/state/route.h"
+#include "daemon/core/turns/handoff.h"
 #include "daemon/core/turns/permits.h"
 
 #include <assert.h>
@@ -157,6 +158,10 @@ static bool renew_must_resize(struct broker *broker, struct key *key)
     if (renew_returns_spare(key)) {
         return true;
     }
+    /* Make way for the next host. */
+    if (handoff_must_leave_front(key->lease)) {
+        return true;
+    }
     /* Grow when the waiting claims' next attempt is due, unless a recovery forbids that. */
     if (permits_need_more(key)) {
         return route_is_open(key->route) && acquire_is_due(broker, key);
@@ -174,6 +179,10 @@ static bool renew_asks_for_more(struct broker *broker, struct key *key, bool ret
         return false;
     }
     if (!permits_need_more(key)) {
+        return false;
+    }
+    /* This renewal gives up the place at the front, and the next one queues at the end. */
+    if (handoff_must_leave_front(key->lease)) {
         return false;
     }
     /* During a recovery, Redis might have lost the permits of other hosts. */
@@ -207,6 +216,12 @@ static void renew_set_permits(struct broker *broker, struct key *key, struct lea
         acquire_remember_sent(broker, key, renewal); /* raises renewal->n_permits */
         renewal->ask.limit = key->waiting->terms.limit;
         lease->leftover.is_queued |= renewal->ask.may_queue;
+        renewal->ask.is_at_front = renewal->ask.may_queue && permits_head_is_at_front(key);
+        lease->handoff.is_collecting |= renewal->ask.is_at_front;
+    } else if (lease->handoff.is_collecting) {
+        /* The lease leaves the queue, so the remaining claims queue again at once. */
+        lease->handoff.is_collecting = false;
+        key_prompt(broker, key);
     }
     /* Other hosts can now hold all permits, with later tokens, before this host gets any. */
     if (lease_has_no_permits(lease)) {

@@ -131,10 +131,10 @@ static void renew_answer_take_permits(struct broker *broker, struct lease *lease
         lease->limit = (int32_t)renewal->ask.limit;
     }
     lease->leftover.is_queued = renewal->ask.may_queue && outcome->n_permits < renewal->n_permits;
-    /* This host has a new turn, for all claims that were made until now. */
-    if (has_more || !outcome->others_wait) {
-        lease->handoff.is_recalled = outcome->others_wait;
-        lease->handoff.last_claim_id = broker->last_claim_id;
+    /* An empty queue alone begins no turn for waiting claims. This renewal might have emptied the
+     * queue by an offer, to a host that needs further permits. */
+    if (has_more || (!outcome->others_wait && lease->key->waiting == NULL)) {
+        handoff_take_turn(broker, lease, outcome->others_wait);
     }
     /* A request that brought no permit counts as a failed attempt of the waiting claims. */
     if (has_asked && !has_more) {

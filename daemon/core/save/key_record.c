@@ -134,6 +134,7 @@ static const struct record_field lease_fields[] = {
     SAVED(has_fences_in_recovery),
     SAVED(has_outdated_fences),
     LEASE(handoff.may_linger),
+    LEASE(handoff.is_collecting),
 };
 
 static const struct record_field pending_reply_fields[] = {
@@ -197,8 +198,8 @@ void key_record_write_lease(const struct lease *lease, struct buf *out)
     if (lease->release != NULL) {
         record.release = *lease->release;
     }
-    /* Without a recall this number has no meaning, and would only lengthen the record. */
-    if (!lease->handoff.is_recalled) {
+    /* Outside a turn this number has no meaning, and would only lengthen the record. */
+    if (!lease->handoff.is_recalled && !lease->handoff.is_collecting) {
         record.lease.handoff.last_claim_id = 0;
     }
     record.saved.may_shorten = record.command.expiry == EXPIRY_SHORTEN;

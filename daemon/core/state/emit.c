@@ -85,6 +85,7 @@ void emit_command(struct broker *broker, const struct lease *lease)
         .at_once = command->ask.at_once,
         .fence_count = command->fence_count,
         .may_queue = command->ask.may_queue,
+        .is_at_front = command->ask.is_at_front,
         .may_shorten = command->expiry == EXPIRY_SHORTEN,
         .may_linger = lease->handoff.may_linger,
         .is_long = window_is_long(&broker->settings, lease->ttl_ms),

@@ -55,6 +55,8 @@ void lease_start_over(struct lease *lease)
     /* Acquires that Redis has answered cannot join the queue any more. */
     next.leftover.may_queue &= lease_may_be_set(lease);
     next.handoff.may_linger = lease->handoff.may_linger;
+    next.handoff.is_collecting = lease->handoff.is_collecting;
+    next.handoff.last_claim_id = lease->handoff.last_claim_id;
     lease_end_command(lease);
     *lease = next;
 }

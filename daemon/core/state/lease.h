@@ -137,6 +137,7 @@ struct lease_command {
         bool may_queue;      /* if the request fails, the lease joins the queue of hosts in Redis */
         bool is_prompted;    /* the request is made before the claims' retry intervals are over */
         bool is_offered;     /* another host has passed the key on to this host */
+        bool is_at_front;    /* renewals: the request comes before the hosts that wait in Redis */
     } ask;
 };
 
@@ -219,6 +220,7 @@ struct lease {
         bool others_wait;       /* another host still waits, according to the latest news */
         bool is_in_turns;       /* the key came from another host, or another host waited then */
         bool may_linger;        /* the lease's value tells other hosts that it can linger */
+        bool is_collecting;     /* the next permits continue this host's turn, and begin no other */
     } handoff;
 
     /* Before this time, an unlock need not wait for the release (linger.h). It is not saved,
@@ -239,7 +241,8 @@ enum {
 /* Creates a lease in the state ACQUIRING. */
 struct lease *lease_new(struct key *key);
 void lease_free(struct lease *lease);
-/* Makes a held lease ACQUIRING again. It keeps its value and its place in the queue of hosts. */
+/* Makes a held lease ACQUIRING again. It keeps its value, its place in the queue of hosts, and the
+ * turn for which it collects permits. */
 void lease_start_over(struct lease *lease);
 
 /* --- states ----------------------------------------------------------------------------------- */

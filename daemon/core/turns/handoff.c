@@ -48,6 +48,26 @@ void handoff_set_waiting(struct broker *broker, struct lease *lease, bool others
     }
 }
 
+/* Whether the lease collects permits for a turn whose claims still wait. */
+static bool handoff_continues_turn(const struct lease *lease)
+{
+    const struct claim *head = lease->key->waiting;
+    return lease->handoff.is_collecting && head != NULL && head->id <= lease->handoff.last_claim_id;
+}
+
+bool handoff_must_leave_front(const struct lease *lease)
+{
+    return lease->handoff.is_collecting && !handoff_continues_turn(lease);
+}
+
+/* Limits this host's turn to the claims that were made until now, unless it has a limit already. */
+static void handoff_limit_turn(const struct broker *broker, struct lease *lease)
+{
+    if (!handoff_continues_turn(lease)) {
+        lease->handoff.last_claim_id = broker->last_claim_id;
+    }
+}
+
 void handoff_recall(struct broker *broker, struct key *key)
 {
     struct lease *lease = key->lease != NULL ? key->lease : key->acquiring;
@@ -59,7 +79,7 @@ void handoff_recall(struct broker *broker, struct key *key)
     }
     if (!lease->handoff.is_recalled) {
         lease->handoff.is_recalled = true;
-        lease->handoff.last_claim_id = broker->last_claim_id;
+        handoff_limit_turn(broker, lease);
     } else if (lease->handoff.others_wait) {
         return;
     }
@@ -114,11 +134,17 @@ bool handoff_is_due(const struct key *key)
             (key->waiting == NULL || key->waiting->id > lease->handoff.last_claim_id));
 }
 
+void handoff_take_turn(const struct broker *broker, struct lease *lease, bool others_wait)
+{
+    handoff_limit_turn(broker, lease);
+    lease->handoff.is_recalled = others_wait;
+    lease->handoff.is_collecting = false;
+}
+
 void handoff_begin(struct broker *broker, struct lease *lease, const struct ev_outcome *outcome)
 {
     bool others_wait = outcome->others_wait || lease->handoff.is_recalled;
-    lease->handoff.is_recalled = others_wait;
-    lease->handoff.last_claim_id = broker->last_claim_id;
+    handoff_take_turn(broker, lease, others_wait);
     lease->handoff.others_wait = others_wait;
     lease->handoff.got_at_ms = broker->now_ms;
     lease->handoff.is_in_turns = others_wait || outcome->is_found;

@@ -46,6 +46,15 @@ void handoff_set_waiting(struct broker *broker, struct lease *lease, bool others
  * served all claims that were made before the recall. */
 bool handoff_is_due(const struct key *key);
 
+/* Called when the lease has got more permits, or when nobody waits for the key. That begins a
+ * turn for all claims that were made until now. But permits that the lease has collected before the
+ * waiting hosts only continue its turn (permits.h), or those hosts could wait for ever. */
+void handoff_take_turn(const struct broker *broker, struct lease *lease, bool others_wait);
+
+/* Whether the lease, held or not, has queued at the front for a turn whose claims have been served
+ * or have left. Later claims must not inherit that place. */
+bool handoff_must_leave_front(const struct lease *lease);
+
 /* Begins to count for a lease that Redis has just granted. `outcome` says whether other hosts wait,
  * and whether another host has passed the key on. */
 void handoff_begin(struct broker *broker, struct lease *lease, const struct ev_outcome *outcome);

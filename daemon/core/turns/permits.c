@@ -159,6 +159,9 @@ static bool permits_keep_place(const struct key *key)
     if (key->lease->use == USE_REVOKED) {
         return false;
     }
+    if (handoff_must_leave_front(key->lease)) {
+        return false;
+    }
     /* The queue in Redis decides which host is next. */
     if (key->lease->leftover.is_queued) {
         return true;
@@ -173,6 +176,11 @@ bool permits_head_keeps_turn(const struct key *key)
         return false;
     }
     return permits_keep_place(key);
+}
+
+bool permits_head_is_at_front(const struct key *key)
+{
+    return permits_at_once(key) > 0 && key->lease->handoff.is_recalled && !handoff_is_due(key);
 }
 
 bool permits_head_keeps_lease(const struct key *key)

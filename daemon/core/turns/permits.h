@@ -12,7 +12,9 @@
  * If the lease is of another kind, the head needs a new lease, and waits until the key is free.
  *
  * A claim can need several permits at once (terms.permits). Redis issues all of them or none, so no
- * host holds permits that it cannot use, and no two hosts wait for each other's permits.
+ * host holds permits that it cannot use, and no two hosts wait for each other's permits. The
+ * permits with which a turn began can be too few for such a claim of that turn. The lease then
+ * collects more at the front of the queue of hosts, and those permits begin no new turn.
  *
  * All functions that take a key need a key with a lease, unless they say otherwise.
  */
@@ -44,6 +46,9 @@ int64_t permits_spare(const struct key *key);
 /* Whether the head needs several permits, and can ask for them in the renewal that returns the
  * spare permits. The lease then keeps its place in the queue of hosts. */
 bool permits_head_keeps_turn(const struct key *key);
+/* Whether the head needs several permits and belongs to this host's present turn, so that it comes
+ * before the hosts that wait. The key needs a head. */
+bool permits_head_is_at_front(const struct key *key);
 /* Whether a lease without grants stays after a recall, because the head still collects permits. */
 bool permits_head_keeps_lease(const struct key *key);
 

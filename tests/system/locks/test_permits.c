@@ -170,6 +170,116 @@ START_TEST(test_how_it_is_shown)
 }
 END_TEST
 
+/* --- turns ------------------------------------------------------------------------------------ */
+
+struct permits_request {
+    struct client *client;
+    int id;
+};
+
+/* Returns when the daemon has read the request, which must wait. */
+static struct permits_request permits_ask(int host, int n)
+{
+    struct client *client = permits_client(host);
+    int id = client_ask(client, "lock", "{'key':'k','limit':4,'permits':%d}", n);
+    client_expect_nothing(client);
+    return (struct permits_request){client, id};
+}
+
+/* The holder unlocks, and the request must be granted. Returns the new holder. */
+static struct client *permits_pass(struct client *holder, struct permits_request request)
+{
+    client_call(holder, "unlock", "{'key':'k'}");
+    client_expect_result(request.client, request.id);
+    return request.client;
+}
+
+/* Host 1 joins the queue, and the holder's daemon learns of that by a renewal at the latest. */
+static struct permits_request permits_recall(struct client *holder)
+{
+    client_call(holder, "refresh", "{'key':'k'}");
+    int64_t n_before = permits_n_queued();
+    struct permits_request request = permits_ask(1, 1);
+    AWAIT(permits_n_queued() == n_before + 1);
+    client_call(holder, "refresh", "{'key':'k'}");
+    return request;
+}
+
+/* A host that alternates small and large requests must not keep the key for ever. */
+START_TEST(test_more_permits_do_not_extend_a_turn)
+{
+    struct client *holder = permits_take(0, 4);
+    struct permits_request small = permits_ask(0, _i);
+    struct permits_request large = permits_ask(0, 4);
+    struct permits_request other = permits_recall(holder);
+    struct permits_request later = permits_ask(0, 4);
+    holder = permits_pass(holder, small);
+    holder = permits_pass(holder, large);
+    holder = permits_pass(holder, other);
+    (void)permits_pass(holder, later);
+}
+END_TEST
+
+/* In the middle of its turn, a host has no permit while it waits for that of a third host. */
+START_TEST(test_a_time_without_permits_does_not_extend_a_turn)
+{
+    struct client *third = permits_take(2, 1);
+    struct client *holder = permits_take(0, 3);
+    struct permits_request large = permits_ask(0, 4);
+    struct permits_request other = permits_recall(holder);
+    struct permits_request later = permits_ask(0, 4);
+    client_call(holder, "unlock", "{'key':'k'}");
+    holder = permits_pass(third, large);
+    holder = permits_pass(holder, other);
+    (void)permits_pass(holder, later);
+}
+END_TEST
+
+/* The last request of a turn has queued for permits, but then gets those of its own host. */
+START_TEST(test_a_later_request_does_not_inherit_the_first_place)
+{
+    struct client *holder = permits_take(0, 4);
+    struct permits_request last = permits_ask(0, 3);
+    struct permits_request other = permits_recall(holder);
+    struct permits_request later = permits_ask(0, 4);
+    client_call(holder, "refresh", "{'key':'k'}"); /* asks for the permits again */
+    holder = permits_pass(holder, last);
+    holder = permits_pass(holder, other);
+    (void)permits_pass(holder, later);
+}
+END_TEST
+
+/* The last request of a turn gives up, while its host has permits (0) or has none (1). */
+START_TEST(test_a_turn_ends_when_its_last_request_leaves)
+{
+    (void)permits_take(2, 1);
+    struct client *holder = permits_take(0, 2);
+    struct permits_request last = permits_ask(0, 4);
+    struct permits_request other = permits_recall(holder);
+    (void)permits_ask(0, 4);
+    client_call(holder, _i == 0 ? "refresh" : "unlock", "{'key':'k'}");
+    client_close(last.client);
+    client_expect_result(other.client, other.id);
+    AWAIT(permits_n_queued() == 1);
+}
+END_TEST
+
+START_TEST(test_a_turn_that_begins_with_few_permits_serves_a_large_request)
+{
+    struct client *third = permits_take(2, PERMITS_ALL - _i);
+    struct client *holder = permits_take(2, _i);
+    struct permits_request small = permits_ask(0, _i);
+    struct permits_request large = permits_ask(0, 4);
+    AWAIT(permits_n_queued() == 1);
+    struct permits_request other = permits_recall(holder);
+    holder = permits_pass(holder, small);
+    AWAIT(permits_n_queued() == 2);
+    client_call(third, "unlock", "{'key':'k'}");
+    holder = permits_pass(holder, large);
+    (void)permits_pass(holder, other);
+}
+END_TEST
+
 /* --- at random -------------------------------------------------------------------------------- */
 
 /* How many are in use, how often that was too many, and how often each client had its turn. */
@@ -238,6 +348,12 @@ Suite *test_permits_suite(void)
     tcase_add_test(tcase, test_the_first_gives_up);
     tcase_add_test(tcase, test_the_first_dies);
     tcase_add_test(tcase, test_how_it_is_shown);
+    tcase_add_loop_test(tcase, test_more_permits_do_not_extend_a_turn, 1, PERMITS_ALL);
+    tcase_add_test(tcase, test_a_time_without_permits_does_not_extend_a_turn);
+    tcase_add_test(tcase, test_a_later_request_does_not_inherit_the_first_place);
+    tcase_add_loop_test(tcase, test_a_turn_ends_when_its_last_request_leaves, 0, 2);
+    tcase_add_loop_test(tcase, test_a_turn_that_begins_with_few_permits_serves_a_large_request, 1,
+                        PERMITS_ALL);
     tcase_add_test(tcase, test_everybody_gets_a_turn);
     return suite;
 }

@@ -107,14 +107,14 @@ static const struct lease lease_values = {
     /* leftover */ {0, 1, true, true, true},
     /* shortening */ {0, 1, 2, 3},
     /* fences */ {1, 2, 3, 0, true},
-    /* handoff */ {1, 2, true, true, true, true},
+    /* handoff */ {1, 2, true, true, true, true, true},
     /* fresh_until_ms, joint_release_at_ms */ 0, 0,
 };
 
 static const struct lease_command lease_command_values = {
     COMMAND_RENEW, EXPIRY_SHORTEN, /* id, due_ms, fence_count, n_permits */ 8, 9, 10, 11,
     /* gives_back */ true, false,
-    /* ask */ {12, 13, 0, false, true, true, true},
+    /* ask */ {12, 13, 0, false, true, true, true, false},
 };
 
 static const struct lease_release lease_release_values = {RELEASE_GAP, 1, 2, 3, 4, NULL};

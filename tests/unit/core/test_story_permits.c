@@ -40,7 +40,7 @@ START_TEST(test_claims_keep_their_order)
                         "[   0] renew a #2 fences 64 limit 4 permits 5, 3 at once\n");
     story_unlock(story, 1, 4, "a", 0);
     story_answer(story, 3, ANSWER_OURS);
-    story_expect(story, "[   0] renew a #3 fences 64 limit 4 permits 3, 3 at once\n"
+    story_expect(story, "[   0] renew a #3 fences 64 limit 4 permits 3, 3 at once, at the front\n"
                         "[   0] 1:4 unlocked a after 0\n"
                         "[   0] 2:2 granted a fence 228 until 988\n"
                         "[   0] renew a #4 limit 4 permits 4\n");
@@ -60,7 +60,7 @@ START_TEST(test_the_last_permit_is_given_back)
     story_skip(story);
     story_unlock(story, 1, 3, "a", 0);
     story_answer_taken(story, 3, 900);
-    story_expect(story, "[   0] renew a #3 fences 64 limit 4 permits 4, 4 at once\n"
+    story_expect(story, "[   0] renew a #3 fences 64 limit 4 permits 4, 4 at once, at the front\n"
                         "[   0] 1:3 unlocked a after 0\n");
     story_until(story, 100);
     story_answer_taken(story, 4, 900);
@@ -90,7 +90,7 @@ START_TEST(test_the_last_permit_is_gone)
     story_unlock(story, 1, 3, "a", 0);
     story_answer(story, 3, ANSWER_GONE);
     story_answer(story, 4, ANSWER_OURS);
-    story_expect(story, "[   0] renew a #3 fences 64 limit 4 permits 4, 4 at once\n"
+    story_expect(story, "[   0] renew a #3 fences 64 limit 4 permits 4, 4 at once, at the front\n"
                         "[   0] 1:3 unlocked a after 0\n"
                         "[   0] lock a #4 ttl 1000 value 1 limit 4 permits 4, 4 at once\n"
                         "[   0] 2:2 granted a fence 228 until 988\n");
@@ -317,6 +317,23 @@ START_TEST(test_a_renewal_tells_held_permits_from_additional_ones)
 }
 END_TEST
 
+/* The returned permit is offered to the only waiting host, which thereby leaves the queue. */
+START_TEST(test_an_offer_to_another_host_begins_no_turn)
+{
+    story_claim(story, 1, 1, "a", OF_FOUR(1));
+    story_answer(story, 1, ANSWER_OURS);
+    story_claim(story, 2, 2, "a", OF_FOUR(3));
+    story_answer(story, 2, ANSWER_OURS);
+    story_recalled(story, "a");
+    story_claim(story, 3, 3, "a", OF_FOUR(1));
+    story_unlock(story, 1, 4, "a", 0);
+    story_answer(story, 3, ANSWER_OURS);
+    story_answer_short(story, 4, 1);
+    story_unlock(story, 2, 5, "a", 0);
+    ck_assert_uint_eq(story_stats(story)->grants, 2);
+}
+END_TEST
+
 Suite *test_story_permits_suite(void)
 {
     Suite *suite = suite_create("story_permits");
@@ -339,6 +356,7 @@ Suite *test_story_permits_suite(void)
     tcase_add_test(tcase, test_a_restart);
     tcase_add_loop_test(tcase, test_an_answer_before_a_failed_attempt_does_not_count, 0, 2);
     tcase_add_test(tcase, test_a_renewal_tells_held_permits_from_additional_ones);
+    tcase_add_test(tcase, test_an_offer_to_another_host_begins_no_turn);
     suite_add_tcase(suite, tcase);
     return suite;
 }

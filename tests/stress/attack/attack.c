@@ -67,6 +67,7 @@ enum {
 static struct stage {
     const char *rlockd;
     char dir[32], redis_path[PATH_CAP], socket_path[PATH_CAP], conf_path[PATH_CAP];
+    char journal_path[PATH_CAP];
     pid_t redis, daemon, good, bystander, evil;
     struct tally *tally;
 } stage;
@@ -215,6 +216,8 @@ static void stage_end(void)
     stage_kill(&stage.bystander);
     stage_kill(&stage.daemon);
     stage_kill(&stage.redis);
+    /* The next daemon would release these locks while the good user is measured alone. */
+    (void)unlink(stage.journal_path);
 }
 
 /* --- one attack ------------------------------------------------------------------------------- */
@@ -396,6 +399,7 @@ static void stage_open(const char *rlockd)
     (void)atexit(stage_leave);
     snprintf(stage.redis_path, PATH_CAP, "%s/redis.sock", stage.dir);
     snprintf(stage.socket_path, PATH_CAP, "%s/rlockd.sock", stage.dir);
+    snprintf(stage.journal_path, PATH_CAP, "%s/rlockd.sock.journal", stage.dir);
     snprintf(stage.conf_path, PATH_CAP, "%s/rlockd.conf", stage.dir);
     FILE *file = fopen(stage.conf_path, "we");
     if (file == NULL) {

@@ -21,6 +21,7 @@ void fair_queue_push(struct fair_queue *queue, struct fair_queue_lane *lane,
     }
     item->lane = lane;
     DL_APPEND(lane->first, item);
+    lane->n_items++;
 }
 
 void fair_queue_remove(struct fair_queue *queue, struct fair_queue_item *item)
@@ -30,6 +31,7 @@ void fair_queue_remove(struct fair_queue *queue, struct fair_queue_item *item)
         return;
     }
     DL_DELETE(lane->first, item);
+    lane->n_items--;
     item->lane = NULL;
     if (lane->first == NULL) {
         DL_DELETE(queue->lanes, lane);

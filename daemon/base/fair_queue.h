@@ -28,6 +28,7 @@ struct fair_queue_item {
 /* The items of one user. */
 struct fair_queue_lane {
     struct fair_queue_item *first;
+    size_t n_items;
     struct fair_queue_lane *prev, *next;
 };
 

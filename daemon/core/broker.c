@@ -141,18 +141,49 @@ static size_t broker_take_deadlines(struct broker *broker, size_t n_max)
     return n_taken;
 }
 
-/* Settles a bounded number of keys whose deadlines have come, so that the event is not late. Later
- * steps settle the rest. Each EV_TIME is followed by any number of other events, so these events
- * share one bound while deadlines are overdue. */
-static void broker_expire(struct broker *broker, enum event_kind kind)
+/* Handles the deadlines of an EV_TIME. If more are due, their next user counts as flooding. */
+static void broker_take_slice(struct broker *broker)
 {
-    size_t n_max = broker->settings.deadlines_max;
-    if (kind == EV_TIME) {
-        (void)broker_take_deadlines(broker, n_max);
-    } else if (broker->n_due_beside < n_max) {
-        broker->n_due_beside += broker_take_deadlines(broker, broker_beside_max(broker));
+    size_t usual = broker->settings.deadlines_max;
+    (void)broker_take_deadlines(broker, pressure_batch(&broker->pressure, usual, broker->now_ms));
+    const struct user *user = timers_due_user(broker);
+    if (user != NULL) {
+        pressure_note(&broker->pressure, user->id, /* is_flood= */ true, broker->now_ms);
     }
-    if (kind == EV_TIME || timers_next(broker) > broker->now_ms) {
+}
+
+/* How many deadlines a step handles before an event other than EV_TIME. */
+static size_t broker_deadlines_before(const struct broker *broker, const struct event *event)
+{
+    size_t usual = broker_beside_max(broker);
+    /* Each EV_TIME is followed by any number of other events, so these events share one bound while
+     * deadlines are overdue. */
+    if (!pressure_is_high(&broker->pressure, broker->now_ms)) {
+        return broker->n_due_beside < broker->settings.deadlines_max ? usual : 0;
+    }
+    /* The slices are small now. One deadline for each request keeps pace with busy clients, and
+     * leaves the turn short if there are few requests. */
+    if (usual == 0 || !event_has_request(event)) {
+        return 0;
+    }
+    return 1;
+}
+
+/* Settles a bounded number of keys whose deadlines have come, so that the event is not late. Later
+ * steps settle the rest. */
+static void broker_expire(struct broker *broker, const struct event *event)
+{
+    if (event->kind == EV_CLAIM) {
+        pressure_note(&broker->pressure, event->from.user_id, /* is_flood= */ false,
+                      broker->now_ms);
+    }
+    if (event->kind == EV_TIME) {
+        broker_take_slice(broker);
+    } else {
+        size_t n_max = broker_deadlines_before(broker, event);
+        broker->n_due_beside += broker_take_deadlines(broker, n_max);
+    }
+    if (event->kind == EV_TIME || timers_next(broker) > broker->now_ms) {
         broker->n_due_beside = 0;
     }
 }
@@ -352,7 +383,7 @@ const struct effects *broker_step(struct broker *broker, const struct event *eve
     broker->now_ms = event->now_ms;
     broker->effects.len = 0;
     broker_free_lent(broker);
-    broker_expire(broker, event->kind);
+    broker_expire(broker, event);
     broker_catch_up(broker, event);
     broker_dispatch(broker, event);
     settle_touched(broker);

@@ -95,8 +95,9 @@ struct session_set {
     struct user_set *users;
     struct conn_set conns;
     struct request_set requests;
-    uint64_t list_id; /* the request of the list that was posted last */
-    struct scan scan; /* the search for that list */
+    uint64_t list_id;   /* the request of the list that was posted last */
+    uint64_t list_turn; /* conns.n_turns when a list was last worked on */
+    struct scan scan;   /* the search for that list */
     struct history history;
     struct host_names host_names;     /* of the other daemons */
     struct refused_key *refused_keys; /* of other hosts, see refusal.h */

@@ -238,6 +238,12 @@ struct conn *conn_open(struct conn_set *set, int fd, struct user *user, struct b
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
+/* How much a visit or a turn can spend at present. */
+static size_t conn_set_budget(const struct conn_set *set, size_t usual)
+{
+    return pressure_batch(&set->pressure, usual, (int64_t)uv_now(set->loop));
+}
+
 void conn_set_spend(struct conn_set *set, size_t n_bytes)
 {
     set->turn_left -= n_bytes < set->turn_left ? n_bytes : set->turn_left;
@@ -341,7 +347,7 @@ static bool conn_must_read(const struct conn *conn)
 static void conn_visit(struct conn *conn)
 {
     struct frame *frame = &conn->frame;
-    conn->set->visit_left = CONN_VISIT_MAX;
+    conn->set->visit_left = conn_set_budget(conn->set, CONN_VISIT_MAX);
     conn_set_spend(conn->set, CONN_VISIT_COST);
     if (conn->state == CONN_NEW) {
         conn_first_visit(conn);
@@ -405,9 +411,10 @@ static void conn_on_poll(uv_poll_t *poll, int status, int events)
     }
     if (events & UV_READABLE) {
         /* Stop polling a connection that has been queued for many turns. Not earlier: the change
-         * takes three system calls, which cost more than a few needless reports. */
-        conn->is_ready =
-            conn->queue_item.lane != NULL && conn->set->n_turns > conn->ready_at + CONN_TOLD_TURNS;
+         * takes three system calls, which cost more than a few needless reports. After a hang-up,
+         * stop at once: libuv polls up to 48 times in one turn if thousands of sockets are ready. */
+        bool has_waited = conn->set->n_turns > conn->ready_at + CONN_TOLD_TURNS;
+        conn->is_ready = conn->queue_item.lane != NULL && (has_waited || conn->is_hung_up);
         conn_watch(conn);
         conn_mark_ready(conn);
     }
@@ -498,7 +505,10 @@ static void conn_set_serve(struct conn_set *set)
             job->run(job->ctx);
             continue;
         }
-        conn_visit(CONTAINER_OF(item, struct conn, queue_item));
+        struct conn *conn = CONTAINER_OF(item, struct conn, queue_item);
+        uint32_t user_id = conn->user->id; /* the visit can end the connection */
+        conn_visit(conn);
+        pressure_note(&set->pressure, user_id, conn_set_is_spent(set), (int64_t)uv_now(set->loop));
         if (flooded_lane == NULL && conn_set_is_spent(set)) {
             flooded_lane = lane;
         }
@@ -512,7 +522,7 @@ static void conn_set_on_check(uv_check_t *check)
     struct conn_set *set = check->data;
     conn_set_write(set);
     set->has_read = false;
-    set->turn_left = CONN_TURN_MAX;
+    set->turn_left = conn_set_budget(set, CONN_TURN_MAX);
     set->n_turns++;
     conn_set_serve(set);
 }

@@ -12,7 +12,7 @@
  * even if that stops inside a line. A turn has a limit as well; connections that were not served
  * are first in the next one. New connections wait in the same queue, so that the cost of accepting
  * them is their user's. If many connections end together, they take turns with their user's other
- * connections.
+ * connections. Visits and turns are shorter while a user floods beside another (base/pressure.h).
  *
  * Writing: output is collected, and written once a turn by conn_set_write(). A client that does not
  * read its replies is disconnected when they exceed the limit. A client that has closed its side
@@ -26,6 +26,7 @@
 
 #include "daemon/base/buf.h"
 #include "daemon/base/err.h"
+#include "daemon/base/pressure.h"
 #include "daemon/base/user.h"
 #include "daemon/clients/socket/busy_poll.h"
 #include "proto/wire/frame.h"
@@ -99,6 +100,7 @@ struct conn_set {
     bool is_paused; /* no new input is read; input already read is still handled */
     bool has_read;  /* since the loop has last polled */
     struct busy_poll busy_poll;
+    struct pressure pressure; /* a user who uses up a visit counts as flooding */
     uint64_t n_turns;
     size_t turn_left, visit_left; /* see conn_set_spend() */
     char read_buf[CONN_VISIT_LEN];

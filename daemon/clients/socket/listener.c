@@ -27,7 +27,9 @@
 #include <unistd.h>
 
 enum {
-    LISTENER_ACCEPTS_MAX = 32, /* in a turn of the loop; other clients wait for the next turn */
+    /* In one turn of the loop. A client's user is unknown until it is accepted, so only a small
+     * number keeps a flood of connections from making the turns long. */
+    LISTENER_ACCEPTS_MAX = 8,
     LISTENER_PAUSE_MS = 100,
 };
 

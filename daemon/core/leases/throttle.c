@@ -23,6 +23,8 @@ enum {
     THROTTLE_RTT_KEPT_MS = 10000,
     /* every fourth turn is for patient ones, even if urgent ones wait */
     THROTTLE_PATIENT_EVERY = 4,
+    THROTTLE_FLOOD_MIN = 128, /* a lane with this many items is a flood */
+    THROTTLE_RESERVE = 2,     /* commands above the limit, for other users beside a flood */
 };
 
 /* A question that waits for its turn. */
@@ -43,10 +45,26 @@ static struct fair_queue_lane *throttle_lane(struct user *user, const struct rou
     return user_lane_to_redis(user, (route->id - ROUTE_ID_MIN) * N_LANES + lane);
 }
 
-static bool throttle_has_room(const struct broker *broker, const struct route *route)
+/* The limit for a Redis that answers within a millisecond. */
+static size_t throttle_base_room(const struct broker *broker, const struct route *route)
+{
+    size_t usual = broker->settings.commands_max;
+    /* Locks depend on the throughput while leases are restored, or while many are renewed. */
+    if (!route_is_open(route) || broker->now_ms < route->renewing_until_ms) {
+        return usual;
+    }
+    return pressure_batch(&route->pressure, usual, broker->now_ms);
+}
+
+static size_t throttle_room(const struct broker *broker, const struct route *route)
 {
     int64_t more = THROTTLE_ROOM_PER_MS * timing_min(route->rtt_ms, THROTTLE_RTT_MS_MAX);
-    return route->n_under_way < broker->settings.commands_max + (size_t)more;
+    return throttle_base_room(broker, route) + (size_t)more;
+}
+
+static bool throttle_has_room(const struct broker *broker, const struct route *route)
+{
+    return route->n_under_way < throttle_room(broker, route);
 }
 
 /* --- keys ------------------------------------------------------------------------------------- */
@@ -77,6 +95,18 @@ static enum throttle_lane throttle_choose_lane(const struct key *key, enum urgen
     return key_has_lease(key) ? LANE_RENEWALS : LANE_RELEASES;
 }
 
+/* Whether the key can pass another user's flood. It must not overtake keys in its own lane. */
+static bool throttle_has_reserve(const struct broker *broker, const struct key *key,
+                                 const struct fair_queue_lane *lane)
+{
+    const struct route *route = key->route;
+    if (!pressure_affects(&route->pressure, key->user->id, broker->now_ms)) {
+        return false;
+    }
+    return key->turn == NULL && lane->first == NULL &&
+           route->n_under_way < throttle_room(broker, route) + THROTTLE_RESERVE;
+}
+
 bool throttle_may_send(struct broker *broker, struct key *key, enum urgency urgency)
 {
     struct route *route = key->route;
@@ -90,6 +120,10 @@ bool throttle_may_send(struct broker *broker, struct key *key, enum urgency urge
     }
     enum throttle_lane chosen = throttle_choose_lane(key, urgency);
     struct fair_queue_lane *lane = throttle_lane(key->user, route, chosen);
+    if (throttle_has_reserve(broker, key, lane)) {
+        pressure_note(&route->pressure, key->user->id, /* is_flood= */ false, broker->now_ms);
+        return true;
+    }
     bool has_place = own == &route->urgent || own == queue;
     if (!has_place || (chosen == LANE_AWAITED && key->turn->queue_item.lane != lane)) {
         key_leave_queue(key);
@@ -171,15 +205,34 @@ static struct fair_queue *throttle_next_queue(struct route *route)
     return is_patient ? &route->patient : &route->urgent;
 }
 
+/* Notes whose item is next, and whether many more wait in its lane. */
+static void throttle_note_pressure(const struct broker *broker, struct route *route,
+                                   struct fair_queue_item *item)
+{
+    bool is_flood = item->lane->n_items >= THROTTLE_FLOOD_MIN;
+    if (item->kind == QUEUED_QUERY) {
+        const struct waiting_query *query = CONTAINER_OF(item, struct waiting_query, queue_item);
+        pressure_note(&route->pressure, query->user->id, is_flood, broker->now_ms);
+        return;
+    }
+    const struct key *key = CONTAINER_OF(item, struct key_turn, queue_item)->key;
+    pressure_note(&route->pressure, key->user->id, is_flood, broker->now_ms);
+    if (is_flood && key_has_lease(key)) {
+        route->renewing_until_ms = broker->now_ms + PRESSURE_MS;
+    }
+}
+
 bool throttle_let_next(struct broker *broker, struct route *route)
 {
     broker->let_through = NULL;
     while (route->state != LINK_UP || throttle_has_room(broker, route)) {
         struct fair_queue *queue = throttle_next_queue(route);
-        struct fair_queue_item *item = fair_queue_pop(queue);
+        struct fair_queue_item *item = fair_queue_peek(queue);
         if (item == NULL) {
             return false;
         }
+        throttle_note_pressure(broker, route, item);
+        (void)fair_queue_pop(queue);
         if (item->kind == QUEUED_QUERY) {
             waiting_query_send(broker, route, CONTAINER_OF(item, struct waiting_query, queue_item));
             continue;

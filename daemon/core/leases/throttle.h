@@ -16,6 +16,9 @@
  * In the urgent queue, a user has three lanes that take turns: commands for which a request waits,
  * other renewals, and other releases. So the releases of a session that has ended delay neither the
  * unlocks nor the renewals of the user's other programs.
+ *
+ * A command also waits for those that are in flight. So the limit is lower while a user floods the
+ * queues beside another user (base/pressure.h), and a few commands of other users can exceed it.
  */
 
 #include "daemon/core/state/state.h"

@@ -11,6 +11,7 @@
  * route are still answered, and are then subtracted from the old route's count.
  */
 
+#include "daemon/base/pressure.h"
 #include "daemon/core/state/state.h"
 
 /* recovery.h has the drawing. */
@@ -98,6 +99,8 @@ struct route {
     struct fair_queue urgent, patient; /* keys and questions that wait until there are fewer */
     uint64_t n_let_through;
     int64_t rtt_ms, rtt_at_ms; /* the quickest answer of late, and when that was */
+    struct pressure pressure;  /* a user with a long lane counts as flooding */
+    int64_t renewing_until_ms; /* when a long lane with held keys is forgotten */
 };
 
 /* The route with that number, made if it is new. */

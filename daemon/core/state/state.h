@@ -9,6 +9,7 @@
 
 #include "daemon/base/heap.h"
 #include "daemon/base/id_map.h"
+#include "daemon/base/pressure.h"
 #include "daemon/base/stats.h"
 #include "daemon/base/table.h"
 #include "daemon/base/user.h"
@@ -155,9 +156,10 @@ struct broker {
     /* what the last run of the daemon has left, until the masters are known again */
     struct recovery *former;
     size_t n_former;
-    struct heap users_due; /* by user->next_timer, see timers.h */
-    size_t n_due_beside;   /* overdue deadlines handled before other events, since EV_TIME */
-    size_t n_departures;   /* sessions that have gone and still have a timer, see departure.h */
+    struct heap users_due;    /* by user->next_timer, see timers.h */
+    size_t n_due_beside;      /* overdue deadlines handled before other events, since EV_TIME */
+    struct pressure pressure; /* on the deadlines */
+    size_t n_departures;      /* sessions that have gone and still have a timer, see departure.h */
 
     struct effects effects;
     struct text *texts;       /* to which the effects point */

@@ -44,12 +44,20 @@ int64_t timers_next(const struct broker *broker)
     return heap_next_ms(&broker->users_due);
 }
 
-struct timer *timers_take(struct broker *broker)
+struct user *timers_due_user(const struct broker *broker)
 {
     if (timers_next(broker) > broker->now_ms) {
         return NULL;
     }
-    struct user *user = CONTAINER_OF(heap_peek(&broker->users_due), struct user, next_timer);
+    return CONTAINER_OF(heap_peek(&broker->users_due), struct user, next_timer);
+}
+
+struct timer *timers_take(struct broker *broker)
+{
+    struct user *user = timers_due_user(broker);
+    if (user == NULL) {
+        return NULL;
+    }
     struct timer *timer = heap_peek(&user->timers);
     histogram_add(&broker->stats->delay, broker->now_ms - timer->at_ms);
     heap_clear(&broker->users_due, &user->next_timer);

@@ -18,3 +18,5 @@ void timers_clear(struct broker *broker, struct user *user, struct timer *timer)
 int64_t timers_next(const struct broker *broker);
 /* Takes out a timer that is due now, of the user whose turn it is; NULL: there is none. */
 struct timer *timers_take(struct broker *broker);
+/* The user whose deadline timers_take() would return; NULL: none is due. */
+struct user *timers_due_user(const struct broker *broker);

@@ -65,8 +65,8 @@ enum { SAVED_SESSION = 7 };
 /* clang-format off */
 static const struct broker broker_values = {
     {0}, NULL, /* now_ms */ 1, {0}, {0}, {0}, NULL, false, NULL, NULL, 0, NULL, NULL,
-    /* closed_until_ms, fence_end */ 2, 3, false, NULL, 0, {0}, 0, 0, {0}, NULL, NULL, NULL, NULL,
-    NULL, NULL, /* n_multi_locks */ 1, NULL, 0, NULL,
+    /* closed_until_ms, fence_end */ 2, 3, false, NULL, 0, {0}, 0, {0}, 0, {0}, NULL, NULL, NULL,
+    NULL, NULL, NULL, /* n_multi_locks */ 1, NULL, 0, NULL,
     /* is_stopping */ true, /* last_claim_id, last_lease_id, last_command_id */ 101, 102, 103,
     0, 0, 0, NULL,
 };
@@ -250,8 +250,8 @@ END_TEST
 #define TOKEN "0123456789abcdef0123456789abcdef"
 /* clang-format off */
 static const struct session_set set_values = {
-    {0}, NULL, {0}, /* requests */ {{0}, {0}, {0}, /* last_id */ 101}, 0, {0}, {0}, {0}, NULL, {0},
-    NULL, NULL, 0, {0}, NULL, {0}, {0}, /* last_session_id */ 102, {0}, NULL, NULL,
+    {0}, NULL, {0}, /* requests */ {{0}, {0}, {0}, /* last_id */ 101}, 0, 0, {0}, {0}, {0}, NULL,
+    {0}, NULL, NULL, 0, {0}, NULL, {0}, {0}, /* last_session_id */ 102, {0}, NULL, NULL,
     /* started_at_ms */ 1,
     NULL, NULL, NULL, NULL, NULL, NULL, NULL,
 };

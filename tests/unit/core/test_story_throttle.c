@@ -7,6 +7,7 @@
  * trace.
  */
 
+#include "daemon/core/state/route.h"
 #include "tests/lib/fixtures/story.h"
 
 #include <check.h>
@@ -170,6 +171,86 @@ START_TEST(many_keys_are_asked_for_less_often)
 }
 END_TEST
 
+/* --- a flood beside another user -------------------------------------------------------------- */
+
+static size_t n_in_flight(void)
+{
+    return story_broker(story)->routes[0]->n_under_way;
+}
+
+/* Confirms the next `n` commands, in the order in which they were sent. */
+static void confirm(int n)
+{
+    for (int i = 0; i < n; i++) {
+        story_answer(story, story_broker(story)->last_command_id - n_in_flight() + 1, ANSWER_OURS);
+    }
+    story_skip(story);
+}
+
+START_TEST(a_flood_has_fewer_commands_in_flight_beside_another_user)
+{
+    flood(400, CLAIM());
+    confirm(ROOM);
+    ck_assert_uint_eq(n_in_flight(), ROOM);
+    story_claim(story, 1, 1, "a", CLAIM());
+    confirm(ROOM);
+    ck_assert_uint_eq(n_in_flight(), ROOM / 4);
+    story_until(story, 100);
+    confirm(1);
+    ck_assert_uint_eq(n_in_flight(), ROOM);
+}
+END_TEST
+
+START_TEST(two_commands_of_another_user_pass_a_flood)
+{
+    flood(400, CLAIM());
+    confirm(1);
+    story_claim(story, 1, 1, "a", CLAIM());
+    confirm(ROOM);
+    story_claim(story, 1, 2, "b", CLAIM());
+    story_claim(story, 1, 3, "c", CLAIM());
+    story_claim(story, 1, 4, "d", CLAIM());
+    ck_assert_uint_eq(n_in_flight(), ROOM / 4 + 2);
+}
+END_TEST
+
+START_TEST(many_renewals_keep_all_commands_in_flight)
+{
+    flood(400, CLAIM());
+    confirm(400);
+    story_until(story, 340);
+    confirm(1);
+    story_claim(story, 1, 1, "a", CLAIM());
+    confirm(ROOM);
+    ck_assert_uint_eq(n_in_flight(), ROOM);
+}
+END_TEST
+
+/* Returns how many requests time out in one slice. */
+static uint64_t time_out_slice(void)
+{
+    uint64_t n_before = story_stats(story)->claims_waiting;
+    story_tick(story);
+    return n_before - story_stats(story)->claims_waiting;
+}
+
+START_TEST(a_flood_of_deadlines_has_smaller_slices_beside_another_user)
+{
+    flood(200, CLAIM(.wait_ms = 50));
+    story_sleep_until(story, 50);
+    ck_assert_uint_eq(time_out_slice(), DEADLINES_MAX);
+    ck_assert_uint_eq(time_out_slice(), DEADLINES_MAX);
+    story_claim(story, 1, 1, "a", CLAIM());
+    ck_assert_uint_eq(time_out_slice(), DEADLINES_MAX / 4);
+    /* One request times out for each new one, however many arrive before the next slice. */
+    uint64_t n_waiting = story_stats(story)->claims_waiting;
+    for (uint64_t id = 2; id < 50; id++) {
+        story_claim(story, id, id, "a", CLAIM());
+    }
+    ck_assert_uint_eq(story_stats(story)->claims_waiting, n_waiting);
+}
+END_TEST
+
 Suite *test_story_throttle_suite(void)
 {
     Suite *suite = suite_create("story_throttle");
@@ -183,6 +264,10 @@ Suite *test_story_throttle_suite(void)
     tcase_add_test(tcase, who_stands_in_line_does_not_time_out);
     tcase_add_test(tcase, deadlines_take_turns);
     tcase_add_test(tcase, many_keys_are_asked_for_less_often);
+    tcase_add_test(tcase, a_flood_has_fewer_commands_in_flight_beside_another_user);
+    tcase_add_test(tcase, two_commands_of_another_user_pass_a_flood);
+    tcase_add_test(tcase, many_renewals_keep_all_commands_in_flight);
+    tcase_add_test(tcase, a_flood_of_deadlines_has_smaller_slices_beside_another_user);
     suite_add_tcase(suite, tcase);
     return suite;
 }

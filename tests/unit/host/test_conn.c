@@ -15,7 +15,7 @@
 Suite *test_conn_suite(void);
 
 /* A line is one letter. The daemon answers "?", and only records the others. "w" causes more
- * work than one visit allows, but less than a turn. */
+ * work than one visit allows, but less than a turn. Two "h" use up a visit. */
 static struct client {
     int fd;
     struct conn *conn;
@@ -52,6 +52,8 @@ static bool on_line(void *owner, const char *line, size_t len)
         conn_flush_later(client->conn);
     } else if (line[0] == 'w') {
         conn_set_spend(&set, 31000);
+    } else if (line[0] == 'h') {
+        conn_set_spend(&set, 16000);
     }
     return true;
 }
@@ -139,6 +141,19 @@ START_TEST(test_a_flood_gets_one_visit_in_each_turn)
 }
 END_TEST
 
+/* The second client belongs to the flooding user (0), or to another user (1). The loop's time
+ * changes only in turn(), so the test calls the check handle itself for the second turn. */
+START_TEST(test_a_flood_gets_shorter_visits_beside_another_user)
+{
+    open_clients((uid_t)_i, ignore_flush);
+    ck_assert_int_eq(write(first.fd, "h\nh\nh\nh\n", 8), 8);
+    ck_assert_int_eq(write(second.fd, "a\n", 2), 2);
+    turn();
+    set.check.check_cb(&set.check);
+    ck_assert_str_eq(lines, _i == 0 ? "hhahh" : "hhah");
+}
+END_TEST
+
 Suite *test_conn_suite(void)
 {
     Suite *suite = suite_create("conn");
@@ -149,6 +164,7 @@ Suite *test_conn_suite(void)
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("users");
     tcase_add_test(tcase, test_a_flood_gets_one_visit_in_each_turn);
+    tcase_add_loop_test(tcase, test_a_flood_gets_shorter_visits_beside_another_user, 0, 2);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -6,7 +6,9 @@
 -- A queue is a sorted set of the values with which the hosts would lock the key. There is one entry
 -- for a host, however many of its clients wait. The score is the time at which the host began to
 -- wait. If the first host needs several permits at once, its score is their number, negated, so
--- that it stays the first. A queue ends with its last entry, or expires if hosts have died.
+-- that it stays at the front. A host that needs several permits to finish its turn gets such a
+-- score, too, and the larger need comes first. A queue ends with its last entry, or expires if
+-- hosts have died.
 
 local function queue_length(request)
     return request.is_queue_empty and 0 or count_waiters(request.queue)

@@ -4,7 +4,7 @@
 -- Notifies the holders of a key that a request has found it taken. The argument if_taken is:
 --
 --     queue   the caller waits in the queue, and the holders are recalled
---     front   like queue, but the caller needs several permits to finish its turn, and comes first
+--     front   like queue, but at the front: the caller needs several permits to finish its turn
 --     notify  the caller only tries, and a holder should release a lease that lingers
 --     quiet   the caller only tries, and has notified the holders before
 --

@@ -218,9 +218,8 @@ static void renew_set_permits(struct broker *broker, struct key *key, struct lea
         lease->leftover.is_queued |= renewal->ask.may_queue;
         renewal->ask.is_at_front = renewal->ask.may_queue && permits_head_is_at_front(key);
         lease->handoff.is_collecting |= renewal->ask.is_at_front;
-    } else if (lease->handoff.is_collecting) {
+    } else if (lease->leftover.is_queued && permits_need_more(key)) {
         /* The lease leaves the queue, so the remaining claims queue again at once. */
-        lease->handoff.is_collecting = false;
         key_prompt(broker, key);
     }
     /* Other hosts can now hold all permits, with later tokens, before this host gets any. */

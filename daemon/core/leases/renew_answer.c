@@ -131,6 +131,10 @@ static void renew_answer_take_permits(struct broker *broker, struct lease *lease
         lease->limit = (int32_t)renewal->ask.limit;
     }
     lease->leftover.is_queued = renewal->ask.may_queue && outcome->n_permits < renewal->n_permits;
+    /* A renewal that does not ask has given up a place at the front, too. */
+    if (!has_asked) {
+        lease->handoff.is_collecting = false;
+    }
     /* An empty queue alone begins no turn for waiting claims. This renewal might have emptied the
      * queue by an offer, to a host that needs further permits. */
     if (has_more || (!outcome->others_wait && lease->key->waiting == NULL)) {

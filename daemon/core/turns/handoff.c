@@ -48,22 +48,17 @@ void handoff_set_waiting(struct broker *broker, struct lease *lease, bool others
     }
 }
 
-/* Whether the lease collects permits for a turn whose claims still wait. */
-static bool handoff_continues_turn(const struct lease *lease)
-{
-    const struct claim *head = lease->key->waiting;
-    return lease->handoff.is_collecting && head != NULL && head->id <= lease->handoff.last_claim_id;
-}
-
 bool handoff_must_leave_front(const struct lease *lease)
 {
-    return lease->handoff.is_collecting && !handoff_continues_turn(lease);
+    const struct claim *head = lease->key->waiting;
+    return lease->handoff.is_collecting &&
+           (head == NULL || head->id > lease->handoff.last_claim_id);
 }
 
-/* Limits this host's turn to the claims that were made until now, unless it has a limit already. */
+/* Limits this host's turn to the claims that were made until now, unless a turn continues. */
 static void handoff_limit_turn(const struct broker *broker, struct lease *lease)
 {
-    if (!handoff_continues_turn(lease)) {
+    if (!lease->handoff.is_collecting) {
         lease->handoff.last_claim_id = broker->last_claim_id;
     }
 }

@@ -46,9 +46,9 @@ void handoff_set_waiting(struct broker *broker, struct lease *lease, bool others
  * served all claims that were made before the recall. */
 bool handoff_is_due(const struct key *key);
 
-/* Called when the lease has got more permits, or when nobody waits for the key. That begins a
- * turn for all claims that were made until now. But permits that the lease has collected before the
- * waiting hosts only continue its turn (permits.h), or those hosts could wait for ever. */
+/* Begins a turn for the claims that were made until now, or ends the recall if no other host waits.
+ * A lease that has collected permits ahead of the waiting hosts only continues its turn
+ * (permits.h), or those hosts could wait for ever. */
 void handoff_take_turn(const struct broker *broker, struct lease *lease, bool others_wait);
 
 /* Whether the lease, held or not, has queued at the front for a turn whose claims have been served

@@ -159,6 +159,7 @@ static bool permits_keep_place(const struct key *key)
     if (key->lease->use == USE_REVOKED) {
         return false;
     }
+    /* The place belongs to a turn that is over. */
     if (handoff_must_leave_front(key->lease)) {
         return false;
     }

@@ -334,6 +334,55 @@ START_TEST(test_an_offer_to_another_host_begins_no_turn)
 }
 END_TEST
 
+/* The renewal that returns a permit also gives up the place in the queue. */
+START_TEST(test_a_host_that_returns_a_permit_queues_again_at_once)
+{
+    story_claim(story, 1, 1, "a", OF_FOUR(1));
+    story_answer(story, 1, ANSWER_OURS);
+    story_claim(story, 2, 2, "a", OF_FOUR(1));
+    story_answer_wanted(story, 2);
+    story_claim(story, 3, 3, "a", OF_FOUR(1));
+    story_answer_short(story, 3, 1);
+    story_unlock(story, 1, 0, "a", 0);
+    story_skip(story);
+    story_answer(story, 4, ANSWER_OURS);
+    story_expect(story, "[   0] renew a #5 limit 4 permits 2\n");
+}
+END_TEST
+
+/* Command 2 asks at the front for the last claim of a turn. While it is in flight, that claim gets
+ * the permits of its own host. Claim 3 has come after the turn began. */
+static void serve_a_turn_while_it_collects(void)
+{
+    story_claim(story, 1, 1, "a", OF_FOUR(2));
+    story_claim(story, 2, 2, "a", OF_FOUR(2));
+    story_answer_wanted(story, 1);
+    story_claim(story, 3, 3, "a", OF_FOUR(2));
+    story_unlock(story, 1, 0, "a", 0);
+    story_skip(story);
+}
+
+START_TEST(test_permits_that_come_after_the_turn_are_returned)
+{
+    serve_a_turn_while_it_collects();
+    story_answer_wanted(story, 2);
+    story_expect(story, "[   0] renew a #3 fences 64 limit 4 permits 2\n");
+}
+END_TEST
+
+START_TEST(test_leaving_the_front_is_retried)
+{
+    serve_a_turn_while_it_collects();
+    story_answer_short(story, 2, 2);
+    story_answer(story, 3, ANSWER_TRANSIENT);
+    story_until(story, 33);
+    story_answer_wanted(story, 4);
+    story_expect(story, "[   0] renew a #3 fences 64 limit 4 permits 2\n"
+                        "[  33] renew a #4 fences 64 limit 4 permits 2\n"
+                        "[  33] renew a #5 fences 64 limit 4 permits 4, 2 at once\n");
+}
+END_TEST
+
 Suite *test_story_permits_suite(void)
 {
     Suite *suite = suite_create("story_permits");
@@ -357,6 +406,9 @@ Suite *test_story_permits_suite(void)
     tcase_add_loop_test(tcase, test_an_answer_before_a_failed_attempt_does_not_count, 0, 2);
     tcase_add_test(tcase, test_a_renewal_tells_held_permits_from_additional_ones);
     tcase_add_test(tcase, test_an_offer_to_another_host_begins_no_turn);
+    tcase_add_test(tcase, test_a_host_that_returns_a_permit_queues_again_at_once);
+    tcase_add_test(tcase, test_permits_that_come_after_the_turn_are_returned);
+    tcase_add_test(tcase, test_leaving_the_front_is_retried);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -29,7 +29,7 @@
 enum {
     /* In one turn of the loop. A client's user is unknown until it is accepted, so only a small
      * number keeps a flood of connections from making the turns long. */
-    LISTENER_ACCEPTS_MAX = 8,
+    LISTENER_ACCEPTS_MAX = 16,
     LISTENER_PAUSE_MS = 100,
 };
 

@@ -26,6 +26,8 @@ enum {
 
 #define LOSS_ECHO "echo up; exec cat"
 #define LOSS_IGNORE_TERM "trap '' TERM; "
+/* The child prints "up". If it started after SIGTERM, the shell's trap would wait for it. */
+#define LOSS_OBEY_TERM "trap 'exit 0' TERM; (" LOSS_ECHO ")"
 
 /* Processes that are started from here on get the clock. */
 static void loss_open(void)
@@ -96,8 +98,7 @@ END_TEST
 
 START_TEST(test_redis_stops_and_the_command_obeys)
 {
-    struct command *run = rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c",
-                                      "trap 'exit 0' TERM; echo up; cat", NULL);
+    struct command *run = rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", LOSS_OBEY_TERM, NULL);
     command_expect(run, "up");
     int64_t valid_until_ms = loss_put_at_risk(run);
     loss_pass_to_ms(valid_until_ms - LOSS_TTL_MS * 35 / 100);
@@ -111,7 +112,7 @@ END_TEST
 /* Whatever the command does with SIGTERM, the history and a counter say that it was terminated. */
 START_TEST(test_terminated_job_is_recorded)
 {
-    static const char *const scripts[] = {LOSS_ECHO, "trap 'exit 0' TERM; echo up; cat"};
+    static const char *const scripts[] = {LOSS_ECHO, LOSS_OBEY_TERM};
     ck_assert_int_eq(rlock_status("run", "other", "false", NULL), 1);
     struct command *run = rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", scripts[_i], NULL);
     command_expect(run, "up");
@@ -143,8 +144,7 @@ END_TEST
 
 START_TEST(test_job_of_a_killed_rlock_is_no_success)
 {
-    struct command *run = rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c",
-                                      "trap 'exit 0' TERM; echo up; cat", NULL);
+    struct command *run = rlock_start("run", "-t", LOSS_TTL, "k", "sh", "-c", LOSS_OBEY_TERM, NULL);
     command_expect(run, "up");
     command_signal(run, SIGKILL);
     AWAIT(scene_stat("unlocks") == 1);

@@ -412,7 +412,7 @@ static void conn_on_poll(uv_poll_t *poll, int status, int events)
     if (events & UV_READABLE) {
         /* Stop polling a connection that has been queued for many turns. Not earlier: the change
          * takes three system calls, which cost more than a few needless reports. After a hang-up,
-         * stop at once: libuv polls up to 48 times in one turn if thousands of sockets are ready. */
+         * stop at once: libuv polls up to 48 times in one turn if very many sockets are ready. */
         bool has_waited = conn->set->n_turns > conn->ready_at + CONN_TOLD_TURNS;
         conn->is_ready = conn->queue_item.lane != NULL && (has_waited || conn->is_hung_up);
         conn_watch(conn);

@@ -563,6 +563,7 @@ struct broker *broker_free(struct broker *broker)
     }
     id_map_deinit(&broker->sessions);
     id_map_deinit(&broker->leases);
+    id_map_deinit(&broker->grant_tables);
     struct key *key, *next_key;
     DL_FOREACH_SAFE (broker->keys.all, key, next_key) {
         struct lease *lease, *next_lease;

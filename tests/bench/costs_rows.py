@@ -11,6 +11,7 @@ begins with "end" or "bye: for each".
 """
 
 import json
+import random
 import socket
 import time
 import urllib.request
@@ -242,6 +243,13 @@ def named_requests(stage, n):
         yield f"lock: {kind} again", n, send_all(client, "lock", 1, lambda _: params)
         yield f"refresh: {kind}", n, send_all(client, "refresh", n + 1, lambda i: {"lock": i})
         yield f"unlock: {kind}", n, send_all(client, "unlock", n + 1, lambda i: {"lock": i})
+
+    reader = stage.here.client()
+    reader.call("hello", name="a-session-that-names-fences")
+    grants = send_all(reader, "lock", 1, lambda _: {"key": "k", "mode": "shared", **LONG})()
+    by_fence = [{"key": "k", "fence": json.loads(each)["result"]["fence"]} for each in grants]
+    random.Random(1).shuffle(by_fence)
+    yield "unlock: readers by their fences", n, lambda: reader.call_all("unlock", by_fence)
 
     stage.here.admin.call("lock", key="busy", **LONG)
     waits = [request(i + 1, "lock", key="busy", wait_ms=None) for i in range(n)]

@@ -10,6 +10,7 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/core/broker.h"
+#include "daemon/core/state/grant_index.h"
 #include "daemon/core/state/key.h"
 
 #include <limits.h>
@@ -36,11 +37,9 @@ int64_t holder_seen(const struct session_set *sessions, const struct key *key, b
 struct session *holder_find_session(const struct session *client, const char *key, size_t key_len,
                                     int64_t fence)
 {
-    const struct key *held = broker_find(client->set->broker, key, key_len);
-    const struct claim *grant = held != NULL ? held->grants : NULL;
-    while (grant != NULL && grant->fence != fence) {
-        grant = grant->next;
-    }
+    const struct broker *broker = client->set->broker;
+    const struct key *held = broker_find(broker, key, key_len);
+    const struct claim *grant = held != NULL ? grant_index_find(broker, held, fence) : NULL;
     struct session *session = grant != NULL ? session_find(client->set, grant->session->id) : NULL;
     return session != NULL && session->requests.user == client->requests.user ? session : NULL;
 }

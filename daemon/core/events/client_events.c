@@ -14,6 +14,7 @@
 #include "daemon/core/leases/throttle.h"
 #include "daemon/core/state/charge.h"
 #include "daemon/core/state/emit.h"
+#include "daemon/core/state/grant_index.h"
 #include "daemon/core/state/key.h"
 #include "daemon/core/state/named_lock.h"
 #include "daemon/core/turns/handoff.h"
@@ -176,7 +177,8 @@ static struct claim *client_events_find_grant(struct broker *broker, const struc
     struct claim *claim = client_events_find_claim(broker, from);
     /* A session with lock ids can have several grants of the key. */
     if (claim != NULL && claim->lock_id != 0 && fence != 0) {
-        claim = key_find_grant(claim->key, claim->session, fence);
+        struct claim *grant = grant_index_find(broker, claim->key, fence);
+        claim = grant != NULL && grant->session == claim->session ? grant : NULL;
     }
     bool is_grant = claim != NULL && claim_is_reported(claim);
     return is_grant && (fence == 0 || fence == claim->fence) ? claim : NULL;

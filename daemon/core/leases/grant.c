@@ -9,6 +9,7 @@
 
 #include "daemon/core/leases/pending_reply.h"
 #include "daemon/core/state/emit.h"
+#include "daemon/core/state/grant_index.h"
 #include "daemon/core/state/key.h"
 #include "daemon/core/state/named_lock.h"
 #include "daemon/core/turns/linger.h"
@@ -125,9 +126,9 @@ void grant_head(struct broker *broker, struct key *key)
     assert(claim != NULL && key_has_lease(key) && permits_admit_head(key));
     assert(lease->fences.next < lease->fences.end && !claim_is_orphan(claim));
     key_dequeue(broker, claim);
+    claim->fence = lease->fences.next++;
     key_add_grant(broker, claim, claim->multi_lock != NULL ? CLAIM_RESERVED : CLAIM_GRANTED);
     key->n_granted++;
-    claim->fence = lease->fences.next++;
     claim->granted_at_ms = broker->now_ms;
     grant_set_bounds(broker, claim);
     broker->stats->handovers += lease_has_served(lease);
@@ -163,6 +164,7 @@ static void grant_drop(struct broker *broker, struct claim *grant)
     DL_DELETE(key->grants, grant);
     DL_DELETE2(broker->grants, grant, age_prev, age_next);
     key->n_grants--;
+    grant_index_remove(broker, grant);
     key->n_unreported -= !claim_is_reported(grant);
     key->n_in_use -= (uint32_t)claim_permits(grant);
     key->lease->granted_until_ms = broker->now_ms;

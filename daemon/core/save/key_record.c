@@ -14,6 +14,7 @@
 
 #include "daemon/core/leases/pending_reply.h"
 #include "daemon/core/state/charge.h"
+#include "daemon/core/state/grant_index.h"
 #include "daemon/core/state/key.h"
 #include "daemon/core/state/timers.h"
 
@@ -428,15 +429,14 @@ static void key_record_take_lease(struct broker *broker, struct key *key, struct
 }
 
 /* Gives each pending refresh to the grant with its fence. */
-static void key_record_link_refreshes(const struct key *key)
+static void key_record_link_refreshes(const struct broker *broker, const struct key *key)
 {
     struct pending_reply *pending;
-    struct claim *grant;
     if (key->lease == NULL) {
         return;
     }
     DL_FOREACH (key->lease->pending_replies, pending) {
-        DL_SEARCH_SCALAR(key->grants, grant, fence, pending->fence);
+        struct claim *grant = grant_index_find(broker, key, pending->fence);
         if (pending->kind == PENDING_REFRESH && grant != NULL) {
             pending_reply_set_grant(pending, grant);
         }
@@ -462,7 +462,7 @@ void key_record_read(struct broker *broker, struct record_input *in)
             key_record_add_claim(broker, key, &record);
         }
     }
-    key_record_link_refreshes(key);
+    key_record_link_refreshes(broker, key);
     key_touch(broker, key);
     key_record_take_attempts(key, in);
 }

@@ -9,6 +9,9 @@ enum { CHARGE_LEASE_RECORD = 448, CHARGE_GRANT_RECORD = 256 };
 /* A slot in each of the session's three tables, which are at least a fifth full. */
 enum { CHARGE_LOCK_ID = sizeof(struct id_map_slot) * 3 * 5 };
 
+/* A grant's share of the tables of grant_index.h, beyond the claim_wait that it has freed. */
+enum { CHARGE_GRANT_INDEX = 32 };
+
 /* A text in the journal shares its cells with their links. */
 static size_t charge_for_recorded_text(size_t len)
 {
@@ -35,6 +38,9 @@ size_t charge_for_claim(const struct claim *claim)
     size_t n_bytes = sizeof(*claim) + sizeof(struct claim_wait) + note_len;
     if (claim->lock_id != 0) {
         n_bytes += CHARGE_LOCK_ID;
+    }
+    if (lock_kind_of(claim->terms.limit) != LOCK_EXCLUSIVE) {
+        n_bytes += CHARGE_GRANT_INDEX;
     }
     if (claim->is_durable) {
         n_bytes += CHARGE_GRANT_RECORD + charge_for_recorded_text(note_len);

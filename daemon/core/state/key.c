@@ -11,6 +11,7 @@
 
 #include "daemon/base/alloc.h"
 #include "daemon/core/state/emit.h"
+#include "daemon/core/state/grant_index.h"
 #include "daemon/core/state/key_table.h"
 #include "daemon/core/state/named_lock.h"
 #include "daemon/core/state/route.h"
@@ -304,18 +305,6 @@ struct claim *key_find_claim_of(const struct key *key, const struct session_clai
     return key_find_claim(key, session);
 }
 
-struct claim *key_find_grant(const struct key *key, const struct session_claims *session,
-                             int64_t fence)
-{
-    struct claim *grant;
-    DL_FOREACH (key->grants, grant) {
-        if (grant->session == session && grant->fence == fence) {
-            return grant;
-        }
-    }
-    return NULL;
-}
-
 /* The next attempt is made at that time, if not earlier. */
 static void key_try_by(struct key *key, int64_t at_ms)
 {
@@ -386,6 +375,7 @@ void key_add_grant(struct broker *broker, struct claim *claim, enum claim_state 
     DL_APPEND(key->grants, claim);
     DL_APPEND2(broker->grants, claim, age_prev, age_next);
     key->n_grants++;
+    grant_index_add(broker, claim);
     key->n_unreported += !claim_is_reported(claim);
     key->n_in_use += (uint32_t)claim_permits(claim);
     claim->session->n_held++;

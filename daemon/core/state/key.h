@@ -55,7 +55,7 @@ void key_add_claim(struct broker *broker, struct key *key, struct claim *claim);
 void key_dequeue(struct broker *broker, struct claim *claim);
 /* Ends a claim that is in no queue any more. */
 void key_end_claim(struct broker *broker, struct claim *claim);
-/* Appends a claim that has left the queue to the grants of its key. */
+/* Appends a claim that has left the queue to the grants of its key. Its fence must be set. */
 void key_add_grant(struct broker *broker, struct claim *claim, enum claim_state state);
 /* The claim joins a request for several keys, or leaves its request if `multi_lock` is NULL. A
  * grant becomes RESERVED or GRANTED accordingly. */
@@ -85,9 +85,6 @@ struct claim *key_find_claim(const struct key *key, const struct session_claims 
 /* The same, but the claim of that lock if `lock_id` is not 0. */
 struct claim *key_find_claim_of(const struct key *key, const struct session_claims *session,
                                 uint64_t lock_id);
-/* The session's grant of the key with this fence; NULL: there is none. */
-struct claim *key_find_grant(const struct key *key, const struct session_claims *session,
-                             int64_t fence);
 
 void key_add_releasing(struct key *key, struct lease *lease);
 void key_remove_releasing(struct key *key, struct lease *lease);

@@ -170,6 +170,28 @@ START_TEST(renewals_that_count_only_for_the_window_are_reported)
 }
 END_TEST
 
+/* All readers but one leave in steps of `_i`, so each loop has another order. */
+START_TEST(a_fence_names_one_of_many_readers)
+{
+    enum { N_READERS = 13, FIRST_FENCE = 100 };
+    for (uint64_t id = 1; id <= N_READERS; id++) {
+        story_claim(story, 1, id, "a", with_id(id, CLAIM(.limit = FOREVER)));
+    }
+    story_claim(story, 2, 1, "a", with_id(LOCK, CLAIM(.limit = FOREVER)));
+    story_answer(story, 1, ANSWER_OURS);
+    story_skip(story);
+    for (int i = 0; i < N_READERS - 1; i++) {
+        int fence = FIRST_FENCE + i * _i % N_READERS;
+        story_unlock(story, 2, 2, "a", fence);
+        story_expect(story, "[   0] 2:2 refused a not_held (stale_fence)\n");
+        story_unlock(story, 1, 20, "a", fence);
+        story_expect(story, "[   0] 1:20 unlocked a after 0\n");
+        story_unlock(story, 1, 21, "a", fence);
+        story_expect(story, "[   0] 1:21 refused a not_held (stale_fence)\n");
+    }
+}
+END_TEST
+
 Suite *test_story_named_suite(void)
 {
     Suite *suite = suite_create("story_named");
@@ -182,6 +204,7 @@ Suite *test_story_named_suite(void)
     tcase_add_test(tcase, a_lock_that_has_lost_a_key_stays_broken_after_a_restart);
     tcase_add_test(tcase, a_new_request_does_not_end_a_lost_lock_of_its_key);
     tcase_add_test(tcase, renewals_that_count_only_for_the_window_are_reported);
+    tcase_add_loop_test(tcase, a_fence_names_one_of_many_readers, 1, 13);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -15,7 +15,10 @@ import os
 import re
 import resource
 import signal
+import statistics
 import sys
+import time
+from collections.abc import Callable
 from pathlib import Path
 
 from costs_rows import GROUPS, is_end
@@ -26,6 +29,9 @@ GROWTH_MAX = 3  # work that is proportional to the size has up to 10
 WAIT_SECONDS_MAX = 0.25  # a quarter of a ttl of one second
 END_WAIT_SECONDS_MAX = 0.05  # in the rows in which many locks end
 RUN_SECONDS_MAX = 90
+GROUP_SECONDS = 20
+
+Results = dict[str, tuple[float, float]]
 
 
 def required_names():
@@ -61,6 +67,31 @@ def measure(program, config, rows, n):
     return results
 
 
+def summarize(runs: list[Results]) -> Results:
+    """Returns the mean cost and the longest wait of each row."""
+    summary = {}
+    for name in runs[0]:
+        costs, waits = zip(*(run[name] for run in runs if name in run))
+        summary[name] = statistics.mean(costs), max(waits)
+    return summary
+
+
+def measure_sizes(
+    program: str, config: Callable, rows: Callable, n: int
+) -> tuple[Results, Results]:
+    """Measures both sizes in turns for GROUP_SECONDS.
+
+    A row can take only milliseconds, and the speed of a shared processor can halve from one run to
+    the next. One run of each size would therefore hide a growth, or show a false one.
+    """
+    usual, tenfold = [], []
+    end = time.monotonic() + GROUP_SECONDS
+    while time.monotonic() < end:
+        usual.append(measure(program, config, rows, n))
+        tenfold.append(measure(program, config, rows, 10 * n))
+    return summarize(usual), summarize(tenfold)
+
+
 def print_group(title, usual, tenfold):
     """Returns the failures."""
     failures = []
@@ -94,9 +125,7 @@ def main(program, *words):
             continue
         title = f"{quantity}, {n} to {10 * n}"
         try:
-            results = [
-                measure(os.path.abspath(program), config, rows, size) for size in (n, 10 * n)
-            ]
+            results = measure_sizes(os.path.abspath(program), config, rows, n)
         except (OSError, EOFError, RuntimeError) as error:
             failures.append(f"{title}: {error!r}")
             continue

@@ -245,6 +245,18 @@ static void oracle_judge_end(struct oracle *oracle, const struct lease_call *cal
     oracle->ends[call->key].may_be_late = may_be_late || is_orphan;
 }
 
+/* A restored cooldown can replace a lease. Redis has then lost the expiry of that lease, as in a
+ * data loss, so restoring the lease shortens nothing. */
+static void oracle_note_restored_rest(struct oracle *oracle, int key)
+{
+    const char *name = client_key_name(key);
+    const struct model_entry *entry =
+        redis_model_find(oracle->world->server->model, name, strlen(name));
+    if (entry != NULL && strcmp(oracle->ends[key].value, entry->value) != 0) {
+        oracle->ends[key].at_ms = 0;
+    }
+}
+
 /* A daemon releases a lease that it has given up before it asks for the key anew. It finds its own
  * former lease only where a client may still believe in that. If Redis has lost a script, the
  * release is sent again, perhaps after the new request. */
@@ -280,6 +292,9 @@ void oracle_judge_executed(struct oracle *oracle, const struct sim_call *execute
 {
     struct lease_call call;
     for (int i = 0; lease_call_read(oracle->world, executed, i, &call); i++) {
+        if (call.is_restore && call.kind == CALL_UNLOCK && !call.is_probe) {
+            oracle_note_restored_rest(oracle, call.key);
+        }
         if (!oracle_is_about_lease(&call)) {
             continue;
         }

@@ -17,7 +17,7 @@ services:
 
   rlockd:
     build: {context: .., dockerfile: conf/Containerfile}
-    image: rlockd:0.4.0
+    image: rlockd:0.5.0
     restart: unless-stopped
     environment:
       RLOCKD_REDIS_URL: redis://redis:6379

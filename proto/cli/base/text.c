@@ -8,6 +8,7 @@
 
 #include "proto/cli/base/text.h"
 
+#include "proto/cli/base/outlet.h"
 #include "proto/rlock.h"
 
 #include <errno.h>
@@ -23,7 +24,10 @@
 #include <unistd.h>
 #include <wchar.h>
 
-enum { TEXT_LINE_CAP = 2048 };
+enum { TEXT_LINE_CAP = OUTLET_TEXT_CAP };
+
+static struct outlet text_warnings = {.target_fd = STDERR_FILENO};
+static bool text_are_warnings_queued;
 
 /* Characters that move the cursor, change the direction of the line, break it, or are invisible. */
 static const struct {
@@ -216,7 +220,26 @@ void text_warn(const char *fmt, ...)
     text_clean(line);
     len = strlen(line);
     line[len++] = '\n';
-    (void)!write(STDERR_FILENO, line, len); /* there is no other way to report it */
+    if (text_are_warnings_queued) {
+        outlet_write(&text_warnings, line, len);
+    } else {
+        (void)!write(STDERR_FILENO, line, len); /* there is no other way to report it */
+    }
+}
+
+void text_queue_warnings(void)
+{
+    text_are_warnings_queued = true;
+}
+
+bool text_flush_warnings(int64_t max_ms)
+{
+    return outlet_flush(&text_warnings, max_ms) != EAGAIN;
+}
+
+void text_drain_warnings(void)
+{
+    (void)outlet_drain(&text_warnings);
 }
 
 void text_line(int width, const char *title, const char *fmt, ...)

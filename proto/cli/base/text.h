@@ -8,6 +8,7 @@
  */
 
 #include <jansson.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -17,6 +18,14 @@ enum { TEXT_AGE_CAP = 32, TEXT_TIME_CAP = 32, TEXT_USER_CAP = 64, TEXT_HOLDER_CA
 
 /* One line on stderr, with "rlock: " before it, in one write. */
 void text_warn(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
+
+/* From now on, text_warn() never blocks, because it only queues its line; see outlet.h. The process
+ * must call one of the next two functions before it exits. */
+void text_queue_warnings(void);
+/* As outlet_flush(). False: lines are still queued. */
+bool text_flush_warnings(int64_t max_ms);
+/* Waits without a limit until the queued lines have been written. */
+void text_drain_warnings(void);
 
 /* One line on stdout, after a title that is padded to `width`. */
 void text_line(int width, const char *title, const char *fmt, ...)

@@ -7,6 +7,7 @@
  */
 
 #include "proto/cli/base/clock.h"
+#include "proto/cli/base/outlet.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/commands.h"
 #include "proto/cli/lock/lock_holder.h"
@@ -96,12 +97,40 @@ static bool hold_is_held(struct lock_holder *holder)
     return holder->state == HOLDER_HELD;
 }
 
-/* Waits for a signal, for the end of the input, or until the lock might be lost. Returns the exit
- * status. */
-static int hold_until_end(struct lock_holder *holder, struct pollfd input)
+/* Queues a line for each key. */
+static void hold_print(const struct lock_holder *holder, struct outlet *output)
 {
+    char line[OUTLET_TEXT_CAP];
+    const char *key;
+    for (size_t i = 0; (key = args_key(holder->args, i)) != NULL; i++) {
+        snprintf(line, sizeof(line), "%s %lld\n", key,
+                 (long long)rlock_fence_of(holder->lock, key));
+        outlet_write(output, line, strlen(line));
+    }
+}
+
+/* Judges the result of writing these lines. Returns 0, or EX_IOERR after a message. */
+static int hold_check_output(int error)
+{
+    if (error == 0 || error == EAGAIN) {
+        return 0;
+    }
+    text_warn("cannot write to standard output: %s", strerror(error));
+    return EX_IOERR;
+}
+
+/* Waits for a signal, for the end of the input, until the output fails, or until the lock might be
+ * lost. Returns the exit status. */
+static int hold_until_end(struct lock_holder *holder, struct pollfd input, struct outlet *output)
+{
+    enum { INPUT, OUTPUT, N_FDS };
     for (;;) {
-        lock_holder_turn(holder, holder->valid_until_ms, &input);
+        if (hold_check_output(outlet_flush(output, /* max_ms= */ 0)) != 0) {
+            return EX_IOERR;
+        }
+        struct pollfd fds[N_FDS] = {
+            [INPUT] = input, [OUTPUT] = {.fd = outlet_watch(output), .events = POLLIN}};
+        lock_holder_turn(holder, holder->valid_until_ms, fds, N_FDS);
         if (!hold_is_held(holder)) {
             return EX_TEMPFAIL;
         }
@@ -112,24 +141,10 @@ static int hold_until_end(struct lock_holder *holder, struct pollfd input)
         if (signo != 0) {
             return 128 + signo;
         }
-        if (hold_has_input_ended(holder->args, &input)) {
+        if (hold_has_input_ended(holder->args, &fds[INPUT])) {
             return 0;
         }
     }
-}
-
-/* A line for each key. 0 or EX_IOERR. */
-static int hold_print(const struct lock_holder *holder)
-{
-    const char *key;
-    for (size_t i = 0; (key = args_key(holder->args, i)) != NULL; i++) {
-        printf("%s %lld\n", key, (long long)rlock_fence_of(holder->lock, key));
-    }
-    if (fflush(stdout) != 0) {
-        text_warn("cannot write to standard output: %s", strerror(errno));
-        return EX_IOERR;
-    }
-    return 0;
 }
 
 /* The file is renamed into place, so that readers never see half of it. 0 or EX_IOERR. */
@@ -173,24 +188,46 @@ static bool hold_follow_parent(void)
 }
 
 /* Holds the lock until it is time to give it back. Returns an exit status. */
-static int hold_keep(struct lock_holder *holder)
+static int hold_keep(struct lock_holder *holder, struct outlet *output)
 {
     const char *pidfile = holder->args->pidfile;
     /* The reader of the output might close the input as soon as it sees the grant. */
     struct pollfd input = hold_choose_input(holder->args);
     int status = pidfile != NULL ? hold_write_pid(pidfile) : 0;
     if (status == 0) {
-        status = hold_print(holder);
+        (void)text_flush_warnings(holder->valid_until_ms - clock_now_ms());
+        hold_print(holder, output);
+        (void)outlet_flush(output, holder->valid_until_ms - clock_now_ms());
     }
     if (holder->is_note_hidden) {
         daemon_info_warn_of_note();
     }
     if (status == 0) {
-        status = hold_until_end(holder, input);
+        status = hold_until_end(holder, input, output);
     }
     if (pidfile != NULL) {
         hold_remove_pid(pidfile);
     }
+    return status;
+}
+
+/* Writes the remaining output after the lock has ended. Returns the exit status. */
+static int hold_finish_output(const struct lock_holder *holder, struct outlet *output, int status)
+{
+    /* The caller learns of a loss by the end of rlock, so blocked output must not delay that. */
+    if (status == EX_TEMPFAIL) {
+        (void)text_flush_warnings(INT64_MAX);
+        return status;
+    }
+    if (status == 0) {
+        int error = outlet_flush(output, INT64_MAX);
+        if (error == EAGAIN && !holder->signals.is_told_to_end) {
+            signals_restore(&holder->signals);
+            error = outlet_drain(output);
+        }
+        status = hold_check_output(error);
+    }
+    lock_holder_finish_warnings(holder);
     return status;
 }
 
@@ -200,15 +237,19 @@ int hold_command(const struct args *args)
         return 128 + SIGTERM;
     }
     struct lock_holder holder;
+    struct outlet output = {.target_fd = STDOUT_FILENO};
     struct args wanted = *args;
     int status = lock_holder_open(&holder, &wanted);
     if (status == 0 && nested_leave_out(holder.client, &wanted, &status) &&
         lock_holder_take(&holder, &status)) {
-        status = hold_keep(&holder);
-        if (lock_holder_give_back(&holder) != 0) {
+        status = hold_keep(&holder, &output);
+        /* If the daemon is silent, the lease is about to expire, and rlock must end now. */
+        if (status == EX_TEMPFAIL && holder.state == HOLDER_HELD) {
+            (void)!rlock_unlock_start(holder.lock);
+        } else if (lock_holder_give_back(&holder) != 0) {
             status = EX_TEMPFAIL;
         }
     }
     lock_holder_close(&holder);
-    return status;
+    return hold_finish_output(&holder, &output, status);
 }

@@ -328,16 +328,17 @@ static void lock_holder_inspect(struct lock_holder *holder, int64_t now_ms)
 /* `signals_fd`: -1 if the caller does not read signals: a pending one would end each wait at
  * once. */
 static void lock_holder_wait_for(struct lock_holder *holder, int64_t until_ms, int signals_fd,
-                                 struct pollfd *extra)
+                                 struct pollfd *extras, size_t n_extras)
 {
-    struct pollfd fds[] = {
+    enum { N_OWN = 3 };
+    struct pollfd fds[N_OWN + HOLDER_EXTRAS_MAX] = {
         {.fd = holder->is_connected ? rlock_fd(holder->client) : -1},
         {.fd = signals_fd, .events = POLLIN},
         {.fd = holder->timer_fd, .events = POLLIN},
-        {.fd = -1},
     };
-    if (extra != NULL) {
-        fds[3] = *extra;
+    assert(n_extras <= HOLDER_EXTRAS_MAX);
+    for (size_t i = 0; i < n_extras; i++) {
+        fds[N_OWN + i] = extras[i];
     }
     if (holder->is_connected) {
         fds[0].events = rlock_poll_events(holder->client);
@@ -347,11 +348,11 @@ static void lock_holder_wait_for(struct lock_holder *holder, int64_t until_ms, i
         until_ms = holder->inspect_at_ms;
     }
     lock_holder_arm(holder, until_ms);
-    if (poll(fds, sizeof(fds) / sizeof(fds[0]), -1) < 0 && errno != EINTR) {
+    if (poll(fds, N_OWN + n_extras, -1) < 0 && errno != EINTR) {
         abort(); /* only a bug in rlock can cause this */
     }
-    if (extra != NULL) {
-        extra->revents = fds[3].revents;
+    for (size_t i = 0; i < n_extras; i++) {
+        extras[i].revents = fds[N_OWN + i].revents;
     }
     if (holder->is_connected && fds[0].revents != 0) {
         (void)!rlock_dispatch(holder->client); /* errors arrive as events */
@@ -362,9 +363,10 @@ static void lock_holder_wait_for(struct lock_holder *holder, int64_t until_ms, i
     lock_holder_inspect(holder, clock_now_ms());
 }
 
-void lock_holder_turn(struct lock_holder *holder, int64_t until_ms, struct pollfd *extra)
+void lock_holder_turn(struct lock_holder *holder, int64_t until_ms, struct pollfd *extras,
+                      size_t n_extras)
 {
-    lock_holder_wait_for(holder, until_ms, holder->signals.fd, extra);
+    lock_holder_wait_for(holder, until_ms, holder->signals.fd, extras, n_extras);
 }
 
 void lock_holder_ask(struct lock_holder *holder, int64_t patience_ms)
@@ -375,7 +377,7 @@ void lock_holder_ask(struct lock_holder *holder, int64_t patience_ms)
         if (holder->inspect_id == 0) {
             holder->inspect_at_ms = now_ms;
         }
-        lock_holder_wait_for(holder, begin_ms + patience_ms, -1, NULL);
+        lock_holder_wait_for(holder, begin_ms + patience_ms, -1, NULL, 0);
         now_ms = clock_now_ms();
     }
 }
@@ -444,7 +446,7 @@ int lock_holder_give_back(struct lock_holder *holder)
      * the lease ends. */
     holder->is_returning = holder->lock != NULL && rlock_unlock_start(holder->lock) == 0;
     while (holder->is_returning && holder->is_connected && clock_now_ms() < give_up_at_ms) {
-        lock_holder_turn(holder, give_up_at_ms, NULL);
+        lock_holder_turn(holder, give_up_at_ms, NULL, 0);
         while ((signo = signals_next(&holder->signals)) != 0) {
             if (signals_is_stop(signo) || signo == SIGHUP) {
                 holder->is_returning = false;
@@ -467,4 +469,12 @@ void lock_holder_close(struct lock_holder *holder)
         signals_close(&holder->signals);
     }
     free(holder->shown_holder);
+}
+
+void lock_holder_finish_warnings(const struct lock_holder *holder)
+{
+    if (!text_flush_warnings(INT64_MAX) && !holder->signals.is_told_to_end) {
+        signals_restore(&holder->signals);
+        text_drain_warnings();
+    }
 }

@@ -32,6 +32,7 @@ struct pollfd;
 enum {
     HOLDER_REPLY_MS_MAX = 5000, /* for the reply to a ping; then the daemon counts as hanging */
     HOLDER_PROGRESS_MS = 1000,  /* between two questions about the holder, while rlock waits */
+    HOLDER_EXTRAS_MAX = 2,
 };
 
 enum lock_holder_state {
@@ -90,7 +91,7 @@ struct lock_holder {
  * calls lock_holder_close() in both cases. */
 int lock_holder_open(struct lock_holder *holder, const struct args *args);
 /* Waits for the lock, with the retries of retry.h, which can replace `client`. False: the lock was
- * not granted, or a signal came; then *ret_status is set. */
+ * not granted, or a signal came; then *ret_status is set. From here on, warnings are queued. */
 bool lock_holder_take(struct lock_holder *holder, int *ret_status);
 /* Replaces a client that has ended. False: there is none now, and `failure` says why. */
 bool lock_holder_reconnect(struct lock_holder *holder);
@@ -103,13 +104,17 @@ void lock_holder_expire(struct lock_holder *holder);
  * lost. */
 int lock_holder_give_back(struct lock_holder *holder);
 void lock_holder_close(struct lock_holder *holder);
+/* After lock_holder_close(): waits for the queued warnings, as any program waits for its output,
+ * unless a signal has asked rlock to end. Signals get their usual effect back. */
+void lock_holder_finish_warnings(const struct lock_holder *holder);
 
 /* Whether the daemon has reported any of the keys as at risk. */
 bool lock_holder_is_at_risk(const struct lock_holder *holder);
 
-/* Waits for the daemon, a signal, the events of `extra` (NULL: none) or the instant, and handles
- * the daemon's messages. */
-void lock_holder_turn(struct lock_holder *holder, int64_t until_ms, struct pollfd *extra);
+/* Waits for the daemon, a signal, the events of up to HOLDER_EXTRAS_MAX other descriptors, or the
+ * instant, and handles the daemon's messages. */
+void lock_holder_turn(struct lock_holder *holder, int64_t until_ms, struct pollfd *extras,
+                      size_t n_extras);
 
 /*
  * Asks the daemon how long the lock is valid, and waits that long for the reply. To be called

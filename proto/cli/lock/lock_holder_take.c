@@ -90,7 +90,7 @@ static bool lock_holder_wait(struct lock_holder *holder, int *ret_status)
     const char *key = holder->args->operand;
     char what[REFUSAL_BEGIN_CAP];
     while (holder->state == HOLDER_WAITING && holder->is_connected) {
-        lock_holder_turn(holder, holder->ping_at_ms, NULL);
+        lock_holder_turn(holder, holder->ping_at_ms, NULL, 0);
         if (lock_holder_is_interrupted(holder, ret_status)) {
             return false;
         }
@@ -182,7 +182,7 @@ static bool lock_holder_pause(struct lock_holder *holder, int *ret_status)
         return false;
     }
     do {
-        lock_holder_turn(holder, at_ms, NULL);
+        lock_holder_turn(holder, at_ms, NULL, 0);
         if (lock_holder_is_interrupted(holder, ret_status)) {
             return false;
         }
@@ -192,6 +192,7 @@ static bool lock_holder_pause(struct lock_holder *holder, int *ret_status)
 
 bool lock_holder_take(struct lock_holder *holder, int *ret_status)
 {
+    text_queue_warnings(); /* the lock can be granted at any moment after the request */
     if (!retry_is_wanted(holder->args)) { /* otherwise retry_connect() has checked them */
         *ret_status = daemon_info_check_options(holder->client, holder->args);
         if (*ret_status != 0) {

@@ -49,13 +49,14 @@ struct run {
     struct child child;
     struct run_end end;
     struct max_hold max_hold;
-    sigset_t forwarded;  /* the signals that were forwarded to the running command, or typed */
-    int64_t ended_at_ms; /* when the command ended; or CLOCK_NEVER_MS */
-    bool has_leftovers;  /* the command has ended, but other processes of the job still run */
-    pid_t named_pid;     /* the one of them that the last look has reported; 0: none */
-    int64_t look_at_ms;  /* when to look at these processes again */
-    bool is_released;    /* the parent was told to end */
-    bool must_continue;  /* the command was stopped, and is to go on */
+    sigset_t forwarded;   /* the signals that were forwarded to the running command, or typed */
+    int64_t ended_at_ms;  /* when the command ended; or CLOCK_NEVER_MS */
+    bool has_leftovers;   /* the command has ended, but other processes of the job still run */
+    pid_t named_pid;      /* the one of them that the last look has reported; 0: none */
+    int64_t look_at_ms;   /* when to look at these processes again */
+    bool is_released;     /* the parent was told to end */
+    bool has_left_output; /* the keeper has closed all standard descriptors */
+    bool must_continue;   /* the command was stopped, and is to go on */
 };
 
 /* --- a cancelled job -------------------------------------------------------------------------- */
@@ -127,6 +128,9 @@ static void run_look_at_child(struct run *run)
     }
     if (!run->child.has_ended) {
         return;
+    }
+    if (!had_ended) {
+        child_explain_failed_start(&run->child, run->holder.args->rest);
     }
     if (!had_ended && run->parent.pipe.gate_fd >= 0) {
         /* A typed key might be in flight. */
@@ -241,8 +245,17 @@ static void run_explain_survivors(const struct run *run)
     }
 }
 
-/* The parent ends with the command. The keeper lets go of the output, so that programs that read it
- * do not wait for the keeper. */
+/* Lets go of the output, so that programs that read it do not wait for the keeper. Standard error
+ * stays open while warnings are queued for it. */
+static void run_leave_output(struct run *run)
+{
+    int64_t due_at_ms =
+        clock_earlier(run_end_due_at_ms(&run->end), max_hold_due_at_ms(&run->max_hold));
+    run->has_left_output = text_flush_warnings(due_at_ms - clock_now_ms());
+    child_leave_standard_fds(run->has_left_output ? STDERR_FILENO : STDOUT_FILENO);
+}
+
+/* The parent ends with the command. */
 static void run_release_parent(struct run *run)
 {
     pid_t pid = descendants_find_child(child_scope(&run->child));
@@ -251,9 +264,9 @@ static void run_release_parent(struct run *run)
         leftover_report(&run->holder, pid);
     }
     run_explain_survivors(run);
+    run_leave_output(run);
     run_pipe_say(&run->parent.pipe, RUN_PIPE_LEAVES, child_exit_status(&run->child));
     run->is_released = true;
-    child_leave_standard_fds();
 }
 
 /* --- from the beginning to the end ------------------------------------------------------------ */
@@ -309,7 +322,7 @@ static void run_turn(struct run *run)
     struct lock_holder *holder = &run->holder;
     struct pollfd own = {.fd = holder->signals.own_fd, .events = POLLIN};
     bool was_connected = holder->is_connected;
-    lock_holder_turn(holder, run_wake_at_ms(run), &own);
+    lock_holder_turn(holder, run_wake_at_ms(run), &own, 1);
     if (was_connected && !holder->is_connected && holder->state != HOLDER_LOST) {
         text_warn("%s is at risk: the daemon has gone, so the lease is not renewed",
                   holder->args->operand);
@@ -377,6 +390,8 @@ static int run_child(struct run *run)
         run_end_settle(&run->end);
         if (clock_now_ms() >= run_release_parent_at_ms(run)) {
             run_release_parent(run);
+        } else if (run->is_released && !run->has_left_output) {
+            run_leave_output(run);
         }
     }
     if (run->end.cause == RUN_END_NONE || run->end.cause == RUN_END_CANCEL) {
@@ -454,7 +469,23 @@ static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_
     if (holder->is_note_hidden) {
         daemon_info_warn_of_note();
     }
+    /* These lines should precede the command's output. That must not use up the lease. */
+    (void)text_flush_warnings(holder->sound_until_ms - clock_now_ms());
     return true;
+}
+
+/* Ends the keeper after the release, and lets the parent exit with the status. If standard error is
+ * blocked, the keeper stays behind to write its warnings, so that the caller need not wait. */
+static int run_end_keeper(struct run *run, int status)
+{
+    bool is_written = text_flush_warnings(INT64_MAX);
+    run_pipe_say(&run->parent.pipe, is_written ? RUN_PIPE_ENDS : RUN_PIPE_LEAVES, status);
+    lock_holder_close(&run->holder);
+    if (!is_written) {
+        child_leave_standard_fds(/* last_fd= */ STDOUT_FILENO);
+        lock_holder_finish_warnings(&run->holder);
+    }
+    return status;
 }
 
 int run_command(const struct args *args)
@@ -466,18 +497,20 @@ int run_command(const struct args *args)
         if (run.holder.state == HOLDER_NESTED && args->max_hold_ms == 0) {
             child_become(args->rest, &run.holder.signals); /* the outer rlock supervises it */
         }
+        text_queue_warnings(); /* also for the time limit of a nested command */
         run.parent.scope =
             agents_is_program(args->rest[0]) ? DESCENDANTS_ALL : DESCENDANTS_WITHOUT_AGENTS;
         int side = parent_fork(&run.parent, &run.holder.signals);
         if (side > 0) {
             return parent_wait(&run.parent, &run.holder.signals);
         }
-        status = side < 0 ? EX_OSERR : run_keep(&run);
         if (side == 0) {
-            run_pipe_say(&run.parent.pipe, RUN_PIPE_ENDS, status);
+            return run_end_keeper(&run, run_keep(&run));
         }
+        status = EX_OSERR;
     }
     lock_holder_close(&run.holder);
+    lock_holder_finish_warnings(&run.holder);
     if (run.holder.signals.is_interrupted) { /* while rlock waited for the lock */
         terminal_end_interrupted(status);
     }

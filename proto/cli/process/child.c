@@ -28,40 +28,57 @@ enum { CHILD_NOT_FOUND = 127, CHILD_NOT_EXECUTABLE = 126 };
 /* The number of descriptors to examine without /proc. A container's limit can be a billion. */
 enum { CHILD_USUAL_FDS = 1024 };
 
-void child_become(char **argv, const struct signals *signals)
+/* The exit status for an errno of execvp(). */
+static int child_status_of_error(int error)
 {
-    signals_restore(signals);
-    execvp(argv[0], argv);
-    bool is_missing = errno == ENOENT || errno == ENOTDIR;
-    text_warn("cannot run \"%s\": %s", argv[0], strerror(errno));
+    return error == ENOENT || error == ENOTDIR ? CHILD_NOT_FOUND : CHILD_NOT_EXECUTABLE;
+}
+
+static void child_explain_error(char **argv, int error)
+{
+    bool is_missing = child_status_of_error(error) == CHILD_NOT_FOUND;
+    text_warn("cannot run \"%s\": %s", argv[0], strerror(error));
     if (is_missing && argv[1] == NULL && strchr(argv[0], ' ') != NULL) {
         text_warn("to run a string with a shell, write: sh -c STRING");
     } else if (is_missing && strchr(argv[0], '/') == NULL && getenv("RLOCK_KEY") != NULL) {
         text_warn("the key is \"%s\", and the command follows it; see \"rlock help run\"",
                   getenv("RLOCK_KEY"));
     }
-    _exit(is_missing ? CHILD_NOT_FOUND : CHILD_NOT_EXECUTABLE);
+}
+
+void child_become(char **argv, const struct signals *signals)
+{
+    signals_restore(signals);
+    execvp(argv[0], argv);
+    int error = errno;
+    child_explain_error(argv, error);
+    _exit(child_status_of_error(error));
 }
 
 /* In the new process, which might still have its parent's memory: nothing there may be changed. */
-static _Noreturn void child_begin(char **argv, const struct signals *signals, pid_t parent)
+static _Noreturn void child_begin(char **argv, const struct signals *signals, pid_t parent,
+                                  int error_fd)
 {
     (void)setpgid(0, 0);
     (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
     if (getppid() != parent) {
         _exit(128 + SIGTERM); /* it ended before prctl() took effect */
     }
-    child_become(argv, signals);
+    signals_restore(signals);
+    execvp(argv[0], argv);
+    int error = errno;
+    (void)!write(error_fd, &error, sizeof(error));
+    _exit(child_status_of_error(error));
 }
 
 /* vfork() would block this process while the new one waits, or is stopped by Ctrl-Z. */
 static pid_t child_spawn_at_gate(char **argv, const struct signals *signals,
-                                 const struct run_pipe *pipe)
+                                 const struct run_pipe *pipe, int error_fd)
 {
     pid_t parent = getpid(), pid = fork();
     if (pid == 0) {
         run_pipe_await_gate(pipe);
-        child_begin(argv, signals, parent);
+        child_begin(argv, signals, parent, error_fd);
     }
     if (pid > 0) {
         (void)setpgid(pid, pid);
@@ -69,23 +86,39 @@ static pid_t child_spawn_at_gate(char **argv, const struct signals *signals,
     return pid;
 }
 
+/* Half the cost of fork() and exec. This process goes on when the child has executed, hence when it
+ * has its process group; there is no signal handler that could run in both. */
+static pid_t child_spawn_at_once(char **argv, const struct signals *signals, int error_fd)
+{
+    pid_t parent = getpid();
+    pid_t pid = vfork(); /* NOLINT(clang-analyzer-security.insecureAPI.vfork) */
+    if (pid == 0) {
+        child_begin(argv, signals, parent, error_fd); /* NOLINT(clang-analyzer-unix.Vfork) */
+    }
+    return pid;
+}
+
 bool child_spawn(struct child *child, char **argv, const struct signals *signals,
                  const struct run_pipe *pipe)
 {
-    pid_t parent = getpid();
-    *child = (struct child){0};
-    if (pipe->gate_fd >= 0) {
-        child->pid = child_spawn_at_gate(argv, signals, pipe);
-        return child->pid > 0;
+    int errors[2];
+    if (pipe2(errors, O_CLOEXEC | O_NONBLOCK) != 0) {
+        return false;
     }
-    /* Half the cost of fork() and exec. This process goes on when the child has executed, hence
-     * when it has its process group; there is no signal handler that could run in both. */
-    pid_t pid = vfork(); /* NOLINT(clang-analyzer-security.insecureAPI.vfork) */
-    if (pid == 0) {
-        child_begin(argv, signals, parent); /* NOLINT(clang-analyzer-unix.Vfork) */
+    pid_t pid = pipe->gate_fd >= 0 ? child_spawn_at_gate(argv, signals, pipe, errors[1])
+                                   : child_spawn_at_once(argv, signals, errors[1]);
+    *child = (struct child){.pid = pid, .error_fd = errors[0]};
+    close(errors[1]);
+    return pid > 0;
+}
+
+void child_explain_failed_start(const struct child *child, char **argv)
+{
+    int error;
+    if (read(child->error_fd, &error, sizeof(error)) == sizeof(error)) {
+        child_explain_error(argv, error);
     }
-    child->pid = pid;
-    return child->pid > 0;
+    close(child->error_fd);
 }
 
 enum descendants_scope child_scope(const struct child *child)
@@ -188,10 +221,10 @@ int child_open_null(void)
     return fd >= 0 ? fd : open("/", O_PATH | O_CLOEXEC);
 }
 
-void child_leave_standard_fds(void)
+void child_leave_standard_fds(int last_fd)
 {
     int fd = child_open_null();
-    for (int i = STDIN_FILENO; i <= STDERR_FILENO; i++) {
+    for (int i = STDIN_FILENO; i <= last_fd; i++) {
         (void)dup2(fd, i);
     }
     close(fd);

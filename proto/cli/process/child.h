@@ -23,18 +23,23 @@ struct child {
     int status;                        /* once it has ended, as from wait(2) */
     bool has_heirs;                    /* some of its descendants still run, in whatever group */
     enum descendants_scope last_scope; /* once it has ended, the result of child_scope() */
+    int error_fd;                      /* a pipe with the errno of a failed execvp() */
 };
 
 /* Executes argv[0], searched in $PATH, in this process. */
 _Noreturn void child_become(char **argv, const struct signals *signals);
 
 /*
- * Starts argv[0], searched in $PATH. If it cannot be executed the process says so and ends with 127
+ * Starts argv[0], searched in $PATH. If it cannot be executed, the process ends with 127
  * or 126. When this process dies, it gets SIGTERM. False: there is no process, errno says why.
  * On a terminal, the process first waits at the gate of `pipe`.
  */
 bool child_spawn(struct child *child, char **argv, const struct signals *signals,
                  const struct run_pipe *pipe);
+
+/* To be called once when the command has ended. If it could not be executed, this says why. The
+ * command's own process does not, because a blocked write would keep the lock held. */
+void child_explain_failed_start(const struct child *child, char **argv);
 
 /* Collects the states of the command and its descendants. They become children of this process when
  * their parents end. True: the command was stopped. */
@@ -66,7 +71,7 @@ int child_open_null(void);
  * disk in use.
  *
  * The first closes the descriptors behind stderr that would be passed on to a command, and leaves
- * the working directory. With the second, stdin, stdout and stderr become /dev/null.
+ * the working directory. With the second, the descriptors up to `last_fd` become /dev/null.
  */
 void child_leave_descriptors(void);
-void child_leave_standard_fds(void);
+void child_leave_standard_fds(int last_fd);

@@ -71,7 +71,8 @@ static _Noreturn void parent_guard(const struct parent *parent, int keeper_fd,
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, NULL);
     parent_hide("lock-guard");
-    child_leave_standard_fds(); /* programs that read the output need not wait for the guard */
+    /* Programs that read the output need not wait for the guard. */
+    child_leave_standard_fds(/* last_fd= */ STDERR_FILENO);
     child_leave_descriptors();
     struct pollfd fds[] = {{.fd = keeper_fd, .events = POLLIN},
                            {.fd = signalfd(-1, taken, SFD_CLOEXEC), .events = POLLIN}};
@@ -103,6 +104,7 @@ static void parent_fork_keeper(struct parent *parent, int keeper_fd, const struc
     pid_t keeper = fork();
     if (keeper < 0) {
         text_warn("cannot start the command: fork failed (%s)", strerror(errno));
+        (void)text_flush_warnings(INT64_MAX);
         run_pipe_say(&parent->pipe, RUN_PIPE_ENDS, EX_OSERR);
         _exit(0);
     }
@@ -461,6 +463,7 @@ int parent_wait(struct parent *parent, struct signals *signals)
     }
     parent_reclaim_terminal(&state);
     terminal_close(state.terminal);
+    (void)text_flush_warnings(INT64_MAX);
     if (state.is_interrupted) {
         terminal_end_interrupted(state.status);
     }

@@ -9,6 +9,8 @@
 #include "proto/cli/process/run_pipe.h"
 
 #include <errno.h>
+#include <poll.h>
+#include <stdbool.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -21,6 +23,12 @@ struct run_pipe_message {
 void run_pipe_say(const struct run_pipe *pipe, enum run_pipe_word word, int value)
 {
     const struct run_pipe_message message = {.word = word, .value = value};
+    /* These words can come in any number, so they must leave room for the others. A Unix socket
+     * stops being writable long before it is full. */
+    bool is_repeated = word == RUN_PIPE_STOPPED || word == RUN_PIPE_TOLD;
+    if (is_repeated && poll(&(struct pollfd){.fd = pipe->fd, .events = POLLOUT}, 1, 0) == 0) {
+        return;
+    }
     (void)!send(pipe->fd, &message, sizeof(message),
                 MSG_NOSIGNAL); /* the other side may have ended */
 }

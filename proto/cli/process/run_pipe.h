@@ -20,7 +20,7 @@ enum run_pipe_word {
     RUN_PIPE_EXITED,   /* the command has ended, with that status; only on a terminal */
     RUN_PIPE_TOLD,     /* the guard was sent that signal */
     RUN_PIPE_ENDS,     /* all three processes end, with that status */
-    RUN_PIPE_LEAVES,   /* only the parent ends, as background processes are left */
+    RUN_PIPE_LEAVES,   /* only the parent ends: background processes or warnings are left */
 };
 
 /* What the parent passes on in addition to signal numbers. */
@@ -33,7 +33,7 @@ enum {
     RUN_PIPE_TYPED = 2000,
 };
 
-/* For the keeper and the guard. */
+/* For the keeper and the guard. It never waits for the parent, which might be stopped. */
 void run_pipe_say(const struct run_pipe *pipe, enum run_pipe_word word, int value);
 /* For the parent: 1 and the next message, or 0. -1: the other processes have ended. */
 int run_pipe_hear(const struct run_pipe *pipe, enum run_pipe_word *ret_word, int *ret_value);

@@ -37,6 +37,7 @@ static void signals_add(struct signals *signals, const int *list, size_t len)
     signals->fd = signalfd(signals->fd, &signals->taken, SFD_CLOEXEC | SFD_NONBLOCK);
     if (signals->fd < 0) {
         text_warn("cannot receive signals: signalfd failed (%s)", strerror(errno));
+        (void)text_flush_warnings(INT64_MAX);
         exit(EX_OSERR);
     }
 }
@@ -141,6 +142,7 @@ int signals_next(struct signals *signals)
     if (signals->own_fd < 0) {
         signo = signals_read(signals->fd, &is_sent);
         signals->is_interrupted |= signo == SIGINT && !is_sent;
+        signals->is_told_to_end |= signo != 0 && signo != SIGCHLD;
         return signo;
     }
     ssize_t len = signals->fd >= 0 ? recv(signals->fd, &signo, sizeof(signo), MSG_DONTWAIT) : -1;

@@ -16,6 +16,7 @@ struct signals {
     int own_fd; /* after signals_follow(): the signals sent to this very process; -1 before */
     sigset_t taken;
     bool is_interrupted; /* signals_next() has returned the SIGINT of a typed Ctrl-C */
+    bool is_told_to_end; /* signals_next() has returned a signal of this process other than CHLD */
     sigset_t mask_before;
     struct sigaction chld_before;
     struct sigaction pipe_before;

@@ -92,6 +92,11 @@ static void command_leave_terminal(void)
 
 struct command *command_start(const char *const *argv)
 {
+    return command_start_with_stderr(argv, -1);
+}
+
+struct command *command_start_with_stderr(const char *const *argv, int err_fd)
+{
     struct command *command = calloc(1, sizeof(*command));
     int in[2], out[2];
     ck_assert_ptr_nonnull(command);
@@ -102,7 +107,7 @@ struct command *command_start(const char *const *argv)
     if (command->pid == 0) {
         (void)dup2(in[0], STDIN_FILENO);
         (void)dup2(out[1], STDOUT_FILENO);
-        (void)dup2(out[1], STDERR_FILENO);
+        (void)dup2(err_fd >= 0 ? err_fd : out[1], STDERR_FILENO);
         command_leave_terminal();
         command_exec(argv);
     }

@@ -31,6 +31,8 @@ const char *rlock_program(void);
 /* Starts any program, with pipes, or on a terminal of its own as the leader of that session. */
 struct command *command_start(const char *const *argv);
 struct command *command_start_on_terminal(const char *const *argv);
+/* As command_start(), but the program's stderr is this descriptor. */
+struct command *command_start_with_stderr(const char *const *argv, int err_fd);
 
 /* Waits for this text in the output, and forgets everything before its end. */
 void command_expect(struct command *command, const char *text);

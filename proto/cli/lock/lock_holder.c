@@ -437,9 +437,8 @@ void lock_holder_nest(struct lock_holder *holder)
     holder->valid_until_ms = CLOCK_NEVER_MS;
 }
 
-int lock_holder_give_back(struct lock_holder *holder)
+static int lock_holder_unlock(struct lock_holder *holder, int64_t give_up_at_ms)
 {
-    int64_t give_up_at_ms = clock_now_ms() + HOLDER_RETURN_MS_MAX;
     int signo;
     /* This fails if the lock is over or the connection has ended. A daemon that is stopping still
      * accepts the unlock of a lock that it has reported as lost, so that others need not wait until
@@ -454,6 +453,18 @@ int lock_holder_give_back(struct lock_holder *holder)
         }
     }
     return holder->state == HOLDER_LOST ? EX_TEMPFAIL : 0;
+}
+
+int lock_holder_give_back(struct lock_holder *holder)
+{
+    return lock_holder_unlock(holder, clock_now_ms() + HOLDER_RETURN_MS_MAX);
+}
+
+int lock_holder_give_back_with_cooldown(struct lock_holder *holder)
+{
+    rlock_rest(holder->lock, holder->args->at_least_ms);
+    return lock_holder_unlock(
+        holder, clock_later(clock_now_ms() + HOLDER_RETURN_MS_MAX, holder->valid_until_ms));
 }
 
 void lock_holder_close(struct lock_holder *holder)

@@ -103,6 +103,9 @@ void lock_holder_expire(struct lock_holder *holder);
 /* Unlocks, and waits up to three seconds for the reply. Returns 0, or EX_TEMPFAIL if the lock was
  * lost. */
 int lock_holder_give_back(struct lock_holder *holder);
+/* The same, and lets the key stay locked for --at-least. Only this unlock tells the daemon of that
+ * cooldown, so it waits for the reply for as long as the lock is valid. */
+int lock_holder_give_back_with_cooldown(struct lock_holder *holder);
 void lock_holder_close(struct lock_holder *holder);
 /* After lock_holder_close(): waits for the queued warnings, as any program waits for its output,
  * unless a signal has asked rlock to end. Signals get their usual effect back. */

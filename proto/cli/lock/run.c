@@ -401,18 +401,23 @@ static int run_child(struct run *run)
     return EX_TEMPFAIL;
 }
 
-/* Warns if the unlock after a success was not confirmed, because the job might then run again. */
-static void run_check_at_least(const struct lock_holder *holder)
+/* Releases the lock for --on-success. Warns if that was not confirmed, because the job might then
+ * run again. Returns the exit status. */
+static int run_give_back_after_success(struct lock_holder *holder)
 {
     const char *reason = "the daemon does not reply";
+    if (lock_holder_give_back_with_cooldown(holder) != 0) {
+        return EX_TEMPFAIL;
+    }
     if (holder->state == HOLDER_NESTED || holder->is_released) {
-        return;
+        return EXIT_SUCCESS;
     }
     if (holder->failure.code != 0) {
         reason = holder->failure.message;
     }
     text_warn("the command has succeeded, but \"%s\" might not stay locked for --at-least: %s",
               holder->args->operand, reason);
+    return EXIT_SUCCESS;
 }
 
 /* The status for the history. A job that rlock has terminated never looks like a success. After a
@@ -430,9 +435,6 @@ static int run_keep(struct run *run)
     struct lock_holder *holder = &run->holder;
     int status = run_child(run);
     run_pipe_entrust(&run->parent.pipe, -1); /* the guard ends while the lock is given back */
-    if (status == EXIT_SUCCESS && holder->args->on_success) {
-        rlock_rest(holder->lock, holder->args->at_least_ms);
-    }
     if (run->child.has_ended) {
         rlock_set_exit_status(holder->lock, run_recorded_status(run));
     }
@@ -440,13 +442,12 @@ static int run_keep(struct run *run)
      * wait for the reply. */
     if (run->end.cause == RUN_END_RISK && holder->state == HOLDER_HELD) {
         (void)!rlock_unlock_start(holder->lock);
-    } else if (lock_holder_give_back(holder) != 0) {
-        status = EX_TEMPFAIL;
+        return status;
     }
     if (status == EXIT_SUCCESS && holder->args->on_success) {
-        run_check_at_least(holder);
+        return run_give_back_after_success(holder);
     }
-    return status;
+    return lock_holder_give_back(holder) != 0 ? EX_TEMPFAIL : status;
 }
 
 /* Acquires the keys that no outer rlock holds, and removes the other keys from `args`. False: the

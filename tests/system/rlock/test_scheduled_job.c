@@ -233,6 +233,58 @@ START_TEST(test_long_job_survives_a_maintenance)
 }
 END_TEST
 
+/* --- the release of --on-success -------------------------------------------------------------- */
+
+/* The job succeeds while its daemon is stopped, dead or hanging, for less than the ttl. */
+START_TEST(test_success_waits_for_the_daemon)
+{
+    static const int signals[] = {SIGTERM, SIGKILL, SIGSTOP};
+    struct command *line = rlock_start("run", "-n", "--at-least", "1d", "--on-success", "-t", "1h",
+                                       "job", "sh", "-c", "echo $PPID; echo $$; exec cat", NULL);
+    pid_t keeper = (pid_t)atol(command_line(line));
+    pid_t job = (pid_t)atol(command_line(line));
+    rlockd_signal(scene.rlockd, signals[_i]);
+    if (signals[_i] != SIGSTOP) {
+        (void)rlockd_wait(scene.rlockd);
+    }
+    command_close_input(line);
+    AWAIT(kill(job, 0) != 0);
+    command_await_idle(keeper);
+    scene_pass_ms(30 * 60000);
+    command_await_idle(keeper);
+    if (signals[_i] == SIGSTOP) {
+        rlockd_signal(scene.rlockd, SIGCONT);
+    } else {
+        restart(scene.rlockd);
+    }
+    ck_assert_int_eq(count_runs(line), 0); /* it prints no warning either */
+    AWAIT(probe_ttl_ms(scene.probe, "job") > 3600000);
+    ck_assert_int_eq(count_runs(start_line(other->socket_path)), 0);
+}
+END_TEST
+
+/* The wait ends with the lock's validity, or with a signal. */
+START_TEST(test_success_without_a_daemon)
+{
+    struct command *line = rlock_start("run", "-n", "--at-least", "1d", "--on-success", "-t", "1h",
+                                       "job", "sh", "-c", "echo $PPID; echo $$; exec cat", NULL);
+    pid_t keeper = (pid_t)atol(command_line(line));
+    pid_t job = (pid_t)atol(command_line(line));
+    rlockd_signal(scene.rlockd, SIGKILL);
+    (void)rlockd_wait(scene.rlockd);
+    command_close_input(line);
+    AWAIT(kill(job, 0) != 0);
+    command_await_idle(keeper);
+    if (_i == 0) {
+        scene_pass_ms(3600000);
+    } else {
+        command_signal(line, SIGTERM);
+    }
+    command_expect(line, "the command has succeeded, but \"job\" might not stay locked");
+    ck_assert_int_eq(command_wait(line), 0);
+}
+END_TEST
+
 Suite *test_scheduled_job_suite(void)
 {
     Suite *suite = suite_create("scheduled_job");
@@ -245,6 +297,8 @@ Suite *test_scheduled_job_suite(void)
     tcase_add_loop_test(tcase, test_daemon_restarts_before_the_reply, 0, 2);
     tcase_add_loop_test(tcase, test_daemon_restarts_before_rlock_reads_the_grant, 0, 2);
     tcase_add_test(tcase, test_long_job_survives_a_maintenance);
+    tcase_add_loop_test(tcase, test_success_waits_for_the_daemon, 0, 3);
+    tcase_add_loop_test(tcase, test_success_without_a_daemon, 0, 2);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -255,9 +255,21 @@ static void run_leave_output(struct run *run)
     child_leave_standard_fds(run->has_left_output ? STDERR_FILENO : STDOUT_FILENO);
 }
 
+/* No shell can continue a background process once the parent has ended. When the keeper has left
+ * the terminal's session, their groups are orphaned, as under flock(1): they get EIO from the
+ * terminal instead of a stop. One that is stopped already would keep the lock for ever. */
+static void run_leave_terminal(const struct run *run)
+{
+    if (run->parent.pipe.gate_fd >= 0) {
+        (void)setsid();
+        child_end(&run->child, SIGCONT);
+    }
+}
+
 /* The parent ends with the command. */
 static void run_release_parent(struct run *run)
 {
+    run_leave_terminal(run);
     pid_t pid = descendants_find_child(child_scope(&run->child));
     if (pid > 0) {
         leftover_warn(&run->holder, pid);

@@ -146,6 +146,14 @@ static const struct job_row job_rows[] = {
     {"( (await go; $L $M prompt; >ended) & ); >go; await ended", {"<question? ", "=0"}},
     {"(trap '' HUP; (await go; $L prompt; >ended) & ); >go; await ended", {"<question? ", "=0"}},
 
+    /* Nor can it continue a background process of the command, so the lock becomes free. */
+    {"$L sh -c '(await go; stty -echo </dev/tty) &'; >go; $L true", {"=0"}},
+    {"$L sh -c '(await go; prompt) &'; >go; $L true", {"<question? ", "=0"}},
+    {"$L $M sh -c '(await go; prompt) &'; >go; $L $M true", {"<question? ", "=0"}},
+    {"$L sh -c '(await go; exec sh -c \"kill -TSTP \\$\\$\") &'; >go; $L true", {"=0"}},
+    {"$L sh -c 'sh -c \"kill -TSTP \\$\\$\" & until grep -q stopped /proc/$!/status; do :; done'; "
+     "$L true",
+     {"=0"}},
     /* The caller gets the terminal back. */
     {"sh -c '$L true; ask'", {ASKS}},
     {"sh -c '$L sh -c \"work &\"; ask; touch go'", {ASKS}},

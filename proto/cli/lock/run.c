@@ -150,12 +150,15 @@ static void run_continue(struct run *run)
     run->must_continue = false;
 }
 
-/* The parent has ended, as it was told to, or because it was killed. */
+/* The parent has ended, as it was told to, or because it was killed. A daemon that starts releases
+ * the locks of processes that have ended, so the keeper becomes the holder. */
 static void run_lose_parent(struct run *run)
 {
     if (!run->is_released) {
         run->end.parent_killed_at_ms = clock_now_ms();
-    } else if (run->holder.is_connected) {
+        run->end.has_no_holder = run->holder.is_connected && run->holder.away_at_ms != 0;
+    }
+    if (run->holder.is_connected) {
         (void)!rlock_inherit(run->holder.client); /* if this fails, the old connection stays */
     }
 }

@@ -81,6 +81,9 @@ static int64_t run_end_grace_until_ms(const struct run_end *end)
 static int64_t run_end_kill_at_ms(const struct run_end *end)
 {
     const struct lock_holder *holder = end->holder;
+    if (end->has_no_holder) {
+        return end->parent_killed_at_ms;
+    }
     /* Another process might have the key already, so the end of the lease means nothing. */
     if (holder->is_lost_early) {
         return run_end_grace_until_ms(end);
@@ -155,7 +158,9 @@ static void run_end_kill(struct run_end *end, int64_t now_ms)
     char grace[VALUE_TIME_CAP];
     child_end(end->child, SIGKILL);
     end->killed_at_ms = now_ms;
-    if (now_ms >= run_end_grace_until_ms(end)) {
+    if (end->has_no_holder) {
+        text_warn("sent SIGKILL to the command because rlock was killed while the daemon was down");
+    } else if (now_ms >= run_end_grace_until_ms(end)) {
         text_warn("sent SIGKILL to the processes that were still running after %s (-k)",
                   value_print_time(args->kill_after_ms, grace));
     } else {

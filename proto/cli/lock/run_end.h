@@ -16,7 +16,7 @@
  * remaining steps are not taken.
  *
  * For every other cause, TERM is sent at once, and KILL after the time of -k, or earlier if the
- * lease would expire first.
+ * lease would expire first. With `has_no_holder`, KILL is sent at once.
  */
 
 #include "proto/cli/lock/lock_holder.h"
@@ -43,8 +43,11 @@ struct run_end {
     struct child *child;
     int64_t parent_killed_at_ms;  /* set by the caller */
     struct run_end_cancel cancel; /* set by the caller */
-    enum run_end_cause cause;     /* of the first signal; RUN_END_NONE: no signal has been sent */
-    int64_t killed_at_ms;         /* when KILL was first sent */
+    /* The parent was killed while the daemon was down, so the next daemon releases the lock as
+     * soon as it starts. Set by the caller. */
+    bool has_no_holder;
+    enum run_end_cause cause; /* of the first signal; RUN_END_NONE: no signal has been sent */
+    int64_t killed_at_ms;     /* when KILL was first sent */
 };
 
 struct run_end run_end_begin(struct lock_holder *holder, struct child *child);

@@ -167,6 +167,86 @@ START_TEST(test_a_signal_to_everybody_comes_once)
 }
 END_TEST
 
+static void keeper_stop_daemon(int signo)
+{
+    rlockd_signal(scene.rlockd, signo);
+    (void)rlockd_wait(scene.rlockd);
+}
+
+static void keeper_start_daemon(void)
+{
+    rlockd_spawn(scene.rlockd, NULL);
+    ck_assert(rlockd_await_ready(scene.rlockd));
+}
+
+static bool keeper_is_holder(pid_t pid)
+{
+    struct client *client = scene_client();
+    const json_t *holder = json_object_get(client_call(client, "inspect", "{'key':'k'}"), "holder");
+    bool is_holder = holder != NULL && member_int(holder, "pid") == pid;
+    client_close(client);
+    return is_holder;
+}
+
+static struct round keeper_begin_slow_cleanup(void)
+{
+    struct round round = {
+        .run = rlock_start("run", "-t", "1h", "-k", "1h", "k", "sh", "-c", KEEPER_LISTENS, NULL)};
+    keeper_expect_up(&round);
+    return round;
+}
+
+START_TEST(test_daemon_restarts_during_the_cleanup)
+{
+    struct round round = keeper_begin_slow_cleanup();
+    command_signal(round.run, SIGKILL);
+    command_expect(round.run, "told\n");
+    AWAIT(keeper_is_holder(round.pids[KEEPER_KEEPER]));
+    keeper_stop_daemon(_i == 0 ? SIGTERM : SIGKILL);
+    keeper_start_daemon();
+    ck_assert_int_eq(rlock_status("run", "-n", "k", "true", NULL), 1);
+    ck_assert_int_eq(kill(round.pids[KEEPER_COMMAND], SIGKILL), 0);
+    ck_assert_int_eq(rlock_status("run", "k", "true", NULL), 0);
+    ck_assert_int_eq(command_wait_signal(round.run), SIGKILL);
+}
+END_TEST
+
+/* The next daemon releases the lock at once, so the command has no time to clean up. */
+START_TEST(test_rlock_is_killed_while_the_daemon_is_down)
+{
+    struct round round = keeper_begin_slow_cleanup();
+    keeper_stop_daemon(SIGKILL);
+    command_signal(round.run, SIGKILL);
+    command_expect(round.run, "sent SIGKILL to the command because rlock was killed while");
+    AWAIT(kill(round.pids[KEEPER_COMMAND], 0) != 0);
+    keeper_start_daemon();
+    ck_assert_int_eq(rlock_status("run", "k", "true", NULL), 0);
+    ck_assert_int_eq(command_wait_signal(round.run), SIGKILL);
+}
+END_TEST
+
+/* A program such as cpulimit stops the command again and again. The keeper reports each stop to the
+ * parent, which does not read while it is stopped itself. */
+START_TEST(test_keeper_does_not_wait_for_a_stopped_parent)
+{
+    struct round round = {
+        .run = rlock_start("run", "k", "sh", "-c", "echo up 0 $PPID $$ 0 0; exec cat", NULL)};
+    keeper_expect_up(&round);
+    command_signal(round.run, SIGSTOP);
+    command_await_stop(round.run->pid);
+    for (int i = 0; i < 1000; i++) {
+        ck_assert_int_eq(kill(round.pids[KEEPER_COMMAND], SIGSTOP), 0);
+        command_await_stop(round.pids[KEEPER_COMMAND]);
+        command_await_idle(round.pids[KEEPER_KEEPER]);
+        ck_assert_int_eq(kill(round.pids[KEEPER_COMMAND], SIGCONT), 0);
+    }
+    ck_assert_int_eq(rlock_status("force-unlock", "k", NULL), 0);
+    AWAIT(kill(round.pids[KEEPER_COMMAND], 0) != 0);
+    command_signal(round.run, SIGCONT);
+    ck_assert_int_eq(command_wait(round.run), 75);
+}
+END_TEST
+
 /* As orphans in a container, which its first process does not reap. */
 START_TEST(test_children_of_others_are_buried)
 {
@@ -194,5 +274,8 @@ Suite *test_rlock_keeper_suite(void)
     tcase_add_test(tcase, test_anybody_is_killed);
     tcase_add_test(tcase, test_a_signal_to_everybody_comes_once);
     tcase_add_test(tcase, test_children_of_others_are_buried);
+    tcase_add_loop_test(tcase, test_daemon_restarts_during_the_cleanup, 0, 2);
+    tcase_add_test(tcase, test_rlock_is_killed_while_the_daemon_is_down);
+    tcase_add_test(tcase, test_keeper_does_not_wait_for_a_stopped_parent);
     return suite;
 }

@@ -26,6 +26,18 @@ static bool signals_is_ignored(int signo)
     return sigaction(signo, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
 }
 
+/* Creates a signalfd if `fd` is -1, and otherwise changes its signals. Returns the descriptor. */
+static int signals_set_fd(int fd, const sigset_t *set)
+{
+    int result = signalfd(fd, set, SFD_CLOEXEC | SFD_NONBLOCK);
+    if (result < 0) {
+        text_warn("cannot receive signals: signalfd failed (%s)", strerror(errno));
+        (void)text_flush_warnings(INT64_MAX);
+        exit(EX_OSERR);
+    }
+    return fd >= 0 ? fd : result; /* for a change, gVisor returns 0 instead of the descriptor */
+}
+
 static void signals_add(struct signals *signals, const int *list, size_t len)
 {
     for (size_t i = 0; i < len; i++) {
@@ -34,12 +46,7 @@ static void signals_add(struct signals *signals, const int *list, size_t len)
         }
     }
     sigprocmask(SIG_BLOCK, &signals->taken, NULL);
-    signals->fd = signalfd(signals->fd, &signals->taken, SFD_CLOEXEC | SFD_NONBLOCK);
-    if (signals->fd < 0) {
-        text_warn("cannot receive signals: signalfd failed (%s)", strerror(errno));
-        (void)text_flush_warnings(INT64_MAX);
-        exit(EX_OSERR);
-    }
+    signals->fd = signals_set_fd(signals->fd, &signals->taken);
 }
 
 void signals_take(struct signals *signals)
@@ -156,7 +163,9 @@ int signals_next(struct signals *signals)
 
 void signals_follow(struct signals *signals, int fd)
 {
-    signals->own_fd = signals->fd;
+    /* In gVisor, an inherited signalfd delivers the signals of the process that has created it. */
+    close(signals->fd);
+    signals->own_fd = signals_set_fd(-1, &signals->taken);
     signals->fd = fd;
 }
 

@@ -27,7 +27,7 @@ if [ "${1-}" = --optional ]; then
         phpunit php-redis php-symfony-lock php-symfony-framework-bundle php-symfony-yaml
         php-laravel-framework uwsgi-core uwsgi-plugin-python3 gunicorn python3-gevent
         python3-eventlet celery gpg gpg-agent dirmngr openssh-client openssh-server ansible-core
-        dbus-x11 dbus-bin dbus-daemon less nano sudo time python3-pytest musl-tools"
+        dbus-x11 dbus-bin dbus-daemon less nano sudo time python3-pytest musl-tools runsc"
     shift
 fi
 

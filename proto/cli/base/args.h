@@ -26,6 +26,7 @@ struct args {
     int64_t max_hold_ms; /* run: the command is terminated after this time; 0: no limit */
     int64_t n_lines;     /* history: the most locks to print; 0: the default */
     bool is_shared;
+    int end_signo; /* run: the first signal with which rlock terminates the command */
     int64_t kill_after_ms;
     int64_t connect_wait_ms; /* how long the daemon may be away; or RLOCK_DEFAULT */
     int conflict_status;

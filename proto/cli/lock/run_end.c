@@ -119,15 +119,25 @@ int64_t run_end_due_at_ms(const struct run_end *end)
 
 /* --- the signals ------------------------------------------------------------------------------ */
 
+/* A stopped process cannot act on the first signal, and child_end() continues it only for some. */
+static void run_end_continue(const struct run_end *end)
+{
+    if (end->holder->args->end_signo != SIGTERM) {
+        child_end(end->child, SIGCONT);
+    }
+}
+
 /* A process that has received a stop signal might be cleaning up, which TERM would interrupt. */
 static void run_end_terminate_leftovers(const struct run_end *end)
 {
     const struct run_end_cancel *cancel = &end->cancel;
+    int signo = end->holder->args->end_signo;
     if (signals_is_stop(cancel->signo)) {
-        descendants_terminate_unaware(child_scope(end->child), cancel->group, cancel->signo);
+        descendants_terminate_unaware(child_scope(end->child), cancel->group, cancel->signo, signo);
     } else {
-        child_end(end->child, SIGTERM);
+        child_end(end->child, signo);
     }
+    run_end_continue(end);
     if (!end->holder->args->is_quiet) {
         char name[SIGNALS_NAME_CAP];
         text_warn("terminating the processes that the command has left behind after %s",
@@ -141,14 +151,17 @@ static void run_end_terminate(const struct run_end *end)
         run_end_terminate_leftovers(end);
         return;
     }
-    child_end(end->child, SIGTERM);
+    char name[SIGNALS_NAME_CAP];
+    child_end(end->child, end->holder->args->end_signo);
+    run_end_continue(end);
+    (void)signals_name(end->holder->args->end_signo, name);
     if (end->cause == RUN_END_PARENT) {
-        text_warn("sent SIGTERM to the command because rlock was killed");
+        text_warn("sent %s to the command because rlock was killed", name);
     } else if (end->cause == RUN_END_LOSS) {
-        text_warn("sent SIGTERM to the command"); /* the line before it has the reason */
+        text_warn("sent %s to the command", name); /* the line before it has the reason */
     } else {
-        text_warn("sent SIGTERM to the command because the lease of \"%s\" was not renewed in time",
-                  end->holder->args->operand);
+        text_warn("sent %s to the command because the lease of \"%s\" was not renewed in time",
+                  name, end->holder->args->operand);
     }
 }
 

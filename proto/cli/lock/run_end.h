@@ -4,7 +4,7 @@
 
 /*
  * Terminates the command of `rlock run` and its descendants: decides when they get TERM and KILL,
- * and sends these signals.
+ * and sends these signals. TERM stands for the signal of --signal.
  *
  *     sent_at    60%         70%                       lost_at   valid_until
  *        |--------|-----------|----------------------------|---|---> the ttl expires

@@ -251,14 +251,15 @@ void descendants_signal_children(enum descendants_scope scope, int signo)
     free(family.members);
 }
 
-void descendants_terminate_unaware(enum descendants_scope scope, pid_t group, int signo)
+void descendants_terminate_unaware(enum descendants_scope scope, pid_t group, int signo,
+                                   int end_signo)
 {
     struct family family = descendants_find(scope);
     for (size_t i = 0; i < family.n; i++) {
         const struct relative *one = &family.members[i];
         bool has_received = group == 0 || getpgid(one->pid) == group;
         if (!one->is_spared && (!has_received || proc_ignores(one->pid, signo))) {
-            descendants_kill(one->pid, SIGTERM);
+            descendants_kill(one->pid, proc_ignores(one->pid, end_signo) ? SIGTERM : end_signo);
         }
     }
     free(family.members);

@@ -34,9 +34,11 @@ void descendants_signal(enum descendants_scope scope, pid_t group, int signo);
 void descendants_signal_group(enum descendants_scope scope, pid_t group, int signo);
 /* Sends the signal to the children of this process, but not to their descendants. */
 void descendants_signal_children(enum descendants_scope scope, int signo);
-/* Sends TERM to each descendant that is unaware of an earlier signal: it is not in the process
- * group that has received the signal (0: all descendants have), or it ignores the signal. */
-void descendants_terminate_unaware(enum descendants_scope scope, pid_t group, int signo);
+/* Sends `end_signo` to each descendant that is unaware of the earlier signal `signo`: it is not in
+ * the process group that has received the signal (0: all descendants have), or it ignores the
+ * signal. A descendant that ignores `end_signo`, too, gets TERM. */
+void descendants_terminate_unaware(enum descendants_scope scope, pid_t group, int signo,
+                                   int end_signo);
 
 /* Kills and reaps descendants until none is left. */
 void descendants_end_all(enum descendants_scope scope);

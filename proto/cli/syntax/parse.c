@@ -22,6 +22,7 @@
 #include "proto/rlock.h"
 
 #include <inttypes.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -444,6 +445,7 @@ enum parse_result parse_line(char **words, const struct syntax_command **ret_com
 {
     struct parser parser = {.line = {.words = words}, .args = ret_args};
     *ret_args = (struct args){.wait_ms = RLOCK_DEFAULT,
+                              .end_signo = SIGTERM,
                               .kill_after_ms = PARSE_KILL_AFTER_MS,
                               .connect_wait_ms = RLOCK_DEFAULT,
                               .conflict_status = 1};

@@ -193,6 +193,16 @@ static const struct syntax_option option_max_hold = {
     .guesses = {"--for", "--max-time", "--time-limit"},
 };
 
+static const struct syntax_option option_signal = {
+    .name = "--signal",
+    .value = "SIGNAL",
+    .help = "terminate the command with SIGNAL (default: TERM)",
+    .type = SYNTAX_SIGNAL,
+    .member = MEMBER(end_signo),
+    .since = SYNTAX_0_5,
+    .guesses = {"--stop-signal"},
+};
+
 static const struct syntax_option option_kill_after = {
     .name = "--kill-after",
     .letter = "-k",
@@ -426,7 +436,7 @@ static const struct syntax_command command_run = {
         "name share the lock. The lock is renewed for as long as the command runs, and\n"
         "the command is terminated if the lock is lost. Options come before KEY.\n",
     .options =
-        OPTIONS(LOCK_OPTIONS, &option_command, &option_on_success, &option_max_hold,
+        OPTIONS(LOCK_OPTIONS, &option_command, &option_on_success, &option_max_hold, &option_signal,
                 &option_kill_after, &option_yield, &option_close, &option_nested, &option_socket),
     .options_come_first = true,
     .operands = {{.name = "KEY", .kind = SYNTAX_OPERAND_KEY},

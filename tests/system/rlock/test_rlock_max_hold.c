@@ -75,6 +75,50 @@ START_TEST(test_command_is_terminated)
 }
 END_TEST
 
+/* Like restic, the command cleans up only on SIGINT. Each row ends it for another reason. */
+START_TEST(test_first_signal)
+{
+    enum { MAX_HOLD, STOPPED, FORCED, OUTAGE, KILLED };
+    struct command *run = rlock_start(
+        "run", "--signal", "INT", "--max-hold", _i <= STOPPED ? "1m" : "1d", "-k", "10m", "k", "sh",
+        "-c", "trap 'echo cleaned up; exit 0' INT; echo $$; while :; do sleep 0.01; done", NULL);
+    pid_t pid = read_pid(run);
+    if (_i == STOPPED) {
+        ck_assert_int_eq(kill(-pid, SIGSTOP), 0);
+    }
+    if (_i <= STOPPED) {
+        scene_pass_ms(60000);
+    } else if (_i == FORCED) {
+        ck_assert_int_eq(rlock_status("force-unlock", "k", NULL), 0);
+    } else if (_i == OUTAGE) {
+        rlockd_signal(scene.rlockd, SIGKILL);
+        (void)rlockd_wait(scene.rlockd);
+        scene_pass_ms(45 * 60000);
+    } else {
+        command_signal(run, SIGKILL);
+    }
+    command_expect_end(run);
+    ck_assert_msg(strstr(run->said, "cleaned up\n") != NULL, "%s", run->said);
+    ck_assert_msg(strstr(run->said, "sent SIGINT to the command") != NULL, "%s", run->said);
+    ck_assert_int_eq(_i == KILLED ? command_wait_signal(run) : command_wait(run),
+                     _i == KILLED ? SIGKILL : 75);
+}
+END_TEST
+
+/* A forwarded signal stays as it is. The process in another session has not received it. */
+START_TEST(test_first_signal_after_a_cancellation)
+{
+    struct command *run = rlock_start("run", "--signal", "USR1", "-k", "10m", "k", "sh", "-c",
+                                      "setsid sh -c \"trap 'echo cleaned up; exit' USR1; echo up; "
+                                      "while :; do sleep 0.01; done\" & wait",
+                                      NULL);
+    command_expect(run, "up\n");
+    command_signal(run, SIGTERM);
+    command_expect(run, "cleaned up\n");
+    ck_assert_int_eq(command_wait(run), 128 + SIGTERM);
+}
+END_TEST
+
 START_TEST(test_at_least_outlasts_the_limit)
 {
     struct command *run = rlock_start("run", "--max-hold", "1m", "--at-least", "1d", "k", "sh",
@@ -225,6 +269,8 @@ Suite *test_rlock_max_hold_suite(void)
     TCase *tcase = scene_case(suite, "max_hold", open_with_clock);
     tcase_add_test(tcase, test_command_that_ends_in_time);
     tcase_add_test(tcase, test_command_is_terminated);
+    tcase_add_loop_test(tcase, test_first_signal, 0, 5);
+    tcase_add_test(tcase, test_first_signal_after_a_cancellation);
     tcase_add_test(tcase, test_at_least_outlasts_the_limit);
     tcase_add_test(tcase, test_keys_stay_locked_until_the_kill);
     tcase_add_test(tcase, test_kill_after_is_longer_than_the_lease);

@@ -201,8 +201,8 @@ static const struct reason {
     {kill_daemon, "", true, 75, "is about to expire (-t)"},
     {force_unlock, "-k 0.1", false, 75, "still running after 100ms (-k)"},
     {pass_max_hold, "-k 0.1 --max-hold 10m", false, 75, "--max-hold 10m has expired"},
-    {send_term, "-k 0.1", false, 128 + SIGTERM, "has left behind after SIGTERM"},
-    {send_kill, "-k 0.1", false, KILLED, "because rlock was killed"},
+    {send_term, "-k 0.1", false, 128 + SIGTERM, "still running after 100ms (-k)"},
+    {send_kill, "-k 0.1", false, KILLED, "still running after 100ms (-k)"},
 };
 
 START_TEST(test_job_ends_before_another_host_gets_the_key)

@@ -19,8 +19,8 @@ static struct rlockd *other;
 
 static void job_open(void)
 {
-    scene_open_with_clock(scene_open_with_proxy, "");
-    (void)shifted_clock_begin(); /* the same page, for all later processes */
+    scene.clock = shifted_clock_begin(); /* also for all later processes */
+    scene_open_with_proxy("");
     other = scene_add_host("");
 }
 

@@ -12,7 +12,9 @@ import sys
 import unittest
 
 from examples import example
-from hosts import LONG, Stage, rlock
+from hosts import LONG, Stage, rlock, wait_until
+
+SAVE_VARIABLES = "declare -p RLOCK_KEY RLOCK_FENCE RLOCK_HELD >saved; echo ran"
 
 
 def command_of(crontab_line):
@@ -46,6 +48,17 @@ class TestScheduledJob(Stage):
         self.provide_job("backup")
         self.assertEqual(self.two.run(command), "backup --all\n")
         self.assertEqual(self.one.run(command), "")
+
+    def test_a_helper_of_the_job_does_not_block_later_runs(self):
+        self.provide("backup", "exec 3<&0; cat <&3 &")
+        timer_line = example("timer-service").partition("ExecStart=")[2]
+        for line in [command_of(example("cron")), command_of(example("cron-retry")), timer_line]:
+            job = self.one.start(line)
+            self.assertEqual(job.wait(), 0)
+            self.assertEqual(self.one.inspect("nightly-backup")["state"], "resting")
+            self.assertEqual(self.finish(job), "")
+            self.one.run("rlock force-unlock nightly-backup")
+            self.one.await_free("nightly-backup")
 
 
 class TestCommands(Stage):
@@ -99,6 +112,31 @@ class TestCommands(Stage):
         self.two.run("rlock run -n sync true", status=1)
         script.stdin.close()
         self.two.await_free("sync")
+
+    def provide_self_locking_script(self, body, options=""):
+        line = example("self-locking").replace("rlock run ", f"rlock run {options} ")
+        self.provide("script", f"set -u\n{line}{body}")
+
+    def test_a_script_does_not_trust_the_variables_of_an_earlier_run(self):
+        """tmux and at(1) keep the environment, and start the script with it later."""
+        self.provide_self_locking_script(SAVE_VARIABLES)
+        self.assertEqual(self.one.run("./script"), "ran\n")
+        with self.two.lock("sync"):
+            late = self.one.start("exec bash -c '. ./saved; exec ./script'")
+            wait_until(lambda: late.poll() is not None or self.one.inspect("sync").get("waiting"))
+            self.assertIsNone(late.poll(), "the script has run without its lock")
+        self.expect_line(late, "ran")
+
+    def test_a_script_does_not_take_its_cooldown_for_a_lock(self):
+        self.provide_self_locking_script(SAVE_VARIABLES, options="-n -E 0 --at-least 1h")
+        self.assertEqual(self.one.run("./script"), "ran\n")
+        for host in [self.one, self.two]:
+            self.assertEqual(host.run("exec bash -c '. ./saved; exec ./script'"), "")
+
+    def test_a_script_keeps_its_arguments_and_reuses_an_outer_lock(self):
+        self.provide_self_locking_script('echo "$# ${1-}"')
+        self.assertEqual(self.one.run("./script"), "0 \n")
+        self.assertEqual(self.one.run("rlock run sync ./script 'a b' c"), "2 a b\n")
 
     def test_a_pipeline_holds_its_lock_across_steps_and_hosts(self):
         self.one.run(example("ci-take"))

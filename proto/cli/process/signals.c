@@ -154,7 +154,7 @@ int signals_next(struct signals *signals)
     }
     ssize_t len = signals->fd >= 0 ? recv(signals->fd, &signo, sizeof(signo), MSG_DONTWAIT) : -1;
     if (len == 0) {
-        close(signals->fd);
+        /* The socket stays open, because the caller still sends to its number. */
         signals->fd = -1;
         signo = SIGKILL;
     }

@@ -100,7 +100,7 @@ def check_rlock():
 
 def check_agents():
     page = DOCS / "rlock.md"
-    programs = find(r'^    \{"(.+?)", ".*", AGENT_\w+\},$', "proto/cli/process/agents.c")
+    programs = find(r'^    \{"([^ "]+).*, AGENT_\w+\},$', "proto/cli/process/agents.c")
     (section,) = find(r"^### Agents\n((?:(?!#).*\n)*)", page)
     last_cells = " ".join(re.findall(r"^\| .+ \| (`.+`) \|$", section, re.MULTILINE))
     described = [line.split()[0] for line in re.findall(r"`(.+?)`", last_cells)]

@@ -81,20 +81,25 @@ const char *proc_name(pid_t pid, char ret[PROC_NAME_CAP])
     return ret;
 }
 
-size_t proc_command(pid_t pid, char *ret, size_t cap)
+size_t proc_arguments(pid_t pid, char *ret, size_t cap)
 {
     size_t len = proc_read(pid, "cmdline", ret, cap);
     /* A program that sets its own title pads it with blanks or NULs. */
     while (len > 0 && (ret[len - 1] == '\0' || ret[len - 1] == ' ')) {
         ret[--len] = '\0';
     }
-    size_t first_len = strlen(ret);
-    for (size_t i = first_len; i < len; i++) {
+    return len;
+}
+
+const char *proc_command(pid_t pid, char *ret, size_t cap)
+{
+    size_t len = proc_arguments(pid, ret, cap);
+    for (size_t i = 0; i < len; i++) {
         if (ret[i] == '\0') {
             ret[i] = ' ';
         }
     }
-    return first_len;
+    return ret;
 }
 
 bool proc_ignores(pid_t pid, int signo)

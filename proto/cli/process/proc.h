@@ -25,9 +25,11 @@ enum { PROC_NAME_CAP = 32 };
 /* The name of the program, or what prctl(2) has set with PR_SET_NAME. Returns ret. */
 const char *proc_name(pid_t pid, char ret[PROC_NAME_CAP]);
 
-/* Stores the beginning of the command line, with blanks between the arguments. It is empty once the
- * process has ended. Returns the length of the first argument. */
-size_t proc_command(pid_t pid, char *ret, size_t cap);
+/* Stores the beginning of the command line, with a NUL after each argument. It is empty once the
+ * process has ended. Returns its length, without the last NUL. */
+size_t proc_arguments(pid_t pid, char *ret, size_t cap);
+/* Like proc_arguments(), but with blanks between the arguments. Returns ret. */
+const char *proc_command(pid_t pid, char *ret, size_t cap);
 
 /* Stores the children of this process, including children that /proc hides because of `hidepid`.
  * Returns their number, which is 0 if the kernel does not list children. */

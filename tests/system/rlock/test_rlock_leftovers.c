@@ -3,7 +3,7 @@
 
 /*
  * Tests how `rlock run` names the processes that a command leaves behind, and how it tells them
- * from agents. The suite real_programs has a row for each kind of agent.
+ * from agents. The suite real_programs runs most of the real agents.
  */
 
 #include "tests/lib/fixtures/scene.h"
@@ -261,6 +261,69 @@ START_TEST(test_lookalike_keeps_the_lock)
 }
 END_TEST
 
+/* The names and command lines of real programs, and of work that resembles them. */
+static const struct command_line {
+    enum { AGENT, WORK } kind;
+    const char *name;  /* as in /proc/PID/comm */
+    const char *words; /* in the syntax of the shell */
+} command_lines[] = {
+    {AGENT, "catatonit", "catatonit -P"},
+    {WORK, "catatonit", "catatonit -- cp -P a b"},
+    {WORK, "catatonit", "catatonit -P backup"},
+    {AGENT, "podman pause", "podman"},
+    {AGENT, "podman pause", "/usr/bin/podman"},
+    {WORK, "podman", "podman pause web"},
+    {WORK, "podman", "podman"},
+    {AGENT, "git", "/usr/lib/git-core/git fsmonitor--daemon run --detach --ipc-threads=8"},
+    {AGENT, "git", "git credential-cache--daemon /a/socket"},
+    {WORK, "git", "git 'credential-cache--daemon x'"},
+    {WORK, "git", "git grep fsmonitor--daemon run"},
+    {WORK, "git", "git"},
+    {AGENT, "ssh-agent", "ssh-agent -D"},
+    {AGENT, "ssh-agent", "ssh-agent -Ds"},
+    {AGENT, "ssh-agent", "ssh-agent -sD"},
+    {AGENT, "ssh-agent", "ssh-agent -a 'my socket' -t1h -D"},
+    {AGENT, "ssh-agent", "'./my tools/ssh-agent' -sa socket -D"},
+    {WORK, "ssh-agent", "ssh-agent mvn -DskipTests"},
+    {WORK, "ssh-agent", "ssh-agent mvn -D x"},
+    {WORK, "ssh-agent", "ssh-agent -t 1h mvn -D x"},
+    {WORK, "ssh-agent", "ssh-agent sh -c 'mvn -D x'"},
+    {WORK, "ssh-agent", "ssh-agent -a 'my -D socket' deploy"},
+    {WORK, "ssh-agent", "ssh-agent -a -D deploy"},
+    {WORK, "ssh-agent", "ssh-agent -aDeploy.sock deploy"},
+    {WORK, "ssh-agent", "ssh-agent -- -D"},
+    {WORK, "ssh-agent", "ssh-agent -a"},
+    {AGENT, "ssh", "'ssh: /my sockets/web [mux]' '' ''"},
+    {AGENT, "ssh", "'ssh: /a/socket [mux]   '"},
+    {WORK, "ssh", "ssh: web echo '[mux]'"},
+    {WORK, "ssh", "ssh web 'ssh: a [mux]'"},
+    {AGENT, "dbus-daemon", "/usr/bin/dbus-daemon --syslog --fork --print-pid 5 --session"},
+    {WORK, "dbus-daemon", "dbus-daemon --session-foo"},
+    {WORK, "dbus-daemon", "dbus-daemon '--config-file=a --session b'"},
+    {WORK, "dirmngr", "'dirmngr jobs/backup'"},
+};
+
+START_TEST(test_command_line)
+{
+    const struct command_line *row = &command_lines[_i];
+    const char *build = getenv("RLOCK_BUILD");
+    char script[512];
+    /* The substitution ends when the stand-in is ready. */
+    snprintf(script, sizeof(script),
+             "set -- %s; echo \"$(LD_PRELOAD=$0/preload/stand_in.so RLOCK_TEST_NAME='%s' "
+             "exec -a \"$1\" /bin/true \"${@:2}\" 2>/dev/null & echo $!)\"",
+             row->words, row->name);
+    struct command *run =
+        rlock_start("run", "-q", "k", "bash", "-c", script, build != NULL ? build : "build", NULL);
+    pid_t pid = read_pid(run);
+    ck_assert_int_eq(command_wait(run), 0);
+    int status = rlock_status("run", "-n", "k", "true", NULL);
+    ck_assert_msg(status == (row->kind == WORK), "status %d beside %s", status, row->words);
+    ck_assert_int_eq(kill(pid, SIGTERM), 0);
+    AWAIT(is_free());
+}
+END_TEST
+
 Suite *test_rlock_leftovers_suite(void)
 {
     Suite *suite = suite_create("rlock_leftovers");
@@ -276,5 +339,7 @@ Suite *test_rlock_leftovers_suite(void)
     tcase_add_test(tcase, test_agent_of_an_inner_rlock_survives_the_outer_loss);
     tcase_add_test(tcase, test_supervised_agent_is_terminated);
     tcase_add_loop_test(tcase, test_lookalike_keeps_the_lock, 0, 3);
+    tcase_add_loop_test(tcase, test_command_line, 0,
+                        sizeof(command_lines) / sizeof(command_lines[0]));
     return suite;
 }

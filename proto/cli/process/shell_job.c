@@ -31,6 +31,7 @@
 enum {
     SHELL_JOB_START_MS_MAX = 2000,  /* the wait for processes that are still starting */
     SHELL_JOB_START_TICKS_MAX = 10, /* processor time after which a process has started, in 10 ms */
+    SHELL_JOB_WCHAN_TRIES_MAX = 250, /* one for each millisecond; see shell_job_doubt_caller() */
 };
 
 /* Programs that work in a pipeline and never open the terminal. */
@@ -52,6 +53,7 @@ struct shell_job_process {
     pid_t pid, parent, group, session;
     char name[PROC_NAME_CAP];
     char state;
+    char wchan[128]; /* the function of the kernel in which it sleeps; empty or "0": unknown */
     bool blocks_sigint;
     unsigned long ticks; /* the processor time that it has used */
 };
@@ -63,6 +65,7 @@ struct shell_job {
     bool stops_writers;         /* with `stty tostop`, even output needs the foreground */
     bool is_typed;              /* an interactive shell waits for rlock itself */
     struct shell_job_process busy_caller; /* an ancestor as it was when first found running */
+    int n_wchan_tries;                    /* how often the wchan of a caller was "0" */
 };
 
 /* --- one process ------------------------------------------------------------------------------ */
@@ -91,6 +94,7 @@ static bool shell_job_look(pid_t pid, struct shell_job_process *ret)
                                       .blocks_sigint = (fields[BLOCKED] >> (SIGINT - 1) & 1) != 0,
                                       .ticks = fields[UTIME] + fields[STIME]};
     snprintf(ret->name, sizeof(ret->name), "%.*s", (int)(name_end - name - 1), name + 1);
+    (void)proc_read(pid, "wchan", ret->wchan, sizeof(ret->wchan));
     return true;
 }
 
@@ -108,9 +112,18 @@ static bool shell_job_is_running(const struct shell_job_process *process)
 /* Whether the process sleeps in a function of the kernel that has this text in its name. */
 static bool shell_job_sleeps_in(const struct shell_job_process *process, const char *text)
 {
-    char function[128];
-    (void)proc_read(process->pid, "wchan", function, sizeof(function));
-    return strstr(function, text) != NULL;
+    return strstr(process->wchan, text) != NULL;
+}
+
+static bool shell_job_has_wchan(const struct shell_job_process *process)
+{
+    return process->wchan[0] != '\0' && strcmp(process->wchan, "0") != 0;
+}
+
+/* sudo only waits for its command. rlock usually lacks the permission to examine it. */
+static bool shell_job_is_sudo(const struct shell_job_process *process)
+{
+    return strcmp(process->name, "sudo") == 0;
 }
 
 static bool shell_job_waits_for_child(const struct shell_job_process *process)
@@ -163,8 +176,8 @@ static pid_t shell_job_next(DIR *dir, pid_t group)
 static bool shell_job_is_harmless_caller(const struct shell_job *job,
                                          const struct shell_job_process *caller)
 {
-    /* rlock could not repeat Ctrl-C for a script of another user. sudo only waits. */
-    if (kill(caller->pid, 0) != 0 && strcmp(caller->name, "sudo") != 0) {
+    /* rlock could not repeat Ctrl-C for a script of another user. */
+    if (kill(caller->pid, 0) != 0 && !shell_job_is_sudo(caller)) {
         return false;
     }
     /* A caller that reads the output might prompt after any line, as with < <(rlock run ...).
@@ -213,6 +226,18 @@ static bool shell_job_is_harmless_peer(const struct shell_job *job,
     return job->is_typed && !job->is_raw && shell_job_sleeps_in(peer, "pipe_read");
 }
 
+/* Judges a caller whose wchan is unknown. The kernel reports "0" if rlock lacks the permission, but
+ * also for some milliseconds after a process has gone to sleep on a busy machine. */
+static enum shell_job_verdict shell_job_doubt_caller(struct shell_job *job,
+                                                     const struct shell_job_process *caller)
+{
+    if (caller->wchan[0] == '\0' || job->n_wchan_tries == SHELL_JOB_WCHAN_TRIES_MAX) {
+        return SHELL_JOB_NEEDS_TERMINAL;
+    }
+    job->n_wchan_tries++;
+    return SHELL_JOB_STARTING;
+}
+
 /* An ancestor that still runs might be about to start the rest of a pipeline. */
 static enum shell_job_verdict shell_job_judge_callers(struct shell_job *job)
 {
@@ -232,6 +257,9 @@ static enum shell_job_verdict shell_job_judge_callers(struct shell_job *job)
         job->is_typed = false;
         if (!shell_job_is_harmless_caller(job, &caller)) {
             return SHELL_JOB_NEEDS_TERMINAL;
+        }
+        if (!shell_job_has_wchan(&caller) && !shell_job_is_sudo(&caller)) {
+            return shell_job_doubt_caller(job, &caller);
         }
     }
     return SHELL_JOB_HARMLESS;

@@ -18,6 +18,7 @@
  *   - `rlock run ... &` in a script, and parallel steps, as with `make -j` or `xargs -P`;
  *   - a caller that reads the command's output, except for `$(rlock run ...)` in Bash;
  *   - a caller that sleeps while it waits, as Python's subprocess.run() does with a timeout;
+ *   - a caller other than sudo for which /proc does not show what it waits for (its wchan);
  *   - any pipeline after `stty tostop`;
  *   - a calling script of another user, as with `sudo -u` without its option use_pty. */
 bool shell_job_needs_terminal(int terminal_fd);

@@ -45,6 +45,8 @@ Suite *test_rlock_job_control_suite(void);
 #define GO_ON_RESIZE "bash -c \"trap \\>go WINCH; . work\" >/dev/null & await started; "
 #define KEEPS_KEY "<running.", CTRL_C, "<interrupted.", RESIZE
 
+#define UNPRIVILEGED "setpriv --bounding-set -sys_ptrace "
+
 #define JOB_N(rows) ((int)(sizeof(rows) / sizeof((rows)[0])))
 
 struct job_row {
@@ -172,6 +174,9 @@ static const struct job_row job_sudo_rows[] = {
     {"sh -c 'sudo $L ask; :'", {ASKS}},
     {"sudo $L work", {"<running.", CTRL_C, "=130"}},
     {"sudo $L bash -c 'work; ask'", {SUSPENDS}},
+    /* rlock cannot see what its caller waits for if the caller has more capabilities. */
+    {"sudo " UNPRIVILEGED "$L ask", {ASKS}},
+    {"bash -c 'while read -r a; do prompt; >go; done < <(" UNPRIVILEGED "$L work)'", {ASKS}},
 };
 
 /* What flock(1) does not offer: a process group of its own, and the supervision. */

@@ -12,7 +12,7 @@ import time
 import weakref
 from typing import TYPE_CHECKING, Any, Dict, Optional, Union
 
-from rlock import _request
+from rlock import _request, _warnings
 from rlock._arguments import check
 from rlock._errors import Json, UnavailableError
 from rlock._keeper import Keeper
@@ -106,7 +106,7 @@ def _await_farewell(session: Session, give_up_at: float) -> None:
     with contextlib.suppress(RuntimeError), session.with_keeper():  # no thread can start at exit
         farewell.ended.wait(give_up_at - time.monotonic())
     if not farewell.is_delivered and any("at_least_ms" in r.params for r in farewell.unlocks):
-        _request.warn_of_cooldown(session.path)
+        _warnings.warn_of_cooldown(session.path)
 
 
 def _prepare(method: str, params: Json) -> _request.Request:

@@ -5,7 +5,6 @@ no caller does, so that a loss is reported while the program is busy with other 
 
 import contextlib
 import math
-import signal
 import threading
 from typing import Optional, Set
 
@@ -14,6 +13,7 @@ from rlock._connection import READ, WRITE, Connection
 from rlock._errors import Error, Json, error_of, failure
 from rlock._request import RETRY_MAX, now
 from rlock._session import End, Session
+from rlock._threads import start_without_signals
 
 IDLE = 0.01  # seconds without a request, after which this thread reads the connection
 
@@ -39,16 +39,8 @@ class Keeper:
             session.on_demand = self
 
     def start(self) -> None:
-        # The thread blocks all signals, so that they interrupt the waits of the program.
-        # Under gevent, start() lets another greenlet get here, which must not restore a full mask.
-        blocked = signal.pthread_sigmask(signal.SIG_BLOCK, [])
-        signals = signal.valid_signals().difference(blocked)
-        try:
-            signal.pthread_sigmask(signal.SIG_BLOCK, signals)
-            self._thread = threading.Thread(target=self._run, name="rlock", daemon=True)
-            self._thread.start()
-        finally:
-            signal.pthread_sigmask(signal.SIG_UNBLOCK, signals)
+        self._thread = threading.Thread(target=self._run, name="rlock", daemon=True)
+        start_without_signals(self._thread)
 
     def __enter__(self) -> None:
         with self._callers_mutex:

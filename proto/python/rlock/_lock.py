@@ -10,7 +10,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, Callable, Coroutine, Dict, List, Optional, Tuple, Type
 from typing import TypeVar, Union, cast
 
-from rlock import _request
+from rlock import _request, _warnings
 from rlock._arguments import Duration, check, key_params, milliseconds, seconds
 from rlock._block import Block
 from rlock._client import Client, default_client
@@ -423,9 +423,9 @@ def _conclude(claim: Claim, unlock: Optional[Request]) -> None:
     if details.get("reason") in ("invalid_params", "limit"):
         unlock.result()
     if (unlock.reply == {} or why == "unknown") and "at_least_ms" in unlock.params:
-        _request.warn_of_cooldown(claim.session.path)
+        _warnings.warn_of_cooldown(claim.session.path)
     if unlock.reply == {} and claim.session.on_demand is not None:
-        _request.warn_of_pending_release(claim.session.path)
+        _warnings.warn_of_pending_release(claim.session.path)
 
 
 def _prepare_refresh(claim: Claim, ttl: Optional[Duration], note: Optional[str]) -> Request:

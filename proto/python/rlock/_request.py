@@ -7,7 +7,6 @@ its requests again, so each method here can be repeated.
 """
 
 import functools
-import logging
 import math
 import sys
 import time
@@ -39,22 +38,6 @@ else:
 
     def now() -> float:
         return _monotonic()
-
-
-def warn_of_cooldown(path: str) -> None:
-    """This is no exception, because the background thread might still deliver the `unlock`."""
-    logging.getLogger("rlock").warning(
-        "rlockd at %s has not confirmed a release with rest(): the key might become free too early",
-        path,
-    )
-
-
-def warn_of_pending_release(path: str) -> None:
-    logging.getLogger("rlock").warning(
-        "rlockd at %s has not confirmed a release: the key might stay locked until this process"
-        " calls rlock again or ends",
-        path,
-    )
 
 
 class Request:

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Tests forks in programs whose threads are greenlets. Unlike threads, those survive a fork."""
+"""Tests programs whose threads are greenlets. Unlike threads, those survive a fork, and a write
+that blocks one of them blocks all.
+"""
 
 import unittest
 
@@ -76,6 +78,30 @@ gevent.joinall([gevent.spawn(job) for _ in range(2)], raise_error=True)
 assert not signal.pthread_sigmask(signal.SIG_BLOCK, [])
 """
 
+WARNING = """
+import os, select, tempfile, termios, types
+import rlock.compat
+
+def warn(database):
+    pool = types.SimpleNamespace(connection_kwargs={"db": database})
+    with rlock.compat.Lock(types.SimpleNamespace(connection_pool=pool), "k"):
+        pass
+
+stderr, log = os.dup(2), tempfile.TemporaryFile()
+screen, terminal = os.openpty()
+try:
+    os.dup2(log.fileno(), 2)
+    warn(1)
+    assert os.fstat(2).st_size > 0
+    termios.tcflow(terminal, termios.TCOOFF)
+    os.dup2(terminal, 2)
+    warn(2)
+    termios.tcflow(terminal, termios.TCOON)
+    assert select.select([screen], [], [], 50)[0]
+finally:
+    os.dup2(stderr, 2)
+"""
+
 
 class Greenlets(Case):
     def check(self, *parts):
@@ -92,6 +118,11 @@ class Greenlets(Case):
 
     def test_no_signal_stays_blocked(self):
         self.check("import rlock; rlock.call('ping')", PATCHES["gevent"], TWO_CLIENTS)
+
+    def test_warning_to_a_file_and_to_a_paused_terminal(self):
+        for name, patch in PATCHES.items():
+            with self.subTest(name):
+                self.check(patch, WARNING)
 
 
 if __name__ == "__main__":

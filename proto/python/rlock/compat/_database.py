@@ -4,7 +4,6 @@
 use redis-py's lock are excluded only if the key is the same."""
 
 import contextlib
-import logging
 import weakref
 from typing import Any, Set, Tuple
 
@@ -12,8 +11,8 @@ from rlock import _request
 from rlock._errors import Json, UnavailableError
 from rlock._request import Request
 from rlock._session import Session
+from rlock._warnings import warn
 
-_log = logging.getLogger("rlock.compat")
 _seen: Set[Tuple[str, str]] = set()  # pairs of a daemon's socket and a program's database
 _compared: Set[Tuple[str, str]] = set()  # those for which the daemon's settings were known
 _doctors: "weakref.WeakKeyDictionary[Session, Request]" = weakref.WeakKeyDictionary()
@@ -55,7 +54,8 @@ def _report(path: str, server: Json) -> None:
     for pair in [each for each in _seen - _compared if each[0] == path]:
         _compared.add(pair)
         if str(server["database"]) != pair[1] or server["prefix"]:
-            _log.warning(
+            warn(
+                "rlock.compat",
                 "rlockd locks in database %s with the prefix %r, but the Redis client uses database"
                 " %s without a prefix: locks of rlock.compat and of redis-py do not exclude each"
                 " other",

@@ -21,6 +21,8 @@
  * @typedef {Record<string, any>} Json An object of the protocol.
  */
 
+const { spawn, spawnSync } =
+  process.getBuiltinModule?.("node:child_process") ?? require("node:child_process");
 const { randomUUID } =
   process.getBuiltinModule?.("node:crypto") ?? require("node:crypto");
 const { closeSync, fstatSync, openSync, readSync, statSync, writeSync } =
@@ -506,6 +508,16 @@ function checkValidity(message) {
   }
 }
 
+// --- warnings ------------------------------------------------------------------------------------
+
+// A write to a paused terminal or a full pipe would block the event loop, which reports losses, or
+// the exit, which ends locks. So a shell prints the warnings. The program waits for the shell only
+// for a moment, and the shell's child keeps the text until standard error accepts it.
+const PRINTER = "/bin/sh";
+const PRINTER_ARGUMENTS = ["-c", 'printf %s "$0" >&3 & wait $!']; // the text follows
+/** @type {import("node:child_process").SpawnOptions} */
+const PRINTER_OPTIONS = { stdio: ["ignore", "ignore", "ignore", 2], env: {}, timeout: 1000 };
+
 /** @type {Map<Request, string>} */
 const pendingWarnings = new Map();
 
@@ -519,19 +531,61 @@ function warnUnlessDelivered(request, warning) {
   request.onReply = (error) => {
     pendingWarnings.delete(request);
     if (pendingWarnings.size === 0) process.off("exit", printPendingWarnings);
-    if (error) process.emitWarning(`${warning}: ${error.message}`, "RlockWarning");
+    if (error) emitWarning(`${warning}: ${error.message}`);
   };
+}
+
+/**
+ * Calls process.emitWarning(), which prints in the next tick, and diverts the output of that tick.
+ * @param {string} warning
+ */
+function emitWarning(warning) {
+  const { stderr } = process;
+  let text = "";
+  /** @type {typeof stderr._write} */
+  let write;
+  process.nextTick(() => {
+    write = stderr._write;
+    stderr._write = (chunk, _, done) => {
+      text += chunk;
+      done();
+    };
+  });
+  process.emitWarning(warning, "RlockWarning");
+  process.nextTick(() => {
+    stderr._write = write;
+    if (text) print(text);
+  });
+}
+
+/** @param {string} text */
+function print(text) {
+  const printHere = () => console.error(text.trimEnd());
+  try {
+    const printer = spawn(PRINTER, [...PRINTER_ARGUMENTS, text], PRINTER_OPTIONS);
+    printer.on("error", printHere); // there is no shell
+    printer.on("exit", (status) => status && printHere()); // a full pipe in non-blocking mode
+  } catch {
+    printHere(); // the program is not allowed to start processes
+  }
 }
 
 /** process.emitWarning() prints nothing during the exit. */
 function printPendingWarnings() {
+  let text = "";
   for (const [{ session }, warning] of pendingWarnings) {
     if (session.isOpen()) continue; // the request is in the daemon's socket
-    try {
-      writeSync(2, `RlockWarning: ${warning}: ${session.explainSilence().message}\n`);
-    } catch {
-      return; // there is no standard error
-    }
+    text += `RlockWarning: ${warning}: ${session.explainSilence().message}\n`;
+  }
+  try {
+    if (!text || spawnSync(PRINTER, [...PRINTER_ARGUMENTS, text], PRINTER_OPTIONS).pid) return;
+  } catch {
+    // The program is not allowed to start processes.
+  }
+  try {
+    writeSync(2, text);
+  } catch {
+    // There is no standard error.
   }
 }
 

@@ -93,6 +93,37 @@ final class RestartTest extends Stage
         self::assertTrue($this->two->isTaken('c'));
     }
 
+    public static function logs(): array
+    {
+        return ['standard error' => [''], 'its path' => ['/dev/stderr'], 'a file' => ['log']];
+    }
+
+    /**
+     * The script's standard error is a full pipe, which the script itself has open for reading.
+     *
+     * @dataProvider logs
+     */
+    public function testAWarningDoesNotDelayTheNextRelease(string $log): void
+    {
+        $code = 'require "Rlock/autoload.php";
+            stream_set_blocking(STDERR, false);
+            while (fwrite(STDERR, str_repeat("x", 4096)));
+            stream_set_blocking(STDERR, true);
+            $outer = (new Rlock\Client($argv[1]))->lock("outer", wait: 60);
+            $inner = (new Rlock\Client(timeout: 1))->lock("a", wait: 60);
+            echo "locked\n"; fgets(STDIN);
+            $inner->release();
+            $outer->release();
+            echo "released, ", is_file("log") ? "logged" : "not logged", "\n";';
+        $command = [PHP_BINARY, '-n', '-d', "error_log=$log", '-r', $code, $this->two->socket];
+        $script = $this->one->start('sh', '-c', 'mkfifo err; exec "$@" 2<>err', 'sh', ...$command);
+        $script->expect('locked');
+        $this->one->daemon->kill();
+        $script->proceed();
+        $script->expect($log === 'log' ? 'released, logged' : 'released, not logged');
+        self::assertSame('', $script->finish());
+    }
+
     public static function successors(): array
     {
         return ['has finished' => [false], 'still works' => [true]];

@@ -37,7 +37,7 @@ final class Connection
             $limit = self::MAX_PATH_BYTES;
             throw new RlockException('invalid_params', "$failure: the path exceeds $limit bytes");
         }
-        $stream = self::quietly(static function () use ($path, &$errno, &$cause): mixed {
+        $stream = Platform::quietly(static function () use ($path, &$errno, &$cause): mixed {
             return stream_socket_client("unix://$path", $errno, $cause, 1.0);
         });
         if ($errno === self::EACCES) {
@@ -63,7 +63,7 @@ final class Connection
     public function send(string $text): bool
     {
         $this->output .= $text;
-        $written = self::quietly(fn () => fwrite($this->stream, $this->output));
+        $written = Platform::quietly(fn () => fwrite($this->stream, $this->output));
         $this->output = substr($this->output, (int) $written);
         return $this->output === '';
     }
@@ -75,7 +75,7 @@ final class Connection
             $this->send('');
         }
         while (!str_contains($this->input, "\n")) {
-            $bytes = (string) self::quietly(fn () => fread($this->stream, 8192));
+            $bytes = (string) Platform::quietly(fn () => fread($this->stream, 8192));
             if ($bytes === '') {
                 // fread() returns nothing both after a timeout and at the end of the stream.
                 $this->hasEnded = stream_get_meta_data($this->stream)['eof'];
@@ -92,22 +92,5 @@ final class Connection
     {
         $this->hasEnded = true;
         stream_socket_shutdown($this->stream, STREAM_SHUT_RDWR);
-    }
-
-    /**
-     * Hides PHP's warnings during a call. The operator @ would still invoke the error handler.
-     *
-     * @template T
-     * @param \Closure(): T $call
-     * @return T
-     */
-    private static function quietly(\Closure $call): mixed
-    {
-        set_error_handler(static fn (): bool => true);
-        try {
-            return $call();
-        } finally {
-            restore_error_handler();
-        }
     }
 }

@@ -20,6 +20,9 @@ final class Platform
         'stream_socket_client', 'stream_socket_shutdown',
     ];
 
+    /** The values of the setting error_log that mean standard error on the command line. */
+    private const STANDARD_ERROR = ['', '/dev/stderr', '/dev/fd/2', '/proc/self/fd/2'];
+
     private static bool $supportsSessions = false;
 
     /** @throws UnavailableException if this PHP cannot use any daemon */
@@ -76,5 +79,44 @@ final class Platform
     {
         self::requireFunctions('usleep');
         usleep($microseconds);
+    }
+
+    /** Logs a warning, unless the write would block, and so delay the program's next release. */
+    public static function warn(string $message): void
+    {
+        if (function_exists('error_log') && !self::isLogBlocked()) {
+            error_log($message);
+        }
+    }
+
+    /** Whether the log is standard error, and that is a full pipe or a paused terminal. */
+    private static function isLogBlocked(): bool
+    {
+        $log = function_exists('ini_get') ? ini_get('error_log') : '';
+        if (!in_array($log, self::STANDARD_ERROR, true) || !function_exists('stream_select')) {
+            return false;
+        }
+        return self::quietly(static function (): bool {
+            $none = null;
+            $streams = array_filter([fopen('php://fd/2', 'w')]);
+            return $streams !== [] && stream_select($none, $streams, $none, 0) === 0;
+        });
+    }
+
+    /**
+     * Hides PHP's warnings during a call. The operator @ would still invoke the error handler.
+     *
+     * @template T
+     * @param \Closure(): T $call
+     * @return T
+     */
+    public static function quietly(\Closure $call): mixed
+    {
+        set_error_handler(static fn (): bool => true);
+        try {
+            return $call();
+        } finally {
+            restore_error_handler();
+        }
     }
 }

@@ -191,10 +191,9 @@ final class Session
         } catch (UnavailableException) {
             // The work was protected. If Redis is down, the daemon releases the lock later. If the
             // daemon is down, the unlock stays in the table for the next connection.
-            $canWarn = self::IS_SCRIPT && function_exists('error_log');
-            if ($canWarn && isset($this->table[$unlock->id])) {
-                error_log("rlockd at $this->socket has not confirmed a release: the key might stay"
-                    . ' locked until this process calls Rlock again or ends');
+            if (self::IS_SCRIPT && isset($this->table[$unlock->id])) {
+                Platform::warn("rlockd at $this->socket has not confirmed a release: the key might"
+                    . ' stay locked until this process calls Rlock again or ends');
             }
         }
         if ($lock->loss !== null) {

@@ -284,7 +284,7 @@ START_TEST(test_stopped_command_is_told_too)
                     "trap 'echo told; exit' TERM; echo $$; kill -STOP $$; sleep 600", NULL);
     command_await_stop((pid_t)atol(command_line(run)));
     client_call(scene_client(), "force_unlock", "{'key':'k'}");
-    command_expect(run, "\ntold\n");
+    command_expect(run, "told\n");
     ck_assert_int_eq(command_wait(run), 75);
 }
 END_TEST

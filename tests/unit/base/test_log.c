@@ -13,6 +13,7 @@
 #include <check.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <pty.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -252,6 +253,24 @@ START_TEST(a_full_pipe_loses_lines_and_counts_them)
 }
 END_TEST
 
+/* As in a stalled ssh session. A terminal is writable while it has room for a single byte. */
+START_TEST(a_full_terminal_loses_lines)
+{
+    int master, terminal;
+    ck_assert_int_eq(openpty(&master, &terminal, NULL, NULL, NULL), 0);
+    ck_assert_int_ge(dup2(terminal, STDERR_FILENO), 0);
+    log_setup(LOG_LEVEL_INFO, /* with_priority= */ false);
+    uint64_t n_dropped = log_dropped();
+    for (int i = 0; i < 1000; i++) {
+        log_info("%*s", 3001, "a long line");
+    }
+    ck_assert_uint_gt(log_dropped(), n_dropped);
+    ck_assert_int_eq(fcntl(terminal, F_GETFL) & O_NONBLOCK, 0);
+    close(terminal);
+    close(master);
+}
+END_TEST
+
 START_TEST(a_reader_that_has_gone_loses_lines)
 {
     uint64_t before = log_dropped();
@@ -318,6 +337,7 @@ Suite *test_log_suite(void)
     tcase_add_test(tcase, control_characters_cannot_make_a_second_line);
     tcase_add_test(tcase, a_long_line_is_cut);
     tcase_add_test(tcase, a_full_pipe_loses_lines_and_counts_them);
+    tcase_add_test(tcase, a_full_terminal_loses_lines);
     tcase_add_test(tcase, a_reader_that_has_gone_loses_lines);
     tcase_add_test(tcase, a_full_disk_loses_lines);
     tcase_add_test(tcase, a_limit_holds_lines_back_and_says_how_many);

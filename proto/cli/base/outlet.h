@@ -14,7 +14,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-enum { OUTLET_TEXT_CAP = 2048 };
+enum { OUTLET_TEXT_CAP = 4096 };
 
 /* Initialize `target_fd`, and leave the rest zero. The thread starts with the first text. A child
  * made by fork() begins with an empty queue. */

@@ -24,7 +24,7 @@
 #include <unistd.h>
 #include <wchar.h>
 
-enum { TEXT_LINE_CAP = OUTLET_TEXT_CAP };
+enum { TEXT_LINE_CAP = 2048 }; /* fits into OUTLET_TEXT_CAP */
 
 static struct outlet text_warnings = {.target_fd = STDERR_FILENO};
 static bool text_are_warnings_queued;

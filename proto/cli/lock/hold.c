@@ -97,16 +97,22 @@ static bool hold_is_held(struct lock_holder *holder)
     return holder->state == HOLDER_HELD;
 }
 
-/* Queues a line for each key. */
+/* Queues a line for each key. They share a write, because a reader might leave after the first. */
 static void hold_print(const struct lock_holder *holder, struct outlet *output)
 {
-    char line[OUTLET_TEXT_CAP];
+    enum { LINE_CAP = 1024 }; /* for the longest key and its fencing token */
+    char text[OUTLET_TEXT_CAP];
+    size_t len = 0;
     const char *key;
     for (size_t i = 0; (key = args_key(holder->args, i)) != NULL; i++) {
-        snprintf(line, sizeof(line), "%s %lld\n", key,
-                 (long long)rlock_fence_of(holder->lock, key));
-        outlet_write(output, line, strlen(line));
+        if (sizeof(text) - len < LINE_CAP) {
+            outlet_write(output, text, len);
+            len = 0;
+        }
+        len += (size_t)snprintf(text + len, LINE_CAP, "%s %lld\n", key,
+                                (long long)rlock_fence_of(holder->lock, key));
     }
+    outlet_write(output, text, len);
 }
 
 /* Judges the result of writing these lines. Returns 0, or EX_IOERR after a message. */

@@ -325,8 +325,7 @@ START_TEST(test_hold_counts_from_the_last_renewal)
     command_expect_silence(command);
     still->now_ms += 20; /* for a last reply */
     command_expect(command, "lost k: the daemon does not reply\n");
-    fake_daemon_hang_up(&fake);
-    time_expect_end(75);
+    time_expect_end(75); /* at once, although the daemon does not confirm the unlock */
 }
 END_TEST
 

@@ -122,6 +122,9 @@ int admin_force_unlock(struct query *query, const struct args *args)
 
 int admin_daemon(struct query *query, const struct args *args)
 {
+    if (strcmp(args->operand, "shutdown") == 0) {
+        return shutdown_command(query, args);
+    }
     int code = query_ask(query, "replace", NULL);
     if (code == 0 && !args->is_json) {
         puts("replaced");

@@ -742,20 +742,24 @@ static const struct syntax_command command_force_unlock = {
     .ask = admin_force_unlock,
 };
 
-static const char *const admin_actions[] = {"replace", NULL};
+static const char *const admin_actions[] = {"replace", "shutdown", NULL};
 
 static const struct syntax_command command_admin = {
     .name = "admin",
-    .summary = "Replace the running daemon, and keep all locks.",
-    .usage = {"[OPTION]... replace"},
+    .summary = "Replace the running daemon, or end its clients at a shutdown.",
+    .usage = {"[OPTION]... replace", "[OPTION]... shutdown"},
     .description =
-        "Replace the running daemon with the program that is now on disk. All connections\n"
-        "and locks are kept. Only root and the daemon's user can use this command.\n",
+        "replace: Replace the running daemon with the program that is now on disk. All\n"
+        "connections and locks are kept. Only root and the daemon's user can do this.\n"
+        "\n"
+        "shutdown: Run by rlockd.service. While the machine shuts down, wait for the\n"
+        "other units to stop, and then terminate the processes that still use locks. At\n"
+        "any other time, do nothing.\n",
     .options = OPTIONS(&option_json, &option_socket),
     .operands = {{.name = "the action", .kind = SYNTAX_OPERAND_CHOICE, .choices = admin_actions}},
-    .statuses = STATUSES({"0", "the daemon was replaced"},
-                         {"1", "nothing has changed; the daemon's log says why"}, STATUS_USAGE,
-                         STATUS_NO_DAEMON),
+    .statuses = STATUSES({"0", "success"},
+                         {"1", "the daemon was not replaced (see its log), or shutdown gave up"},
+                         STATUS_USAGE, STATUS_NO_DAEMON),
     .examples = {{"Start the new version after an upgrade.", "rlock admin replace\n"},
                  {"Replace the daemon, and print the version that now runs.",
                   "rlock admin replace && rlock call hello\n"}},

@@ -99,7 +99,7 @@ START_TEST(test_options)
     ck_assert_str_eq(completion_of("list", "--socket", "READM", NULL), "<README.md>");
     ck_assert_str_eq(completion_of("run", "-w", "", NULL), ""); /* a number */
     ck_assert_str_eq(completion_of("call", "force", NULL), "<force_unlock>");
-    ck_assert_str_eq(completion_of("admin", "", NULL), "<replace>");
+    ck_assert_str_eq(completion_of("admin", "", NULL), "<replace><shutdown>");
 }
 END_TEST
 

@@ -1,0 +1,371 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * `rlock admin shutdown`, the ExecStop= command of rlockd.service. systemd stops the daemon, and
+ * then the network, only after this command has ended. So when the machine shuts down, the command
+ * lasts until the daemon's clients have gone:
+ *
+ *     other units stop          SIGTERM                     SIGKILL      give up
+ *     --------------------------|---------------------------|------------|
+ *                               0                           30 s         35 s
+ *
+ * Each round lists systemd's jobs. If no other unit is stopping, the round also lists the daemon's
+ * clients and signals them. The command never releases a lock: the daemon does that, as always,
+ * when the holder has ended. A stopping daemon waits for the releases that are still in flight.
+ */
+
+#include "proto/cli/admin/systemctl.h"
+#include "proto/cli/base/args.h"
+#include "proto/cli/base/clock.h"
+#include "proto/cli/base/text.h"
+#include "proto/cli/commands.h"
+#include "proto/cli/process/proc.h"
+#include "proto/cli/query/query.h"
+#include "proto/cli/query/reply.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fnmatch.h>
+#include <grp.h>
+#include <libgen.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+enum {
+    SHUTDOWN_KILL_MS = 30000,    /* from the first SIGTERM to SIGKILL */
+    SHUTDOWN_GIVE_UP_MS = 35000, /* from the first SIGTERM to the end of the command */
+    SHUTDOWN_PAUSE_MS = 100,     /* between two rounds */
+    /* No job runs between the end of one job and the start of the next. So the units count as
+     * stopped only when this many rounds in a row have seen the same jobs, and none running. */
+    SHUTDOWN_QUIET_ROUNDS = 3,
+    SHUTDOWN_FAILURES_MAX = 3, /* of systemctl, in a row */
+    /* systemd kills this command if it has made no progress for this time. */
+    SHUTDOWN_EXTEND_MS = 2 * (SYSTEMCTL_TIMEOUT_MS + QUERY_MS_MAX),
+};
+
+/* Limits of the protocol. */
+enum {
+    SHUTDOWN_LIST_KEYS = 1000,      /* the most keys in a reply to `list` */
+    SHUTDOWN_LIST_CLIENTS = 10,     /* the most holders, and waiters, of a key in that reply */
+    SHUTDOWN_INSPECT_CLIENTS = 100, /* the same for `inspect` */
+};
+
+enum { SHUTDOWN_PID_CAP = 16 };
+
+struct shutdown {
+    struct query *query;
+    json_t *jobs;       /* the last result of systemctl_list_stop_jobs() */
+    int n_quiet_rounds; /* rounds in a row with these jobs, while no other unit was stopping */
+    int n_failures;     /* rounds in a row in which systemctl has failed */
+    int64_t begin_ms;   /* when the clients were first listed; CLOCK_NEVER_MS until then */
+    json_t *signals;    /* maps a pid to the last signal that was sent to that process */
+    bool has_clients;   /* this round has found a process that is worth another round */
+};
+
+/* --- processes -------------------------------------------------------------------------------- */
+
+/* Whether the process belongs to a unit that systemd will stop after the daemon. A slice does not
+ * count, because stopping it signals no process. */
+static bool shutdown_has_stop_job(const struct shutdown *shutdown, pid_t pid)
+{
+    char cgroups[4 * PATH_MAX];
+    (void)proc_read(pid, "cgroup", cgroups, sizeof(cgroups));
+    for (char *rest = cgroups; rest != NULL;) {
+        const char *name = strsep(&rest, "/\n");
+        if (json_object_get(shutdown->jobs, name) != NULL && fnmatch("*.slice", name, 0) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* This includes the keeper of `rlock run`, whose name begins with "rlock". */
+static bool shutdown_is_rlock(pid_t pid)
+{
+    char name[PROC_NAME_CAP];
+    return fnmatch("rlock*", proc_name(pid, name), 0) == 0;
+}
+
+static bool shutdown_is_rlock_hold(pid_t pid)
+{
+    char words[2 * PATH_MAX];
+    size_t len = shutdown_is_rlock(pid) ? proc_read(pid, "cmdline", words, sizeof(words)) : 0;
+    bool is_command = false; /* the first word is the program */
+    for (const char *word = words; word < words + len; word += strlen(word) + 1) {
+        if (is_command && word[0] != '-') {
+            return strcmp(word, "hold") == 0;
+        }
+        is_command = strcmp(word, "--socket") != 0;
+    }
+    return false;
+}
+
+static bool shutdown_signal(struct shutdown *shutdown, pid_t pid, int signo);
+
+/* NOLINTNEXTLINE(misc-no-recursion): as deep as the tree of processes */
+static void shutdown_signal_children(struct shutdown *shutdown, pid_t pid, int signo)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "/proc/%d/task", (int)pid);
+    DIR *threads = opendir(path);
+    if (threads == NULL) {
+        return;
+    }
+    for (const struct dirent *thread; (thread = readdir(threads)) != NULL;) {
+        snprintf(path, sizeof(path), "/proc/%d/task/%s/children", (int)pid, thread->d_name);
+        FILE *children = fopen(path, "re");
+        if (children == NULL) {
+            continue;
+        }
+        int child;
+        while (fscanf(children, "%d", &child) == 1) {
+            (void)shutdown_signal(shutdown, child, signo);
+        }
+        fclose(children);
+    }
+    closedir(threads);
+}
+
+/*
+ * Sends the signal, unless the process has had it. Returns whether it was sent now.
+ *
+ * `rlock run` ends its command itself, and releases the lock afterwards. Any other program might
+ * die at once and leave its children working without the lock, so they get the signal first.
+ */
+/* NOLINTNEXTLINE(misc-no-recursion): as deep as the tree of processes */
+static bool shutdown_signal(struct shutdown *shutdown, pid_t pid, int signo)
+{
+    char name[SHUTDOWN_PID_CAP];
+    snprintf(name, sizeof(name), "%d", (int)pid);
+    if (reply_int(shutdown->signals, name, 0) == signo) {
+        return false;
+    }
+    json_object_set_new(shutdown->signals, name, json_integer(signo));
+    if (!shutdown_is_rlock(pid)) {
+        shutdown_signal_children(shutdown, pid, signo);
+    }
+    (void)kill(pid, signo);
+    if (signo == SIGTERM) {
+        (void)kill(pid, SIGCONT); /* a stopped process would not handle the signal */
+    }
+    return true;
+}
+
+/* --- clients ---------------------------------------------------------------------------------- */
+
+static bool shutdown_has_passed(const struct shutdown *shutdown, int64_t ms)
+{
+    return clock_now_ms() >= shutdown->begin_ms + ms;
+}
+
+/* The pid of a holder or waiter; 0: this command must not signal that process. */
+static pid_t shutdown_find_pid(const struct shutdown *shutdown, const json_t *client)
+{
+    int64_t pid = reply_int(client, "pid", 0);
+    if (pid <= 1 || pid > INT_MAX || shutdown_has_stop_job(shutdown, (pid_t)pid)) {
+        return 0;
+    }
+    return (pid_t)pid;
+}
+
+static void shutdown_end_client(struct shutdown *shutdown, const json_t *lock, pid_t pid)
+{
+    bool is_late = shutdown_has_passed(shutdown, SHUTDOWN_KILL_MS);
+    if (shutdown_signal(shutdown, pid, is_late ? SIGKILL : SIGTERM)) {
+        shutdown->has_clients = true;
+        text_warn("sent %s to pid %d, which holds or waits for %s", is_late ? "SIGKILL" : "SIGTERM",
+                  (int)pid, reply_text(lock, "key"));
+    }
+}
+
+static void shutdown_end_holder(struct shutdown *shutdown, const json_t *lock, const json_t *holder)
+{
+    /* `rlock take` has exited, and its pid might belong to another process by now. The work might
+     * go on elsewhere, so the lock is left to expire. */
+    if (json_is_true(json_object_get(holder, "detached"))) {
+        return;
+    }
+    pid_t pid = shutdown_find_pid(shutdown, holder);
+    /* `rlock hold` would release the lock at once, while the script that it serves works on. */
+    if (pid == 0 || shutdown_is_rlock_hold(pid)) {
+        return;
+    }
+    shutdown->has_clients = true;
+    shutdown_end_client(shutdown, lock, pid);
+}
+
+/* The waiters come first, so that none of them gets the lock and starts its job. */
+static void shutdown_end_clients_of(struct shutdown *shutdown, const json_t *lock)
+{
+    const json_t *waiters = json_object_get(lock, "waiting");
+    for (size_t i = 0; i < json_array_size(waiters); i++) {
+        pid_t pid = shutdown_find_pid(shutdown, json_array_get(waiters, i));
+        if (pid != 0) {
+            shutdown_end_client(shutdown, lock, pid);
+        }
+    }
+    for (size_t i = 0; i < reply_count_holders(lock); i++) {
+        shutdown_end_holder(shutdown, lock, reply_find_holder(lock, i));
+    }
+}
+
+/* --- the daemon ------------------------------------------------------------------------------- */
+
+/* Makes root act as the owner of the socket's directory. False, with errno: that has failed. */
+static bool shutdown_become_owner(void)
+{
+    char path[PATH_MAX];
+    struct stat directory;
+    snprintf(path, sizeof(path), "%s", rlock_socket_path());
+    if (stat(dirname(path), &directory) != 0) {
+        return false;
+    }
+    if (directory.st_uid == 0) {
+        return true;
+    }
+    return setgroups(0, NULL) == 0 && setegid(directory.st_gid) == 0 &&
+           seteuid(directory.st_uid) == 0;
+}
+
+/* The daemon's user can replace the socket by a symbolic link, which root must not follow. librlock
+ * can reconnect during any call, so every call is made as that user. Takes over the params. */
+static int shutdown_call(struct shutdown *shutdown, const char *method, json_t *params)
+{
+    bool is_root = geteuid() == 0;
+    systemctl_extend_timeout(SHUTDOWN_EXTEND_MS);
+    if (is_root && !shutdown_become_owner()) {
+        text_warn("cannot connect to %s as the owner of its directory: %s", rlock_socket_path(),
+                  strerror(errno));
+        json_decref(params);
+        return query_fail(shutdown->query, EX_UNAVAILABLE);
+    }
+    int code = query_call(shutdown->query, method, params);
+    if (is_root && seteuid(0) != 0) {
+        text_warn("cannot become root again: %s", strerror(errno));
+        return query_fail(shutdown->query, EX_OSERR);
+    }
+    return code;
+}
+
+/* `lock` is an element of a reply to `list`, which might not name all clients of the key. Returns 0
+ * or the code of an error. */
+static int shutdown_handle_key(struct shutdown *shutdown, const json_t *lock)
+{
+    if (shutdown_has_passed(shutdown, SHUTDOWN_GIVE_UP_MS)) {
+        text_warn("giving up after %d seconds; the remaining locks are left to expire",
+                  SHUTDOWN_GIVE_UP_MS / 1000);
+        return query_fail(shutdown->query, EXIT_FAILURE);
+    }
+    if (reply_count_holders(lock) >= SHUTDOWN_LIST_CLIENTS ||
+        reply_int(lock, "waiting_count", 0) > SHUTDOWN_LIST_CLIENTS) {
+        json_t *params = json_pack("{s:s, s:i}", "key", reply_text(lock, "key"), "limit",
+                                   SHUTDOWN_INSPECT_CLIENTS);
+        /* `inspect` can fail for lack of Redis. The other clients then follow in later rounds. */
+        if (shutdown_call(shutdown, "inspect", params) == 0) {
+            lock = shutdown->query->result;
+        }
+    }
+    shutdown_end_clients_of(shutdown, lock);
+    return 0;
+}
+
+/* Signals the clients of all keys, and sets `has_clients`. Returns 0 or the code of an error. */
+static int shutdown_end_clients(struct shutdown *shutdown)
+{
+    int code = 0;
+    json_t *page = NULL;
+    shutdown->has_clients = false;
+    do {
+        code = shutdown_call(shutdown, "list",
+                             json_pack("{s:i, s:O*}", "limit", SHUTDOWN_LIST_KEYS, "after",
+                                       json_object_get(page, "next")));
+        json_decref(page);
+        page = json_incref(shutdown->query->result);
+        const json_t *locks = json_object_get(page, "locks");
+        for (size_t i = 0; code == 0 && i < json_array_size(locks); i++) {
+            code = shutdown_handle_key(shutdown, json_array_get(locks, i));
+        }
+    } while (code == 0 && json_is_string(json_object_get(page, "next")));
+    json_decref(page);
+    return code;
+}
+
+/* --- units ------------------------------------------------------------------------------------ */
+
+/* The units of rlockd do not count: each of them runs this command, and would wait for the rest. */
+static bool shutdown_is_other_unit_stopping(json_t *jobs)
+{
+    const char *unit;
+    const json_t *is_running;
+    json_object_foreach (jobs, unit, is_running) {
+        if (json_is_true(is_running) && strcmp(unit, "rlockd.service") != 0 &&
+            fnmatch("rlockd@*.service", unit, 0) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void shutdown_check_units(struct shutdown *shutdown)
+{
+    json_t *jobs = systemctl_list_stop_jobs();
+    shutdown->n_failures = jobs == NULL ? shutdown->n_failures + 1 : 0;
+    if (jobs == NULL || shutdown_is_other_unit_stopping(jobs)) {
+        shutdown->n_quiet_rounds = 0;
+    } else if (json_equal(jobs, shutdown->jobs)) {
+        shutdown->n_quiet_rounds++;
+    } else {
+        shutdown->n_quiet_rounds = 1;
+    }
+    json_decref(shutdown->jobs);
+    shutdown->jobs = jobs;
+}
+
+/* --- the command ------------------------------------------------------------------------------ */
+
+static int shutdown_await_clients(struct shutdown *shutdown)
+{
+    for (;;) {
+        systemctl_extend_timeout(SHUTDOWN_EXTEND_MS);
+        shutdown_check_units(shutdown);
+        /* Without the list of jobs, a signal might cut short a unit that has time to stop. */
+        if (shutdown->n_failures == SHUTDOWN_FAILURES_MAX) {
+            text_warn("systemctl list-jobs fails; the remaining locks are left to expire");
+            return query_fail(shutdown->query, EXIT_FAILURE);
+        }
+        if (shutdown->n_quiet_rounds >= SHUTDOWN_QUIET_ROUNDS) {
+            shutdown->begin_ms = clock_earlier(shutdown->begin_ms, clock_now_ms());
+            int code = shutdown_end_clients(shutdown);
+            if (code != 0 || !shutdown->has_clients) {
+                return code;
+            }
+        }
+        (void)usleep(SHUTDOWN_PAUSE_MS * 1000);
+    }
+}
+
+int shutdown_command(struct query *query, const struct args *args)
+{
+    int code = 0;
+    bool is_stopping = systemctl_is_stopping();
+    if (is_stopping) {
+        struct shutdown shutdown = {
+            .query = query, .begin_ms = CLOCK_NEVER_MS, .signals = json_object()};
+        query->timeout_ms = QUERY_MS_MAX;
+        code = shutdown_await_clients(&shutdown);
+        json_decref(shutdown.jobs);
+        json_decref(shutdown.signals);
+    } else if (!args->is_json) {
+        puts("the machine is not shutting down, so all clients keep running");
+    }
+    json_decref(query->result);
+    query->result = json_pack("{s:b}", "stopping", is_stopping);
+    return code;
+}

@@ -345,6 +345,17 @@ restarts_without_refusing() {
     is_new "$pid"
 }
 
+# The command that ends the clients at a shutdown also runs at a restart.
+restart_ends_no_client() {
+    rlock run demo -- sh -c 'touch held; until test -e enough; do sleep 0.1; done' &
+    await test -e held
+    systemctl restart rlockd
+    rlock admin shutdown | grep 'not shutting down'
+    touch enough
+    wait $!
+    rm held enough
+}
+
 is_killed_without_refusing() {
     local pid
     for _ in 1 2 3; do
@@ -566,6 +577,7 @@ check holds_a_lock_for_a_service "a lock from a service's first step to its last
 check keeps_processes_hidden "processes that the host hides stay hidden (hidepid)"
 check restarts_without_refusing "restarted: clients that come meanwhile wait and get their locks"
 check is_killed_without_refusing "kill -9, three times: the same"
+check restart_ends_no_client "a restart neither waits for a holder nor terminates it"
 check is_watched "a daemon that hangs is found by the watchdog and started again"
 check upgrades "upgraded: a new program, the same process, the same locks, the configuration kept"
 check stops "stopped and started: the holder goes on, and leaves no lock behind"

@@ -11,16 +11,20 @@
 #
 #     this script -- systemd-nspawn -- systemd --+-- rlockd.socket, rlockd.service
 #           `--------- nsenter ----------------> +-- redis-server
+#
+# checks.sh runs in the system. The checks of shutdown.sh run outside, because they shut it down.
 set -eu
 
 build=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 base=$build/service/base
 root=
-limit_s=600 # only ends checks that hang: all of them take half a minute
+limit_s=600 # only ends checks that hang: all of them take two minutes
 
 # shellcheck source=tests/lib/scripts/debian_root.sh
 . "$here/../../lib/scripts/debian_root.sh"
+# shellcheck source=tests/release/service/shutdown.sh
+. "$here/shutdown.sh"
 
 # --- the system -----------------------------------------------------------------------------------
 
@@ -28,7 +32,7 @@ limit_s=600 # only ends checks that hang: all of them take half a minute
 # one.
 list_packages() {
     {
-        echo systemd, systemd-sysv, dbus, passwd, redis-server
+        echo systemd, systemd-sysv, cron, dbus, passwd, redis-server
         dpkg-deb -f "$build"/rlockd_*.deb Depends
         dpkg-deb -f "$build"/librlock0_*.deb Depends
     } | tr ',' '\n' | sed -E 's/^ *([^ ]+).*/\1/' | grep -v rlock | sort -u | paste -sd,
@@ -38,9 +42,13 @@ prepare() {
     # Of the same release as this one, since the packages were built here.
     debian_root "$base" "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$(list_packages)"
     "$here/../../lib/scripts/deps.sh" systemd-container || cannot "there is no systemd-nspawn"
+    "$here/../../lib/scripts/deps.sh" redis-server || cannot "there is no redis-server"
+}
+
+copy_system() {
     root=$(mktemp -d "$build/service/run.XXXXXX")
     cp -a --reflink=auto "$base/." "$root"
-    cp "$build"/rlockd_*.deb "$build"/librlock0_*.deb "$here/checks.sh" "$root/root"
+    cp "$build"/rlockd_*.deb "$build"/librlock0_*.deb "$here"/{checks,shutdown_host}.sh "$root/root"
     python3 -B "$here/../manual/examples.py" "$root/root/examples"
 }
 
@@ -48,11 +56,12 @@ prepare() {
 
 nspawn_pid='' init_pid=''
 
-# If there is a systemd outside, it must know of the container's processes.
+# boot OPTION...: these are options of systemd-nspawn. If there is a systemd outside, it must know of
+# the container's processes.
 boot() {
     local keep=--keep-unit
     [ ! -d /run/systemd/system ] || keep=
-    systemd-nspawn -D "$root" --boot --register=no ${keep:+"$keep"} --private-network \
+    systemd-nspawn -D "$root" --boot --register=no ${keep:+"$keep"} --private-network "$@" \
         --machine="rlockd-$$" --console=pipe </dev/null >"$build/service/console.log" 2>&1 &
     nspawn_pid=$!
     until inside test -S /run/systemd/private 2>/dev/null; do
@@ -70,19 +79,22 @@ inside() {
 }
 
 # All its processes end with the first one.
-# shellcheck disable=SC2317 # called by the trap
-end() {
+remove_system() {
     [ -z "$init_pid" ] || kill -KILL "$init_pid" 2>/dev/null || true
     [ -z "$nspawn_pid" ] || wait "$nspawn_pid" 2>/dev/null || true
     [ -z "$root" ] || rm -rf "$root"
+    nspawn_pid='' init_pid='' root=''
 }
 
-trap end EXIT
+trap 'remove_system; stop_other_host' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 prepare
+copy_system
 boot
 status=0
 inside timeout --foreground "$limit_s" bash /root/checks.sh || status=$?
 [ "$status" != 124 ] || echo "  FAILED  the next check has not ended within $limit_s seconds"
 [ "$status" = 0 ]
+remove_system
+check_shutdown

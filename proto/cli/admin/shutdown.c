@@ -20,6 +20,7 @@
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/commands.h"
+#include "proto/cli/process/descendants.h"
 #include "proto/cli/process/proc.h"
 #include "proto/cli/query/query.h"
 #include "proto/cli/query/reply.h"
@@ -107,6 +108,18 @@ static bool shutdown_is_rlock_hold(pid_t pid)
     return false;
 }
 
+/* The process to which SIGTERM for this client goes. After a restart of the daemon, the client of
+ * `rlock run` is its keeper, which obeys only the signals that rlock passes on; see parent.h. */
+static pid_t shutdown_find_recipient(pid_t client)
+{
+    if (!descendants_is_keeper(client)) {
+        return client;
+    }
+    pid_t parent = proc_parent(client); /* the guard, unless that was killed */
+    pid_t rlock = shutdown_is_rlock(parent) ? parent : proc_parent(parent);
+    return rlock > 1 && shutdown_is_rlock(rlock) ? rlock : client;
+}
+
 static bool shutdown_signal(struct shutdown *shutdown, pid_t pid, int signo);
 
 /* NOLINTNEXTLINE(misc-no-recursion): as deep as the tree of processes */
@@ -178,6 +191,9 @@ static pid_t shutdown_find_pid(const struct shutdown *shutdown, const json_t *cl
 static void shutdown_end_client(struct shutdown *shutdown, const json_t *lock, pid_t pid)
 {
     bool is_late = shutdown_has_passed(shutdown, SHUTDOWN_KILL_MS);
+    if (!is_late) {
+        pid = shutdown_find_recipient(pid);
+    }
     if (shutdown_signal(shutdown, pid, is_late ? SIGKILL : SIGTERM)) {
         shutdown->has_clients = true;
         text_warn("sent %s to pid %d, which holds or waits for %s", is_late ? "SIGKILL" : "SIGTERM",

@@ -196,6 +196,31 @@ START_TEST(test_waiters_and_newcomers_are_terminated)
 }
 END_TEST
 
+static bool is_held_by_another_process_than(struct client *client, pid_t pid)
+{
+    json_t *lock = client_call(client, "inspect", "{'key':'k'}");
+    return member_int(json_object_get(lock, "holder"), "pid") != pid;
+}
+
+/* After a restart, the daemon lists the keeper, because that process has reconnected. */
+START_TEST(test_job_is_terminated_after_a_restart)
+{
+    struct command *job = start_job("k", PATIENT_JOB);
+    scene_close_clients();
+    rlockd_signal(scene.rlockd, SIGTERM);
+    ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
+    rlockd_spawn(scene.rlockd, NULL);
+    ck_assert(rlockd_await_ready(scene.rlockd));
+    struct client *client = scene_client();
+    AWAIT(is_held_by_another_process_than(client, job->pid));
+    struct command *shutdown = start_shutdown(NULL);
+    play_rounds(shutdown, QUIET_ROUNDS, "");
+    command_expect(job, "terminated\n");
+    command_close_input(job);
+    ck_assert_int_eq(finish(shutdown), 0);
+}
+END_TEST
+
 /* A reply to `list` has at most 1000 keys, and 10 holders of each. */
 START_TEST(test_all_holders_are_found)
 {
@@ -340,6 +365,7 @@ Suite *test_rlock_shutdown_suite(void)
     tcase_add_test(tcase, test_units_stop_first);
     tcase_add_test(tcase, test_nobody_is_signalled_if_systemctl_fails);
     tcase_add_test(tcase, test_waiters_and_newcomers_are_terminated);
+    tcase_add_test(tcase, test_job_is_terminated_after_a_restart);
     tcase_add_test(tcase, test_all_holders_are_found);
     tcase_add_test(tcase, test_children_of_a_program_are_terminated);
     tcase_add_test(tcase, test_stubborn_holder_is_killed);

@@ -56,8 +56,8 @@ copy_system() {
 
 nspawn_pid='' init_pid=''
 
-# boot OPTION...: these are options of systemd-nspawn. If there is a systemd outside, it must know of
-# the container's processes.
+# boot OPTION...: these are options of systemd-nspawn. If there is a systemd outside, it must know
+# of the container's processes.
 boot() {
     local keep=--keep-unit
     [ ! -d /run/systemd/system ] || keep=

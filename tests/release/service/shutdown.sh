@@ -2,10 +2,10 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 #
-# The checks of run.sh that shut the system down. Redis and a second daemon run outside, as the other
-# host, where a standby waits for each key of the holders that shutdown_host.sh starts.
+# The checks of run.sh that shut the system down. Redis and a second daemon run outside, as the
+# other host, where a standby waits for each key of the holders that shutdown_host.sh starts.
 #
-# shellcheck disable=SC2154 # run.sh sets build, limit_s and nspawn_pid
+# shellcheck disable=SC2034,SC2154 # build, limit_s, init_pid and nspawn_pid belong to run.sh
 
 other='' other_pids=()
 

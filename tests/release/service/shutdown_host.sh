@@ -14,7 +14,8 @@ cat >$units/uplink.service <<'END'
 Wants=network.target
 Before=network.target
 [Service]
-ExecStart=systemd-socket-activate -l 127.0.0.1:6380 /lib/systemd/systemd-socket-proxyd /mnt/redis.sock
+ExecStart=systemd-socket-activate -l 127.0.0.1:6380 \
+    /lib/systemd/systemd-socket-proxyd /mnt/redis.sock
 END
 systemctl disable --quiet --now redis-server
 systemctl start uplink
@@ -53,15 +54,16 @@ printf '[redis]\nurl = redis://127.0.0.1:6380\n[lease]\nttl = 10s\n' |
 systemctl start rlockd@jobs
 
 # rlockd.service starts with the unit of 0.4.0, and gets the new one as in an upgrade in place.
-sed -e '/^ExecStop=/d' -e 's/^NotifyAccess=.*/NotifyAccess=main/' /lib/systemd/system/rlockd.service \
-    >$units/rlockd.service
+sed -e '/^ExecStop=/d' -e 's/^NotifyAccess=.*/NotifyAccess=main/' \
+    /lib/systemd/system/rlockd.service >$units/rlockd.service
 systemctl daemon-reload
 systemctl restart rlockd
 rm $units/rlockd.service
 
 # --- the holders ----------------------------------------------------------------------------------
 
-{ cat examples/leader-service && printf '[Service]\nReadWritePaths=/mnt\n'; } >$units/scheduler.service
+cp examples/leader-service $units/scheduler.service
+printf '[Service]\nReadWritePaths=/mnt\n' >>$units/scheduler.service
 cp examples/take-service $units/backup.service
 
 # The leader recipe of 0.4.0. Its program needs longer to stop than the ttl, than the daemon's

@@ -108,9 +108,40 @@ static bool shutdown_is_rlock_hold(pid_t pid)
     return false;
 }
 
-/* The process to which SIGTERM for this client goes. After a restart of the daemon, the client of
+/* Returns the pids of the children of all threads. The caller frees the array. */
+static json_t *shutdown_list_children(pid_t pid)
+{
+    char path[PATH_MAX];
+    json_t *children = json_array();
+    snprintf(path, sizeof(path), "/proc/%d/task", (int)pid);
+    DIR *threads = opendir(path);
+    if (threads == NULL) {
+        return children;
+    }
+    for (const struct dirent *thread; (thread = readdir(threads)) != NULL;) {
+        snprintf(path, sizeof(path), "/proc/%d/task/%s/children", (int)pid, thread->d_name);
+        FILE *file = fopen(path, "re");
+        if (file == NULL) {
+            continue;
+        }
+        int child;
+        while (fscanf(file, "%d", &child) == 1) {
+            json_array_append_new(children, json_integer(child));
+        }
+        fclose(file);
+    }
+    closedir(threads);
+    return children;
+}
+
+static pid_t shutdown_pid_at(const json_t *pids, size_t at)
+{
+    return (pid_t)json_integer_value(json_array_get(pids, at));
+}
+
+/* The process that gets SIGTERM for this client. After a restart of the daemon, the client of
  * `rlock run` is its keeper, which obeys only the signals that rlock passes on; see parent.h. */
-static pid_t shutdown_find_recipient(pid_t client)
+static pid_t shutdown_choose_for_term(pid_t client)
 {
     if (!descendants_is_keeper(client)) {
         return client;
@@ -120,30 +151,28 @@ static pid_t shutdown_find_recipient(pid_t client)
     return rlock > 1 && shutdown_is_rlock(rlock) ? rlock : client;
 }
 
-static bool shutdown_signal(struct shutdown *shutdown, pid_t pid, int signo);
-
-/* NOLINTNEXTLINE(misc-no-recursion): as deep as the tree of processes */
-static void shutdown_signal_children(struct shutdown *shutdown, pid_t pid, int signo)
+/* The keeper among the descendants, at most `depth` generations below; 0: there is none. */
+/* NOLINTNEXTLINE(misc-no-recursion): limited by `depth` */
+static pid_t shutdown_find_keeper(pid_t pid, int depth)
 {
-    char path[PATH_MAX];
-    snprintf(path, sizeof(path), "/proc/%d/task", (int)pid);
-    DIR *threads = opendir(path);
-    if (threads == NULL) {
-        return;
+    if (descendants_is_keeper(pid)) {
+        return pid;
     }
-    for (const struct dirent *thread; (thread = readdir(threads)) != NULL;) {
-        snprintf(path, sizeof(path), "/proc/%d/task/%s/children", (int)pid, thread->d_name);
-        FILE *children = fopen(path, "re");
-        if (children == NULL) {
-            continue;
-        }
-        int child;
-        while (fscanf(children, "%d", &child) == 1) {
-            (void)shutdown_signal(shutdown, child, signo);
-        }
-        fclose(children);
+    pid_t keeper = 0;
+    json_t *children = depth > 0 ? shutdown_list_children(pid) : NULL;
+    for (size_t i = 0; keeper == 0 && i < json_array_size(children); i++) {
+        keeper = shutdown_find_keeper(shutdown_pid_at(children, i), depth - 1);
     }
-    closedir(threads);
+    json_decref(children);
+    return keeper;
+}
+
+/* The process that gets SIGKILL for this client. For `rlock run`, that is the keeper: the guard
+ * then kills the job at once. If rlock itself were killed, the job would get the time of -k. */
+static pid_t shutdown_choose_for_kill(pid_t client)
+{
+    pid_t keeper = shutdown_is_rlock(client) ? shutdown_find_keeper(client, /* depth= */ 2) : 0;
+    return keeper != 0 ? keeper : client;
 }
 
 /*
@@ -162,7 +191,11 @@ static bool shutdown_signal(struct shutdown *shutdown, pid_t pid, int signo)
     }
     json_object_set_new(shutdown->signals, name, json_integer(signo));
     if (!shutdown_is_rlock(pid)) {
-        shutdown_signal_children(shutdown, pid, signo);
+        json_t *children = shutdown_list_children(pid);
+        for (size_t i = 0; i < json_array_size(children); i++) {
+            (void)shutdown_signal(shutdown, shutdown_pid_at(children, i), signo);
+        }
+        json_decref(children);
     }
     (void)kill(pid, signo);
     if (signo == SIGTERM) {
@@ -188,12 +221,10 @@ static pid_t shutdown_find_pid(const struct shutdown *shutdown, const json_t *cl
     return (pid_t)pid;
 }
 
-static void shutdown_end_client(struct shutdown *shutdown, const json_t *lock, pid_t pid)
+static void shutdown_end_client(struct shutdown *shutdown, const json_t *lock, pid_t client)
 {
     bool is_late = shutdown_has_passed(shutdown, SHUTDOWN_KILL_MS);
-    if (!is_late) {
-        pid = shutdown_find_recipient(pid);
-    }
+    pid_t pid = is_late ? shutdown_choose_for_kill(client) : shutdown_choose_for_term(client);
     if (shutdown_signal(shutdown, pid, is_late ? SIGKILL : SIGTERM)) {
         shutdown->has_clients = true;
         text_warn("sent %s to pid %d, which holds or waits for %s", is_late ? "SIGKILL" : "SIGTERM",

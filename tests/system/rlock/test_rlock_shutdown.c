@@ -287,8 +287,11 @@ START_TEST(test_stubborn_job_of_rlock_run_is_killed)
     struct command *shutdown = start_shutdown(&still);
     play_rounds(shutdown, QUIET_ROUNDS, "");
     still->now_ms += KILL_MS;
-    ck_assert_int_eq(finish(shutdown), 0);
+    play_rounds(shutdown, 1, "");
+    /* If rlock itself were killed, its keeper would give the job more time. */
     command_expect_end(job);
+    ck_assert_int_ne(command_wait(job), 0);
+    ck_assert_int_eq(finish(shutdown), 0);
     AWAIT(!probe_has(scene.probe, "k"));
 }
 END_TEST

@@ -31,7 +31,8 @@ until [ -n "$end" ] && [ "$SECONDS" -gt "$end" ]; do
 done
 : >"/mnt/$1.finished"
 END
-printf '#!/bin/sh\nexec work leader 3\n' >/usr/local/bin/scheduler
+# A start script, which ends at once on SIGTERM. Its worker needs longer than the default of -k.
+printf '#!/bin/sh\nwork leader 8\nexit\n' >/usr/local/bin/scheduler
 printf '#!/bin/sh\nexec work take 3\n' >/usr/local/bin/backup
 
 # A program that holds its lock itself, as with a library, and leaves the work to a child.

@@ -50,8 +50,8 @@ int signals_read(int fd, bool *ret_is_sent);
 int signals_read_sender(int fd, pid_t *ret_sender);
 enum { SIGNALS_KERNEL = -1 };
 
-/* For a child made by fork(). From now on signals_next() returns the numbers that another process writes to this socket, an int
- * each. SIGKILL: that process has closed the socket or ended. */
+/* For a child made by fork(). From now on signals_next() returns the numbers that another process
+ * writes to this socket, an int each. SIGKILL: that process has closed the socket or ended. */
 void signals_follow(struct signals *signals, int fd);
 
 /* Restores the signal settings that rlock had found, for the command. */

@@ -449,7 +449,7 @@ static const struct syntax_command command_run = {
                   "Use an --at-least time shorter than the period, to allow for late clocks.\n"
                   "With it, -n waits up to a minute for Redis or the daemon.\n"
                   "--max-hold ends a job that hangs, which would block all later runs.",
-                  "0 3 * * *  rlock run -o -n -E 0 --at-least 1h --max-hold 6h nightly -- backup\n"},
+                  "0 3 * * *  rlock run -o -n -E 0 --at-least 1h --max-hold 6h dump -- backup\n"},
                  {"One deploy at a time. -o releases the lock when ./deploy exits, so that a\n"
                   "server that it has started neither keeps the lock nor is terminated with it.",
                   "rlock run -o -w 10m deploy/web -- ./deploy production\n"}},

@@ -18,6 +18,7 @@
 #include "daemon/redis/roll_call.h"
 #include "daemon/redis/topology/endpoint.h"
 #include "daemon/redis/topology/key_names.h"
+#include "daemon/redis/topology/replica_ack.h"
 #include "daemon/redis/topology/server.h"
 #include "daemon/redis/topology/slot.h"
 
@@ -183,6 +184,26 @@ static void survey_take_wait(const struct survey_call *call, const struct resp_v
     }
 }
 
+static void survey_take_replication(const struct survey_call *call, const struct resp_value *value)
+{
+    call->master->hides_replicas = replica_ack_count_info(value) == REPLICAS_UNKNOWN;
+    if (value->kind == RESP_ERROR) {
+        survey_keep_refusal(call->master, value);
+    }
+}
+
+static void survey_take_role(const struct survey_call *call, const struct resp_value *value)
+{
+    static const struct survey_question replication = {
+        .words = {"INFO", "replication"}, .takes_errors = true, .take = survey_take_replication};
+    if (value->kind == RESP_ERROR) {
+        survey_keep_refusal(call->master, value);
+    }
+    if (replica_ack_count_role(value) == REPLICAS_UNKNOWN) {
+        survey_ask(call->surveyor, call->master, call->endpoint, &replication);
+    }
+}
+
 static void survey_take_script_info(const struct survey_call *call, const struct resp_value *value)
 {
     call->master->hides_info = value->kind != RESP_INTEGER;
@@ -269,6 +290,8 @@ static const struct survey_question survey_memory = {.words = {"INFO", "memory"}
 /* It waits for no replica, so it returns at once and delays no command behind it. */
 static const struct survey_question survey_wait = {
     .words = {"WAIT", "0", "1"}, .takes_errors = true, .take = survey_take_wait};
+static const struct survey_question survey_role = {
+    .words = {"ROLE"}, .takes_errors = true, .take = survey_take_role};
 /* The answer is only for advice, so an error is not reported. */
 static const struct survey_question survey_other_data = {.words = {"EVAL", script_other_data, "0"},
                                                          .has_database = true,
@@ -353,6 +376,9 @@ static void survey_ask_master(struct surveyor *surveyor, struct survey_master *m
     }
     if (endpoint->has_replica) {
         survey_ask(surveyor, master, endpoint, &survey_wait);
+    }
+    if (endpoint->replica_ack != NULL && endpoint->replica_ack->n_replicas == REPLICAS_ALL) {
+        survey_ask(surveyor, master, endpoint, &survey_role);
     }
     if (surveyor->config->prefix[0] == '\0') {
         survey_ask(surveyor, master, endpoint, &survey_other_data);

@@ -36,6 +36,7 @@ struct survey_master {
     bool hides_info;                   /* scripts cannot call INFO, so they miss a failover */
     bool is_sharded;                   /* several servers share this address */
     bool refuses_wait;                 /* it has a replica, but does not allow WAIT */
+    bool hides_replicas; /* all replicas must confirm, but neither ROLE nor INFO reports them */
     bool has_other_data; /* no prefix is set, and the database has keys that are not rlockd's */
     bool has_only_locks; /* it evicts keys, and a check of every key found no other data */
     /* The missing permissions, as lua/permissions.lua names them, if it could check them. */

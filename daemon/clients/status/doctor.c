@@ -174,6 +174,7 @@ static void doctor_print_master(struct buf *out, const struct survey_master *mas
     print_flag(&print, "hides_info", master->hides_info);
     print_flag(&print, "is_sharded", master->is_sharded);
     print_flag(&print, "refuses_wait", master->refuses_wait);
+    print_flag(&print, "hides_replicas", master->hides_replicas);
     print_flag(&print, "has_other_data", master->has_other_data);
     print_flag(&print, "has_only_locks", master->has_only_locks);
     if (master->knows_permissions) {

@@ -75,6 +75,15 @@ static void doctor_redis_advise_hidden(struct doctor *doctor, const json_t *mast
                   might_be_denied ? "if the server still" : "because the server", command);
 }
 
+static void doctor_redis_advise_uncounted(struct doctor *doctor, const json_t *master)
+{
+    if (doctor_permissions_is_denial(reply_text(master, "refusals"))) {
+        doctor_permissions_advise(doctor, master, "");
+    }
+    doctor_remedy(doctor, "if the server hides both commands, set [redis] replicas to the number "
+                          "of its replicas, and reload the daemon");
+}
+
 /* Reports the setups of the master in which a lock can be granted twice. */
 static void doctor_redis_judge_safety(struct doctor *doctor, const json_t *master, const char *name)
 {
@@ -84,6 +93,13 @@ static void doctor_redis_judge_safety(struct doctor *doctor, const json_t *maste
                        "%s can evict locks when its memory is full: maxmemory-policy is %s", name,
                        evicts);
         doctor_causes_advise_policy(doctor, master);
+    }
+    if (doctor_has(master, "hides_replicas")) {
+        doctor_problem(doctor, "replicas_uncounted",
+                       "[redis] replicas = all does not hold: %s reports its replicas neither with "
+                       "ROLE nor with INFO, so only one replica confirms each lock",
+                       name);
+        doctor_redis_advise_uncounted(doctor, master);
     }
     if (doctor_has(master, "hides_info")) {
         doctor_problem(doctor, "no_info",

@@ -158,6 +158,27 @@ START_TEST(test_a_replica_without_wait)
 }
 END_TEST
 
+/* Either command is enough to count the replicas. */
+START_TEST(test_replicas_that_cannot_be_counted)
+{
+    char url[SCRATCH_PATH_CAP + 8];
+    sentinels_start_pair();
+    scene.redis = sentinels.servers[0];
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    probe_do(scene.probe, "ACL SETUSER default -role -info");
+    snprintf(url, sizeof(url), "unix://%s", redis_server_socket(scene.redis));
+    start_daemon("single", url, REDIS_PATIENT "replicas = all\nreplica_timeout = 60s\n");
+    ck_assert(rlockd_log_has(scene.rlockd, "redis: [redis] replicas = all does not hold"));
+    expect_finding("[redis] replicas = all does not hold", " ACL SETUSER default +info");
+
+    probe_do(scene.probe, "ACL SETUSER default +role");
+    expect_no_word("replicas = all");
+    probe_do(scene.probe, "ACL SETUSER default -role +info");
+    expect_no_word("replicas = all");
+    redis_server_stop(sentinels.servers[1]);
+}
+END_TEST
+
 START_TEST(test_wait_is_not_needed_without_a_replica)
 {
     scene.redis = redis_server_start(NULL);
@@ -222,6 +243,7 @@ Suite *test_unsafe_redis_suite(void)
     tcase = tcase_create("replica");
     tcase_add_checked_fixture(tcase, NULL, scene_close);
     tcase_add_test(tcase, test_a_replica_without_wait);
+    tcase_add_test(tcase, test_replicas_that_cannot_be_counted);
     suite_add_tcase(suite, tcase);
 
     tcase = tcase_create("sentinels");

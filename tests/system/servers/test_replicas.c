@@ -7,7 +7,9 @@
  */
 
 #include "tests/lib/fixtures/scene.h"
+#include "tests/lib/port.h"
 #include "tests/lib/real/sentinels.h"
+#include "tests/lib/skip.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -326,6 +328,56 @@ START_TEST(test_joined)
 }
 END_TEST
 
+/* The ways in which a master refuses ROLE. */
+static const struct role_row {
+    const char *name;      /* of the command in that master; "": it is unknown */
+    const char *acl_first; /* a rule for the daemon's user, from the start */
+    const char *acl_later; /* a rule that is added when the daemon has already granted a lock */
+} role_rows[] = {
+    {"ROLE", "-role", "-role"},
+    {"ROLE", "+role", "-role"},
+    {"", "on", "on"},
+};
+
+static struct redis_server *start_replica(const char *dump, const char *port)
+{
+    return redis_server_start("--dbfilename", dump, "--replicaof", "127.0.0.1", port, NULL);
+}
+
+START_TEST(test_all_without_role)
+{
+    const struct role_row *row = &role_rows[_i];
+    char port[8];
+    skip_unless_all_rights();
+    snprintf(port, sizeof(port), "%d", port_reserve());
+    sentinels.servers[0] =
+        redis_server_start("--port", port, "--bind", "127.0.0.1", "--repl-diskless-sync-delay", "0",
+                           "--rename-command", "ROLE", row->name, NULL);
+    const char *master = redis_server_socket(sentinels.servers[0]);
+    redis_server_mark_used(sentinels.servers[0]);
+    scene.probe = probe_open(master);
+    scene.redis = start_replica("1.rdb", port);
+    await_replicas(1);
+    probe_do(scene.probe, "ACL SETUSER default %s", row->acl_first);
+    scene.rlockd = rlockd_start(master, REDIS_PATIENT "replicas = all\n");
+    struct client *client = scene_client();
+    (void)client_lock(client, "one");
+
+    struct redis_server *second = start_replica("2.rdb", port);
+    await_replicas(2);
+    probe_do(scene.probe, "ACL SETUSER default %s", row->acl_later);
+    scene_stop_redis();
+    json_t *data = client_expect_error(client, client_ask(client, "try_lock", "{'key':'new'}"), 4,
+                                       "unavailable");
+    ck_assert_ptr_nonnull(strstr(member_text(data, "last_error"), " of 2 replicas confirmed"));
+    probe_do(scene.probe, "CLIENT KILL TYPE replica");
+    await_replicas(1);
+    (void)client_lock(client, "new");
+    ck_assert(!rlockd_log_has(scene.rlockd, "replicas = all"));
+    redis_server_stop(second);
+}
+END_TEST
+
 /* WAIT proves nothing if its connection has not written before. */
 START_TEST(test_refused)
 {
@@ -390,5 +442,9 @@ Suite *test_replicas_suite(void)
                                     test_broken, NULL});
     add_case(suite, "all", open_all, (const TTest *const[]){test_all, test_joined, NULL});
     add_case(suite, "reload", open_without, (const TTest *const[]){test_reload, NULL});
+    TCase *tcase = tcase_create("without ROLE");
+    tcase_add_checked_fixture(tcase, NULL, close_all);
+    tcase_add_loop_test(tcase, test_all_without_role, 0, sizeof(role_rows) / sizeof(role_rows[0]));
+    suite_add_tcase(suite, tcase);
     return suite;
 }

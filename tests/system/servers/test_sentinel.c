@@ -86,6 +86,19 @@ START_TEST(test_a_promoted_replica_is_missed)
 }
 END_TEST
 
+/* The daemon learns from INFO that the replica is gone, and stops waiting for it. */
+START_TEST(test_a_lost_replica_without_role)
+{
+    scene.probe = probe_open(redis_server_socket(sentinels.servers[0]));
+    probe_do(scene.probe, "ACL SETUSER default -role");
+    start_daemon("main", "");
+    struct client *client = scene_client();
+    (void)client_lock(client, "first");
+    redis_server_kill(sentinels.servers[1]);
+    client_call(client, "lock", "{'key':'long','ttl_ms':600000,'wait_ms':null}");
+}
+END_TEST
+
 /* The Sentinels need a user and password, and Redis does not. */
 START_TEST(test_user_of_the_sentinels)
 {
@@ -168,6 +181,7 @@ Suite *test_sentinel_suite(void)
     tcase_add_checked_fixture(tcase, sentinels_start, close_all);
     tcase_add_test(tcase, test_failover);
     tcase_add_test(tcase, test_a_promoted_replica_is_missed);
+    tcase_add_test(tcase, test_a_lost_replica_without_role);
     tcase_add_test(tcase, test_user_of_the_sentinels);
     tcase_add_test(tcase, test_minority);
     tcase_add_test(tcase, test_master_is_killed);

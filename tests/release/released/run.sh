@@ -50,17 +50,18 @@ export CK_TIMEOUT_MULTIPLIER="${CK_TIMEOUT_MULTIPLIER:-5}"
 # --- the released version -------------------------------------------------------------------------
 
 # Its programs get their librlock when they are started. So the archive that they are linked with is
-# only a pointer to the shared library.
+# only a pointer to the shared library. Version 0.4.0 has rearranged tests/, so files are searched
+# for by name, here and below.
 build_released() {
     local preloads
     rm -rf "$tree"
     mkdir -p "$tree"
     git archive "$commit" | tar -x -C "$tree"
     cd "$tree"
-    tests/lib/deps.sh
-    sed -i -E -f "$here/wording.sed" tests/system/*.c
-    preloads=$(printf '%s\n' tests/programs/preload_*.c |
-        sed 's|.*/preload_\(.*\)\.c|build/preload/\1.so|')
+    "$(find tests/lib -name deps.sh)"
+    find tests \( -path 'tests/system/*.c' -o -path 'tests/libraries/*.c' \) \
+        -exec sed -i -E -f "$here/wording.sed" {} +
+    preloads=$(find tests -name 'preload_*.c' | sed 's|.*/preload_\(.*\)\.c|build/preload/\1.so|')
     make -s -j"$(nproc)" CFLAGS=-O0 build/librlock.so
     echo "INPUT($tree/build/librlock.so.0)" >build/librlock.a
     # shellcheck disable=SC2086 # a list
@@ -96,7 +97,9 @@ mix_modules() {
     local file name
     cp -r "$top/proto" "$work/modules"
     cp -r "$tree/tests" "$work/modules"
-    ln -s "$tree/daemon" "$work/modules/daemon" # some tests run examples of the released manual
+    # Some tests run the examples of the released manual, as its users have copied them.
+    ln -s "$tree/daemon" "$work/modules/daemon"
+    (cd "$tree" && find proto -name README.md -exec cp --parents -t "$work/modules" {} +)
     if [ -d "$tree/proto/go" ]; then
         rm "$work/modules/proto/go/"*_test.go
         cp "$tree/proto/go/"*_test.go "$work/modules/proto/go"
@@ -107,7 +110,8 @@ mix_modules() {
         [ ! -e "$file" ] || patch --silent --strip=1 --directory="$work/modules" <"$file"
     done
     while read -r file name; do
-        sed -i "s/def $name(/def changed_$name(/" "$work/modules/tests/python/$file"
+        sed -i "s/def $name(/def changed_$name(/" \
+            "$(find "$work/modules/tests" -path "*/python/$file")"
     done < <(sed -n 's/^\(test_[a-z_]*\.py\):\([a-z0-9_]*\) .*/\1 \2/p' "$lists/changed.txt")
 }
 
@@ -177,7 +181,7 @@ check_released_daemon() {
     else
         echo "  FAILED  $what"
         tail "$work/daemon.log" | sed 's/^/          /'
-        failed=1
+        return 1
     fi
 }
 
@@ -215,6 +219,9 @@ echo "released: $commit with $("$build/rlockd" --version)"
 timeout 120 "$here/upgrade.sh" "$build" "$tree/build" "$work" || failed=1
 timeout 120 "$here/wide_windows.sh" "$build" "$tree/build" "$work" || failed=1
 check_suites "the released tests, programs and modules" "$work/programs" programs
+# The last two checks have few suites, which mostly wait, so they run side by side.
+check_released_daemon &
+daemon_check=$!
 check_suites "the released tests of the modules, with those of today" "$work/modules" modules
-check_released_daemon
+wait "$daemon_check" || failed=1
 exit "$failed"

@@ -307,7 +307,7 @@ warns_about_old_hosts() {
     start other "$old/rlockd"
     start warned "$new/rlockd" 2>warned.log
     until_true grep 'another prefix: .* uses the prefix "other:"' warned.log
-    if is_release 0.3.0; then
+    if ! is_release 0.2.0; then
         start later "$old/rlockd"
         until_true grep 'another database: .* uses database 2' warned.log
     fi

@@ -18,7 +18,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { OUTLET_FLUSH_MS_MAX = 1000 };
+enum {
+    OUTLET_FLUSH_MS_MAX = 1000,
+    /* A terminal accepts no data while any writer is at work, including the outlet's own thread. */
+    OUTLET_BUSY_MS_MAX = 20,
+};
 
 /* --- the thread ------------------------------------------------------------------------------- */
 
@@ -161,8 +165,10 @@ int outlet_flush(struct outlet *outlet, int64_t max_ms)
 {
     static const struct timespec millisecond = {.tv_nsec = 1000000};
     struct pollfd written = {.fd = outlet_watch(outlet), .events = POLLIN};
+    int busy_ms = 0;
     for (int ms = 0; written.fd >= 0 && poll(&written, 1, 0) != 1; ms++) {
-        if (ms >= max_ms || ms >= OUTLET_FLUSH_MS_MAX || !outlet_accepts_data(outlet)) {
+        busy_ms = outlet_accepts_data(outlet) ? 0 : busy_ms + 1;
+        if (ms >= max_ms || ms >= OUTLET_FLUSH_MS_MAX || busy_ms > OUTLET_BUSY_MS_MAX) {
             return EAGAIN;
         }
         (void)ppoll(&written, 1, &millisecond, NULL);

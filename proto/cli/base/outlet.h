@@ -34,8 +34,8 @@ int outlet_watch(struct outlet *outlet);
 
 /*
  * Waits for the queued texts only as long as the target accepts data, so that they precede later
- * output whenever that costs no time. A file on a disk that hangs seems to accept data, so the wait
- * also ends after `max_ms`, and after a second at the latest.
+ * output. A blocked target costs 20 ms. A file on a disk that hangs seems to accept data, so the
+ * wait also ends after `max_ms`, and after a second at the latest.
  *
  * Returns 0, the errno of a failed write, or EAGAIN if texts are still queued.
  */

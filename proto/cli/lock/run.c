@@ -254,7 +254,8 @@ static void run_leave_output(struct run *run)
 {
     int64_t due_at_ms =
         clock_earlier(run_end_due_at_ms(&run->end), max_hold_due_at_ms(&run->max_hold));
-    run->has_left_output = text_flush_warnings(due_at_ms - clock_now_ms());
+    int64_t max_ms = run->is_released ? 0 : due_at_ms - clock_now_ms(); /* only the parent waits */
+    run->has_left_output = text_flush_warnings(max_ms);
     child_leave_standard_fds(run->has_left_output ? STDERR_FILENO : STDOUT_FILENO);
 }
 

@@ -87,11 +87,11 @@ static bool shutdown_has_stop_job(const struct shutdown *shutdown, pid_t pid)
     return false;
 }
 
-/* This includes the keeper of `rlock run`, whose name begins with "rlock". */
+/* This includes the keeper of `rlock run`. */
 static bool shutdown_is_rlock(pid_t pid)
 {
     char name[PROC_NAME_CAP];
-    return fnmatch("rlock*", proc_name(pid, name), 0) == 0;
+    return strcmp(proc_name(pid, name), "rlock") == 0 || descendants_is_keeper(pid);
 }
 
 static bool shutdown_is_rlock_hold(pid_t pid)

@@ -35,3 +35,5 @@ s/connections: 10000 need 30064 descriptors, and 200 are /connections = 10000 ne
 s/allowed \(RLIMIT_NOFILE\): 45 are served/RLIMIT_NOFILE allows 200, so only 45 connections are served/
 s/"type   nothing/"remedy nothing/
 s/\^type \*/^remedy */g
+# A message of rlock can follow the command's reaction to the signal that it reports.
+s/command_expect\(run, "\\ntold\\n"\)/command_expect(run, "told\\n")/

@@ -18,11 +18,14 @@
 
 #include "tests/lib/fake/clock_page.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <pthread.h>
 #include <sched.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
@@ -40,8 +43,17 @@ static int64_t timer_boottime_ms; /* the shift at that time */
 static int64_t timer_sequence;    /* the page's sequence number at that time */
 static int64_t timer_early_ms;    /* by how much it fires early */
 
+/* The child of `rlock run` goes on with the timers, so the parent must not set them anew. */
+static void clock_forget_timer(void)
+{
+    timer_fd = -1;
+}
+
 __attribute__((constructor)) static void clock_map(void)
 {
+    if (strcmp(program_invocation_short_name, "rlock") == 0) {
+        (void)pthread_atfork(NULL, clock_forget_timer, NULL);
+    }
     const char *path = getenv(CLOCK_PAGE_VARIABLE);
     int fd = path != NULL ? open(path, O_RDWR | O_CLOEXEC) : -1;
     if (fd >= 0) {

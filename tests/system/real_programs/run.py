@@ -149,7 +149,9 @@ class ServerTest(unittest.TestCase):
 
         def arrivals() -> List[Job]:
             serve_imports()
-            return [job for job in self.referee.jobs(State.ARRIVED) if job not in known]
+            # Another import can arrive right after those were served.
+            arrived = self.referee.jobs(State.ARRIVED)
+            return [job for job in arrived if job not in known and job.occasion != "import"]
 
         self.wait(f"the socket of {server.host}", lambda: serve_imports() or server.submit())
         self.wait(f"a request on {server.host}", arrivals)

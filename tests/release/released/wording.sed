@@ -37,3 +37,5 @@ s/"type   nothing/"remedy nothing/
 s/\^type \*/^remedy */g
 # A message of rlock can follow the command's reaction to the signal that it reports.
 s/command_expect\(run, "\\ntold\\n"\)/command_expect(run, "told\\n")/
+# The completion also offers the later actions of `rlock admin`.
+s/(completion_of\("admin", "", NULL\), )"<replace>"/\1"<replace><shutdown>"/

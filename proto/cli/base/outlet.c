@@ -64,24 +64,22 @@ static void *outlet_run_writer(void *arg)
 }
 
 /* The thread blocks all signals, so that they remain pending for the caller's signalfd. */
-static bool outlet_start_writer(int queue_fd, int target_fd)
+static bool outlet_start_writer(int queue_fd, int target_fd, pthread_t *ret_thread)
 {
     struct outlet_writer *writer = malloc(sizeof(*writer));
     sigset_t all, before;
-    pthread_t thread;
     if (writer == NULL) {
         return false;
     }
     *writer = (struct outlet_writer){.queue_fd = queue_fd, .target_fd = target_fd};
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int error = pthread_create(&thread, NULL, outlet_run_writer, writer);
+    int error = pthread_create(ret_thread, NULL, outlet_run_writer, writer);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (error != 0) {
         free(writer);
         return false;
     }
-    pthread_detach(thread);
     return true;
 }
 
@@ -98,11 +96,14 @@ static void outlet_close_queue(struct outlet *outlet)
 static bool outlet_open_queue(struct outlet *outlet)
 {
     int fds[2];
+    if (outlet->owner == getpid()) {
+        pthread_detach(outlet->thread); /* it still writes the texts of an ended queue */
+    }
     outlet_close_queue(outlet);
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) != 0) {
         return false;
     }
-    if (!outlet_start_writer(fds[1], outlet->target_fd)) {
+    if (!outlet_start_writer(fds[1], outlet->target_fd, &outlet->thread)) {
         close(fds[0]);
         close(fds[1]);
         return false;
@@ -156,6 +157,9 @@ int outlet_drain(struct outlet *outlet)
     int fd = outlet_watch(outlet), error = 0;
     if (fd >= 0 && recv(fd, &error, sizeof(error), 0) == sizeof(error) && error != 0) {
         outlet->error = error;
+    }
+    if (fd >= 0) {
+        pthread_join(outlet->thread, NULL); /* a later fork() must not meet a thread that exits */
     }
     outlet_close_queue(outlet);
     return outlet->error;

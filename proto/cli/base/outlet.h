@@ -10,6 +10,7 @@
  * because other processes share the open file. So it queues its texts, and a thread writes them.
  */
 
+#include <pthread.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -20,9 +21,10 @@ enum { OUTLET_TEXT_CAP = 4096 };
  * made by fork() begins with an empty queue. */
 struct outlet {
     int target_fd;
-    pid_t owner;  /* the process whose thread reads the queue; 0: there is no thread */
-    int queue_fd; /* only with an owner */
-    int error;    /* the errno of a write that has failed; 0: none is known */
+    pid_t owner;      /* the process whose thread reads the queue; 0: there is no thread */
+    int queue_fd;     /* only with an owner */
+    pthread_t thread; /* only with an owner */
+    int error;        /* the errno of a write that has failed; 0: none is known */
 };
 
 /* Queues a text of at most OUTLET_TEXT_CAP bytes. It is dropped if hundreds are already queued. */

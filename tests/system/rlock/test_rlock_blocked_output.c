@@ -11,6 +11,7 @@
 
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
+#include "tests/lib/skip.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -246,6 +247,7 @@ END_TEST
 
 START_TEST(test_job_starts_after_a_message)
 {
+    skip_if_instrumented(); /* after a fork beside a thread, the leak checker writes to stderr */
     output_open_blocked(_i);
     struct command *run = start("run --verbose k echo ran");
     command_expect(run, "ran\n");

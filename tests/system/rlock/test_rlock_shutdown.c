@@ -92,6 +92,15 @@ static struct command *start_job(const char *key, const char *script)
     return job;
 }
 
+/* Each client of these tests ends with its input, if it has not ended before. */
+static void end_client(struct command *client)
+{
+    if (client->in_fd >= 0) {
+        command_close_input(client);
+    }
+    (void)command_wait(client);
+}
+
 /* Starts a process that holds a lock itself, as a program with a library does. `prepare` runs
  * in that process. */
 static pid_t start_program(const char *params, void (*prepare)(void))
@@ -161,18 +170,20 @@ START_TEST(test_units_stop_first)
     rlockd_signal(scene.rlockd, SIGTERM);
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
     ck_assert(!probe_has(scene.probe, "k"));
+    end_client(job);
 }
 END_TEST
 
 START_TEST(test_nobody_is_signalled_if_systemctl_fails)
 {
     struct still *still;
-    (void)start_job("k", PATIENT_JOB);
+    struct command *job = start_job("k", PATIENT_JOB);
     struct command *shutdown = start_shutdown(&still);
     command_type(shutdown, "fail\nfail\nfail\n");
     command_expect(shutdown, "systemctl list-jobs fails");
     ck_assert_int_eq(finish(shutdown), 1);
     ck_assert_int_eq(still->n_signals, 0);
+    end_client(job);
 }
 END_TEST
 
@@ -193,6 +204,9 @@ START_TEST(test_waiters_and_newcomers_are_terminated)
     command_close_input(newcomer);
     command_close_input(holder);
     ck_assert_int_eq(finish(shutdown), 0);
+    end_client(holder);
+    end_client(waiter);
+    end_client(newcomer);
 }
 END_TEST
 
@@ -218,6 +232,7 @@ START_TEST(test_job_is_terminated_after_a_restart)
     command_expect(job, "terminated\n");
     command_close_input(job);
     ck_assert_int_eq(finish(shutdown), 0);
+    end_client(job);
 }
 END_TEST
 
@@ -320,6 +335,7 @@ START_TEST(test_take_and_hold_are_left_to_expire)
     ck_assert_int_eq(still->n_signals, 0);
     ck_assert(probe_has(scene.probe, "taken"));
     ck_assert(probe_has(scene.probe, "held"));
+    end_client(hold);
 }
 END_TEST
 
@@ -332,6 +348,7 @@ START_TEST(test_holder_is_terminated_while_redis_hangs)
     ck_assert_int_eq(finish(start_shutdown(NULL)), 0);
     command_expect_end(job);
     scene_continue_redis();
+    end_client(job);
 }
 END_TEST
 

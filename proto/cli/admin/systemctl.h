@@ -16,7 +16,7 @@ enum { SYSTEMCTL_TIMEOUT_MS = 5000 }; /* systemctl is killed after this time */
 bool systemctl_is_stopping(void);
 
 /* Returns an object that maps each unit with a stop job to true if the job is running, and to false
- * if the job waits for another one. The caller frees it. NULL: systemctl has failed. */
+ * if the job waits for another job. The caller frees it. NULL: systemctl has failed. */
 json_t *systemctl_list_stop_jobs(void);
 
 /* Asks systemd not to time out the calling command of a unit during the next `ms`. */

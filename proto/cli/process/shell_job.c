@@ -227,7 +227,7 @@ static bool shell_job_is_harmless_peer(const struct shell_job *job,
 }
 
 /* Judges a caller whose wchan is unknown. The kernel reports "0" if rlock lacks the permission, but
- * also for some milliseconds after a process has gone to sleep on a busy machine. */
+ * also for a few milliseconds after a process has gone to sleep on a busy machine. */
 static enum shell_job_verdict shell_job_doubt_caller(struct shell_job *job,
                                                      const struct shell_job_process *caller)
 {

@@ -405,6 +405,23 @@ START_TEST(test_a_report_ends_the_wait_for_a_former_window)
 }
 END_TEST
 
+/* The wait for B precedes the waits for A's former windows, so A's report must look past it. */
+START_TEST(test_a_report_ends_the_waits_for_all_former_windows)
+{
+    const char *version = begin_with_both();
+    tell("FLUSHALL");
+    call(B, (struct roll_call){.version = version,
+                               .named = "aaaaaaaa-1111-8111-8111-111111111111 6000\n"
+                                        "aaaaaaaa-1111-8111-8111-111111111111 7000"});
+    call(A, (struct roll_call){.version = version});
+    ck_assert_int_eq(answer.n_awaited, 4);
+    report(A);
+    ck_assert_int_eq(answer.n_awaited, 1);
+    report(B);
+    ck_assert(!answer.is_recovering);
+}
+END_TEST
+
 START_TEST(test_the_reply_names_the_longest_wait)
 {
     const char *version = begin_with_both();
@@ -568,6 +585,7 @@ Suite *test_roll_call_suite(void)
     tcase_add_test(tcase, test_a_report_leaves_one_entry);
     tcase_add_test(tcase, test_an_intact_recovery_ignores_out_of_date_peers);
     tcase_add_test(tcase, test_a_report_ends_the_wait_for_a_former_window);
+    tcase_add_test(tcase, test_a_report_ends_the_waits_for_all_former_windows);
     tcase_add_test(tcase, test_the_reply_names_the_longest_wait);
     tcase_add_test(tcase, test_old_daemons_are_waited_for);
     tcase_add_test(tcase, test_old_daemons_are_waited_for_among_very_many);

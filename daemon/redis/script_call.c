@@ -58,12 +58,16 @@ static void words_add_number(struct words *words, int64_t number)
 
 /* --- the arguments of each script ------------------------------------------------------------- */
 
-static const char *script_call_if_taken(const struct fx_command *command)
+/* The age replaces "queue", so that the usual lock, of a free key, has no further argument. */
+static void script_call_add_if_taken(struct words *words, const struct fx_command *command)
 {
-    if (command->may_queue) {
-        return command->is_at_front ? "front" : "queue";
+    if (!command->may_queue) {
+        words_add_text(words, command->is_quiet ? "quiet" : "notify");
+    } else if (command->age_ms > 0) {
+        words_add_number(words, command->age_ms);
+    } else {
+        words_add_text(words, command->is_at_front ? "front" : "queue");
     }
-    return command->is_quiet ? "quiet" : "notify";
 }
 
 /* While a slot moves, the call cannot name the counter. */
@@ -84,7 +88,7 @@ static void script_call_add_lock(struct words *words, const struct op *op)
     words_add_number(words, op_keep_ms(op));
     words_add_number(words, script_call_n_fences(op));
     words_add_number(words, op->command.offer_ms);
-    words_add_text(words, script_call_if_taken(&op->command));
+    script_call_add_if_taken(words, &op->command);
     words_add_number(words, (int64_t)op->command.inquiry_id);
 }
 

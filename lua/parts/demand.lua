@@ -86,7 +86,7 @@ local function find_own(request, holders)
 end
 
 local function queue_for_permits(request, demand, remaining_ms)
-    local score = demand.has_turn and -demand.at_once or last_place(request)
+    local score = demand.has_turn and -demand.at_once or place_of_arrival(request)
     local is_added = join_queue(request, score, remaining_ms)
     if demand.at_once > 1 or not is_added then
         local first, needed = first_in_queue(request)

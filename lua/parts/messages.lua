@@ -2,7 +2,8 @@
 -- SPDX-FileCopyrightText: The rlockd authors
 --
 -- Messages about a key to other daemons. Each daemon subscribes to a channel that is named after
--- its instance. Messages only save time: if one is lost, the other host finds out later by itself.
+-- its instance. If a message is lost, the other host finds out later by itself. That can change the
+-- order of grants, but never gives a key to two hosts.
 
 local UUID_VERSION_AT = #'xxxxxxxx-xxxx-' + 1
 

@@ -4,17 +4,20 @@
 -- The queue of hosts that wait for a key.
 --
 -- A queue is a sorted set of the values with which the hosts would lock the key. There is one entry
--- for a host, however many of its clients wait. The score is the time at which the host began to
--- wait. If the first host needs several permits at once, its score is their number, negated, so
--- that it stays at the front. A host that needs several permits to finish its turn gets such a
--- score, too, and the larger need comes first. A queue ends with its last entry, or expires if
--- hosts have died.
+-- for a host, however many of its clients wait. The score is the time in microseconds at which its
+-- first request arrived (daemon/core/turns/arrival.h), or else at which it joined the queue. If the
+-- first host needs several permits at once, its score is their number, negated, so that it stays at
+-- the front. A host that needs several permits to finish its turn gets such a score, too, and the
+-- larger need comes first. A queue ends with its last entry, or expires if hosts have died.
+
+-- Hosts that join within one tick of a coarse clock get scores that are slightly ahead of it.
+local CLOCK_TICK_US = 1000
 
 local function queue_length(request)
     return request.is_queue_empty and 0 or count_waiters(request.queue)
 end
 
--- Returns the value that has waited longest, and how many permits it is known to need at once.
+-- Returns the first value, and how many permits it is known to need at once.
 -- Returns nil if no host waits, or if the queue has data of another program.
 local function first_in_queue(request)
     if request.is_queue_empty then
@@ -34,11 +37,17 @@ local function leave_queue(request, value)
     end
 end
 
--- Returns the score for the last place, even if the clock of Redis was set back.
-local function last_place(request)
-    local last_score = redis.call('ZRANGE', request.queue, -1, -1, 'WITHSCORES')[2] or 0
+-- Returns the score for the age in if_taken. Without an age, that is the last place.
+local function place_of_arrival(request)
+    local last_score = tonumber(redis.call('ZRANGE', request.queue, -1, -1, 'WITHSCORES')[2]) or 0
     local seconds, microseconds = read_clock()
-    return math.max(seconds * 1000000 + microseconds, last_score + 1)
+    local now_us, age_ms = seconds * 1000000 + microseconds, tonumber(request.if_taken)
+    -- After a step back, ages would let new requests overtake until the clock has caught up.
+    local was_set_back = last_score - now_us >= CLOCK_TICK_US
+    if age_ms and not was_set_back then
+        return now_us - age_ms * 1000
+    end
+    return math.max(now_us, last_score + 1)
 end
 
 -- Adds the caller to the queue, and returns false if it already had a place. The queue lasts until
@@ -54,12 +63,12 @@ local function join_queue(request, score, remaining_ms)
     return n_added == 1
 end
 
--- Offers a free key to the host that has waited longest: the key gets that host's value for
+-- Offers a free key to the first host in the queue: the key gets that host's value for
 -- offer_ms, during which the host can take it. A host whose daemon does not listen loses its place.
--- Returns the value of the first host, or nil. If that value is `own`, nothing was offered.
-local function offer_key(request, own)
+-- Returns the value of the first host, or nil. If is_own(value) is true, nothing was offered.
+local function offer_key(request, is_own)
     local first = first_in_queue(request)
-    while first and first ~= own do
+    while first and not is_own(first) do
         leave_queue(request, first)
         if notify(first, 'offer', request.key) then
             redis.call('SET', request.key, first, 'PX', request.offer_ms)

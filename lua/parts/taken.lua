@@ -4,6 +4,7 @@
 -- Notifies the holders of a key that a request has found it taken. The argument if_taken is:
 --
 --     queue   the caller waits in the queue, and the holders are recalled
+--     NUMBER  like queue, for a request that arrived so many milliseconds ago
 --     front   like queue, but at the front: the caller needs several permits to finish its turn
 --     notify  the caller only tries, and a holder should release a lease that lingers
 --     quiet   the caller only tries, and has notified the holders before
@@ -12,7 +13,7 @@
 -- they have released what no client uses (daemon/core/turns/tries.h).
 
 local function may_queue(request)
-    return request.if_taken == 'queue' or request.if_taken == 'front'
+    return request.if_taken ~= 'notify' and request.if_taken ~= 'quiet'
 end
 
 -- Returns the fields `notified` and `inquired`.

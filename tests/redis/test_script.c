@@ -565,6 +565,80 @@ START_TEST(test_clock_was_set_back)
 }
 END_TEST
 
+static void expect_first(const char *value)
+{
+    redisReply *reply = run("ZRANGE %s 0 0", QUEUE);
+    ck_assert_str_eq(reply->element[0]->str, value);
+    freeReplyObject(reply);
+}
+
+static const char *lock_with_age(const char *value, int age_ms)
+{
+    return CALL(SCRIPT_LOCK, "%s 30000 1 2000 %d 0", value, age_ms);
+}
+
+START_TEST(test_the_age_sets_the_place)
+{
+    call(LOCK, C, 30000, 1);
+    call(LOCK, X, 30000, 1);
+    script_stage_pass_ms(500);
+    ck_assert_str_eq(lock_with_age(B, _i == 0 ? 498 : 504), "taken remaining_ms=N queued=2");
+    expect_first(_i == 0 ? X : B);
+}
+END_TEST
+
+START_TEST(test_the_age_decides_who_gets_a_free_key)
+{
+    call(LOCK, X, 30000, 1);
+    call(LOCK, B, 30000, 1);
+    DO("DEL %s", KEY);
+    script_stage_pass_ms(500);
+    lock_with_age(C, _i == 0 ? 498 : 504);
+    expect_holder(_i == 0 ? B : C);
+    ck_assert_int_eq(queue_len(), 1);
+}
+END_TEST
+
+/* A coarse clock has not moved since the last host joined the queue. */
+START_TEST(test_the_age_counts_within_one_tick_of_the_clock)
+{
+    call(LOCK, C, 30000, 1);
+    call(LOCK, X, 30000, 1);
+    script_stage_pass_ms(-1);
+    lock_with_age(B, 500);
+    expect_first(B);
+}
+END_TEST
+
+/* A busy host would otherwise overtake the waiting hosts until the clock has caught up. */
+START_TEST(test_no_age_counts_after_the_clock_was_set_back)
+{
+    call(LOCK, C, 30000, 1);
+    DO("ZADD %s 9000000000000000 %s", QUEUE, X);
+    lock_with_age(B, 5000);
+    expect_first(X);
+}
+END_TEST
+
+/* The host has queued ahead of its release. It needs no offer, and no other host overtakes it. */
+START_TEST(test_the_releasing_host_is_first)
+{
+    const char *next = "99999999-9999-4999-8999-999999999999/" C_INSTANCE;
+    call(LOCK, C, 30000, 1);
+    call(LOCK, B, 30000, 1);
+    expect_heard(C_INSTANCE, "recall " KEY);
+    ck_assert_str_eq(lock_with_age(next, 5000), "taken remaining_ms=N queued=2");
+    ck_assert_str_eq(call(UNLOCK, C, 0, 0), "ours");
+    expect_silence();
+    if (_i == 0) {
+        ck_assert_str_eq(call(LOCK, next, 30000, 1), "ours fence=N waiting=1");
+    } else {
+        ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=1");
+    }
+    expect_holder(next);
+}
+END_TEST
+
 /* The queue lives as long as the holder's lease and one of those who wait, and no longer. */
 START_TEST(test_queue_expires)
 {
@@ -883,6 +957,11 @@ Suite *test_script_suite(void)
     tcase_add_test(tcase, test_try);
     tcase_add_loop_test(tcase, test_inquiry, 0, sizeof(inquiry_rows) / sizeof(inquiry_rows[0]));
     tcase_add_test(tcase, test_clock_was_set_back);
+    tcase_add_loop_test(tcase, test_the_age_sets_the_place, 0, 2);
+    tcase_add_loop_test(tcase, test_the_age_decides_who_gets_a_free_key, 0, 2);
+    tcase_add_test(tcase, test_the_age_counts_within_one_tick_of_the_clock);
+    tcase_add_test(tcase, test_no_age_counts_after_the_clock_was_set_back);
+    tcase_add_loop_test(tcase, test_the_releasing_host_is_first, 0, 2);
     tcase_add_test(tcase, test_queue_expires);
     tcase_add_test(tcase, test_no_queue_of_ours);
     tcase_add_test(tcase, test_no_right_to_publish);

@@ -17,7 +17,8 @@
  * Each claim has its own retry interval, and one attempt counts for all claims that wait for the
  * key. An attempt is also made at once when Redis says that the key is free, or when a lease of
  * this host has just ended and its waiting claims have to queue in Redis. If Redis cannot answer
- * such an extra attempt, it is repeated soon, and no claim's count of attempts goes up.
+ * such an extra attempt, it is repeated soon, and no claim's count of attempts goes up. The attempt
+ * after a lease can also precede its release, to keep the order among hosts (arrival.h).
  */
 
 #include "daemon/core/leases/acquire.h"
@@ -31,6 +32,7 @@
 #include "daemon/core/state/key.h"
 #include "daemon/core/state/key_usage.h"
 #include "daemon/core/state/route.h"
+#include "daemon/core/turns/arrival.h"
 #include "daemon/core/turns/handoff.h"
 #include "daemon/core/turns/linger.h"
 #include "daemon/core/turns/permits.h"
@@ -175,12 +177,11 @@ void acquire_remember_failed(struct broker *broker, struct key *key,
     if (was_held) {
         acquire_remember_other(broker, key, outcome);
         attempts->prompt_pause_ms = 0;
-        broker->stats->attempts_held++;
+        broker->stats->attempts_held += !attempt->ask.is_ahead;
     }
     /* While Redis still has an old lease of ours, an attempt only queues and cannot succeed. */
-    acquire_count(broker, key, outcome,
-                  (was_held || !attempt->ask.is_prompted) &&
-                      broker->now_ms >= attempts->own_gone_at_ms);
+    bool only_queues = attempt->ask.is_ahead || broker->now_ms < attempts->own_gone_at_ms;
+    acquire_count(broker, key, outcome, (was_held || !attempt->ask.is_prompted) && !only_queues);
     if (lease_command_is_sent(attempt) && !attempt->ask.may_queue &&
         key->n_waiting > key->n_tries) {
         key_prompt(broker, key); /* it did not queue, and a claim that waits has come since */
@@ -212,11 +213,8 @@ static int64_t acquire_due_at(const struct key *key)
 }
 
 /* The claim for which at_ms was set may have gone. Then the next claim that is due counts. */
-bool acquire_is_due(struct broker *broker, struct key *key)
+static bool acquire_is_wanted(struct broker *broker, struct key *key)
 {
-    if (handoff_is_in_gap(key)) {
-        return false;
-    }
     if (broker_is_due(broker, key->attempts->prompt_at_ms)) {
         return true;
     }
@@ -224,6 +222,11 @@ bool acquire_is_due(struct broker *broker, struct key *key)
         key_attempts(key)->at_ms = acquire_due_at(key);
     }
     return broker_is_due(broker, key->attempts->at_ms);
+}
+
+bool acquire_is_due(struct broker *broker, struct key *key)
+{
+    return !handoff_is_in_gap(key) && acquire_is_wanted(broker, key);
 }
 
 /* Whether there was a reason for an extra attempt. The attempt that is made now settles it. */
@@ -240,6 +243,7 @@ static struct lease *acquire_new_lease(const struct broker *broker, struct key *
     lease->limit = (int32_t)key->waiting->terms.limit;
     lease->at_least_ms = (int32_t)key->waiting->terms.at_least_ms;
     lease->handoff.may_linger = linger_is_possible(broker, lease);
+    arrival_on_new_lease(lease);
     key->acquiring = lease;
     key_charge(key, charge_for_lease(key));
     return lease;
@@ -278,6 +282,7 @@ static void acquire_send(struct broker *broker, struct key *key)
     attempt->id = ++broker->last_command_id;
     attempt->fence_count = LEASE_FENCES_MIN;
     acquire_remember_sent(broker, key, attempt);
+    attempt->ask.age_ms = attempt->ask.may_queue ? arrival_age_ms(broker, lease) : 0;
     lease_mark_sent(lease, &broker->settings, broker->now_ms);
     emit_command(broker, lease);
     key_touch(broker, key);
@@ -372,6 +377,7 @@ void acquire_give_up(struct broker *broker, struct key *key)
     }
     broker->stats->attempts_timed_out += is_sent;
     lease_end_command(lease);
+    arrival_on_give_up(key);
     release_leftover(broker, lease, RELEASE_AT_ONCE);
     if (key->waiting != NULL && !key_has_lease(key)) {
         key_prompt(broker, key); /* claims of another kind are not in Redis's queue yet */
@@ -408,6 +414,74 @@ void acquire_resume(struct broker *broker, struct lease *lease, const struct lea
         acquire_remember_failed(broker, key, &request, outcome);
     }
     key_touch(broker, key);
+}
+
+/* --- around a release ------------------------------------------------------------------------- */
+
+static bool acquire_may_queue_ahead(struct broker *broker, struct key *key)
+{
+    const struct lease *lease = key->acquiring;
+    /* An attempt in flight precedes the release anyway. */
+    if (key_has_attempt(key) && lease_command_is_sent(lease->command)) {
+        return false;
+    }
+    /* The claims pause after a failed attempt. */
+    if (!key_has_attempt(key) && !acquire_is_wanted(broker, key)) {
+        return false;
+    }
+    /* The claim for which the lease was opened has left, or Redis does not answer. */
+    if (lease != NULL && (!permits_fit(lease, key->waiting) || lease->leftover.n_unanswered > 0)) {
+        return false;
+    }
+    if (route_is_open(key->route) &&
+        recovery_covers(broker, key->route, key->waiting->terms.ttl_ms)) {
+        return true;
+    }
+    /* An attempt that only queues need not wait for a wider window. If it succeeds nevertheless,
+     * acquire_take_success() repeats it when the daemon has joined. */
+    return acquire_is_joining(key);
+}
+
+void acquire_queue_ahead(struct broker *broker, struct key *key)
+{
+    if (!acquire_may_queue_ahead(broker, key)) {
+        return;
+    }
+    if (!key_has_attempt(key)) {
+        acquire_open(broker, key);
+    }
+    struct lease_command *attempt = key->acquiring->command;
+    attempt->ask.is_ahead = true;
+    attempt->due_ms = broker->now_ms + key->waiting->terms.attempt_timeout_ms;
+    acquire_send(broker, key);
+}
+
+void acquire_on_release_answered(struct broker *broker, const struct lease *released,
+                                 const struct ev_outcome *outcome)
+{
+    struct key *key = released->key;
+    const struct lease *lease = key->acquiring;
+    /* The release has not changed the key. */
+    if (outcome->answer != ANSWER_OURS && outcome->answer != ANSWER_GONE) {
+        return;
+    }
+    /* No claim is in the queue. */
+    if (key->waiting == NULL || lease == NULL || !lease_may_be_known(lease)) {
+        return;
+    }
+    /* The attempt in flight follows the release. */
+    if (key_has_attempt(key) && lease->command->id > outcome->op_id) {
+        return;
+    }
+    /* No other host is first, so the key is free or rests. */
+    if (!outcome->others_wait) {
+        key_prompt(broker, key);
+        return;
+    }
+    /* The key is free again if the other host misses its offer. */
+    struct key_attempts *attempts = key_attempts(key);
+    attempts->other_until_ms = broker->now_ms + lease_offer_ms(released);
+    attempts->at_ms = acquire_by(key, attempts->at_ms);
 }
 
 /* --- answers ---------------------------------------------------------------------------------- */
@@ -474,6 +548,7 @@ static void acquire_give_back(struct broker *broker, struct lease *lease, bool i
 static void acquire_unsend(struct lease *lease)
 {
     lease->command->id = 0;
+    lease->command->ask.is_ahead = false;
 }
 
 /* Redis has set the key to the lease's value. */
@@ -507,6 +582,7 @@ void acquire_answered(struct broker *broker, struct lease *lease, const struct e
 {
     struct key *key = lease->key;
     assert(lease->state == LEASE_ACQUIRING && outcome->command == COMMAND_ACQUIRE);
+    arrival_on_answer(lease, outcome);
     if (outcome->answer == ANSWER_OURS) {
         acquire_take_success(broker, lease, outcome);
         return;

@@ -23,6 +23,13 @@ void acquire_remember_failed(struct broker *broker, struct key *key,
 /* A claim waits, and there is no lease for it. Makes the next attempt when it is due, and ends one
  * that has taken too long. Whether Redis has executed that one is not known. */
 void acquire_pursue(struct broker *broker, struct key *key);
+/* A release of the key is about to be sent. Sends an attempt first, which finds this host's own
+ * lease and so only joins the queue (arrival.h). The attempt shares the release's turn in the
+ * throttle, and counts for no claim. Does nothing if no attempt can be sent now. */
+void acquire_queue_ahead(struct broker *broker, struct key *key);
+/* Schedules the next attempt if the last one preceded this release, and did not see its effect. */
+void acquire_on_release_answered(struct broker *broker, const struct lease *released,
+                                 const struct ev_outcome *outcome);
 /* There is a lease, but no permit for the waiting claims. If Redis must not be asked for more,
  * since it may have forgotten locks, refuses the claims that do not want to wait. */
 void acquire_refuse_closed(struct broker *broker, struct key *key);

@@ -18,6 +18,7 @@
 
 #include "daemon/core/leases/release.h"
 
+#include "daemon/core/leases/acquire.h"
 #include "daemon/core/leases/pending_reply.h"
 #include "daemon/core/leases/throttle.h"
 #include "daemon/core/recovery/recovery.h"
@@ -26,6 +27,7 @@
 #include "daemon/core/state/emit.h"
 #include "daemon/core/state/key.h"
 #include "daemon/core/state/route.h"
+#include "daemon/core/turns/arrival.h"
 #include "daemon/core/turns/linger.h"
 #include "daemon/core/turns/tries.h"
 
@@ -177,7 +179,8 @@ static bool release_is_due(struct broker *broker, const struct lease *lease)
     if (lease->must_restore) {
         return true;
     }
-    return broker_is_due(broker, lease->release->believed_until_ms);
+    return broker_is_due(broker, lease->release->believed_until_ms) &&
+           !arrival_delays_release(broker, lease);
 }
 
 void release_settle(struct broker *broker, struct lease *lease)
@@ -215,6 +218,9 @@ void release_settle(struct broker *broker, struct lease *lease)
         }
     } else if (release_is_due(broker, lease) &&
                throttle_may_send(broker, lease->key, THROTTLE_URGENT)) {
+        if (arrival_must_queue_ahead(broker, lease)) {
+            acquire_queue_ahead(broker, lease->key);
+        }
         release_send(broker, lease);
     }
 }
@@ -222,7 +228,7 @@ void release_settle(struct broker *broker, struct lease *lease)
 /* --- answers ---------------------------------------------------------------------------------- */
 
 /* The key is free now. If nobody has taken it after a moment, the next release offers it to the
- * host that has waited longest. */
+ * first host in the queue. */
 static void release_open_gap(struct broker *broker, struct lease *lease)
 {
     lease_end_command(lease);
@@ -258,6 +264,7 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
         key_touch(broker, lease->key);
         return;
     }
+    acquire_on_release_answered(broker, lease, outcome);
     switch (outcome->answer) {
     case ANSWER_OURS:
         broker->stats->handoffs += outcome->others_wait;

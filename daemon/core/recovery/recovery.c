@@ -170,6 +170,7 @@ void recovery_on_link(struct broker *broker, struct route *route)
         restore_mark_leases(broker, route, /* must_restore= */ false);
     }
     recovery->state = RECOVERY_UNSURE;
+    recovery->entered_at_ms = broker->now_ms;
     recovery->has_called = false;
     recovery->wait = (struct recovery_wait){0};
     recovery->call_at_ms = broker->now_ms;

@@ -136,6 +136,7 @@ static const struct record_field lease_fields[] = {
     SAVED(has_outdated_fences),
     LEASE(handoff.may_linger),
     LEASE(handoff.is_collecting),
+    LEASE(serves_until_ms),
 };
 
 static const struct record_field pending_reply_fields[] = {

@@ -84,6 +84,7 @@ void emit_command(struct broker *broker, const struct lease *lease)
         .n_more = emit_n_more(lease),
         .at_once = command->ask.at_once,
         .fence_count = command->fence_count,
+        .age_ms = command->ask.age_ms,
         .may_queue = command->ask.may_queue,
         .is_at_front = command->ask.is_at_front,
         .may_shorten = command->expiry == EXPIRY_SHORTEN,

@@ -133,10 +133,12 @@ struct lease_command {
         int64_t limit;       /* renewals: the limit of the first claim; 0: nothing is requested */
         int64_t at_once;     /* permits that one claim needs together; 0: each claim needs one */
         uint64_t inquiry_id; /* the inquiry for the key's holders, see tries.h; 0: none */
+        int64_t age_ms;      /* acquires: sets the place in the queue of hosts, see arrival.h */
         bool is_quiet;       /* the key's holders have had an inquiry, and get no other message */
         bool may_queue;      /* if the request fails, the lease joins the queue of hosts in Redis */
         bool is_prompted;    /* the request is made before the claims' retry intervals are over */
         bool is_offered;     /* another host has passed the key on to this host */
+        bool is_ahead;       /* acquires: the request only queues, ahead of this host's release */
         bool is_at_front;    /* renewals: the request comes before the hosts that wait in Redis */
     } ask;
 };
@@ -222,6 +224,10 @@ struct lease {
         bool may_linger;        /* the lease's value tells other hosts that it can linger */
         bool is_collecting;     /* the next permits continue this host's turn, and begin no other */
     } handoff;
+
+    /* The latest arrival that the lease serves if it is recalled (arrival.h). It is 0 in the state
+     * of versions before 0.5.0, so the claims of such a lease queue again, by their age. */
+    int64_t serves_until_ms;
 
     /* Before this time, an unlock need not wait for the release (linger.h). It is not saved,
      * because the next run of the daemon has no subscription at first. */

@@ -28,6 +28,7 @@
 #include "daemon/core/state/key.h"
 #include "daemon/core/state/key_usage.h"
 #include "daemon/core/state/route.h"
+#include "daemon/core/turns/arrival.h"
 #include "daemon/core/turns/tries.h"
 
 enum {
@@ -124,9 +125,15 @@ void handoff_hearing(struct broker *broker, uint32_t route_id)
 bool handoff_is_due(const struct key *key)
 {
     const struct lease *lease = key->lease;
-    return lease->use == USE_REVOKED ||
-           (lease->handoff.is_recalled &&
-            (key->waiting == NULL || key->waiting->id > lease->handoff.last_claim_id));
+    const struct claim *head = key->waiting;
+    if (lease->use == USE_REVOKED) {
+        return true;
+    }
+    if (!lease->handoff.is_recalled) {
+        return false;
+    }
+    return head == NULL || head->id > lease->handoff.last_claim_id ||
+           arrival_might_overtake(lease, head);
 }
 
 void handoff_take_turn(const struct broker *broker, struct lease *lease, bool others_wait)

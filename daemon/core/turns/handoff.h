@@ -13,18 +13,19 @@
  *         v
  *      A1 A2 A3 | A4 A5        here: A1 to A3 are served, A4 and A5 were asked for later
  *               |
- *               +--> the host that has waited longest: its claims of that moment --> the next host
+ *               +--> the first host in the queue: its claims of that moment --> the next host
  *
- * So a claim waits for the claims that were made before it, give or take the batch of one host. The
- * claims that are left here queue in Redis again, with a fresh value, behind the other hosts.
+ * The claims that are left here queue in Redis again, with a fresh value. For readers and
+ * semaphores, a claim therefore waits for the claims that were made before it, give or take one
+ * host's turn. For exclusive claims, arrival.h ends a turn earlier where the order requires that.
  *
  * A key that goes from host to host is never free, and programs that cannot queue would never get
  * it. So the key is sometimes left free for a moment, a gap, before it is offered to the next host.
  *
  * Messages from other hosts come through Redis and are hints: they only make a host ask Redis. If
- * one is lost, the hand-over takes longer, and nothing else goes wrong. A hand-over therefore takes
- * two round trips, a release and an acquire. One would suffice only if a host trusted the message
- * of another host, or kept another connection blocked in Redis.
+ * one is lost, the hand-over takes longer, and later claims can be served first. A hand-over
+ * therefore takes two round trips, a release and an acquire. One would suffice only if a host
+ * trusted the message of another host, or kept another connection blocked in Redis.
  */
 
 #include "daemon/core/state/state.h"
@@ -43,7 +44,7 @@ void handoff_recall(struct broker *broker, struct key *key);
 void handoff_set_waiting(struct broker *broker, struct lease *lease, bool others_wait);
 
 /* Whether the held lease is closed to the waiting claims: it is revoked, or it is recalled and has
- * served all claims that were made before the recall. */
+ * served all claims of its turn. */
 bool handoff_is_due(const struct key *key);
 
 /* Begins a turn for the claims that were made until now, or ends the recall if no other host waits.

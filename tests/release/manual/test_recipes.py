@@ -93,6 +93,25 @@ class TestCommands(Stage):
         self.finish(deploys[2])
         self.assertIn("exit=0", self.one.run(example("deploy-show")))
 
+    def test_the_last_release_stays_live(self):
+        """The second deploy waits on the first one's host, and the third arrives elsewhere."""
+        self.provide("deploy", 'echo "deploy $1"; read -r _; echo "$1" >live')
+        first = self.one.start("VERSION=1\n" + example("deploy"))
+        self.expect_line(first, "deploy 1")
+        second = self.one.start("VERSION=2\n" + example("deploy"))
+        self.one.await_waiters("deploy/web", 1)
+        # After a second, the holder's host releases the lease even if a request waits there.
+        wait_until(lambda: self.one.inspect("deploy/web")["waiting"][0]["waited_ms"] > 1000)
+        third = self.two.start("VERSION=3\n" + example("deploy"))
+        self.two.await_waiters("deploy/web", 1)
+        self.assertRegex(self.two.run(example("deploy-show")), r"(?s)1\. for .*2\. for .*release 3")
+        for deploy in [third, second, first]:
+            deploy.stdin.write("finish\n")
+            deploy.stdin.flush()
+        for deploy in [first, second, third]:
+            self.finish(deploy)
+        self.assertEqual((self.directory / "live").read_text(), "3\n")
+
     def test_a_server_of_a_deploy_does_not_keep_the_lock(self):
         self.provide("deploy", "exec 3<&0; cat <&3 &")
         for name in ["deploy", "first-run"]:

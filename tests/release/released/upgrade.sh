@@ -220,6 +220,36 @@ exclude_each_other() {
     sort -n -c fences
 }
 
+# keep_busy HOST: one of several clients, so that a request always waits on that host.
+keep_busy() {
+    until [ -e served ]; do
+        at "$1" "${!1}/rlock" run -w 1m busy -- sh -c 'touch began && sleep 0.2'
+    done
+}
+
+# A host whose requests never end lets the other host have the key, again and again.
+starve_neither() {
+    local busy other pid pids
+    start_both
+    for busy in old new; do
+        [ "$busy" = old ] && other=new || other=old
+        rm -f began served
+        pids=()
+        for _ in 1 2 3; do
+            keep_busy "$busy" &
+            pids+=($!)
+        done
+        until_true test -e began
+        for _ in 1 2 3; do
+            at "$other" "${!other}/rlock" run -w 1m busy -- true
+        done
+        touch served
+        for pid in "${pids[@]}"; do
+            wait "$pid"
+        done
+    done
+}
+
 # One holder on each host, and then no more are allowed on either.
 share_with_each_other() {
     local host pids=()
@@ -440,6 +470,7 @@ if is_release 0.1.0; then
     check keeps_its_prefix "it is not replaced by a daemon that reads its prefix differently"
 fi
 check exclude_each_other "an old and a new host exclude each other, with ascending fences"
+check starve_neither "a busy host does not keep the other one from a key"
 check share_with_each_other "they count alike how many may hold a key"
 check understand_each_other "they answer each other's questions, and give back each other's locks"
 if is_release 0.2.0; then

@@ -247,7 +247,6 @@ void client_named_on_cut(void *ctx)
     if (dice_chance(&world->dice, 100)) { /* long enough to miss a warning or a loss */
         int64_t for_us = dice_small(&world->dice, 0, world->plan.usual_ttl_ms_max * 1000);
         world_at(world, &client->back, world->now_us + for_us);
-        oracle_absent(world->oracle, client->host, world->now_us + for_us);
     }
 }
 

@@ -16,7 +16,9 @@
  *     expiry       none does when the key expires in Redis; no valid_until_ms is beyond that
  *     fences       each grant's is larger than all before, of its key, and not ahead of the clock
  *     order        on one host, earlier requests are granted earlier
- *     turns        no client is overtaken by more claims of other hosts than two turns of each
+ *     arrival      on all hosts, exclusive claims are granted in their order, within 0.1 s
+ *     turns        no client is overtaken by more claims of other hosts than two turns of each, or
+ *                  one more for each earlier grant of a semaphore on its own host
  *     tries        a lingering lease refuses no try before its bound; a held key does so at once
  *     answers      each request gets one, of its kind, and within its own timeout
  *     notices      at_risk and safe in turn, lost once, each when it is true
@@ -86,8 +88,6 @@ void oracle_connected(struct oracle *oracle, struct host *host, uint64_t session
                       struct client *client);
 bool oracle_knows_peer(const struct oracle *oracle,
                        uint64_t session_id); /* its daemon runs, and has not seen it go */
-/* A client of the host stays away until then, and keeps its locks. */
-void oracle_absent(struct oracle *oracle, const struct host *host, int64_t until_us);
 void oracle_peer_left(struct oracle *oracle, uint64_t session_id);
 void oracle_believes(struct oracle *oracle, uint64_t session_id, int key, int64_t fence,
                      int64_t until_ms);

@@ -45,11 +45,24 @@ static struct standing *oracle_find_standing(struct oracle *oracle, const struct
     return is_it ? standing : NULL;
 }
 
+static void oracle_note_release(struct oracle *oracle, const struct host *host,
+                                const struct lease_call *release)
+{
+    const struct model_entry *entry = oracle_has_in_redis(oracle, host, release->key);
+    if (entry != NULL && entry->value_len == release->value_len &&
+        memcmp(entry->value, release->value, release->value_len) == 0) {
+        oracle->released_at_ms[host->idx][release->key] = host_now_ms(host);
+    }
+}
+
 void oracle_sent(struct oracle *oracle, const struct host *host, const struct sim_call *sent)
 {
     struct lease_call call;
     oracle_judge_own(oracle, host, sent);
     for (int i = 0; lease_call_read(oracle->world, sent, i, &call); i++) {
+        if (call.kind == CALL_UNLOCK && !call.is_probe) {
+            oracle_note_release(oracle, host, &call);
+        }
         if (call.is_probe || !call.may_shorten) {
             continue;
         }
@@ -257,12 +270,18 @@ static void oracle_note_restored_rest(struct oracle *oracle, int key)
     }
 }
 
-/* A daemon releases a lease that it has given up before it asks for the key anew. It finds its own
- * former lease only where a client may still believe in that. If Redis has lost a script, the
- * release is sent again, perhaps after the new request. */
-static void oracle_judge_kept_out(struct oracle *oracle, int host, const struct lease_call *call)
+/* A daemon releases a lease that it has given up before it asks for the key anew, unless the
+ * request queues and is sent together with the release. Otherwise it finds its own former lease
+ * only where a client may still believe in that. If Redis has lost a script, the release is sent
+ * again, perhaps after the new request. */
+static void oracle_judge_kept_out(struct oracle *oracle, const struct sim_call *executed,
+                                  const struct lease_call *call)
 {
     const struct world *world = oracle->world;
+    int host = executed->conn->host;
+    if (call->may_queue && oracle->released_at_ms[host][call->key] == executed->sent_at_ms) {
+        return;
+    }
     if (!world->plan.may_kill || plan_has_fault(&world->plan, FAULT_SCRIPTS_FLUSHED) ||
         !oracle_is_well_since(oracle, world->now_us) ||
         oracle->kept_until_us[host][call->key] > world->now_us + ORPHAN_US ||
@@ -302,7 +321,7 @@ void oracle_judge_executed(struct oracle *oracle, const struct sim_call *execute
         oracle_judge_end(oracle, &call, executed->is_orphan);
         if (call.kind == CALL_LOCK &&
             lease_call_verdict(&call, &executed->reply) == VERDICT_TAKEN) {
-            oracle_judge_kept_out(oracle, executed->conn->host, &call);
+            oracle_judge_kept_out(oracle, executed, &call);
         }
     }
 }

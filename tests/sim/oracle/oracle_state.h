@@ -85,7 +85,7 @@ struct ask {
     bool accepts_early_reply;
     /* a claim: how many that were made later, on other hosts, were granted before it */
     uint64_t n_overtakers;
-    uint64_t n_short_turns; /* a claim: turns of its host that ended early while it waited */
+    uint64_t n_extra_turns; /* a claim for permits: grants on its host while it waited */
     /* a try: a lease of its key that lingered on another host when the try was made */
     struct {
         const struct host *host; /* NULL: there was none */
@@ -267,13 +267,9 @@ struct oracle {
     int64_t fences[CLIENT_KEYS_MAX][FENCES_KEPT];
     size_t n_fences[CLIENT_KEYS_MAX];
     int64_t paused_until_us[HOSTS_MAX]; /* the end of the last pause */
-    int64_t absent_until_us[HOSTS_MAX]; /* the end of the last long absence of a named client */
-    /* the host that has granted each key last, and the time of its first grant in that turn */
-    struct {
-        const struct host *host;
-        int64_t began_at_us;
-    } turns[CLIENT_KEYS_MAX];
     uint64_t claimed_seq[HOSTS_MAX][CLIENT_KEYS_MAX];
+    /* when the host last sent a release of the lease that Redis had, by the host's clock */
+    int64_t released_at_ms[HOSTS_MAX][CLIENT_KEYS_MAX];
     /* a lease that nobody wants may be there so long */
     int64_t kept_until_us[HOSTS_MAX][CLIENT_KEYS_MAX];
     int64_t wanted_at_us[HOSTS_MAX]
@@ -422,6 +418,8 @@ void oracle_recalled(struct oracle *oracle, const struct host *host, int key);
 void oracle_recall_answered(struct oracle *oracle, const struct host *host, int key,
                             int64_t sent_at_ms);
 void oracle_judge_recall(struct oracle *oracle, const struct ask *granted);
+/* No exclusive lock is granted while a clearly older exclusive claim waits on another host. */
+void oracle_judge_arrival(struct oracle *oracle, const struct ask *granted);
 void oracle_judge_turns(struct oracle *oracle, const struct ask *granted);
 /* A try was told that somebody has the key. */
 void oracle_judge_try(struct oracle *oracle, const struct ask *refused);

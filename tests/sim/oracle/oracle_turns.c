@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Checks that hosts take turns, and that none waits for a free key. This holds in a world in which
- * their messages arrive and nothing else is wrong.
+ * Checks the order of grants among hosts, and that no host waits for a free key. This holds in a
+ * world in which their messages arrive and nothing else is wrong.
  */
 
 #include "tests/sim/oracle/oracle_state.h"
@@ -19,6 +19,10 @@
  */
 enum { IDLE_GRACE_MS = 150, DEAD_MS = 100, GAP_US = 20000 };
 
+/* Guarantee 5: requests on different hosts can be swapped if they arrive within 0.1 s, plus a few
+ * trips to Redis, plus the error of the clocks, which is 1% of the wait. */
+enum { SWAP_US = 100000, SWAP_TRIPS_US = 10000, SWAP_DRIFT_PART = 100 };
+
 /* Since when there are no faults; INT64_MAX: there is always one. */
 static int64_t oracle_fair_since_us(const struct oracle *oracle)
 {
@@ -29,37 +33,51 @@ static int64_t oracle_fair_since_us(const struct oracle *oracle)
     return oracle_later(world->disturbed_until_us + REPEAT_MS * 1000, oracle->unheard_until_us);
 }
 
-void oracle_absent(struct oracle *oracle, const struct host *host, int64_t until_us)
+/* Whether the claim waits for the granted key on another host, and nothing has disturbed it. */
+static bool oracle_is_rival(const struct oracle *oracle, const struct ask *ask,
+                            const struct ask *granted)
 {
-    oracle->absent_until_us[host->idx] = oracle_later(oracle->absent_until_us[host->idx], until_us);
+    return ask->kind == EV_CLAIM && ask->key == granted->key && ask->host != granted->host &&
+           ask->terms.wait_ms != 0 && !ask->is_one_of_two &&
+           ask->asked_at_us > oracle_fair_since_us(oracle) &&
+           !oracle_has_paused(oracle, ask->host, ask->asked_at_ms);
 }
 
-/* A host that has kept a key for long must leave it free, which ends its turn early. An absent
- * holder can cause that in one turn after another. */
-static bool oracle_has_short_turns(const struct oracle *oracle, const struct ask *ask)
+void oracle_judge_arrival(struct oracle *oracle, const struct ask *granted)
 {
-    return oracle->world->plan.free_every_ms != 0 &&
-           ask->asked_at_us < oracle->absent_until_us[ask->host->idx];
-}
-
-/* Notes that the key has passed to another host. If the former host has kept it for long, that
- * turn has ended early for the claims that still wait there. */
-static void oracle_follow_turns(struct oracle *oracle, const struct ask *granted)
-{
-    const struct world *world = oracle->world;
-    const struct host *former = oracle->turns[granted->key].host;
-    if (granted->host == former) {
+    struct world *world = oracle->world;
+    if (world->plan.limit != 0 || lock_kind_of(granted->terms.limit) != LOCK_EXCLUSIVE) {
         return;
     }
-    int64_t kept_us = world->now_us - oracle->turns[granted->key].began_at_us;
-    bool was_long = world->plan.free_every_ms != 0 && kept_us >= world->plan.free_every_ms * 1000;
-    for (size_t i = 0; was_long && i < oracle->n_asks; i++) {
-        struct ask *ask = &oracle->asks[i];
-        ask->n_short_turns += ask->key == granted->key && ask->host == former &&
-                              ask->asked_at_us <= oracle->turns[granted->key].began_at_us;
+    /* The guarantee needs clocks that run at the same rate. */
+    if (world->plan.trouble == TROUBLE_FAST_CLOCK) {
+        return;
     }
-    oracle->turns[granted->key].host = granted->host;
-    oracle->turns[granted->key].began_at_us = world->now_us;
+    for (size_t i = 0; i < oracle->n_asks; i++) {
+        const struct ask *ask = &oracle->asks[i];
+        if (!oracle_is_rival(oracle, ask, granted) ||
+            lock_kind_of(ask->terms.limit) != LOCK_EXCLUSIVE) {
+            continue;
+        }
+        int64_t older_us = granted->asked_at_us - ask->asked_at_us;
+        int64_t drift_us = (world->now_us - ask->asked_at_us) / SWAP_DRIFT_PART;
+        if (older_us > SWAP_US + SWAP_TRIPS_US + drift_us) {
+            world_judge(world,
+                        "arrival: #%" PRIu64 " is granted %s before #%" PRIu64 ", which is %" PRId64
+                        " ms older",
+                        granted->request_id, client_key_name(ask->key), ask->request_id,
+                        older_us / 1000);
+        }
+    }
+}
+
+/* The turns of a semaphore overlap, so each grant can cost the later claims of its host a turn. */
+static void oracle_count_overlap(struct oracle *oracle, const struct ask *granted)
+{
+    for (size_t i = 0; i < oracle->n_asks; i++) {
+        struct ask *ask = &oracle->asks[i];
+        ask->n_extra_turns += ask->key == granted->key && ask->host == granted->host;
+    }
 }
 
 /*
@@ -67,8 +85,7 @@ static void oracle_follow_turns(struct oracle *oracle, const struct ask *granted
  * asking and its being granted, each other host has two turns at the most: one that was under way
  * or next when it was made, and one more if its own host's turn was under way and not for it. In a
  * turn, as many claims are served as the host has slots. Not counted is what is served while the
- * host may be leaving the key free for others: that is for a moment only. Each turn of its own host
- * that ends early gives the other hosts one more turn.
+ * host may be leaving the key free for others: that is for a moment only.
  */
 void oracle_judge_turns(struct oracle *oracle, const struct ask *granted)
 {
@@ -76,19 +93,17 @@ void oracle_judge_turns(struct oracle *oracle, const struct ask *granted)
     if (plan->has_readers || (plan->limit != 0 && plan->has_writers)) {
         return; /* later ones are granted beside earlier ones */
     }
-    oracle_follow_turns(oracle, granted);
+    if (plan->limit != 0) {
+        oracle_count_overlap(oracle, granted);
+    }
     uint64_t n_per_round = (uint64_t)((plan->n_hosts - 1) * plan->n_clients * CLIENT_SLOTS);
-    int64_t fair_since_us = oracle_fair_since_us(oracle);
     for (size_t i = 0; i < oracle->n_asks; i++) {
         struct ask *ask = &oracle->asks[i];
-        if (ask->kind != EV_CLAIM || ask->key != granted->key || ask->host == granted->host ||
-            ask->terms.wait_ms == 0 || ask->is_one_of_two || ask->seq > granted->seq ||
-            ask->asked_at_us <= fair_since_us || oracle_has_short_turns(oracle, ask) ||
-            oracle->world->now_us - ask->asked_at_us < GAP_US ||
-            oracle_has_paused(oracle, ask->host, ask->asked_at_ms)) {
+        if (!oracle_is_rival(oracle, ask, granted) || ask->seq > granted->seq ||
+            oracle->world->now_us - ask->asked_at_us < GAP_US) {
             continue;
         }
-        if (++ask->n_overtakers > (2 + ask->n_short_turns) * n_per_round) {
+        if (++ask->n_overtakers > (2 + ask->n_extra_turns) * n_per_round) {
             world_judge(oracle->world,
                         "turns: #%" PRIu64 " waits for %s while %" PRIu64 " later ones are served",
                         ask->request_id, client_key_name(ask->key), ask->n_overtakers);

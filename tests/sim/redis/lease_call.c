@@ -16,7 +16,13 @@
 enum { WORD_FIRST_KEY = 3 };
 
 /* The positions among the arguments of one request. */
-enum { ARG_VALUE = 0, ARG_TTL = 1, ARG_REFRESH_EXPIRY = 3, ARG_RESTORE_RESTS = 5 };
+enum {
+    ARG_VALUE = 0,
+    ARG_TTL = 1,
+    ARG_REFRESH_EXPIRY = 3,
+    ARG_LOCK_IF_TAKEN = 4,
+    ARG_RESTORE_RESTS = 5,
+};
 
 static const struct lease_script {
     const char *name;
@@ -47,6 +53,11 @@ static int64_t lease_call_number(const struct sim_call *call, int at)
     return strtoll(number, NULL, 10);
 }
 
+static bool lease_call_has_word(const struct sim_call *call, int at, const char *word)
+{
+    return call->argv_len[at] == strlen(word) && memcmp(call->argv[at], word, strlen(word)) == 0;
+}
+
 bool lease_call_read(const struct world *world, const struct sim_call *call, int number,
                      struct lease_call *ret)
 {
@@ -70,6 +81,10 @@ bool lease_call_read(const struct world *world, const struct sim_call *call, int
         .ttl_ms = lease_call_number(call, at + ARG_TTL),
         .is_exact = strcmp(script->name, "refresh_shared") == 0,
     };
+    if (script->kind == CALL_LOCK) {
+        ret->may_queue = !lease_call_has_word(call, at + ARG_LOCK_IF_TAKEN, "notify") &&
+                         !lease_call_has_word(call, at + ARG_LOCK_IF_TAKEN, "quiet");
+    }
     if (strcmp(script->name, "refresh") == 0) {
         ret->may_shorten = call->argv[at + ARG_REFRESH_EXPIRY][0] == 's';
     }

@@ -23,6 +23,7 @@ struct lease_call {
     int64_t ttl_ms;
     bool is_probe; /* the key is not a client's, and `key` means nothing */
     bool is_restore;
+    bool may_queue;   /* a lock that joins the queue of hosts if the key is taken */
     bool may_shorten; /* the request shortens the expiry, however late it comes */
     bool is_exact;    /* the request shortens the expiry, unless a later one has been executed */
 };

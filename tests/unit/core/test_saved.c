@@ -82,7 +82,7 @@ static const struct key key_values = {
     NULL, NULL, NULL, NULL, /* name_len */ 1, false, false, false, false, 0,
 };
 
-static const struct key_attempts key_attempts_values = {1, 2, 3, true, 4, 5, NULL};
+static const struct key_attempts key_attempts_values = {1, 2, 3, true, 4, 5, 0, NULL};
 
 static const struct claim claim_values = {
     /* id */ 1, NULL, NULL, NULL, /* request_id, lock_id */ 3, 14, TERMS,
@@ -108,13 +108,14 @@ static const struct lease lease_values = {
     /* shortening */ {0, 1, 2, 3},
     /* fences */ {1, 2, 3, 0, true},
     /* handoff */ {1, 2, true, true, true, true, true},
+    /* serves_until_ms */ 15,
     /* fresh_until_ms, joint_release_at_ms */ 0, 0,
 };
 
 static const struct lease_command lease_command_values = {
     COMMAND_RENEW, EXPIRY_SHORTEN, /* id, due_ms, fence_count, n_permits */ 8, 9, 10, 11,
     /* gives_back */ true, false,
-    /* ask */ {12, 13, 0, false, true, true, true, false},
+    /* ask */ {12, 13, 0, 0, false, true, true, true, false, false},
 };
 
 static const struct lease_release lease_release_values = {RELEASE_GAP, 1, 2, 3, 4, NULL};

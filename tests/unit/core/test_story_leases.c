@@ -515,8 +515,8 @@ START_TEST(what_is_taken_away_is_free_when_its_holder_has_ended)
     story_until(story, 500);
     story_unlock(story, 1, 3, "a", 0);
     story_expect(story, "[ 500] 1:3 refused a not_held (forced)\n"
-                        "[ 500] release a #2 value 1\n"
-                        "[ 500] lock a #3 ttl 1000 value 2\n");
+                        "[ 500] lock a #2 ttl 1000 value 2\n"
+                        "[ 500] release a #3 value 1\n");
 }
 END_TEST
 
@@ -589,8 +589,8 @@ START_TEST(an_unlock_waits_for_the_hand_over)
     /* Nobody used the lease at its end: it is given back, because a renewal may have reached
      * Redis. */
     story_link(story, LINK_UP, NULL);
-    story_expect(story, "[1000] release a #2 value 1\n"
-                        "[1000] lock a #3 ttl 1000 value 2\n");
+    story_expect(story, "[1000] lock a #2 ttl 1000 value 2\n"
+                        "[1000] release a #3 value 1\n");
 }
 END_TEST
 
@@ -896,8 +896,8 @@ START_TEST(what_was_taken_may_have_queued_and_is_given_back)
     story_answer(story, 1, ANSWER_OURS);
     story_skip(story);
     story_answer_taken(story, 2, 1000);
-    story_expect(story, "[ 600] release a #4 value 1\n"
-                        "[ 600] lock a #5 ttl 1000 value 2\n");
+    story_expect(story, "[ 600] lock a #4 ttl 1000 value 2\n"
+                        "[ 600] release a #5 value 1\n");
 }
 END_TEST
 

@@ -646,12 +646,12 @@ START_TEST(an_unlock_at_the_end_of_the_lease)
     story_until(story, 979);
     story_unlock(story, 1, 3, "a", 0);
     story_until(story, 985);
-    story_answer(story, 3, ANSWER_OURS);
+    story_answer(story, 4, ANSWER_OURS);
     story_expect(story, "[   0] lock a #1 ttl 1000 value 1\n"
                         "[   0] 1:1 granted a fence 100 until 988\n"
                         "[ 979] renew a #2\n"
-                        "[ 981] release a #3 value 1\n"
-                        "[ 981] lock a #4 ttl 1000 value 2\n"
+                        "[ 981] lock a #3 ttl 1000 value 2\n"
+                        "[ 981] release a #4 value 1\n"
                         "[ 985] 1:3 unlocked a after 979\n"
                         "[ 985] forget value 1\n");
 }

@@ -561,8 +561,8 @@ START_TEST(who_waits_behind_a_lost_lease_asks_at_once)
     } else {
         story_force(story, 9, 9, "a");
         story_expect(story, "[ 300] 1 lost a fence 100 (forced)\n"
-                            "[ 300] release a #4 value 1\n"
-                            "[ 300] lock a #5 ttl 1000 value 2\n");
+                            "[ 300] lock a #4 ttl 1000 value 2\n"
+                            "[ 300] release a #5 value 1\n");
     }
 }
 END_TEST
@@ -919,24 +919,27 @@ START_TEST(waiters_pause_for_a_known_poller)
     story_claim(story, 2, 2, "a", CLAIM());
     story_until(story, 1000);
     story_unlock(story, 1, 0, "a", 0);
-    story_answer(story, 3, ANSWER_OURS);
+    story_answer_taken(story, 3, 900);
+    story_answer(story, 4, ANSWER_OURS);
     story_until(story, 1125);
-    story_expect(story, "[1000] release a #3 value 1 left free\n"
-                        "[1125] release a #4 value 1\n"
-                        "[1125] lock a #5 ttl 1000 value 2\n");
+    story_expect(story, "[1000] lock a #3 ttl 1000 value 2\n"
+                        "[1000] release a #4 value 1 left free\n"
+                        "[1125] release a #5 value 1\n"
+                        "[1125] lock a #6 ttl 1000 value 2\n");
 }
 END_TEST
 
 /* A try, and a wait that would end during the long gap. */
 static const int64_t short_waits_ms[] = {0, 100};
 
-/* Session 1 releases the key at 1000, while session 2 waits. Redis has not answered yet. */
+/* Session 1 releases the key at 1000, while session 2 waits. Release #4 has no answer yet. */
 static void begin_long_gap(void)
 {
     hold_after_another_program();
     story_claim(story, 2, 2, "a", CLAIM());
     story_until(story, 1000);
     story_unlock(story, 1, 0, "a", 0);
+    story_answer_taken(story, 3, 900);
     story_skip(story);
 }
 
@@ -960,21 +963,21 @@ START_TEST(a_short_wait_shortens_the_long_gap)
 {
     begin_long_gap();
     story_claim(story, 3, 3, "a", CLAIM(.wait_ms = short_waits_ms[_i]));
-    story_answer(story, 3, ANSWER_OURS);
+    story_answer(story, 4, ANSWER_OURS);
     story_until(story, 1020);
-    story_expect(story, "[1016] release a #4 value 1\n"
-                        "[1016] lock a #5 ttl 1000 value 2\n");
+    story_expect(story, "[1016] release a #5 value 1\n"
+                        "[1016] lock a #6 ttl 1000 value 2\n");
 }
 END_TEST
 
 START_TEST(a_short_wait_ends_the_long_gap)
 {
     begin_long_gap();
-    story_answer(story, 3, ANSWER_OURS);
+    story_answer(story, 4, ANSWER_OURS);
     story_until(story, 1020);
     story_claim(story, 3, 3, "a", CLAIM(.wait_ms = short_waits_ms[_i]));
-    story_expect(story, "[1020] release a #4 value 1\n"
-                        "[1020] lock a #5 ttl 1000 value 2\n");
+    story_expect(story, "[1020] release a #5 value 1\n"
+                        "[1020] lock a #6 ttl 1000 value 2\n");
 }
 END_TEST
 

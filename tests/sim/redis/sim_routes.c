@@ -108,7 +108,7 @@ struct link *server_any_link(const struct server *server)
     return server->routes[0].link;
 }
 
-/* Sometimes the daemon does not know this master yet. */
+/* Sometimes the daemon does not know this master yet, and so cannot reach it. */
 struct endpoint *server_redirect(struct server *server, const struct endpoint *from, unsigned slot,
                                  const struct host_port *to, bool is_moved)
 {
@@ -120,6 +120,7 @@ struct endpoint *server_redirect(struct server *server, const struct endpoint *f
         sim_server_view_ask(server);
     }
     if (is_moved && world->now_us < world->disturbed_until_us && dice_chance(&world->dice, 200)) {
+        sim_server_hinder_path(world->server, server->host->idx, world->now_us);
         return NULL;
     }
     if (is_moved && key >= 0) {

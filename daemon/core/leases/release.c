@@ -237,6 +237,22 @@ static void release_open_gap(struct broker *broker, struct lease *lease)
     key_touch(broker, lease->key);
 }
 
+static void release_succeeded(struct broker *broker, struct lease *lease,
+                              const struct ev_outcome *outcome)
+{
+    /* A lease with several holders can also wait for more permits. A further release gives up that
+     * place, or the next hosts would wait for an offer that nobody takes. */
+    if (outcome->skipped_queue && !lease_is_exclusive(lease)) {
+        if (lease_awaits(lease, outcome)) {
+            release_put_off(broker, lease);
+        }
+    } else if (lease->release->gap_ms > 0) {
+        release_open_gap(broker, lease);
+    } else {
+        release_done(broker, lease);
+    }
+}
+
 static void release_failed(struct broker *broker, struct lease *lease,
                            const struct ev_outcome *outcome)
 {
@@ -269,11 +285,7 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
     case ANSWER_OURS:
         broker->stats->handoffs += outcome->others_wait;
         pending_reply_answer_unlocks(broker, lease);
-        if (lease->release->gap_ms > 0) {
-            release_open_gap(broker, lease);
-        } else {
-            release_done(broker, lease);
-        }
+        release_succeeded(broker, lease, outcome);
         return;
     case ANSWER_TAKEN:
     case ANSWER_GONE:

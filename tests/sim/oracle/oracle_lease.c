@@ -89,8 +89,12 @@ void oracle_renews(struct oracle *oracle, const struct host *host, const struct 
         return;
     }
     int key = oracle_key(renewal->key);
+    struct standing *standing = &oracle->standings[host->idx][key];
     if (!sim_link_is_up(&host->links[oracle_master_of(oracle, key)])) {
-        standing_fail_shortening(&oracle->standings[host->idx][key], renewal->ttl_ms);
+        standing_fail_shortening(standing, renewal->ttl_ms);
+    } else if (renewal->rest_ms > renewal->ttl_ms) {
+        /* The call has only the length of the key's rest, and not the holder's shorter ttl. */
+        standing->short_ttl_ms = oracle_earlier(standing->short_ttl_ms, renewal->ttl_ms);
     }
 }
 

@@ -416,7 +416,7 @@ void acquire_resume(struct broker *broker, struct lease *lease, const struct lea
     key_touch(broker, key);
 }
 
-/* --- around a release ------------------------------------------------------------------------- */
+/* --- ahead of a release ----------------------------------------------------------------------- */
 
 static bool acquire_may_queue_ahead(struct broker *broker, struct key *key)
 {
@@ -454,34 +454,6 @@ void acquire_queue_ahead(struct broker *broker, struct key *key)
     attempt->ask.is_ahead = true;
     attempt->due_ms = broker->now_ms + key->waiting->terms.attempt_timeout_ms;
     acquire_send(broker, key);
-}
-
-void acquire_on_release_answered(struct broker *broker, const struct lease *released,
-                                 const struct ev_outcome *outcome)
-{
-    struct key *key = released->key;
-    const struct lease *lease = key->acquiring;
-    /* The release has not changed the key. */
-    if (outcome->answer != ANSWER_OURS && outcome->answer != ANSWER_GONE) {
-        return;
-    }
-    /* No claim is in the queue. */
-    if (key->waiting == NULL || lease == NULL || !lease_may_be_known(lease)) {
-        return;
-    }
-    /* The attempt in flight follows the release. */
-    if (key_has_attempt(key) && lease->command->id > outcome->op_id) {
-        return;
-    }
-    /* No other host is first, so the key is free or rests. */
-    if (!outcome->others_wait) {
-        key_prompt(broker, key);
-        return;
-    }
-    /* The key is free again if the other host misses its offer. */
-    struct key_attempts *attempts = key_attempts(key);
-    attempts->other_until_ms = broker->now_ms + lease_offer_ms(released);
-    attempts->at_ms = acquire_by(key, attempts->at_ms);
 }
 
 /* --- answers ---------------------------------------------------------------------------------- */

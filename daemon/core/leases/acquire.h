@@ -27,9 +27,6 @@ void acquire_pursue(struct broker *broker, struct key *key);
  * lease and so only joins the queue (arrival.h). The attempt shares the release's turn in the
  * throttle, and counts for no claim. Does nothing if no attempt can be sent now. */
 void acquire_queue_ahead(struct broker *broker, struct key *key);
-/* Schedules the next attempt if the last one preceded this release, and did not see its effect. */
-void acquire_on_release_answered(struct broker *broker, const struct lease *released,
-                                 const struct ev_outcome *outcome);
 /* There is a lease, but no permit for the waiting claims. If Redis must not be asked for more,
  * since it may have forgotten locks, refuses the claims that do not want to wait. */
 void acquire_refuse_closed(struct broker *broker, struct key *key);

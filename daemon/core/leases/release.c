@@ -18,7 +18,6 @@
 
 #include "daemon/core/leases/release.h"
 
-#include "daemon/core/leases/acquire.h"
 #include "daemon/core/leases/pending_reply.h"
 #include "daemon/core/leases/throttle.h"
 #include "daemon/core/recovery/recovery.h"
@@ -129,7 +128,7 @@ static void release_put_off(struct broker *broker, struct lease *lease)
     key_touch(broker, lease->key);
 }
 
-static void release_send(struct broker *broker, struct lease *lease)
+void release_send(struct broker *broker, struct lease *lease)
 {
     assert(lease->id != 0);
     /* A rest is restored at once, since the report waits for it. It replaces the lease, so it must
@@ -183,46 +182,43 @@ static bool release_is_due(struct broker *broker, const struct lease *lease)
            !arrival_delays_release(broker, lease);
 }
 
-void release_settle(struct broker *broker, struct lease *lease)
+bool release_settle(struct broker *broker, struct lease *lease)
 {
     assert(lease->state == LEASE_RELEASING);
     /* A rest that force_unlock has ended is not restored. */
     bool has_rest_to_restore = lease->must_restore && lease_has_rest(lease);
     if (lease->release->stage == RELEASE_RESTING && !has_rest_to_restore) {
         release_settle_rest(broker, lease);
-        return;
+        return false;
     }
     /* The release found nothing, because the lock had been lost before. */
     if (lease->presence == PRESENCE_LOST) {
         pending_reply_refuse_unlocks(broker, lease, REFUSED_NOT_HELD, lease->loss, NULL);
         release_forget(broker, lease);
-        return;
+        return false;
     }
     /* The release found nothing because of a data loss, during which the lock was safe. */
     if (lease->presence == PRESENCE_FORGOTTEN) {
         pending_reply_answer_unlocks(broker, lease);
         release_forget(broker, lease);
-        return;
+        return false;
     }
     /* The key has expired in Redis. */
     if (broker_is_due(broker, lease->release->over_at_ms)) {
         pending_reply_refuse_unlocks(broker, lease, REFUSED_UNAVAILABLE, 0,
                                      "no answer from Redis in time");
         release_forget(broker, lease);
-        return;
+        return false;
     }
     pending_reply_settle(broker, lease);
-    if (lease->command != NULL) {
-        if (broker_is_due(broker, lease->command->due_ms)) {
-            release_put_off(broker, lease);
-        }
-    } else if (release_is_due(broker, lease) &&
-               throttle_may_send(broker, lease->key, THROTTLE_URGENT)) {
-        if (arrival_must_queue_ahead(broker, lease)) {
-            acquire_queue_ahead(broker, lease->key);
-        }
-        release_send(broker, lease);
+    if (lease->command == NULL) {
+        return release_is_due(broker, lease) &&
+               throttle_may_send(broker, lease->key, THROTTLE_URGENT);
     }
+    if (broker_is_due(broker, lease->command->due_ms)) {
+        release_put_off(broker, lease);
+    }
+    return false;
 }
 
 /* --- answers ---------------------------------------------------------------------------------- */
@@ -280,7 +276,7 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
         key_touch(broker, lease->key);
         return;
     }
-    acquire_on_release_answered(broker, lease, outcome);
+    arrival_on_release_answered(broker, lease, outcome);
     switch (outcome->answer) {
     case ANSWER_OURS:
         broker->stats->handoffs += outcome->others_wait;

@@ -22,9 +22,10 @@ void release_leftover(struct broker *broker, struct lease *lease, int64_t believ
 /* Ends a RELEASING lease without pending replies at once. Later answers about it are ignored. */
 void release_forget(struct broker *broker, struct lease *lease);
 
-/* Ends the lease if nothing of it can be left in Redis. Otherwise sends the release when it is
- * due. */
-void release_settle(struct broker *broker, struct lease *lease);
+/* Ends the lease if nothing of it can be left in Redis. Returns true if the release is due, and
+ * has its turn in the throttle. The caller must then call release_send(). */
+bool release_settle(struct broker *broker, struct lease *lease) MUST_CHECK;
+void release_send(struct broker *broker, struct lease *lease);
 
 /* The answer to a release. */
 void release_answered(struct broker *broker, struct lease *lease, const struct ev_outcome *outcome);

@@ -85,6 +85,34 @@ bool arrival_delays_release(struct broker *broker, const struct lease *released)
     return !broker_is_due(broker, recovery->entered_at_ms + ARRIVAL_SWAP_MS);
 }
 
+void arrival_on_release_answered(struct broker *broker, const struct lease *released,
+                                 const struct ev_outcome *outcome)
+{
+    struct key *key = released->key;
+    const struct lease *lease = key->acquiring;
+    /* The release has not changed the key. */
+    if (outcome->answer != ANSWER_OURS && outcome->answer != ANSWER_GONE) {
+        return;
+    }
+    /* No claim is in the queue. */
+    if (key->waiting == NULL || lease == NULL || !lease_may_be_known(lease)) {
+        return;
+    }
+    /* The attempt in flight follows the release. */
+    if (key_has_attempt(key) && lease->command->id > outcome->op_id) {
+        return;
+    }
+    /* No other host is first, so the key is free or rests. */
+    if (!outcome->others_wait) {
+        key_prompt(broker, key);
+        return;
+    }
+    /* The key is free again if the other host misses its offer. */
+    struct key_attempts *attempts = key_attempts(key);
+    attempts->other_until_ms = broker->now_ms + lease_offer_ms(released);
+    attempts->at_ms = timing_min(attempts->at_ms, attempts->other_until_ms + 1);
+}
+
 bool arrival_might_overtake(const struct lease *lease, const struct claim *claim)
 {
     return lease_is_exclusive(lease) && claim->asked_at_ms > lease->serves_until_ms;

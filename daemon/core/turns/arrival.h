@@ -50,6 +50,9 @@ bool arrival_must_queue_ahead(const struct broker *broker, const struct lease *r
 /* Whether the release waits for the first roll call of a new connection, before which the head
  * cannot queue. That wait has a bound, to which the key's timer is set. */
 bool arrival_delays_release(struct broker *broker, const struct lease *released);
+/* Schedules the next attempt if the last one preceded this release, and did not see its effect. */
+void arrival_on_release_answered(struct broker *broker, const struct lease *released,
+                                 const struct ev_outcome *outcome);
 
 /* Whether a waiting host might have a much older claim, so that the held lease must not serve this
  * claim. */

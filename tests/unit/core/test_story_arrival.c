@@ -23,6 +23,15 @@ static void set_up(void)
     story_link(story, LINK_UP, NULL);
 }
 
+static void set_up_with_automatic_window(void)
+{
+    story = story_new();
+    story_settings(story)->failover_pause_ms = FAILOVER_PAUSE_AUTO;
+    story_settings(story)->ttl_ms = 9000;
+    story_apply(story);
+    story_link(story, LINK_UP, NULL);
+}
+
 static void tear_down(void)
 {
     story = story_free(story);
@@ -160,6 +169,17 @@ START_TEST(the_throttle_does_not_skip_the_attempt)
 }
 END_TEST
 
+/* The second claim's ttl needs a wider window, which no roll call has confirmed yet. */
+START_TEST(a_claim_queues_ahead_while_the_window_widens)
+{
+    acquire_beside_another_host(300, CLAIM(.ttl_ms = 100000, .retry_interval_ms = 60000));
+    story_hold_roll_call(story);
+    story_unlock(story, 1, 0, "a", 0);
+    story_expect(story, "[ 510] lock a #4 ttl 100000 value 2\n"
+                        "[ 510] release a #5 value 1\n");
+}
+END_TEST
+
 /* As after a replacement of the daemon, during which the holder has ended. */
 START_TEST(a_release_waits_briefly_for_the_first_roll_call)
 {
@@ -274,6 +294,11 @@ Suite *test_story_arrival_suite(void)
     tcase_add_test(tcase, a_late_answer_costs_the_place);
     tcase_add_test(tcase, a_claim_that_needs_another_lease_queues_with_its_own_age);
     tcase_add_test(tcase, a_semaphore_queues_at_the_end);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("window");
+    tcase_add_checked_fixture(tcase, set_up_with_automatic_window, tear_down);
+    tcase_add_test(tcase, a_claim_queues_ahead_while_the_window_widens);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -22,6 +22,8 @@ struct args {
     int64_t ttl_ms;
     int64_t limit, permits;
     int64_t at_least_ms;
+    int64_t once_per_ms; /* run: the length of the period; 0: not given */
+    int64_t standby_ms;  /* run: -w beside --once-per, which sets wait_ms to 0; 0: no standby */
     int64_t for_ms;      /* take, extend: for how long; 0: not given */
     int64_t max_hold_ms; /* run: the command is terminated after this time; 0: no limit */
     int64_t n_lines;     /* history: the most locks to print; 0: the default */
@@ -32,7 +34,7 @@ struct args {
     int conflict_status;
     int yield_signo; /* run: signal for the command when others begin to wait; 0: none */
     bool is_nested;  /* run: a lock that is held around this process is enough */
-    bool on_success; /* run: at_least_ms counts only if the command ends with 0 */
+    bool on_success; /* run: the cooldown applies only if the command ends with 0 */
     bool lets_go;    /* run: background processes of the command do not keep the lock */
     bool is_verbose;
     bool is_quiet;

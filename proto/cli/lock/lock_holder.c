@@ -462,7 +462,7 @@ int lock_holder_give_back(struct lock_holder *holder)
 
 int lock_holder_give_back_with_cooldown(struct lock_holder *holder)
 {
-    rlock_rest(holder->lock, holder->args->at_least_ms);
+    rlock_rest(holder->lock, holder->cooldown_ms);
     return lock_holder_unlock(
         holder, clock_later(clock_now_ms() + HOLDER_RETURN_MS_MAX, holder->valid_until_ms));
 }

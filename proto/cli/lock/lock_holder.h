@@ -59,6 +59,7 @@ struct lock_holder {
 
     struct rlock_grant grant;
     int64_t granted_at_ms; /* when the grant was received */
+    int64_t cooldown_ms;   /* of --at-least and --once-per, counted from the grant */
     bool is_note_hidden;   /* the caller is to call daemon_info_warn_of_note() */
     int64_t valid_until_ms;
     int64_t span_ms;
@@ -103,8 +104,8 @@ void lock_holder_expire(struct lock_holder *holder);
 /* Unlocks, and waits up to three seconds for the reply. Returns 0, or EX_TEMPFAIL if the lock was
  * lost. */
 int lock_holder_give_back(struct lock_holder *holder);
-/* The same, and lets the key stay locked for --at-least. Only this unlock tells the daemon of that
- * cooldown, so it waits for the reply for as long as the lock is valid. */
+/* The same, and lets the key stay locked for `cooldown_ms`. Only this unlock tells the daemon of
+ * that cooldown, so it waits for the reply for as long as the lock is valid. */
 int lock_holder_give_back_with_cooldown(struct lock_holder *holder);
 void lock_holder_close(struct lock_holder *holder);
 /* After lock_holder_close(): waits for the queued warnings, as any program waits for its output,

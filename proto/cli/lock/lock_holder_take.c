@@ -10,6 +10,7 @@
 
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
+#include "proto/cli/base/value.h"
 #include "proto/cli/process/nested.h"
 #include "proto/cli/query/daemon_info.h"
 #include "proto/cli/query/no_daemon.h"
@@ -18,7 +19,51 @@
 
 #include <sysexits.h>
 
-enum { HOLDER_NESTED_MS = 50 }; /* until rlock checks whether it waits for itself */
+enum {
+    HOLDER_NESTED_MS = 50,    /* until rlock checks whether it waits for itself */
+    HOLDER_DELIVERY_MS = 100, /* a grant usually arrives within this time */
+    HOLDER_ROUNDING_MS = 500, /* for a time that is printed in whole seconds */
+};
+
+/* The cooldown that the options ask for, if the daemon grants the lock at `from_ms`. A run belongs
+ * to the period in which it begins, so this moves on to the present period. */
+static int64_t lock_holder_find_cooldown(struct lock_holder *holder, int64_t from_ms)
+{
+    const struct args *args = holder->args;
+    if (args->once_per_ms == 0) {
+        return args->at_least_ms;
+    }
+    if (retry_is_period_over(&holder->retry)) {
+        holder->retry.period = period_now(args->once_per_ms);
+    }
+    /* The week in which the clocks are set back is longer than the longest cooldown. */
+    int64_t left_ms = clock_earlier(holder->retry.period.end_ms - from_ms, RLOCK_AT_LEAST_MS_MAX);
+    return clock_later(left_ms, args->at_least_ms);
+}
+
+/* Sets the cooldown for the unlock. The daemon counts it from its grant, whose time is estimated so
+ * that the cooldown does not end before the period. */
+static void lock_holder_set_cooldown(struct lock_holder *holder)
+{
+    bool is_next_period = retry_is_period_over(&holder->retry);
+    int64_t from_ms = clock_later(holder->asked_at_ms, holder->granted_at_ms - HOLDER_DELIVERY_MS);
+    holder->cooldown_ms = lock_holder_find_cooldown(holder, from_ms);
+    if (is_next_period && !holder->args->on_success) { /* the request had too short a cooldown */
+        rlock_rest(holder->lock, holder->cooldown_ms);
+    }
+}
+
+static void lock_holder_say_skip(const struct lock_holder *holder)
+{
+    const struct args *args = holder->args;
+    char length[VALUE_TIME_CAP], end[TEXT_TIME_CAP];
+    if (args->once_per_ms != 0 && args->is_verbose) {
+        int64_t left_ms = holder->retry.period.end_ms - clock_now_ms();
+        text_warn("skipping the command; the next period of --once-per %s begins at %s",
+                  value_print_time(args->once_per_ms, length),
+                  text_time(left_ms + HOLDER_ROUNDING_MS, end));
+    }
+}
 
 /* -E applies only if another process has the lock, not if that could not be found out. */
 static int lock_holder_say_refusal(const struct lock_holder *holder)
@@ -31,8 +76,10 @@ static int lock_holder_say_refusal(const struct lock_holder *holder)
         return no_daemon_say(refusal_begin(args->operand, what), error.code);
     }
     if (refusal_is_conflict(&error)) {
-        return refusal_say_conflict(holder->client, args, &error, waited_ms,
-                                    args_tells_conflicts(args));
+        int status = refusal_say_conflict(holder->client, args, &error, waited_ms,
+                                          args_tells_conflicts(args));
+        lock_holder_say_skip(holder);
+        return status;
     }
     if (refusal_say_failure(args, &error, waited_ms) == EX_USAGE) {
         return EX_USAGE;
@@ -84,12 +131,14 @@ static bool lock_holder_is_interrupted(struct lock_holder *holder, int *ret_stat
     return false;
 }
 
-/* Waits for the decision. False, after a message: the wait is over without one. */
+/* Waits for the decision, or for the reply to a ping that precedes the request. False, after a
+ * message: the wait is over without one. */
 static bool lock_holder_wait(struct lock_holder *holder, int *ret_status)
 {
     const char *key = holder->args->operand;
     char what[REFUSAL_BEGIN_CAP];
-    while (holder->state == HOLDER_WAITING && holder->is_connected) {
+    while (holder->state == HOLDER_WAITING && holder->is_connected &&
+           (holder->lock != NULL || holder->ping_id != 0)) {
         lock_holder_turn(holder, holder->ping_at_ms, NULL, 0);
         if (lock_holder_is_interrupted(holder, ret_status)) {
             return false;
@@ -124,7 +173,10 @@ static bool lock_holder_is_usable(struct lock_holder *holder, int *ret_status)
         *ret_status = EX_TEMPFAIL;
         return false;
     }
-    refusal_say_grant(args, holder->grant.waited_ms, holder->grant.fence);
+    lock_holder_set_cooldown(holder);
+    int64_t stood_by_ms =
+        args->standby_ms != 0 ? holder->asked_at_ms - holder->retry.begun_at_ms : 0;
+    refusal_say_grant(args, stood_by_ms + holder->grant.waited_ms, holder->grant.fence);
     return true;
 }
 
@@ -132,12 +184,13 @@ static bool lock_holder_is_usable(struct lock_holder *holder, int *ret_status)
 static void lock_holder_request(struct lock_holder *holder)
 {
     const struct args *args = holder->args;
+    int64_t cooldown_ms = lock_holder_find_cooldown(holder, clock_now_ms());
     struct rlock_options options = {.ttl_ms = args->ttl_ms,
                                     .wait_ms = args->wait_ms,
                                     .shared = args->is_shared,
                                     .limit = args->limit,
                                     .permits = args->permits,
-                                    .at_least_ms = args->on_success ? 0 : args->at_least_ms,
+                                    .at_least_ms = args->on_success ? 0 : cooldown_ms,
                                     .more_keys = args->n_more_keys > 0 ? args->more_keys : NULL,
                                     .max_hold_ms = args->max_hold_ms,
                                     .note = args->note,
@@ -167,6 +220,17 @@ static bool lock_holder_attempt(struct lock_holder *holder, int *ret_status)
     if (!holder->is_connected && retry_is_wanted(holder->args) && !lock_holder_reconnect(holder)) {
         return true;
     }
+    /* The cooldown in a request would be too long by the time for which the daemon hangs. */
+    if (holder->args->once_per_ms != 0) {
+        query_start(holder->client, "ping", NULL, &holder->ping_id);
+        holder->ping_at_ms = clock_now_ms() + HOLDER_REPLY_MS_MAX;
+        if (!lock_holder_wait(holder, ret_status)) {
+            return false;
+        }
+        if (!holder->is_connected) {
+            return true;
+        }
+    }
     lock_holder_request(holder);
     return lock_holder_wait(holder, ret_status);
 }
@@ -176,17 +240,19 @@ static bool lock_holder_pause(struct lock_holder *holder, int *ret_status)
 {
     struct rlock_error error = holder->failure; /* a copy, since an event can replace it */
     int64_t at_ms = retry_plan(&holder->retry, holder->client, &error);
-    if (at_ms == CLOCK_NEVER_MS) {
+    if (at_ms != CLOCK_NEVER_MS) {
+        do {
+            lock_holder_turn(holder, at_ms, NULL, 0);
+            if (lock_holder_is_interrupted(holder, ret_status)) {
+                return false;
+            }
+        } while (clock_now_ms() < at_ms);
+    }
+    if (at_ms == CLOCK_NEVER_MS || retry_is_period_over(&holder->retry)) {
         holder->failure = error;
         *ret_status = lock_holder_say_refusal(holder);
         return false;
     }
-    do {
-        lock_holder_turn(holder, at_ms, NULL, 0);
-        if (lock_holder_is_interrupted(holder, ret_status)) {
-            return false;
-        }
-    } while (clock_now_ms() < at_ms);
     return true;
 }
 

@@ -7,6 +7,7 @@
 #include "proto/cli/query/daemon_info.h"
 #include "proto/cli/query/no_daemon.h"
 #include "proto/cli/query/query.h"
+#include "proto/cli/query/refusal.h"
 #include "proto/cli/query/reply.h"
 
 #include <errno.h>
@@ -23,18 +24,40 @@ enum {
     RETRY_DOUBLINGS_MAX = 3,
     RETRY_OFFER_MS_MAX = 1000, /* how long Redis keeps a free key for a host that has queued */
     RETRY_SOME_KEYS_MS = 3000, /* how long a host that fails to get all keys can hold some */
+    RETRY_STANDBY_PAUSE_MS_MAX = 666, /* with the random part, two attempts a second */
 };
 
 bool retry_is_wanted(const struct args *args)
 {
-    return args->wait_ms == 0 && args->at_least_ms > 0;
+    return args->wait_ms == 0 && (args->at_least_ms > 0 || args->once_per_ms > 0);
+}
+
+static int64_t retry_duration_ms(const struct args *args)
+{
+    if (!retry_is_wanted(args)) {
+        return 0;
+    }
+    if (args->standby_ms != 0) {
+        return args->standby_ms == RLOCK_FOREVER ? CLOCK_NEVER_MS : args->standby_ms;
+    }
+    return clock_earlier(clock_later(args->at_least_ms, args->once_per_ms) / 2, RETRY_MS_MAX);
 }
 
 struct retry retry_begin(const struct args *args)
 {
-    int64_t now_ms = clock_now_ms();
-    int64_t for_ms = retry_is_wanted(args) ? clock_earlier(args->at_least_ms / 2, RETRY_MS_MAX) : 0;
-    return (struct retry){.args = args, .begun_at_ms = now_ms, .until_ms = now_ms + for_ms};
+    struct retry retry = {
+        .args = args, .begun_at_ms = clock_now_ms(), .period.end_ms = CLOCK_NEVER_MS};
+    if (args->once_per_ms != 0) {
+        retry.period = period_now(args->once_per_ms);
+    }
+    retry.until_ms =
+        clock_earlier(retry.begun_at_ms + retry_duration_ms(args), retry.period.end_ms);
+    return retry;
+}
+
+bool retry_is_period_over(const struct retry *retry)
+{
+    return clock_now_ms() >= retry->period.end_ms;
 }
 
 int64_t retry_daemon_until_ms(const struct retry *retry, int64_t since_ms)
@@ -129,13 +152,10 @@ static bool retry_is_own_grant(const struct retry *retry, struct rlock_client *c
 
 /* Checks a refusal because of a holder. Returns whether another attempt makes sense. */
 static bool retry_doubts_holder(const struct retry *retry, struct rlock_client *client,
-                                struct rlock_error *error)
+                                const char *key, const json_t *lock, struct rlock_error *error)
 {
-    const char *key = error->key[0] != '\0' ? error->key : retry->args->operand;
-    json_t *lock = retry_ask(client, "inspect", key);
     bool is_own = retry->has_lost_daemon && retry_is_own_grant(retry, client, key, lock);
     bool is_taken = is_own || retry_is_taken(retry, lock);
-    json_decref(lock);
     /* In these two cases the job might run on no host, so the status of -E would hide a failure. */
     if (is_own) {
         error->code = RLOCK_E_UNAVAILABLE;
@@ -160,6 +180,55 @@ static bool retry_suspects_rival(struct retry *retry)
     return clock_now_ms() < retry->refused_since_ms + RETRY_SOME_KEYS_MS;
 }
 
+/* --- --once-per ------------------------------------------------------------------------------- */
+
+/* The rest of the key's cooldown, according to `inspect`; 0: it has none, or that is unknown. */
+static int64_t retry_find_cooldown_ms(const struct retry *retry, const json_t *lock)
+{
+    bool is_left_to_expire = reply_text(lock, "silent_host")[0] != '\0' ||
+                             json_is_true(json_object_get(lock, "abandoned"));
+    /* With --on-success, the lease of a dead host includes no cooldown: its job has failed. */
+    if (reply_is_resting(lock) || (is_left_to_expire && !retry->args->on_success)) {
+        return reply_int(json_object_get(lock, "lease"), "remaining_ms", 0);
+    }
+    return reply_int(reply_only_holder(lock), "at_least_ms", reply_int(lock, "at_least_ms", 0));
+}
+
+/* Whether to try again although the key is locked, because it might be free within the period. */
+static bool retry_outwaits_holder(const struct retry *retry, const json_t *lock)
+{
+    const struct args *args = retry->args;
+    const struct period *period = &retry->period;
+    int64_t cooldown_ms = retry_find_cooldown_ms(retry, lock);
+    int64_t free_at_ms = clock_now_ms() + cooldown_ms;
+    if (args->once_per_ms == 0 || refusal_find_holder(lock, getpid()).is_nested) {
+        return false;
+    }
+    /* The job is done. The cooldown can end early by this host's clock if the winner's clock is
+     * ahead, or if the week is longer than the longest cooldown. */
+    int64_t end_ms = clock_earlier(period->end_ms, period->begin_ms + RLOCK_AT_LEAST_MS_MAX);
+    if (cooldown_ms > 0 && free_at_ms >= end_ms - period_lead_ms(args->once_per_ms)) {
+        return false;
+    }
+    if (args->standby_ms != 0) {
+        return true;
+    }
+    /* A cooldown counts from the grant, so after a late grant it reaches into the next period. That
+     * must not make all hosts skip the job. */
+    return reply_is_resting(lock) && retry->begun_at_ms < period->begin_ms + RETRY_MS_MAX &&
+           free_at_ms < retry->until_ms;
+}
+
+static void retry_say_standby(struct retry *retry, const char *key, const json_t *lock)
+{
+    char until[TEXT_TIME_CAP], who[TEXT_HOLDER_CAP];
+    if (retry->args->is_verbose && !retry->has_said_standby) {
+        text_warn("standing by until %s at the latest: \"%s\" is %s",
+                  text_time(retry->until_ms - clock_now_ms(), until), key, reply_who(lock, who));
+        retry->has_said_standby = true;
+    }
+}
+
 /* --- the next attempt ------------------------------------------------------------------------- */
 
 /* Up to half of each pause is left out at random, because cron starts all hosts at once. */
@@ -173,8 +242,32 @@ static int64_t retry_pause(struct retry *retry, int64_t until_ms)
     (void)clock_gettime(CLOCK_MONOTONIC, &noise);
     int64_t doublings = clock_earlier(retry->n_pauses, RETRY_DOUBLINGS_MAX);
     int64_t half_ms = ((int64_t)RETRY_PAUSE_MS_MIN << doublings) / 2;
+    if (retry->args->standby_ms != 0) {
+        half_ms = RETRY_STANDBY_PAUSE_MS_MAX / 2;
+    }
     retry->n_pauses++;
     return clock_earlier(now_ms + half_ms + noise.tv_nsec / 1000 % (half_ms + 1), until_ms);
+}
+
+/* Whether another attempt is to follow a refusal because of a holder. */
+static bool retry_follows_refusal(struct retry *retry, struct rlock_client *client,
+                                  struct rlock_error *error)
+{
+    const struct rlock_error refusal = *error; /* a copy, since `error` can be replaced */
+    const char *key = refusal.key[0] != '\0' ? refusal.key : retry->args->operand;
+    json_t *lock = retry_ask(client, "inspect", key);
+    bool is_wanted = retry_doubts_holder(retry, client, key, lock, error) ||
+                     (error->code == RLOCK_E_HELD && retry_suspects_rival(retry));
+    if (!is_wanted && retry_outwaits_holder(retry, lock)) {
+        is_wanted = true;
+        retry_say_standby(retry, key, lock);
+        if (error->code == RLOCK_E_HELD) { /* the holder is certain, so no failure is left open */
+            retry->failure.code = 0;
+            retry->has_lost_daemon = false;
+        }
+    }
+    json_decref(lock);
+    return is_wanted;
 }
 
 int64_t retry_plan(struct retry *retry, struct rlock_client *client, struct rlock_error *error)
@@ -184,9 +277,8 @@ int64_t retry_plan(struct retry *retry, struct rlock_client *client, struct rloc
     }
     if (error->code == RLOCK_E_HELD) {
         retry->absent_since_ms = 0;
-        bool is_doubted = retry_doubts_holder(retry, client, error) ||
-                          (error->code == RLOCK_E_HELD && retry_suspects_rival(retry));
-        return is_doubted ? retry_pause(retry, retry->until_ms) : CLOCK_NEVER_MS;
+        return retry_follows_refusal(retry, client, error) ? retry_pause(retry, retry->until_ms)
+                                                           : CLOCK_NEVER_MS;
     }
     if (!retry_is_temporary(error)) {
         return CLOCK_NEVER_MS;
@@ -256,9 +348,11 @@ int retry_connect(struct retry *retry, struct rlock_client **client, const char 
             return status;
         }
         int64_t at_ms = retry_plan(retry, *client, &error);
-        if (at_ms == CLOCK_NEVER_MS) {
+        if (at_ms != CLOCK_NEVER_MS) {
+            retry_sleep(at_ms);
+        }
+        if (at_ms == CLOCK_NEVER_MS || retry_is_period_over(retry)) {
             return retry_say_unconnected(*client, error.code, what);
         }
-        retry_sleep(at_ms);
     }
 }

@@ -21,16 +21,22 @@
  *     of one of several keys counts only if it stays.
  *   - A request without a reply is not withdrawn before the time is over. The daemon might have
  *     granted it, and releasing that lock would begin the cooldown.
+ *
+ * With --once-per, the retries end with the period at the latest. A standby (-w) retries for its
+ * whole time, and also after a refusal, unless the key stays locked until the period ends.
  */
 
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/clock.h"
+#include "proto/cli/lock/period.h"
 #include "proto/rlock.h"
 
 struct retry {
     const struct args *args;
     int64_t begun_at_ms;
-    int64_t until_ms; /* the last attempt begins at this instant */
+    int64_t until_ms;     /* the last attempt begins at this instant */
+    struct period period; /* of --once-per, by clock_now_ms(); without that option, it never ends */
+    bool has_said_standby; /* --verbose has reported the standby */
     unsigned n_pauses;
     int64_t absent_since_ms;    /* the first failure to connect in a row; 0: none */
     int64_t refused_since_ms;   /* the first refusal of several keys since `failure`; 0: none */
@@ -41,6 +47,9 @@ struct retry {
 /* Whether the options ask for retries. If not, retry_plan() never plans one. */
 bool retry_is_wanted(const struct args *args);
 struct retry retry_begin(const struct args *args);
+
+/* Whether the period of --once-per has ended, so that no further attempt is allowed. */
+bool retry_is_period_over(const struct retry *retry);
 
 /* When to give up on a daemon that has not been running since `since_ms`. */
 int64_t retry_daemon_until_ms(const struct retry *retry, int64_t since_ms);

@@ -431,8 +431,9 @@ static int run_give_back_after_success(struct lock_holder *holder)
     if (holder->failure.code != 0) {
         reason = holder->failure.message;
     }
-    text_warn("the command has succeeded, but \"%s\" might not stay locked for --at-least: %s",
-              holder->args->operand, reason);
+    text_warn("the command has succeeded, but \"%s\" might not stay locked for %s: %s",
+              holder->args->operand, holder->args->once_per_ms != 0 ? "--once-per" : "--at-least",
+              reason);
     return EXIT_SUCCESS;
 }
 

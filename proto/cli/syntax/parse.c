@@ -15,6 +15,7 @@
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/base/value.h"
+#include "proto/cli/lock/period.h"
 #include "proto/cli/syntax/help.h"
 #include "proto/cli/syntax/mistake.h"
 #include "proto/cli/syntax/scanner.h"
@@ -36,6 +37,7 @@ struct parser {
     char **program;     /* the words from the program's position on; NULL: the line ends before */
     char *shell_string; /* the value of -c; NULL: none */
     bool wants_help;
+    bool has_conflict_status; /* -E was given */
 };
 
 /* --- values of options ------------------------------------------------------------------------ */
@@ -65,6 +67,17 @@ static bool parse_time(const struct scanner_item *item, int64_t *ret_ms)
     if (option->max != 0 && *ret_ms > option->max) {
         text_warn("%s: %s is too long; the maximum is %s", item->spelling, item->value,
                   value_print_time(option->max, bound));
+        return false;
+    }
+    return true;
+}
+
+static bool parse_period(const struct scanner_item *item, int64_t *ret_ms)
+{
+    if (!value_parse_time(item->value, ret_ms) || !period_is_valid(*ret_ms)) {
+        text_warn("%s: not a period: \"%s\"", item->spelling, item->value);
+        text_warn("use a whole number of seconds that divides a day, such as 30s, 5m, 6h or 1d, or "
+                  "7d for a week; for any other spacing of up to 7d, use --at-least");
         return false;
     }
     return true;
@@ -150,9 +163,12 @@ static bool parse_store_option(struct parser *parser, const struct scanner_item 
     case SYNTAX_TIME:
     case SYNTAX_TIME_OR_FOREVER:
         return parse_time(item, member);
+    case SYNTAX_PERIOD:
+        return parse_period(item, member);
     case SYNTAX_NUMBER:
         return parse_number(item, member);
     case SYNTAX_STATUS:
+        parser->has_conflict_status = true;
         return parse_status(item, member);
     case SYNTAX_SIGNAL:
         return parse_signal(item, member);
@@ -328,8 +344,12 @@ static const char *parse_find_repeated_key(const struct args *args)
 /* Checks the options of a command that acquires a lock. */
 static bool parse_check_lock(const char *name, const struct args *args)
 {
-    if (args->on_success && args->at_least_ms == 0) {
-        text_warn("%s: --on-success needs --at-least TIME", name);
+    if (args->once_per_ms != 0 && (args->is_shared || args->limit != 0)) {
+        text_warn("%s: --once-per needs an exclusive lock; remove --shared or --limit", name);
+        return false;
+    }
+    if (args->on_success && args->at_least_ms == 0 && args->once_per_ms == 0) {
+        text_warn("%s: --on-success needs --at-least TIME or --once-per PERIOD", name);
         return false;
     }
     if (args->on_success && (args->is_shared || args->limit != 0)) {
@@ -365,6 +385,18 @@ static bool parse_check_combinations(const struct syntax_command *command, const
     }
     bool acquires_lock = syntax_find_option(command, "--limit") != NULL;
     return !acquires_lock || parse_check_lock(command->name, args);
+}
+
+/* --once-per implies -n -E 0 -o. A standby does not queue for the key, but repeats its attempt. */
+static void parse_apply_once_per(struct parser *parser)
+{
+    struct args *args = parser->args;
+    args->standby_ms = args->wait_ms != RLOCK_DEFAULT ? args->wait_ms : 0;
+    args->wait_ms = 0;
+    args->lets_go = true;
+    if (!parser->has_conflict_status) {
+        args->conflict_status = 0;
+    }
 }
 
 /* --- the whole line --------------------------------------------------------------------------- */
@@ -436,6 +468,9 @@ static enum parse_result parse_command(struct parser *parser)
     if (!parse_check_combinations(command, parser->args)) {
         mistake_refer_to_help(command);
         return PARSE_MISTAKE;
+    }
+    if (parser->args->once_per_ms != 0) {
+        parse_apply_once_per(parser);
     }
     return PARSE_COMMAND;
 }

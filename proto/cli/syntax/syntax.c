@@ -174,9 +174,19 @@ static const struct syntax_option option_command = {
     .type = SYNTAX_SHELL_STRING,
 };
 
+static const struct syntax_option option_once_per = {
+    .name = "--once-per",
+    .value = "PERIOD",
+    .help = "run at most once in each PERIOD, such as 1h, 1d or 7d",
+    .type = SYNTAX_PERIOD,
+    .member = MEMBER(once_per_ms),
+    .since = SYNTAX_0_5,
+    .guesses = {"--every", "--period", "--interval", "--per"},
+};
+
 static const struct syntax_option option_on_success = {
     .name = "--on-success",
-    .help = "apply --at-least only if the command exits with 0",
+    .help = "apply --once-per or --at-least only after status 0",
     .type = SYNTAX_SET,
     .member = MEMBER(on_success),
     .since = SYNTAX_0_2,
@@ -434,10 +444,14 @@ static const struct syntax_command command_run = {
         "Acquire the lock KEY, run COMMAND, and release the lock when the command and its\n"
         "background processes have ended. KEY is any name: all hosts that use the same\n"
         "name share the lock. The lock is renewed for as long as the command runs, and\n"
-        "the command is terminated if the lock is lost. Options come before KEY.\n",
-    .options =
-        OPTIONS(LOCK_OPTIONS, &option_command, &option_on_success, &option_max_hold, &option_signal,
-                &option_kill_after, &option_yield, &option_close, &option_nested, &option_socket),
+        "the command is terminated if the lock is lost. Options come before KEY.\n"
+        "\n"
+        "--once-per keeps the key locked until the present PERIOD ends, and implies\n"
+        "-n -E 0 -o. PERIOD divides a day, or is 7d. With -w, rlock stands by, and with\n"
+        "--on-success it then takes over if the job fails on another host.\n",
+    .options = OPTIONS(LOCK_OPTIONS, &option_command, &option_once_per, &option_on_success,
+                       &option_max_hold, &option_signal, &option_kill_after, &option_yield,
+                       &option_close, &option_nested, &option_socket),
     .options_come_first = true,
     .operands = {{.name = "KEY", .kind = SYNTAX_OPERAND_KEY},
                  {.name = "COMMAND", .kind = SYNTAX_OPERAND_PROGRAM}},
@@ -446,10 +460,9 @@ static const struct syntax_command command_run = {
         {"69", "the daemon or Redis is unavailable, or refused the request"},
         {"75", "the lock was lost, or the time of --max-hold has passed"}, STATUS_NO_PROGRAM),
     .examples = {{"In the crontab of every host: one host runs the job, the others skip it.\n"
-                  "Use an --at-least time shorter than the period, to allow for late clocks.\n"
-                  "With it, -n waits up to a minute for Redis or the daemon.\n"
+                  "rlock waits up to a minute for Redis or the daemon.\n"
                   "--max-hold ends a job that hangs, which would block all later runs.",
-                  "0 3 * * *  rlock run -o -n -E 0 --at-least 1h --max-hold 6h dump -- backup\n"},
+                  "0 3 * * *  rlock run --once-per 1d --max-hold 6h dump -- backup\n"},
                  {"One deploy at a time. -o releases the lock when ./deploy exits, so that a\n"
                   "server that it has started neither keeps the lock nor is terminated with it.",
                   "rlock run -o -w 10m deploy/web -- ./deploy production\n"}},

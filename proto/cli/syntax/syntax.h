@@ -30,6 +30,7 @@ enum syntax_type {
     SYNTAX_PATH,            /* stores the path of a file */
     SYNTAX_TIME,            /* stores milliseconds in an int64_t */
     SYNTAX_TIME_OR_FOREVER, /* like SYNTAX_TIME, and stores RLOCK_FOREVER for "forever" */
+    SYNTAX_PERIOD,          /* like SYNTAX_TIME, for a length that period.h accepts */
     SYNTAX_NUMBER,          /* stores an int64_t */
     SYNTAX_STATUS,          /* stores an exit status in an int */
     SYNTAX_SIGNAL,          /* stores a signal's number in an int */

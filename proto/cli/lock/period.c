@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/lock/period.h"
+
+#include "proto/cli/base/clock.h"
+
+#include <time.h>
+
+enum {
+    PERIOD_SECOND_MS = 1000,
+    PERIOD_MINUTE_MS = 60 * PERIOD_SECOND_MS,
+    PERIOD_HOUR_MS = 60 * PERIOD_MINUTE_MS,
+    PERIOD_DAY_MS = 24 * PERIOD_HOUR_MS,
+    PERIOD_WEEK_MS = 7 * PERIOD_DAY_MS,
+    PERIOD_LEAD_MS_MAX = 30 * PERIOD_SECOND_MS,
+    PERIOD_SINCE_MONDAY_MS = 3 * PERIOD_DAY_MS, /* 1970 began on a Thursday */
+    PERIOD_CHANGE_MS_MAX = 3 * PERIOD_HOUR_MS,  /* no time zone sets its clocks back by more */
+};
+
+bool period_is_valid(int64_t length_ms)
+{
+    if (length_ms <= 0 || length_ms % PERIOD_SECOND_MS != 0) {
+        return false;
+    }
+    return PERIOD_DAY_MS % length_ms == 0 || length_ms == PERIOD_WEEK_MS;
+}
+
+int64_t period_lead_ms(int64_t length_ms)
+{
+    return clock_earlier(length_ms / 2, PERIOD_LEAD_MS_MAX);
+}
+
+/* Numbers the periods by what the local clock shows, so the number can fall in autumn. */
+static int64_t period_local_number(int64_t length_ms, int64_t at_ms)
+{
+    time_t at = (time_t)(at_ms / PERIOD_SECOND_MS);
+    struct tm local;
+    int64_t offset_s = localtime_r(&at, &local) != NULL ? local.tm_gmtoff : 0;
+    return (at_ms + offset_s * PERIOD_SECOND_MS + PERIOD_SINCE_MONDAY_MS) / length_ms;
+}
+
+/* A period begins when the local clock shows its number for the first time. mktime() cannot find
+ * that instant if the time is skipped or repeated, so this searches forward by minutes. All valid
+ * lengths above an hour are whole minutes. */
+static struct period period_find_local(int64_t length_ms, int64_t at_ms)
+{
+    int64_t minute_ms = at_ms - at_ms % PERIOD_MINUTE_MS - length_ms - PERIOD_CHANGE_MS_MAX;
+    int64_t begin_ms = minute_ms;
+    tzset();
+    int64_t highest = period_local_number(length_ms, minute_ms);
+    for (;;) {
+        minute_ms += PERIOD_MINUTE_MS;
+        int64_t number = period_local_number(length_ms, minute_ms);
+        if (number <= highest) {
+            continue;
+        }
+        if (minute_ms > at_ms) {
+            return (struct period){.begin_ms = begin_ms, .end_ms = minute_ms};
+        }
+        highest = number;
+        begin_ms = minute_ms;
+    }
+}
+
+static struct period period_find_utc(int64_t length_ms, int64_t at_ms)
+{
+    int64_t begin_ms = at_ms - at_ms % length_ms;
+    return (struct period){.begin_ms = begin_ms, .end_ms = begin_ms + length_ms};
+}
+
+static struct period period_shift(struct period period, int64_t by_ms)
+{
+    return (struct period){.begin_ms = period.begin_ms + by_ms, .end_ms = period.end_ms + by_ms};
+}
+
+struct period period_find(int64_t length_ms, int64_t at_ms)
+{
+    int64_t lead_ms = period_lead_ms(length_ms);
+    struct period nominal = length_ms <= PERIOD_HOUR_MS
+                                ? period_find_utc(length_ms, at_ms + lead_ms)
+                                : period_find_local(length_ms, at_ms + lead_ms);
+    return period_shift(nominal, -lead_ms);
+}
+
+struct period period_now(int64_t length_ms)
+{
+    struct timespec wall;
+    (void)clock_gettime(CLOCK_REALTIME, &wall); /* cannot fail for a clock that exists */
+    int64_t now_ms = clock_now_ms();
+    int64_t wall_ms = (int64_t)wall.tv_sec * PERIOD_SECOND_MS + wall.tv_nsec / 1000000;
+    return period_shift(period_find(length_ms, wall_ms), now_ms - wall_ms);
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * The calendar of --once-per. Periods follow each other without a gap or an overlap.
+ *
+ * Periods of up to an hour are counted in UTC, so the hour that is repeated in autumn has periods
+ * of its own. Longer ones are counted from midnight in the local time zone, and weeks from Monday;
+ * they are longer or shorter when the clocks change.
+ *
+ * Each period begins a little early. Cron starts a job at the nominal beginning, when the cooldown
+ * of the last period must have ended, even if a host with a slower clock has set it.
+ */
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct period {
+    int64_t begin_ms;
+    int64_t end_ms; /* the beginning of the next period */
+};
+
+/* Whether the length is a whole number of seconds that divides a day, or a week. */
+bool period_is_valid(int64_t length_ms);
+/* How early the periods begin, which is also how much the clocks of the hosts can differ. */
+int64_t period_lead_ms(int64_t length_ms);
+/* The period that contains the instant. All times are milliseconds since 1970. */
+struct period period_find(int64_t length_ms, int64_t at_ms);
+/* The present period, as instants of clock_now_ms(). */
+struct period period_now(int64_t length_ms);

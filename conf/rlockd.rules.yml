@@ -51,6 +51,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: locks could not be renewed for more than half of their ttl"
 
+      - alert: RlockdJobTerminated
+        expr: increase(rlockd_jobs_terminated_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: rlock has terminated a job, because of --max-hold or because its lock was not safe; `rlock history` names the job"
+
+      - alert: RlockdJobUnrecorded
+        expr: increase(rlockd_jobs_unrecorded_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Redis has refused the record of a job, so the job is not monitored; the daemon's log has the reason"
+
       - alert: RlockdLongWaits
         expr: >
           sum by (instance) (rate(rlockd_wait_seconds_bucket{le="32.768"}[10m]))
@@ -93,3 +105,37 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: log lines are lost, because their reader is too slow"
+
+  # All daemons report the same jobs. The two recorded series keep their last values if Redis loses a record,
+  # until the job is forgotten. If one Prometheus reads several independent fleets, add the label that tells
+  # them apart to each "by (key)" and "on (key)".
+  - name: rlockd-jobs
+    rules:
+      - record: key:rlockd_job_overdue_after_seconds:kept
+        expr: >
+          (max by (key) (rlockd_job_overdue_after_seconds)
+           or max by (key) (last_over_time(key:rlockd_job_overdue_after_seconds:kept[1d])))
+          unless on (key) rlockd_job_forgotten
+
+      # The last success, or the first request of a job that has never succeeded.
+      - record: key:rlockd_job_due_from_timestamp_seconds:kept
+        expr: >
+          (max by (key) (rlockd_job_last_success_timestamp_seconds > 0
+                         or label_replace(last_over_time(key:rlockd_job_due_from_timestamp_seconds:kept[1d]), "kept", "1", "", ""))
+           or min by (key) (rlockd_job_first_request_timestamp_seconds))
+          and on (key) key:rlockd_job_overdue_after_seconds:kept
+
+      - alert: RlockdJobOverdue
+        expr: time() - key:rlockd_job_due_from_timestamp_seconds:kept > key:rlockd_job_overdue_after_seconds:kept
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "the job {{ $labels.key }} has not succeeded for {{ $value | humanizeDuration }}; `rlock jobs` shows its last run"
+
+      # A standby or a retry has this long to take over.
+      - alert: RlockdJobFailed
+        expr: max by (key) (rlockd_job_failed) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "the last run of the job {{ $labels.key }} has failed or is unfinished; `rlock jobs` shows where and how"

@@ -9,6 +9,7 @@
 #include "daemon/clients/handle.h"
 
 #include "daemon/base/clock.h"
+#include "daemon/base/stats.h"
 #include "daemon/base/text.h"
 #include "daemon/clients/remote/remote_history.h"
 #include "daemon/clients/remote/remote_list.h"
@@ -16,6 +17,8 @@
 #include "daemon/clients/session/named_session.h"
 #include "daemon/clients/watch/watch.h"
 #include "daemon/core/event.h"
+
+#include <sysexits.h>
 
 /* The cost of a reply, as conn_set_spend() counts it. The reply is made later in the turn, so the
  * call is charged for the largest reply that its parameters allow. */
@@ -112,6 +115,14 @@ static bool handle_unlock_other(const struct call *call)
     return true;
 }
 
+/* The result is counted here, because the lock of a terminated job might have ended already. */
+static void handle_count_result(struct stats *stats, int64_t exit_status)
+{
+    stats->jobs_succeeded += exit_status == EXIT_SUCCESS;
+    stats->jobs_failed += exit_status > EXIT_SUCCESS;
+    stats->jobs_terminated += exit_status == EX_TEMPFAIL;
+}
+
 /* Each of several keys has an event. The request is answered when all keys have been given back. */
 static void handle_unlock(const struct call *call)
 {
@@ -128,6 +139,7 @@ static void handle_unlock(const struct call *call)
     if (call->lock_id != 0 && handle_unlock_other(call)) {
         return;
     }
+    handle_count_result(call->session->set->stats, message->exit_status);
     if (call->request != NULL) {
         call->request->parts.n_awaited = message->n_keys;
     }
@@ -253,14 +265,35 @@ static void handle_history(const struct call *call)
     handle_echo(call, cost);
 }
 
-static void handle_begin_doctor(void *request)
+static void handle_begin_echo(void *request)
 {
     session_post_echo(request);
 }
 
 static void handle_doctor(const struct call *call)
 {
-    call->request->doctor.errand = handle_begin_errand(call, handle_begin_doctor);
+    call->request->doctor.errand = handle_begin_errand(call, handle_begin_echo);
+}
+
+static void handle_jobs(const struct call *call)
+{
+    call->request->jobs.errand = handle_begin_errand(call, handle_begin_echo);
+}
+
+static void handle_job(const struct call *call)
+{
+    own_jobs_declare(call->session, call->message);
+    handle_jobs(call);
+}
+
+static void handle_forget_job(const struct call *call)
+{
+    char key[TEXT_SAFE_CAP];
+    process_log(&call->session->process, ACCOUNT_LOG_FORCED, LOG_LEVEL_NOTICE,
+                "forget_job key=\"%s\"",
+                text_quotable(call->message->key, call->message->key_len, key));
+    own_jobs_forget(call->session, call->message);
+    handle_jobs(call);
 }
 
 static void handle_hello(const struct call *call)
@@ -348,6 +381,9 @@ static const struct handle_method {
     [METHOD_HISTORY] = {handle_history, 0},
     [METHOD_DOCTOR] = {handle_doctor, 0},
     [METHOD_WATCH] = {handle_watch, HANDLE_ON_KEY},
+    [METHOD_JOB] = {handle_job, 0},
+    [METHOD_JOBS] = {handle_jobs, 0},
+    [METHOD_FORGET_JOB] = {handle_forget_job, 0},
 };
 
 void handle_call(const struct call *call)

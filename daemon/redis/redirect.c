@@ -45,6 +45,21 @@ static bool redirect_parse(const char *text, unsigned *ret_slot, struct host_por
     return true;
 }
 
+struct endpoint *redirect_find_target(struct server *server, const struct endpoint *from,
+                                      const char *place, bool is_moved)
+{
+    struct host_port target;
+    unsigned slot;
+    if (!redirect_parse(place, &slot, &target)) {
+        return NULL;
+    }
+    if (strcmp(target.host, "?") == 0) { /* a node without a name: the slots tell more */
+        server_check_masters(server);
+        return NULL;
+    }
+    return server_redirect(server, from, slot, &target, is_moved);
+}
+
 static enum redirect redirect_wait(const struct server *server, struct op *op, int64_t pause_ms)
 {
     int64_t now_ms = clock_now_ms();
@@ -63,12 +78,7 @@ static enum redirect redirect_turn(struct server *server, struct op *op, const c
     if (!redirect_parse(text, &slot, &place)) {
         return REDIRECT_LATER;
     }
-    struct endpoint *endpoint = NULL;
-    if (strcmp(place.host, "?") == 0) { /* a node without a name: the slots tell more */
-        server_check_masters(server);
-    } else {
-        endpoint = server_redirect(server, op->endpoint, slot, &place, is_moved);
-    }
+    struct endpoint *endpoint = redirect_find_target(server, op->endpoint, text, is_moved);
     /* The recovery of the old master must not wait for another master. */
     bool can_wait = !op_is_restore(op);
     op->is_asking = !is_moved;

@@ -36,9 +36,15 @@
 
 #include <stdbool.h>
 
+struct endpoint;
 struct op;
 struct redis_answer;
 struct server;
+
+/* The route to the master that a redirect names. `place` is the error after "MOVED " or "ASK ".
+ * NULL: the text is invalid, or that master is not known yet. */
+struct endpoint *redirect_find_target(struct server *server, const struct endpoint *from,
+                                      const char *place, bool is_moved);
 
 /* How to go on with the op whose reply is `error`. */
 enum redirect {

@@ -36,10 +36,11 @@ enum journal_kind {
     JOURNAL_CLOSED,      /* from 0.1.0: until when nothing new is granted after a failover */
     JOURNAL_NAMES,       /* the text of base/host_names.h */
     JOURNAL_ARCHIVE,     /* a record of clients/history/history_archive.h */
+    JOURNAL_JOB,         /* clients/jobs/job.h */
 };
 
-/* The id of a record is its kind, followed by the number of its session, lease, claim, page or
- * archived record. */
+/* The id of a record is its kind, followed by the number of its session, lease, claim, page,
+ * archived record or job. */
 enum { JOURNAL_NUMBER_BITS = 56 };
 
 static inline uint64_t journal_id(enum journal_kind kind, uint64_t number)
@@ -79,8 +80,10 @@ int journal_fd(const struct journal *journal); /* -1 if there is no file */
 /* Carries out FX_JOURNAL. journal_commit() follows the last effect of a step. */
 void journal_write(struct journal *journal, const struct fx_journal *change);
 void journal_commit(struct journal *journal);
-/* Writes the records of all sessions, leases and grants, without a commit. */
+/* Writes the records of all sessions, leases, grants and jobs, without a commit. */
 void journal_write_all(struct journal *journal);
+/* Writes or drops the record of a job, without a commit. Fits own_jobs_save_fn. */
+void journal_write_job(void *ctx, uint64_t id, const char *bytes, size_t len);
 
 /* Writes and commits the history's new entries and the new host names since the last call. */
 void journal_write_history(struct journal *journal);

@@ -76,6 +76,8 @@ static bool journal_takeover_record(struct journal_takeover *takeover, enum jour
         host_names_read(&journal->sessions->host_names, in->at, (size_t)(in->end - in->at),
                         HOST_NAMES_SECOND_HAND);
         return true;
+    case JOURNAL_JOB:
+        return own_jobs_restore(journal->sessions, in);
     case JOURNAL_CLOSED:
         recovery_close_until(journal->broker, record_read_int(in));
         return !in->is_bad;

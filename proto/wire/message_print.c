@@ -111,6 +111,7 @@ static const struct {
      "this user holds or waits for too many locks (limits.locks_per_user in rlockd.conf)"},
     {"memory_per_user", "this user needs too much memory (limits.memory_per_user in rlockd.conf; "
                         "keys that stay locked for a minimum time can take half of it)"},
+    {"output_buffer", "the reply is too long (limits.output_buffer in rlockd.conf)"},
     {"max_locks", "this user holds or waits for too many of these keys (max_locks of the allow "
                   "line in [acl] of rlockd.conf)"},
 };

@@ -20,7 +20,6 @@
 #include "proto/wire/print.h"
 
 #include <string.h>
-#include <sysexits.h>
 
 static const char *session_history_ending(int64_t ending)
 {
@@ -95,9 +94,6 @@ static void session_history_keep(struct session *session, struct history_record 
 
 void session_history_add(struct session *session, const struct fx_notice *ended)
 {
-    if (ended->exit_status.is_known && ended->exit_status.code == EX_TEMPFAIL) {
-        session->set->stats->jobs_terminated++;
-    }
     session_history_keep(session, &(struct history_record){
                                       .key = ended->key,
                                       .key_len = ended->key_len,

@@ -258,6 +258,8 @@ bool rights_allow(struct rights *rights, struct message *message, struct rights_
         return rights_allow_terms(rights, message, ret_quota, ret_fault);
     case METHOD_INSPECT:
     case METHOD_WATCH:
+    case METHOD_JOB:
+    case METHOD_FORGET_JOB:
         return rights_may_see(rights, message->key, message->key_len) ||
                rights_refuse(rights, ret_fault);
     case METHOD_FORCE_UNLOCK:

@@ -4,7 +4,7 @@
 
 /*
  * Errands: requests that cause much work outside this daemon, where turns do not limit it. They are
- * `doctor`, and `list` and `history` for another host.
+ * `doctor`, the methods for jobs, and `list` and `history` for another host.
  *
  * Only a few errands of a user run at a time, and the others wait in their order. So a user cannot
  * fill the connection to Redis, or keep another daemon from answering other users.

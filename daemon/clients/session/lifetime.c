@@ -450,6 +450,8 @@ static size_t lifetime_carry_out(struct session_set *set, struct timer *due)
         watch_tick(set);
     } else if (due->kind == SESSION_DUE_REFUSAL) {
         refusal_end(due);
+    } else if (due->kind == SESSION_DUE_JOBS) {
+        own_jobs_tick(set);
     } else {
         struct session *session = CONTAINER_OF(due, struct session, until);
         cost += HASH_CNT(hh_name, session->requests.by_name);

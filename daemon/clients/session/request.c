@@ -26,7 +26,8 @@ static const char *request_keep(char **at, const char *bytes, size_t len)
 bool request_may_take_long(enum method method)
 {
     return method == METHOD_REFRESH || method == METHOD_INSPECT || method == METHOD_LIST ||
-           method == METHOD_FORCE_UNLOCK || method == METHOD_DOCTOR || method == METHOD_WATCH;
+           method == METHOD_FORCE_UNLOCK || method == METHOD_DOCTOR || method == METHOD_WATCH ||
+           method == METHOD_JOB || method == METHOD_JOBS || method == METHOD_FORGET_JOB;
 }
 
 /* The history of this host is answered at once, but that of another host is not. */
@@ -146,6 +147,11 @@ static void request_deinit_method(struct request *request)
         break;
     case METHOD_WATCH:
         watcher_free(request->watch.watcher);
+        break;
+    case METHOD_JOB:
+    case METHOD_JOBS:
+    case METHOD_FORGET_JOB:
+        errand_free(request->jobs.errand);
         break;
     default:
         break;

@@ -113,6 +113,13 @@ struct request_watch {
     struct watcher *watcher; /* NULL: the request was cancelled; see watch/watch.h */
 };
 
+/* `job`, `jobs` and `forget_job`. The request's key is empty if all jobs are meant. */
+struct request_jobs {
+    struct errand *errand;
+    int64_t from; /* the parameter of that name; 0: none */
+    bool for_prometheus;
+};
+
 struct request {
     uint64_t id; /* never reused */
     struct session *session;
@@ -146,6 +153,7 @@ struct request {
         struct request_hello hello;
         struct request_doctor doctor;
         struct request_watch watch;
+        struct request_jobs jobs; /* JOB, JOBS, FORGET_JOB */
     };
 
     size_t n_charged;            /* bytes charged to the user */

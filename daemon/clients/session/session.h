@@ -18,6 +18,7 @@
 
 #include "daemon/base/host_names.h"
 #include "daemon/clients/history/history.h"
+#include "daemon/clients/jobs/own_jobs.h"
 #include "daemon/clients/peer/process.h"
 #include "daemon/clients/peer/rights.h"
 #include "daemon/clients/session/batch.h"
@@ -88,6 +89,7 @@ enum session_due {
     SESSION_DUE_END,     /* of a session that is away or given up */
     SESSION_DUE_WATCHER, /* watches have work to do, see watch.h */
     SESSION_DUE_REFUSAL, /* a refused key times out, see refusal.h */
+    SESSION_DUE_JOBS,    /* records of jobs need attention, see own_jobs.h */
 };
 
 struct session_set {
@@ -99,6 +101,7 @@ struct session_set {
     uint64_t list_turn; /* conns.n_turns when a list was last worked on */
     struct scan scan;   /* the search for that list */
     struct history history;
+    struct own_jobs jobs;
     struct host_names host_names;     /* of the other daemons */
     struct refused_key *refused_keys; /* of other hosts, see refusal.h */
     struct watch_set watches;         /* see watch.h */
@@ -160,6 +163,8 @@ struct session {
      * saved, because the client repeats it. */
     pid_t leftover_pid;     /* 0: none, or unknown */
     char *leftover_command; /* NULL: none */
+
+    uint64_t job_id; /* of the job that the session has declared (own_jobs.h); 0: none */
 
     UT_hash_handle hh, hh_token;
     struct session *next; /* in set->over */

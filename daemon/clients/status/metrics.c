@@ -177,8 +177,3 @@ void metrics_print(struct buf *out, const struct session_set *sessions, const st
     metrics_print_users(out, &users, #name, sentence, offsetof(struct metrics_user, name));
 #include "daemon/base/stats.def"
 }
-
-void metrics_print_all(void *sessions, struct buf *out)
-{
-    metrics_print(out, sessions, /* asker= */ NULL);
-}

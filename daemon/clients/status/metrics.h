@@ -25,4 +25,3 @@ struct stats metrics_now(const struct session_set *sessions);
 
 /* Appends the text with the users that `asker` may see; NULL may see all. */
 void metrics_print(struct buf *out, const struct session_set *sessions, const struct user *asker);
-void metrics_print_all(void *sessions, struct buf *out); /* fits metrics_http_open() */

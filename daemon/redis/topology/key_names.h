@@ -22,6 +22,9 @@
 #define KEY_NAMES_RECOVERY KEY_NAMES_OWN "history"
 #define KEY_NAMES_HOSTS KEY_NAMES_OWN "hosts"
 
+/* The records of scheduled jobs. A tag and the prefix of the locks follow. */
+#define KEY_NAMES_JOBS KEY_NAMES_OWN "jobs"
+
 enum { KEY_NAMES_UUID_LEN = 36, KEY_NAMES_FENCES_CAP = 32 };
 
 /* The names that belong to one lock. They share one piece of memory, which is used again: the

@@ -24,6 +24,7 @@ struct args {
     int64_t at_least_ms;
     int64_t once_per_ms; /* run: the length of the period; 0: not given */
     int64_t standby_ms;  /* run: -w beside --once-per, which sets wait_ms to 0; 0: no standby */
+    int64_t overdue_ms;  /* run: the longest time between two successes; 0: not given */
     int64_t for_ms;      /* take, extend: for how long; 0: not given */
     int64_t max_hold_ms; /* run: the command is terminated after this time; 0: no limit */
     int64_t n_lines;     /* history: the most locks to print; 0: the default */
@@ -43,6 +44,7 @@ struct args {
     const char *pidfile; /* hold: the file that has the pid while the lock is held; NULL: none */
     bool all_hosts;      /* list, history, top: also the keys of other hosts */
     bool is_json, is_prometheus, with_redis;
+    bool forgets;       /* jobs: deletes the record of the key */
     bool is_any_type;   /* force-unlock: also deletes a key of Redis that is not a string */
     bool is_now;        /* force-unlock: does not wait until the holder has stopped */
     const char *socket; /* the path of --socket; NULL: not given */

@@ -361,6 +361,23 @@ int show_key(struct query *query, const struct args *args)
 /* --- stats, ping ------------------------------------------------------------------------------ */
 
 /* The text for Prometheus comes as one JSON string. */
+static void show_print_metrics(const struct query *query)
+{
+    const char *text = json_string_value(query->result);
+    fputs(text != NULL ? text : "", stdout);
+}
+
+/* As at the daemon's endpoint, the jobs are left out if Redis cannot be read. */
+static void show_job_metrics(struct query *query)
+{
+    int code = query_call(query, "jobs", json_pack("{s:b}", "prometheus", 1));
+    if (code == 0) {
+        show_print_metrics(query);
+    } else if (code == RLOCK_E_LIMIT) {
+        text_warn("the metrics of jobs are left out: %s", query->error.message);
+    }
+}
+
 int show_stats(struct query *query, const struct args *args)
 {
     const char *name;
@@ -368,8 +385,8 @@ int show_stats(struct query *query, const struct args *args)
     int code = args->is_prometheus ? query_call(query, "stats", json_pack("{s:b}", "prometheus", 1))
                                    : query_ask(query, "stats", NULL);
     if (code == 0 && args->is_prometheus) {
-        const char *text = json_string_value(query->result);
-        fputs(text != NULL ? text : "", stdout);
+        show_print_metrics(query);
+        show_job_metrics(query);
     } else if (code == 0 && !args->is_json) {
         json_object_foreach (query->result, name, value)
             printf("%-22s %15" JSON_INTEGER_FORMAT "\n", name, json_integer_value(value));

@@ -132,6 +132,10 @@ static void lock_holder_on_inspect(struct lock_holder *holder, const struct rloc
 static void lock_holder_on_reply(struct lock_holder *holder, const struct rlock_event *event,
                                  int64_t now_ms)
 {
+    if (event->call_id == holder->job.call_id) {
+        job_report_on_reply(&holder->job, event);
+        return;
+    }
     if (event->call_id == holder->leftover_id) {
         holder->is_leftover_refused =
             event->error != NULL && event->error->code == RLOCK_E_INVALID_PARAMS;
@@ -229,7 +233,6 @@ static void lock_holder_on_event(struct rlock_client *client, const struct rlock
 {
     struct lock_holder *holder = ctx;
     int64_t now_ms = clock_now_ms();
-    (void)client;
     switch (event->type) {
     case RLOCK_EVENT_GRANTED:
         holder->state = HOLDER_HELD;
@@ -269,6 +272,8 @@ static void lock_holder_on_event(struct rlock_client *client, const struct rlock
     case RLOCK_EVENT_BACK:
         holder->away_at_ms = 0;
         holder->has_returned = true;
+        holder->job.is_declared = false; /* a new daemon knows only the jobs that are running */
+        job_report_declare(&holder->job, client);
         holder->ping_at_ms = clock_earlier(holder->ping_at_ms, now_ms + HOLDER_REPLY_MS_MAX);
         break;
     case RLOCK_EVENT_REFRESHED:
@@ -391,6 +396,7 @@ int lock_holder_open(struct lock_holder *holder, const struct args *args)
     /* Signals keep their default action while there is no request to withdraw. */
     char what[REFUSAL_BEGIN_CAP];
     holder->retry = retry_begin(args);
+    holder->job = job_report_begin(args);
     holder->pid = getpid();
     (void)refusal_begin(args->operand, what);
     int status = retry_is_wanted(args)
@@ -415,7 +421,8 @@ bool lock_holder_reconnect(struct lock_holder *holder)
 {
     rlock_close(holder->client);
     holder->client = NULL;
-    holder->away_at_ms = holder->ping_id = 0;
+    holder->away_at_ms = holder->ping_id = holder->job.call_id = 0;
+    holder->job.is_declared = false;
     int code = rlock_open(NULL, QUERY_MS_MAX, &holder->client);
     if (code != 0) {
         holder->failure = (struct rlock_error){.code = code};

@@ -20,6 +20,7 @@
  */
 
 #include "proto/cli/base/args.h"
+#include "proto/cli/lock/job_report.h"
 #include "proto/cli/lock/retry.h"
 #include "proto/cli/process/signals.h"
 #include "proto/rlock.h"
@@ -52,6 +53,7 @@ struct lock_holder {
     struct signals signals;
     int timer_fd;
     struct retry retry;
+    struct job_report job;
     int64_t asked_at_ms; /* when the lock was asked for */
     enum lock_holder_state state;
     bool is_connected;          /* also true while librlock reconnects */

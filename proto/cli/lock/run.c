@@ -161,6 +161,9 @@ static void run_lose_parent(struct run *run)
     if (run->holder.is_connected) {
         (void)!rlock_inherit(run->holder.client); /* if this fails, the old connection stays */
     }
+    if (run->holder.is_connected && !run->is_released && !run->child.has_ended) {
+        job_report_killed(&run->holder.job, run->holder.client);
+    }
 }
 
 static void run_forward(struct run *run, int signo)
@@ -437,13 +440,14 @@ static int run_give_back_after_success(struct lock_holder *holder)
     return EXIT_SUCCESS;
 }
 
-/* The status for the history. A job that rlock has terminated never looks like a success. After a
- * loss, the history has the daemon's reason instead. */
+/* The status for the history and the metrics. A job that rlock has terminated never looks like a
+ * success. After a loss, the history has the daemon's reason instead. */
 static int run_recorded_status(const struct run *run)
 {
     int status = child_exit_status(&run->child);
     bool hides_failure = run->end.cause == RUN_END_PARENT && status == EXIT_SUCCESS;
-    return run->end.cause == RUN_END_RISK || hides_failure ? EX_TEMPFAIL : status;
+    bool is_terminated = run->end.cause == RUN_END_RISK || run->end.cause == RUN_END_LOSS;
+    return is_terminated || hides_failure ? EX_TEMPFAIL : status;
 }
 
 /* Runs the keeper until it ends. Returns the exit status, for the parent if that still runs. */
@@ -474,6 +478,9 @@ static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_
     const char *key = args->operand;
     if (!nested_leave_out(holder->client, args, ret_status)) {
         return false;
+    }
+    if (args->operand != key) {
+        job_report_skip_nested(&holder->job, args);
     }
     if (args->operand == NULL) {
         args->operand = key; /* for messages */

@@ -383,6 +383,10 @@ static bool parse_check_combinations(const struct syntax_command *command, const
         text_warn("%s: this command does not connect to a daemon; remove --socket", command->name);
         return false;
     }
+    if (args->forgets && (args->operand == NULL || args->is_json)) {
+        text_warn("%s: --forget needs a KEY, and has no --json", command->name);
+        return false;
+    }
     bool acquires_lock = syntax_find_option(command, "--limit") != NULL;
     return !acquires_lock || parse_check_lock(command->name, args);
 }

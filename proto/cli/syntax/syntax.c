@@ -21,7 +21,9 @@ enum {
     SYNTAX_HOLDERS_MAX = 1000000,
     SYNTAX_TTL_MS_MIN = 100,
     SYNTAX_TTL_MS_MAX = 86400000,
+    SYNTAX_OVERDUE_MS_MIN = 1000,
 };
+#define SYNTAX_OVERDUE_MS_MAX INT64_C(34560000000)
 
 #define MEMBER(name) offsetof(struct args, name)
 
@@ -184,6 +186,18 @@ static const struct syntax_option option_once_per = {
     .guesses = {"--every", "--period", "--interval", "--per"},
 };
 
+static const struct syntax_option option_overdue = {
+    .name = "--overdue",
+    .value = "TIME",
+    .help = "mark the job as overdue after TIME without a success",
+    .type = SYNTAX_TIME,
+    .member = MEMBER(overdue_ms),
+    .min = SYNTAX_OVERDUE_MS_MIN,
+    .max = SYNTAX_OVERDUE_MS_MAX,
+    .since = SYNTAX_0_5,
+    .guesses = {"--deadline", "--alert-after"},
+};
+
 static const struct syntax_option option_on_success = {
     .name = "--on-success",
     .help = "apply --once-per or --at-least only after status 0",
@@ -336,6 +350,15 @@ static const struct syntax_option option_lines = {
     .guesses = {"--limit", "--count", "--last"},
 };
 
+static const struct syntax_option option_forget = {
+    .name = "--forget",
+    .help = "delete the record of KEY, for a job that is retired",
+    .type = SYNTAX_SET,
+    .member = MEMBER(forgets),
+    .since = SYNTAX_0_5,
+    .guesses = {"--delete", "--remove", "--retire"},
+};
+
 static const struct syntax_option option_prometheus = {
     .name = "--prometheus",
     .help = "print all metrics in the text format of Prometheus",
@@ -449,9 +472,9 @@ static const struct syntax_command command_run = {
         "--once-per keeps the key locked until the present PERIOD ends, and implies\n"
         "-n -E 0 -o. PERIOD divides a day, or is 7d. With -w, rlock stands by, and with\n"
         "--on-success it then takes over if the job fails on another host.\n",
-    .options = OPTIONS(LOCK_OPTIONS, &option_command, &option_once_per, &option_on_success,
-                       &option_max_hold, &option_signal, &option_kill_after, &option_yield,
-                       &option_close, &option_nested, &option_socket),
+    .options = OPTIONS(LOCK_OPTIONS, &option_command, &option_once_per, &option_overdue,
+                       &option_on_success, &option_max_hold, &option_signal, &option_kill_after,
+                       &option_yield, &option_close, &option_nested, &option_socket),
     .options_come_first = true,
     .operands = {{.name = "KEY", .kind = SYNTAX_OPERAND_KEY},
                  {.name = "COMMAND", .kind = SYNTAX_OPERAND_PROGRAM}},
@@ -459,13 +482,14 @@ static const struct syntax_command command_run = {
         {"N", "the command's own status, or 128+N if signal N ended it"}, STATUS_HELD, STATUS_USAGE,
         {"69", "the daemon or Redis is unavailable, or refused the request"},
         {"75", "the lock was lost, or the time of --max-hold has passed"}, STATUS_NO_PROGRAM),
-    .examples = {{"In the crontab of every host: one host runs the job, the others skip it.\n"
-                  "rlock waits up to a minute for Redis or the daemon.\n"
-                  "--max-hold ends a job that hangs, which would block all later runs.",
-                  "0 3 * * *  rlock run --once-per 1d --max-hold 6h dump -- backup\n"},
-                 {"One deploy at a time. -o releases the lock when ./deploy exits, so that a\n"
-                  "server that it has started neither keeps the lock nor is terminated with it.",
-                  "rlock run -o -w 10m deploy/web -- ./deploy production\n"}},
+    .examples =
+        {{"In the crontab of every host: one host runs the job, the others skip it.\n"
+          "\"rlock jobs\" shows the result, and fails after 26 hours without a success.\n"
+          "--max-hold ends a job that hangs, which would block all later runs.",
+          "0 3 * * *  rlock run --once-per 1d --overdue 26h --max-hold 6h dump -- backup\n"},
+         {"One deploy at a time. -o releases the lock when ./deploy exits, so that a\n"
+          "server that it has started neither keeps the lock nor is terminated with it.",
+          "rlock run -o -w 10m deploy/web -- ./deploy production\n"}},
     .guesses = {"lock", "acquire", "exec", "flock", "with"},
     .run = run_command,
 };
@@ -639,11 +663,31 @@ static const struct syntax_command command_history = {
     .operands = {{.name = "KEY", .kind = SYNTAX_OPERAND_KEY, .is_optional = true}},
     .statuses = STATUSES({"0", "the history was printed, even if it is empty"}, STATUS_REFUSED,
                          STATUS_USAGE, STATUS_NO_HOST),
-    .examples = {{"Did the backup run last night, where, and did it succeed?",
-                  "rlock history --all-hosts -n 1 nightly-backup\n"},
+    .examples = {{"Where did the last deploy run, and did it succeed?",
+                  "rlock history --all-hosts -n 1 deploy/web\n"},
                  {"List the last 20 locks of this host.", "rlock history -n 20\n"}},
     .guesses = {"log", "logs", "last"},
     .ask = history_command,
+};
+
+static const struct syntax_command command_jobs = {
+    .name = "jobs",
+    .summary = "Show when each scheduled job last ran, and whether it succeeded.",
+    .usage = {"[OPTION]... [KEY]", "--forget KEY"},
+    .description = "List the jobs that any host has run with --once-per or --overdue. KEY selects\n"
+                   "one job. Its state is new, running, ok, failed, unfinished (its host or its\n"
+                   "rlock has died), or overdue (no success within the time of --overdue).\n",
+    .options = OPTIONS(&option_forget, &option_json, &option_socket),
+    .operands = {{.name = "KEY", .kind = SYNTAX_OPERAND_KEY, .is_optional = true}},
+    .statuses = STATUSES({"0", "all listed jobs are new, running or ok"},
+                         {"1", "a job is failed, unfinished or overdue, or KEY has no record"},
+                         STATUS_USAGE, STATUS_UNAVAILABLE),
+    .examples = {{"Did the backup run last night, where, and did it succeed?",
+                  "rlock jobs backup\n"},
+                 {"After removing a job from all crontabs, end its alerts.",
+                  "rlock jobs --forget old-report\n"}},
+    .guesses = {"job", "cron"},
+    .ask = jobs_command,
 };
 
 static const struct syntax_command command_top = {
@@ -782,8 +826,9 @@ static const struct syntax_command command_admin = {
 
 /* Only for the completion: `call` sends any name, because the daemon can be newer than rlock. */
 static const char *const call_methods[] = {
-    "lock",  "try_lock", "unlock", "refresh", "cancel", "inspect",      "list", "history",
-    "watch", "stats",    "doctor", "hello",   "ping",   "force_unlock", NULL};
+    "lock", "try_lock",     "unlock", "refresh", "cancel",     "inspect",
+    "list", "history",      "watch",  "stats",   "doctor",     "hello",
+    "ping", "force_unlock", "job",    "jobs",    "forget_job", NULL};
 
 static const struct syntax_command command_call = {
     .name = "call",
@@ -844,10 +889,13 @@ static const struct syntax_command command_help = {
 };
 
 const struct syntax_command *const syntax_commands[] = {
-    &command_run,   &command_hold,   &command_take,    &command_give,    &command_extend,
-    &command_note,  &command_list,   &command_show,    &command_history, &command_top,
-    &command_watch, &command_doctor, &command_stats,   &command_ping,    &command_force_unlock,
-    &command_admin, &command_call,   &command_sandbox, &command_help,    NULL};
+    &command_run,          &command_hold,   &command_take,
+    &command_give,         &command_extend, &command_note,
+    &command_list,         &command_show,   &command_history,
+    &command_jobs,         &command_top,    &command_watch,
+    &command_doctor,       &command_stats,  &command_ping,
+    &command_force_unlock, &command_admin,  &command_call,
+    &command_sandbox,      &command_help,   NULL};
 
 const struct syntax_command syntax_rlock = {
     .name = "rlock",

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * What this host knows of one scheduled job: its own requests, and its own last run. lua/jobs.lua
+ * merges this with what other hosts know. Times are those of clock_now_ms(), and JOB_NEVER if the
+ * event has not happened.
+ */
+
+#include "daemon/base/buf.h"
+#include "daemon/base/record.h"
+#include "daemon/base/table.h"
+#include "proto/wire/terms.h"
+
+#define JOB_NEVER INT64_MIN
+
+/* The numbers are saved. */
+enum job_run_state {
+    JOB_RUN_NONE = 0,
+    JOB_RUN_RUNNING,
+    JOB_RUN_ENDED,
+    JOB_RUN_GONE, /* its process has died, so its result is unknown */
+};
+
+struct job_run {
+    enum job_run_state state;
+    uint64_t session_id;
+    int64_t fence;
+    bool is_shared; /* other runs can hold the key at the same time */
+    int64_t started_at_ms;
+    int64_t alive_until_ms;         /* RUNNING: other hosts count it as dead after this time */
+    int64_t confirm_at_ms;          /* RUNNING: when alive_until_ms is extended; not saved */
+    int64_t ended_at_ms;            /* ENDED, GONE */
+    int64_t ending;                 /* ENDED: enum ending */
+    struct exit_status exit_status; /* ENDED */
+};
+
+struct job {
+    uint64_t id;    /* names the job in sessions and in the journal */
+    uint32_t uid;   /* of the last request */
+    uint64_t owner; /* a digest of that user's name, which is the same on all hosts */
+    int64_t first_at_ms, requested_at_ms;
+    int64_t overdue_ms, overdue_at_ms; /* of the last request that had a limit */
+    int64_t success_at_ms;
+    int64_t forgotten_at_ms;
+    bool is_announced; /* the metrics can name the forgotten key */
+    struct job_run run;
+
+    bool is_unsent;          /* Redis might lack the last change */
+    bool is_refused;         /* Redis had no room for the last report */
+    struct job *prev, *next; /* in the list of unsent jobs */
+    UT_hash_handle hh;       /* by key */
+    char key[];              /* NUL-terminated */
+};
+
+/* A job without any event. The caller frees it. */
+struct job *job_new(uint64_t id, const char *key, size_t key_len);
+/* Cancels all events so far. */
+void job_forget(struct job *job, int64_t now_ms, bool is_announced);
+
+/* When the job was last requested, run or forgotten. */
+int64_t job_used_at_ms(const struct job *job);
+/* When the job's record expires, unless it is used again. */
+int64_t job_expires_at_ms(const struct job *job);
+
+/* Appends the job as a report for lua/jobs.lua, and a NUL. `host` can be "". */
+void job_print_report(struct buf *out, const struct job *job, const char *host, int64_t now_ms);
+
+/* The job as bytes, for the next run of the daemon. Reading returns NULL if they are damaged. */
+void job_write(const struct job *job, struct buf *out);
+struct job *job_read(struct record_input *in);

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * A client can leave while Redis is asked, so the call knows its request only by number.
+ */
+
+#include "daemon/clients/jobs/job_reply.h"
+
+#include "daemon/base/text.h"
+#include "daemon/clients/jobs/job_metrics.h"
+#include "daemon/clients/jobs/job_record.h"
+#include "daemon/clients/print_buf.h"
+#include "daemon/clients/session/session.h"
+#include "daemon/clients/status/status.h"
+#include "daemon/redis/job_table.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define JOB_REPLY_PAGE_LEN "100"
+
+struct job_reply_call {
+    struct session_set *sessions;
+    uint64_t request_id;
+};
+
+/* NULL: the client has gone. */
+static struct request *job_reply_find_request(const struct job_reply_call *call)
+{
+    return request_find(&call->sessions->requests, call->request_id);
+}
+
+static void job_reply_send_error(struct request *request, const struct message_error *error)
+{
+    struct buf *out = session_open_reply(request);
+    struct print print = print_buf_open(out, PRINT_ROOM);
+    session_count_error(request->session->set, error->error);
+    message_print_error(&print, request->wire_id, error);
+    print_buf_close(out, &print);
+    session_close_reply(request);
+}
+
+static void job_reply_send_unavailable(struct request *request, const char *reason)
+{
+    struct message_error error = MESSAGE_ERROR(WIRE_UNAVAILABLE);
+    error.last_error = reason;
+    job_reply_send_error(request, &error);
+}
+
+/* --- pages ------------------------------------------------------------------------------------ */
+
+static void job_reply_print_age(struct print *print, const char *name, int64_t at_ms,
+                                int64_t now_ms)
+{
+    if (at_ms != 0) {
+        print_number(print, name, now_ms > at_ms ? now_ms - at_ms : 0);
+    }
+}
+
+static void job_reply_print_run(struct print *print, const struct job_record *record,
+                                int64_t now_ms)
+{
+    int64_t until_ms = record->outcome == JOB_RUNNING ? now_ms : record->ended_at_ms;
+    print_name(print, "last_run");
+    print_literal(print, "{");
+    print_optional(print, "host", record->host);
+    print_positive(print, "fence", record->fence);
+    job_reply_print_age(print, "started_ms_ago", record->started_at_ms, now_ms);
+    if (until_ms != 0) {
+        job_reply_print_age(print, "held_ms", record->started_at_ms, until_ms);
+    }
+    print_optional(print, "ended", record->outcome == JOB_UNFINISHED ? "gone" : record->ending);
+    if (record->exit_status >= 0) {
+        print_number(print, "exit_status", record->exit_status);
+    }
+    print_literal(print, "}");
+}
+
+static void job_reply_print_job(struct buf *out, const struct job_record *record, int64_t now_ms)
+{
+    struct print print = print_buf_open(out, PRINT_ROOM);
+    print_comma(&print);
+    print_literal(&print, "{");
+    print_optional(&print, "key", record->key);
+    print_optional(&print, "state", job_record_state(record, now_ms));
+    print_positive(&print, "overdue_ms", record->overdue_ms);
+    job_reply_print_age(&print, "first_request_ms_ago", record->first_at_ms, now_ms);
+    job_reply_print_age(&print, "last_request_ms_ago", record->requested_at_ms, now_ms);
+    job_reply_print_age(&print, "last_success_ms_ago", record->success_at_ms, now_ms);
+    if (record->outcome != JOB_NEW) {
+        job_reply_print_run(&print, record, now_ms);
+    }
+    print_literal(&print, "}");
+    print_buf_close(out, &print);
+}
+
+static void job_reply_send_page(struct request *request, struct job_record_page *page)
+{
+    struct session *session = request->session;
+    struct buf *out = session_open_reply(request);
+    struct job_record record;
+    size_t start_len = out->len;
+    status_open_result(out, request);
+    print_buf_text(out, "{\"jobs\":[");
+    while (job_record_next(page, &record)) {
+        if (status_is_page_full(out, start_len, session)) {
+            page->next = record.position;
+            break;
+        }
+        if (record.requested_at_ms != 0 &&
+            rights_may_see(&session->rights, record.key, strlen(record.key))) {
+            job_reply_print_job(out, &record, page->now_ms);
+        }
+    }
+    struct print print = print_buf_open(out, PRINT_ROOM);
+    print_literal(&print, "]");
+    print_positive(&print, "next", page->next);
+    print_flag(&print, "limit_reached",
+               own_jobs_is_refused(&session->set->jobs, request->key.bytes, request->key.len));
+    print_literal(&print, "}");
+    rpc_print_close(&print);
+    print_buf_close(out, &print);
+    session_close_reply(request);
+}
+
+static void job_reply_on_page(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct request *request = job_reply_find_request(ctx);
+    struct job_record_page page;
+    free(ctx);
+    if (request == NULL) {
+        return;
+    }
+    if (job_record_open_page(value, &page)) {
+        job_reply_send_page(request, &page);
+    } else {
+        job_reply_send_unavailable(request, job_record_failure(value, text));
+    }
+}
+
+/* --- metrics ---------------------------------------------------------------------------------- */
+
+static bool job_reply_may_see(void *ctx, const char *key)
+{
+    struct request *request = job_reply_find_request(ctx);
+    return request != NULL && rights_may_see(&request->session->rights, key, strlen(key));
+}
+
+static void job_reply_on_metrics(void *ctx, const struct buf *text, const char *reason)
+{
+    struct request *request = job_reply_find_request(ctx);
+    free(ctx);
+    if (request == NULL) {
+        return;
+    }
+    if (text == NULL) {
+        job_reply_send_unavailable(request, reason);
+        return;
+    }
+    if (text->len > request->session->set->conns.output_max / 2) {
+        struct message_error error = MESSAGE_ERROR(WIRE_LIMIT);
+        error.limit = "output_buffer";
+        job_reply_send_error(request, &error);
+        return;
+    }
+    struct buf *out = session_open_reply(request);
+    struct print print = print_buf_open(out, print_buf_room(text->len) + request->wire_id.len);
+    rpc_print_open(&print, request->wire_id, "result");
+    print_string(&print, buf_bytes(text), text->len);
+    rpc_print_close(&print);
+    print_buf_close(out, &print);
+    session_close_reply(request);
+}
+
+/* --- requests --------------------------------------------------------------------------------- */
+
+void job_reply_begin(struct request *request)
+{
+    struct session_set *sessions = request->session->set;
+    const struct request_text *key = &request->key;
+    struct job_reply_call *call = alloc_bytes(sizeof(*call));
+    char operand[MESSAGE_KEY_MAX + 1];
+    *call = (struct job_reply_call){.sessions = sessions, .request_id = request->id};
+    own_jobs_flush_for_read(sessions, key->len > 0 ? key->bytes : NULL, key->len);
+    if (request->jobs.for_prometheus) {
+        job_metrics_read(sessions, &(struct job_metrics_reader){.may_see = job_reply_may_see,
+                                                                .on_done = job_reply_on_metrics,
+                                                                .ctx = call});
+    } else if (key->len > 0) {
+        snprintf(operand, sizeof(operand), "%.*s", (int)key->len, key->bytes);
+        job_table_call(sessions->jobs.table, (const char *[]){"find", operand}, 2,
+                       job_reply_on_page, call);
+    } else {
+        snprintf(operand, sizeof(operand), "%" PRId64, request->jobs.from);
+        job_table_call(sessions->jobs.table, (const char *[]){"list", operand, JOB_REPLY_PAGE_LEN},
+                       3, job_reply_on_page, call);
+    }
+}

@@ -1,0 +1,263 @@
+-- SPDX-License-Identifier: MIT
+-- SPDX-FileCopyrightText: The rlockd authors
+--
+-- jobs: writes and reads the records of scheduled jobs. No lock depends on them.
+--
+--     write REPORT...      merges the reports into the records; returns the keys without room
+--     find KEY             returns a page with the key's record, or an empty page
+--     list POSITION COUNT  returns a page of the records from that position on
+--
+-- A page is {NOW, NEXT, POSITION, RECORD, POSITION, RECORD...}. NEXT is 0 on the last page.
+--
+-- A record is a JSON object. Its times are milliseconds of this server's clock, and a member is
+-- absent if the event has not happened:
+--
+--     key, owner          the job's key, and a digest of the user who first requested it
+--     first, requested    the first and the last request
+--     overdue, overdue_at the duration of --overdue, and the last request that had it
+--     success             the end of the last successful run
+--     run                 the last run: fence, is_shared, host, started; while it runs, alive (the
+--                         time until which its daemon vouches for it); then ended, ending, status
+--     forgotten           the last --forget, which cancels all earlier events
+--     is_announced        the metrics can name the forgotten key
+--     expires             when the record is deleted
+--
+-- A report is one host's record, with times that count from now. Merging keeps the later of two
+-- events, so it is harmless to write a report twice or late.
+
+-- A sorted set of the records. The score is the record's position: a digest of its key.
+local JOBS = KEYS[1]
+local operation = ARGV[1]
+
+local RECORDS_MAX = 1000
+local RECORDS_PER_OWNER_MAX = 900
+local PAGE_BYTES_MAX = 64 * 1024
+local DAY_MS = 24 * 3600 * 1000
+local KEPT_MS = 90 * DAY_MS       -- an unused record is kept this long after it has become overdue
+local OVERDUE_MS_MAX = 400 * DAY_MS
+local RECORD_TIMES = {'first', 'requested', 'overdue_at', 'success', 'forgotten'}
+local RUN_TIMES = {'started', 'alive', 'ended'}
+
+local time = redis.call('TIME')
+local now = time[1] * 1000 + math.floor(time[2] / 1000)
+
+local function integer(number) return string.format('%.0f', number) end
+local function later(a, b) return a and b and math.max(a, b) or a or b end
+local function earlier(a, b) return a and b and math.min(a, b) or a or b end
+
+-- --- finding records ----------------------------------------------------------------------------
+
+local function position_of(key) return tonumber(string.sub(redis.sha1hex(key), 1, 13), 16) end
+
+-- Returns up to `count` members from the position on, each followed by its position. The documented
+-- permissions have no command that searches by score, so this is a binary search by rank.
+local function range_from(position, count)
+    local low, high = 0, redis.call('ZCARD', JOBS)
+    while low < high and position > 0 do
+        local middle = math.floor((low + high) / 2)
+        if tonumber(redis.call('ZRANGE', JOBS, middle, middle, 'WITHSCORES')[2]) < position then
+            low = middle + 1
+        else
+            high = middle
+        end
+    end
+    return redis.call('ZRANGE', JOBS, low, low + count - 1, 'WITHSCORES')
+end
+
+local function find_member(position)
+    local found = range_from(position, 1)
+    return tonumber(found[2]) == position and found[1] or nil
+end
+
+-- Returns nil for a record that has expired or is damaged.
+local function decode(member)
+    local is_json, record = pcall(cjson.decode, member or '')
+    local expires = is_json and type(record) == 'table' and tonumber(record.expires) or 0
+    return expires > now and record or nil
+end
+
+-- --- merging ------------------------------------------------------------------------------------
+
+local function count_from_now(object, names)
+    for _, name in ipairs(names) do
+        object[name] = object[name] and now + object[name]
+    end
+end
+
+local function drop_forgotten(record, forgotten)
+    for _, name in ipairs({'first', 'requested', 'overdue_at', 'success'}) do
+        if record[name] and record[name] <= forgotten then
+            record[name] = nil
+        end
+    end
+    if record.run and record.run.started <= forgotten then
+        record.run = nil
+    end
+    record.first = record.first or record.requested
+    record.overdue = record.overdue_at and record.overdue
+    record.owner = record.requested and record.owner
+end
+
+-- A daemon that has crashed can report "gone" for a run whose result it has already written.
+local function progress_of(run)
+    if not run.ending then
+        return 0
+    end
+    return run.ending == 'gone' and 1 or 2
+end
+
+local function merge_runs(old, new)
+    if not old or not new then
+        return old or new
+    end
+    if old.fence == new.fence then
+        new.started = earlier(old.started, new.started)
+        return (progress_of(new) > progress_of(old) or not old.ending) and new or old
+    end
+    -- Fencing tokens order exclusive runs exactly, whereas a report's times include its delay.
+    if old.is_shared or new.is_shared then
+        return new.started > old.started and new or old
+    end
+    return tonumber(new.fence) > tonumber(old.fence) and new or old
+end
+
+-- A forgotten job is kept until every daemon has dropped its own record of the job.
+local function expiry_of(record)
+    if not record.requested then
+        return (record.forgotten or 0) + OVERDUE_MS_MAX + KEPT_MS
+    end
+    local run = record.run or {}
+    return later(record.requested, run.ended or run.alive) + (record.overdue or 0) + KEPT_MS
+end
+
+local function merge(old, new)
+    local last_forgotten = (new.forgotten or 0) > (old.forgotten or 0) and new or old
+    drop_forgotten(old, last_forgotten.forgotten or 0)
+    drop_forgotten(new, last_forgotten.forgotten or 0)
+    local last_limited = (new.overdue_at or 0) >= (old.overdue_at or 0) and new or old
+    local record = {
+        key = new.key,
+        owner = old.owner or new.owner,
+        first = earlier(old.first, new.first),
+        requested = later(old.requested, new.requested),
+        overdue = last_limited.overdue,
+        overdue_at = last_limited.overdue_at,
+        success = later(old.success, new.success),
+        run = merge_runs(old.run, new.run),
+        forgotten = last_forgotten.forgotten,
+        is_announced = last_forgotten.is_announced,
+    }
+    record.expires = expiry_of(record)
+    return record
+end
+
+-- --- limits -------------------------------------------------------------------------------------
+
+local census -- nil until the table is nearly full
+
+-- Counts the jobs of each owner, lists the forgotten jobs, and deletes the expired records.
+local function take_census()
+    census = {jobs_of = {}, forgotten = {}}
+    for _, member in ipairs(redis.call('ZRANGE', JOBS, 0, -1)) do
+        local record = decode(member)
+        if not record then
+            redis.call('ZREM', JOBS, member)
+        elseif record.owner then
+            census.jobs_of[record.owner] = (census.jobs_of[record.owner] or 0) + 1
+        else
+            table.insert(census.forgotten, member)
+        end
+    end
+end
+
+-- Whether there is room for one more record. A forgotten job has no owner, and yields its room.
+local function make_room(owner)
+    if redis.call('ZCARD', JOBS) < RECORDS_PER_OWNER_MAX then
+        return true
+    end
+    if not census then
+        take_census()
+    end
+    if owner and (census.jobs_of[owner] or 0) >= RECORDS_PER_OWNER_MAX then
+        return false
+    end
+    while redis.call('ZCARD', JOBS) >= RECORDS_MAX do
+        if #census.forgotten == 0 then
+            return false
+        end
+        redis.call('ZREM', JOBS, table.remove(census.forgotten))
+    end
+    if owner then
+        census.jobs_of[owner] = (census.jobs_of[owner] or 0) + 1
+    end
+    return true
+end
+
+-- --- operations ---------------------------------------------------------------------------------
+
+-- Returns the merged record, or nil if there is no room for it.
+local function write_report(report)
+    count_from_now(report, RECORD_TIMES)
+    count_from_now(report.run or {}, RUN_TIMES)
+    local position = position_of(report.key)
+    local member = find_member(position)
+    local old = decode(member)
+    local had_owner = old and old.owner
+    local record = merge(old or {}, report)
+    local needs_room = not old or (record.owner and not had_owner)
+    if needs_room and not make_room(record.owner) then
+        return nil
+    end
+    if member then
+        redis.call('ZREM', JOBS, member)
+    end
+    redis.call('ZADD', JOBS, integer(position), cjson.encode(record))
+    return record
+end
+
+local function write()
+    local refused_keys = {}
+    local ttl_ms = redis.call('PTTL', JOBS)
+    -- After one write, Redis also accepts the following ones when its memory is full. A job that
+    -- gets no lock for that reason must still become overdue.
+    redis.call('PERSIST', JOBS)
+    for i = 2, #ARGV do
+        local report = cjson.decode(ARGV[i])
+        local record = write_report(report)
+        if record then
+            ttl_ms = math.max(ttl_ms, record.expires - now)
+        else
+            table.insert(refused_keys, report.key)
+        end
+    end
+    redis.call('PEXPIRE', JOBS, integer(math.max(ttl_ms, 1)))
+    return refused_keys
+end
+
+local function find(key)
+    local position = position_of(key)
+    local member = find_member(position)
+    return member and {now, 0, position, member} or {now, 0}
+end
+
+local function list(position, count)
+    local page, n_bytes = {now, 0}, 0
+    local found = range_from(position, count + 1)
+    for i = 1, #found, 2 do
+        if i > 2 * count or n_bytes > PAGE_BYTES_MAX then
+            page[2] = tonumber(found[i + 1])
+            break
+        end
+        table.insert(page, tonumber(found[i + 1]))
+        table.insert(page, found[i])
+        n_bytes = n_bytes + #found[i]
+    end
+    return page
+end
+
+if operation == 'write' then
+    return write()
+elseif operation == 'find' then
+    return find(ARGV[2])
+end
+return list(tonumber(ARGV[2]), tonumber(ARGV[3]))

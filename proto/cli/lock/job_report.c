@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/lock/job_report.h"
+
+#include "proto/cli/admin/remedy.h"
+#include "proto/cli/base/text.h"
+#include "proto/cli/query/query.h"
+
+#include <jansson.h>
+
+struct job_report job_report_begin(const struct args *args)
+{
+    bool is_job = args->once_per_ms != 0 || args->overdue_ms != 0;
+    return (struct job_report){.key = is_job ? args->operand : NULL,
+                               .overdue_ms = args->overdue_ms};
+}
+
+void job_report_skip_nested(struct job_report *report, const struct args *args)
+{
+    if (report->overdue_ms != 0 && !args->is_quiet) {
+        text_warn("--overdue has no effect, because an outer rlock holds \"%s\"", report->key);
+    }
+    report->key = NULL;
+}
+
+void job_report_declare(struct job_report *report, struct rlock_client *client)
+{
+    if (report->key == NULL || report->is_declared) {
+        return;
+    }
+    json_t *params = json_pack("{s:s}", "key", report->key);
+    if (report->overdue_ms != 0) {
+        json_object_set_new(params, "overdue_ms", json_integer(report->overdue_ms));
+    }
+    query_start(client, "job", params, &report->call_id);
+    report->is_declared = true;
+}
+
+void job_report_killed(struct job_report *report, struct rlock_client *client)
+{
+    if (report->key != NULL) {
+        query_start(client, "job", json_pack("{s:s, s:b}", "key", report->key, "killed", true),
+                    &report->call_id);
+        report->key = NULL;
+    }
+}
+
+/* In an outage, the daemon writes the record later, and a job without a lock has its own error. */
+void job_report_on_reply(struct job_report *report, const struct rlock_event *event)
+{
+    if (report->key == NULL || report->has_warned) {
+        return;
+    }
+    if (event->error == NULL) {
+        json_t *result = json_loads(event->result, 0, NULL);
+        if (json_is_true(json_object_get(result, "limit_reached"))) {
+            text_warn("the job \"%s\" is not recorded, because the limit of 1000 jobs, or 900 of "
+                      "one user, is reached; \"rlock jobs --forget KEY\" makes room",
+                      report->key);
+            report->has_warned = true;
+        }
+        json_decref(result);
+    } else if (event->error->code == RLOCK_E_METHOD_NOT_FOUND && report->overdue_ms != 0) {
+        text_warn("--overdue has no effect, because it needs a daemon of version 0.5.0; run: %s",
+                  remedy_replace().text);
+        report->has_warned = true;
+    }
+}

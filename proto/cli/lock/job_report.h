@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Has the daemon record a run with --once-per or --overdue, for `rlock jobs`. rlock only declares
+ * the job; the daemon sees the grant and the exit status by itself. Nothing here waits for a reply,
+ * and a failure is at most a warning.
+ */
+
+#include "proto/cli/base/args.h"
+#include "proto/rlock.h"
+
+struct job_report {
+    const char *key; /* NULL: the run is not recorded */
+    int64_t overdue_ms;
+    bool is_declared; /* on the present connection; the caller clears it for a new one */
+    int64_t call_id;  /* of the last call; 0: none */
+    bool has_warned;
+};
+
+struct job_report job_report_begin(const struct args *args);
+/* For a run that has no lock of its own on its key. */
+void job_report_skip_nested(struct job_report *report, const struct args *args);
+
+/* Declares the job, unless that has been done. This must precede the request for the lock. */
+void job_report_declare(struct job_report *report, struct rlock_client *client);
+/* Marks the run as unfinished, because rlock has been killed. */
+void job_report_killed(struct job_report *report, struct rlock_client *client);
+/* Handles the reply to `call_id`. */
+void job_report_on_reply(struct job_report *report, const struct rlock_event *event);

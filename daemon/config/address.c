@@ -11,7 +11,9 @@
 
 #include "daemon/config/url.h"
 
+#include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <uv.h>
 
 static int address_parse_path(const char *path, struct address *ret)
@@ -26,6 +28,18 @@ static int address_parse_path(const char *path, struct address *ret)
     return 0;
 }
 
+/* `text` is ":PORT". */
+static int address_parse_port(const char *text, struct address *ret)
+{
+    char whole[sizeof("[::]:65535")];
+    if (snprintf(whole, sizeof(whole), "[::]%s", text) >= (int)sizeof(whole)) {
+        return ADDRESS_E_BAD;
+    }
+    int r = address_parse(whole, ret);
+    ret->is_dual_stack = true;
+    return r;
+}
+
 int address_parse(const char *text, struct address *ret)
 {
     static const char scheme[] = "unix://";
@@ -35,15 +49,29 @@ int address_parse(const char *text, struct address *ret)
     if (strncmp(text, scheme, sizeof(scheme) - 1) == 0 && text[sizeof(scheme) - 1] == '/') {
         return address_parse_path(text + sizeof(scheme) - 1, ret);
     }
+    if (text[0] == ':') {
+        return address_parse_port(text, ret);
+    }
     if (url_parse_host(&end, &place) != 0 || *end != '\0' || place.port == 0) {
         return ADDRESS_E_BAD;
     }
-    if (text[0] != '[' && uv_ip4_addr(place.host, place.port, &ret->v4) == 0) {
+    const char *host = strcasecmp(place.host, "localhost") == 0 ? "127.0.0.1" : place.host;
+    if (text[0] != '[' && uv_ip4_addr(host, place.port, &ret->v4) == 0) {
         ret->len = sizeof(ret->v4);
         return 0;
     }
     ret->len = sizeof(ret->v6);
     return text[0] == '[' && uv_ip6_addr(place.host, place.port, &ret->v6) == 0 ? 0 : ADDRESS_E_BAD;
+}
+
+struct address address_without_ipv6(const struct address *address)
+{
+    return (struct address){
+        .v4 = {.sin_family = AF_INET,
+               .sin_port = address->v6.sin6_port,
+               .sin_addr.s_addr = htonl(INADDR_ANY)},
+        .len = sizeof(struct sockaddr_in),
+    };
 }
 
 bool address_is_private(const struct address *address)

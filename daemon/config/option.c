@@ -116,7 +116,8 @@ const char *option_hint(const struct option *option, char ret[OPTION_HINT_CAP])
     static const char *const words[] = {
         [OPTION_GROUP] = "the name of a group of this host",
         [OPTION_URL] = URL_FORMS,
-        [OPTION_ADDRESS] = "an address with a port, such as 127.0.0.1:9477, or unix:///path",
+        [OPTION_ADDRESS] = ("an IP address or localhost with a port, such as 127.0.0.1:9477; "
+                            ":9477 for all addresses; or unix:///path"),
         [OPTION_YES_NO] = "yes or no",
         [OPTION_LEVEL] = "error, warning, notice, info or debug",
         [OPTION_TOPOLOGY] = "single, sentinel or cluster",

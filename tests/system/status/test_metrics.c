@@ -6,6 +6,7 @@
  * blocks nobody.
  */
 
+#include "tests/lib/fake/fault_page.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/port.h"
@@ -267,6 +268,82 @@ START_TEST(test_reload)
 }
 END_TEST
 
+/* Returns a connection to the port on the loopback address of this family, or -1. */
+static int metrics_connect_loopback(int family, int port)
+{
+    struct sockaddr_in v4 = {.sin_family = AF_INET,
+                             .sin_port = htons((uint16_t)port),
+                             .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    struct sockaddr_in6 v6 = {
+        .sin6_family = AF_INET6, .sin6_port = v4.sin_port, .sin6_addr = in6addr_loopback};
+    int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int r = family == AF_INET ? connect(fd, (struct sockaddr *)&v4, sizeof(v4))
+                              : connect(fd, (struct sockaddr *)&v6, sizeof(v6));
+    if (r < 0 && fd >= 0) {
+        close(fd);
+    }
+    return r < 0 ? -1 : fd;
+}
+
+static bool metrics_has_ipv6(void)
+{
+    struct sockaddr_in6 address = {.sin6_family = AF_INET6, .sin6_addr = in6addr_loopback};
+    int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return false;
+    }
+    bool is_bound = bind(fd, (struct sockaddr *)&address, sizeof(address)) == 0;
+    close(fd);
+    return is_bound;
+}
+
+/* Moves the server to `host` and a free port, and reads the metrics over IPv4. Returns the port. */
+static int metrics_expect_served_at(const char *host)
+{
+    char listen_at[64];
+    int port = port_reserve();
+    snprintf(listen_at, sizeof(listen_at), "%s:%d", host, port);
+    metrics_move(listen_at);
+    int fd = metrics_connect_loopback(AF_INET, port);
+    ck_assert_msg(fd >= 0, "nothing listens on %s", listen_at);
+    metrics_expect(metrics_ask(fd, "GET /metrics"), "\nrlockd_leases_held 0\n");
+    return port;
+}
+
+START_TEST(test_localhost)
+{
+    (void)metrics_expect_served_at("localhost");
+    ck_assert(!rlockd_log_has(scene.rlockd, "other hosts can reach"));
+}
+END_TEST
+
+START_TEST(test_all_addresses)
+{
+    int port = metrics_expect_served_at("");
+    ck_assert(rlockd_log_has(scene.rlockd, "other hosts can reach"));
+    if (metrics_has_ipv6()) {
+        int fd = metrics_connect_loopback(AF_INET6, port);
+        ck_assert_int_ge(fd, 0);
+        metrics_expect(metrics_ask(fd, "GET /metrics"), "\nrlockd_leases_held 0\n");
+    }
+}
+END_TEST
+
+/* The first socket that the reload binds is the one for IPv6. */
+START_TEST(test_all_addresses_without_ipv6)
+{
+    scene.redis = redis_server_start(NULL);
+    struct fault_page *page = preload_begin("fault", FAULT_PAGE_VARIABLE, sizeof(*page));
+    page->kind = FAULT_CALL;
+    strcpy(page->only, "bind");
+    scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
+    preload_end(FAULT_PAGE_VARIABLE);
+    page->at = page->n + 1;
+    int port = metrics_expect_served_at("");
+    ck_assert_int_lt(metrics_connect_loopback(AF_INET6, port), 0);
+}
+END_TEST
+
 Suite *test_metrics_suite(void)
 {
     Suite *suite = suite_create("system: metrics");
@@ -279,5 +356,8 @@ Suite *test_metrics_suite(void)
     tcase_add_test(tcase, test_names);
     tcase_add_test(tcase, test_other_users);
     tcase_add_test(tcase, test_reload);
+    tcase_add_test(tcase, test_localhost);
+    tcase_add_test(tcase, test_all_addresses);
+    tcase_add_test(scene_case(suite, "no IPv6", NULL), test_all_addresses_without_ipv6);
     return suite;
 }

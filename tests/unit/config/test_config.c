@@ -329,8 +329,8 @@ static const struct fault {
     {"[redis]\nstrict = maybe\n", "2: [redis] strict: must be yes or no"},
     {"[lease]\ndescribe = maybe\n", "2: [lease] describe: must be no, holder or yes"},
     {"[metrics]\nlisten = yes\n",
-     "2: [metrics] listen: must be an address with a port, such as 127.0.0.1:9477, or "
-     "unix:///path"},
+     "2: [metrics] listen: must be an IP address or localhost with a port, such as "
+     "127.0.0.1:9477; :9477 for all addresses; or unix:///path"},
     {"[log]\ntarget = syslog\n", "2: [log] target: must be stderr or journal"},
     {"[listen]\nsocket =\n",
      "2: [listen] socket: must be 1 to 107 bytes, without control characters"},

@@ -417,9 +417,10 @@ static int jobs_wanted(void)
 }
 
 /* A developer's variables would override the options of every daemon, and could send the tests to a
- * real Redis. */
+ * real Redis. In a container, `rlock doctor` has other remedies. */
 static void forget_daemon_options(void)
 {
+    unsetenv("container");
     char **kept = environ;
     for (char **variable = environ; *variable != NULL; variable++) {
         if (strncasecmp(*variable, "RLOCKD_", strlen("RLOCKD_")) != 0) {

@@ -59,7 +59,8 @@ static void doctor_judge_journal(struct doctor *doctor)
                  path);
     doctor_remedy(doctor, "let the daemon's user create that file; the daemon has logged the error "
                           "at its start");
-    doctor_causes_advise_change(doctor, "or set [session] journal to another path on tmpfs");
+    doctor_causes_advise_change(doctor, "or set [session] journal to another path on tmpfs",
+                                "RLOCKD_SESSION_JOURNAL", DOCTOR_RESTART);
 }
 
 /* --- new locks -------------------------------------------------------------------------------- */

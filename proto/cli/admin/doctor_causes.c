@@ -13,135 +13,170 @@
 enum { CAUSES_TEXT_CAP = 1536, CAUSES_WORDS_MAX = 4 };
 
 #define CAUSES_CREDENTIALS "/run/credentials/"
+#define CAUSES_USER "if [redis] username names no enabled user, correct it"
+#define CAUSES_USERNAME "RLOCKD_REDIS_USERNAME"
+#define CAUSES_LOGIN "RLOCKD_REDIS_PASSWORD_FILE, " CAUSES_USERNAME
+
+/* The arguments of doctor_causes_advise_change(). */
+struct causes_change {
+    const char *text; /* NULL: there is no change */
+    const char *variables;
+    enum doctor_apply apply;
+};
 
 /* The first row that matches counts, so specific words stand before general ones. */
 static const struct cause {
     const char *words[CAUSES_WORDS_MAX]; /* any of them */
     const char *action;                  /* what to do outside the daemon; or NULL */
-    const char *change;                  /* what to change in its configuration; or NULL */
+    struct causes_change change;         /* the alternative to `action`, if there are both */
 } causes[] = {
     /* states that end by themselves */
-    {{"might have lost data", "may have forgotten locks"}, DOCTOR_PATIENCE, NULL},
-    {{"LOADING "}, "nothing: Redis is still loading its data", NULL},
+    {{"might have lost data", "may have forgotten locks"}, DOCTOR_PATIENCE, {0}},
+    {{"LOADING "}, "nothing: Redis is still loading its data", {0}},
     {{"is migrating", "TRYAGAIN"},
      "wait until the slot has moved; if the move was abandoned, see Cluster in "
      "rlockd-operations(7)",
-     NULL},
+     {0}},
 
     /* a Redis that runs, but does not serve the daemon */
     {{"OOM command"},
      "Redis is full: raise its maxmemory, or let the programs that use it delete data; do not "
      "turn on eviction, which can drop locks",
-     NULL},
+     {0}},
     {{"MISCONF "},
      "Redis cannot save its data: free space on its disk, or correct what its log reports",
-     NULL},
+     {0}},
     {{"max number of clients"},
      "raise maxclients in Redis, or find the program that uses up these connections",
-     NULL},
+     {0}},
     {{"NOREPLICAS "},
      "bring back the replicas of Redis: fewer are in sync than its min-replicas-to-write requires",
-     NULL},
+     {0}},
     {{"no replica of Redis", "replicas confirmed the write"},
      "repair the replicas of Redis that lag or are missing; [redis] replicas says how many must "
      "confirm",
-     NULL},
+     {0}},
     {{"BUSY Redis", "BUSY Valkey"},
      "a script of another program blocks Redis: wait for its end, or ask its owner to stop it",
-     NULL},
+     {0}},
     {{"DENIED "},
      "Redis is in protected mode, and refuses other hosts: give it a password, as in "
      "rlockd-operations(7)",
-     NULL},
+     {0}},
     {{"which is not a lock"},
      "nothing for other locks: only the key of this test, rlock-doctor, has another program's data",
-     NULL},
+     {0}},
     {{"WRONGTYPE "},
      "another program has written a key that begins with \"rlockd:\": stop all jobs, and move that "
      "program's data to other keys",
-     NULL},
+     {0}},
     {{"unknown command", "unknown subcommand", "Unknown subcommand"},
      "this server does not offer the command: remove its rename-command from redis.conf, or use a "
      "Redis or proxy that offers it",
-     NULL},
+     {0}},
 
     /* the wrong server, or the wrong kind */
     {{"is a replica", "become a replica", "READONLY ", "MASTERDOWN "},
      "if a failover is running, wait for its end, and do not promote this replica by hand",
-     "otherwise set [redis] url to the master that the other hosts use"},
-    {{"its role is sentinel"}, NULL, "set [redis] mode = sentinel, and [sentinel] master"},
+     {"otherwise set [redis] url to the master that the other hosts use", "RLOCKD_REDIS_URL",
+      DOCTOR_RESTART}},
+    {{"its role is sentinel"},
+     NULL,
+     {"set [redis] mode = sentinel, and [sentinel] master",
+      "RLOCKD_REDIS_MODE, RLOCKD_SENTINEL_MASTER", DOCTOR_RESTART}},
     {{"runs as a cluster", "MOVED ", "SELECT is not allowed in cluster"},
      NULL,
-     "set [redis] mode = cluster, with database 0 in [redis] url"},
-    {{"is not a cluster", "cluster support disabled"}, NULL, "set [redis] mode = single"},
+     {"set [redis] mode = cluster, with database 0 in [redis] url",
+      "RLOCKD_REDIS_MODE, RLOCKD_REDIS_URL", DOCTOR_RESTART}},
+    {{"is not a cluster", "cluster support disabled"},
+     NULL,
+     {"set [redis] mode = single", "RLOCKD_REDIS_MODE", DOCTOR_RESTART}},
     {{"DB index is out of range"},
      NULL,
-     "end [redis] url with the number of the database that the other hosts use"},
+     {"end [redis] url with the number of the database that the other hosts use",
+      "RLOCKD_REDIS_URL", DOCTOR_RESTART}},
     {{"not in the Redis protocol", "is not Redis", "is not a master"},
      NULL,
-     "this is not a master of Redis: correct the address and port in [redis] url"},
+     {"this is not a master of Redis: correct the address and port in [redis] url",
+      "RLOCKD_REDIS_URL", DOCTOR_RESTART}},
 
     /* Sentinels and clusters */
-    {{"know no master named"}, NULL, "set [sentinel] master to the name that the Sentinels use"},
+    {{"know no master named"},
+     NULL,
+     {"set [sentinel] master to the name that the Sentinels use", "RLOCKD_SENTINEL_MASTER",
+      DOCTOR_RESTART}},
     {{"Sentinels disagree"},
      "wait for the end of the failover; if this lasts, the daemon's log quotes each Sentinel",
-     NULL},
+     {0}},
     {{"no Sentinel answers", "Sentinels answer"},
      "start the Sentinels that are down; the daemon's log has the error of each",
-     "or, if they run, correct [redis] url or the login in [sentinel]"},
+     {"or, if they run, correct [redis] url or the login in [sentinel]",
+      "RLOCKD_REDIS_URL, RLOCKD_SENTINEL_USERNAME, RLOCKD_SENTINEL_PASSWORD_FILE", DOCTOR_RESTART}},
     {{"CLUSTERDOWN ", "cluster is down", "no slots are assigned"},
      "bring back the failed masters of the cluster, or assign its missing slots",
-     NULL},
+     {0}},
 
     /* TLS */
     {{"certificate has expired"},
      "renew the certificate of Redis, or correct this host's clock",
-     NULL},
+     {0}},
     {{"certificate is not for"},
      NULL,
-     "set [tls] server_name to a name in the certificate of Redis"},
+     {"set [tls] server_name to a name in the certificate of Redis", "RLOCKD_TLS_SERVER_NAME",
+      DOCTOR_RELOAD}},
     {{"unknown authority"},
      NULL,
-     "set [tls] ca_file to the certificate of the authority that has issued the certificate of "
-     "Redis"},
-    {{"certificate is not accepted"}, "give Redis a certificate without that fault", NULL},
+     {"set [tls] ca_file to the certificate of the authority that has issued the certificate of "
+      "Redis",
+      "RLOCKD_TLS_CA_FILE", DOCTOR_RELOAD}},
+    {{"certificate is not accepted"}, "give Redis a certificate without that fault", {0}},
     {{"client certificate"},
      NULL,
-     "set [tls] cert_file and key_file to a valid certificate from an authority that Redis trusts"},
+     {"set [tls] cert_file and key_file to a valid certificate from an authority that Redis "
+      "trusts",
+      "RLOCKD_TLS_CERT_FILE, RLOCKD_TLS_KEY_FILE", DOCTOR_RELOAD}},
     {{"not use TLS"},
      NULL,
-     "name the TLS port of Redis in [redis] url, or begin it with redis:// if Redis has none"},
+     {"name the TLS port of Redis in [redis] url, or begin it with redis:// if Redis has none",
+      "RLOCKD_REDIS_URL", DOCTOR_RESTART}},
     {{"TLS handshake", "TLS failed"},
      NULL,
-     "make [tls] min_version, ciphers and ciphersuites agree with the settings of Redis"},
+     {"make [tls] min_version, ciphers and ciphersuites agree with the settings of Redis",
+      "RLOCKD_TLS_MIN_VERSION, RLOCKD_TLS_CIPHERS, RLOCKD_TLS_CIPHERSUITES", DOCTOR_RELOAD}},
 
     /* the way to the server */
     {{"host name"},
      "make sure that this host can resolve the name of Redis quickly",
-     "or correct that name in [redis] url"},
-    {{"socket path is too long"}, NULL, "name a shorter path in [redis] url"},
+     {"or correct that name in [redis] url", "RLOCKD_REDIS_URL", DOCTOR_RESTART}},
+    {{"socket path is too long"},
+     NULL,
+     {"name a shorter path in [redis] url", "RLOCKD_REDIS_URL", DOCTOR_RESTART}},
     {{"permission denied", "operation not permitted"},
      "allow the daemon's user to connect: check the mode and group of the socket of Redis, or "
      "this host's firewall",
-     NULL},
+     {0}},
     {{"connection refused", "no such file or directory"},
      "start Redis, or make it listen on that address",
-     "or, if the other hosts use another address, correct [redis] url"},
+     {"or, if the other hosts use another address, correct [redis] url", "RLOCKD_REDIS_URL",
+      DOCTOR_RESTART}},
     {{"connection reset", "closed the connection", "broken pipe"},
      "check whether Redis is restarting, or whether a proxy closes its connections",
-     "or, if that port uses TLS, begin [redis] url with rediss://"},
+     {"or, if that port uses TLS, begin [redis] url with rediss://", "RLOCKD_REDIS_URL",
+      DOCTOR_RELOAD}},
     {{"timed out", "unreachable"},
      "check that the host of Redis is up, and that the network and its firewalls let this host "
      "through",
-     "or, if Redis is far away, raise [redis] connect_timeout"},
+     {"or, if Redis is far away, raise [redis] connect_timeout", "RLOCKD_REDIS_CONNECT_TIMEOUT",
+      DOCTOR_RELOAD}},
     {{"no answer from Redis in time"},
      "read the daemon's log: it quotes the error if Redis rejects a script; otherwise check "
      "whether "
      "Redis is overloaded",
-     NULL},
+     {0}},
     {{"no answer from", "handshake took longer"},
      "check whether Redis hangs, is overloaded or is cut off",
-     "or, if Redis is always that slow, raise [redis] timeout and connect_timeout"},
+     {"or, if Redis is always that slow, raise [redis] timeout and connect_timeout",
+      "RLOCKD_REDIS_TIMEOUT, RLOCKD_REDIS_CONNECT_TIMEOUT", DOCTOR_RELOAD}},
 };
 
 static const struct cause *causes_find(const char *error)
@@ -156,50 +191,89 @@ static const struct cause *causes_find(const char *error)
     return NULL;
 }
 
-static void causes_advise_restart(struct doctor *doctor)
-{
-    bool loses_locks = doctor->setup != NULL && !doctor_has(doctor->setup, "has_journal");
-    doctor_remedy(doctor, "then%s: %s", loses_locks ? ", when no job here holds a lock" : "",
-                  remedy_restart(doctor->setup).text);
-}
-
-void doctor_causes_advise_change(struct doctor *doctor, const char *change)
+/* `when` begins the line that says how to apply the change. */
+static void causes_advise_change(struct doctor *doctor, struct causes_change change,
+                                 const char *when)
 {
     const char *file = reply_text(doctor->setup, "config_file");
     if (file[0] != '\0') { /* the present setting can be in an earlier file */
         doctor_remedy(doctor, "%s (put the new setting in %s, where no other file overrides it)",
-                      change, file);
+                      change.text, file);
+    } else if (doctor->setup != NULL) {
+        doctor_remedy(doctor, "%s (use %s; a container must be recreated to get a new environment)",
+                      change.text, change.variables);
+        change.apply = DOCTOR_RESTART; /* the environment is read only at the start */
     } else {
-        doctor_remedy(doctor, "%s (in the daemon's configuration)", change);
+        doctor_remedy(doctor, "%s (in the daemon's configuration)", change.text);
     }
-    causes_advise_restart(doctor);
+
+    if (change.apply == DOCTOR_RELOAD) {
+        bool is_service = reply_text(doctor->setup, "service")[0] != '\0';
+        doctor_remedy(doctor, "%s: %s%s", when, remedy_reload(doctor->setup).text,
+                      is_service ? "" : " with SIGHUP");
+        return;
+    }
+    bool loses_locks = doctor->setup != NULL && !doctor_has(doctor->setup, "has_journal");
+    doctor_remedy(doctor, "%s%s: %s", when, loses_locks ? ", when no job here holds a lock" : "",
+                  remedy_restart(doctor->setup).text);
 }
 
-/* A service gets its password as a credential, which systemd copies from a file in /etc. */
+void doctor_causes_advise_change(struct doctor *doctor, const char *text, const char *variables,
+                                 enum doctor_apply apply)
+{
+    causes_advise_change(doctor, (struct causes_change){text, variables, apply}, "then");
+}
+
+void doctor_causes_offer_change(struct doctor *doctor, const char *text, const char *variables,
+                                enum doctor_apply apply)
+{
+    causes_advise_change(doctor, (struct causes_change){text, variables, apply},
+                         "only after that change");
+}
+
+/* A service gets its password as a credential, which systemd copies from a file in /etc when it
+ * starts the service. */
+static void causes_advise_credential(struct doctor *doctor, const char *service, bool is_set)
+{
+    char text[CAUSES_TEXT_CAP];
+    doctor_remedy(doctor,
+                  "write the password of Redis into /etc/rlockd/%s.password, with the mode 600",
+                  service);
+    if (is_set) {
+        doctor_causes_advise_change(doctor, CAUSES_USER, CAUSES_USERNAME, DOCTOR_RESTART);
+        return;
+    }
+    snprintf(text, sizeof(text),
+             "set [redis] password_file = " CAUSES_CREDENTIALS
+             "%s.service/redis-password, and check [redis] username",
+             service);
+    doctor_causes_advise_change(doctor, text, CAUSES_LOGIN, DOCTOR_RESTART);
+}
+
 static void causes_advise_password(struct doctor *doctor)
 {
-    char change[CAUSES_TEXT_CAP];
     const char *service = reply_text(doctor->setup, "service");
     const char *file = reply_text(doctor->setup, "password_file");
     bool is_credential = strncmp(file, CAUSES_CREDENTIALS, strlen(CAUSES_CREDENTIALS)) == 0;
     if (service[0] != '\0' && (file[0] == '\0' || is_credential)) {
-        doctor_remedy(doctor,
-                      "write the password of Redis into /etc/rlockd/%s.password, with the mode 600",
-                      service);
-        snprintf(change, sizeof(change),
-                 "set [redis] password_file = " CAUSES_CREDENTIALS
-                 "%s.service/redis-password, and check [redis] username",
-                 service);
-        doctor_causes_advise_change(doctor, change);
+        causes_advise_credential(doctor, service, is_credential);
+    } else if (is_credential) {
+        doctor_remedy(doctor, "write the password of Redis into the source of the credential %s",
+                      file);
+        doctor_causes_advise_change(doctor, CAUSES_USER, CAUSES_USERNAME, DOCTOR_RESTART);
     } else if (file[0] != '\0') {
-        doctor_remedy(doctor, "write the password of Redis into %s%s",
-                      is_credential ? "the source of the credential " : "", file);
-        doctor_causes_advise_change(doctor, "check that [redis] username names an enabled user");
+        doctor_remedy(doctor,
+                      "write the password of Redis into %s, which the daemon reads for each new "
+                      "connection",
+                      file);
+        doctor_causes_offer_change(doctor, CAUSES_USER, CAUSES_USERNAME, DOCTOR_RELOAD);
     } else {
         doctor_remedy(doctor, "write the password of Redis into a file of the daemon's user, with "
                               "the mode 600");
-        doctor_causes_advise_change(doctor, "set [redis] password_file to that file, check "
-                                            "[redis] username, and leave no password in the url");
+        doctor_causes_advise_change(doctor,
+                                    "set [redis] password_file to that file, check "
+                                    "[redis] username, and leave no password in the url",
+                                    CAUSES_LOGIN, DOCTOR_RELOAD);
     }
 }
 
@@ -221,6 +295,19 @@ void doctor_causes_advise_policy(struct doctor *doctor, const json_t *master)
                           "it is full; see Moving to another Redis in rlockd-operations(7)");
 }
 
+static void causes_advise_row(struct doctor *doctor, const struct cause *cause)
+{
+    const struct causes_change *change = &cause->change;
+    if (cause->action == NULL) {
+        doctor_causes_advise_change(doctor, change->text, change->variables, change->apply);
+        return;
+    }
+    doctor_remedy(doctor, "%s", cause->action);
+    if (change->text != NULL) {
+        doctor_causes_offer_change(doctor, change->text, change->variables, change->apply);
+    }
+}
+
 void doctor_causes_advise(struct doctor *doctor, const json_t *master, const char *error)
 {
     const struct cause *cause = causes_find(error);
@@ -229,18 +316,15 @@ void doctor_causes_advise(struct doctor *doctor, const json_t *master, const cha
     } else if (strstr(error, "maxmemory-policy") != NULL) {
         doctor_causes_advise_policy(doctor, master);
     } else if (strstr(error, "without any password configured") != NULL) {
-        doctor_causes_advise_change(doctor, "this Redis has no password: set [redis] username, or "
-                                            "remove the password from [redis]");
+        doctor_causes_advise_change(doctor,
+                                    "this Redis has no password: set [redis] username, or "
+                                    "remove the password from [redis]",
+                                    CAUSES_LOGIN ", RLOCKD_REDIS_URL", DOCTOR_RELOAD);
     } else if (strstr(error, "NOAUTH ") != NULL || strstr(error, "WRONGPASS ") != NULL) {
         causes_advise_password(doctor);
     } else if (cause == NULL) {
         doctor_remedy(doctor, "look for the cause in the logs of the daemon and of Redis");
     } else {
-        if (cause->action != NULL) {
-            doctor_remedy(doctor, "%s", cause->action);
-        }
-        if (cause->change != NULL) {
-            doctor_causes_advise_change(doctor, cause->change);
-        }
+        causes_advise_row(doctor, cause);
     }
 }

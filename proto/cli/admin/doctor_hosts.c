@@ -6,12 +6,17 @@
 #include "proto/cli/admin/doctor_causes.h"
 #include "proto/cli/admin/doctor_facts.h"
 #include "proto/cli/base/text.h"
+#include "proto/cli/query/peers.h"
 #include "proto/cli/query/reply.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
-enum { DOCTOR_CLOCK_MS = 5000 }; /* by which clocks may differ */
+enum {
+    DOCTOR_CLOCK_MS = 5000, /* by which clocks may differ */
+    DOCTOR_GONE_SHOWN = 5,
+};
 
 static void doctor_hosts_judge_clock(struct doctor *doctor, const json_t *daemon, const char *name)
 {
@@ -97,7 +102,27 @@ static void doctor_hosts_judge_names(struct doctor *doctor)
     }
 }
 
-static void doctor_hosts_judge_only_host(struct doctor *doctor)
+/* Hosts are also removed on purpose, and pods all the time, so this is one short note. */
+static void doctor_hosts_note_gone(struct doctor *doctor, const json_t *gone)
+{
+    char names[DOCTOR_GONE_SHOWN * DOCTOR_FACTS_NAME_CAP];
+    size_t n_gone = json_array_size(gone);
+    size_t len = 0;
+    for (size_t i = 0; i < n_gone && i < DOCTOR_GONE_SHOWN; i++) {
+        len += (size_t)snprintf(names + len, sizeof(names) - len, "%s%.*s", i > 0 ? ", " : "",
+                                REPLY_DAEMON_CAP, json_string_value(json_array_get(gone, i)));
+    }
+    if (n_gone == 1) {
+        findings_add(&doctor->findings, FINDINGS_NOTE, "hosts_gone",
+                     "the daemon of %s has stopped, or no longer reaches this Redis", names);
+    } else if (n_gone > 1) {
+        findings_add(&doctor->findings, FINDINGS_NOTE, "hosts_gone",
+                     "the daemons of %s%s have stopped, or no longer reach this Redis", names,
+                     n_gone > DOCTOR_GONE_SHOWN ? " and others" : "");
+    }
+}
+
+static void doctor_hosts_judge_only_host(struct doctor *doctor, bool has_gone_hosts)
 {
     const char *address = reply_text(doctor->redis, "address");
     bool is_own = address[0] == '/' || strncmp(address, "127.", 4) == 0 ||
@@ -105,10 +130,17 @@ static void doctor_hosts_judge_only_host(struct doctor *doctor)
     doctor_problem(doctor, "no_other_host",
                    "no other host uses this Redis%s: locks exclude only processes on this host",
                    is_own ? ", which is on this host" : "");
+    if (has_gone_hosts) {
+        doctor_remedy(doctor, "start the daemons of the hosts that are gone, or run rlock doctor "
+                              "there; nothing, if you have removed them");
+        return;
+    }
     doctor_remedy(doctor, "nothing, if this is the only host, or if the other daemons have yet to "
                           "be started");
-    doctor_causes_advise_change(doctor, "otherwise stop the jobs here, and set [redis] url to the "
-                                        "Redis that all hosts share");
+    doctor_causes_offer_change(doctor,
+                               "otherwise stop the jobs here, and set [redis] "
+                               "url to the Redis that all hosts share",
+                               "RLOCKD_REDIS_URL", DOCTOR_RESTART);
 }
 
 void doctor_hosts_judge(struct doctor *doctor)
@@ -118,8 +150,12 @@ void doctor_hosts_judge(struct doctor *doctor)
         doctor_hosts_judge_other(doctor, daemon);
     }
     doctor_hosts_judge_names(doctor);
+    struct peers peers = {0};
+    peers_take(&peers, doctor->facts);
+    doctor_hosts_note_gone(doctor, peers.gone);
     bool is_alone = doctor_facts_daemon(doctor->facts, 1) == NULL;
     if (is_alone && reply_text(doctor->redis, "error")[0] == '\0') {
-        doctor_hosts_judge_only_host(doctor);
+        doctor_hosts_judge_only_host(doctor, json_array_size(peers.gone) > 0);
     }
+    peers_deinit(&peers);
 }

@@ -3,7 +3,7 @@
 #pragma once
 
 /*
- * Judges the other hosts: their databases, prefixes, clocks and names.
+ * Judges the other hosts: their databases, prefixes, clocks and names, and which of them are gone.
  *
  * The configuration file and the service of another host are unknown here, so no remedy names them.
  */

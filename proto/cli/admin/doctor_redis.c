@@ -80,8 +80,10 @@ static void doctor_redis_advise_uncounted(struct doctor *doctor, const json_t *m
     if (doctor_permissions_is_denial(reply_text(master, "refusals"))) {
         doctor_permissions_advise(doctor, master, "");
     }
-    doctor_remedy(doctor, "if the server hides both commands, set [redis] replicas to the number "
-                          "of its replicas, and reload the daemon");
+    doctor_causes_offer_change(doctor,
+                               "if the server hides both commands, set [redis] "
+                               "replicas to the number of its replicas",
+                               "RLOCKD_REDIS_REPLICAS", DOCTOR_RELOAD);
 }
 
 /* Reports the setups of the master in which a lock can be granted twice. */
@@ -114,8 +116,10 @@ static void doctor_redis_judge_safety(struct doctor *doctor, const json_t *maste
                        "data can give a lock to two hosts",
                        name);
         doctor_causes_advise_change(
-            doctor, "stop all jobs; on all hosts, set [redis] url to a database with one shard, or "
-                    "set mode = cluster if the service offers the cluster protocol");
+            doctor,
+            "stop all jobs; on all hosts, set [redis] url to a database with one "
+            "shard, or set mode = cluster if the service offers the cluster protocol",
+            "RLOCKD_REDIS_URL, RLOCKD_REDIS_MODE", DOCTOR_RESTART);
     }
     if (doctor_has(master, "refuses_wait")) {
         doctor_problem(doctor, "no_wait",
@@ -135,8 +139,8 @@ static void doctor_redis_judge_sentinels(struct doctor *doctor, const json_t *se
                        "[redis] url names only %" PRId64 " of the %" PRId64
                        " Sentinels: a network partition can give a lock to two hosts",
                        n_named, n_watching);
-        doctor_causes_advise_change(doctor,
-                                    "list all Sentinels in [redis] url, separated by commas");
+        doctor_causes_offer_change(doctor, "list all Sentinels in [redis] url, separated by commas",
+                                   "RLOCKD_REDIS_URL", DOCTOR_RESTART);
         doctor_remedy(doctor, "or, if some have been removed for good, reset only this master at "
                               "each of the others, 30 seconds apart and not during a failover");
     } else if (n_watching == 0 && doctor_has(sentinels, "is_refused")) {
@@ -180,5 +184,6 @@ void doctor_redis_judge_prefix(struct doctor *doctor)
     doctor_remedy(doctor, "keep the setup if other programs lock the same keys directly in Redis");
     doctor_remedy(doctor, "otherwise stop all jobs first, because hosts with different prefixes do "
                           "not exclude each other");
-    doctor_causes_advise_change(doctor, "on all hosts, set [lease] prefix = locks:");
+    doctor_causes_offer_change(
+        doctor, "on all hosts, set [lease] prefix = locks:", "RLOCKD_LEASE_PREFIX", DOCTOR_RESTART);
 }

@@ -78,18 +78,28 @@ struct shell_line remedy_policy(const json_t *setup, const char *address)
     return line;
 }
 
-struct shell_line remedy_restart(const json_t *setup)
+static struct shell_line remedy_control(const json_t *setup, const char *verb)
 {
     struct shell_line line = {0};
     const char *service = reply_text(setup, "service");
     if (service[0] == '\0') {
-        remedy_add(&line, "restart", "the");
+        remedy_add(&line, verb, "the");
         shell_line_add(&line, "daemon");
         return line;
     }
     remedy_add(&line, "sudo", "systemctl");
-    remedy_add(&line, "restart", service);
+    remedy_add(&line, verb, service);
     return line;
+}
+
+struct shell_line remedy_restart(const json_t *setup)
+{
+    return remedy_control(setup, "restart");
+}
+
+struct shell_line remedy_reload(const json_t *setup)
+{
+    return remedy_control(setup, "reload");
 }
 
 /* sudo drops RLOCK_SOCKET, so the line names the socket. */

@@ -22,5 +22,7 @@ struct shell_line remedy_acl(const json_t *setup, const char *address, const cha
 struct shell_line remedy_policy(const json_t *setup, const char *address);
 /* Restarts the daemon. The result is a sentence unless the daemon runs as a known service. */
 struct shell_line remedy_restart(const json_t *setup);
+/* The same for a reload. */
+struct shell_line remedy_reload(const json_t *setup);
 /* Replaces the daemon that rlock talks to by the installed program. */
 struct shell_line remedy_replace(void);

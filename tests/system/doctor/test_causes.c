@@ -114,7 +114,9 @@ START_TEST(test_redis_is_down)
 {
     redis_server_kill(scene.redis);
     start_daemon("", "", REDIS_PATIENT);
-    expect_text(diagnosis_await("redis_unusable", "refused"), "start Redis");
+    const char *remedy = diagnosis_await("redis_unusable", "refused");
+    expect_text(remedy, "start Redis");
+    expect_text(remedy, "\nonly after that change: restart the daemon\n");
     char *said = rlock_says(1, "doctor", NULL);
     expect_text(said, ", version unknown, ");
     expect_text(said, "\nremedy start Redis");
@@ -147,6 +149,9 @@ END_TEST
 START_TEST(test_later_file_overrides)
 {
     char path[TEXT_CAP];
+    if (_i == 1) {
+        setenv("container", "oci", 1); /* such a file is mounted, and not part of the image */
+    }
     start_daemon("nobody:secret@", "", REDIS_PATIENT);
     (void)snprintf(path, sizeof(path), "%s.d", scene.rlockd->conf_path);
     ck_assert_int_eq(mkdir(path, 0700), 0);
@@ -159,6 +164,58 @@ START_TEST(test_later_file_overrides)
     const char *remedy = diagnosis_await("redis_unusable", "WRONGPASS");
     expect_text(remedy, path);
     expect_text(remedy, "(put the new setting in "); /* the old one is in the main file */
+}
+END_TEST
+
+static void write_private(const char *path, const char *text)
+{
+    FILE *file = fopen(path, "we");
+    ck_assert(file != NULL && fputs(text, file) >= 0 && fclose(file) == 0);
+    ck_assert_int_eq(chmod(path, 0600), 0);
+}
+
+/* The daemon reads the file for each new connection. */
+START_TEST(test_new_password_needs_no_reload)
+{
+    char path[SCRATCH_PATH_CAP];
+    char extra[TEXT_CAP];
+    write_private(scratch_path(path, "password"), "old");
+    probe_do(scene.probe, "ACL SETUSER default >new");
+    (void)snprintf(extra, sizeof(extra), REDIS_PATIENT "password_file = %s\n", path);
+    start_daemon("", "", extra);
+    const char *remedy = diagnosis_await("redis_unusable", "WRONGPASS");
+    expect_remedy(remedy, path);
+    expect_text(remedy, "\nonly after that change: reload the daemon");
+    write_private(path, "new");
+    diagnosis_await_cure();
+}
+END_TEST
+
+/* The image sets `container`. No file overrides a variable. */
+static const char *const environments[][2] = {
+    {"container", "oci"},
+    {"RLOCKD_REDIS_TIMEOUT", "1m"},
+};
+
+START_TEST(test_variable_instead_of_file)
+{
+    setenv(environments[_i][0], environments[_i][1], 1);
+    start_daemon("", "?db=99", REDIS_PATIENT);
+    const char *remedy = diagnosis_await("redis_unusable", "out of range");
+    expect_remedy(remedy, "RLOCKD_REDIS_URL");
+    expect_text(remedy, "new environment");
+    ck_assert_msg(strstr(remedy, scene.rlockd->conf_path) == NULL, "%s", remedy);
+}
+END_TEST
+
+/* The daemon reads its variables only when it starts. */
+START_TEST(test_variable_needs_a_restart)
+{
+    setenv("container", "oci", 1);
+    start_daemon(":secret@", "", REDIS_PATIENT);
+    const char *remedy = diagnosis_await("redis_unusable", "AUTH");
+    expect_remedy(remedy, "RLOCKD_REDIS_USERNAME");
+    ck_assert_msg(strstr(remedy, "reload") == NULL, "%s", remedy);
 }
 END_TEST
 
@@ -204,8 +261,19 @@ START_TEST(test_tls)
                    authority_path(certificates[_i].is_trusted ? authority : stranger));
     bool has_tls = strcmp(certificates[_i].scheme, "rediss") == 0;
     diagnosis_start_daemon(url, has_tls ? text : REDIS_PATIENT);
-    expect_remedy(diagnosis_await("redis_unusable", has_tls ? "certificate" : ""),
-                  certificates[_i].advice);
+    const char *remedy = diagnosis_await("redis_unusable", has_tls ? "certificate" : "");
+    expect_remedy(remedy, certificates[_i].advice);
+    expect_text(remedy, ": reload the daemon");
+
+    char cured[4 * TEXT_CAP];
+    (void)snprintf(cured, sizeof(cured),
+                   "[listen]\nsocket = %s\n[redis]\nurl = rediss://127.0.0.1:%s\n" REDIS_PATIENT
+                   "[tls]\nca_file = %s\ncert_file = %s\nkey_file = %s\nserver_name = %s\n",
+                   scene.rlockd->socket_path, port, authority_path(authority), own.cert_path,
+                   own.key_path, strchr(certificates[_i].names, ':') + 1);
+    rlockd_configure_text(scene.rlockd, cured);
+    rlockd_reload(scene.rlockd);
+    diagnosis_await_cure();
     authority_free(authority);
     authority_free(stranger);
 }
@@ -238,7 +306,10 @@ Suite *test_causes_suite(void)
     tcase_add_test(tcase, test_redis_cannot_save);
     tcase_add_test(tcase, test_redis_is_down);
     tcase_add_loop_test(tcase, test_url, 0, sizeof(urls) / sizeof(urls[0]));
-    tcase_add_test(tcase, test_later_file_overrides);
+    tcase_add_loop_test(tcase, test_later_file_overrides, 0, 2);
+    tcase_add_test(tcase, test_new_password_needs_no_reload);
+    tcase_add_loop_test(tcase, test_variable_instead_of_file, 0, 2);
+    tcase_add_test(tcase, test_variable_needs_a_restart);
     tcase_add_test(tcase, test_name_lookup);
     tcase_add_test(tcase, test_no_journal);
     tcase_add_test(tcase, test_journal_is_off);

@@ -445,6 +445,24 @@ START_TEST(test_replace)
 }
 END_TEST
 
+/* Runs remedy_reload(), with a systemctl that does what the unit's ExecReload= does. */
+START_TEST(test_reload)
+{
+    static const char head[] = "\nthen: ";
+    char script[TEXT_CAP];
+    setenv("RUNTIME_DIRECTORY", "/run/rlockd@jobs", 1);
+    (void)snprintf(script, sizeof(script), "unix://:secret@%s", redis_server_socket(scene.redis));
+    diagnosis_start_daemon(script, REDIS_PATIENT "[session]\njournal = none\n");
+    const char *remedy = diagnosis_await("redis_unusable", "AUTH");
+    expect_text(remedy, head);
+    (void)snprintf(script, sizeof(script), "systemctl() { echo \"$@\"; kill -HUP %d; }; %s",
+                   (int)scene.rlockd->pid, strstr(remedy, head) + strlen(head));
+    rlockd_configure(scene.rlockd, redis_server_socket(scene.redis), REDIS_PATIENT);
+    diagnosis_type(script, "reload rlockd@jobs\n");
+    diagnosis_await_cure();
+}
+END_TEST
+
 Suite *test_remedies_suite(void)
 {
     Suite *suite = suite_create("remedies");
@@ -459,6 +477,7 @@ Suite *test_remedies_suite(void)
                         sizeof(blind_users) / sizeof(blind_users[0]));
     tcase_add_loop_test(tcase, test_policy_of_a_cache_stays, 0, sizeof(caches) / sizeof(caches[0]));
     tcase_add_test(tcase, test_replace);
+    tcase_add_test(tcase, test_reload);
 
     tcase = scene_case(suite, "special servers", NULL);
     tcase_add_test(tcase, test_renamed_command);

@@ -12,6 +12,7 @@
  *     response ID INSTANCE KEY                           its response; INSTANCE is the sender
  *     join MEMBER, hosts                                 about the list of daemons; lua/hosts.lua
  *     name INSTANCE HOST                                 to all daemons; introductions.h
+ *     former INSTANCE                                    to all daemons; introductions.h
  *     space JSON                                         to all daemons; lock_spaces.h
  *     ask CALL                                           a question
  *     answer NOW REPLY                                   its answer, and the sender's clock

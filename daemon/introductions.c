@@ -14,6 +14,7 @@
 #include "daemon/redis/topology/key_names.h"
 #include "daemon/redis/topology/server.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define INTRODUCTIONS_TYPE "name "
@@ -64,10 +65,36 @@ static void introductions_announce(struct introductions *introductions, struct l
     buf_deinit(&message);
 }
 
+static void introductions_take_former(struct introductions *introductions, const char *text,
+                                      size_t len)
+{
+    struct session_set *sessions = introductions->sessions;
+    const char *instance = text + strlen(HOST_NAMES_FORMER);
+    if (strncmp(instance, sessions->config.instance, HOST_NAMES_INSTANCE_LEN) == 0) {
+        buf_clear(&introductions->announced); /* it is repeated after the next roll call */
+    } else {
+        host_names_read(&sessions->host_names, text, len, HOST_NAMES_SECOND_HAND);
+    }
+}
+
+static void introductions_announce_former(struct introductions *introductions, const char *instance)
+{
+    char message[sizeof(HOST_NAMES_FORMER) + HOST_NAMES_INSTANCE_LEN];
+    snprintf(message, sizeof(message), HOST_NAMES_FORMER "%s", instance);
+    introductions_take_former(introductions, message, strlen(message));
+    const char *words[] = {"PUBLISH", KEY_NAMES_HOSTS, message, NULL};
+    struct link *link = server_route(introductions->server, introductions->route_id)->link;
+    (void)link_ask(link, words, reply_ignore, NULL);
+}
+
 bool introductions_take(struct introductions *introductions, const char *text, size_t len)
 {
     struct session_set *sessions = introductions->sessions;
     const size_t type_len = strlen(INTRODUCTIONS_TYPE);
+    if (strncmp(text, HOST_NAMES_FORMER, strlen(HOST_NAMES_FORMER)) == 0) {
+        introductions_take_former(introductions, text, len);
+        return true;
+    }
     if (strncmp(text, INTRODUCTIONS_TYPE, type_len) != 0) {
         return lock_spaces_take(&introductions->spaces, text, len);
     }
@@ -111,6 +138,47 @@ static void introductions_take_result(struct host_names *names, const char *inst
     buf_deinit(&line);
 }
 
+/* This host's name, unless a running daemon is known to have it, too; otherwise "". */
+static const char *introductions_unique_host(const struct introductions *introductions,
+                                             char room[DOCTOR_HOST_CAP])
+{
+    const struct session_set *sessions = introductions->sessions;
+    const char *host = doctor_own_host(&sessions->config, room);
+    return host_names_has_heard_from(&sessions->host_names, host) ? "" : host;
+}
+
+static bool introductions_is_predecessor(const struct introductions *introductions,
+                                         const struct daemon_answer *answer)
+{
+    char room[DOCTOR_HOST_CAP];
+    const char *host = host_names_find(&introductions->sessions->host_names, answer->instance);
+    return answer->is_silent && host != NULL &&
+           strcmp(host, introductions_unique_host(introductions, room)) == 0;
+}
+
+/* Chooses the daemon to ask next. False: there is none. */
+static bool introductions_pop_next(struct introductions *introductions,
+                                   char ret[HOST_NAMES_INSTANCE_LEN + 1])
+{
+    char room[DOCTOR_HOST_CAP];
+    struct host_names *names = &introductions->sessions->host_names;
+    if (host_names_pop_wanted(names, ret)) {
+        return true;
+    }
+    /* Until an answer has arrived, silence might be this daemon's own fault. */
+    if (!introductions->has_answer) {
+        return false;
+    }
+    const char *host = introductions_unique_host(introductions, room);
+    while (host_names_pop_namesake(names, host, ret)) {
+        /* The names from another daemon include this daemon's own. */
+        if (strcmp(ret, introductions->sessions->config.instance) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A daemon that does not answer is asked again when the list changes. */
 static void introductions_on_answer(void *ctx, uint64_t request_id,
                                     const struct daemon_answer *answer)
@@ -120,6 +188,9 @@ static void introductions_on_answer(void *ctx, uint64_t request_id,
     if (json_is_object(answer->result)) {
         introductions_take_result(&introductions->sessions->host_names, answer->instance,
                                   answer->result);
+        introductions->has_answer = true;
+    } else if (introductions_is_predecessor(introductions, answer)) {
+        introductions_announce_former(introductions, answer->instance);
     }
     lock_spaces_on_answer(&introductions->spaces, answer);
     introductions->is_asking = false;
@@ -135,7 +206,7 @@ static void introductions_on_timer(uv_timer_t *timer)
     if (server_route(introductions->server, introductions->route_id)->heard_since_ms == INT64_MAX) {
         return;
     }
-    if (!host_names_pop_wanted(&sessions->host_names, instance)) {
+    if (!introductions_pop_next(introductions, instance)) {
         return;
     }
     json_t *params = json_pack("{s:b}", "names", 1);

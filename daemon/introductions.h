@@ -11,6 +11,10 @@
  *   - If Redis's list has daemons whose names are unknown, they are asked one at a time, with the
  *     question `doctor`. The answer has all names that the other daemon knows, so one question is
  *     usually enough. A daemon of version 0.2.0 answers with its own name only.
+ *   - If that answer has daemons with this daemon's own host name, they are asked, too. One that is
+ *     silent ran on this host before a reboot, and "former INSTANCE" tells all others so. If one
+ *     answers, several hosts share the name, and silence proves nothing. A daemon that is wrongly
+ *     called former announces its name again.
  *
  * So the names cost Redis three commands when a daemon starts, and an unchanged list costs nothing.
  * A name is only for people to read: nothing depends on its arrival.
@@ -36,6 +40,7 @@ struct introductions {
     struct buf announced; /* the last announcement, NUL-terminated; empty: none */
     uint32_t route_id;    /* of the last answered roll call */
     bool is_asking;       /* a question is in flight */
+    bool has_answer;      /* another daemon has answered a question */
     struct lock_spaces spaces;
 };
 
@@ -47,5 +52,5 @@ void introductions_close(struct introductions *introductions);
 void introductions_on_roll_call(struct introductions *introductions,
                                 const struct ev_roll_call *answer);
 
-/* Handles a message to this daemon. False: it is neither an announcement nor a space. */
+/* Handles a message to this daemon. False: it is not one of those above. */
 bool introductions_take(struct introductions *introductions, const char *text, size_t len);

@@ -20,10 +20,19 @@ enum host_name_state {
     HOST_NAME_KNOWN,
 };
 
+/* What is known about whether the daemon runs. */
+enum host_name_life {
+    HOST_NAME_HEARSAY = 0, /* nothing: its name is from another daemon or from the journal */
+    HOST_NAME_ASKED,       /* host_names_pop_namesake() has returned it */
+    HOST_NAME_HEARD,       /* it has reported its name itself */
+    HOST_NAME_FORMER,      /* its host has a later daemon */
+};
+
 struct host_name {
     char instance[HOST_NAMES_INSTANCE_LEN + 1];
     char host[HOST_NAMES_HOST_MAX + 1];
     enum host_name_state state;
+    enum host_name_life life;
     UT_hash_handle hh;
 };
 
@@ -100,6 +109,28 @@ const char *host_names_find(const struct host_names *names, const char *instance
     return entry != NULL && entry->host[0] != '\0' ? entry->host : NULL;
 }
 
+bool host_names_is_former(const struct host_names *names, const char *instance)
+{
+    return host_names_find(names, instance) != NULL &&
+           host_names_look_up(names, instance)->life == HOST_NAME_FORMER;
+}
+
+/* The most recently mentioned daemon with this host name and this `life`, or NULL. */
+static struct host_name *host_names_search(const struct host_names *names, const char *host,
+                                           enum host_name_life life)
+{
+    struct host_name *entry = host[0] != '\0' ? host_names_last(names) : NULL;
+    while (entry != NULL && (entry->life != life || strcmp(entry->host, host) != 0)) {
+        entry = entry->hh.prev;
+    }
+    return entry;
+}
+
+bool host_names_has_heard_from(const struct host_names *names, const char *host)
+{
+    return host_names_search(names, host, HOST_NAME_HEARD) != NULL;
+}
+
 void host_names_each(const struct host_names *names,
                      bool (*visit)(void *ctx, const char *instance, const char *host), void *ctx)
 {
@@ -143,6 +174,9 @@ void host_names_write(const struct host_names *names, struct buf *out)
         if (entry->state == HOST_NAME_KNOWN) {
             len += HOST_NAMES_INSTANCE_LEN + strlen(" \n") + strlen(entry->host);
         }
+        if (entry->life == HOST_NAME_FORMER) {
+            len += strlen(HOST_NAMES_FORMER "\n") + HOST_NAMES_INSTANCE_LEN;
+        }
         if (len > HOST_NAMES_TEXT_MAX) {
             break;
         }
@@ -152,6 +186,19 @@ void host_names_write(const struct host_names *names, struct buf *out)
         if (entry->state == HOST_NAME_KNOWN) {
             host_names_write_line(out, entry->instance, entry->host);
         }
+        if (entry->life == HOST_NAME_FORMER) {
+            buf_printf(out, HOST_NAMES_FORMER "%s\n", entry->instance);
+        }
+    }
+}
+
+static void host_names_read_former(struct host_names *names, const char *instance, size_t len)
+{
+    struct host_name *entry =
+        host_names_has_instance(instance, len) ? host_names_look_up(names, instance) : NULL;
+    if (entry != NULL && entry->state == HOST_NAME_KNOWN && entry->life != HOST_NAME_FORMER) {
+        entry->life = HOST_NAME_FORMER;
+        names->is_changed = true;
     }
 }
 
@@ -159,6 +206,11 @@ static void host_names_read_line(struct host_names *names, const char *line, siz
                                  enum host_names_source source)
 {
     const size_t host_at = HOST_NAMES_INSTANCE_LEN + 1;
+    const size_t former_len = strlen(HOST_NAMES_FORMER);
+    if (len > former_len && memcmp(line, HOST_NAMES_FORMER, former_len) == 0) {
+        host_names_read_former(names, line + former_len, len - former_len);
+        return;
+    }
     if (len < host_at || !host_names_has_instance(line, len) || line[host_at - 1] != ' ') {
         return;
     }
@@ -173,6 +225,10 @@ static void host_names_read_line(struct host_names *names, const char *line, siz
     names->is_changed |= !is_known || strcmp(entry->host, host) != 0;
     memcpy(entry->host, host, sizeof(host));
     entry->state = HOST_NAME_KNOWN;
+    if (source == HOST_NAMES_FIRST_HAND) {
+        names->is_changed |= entry->life == HOST_NAME_FORMER;
+        entry->life = HOST_NAME_HEARD;
+    }
 }
 
 void host_names_read(struct host_names *names, const char *text, size_t len,
@@ -217,4 +273,16 @@ bool host_names_pop_wanted(struct host_names *names, char ret[HOST_NAMES_INSTANC
         }
     }
     return false;
+}
+
+bool host_names_pop_namesake(struct host_names *names, const char *host,
+                             char ret[HOST_NAMES_INSTANCE_LEN + 1])
+{
+    struct host_name *entry = host_names_search(names, host, HOST_NAME_HEARSAY);
+    if (entry == NULL) {
+        return false;
+    }
+    entry->life = HOST_NAME_ASKED;
+    memcpy(ret, entry->instance, sizeof(entry->instance));
+    return true;
 }

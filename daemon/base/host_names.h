@@ -9,6 +9,9 @@
  * As text, the directory has a line "INSTANCE HOST" for each daemon. HOST is empty if that daemon
  * does not disclose it. The size is bounded: the daemon that was mentioned least recently is
  * dropped first.
+ *
+ * A host gets a new daemon when it reboots or loses its journal. The line "former INSTANCE" follows
+ * the line of a daemon that has such a successor. Versions before 0.5.0 ignore that line.
  */
 
 #include <stdbool.h>
@@ -24,6 +27,8 @@ enum {
     HOST_NAMES_TEXT_MAX = 96 * 1024, /* bytes of the text, which must fit into one message */
 };
 
+#define HOST_NAMES_FORMER "former "
+
 /* All zeroes: an empty directory. */
 struct host_names {
     struct host_name *all; /* the least recently mentioned first */
@@ -35,6 +40,12 @@ void host_names_deinit(struct host_names *names);
 /* The host name of the daemon; NULL: unknown or not disclosed. It is foreign text, but has no ASCII
  * control characters. Valid until the directory changes. */
 const char *host_names_find(const struct host_names *names, const char *instance);
+
+/* Whether a later daemon has taken this daemon's place on its host. A line from the daemon itself
+ * disproves that. */
+bool host_names_is_former(const struct host_names *names, const char *instance);
+/* Whether a daemon has itself reported this host name, so that it was running at that time. */
+bool host_names_has_heard_from(const struct host_names *names, const char *host);
 
 /* Whether no other daemon has ever been mentioned. */
 bool host_names_is_empty(const struct host_names *names);
@@ -66,3 +77,7 @@ void host_names_want(struct host_names *names, const char *text, size_t len);
 /* Returns the most recently mentioned daemon whose name is wanted, and stops wanting it. False:
  * there is none. */
 bool host_names_pop_wanted(struct host_names *names, char ret[HOST_NAMES_INSTANCE_LEN + 1]);
+/* The same for a daemon with this host name that is not known to be a former one. Each is returned
+ * only once. */
+bool host_names_pop_namesake(struct host_names *names, const char *host,
+                             char ret[HOST_NAMES_INSTANCE_LEN + 1]);

@@ -225,6 +225,7 @@ void message_print_key_open(struct print *print, const struct message_key *key)
     message_print_foreign(print, "type", key->type, PRINT_NAME_MAX);
     print_json(print, "elsewhere", key->elsewhere);
     print_optional(print, "silent_host", key->silent_host);
+    print_optional(print, "silence", key->silence);
     print_optional(print, "last_host", key->last_host);
     print_flag(print, "has_other_hosts", key->has_other_hosts);
     print_positive(print, "grants", key->n_granted);

@@ -223,6 +223,27 @@ bool history_next(struct history_search *search, struct history_record *ret)
     return history_read(&in, ret);
 }
 
+int64_t history_complete_since(const struct history *history, int64_t started_at_ms)
+{
+    const struct history_page *page = history->pages;
+    while (page != NULL && page->n == 0) {
+        page = page->next; /* it was damaged */
+    }
+    if (page == NULL) {
+        return started_at_ms;
+    }
+    struct history_record oldest;
+    const char *bytes = buf_bytes(&page->records);
+    struct record_input in = {.at = bytes, .end = bytes + page->records.len};
+    bool is_whole = history_read(&in, &oldest);
+    assert(is_whole);
+    bool has_dropped_pages = page->number > 1;
+    if (has_dropped_pages || oldest.ended_at_ms < started_at_ms) {
+        return oldest.ended_at_ms;
+    }
+    return started_at_ms;
+}
+
 /* --- another run ------------------------------------------------------------------------------ */
 
 bool history_is_changed(const struct history *history)

@@ -63,6 +63,10 @@ void history_want(struct history *history, struct history_search *search, const 
 /* Reads the latest record that the search has not returned yet. False: there is none. */
 bool history_next(struct history_search *search, struct history_record *ret);
 
+/* The time since which the history has every record; the archive does not count, because it has
+ * gaps. `started_at_ms` is the start of this run. An earlier run counts from its first record. */
+int64_t history_complete_since(const struct history *history, int64_t started_at_ms);
+
 /* Whether there is anything to save. */
 bool history_is_changed(const struct history *history);
 /* Calls `save` for each page that was changed or dropped since the last call. Pages are numbered

@@ -221,6 +221,15 @@ static void session_history_want(void *ctx, struct rights_keys keys)
                  keys.is_prefix);
 }
 
+static int64_t session_history_covers_ms(const struct session_set *sessions)
+{
+    if (sessions->config.history_max == 0) {
+        return 0;
+    }
+    int64_t since_ms = history_complete_since(&sessions->history, sessions->started_at_ms);
+    return clock_now_ms() - since_ms + 1; /* rounded up, because 0 means that there is no history */
+}
+
 void session_history_reply(struct buf *out, const struct request *request)
 {
     struct session *session = request->session;
@@ -246,6 +255,7 @@ void session_history_reply(struct buf *out, const struct request *request)
     } else {
         print_json(&print, "next", "null");
     }
+    print_number(&print, "covers_ms", session_history_covers_ms(session->set));
     print_flag(&print, "has_other_hosts", !host_names_is_empty(&session->set->host_names));
     print_literal(&print, "}");
     rpc_print_close(&print);

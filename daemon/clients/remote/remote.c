@@ -46,6 +46,11 @@ const char *remote_silent_host(const struct session_set *sessions,
     return answer->is_silent ? host_names_find(&sessions->host_names, answer->instance) : NULL;
 }
 
+bool remote_is_former(const struct session_set *sessions, const struct daemon_answer *answer)
+{
+    return answer->is_silent && host_names_is_former(&sessions->host_names, answer->instance);
+}
+
 void remote_reply(struct request *request, const struct daemon_answer *answer)
 {
     char *text = json_dumps(answer->error != NULL ? answer->error : answer->result,

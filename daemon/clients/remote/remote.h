@@ -18,6 +18,8 @@ void remote_ask(struct session *session, struct request *request, const char *in
  * unknown. */
 const char *remote_silent_host(const struct session_set *sessions,
                                const struct daemon_answer *answer);
+/* Whether the daemon has not answered because its host has a later daemon (base/host_names.h). */
+bool remote_is_former(const struct session_set *sessions, const struct daemon_answer *answer);
 
 /* Passes on the result or the error of the other daemon to the client. */
 void remote_reply(struct request *request, const struct daemon_answer *answer);

@@ -122,6 +122,7 @@ static void remote_holder_end_part(struct request *part, const struct status_rem
         struct scan_name *name = sessions->scan.names[part->inspect.list_index];
         name->holder = remote_holder_keep(remote->holder);
         name->silent_host = remote_holder_keep(remote->silent_host);
+        name->silence = remote->silence;
     }
     request_free(&sessions->requests, &session->requests, part);
     if (list != NULL && --list->list.n_awaited == 0) {
@@ -214,6 +215,9 @@ static void remote_holder_on_answer(struct request *request, const struct daemon
         .limit = limit > 0 && limit <= MESSAGE_HOLDERS_MAX ? limit : 0,
         .silent_host = remote_silent_host(request->session->set, answer),
     };
+    if (answer->is_silent) {
+        remote.silence = remote_is_former(request->session->set, answer) ? "former" : "no_answer";
+    }
     if (request->inspect.list_id != 0) {
         remote_holder_end_part(request, &remote);
         return;

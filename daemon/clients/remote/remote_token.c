@@ -41,8 +41,13 @@ static void remote_token_on_answer(struct request *request, const struct daemon_
                                   json_integer(json_integer_value(until) + answer->behind_ms));
     }
     const char *host = remote_silent_host(request->session->set, answer);
-    if (host != NULL) {
-        /* If the name is not UTF-8, the message stays as it is. */
+    /* If the name is not UTF-8, the message stays as it is. */
+    if (remote_is_former(request->session->set, answer)) {
+        (void)json_object_set_new(
+            answer->error, "message",
+            json_sprintf(
+                "the token is from an earlier daemon of %s, whose locks are left to expire", host));
+    } else if (host != NULL) {
         (void)json_object_set_new(answer->error, "message",
                                   json_sprintf("cannot reach rlockd on %s", host));
     }

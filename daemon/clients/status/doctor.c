@@ -142,6 +142,11 @@ static void doctor_copy_answer(struct print *print, const json_t *result, int64_
 
 static void doctor_on_answer(struct request *request, const struct daemon_answer *answer)
 {
+    /* Redis lists a daemon for about a minute after its end, also if its host is back by then. */
+    if (remote_is_former(request->session->set, answer)) {
+        doctor_end_part(request);
+        return;
+    }
     struct print print = print_buf_open(&request->doctor.json, PRINT_ROOM);
     print_comma(&print);
     print_literal(&print, "{");
@@ -269,7 +274,9 @@ static void doctor_print_gone(struct buf *out, const struct session_set *session
         return;
     }
     for (size_t i = 0; i < survey->n_others; i++) {
-        gone.running[i] = host_names_find(&sessions->host_names, survey->others[i]);
+        if (!host_names_is_former(&sessions->host_names, survey->others[i])) {
+            gone.running[i] = host_names_find(&sessions->host_names, survey->others[i]);
+        }
     }
     gone.running[survey->n_others] = doctor_own_host(&sessions->config, own_host);
     host_names_each(&sessions->host_names, doctor_note_if_gone, &gone);

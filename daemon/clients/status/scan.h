@@ -22,8 +22,9 @@ struct rights;
 
 /* The name of a key, which may have been freed since. */
 struct scan_name {
-    char *holder;      /* the holder on another host, as JSON; NULL: not known */
-    char *silent_host; /* that host's name, if its daemon has not answered; otherwise NULL */
+    char *holder;        /* the holder on another host, as JSON; NULL: not known */
+    char *silent_host;   /* that host's name, if its daemon has not answered; otherwise NULL */
+    const char *silence; /* as in struct status_remote */
     size_t len;
     char bytes[];
 };

@@ -262,6 +262,7 @@ void status_print_inspect(struct buf *out, const struct request *request,
         shown.is_abandoned = status_is_abandoned(sessions, key, reply);
         shown.elsewhere = remote->holder;
         shown.silent_host = remote->silent_host;
+        shown.silence = remote->silence;
         shown.last_host = status_find_last_host(sessions, reply, host);
         shown.limit = remote->limit;
     } else {
@@ -295,6 +296,7 @@ static struct message_key status_known(const struct key *key, const struct scan_
         .permits_elsewhere = -1,
         .elsewhere = is_elsewhere ? name->holder : NULL,
         .silent_host = is_elsewhere ? name->silent_host : NULL,
+        .silence = is_elsewhere ? name->silence : NULL,
         .n_granted = key->n_granted,
     };
 }

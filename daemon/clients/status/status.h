@@ -22,6 +22,7 @@ struct status_remote {
     const char *holder;      /* JSON that fits into a message */
     int64_t limit;           /* how many can hold the key at once */
     const char *silent_host; /* the daemon's host name, if it has not answered */
+    const char *silence;     /* a literal that says why it has not answered */
 };
 
 /* Each function prints a whole response, without the newline. */

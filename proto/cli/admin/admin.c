@@ -42,6 +42,11 @@ static void admin_say(const json_t *before, bool is_now)
         printf("%s: deleted in Redis\n", key);
     } else if (reply_is_resting(before)) {
         printf("%s: free now; it was " REPLY_RESTING "\n", key);
+    } else if (holder == NULL && !has_others && reply_is_of_former_daemon(before)) {
+        snprintf(text, sizeof(text), REPLY_FORMER, reply_text(before, "silent_host"));
+        text_clean(text);
+        printf("%s: taken from %s%s\n", key, text,
+               is_now ? "" : "; if the key is still locked, add --now");
     } else {
         printf("%s: taken from %s%s%s\n", key,
                holder != NULL ? reply_holder(holder, text) : "another host",

@@ -21,6 +21,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <sysexits.h>
+#include <unistd.h>
 
 enum {
     HISTORY_LINES = 100, /* without -n */
@@ -38,6 +39,8 @@ struct history {
     bool is_cut;          /* a host has more pages than HISTORY_PAGES_MAX */
     bool is_daemon_old;   /* this host's daemon has version 0.2.0, which returns only one page */
     struct peers peers;
+    int64_t covers_ms;      /* how far back the shortest history reaches; -1: no daemon has said */
+    const json_t *shortest; /* the daemon with that history; NULL without --all-hosts */
 };
 
 /* --- asking ----------------------------------------------------------------------------------- */
@@ -89,6 +92,15 @@ static void history_take_page(const struct history *history, json_t *grants, con
     }
 }
 
+static void history_note_reach(struct history *history, const json_t *page, const json_t *daemon)
+{
+    int64_t covers_ms = clock_earlier(reply_int(page, "covers_ms", -1), INT64_MAX / 2);
+    if (covers_ms >= 0 && (history->covers_ms < 0 || covers_ms < history->covers_ms)) {
+        history->covers_ms = covers_ms;
+        history->shortest = daemon;
+    }
+}
+
 /* NULL if the key is not UTF-8. A daemon of version 0.2.0 knows only `key` and `limit`. */
 static json_t *history_make_params(const struct history *history, const json_t *daemon,
                                    size_t n_wanted, int64_t before)
@@ -125,6 +137,7 @@ static int history_ask_host(struct history *history, struct query *query, const 
             break;
         }
         history_take_page(history, grants, query->result, daemon);
+        history_note_reach(history, query->result, daemon);
         before = reply_int(query->result, "next", 0);
         if (before <= 0 || json_array_size(grants) > history->n_lines) {
             break;
@@ -271,10 +284,28 @@ static void history_warn_of_gone(const json_t *gone)
     }
 }
 
+/* After a reboot, an empty history looks like a job that has never run. */
+static void history_warn_of_reach(const struct history *history)
+{
+    char age[TEXT_AGE_CAP], time[TEXT_TIME_CAP];
+    bool is_of_several = history->shortest != NULL;
+    const char *host = is_of_several ? reply_text(history->shortest, "name") : "this host";
+    if (history->covers_ms == 0) {
+        text_warn("no locks found; %s keeps no history (log.history = 0)", host);
+    } else if (history->covers_ms > 0) {
+        text_warn("no locks found; the history of %s reaches back %s%s, to %s", host,
+                  is_of_several ? "only " : "", text_age(history->covers_ms, age),
+                  text_time(-history->covers_ms, time));
+    }
+}
+
 static void history_warn(const struct history *history, bool has_more)
 {
     size_t n_printed = json_array_size(history->grants);
     (void)fflush(stdout); /* the remarks follow the table; main() checks for errors */
+    if (n_printed == 0 && isatty(STDOUT_FILENO)) {
+        history_warn_of_reach(history);
+    }
     if (has_more) {
         text_warn("there are more locks than the latest %zu; use a larger -n to see them",
                   n_printed);
@@ -311,6 +342,7 @@ int history_command(struct query *query, const struct args *args)
         .args = args,
         .n_lines = args->n_lines > 0 ? (size_t)args->n_lines : HISTORY_LINES,
         .began_at_ms = clock_now_ms(),
+        .covers_ms = -1,
     };
     int code = args->all_hosts ? history_ask_all_hosts(&history, query)
                                : history_ask_own_host(&history, query);

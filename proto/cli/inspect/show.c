@@ -193,6 +193,7 @@ static void show_state(const json_t *lock)
 {
     const char *state = reply_text(lock, "state"), *type = reply_text(lock, "type"),
                *error = reply_text(lock, "last_error");
+    char silence[TEXT_HOLDER_CAP];
     bool is_foreign = json_is_true(json_object_get(lock, "foreign"));
     if (strcmp(state, "resting") == 0) {
         show_line("state", "resting: " REPLY_RESTING);
@@ -208,8 +209,8 @@ static void show_state(const json_t *lock)
         show_line("state", "held by another program, without rlockd");
     } else if (json_is_true(json_object_get(lock, "abandoned"))) {
         show_line("state", REPLY_ABANDONED);
-    } else if (reply_text(lock, "silent_host")[0] != '\0') {
-        show_line("state", REPLY_SILENT, reply_text(lock, "silent_host"));
+    } else if (reply_silence(lock, silence) != NULL) {
+        show_line("state", "%s", silence);
     } else {
         show_line("state", "held on another host");
     }

@@ -190,6 +190,30 @@ static const char *reply_why_nobody(const json_t *lock)
                         : "held by another program, without rlockd";
 }
 
+bool reply_is_of_former_daemon(const json_t *lock)
+{
+    return strcmp(reply_text(lock, "silence"), "former") == 0;
+}
+
+const char *reply_silence(const json_t *lock, char ret[TEXT_HOLDER_CAP])
+{
+    const char *host = reply_text(lock, "silent_host");
+    if (reply_is_of_former_daemon(lock)) {
+        snprintf(ret, TEXT_HOLDER_CAP, "left to expire by " REPLY_FORMER, host);
+        return ret;
+    }
+    if (host[0] != '\0') {
+        snprintf(ret, TEXT_HOLDER_CAP, "held on %s, whose daemon does not answer", host);
+        return ret;
+    }
+    /* The names are lost if all hosts reboot at once, so it can even be this host's daemon. */
+    if (reply_text(lock, "silence")[0] != '\0') {
+        return strcpy(ret, "held by an unknown daemon that does not answer, perhaps from before a "
+                           "reboot");
+    }
+    return NULL;
+}
+
 const char *reply_who(const json_t *lock, char ret[TEXT_HOLDER_CAP])
 {
     size_t n = reply_count_holders(lock);
@@ -200,8 +224,7 @@ const char *reply_who(const json_t *lock, char ret[TEXT_HOLDER_CAP])
                  reply_holder(holder, text), n > 1 ? " and others" : "");
         return ret;
     }
-    if (reply_text(lock, "silent_host")[0] != '\0') {
-        snprintf(ret, TEXT_HOLDER_CAP, REPLY_SILENT, reply_text(lock, "silent_host"));
+    if (reply_silence(lock, ret) != NULL) {
         return ret;
     }
     if (reply_text(lock, "last_host")[0] != '\0') {
@@ -218,6 +241,10 @@ const char *reply_who(const json_t *lock, char ret[TEXT_HOLDER_CAP])
 const char *reply_absence(const json_t *lock, char ret[TEXT_HOLDER_CAP])
 {
     const char *silent_host = reply_text(lock, "silent_host");
+    if (reply_is_of_former_daemon(lock)) {
+        snprintf(ret, TEXT_HOLDER_CAP, "(left by " REPLY_FORMER ")", silent_host);
+        return ret;
+    }
     if (silent_host[0] == '\0') {
         return text_absence(reply_text(lock, "state"));
     }

@@ -58,7 +58,11 @@ const char *reply_holder(const json_t *holder, char ret[TEXT_HOLDER_CAP]);
 /* A phrase with the holder, or the reason why none is known: "held by pid 12 (ada), make -j4 and
  * others", "held on another host". Returns ret. */
 const char *reply_who(const json_t *lock, char ret[TEXT_HOLDER_CAP]);
-#define REPLY_SILENT "held on %s, whose daemon does not answer"
+/* Whether an earlier daemon of `silent_host`, from before a reboot, has left the key. */
+bool reply_is_of_former_daemon(const json_t *lock);
+#define REPLY_FORMER "an earlier daemon of %s"
+/* A phrase for a key whose daemon has not answered. Returns ret; NULL: it has answered. */
+const char *reply_silence(const json_t *lock, char ret[TEXT_HOLDER_CAP]);
 /* The reason why no holder is known, for a column: "(resting)". */
 const char *reply_absence(const json_t *lock, char ret[TEXT_HOLDER_CAP]);
 /* ", for 4m10s": how long its only holder has had it; "" if that is not known. Returns ret. */

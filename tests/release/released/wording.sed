@@ -39,3 +39,5 @@ s/\^type \*/^remedy */g
 s/command_expect\(run, "\\ntold\\n"\)/command_expect(run, "told\\n")/
 # The completion also offers the later actions of `rlock admin`.
 s/(completion_of\("admin", "", NULL\), )"<replace>"/\1"<replace><shutdown>"/
+# No daemon answers for the made-up value of the key `lamp`.
+/"show", "lamp"/{n;s/held on another host\\n/held by an unknown daemon that does not answer/}

@@ -276,7 +276,7 @@ START_TEST(test_show)
     free(said);
     probe_do(scene.probe, "SET lamp %s", ELSEWHERE);
     said = rlock_says(0, "show", "lamp", NULL);
-    ck_assert(show_says(said, "state      held on another host\n"));
+    ck_assert(show_says(said, "state      held by an unknown daemon that does not answer"));
     free(said);
     said = rlock_says(0, "show", "door", NULL);
     ck_assert(show_says(said, "state      free\n"));

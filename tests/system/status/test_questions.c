@@ -73,6 +73,19 @@ static void stop_host(int host)
     ck_assert_int_eq(rlockd_wait(hosts[host]), 0);
 }
 
+static void kill_host(int host)
+{
+    rlockd_signal(hosts[host], SIGKILL);
+    (void)rlockd_wait(hosts[host]);
+}
+
+/* Starts a daemon without the journal of the host's last one. */
+static void boot_host(int host, const char *name)
+{
+    rlockd_free(hosts[host]);
+    hosts[host] = start_host(name, "");
+}
+
 /* The following commands and clients use this host. */
 static void go_to(int host)
 {
@@ -214,6 +227,36 @@ START_TEST(reboots_do_not_hide_a_stopped_host)
 }
 END_TEST
 
+START_TEST(doctor_names_stopped_hosts)
+{
+    stop_host(DB);
+    expect("doctor", 0, "*\nshared with web2 (*)\nnote   the daemon of db has stopped*");
+    expect("doctor --json", 0, "*\"hosts_gone\",\"severity\":\"note\",*of db has*");
+
+    stop_host(WEB2);
+    expect("doctor", 1, "*\nnote   the daemons of * have stopped*\nwrong  no other host *");
+    char *said = rlock_says(1, "doctor", NULL);
+    ck_assert_msg(strstr(said, "url") == NULL && strstr(said, "restart") == NULL, "%s", said);
+    free(said);
+
+    boot_host(DB, "db");
+    boot_host(WEB2, "web2");
+    expect("doctor --json", 0, "*\"findings\":\\[]*");
+}
+END_TEST
+
+START_TEST(doctor_names_only_the_latest_pods)
+{
+    for (int i = 1; i <= 7; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof(name), "pod%d", i);
+        stop_host(DB);
+        boot_host(DB, name);
+    }
+    expect("doctor", 0, "*\nnote   the daemons of pod6, pod5, pod4, pod3, pod2 and others have *");
+}
+END_TEST
+
 /* Each such byte becomes three in JSON, so the command is longer than any key. */
 START_TEST(history_has_a_command_that_is_not_utf8)
 {
@@ -226,6 +269,47 @@ START_TEST(history_has_a_command_that_is_not_utf8)
     ck_assert_int_eq(command_wait(run), 0);
     go_to(WEB1);
     expect("history k --all-hosts", 0, "* web2 * exit=0 *");
+}
+END_TEST
+
+START_TEST(an_empty_history_says_how_far_it_reaches)
+{
+    expect_on(80, "history none", 0, "*rlock: * history of this host reaches back *s, to *");
+    expect("history none", 0, "rlock: this is the history of this host only; *others\n");
+    stop_host(WEB2);
+    boot_host(WEB2, "web2");
+    expect_on(80, "history none --all-hosts", 0, "rlock: * history of web2 reaches back only *");
+    expect("history none --all-hosts", 0, "");
+}
+END_TEST
+
+static int64_t history_covers_ms(const char *key, int64_t *ret_age_ms)
+{
+    struct client *client = client_open(scene.rlockd->socket_path);
+    const json_t *page = client_call(client, "history", "{'key':'%s'}", key);
+    *ret_age_ms = member_int(json_array_get(json_object_get(page, "grants"), 0), "ended_ms_ago");
+    int64_t covers_ms = member_int(page, "covers_ms");
+    client_close(client);
+    return covers_ms;
+}
+
+/* The archive keeps the lock "start", but not every lock that has ended since. */
+START_TEST(history_reaches_across_a_replacement_but_not_across_a_gap)
+{
+    int64_t age_ms;
+    expect("history start", 0, "ENDED *");
+    AWAIT(history_covers_ms("start", &age_ms) > 0 && age_ms > 100);
+    ck_assert_int_eq(rlock_status("admin", "replace", NULL), 0);
+    int64_t covers_ms = history_covers_ms("start", &age_ms);
+    ck_assert_int_ge(covers_ms, age_ms);
+
+    struct client *client = scene_client();
+    for (int i = 0; i < 1100; i++) {
+        client_lock(client, "busy");
+        client_call(client, "unlock", "{'key':'busy'}");
+    }
+    covers_ms = history_covers_ms("start", &age_ms);
+    ck_assert_int_lt(covers_ms, age_ms);
 }
 END_TEST
 
@@ -374,6 +458,65 @@ START_TEST(a_host_without_an_answer_has_its_name)
 }
 END_TEST
 
+/* Leaves the key "job" locked in Redis. Returns the arguments of `rlock give` for it. */
+static const char *take_job(int host)
+{
+    static char give[160];
+    struct client *client = client_open(hosts[host]->socket_path);
+    const json_t *grant = client_call(
+        client, "lock", "{'key':'job','detached':true,'ttl_ms':600000,'max_hold_ms':600000}");
+    (void)snprintf(give, sizeof(give), "give job %s", member_text(grant, "token"));
+    client_close(client);
+    return give;
+}
+
+/* After a loss of power, Redis keeps the connections of the earlier daemon for a while, as it does
+ * for a stopped process. */
+START_TEST(a_rebooted_host_is_not_blamed)
+{
+    const char *give = take_job(DB);
+    struct rlockd *earlier = hosts[DB];
+    rlockd_signal(earlier, _i == 0 ? SIGKILL : SIGSTOP);
+    if (_i == 0) {
+        (void)rlockd_wait(earlier);
+    }
+    hosts[DB] = start_host("db", "");
+    expect("show job", 0, "*\nstate      left to expire by an earlier daemon of db\n*");
+    stop_host(WEB2);
+    boot_host(WEB2, "web2"); /* it was not there when db came back */
+    for (int i = 0; i < N_HOSTS; i++) {
+        go_to(i);
+        expect("show job", 0, "*\nstate      left to expire by an earlier daemon of db\n*left\n");
+        expect("show job --json", 0, "*\"silent_host\":\"db\",\"silence\":\"former\"*");
+        expect("run -n job true", 1, "rlock: *: left to expire by an earlier daemon of db*");
+        expect(give, 69, "rlock: *an earlier daemon of db*");
+        expect("list --all-hosts none", 0, "");
+    }
+    go_to(WEB1);
+    ck_assert_int_eq(rlock_status("admin", "replace", NULL), 0);
+    expect("doctor", 0, "*\nshared with [dw][be]* ([0-9]*), [dw][be]* ([0-9]*)\n");
+    struct command *run = rlock_start("run", "--verbose", "-w", "forever", "job", "true", NULL);
+    expect("list", 0, "*\njob *(left by an earlier daemon of db)*");
+    expect("force-unlock --now job", 0, "job: taken from an earlier daemon of db\n");
+    ck_assert_int_eq(command_wait(run), 0);
+    rlockd_free(earlier);
+}
+END_TEST
+
+/* No daemon is left that knows the names from before. */
+START_TEST(a_reboot_of_all_hosts_blames_no_other_host)
+{
+    (void)take_job(DB);
+    stop_host(WEB1);
+    stop_host(WEB2);
+    kill_host(DB);
+    boot_host(DB, "db");
+    go_to(DB);
+    expect("show job", 0, "*\nstate      held by an unknown daemon * before a reboot\n*");
+    expect("run -n job true", 1, "rlock: *: held by an unknown daemon * before a reboot*");
+}
+END_TEST
+
 static void open_with_equal_names(void)
 {
     open_hosts_with(PATIENT, "web2", PATIENT);
@@ -400,6 +543,49 @@ START_TEST(a_reboot_among_equal_names_is_no_stop)
     hosts[DB] = start_host("web2", PATIENT);
     expect("history none --all-hosts", 0, "");
     ck_assert_ptr_null(json_object_get(client_query(scene_client(), "doctor"), "gone"));
+}
+END_TEST
+
+static void open_with_equal_names_and_usual_timeout(void)
+{
+    open_hosts_with("", "web2", "");
+}
+
+/* The holder might still be working, so nobody must be told that its key is a leftover. */
+START_TEST(a_hanging_namesake_is_no_earlier_daemon)
+{
+    /* The namesake has just started. This lets it hear from the holder's daemon in any case. */
+    go_to(WEB2);
+    ck_assert_int_eq(rlock_status("admin", "replace", NULL), 0);
+    (void)take_job(WEB2);
+    go_to(DB);
+    expect("show job --json", 0, "*\"elsewhere\":{*");
+    rlockd_signal(hosts[WEB2], SIGSTOP);
+    expect("show job", 0, "*\nstate      held on web2, whose daemon does not answer\n*");
+    go_to(WEB1);
+    expect("show job", 0, "*\nstate      held on web2, whose daemon does not answer\n*");
+}
+END_TEST
+
+/* A daemon that hung while its namesake started corrects the mistake when it is back. */
+START_TEST(a_namesake_that_is_back_is_no_earlier_daemon)
+{
+    (void)take_job(WEB2);
+    stop_host(DB);
+    rlockd_signal(hosts[WEB2], SIGSTOP);
+    boot_host(DB, "web2");
+    expect("show job", 0, "*an earlier daemon of web2\n*");
+    rlockd_signal(hosts[WEB2], SIGCONT);
+    struct client *client = scene_client();
+    int64_t end_ms = await_now_ms() + AWAIT_MS_MAX;
+    for (bool is_corrected = false; !is_corrected;) {
+        ck_assert_int_lt(await_now_ms(), end_ms);
+        expect("show job --json", 0, "*\"elsewhere\":{*");
+        rlockd_signal(hosts[WEB2], SIGSTOP);
+        is_corrected =
+            member_is(client_call(client, "inspect", "{'key':'job'}"), "silence", "no_answer");
+        rlockd_signal(hosts[WEB2], SIGCONT);
+    }
 }
 END_TEST
 
@@ -514,6 +700,10 @@ Suite *test_questions_suite(void)
     tcase_add_test(tcase, history_has_several_pages);
     tcase_add_test(tcase, history_names_hosts_that_are_left_out);
     tcase_add_test(tcase, reboots_do_not_hide_a_stopped_host);
+    tcase_add_test(tcase, doctor_names_stopped_hosts);
+    tcase_add_test(tcase, doctor_names_only_the_latest_pods);
+    tcase_add_test(tcase, an_empty_history_says_how_far_it_reaches);
+    tcase_add_test(tcase, history_reaches_across_a_replacement_but_not_across_a_gap);
     tcase_add_test(tcase, history_has_a_command_that_is_not_utf8);
     tcase_add_test(tcase, show_names_the_host_of_a_resting_key);
     tcase_add_test(tcase, show_has_the_waiters_of_all_hosts);
@@ -524,6 +714,12 @@ Suite *test_questions_suite(void)
     tcase_add_test(tcase, the_gauge_follows_the_oldest_lock);
     tcase_add_test(tcase, a_narrow_terminal_shows_the_job);
     tcase_add_test(tcase, fields_of_a_list_keep_their_places);
+    tcase = add_case(suite, "earlier daemons", open_with_usual_timeout);
+    tcase_add_loop_test(tcase, a_rebooted_host_is_not_blamed, 0, 2);
+    tcase_add_test(tcase, a_reboot_of_all_hosts_blames_no_other_host);
+    tcase = add_case(suite, "namesakes", open_with_equal_names_and_usual_timeout);
+    tcase_add_test(tcase, a_hanging_namesake_is_no_earlier_daemon);
+    tcase_add_test(tcase, a_namesake_that_is_back_is_no_earlier_daemon);
     tcase = add_case(suite, "secrets", open_with_rules_and_secrets);
     tcase_add_test(tcase, history_keeps_secrets);
     tcase_add_test(tcase, history_obeys_the_rules);

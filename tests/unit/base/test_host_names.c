@@ -121,6 +121,26 @@ START_TEST(test_only_missing_names_are_wanted)
 }
 END_TEST
 
+START_TEST(test_former_daemons)
+{
+    char instance[HOST_NAMES_INSTANCE_LEN + 1];
+    hear("former " A "\n" A " db\n" B " db\nformer " B "\nformer \n", HOST_NAMES_SECOND_HAND);
+    struct buf text;
+    buf_init(&text);
+    host_names_write(&names, &text);
+    buf_append(&text, "", 1);
+    ck_assert_str_eq(buf_bytes(&text), A " db\n" B " db\nformer " B "\n");
+    buf_deinit(&text);
+
+    ck_assert(host_names_pop_namesake(&names, "db", instance));
+    ck_assert_str_eq(instance, A);
+    ck_assert(!host_names_pop_namesake(&names, "db", instance));
+    ck_assert(host_names_is_former(&names, B) && !host_names_has_heard_from(&names, "db"));
+    hear(B " db\n", HOST_NAMES_FIRST_HAND);
+    ck_assert(!host_names_is_former(&names, B) && host_names_has_heard_from(&names, "db"));
+}
+END_TEST
+
 /* A daemon that is still on the list outlives any number of daemons that have come and gone. */
 START_TEST(test_limits)
 {
@@ -156,6 +176,7 @@ Suite *test_host_names_suite(void)
     tcase_add_test(tcase, test_malformed_lines_are_ignored);
     tcase_add_test(tcase, test_a_long_name_is_cut);
     tcase_add_test(tcase, test_only_missing_names_are_wanted);
+    tcase_add_test(tcase, test_former_daemons);
     tcase_add_test(tcase, test_limits);
     suite_add_tcase(suite, tcase);
     return suite;

@@ -26,7 +26,7 @@
 enum {
     JOBS_AGO_CAP = TEXT_AGE_CAP + sizeof(" ago"),
     JOBS_RETRY_MS = 1000,
-    JOBS_RETRY_PAUSE_MS = 50,
+    JOBS_PAUSE_MS = 50,
 };
 
 /* --- asking ----------------------------------------------------------------------------------- */
@@ -48,7 +48,7 @@ static int jobs_ask_first_page(struct query *query, const char *key)
     int64_t until_ms = clock_now_ms() + JOBS_RETRY_MS;
     int code = query_ask(query, "jobs", key);
     while (code == RLOCK_E_UNAVAILABLE && clock_now_ms() < until_ms) {
-        (void)poll(NULL, 0, JOBS_RETRY_PAUSE_MS);
+        (void)poll(NULL, 0, JOBS_PAUSE_MS);
         code = query_ask(query, "jobs", key);
     }
     return code;
@@ -193,6 +193,8 @@ static int jobs_forget(struct query *query, const char *key, const json_t *job)
     if (code != 0) {
         return code;
     }
+    /* Records count in milliseconds, and a run that follows at once must not be forgotten. */
+    (void)poll(NULL, 0, JOBS_PAUSE_MS);
     if (json_array_size(json_object_get(query->result, "jobs")) > 0) {
         text_warn("\"%s\" is still recorded: it has just been requested again, or Redis refuses "
                   "writes; see \"rlock doctor\"",

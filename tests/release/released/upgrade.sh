@@ -329,6 +329,20 @@ questions_cover_an_old_host() {
     grep 'too old to ask other hosts' said
 }
 
+# An old daemon records nothing, but runs the job. Only --overdue deserves a warning.
+runs_jobs_on_both() {
+    start_both
+    at old "$new/rlock" run --once-per 7d quiet -- true >said 2>&1
+    [ ! -s said ]
+    at old "$new/rlock" run --overdue 1h watched -- echo ran >said 2>&1
+    grep -x ran said
+    grep -e '--overdue has no effect' said
+    exits 69 at old "$new/rlock" jobs
+    exits 3 at new "$new/rlock" run --overdue 1h watched -- sh -c 'exit 3'
+    exits 1 at new "$new/rlock" jobs >said
+    grep '^watched  *failed .* exit=3 ' said
+}
+
 # The first warning needs a question to a running daemon, and the second one an announcement.
 warns_about_old_hosts() {
     mkdir -p other.conf.d later.conf.d
@@ -473,6 +487,7 @@ check exclude_each_other "an old and a new host exclude each other, with ascendi
 check starve_neither "a busy host does not keep the other one from a key"
 check share_with_each_other "they count alike how many may hold a key"
 check understand_each_other "they answer each other's questions, and give back each other's locks"
+check runs_jobs_on_both "today's rlock runs scheduled jobs on both, and the new host records its own"
 if is_release 0.2.0; then
     check questions_cover_an_old_host "show has the old host's waiters, and history names that host"
 fi

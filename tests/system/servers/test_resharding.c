@@ -11,6 +11,7 @@
 #include "daemon/redis/topology/slot.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
+#include "tests/lib/real/job.h"
 #include "tests/lib/real/nodes.h"
 #include "tests/lib/skip.h"
 
@@ -453,6 +454,32 @@ START_TEST(test_listed_at_every_master)
 }
 END_TEST
 
+/* The job's own key is at the third master, and its record in slot 0. */
+static void expect_job_recorded(int status, const char *state)
+{
+    char key[NAME_CAP], line[16];
+    snprintf(line, sizeof(line), "exit %d", status);
+    ck_assert_int_eq(job_run(hosts[0].rlockd, name_in_slot("job", THIRD_FROM + 1, key), line),
+                     status);
+    job_await_state(hosts[1].rlockd, key, state);
+}
+
+START_TEST(test_jobs_are_recorded_while_their_slot_moves)
+{
+    char key[NAME_CAP];
+    expect_job_recorded(0, "ok");
+    nodes_begin_move(0, 0, 1);
+    expect_job_recorded(1, "failed");
+    nodes_move_keys(0, 0, 1);
+    expect_job_recorded(0, "ok");
+    nodes_end_move(0, 0, 1);
+    expect_job_recorded(1, "failed");
+    probe_do(nodes.probes[1], "FLUSHALL");
+    ask_for_roll_calls();
+    job_await_state(hosts[1].rlockd, name_in_slot("job", THIRD_FROM + 1, key), "failed");
+}
+END_TEST
+
 Suite *test_resharding_suite(void)
 {
     Suite *suite = suite_create("resharding");
@@ -461,6 +488,7 @@ Suite *test_resharding_suite(void)
     tcase_add_test(tcase, test_reshard_and_rebalance);
     tcase_add_test(tcase, test_first_slot_of_a_new_master);
     tcase_add_test(tcase, test_replacement_does_not_wait_for_a_new_master);
+    tcase_add_test(tcase, test_jobs_are_recorded_while_their_slot_moves);
     tcase_add_test(tcase, test_abandoned_moves);
     tcase_add_test(tcase, test_move_between_roll_call_and_again);
     tcase_add_test(tcase, test_recovery_while_a_target_is_down);

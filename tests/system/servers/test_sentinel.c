@@ -7,6 +7,7 @@
  */
 
 #include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/job.h"
 #include "tests/lib/real/sentinels.h"
 #include "tests/lib/skip.h"
 
@@ -68,6 +69,23 @@ START_TEST(test_failover)
     ck_assert(is_in_new_master("new") && is_in_new_master("held"));
     ck_assert_int_eq(member_int(client_call(holder, "unlock", "{'key':'held'}"), "fence"), fence);
     ck_assert_int_eq(scene_stat("lost"), 0);
+}
+END_TEST
+
+/* The record is deleted first, as if the replica had not received it. */
+START_TEST(test_the_record_of_a_job_survives_a_failover)
+{
+    start_daemon("main", "");
+    ck_assert_int_eq(job_run(scene.rlockd, "k", "exit 3"), 3);
+    job_await_state(scene.rlockd, "k", "failed");
+    AWAIT(is_in_new_master("rlockd:jobs:{3560}:"));
+    struct redisContext *master = probe_open(redis_server_socket(sentinels.servers[0]));
+    probe_do(master, "DEL rlockd:jobs:{3560}:");
+    probe_close(master);
+    AWAIT(!is_in_new_master("rlockd:jobs:{3560}:"));
+    sentinels_fail_over();
+    AWAIT(is_in_new_master("rlockd:jobs:{3560}:"));
+    job_await_state(scene.rlockd, "k", "failed");
 }
 END_TEST
 
@@ -180,6 +198,7 @@ Suite *test_sentinel_suite(void)
     tcase = tcase_create("sentinel");
     tcase_add_checked_fixture(tcase, sentinels_start, close_all);
     tcase_add_test(tcase, test_failover);
+    tcase_add_test(tcase, test_the_record_of_a_job_survives_a_failover);
     tcase_add_test(tcase, test_a_promoted_replica_is_missed);
     tcase_add_test(tcase, test_a_lost_replica_without_role);
     tcase_add_test(tcase, test_user_of_the_sentinels);

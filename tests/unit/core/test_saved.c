@@ -251,8 +251,8 @@ END_TEST
 #define TOKEN "0123456789abcdef0123456789abcdef"
 /* clang-format off */
 static const struct session_set set_values = {
-    {0}, NULL, {0}, /* requests */ {{0}, {0}, {0}, /* last_id */ 101}, 0, 0, {0}, {0}, {0}, NULL,
-    {0}, NULL, NULL, 0, {0}, NULL, {0}, {0}, /* last_session_id */ 102, {0}, NULL, NULL,
+    {0}, NULL, {0}, /* requests */ {{0}, {0}, {0}, /* last_id */ 101}, 0, 0, {0}, {0}, {0}, {0},
+    NULL, {0}, NULL, NULL, 0, {0}, NULL, {0}, {0}, /* last_session_id */ 102, {0}, NULL, NULL,
     /* started_at_ms */ 1,
     NULL, NULL, NULL, NULL, NULL, NULL, NULL,
 };
@@ -273,12 +273,13 @@ static const struct session leaving_values = {
     0, NULL, SESSION_LEAVING, NULL, {{0}, NULL, NULL, NULL}, NULL, false,
     /* is_shared, closes_for_good, is_named, has_spoken */ true, true, true, true,
     {0}, {0}, {{0}, NULL, NULL}, NULL, {}, NULL, 0, 0, {0}, {0}, {0}, false, 0,
-    "", 0, false, {0}, 0, NULL, {0}, {0}, NULL,
+    "", 0, false, {0}, 0, NULL, /* job_id */ 3, {0}, {0}, NULL,
 };
 static const struct session away_values = {
     0, NULL, SESSION_AWAY, NULL, {{0}, NULL, NULL, NULL}, NULL, false, false, false, false, false,
     {0}, {0}, {{0}, NULL, NULL}, NULL, {}, NULL, 0, 0, {0}, {0}, {0}, /* is_kept */ true, 0,
-    TOKEN, /* grace_ms, lasts_until_exit, until */ 1, true, {2, 0, 0}, 0, NULL, {0}, {0}, NULL,
+    TOKEN, /* grace_ms, lasts_until_exit, until */ 1, true, {2, 0, 0}, 0, NULL, /* job_id */ 4, {0},
+    {0}, NULL,
 };
 
 /* A request of each method whose member of the union is saved. */

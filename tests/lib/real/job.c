@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "tests/lib/real/job.h"
+
+#include "tests/lib/await.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sysexits.h>
+
+int job_run(const struct rlockd *host, const char *key, const char *line)
+{
+    return rlock_status("--socket", host->socket_path, "run", "--overdue", "1h", key, "sh", "-c",
+                        line, NULL);
+}
+
+struct command *job_start(const struct rlockd *host, const char *options, const char *key)
+{
+    static const char line[] =
+        "exec \"$0\" --socket \"$1\" run $2 \"$3\" sh -c 'echo running; read n; exit $n'";
+    struct command *job = command_start(
+        (const char *[]){"sh", "-c", line, rlock_program(), host->socket_path, options, key, NULL});
+    command_expect(job, "running\n");
+    return job;
+}
+
+void job_finish(struct command *job, int status)
+{
+    char line[16];
+    snprintf(line, sizeof(line), "%d\n", status);
+    command_type(job, line);
+    ck_assert_int_eq(command_wait(job), status);
+}
+
+const char *job_state(const struct rlockd *host, const char *key)
+{
+    static char state[32];
+    struct command *jobs = rlock_start("--socket", host->socket_path, "jobs", key, NULL);
+    const char *line;
+    strcpy(state, "none");
+    while ((line = command_line(jobs)) != NULL) {
+        if (strncmp(line, key, strlen(key)) == 0 && line[strlen(key)] == ' ') {
+            ck_assert_int_eq(sscanf(line + strlen(key), "%31s", state), 1);
+        }
+    }
+    int status = command_wait(jobs);
+    if (status == EX_UNAVAILABLE) {
+        return "unavailable";
+    }
+    bool is_healthy =
+        strcmp(state, "new") == 0 || strcmp(state, "running") == 0 || strcmp(state, "ok") == 0;
+    ck_assert_msg(status == (is_healthy ? 0 : 1), "status %d for the state %s", status, state);
+    return state;
+}
+
+void job_await_state(const struct rlockd *host, const char *key, const char *state)
+{
+    int64_t end_ms = await_now_ms() + AWAIT_MS_MAX;
+    const char *found;
+    while (strcmp(found = job_state(host, key), state) != 0) {
+        ck_assert_msg(await_now_ms() < end_ms, "%s stays %s instead of %s", key, found, state);
+        (void)poll(NULL, 0, 5);
+    }
+}

@@ -1,0 +1,291 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests lua/jobs.lua in a real Redis whose clock stands still: how reports merge, and the limits.
+ */
+
+#include "daemon/redis/connection/script.h"
+#include "tests/lib/fixtures/script_stage.h"
+#include "tests/lib/real/client.h"
+#include "tests/lib/real/probe.h"
+#include "tests/lib/real/redis.h"
+
+#include <check.h>
+#include <hiredis/hiredis.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+Suite *test_job_script_suite(void);
+
+#define DAY_MS INT64_C(86400000)
+
+static struct redis_server *server;
+static struct redisContext *probe;
+static int64_t now_ms; /* of Redis, at the last find() */
+static json_t *record; /* of the last find() */
+
+static void open_redis(void)
+{
+    server = script_stage_start_server();
+    probe = probe_open(redis_server_socket(server));
+}
+
+static void close_redis(void)
+{
+    json_decref(record);
+    probe_close(probe);
+    redis_server_stop(server);
+}
+
+static redisReply *expect_list(redisReply *reply)
+{
+    ck_assert_ptr_nonnull(reply);
+    ck_assert_msg(reply->type == REDIS_REPLY_ARRAY, "%s", reply->str);
+    return reply;
+}
+
+/* Writes one report, with ' for ". Returns whether there was room for it. */
+static bool __attribute__((format(printf, 1, 2))) write_report(const char *fmt, ...)
+{
+    char report[2048];
+    va_list args;
+    va_start(args, fmt);
+    vsnprintf(report, sizeof(report), fmt, args);
+    va_end(args);
+    for (char *at = report; (at = strchr(at, '\'')) != NULL;) {
+        *at = '"';
+    }
+    redisReply *reply =
+        expect_list(redisCommand(probe, "EVAL %s 1 jobs write %s", script_jobs, report));
+    bool has_room = reply->elements == 0;
+    freeReplyObject(reply);
+    return has_room;
+}
+
+static bool request(const char *owner, int number)
+{
+    return write_report("{'key':'%s%d','owner':'%s','first':0,'requested':0}", owner, number,
+                        owner);
+}
+
+static const json_t *find(const char *key)
+{
+    redisReply *reply =
+        expect_list(redisCommand(probe, "EVAL %s 1 jobs find %s", script_jobs, key));
+    json_decref(record);
+    record = reply->elements == 4 ? json_loads(reply->element[3]->str, 0, NULL) : NULL;
+    now_ms = reply->element[0]->integer;
+    freeReplyObject(reply);
+    return record;
+}
+
+/* --- merging ---------------------------------------------------------------------------------- */
+
+#define REPORT(members) "{'key':'k','owner':'o'," members "}"
+#define RUN(fence, members) "'run':{'fence':'180000000000000" #fence "'," members "}"
+
+/* Three reports, and the record that they make in any order. Times count from now. */
+static const struct {
+    const char *reports[3];
+    int64_t first, success, overdue;
+    const char *host, *ending; /* of the last run; NULL: none */
+} merges[] = {
+    /* A run that has ended stays so, even if its daemon has crashed before it saved the result. */
+    {{REPORT("'first':-9,'requested':-9," RUN(1, "'host':'a','started':-8,'alive':99")),
+      REPORT("'first':-9,'requested':-9," RUN(1, "'host':'a','started':-8,'ending':'gone'")),
+      REPORT("'first':-9,'requested':-9,'success':-7," RUN(
+          1, "'host':'a','started':-8,'ended':-7,'ending':'released','status':0"))},
+     -9,
+     -7,
+     0,
+     "a",
+     "released"},
+    /* The fencing token orders the runs, although the first host's report was delayed. */
+    {{REPORT("'first':-9,'requested':-9,'success':-1," RUN(
+          1, "'host':'a','started':-2,'ended':-1,'ending':'released','status':0")),
+      REPORT("'first':-8,'requested':-8," RUN(2, "'host':'b','started':-5,'ending':'max_hold'")),
+      REPORT("'first':-20,'requested':-3")},
+     -20,
+     -1,
+     0,
+     "b",
+     "max_hold"},
+    /* The tokens of a semaphore come from ranges, so its runs are ordered by time. */
+    {{REPORT("'first':-9,'requested':-9," RUN(9, "'is_shared':true,'host':'a','started':-8")),
+      REPORT("'first':-7,'requested':-7," RUN(1, "'is_shared':true,'host':'b','started':-6")),
+      REPORT("'first':-5,'requested':-5")},
+     -9,
+     0,
+     0,
+     "b",
+     NULL},
+    /* The last limit counts, and a request without one keeps it. */
+    {{REPORT("'first':-9,'requested':-9,'overdue':5000,'overdue_at':-9"),
+      REPORT("'first':-8,'requested':-8,'overdue':2000,'overdue_at':-8"),
+      REPORT("'first':-1,'requested':-1")},
+     -9,
+     0,
+     2000,
+     NULL,
+     NULL},
+    /* Nothing from before --forget comes back. */
+    {{REPORT("'first':-9,'requested':-9,'overdue':5000,'overdue_at':-9,'success':-7," RUN(
+          1, "'host':'a','started':-8,'ended':-7,'ending':'released','status':0")),
+      REPORT("'forgotten':-5"), REPORT("'first':-2,'requested':-2")},
+     -2,
+     0,
+     0,
+     NULL,
+     NULL},
+};
+
+static int64_t member_or(const json_t *object, const char *name, int64_t absent)
+{
+    return json_object_get(object, name) != NULL ? member_int(object, name) : absent;
+}
+
+/* Each sequence of five writes that includes all three reports. */
+START_TEST(test_reports_merge_in_any_order_and_any_number_of_times)
+{
+    for (int sequence = 0; sequence < 3 * 3 * 3 * 3 * 3; sequence++) {
+        unsigned written = 0;
+        probe_do(probe, "DEL jobs");
+        for (int i = 0, rest = sequence; i < 5; i++, rest /= 3) {
+            ck_assert(write_report("%s", merges[_i].reports[rest % 3]));
+            written |= 1U << rest % 3;
+        }
+        if (written != 7) {
+            continue;
+        }
+        const json_t *run = json_object_get(find("k"), "run");
+        ck_assert_int_eq(member_int(record, "first") - now_ms, merges[_i].first);
+        ck_assert_int_eq(member_or(record, "success", now_ms) - now_ms, merges[_i].success);
+        ck_assert_int_eq(member_or(record, "overdue", 0), merges[_i].overdue);
+        ck_assert_pstr_eq(json_string_value(json_object_get(run, "host")), merges[_i].host);
+        ck_assert_pstr_eq(json_string_value(json_object_get(run, "ending")), merges[_i].ending);
+        ck_assert_int_eq(probe_do(probe, "ZCARD jobs"), 1);
+    }
+}
+END_TEST
+
+START_TEST(test_a_damaged_record_is_replaced)
+{
+    static const char *const damaged[] = {"no json", "7", "{}", "{\"expires\":[]}"};
+    ck_assert(request("a", 0));
+    redisReply *old = expect_list(redisCommand(probe, "ZRANGE jobs 0 0 WITHSCORES"));
+    probe_do(probe, "DEL jobs");
+    probe_do(probe, "ZADD jobs %s %s", old->element[1]->str, damaged[_i]);
+    freeReplyObject(old);
+    ck_assert(request("a", 0));
+    ck_assert_str_eq(member_text(find("a0"), "key"), "a0");
+    ck_assert_int_eq(probe_do(probe, "ZCARD jobs"), 1);
+}
+END_TEST
+
+/* --- limits ----------------------------------------------------------------------------------- */
+
+static void fill_table(void)
+{
+    for (int i = 0; i < 1000; i++) {
+        ck_assert(request(i < 900 ? "a" : "b", i));
+    }
+}
+
+START_TEST(test_one_user_cannot_take_all_records)
+{
+    for (int i = 0; i < 900; i++) {
+        ck_assert(request("a", i));
+    }
+    ck_assert(!request("a", 900));
+    ck_assert(request("a", 899));
+    ck_assert(request("b", 0));
+    ck_assert_ptr_null(find("a900"));
+}
+END_TEST
+
+START_TEST(test_forgetting_makes_room_in_a_full_table)
+{
+    fill_table();
+    ck_assert(!request("c", 0));
+    ck_assert(write_report("{'key':'a5','forgotten':0}"));
+    ck_assert(request("c", 0));
+    ck_assert(!request("c", 1));
+    ck_assert_int_eq(probe_do(probe, "ZCARD jobs"), 1000);
+}
+END_TEST
+
+START_TEST(test_a_forgotten_key_gets_no_room_beyond_its_users_share)
+{
+    ck_assert(write_report("{'key':'a900','forgotten':-1}"));
+    for (int i = 0; i < 900; i++) {
+        ck_assert(request("a", i));
+    }
+    ck_assert(!request("a", 900));
+}
+END_TEST
+
+START_TEST(test_expired_records_make_room_and_the_key_expires)
+{
+    fill_table();
+    ck_assert(write_report("{'key':'a0','owner':'a','requested':0,'overdue':%d,'overdue_at':0}",
+                           (int)DAY_MS));
+    script_stage_pass_ms(90 * DAY_MS - 1);
+    ck_assert(!request("c", 0));
+    ck_assert_int_eq(probe_ttl_ms(probe, "jobs"), DAY_MS + 1);
+    script_stage_pass_ms(1);
+    ck_assert(request("c", 0));
+    ck_assert_int_eq(probe_do(probe, "ZCARD jobs"), 2);
+    ck_assert_ptr_nonnull(find("a0"));
+}
+END_TEST
+
+/* A reply of more than RESP_VALUE_MAX would break the connection that the locks use. */
+START_TEST(test_pages_are_small_and_have_each_record_once)
+{
+    enum { N_JOBS = 700 };
+    bool is_seen[N_JOBS] = {false};
+    int n_seen = 0;
+    for (int i = 0; i < N_JOBS; i++) {
+        ck_assert(write_report("{'key':'%0*d','owner':'a','requested':0}", _i ? 512 : 1, i));
+    }
+    long long next = 0;
+    do {
+        size_t n_bytes = 0;
+        redisReply *page =
+            expect_list(redisCommand(probe, "EVAL %s 1 jobs list %lld 200", script_jobs, next));
+        for (size_t i = 3; i < page->elements; i += 2, n_seen++) {
+            json_t *job = json_loads(page->element[i]->str, 0, NULL);
+            long number = strtol(member_text(job, "key"), NULL, 10);
+            ck_assert(!is_seen[number]);
+            is_seen[number] = true;
+            n_bytes += page->element[i]->len;
+            json_decref(job);
+        }
+        ck_assert_int_le(page->elements, 2 + 2 * 200);
+        ck_assert_int_lt(n_bytes, 70000);
+        next = page->element[1]->integer;
+        freeReplyObject(page);
+    } while (next != 0);
+    ck_assert_int_eq(n_seen, N_JOBS);
+}
+END_TEST
+
+Suite *test_job_script_suite(void)
+{
+    Suite *suite = suite_create("job_script");
+    TCase *tcase = tcase_create("jobs");
+    tcase_set_timeout(tcase, 600);
+    tcase_add_checked_fixture(tcase, open_redis, close_redis);
+    tcase_add_loop_test(tcase, test_reports_merge_in_any_order_and_any_number_of_times, 0,
+                        sizeof(merges) / sizeof(merges[0]));
+    tcase_add_loop_test(tcase, test_a_damaged_record_is_replaced, 0, 4);
+    tcase_add_test(tcase, test_one_user_cannot_take_all_records);
+    tcase_add_test(tcase, test_forgetting_makes_room_in_a_full_table);
+    tcase_add_test(tcase, test_a_forgotten_key_gets_no_room_beyond_its_users_share);
+    tcase_add_test(tcase, test_expired_records_make_room_and_the_key_expires);
+    tcase_add_loop_test(tcase, test_pages_are_small_and_have_each_record_once, 0, 2);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

@@ -1,0 +1,539 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests the records of jobs: web1 runs them, and `rlock jobs` on web2 reports them. The clock stands
+ * still. test_sentinel.c and test_resharding.c have the other topologies, and test_job_script.c the
+ * rules for merging.
+ */
+
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/other_user.h"
+#include "tests/lib/real/job.h"
+#include "tests/lib/skip.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
+Suite *test_rlock_jobs_suite(void);
+
+#define DAY_MS INT64_C(86400000)
+#define TABLE "rlockd:jobs:{3560}:"
+
+static struct rlockd *web1, *web2;
+static char journal_path[SCRATCH_PATH_CAP];
+
+/* Starts the daemon with a host name of its own, and with the scene's clock. */
+static void spawn_host(struct rlockd *host, const char *name)
+{
+    char clock[PATH_MAX], both[2 * PATH_MAX + 16];
+    snprintf(clock, sizeof(clock), "%s", getenv("LD_PRELOAD"));
+    snprintf(both, sizeof(both), "%s %.*s/host.so", clock, (int)(strrchr(clock, '/') - clock),
+             clock);
+    setenv("LD_PRELOAD", both, 1);
+    setenv("RLOCK_TEST_HOST", name, 1);
+    rlockd_spawn(host, NULL);
+    setenv("LD_PRELOAD", clock, 1);
+    ck_assert_msg(rlockd_await_ready(host), "%s", rlockd_log(host));
+}
+
+static struct rlockd *start_host(const char *name, const char *extra)
+{
+    char conf[512];
+    snprintf(conf, sizeof(conf), REDIS_PATIENT "%s", extra);
+    struct rlockd *host = rlockd_prepare(redis_server_socket(scene.redis), conf);
+    spawn_host(host, name);
+    ck_assert_int_eq(rlock_status("--socket", host->socket_path, "run", name, "true", NULL), 0);
+    return host;
+}
+
+static void kill_web1(void)
+{
+    rlockd_signal(web1, SIGKILL);
+    (void)rlockd_wait(web1);
+}
+
+static void stop_host(struct rlockd *host)
+{
+    if (host->pid != 0) {
+        rlockd_signal(host, SIGTERM);
+        ck_assert_int_eq(rlockd_wait(host), 0);
+    }
+    rlockd_free(host);
+}
+
+static void open_hosts(void)
+{
+    char conf[512];
+    scene_open_still(scene_open, REDIS_PATIENT);
+    web2 = scene.rlockd;
+    snprintf(conf, sizeof(conf), "[session]\njournal = %s\n", scratch_path(journal_path, "web1"));
+    web1 = start_host("web1", conf);
+}
+
+static void close_hosts(void)
+{
+    stop_host(web1);
+    scene_close();
+}
+
+/* Returns when the daemon has seen the present time, and Redis has answered what was due. */
+static void settle(const struct rlockd *host)
+{
+    if (host->pid != 0) {
+        ck_assert_str_ne(job_state(host, "anything"), "unavailable");
+    }
+}
+
+/* In steps that let the daemons renew their leases. */
+static void pass_s(int seconds)
+{
+    for (; seconds > 0; seconds -= 5) {
+        scene_pass_ms(1000 * (seconds < 5 ? seconds : 5));
+        settle(web1);
+        settle(web2);
+    }
+}
+
+static void lose_data(void)
+{
+    pass_s(1);
+    probe_do(scene.probe, "FLUSHALL");
+    probe_do(scene.probe, "CLIENT KILL TYPE normal");
+}
+
+static void expect_table(int status, const char *text)
+{
+    char *said = rlock_says(status, "jobs", NULL);
+    ck_assert_str_eq(said, text);
+    free(said);
+}
+
+static void expect_said(char *said, const char *part)
+{
+    ck_assert_msg(strstr(said, part) != NULL, "\"%s\" is not in: %s", part, said);
+    free(said);
+}
+
+/* --- states ----------------------------------------------------------------------------------- */
+
+START_TEST(test_another_host_sees_each_result)
+{
+    expect_table(0, "");
+    struct command *backup = job_start(web1, "--once-per 1d --overdue 26h", "backup");
+    job_await_state(web2, "backup", "running");
+    pass_s(12);
+    job_finish(backup, 0);
+    ck_assert_int_eq(job_run(web1, "report", "true"), 0);
+    pass_s(20);
+    ck_assert_int_eq(job_run(web1, "report", "exit 3"), 3);
+    ck_assert_int_eq(rlock_status("run", "-n", "--at-least", "1h", "plain", "true", NULL), 0);
+    pass_s(10);
+    expect_table(1, "JOB     STATE   LAST RUN  HOST  TOOK  RESULT  LAST SUCCESS\n"
+                    "backup  ok      42s ago   web1  12s   exit=0  30s ago\n"
+                    "report  failed  10s ago   web1  0.0s  exit=3  30s ago\n");
+    expect_said(rlock_says(0, "jobs", "--json", "backup", NULL),
+                "\"state\":\"ok\",\"overdue_ms\":93600000,\"first_request_ms_ago\":42000,"
+                "\"last_request_ms_ago\":42000,\"last_success_ms_ago\":30000,");
+    expect_said(rlock_says(1, "jobs", "--json", NULL), "\"exit_status\":3}}]}");
+    expect_said(rlock_says(1, "jobs", "plain", NULL), "\"plain\" has no record");
+}
+END_TEST
+
+START_TEST(test_overdue_counts_from_the_last_success_or_the_first_request)
+{
+    struct client *holder = scene_client();
+    (void)client_lock(holder, "k");
+    ck_assert_int_eq(rlock_status("run", "-n", "--overdue", "20s", "k", "true", NULL), 1);
+    pass_s(20);
+    ck_assert_int_eq(rlock_status("run", "-n", "--overdue", "20s", "k", "true", NULL), 1);
+    expect_table(0, "JOB  STATE  LAST RUN  HOST  TOOK  RESULT  LAST SUCCESS\n"
+                    "k    new    never     -     -     -       never\n");
+    pass_s(1);
+    ck_assert_str_eq(job_state(web1, "k"), "overdue");
+    client_call(holder, "unlock", "{'key':'k'}");
+    /* A run without --overdue keeps the limit. */
+    ck_assert_int_eq(rlock_status("run", "--once-per", "1s", "k", "true", NULL), 0);
+    pass_s(20);
+    ck_assert_str_eq(job_state(web2, "k"), "ok");
+    pass_s(1);
+    ck_assert_str_eq(job_state(web2, "k"), "overdue");
+}
+END_TEST
+
+START_TEST(test_a_job_that_hangs_is_running_until_it_is_overdue)
+{
+    struct command *job = job_start(web1, "--overdue 100s", "k");
+    for (int i = 0; i < 20; i++) {
+        pass_s(5);
+        ck_assert_str_eq(job_state(web2, "k"), "running");
+    }
+    pass_s(1);
+    ck_assert_str_eq(job_state(web2, "k"), "overdue");
+    job_finish(job, 0);
+    job_await_state(web2, "k", "ok");
+}
+END_TEST
+
+START_TEST(test_a_terminated_job_has_failed_although_it_exits_with_0)
+{
+    struct command *job = rlock_start("run", "--overdue", "1h", "--max-hold", "5s", "k", "sh", "-c",
+                                      "trap 'exit 0' TERM; echo running; sleep 1000 & wait", NULL);
+    command_expect(job, "running");
+    pass_s(5);
+    ck_assert_int_eq(command_wait(job), 75);
+    expect_said(rlock_says(1, "jobs", NULL), " max_hold  never\n");
+    ck_assert_str_eq(job_state(web2, "k"), "failed");
+}
+END_TEST
+
+START_TEST(test_a_job_whose_rlock_is_killed_is_unfinished)
+{
+    struct command *job = job_start(web1, "--overdue 1h", "k");
+    command_signal(job, SIGKILL);
+    command_expect_end(job);
+    ck_assert_int_eq(command_wait_signal(job), SIGKILL);
+    job_await_state(web2, "k", "unfinished");
+    settle(web1);
+    ck_assert_str_eq(job_state(web2, "k"), "unfinished");
+}
+END_TEST
+
+START_TEST(test_a_job_whose_client_disconnects_is_unfinished)
+{
+    struct client *client = client_open(web1->socket_path);
+    client_call(client, "job", "{'key':'k'}");
+    (void)client_lock(client, "k");
+    job_await_state(web2, "k", "running");
+    client_close(client);
+    job_await_state(web2, "k", "unfinished");
+}
+END_TEST
+
+/* The cooldown keeps the key locked, so the key does not show that the job is dead. */
+START_TEST(test_a_job_whose_host_dies_is_unfinished_after_the_ttl)
+{
+    struct command *job = job_start(web1, "--overdue 1h --at-least 1h", "k");
+    job_await_state(web2, "k", "running");
+    kill_web1();
+    command_signal(job, SIGKILL);
+    ck_assert_int_eq(command_wait_signal(job), SIGKILL);
+    pass_s(29);
+    ck_assert_str_eq(job_state(web2, "k"), "running");
+    pass_s(1);
+    expect_table(1, "JOB  STATE       LAST RUN  HOST  TOOK  RESULT  LAST SUCCESS\n"
+                    "k    unfinished  30s ago   web1  -     gone    never\n");
+}
+END_TEST
+
+START_TEST(test_each_success_of_a_semaphore_counts)
+{
+    struct command *first = job_start(web1, "--overdue 20s --limit 2", "k");
+    pass_s(1);
+    struct command *second = job_start(web1, "--overdue 20s --limit 2", "k");
+    pass_s(20);
+    ck_assert_str_eq(job_state(web2, "k"), "overdue");
+    job_finish(first, 0);
+    job_await_state(web2, "k", "running");
+    job_finish(second, 3);
+    job_await_state(web2, "k", "failed");
+}
+END_TEST
+
+START_TEST(test_only_the_first_key_names_the_job)
+{
+    job_finish(job_start(web1, "--overdue 1h -K a -K z", "k"), 0);
+    job_await_state(web2, "k", "ok");
+    ck_assert_str_eq(job_state(web2, "a"), "none");
+    expect_said(rlock_says(0, "run", "n", rlock_program(), "run", "--nested", "--overdue", "1h",
+                           "n", "true", NULL),
+                "--overdue has no effect, because an outer rlock holds \"n\"");
+    ck_assert_str_eq(job_state(web2, "n"), "none");
+}
+END_TEST
+
+/* --- faults ----------------------------------------------------------------------------------- */
+
+enum change { UNCHANGED, RESTARTED, REPLACED, REPLACED_WITHOUT_JOURNAL, N_CHANGES };
+
+static void prepare_change(enum change change)
+{
+    if (change == REPLACED_WITHOUT_JOURNAL) {
+        stop_host(web1);
+        web1 = start_host("web1", "");
+    }
+}
+
+static void change_web1(enum change change)
+{
+    if (change == RESTARTED) {
+        kill_web1();
+        spawn_host(web1, "web1");
+    } else if (change != UNCHANGED) {
+        ck_assert_int_eq(rlock_status("--socket", web1->socket_path, "admin", "replace", NULL), 0);
+    }
+}
+
+START_TEST(test_each_host_writes_its_runs_back_after_a_data_loss)
+{
+    prepare_change(_i);
+    ck_assert_int_eq(job_run(web1, "moves", "true"), 0);
+    ck_assert_int_eq(job_run(web1, "stays", "true"), 0);
+    ck_assert_int_eq(job_run(web1, "retired", "true"), 0);
+    pass_s(10);
+    ck_assert_int_eq(job_run(web2, "moves", "exit 3"), 3);
+    ck_assert_int_eq(rlock_status("jobs", "--forget", "retired", NULL), 0);
+    change_web1(_i);
+    settle(web1);
+    lose_data();
+    job_await_state(web2, "stays", "ok");
+    job_await_state(web2, "moves", "failed");
+    job_await_state(web2, "retired", "none");
+    expect_said(rlock_says(1, "jobs", "moves", NULL), " exit=3  11s ago\n");
+}
+END_TEST
+
+START_TEST(test_a_running_job_is_followed_by_the_next_daemon)
+{
+    prepare_change(_i);
+    struct command *job = job_start(web1, "--overdue 1h", "k");
+    settle(web1);
+    scene_start_clock(); /* rlock pauses before it reconnects */
+    change_web1(_i);
+    ck_assert_str_eq(job_state(web1, "k"), "running");
+    job_finish(job, 0);
+    job_await_state(web2, "k", "ok");
+}
+END_TEST
+
+/* The next daemon reads the unlock before rlock can repeat its declaration. */
+START_TEST(test_a_job_that_ends_while_its_daemon_is_down_has_its_result)
+{
+    struct command *job = job_start(web1, "--overdue 1h --at-least 1h --on-success", "k");
+    settle(web1);
+    kill_web1();
+    command_type(job, "0\n");
+    scene_start_clock();
+    spawn_host(web1, "web1");
+    ck_assert_int_eq(command_wait(job), 0);
+    job_await_state(web2, "k", "ok");
+}
+END_TEST
+
+START_TEST(test_a_job_that_waits_during_a_restart_is_recorded)
+{
+    struct client *holder = scene_client();
+    (void)client_lock(holder, "k");
+    struct command *job = rlock_start("--socket", web1->socket_path, "run", "-w", "1h", "--overdue",
+                                      "1h", "k", "true", NULL);
+    job_await_state(web2, "k", "new");
+    scene_start_clock();
+    change_web1(RESTARTED);
+    client_call(holder, "unlock", "{'key':'k'}");
+    ck_assert_int_eq(command_wait(job), 0);
+    job_await_state(web2, "k", "ok");
+}
+END_TEST
+
+START_TEST(test_the_state_is_unknown_in_an_outage)
+{
+    ck_assert_int_eq(job_run(web1, "k", "true"), 0);
+    job_await_state(web2, "k", "ok");
+    scene_start_clock();
+    redis_server_kill(scene.redis);
+    expect_said(rlock_says(69, "jobs", NULL), "Redis is unavailable");
+    ck_assert_int_eq(rlock_status("jobs", "--forget", "k", NULL), 69);
+    ck_assert_int_eq(rlock_status("run", "-n", "--overdue", "1h", "refused", "true", NULL), 69);
+    redis_server_restart(scene.redis);
+    job_await_state(web2, "k", "ok");
+    job_await_state(web1, "refused", "new");
+}
+END_TEST
+
+START_TEST(test_a_job_is_recorded_while_redis_is_full)
+{
+    probe_do(scene.probe, "CONFIG SET maxmemory 1");
+    ck_assert_int_eq(rlock_status("run", "-n", "--overdue", "1h", "k", "true", NULL), 69);
+    job_await_state(web1, "k", "new");
+}
+END_TEST
+
+START_TEST(test_a_refused_record_fails_no_job_and_is_written_later)
+{
+    probe_do(scene.probe, "SET %s other", TABLE);
+    char *said = rlock_says(0, "run", "--overdue", "1h", "k", "echo", "done", NULL);
+    ck_assert_str_eq(said, "done\n");
+    free(said);
+    AWAIT(rlockd_log_has(web2, "Redis refuses the records of jobs, so they will be written later"));
+    ck_assert_int_gt(scene_stat("jobs_unrecorded"), 0);
+    probe_do(scene.probe, "DEL %s", TABLE);
+    scene_start_clock();
+    job_await_state(web1, "k", "ok");
+}
+END_TEST
+
+/* --- forgetting, expiry and limits ------------------------------------------------------------ */
+
+START_TEST(test_a_forgotten_job_begins_anew)
+{
+    ck_assert_int_eq(job_run(web1, "k", "true"), 0);
+    pass_s(1);
+    ck_assert_int_eq(rlock_status("jobs", "--forget", "k", NULL), 0);
+    expect_table(0, "");
+    expect_said(rlock_says(1, "jobs", "--forget", "k", NULL), "\"k\" has no record");
+    expect_said(rlock_says(64, "jobs", "--forget", NULL), "--forget needs a KEY");
+    pass_s(1);
+    ck_assert_int_eq(job_run(web1, "k", "exit 3"), 3);
+    job_await_state(web2, "k", "failed");
+    expect_said(rlock_says(1, "jobs", NULL), " exit=3  never\n");
+}
+END_TEST
+
+START_TEST(test_an_unused_record_expires_90_days_after_it_became_overdue)
+{
+    job_finish(job_start(web1, "--overdue 10d", "k"), 0);
+    job_finish(job_start(web1, "--overdue 400d", "yearly"), 0);
+    settle(web1);
+    scene_pass_ms(100 * DAY_MS - 60000);
+    scene_start_clock();
+    job_await_state(web2, "k", "overdue");
+    scene_pass_ms(60000);
+    job_await_state(web2, "k", "none");
+    job_await_state(web2, "yearly", "ok");
+}
+END_TEST
+
+START_TEST(test_a_job_beyond_the_limit_runs_with_a_warning)
+{
+    enum { N_JOBS = 900 };
+    struct client *client = client_open(web1->socket_path);
+    for (int i = 0; i < N_JOBS; i++) {
+        client_call(client, "job", "{'key':'job%03d'}", i * 7 % N_JOBS);
+    }
+    struct command *job = job_start(web2, "--overdue 1h", "more");
+    AWAIT(rlockd_log_has(web2, "jobs: \"more\" is not recorded, because the limit of 1000 jobs"));
+    ck_assert_int_gt(scene_stat("jobs_unrecorded"), 0);
+    job_finish(job, 0);
+    (void)client_lock(client, "held");
+    job = rlock_start("run", "--overdue", "1h", "held", "true", NULL);
+    command_expect(job, "the job \"held\" is not recorded, because the limit of 1000 jobs");
+    client_call(client, "unlock", "{'key':'held'}");
+    ck_assert_int_eq(command_wait(job), 0);
+
+    struct command *jobs = rlock_start("jobs", NULL);
+    (void)command_line(jobs);
+    for (int i = 0; i < N_JOBS; i++) {
+        ck_assert_int_eq(strtol(command_line(jobs) + strlen("job"), NULL, 10), i);
+    }
+    ck_assert_ptr_null(command_line(jobs));
+    ck_assert_int_eq(command_wait(jobs), 0);
+
+    ck_assert_int_eq(rlock_status("jobs", "--forget", "job000", NULL), 0);
+    ck_assert_int_eq(job_run(web2, "more", "true"), 0);
+    job_await_state(web1, "more", "ok");
+}
+END_TEST
+
+START_TEST(test_one_user_does_not_push_out_the_runs_of_another)
+{
+    skip_unless_root();
+    ck_assert_int_eq(job_run(web2, "k", "true"), 0);
+    pass_s(1);
+    struct client *client = scene_client_as(OTHER_USER);
+    for (int i = 0; i < 2100; i++) {
+        client_call(client, "job", "{'key':'job%d'}", i);
+    }
+    lose_data();
+    job_await_state(web1, "k", "ok");
+}
+END_TEST
+
+/* --- who sees what ---------------------------------------------------------------------------- */
+
+START_TEST(test_a_user_has_only_the_jobs_that_it_can_lock)
+{
+    skip_unless_root();
+    rlockd_configure(web2, redis_server_socket(scene.redis),
+                     REDIS_PATIENT "[acl]\nallow = 65534 own/*\n");
+    rlockd_reload(web2);
+    ck_assert_int_eq(job_run(web2, "own/k", "true"), 0);
+    ck_assert_int_eq(job_run(web2, "secret", "false"), 1);
+    struct client *other = scene_client_as(OTHER_USER);
+    const json_t *jobs = json_object_get(client_query(other, "jobs"), "jobs");
+    ck_assert_int_eq(json_array_size(jobs), 1);
+    ck_assert_str_eq(member_text(json_array_get(jobs, 0), "key"), "own/k");
+    jobs = json_object_get(client_call(other, "jobs", "{'key':'secret'}"), "jobs");
+    ck_assert_int_eq(json_array_size(jobs), 0);
+    const char *text = json_string_value(client_call(other, "jobs", "{'prometheus':true}"));
+    ck_assert(strstr(text, "own/k") != NULL && strstr(text, "secret") == NULL);
+    client_expect_error(other, client_ask(other, "job", "{'key':'secret'}"), 6, "denied");
+    client_expect_error(other, client_ask(other, "forget_job", "{'key':'secret'}"), 6, "denied");
+    ck_assert_str_eq(job_state(web2, "secret"), "failed");
+}
+END_TEST
+
+START_TEST(test_each_prefix_has_its_own_jobs)
+{
+    struct rlockd *hosts[] = {start_host("a", "[lease]\nprefix = {x}:\n"),
+                              start_host("b", "[lease]\nprefix = {x}:\n")};
+    ck_assert_int_eq(job_run(web1, "k", "true"), 0);
+    ck_assert_int_eq(job_run(hosts[0], "k", "false"), 1);
+    job_await_state(hosts[1], "k", "failed");
+    job_await_state(web2, "k", "ok");
+    stop_host(hosts[0]);
+    stop_host(hosts[1]);
+}
+END_TEST
+
+START_TEST(test_describe_can_hide_the_host)
+{
+    struct rlockd *host = start_host("hidden", "[lease]\ndescribe = no\n");
+    ck_assert_int_eq(job_run(host, "k", "true"), 0);
+    stop_host(host);
+    expect_table(0, "JOB  STATE  LAST RUN  HOST  TOOK  RESULT  LAST SUCCESS\n"
+                    "k    ok     0.0s ago  -     0.0s  exit=0  0.0s ago\n");
+}
+END_TEST
+
+START_TEST(test_the_bounds_of_overdue)
+{
+    expect_said(rlock_says(64, "run", "--overdue", "999ms", "k", "true", NULL), "1s");
+    expect_said(rlock_says(64, "run", "--overdue", "401d", "k", "true", NULL), "400d");
+}
+END_TEST
+
+Suite *test_rlock_jobs_suite(void)
+{
+    Suite *suite = suite_create("rlock_jobs");
+    TCase *tcase = tcase_create("jobs");
+    tcase_set_timeout(tcase, 600);
+    tcase_add_checked_fixture(tcase, open_hosts, close_hosts);
+    tcase_add_test(tcase, test_another_host_sees_each_result);
+    tcase_add_test(tcase, test_overdue_counts_from_the_last_success_or_the_first_request);
+    tcase_add_test(tcase, test_a_job_that_hangs_is_running_until_it_is_overdue);
+    tcase_add_test(tcase, test_a_terminated_job_has_failed_although_it_exits_with_0);
+    tcase_add_test(tcase, test_a_job_whose_rlock_is_killed_is_unfinished);
+    tcase_add_test(tcase, test_a_job_whose_client_disconnects_is_unfinished);
+    tcase_add_test(tcase, test_a_job_whose_host_dies_is_unfinished_after_the_ttl);
+    tcase_add_test(tcase, test_each_success_of_a_semaphore_counts);
+    tcase_add_test(tcase, test_only_the_first_key_names_the_job);
+    tcase_add_loop_test(tcase, test_each_host_writes_its_runs_back_after_a_data_loss, 0, N_CHANGES);
+    tcase_add_loop_test(tcase, test_a_running_job_is_followed_by_the_next_daemon, RESTARTED,
+                        N_CHANGES);
+    tcase_add_test(tcase, test_a_job_that_ends_while_its_daemon_is_down_has_its_result);
+    tcase_add_test(tcase, test_a_job_that_waits_during_a_restart_is_recorded);
+    tcase_add_test(tcase, test_the_state_is_unknown_in_an_outage);
+    tcase_add_test(tcase, test_a_job_is_recorded_while_redis_is_full);
+    tcase_add_test(tcase, test_a_refused_record_fails_no_job_and_is_written_later);
+    tcase_add_test(tcase, test_a_forgotten_job_begins_anew);
+    tcase_add_test(tcase, test_an_unused_record_expires_90_days_after_it_became_overdue);
+    tcase_add_test(tcase, test_a_job_beyond_the_limit_runs_with_a_warning);
+    tcase_add_test(tcase, test_one_user_does_not_push_out_the_runs_of_another);
+    tcase_add_test(tcase, test_a_user_has_only_the_jobs_that_it_can_lock);
+    tcase_add_test(tcase, test_each_prefix_has_its_own_jobs);
+    tcase_add_test(tcase, test_describe_can_hide_the_host);
+    tcase_add_test(tcase, test_the_bounds_of_overdue);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

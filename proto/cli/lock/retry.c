@@ -185,10 +185,10 @@ static bool retry_suspects_rival(struct retry *retry)
 /* The rest of the key's cooldown, according to `inspect`; 0: it has none, or that is unknown. */
 static int64_t retry_find_cooldown_ms(const struct retry *retry, const json_t *lock)
 {
-    bool is_left_to_expire = reply_text(lock, "silent_host")[0] != '\0' ||
-                             json_is_true(json_object_get(lock, "abandoned"));
-    /* With --on-success, the lease of a dead host includes no cooldown: its job has failed. */
-    if (reply_is_resting(lock) || (is_left_to_expire && !retry->args->on_success)) {
+    /* If the holder's daemon is dead or tells nothing, only the expiry in Redis is known. With
+     * --on-success, that expiry includes no cooldown before the release. */
+    bool is_unknown = reply_first_holder(lock) == NULL;
+    if (reply_is_resting(lock) || (is_unknown && !retry->args->on_success)) {
         return reply_int(json_object_get(lock, "lease"), "remaining_ms", 0);
     }
     return reply_int(reply_only_holder(lock), "at_least_ms", reply_int(lock, "at_least_ms", 0));

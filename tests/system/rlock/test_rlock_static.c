@@ -68,6 +68,18 @@ START_TEST(test_run_holds_the_lock_and_passes_signals)
 }
 END_TEST
 
+/* Local midnight is at 18:30 UTC. */
+START_TEST(test_once_per_follows_the_time_zone)
+{
+    static const char end_minute[] =
+        "local at = redis.call('TIME')[1] + redis.call('PTTL', 'k') / 1000 "
+        "return math.floor(at / 60 + 1) % 1440";
+    static_expect(0, "export TZ=IST-5:30;" IN_ROOT "/rlock run --once-per 1d k /rlock list",
+                  "\nk ");
+    ck_assert_int_eq(probe_do(scene.probe, "EVAL %s 0", end_minute), 18 * 60 + 30);
+}
+END_TEST
+
 START_TEST(test_run_as_the_first_process)
 {
     static_expect(0, IN_ROOT "--pid --kill-child /rlock run job /rlock list", "\njob ");
@@ -145,6 +157,7 @@ Suite *test_rlock_static_suite(void)
     Suite *suite = suite_create("rlock_static");
     TCase *tcase = scene_case(suite, "empty_root", static_open);
     tcase_add_test(tcase, test_run_holds_the_lock_and_passes_signals);
+    tcase_add_test(tcase, test_once_per_follows_the_time_zone);
     tcase_add_test(tcase, test_run_as_the_first_process);
     tcase_add_loop_test(tcase, test_ctrl_c_ends_the_first_process, 0, 2);
     tcase_add_test(tcase, test_users_come_from_the_file_alone);

@@ -1,0 +1,577 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests `rlock run --once-per` on two hosts, with a wall clock that the test sets. The clock stands
+ * still unless a test lets it run. test_period.c tests the calendar itself.
+ */
+
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/command.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+Suite *test_rlock_once_per_suite(void);
+
+#define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
+#define BERLIN "CET-1CEST,M3.5.0,M10.5.0/3"
+/* The clocks go back on Sunday, 25 October 2026. Times in this file are days of that month. */
+#define MONTH "2026-10-"
+#define START "19 00:00:00" /* a Monday */
+/* Jobs. The second one runs until the test types its exit status. */
+#define JOB " job echo ran"
+#define LONG_JOB " job sh -c 'echo up; read status; exit $status'"
+#define STANDBY "--once-per 1d --on-success -w forever"
+
+enum { SECOND_MS = 1000, MINUTE_MS = 60 * SECOND_MS, LINE_CAP = 256 };
+
+static struct rlockd *first, *second;
+
+/* --- the clock -------------------------------------------------------------------------------- */
+
+static int64_t parse_time(const char *text)
+{
+    char date[32];
+    struct tm tm = {.tm_isdst = -1};
+    snprintf(date, sizeof(date), MONTH "%s", text);
+    ck_assert_ptr_nonnull(strptime(date, "%F %T", &tm));
+    return mktime(&tm) * (int64_t)SECOND_MS;
+}
+
+static int64_t wall_ms(void)
+{
+    ck_assert_int_ne(scene.clock->stopped_realtime_ns, 0);
+    return scene.clock->stopped_realtime_ns / 1000000 + scene.clock->realtime_ms;
+}
+
+static void jump_to(int64_t at_ms)
+{
+    scene_stop_clock();
+    ck_assert_int_ge(at_ms, wall_ms());
+    scene_pass_ms(at_ms - wall_ms());
+}
+
+static int64_t stat_of(const struct rlockd *host, const char *name)
+{
+    struct client *client = client_open(host->socket_path);
+    int64_t value = client_stat(client, name);
+    client_close(client);
+    return value;
+}
+
+/* Advances the stopped clock slowly, until the command prints something or ends. */
+static void await_output(const struct command *command)
+{
+    AWAIT(command_is_readable(command) || (scene_pass_ms(1), false));
+}
+
+static bool grants_locks(const struct rlockd *host)
+{
+    struct command *run =
+        rlock_start("--socket", host->socket_path, "run", "-n", host->socket_path, "true", NULL);
+    await_output(run);
+    return command_wait(run) == 0;
+}
+
+/* Stops the clock at that time, or as soon after it as the daemons have registered again. */
+static void go_to(const char *time)
+{
+    jump_to(parse_time(time));
+    AWAIT(grants_locks(first) && grants_locks(second));
+}
+
+static void open_hosts(const char *extra)
+{
+    scene.clock->realtime_ms += parse_time(START) - SECOND_MS - wall_ms();
+    scene_open(extra);
+}
+
+static void once_open(void)
+{
+    setenv("TZ", BERLIN, 1);
+    scene_open_still(open_hosts, "");
+    first = scene.rlockd;
+    second = scene_add_host("");
+    jump_to(parse_time(START));
+}
+
+static void once_close(void)
+{
+    scene_start_clock();
+    rlockd_free(second);
+    scene_close();
+}
+
+/* --- lines ------------------------------------------------------------------------------------ */
+
+/* `words` follow "rlock run", in the syntax of the shell. */
+static struct command *start_line(const struct rlockd *host, const char *words)
+{
+    char line[LINE_CAP];
+    snprintf(line, sizeof(line), "exec \"$0\" --socket \"$1\" run %s", words);
+    return command_start(
+        (const char *[]){"sh", "-c", line, rlock_program(), host->socket_path, NULL});
+}
+
+/* The same with a wall clock that is ahead. That clock stands still for good. */
+static struct command *start_line_ahead(const struct rlockd *host, const char *words, int64_t ms)
+{
+    char *shared_path = strdup(getenv(CLOCK_PAGE_VARIABLE));
+    struct clock_page *own = shifted_clock_begin();
+    memcpy(own, scene.clock, sizeof(*own));
+    own->realtime_ms += ms;
+    struct command *line = start_line(host, words);
+    setenv(CLOCK_PAGE_VARIABLE, shared_path, 1);
+    free(shared_path);
+    return line;
+}
+
+static void expect_end(struct command *line, int status, const char *output)
+{
+    command_expect_end(line);
+    ck_assert_str_eq(line->said_len > 0 ? line->said : "", output);
+    ck_assert_int_eq(command_wait(line), status);
+}
+
+static void expect_run(struct command *line)
+{
+    expect_end(line, 0, "ran\n");
+}
+
+static void expect_skip(struct command *line)
+{
+    expect_end(line, 0, "");
+}
+
+static void expect_outage(struct command *line)
+{
+    command_expect(line, "rlock: cannot acquire \"job\": ");
+    ck_assert_int_eq(command_wait(line), 69);
+}
+
+static struct command *start_long_job(const struct rlockd *host, const char *words)
+{
+    struct command *line = start_line(host, words);
+    command_expect(line, "up\n");
+    return line;
+}
+
+static void end_long_job(struct command *line, int status)
+{
+    command_type(line, status == 0 ? "0\n" : "3\n");
+    expect_end(line, status, "");
+}
+
+/* Lets the clock run until the daemon has refused two more requests, so their sender retries. */
+static void await_retries(const struct rlockd *host)
+{
+    int64_t n_refused = stat_of(host, "request_errors");
+    scene_start_clock();
+    AWAIT(stat_of(host, "request_errors") >= n_refused + 2);
+}
+
+static struct command *start_standby(const char *words)
+{
+    struct command *line = start_line(second, words);
+    await_retries(second);
+    return line;
+}
+
+static void expect_locked_until(const char *key, const char *time)
+{
+    int64_t late_ms = wall_ms() + probe_ttl_ms(scene.probe, key) - parse_time(time);
+    ck_assert_msg(late_ms >= 0 && late_ms < SECOND_MS, "%lld ms after %s", (long long)late_ms,
+                  time);
+}
+
+static void kill_daemon(struct rlockd *host)
+{
+    rlockd_signal(host, SIGKILL);
+    (void)rlockd_wait(host);
+}
+
+static void restart_daemon(struct rlockd *host)
+{
+    rlockd_spawn(host, NULL);
+    ck_assert(rlockd_await_ready(host));
+}
+
+/* --- once in each period ---------------------------------------------------------------------- */
+
+static const struct {
+    const char *words, *locked_until;
+} cooldowns[] = {
+    {"--once-per 10s" JOB, "19 00:00:05"},
+    {"--once-per 1h" JOB, "19 00:59:30"},
+    {"--once-per 1d" JOB, "19 23:59:30"},
+    {"--once-per 1d --on-success" JOB, "19 23:59:30"},
+    {"--once-per 1d -w 1h" JOB, "19 23:59:30"},
+    {"--once-per 1d -w 0" JOB, "19 23:59:30"},
+    {"--once-per 1d --at-least 1h" JOB, "19 23:59:30"},
+    {"--once-per 1h --at-least 2h" JOB, "19 02:00:00"},
+    {"--once-per 1h --at-least 2h --on-success" JOB, "19 02:00:00"},
+    {"--once-per 1d -K job other echo ran", "19 23:59:30"},
+    {"--once-per 1d --on-success -K job other echo ran", "19 23:59:30"},
+    /* This week is an hour longer than the longest cooldown. */
+    {"--once-per 7d -w forever" JOB, "25 23:00:00"},
+    {"--once-per 7d -w forever --on-success" JOB, "25 23:00:00"},
+};
+
+START_TEST(test_key_stays_locked_for_the_period)
+{
+    expect_run(start_line(first, cooldowns[_i].words));
+    expect_locked_until("job", cooldowns[_i].locked_until);
+    expect_skip(start_line(second, cooldowns[_i].words));
+    expect_skip(start_line(first, cooldowns[_i].words));
+}
+END_TEST
+
+/* A host that was down at 03:00 catches up, and the next day's run is on time. The second day has
+ * 25 hours. */
+START_TEST(test_each_day_has_one_run)
+{
+    static const struct {
+        const char *time;
+        bool runs;
+    } starts[] = {{"24 17:40:00", true}, {"24 17:50:00", false}, {"24 23:59:00", false},
+                  {"25 00:00:00", true}, {"25 03:00:00", false}, {"25 23:59:00", false},
+                  {"26 03:00:00", true}};
+    for (int i = 0; i < COUNT(starts); i++) {
+        go_to(starts[i].time);
+        expect_end(start_line(i % 2 == 0 ? first : second, "--once-per 1d" JOB), 0,
+                   starts[i].runs ? "ran\n" : "");
+    }
+}
+END_TEST
+
+/* The first host's clock is 20 seconds ahead, and each host starts the line at its midnight. */
+START_TEST(test_clocks_differ)
+{
+    const char *words = _i == 0 ? "--once-per 1d" JOB : STANDBY JOB;
+    go_to("19 23:59:40");
+    expect_run(start_line_ahead(first, words, 20 * SECOND_MS));
+    go_to("20 00:00:00");
+    expect_skip(start_line(second, words));
+    go_to("21 00:00:00"); /* the first host is down */
+    expect_run(start_line(second, words));
+    go_to("21 23:59:40");
+    expect_run(start_line_ahead(first, words, 20 * SECOND_MS));
+}
+END_TEST
+
+START_TEST(test_failure_counts_unless_on_success)
+{
+    expect_end(start_line(first, "--once-per 1d --on-success job false"), 1, "");
+    expect_end(start_line(second, "--once-per 1d job false"), 1, "");
+    expect_skip(start_line(first, "--once-per 1d" JOB));
+}
+END_TEST
+
+START_TEST(test_force_unlock_allows_another_run)
+{
+    expect_run(start_line(first, "--once-per 1d" JOB));
+    ck_assert_int_eq(rlock_status("--socket", second->socket_path, "force-unlock", "job", NULL), 0);
+    expect_run(start_line(_i == 0 ? first : second, "--once-per 1d" JOB));
+}
+END_TEST
+
+/* The job ends in its own period, or in the next one. */
+START_TEST(test_run_belongs_to_the_period_in_which_it_began)
+{
+    struct command *line = start_long_job(first, "--once-per 1h --on-success -t 1d" LONG_JOB);
+    go_to(_i == 0 ? "19 00:40:00" : "19 01:10:00");
+    expect_skip(start_line(second, "--once-per 1h" JOB));
+    end_long_job(line, 0);
+    if (_i == 1) {
+        expect_run(start_line(second, "--once-per 1h" JOB));
+    }
+    expect_locked_until("job", _i == 0 ? "19 00:59:30" : "19 01:59:30");
+}
+END_TEST
+
+/* --- late grants ------------------------------------------------------------------------------ */
+
+static const char *const late_lines[] = {"--once-per 1h" JOB, "--once-per 1h --on-success" JOB};
+
+START_TEST(test_daemon_hangs_before_the_request)
+{
+    rlockd_signal(first, SIGSTOP);
+    struct command *line = start_line(first, late_lines[_i]);
+    command_await_idle(line->pid);
+    scene_pass_ms(15 * SECOND_MS);
+    rlockd_signal(first, SIGCONT);
+    expect_run(line);
+    expect_locked_until("job", "19 00:59:30");
+}
+END_TEST
+
+START_TEST(test_grant_follows_retries)
+{
+    probe_do(scene.probe, "CONFIG SET maxmemory 1");
+    struct command *line = start_line(first, late_lines[_i]);
+    AWAIT(stat_of(first, "request_errors") > 0 || (scene_pass_ms(10), false));
+    command_await_idle(line->pid);
+    probe_do(scene.probe, "CONFIG SET maxmemory 0");
+    scene_pass_ms(15 * SECOND_MS);
+    expect_run(line);
+    expect_locked_until("job", "19 00:59:30");
+}
+END_TEST
+
+/* Redis replies just after the end of the period for which the request was made. */
+START_TEST(test_grant_arrives_in_the_next_period)
+{
+    go_to("19 00:59:20");
+    jump_to(parse_time("19 00:59:30") - 50);
+    scene_stop_redis();
+    struct command *line = start_line(first, late_lines[_i]);
+    AWAIT(stat_of(first, "claims_waiting") > 0);
+    scene_pass_ms(100);
+    scene_continue_redis();
+    expect_run(line);
+    expect_locked_until("job", "19 01:59:30");
+}
+END_TEST
+
+/* The cooldown of a late grant reaches into the next period. Only a line at the beginning of the
+ * period waits for such a rest. */
+START_TEST(test_cooldown_of_the_last_period_is_waited_out)
+{
+    expect_run(start_line(first, "-n --at-least 50s" JOB));
+    struct command *line = start_line(second, "--once-per 1h" JOB);
+    AWAIT(stat_of(second, "request_errors") > 0);
+    command_await_idle(line->pid);
+    go_to("19 00:00:51");
+    scene_start_clock();
+    expect_run(line);
+
+    go_to("19 01:10:00");
+    expect_run(start_line(first, "-n --at-least 50s" JOB));
+    expect_skip(start_line(second, "--once-per 1h" JOB));
+}
+END_TEST
+
+/* --- outages ---------------------------------------------------------------------------------- */
+
+static const struct {
+    const char *words, *start, *last_retry, *end;
+} outages[] = {
+    {"--once-per 1d" JOB, "19 03:00:00", "19 03:00:45", "19 03:01:30"},
+    {"--once-per 1d" JOB, "19 23:59:00", "19 23:59:20", "19 23:59:30"},
+    {"--once-per 1d -w 6h" JOB, "19 03:00:00", "19 08:59:40", "19 09:00:30"},
+    {"--once-per 1d -w forever" JOB, "19 03:00:00", "19 23:59:10", "19 23:59:30"},
+};
+
+/* The daemon returns just in time, or too late. */
+START_TEST(test_retries_end_in_time)
+{
+    bool is_in_time = _i % 2 == 0;
+    go_to(outages[_i / 2].start);
+    rlockd_signal(second, SIGTERM);
+    (void)rlockd_wait(second);
+    struct command *line = start_line(second, outages[_i / 2].words);
+    command_await_idle(line->pid);
+    if (!is_in_time) {
+        jump_to(parse_time(outages[_i / 2].end) + SECOND_MS);
+        expect_outage(line);
+        return;
+    }
+    jump_to(parse_time(outages[_i / 2].last_retry));
+    command_await_idle(line->pid);
+    restart_daemon(second);
+    await_output(line);
+    expect_run(line);
+}
+END_TEST
+
+/* --- standbys --------------------------------------------------------------------------------- */
+
+START_TEST(test_standby_runs_only_after_a_failure)
+{
+    struct command *winner = start_long_job(first, STANDBY LONG_JOB);
+    struct command *standby = start_standby(STANDBY JOB);
+    end_long_job(winner, _i == 0 ? 0 : 3);
+    expect_end(standby, 0, _i == 0 ? "" : "ran\n");
+    expect_skip(start_line(first, STANDBY JOB));
+}
+END_TEST
+
+START_TEST(test_standby_takes_over_after_max_hold)
+{
+    struct command *winner = start_long_job(first, STANDBY " -t 1h --max-hold 10m" LONG_JOB);
+    struct command *standby = start_standby(STANDBY JOB);
+    scene_pass_ms(10 * MINUTE_MS);
+    expect_run(standby);
+    ck_assert_int_eq(command_wait(winner), 75);
+}
+END_TEST
+
+/* Without --on-success, the key is locked for the period from the grant on. */
+START_TEST(test_standby_leaves_if_the_run_counts_already)
+{
+    scene_start_clock();
+    struct command *winner = start_long_job(first, "--once-per 1d -t 1h" LONG_JOB);
+    expect_skip(start_line(first, "--once-per 1d -w forever" JOB));
+    expect_skip(start_line(second, "--once-per 1d -w forever" JOB));
+    kill_daemon(first);
+    expect_skip(start_line(second, "--once-per 1d -w forever" JOB));
+    restart_daemon(first);
+    end_long_job(winner, 0);
+}
+END_TEST
+
+/* The winner's host dies, or only its job. Either way, lock.rest_after_loss keeps the key locked. */
+START_TEST(test_standby_takes_over_after_a_death)
+{
+    scene_start_clock();
+    struct rlockd *host = scene_add_host("[lock]\nrest_after_loss = 10m\n");
+    struct client *winner = client_open(host->socket_path);
+    (void)client_lock(winner, "job");
+    struct command *standby = start_standby(STANDBY JOB);
+    if (_i == 0) {
+        kill_daemon(host);
+    }
+    client_close(winner);
+    await_retries(second);
+    scene_pass_ms(5 * MINUTE_MS);
+    await_retries(second);
+    command_expect_silence(standby);
+    scene_pass_ms(6 * MINUTE_MS);
+    expect_run(standby);
+    rlockd_free(host);
+}
+END_TEST
+
+static void interrupt_redis(void)
+{
+    redis_server_kill(scene.redis);
+    scene_pass_ms(5 * MINUTE_MS);
+    await_retries(second);
+    redis_server_restart(scene.redis);
+}
+
+static void interrupt_daemon(void)
+{
+    kill_daemon(second);
+    scene_pass_ms(5 * MINUTE_MS);
+    restart_daemon(second);
+}
+
+static void suspend_daemon(void)
+{
+    rlockd_signal(second, SIGSTOP);
+    scene_pass_ms(5 * MINUTE_MS);
+    rlockd_signal(second, SIGCONT);
+}
+
+static void (*const interruptions[])(void) = {interrupt_redis, interrupt_daemon, suspend_daemon};
+
+/* After the outage, the standby takes over, or its time ends while the key is held. */
+START_TEST(test_standby_survives_an_outage)
+{
+    struct command *winner = start_long_job(first, STANDBY " -t 1d" LONG_JOB);
+    struct command *standby = start_standby("--once-per 1d --on-success -w 1h" JOB);
+    interruptions[_i / 2]();
+    AWAIT(stat_of(second, "redis_up") == 1 && stat_of(second, "stalled") == 0);
+    await_retries(second);
+    if (_i % 2 == 0) {
+        end_long_job(winner, 3);
+        expect_run(standby);
+        return;
+    }
+    go_to("19 01:10:00");
+    scene_start_clock();
+    expect_skip(standby);
+    end_long_job(winner, 0);
+}
+END_TEST
+
+/* A standby that wakes in the next period must not take that period's run. */
+START_TEST(test_standby_ends_with_the_period)
+{
+    struct command *winner = start_long_job(first, STANDBY " -t 1d" LONG_JOB);
+    struct command *standby = start_line(second, STANDBY " --verbose" JOB);
+    command_expect(standby, "standing by until 2026-10-19 23:59:");
+    command_await_idle(standby->pid);
+    command_signal(standby, SIGSTOP);
+    end_long_job(winner, 3);
+    go_to("20 01:00:00");
+    command_signal(standby, SIGCONT);
+    command_expect(standby, "skipping the command");
+    ck_assert_int_eq(command_wait(standby), 0);
+    expect_run(start_line(second, STANDBY JOB));
+}
+END_TEST
+
+/* --- other options ---------------------------------------------------------------------------- */
+
+static const struct {
+    const char *words;
+    int status;
+    const char *output;
+} skips[] = {
+    {"-E 7 --once-per 1d" JOB, 7, "cannot acquire \"job\": released"},
+    {"--once-per 1d -E 1" JOB, 1, "cannot acquire \"job\": released"},
+    {"--once-per 1d -w forever -E 7" JOB, 7, "cannot acquire \"job\": released"},
+    {"--once-per 1d --verbose" JOB, 0,
+     "rlock: skipping the command; the next period of --once-per 1d begins at 2026-10-19 23:59:30"},
+};
+
+START_TEST(test_skip_is_reported_on_request)
+{
+    expect_run(start_line(first, "--once-per 1d" JOB));
+    struct command *line = start_line(second, skips[_i].words);
+    command_expect(line, skips[_i].output);
+    ck_assert_int_eq(command_wait(line), skips[_i].status);
+}
+END_TEST
+
+START_TEST(test_background_process_does_not_keep_the_lock)
+{
+    struct command *line =
+        start_line(first, "--once-per 1d job sh -c 'exec 3<&0; cat <&3 & echo ran'");
+    AWAIT(stat_of(first, "unlocks") == 1);
+    command_close_input(line);
+    expect_run(line);
+}
+END_TEST
+
+START_TEST(test_nested)
+{
+    expect_run(start_line(first, "--once-per 1d job \"$0\" run --nested " STANDBY JOB));
+    struct command *line =
+        start_line(first, "outer env -u RLOCK_HELD \"$0\" run " STANDBY " outer true");
+    command_expect(line, "would wait for itself");
+    ck_assert_int_eq(command_wait(line), 64);
+}
+END_TEST
+
+Suite *test_rlock_once_per_suite(void)
+{
+    Suite *suite = suite_create("rlock_once_per");
+    TCase *tcase = tcase_create("once_per");
+    tcase_add_checked_fixture(tcase, once_open, once_close);
+    tcase_add_loop_test(tcase, test_key_stays_locked_for_the_period, 0, COUNT(cooldowns));
+    tcase_add_test(tcase, test_each_day_has_one_run);
+    tcase_add_loop_test(tcase, test_clocks_differ, 0, 2);
+    tcase_add_test(tcase, test_failure_counts_unless_on_success);
+    tcase_add_loop_test(tcase, test_force_unlock_allows_another_run, 0, 2);
+    tcase_add_loop_test(tcase, test_run_belongs_to_the_period_in_which_it_began, 0, 2);
+    tcase_add_loop_test(tcase, test_daemon_hangs_before_the_request, 0, COUNT(late_lines));
+    tcase_add_loop_test(tcase, test_grant_follows_retries, 0, COUNT(late_lines));
+    tcase_add_loop_test(tcase, test_grant_arrives_in_the_next_period, 0, COUNT(late_lines));
+    tcase_add_test(tcase, test_cooldown_of_the_last_period_is_waited_out);
+    tcase_add_loop_test(tcase, test_retries_end_in_time, 0, 2 * COUNT(outages));
+    tcase_add_loop_test(tcase, test_standby_runs_only_after_a_failure, 0, 2);
+    tcase_add_test(tcase, test_standby_takes_over_after_max_hold);
+    tcase_add_test(tcase, test_standby_leaves_if_the_run_counts_already);
+    tcase_add_loop_test(tcase, test_standby_takes_over_after_a_death, 0, 2);
+    tcase_add_loop_test(tcase, test_standby_survives_an_outage, 0, 2 * COUNT(interruptions));
+    tcase_add_test(tcase, test_standby_ends_with_the_period);
+    tcase_add_loop_test(tcase, test_skip_is_reported_on_request, 0, COUNT(skips));
+    tcase_add_test(tcase, test_background_process_does_not_keep_the_lock);
+    tcase_add_test(tcase, test_nested);
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

@@ -9,6 +9,10 @@
  * and print nothing. When the fault is over, one more host starts the line, as if its clock were
  * late.
  *
+ * A fifth as many nights are added for the line of older crontabs, which has --at-least, and as
+ * many for standbys. There the winner's job fails or its host dies, and one other host must finish
+ * the job.
+ *
  * Seven nights of ten use a single Redis, which the first host reaches through a proxy. The others
  * use the Sentinels of tests/stress/failovers/servers.h. The seed chooses the order of the hosts
  * and all delays, but the real processes can still decide a race differently.
@@ -29,13 +33,15 @@ enum {
     PAUSE_MS_MAX = 10000,
     DOWN_MS_MAX = 8000, /* for a server that restarts, and for lost replies */
     JOB_MS_MAX = 300,
+    DOOMED_MS_MAX = 2000,   /* for a job that fails */
     SENTINEL_POLL_MS = 100, /* each question takes a new TCP connection */
     LEAD_MS_MAX = 1000,     /* how long the favoured host has for winning */
     SILENCE_MS = 120000,    /* twice as long as rlock retries */
 };
 
 #define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
-#define RECIPE_KEY "nightly-backup"
+#define AT_LEAST_LINE "rlock run -o -n -E 0 --at-least 1h backup -- backup --all"
+#define STANDBY_LINE "rlock run --once-per 1d --on-success -w 6h backup -- backup --all"
 
 static struct cron {
     int n_nights;
@@ -44,15 +50,18 @@ static struct cron {
     struct rlockd *hosts[N_HOSTS];
     struct redis_server *redis; /* NULL with Sentinels */
     struct proxy *proxy;
-    int n_failed;
+    int n_done, n_failed; /* nights */
 } cron = {.n_nights = 50};
 
 static struct night {
+    const char *line; /* its key is the word before " -- " */
     char key[32];
-    char runs_path[SCRATCH_PATH_CAP]; /* the job appends a line with the number of its host */
-    int order[N_HOSTS];               /* the hosts, in the order in which their lines start */
-    struct command *lines[N_HOSTS];   /* in the same order */
+    char runs_path
+        [SCRATCH_PATH_CAP]; /* the job appends the number of its host, unless it is doomed */
+    int order[N_HOSTS];     /* the hosts, in the order in which their lines start */
+    struct command *lines[N_HOSTS]; /* in the same order; NULL: its end has been checked */
     int n_started;
+    int run_host; /* where the job has run, after print_runs() */
 } night;
 
 static int draw(int below)
@@ -76,7 +85,7 @@ static void read_recipe(void)
         ck_assert_ptr_nonnull(fgets(line, sizeof(line), page));
     } while (strcmp(line, "<!-- example: cron -->\n") != 0);
     ck_assert_int_eq(fscanf(page, "```crontab %*s %*s %*s %*s %*s %255[^\n]", cron.recipe), 1);
-    ck_assert_ptr_nonnull(strstr(cron.recipe, RECIPE_KEY));
+    ck_assert_ptr_nonnull(strstr(cron.recipe, " -- backup"));
     (void)fclose(page);
 }
 
@@ -87,7 +96,11 @@ static void install_programs(void)
     snprintf(path, sizeof(path), "%s/backup", scratch_dir());
     FILE *script = fopen(path, "we");
     ck_assert_ptr_nonnull(script);
-    (void)fputs("#!/bin/sh\necho \"$HOST\" >>\"$RUNS\"\nsleep \"$JOB_SECONDS\"\n", script);
+    (void)fputs("#!/bin/sh\n"
+                "if [ -n \"$IS_DOOMED\" ]; then echo up; cat; exit 3; fi\n"
+                "echo \"$HOST\" >>\"$RUNS\"\n"
+                "sleep \"$JOB_SECONDS\"\n",
+                script);
     ck_assert_int_eq(fclose(script), 0);
     ck_assert_int_eq(chmod(path, 0700), 0);
     snprintf(path, sizeof(path), "%s/rlock", scratch_dir());
@@ -97,13 +110,22 @@ static void install_programs(void)
     setenv("PATH", path, 1);
 }
 
-/* Each night has its own key, because the last night's key stays locked for an hour. */
+/* Chooses the time zone in which it is 3 o'clock, so that no night spans two periods. */
+static void set_time_zone(void)
+{
+    char zone[16];
+    snprintf(zone, sizeof(zone), "CRON%+d", (int)(time(NULL) / 3600 % 24) - 3);
+    setenv("TZ", zone, 1);
+}
+
+/* Each night has its own key, because the last night's key is still locked. */
 static struct command *start_line(int host)
 {
     char line[2 * LINE_CAP], number[16];
-    const char *key = strstr(cron.recipe, RECIPE_KEY);
-    snprintf(line, sizeof(line), "%.*s%s%s", (int)(key - cron.recipe), cron.recipe, night.key,
-             key + strlen(RECIPE_KEY));
+    const char *job = strstr(night.line, " -- ");
+    const char *key = memrchr(night.line, ' ', (size_t)(job - night.line));
+    snprintf(line, sizeof(line), "exec %.*s %s%s", (int)(key - night.line), night.line, night.key,
+             job);
     snprintf(number, sizeof(number), "%d", host);
     setenv("HOST", number, 1);
     setenv("RLOCK_SOCKET", cron.hosts[host]->socket_path, 1);
@@ -283,6 +305,51 @@ static void order_failover(void)
     await_other_master(master);
 }
 
+/* Lets the first host win with a job that fails when its input ends, and starts the standbys. */
+static struct command *start_doomed_job(void)
+{
+    setenv("IS_DOOMED", "yes", 1);
+    start_lines_up_to(1);
+    unsetenv("IS_DOOMED");
+    struct command *winner = night.lines[0];
+    night.lines[0] = NULL;
+    command_expect(winner, "up\n");
+    outlast_ms(DOOMED_MS_MAX);
+    ck_assert_msg(access(night.runs_path, F_OK) != 0, "a standby has run beside the winner");
+    return winner;
+}
+
+static void fail_job(void)
+{
+    struct command *winner = start_doomed_job();
+    command_close_input(winner);
+    ck_assert_int_eq(command_wait(winner), 3);
+}
+
+/* The host returns only after the takeover, because its daemon would release the lock. */
+static void kill_host(void)
+{
+    struct rlockd *host = cron.hosts[night.order[0]];
+    struct command *winner = start_doomed_job();
+    rlockd_signal(host, SIGKILL);
+    (void)rlockd_wait(host);
+    command_signal(winner, SIGKILL);
+    ck_assert_int_eq(command_wait_signal(winner), SIGKILL);
+    AWAIT(access(night.runs_path, F_OK) == 0);
+    rlockd_spawn(host, NULL);
+    ck_assert(rlockd_await_ready(host));
+}
+
+static void fail_job_without_redis(void)
+{
+    struct command *winner = start_doomed_job();
+    redis_server_kill(cron.redis);
+    command_close_input(winner);
+    ck_assert_int_eq(command_wait(winner), 3);
+    pass_up_to_ms(DOWN_MS_MAX);
+    redis_server_restart(cron.redis);
+}
+
 struct fault {
     const char *name;
     void (*strike)(void);
@@ -292,6 +359,12 @@ static const struct fault single_faults[] = {
     {"replies are lost", lose_replies},      {"Redis is paused", pause_redis},
     {"a daemon is killed", kill_daemon},     {"Redis restarts empty", restart_redis},
     {"a daemon restarts", terminate_daemon}, {"Redis is stopped", stop_redis},
+};
+
+static const struct fault standby_faults[] = {
+    {"the job fails", fail_job},
+    {"the job's host dies", kill_host},
+    {"the job and Redis fail", fail_job_without_redis},
 };
 
 static const struct fault sentinel_faults[] = {
@@ -314,11 +387,11 @@ static void await_calm(void)
     }
 }
 
-static void begin_night(int number)
+static void begin_night(const char *line, int number)
 {
     char seconds[16];
-    night = (struct night){0};
-    snprintf(night.key, sizeof(night.key), RECIPE_KEY "-%d", number);
+    night = (struct night){.line = line};
+    snprintf(night.key, sizeof(night.key), "backup-%d", number);
     setenv("RUNS", scratch_path(night.runs_path, "runs"), 1);
     snprintf(seconds, sizeof(seconds), "0.%03d", draw(JOB_MS_MAX));
     setenv("JOB_SECONDS", seconds, 1);
@@ -336,7 +409,7 @@ static int print_runs(void)
     int n_runs = 0;
     FILE *runs = fopen(night.runs_path, "re");
     for (; runs != NULL && fgets(line, sizeof(line), runs) != NULL; n_runs++) {
-        int host = (int)strtol(line, NULL, 10);
+        int host = night.run_host = (int)strtol(line, NULL, 10);
         printf(" ran on host %d%s", host, host == night.order[0] ? ", the first to start" : "");
     }
     if (runs != NULL) {
@@ -345,14 +418,15 @@ static int print_runs(void)
     return n_runs;
 }
 
-static void run_night(int number, const struct fault *fault)
+static void run_night(const char *line, const struct fault *fault)
 {
+    int number = ++cron.n_done;
     bool is_quiet = true;
-    begin_night(number);
+    begin_night(line, number);
     int64_t begin_ms = await_now_ms();
     fault->strike();
     for (int i = 0; i < N_HOSTS; i++) {
-        is_quiet &= finish_line(night.lines[i], night.order[i]);
+        is_quiet &= night.lines[i] == NULL || finish_line(night.lines[i], night.order[i]);
     }
     printf("night %2d: %-22s %4.1f s:", number, fault->name,
            (double)(await_now_ms() - begin_ms) / 1000);
@@ -366,12 +440,17 @@ static void run_night(int number, const struct fault *fault)
     cron.n_failed += !is_good;
 }
 
-static void run_nights(int first, int last, const struct fault *faults, int n_faults)
+static void run_nights(const char *line, int n_nights, const struct fault *faults, int n_faults)
 {
+    printf("%s\n", line);
     await_calm();
-    for (int number = first; number <= last; number++) {
-        run_night(number, &faults[(number - first) % n_faults]);
+    for (int i = 0; i < n_nights; i++) {
+        run_night(line, &faults[i % n_faults]);
     }
+}
+
+static void stop_hosts(void)
+{
     for (int i = 0; i < N_HOSTS; i++) {
         rlockd_free(cron.hosts[i]);
     }
@@ -404,18 +483,26 @@ static void start_sentinels(void)
 
 START_TEST(test_job_runs_once_each_night)
 {
-    int n_single = cron.n_nights * 7 / 10;
+    int n_further = (cron.n_nights + 4) / 5;
+    int n_single = cron.n_nights * 7 / 10, n_further_single = n_further * 7 / 10;
     read_recipe();
     install_programs();
+    set_time_zone();
     start_single_redis();
-    run_nights(1, n_single, single_faults, COUNT(single_faults));
+    run_nights(cron.recipe, n_single, single_faults, COUNT(single_faults));
+    run_nights(AT_LEAST_LINE, n_further_single, single_faults, COUNT(single_faults));
+    run_nights(STANDBY_LINE, n_further, standby_faults, COUNT(standby_faults));
+    stop_hosts();
     proxy_stop(cron.proxy);
     redis_server_stop(cron.redis);
     cron.redis = NULL;
     start_sentinels();
-    run_nights(n_single + 1, cron.n_nights, sentinel_faults, COUNT(sentinel_faults));
+    run_nights(cron.recipe, cron.n_nights - n_single, sentinel_faults, COUNT(sentinel_faults));
+    run_nights(AT_LEAST_LINE, n_further - n_further_single, sentinel_faults,
+               COUNT(sentinel_faults));
+    stop_hosts();
     printf("the job ran exactly once and silently in %d of %d nights\n",
-           cron.n_nights - cron.n_failed, cron.n_nights);
+           cron.n_done - cron.n_failed, cron.n_done);
     ck_assert_msg(cron.n_failed == 0, "RLOCK_TEST_KEEP=1 keeps the logs of the next run");
 }
 END_TEST
@@ -440,7 +527,7 @@ int main(int argc, char **argv)
 
     Suite *suite = suite_create("cron");
     TCase *tcase = tcase_create("nights");
-    tcase_set_timeout(tcase, (cron.n_nights + 1) * (double)SILENCE_MS / 1000);
+    tcase_set_timeout(tcase, (2 * cron.n_nights + 1) * (double)SILENCE_MS / 1000);
     tcase_add_test(tcase, test_job_runs_once_each_night);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

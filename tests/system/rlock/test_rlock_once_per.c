@@ -117,13 +117,15 @@ static struct command *start_line(const struct rlockd *host, const char *words)
 /* The same with a wall clock that is ahead. That clock stands still for good. */
 static struct command *start_line_ahead(const struct rlockd *host, const char *words, int64_t ms)
 {
-    char *shared_path = strdup(getenv(CLOCK_PAGE_VARIABLE));
+    char shared_path[SCRATCH_PATH_CAP];
+    const char *path = getenv(CLOCK_PAGE_VARIABLE);
+    ck_assert_ptr_nonnull(path);
+    snprintf(shared_path, sizeof(shared_path), "%s", path);
     struct clock_page *own = shifted_clock_begin();
     memcpy(own, scene.clock, sizeof(*own));
     own->realtime_ms += ms;
     struct command *line = start_line(host, words);
     setenv(CLOCK_PAGE_VARIABLE, shared_path, 1);
-    free(shared_path);
     return line;
 }
 
@@ -421,7 +423,7 @@ START_TEST(test_standby_leaves_if_the_run_counts_already)
 }
 END_TEST
 
-/* The winner's host dies, or only its job. Either way, lock.rest_after_loss keeps the key locked. */
+/* The winner's host dies, or only its job. lock.rest_after_loss then keeps the key locked. */
 START_TEST(test_standby_takes_over_after_a_death)
 {
     scene_start_clock();

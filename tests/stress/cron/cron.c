@@ -7,7 +7,7 @@
  * Twenty daemons with the default settings run the cron line of daemon/docs/recipes.md, with a
  * fault at that second. Each night, the job must run exactly once, and all lines must exit with 0
  * and print nothing. When the fault is over, one more host starts the line, as if its clock were
- * late.
+ * late. Then `rlock jobs` on another host must report that run as a success.
  *
  * A fifth as many nights are added for the line of older crontabs, which has --at-least, and as
  * many for standbys. There the winner's job fails or its host dies, and one other host must finish
@@ -61,7 +61,8 @@ static struct night {
     int order[N_HOSTS];     /* the hosts, in the order in which their lines start */
     struct command *lines[N_HOSTS]; /* in the same order; NULL: its end has been checked */
     int n_started;
-    int run_host; /* where the job has run, after print_runs() */
+    int run_host;      /* where the job has run, after print_runs() */
+    int64_t run_fence; /* the fencing token of that run */
 } night;
 
 static int draw(int below)
@@ -98,7 +99,7 @@ static void install_programs(void)
     ck_assert_ptr_nonnull(script);
     (void)fputs("#!/bin/sh\n"
                 "if [ -n \"$IS_DOOMED\" ]; then echo up; cat; exit 3; fi\n"
-                "echo \"$HOST\" >>\"$RUNS\"\n"
+                "echo \"$HOST $RLOCK_FENCE\" >>\"$RUNS\"\n"
                 "sleep \"$JOB_SECONDS\"\n",
                 script);
     ck_assert_int_eq(fclose(script), 0);
@@ -405,17 +406,46 @@ static void begin_night(const char *line, int number)
 /* Prints the hosts on which the job has run, and returns their number. */
 static int print_runs(void)
 {
-    char line[16];
+    char line[48], *fence;
     int n_runs = 0;
     FILE *runs = fopen(night.runs_path, "re");
     for (; runs != NULL && fgets(line, sizeof(line), runs) != NULL; n_runs++) {
-        int host = night.run_host = (int)strtol(line, NULL, 10);
+        int host = night.run_host = (int)strtol(line, &fence, 10);
+        night.run_fence = strtoll(fence, NULL, 10);
         printf(" ran on host %d%s", host, host == night.order[0] ? ", the first to start" : "");
     }
     if (runs != NULL) {
         (void)fclose(runs);
     }
     return n_runs;
+}
+
+/* Whether `rlock jobs` reports the night's run as a success. */
+static bool is_recorded_at(int host)
+{
+    char expected[64];
+    snprintf(expected, sizeof(expected), "\"fence\":%lld,", (long long)night.run_fence);
+    struct command *jobs = command_start((const char *[]){
+        "rlock", "--socket", cron.hosts[host]->socket_path, "jobs", "--json", night.key, NULL});
+    command_expect_end(jobs);
+    bool is_right = jobs->said_len > 0 && strstr(jobs->said, "\"state\":\"ok\"") != NULL &&
+                    strstr(jobs->said, expected) != NULL;
+    return command_wait(jobs) == 0 && is_right;
+}
+
+/* A daemon that has just returned needs a moment to write the record. */
+static bool check_record(void)
+{
+    int host = (night.run_host + 1 + draw(N_HOSTS - 1)) % N_HOSTS;
+    int64_t end_ms = await_now_ms() + AWAIT_MS_MAX;
+    while (!is_recorded_at(host)) {
+        if (await_now_ms() > end_ms) {
+            printf(" (not recorded)");
+            return false;
+        }
+        (void)poll(NULL, 0, SENTINEL_POLL_MS);
+    }
+    return true;
 }
 
 static void run_night(const char *line, const struct fault *fault)
@@ -436,6 +466,9 @@ static void run_night(const char *line, const struct fault *fault)
     int late_host = draw(N_HOSTS);
     is_quiet &= finish_line(start_line(late_host), late_host);
     bool is_good = print_runs() == 1 && has_run && is_quiet;
+    if (is_good && strstr(line, "--once-per") != NULL) {
+        is_good = check_record();
+    }
     printf("%s%s\n", has_run ? "" : " (the late one, or none)", is_good ? "" : " FAILED");
     cron.n_failed += !is_good;
 }

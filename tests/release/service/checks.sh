@@ -522,11 +522,12 @@ runs_the_timer_recipe() {
     example timer >/etc/systemd/system/backup.timer
     printf '#!/bin/sh\necho "$@" >>/root/backups\n' >/usr/local/bin/backup
     chmod +x /usr/local/bin/backup
-    example timer-start | type_in
+    systemctl enable --now backup.timer
     systemctl show -P NextElapseUSecRealtime backup.timer | grep 03:00:00
     systemctl start backup.service
     systemctl start backup.service
     [ "$(cat backups)" = --all ]
+    rlock jobs backup | grep '^backup  *ok '
 }
 
 runs_the_leader_recipe() {

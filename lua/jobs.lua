@@ -98,12 +98,14 @@ local function drop_forgotten(record, forgotten)
     record.owner = record.requested and record.owner
 end
 
--- A daemon that has crashed can report "gone" for a run whose result it has already written.
+-- An exit status can arrive after the lock has ended without one, as after a crash of the daemon.
 local function progress_of(run)
-    if not run.ending then
-        return 0
+    if run.status then
+        return 3
+    elseif run.ending then
+        return run.ending == 'gone' and 1 or 2
     end
-    return run.ending == 'gone' and 1 or 2
+    return 0
 end
 
 local function merge_runs(old, new)

@@ -286,6 +286,12 @@ static void handle_job(const struct call *call)
     handle_jobs(call);
 }
 
+static void handle_end_job(const struct call *call)
+{
+    own_jobs_end(call->session->set, call->message);
+    handle_jobs(call);
+}
+
 static void handle_forget_job(const struct call *call)
 {
     char key[TEXT_SAFE_CAP];
@@ -384,6 +390,7 @@ static const struct handle_method {
     [METHOD_JOB] = {handle_job, 0},
     [METHOD_JOBS] = {handle_jobs, 0},
     [METHOD_FORGET_JOB] = {handle_forget_job, 0},
+    [METHOD_END_JOB] = {handle_end_job, 0},
 };
 
 void handle_call(const struct call *call)

@@ -3,8 +3,8 @@
 #pragma once
 
 /*
- * Answers `jobs`, `job` and `forget_job` with the records that Redis has, after this host's changes
- * to them.
+ * Answers `jobs`, `job`, `end_job` and `forget_job` with the records that Redis has, after this
+ * host's changes to them.
  */
 
 struct request;

@@ -203,6 +203,24 @@ void own_jobs_on_granted(struct session *session, const struct fx_reply *granted
     }
 }
 
+/* A release without an exit status leaves the result unknown. */
+static void own_jobs_end_run(struct job *job, enum ending ending, struct exit_status status,
+                             int64_t at_ms)
+{
+    bool is_unknown = ending == ENDING_RELEASED && !status.is_known;
+    job->run.state = is_unknown ? JOB_RUN_GONE : JOB_RUN_ENDED;
+    job->run.ended_at_ms = at_ms;
+    job->run.ending = ending;
+    job->run.exit_status = status;
+}
+
+static void own_jobs_count_success(struct job *job, struct exit_status status, int64_t at_ms)
+{
+    if (status.is_known && status.code == EXIT_SUCCESS && at_ms > job->success_at_ms) {
+        job->success_at_ms = at_ms;
+    }
+}
+
 /* An earlier run of a semaphore or a shared lock counts only as a success. */
 void own_jobs_on_ended(struct session *session, const struct fx_notice *ended)
 {
@@ -210,35 +228,38 @@ void own_jobs_on_ended(struct session *session, const struct fx_notice *ended)
     if (job == NULL || job->requested_at_ms == JOB_NEVER) {
         return;
     }
-    int64_t now_ms = clock_now_ms();
-    bool is_released = ended->reason == ENDING_RELEASED;
-    bool has_result = is_released && ended->exit_status.is_known;
-    if (has_result && ended->exit_status.code == EXIT_SUCCESS) {
-        job->success_at_ms = now_ms;
-    }
+    struct exit_status status =
+        ended->reason == ENDING_RELEASED ? ended->exit_status : (struct exit_status){0};
+    own_jobs_count_success(job, status, clock_now_ms());
     if (job->run.state == JOB_RUN_RUNNING && job->run.fence == ended->fence) {
-        job->run.state = is_released && !has_result ? JOB_RUN_GONE : JOB_RUN_ENDED;
-        job->run.ended_at_ms = now_ms;
-        job->run.ending = ended->reason;
-        job->run.exit_status = has_result ? ended->exit_status : (struct exit_status){0};
+        own_jobs_end_run(job, ended->reason, status, clock_now_ms());
     }
     own_jobs_note_change(session->set, job);
 }
 
-void own_jobs_declare(struct session *session, const struct message *message)
+void own_jobs_end(struct session_set *sessions, const struct message *message)
 {
-    if (message->is_killed) {
-        /* This ends the run like a release without an exit status. */
-        const struct job *job = own_jobs_find_declared(session, message->key, message->key_len);
-        if (job != NULL && job->run.session_id == session->id) {
-            own_jobs_on_ended(session, &(struct fx_notice){.key = message->key,
-                                                           .key_len = message->key_len,
-                                                           .fence = job->run.fence,
-                                                           .reason = ENDING_RELEASED});
-        }
-        session->job_id = 0;
+    struct job *job = own_jobs_find(&sessions->jobs, message->key, message->key_len);
+    if (job == NULL || job->run.fence != message->fence || job->run.exit_status.is_known) {
         return;
     }
+    struct exit_status status = {.is_known = message->exit_status >= 0,
+                                 .code = (uint8_t)message->exit_status};
+    int64_t at_ms = clock_now_ms();
+    if (message->held_ms > 0 && job->run.started_at_ms + message->held_ms < at_ms) {
+        at_ms = job->run.started_at_ms + message->held_ms;
+    }
+    /* A run that has lost its lock stays failed, unless it had ended before that. */
+    if (job->run.state == JOB_RUN_ENDED && (!status.is_known || at_ms >= job->run.ended_at_ms)) {
+        return;
+    }
+    own_jobs_count_success(job, status, at_ms);
+    own_jobs_end_run(job, ENDING_RELEASED, status, at_ms);
+    own_jobs_note_change(sessions, job);
+}
+
+void own_jobs_declare(struct session *session, const struct message *message)
+{
     struct job *job = own_jobs_get(session, message);
     job->requested_at_ms = clock_now_ms();
     if (job->first_at_ms == JOB_NEVER) {

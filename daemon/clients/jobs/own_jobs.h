@@ -12,8 +12,8 @@
  *                      journal           lua/jobs.lua <-- other hosts
  *
  * A session declares that its lock on a key is a job. A run lasts from that lock's grant to its
- * end, and has the exit status of the unlock. The core knows nothing of jobs, and no lock waits for
- * their records.
+ * end, and has the exit status of the unlock, or of `end_job` if the unlock has not arrived. The
+ * core knows nothing of jobs, and no lock waits for their records.
  *
  * A record is written after each change, and again after a failure or a possible data loss. While a
  * job runs, its record is confirmed after each third of the lock's ttl, so that other hosts notice
@@ -54,8 +54,9 @@ struct own_jobs {
 
 void own_jobs_deinit(struct own_jobs *jobs);
 
-/* Carry out the methods `job` and `forget_job`. */
+/* Carry out the methods `job`, `end_job` and `forget_job`. */
 void own_jobs_declare(struct session *session, const struct message *message);
+void own_jobs_end(struct session_set *sessions, const struct message *message);
 void own_jobs_forget(struct session *session, const struct message *message);
 /* Take note of FX_GRANTED and FX_ENDED. */
 void own_jobs_on_granted(struct session *session, const struct fx_reply *granted);

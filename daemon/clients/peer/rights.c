@@ -260,6 +260,7 @@ bool rights_allow(struct rights *rights, struct message *message, struct rights_
     case METHOD_WATCH:
     case METHOD_JOB:
     case METHOD_FORGET_JOB:
+    case METHOD_END_JOB:
         return rights_may_see(rights, message->key, message->key_len) ||
                rights_refuse(rights, ret_fault);
     case METHOD_FORCE_UNLOCK:

@@ -113,7 +113,7 @@ struct request_watch {
     struct watcher *watcher; /* NULL: the request was cancelled; see watch/watch.h */
 };
 
-/* `job`, `jobs` and `forget_job`. The request's key is empty if all jobs are meant. */
+/* The methods for jobs. The request's key is empty if all jobs are meant. */
 struct request_jobs {
     struct errand *errand;
     int64_t from; /* the parameter of that name; 0: none */
@@ -153,7 +153,7 @@ struct request {
         struct request_hello hello;
         struct request_doctor doctor;
         struct request_watch watch;
-        struct request_jobs jobs; /* JOB, JOBS, FORGET_JOB */
+        struct request_jobs jobs; /* JOB, JOBS, FORGET_JOB, END_JOB */
     };
 
     size_t n_charged;            /* bytes charged to the user */

@@ -4,10 +4,15 @@
 #include "proto/cli/lock/job_report.h"
 
 #include "proto/cli/admin/remedy.h"
+#include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/query/query.h"
 
 #include <jansson.h>
+#include <poll.h>
+#include <stdlib.h>
+
+enum { JOB_REPORT_DELIVER_MS = 60000, JOB_REPORT_PAUSE_MS = 100 };
 
 struct job_report job_report_begin(const struct args *args)
 {
@@ -37,10 +42,11 @@ void job_report_declare(struct job_report *report, struct rlock_client *client)
     report->is_declared = true;
 }
 
-void job_report_killed(struct job_report *report, struct rlock_client *client)
+void job_report_killed(struct job_report *report, struct rlock_client *client, int64_t fence)
 {
     if (report->key != NULL) {
-        query_start(client, "job", json_pack("{s:s, s:b}", "key", report->key, "killed", true),
+        query_start(client, "end_job",
+                    json_pack("{s:s, s:I}", "key", report->key, "fence", (json_int_t)fence),
                     &report->call_id);
         report->key = NULL;
     }
@@ -66,4 +72,33 @@ void job_report_on_reply(struct job_report *report, const struct rlock_event *ev
                   remedy_replace().text);
         report->has_warned = true;
     }
+}
+
+/* Whether a daemon has read the call. It then keeps the result, even if Redis is unavailable. */
+static bool job_report_try_delivery(const char *params)
+{
+    struct rlock_client *client = NULL;
+    char *reply = NULL;
+    int code = rlock_open(NULL, QUERY_MS_MAX, &client);
+    if (code == 0) {
+        code = rlock_call(client, "end_job", params, QUERY_MS_MAX, &reply);
+    }
+    free(reply);
+    rlock_close(client);
+    return code == 0 || code == RLOCK_E_UNAVAILABLE || code == RLOCK_E_METHOD_NOT_FOUND;
+}
+
+void job_report_deliver(const struct job_report *report)
+{
+    const struct job_report_result *result = &report->undelivered;
+    int64_t until_ms = clock_now_ms() + JOB_REPORT_DELIVER_MS;
+    json_t *params =
+        json_pack("{s:s, s:I, s:I, s:i}", "key", report->key, "fence", (json_int_t)result->fence,
+                  "held_ms", (json_int_t)result->held_ms, "exit_status", result->exit_status);
+    char *text = json_dumps(params, JSON_COMPACT);
+    while (!job_report_try_delivery(text) && clock_now_ms() < until_ms) {
+        (void)poll(NULL, 0, JOB_REPORT_PAUSE_MS);
+    }
+    free(text);
+    json_decref(params);
 }

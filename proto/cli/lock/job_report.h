@@ -4,8 +4,8 @@
 
 /*
  * Has the daemon record a run with --once-per or --overdue, for `rlock jobs`. rlock only declares
- * the job; the daemon sees the grant and the exit status by itself. Nothing here waits for a reply,
- * and a failure is at most a warning.
+ * the job; the daemon sees the grant and the exit status by itself. Neither the command nor the caller
+ * of rlock waits for the record, and a failure is at most a warning.
  */
 
 #include "proto/cli/base/args.h"
@@ -17,6 +17,13 @@ struct job_report {
     bool is_declared; /* on the present connection; the caller clears it for a new one */
     int64_t call_id;  /* of the last call; 0: none */
     bool has_warned;
+
+    /* The result, if the daemon has not confirmed the unlock that carries it. */
+    struct job_report_result {
+        int64_t fence; /* 0: there is nothing to deliver */
+        int64_t held_ms;
+        int exit_status;
+    } undelivered;
 };
 
 struct job_report job_report_begin(const struct args *args);
@@ -26,6 +33,8 @@ void job_report_skip_nested(struct job_report *report, const struct args *args);
 /* Declares the job, unless that has been done. This must precede the request for the lock. */
 void job_report_declare(struct job_report *report, struct rlock_client *client);
 /* Marks the run as unfinished, because rlock has been killed. */
-void job_report_killed(struct job_report *report, struct rlock_client *client);
+void job_report_killed(struct job_report *report, struct rlock_client *client, int64_t fence);
 /* Handles the reply to `call_id`. */
 void job_report_on_reply(struct job_report *report, const struct rlock_event *event);
+/* Reports `undelivered` over a new connection, and waits up to a minute for the daemon. */
+void job_report_deliver(const struct job_report *report);

@@ -150,6 +150,13 @@ static void run_continue(struct run *run)
     run->must_continue = false;
 }
 
+/* The fencing token of the recorded run; 0: the run is not recorded. */
+static int64_t run_job_fence(const struct run *run)
+{
+    const struct lock_holder *holder = &run->holder;
+    return holder->job.key != NULL ? rlock_fence_of(holder->lock, holder->job.key) : 0;
+}
+
 /* The parent has ended, as it was told to, or because it was killed. A daemon that starts releases
  * the locks of processes that have ended, so the keeper becomes the holder. */
 static void run_lose_parent(struct run *run)
@@ -162,7 +169,7 @@ static void run_lose_parent(struct run *run)
         (void)!rlock_inherit(run->holder.client); /* if this fails, the old connection stays */
     }
     if (run->holder.is_connected && !run->is_released && !run->child.has_ended) {
-        job_report_killed(&run->holder.job, run->holder.client);
+        job_report_killed(&run->holder.job, run->holder.client, run_job_fence(run));
     }
 }
 
@@ -458,6 +465,11 @@ static int run_keep(struct run *run)
     run_pipe_entrust(&run->parent.pipe, -1); /* the guard ends while the lock is given back */
     if (run->child.has_ended) {
         rlock_set_exit_status(holder->lock, run_recorded_status(run));
+        holder->job.undelivered = (struct job_report_result){
+            .fence = holder->state == HOLDER_HELD ? run_job_fence(run) : 0,
+            .held_ms = clock_later(clock_now_ms() - holder->granted_at_ms, 1),
+            .exit_status = run_recorded_status(run),
+        };
     }
     /* A lock that could not be renewed in time cannot be released in time either, so rlock does not
      * wait for the reply. */
@@ -499,16 +511,25 @@ static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_
     return true;
 }
 
-/* Ends the keeper after the release, and lets the parent exit with the status. If standard error is
- * blocked, the keeper stays behind to write its warnings, so that the caller need not wait. */
+/* Ends the keeper after the release, and lets the parent exit with the status. The keeper stays
+ * behind to write its warnings if standard error is blocked, and to deliver the result of a recorded
+ * job if the daemon is down, so that the caller need not wait for either. */
 static int run_end_keeper(struct run *run, int status)
 {
     bool is_written = text_flush_warnings(INT64_MAX);
-    run_pipe_say(&run->parent.pipe, is_written ? RUN_PIPE_ENDS : RUN_PIPE_LEAVES, status);
+    bool has_result = run->holder.job.undelivered.fence != 0 && !run->holder.is_released &&
+                      run->holder.state != HOLDER_LOST;
+    run_pipe_say(&run->parent.pipe, is_written && !has_result ? RUN_PIPE_ENDS : RUN_PIPE_LEAVES,
+                 status);
     lock_holder_close(&run->holder);
     if (!is_written) {
         child_leave_standard_fds(/* last_fd= */ STDOUT_FILENO);
         lock_holder_finish_warnings(&run->holder);
+    }
+    if (has_result) {
+        child_leave_standard_fds(/* last_fd= */ STDERR_FILENO);
+        signals_restore(&run->holder.signals);
+        job_report_deliver(&run->holder.job);
     }
     return status;
 }

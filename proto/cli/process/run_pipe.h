@@ -20,7 +20,7 @@ enum run_pipe_word {
     RUN_PIPE_EXITED,   /* the command has ended, with that status; only on a terminal */
     RUN_PIPE_TOLD,     /* the guard was sent that signal */
     RUN_PIPE_ENDS,     /* all three processes end, with that status */
-    RUN_PIPE_LEAVES,   /* only the parent ends: background processes or warnings are left */
+    RUN_PIPE_LEAVES,   /* only the parent ends: the keeper has work left */
 };
 
 /* What the parent passes on in addition to signal numbers. */

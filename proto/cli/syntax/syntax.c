@@ -826,9 +826,9 @@ static const struct syntax_command command_admin = {
 
 /* Only for the completion: `call` sends any name, because the daemon can be newer than rlock. */
 static const char *const call_methods[] = {
-    "lock", "try_lock",     "unlock", "refresh", "cancel",     "inspect",
-    "list", "history",      "watch",  "stats",   "doctor",     "hello",
-    "ping", "force_unlock", "job",    "jobs",    "forget_job", NULL};
+    "lock",    "try_lock", "unlock",  "refresh",    "cancel", "inspect", "list",
+    "history", "watch",    "stats",   "doctor",     "hello",  "ping",    "force_unlock",
+    "job",     "jobs",     "end_job", "forget_job", NULL};
 
 static const struct syntax_command command_call = {
     .name = "call",

@@ -312,12 +312,29 @@ START_TEST(test_a_job_that_ends_while_its_daemon_is_down_has_its_result)
 {
     struct command *job = job_start(web1, "--overdue 1h --at-least 1h --on-success", "k");
     settle(web1);
+    scene_start_clock();
     kill_web1();
     command_type(job, "0\n");
-    scene_start_clock();
     spawn_host(web1, "web1");
+    command_expect_end(job);
+    ck_assert_msg(job->said_len == 0, "%s", job->said);
     ck_assert_int_eq(command_wait(job), 0);
     job_await_state(web2, "k", "ok");
+}
+END_TEST
+
+/* rlock exits as it does without a record, and its keeper delivers the result. */
+START_TEST(test_a_result_reaches_a_daemon_that_returns_after_rlock_has_ended)
+{
+    struct command *job = job_start(web1, "--overdue 1h", "k");
+    settle(web1);
+    scene_start_clock();
+    kill_web1();
+    command_type(job, _i == 0 ? "0\n" : "3\n");
+    command_expect_end(job);
+    ck_assert_int_eq(command_wait(job), _i == 0 ? 0 : 3);
+    spawn_host(web1, "web1");
+    job_await_state(web2, "k", _i == 0 ? "ok" : "failed");
 }
 END_TEST
 
@@ -522,6 +539,8 @@ Suite *test_rlock_jobs_suite(void)
     tcase_add_loop_test(tcase, test_a_running_job_is_followed_by_the_next_daemon, RESTARTED,
                         N_CHANGES);
     tcase_add_test(tcase, test_a_job_that_ends_while_its_daemon_is_down_has_its_result);
+    tcase_add_loop_test(tcase, test_a_result_reaches_a_daemon_that_returns_after_rlock_has_ended, 0,
+                        2);
     tcase_add_test(tcase, test_a_job_that_waits_during_a_restart_is_recorded);
     tcase_add_test(tcase, test_the_state_is_unknown_in_an_outage);
     tcase_add_test(tcase, test_a_job_is_recorded_while_redis_is_full);

@@ -21,7 +21,21 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not reach Redis: locks that are held will be lost at the end of their ttl"
+          summary: "{{ $labels.instance }} cannot use Redis: locks that are held will be lost at the end of their ttl; `rlock ping --redis` prints the cause"
+
+      - alert: RlockdRedisRefuses
+        expr: rlockd_redis_refusing > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: Redis is connected, but refuses new locks ({{ $labels.reason }}); `rlock ping --redis` prints its error"
+
+      - alert: RlockdStalled
+        expr: rlockd_stalled == 1 unless rlockd_recovering == 1
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: new locks have been waiting for 30 seconds, usually for a replica of Redis; `rlock ping --redis` prints the cause"
 
       # With the default ttl, a recovery waits for a dead host for 31 seconds, or 36 with Sentinels.
       - alert: RlockdLongRecovery

@@ -14,9 +14,21 @@
 
 enum { STATS_PARTS_MAX = 16 };
 
+/* The parts of `redis_refusing`: why a master refuses new locks. */
+enum stats_refusal {
+    STATS_REFUSAL_NONE = 0,
+    STATS_REFUSAL_MEMORY,
+    STATS_REFUSAL_DISK,
+    STATS_REFUSAL_REPLICAS,
+    STATS_REFUSAL_PERMISSION,
+    STATS_REFUSAL_BUSY,
+    STATS_REFUSAL_OTHER,
+};
+
 struct stats {
 #define STAT(name, kind, sentence) uint64_t name;
 #define PARTS(name, label, sentence) uint64_t name[STATS_PARTS_MAX]; /* indexed by the label */
+#define GAUGES(name, label, sentence) PARTS(name, label, sentence)
 #define HISTOGRAM(name, sentence) struct histogram name;
 #include "daemon/base/stats.def"
 };

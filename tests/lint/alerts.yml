@@ -26,6 +26,28 @@ tests:
         eval_time: 30s
         exp_samples: [{labels: '{alertname="RlockdRedisDown", instance="bad"}', value: 1}]
 
+  - interval: 15s
+    input_series:
+      - {series: 'rlockd_redis_refusing{instance="bad", reason="memory"}', values: 0 1 1 1}
+      - {series: 'rlockd_redis_refusing{instance="good", reason="memory"}', values: 0 0 1 1}
+      - {series: 'rlockd_redis_refusing{instance="good", reason="disk"}', values: 0 0 0 0}
+    promql_expr_test:
+      - expr: count by (alertname, instance, reason) (ALERTS{alertstate="firing"})
+        eval_time: 45s
+        exp_samples: [{labels: '{alertname="RlockdRedisRefuses", instance="bad", reason="memory"}', value: 1}]
+
+  # A recovery is a stall too, but has its own alert.
+  - interval: 15s
+    input_series:
+      - {series: 'rlockd_stalled{instance="bad"}', values: 0 1 1 1}
+      - {series: 'rlockd_recovering{instance="bad"}', values: 0 0 0 0}
+      - {series: 'rlockd_stalled{instance="good"}', values: 0 1 1 1}
+      - {series: 'rlockd_recovering{instance="good"}', values: 0 1 1 0}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 45s
+        exp_samples: [{labels: '{alertname="RlockdStalled", instance="bad"}', value: 1}]
+
   # A recovery of a minute and a half. Or two of 45 seconds, and one that ends with a restart.
   - interval: 15s
     input_series:

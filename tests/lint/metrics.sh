@@ -16,6 +16,7 @@ rows=$(sed -nE '
     s/^STAT\((\w+_total), COUNTER, "(.*)"\)$/rlockd_\1 \2/p
     s/^STAT\((\w+), COUNTER, "(.*)"\)$/rlockd_\1_total \2/p
     s/^PARTS\((\w+), \w+, "(.*)"\)$/rlockd_\1_total \2/p
+    s/^GAUGES\((\w+), \w+, "(.*)"\)$/rlockd_\1 \2/p
     s/^HISTOGRAM\((\w+), "(.*)"\)$/rlockd_\1_seconds \2/p
     s/^OF_USER\((\w+), "(.*)"\)$/rlockd_user_\1 \2/p' daemon/base/stats.def)
 if [ "${1:-}" = --list ]; then

@@ -121,6 +121,7 @@ struct session_set {
     void *post_ctx;                     /* for post() and on_replace() */
     struct daemon_messages *messages;   /* the way to other daemons; borrowed */
     const struct survey_config *survey; /* for asking Redis about itself; borrowed */
+    const char *redis_refusal;          /* the sentence of redis/health.h; borrowed */
     void (*on_empty)(void *ctx); /* after lifetime_end_all(): the last connection is closed */
     void *on_empty_ctx;
 };

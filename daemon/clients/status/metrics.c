@@ -129,15 +129,25 @@ static const char *metrics_part_of_request_errors(int part)
     return part == 0 ? "invalid" : rpc_error(part).reason;
 }
 
-static void metrics_print_parts(struct buf *out, const char *name, const char *label,
-                                const char *sentence, const uint64_t parts[STATS_PARTS_MAX],
+static const char *metrics_part_of_redis_refusing(int part)
+{
+    static const char *const names[STATS_PARTS_MAX] = {
+        [STATS_REFUSAL_MEMORY] = "memory",     [STATS_REFUSAL_DISK] = "disk",
+        [STATS_REFUSAL_REPLICAS] = "replicas", [STATS_REFUSAL_PERMISSION] = "permission",
+        [STATS_REFUSAL_BUSY] = "busy",         [STATS_REFUSAL_OTHER] = "other",
+    };
+    return names[part];
+}
+
+static void metrics_print_parts(struct buf *out, const char *name, const char *type,
+                                const char *label, const char *sentence,
+                                const uint64_t parts[STATS_PARTS_MAX],
                                 const char *(*name_of)(int part))
 {
-    buf_printf(out, "# HELP rlockd_%s_total %s\n# TYPE rlockd_%s_total counter\n", name, sentence,
-               name);
+    buf_printf(out, "# HELP rlockd_%s %s\n# TYPE rlockd_%s %s\n", name, sentence, name, type);
     for (int i = 0; i < STATS_PARTS_MAX; i++) {
         if (name_of(i) != NULL) {
-            buf_printf(out, "rlockd_%s_total{%s=\"%s\"} %" PRIu64 "\n", name, label, name_of(i),
+            buf_printf(out, "rlockd_%s{%s=\"%s\"} %" PRIu64 "\n", name, label, name_of(i),
                        parts[i]);
         }
     }
@@ -170,8 +180,11 @@ void metrics_print(struct buf *out, const struct session_set *sessions, const st
     metrics_gather_users(&users, sessions, asker);
 #define STAT(name, kind, sentence) \
     metrics_print_stat(out, METRICS_##kind, #name, sentence, stats.name);
-#define PARTS(name, label, sentence) \
-    metrics_print_parts(out, #name, #label, sentence, stats.name, metrics_part_of_##name);
+#define PARTS(name, label, sentence)                                                  \
+    metrics_print_parts(out, #name "_total", "counter", #label, sentence, stats.name, \
+                        metrics_part_of_##name);
+#define GAUGES(name, label, sentence) \
+    metrics_print_parts(out, #name, "gauge", #label, sentence, stats.name, metrics_part_of_##name);
 #define HISTOGRAM(name, sentence) metrics_print_histogram(out, #name, sentence, &stats.name);
 #define OF_USER(name, sentence) \
     metrics_print_users(out, &users, #name, sentence, offsetof(struct metrics_user, name));

@@ -10,6 +10,7 @@
  *      STAT(keys, GAUGE)            rlockd_keys
  *      STAT(uptime_ms, TIME)        rlockd_uptime_seconds
  *      PARTS(lost, reason)          rlockd_lost_total{reason="expired"}, and so on
+ *      GAUGES(redis_refusing, ...)  rlockd_redis_refusing{reason="memory"}, and so on
  *      HISTOGRAM(wait)              rlockd_wait_seconds_bucket, _sum and _count
  *      OF_USER(locks)               rlockd_user_locks{uid="1000"}; those of many users: uid="other"
  */

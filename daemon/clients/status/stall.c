@@ -78,7 +78,8 @@ static struct stall stall_of_route(const struct session_set *sessions, const str
     int64_t since_ms = recovery->entered_at_ms;
     int64_t closed_until_ms = sessions->broker->closed_until_ms;
     /* Without a connection or an answer to the roll call, Redis's own error says more. */
-    if (route->state != LINK_UP || recovery->state == RECOVERY_UNSURE) {
+    if (route->state != LINK_UP || recovery->state == RECOVERY_UNSURE ||
+        recovery->error[0] != '\0') {
         return (struct stall){0};
     }
     if (recovery->wait.is_recovery) {

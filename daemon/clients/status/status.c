@@ -19,6 +19,7 @@
 #include "daemon/core/broker.h"
 #include "daemon/core/state/claim.h"
 #include "daemon/core/state/key.h"
+#include "daemon/core/state/route.h"
 
 #include <unistd.h>
 
@@ -378,6 +379,17 @@ static void status_print_stall(struct print *print, const struct session_set *se
     }
 }
 
+/* Why a master is down or refuses new locks; "": none is or does. */
+static const char *status_redis_error(const struct session_set *sessions)
+{
+    for (size_t i = 0; i < sessions->broker->n_routes; i++) {
+        if (sessions->broker->routes[i]->state == LINK_DOWN) {
+            return sessions->broker->routes[i]->error;
+        }
+    }
+    return sessions->redis_refusal;
+}
+
 /* Prints the counters for Prometheus: the whole text as one string. */
 static void status_print_metrics(struct buf *out, const struct request *request)
 {
@@ -406,12 +418,14 @@ void status_print_stats(struct buf *out, const struct request *request)
     print_literal(&print, "{");
 #define STAT(name, kind, sentence) print_number(&print, #name, (int64_t)stats.name);
 #define PARTS(name, label, sentence) print_number(&print, #name, (int64_t)stats_sum(stats.name));
+#define GAUGES(name, label, sentence) PARTS(name, label, sentence)
 #include "daemon/base/stats.def"
     if (request->stats.with_users) {
         status_print_users(&print, sessions, status_asker(request));
     }
     if (request->stats.with_stall) {
         status_print_stall(&print, sessions);
+        print_optional(&print, "redis_error", status_redis_error(sessions));
     }
     print_literal(&print, "}");
     rpc_print_close(&print);

@@ -172,6 +172,7 @@ void recovery_on_link(struct broker *broker, struct route *route)
     recovery->state = RECOVERY_UNSURE;
     recovery->entered_at_ms = broker->now_ms;
     recovery->has_called = false;
+    recovery->error[0] = '\0';
     recovery->wait = (struct recovery_wait){0};
     recovery->call_at_ms = broker->now_ms;
 }
@@ -468,12 +469,23 @@ static bool recovery_may_go_on(const struct broker *broker, const struct recover
            recovery->answered_at_ms + recovery_stay_ms(recovery);
 }
 
+static void recovery_note_error(struct recovery *recovery, const char *text)
+{
+    size_t len = 0;
+    if (text != NULL) {
+        len = strnlen(text, sizeof(recovery->error) - 1);
+        memcpy(recovery->error, text, len);
+    }
+    recovery->error[len] = '\0';
+}
+
 void recovery_answered(struct broker *broker, const struct ev_roll_call *answer)
 {
     struct route *route = route_get(broker, answer->route_id);
     struct recovery *recovery = &route->recovery;
     assert(recovery->is_calling);
     recovery->is_calling = false;
+    recovery_note_error(recovery, answer->text);
     if (answer->answer == ANSWER_OURS && route->state == LINK_UP) {
         recovery_take_answer(broker, route, answer);
     } else {

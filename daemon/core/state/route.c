@@ -42,6 +42,9 @@ const char *route_why_silent(const struct route *route)
     if (route->state != LINK_UP) {
         return "not connected to Redis yet";
     }
+    if (route->recovery.error[0] != '\0') {
+        return route->recovery.error;
+    }
     if (route->recovery.state == RECOVERY_CONFIRMING) {
         return "no replica of Redis has confirmed this daemon yet";
     }

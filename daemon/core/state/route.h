@@ -67,6 +67,8 @@ struct recovery {
     bool is_calling;        /* a roll call is in flight */
     bool has_called;        /* a roll call was answered on this connection */
     bool has_questions;     /* leases wait for a roll call, see PRESENCE_QUESTIONED */
+    /* Why Redis has rejected the last roll call on this connection; "": it has not. */
+    char error[LAST_ERROR_CAP];
 
     char *known;            /* the other daemons */
     bool is_up_to_date;     /* `known` is recent, so it names the daemons that can have leases */

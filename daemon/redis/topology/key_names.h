@@ -25,6 +25,9 @@
 /* The records of scheduled jobs. A tag and the prefix of the locks follow. */
 #define KEY_NAMES_JOBS KEY_NAMES_OWN "jobs"
 
+/* A key that never exists, with which health.h checks whether Redis accepts writes. */
+#define KEY_NAMES_CHECK KEY_NAMES_OWN "check"
+
 enum { KEY_NAMES_UUID_LEN = 36, KEY_NAMES_FENCES_CAP = 32 };
 
 /* The names that belong to one lock. They share one piece of memory, which is used again: the

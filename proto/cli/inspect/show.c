@@ -395,21 +395,28 @@ int show_stats(struct query *query, const struct args *args)
     return code;
 }
 
-/* A stall is no failure: held locks are still renewed, and all hosts stall at once, so a readiness
- * probe must not take them out of service. */
+/* A stall is no failure, and neither is a full Redis: held locks are still renewed, and all hosts
+ * are affected at once, so a readiness probe must not take them out of service. */
 static int show_check_redis(struct query *query)
 {
     const json_t *stall = NULL;
     char text[TEXT_HOLDER_CAP];
     int code = stall_ask(query, SHOW_STALL_MS, &stall);
-    if (code == 0 && reply_int(query->result, "redis_up", 0) != 1) {
-        text_warn("the daemon is not connected to Redis; rlock doctor prints the cause");
-        return query_fail(query, EX_UNAVAILABLE);
+    if (code != 0) {
+        return code;
     }
-    if (stall != NULL) {
+    const char *error = reply_text(query->result, "redis_error");
+    bool is_up = reply_int(query->result, "redis_up", 0) == 1;
+    if (reply_int(query->result, "redis_refusing", 0) != 0) {
+        text_warn("%s", error);
+    } else if (!is_up && error[0] != '\0') {
+        text_warn("the daemon is not connected to Redis: %s", error);
+    } else if (!is_up) {
+        text_warn("the daemon is not connected to Redis; rlock doctor prints the cause");
+    } else if (stall != NULL) {
         text_warn("%s", reply_stall(stall, text));
     }
-    return code;
+    return is_up ? 0 : query_fail(query, EX_UNAVAILABLE);
 }
 
 int show_ping(struct query *query, const struct args *args)

@@ -14,7 +14,8 @@ struct query;
 
 /*
  * Asks for the daemon's stall, and returns the code of the last call. *ret is valid until the next
- * call of the query; NULL: there is no stall. The query's result is that of `stats`.
+ * call of the query; NULL: there is no stall. The query's result is that of `stats`, with
+ * `redis_error` if the daemon reports that Redis is down or refuses new locks.
  *
  * Most stalls end after milliseconds. So this waits for a stall that has just begun, and returns it
  * only if it lasts for `patience_ms`.

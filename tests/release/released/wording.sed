@@ -10,7 +10,9 @@ s/did not get k within (0\.)?"/timed out after "/
 s/did not get ([a-z]):/cannot acquire \\"\1\\":/
 s/it was granted, but is over/the lock was granted, but ended/
 s/the daemon has gone: waiting for the next one/the daemon has stopped; waiting for it to start again/
-s/is there, but not connected to Redis; its log says why/is not connected to Redis; rlock doctor prints the cause/
+# The cause follows this sentence, so the output is compared only up to its end.
+/said = rlock_says\(69, "ping", "--redis", NULL\);/s/$/ said[strlen("rlock: the daemon is not connected to Redis")] = 0;/
+s/"rlock: the daemon is (there, but )?not connected to Redis;[^"]*"/"rlock: the daemon is not connected to Redis"/
 s/Redis may have forgotten locks/Redis might have lost data/
 s/it asks for more than its share/this user asks for more than its share/
 s/which is no lock/which is not a lock/

@@ -107,6 +107,8 @@ void host_post(void *ctx, const struct event *event)
         size_t len = strlen(event->roll_call.hosts) + 1;
         entry->event.roll_call.hosts =
             memcpy(world_alloc(host->world, len), event->roll_call.hosts, len);
+    } else if (event->kind == EV_ROLL_CALL) {
+        host_keep_text(entry, &entry->event.roll_call.text);
     } else if (event->kind == EV_JOIN) {
         host_keep_text(entry, &entry->event.join.member);
     } else if (event_has_hint(event)) {

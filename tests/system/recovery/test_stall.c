@@ -11,6 +11,7 @@
 #include "tests/lib/real/command.h"
 #include "tests/lib/real/nodes.h"
 #include "tests/lib/real/sentinels.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 
@@ -168,6 +169,24 @@ START_TEST(test_rlock_and_the_log_name_the_host)
     char *said = rlock_says(0, "ping", "--redis", NULL);
     ck_assert_str_eq(said, "pong\n");
     free(said);
+}
+END_TEST
+
+/* The recovery cannot end while Redis rejects the roll calls, whatever the other host does. */
+START_TEST(test_an_error_of_redis_replaces_the_stall)
+{
+    struct client *client = scene_client();
+    skip_unless_redis(scene.probe, 700);
+    lose_data_without(start_host("web3", LONG_WINDOW));
+    await_stall(scene.rlockd, "host", "web3");
+    probe_do(scene.probe, "CONFIG SET min-replicas-to-write 1");
+    AWAIT(scene_stat("redis_refusing") == 1);
+
+    json_t *data = client_expect_error(client, client_ask(client, "try_lock", "{'key':'k'}"), 4,
+                                       "unavailable");
+    expect_text(member_text(data, "last_error"), "NOREPLICAS");
+    probe_do(scene.probe, "CONFIG SET min-replicas-to-write 0");
+    await_stall(scene.rlockd, "host", "web3");
 }
 END_TEST
 
@@ -414,6 +433,7 @@ Suite *test_stall_suite(void)
     tcase_add_checked_fixture(tcase, open_scene, close_scene);
     tcase_add_test(tcase, test_replies_name_the_host);
     tcase_add_test(tcase, test_rlock_and_the_log_name_the_host);
+    tcase_add_test(tcase, test_an_error_of_redis_replaces_the_stall);
     tcase_add_test(tcase, test_gauges);
     tcase_add_test(tcase, test_several_hosts);
     tcase_add_test(tcase, test_an_undisclosed_name);

@@ -306,6 +306,16 @@ START_TEST(test_stats_and_ping)
 }
 END_TEST
 
+static bool show_has_refused_connection(void)
+{
+    struct client *client = scene_client();
+    const json_t *stats = client_call(client, "stats", "{'stall':true}");
+    const char *error = json_string_value(json_object_get(stats, "redis_error"));
+    bool is_refused = error != NULL && strstr(error, "connection refused") != NULL;
+    client_close(client);
+    return is_refused;
+}
+
 /* Without Redis the daemon still replies, but --redis asks for more. */
 START_TEST(test_ping_redis)
 {
@@ -313,11 +323,13 @@ START_TEST(test_ping_redis)
     ck_assert_str_eq(said, "pong\n");
     free(said);
     redis_server_kill(scene.redis);
-    AWAIT(scene_stat("redis_up") == 0);
+    AWAIT(show_has_refused_connection());
     ck_assert_int_eq(rlock_status("ping", NULL), 0);
     said = rlock_says(69, "ping", "--redis", NULL);
-    ck_assert_str_eq(
-        said, "rlock: the daemon is not connected to Redis; rlock doctor prints the cause\n");
+    ck_assert(show_says(said,
+                        "rlock: the daemon is not connected to Redis: cannot connect to Redis at "
+                        "%s (connection refused)\n",
+                        redis_server_socket(scene.redis)));
     free(said);
     redis_server_restart(scene.redis);
 }

@@ -294,6 +294,25 @@ START_TEST(test_gone)
 }
 END_TEST
 
+/* No client has to ask for a lock, neither to begin the report nor to end it. */
+START_TEST(test_silence_is_reported)
+{
+    struct client *client = scene_client();
+    await_replicas(1);
+    AWAIT(scene_stat("redis_refusing") == 0);
+    scene_stop_redis();
+    scene_pass_ms(10000);
+    AWAIT(scene_stat("redis_refusing") == 1);
+    const char *error = member_text(client_call(client, "stats", "{'stall':true}"), "redis_error");
+    ck_assert_ptr_nonnull(strstr(error, "refuses new locks (0 of 1 replicas confirmed"));
+    ck_assert(rlockd_log_has(scene.rlockd, error));
+    const char *metrics = json_string_value(client_call(client, "stats", "{'prometheus':true}"));
+    ck_assert_ptr_nonnull(strstr(metrics, "rlockd_redis_refusing{reason=\"replicas\"} 1\n"));
+    scene_continue_redis();
+    AWAIT(scene_stat("redis_refusing") == 0);
+}
+END_TEST
+
 /* `all` means all connected replicas, and at least one. */
 START_TEST(test_all)
 {
@@ -434,7 +453,8 @@ Suite *test_replicas_suite(void)
 {
     Suite *suite = suite_create("replicas");
     add_case(suite, "one", open_one,
-             (const TTest *const[]){test_confirmed, test_silent, test_held, test_refused, NULL});
+             (const TTest *const[]){test_confirmed, test_silent, test_silence_is_reported,
+                                    test_held, test_refused, NULL});
     add_case(suite, "patient", open_patient,
              (const TTest *const[]){test_release, test_inspect_waits, test_inspect_follows,
                                     test_inspect_keeps_its_place,

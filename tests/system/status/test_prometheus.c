@@ -104,10 +104,25 @@ START_TEST(test_prometheus)
 }
 END_TEST
 
+/* The alert is only pending here; tests/lint/alerts.yml tests when it fires. */
+START_TEST(test_redis_is_full)
+{
+    skip_unless_program("promtool");
+    prometheus_start();
+    prometheus_expect("sum(rlockd_redis_refusing)", "=> 0 ");
+    probe_do(scene.probe, "CONFIG SET maxmemory 1");
+    scene_pass_ms(10000);
+    prometheus_expect("ALERTS{alertname=\"RlockdRedisRefuses\"}", "reason=\"memory\"");
+    probe_do(scene.probe, "CONFIG SET maxmemory 0");
+    prometheus_expect("absent(ALERTS{alertname=\"RlockdRedisRefuses\"})", "=> 1 ");
+}
+END_TEST
+
 Suite *test_prometheus_suite(void)
 {
     Suite *suite = suite_create("system: prometheus");
     TCase *tcase = scene_case(suite, "prometheus", prometheus_open);
     tcase_add_test(tcase, test_prometheus);
+    tcase_add_test(tcase, test_redis_is_full);
     return suite;
 }

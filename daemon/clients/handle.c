@@ -11,6 +11,7 @@
 #include "daemon/base/clock.h"
 #include "daemon/base/stats.h"
 #include "daemon/base/text.h"
+#include "daemon/clients/jobs/own_jobs.h"
 #include "daemon/clients/remote/remote_history.h"
 #include "daemon/clients/remote/remote_list.h"
 #include "daemon/clients/session/lifetime.h"

@@ -82,7 +82,7 @@ void journal_write(struct journal *journal, const struct fx_journal *change);
 void journal_commit(struct journal *journal);
 /* Writes the records of all sessions, leases, grants and jobs, without a commit. */
 void journal_write_all(struct journal *journal);
-/* Writes or drops the record of a job, without a commit. Fits own_jobs_save_fn. */
+/* Writes or drops the record of a job, without a commit. Fits job_set_save_fn. */
 void journal_write_job(void *ctx, uint64_t id, const char *bytes, size_t len);
 
 /* Writes and commits the history's new entries and the new host names since the last call. */

@@ -3,6 +3,7 @@
 
 #include "daemon/survive/journal_takeover.h"
 
+#include "daemon/clients/jobs/own_jobs.h"
 #include "daemon/clients/session/session_record.h"
 #include "daemon/core/effect.h"
 #include "daemon/core/recovery/last_run.h"

@@ -38,8 +38,8 @@ struct job_run {
 
 struct job {
     uint64_t id;    /* names the job in sessions and in the journal */
-    uint32_t uid;   /* of the last request */
-    uint64_t owner; /* a digest of that user's name, which is the same on all hosts */
+    uint32_t uid;   /* of the user who has created this record */
+    uint64_t owner; /* a digest of the last user's name, which is the same on all hosts */
     int64_t first_at_ms, requested_at_ms;
     int64_t overdue_ms, overdue_at_ms; /* of the last request that had a limit */
     int64_t success_at_ms;

@@ -8,8 +8,10 @@
 #include "daemon/clients/jobs/job_reply.h"
 
 #include "daemon/base/text.h"
+#include "daemon/clients/jobs/job.h"
 #include "daemon/clients/jobs/job_metrics.h"
 #include "daemon/clients/jobs/job_record.h"
+#include "daemon/clients/jobs/job_writer.h"
 #include "daemon/clients/print_buf.h"
 #include "daemon/clients/session/session.h"
 #include "daemon/clients/status/status.h"
@@ -99,6 +101,7 @@ static void job_reply_send_page(struct request *request, struct job_record_page 
 {
     struct session *session = request->session;
     struct buf *out = session_open_reply(request);
+    const struct job *own = job_set_find(&session->set->jobs, request->key.bytes, request->key.len);
     struct job_record record;
     size_t start_len = out->len;
     status_open_result(out, request);
@@ -116,8 +119,7 @@ static void job_reply_send_page(struct request *request, struct job_record_page 
     struct print print = print_buf_open(out, PRINT_ROOM);
     print_literal(&print, "]");
     print_positive(&print, "next", page->next);
-    print_flag(&print, "limit_reached",
-               own_jobs_is_refused(&session->set->jobs, request->key.bytes, request->key.len));
+    print_flag(&print, "limit_reached", own != NULL && own->is_refused);
     print_literal(&print, "}");
     rpc_print_close(&print);
     print_buf_close(out, &print);
@@ -182,7 +184,7 @@ void job_reply_begin(struct request *request)
     struct job_reply_call *call = alloc_bytes(sizeof(*call));
     char operand[MESSAGE_KEY_MAX + 1];
     *call = (struct job_reply_call){.sessions = sessions, .request_id = request->id};
-    own_jobs_flush_for_read(sessions, key->len > 0 ? key->bytes : NULL, key->len);
+    job_writer_flush_for_read(sessions, key->len > 0 ? key->bytes : NULL, key->len);
     if (request->jobs.for_prometheus) {
         job_metrics_read(sessions, &(struct job_metrics_reader){.may_see = job_reply_may_see,
                                                                 .on_done = job_reply_on_metrics,

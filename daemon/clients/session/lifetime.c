@@ -11,6 +11,7 @@
 #include "daemon/base/clock.h"
 #include "daemon/base/stats.h"
 #include "daemon/clients/history/session_history.h"
+#include "daemon/clients/jobs/own_jobs.h"
 #include "daemon/clients/peer/cmdline.h"
 #include "daemon/clients/status/refusal.h"
 #include "daemon/clients/watch/watch.h"

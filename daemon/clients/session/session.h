@@ -18,7 +18,7 @@
 
 #include "daemon/base/host_names.h"
 #include "daemon/clients/history/history.h"
-#include "daemon/clients/jobs/own_jobs.h"
+#include "daemon/clients/jobs/job_set.h"
 #include "daemon/clients/peer/process.h"
 #include "daemon/clients/peer/rights.h"
 #include "daemon/clients/session/batch.h"
@@ -101,7 +101,7 @@ struct session_set {
     uint64_t list_turn; /* conns.n_turns when a list was last worked on */
     struct scan scan;   /* the search for that list */
     struct history history;
-    struct own_jobs jobs;
+    struct job_set jobs;
     struct host_names host_names;     /* of the other daemons */
     struct refused_key *refused_keys; /* of other hosts, see refusal.h */
     struct watch_set watches;         /* see watch.h */

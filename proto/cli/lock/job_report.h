@@ -4,8 +4,8 @@
 
 /*
  * Has the daemon record a run with --once-per or --overdue, for `rlock jobs`. rlock only declares
- * the job; the daemon sees the grant and the exit status by itself. Neither the command nor the caller
- * of rlock waits for the record, and a failure is at most a warning.
+ * the job; the daemon sees the grant and the exit status by itself. Neither the command nor the
+ * caller of rlock waits for the record, and a failure is at most a warning.
  */
 
 #include "proto/cli/base/args.h"

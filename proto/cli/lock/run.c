@@ -512,8 +512,8 @@ static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_
 }
 
 /* Ends the keeper after the release, and lets the parent exit with the status. The keeper stays
- * behind to write its warnings if standard error is blocked, and to deliver the result of a recorded
- * job if the daemon is down, so that the caller need not wait for either. */
+ * behind to write its warnings if standard error is blocked, and to deliver the result of a
+ * recorded job if the daemon is down, so that the caller need not wait for either. */
 static int run_end_keeper(struct run *run, int status)
 {
     bool is_written = text_flush_warnings(INT64_MAX);

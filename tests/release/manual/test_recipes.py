@@ -51,9 +51,8 @@ class TestScheduledJob(Stage):
 
     def test_one_host_runs_it_and_another_reports_it(self):
         self.provide_job("backup")
-        self.assertEqual(example("first-cron"), example("cron"))
         command = command_of(example("cron"))
-        first = self.one.start(command)
+        first = self.one.start(command_of(example("first-cron")))
         self.expect_line(first, "backup --all")
         self.assertEqual(self.two.run(command), "")
         self.finish(first)

@@ -487,7 +487,7 @@ check exclude_each_other "an old and a new host exclude each other, with ascendi
 check starve_neither "a busy host does not keep the other one from a key"
 check share_with_each_other "they count alike how many may hold a key"
 check understand_each_other "they answer each other's questions, and give back each other's locks"
-check runs_jobs_on_both "today's rlock runs scheduled jobs on both, and the new host records its own"
+check runs_jobs_on_both "today's rlock runs jobs on both, and the new host records its own"
 if is_release 0.2.0; then
     check questions_cover_an_old_host "show has the old host's waiters, and history names that host"
 fi

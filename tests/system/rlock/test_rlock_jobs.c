@@ -2,9 +2,9 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests the records of jobs: web1 runs them, and `rlock jobs` on web2 reports them. The clock stands
- * still. test_sentinel.c and test_resharding.c have the other topologies, and test_job_script.c the
- * rules for merging.
+ * Tests the records of jobs: web1 runs them, and `rlock jobs` on web2 reports them. The clock
+ * stands still. test_sentinel.c and test_resharding.c have the other topologies, and
+ * test_job_script.c the rules for merging.
  */
 
 #include "tests/lib/fixtures/scene.h"

@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "daemon/clients/jobs/job_set.h"
+
+#include "daemon/clients/jobs/job.h"
+
+#include <string.h>
+
+enum { JOB_SET_MAX = 2000 }; /* twice as many as Redis keeps */
+
+struct job *job_set_find(const struct job_set *jobs, const char *key, size_t key_len)
+{
+    struct job *job;
+    HASH_FIND(hh, jobs->all, key, key_len, job);
+    return job;
+}
+
+void job_set_wake_at(struct job_set *jobs, int64_t at_ms)
+{
+    if (!timer_is_set(&jobs->due) || at_ms < jobs->due.at_ms) {
+        heap_set(jobs->timers, &jobs->due, at_ms);
+    }
+}
+
+static void job_set_queue(struct job_set *jobs, struct job *job)
+{
+    if (!job->is_unsent) {
+        job->is_unsent = true;
+        DL_APPEND(jobs->unsent, job);
+    }
+}
+
+void job_set_dequeue(struct job_set *jobs, struct job *job)
+{
+    if (job->is_unsent) {
+        job->is_unsent = false;
+        DL_DELETE(jobs->unsent, job);
+    }
+}
+
+void job_set_queue_all(struct job_set *jobs)
+{
+    for (struct job *job = jobs->all; job != NULL; job = job->hh.next) {
+        job_set_queue(jobs, job);
+    }
+}
+
+static void job_set_save(const struct job *job, job_set_save_fn save, void *ctx)
+{
+    struct buf bytes;
+    buf_init(&bytes);
+    job_write(job, &bytes);
+    save(ctx, job->id, buf_bytes(&bytes), bytes.len);
+    buf_deinit(&bytes);
+}
+
+void job_set_note_change(struct job_set *jobs, struct job *job)
+{
+    job_set_save(job, jobs->save, jobs->save_ctx);
+    job_set_queue(jobs, job);
+    job_set_wake_at(jobs, job_expires_at_ms(job));
+}
+
+void job_set_drop(struct job_set *jobs, struct job *job)
+{
+    jobs->save(jobs->save_ctx, job->id, NULL, 0);
+    job_set_dequeue(jobs, job);
+    HASH_DEL(jobs->all, job);
+    free(job);
+}
+
+/* A user who has half of the records replaces its own, and so cannot push out all others. */
+static void job_set_make_room(struct job_set *jobs, uint32_t uid)
+{
+    size_t n_of_user = 0;
+    for (const struct job *job = jobs->all; job != NULL; job = job->hh.next) {
+        n_of_user += job->uid == uid;
+    }
+    bool replaces_own = n_of_user >= JOB_SET_MAX / 2;
+    struct job *oldest = NULL;
+    for (struct job *job = jobs->all; job != NULL; job = job->hh.next) {
+        if ((job->uid == uid) == replaces_own &&
+            (oldest == NULL || job_used_at_ms(job) < job_used_at_ms(oldest))) {
+            oldest = job;
+        }
+    }
+    job_set_drop(jobs, oldest);
+}
+
+static void job_set_insert(struct job_set *jobs, struct job *job)
+{
+    HASH_ADD_KEYPTR(hh, jobs->all, job->key, strlen(job->key), job);
+    jobs->last_id = job->id > jobs->last_id ? job->id : jobs->last_id;
+}
+
+struct job *job_set_add(struct job_set *jobs, const char *key, size_t key_len, uint32_t uid)
+{
+    if (HASH_COUNT(jobs->all) >= JOB_SET_MAX) {
+        job_set_make_room(jobs, uid);
+    }
+    struct job *job = job_new(jobs->last_id + 1, key, key_len);
+    job->uid = uid;
+    job_set_insert(jobs, job);
+    return job;
+}
+
+void job_set_save_all(const struct job_set *jobs, job_set_save_fn save, void *ctx)
+{
+    for (const struct job *job = jobs->all; job != NULL; job = job->hh.next) {
+        job_set_save(job, save, ctx);
+    }
+}
+
+struct job *job_set_restore(struct job_set *jobs, struct record_input *in)
+{
+    struct job *job = job_read(in);
+    if (job == NULL || job_set_find(jobs, job->key, strlen(job->key)) != NULL) {
+        free(job);
+        return NULL;
+    }
+    job_set_insert(jobs, job);
+    return job;
+}
+
+void job_set_deinit(struct job_set *jobs)
+{
+    struct job *job = jobs->all;
+    HASH_CLEAR(hh, jobs->all);
+    while (job != NULL) {
+        struct job *next = job->hh.next;
+        free(job);
+        job = next;
+    }
+}

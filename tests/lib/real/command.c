@@ -138,7 +138,9 @@ struct command *command_start_on_terminal(const char *const *argv)
 
 static struct command *rlock_start_argv(const char *const *argv)
 {
-    setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
+    if (scene.rlockd != NULL) { /* otherwise the test passes --socket */
+        setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
+    }
     return command_start(argv);
 }
 

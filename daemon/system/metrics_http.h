@@ -19,7 +19,8 @@ struct config;
 struct metrics_http;
 struct metrics_http_scrape;
 
-/* Appends the metrics that are known at once, and calls metrics_http_finish(), now or later. */
+/* Appends the metrics that are known at once, and calls metrics_http_finish(), now or later. If
+ * that takes three seconds, the response is sent without the rest. */
 typedef void (*metrics_http_fn)(void *ctx, struct metrics_http_scrape *scrape, struct buf *out);
 
 /* Listens on the address in [metrics]. A Unix socket gets the mode and group of [listen]. `config`
@@ -29,7 +30,7 @@ struct metrics_http *metrics_http_open(uv_loop_t *loop, const struct config *con
                                        metrics_http_fn on_scrape, void *ctx) MUST_CHECK;
 
 /* Appends `more` unless it is NULL, sends the response, and frees the scrape. This is needed even
- * after metrics_http_close(). */
+ * after the three seconds, or after metrics_http_close(). */
 void metrics_http_finish(struct metrics_http_scrape *scrape, const struct buf *more);
 
 /* Closes all connections at once; memory goes when the loop has closed the handles. NULL is

@@ -120,35 +120,59 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: log lines are lost, because their reader is too slow"
 
-  # All daemons report the same jobs. The two recorded series keep their last values if Redis loses a record,
-  # until the job is forgotten. If one Prometheus reads several independent fleets, add the label that tells
-  # them apart to each "by (key)" and "on (key)".
+  # Every daemon reports all jobs of its Redis. If Prometheus reads independent fleets of daemons, give their
+  # targets the label "fleet".
+  #
+  # Redis can lose a job's record, or get an older one back. So each series ":kept" also reads its own last
+  # value, and lasts until the job is forgotten. The range of one day bridges a downtime of Prometheus.
   - name: rlockd-jobs
     rules:
+      - record: key:rlockd_job_forgotten_timestamp_seconds:max
+        expr: max by (fleet, key) (rlockd_job_forgotten_timestamp_seconds)
+
+      # The time from which --overdue counts: the last success, or else the first request. `rlock jobs --forget`
+      # cancels an earlier time.
+      - record: key:rlockd_job_baseline_timestamp_seconds:kept
+        expr: |
+          max by (fleet, key) (
+            rlockd_job_last_success_timestamp_seconds > 0
+            or (
+              last_over_time(key:rlockd_job_baseline_timestamp_seconds:kept[1d])
+              unless
+              last_over_time(key:rlockd_job_baseline_timestamp_seconds:kept[1d])
+                <= last_over_time(key:rlockd_job_forgotten_timestamp_seconds:max[1d])
+            )
+          )
+          or min by (fleet, key) (rlockd_job_first_request_timestamp_seconds)
+
       - record: key:rlockd_job_overdue_after_seconds:kept
-        expr: >
-          (max by (key) (rlockd_job_overdue_after_seconds)
-           or max by (key) (last_over_time(key:rlockd_job_overdue_after_seconds:kept[1d])))
-          unless on (key) rlockd_job_forgotten
+        expr: |
+          (
+            max by (fleet, key) (rlockd_job_overdue_after_seconds)
+            or last_over_time(key:rlockd_job_overdue_after_seconds:kept[1d])
+          )
+          and key:rlockd_job_baseline_timestamp_seconds:kept
 
-      # The last success, or the first request of a job that has never succeeded.
-      - record: key:rlockd_job_due_from_timestamp_seconds:kept
-        expr: >
-          (max by (key) (rlockd_job_last_success_timestamp_seconds > 0
-                         or label_replace(last_over_time(key:rlockd_job_due_from_timestamp_seconds:kept[1d]), "kept", "1", "", ""))
-           or min by (key) (rlockd_job_first_request_timestamp_seconds))
-          and on (key) key:rlockd_job_overdue_after_seconds:kept
+      # The last failure, as long as no success has followed it.
+      - record: key:rlockd_job_failure_timestamp_seconds:kept
+        expr: |
+          max by (fleet, key) (
+            rlockd_job_failure_timestamp_seconds
+            or last_over_time(key:rlockd_job_failure_timestamp_seconds:kept[1d])
+          )
+          >= key:rlockd_job_baseline_timestamp_seconds:kept
 
+      # After a downtime, Prometheus needs up to a minute to learn of the successes that it has missed.
       - alert: RlockdJobOverdue
-        expr: time() - key:rlockd_job_due_from_timestamp_seconds:kept > key:rlockd_job_overdue_after_seconds:kept
+        expr: time() - key:rlockd_job_baseline_timestamp_seconds:kept > key:rlockd_job_overdue_after_seconds:kept
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "the job {{ $labels.key }} has not succeeded for {{ $value | humanizeDuration }}; `rlock jobs` shows its last run"
 
-      # A standby or a retry has this long to take over.
+      # A standby or a retry has two minutes to start.
       - alert: RlockdJobFailed
-        expr: max by (key) (rlockd_job_failed) == 1
+        expr: key:rlockd_job_failure_timestamp_seconds:kept unless max by (fleet, key) (rlockd_job_running) == 1
         for: 2m
         labels: {severity: warning}
         annotations:

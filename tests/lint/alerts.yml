@@ -97,6 +97,25 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{alertname="RlockdLocksAtRisk", instance="bad"}', value: 1}]
 
+  - interval: 1m
+    input_series:
+      - {series: 'rlockd_jobs_terminated_total{instance="bad"}', values: 0 1 1}
+      - {series: 'rlockd_jobs_terminated_total{instance="good"}', values: 1 1 1}
+      - {series: 'rlockd_jobs_failed_total{instance="good"}', values: 1 2 3}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="RlockdJobTerminated", instance="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'rlockd_jobs_unrecorded_total{instance="bad"}', values: 0 1 1}
+      - {series: 'rlockd_jobs_unrecorded_total{instance="good"}', values: 1 1 1}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="RlockdJobUnrecorded", instance="bad"}', value: 1}]
+
   # Of 100 locks, 11 are waited for 40 s. Or 9 are, and the others for 17 s. Or there are none.
   - interval: 1m
     input_series:

@@ -25,27 +25,16 @@ enum {
 };
 
 enum job_metric {
-    JOB_METRIC_LAST_SUCCESS,
-    JOB_METRIC_FIRST_REQUEST,
-    JOB_METRIC_OVERDUE_AFTER,
-    JOB_METRIC_FAILED,
-    JOB_METRIC_FORGOTTEN,
+#define OF_JOB(id, name, sentence) JOB_METRIC_##id,
+#include "daemon/base/stats.def"
     N_JOB_METRICS
 };
 
 static const struct {
     const char *name, *sentence;
 } job_metrics[N_JOB_METRICS] = {
-    [JOB_METRIC_LAST_SUCCESS] = {"rlockd_job_last_success_timestamp_seconds",
-                                 "when the job last succeeded on any host, or 0 if it never has"},
-    [JOB_METRIC_FIRST_REQUEST] = {"rlockd_job_first_request_timestamp_seconds",
-                                  "when the job was first requested"},
-    [JOB_METRIC_OVERDUE_AFTER] = {"rlockd_job_overdue_after_seconds",
-                                  "the time without a success after which the job is overdue"},
-    [JOB_METRIC_FAILED] = {"rlockd_job_failed",
-                           "1 if the last run of the job has failed or is unfinished, else 0"},
-    [JOB_METRIC_FORGOTTEN] = {"rlockd_job_forgotten",
-                              "1 for a week after the job was forgotten, to end its alerts"},
+#define OF_JOB(id, name, sentence) {"rlockd_job_" #name, sentence},
+#include "daemon/base/stats.def"
 };
 
 /* A read in progress. */
@@ -79,6 +68,16 @@ static void job_metrics_add_time(struct job_metrics_scan *scan, enum job_metric 
                (int)(ms % 1000));
 }
 
+/* 0: the last run has not failed. */
+static int64_t job_metrics_failed_at_ms(const struct job_record *record)
+{
+    if (record->outcome != JOB_FAILED && record->outcome != JOB_UNFINISHED) {
+        return 0;
+    }
+    /* Nobody reports the end of a run whose host has died. */
+    return record->ended_at_ms != 0 ? record->ended_at_ms : record->started_at_ms;
+}
+
 static void job_metrics_add(struct job_metrics_scan *scan, const struct job_record *record,
                             int64_t now_ms)
 {
@@ -87,13 +86,16 @@ static void job_metrics_add(struct job_metrics_scan *scan, const struct job_reco
         return;
     }
     if (record->overdue_ms != 0) {
-        bool has_failed = record->outcome == JOB_FAILED || record->outcome == JOB_UNFINISHED;
         job_metrics_add_time(scan, JOB_METRIC_LAST_SUCCESS, key, record->success_at_ms);
         job_metrics_add_time(scan, JOB_METRIC_FIRST_REQUEST, key, record->first_at_ms);
         job_metrics_add_time(scan, JOB_METRIC_OVERDUE_AFTER, key, record->overdue_ms);
-        buf_printf(job_metrics_begin_line(scan, JOB_METRIC_FAILED, key), "%d\n", has_failed);
-    } else if (now_ms - record->announced_at_ms < JOB_METRICS_ANNOUNCED_MS) {
-        buf_printf(job_metrics_begin_line(scan, JOB_METRIC_FORGOTTEN, key), "1\n");
+        job_metrics_add_time(scan, JOB_METRIC_FAILURE, key, job_metrics_failed_at_ms(record));
+        buf_printf(job_metrics_begin_line(scan, JOB_METRIC_RUNNING, key), "%d\n",
+                   record->outcome == JOB_RUNNING);
+    }
+    /* Also if the key is in use again, which can happen before the next scrape. */
+    if (now_ms - record->announced_at_ms < JOB_METRICS_ANNOUNCED_MS) {
+        job_metrics_add_time(scan, JOB_METRIC_FORGOTTEN, key, record->announced_at_ms);
     }
 }
 

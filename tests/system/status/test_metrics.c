@@ -3,7 +3,7 @@
 
 /*
  * Tests the metrics for Prometheus: over a Unix socket, over TCP, and by rlock. A slow reader
- * blocks nobody.
+ * blocks nobody. The metrics of jobs come from Redis, so a scrape is suspended for a while.
  */
 
 #include "tests/lib/fake/fault_page.h"
@@ -25,16 +25,27 @@ Suite *test_metrics_suite(void);
 enum {
     METRICS_SLOW_ONES = 20, /* more than are served at a time */
     METRICS_ANSWER_CAP = 64 * 1024,
+    METRICS_SCRIPT_BYTES_MIN = 4000, /* only a command with the text of a script is longer */
 };
 
 static char metrics_path[SCRATCH_PATH_CAP];
 
+static void metrics_open_with(void (*open)(const char *extra), const char *options)
+{
+    char extra[SCRATCH_PATH_CAP + 128];
+    snprintf(extra, sizeof(extra), "%s[metrics]\nlisten = unix://%s\n", options,
+             scratch_path(metrics_path, "metrics.sock"));
+    scene_open_still(open, extra);
+}
+
 static void metrics_open(void)
 {
-    char extra[SCRATCH_PATH_CAP + 64];
-    snprintf(extra, sizeof(extra), "[listen]\nmode = 0640\n[metrics]\nlisten = unix://%s\n",
-             scratch_path(metrics_path, "metrics.sock"));
-    scene_open_still(scene_open, extra);
+    metrics_open_with(scene_open, "[listen]\nmode = 0640\n");
+}
+
+static void metrics_open_with_proxy(void)
+{
+    metrics_open_with(scene_open_with_proxy, REDIS_PATIENT);
 }
 
 static int metrics_connect(void)
@@ -65,12 +76,17 @@ static const char *metrics_read(int fd)
     return answer;
 }
 
-static const char *metrics_ask(int fd, const char *request)
+static void metrics_send(int fd, const char *request)
 {
     char text[256];
     int len = snprintf(text, sizeof(text), "%s HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
                        request);
     ck_assert_int_eq(write(fd, text, (size_t)len), len);
+}
+
+static const char *metrics_ask(int fd, const char *request)
+{
+    metrics_send(fd, request);
     return metrics_read(fd);
 }
 
@@ -84,6 +100,15 @@ static const char *metrics_get(void)
 static void metrics_expect(const char *answer, const char *line)
 {
     ck_assert_msg(strstr(answer, line) != NULL, "no %s in %.2000s", line, answer);
+}
+
+/* Causes each metric of jobs. The job is forgotten first, and then runs. */
+static void metrics_add_job(const char *key)
+{
+    ck_assert_int_eq(rlock_status("jobs", "--forget", key, NULL), 1);
+    scene_pass_ms(1000);
+    ck_assert_int_eq(rlock_status("run", "--overdue", "1h", key, "true", NULL), 0);
+    ck_assert_int_eq(rlock_status("jobs", key, NULL), 0); /* this waits for the record */
 }
 
 /* The socket for metrics has the same permissions as the one for clients. */
@@ -162,8 +187,10 @@ END_TEST
 /* rlock prints the same metrics, in the same order. */
 START_TEST(test_rlock)
 {
+    metrics_add_job("backup");
     char *said = rlock_says(0, "stats", "--prometheus", NULL);
     const char *answer = metrics_get();
+    ck_assert_str_eq(strstr(said, "# HELP rlockd_job_"), strstr(answer, "# HELP rlockd_job_"));
     int n = 0;
     for (const char *at = said; (at = strstr(at, "# HELP ")) != NULL; n++) {
         char *end = strchr(at, '\n');
@@ -184,6 +211,7 @@ START_TEST(test_names)
     const char *const argv[] = {"tests/lint/metrics.sh", "--list", NULL};
     struct command *list = command_start(argv);
     char help[512], *row;
+    metrics_add_job("backup");
     const char *answer = metrics_get();
     int n = 0;
     while ((row = command_line(list)) != NULL) {
@@ -215,6 +243,246 @@ START_TEST(test_other_users)
     text = json_string_value(client_expect_result(root, id));
     metrics_expect(text, "\nrlockd_user_locks{uid=\"65534\"} 0\n");
     metrics_expect(text, "\nrlockd_user_locks{uid=\"0\"} 1\n");
+}
+END_TEST
+
+/* --- jobs ------------------------------------------------------------------------------------- */
+
+/* The value of rlockd_job_NAME for the job "backup", in milliseconds. */
+static int64_t metrics_job_ms(const char *name)
+{
+    char line[128];
+    snprintf(line, sizeof(line), "\nrlockd_job_%s{key=\"backup\"} ", name);
+    (void)rlock_status("jobs", NULL); /* this waits for the record */
+    const char *answer = metrics_get();
+    metrics_expect(answer, line);
+    return (int64_t)(strtod(strstr(answer, line) + strlen(line), NULL) * 1000 + 0.5);
+}
+
+static int64_t metrics_redis_now_ms(void)
+{
+    return probe_do(scene.probe, "EVAL %s 0",
+                    "local t = redis.call('TIME') return t[1] * 1000 + math.floor(t[2] / 1000)");
+}
+
+START_TEST(test_values_of_a_job)
+{
+    int64_t start_ms = metrics_redis_now_ms();
+    struct command *run =
+        rlock_start("run", "--overdue", "26h", "backup", "sh", "-c", "echo up; cat; exit 3", NULL);
+    command_expect(run, "up\n");
+    ck_assert_int_eq(metrics_job_ms("first_request_timestamp_seconds"), start_ms);
+    ck_assert_int_eq(metrics_job_ms("overdue_after_seconds"), 26 * INT64_C(3600000));
+    ck_assert_int_ne(metrics_job_ms("running"), 0);
+    ck_assert_int_eq(metrics_job_ms("failure_timestamp_seconds"), 0);
+
+    scene_pass_ms(250);
+    command_close_input(run);
+    ck_assert_int_eq(command_wait(run), 3);
+    ck_assert_int_eq(metrics_job_ms("running"), 0);
+    ck_assert_int_eq(metrics_job_ms("failure_timestamp_seconds"), start_ms + 250);
+    ck_assert_int_eq(metrics_job_ms("last_success_timestamp_seconds"), 0);
+
+    scene_pass_ms(250);
+    ck_assert_int_eq(rlock_status("run", "--overdue", "90s", "backup", "true", NULL), 0);
+    ck_assert_int_eq(metrics_job_ms("failure_timestamp_seconds"), 0);
+    ck_assert_int_eq(metrics_job_ms("last_success_timestamp_seconds"), start_ms + 500);
+    ck_assert_int_eq(metrics_job_ms("overdue_after_seconds"), 90000);
+}
+END_TEST
+
+START_TEST(test_forgotten_job)
+{
+    ck_assert_int_eq(rlock_status("run", "--overdue", "1h", "backup", "true", NULL), 0);
+    scene_pass_ms(100);
+    int64_t forgotten_at_ms = metrics_redis_now_ms();
+    ck_assert_int_eq(rlock_status("jobs", "--forget", "backup", NULL), 0);
+    ck_assert_int_eq(metrics_job_ms("forgotten_timestamp_seconds"), forgotten_at_ms);
+    ck_assert_ptr_null(strstr(metrics_get(), "rlockd_job_overdue"));
+    scene_pass_ms(7 * INT64_C(24) * 3600000 - 1);
+    ck_assert_int_eq(metrics_job_ms("forgotten_timestamp_seconds"), forgotten_at_ms);
+    scene_pass_ms(1);
+    ck_assert_ptr_null(strstr(metrics_get(), "backup"));
+}
+END_TEST
+
+/* The endpoint has no authentication. */
+START_TEST(test_job_without_overdue_is_not_named)
+{
+    metrics_add_job("backup");
+    ck_assert_int_eq(rlock_status("run", "--once-per", "1d", "private", "true", NULL), 0);
+    ck_assert_int_eq(rlock_status("jobs", "private", NULL), 0);
+    ck_assert_ptr_null(strstr(metrics_get(), "private"));
+    ck_assert_int_eq(rlock_status("jobs", "--forget", "private", NULL), 0);
+    const char *answer = metrics_get();
+    metrics_expect(answer, "{key=\"backup\"}");
+    ck_assert_ptr_null(strstr(answer, "private"));
+}
+END_TEST
+
+START_TEST(test_odd_keys)
+{
+    metrics_add_job("a \"quoted\" key}");
+    metrics_add_job("C:\\new\\");
+    metrics_add_job("größe/夜");
+    const char *answer = metrics_get();
+    metrics_expect(answer, "\nrlockd_job_running{key=\"a \\\"quoted\\\" key}\"} 0\n");
+    metrics_expect(answer, "\nrlockd_job_running{key=\"C:\\\\new\\\\\"} 0\n");
+    metrics_expect(answer, "\nrlockd_job_running{key=\"größe/夜\"} 0\n");
+    skip_unless_program("promtool");
+    struct command *check = command_start((const char *[]){"promtool", "check", "metrics", NULL});
+    command_type(check, strstr(answer, "# HELP "));
+    command_close_input(check);
+    command_expect_end(check);
+    ck_assert_msg(check->said_len == 0, "%s", check->said);
+    ck_assert_int_eq(command_wait(check), 0);
+}
+END_TEST
+
+static void metrics_expect_results(int n_succeeded, int n_failed, int n_terminated)
+{
+    char lines[3][64];
+    /* rlock does not wait for the reply if it has terminated its job. */
+    AWAIT(scene_stat("jobs_succeeded") + scene_stat("jobs_failed") >= n_succeeded + n_failed);
+    const char *answer = metrics_get();
+    snprintf(lines[0], sizeof(lines[0]), "\nrlockd_jobs_succeeded_total %d\n", n_succeeded);
+    snprintf(lines[1], sizeof(lines[1]), "\nrlockd_jobs_failed_total %d\n", n_failed);
+    snprintf(lines[2], sizeof(lines[2]), "\nrlockd_jobs_terminated_total %d\n", n_terminated);
+    for (int i = 0; i < 3; i++) {
+        metrics_expect(answer, lines[i]);
+    }
+}
+
+/* A job counts once, however many keys it has. A run that gets no lock is no job. */
+START_TEST(test_results_are_counted)
+{
+    ck_assert_int_eq(rlock_status("run", "a", "true", NULL), 0);
+    metrics_expect_results(1, 0, 0);
+    ck_assert_int_eq(rlock_status("run", "-K", "b", "a", "true", NULL), 0);
+    metrics_expect_results(2, 0, 0);
+    ck_assert_int_eq(rlock_status("run", "a", "false", NULL), 1);
+    metrics_expect_results(2, 1, 0);
+    ck_assert_int_eq(rlock_status("run", "-K", "b", "a", "false", NULL), 1);
+    metrics_expect_results(2, 2, 0);
+    client_lock(scene_client(), "a");
+    ck_assert_int_eq(rlock_status("run", "-n", "-E", "0", "a", "true", NULL), 0);
+    metrics_expect_results(2, 2, 0);
+}
+END_TEST
+
+static const struct {
+    const char *option, *script;
+} metrics_hanging_jobs[] = {
+    {"-o", "echo up; exec sleep 600"},
+    {"-Kb", "echo up; exec sleep 600"},
+    {"-o", "trap 'exit 0' TERM; echo up; while :; do sleep 0.01; done"},
+};
+
+START_TEST(test_terminated_job_is_counted)
+{
+    struct command *run = rlock_start("run", "--max-hold", "5s", metrics_hanging_jobs[_i].option,
+                                      "a", "sh", "-c", metrics_hanging_jobs[_i].script, NULL);
+    command_expect(run, "up\n");
+    scene_pass_ms(5000);
+    ck_assert_int_eq(command_wait(run), 75);
+    AWAIT(scene_stat("leases_held") == 0);
+    metrics_expect_results(0, 1, 1);
+}
+END_TEST
+
+/* --- while Redis does not answer -------------------------------------------------------------- */
+
+/* Returns the connection of a scrape that waits for Redis. */
+static int metrics_begin_suspended_scrape(void)
+{
+    metrics_add_job("backup");
+    AWAIT(rlockd_is_asleep(scene.rlockd));
+    proxy_hold_requests(scene.proxy, true);
+    int fd = metrics_connect();
+    metrics_send(fd, "GET /metrics");
+    AWAIT(proxy_held_requests(scene.proxy) > METRICS_SCRIPT_BYTES_MIN);
+    return fd;
+}
+
+static void metrics_expect_no_jobs(const char *answer)
+{
+    metrics_expect(answer, "HTTP/1.1 200 ");
+    metrics_expect(answer, "\nrlockd_jobs_succeeded_total 1\n");
+    ck_assert_ptr_null(strstr(answer, "rlockd_job_"));
+}
+
+static void metrics_await_jobs(void)
+{
+    AWAIT(strstr(metrics_get(), "\nrlockd_job_running{key=\"backup\"} 0\n") != NULL);
+}
+
+START_TEST(test_redis_is_down)
+{
+    int fd = metrics_begin_suspended_scrape();
+    proxy_refuse(scene.proxy, true);
+    metrics_expect_no_jobs(metrics_read(fd));
+    AWAIT(scene_stat("redis_up") == 0);
+    const char *answer = metrics_get();
+    metrics_expect_no_jobs(answer);
+    metrics_expect(answer, "\nrlockd_redis_up 0\n");
+    char *said = rlock_says(0, "stats", "--prometheus", NULL);
+    metrics_expect(said, "\nrlockd_redis_up 0\n");
+    ck_assert_ptr_null(strstr(said, "rlockd_job_"));
+    free(said);
+    proxy_hold_requests(scene.proxy, false);
+    proxy_refuse(scene.proxy, false);
+    metrics_await_jobs();
+}
+END_TEST
+
+/* redis.timeout is longer than Prometheus waits, which would then report the daemon as down. */
+START_TEST(test_redis_hangs)
+{
+    int fd = metrics_begin_suspended_scrape();
+    scene_pass_ms(3000);
+    metrics_expect_no_jobs(metrics_read(fd));
+    ck_assert_int_eq(scene_stat("redis_failures"), 0);
+    proxy_hold_requests(scene.proxy, false);
+    metrics_await_jobs();
+}
+END_TEST
+
+START_TEST(test_reader_leaves_during_a_scrape)
+{
+    close(metrics_begin_suspended_scrape());
+    client_query(scene_client(), "ping");
+    proxy_hold_requests(scene.proxy, false);
+    metrics_await_jobs();
+}
+END_TEST
+
+START_TEST(test_reload_during_a_scrape)
+{
+    int fd = metrics_begin_suspended_scrape();
+    rlockd_reload(scene.rlockd);
+    ck_assert_str_eq(metrics_read(fd), "");
+    proxy_hold_requests(scene.proxy, false);
+    metrics_await_jobs();
+}
+END_TEST
+
+START_TEST(test_replacement_during_a_scrape)
+{
+    int fd = metrics_begin_suspended_scrape();
+    client_call(scene_client(), "replace", "{}");
+    ck_assert_str_eq(metrics_read(fd), "");
+    proxy_hold_requests(scene.proxy, false);
+    metrics_await_jobs();
+}
+END_TEST
+
+START_TEST(test_stop_during_a_scrape)
+{
+    int fd = metrics_begin_suspended_scrape();
+    scene_close_clients();
+    rlockd_signal(scene.rlockd, SIGTERM);
+    ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
+    ck_assert_str_eq(metrics_read(fd), "");
 }
 END_TEST
 
@@ -355,9 +623,23 @@ Suite *test_metrics_suite(void)
     tcase_add_test(tcase, test_rlock);
     tcase_add_test(tcase, test_names);
     tcase_add_test(tcase, test_other_users);
+    tcase_add_test(tcase, test_values_of_a_job);
+    tcase_add_test(tcase, test_forgotten_job);
+    tcase_add_test(tcase, test_job_without_overdue_is_not_named);
+    tcase_add_test(tcase, test_odd_keys);
+    tcase_add_test(tcase, test_results_are_counted);
+    tcase_add_loop_test(tcase, test_terminated_job_is_counted, 0,
+                        sizeof(metrics_hanging_jobs) / sizeof(metrics_hanging_jobs[0]));
     tcase_add_test(tcase, test_reload);
     tcase_add_test(tcase, test_localhost);
     tcase_add_test(tcase, test_all_addresses);
     tcase_add_test(scene_case(suite, "no IPv6", NULL), test_all_addresses_without_ipv6);
+    tcase = scene_case(suite, "suspended", metrics_open_with_proxy);
+    tcase_add_test(tcase, test_redis_is_down);
+    tcase_add_test(tcase, test_redis_hangs);
+    tcase_add_test(tcase, test_reader_leaves_during_a_scrape);
+    tcase_add_test(tcase, test_reload_during_a_scrape);
+    tcase_add_test(tcase, test_replacement_during_a_scrape);
+    tcase_add_test(tcase, test_stop_during_a_scrape);
     return suite;
 }

@@ -1,0 +1,269 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests the alerts for scheduled jobs with a real Prometheus, which reads two daemons. It has the
+ * shipped rules without their `for` durations; tests/lint/job_alerts.yml tests those.
+ *
+ * The clock of Redis, the daemons and rlock begins two hours in the past, and then jumps to the
+ * time of Prometheus. One test follows all jobs, because Prometheus needs five seconds to start.
+ */
+
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/port.h"
+#include "tests/lib/real/command.h"
+#include "tests/lib/skip.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+Suite *test_job_alerts_suite(void);
+
+enum { ALERTS_PAST_MS = 2 * 3600 * 1000, ALERTS_TEXT_CAP = 1024 };
+
+static struct {
+    pid_t pid;
+    int port;
+    char conf_path[SCRATCH_PATH_CAP], data_path[SCRATCH_PATH_CAP];
+} prometheus;
+
+static struct rlockd *survivor; /* the scene's daemon */
+static struct rlockd *doomed;   /* it dies, together with the data of Redis */
+
+/* --- Prometheus ------------------------------------------------------------------------------- */
+
+static void prometheus_configure(int port, int other_port)
+{
+    char rules_path[SCRATCH_PATH_CAP];
+    const char *const argv[] = {"sh", "-c", "sed '/^ *for: /d' conf/rlockd.rules.yml >$0",
+                                scratch_path(rules_path, "rules.yml"), NULL};
+    ck_assert_int_eq(command_wait(command_start(argv)), 0);
+    FILE *conf = fopen(scratch_path(prometheus.conf_path, "prometheus.yml"), "we");
+    ck_assert_ptr_nonnull(conf);
+    fprintf(conf,
+            "global: {scrape_interval: 250ms, scrape_timeout: 250ms, evaluation_interval: 250ms}\n"
+            "rule_files: [%s]\n"
+            "scrape_configs:\n"
+            "  - job_name: rlockd\n"
+            "    static_configs: [{targets: ['127.0.0.1:%d', '127.0.0.1:%d']}]\n",
+            rules_path, port, other_port);
+    fclose(conf);
+    scratch_path(prometheus.data_path, "prometheus");
+    prometheus.port = port_reserve();
+}
+
+static void prometheus_start(void)
+{
+    char log_path[SCRATCH_PATH_CAP], address[32];
+    snprintf(address, sizeof(address), "127.0.0.1:%d", prometheus.port);
+    scratch_path(log_path, "prometheus.log");
+    prometheus.pid = scratch_fork();
+    if (prometheus.pid == 0) {
+        int log_fd = open(log_path, O_WRONLY | O_CREAT, 0600);
+        dup2(log_fd, STDOUT_FILENO);
+        dup2(log_fd, STDERR_FILENO);
+        shifted_clock_end();
+        execlp("prometheus", "prometheus", "--config.file", prometheus.conf_path,
+               "--storage.tsdb.path", prometheus.data_path, "--web.listen-address", address,
+               (char *)NULL);
+        _exit(127);
+    }
+}
+
+static void prometheus_stop(void)
+{
+    ck_assert_int_eq(kill(prometheus.pid, SIGTERM), 0);
+    ck_assert_int_eq(waitpid(prometheus.pid, NULL, 0), prometheus.pid);
+}
+
+/* The label `key` of each series in the result, sorted, with spaces between them. An error of the
+ * query is part of the text. Valid until the next call. */
+static const char *prometheus_keys(const char *query)
+{
+    static const char script[] = "promtool query instant \"$0\" \"$1\" 2>&1 | "
+                                 "sed 's/.*key=\"\\([^\"]*\\)\".*/\\1/' | LC_ALL=C sort";
+    static char keys[ALERTS_TEXT_CAP];
+    char url[32];
+    size_t len = 0;
+    snprintf(url, sizeof(url), "http://127.0.0.1:%d", prometheus.port);
+    struct command *promtool =
+        command_start((const char *[]){"sh", "-c", script, url, query, NULL});
+    keys[0] = '\0';
+    for (const char *line; (line = command_line(promtool)) != NULL;) {
+        if (line[0] != '\0' && len < sizeof(keys)) {
+            len += (size_t)snprintf(keys + len, sizeof(keys) - len, "%s%s", len ? " " : "", line);
+        }
+    }
+    ck_assert_int_eq(command_wait(promtool), 0);
+    return keys;
+}
+
+static void prometheus_await(const char *query, const char *keys)
+{
+    int64_t end_ms = await_now_ms() + AWAIT_MS_MAX;
+    for (const char *got; strcmp(got = prometheus_keys(query), keys) != 0;) {
+        ck_assert_msg(await_now_ms() < end_ms, "%s has \"%s\", not \"%s\"", query, got, keys);
+        (void)poll(NULL, 0, 50); /* promtool takes much processor time */
+    }
+}
+
+/* Waits until the rules have been evaluated for the healthy job "moves" with the present samples.
+ * When the second evaluation has begun, the first one is complete. */
+static void prometheus_await_evaluation(void)
+{
+    for (int i = 0; i < 2; i++) {
+        char query[ALERTS_TEXT_CAP];
+        struct timespec now;
+        clock_gettime(CLOCK_REALTIME, &now);
+        snprintf(query, sizeof(query),
+                 "timestamp(key:rlockd_job_overdue_after_seconds:kept{key='moves'}) > %.3f",
+                 (double)now.tv_sec + (double)now.tv_nsec / 1e9);
+        prometheus_await(query, "moves");
+    }
+}
+
+#define OVERDUE "ALERTS{alertname='RlockdJobOverdue', alertstate='firing'}"
+#define FAILED "ALERTS{alertname='RlockdJobFailed', alertstate='firing'}"
+
+/* A key that had an alert for each daemon would be listed twice. */
+static void alerts_expect(const char *overdue_keys, const char *failed_keys)
+{
+    prometheus_await(OVERDUE, overdue_keys);
+    prometheus_await(FAILED, failed_keys);
+    prometheus_await_evaluation();
+    ck_assert_str_eq(prometheus_keys(OVERDUE), overdue_keys);
+    ck_assert_str_eq(prometheus_keys(FAILED), failed_keys);
+}
+
+/* --- jobs ------------------------------------------------------------------------------------- */
+
+static struct command *job_start(const struct rlockd *host, const char *key, const char *overdue,
+                                 const char *script)
+{
+    return rlock_start("run", "--socket", host->socket_path, "--overdue", overdue, key, "sh", "-c",
+                       script, NULL);
+}
+
+/* Returns when Redis has the job's record. */
+static void job_run(const struct rlockd *host, const char *key, const char *overdue, int status)
+{
+    char script[16];
+    snprintf(script, sizeof(script), "exit %d", status);
+    ck_assert_int_eq(command_wait(job_start(host, key, overdue, script)), status);
+    ck_assert_int_le(rlock_status("jobs", "--socket", host->socket_path, key, NULL), 1);
+}
+
+/* --- the steps of the test -------------------------------------------------------------------- */
+
+static void alerts_open(void)
+{
+    char extra[128];
+    skip_unless_program("prometheus");
+    skip_unless_program("promtool");
+    int ports[] = {port_reserve(), port_reserve()};
+    prometheus_configure(ports[0], ports[1]);
+    scene.clock = shifted_clock_begin();
+    scene.clock->realtime_ms = -ALERTS_PAST_MS;
+    snprintf(extra, sizeof(extra), REDIS_PATIENT "[metrics]\nlisten = 127.0.0.1:%d\n", ports[0]);
+    scene_open(extra);
+    survivor = scene.rlockd;
+    snprintf(extra, sizeof(extra), REDIS_PATIENT "[metrics]\nlisten = 127.0.0.1:%d\n", ports[1]);
+    doomed = scene_add_host(extra);
+}
+
+/* Returns the command of the job that hangs. */
+static struct command *alerts_run_jobs(void)
+{
+    job_run(survivor, "moves", "1h", 0);
+    job_run(doomed, "abandoned", "1h", 0);
+    job_run(doomed, "hangs", "1h", 0);
+    job_run(doomed, "never-succeeds", "1h", 1);
+    job_run(doomed, "weekly", "7d", 0);
+    scene_pass_ms(ALERTS_PAST_MS - 60000);
+    job_run(survivor, "moves", "1h", 1);
+    scene_pass_ms(60000);
+    job_run(doomed, "moves", "1h", 0); /* takes over */
+    job_run(doomed, "fails", "1h", 1);
+    struct command *hanging = job_start(doomed, "hangs", "1h", "echo up; exec cat");
+    command_expect(hanging, "up\n");
+    return hanging;
+}
+
+/* Prometheus notices the run that hangs as unfinished, before Redis loses it. */
+static void alerts_kill_host(struct command *hanging)
+{
+    rlockd_signal(doomed, SIGKILL);
+    (void)rlockd_wait(doomed);
+    command_signal(hanging, SIGKILL);
+    ck_assert_int_eq(command_wait_signal(hanging), SIGKILL);
+    scene_pass_ms(30000); /* the ttl */
+}
+
+/* The survivor writes back what it knows of "moves": an old success, and then a failure. */
+static void alerts_restart_redis(void)
+{
+    redis_server_restart(scene.redis);
+    prometheus_await("rlockd_job_last_success_timestamp_seconds < time() - 3600 and "
+                     "rlockd_job_failure_timestamp_seconds > 0",
+                     "moves");
+    prometheus_await("rlockd_job_running", "moves");
+    scene_pass_ms(60000); /* the recovery waits for the dead host */
+}
+
+START_TEST(test_alerts)
+{
+    struct command *hanging = alerts_run_jobs();
+    prometheus_start();
+    prometheus_await("count by (key) (rlockd_job_running{key='moves'}) == 2", "moves");
+    alerts_expect("abandoned hangs never-succeeds", "fails never-succeeds");
+
+    /* The limit is changed by a run that fails. */
+    job_run(doomed, "never-succeeds", "3h", 1);
+    alerts_expect("abandoned hangs", "fails never-succeeds");
+    job_run(doomed, "never-succeeds", "1h", 1);
+
+    /* The host dies, then Redis is down, and then Redis is empty. */
+    alerts_kill_host(hanging);
+    alerts_expect("abandoned hangs never-succeeds", "fails hangs never-succeeds");
+    redis_server_kill(scene.redis);
+    prometheus_await("rlockd_job_running", "");
+    alerts_expect("abandoned hangs never-succeeds", "fails hangs never-succeeds");
+    alerts_restart_redis();
+    alerts_expect("abandoned hangs never-succeeds", "fails hangs never-succeeds");
+
+    /* A request that gets no lock creates a new record, and Prometheus restarts. */
+    ck_assert_int_eq(rlock_status("take", "--for", "1h", "never-succeeds", NULL), 0);
+    ck_assert_int_eq(rlock_status("run", "-n", "--overdue", "1h", "never-succeeds", "true", NULL),
+                     1);
+    prometheus_stop();
+    prometheus_start();
+    prometheus_await("rlockd_job_running", "moves never-succeeds");
+    alerts_expect("abandoned hangs never-succeeds", "fails hangs never-succeeds");
+
+    /* A success ends an alert, and so does --forget, with or without a record. */
+    job_run(survivor, "hangs", "1h", 0);
+    ck_assert_int_eq(rlock_status("jobs", "--forget", "never-succeeds", NULL), 0);
+    ck_assert_int_eq(rlock_status("jobs", "--forget", "fails", NULL), 1);
+    alerts_expect("abandoned", "");
+
+    /* The key is used again at once. It has failed, but its first request is recent. */
+    ck_assert_int_eq(rlock_status("jobs", "--forget", "abandoned", NULL), 1);
+    job_run(survivor, "abandoned", "1h", 1);
+    alerts_expect("", "abandoned");
+
+    prometheus_await("key:rlockd_job_overdue_after_seconds:kept", "abandoned hangs moves weekly");
+    ck_assert_str_eq(prometheus_keys("max by (key) (count_over_time(ALERTS{key!=''}[1h]))"),
+                     "abandoned fails hangs never-succeeds");
+    prometheus_stop();
+    rlockd_free(doomed);
+}
+END_TEST
+
+Suite *test_job_alerts_suite(void)
+{
+    Suite *suite = suite_create("system: job alerts");
+    tcase_add_test(scene_case(suite, "job alerts", alerts_open), test_alerts);
+    return suite;
+}

@@ -56,7 +56,8 @@ for file in conf/rlockd.rules.yml conf/rlockd.dashboard.json; do
 done
 while read -r alert; do
     grep -q "^| .$alert. |" "$page" || complain "$page does not explain the alert $alert"
-    grep -q "alertname=\"$alert\"" tests/lint/*alerts*.yml || complain "no test for the alert $alert"
+    grep -q "alertname=\"$alert\"" tests/lint/*alerts*.yml ||
+        complain "no test for the alert $alert"
 done < <(sed -nE 's/^ *- alert: //p' conf/rlockd.rules.yml)
 if command -v promtool >/dev/null; then
     promtool check rules conf/rlockd.rules.yml >/dev/null || complain "see promtool"

@@ -339,6 +339,24 @@ START_TEST(test_odd_keys)
 }
 END_TEST
 
+/* These need several replies of Redis. */
+START_TEST(test_many_jobs)
+{
+    enum { N_JOBS = 900 }; /* the limit for one user */
+    struct client *client = scene_client();
+    int n = 0;
+    for (int i = 0; i < N_JOBS; i++) {
+        client_call(client, "job", "{'key':'reports/customer-%d','overdue_ms':1000}", i);
+    }
+    char *said = rlock_says(0, "stats", "--prometheus", NULL);
+    for (const char *at = said; (at = strstr(at, "\nrlockd_job_running{")) != NULL; at++) {
+        n++;
+    }
+    ck_assert_int_eq(n, N_JOBS);
+    free(said);
+}
+END_TEST
+
 static void metrics_expect_results(int n_succeeded, int n_failed, int n_terminated)
 {
     char lines[3][64];
@@ -627,6 +645,7 @@ Suite *test_metrics_suite(void)
     tcase_add_test(tcase, test_forgotten_job);
     tcase_add_test(tcase, test_job_without_overdue_is_not_named);
     tcase_add_test(tcase, test_odd_keys);
+    tcase_add_test(tcase, test_many_jobs);
     tcase_add_test(tcase, test_results_are_counted);
     tcase_add_loop_test(tcase, test_terminated_job_is_counted, 0,
                         sizeof(metrics_hanging_jobs) / sizeof(metrics_hanging_jobs[0]));

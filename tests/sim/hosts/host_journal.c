@@ -6,6 +6,7 @@
  * file in memory. It belongs to the host, and stays when a daemon is killed.
  */
 
+#include "daemon/clients/jobs/own_jobs.h"
 #include "daemon/clients/session/session.h"
 #include "daemon/clients/session/session_record.h"
 #include "daemon/config/config.h"
@@ -80,6 +81,17 @@ bool history_restore_archived(struct history *history, uint64_t number, const ch
                               size_t len)
 {
     (void)history, (void)number, (void)bytes, (void)len;
+    return true;
+}
+
+void job_set_save_all(const struct job_set *jobs, job_set_save_fn save, void *ctx)
+{
+    (void)jobs, (void)save, (void)ctx;
+}
+
+bool own_jobs_restore(struct session_set *sessions, struct record_input *in)
+{
+    (void)sessions, (void)in;
     return true;
 }
 

@@ -118,6 +118,10 @@ static const struct {
     {METHOD_HISTORY, "history", "{}"},
     {METHOD_DOCTOR, "doctor", "{}"},
     {METHOD_WATCH, "watch", "{'key':'a'}"},
+    {METHOD_JOB, "job", "{'key':'a'}"},
+    {METHOD_JOBS, "jobs", "{}"},
+    {METHOD_FORGET_JOB, "forget_job", "{'key':'a'}"},
+    {METHOD_END_JOB, "end_job", "{'key':'a','fence':1}"},
 };
 
 START_TEST(every_method_is_known)

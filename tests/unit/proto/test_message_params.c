@@ -59,6 +59,15 @@ static const struct integer {
     {"hello", "{'leftover_pid':", "}", "leftover_pid", 1, INT32_MAX, false, AT(leftover_pid)},
     {"hello", "{'session':{'grace_ms':", "}}", "session.grace_ms", 0, INT64_C(315360000000), false,
      AT(grace_ms)},
+    {"job", "{'key':'a','overdue_ms':", "}", "overdue_ms", 1000, INT64_C(34560000000), false,
+     AT(overdue_ms)},
+    {"jobs", "{'from':", "}", "from", 1, INT64_C(9007199254740991), false, AT(from)},
+    {"end_job", "{'key':'a','fence':", "}", "fence", 1, INT64_C(9007199254740991), false,
+     AT(fence)},
+    {"end_job", "{'key':'a','fence':1,'exit_status':", "}", "exit_status", 0, 255, false,
+     AT(exit_status)},
+    {"end_job", "{'key':'a','fence':1,'held_ms':", "}", "held_ms", 1, INT64_C(315360000000), false,
+     AT(held_ms)},
 #undef AT
 };
 
@@ -112,8 +121,10 @@ START_TEST(an_integer_has_bounds)
     assert_integer_taken(row, number, row->max);
     snprintf(number, sizeof(number), "%lld.0", (long long)row->max);
     assert_integer_taken(row, number, row->max);
-    assert_integer_taken(row, "1e2", 100);
-    assert_integer_taken(row, "0.2500E+3", 250);
+    if (row->min <= 100) {
+        assert_integer_taken(row, "1e2", 100);
+        assert_integer_taken(row, "0.2500E+3", 250);
+    }
     snprintf(number, sizeof(number), "%lld", (long long)row->min - 1);
     assert_integer_refused(row, number);
     snprintf(number, sizeof(number), "%lld", (long long)row->max + 1);
@@ -132,8 +143,8 @@ END_TEST
 /* ---- texts ---- */
 
 static const char key_must[] = "key must be a string of 1 to 512 bytes without control characters";
-static const char *const key_methods[] = {"lock",    "try_lock", "unlock",
-                                          "refresh", "inspect",  "force_unlock"};
+static const char *const key_methods[] = {"lock",    "try_lock",     "unlock", "refresh",
+                                          "inspect", "force_unlock", "job",    "forget_job"};
 
 static void parse_key(const char *method, const char *key)
 {
@@ -438,6 +449,68 @@ START_TEST(bye_takes_nothing)
 }
 END_TEST
 
+/* ---- jobs ---- */
+
+static const struct {
+    const char *method, *before, *name;
+    size_t offset;
+} job_flags[] = {
+    {"jobs", "{", "prometheus", offsetof(struct message, for_prometheus)},
+    {"forget_job", "{'key':'a',", "quiet", offsetof(struct message, is_quiet)},
+};
+
+static void parse_job_flag(int i, const char *value)
+{
+    char params[64];
+    snprintf(params, sizeof(params), "%s'%s':%s}", job_flags[i].before, job_flags[i].name, value);
+    draft_parse(job_flags[i].method, params);
+}
+
+START_TEST(a_flag_of_a_job_is_true_or_false)
+{
+    char fault[64];
+    for (int value = 0; value < 2; value++) {
+        parse_job_flag(_i, value ? "true" : "false");
+        ck_assert_int_eq(draft.outcome, 0);
+        ck_assert_int_eq(*(bool *)((char *)&draft.message + job_flags[_i].offset), value);
+        draft_done();
+    }
+    snprintf(fault, sizeof(fault), "%s must be true or false", job_flags[_i].name);
+    parse_job_flag(_i, "1");
+    draft_assert_refused(fault);
+}
+END_TEST
+
+START_TEST(end_job_needs_only_the_key_and_the_fence)
+{
+    draft_parse("end_job", "{'key':'a','fence':1}");
+    ck_assert_int_eq(draft.message.exit_status, -1);
+    ck_assert_int_eq(draft.message.held_ms, 0);
+    draft_done();
+    draft_parse("end_job", "{'key':'a'}");
+    draft_assert_refused("fence is missing; it must be an integer from 1 to 9007199254740991");
+}
+END_TEST
+
+START_TEST(jobs_means_one_key_or_all)
+{
+    draft_parse("jobs", NULL);
+    ck_assert_uint_eq(draft.message.key_len, 0);
+    ck_assert_int_eq(draft.message.from, 0);
+    ck_assert(!draft.message.for_prometheus);
+    draft_done();
+    parse_key("jobs", draft_quoted(512));
+    ck_assert_uint_eq(draft.message.key_len, 512);
+    draft_done();
+    parse_key("jobs", "''");
+    draft_assert_refused(key_must);
+    draft_parse("jobs", "{'key':'a','from':1}");
+    draft_assert_refused("from cannot be combined with key");
+    draft_parse("jobs", "{'prometheus':true,'key':'a'}");
+    draft_assert_refused("prometheus cannot be combined with key");
+}
+END_TEST
+
 Suite *test_message_params_suite(void)
 {
     Suite *suite = suite_create("message_params");
@@ -454,6 +527,9 @@ Suite *test_message_params_suite(void)
     tcase_add_test(tcase, a_session_is_asked_for);
     tcase_add_test(tcase, a_session_is_gone_on_with);
     tcase_add_test(tcase, bye_takes_nothing);
+    tcase_add_loop_test(tcase, a_flag_of_a_job_is_true_or_false, 0, N(job_flags));
+    tcase_add_test(tcase, end_job_needs_only_the_key_and_the_fence);
+    tcase_add_test(tcase, jobs_means_one_key_or_all);
     suite_add_tcase(suite, tcase);
     return suite;
 }

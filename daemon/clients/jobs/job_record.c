@@ -23,10 +23,11 @@ static int64_t job_record_number(const json_t *object, const char *name, int64_t
     return number >= 0 && number <= MESSAGE_FENCE_MAX ? number : absent;
 }
 
+/* A text that is too long counts as absent, because a part of it might not be UTF-8. */
 static void job_record_copy_text(const json_t *object, const char *name, char *ret, size_t cap)
 {
     const char *text = json_string_value(json_object_get(object, name));
-    snprintf(ret, cap, "%s", text != NULL ? text : "");
+    snprintf(ret, cap, "%s", text != NULL && strlen(text) < cap ? text : "");
 }
 
 static enum job_outcome job_record_outcome(const struct job_record *record, int64_t alive_until_ms,
@@ -52,10 +53,12 @@ static void job_record_parse_run(const json_t *run, int64_t now_ms, struct job_r
     job_record_copy_text(run, "fence", fence, sizeof(fence));
     job_record_copy_text(run, "host", record->host, sizeof(record->host));
     job_record_copy_text(run, "ending", record->ending, sizeof(record->ending));
-    record->fence = strtoll(fence, NULL, 10);
+    int64_t number = strtoll(fence, NULL, 10);
+    record->fence = number > 0 && number <= MESSAGE_FENCE_MAX ? number : 0;
     record->started_at_ms = job_record_number(run, "started", 0);
     record->ended_at_ms = job_record_number(run, "ended", 0);
-    record->exit_status = job_record_number(run, "status", -1);
+    int64_t status = job_record_number(run, "status", -1);
+    record->exit_status = status <= UINT8_MAX ? status : -1;
     record->outcome = job_record_outcome(record, job_record_number(run, "alive", 0), now_ms);
 }
 

@@ -35,6 +35,7 @@ local PAGE_BYTES_MAX = 64 * 1024
 local DAY_MS = 24 * 3600 * 1000
 local KEPT_MS = 90 * DAY_MS       -- an unused record is kept this long after it has become overdue
 local OVERDUE_MS_MAX = 400 * DAY_MS
+local NUMBER_MAX = 1e14           -- the JSON library prints 14 digits
 local RECORD_TIMES = {'first', 'requested', 'overdue_at', 'success', 'forgotten'}
 local RUN_TIMES = {'started', 'alive', 'ended'}
 
@@ -77,6 +78,30 @@ local function decode(member)
 end
 
 -- --- merging ------------------------------------------------------------------------------------
+
+local function has_valid_numbers(object, names)
+    for _, name in ipairs(names) do
+        local number = object[name]
+        if number ~= nil and not (type(number) == 'number' and math.abs(number) < NUMBER_MAX) then
+            return false
+        end
+    end
+    return true
+end
+
+-- Merging any other record would raise an error, and block all writes of the daemon.
+local function can_merge(record)
+    local run = record.run
+    if not (has_valid_numbers(record, RECORD_TIMES) and
+            has_valid_numbers(record, {'overdue'})) then
+        return false
+    end
+    if run == nil then
+        return true
+    end
+    return type(run) == 'table' and run.started and tonumber(run.fence) and
+        has_valid_numbers(run, RUN_TIMES)
+end
 
 local function count_from_now(object, names)
     for _, name in ipairs(names) do
@@ -205,7 +230,7 @@ local function write_report(report)
     local member = find_member(position)
     local old = decode(member)
     local had_owner = old and old.owner
-    local record = merge(old or {}, report)
+    local record = merge(old and can_merge(old) and old or {}, report)
     local needs_room = not old or (record.owner and not had_owner)
     if needs_room and not make_room(record.owner) then
         return nil

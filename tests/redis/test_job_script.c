@@ -172,7 +172,15 @@ END_TEST
 
 START_TEST(test_a_damaged_record_is_replaced)
 {
-    static const char *const damaged[] = {"no json", "7", "{}", "{\"expires\":[]}"};
+    static const char *const damaged[] = {"no json",
+                                          "7",
+                                          "{}",
+                                          "{\"expires\":[]}",
+                                          "{\"expires\":9e12,\"first\":\"x\"}",
+                                          "{\"expires\":9e12,\"run\":{}}",
+                                          "{\"expires\":9e12,\"run\":7}",
+                                          "{\"expires\":9e12,\"requested\":1e300}",
+                                          "{\"expires\":9e12,\"forgotten\":1e300}"};
     ck_assert(request("a", 0));
     redisReply *old = expect_list(redisCommand(probe, "ZRANGE jobs 0 0 WITHSCORES"));
     probe_do(probe, "DEL jobs");
@@ -280,7 +288,7 @@ Suite *test_job_script_suite(void)
     tcase_add_checked_fixture(tcase, open_redis, close_redis);
     tcase_add_loop_test(tcase, test_reports_merge_in_any_order_and_any_number_of_times, 0,
                         sizeof(merges) / sizeof(merges[0]));
-    tcase_add_loop_test(tcase, test_a_damaged_record_is_replaced, 0, 4);
+    tcase_add_loop_test(tcase, test_a_damaged_record_is_replaced, 0, 9);
     tcase_add_test(tcase, test_one_user_cannot_take_all_records);
     tcase_add_test(tcase, test_forgetting_makes_room_in_a_full_table);
     tcase_add_test(tcase, test_a_forgotten_key_gets_no_room_beyond_its_users_share);

@@ -21,6 +21,7 @@ from costs_stage import OTHER_USER, Client, Daemon, Stage, request
 
 CALLS = 300
 ROW_SECONDS = 1
+JOBS_MAX = 1000  # records in Redis
 LONG = {"ttl_ms": 3600000}  # no renewal falls into a measurement
 DETACHED = {"detached": True, "max_hold_ms": 3600000, **LONG}
 RULES = "[acl]\nallow = * seen/* zebra\n"
@@ -416,6 +417,73 @@ def several_keys(stage, n):
             stage.here.admin.call("unlock", keys=keys)
 
     yield "lock, unlock: for each key", 100 * n, run
+
+
+def declare_jobs(daemon: Daemon, n: int) -> None:
+    """Runs `n` jobs once. One user can have only 900 records, so they belong to two users."""
+    for uid in OTHER_USER, None:
+        client = daemon.client(uid)
+        for i in range(n // 2):
+            run_job(client, f"{'seen' if uid else 'job'}/{i}")
+
+
+def run_job(client: Client, key: str) -> None:
+    client.call("job", key=key, overdue_ms=3600000)
+    client.call("try_lock", key=key)
+    client.call("unlock", key=key, exit_status=0)
+
+
+def list_jobs(client: Client, n_expected: int) -> None:
+    page = client.call("jobs")
+    n_listed = len(page["jobs"])
+    while "next" in page:
+        page = client.call("jobs", **{"from": page["next"]})
+        n_listed += len(page["jobs"])
+    if n_listed != n_expected:
+        raise RuntimeError(f"{n_listed} jobs are listed, not {n_expected}")
+
+
+def for_each_job(row: Row, n: int) -> Row:
+    """Divides the cost of a row of again() among `n` jobs."""
+    name, _, run = row
+    return f"{name}{',' if ':' in name else ':'} for each job", None, lambda: n * run()
+
+
+@group("scheduled jobs", 100, lambda n: RULES)
+def jobs(stage: Stage, n: int) -> Iterator[Row]:
+    here, there = stage.here, stage.add_daemon()
+    client, user = here.client(), here.client(OTHER_USER)
+    yield "job, try_lock, unlock: each of them", n, lambda: declare_jobs(here, n)
+    yield again("job, try_lock, unlock: one more run", lambda _: run_job(client, "job/0"))
+    fence = client.call("jobs", key="job/0")["jobs"][0]["last_run"]["fence"]
+    yield repeated("end_job", client, key="job/0", fence=fence, exit_status=0)
+    yield cycles("lock, unlock: no job", here.admin)
+    yield repeated("stats", client)
+    yield repeated("jobs: one key", there.admin, key="job/0")
+    yield for_each_job(again("jobs", lambda _: list_jobs(there.admin, n)), n)
+    yield for_each_job(again("jobs: half are hidden", lambda _: list_jobs(user, n // 2)), n)
+    yield for_each_job(repeated("jobs: for Prometheus", client, prometheus=True), n)
+    yield for_each_job(scrapes(here), n)
+    many = [{"prometheus": True}] * 20
+    yield "jobs: 20 for Prometheus at once, for each job", 20 * n, lambda: client.call_all(
+        "jobs", many
+    )
+    yield "replace: for each job", n, lambda: here.admin.call("replace")
+    keys = [{"key": f"job/{i}"} for i in range(n // 2)]
+    yield "forget_job: each of them", n // 2, lambda: client.call_all("forget_job", keys)
+
+
+@group("scheduled jobs beyond the limit", 150)
+def refused_jobs(stage: Stage, n: int) -> Iterator[Row]:
+    """At the larger size, the daemon must also drop records from its own memory."""
+    declare_jobs(stage.here, JOBS_MAX)
+
+    def declare() -> None:
+        for i in range(n):
+            if "limit_reached" not in stage.here.admin.call("job", key=f"new/{i}"):
+                raise RuntimeError(f"more than {JOBS_MAX} jobs are recorded")
+
+    yield "job: each of them", n, declare
 
 
 @group("other hosts", 2)

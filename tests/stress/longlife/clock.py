@@ -34,7 +34,7 @@ class Clock:
         path.write_bytes(bytes(16))
         with path.open("r+b") as file:
             self._shared = (ctypes.c_int64 * 2).from_buffer(mmap.mmap(file.fileno(), 16))
-        self._booted_at = int(time.time()) * SECOND
+        self.booted_at = int(time.time()) * SECOND
         self.environment = {"LD_PRELOAD": str(preload), "RLOCK_TEST_TIME": str(path)}
         self.now = 0
         self.woke_at = 0  # the end of the last stride in which a daemon can drop off Redis's list
@@ -44,7 +44,7 @@ class Clock:
         self.now += ms
         if ms >= 20 * SECOND:
             self.woke_at = self.now
-        self._shared[:] = [self._booted_at + self.now, self.now]
+        self._shared[:] = [self.booted_at + self.now, self.now]
 
 
 class Process:

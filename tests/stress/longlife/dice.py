@@ -16,6 +16,13 @@ DURATION_MAX_MS = 5 * HOUR  # a max_hold, a ttl, a grace and a rest in a row end
 HISTORY_MAX = 100
 
 CRON_KEYS = ["cron/a", "cron/b", "cron/c"]  # each belongs to one user
+JOB_USER = 61001
+PRIVATE_JOB_KEY = "private/payroll"  # if there are rules, only JOB_USER is allowed to lock it
+JOB_KEYS = ["scheduled/backup", 'scheduled/"ü" \\', "scheduled/" + "k" * 502, PRIVATE_JOB_KEY]
+RULES = (
+    "* job/* map/* pool/* with* long/* cron/* busy/* bulk/* scheduled/*",
+    f"{JOB_USER} private/*",
+)
 NOTES = ["", "backup", 'a "quoted" \\ note', "größer als ✓", "x" * 256]
 
 
@@ -121,4 +128,5 @@ class Dice(random.Random):
             "session.grace_max": self.choice([DURATION_MAX_MS, DURATION_MAX_MS, self.duration()]),
             "log.history": self.choice([0, 10, HISTORY_MAX]),
             "log.grants": self.choice(["yes", "no"]),
+            **self.some(0.5, **{"acl.allow": RULES}),
         }

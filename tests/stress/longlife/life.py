@@ -8,6 +8,7 @@ from dice import Dice
 from model import State
 from operate import Operate
 from traces import expect_as_new, find_traces
+from use_jobs import UseJobs
 from use_locks import UseLocks
 from use_queries import UseQueries
 from use_sessions import UseSessions
@@ -25,10 +26,12 @@ class Life:
         self._dice = dice
         self._operate = Operate(world, dice)
         self._sessions = UseSessions(world, dice)
+        self._jobs = UseJobs(world, dice, self._operate)
         self._weights = {}
         for group in (
             self._operate,
             self._sessions,
+            self._jobs,
             BusyJobs(world, dice, self._operate),
             UseLocks(world, dice),
             UseQueries(world, dice),
@@ -57,10 +60,14 @@ class Life:
             if not world.is_settled:
                 world.settle()
         self._end_use()
+        self._jobs.forget_unused()
         self._idle_day()
-        expect_as_new(world, self._new)
+        expect_as_new(world, self._new, self._jobs.n_records)
 
     def end(self) -> None:
+        self._jobs.let_expire()
+        self._idle_day()
+        expect_as_new(self._world, self._new, n_job_records=0)
         for daemon in self._world.daemons:
             self._operate.stop(daemon)
 

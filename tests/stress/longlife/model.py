@@ -194,6 +194,7 @@ class Client:
     has_owner_died: bool = False
     until_closed: bool = False
     closes_for_good: bool = False
+    is_reserved: bool = False  # for the step that has made it
     n_requests: int = 0
     longest_ttl: int = 0  # of all locks that it has asked for
     pending: dict[int | str, Request] = field(default_factory=dict)

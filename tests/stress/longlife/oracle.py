@@ -13,6 +13,7 @@ from model import Client, Hold, Json, Key, Request, State
 from sessions import Sessions
 
 VALID_PART = 0.9  # a renewal is valid for the ttl less the drift margin, so at least for this part
+JOB_METHODS = ("job", "end_job", "jobs", "forget_job")
 
 
 def is_administrator(client: Client) -> bool:
@@ -47,6 +48,8 @@ class Oracle:
         names = params.get("keys", [params["key"]] if "key" in params else [])
         if params.get("lock") in client.locks:
             names = [key.name for key in client.locks[params["lock"]].keys]
+        if message["method"] in JOB_METHODS:
+            names = []  # they affect no lock, and use_jobs.py judges their replies
         request = Request(
             client=client,
             id=message.get("id"),

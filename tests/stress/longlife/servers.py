@@ -10,7 +10,8 @@ from typing import Any, BinaryIO
 from clock import PATIENCE_SECONDS, Clock, Process
 from finding import expect
 
-Options = dict[str, int | str]  # by "section.key"; durations are integers in milliseconds
+# By "section.key". Durations are integers in milliseconds, and a tuple has several lines.
+Options = dict[str, int | str | tuple[str, ...]]
 
 DURATIONS = {
     "lease.ttl",
@@ -88,7 +89,8 @@ class Daemon:
         for name, value in {**fixed, **options}.items():
             section, key = name.split(".")
             unit = "ms" if name in DURATIONS and isinstance(value, int) else ""
-            lines.append(f"[{section}]\n{key} = {value}{unit}\n")
+            for each in value if isinstance(value, tuple) else [value]:
+                lines.append(f"[{section}]\n{key} = {each}{unit}\n")
         self._config.write_text("".join(lines))
 
     def start(self, clock: Clock) -> None:

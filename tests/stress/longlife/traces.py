@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 """What use leaves behind in the daemons and in Redis. A day after the last use, all of it must be
-as it was before the first."""
+as it was before the first, except for the records of jobs."""
 
 import contextlib
 import os
@@ -10,6 +10,7 @@ from collections import Counter
 from pathlib import Path
 
 from finding import expect
+from job_ledger import FORGOTTEN_KEPT_MS
 from model import Json
 from servers import Daemon, Redis
 from world import World
@@ -25,14 +26,25 @@ def find_traces(world: World) -> Json:
     return traces
 
 
-def expect_as_new(world: World, new: Json) -> None:
+def job_tables(redis: Redis) -> list[str]:
+    return redis.call("KEYS rlockd:jobs:*")
+
+
+def expect_as_new(world: World, new: Json, n_job_records: int) -> None:
     for name, value in find_traces(world).items():
         expect(value == new[name], f"{name}: {value}, but {new[name]} when new")
+    tables = job_tables(world.redis)
+    sizes = [world.redis.call(f"ZCARD {table}") for table in tables]
+    expected = [n_job_records] if n_job_records else []
+    expect(sizes == expected, f"Redis has {sizes} records of jobs instead of {expected}")
+    for table in tables:
+        ttl = world.redis.call(f"PTTL {table}")
+        expect(0 < ttl <= FORGOTTEN_KEPT_MS, f"the records of jobs expire in {ttl} ms")
 
 
 def _of_redis(redis: Redis) -> Json:
     return {
-        "the keys in Redis": sorted(redis.call("KEYS *")),
+        "the keys in Redis": sorted({*redis.call("KEYS *")} - {*job_tables(redis)}),
         "the daemons that Redis lists": redis.call("ZCARD rlockd:hosts"),
         "the channels in Redis": len(redis.call("PUBSUB CHANNELS")),
         "the connections to Redis": len(redis.call("CLIENT LIST").splitlines()),

@@ -227,7 +227,8 @@ class UseLocks(Steps):
 
     def send_many(self) -> list[Request]:
         """Lets several clients send a request in the same round."""
-        clients, requests = self.clients(), []
+        clients = [client for client in self.clients() if not client.is_reserved]
+        requests = []
         for client in self.dice.sample(clients, min(len(clients), 8)):
             if client.holds and self.dice.chance(0.5):
                 requests += self._send_unlock(client)

@@ -1,0 +1,309 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Steps that run, list and forget scheduled jobs, and compare their records with job_ledger.py.
+
+No other step uses these keys. Their records last for the whole life, so they pass through all
+reloads, replacements, restarts and crashes.
+"""
+
+import json
+import re
+
+from clock import DAY, SECOND
+from dice import JOB_KEYS, JOB_USER, PRIVATE_JOB_KEY, Dice
+from finding import expect
+from job_ledger import FORGOTTEN_KEPT_MS, KEPT_MS, Record, Run
+from ledger import RENEWED_PART
+from model import LEAD_MS, Client, Hold, Json, Key
+from operate import Operate
+from oracle import is_administrator
+from servers import Daemon
+from steps import Step, Steps, user_ids
+from traces import job_tables
+from use_sessions import UseSessions
+from world import World
+
+TTL_MIN_MS = 20 * SECOND  # the lease survives the time that a daemon needs to stop
+OVERDUE_MAX_MS = 399 * DAY  # so a job expires before one that is forgotten later
+UNUSED_MAX_MS = 60 * DAY  # less than KEPT_MS by more than a period can last
+EVENTS_MAX = 3  # during one run
+
+
+class UseJobs(Steps):
+    def __init__(self, world: World, dice: Dice, operate: Operate) -> None:
+        super().__init__(world, dice)
+        self._operate = operate
+        self._sessions = UseSessions(world, dice)
+        self._keys = {name: Key(name, "exclusive", limit=2) for name in JOB_KEYS}
+        self._records = {name: Record(name) for name in JOB_KEYS}
+        self._used_at: dict[tuple[str, Daemon], int] = {}  # each daemon has its own copy
+
+    def weights(self) -> dict[Step, float]:
+        return {self.run_job: 1.5, self.list_jobs: 1, self.forget_job: 0.3, self.lose_jobs: 0.2}
+
+    @property
+    def n_records(self) -> int:
+        """The number of records in Redis, including those of forgotten jobs."""
+        return len({name for name, _ in self._used_at})
+
+    # Reading.
+
+    def list_jobs(self) -> None:
+        self._check(self.any_client())
+
+    def _may_lock(self, client: Client, name: str) -> bool:
+        is_private = name == PRIVATE_JOB_KEY and "acl.allow" in client.daemon.options
+        return not is_private or client.uid == JOB_USER or is_administrator(client)
+
+    def _compare(self, client: Client, jobs: list[Json], names: list[str]) -> None:
+        now = self.world.clock.now
+        names = [name for name in sorted(names) if self._may_lock(client, name)]
+        expected = [job for name in names for job in self._records[name].describe(now)]
+        for job in jobs:
+            job.get("last_run", {}).pop("host", None)
+        jobs = sorted(jobs, key=lambda job: job["key"])
+        expect(jobs == expected, f"{client} gets the jobs {jobs} instead of {expected}")
+
+    def _check(self, client: Client) -> None:
+        world, name = self.world, self.dice.choice(JOB_KEYS)
+        self._compare(client, world.ask(client, "jobs", key=name)["jobs"], [name])
+        page = world.ask(client, "jobs", **self.dice.some(0.3, **{"from": 1}))
+        expect("next" not in page, f"{len(JOB_KEYS)} jobs need a second page")
+        self._compare(client, page["jobs"], JOB_KEYS)
+
+        text = world.ask(client, "jobs", prometheus=True)
+        lines = re.findall(r'^rlockd_job_(\w+)\{key=(".*")\} (.*)$', text, re.MULTILINE)
+        found = sorted((json.loads(key), metric, float(value)) for metric, key, value in lines)
+        expected = sorted(
+            (name, metric, value)
+            for name, record in self._records.items()
+            for metric, value in record.metrics(world.clock.now, world.clock.booted_at).items()
+            if self._may_lock(client, name)
+        )
+        expect(found == expected, f"{client} gets the metrics {found} instead of {expected}")
+
+    def _check_elsewhere(self, daemon: Daemon) -> None:
+        (other,) = [each for each in self.world.daemons if each is not daemon]
+        client = self.world.new_client(other, self.any_uid())
+        self._check(client)
+        self.world.hang_up(client)
+
+    # Changing.
+
+    def _call(self, client: Client, method: str, record: Record, **params: object) -> bool:
+        """Calls `job` or `forget_job`. Returns false if the user is not allowed to."""
+        world = self.world
+        world.advance(1)  # the order of two changes in the same millisecond is undefined
+        now, is_allowed = world.clock.now, self._may_lock(client, record.key)
+        request = world.call(client, method, key=record.key, **params)
+        expect(request.error == (None if is_allowed else "denied"), f"{request}: {request.error}")
+        if not is_allowed:
+            return False
+        if method == "job":
+            record.request(now, params.get("overdue_ms"))
+        else:
+            record.forget(now, is_quiet="quiet" in params)
+        self._used_at[record.key, client.daemon] = now
+        self._compare(client, request.result["jobs"], [record.key])
+        return True
+
+    def _declare(self, client: Client, record: Record) -> bool:
+        overdue_ms = self.dice.spread(SECOND + 1, OVERDUE_MAX_MS)
+        return self._call(client, "job", record, **self.dice.some(0.4, overdue_ms=overdue_ms))
+
+    def _forget(self, client: Client, record: Record) -> None:
+        self._call(client, "forget_job", record, **self.dice.some(0.4, quiet=True))
+
+    def forget_job(self) -> None:
+        self._forget(self.any_client(), self._records[self.dice.choice(JOB_KEYS)])
+
+    def _forget_as_administrator(self, daemon: Daemon, record: Record) -> None:
+        client = self.world.new_administrator(daemon)
+        self._forget(client, record)
+        self.world.hang_up(client)
+
+    def lose_jobs(self) -> None:
+        """Redis loses the records. Each daemon must write its own back when its program starts."""
+        world = self.world
+        if self._operate.spared or not self._used_at:
+            return
+        self._operate.start_all()
+        world.note("Redis loses the records of all jobs")
+        world.redis.call(f"DEL {job_tables(world.redis)[0]}")
+        for daemon in self.dice.sample(world.daemons, len(world.daemons)):
+            self._renew_program(daemon)
+        client = world.new_administrator(self.any_daemon())
+        for job in world.ask(client, "jobs")["jobs"]:
+            # A daemon does not know that another one has forgotten a job, so it might not know
+            # which of its requests was the first one after that.
+            record = self._records[job["key"]]
+            first_at = world.clock.now - job["first_request_ms_ago"]
+            if record.was_forgotten and record.first_at and first_at > record.first_at:
+                record.first_at = min(first_at, record.requested_at)
+        self._check(client)
+        world.hang_up(client)
+
+    def _renew_program(self, daemon: Daemon) -> None:
+        if self.dice.chance(0.4):
+            self._operate.replace_by_signal(daemon)
+        else:
+            self._restart(daemon)
+
+    def _restart(self, daemon: Daemon) -> None:
+        self.world.settle()
+        self.dice.choice([self._operate.stop, self._operate.kill])(daemon)
+        self._operate.start(daemon)
+
+    # Runs.
+
+    def run_job(self) -> None:
+        world, dice = self.world, self.dice
+        self._operate.start_all()
+        key = self._keys[dice.choice(JOB_KEYS)]
+        world.ledger.keys[key.name] = key
+        daemon = self.any_daemon()
+        client = world.new_client(daemon, dice.choice([self.any_uid(), *user_ids(JOB_USER, 1)]))
+        client.is_reserved = True
+        record = self._records[key.name]
+        if daemon not in self._operate.spared and dice.chance(0.25):
+            self._run_until_crash(client, record)
+        else:
+            self._run(client, record)
+        if client.connection is not None:
+            world.hang_up(client)
+        world.settle()
+        self._check_elsewhere(daemon)
+        del world.ledger.keys[key.name]
+
+    def _begin(self, client: Client, record: Record, max_hold_ms: int | None) -> Hold | None:
+        world, dice = self.world, self.dice
+        if not self._declare(client, record):
+            return None
+        if client.daemon not in self._operate.spared and dice.chance(0.1):
+            self._operate.replace_by_signal(client.daemon)
+        terms = dice.choice([{}, {}, {}, {"mode": "shared"}, {"limit": 2}])
+        terms |= {"ttl_ms": max(dice.duration(), TTL_MIN_MS), "max_hold_ms": max_hold_ms}
+        # The lease of an earlier run might have been left to expire.
+        if not world.call(client, "try_lock", key=record.key, **terms).result:
+            return None
+        hold = client.holds[record.key]
+        record.run = Run(hold.fence, hold.granted_at)
+        return hold
+
+    def _run(self, client: Client, record: Record) -> None:
+        world, dice = self.world, self.dice
+        world.ask(client, "hello", name=f"the session of {client}", grace_ms=TTL_MIN_MS)
+        max_hold_ms = dice.randint(SECOND, TTL_MIN_MS // 4) if dice.chance(0.1) else None
+        hold = self._begin(client, record, max_hold_ms)
+        if hold is None:
+            return
+        if max_hold_ms is not None:
+            world.advance(hold.hold_until - world.clock.now)
+            record.run.ended, record.run.ended_at = "max_hold", world.clock.now
+            world.call(client, "unlock", **hold.target, exit_status=0)
+            return
+        for _ in range(dice.randint(0, EVENTS_MAX)):
+            self._disturb(hold, record)
+            self._check_elsewhere(client.daemon)
+        self._end(hold, record)
+
+    def _disturb(self, hold: Hold, record: Record) -> None:
+        """The run must outlast each of these events."""
+        world, client, daemon = self.world, hold.client, hold.daemon
+        if daemon in self._operate.spared or self.dice.chance(0.6):
+            for _ in range(self.dice.randint(1, 4)):
+                world.advance(int(hold.ttl * RENEWED_PART) - LEAD_MS - 1)
+        elif self.dice.chance(0.5):
+            self._operate.replace_by_signal(daemon)
+        else:
+            self._restart(daemon)
+            self._sessions.come_back(client)
+            self._declare(client, record)
+
+    def _end(self, hold: Hold, record: Record) -> None:
+        world, client, run = self.world, hold.client, record.run
+        way = self.dice.choice(["status"] * 5 + ["no status", "bye", "close", "killed", "forget"])
+        exit_status = self._any_exit_status()
+        world.note(f"the run of {client} ends by: {way}")
+        run.ended, run.ended_at = "gone", world.clock.now
+        if way == "status":
+            record.set_result(world.clock.now, exit_status)
+            world.call(client, "unlock", **hold.target, exit_status=exit_status)
+            if self.dice.chance(0.3):
+                self._report_end(hold, exit_status=self._any_exit_status())  # too late to count
+        elif way == "no status":
+            world.call(client, "unlock", **hold.target)
+        elif way == "bye":
+            self.say_bye(client)
+        elif way == "close":
+            world.ask(client, "hello", name=client.token, grace_ms=SECOND, closes_for_good=True)
+            world.hang_up(client)
+        elif way == "killed":
+            self._report_end(hold)
+            world.advance(1)
+            self.say_bye(client)
+        else:
+            self._forget_as_administrator(self.any_daemon(), record)
+            world.call(client, "unlock", **hold.target, exit_status=exit_status)
+
+    def _any_exit_status(self) -> int:
+        return self.dice.choice([0, self.dice.randint(1, 255)])
+
+    def _report_end(self, hold: Hold, **result: int) -> None:
+        client = self.world.new_administrator(hold.daemon)
+        self.world.ask(client, "end_job", key=hold.key.name, fence=hold.fence, **result)
+        self.world.hang_up(client)
+
+    def _run_until_crash(self, client: Client, record: Record) -> None:
+        """The daemon dies, and stays down until the other one has noticed that."""
+        hold = self._begin(client, record, max_hold_ms=None)
+        if hold is None:
+            return
+        self._operate.kill(client.daemon)
+        self.world.advance(hold.ttl)
+        record.run.ended = "gone"
+        self._check_elsewhere(client.daemon)
+        self._operate.start(client.daemon)
+        if self.dice.chance(0.5):
+            held_ms, exit_status = self.dice.randint(1, hold.ttl // 2), self._any_exit_status()
+            self._report_end(hold, held_ms=held_ms, exit_status=exit_status)
+            record.set_result(hold.granted_at + held_ms, exit_status)
+
+    # Expiry.
+
+    def forget_unused(self) -> None:
+        """Keeps all records and their copies from expiring before let_expire()."""
+        for (name, daemon), used_at in list(self._used_at.items()):
+            if self.world.clock.now - used_at > UNUSED_MAX_MS:
+                self._forget_as_administrator(daemon, self._records[name])
+
+    def let_expire(self) -> None:
+        """Lets so much time pass that Redis and the daemons must have dropped all records."""
+        world, daemon = self.world, self.any_daemon()
+        world.note("--- all jobs expire")
+        record = Record("scheduled/last")
+        self._records[record.key] = record
+        client = world.new_administrator(daemon)
+        self._declare(client, record)
+        expires_at = record.requested_at + (record.overdue_ms or 0) + KEPT_MS
+        self._forget(client, self._records[JOB_KEYS[0]])
+        all_expire_at = world.clock.now + FORGOTTEN_KEPT_MS
+
+        world.advance(expires_at - 1 - world.clock.now)
+        self._compare(client, world.ask(client, "jobs", key=record.key)["jobs"], [record.key])
+        world.advance(1)
+        expect(not world.ask(client, "jobs", key=record.key)["jobs"], f"{record.key} is kept")
+        world.hang_up(client)
+
+        world.advance(all_expire_at - 1 - world.clock.now)
+        expect(job_tables(world.redis), "a forgotten job is dropped before its daemon drops it")
+        world.advance(2)
+        self._used_at.clear()
+
+        # A daemon that still had a record in its memory or its journal would write it now.
+        for each in world.daemons:
+            for renew_program in self._operate.replace_by_signal, self._restart:
+                world.redis.call("SLOWLOG RESET")
+                renew_program(each)
+                has_written = any("rlockd:jobs:" in line for line in world.redis.last_commands())
+                expect(not has_written, f"{each} still has the record of an expired job")

@@ -12,6 +12,8 @@ from world import World
 
 Step = Callable[[], None]
 
+WATCH_STRIDES_MS = [2**power for power in range(10)]  # about a second in all
+
 
 def user_ids(first: int, count: int) -> list[int]:
     """Only root can connect as other users."""
@@ -79,4 +81,8 @@ class Steps:
         for request in client.pending.values():
             request.due_at = request.sent_at
         self.world.finish(list(client.pending.values()))
+        # A watch from an earlier connection can still wait for the next query of its key.
+        for stride in WATCH_STRIDES_MS:
+            if any(request.method == "watch" for request in client.pending.values()):
+                self.world.advance(stride)
         self.world.wait_until(lambda: client.state is State.GONE, f"{client} stays connected")

@@ -15,7 +15,7 @@
 --     key, owner          the job's key, and a digest of the user who first requested it
 --     first, requested    the first and the last request
 --     overdue, overdue_at the duration of --overdue, and the last request that had it
---     success             the end of the last successful run
+--     success             the end of the last successful run; success_fence names that run
 --     run                 the last run: fence, is_shared, host, started; while it runs, alive (the
 --                         time until which its daemon vouches for it); then ended, ending, status
 --     forgotten           the last --forget, which cancels all earlier events
@@ -23,7 +23,8 @@
 --     expires             when the record is deleted
 --
 -- A report is one host's record, with times that count from now. Merging keeps the later of two
--- events, so it is harmless to write a report twice or late.
+-- events. A report that is delayed has times that are too late, so of two times for the same run,
+-- merging keeps the earlier. Therefore it is harmless to write a report twice or late.
 
 -- A sorted set of the records. The score is the record's position: a digest of its key.
 local JOBS = KEYS[1]
@@ -138,14 +139,25 @@ local function merge_runs(old, new)
         return old or new
     end
     if old.fence == new.fence then
-        new.started = earlier(old.started, new.started)
-        return (progress_of(new) > progress_of(old) or not old.ending) and new or old
+        local run = (progress_of(new) > progress_of(old) or not old.ending) and new or old
+        run.started, run.ended = earlier(old.started, new.started), earlier(old.ended, new.ended)
+        return run
     end
     -- Fencing tokens order exclusive runs exactly, whereas a report's times include its delay.
     if old.is_shared or new.is_shared then
         return new.started > old.started and new or old
     end
     return tonumber(new.fence) > tonumber(old.fence) and new or old
+end
+
+-- Returns the one of two records that has the last success.
+local function choose_success(old, new)
+    if not old.success or not new.success then
+        return old.success and old or new
+    elseif old.success_fence == new.success_fence then
+        return old.success < new.success and old or new
+    end
+    return old.success > new.success and old or new
 end
 
 -- A forgotten job is kept until every daemon has dropped its own record of the job.
@@ -162,6 +174,7 @@ local function merge(old, new)
     drop_forgotten(old, last_forgotten.forgotten or 0)
     drop_forgotten(new, last_forgotten.forgotten or 0)
     local last_limited = (new.overdue_at or 0) >= (old.overdue_at or 0) and new or old
+    local last_successful = choose_success(old, new)
     local record = {
         key = new.key,
         owner = old.owner or new.owner,
@@ -169,7 +182,8 @@ local function merge(old, new)
         requested = later(old.requested, new.requested),
         overdue = last_limited.overdue,
         overdue_at = last_limited.overdue_at,
-        success = later(old.success, new.success),
+        success = last_successful.success,
+        success_fence = last_successful.success and last_successful.success_fence,
         run = merge_runs(old.run, new.run),
         forgotten = last_forgotten.forgotten,
         is_announced = last_forgotten.is_announced,

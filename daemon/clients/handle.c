@@ -289,7 +289,9 @@ static void handle_job(const struct call *call)
 
 static void handle_end_job(const struct call *call)
 {
-    own_jobs_end(call->session->set, call->message);
+    if (own_jobs_end(call->session->set, call->message)) {
+        handle_count_result(call->session->set->stats, call->message->exit_status);
+    }
     handle_jobs(call);
 }
 

@@ -4,10 +4,10 @@
 /*
  * Checks each master, with at most one check in flight:
  *
- *     [GET, TIME, EVALSHA]  SET rlockd:check 0 XX  ---->  [wait for the replicas]  ---->  result
+ *     [GET, TIME, EVALSHA, EXISTS]  SET rlockd:check 0 XX  -->  [wait for replicas]  -->  result
  *
  * The key never exists, so SET writes nothing, but Redis refuses it whenever it would refuse a
- * lock. The first three commands are the others that every lock needs. They are left out if nothing
+ * lock. The first four commands are the others that every lock needs. They are left out if nothing
  * suggests a failure, because the roll call has just used them.
  */
 
@@ -245,6 +245,16 @@ static void health_on_permission(void *ctx, const struct resp_value *value, cons
     }
 }
 
+/* Redis checks the ACL before it redirects a command, so the key's slot does not matter. */
+static void health_check_lock_key(struct health_master *master)
+{
+    const char *acquired = master->endpoint->acquired_key;
+    char example[ENDPOINT_KEY_CAP];
+    snprintf(example, sizeof(example), "%srlock-doctor", master->health->prefix);
+    const char *exists[] = {"EXISTS", acquired[0] != '\0' ? acquired : example, NULL};
+    (void)link_ask(master->endpoint->link, exists, health_on_permission, master);
+}
+
 static void health_check_permissions(struct health_master *master, const char *key)
 {
     struct link *link = master->endpoint->link;
@@ -271,6 +281,7 @@ static void health_begin_check(struct health_master *master, bool expects_error)
     master->next_check_ms = clock_now_ms() + HEALTH_PAUSE_MS;
     if (expects_error) {
         health_check_permissions(master, key);
+        health_check_lock_key(master);
     }
     master->is_checking = link_ask(master->endpoint->link, set, health_on_written, master) == 0;
 }
@@ -349,9 +360,10 @@ void health_on_link(struct health *health)
 
 /* --- opening and closing ---------------------------------------------------------------------- */
 
-void health_open(struct health *health, uv_loop_t *loop, struct server *server, struct stats *stats)
+void health_open(struct health *health, uv_loop_t *loop, struct server *server, const char *prefix,
+                 struct stats *stats)
 {
-    *health = (struct health){.server = server, .stats = stats};
+    *health = (struct health){.server = server, .prefix = prefix, .stats = stats};
     uv_timer_init(loop, &health->timer);
     health->timer.data = health;
 }

@@ -12,7 +12,8 @@
  * one in about ten seconds. While a master refuses, it is checked each second.
  *
  * A failed attempt to acquire a lock proves nothing, because its key can be the cause. It only
- * starts a check, which uses a key of the daemon. So no client can cause a false report.
+ * starts a check, which uses a key of the daemon. To test the ACL's patterns, that check also names
+ * the last key that was acquired, or else a key under the prefix.
  *
  * A refusal is not a stall (clients/status/stall.h): clients rely on a stall to end by itself.
  */
@@ -31,6 +32,7 @@ enum { HEALTH_SENTENCE_CAP = 512 };
 /* Embedded in its owner. */
 struct health {
     struct server *server;
+    const char *prefix;
     struct stats *stats;
     uv_timer_t timer;              /* repeats the checks of masters that refuse */
     struct health_master *masters; /* a list of those that have replied to a roll call */
@@ -38,8 +40,8 @@ struct health {
     char sentence[HEALTH_SENTENCE_CAP];
 };
 
-/* The server and the stats are borrowed. */
-void health_open(struct health *health, uv_loop_t *loop, struct server *server,
+/* The server, the prefix of the locks and the stats are borrowed. */
+void health_open(struct health *health, uv_loop_t *loop, struct server *server, const char *prefix,
                  struct stats *stats);
 void health_close(struct health *health);
 /* Call this after server_close(), which ends the checks in flight. */

@@ -111,6 +111,12 @@ void job_table_call(const struct job_table *table, const char *const *args, size
     job_table_send(call);
 }
 
+bool job_table_is_in_doubt(const struct job_table *table)
+{
+    const struct endpoint *endpoint = server_endpoint(table->server, JOB_TABLE_SLOT);
+    return !endpoint->has_called || endpoint->recovery.since_ms != 0;
+}
+
 uint32_t job_table_route_id(const struct job_table *table)
 {
     return server_endpoint(table->server, JOB_TABLE_SLOT)->id;

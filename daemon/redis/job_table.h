@@ -26,5 +26,7 @@ enum { JOB_TABLE_ARGS_MAX = 24 };
 void job_table_call(const struct job_table *table, const char *const *args, size_t n_args,
                     reply_fn on_done, void *ctx);
 
+/* Whether records might be missing, because a recovery is running or has not been ruled out. */
+bool job_table_is_in_doubt(const struct job_table *table);
 /* The route to the master that has the table. */
 uint32_t job_table_route_id(const struct job_table *table);

@@ -121,6 +121,15 @@ static const struct {
      0,
      "b",
      NULL},
+    /* Of two times for the same success, the later one includes a delay. */
+    {{REPORT("'first':-9,'requested':-9,'success':-7,'success_fence':'2'"),
+      REPORT("'first':-9,'requested':-9,'success':-1,'success_fence':'2'"),
+      REPORT("'first':-9,'requested':-9,'success':-8,'success_fence':'1'")},
+     -9,
+     -7,
+     0,
+     NULL,
+     NULL},
     /* The last limit counts, and a request without one keeps it. */
     {{REPORT("'first':-9,'requested':-9,'overdue':5000,'overdue_at':-9"),
       REPORT("'first':-8,'requested':-8,'overdue':2000,'overdue_at':-8"),

@@ -23,6 +23,7 @@ static const struct record_field job_fields[] = {
     JOB(overdue_ms),
     JOB(overdue_at_ms),
     JOB(success_at_ms),
+    JOB(success_fence),
     JOB(forgotten_at_ms),
     JOB(is_announced),
     JOB(run.state),
@@ -126,6 +127,7 @@ void job_print_report(struct buf *out, const struct job *job, const char *host, 
     print_positive(&print, "overdue", job->overdue_ms);
     job_print_time(&print, "overdue_at", job->overdue_at_ms, now_ms);
     job_print_time(&print, "success", job->success_at_ms, now_ms);
+    job_print_digits(&print, "success_fence", (uint64_t)job->success_fence);
     job_print_time(&print, "forgotten", job->forgotten_at_ms, now_ms);
     print_flag(&print, "is_announced", job->is_announced);
     if (job->run.state != JOB_RUN_NONE) {

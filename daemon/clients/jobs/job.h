@@ -41,8 +41,8 @@ struct job {
     uint32_t uid;   /* of the user who has created this record */
     uint64_t owner; /* a digest of the last user's name, which is the same on all hosts */
     int64_t first_at_ms, requested_at_ms;
-    int64_t overdue_ms, overdue_at_ms; /* of the last request that had a limit */
-    int64_t success_at_ms;
+    int64_t overdue_ms, overdue_at_ms;    /* of the last request that had a limit */
+    int64_t success_at_ms, success_fence; /* of the last successful run */
     int64_t forgotten_at_ms;
     bool is_announced; /* the metrics can name the forgotten key */
     struct job_run run;

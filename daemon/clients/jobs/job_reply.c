@@ -2,7 +2,9 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * A client can leave while Redis is asked, so the call knows its request only by number.
+ * A client can leave while Redis is asked, so the call knows its request only by number. For the
+ * same reason, errands alone do not keep these calls from filling the connection that renews the
+ * leases: the number of calls in flight has its own limit.
  */
 
 #include "daemon/clients/jobs/job_reply.h"
@@ -22,6 +24,8 @@
 
 #define JOB_REPLY_PAGE_LEN "100"
 
+enum { JOB_REPLY_READS_MAX = 4 };
+
 struct job_reply_call {
     struct session_set *sessions;
     uint64_t request_id;
@@ -31,6 +35,15 @@ struct job_reply_call {
 static struct request *job_reply_find_request(const struct job_reply_call *call)
 {
     return request_find(&call->sessions->requests, call->request_id);
+}
+
+/* Frees the call, and returns its request like job_reply_find_request(). */
+static struct request *job_reply_end_call(struct job_reply_call *call)
+{
+    struct request *request = job_reply_find_request(call);
+    call->sessions->jobs.n_reads--;
+    free(call);
+    return request;
 }
 
 static void job_reply_send_error(struct request *request, const struct message_error *error)
@@ -119,7 +132,8 @@ static void job_reply_send_page(struct request *request, struct job_record_page 
     struct print print = print_buf_open(out, PRINT_ROOM);
     print_literal(&print, "]");
     print_positive(&print, "next", page->next);
-    print_flag(&print, "limit_reached", own != NULL && own->is_refused);
+    print_flag(&print, "limit_reached",
+               request->method == METHOD_JOB && own != NULL && own->is_refused);
     print_literal(&print, "}");
     rpc_print_close(&print);
     print_buf_close(out, &print);
@@ -128,16 +142,19 @@ static void job_reply_send_page(struct request *request, struct job_record_page 
 
 static void job_reply_on_page(void *ctx, const struct resp_value *value, const char *text)
 {
-    struct request *request = job_reply_find_request(ctx);
+    struct request *request = job_reply_end_call(ctx);
     struct job_record_page page;
-    free(ctx);
     if (request == NULL) {
         return;
     }
-    if (job_record_open_page(value, &page)) {
-        job_reply_send_page(request, &page);
-    } else {
+    if (!job_record_open_page(value, &page)) {
         job_reply_send_unavailable(request, job_record_failure(value, text));
+    } else if (request->method == METHOD_JOBS &&
+               job_table_is_in_doubt(request->session->set->jobs.table)) {
+        job_reply_send_unavailable(
+            request, "Redis might have lost data, and not all hosts have restored their jobs yet");
+    } else {
+        job_reply_send_page(request, &page);
     }
 }
 
@@ -151,8 +168,7 @@ static bool job_reply_may_see(void *ctx, const char *key)
 
 static void job_reply_on_metrics(void *ctx, const struct buf *text, const char *reason)
 {
-    struct request *request = job_reply_find_request(ctx);
-    free(ctx);
+    struct request *request = job_reply_end_call(ctx);
     if (request == NULL) {
         return;
     }
@@ -177,13 +193,14 @@ static void job_reply_on_metrics(void *ctx, const struct buf *text, const char *
 
 /* --- requests --------------------------------------------------------------------------------- */
 
-void job_reply_begin(struct request *request)
+static void job_reply_begin(struct request *request)
 {
     struct session_set *sessions = request->session->set;
     const struct request_text *key = &request->key;
     struct job_reply_call *call = alloc_bytes(sizeof(*call));
     char operand[MESSAGE_KEY_MAX + 1];
     *call = (struct job_reply_call){.sessions = sessions, .request_id = request->id};
+    sessions->jobs.n_reads++;
     job_writer_flush_for_read(sessions, key->len > 0 ? key->bytes : NULL, key->len);
     if (request->jobs.for_prometheus) {
         job_metrics_read(sessions, &(struct job_metrics_reader){.may_see = job_reply_may_see,
@@ -197,5 +214,14 @@ void job_reply_begin(struct request *request)
         snprintf(operand, sizeof(operand), "%" PRId64, request->jobs.from);
         job_table_call(sessions->jobs.table, (const char *[]){"list", operand, JOB_REPLY_PAGE_LEN},
                        3, job_reply_on_page, call);
+    }
+}
+
+void job_reply_flush(struct session_set *sessions)
+{
+    struct request *request;
+    while (sessions->jobs.n_reads < JOB_REPLY_READS_MAX &&
+           (request = request_pop_job_reader(&sessions->requests)) != NULL) {
+        job_reply_begin(request);
     }
 }

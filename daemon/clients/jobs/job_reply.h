@@ -7,7 +7,8 @@
  * host's changes to them.
  */
 
-struct request;
+struct session_set;
 
-/* Asks Redis, and replies when it has answered or failed. */
-void job_reply_begin(struct request *request);
+/* Asks Redis for the next requests of `job_readers`, and replies when it has answered or failed.
+ * Call this once in each turn of the loop. */
+void job_reply_flush(struct session_set *sessions);

@@ -31,6 +31,8 @@ struct job_set {
     struct job *unsent; /* the next one to be written comes first */
     uint64_t last_id;
 
+    size_t n_reads; /* requests for which Redis is being asked; see job_reply.h */
+
     /* See job_writer.h. */
     size_t n_writes;          /* calls in flight */
     int64_t retry_at_ms;      /* after a failure, the next write waits until this time */

@@ -48,11 +48,12 @@ static void own_jobs_confirm_run(struct session_set *sessions, struct job *job,
     job_set_note_change(&sessions->jobs, job);
 }
 
-/* Begins a run if the session holds the key, unless that run or a later one is known. */
+/* Begins a run if the session holds the key, unless that run or a later one is known, or the job
+ * has been forgotten since the request. */
 static void own_jobs_begin_run(struct session *session, struct job *job)
 {
     const struct claim *grant = own_jobs_find_grant(session->set, job, session->id);
-    if (grant == NULL || grant->fence == job->run.fence ||
+    if (grant == NULL || job->requested_at_ms == JOB_NEVER || grant->fence == job->run.fence ||
         grant->granted_at_ms < job->run.started_at_ms) {
         return;
     }
@@ -98,10 +99,12 @@ static void own_jobs_end_run(struct job *job, enum ending ending, struct exit_st
     job->run.exit_status = status;
 }
 
-static void own_jobs_count_success(struct job *job, struct exit_status status, int64_t at_ms)
+static void own_jobs_count_success(struct job *job, int64_t fence, struct exit_status status,
+                                   int64_t at_ms)
 {
     if (status.is_known && status.code == EXIT_SUCCESS && at_ms > job->success_at_ms) {
         job->success_at_ms = at_ms;
+        job->success_fence = fence;
     }
 }
 
@@ -114,18 +117,18 @@ void own_jobs_on_ended(struct session *session, const struct fx_notice *ended)
     }
     struct exit_status status =
         ended->reason == ENDING_RELEASED ? ended->exit_status : (struct exit_status){0};
-    own_jobs_count_success(job, status, clock_now_ms());
+    own_jobs_count_success(job, ended->fence, status, clock_now_ms());
     if (job->run.state == JOB_RUN_RUNNING && job->run.fence == ended->fence) {
         own_jobs_end_run(job, ended->reason, status, clock_now_ms());
     }
     job_set_note_change(&session->set->jobs, job);
 }
 
-void own_jobs_end(struct session_set *sessions, const struct message *message)
+bool own_jobs_end(struct session_set *sessions, const struct message *message)
 {
     struct job *job = job_set_find(&sessions->jobs, message->key, message->key_len);
     if (job == NULL || job->run.fence != message->fence || job->run.exit_status.is_known) {
-        return;
+        return false;
     }
     struct exit_status status = {.is_known = message->exit_status >= 0,
                                  .code = (uint8_t)message->exit_status};
@@ -135,11 +138,12 @@ void own_jobs_end(struct session_set *sessions, const struct message *message)
     }
     /* A run that has lost its lock stays failed, unless it had ended before that. */
     if (job->run.state == JOB_RUN_ENDED && (!status.is_known || at_ms >= job->run.ended_at_ms)) {
-        return;
+        return false;
     }
-    own_jobs_count_success(job, status, at_ms);
+    own_jobs_count_success(job, message->fence, status, at_ms);
     own_jobs_end_run(job, ENDING_RELEASED, status, at_ms);
     job_set_note_change(&sessions->jobs, job);
+    return true;
 }
 
 void own_jobs_declare(struct session *session, const struct message *message)

@@ -28,9 +28,10 @@ struct record_input;
 struct session;
 struct session_set;
 
-/* Carry out the methods `job`, `end_job` and `forget_job`. */
+/* Carry out the methods `job`, `end_job` and `forget_job`. own_jobs_end() returns whether it has
+ * changed the run. */
 void own_jobs_declare(struct session *session, const struct message *message);
-void own_jobs_end(struct session_set *sessions, const struct message *message);
+bool own_jobs_end(struct session_set *sessions, const struct message *message);
 void own_jobs_forget(struct session *session, const struct message *message);
 
 /* Take note of FX_GRANTED and FX_ENDED. */

@@ -80,6 +80,29 @@ static void request_remove_list(struct request_set *set, struct request *request
     }
 }
 
+void request_push_job_reader(struct request_set *set, struct request *request)
+{
+    request->jobs.is_queued = true;
+    DL_APPEND2(set->job_readers, request, jobs.prev, jobs.next);
+}
+
+static void request_remove_job_reader(struct request_set *set, struct request *request)
+{
+    if (request->jobs.is_queued) {
+        request->jobs.is_queued = false;
+        DL_DELETE2(set->job_readers, request, jobs.prev, jobs.next);
+    }
+}
+
+struct request *request_pop_job_reader(struct request_set *set)
+{
+    struct request *request = set->job_readers;
+    if (request != NULL) {
+        request_remove_job_reader(set, request);
+    }
+    return request;
+}
+
 /* An initializer would be required to zero only the first member of the union. */
 void request_init(struct request *request, enum method method)
 {
@@ -129,7 +152,7 @@ struct request *request_new(struct request_set *set, struct request_table *table
 }
 
 /* Frees what the method's member of the union owns. */
-static void request_deinit_method(struct request *request)
+static void request_deinit_method(struct request_set *set, struct request *request)
 {
     switch (request->method) {
     case METHOD_UNLOCK:
@@ -153,6 +176,7 @@ static void request_deinit_method(struct request *request)
     case METHOD_JOBS:
     case METHOD_FORGET_JOB:
     case METHOD_END_JOB:
+        request_remove_job_reader(set, request);
         errand_free(request->jobs.errand);
         break;
     default:
@@ -174,7 +198,7 @@ void request_free(struct request_set *set, struct request_table *table, struct r
     if (request_takes_turn(request)) {
         request_remove_list(set, request);
     }
-    request_deinit_method(request);
+    request_deinit_method(set, request);
     user_recharge(table->user, &request->n_charged, 0);
     free(request);
 }

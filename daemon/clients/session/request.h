@@ -118,6 +118,8 @@ struct request_jobs {
     struct errand *errand;
     int64_t from; /* the parameter of that name; 0: none */
     bool for_prometheus;
+    bool is_queued;              /* it is in request_set.job_readers */
+    struct request *prev, *next; /* in that list */
 };
 
 struct request {
@@ -174,7 +176,8 @@ struct request_table {
 /* The requests of all sessions. */
 struct request_set {
     struct id_map by_id;
-    struct fair_queue lists; /* LIST requests for this host */
+    struct fair_queue lists;     /* LIST requests for this host */
+    struct request *job_readers; /* requests for jobs that wait for their turn to ask Redis */
     struct errand_set errands;
     uint64_t last_id;
 };
@@ -193,6 +196,11 @@ bool request_may_take_long(enum method method);
 /* The LIST whose turn it is, or NULL. Users take turns; the lists of one user come in order. It
  * stays the next one until it is freed. */
 struct request *request_next_list(const struct request_set *set);
+
+/* The queue `job_readers`. A request also leaves it when it is freed. Popping returns NULL if the
+ * queue is empty. */
+void request_push_job_reader(struct request_set *set, struct request *request);
+struct request *request_pop_job_reader(struct request_set *set);
 
 /* Whether the request is a claim that waits, or will be one. If the client leaves, the core does
  * not reply to it. */

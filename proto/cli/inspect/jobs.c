@@ -25,7 +25,7 @@
 
 enum {
     JOBS_AGO_CAP = TEXT_AGE_CAP + sizeof(" ago"),
-    JOBS_RETRY_MS = 1000,
+    JOBS_RETRY_MS = 4000, /* a recovery waits three seconds for unknown daemons */
     JOBS_PAUSE_MS = 50,
 };
 
@@ -42,7 +42,7 @@ static void jobs_insert(json_t *jobs, json_t *job)
     json_array_insert(jobs, at, job);
 }
 
-/* Retries for a moment, because the daemon might be just connecting to Redis. */
+/* Retries for a moment, because the daemon might be connecting, or a recovery might be ending. */
 static int jobs_ask_first_page(struct query *query, const char *key)
 {
     int64_t until_ms = clock_now_ms() + JOBS_RETRY_MS;
@@ -196,8 +196,9 @@ static int jobs_forget(struct query *query, const char *key, const json_t *job)
     /* Records count in milliseconds, and a run that follows at once must not be forgotten. */
     (void)poll(NULL, 0, JOBS_PAUSE_MS);
     if (json_array_size(json_object_get(query->result, "jobs")) > 0) {
-        text_warn("\"%s\" is still recorded: it has just been requested again, or Redis refuses "
-                  "writes; see \"rlock doctor\"",
+        text_warn("\"%s\" is still recorded: it has just been requested again, or it will be "
+                  "forgotten when "
+                  "Redis accepts writes again",
                   key);
         query->status = EX_UNAVAILABLE;
     } else if (job == NULL) {

@@ -335,6 +335,8 @@ START_TEST(test_a_result_reaches_a_daemon_that_returns_after_rlock_has_ended)
     ck_assert_int_eq(command_wait(job), _i == 0 ? 0 : 3);
     spawn_host(web1, "web1");
     job_await_state(web2, "k", _i == 0 ? "ok" : "failed");
+    struct client *client = client_open(web1->socket_path);
+    ck_assert_int_eq(client_stat(client, _i == 0 ? "jobs_succeeded" : "jobs_failed"), 1);
 }
 END_TEST
 
@@ -360,11 +362,65 @@ START_TEST(test_the_state_is_unknown_in_an_outage)
     scene_start_clock();
     redis_server_kill(scene.redis);
     expect_said(rlock_says(69, "jobs", NULL), "Redis is unavailable");
-    ck_assert_int_eq(rlock_status("jobs", "--forget", "k", NULL), 69);
     ck_assert_int_eq(rlock_status("run", "-n", "--overdue", "1h", "refused", "true", NULL), 69);
     redis_server_restart(scene.redis);
     job_await_state(web2, "k", "ok");
     job_await_state(web1, "refused", "new");
+}
+END_TEST
+
+/* An empty list would look healthy. */
+START_TEST(test_the_state_is_unknown_until_all_hosts_have_written_back)
+{
+    struct client *client = scene_client();
+    ck_assert_int_eq(job_run(web1, "k", "exit 3"), 3);
+    pass_s(15); /* web2 learns of web1 */
+    rlockd_signal(web1, SIGSTOP);
+    scene_pass_ms(1);
+    probe_do(scene.probe, "FLUSHALL");
+    probe_do(scene.probe, "CLIENT KILL TYPE normal");
+    AWAIT(scene_stat("recovering") == 1);
+    json_t *data = client_expect_error(client, client_ask(client, "jobs", "{}"), 4, "unavailable");
+    ck_assert_ptr_nonnull(strstr(member_text(data, "last_error"), "might have lost data"));
+    rlockd_signal(web1, SIGCONT);
+    ck_assert_str_eq(job_state(web2, "k"), "failed");
+}
+END_TEST
+
+/* Renewals would wait behind these calls. */
+START_TEST(test_clients_that_leave_cannot_fill_the_connection_to_redis)
+{
+    settle(web2);
+    scene_stop_redis();
+    int64_t n_commands = scene_stat("redis_commands");
+    for (int i = 0; i < 100; i++) {
+        struct client *client = client_open(web2->socket_path);
+        (void)client_ask(client, "job", "{'key':'job%d'}", i);
+        (void)client_ask(client, "jobs", "{'prometheus':true}");
+        client_expect_nothing(client);
+        client_expect_nothing(client);
+        client_close(client);
+    }
+    ck_assert_int_le(scene_stat("redis_commands") - n_commands, 10);
+    scene_continue_redis();
+    job_await_state(web1, "job99", "new");
+}
+END_TEST
+
+START_TEST(test_a_late_write_does_not_make_a_success_younger)
+{
+    job_finish(job_start(web1, "--overdue 5s", "k"), 0);
+    settle(web1);
+    scene_stop_redis();
+    struct client *client = client_open(web1->socket_path);
+    int64_t n_commands = client_stat(client, "redis_commands");
+    int id = client_ask(client, "job", "{'key':'k'}");
+    AWAIT(client_stat(client, "redis_commands") > n_commands);
+    scene_pass_ms(8000);
+    scene_continue_redis();
+    (void)client_expect_result(client, id);
+    expect_table(1, "JOB  STATE    LAST RUN  HOST  TOOK  RESULT  LAST SUCCESS\n"
+                    "k    overdue  8.0s ago  web1  0.0s  exit=0  8.0s ago\n");
 }
 END_TEST
 
@@ -404,6 +460,20 @@ START_TEST(test_a_forgotten_job_begins_anew)
     ck_assert_int_eq(job_run(web1, "k", "exit 3"), 3);
     job_await_state(web2, "k", "failed");
     expect_said(rlock_says(1, "jobs", NULL), " exit=3  never\n");
+}
+END_TEST
+
+START_TEST(test_a_run_of_a_forgotten_request_is_not_recorded)
+{
+    struct client *client = scene_client();
+    client_call(client, "job", "{'key':'k'}");
+    pass_s(1);
+    ck_assert_int_eq(rlock_status("jobs", "--forget", "k", NULL), 0);
+    pass_s(1);
+    (void)client_lock(client, "k");
+    client_call(client, "unlock", "{'key':'k','exit_status':0}");
+    client_call(client, "job", "{'key':'k'}");
+    ck_assert_str_eq(job_state(web1, "k"), "new");
 }
 END_TEST
 
@@ -543,6 +613,10 @@ Suite *test_rlock_jobs_suite(void)
                         2);
     tcase_add_test(tcase, test_a_job_that_waits_during_a_restart_is_recorded);
     tcase_add_test(tcase, test_the_state_is_unknown_in_an_outage);
+    tcase_add_test(tcase, test_the_state_is_unknown_until_all_hosts_have_written_back);
+    tcase_add_test(tcase, test_clients_that_leave_cannot_fill_the_connection_to_redis);
+    tcase_add_test(tcase, test_a_late_write_does_not_make_a_success_younger);
+    tcase_add_test(tcase, test_a_run_of_a_forgotten_request_is_not_recorded);
     tcase_add_test(tcase, test_a_job_is_recorded_while_redis_is_full);
     tcase_add_test(tcase, test_a_refused_record_fails_no_job_and_is_written_later);
     tcase_add_test(tcase, test_a_forgotten_job_begins_anew);

@@ -249,12 +249,13 @@ END_TEST
 
 static const char *const faults_of_one_key[] = {
     "LPUSH bad item",
-    "ACL SETUSER default resetkeys ~rlockd:* ~good",
+    "ACL SETUSER default resetkeys ~rlockd:* ~good*",
 };
 
 START_TEST(test_one_key_is_no_refusal)
 {
     struct client *client = scene_client();
+    (void)client_lock(client, "good0");
     probe_do(scene.probe, faults_of_one_key[_i]);
     for (int i = 0; i < 20; i++) {
         expect_unavailable(client, "bad");
@@ -264,6 +265,23 @@ START_TEST(test_one_key_is_no_refusal)
     ck_assert(!rlockd_log_has(scene.rlockd, BEGINS));
     ck_assert(!probe_has(scene.probe, "rlockd:check"));
     expect_silent_ping();
+}
+END_TEST
+
+/* The daemon's own keys work, so only a failed request reveals this. */
+START_TEST(test_an_acl_without_the_keys_of_locks)
+{
+    struct client *client = scene_client();
+    if (_i == 1) {
+        (void)client_lock(client, "earlier");
+    }
+    probe_do(scene.probe, "ACL SETUSER default resetkeys ~rlockd:* ~other:*");
+    expect_unavailable(client, "job");
+    AWAIT(scene_stat("redis_refusing") == 1);
+    expect_gauge("permission");
+    expect_text(rlock_says(0, "ping", "--redis", NULL), "NOPERM ");
+    probe_do(scene.probe, "ACL SETUSER default allkeys");
+    AWAIT(scene_stat("redis_refusing") == 0);
 }
 END_TEST
 
@@ -316,6 +334,7 @@ Suite *test_refusing_suite(void)
     tcase_add_test(tcase, test_requests_name_the_error_of_the_roll_call);
     tcase_add_test(tcase, test_the_log_is_limited);
     tcase_add_test(tcase, test_an_outage_replaces_the_refusal);
+    tcase_add_loop_test(tcase, test_an_acl_without_the_keys_of_locks, 0, 2);
     tcase_add_loop_test(tcase, test_one_key_is_no_refusal, 0, N_FAULTS);
 
     tcase = tcase_create("a cluster");

@@ -251,7 +251,8 @@ END_TEST
 #define TOKEN "0123456789abcdef0123456789abcdef"
 /* clang-format off */
 static const struct session_set set_values = {
-    {0}, NULL, {0}, /* requests */ {{0}, {0}, {0}, /* last_id */ 101}, 0, 0, {0}, {0}, {0}, {0},
+    {0}, NULL, {0}, /* requests */ {{0}, {0}, NULL, {0}, /* last_id */ 101},
+    0, 0, {0}, {0}, {0}, {0},
     NULL, {0}, NULL, NULL, 0, {0}, NULL, {0}, {0}, /* last_session_id */ 102, {0}, NULL, NULL,
     /* started_at_ms */ 1,
     NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,

@@ -24,7 +24,7 @@ void help_print_overview(FILE *out)
         const struct syntax_command *command = syntax_commands[i];
         fprintf(out, "  %-*s %s\n", HELP_COMMAND_WIDTH, command->name, command->summary);
     }
-    fputs("\nSee also \"rlock help run\" for cron jobs, \"man rlock\" and \"rlock --version\".\n",
+    fputs("See also \"rlock help run\" for cron jobs, \"man rlock\" and \"rlock --version\".\n",
           out);
 }
 

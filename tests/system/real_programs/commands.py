@@ -100,12 +100,13 @@ class CommandTest(unittest.TestCase):
     def run_nightly(self, host: str, command: str) -> None:
         """Runs the command with the recipe's cron line, whose status is 0 even if it skips."""
         line = example("cron").split(maxsplit=5)[5]
-        line = re.sub(r"--at-least \S+ ", "", line).replace("backup --all", command)
+        # The options that --once-per implies, because its cooldown would hide a held lock.
+        line = re.sub(r"--once-per \S+", "-n -E 0 -o", line).replace("backup --all", command)
         home = self.new_home(host)
         self.assertEqual(home.run(line), 0)
         self.assertEqual(home.output(), "")
         self.assertTrue(home.succeeds(CHECK), f"no agent runs after: {line}")
-        self.assertEqual(self.rival.run("rlock run -n nightly-backup true"), 0)
+        self.assertEqual(self.rival.run("rlock run -n backup true"), 0)
 
     def interrupt_job(self, interrupt: Callable[[subprocess.Popen], None], status: int) -> None:
         """The job has one process in its process group, and one that has left as agents do."""

@@ -109,18 +109,23 @@ static void prometheus_await(const char *query, const char *keys)
     }
 }
 
+/* Waits until these keys of the series have samples that are taken from now on. */
+static void prometheus_await_new(const char *series, const char *keys)
+{
+    char query[ALERTS_TEXT_CAP];
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    snprintf(query, sizeof(query), "timestamp(%s) > %.3f", series,
+             (double)now.tv_sec + (double)now.tv_nsec / 1e9);
+    prometheus_await(query, keys);
+}
+
 /* Waits until the rules have been evaluated for the healthy job "moves" with the present samples.
  * When the second evaluation has begun, the first one is complete. */
 static void prometheus_await_evaluation(void)
 {
     for (int i = 0; i < 2; i++) {
-        char query[ALERTS_TEXT_CAP];
-        struct timespec now;
-        clock_gettime(CLOCK_REALTIME, &now);
-        snprintf(query, sizeof(query),
-                 "timestamp(key:rlockd_job_overdue_after_seconds:kept{key='moves'}) > %.3f",
-                 (double)now.tv_sec + (double)now.tv_nsec / 1e9);
-        prometheus_await(query, "moves");
+        prometheus_await_new("key:rlockd_job_overdue_after_seconds:kept{key='moves'}", "moves");
     }
 }
 
@@ -239,7 +244,8 @@ START_TEST(test_alerts)
                      1);
     prometheus_stop();
     prometheus_start();
-    prometheus_await("rlockd_job_running", "moves never-succeeds");
+    /* A sample from before the restart stays for five minutes, unless it is scraped again. */
+    prometheus_await_new("rlockd_job_running", "moves never-succeeds");
     alerts_expect("abandoned hangs never-succeeds", "fails hangs never-succeeds");
 
     /* A success ends an alert, and so does --forget, with or without a record. */

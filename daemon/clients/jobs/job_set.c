@@ -5,6 +5,7 @@
 
 #include "daemon/clients/jobs/job.h"
 
+#include <assert.h>
 #include <string.h>
 
 enum { JOB_SET_MAX = 2000 }; /* twice as many as Redis keeps */
@@ -85,6 +86,7 @@ static void job_set_make_room(struct job_set *jobs, uint32_t uid)
             oldest = job;
         }
     }
+    assert(oldest != NULL); /* the set is full, so the chosen side has half of it */
     job_set_drop(jobs, oldest);
 }
 

@@ -340,12 +340,10 @@ END_TEST
  * period waits for such a rest. */
 START_TEST(test_cooldown_of_the_last_period_is_waited_out)
 {
-    expect_run(start_line(first, "-n --at-least 50s" JOB));
+    expect_run(start_line(first, "-n --at-least 2s" JOB));
     struct command *line = start_line(second, "--once-per 1h" JOB);
     AWAIT(stat_of(second, "request_errors") > 0);
-    command_await_idle(line->pid);
-    go_to("19 00:00:51");
-    scene_start_clock();
+    scene_start_clock(); /* a jump could fall between the line's `inspect` and its reply */
     expect_run(line);
 
     go_to("19 01:10:00");

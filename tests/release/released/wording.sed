@@ -44,3 +44,5 @@ s/<history><top>/<history><jobs><top>/
 s/(completion_of\("admin", "", NULL\), )"<replace>"/\1"<replace><shutdown>"/
 # No daemon answers for the made-up value of the key `lamp`.
 /"show", "lamp"/{n;s/held on another host\\n/held by an unknown daemon that does not answer/}
+# Later versions add metrics. Each released metric must still be there.
+/START_TEST\(test_names\)/,/^END_TEST/s/ck_assert_int_eq\(n, 0\)/ck_assert_int_le(n, 0)/

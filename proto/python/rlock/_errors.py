@@ -2,9 +2,15 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """The errors, and their translation from the daemon's replies."""
 
-from typing import Any, Dict, Optional, Tuple, Type
+import json
+import re
+from typing import Any, Dict, Optional, Sequence, Tuple, Type
 
 Json = Dict[str, Any]
+
+_KEYS_SHOWN_MAX = 5
+# JSON allows these in a string, but a terminal acts on them, or a log cannot encode them.
+_NOT_PRINTABLE = re.compile("[\x7f-\x9f\u2028\u2029\ud800-\udfff]")
 
 
 class Error(Exception):
@@ -90,6 +96,31 @@ _CLASSES: Dict[str, Type[Error]] = {
     "disconnected": UnavailableError,
     "denied": DeniedError,
 }
+
+
+def _quote(key: str) -> str:
+    text = json.dumps(key, ensure_ascii=False)
+    return _NOT_PRINTABLE.sub(lambda match: f"\\u{ord(match[0]):04x}", text)
+
+
+def with_keys(message: str, keys: Sequence[str]) -> str:
+    """Returns the message with ` [key "a"]` or ` [keys "a", "b"]` at its end, unless it already
+    quotes the keys."""
+    names = [_quote(key) for key in keys[:_KEYS_SHOWN_MAX]]
+    if all(name in message for name in names):
+        return message
+    if len(keys) > _KEYS_SHOWN_MAX:
+        names.append(f"and {len(keys) - _KEYS_SHOWN_MAX} more")
+    return f"{message} [{'key' if len(keys) == 1 else 'keys'} {', '.join(names)}]"
+
+
+def name_keys(error: Error, keys: Sequence[str]) -> Error:
+    """Adds the keys to the error's message and data, and returns it. This can be repeated. An error
+    about an invalid argument names only that argument, which might be a key of any size."""
+    if keys and error.reason != "invalid_params":
+        error.args = (with_keys(str(error), keys),)
+        error.data.setdefault("key", keys[0])
+    return error
 
 
 def failure(message: str, reason: str, **data: Any) -> Json:

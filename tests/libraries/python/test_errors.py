@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Tests that mocks, pickle, copy and Celery can build every error class."""
+"""Tests that mocks, pickle, copy and Celery can build every error class, and how messages quote
+keys."""
 
 import copy
 import json
@@ -11,6 +12,7 @@ from unittest import mock
 from stage import rlock
 
 import rlock.compat as compat
+from rlock._errors import name_keys, with_keys
 
 REASONS = {
     rlock.Error: "internal",
@@ -32,6 +34,7 @@ def examples():
     yield from (kind() for kind in KINDS)
     for kind in REASONS.keys() - {rlock.ArgumentError}:
         yield kind("a message", "limit", key="k", holder={"host": "web1"})
+    yield from (name_keys(kind("a message"), ["a", "b"]) for kind in REASONS)
 
 
 class Errors(unittest.TestCase):
@@ -75,6 +78,26 @@ class Errors(unittest.TestCase):
         for error in examples():
             other = type(error)(*json.loads(json.dumps(error.args)))
             self.assertEqual((type(other), str(other)), (type(error), str(error)))
+
+
+class Keys(unittest.TestCase):
+    def test_format(self):
+        for keys, suffix in [
+            ([], ""),
+            (["order/7"], ' [key "order/7"]'),
+            (["no"], ' [key "no"]'),
+            (["b", "a"], ' [keys "b", "a"]'),
+            ("abcde", ' [keys "a", "b", "c", "d", "e"]'),
+            ("abcdefg", ' [keys "a", "b", "c", "d", "e", and 2 more]'),
+            (['é "\\'], r' [key "é \"\\"]'),
+            (["\n\x1b\x7f\x9b\u2028\udce9"], r' [key "\n\u001b\u007f\u009b\u2028\udce9"]'),
+        ]:
+            self.assertEqual(with_keys("no", keys), "no" + suffix)
+            self.assertEqual(with_keys("no" + suffix, keys), "no" + suffix)
+
+    def test_a_message_that_quotes_some_keys(self):
+        self.assertEqual(with_keys('"a" is held', ["a"]), '"a" is held')
+        self.assertEqual(with_keys('"a" is held', ["a", "b"]), '"a" is held [keys "a", "b"]')
 
 
 if __name__ == "__main__":

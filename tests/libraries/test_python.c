@@ -53,6 +53,7 @@ static const char *python_with(const char *statement, const char *packages)
 static const char *const redis_py_tests[] = {
     "tests/libraries/python/test_compat.py",
     "tests/libraries/python/test_errors.py",
+    "tests/libraries/python/test_messages.py",
 };
 
 START_TEST(test_with_redis_py)

@@ -10,11 +10,11 @@ import os
 import threading
 import time
 import weakref
-from typing import TYPE_CHECKING, Any, Dict, Optional, Union
+from typing import TYPE_CHECKING, Any, Dict, List, Optional, Sequence, Union
 
 from rlock import _request, _warnings
 from rlock._arguments import check
-from rlock._errors import Json, UnavailableError
+from rlock._errors import Json, UnavailableError, name_keys
 from rlock._keeper import Keeper
 from rlock._session import End, Session
 from rlock._waiting import perform, perform_async
@@ -44,11 +44,13 @@ class Client:
     def call(self, method: str, **params: Any) -> Any:
         """Calls any method of rlock-protocol(7), with its names and units. A lock that is acquired
         in this way survives a restart of the daemon, but nothing reports its loss."""
-        return perform(self._open(), _prepare(method, params))
+        request = _prepare(method, params)
+        return perform(self._open(request.keys), request)
 
     async def call_async(self, method: str, **params: Any) -> Any:
         """call() for asyncio."""
-        return await perform_async(self._open(), _prepare(method, params))
+        request = _prepare(method, params)
+        return await perform_async(self._open(request.keys), request)
 
     def close(self) -> None:
         """Releases all locks of this client. The client can be used again. If it has locks and
@@ -61,8 +63,9 @@ class Client:
             session.close(End.CLOSED)
             _await_farewell(session, give_up_at)
 
-    def _open(self) -> Session:
-        """Returns the current session. After the exit has begun, daemon threads get no new one."""
+    def _open(self, keys: Sequence[str] = ()) -> Session:
+        """Returns the current session. After the exit has begun, daemon threads get no new one.
+        An error names the `keys`."""
         if (sessions := double) is not None:
             return sessions.open(self)
         session = self._session
@@ -72,15 +75,16 @@ class Client:
             session = self._session
             final_end = End.EXIT if threading.current_thread().daemon else None
             if session is None or session.is_inherited() or session.end not in (None, final_end):
-                session = self._begin_session()
+                session = self._begin_session(keys)
             return session
 
-    def _begin_session(self) -> Session:
+    def _begin_session(self, keys: Sequence[str]) -> Session:
         if not _request.CAN_HAVE_DAEMON:
-            raise UnavailableError(
+            error = UnavailableError(
                 "rlockd runs only on Linux: for tests and development, import rlock.testing and"
                 " call rlock.testing.enable(), which locks within this process"
             )
+            raise name_keys(error, keys)
         session = Session(self.path)
         keeper = Keeper(session)
         _sessions.add(session)
@@ -160,7 +164,7 @@ class Watch:
 
     def __next__(self) -> Optional[Json]:
         client = self._client or default_client()
-        session = client._open()
+        session = client._open(_request.keys_in(self._params))
         while True:
             try:
                 if self._update(client.call("watch", **self._params)):
@@ -176,7 +180,7 @@ class Watch:
 
     async def __anext__(self) -> Optional[Json]:
         client = self._client or default_client()
-        session = client._open()
+        session = client._open(_request.keys_in(self._params))
         while True:
             try:
                 if self._update(await client.call_async("watch", **self._params)):

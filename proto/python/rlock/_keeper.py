@@ -142,6 +142,11 @@ class Keeper:
                     break
                 if self._has_connected:
                     session.daemon_seen_at = now()
+            except PermissionError as error:
+                # This is retried, too: a daemon that starts sets the socket's group after bind().
+                cause = f"{error.strerror} (is the user in group rlockd?)"
+                message = f"cannot connect to rlockd at {session.path}: {cause}"
+                session.fault = failure(message, "unavailable")
             except OSError as error:
                 session.fault = failure(f"no rlockd at {session.path}: {error}", "unavailable")
             if now() > give_up_at:

@@ -10,9 +10,9 @@ import functools
 import math
 import sys
 import time
-from typing import Any, Callable, Dict, Optional
+from typing import Any, Callable, Dict, Optional, Sequence
 
-from rlock._errors import Json, LostError, details_of, error_of
+from rlock._errors import Json, LostError, details_of, error_of, name_keys, with_keys
 from rlock._event import Event
 from rlock._owner import Owner
 
@@ -40,8 +40,17 @@ else:
         return _monotonic()
 
 
+def keys_in(params: Json) -> Sequence[str]:
+    """Returns the keys that the parameters name, or none if they are malformed."""
+    keys = params.get("keys") or [params.get("key")]
+    if isinstance(keys, (list, tuple)) and all(isinstance(key, str) for key in keys):
+        return keys
+    return ()
+
+
 class Request:
     is_delayed = False  # the request has had to wait for a new connection
+    subject: Optional["Request"] = None  # the claim that a `refresh` or `unlock` names by its id
 
     def __init__(self, method: str, params: Json, patience: float) -> None:
         self.method = method
@@ -68,8 +77,13 @@ class Request:
     def result(self) -> Any:
         assert self.reply is not None
         if "error" in self.reply:
-            raise error_of(self.reply)
+            raise name_keys(error_of(self.reply), self.keys)
         return self.reply["result"]
+
+    @property
+    def keys(self) -> Sequence[str]:
+        """The keys that an error of this request is about."""
+        return keys_in((self.subject or self).params)
 
 
 class RawCall(Request):
@@ -86,6 +100,8 @@ class Claim(Request):
     The daemon reports renewals, but not while the socket is full. So a lock whose known validity
     is running out is only in doubt, and the session asks the daemon about it.
     """
+
+    _lost_key: Optional[str] = None  # the first key that the daemon has reported as lost
 
     def __init__(self, session: Any, params: Json, owner: Owner) -> None:
         super().__init__("lock", params, PATIENCE)
@@ -118,6 +134,7 @@ class Claim(Request):
 
     def on_notification(self, method: str, params: Json, clock_ahead: float) -> None:
         if method == "lost":
+            self._lost_key = self._lost_key or params.get("key")
             self._on_lost(params["reason"])
         elif method == "wanted":
             self.wanted.set()
@@ -183,8 +200,12 @@ class Claim(Request):
                 time.sleep(_CONFIRMATION_POLL)
 
     def check(self) -> None:
-        if self.loss is not None:
-            raise LostError(f"the lock was lost: {self.loss}", "not_held", why=self.loss)
+        if self.loss is None:
+            return
+        message = with_keys(f"the lock was lost: {self.loss}", self.keys)
+        if self.loss == "closed":  # programs written for 0.4.0 compare this data as a whole
+            raise LostError(message, "not_held", why=self.loss)
+        raise LostError(message, "not_held", why=self.loss, key=self._lost_key or self.keys[0])
 
 
 class _EventOnDemand(Event):

@@ -21,9 +21,9 @@ from typing import Any, Callable, ContextManager, Dict, List, Optional
 
 from rlock import _request
 from rlock._connection import Bell, Connection
-from rlock._errors import Json, UnavailableError, details_of, failure
+from rlock._errors import Json, UnavailableError, details_of, failure, name_keys
 from rlock._farewell import Farewell
-from rlock._request import Claim, Request, now
+from rlock._request import Claim, RawCall, Request, now
 
 _LOCKING = ("lock", "try_lock")
 _REPEATABLE = (*_LOCKING, "inspect", "list", "ping", "refresh", "stats", "watch")
@@ -124,12 +124,15 @@ class Session:
     # ---- requests ----
 
     def submit(self, request: Request) -> None:
+        if request.method == "refresh" and not isinstance(request, RawCall):
+            request.subject = request.subject or self.requests.get(request.params["lock"])
         self._change(self._add, request)
         if request.id:
             return
         if self.end is End.EXIT and threading.current_thread().daemon:
             threading.Event().wait()  # the thread ends with the process, without a traceback
-        raise UnavailableError("the client was closed, or is the parent's", "unavailable")
+        error = UnavailableError("the client was closed, or is the parent's", "unavailable")
+        raise name_keys(error, request.keys)
 
     def _add(self, request: Request) -> None:
         if self._lost_by_calls and request.method in _LOCKING:
@@ -199,6 +202,7 @@ class Session:
         unlock = None
         if isinstance(request, Claim) and request.fences:
             unlock = self._unlock(lock=request.id, **request.unlock_params)
+            unlock.subject = request
         elif request.method == "unlock":
             self._unlock_by_ids(request.params)
         elif request.times_sent and request.method in (*_LOCKING, "watch"):

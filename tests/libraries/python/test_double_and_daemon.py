@@ -247,6 +247,31 @@ class Behaviour:
         self.assert_free(self.a, self.b, client=client)
         client.close()
 
+    def test_errors_name_their_keys(self):
+        def check(kind, act, suffix, key):
+            error = self.refusal(kind, act)
+            self.assertEqual((str(error)[-len(suffix) :], error.data["key"]), (suffix, key))
+
+        one, both = f' [key "{self.a}"]', f' [keys "{self.b}", "{self.a}"]'
+        lock = rlock.lock(self.a).acquire()
+        check(rlock.HeldError, rlock.lock(self.a, wait=0).acquire, one, self.a)
+        check(rlock.WaitTimeoutError, rlock.lock(self.a, wait=SHORT).acquire, one, self.a)
+        check(rlock.HeldError, rlock.lock(self.b, self.a, wait=0).acquire, both, self.a)
+        self.locks.lose(self.a)
+        self.assertTrue(lock.lost.wait(LONG))
+        for act in (lock.refresh, lock.release):
+            check(rlock.LostError, act, f"forced{one}", self.a)
+        lock = rlock.lock(self.b, self.a, wait=LONG).acquire()
+        self.locks.lose(self.a)
+        self.assertTrue(lock.lost.wait(LONG))
+        check(rlock.LostError, lock.release, both, self.a)
+        client = rlock.Client()
+        lock = rlock.lock(self.b, self.a, wait=LONG, client=client).acquire()
+        waiter = self.start_waiting(self.a, client=client)
+        client.close()
+        check(rlock.UnavailableError, lambda: waiter.result(LONG), one, self.a)
+        self.assertTrue(str(self.refusal(rlock.LostError, lock.release)).endswith(both))
+
     # ---- cooldowns ----
 
     def test_cooldowns(self):

@@ -11,7 +11,7 @@ import threading
 import time
 from typing import TYPE_CHECKING, Deque, Dict, List, Tuple
 
-from rlock._errors import HeldError, Json, NotHeldError, failure
+from rlock._errors import HeldError, Json, NotHeldError, failure, name_keys
 from rlock._request import Request, now
 from rlock.testing._alarms import Alarms
 
@@ -58,9 +58,9 @@ class _Lock:
     def notify(self, method: str, **params: object) -> None:
         self.session.notify(self.request, method, params)
 
-    def lose(self, reason: str) -> None:
+    def lose(self, reason: str, **params: object) -> None:
         self.is_lost = True
-        self.notify("lost", reason=reason)
+        self.notify("lost", reason=reason, **params)
 
 
 class _Key:
@@ -104,7 +104,8 @@ class Broker:
 
     def make_busy(self, name: str) -> None:
         if self._keys[name].holders:
-            raise HeldError(f"this process holds {name!r}: release it or call lose()", key=name)
+            error = HeldError(f"this process holds {name!r}: release it or call lose()")
+            raise name_keys(error, [name])
         self._keys[name].is_busy = True
 
     def make_free(self, name: str) -> None:
@@ -117,9 +118,10 @@ class Broker:
         key = self._keys.get(name, _Key())
         holders = [lock for lock in key.holders if not lock.is_waiting]
         if not holders:
-            raise NotHeldError(f"nobody in this process holds {name!r}", key=name, why="deleted")
+            error = NotHeldError(f"nobody in this process holds {name!r}", why="deleted")
+            raise name_keys(error, [name])
         for lock in holders:
-            lock.lose("forced")
+            lock.lose("forced", key=name)
         key.holders = [lock for lock in key.holders if lock.is_waiting]
         key.cooldown_until = 0
         self._serve(name)

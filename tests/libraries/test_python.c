@@ -71,6 +71,14 @@ START_TEST(test_with_greenlets)
 }
 END_TEST
 
+START_TEST(test_with_django)
+{
+    const char *python = python_with("import django", "python3-django");
+    guest_run(
+        (const char *[]){python, PYTHON_OPTIONS, "tests/libraries/python/in_django.py", NULL});
+}
+END_TEST
+
 Suite *test_python_suite(void)
 {
     Suite *suite = suite_create("python");
@@ -83,6 +91,8 @@ Suite *test_python_suite(void)
                         sizeof(redis_py_tests) / sizeof(redis_py_tests[0]));
     tcase = scene_case(suite, "greenlets", scene_open_default);
     tcase_add_test(tcase, test_with_greenlets);
+    tcase = scene_case(suite, "django", scene_open_default);
+    tcase_add_test(tcase, test_with_django);
     tcase = scene_case(suite, "virtual_time", guest_open_with_clock);
     tcase_add_test(tcase, test_virtual_time);
     return suite;

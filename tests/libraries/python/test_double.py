@@ -9,6 +9,7 @@ import logging
 import os
 import sys
 import time
+import traceback
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
@@ -96,22 +97,68 @@ class Double(unittest.TestCase):
         ]:
             self.assertRaisesRegex(NotImplementedError, f"{what}.*rlock sandbox", act)
 
-    def test_a_forked_child(self):
+    def test_the_controller_names_the_key(self):
+        with self.assertRaisesRegex(rlock.NotHeldError, r' \[key "k"\]$'):
+            self.locks.lose("k")
+        with rlock.lock("k"), self.assertRaisesRegex(rlock.HeldError, r' \[key "k"\]$'):
+            self.locks.make_busy("k")
+
+    def in_child(self, check):
         if not hasattr(os, "fork"):
             return
-        lock = rlock.lock("k").acquire()
         pid = os.fork()
         if pid == 0:
             try:
-                self.assertFalse(lock.valid())
-                for act in (rlock.lock("b").acquire, lock.refresh, self.locks.make_unavailable):
-                    self.assertRaisesRegex(NotImplementedError, "forked child", act)
-                rlock.testing.enable()
-                os._exit(0 if rlock.try_lock("k") else 1)
+                check()
+                os._exit(0)
+            except BaseException:
+                traceback.print_exc()
             finally:
-                os._exit(2)
+                os._exit(1)
         self.assertEqual(os.waitpid(pid, 0), (pid, 0))
-        lock.release()
+
+    def test_a_forked_child_gets_an_empty_double(self):
+        def lock_everything():
+            with used, rlock.lock("busy", "cooling", wait=0):
+                self.assertFalse(rlock.try_lock("used"))
+                self.assertRaises(rlock.WaitTimeoutError, rlock.lock("busy", wait=0.01).acquire)
+            self.locks.make_busy("busy")
+            self.in_child(lambda: self.assertTrue(rlock.try_lock("busy")))
+
+        def control():
+            self.locks.make_busy("used")
+            self.assertRaises(rlock.HeldError, used.acquire)
+            self.locks.make_free("used")
+            used.acquire()
+            self.locks.disable()
+            self.assertTrue(used.lost.is_set())
+
+        used = rlock.lock("used", wait=0)
+        used.acquire().release()
+        rlock.lock("cooling", at_least=86400).acquire().release()
+        self.locks.make_busy("busy")
+        self.locks.make_unavailable()
+        mutex = self.locks._sessions.broker.mutex
+        with ThreadPoolExecutor(1) as thread:  # which the child lacks
+            thread.submit(mutex.acquire).result()
+            try:
+                self.in_child(lock_everything)
+                self.in_child(control)
+            finally:
+                thread.submit(mutex.release).result()
+        self.locks.make_available()
+        self.assertFalse(rlock.try_lock("busy"))
+
+    def test_a_child_of_a_holder_is_refused(self):
+        def check():
+            self.assertFalse(lock.valid())
+            for act in (rlock.lock("b").acquire, lock.refresh, self.locks.make_unavailable):
+                self.assertRaisesRegex(NotImplementedError, "forked child", act)
+            rlock.testing.enable()
+            self.assertTrue(rlock.try_lock("k"))
+
+        with rlock.lock("k") as lock:
+            self.in_child(check)
 
     def test_enable_begins_anew(self):
         left_over = rlock.lock("a", wait=0).acquire()

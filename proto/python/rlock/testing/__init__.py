@@ -8,8 +8,8 @@
         locks.make_busy("order/7")
         assert not rlock.try_lock("order/7")
 
-It does not exclude other processes, so never enable it in production. watch(), call() and locking
-in a forked child raise NotImplementedError.
+It does not exclude other processes, so never enable it in production. watch() and call() raise
+NotImplementedError. A forked child gets an empty double, or that error if its parent held a lock.
 """
 
 import contextlib
@@ -81,7 +81,7 @@ class Controller:
     def _broker(self) -> Iterator[Broker]:
         if _client.double is not self._sessions:
             raise RuntimeError("this controller was disabled, or replaced by a later enable()")
-        self._sessions.refuse_child()
+        self._sessions.check_fork()
         with self._sessions.broker.mutex:
             yield self._sessions.broker
 

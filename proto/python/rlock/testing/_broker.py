@@ -135,6 +135,9 @@ class Broker:
                 lock.notify("safe", **self._renew(lock))
         self._serve(*self._keys)
 
+    def has_holders(self) -> bool:
+        return any(not (lock.is_waiting or lock.is_lost) for lock in list(self._locks.values()))
+
     def stop(self) -> None:
         """Grants nothing any more."""
         self._is_available = False

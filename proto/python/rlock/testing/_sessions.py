@@ -4,8 +4,9 @@
 keeper. Everything above them, such as lock objects and errors, is the real library."""
 
 import os
+import threading
 import weakref
-from typing import Optional
+from typing import Any, Dict, Optional
 
 from rlock._client import Client
 from rlock._connection import Bell
@@ -21,21 +22,34 @@ class Sessions:
     """The session of each Client, from one enable() to its disable()."""
 
     def __init__(self) -> None:
-        self.broker = Broker()
         self.is_disabled = False
-        self._pid = os.getpid()
+        self._resetting: Dict[int, Any] = {}  # a mutex for each pid, for the threads of a child
+        self._reset()
+
+    def _reset(self) -> None:
+        self.broker = Broker()
         self._of_client: "weakref.WeakKeyDictionary[Client, Session]" = weakref.WeakKeyDictionary()
         self._all: "weakref.WeakSet[Session]" = weakref.WeakSet()  # a lock can outlive its Client
+        self._pid = os.getpid()  # last, because other threads then use the new members
 
-    def refuse_child(self) -> None:
-        if self._pid != os.getpid():
-            raise NotImplementedError(
-                "rlock.testing does not share locks with a forked child: use `rlock sandbox`, or"
-                " call rlock.testing.enable() in the child to give it separate locks"
-            )
+    def check_fork(self) -> None:
+        """Gives a forked child an empty double, unless its parent held a lock at the fork. A real
+        daemon would refuse the child that lock, and a test might rely on it."""
+        if self._pid == os.getpid():
+            return
+        with self._resetting.setdefault(os.getpid(), threading.RLock()):
+            if self._pid == os.getpid():
+                return
+            if self.broker.has_holders():
+                raise NotImplementedError(
+                    "rlock.testing does not share locks with a forked child, and the parent held"
+                    " one at the fork: use `rlock sandbox`, or call rlock.testing.enable() in the"
+                    " child to give it separate locks"
+                )
+            self._reset()
 
     def open(self, client: Client) -> Session:
-        self.refuse_child()
+        self.check_fork()
         with self.broker.mutex:
             session = self._of_client.get(client)
             if session is None or session.end is not None:
@@ -72,7 +86,7 @@ class _Session(Session):
         return super().is_inherited() or self._sessions.is_disabled
 
     def submit(self, request: Request) -> None:
-        self._sessions.refuse_child()
+        self._sessions.check_fork()
         if isinstance(request, RawCall):
             what = "watch()" if request.method == "watch" else f"call({request.method!r})"
             raise NotImplementedError(f"rlock.testing does not imitate {what}: use `rlock sandbox`")

@@ -5,7 +5,6 @@
 import asyncio
 import atexit
 import contextlib
-import functools
 import os
 import threading
 import time
@@ -27,6 +26,7 @@ _WATCH_PAUSE = 0.1  # seconds before a watch asks again after a failure
 _sessions: "weakref.WeakSet[Session]" = weakref.WeakSet()
 # A mutex for each pid, because the parent's might have been held at the fork.
 _starting: Dict[int, Any] = {}
+_default_clients: Dict[Optional[str], "Client"] = {}  # by the value of $RLOCK_SOCKET
 
 double: Optional["Sessions"] = None  # while rlock.testing is enabled, it gets all new requests
 
@@ -124,13 +124,10 @@ def _prepare(method: str, params: Json) -> _request.Request:
     )
 
 
-@functools.lru_cache(maxsize=None)
-def _client_at(path: Optional[str]) -> Client:
-    return Client(path)
-
-
 def default_client() -> Client:
-    return _client_at(os.environ.get("RLOCK_SOCKET"))
+    """Threads that make their first call at the same time also get the same client."""
+    path = os.environ.get("RLOCK_SOCKET")
+    return _default_clients.get(path) or _default_clients.setdefault(path, Client(path))
 
 
 def call(method: str, **params: Any) -> Any:
@@ -202,9 +199,15 @@ class Watch:
         return "seen" in self._params and session.is_open()
 
 
+def _list_sessions() -> List[Session]:
+    while True:
+        with contextlib.suppress(RuntimeError):  # another thread has just added a session
+            return list(_sessions)
+
+
 def _at_exit() -> None:
     """Also waits for a client that was closed earlier, if the end of the process is not enough."""
-    sessions = [s for s in list(_sessions) if s.is_open() or (s.farewell and s.farewell.unlocks)]
+    sessions = [s for s in _list_sessions() if s.is_open() or (s.farewell and s.farewell.unlocks)]
     give_up_at = time.monotonic() + max((s.patience_for_ending() for s in sessions), default=0)
     for session in sessions:
         session.close(End.EXIT)
@@ -214,7 +217,7 @@ def _at_exit() -> None:
 
 def _in_child() -> None:
     """Lets go of the parent's sockets at once. After a fork in C, the first use does that."""
-    for session in list(_sessions):
+    for session in _list_sessions():
         session.is_inherited()
 
 

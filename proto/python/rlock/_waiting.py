@@ -84,8 +84,11 @@ def _read(session: Session, request: Request) -> None:
 
 def _leave(session: Session, request: Request, is_nested: bool) -> None:
     request.wake = None
-    if request in session.waiting:
+    try:
+        # Without the GIL, remove() locks the list, but `in` can miss an item that is being moved.
         session.waiting.remove(request)
+    except ValueError:  # an exception has come before the append(), or after an earlier remove()
+        pass
     for successor in session.waiting[:1]:
         wake = successor.wake
         if wake is not None:

@@ -41,6 +41,10 @@ class Client:
         self._session: Optional[Session] = None
         self._finalizer: Any = None
 
+    def __getstate__(self) -> Json:
+        """For pickle and copy. A copy has its own connection, and none of this client's locks."""
+        return {**vars(self), "_session": None, "_finalizer": None}
+
     def call(self, method: str, **params: Any) -> Any:
         """Calls any method of rlock-protocol(7), with its names and units. A lock that is acquired
         in this way survives a restart of the daemon, but nothing reports its loss."""

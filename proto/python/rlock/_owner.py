@@ -3,10 +3,12 @@
 """Tells the threads and tasks apart that share a lock object."""
 
 import asyncio
+import functools
 import inspect
 import threading
+import types
 import weakref
-from typing import Any, Callable, TypeVar
+from typing import Any, Callable, TypeVar, cast
 
 # Unlike the id of a thread, a weak reference never comes to mean another thread.
 Owner = Callable[[], object]
@@ -25,6 +27,25 @@ def returns_coroutine(function: _Function) -> _Function:
     to know its caller, and asyncio.wait_for() can run the coroutine in another task."""
     if hasattr(inspect, "markcoroutinefunction"):  # from Python 3.12 on
         inspect.markcoroutinefunction(function)
-    else:
-        setattr(function, "_is_coroutine", getattr(asyncio.coroutines, "_is_coroutine"))
-    return function
+        return function
+
+    class Marked:
+        """Earlier versions look only at a flag of the code, which also changes how it runs. So this
+        proxy shows a copy of the code with that flag, and calls the original."""
+
+        __class__: Any = type(function)  # for isinstance()
+        __call__: Any = staticmethod(function)
+        __code__ = function.__code__.replace(
+            co_flags=function.__code__.co_flags | inspect.CO_COROUTINE
+        )
+
+        def __get__(self, instance: object, _: object = None) -> object:
+            return self if instance is None else types.MethodType(self, instance)
+
+        def __getattr__(self, name: str) -> object:
+            return getattr(function, name)
+
+        def __reduce__(self) -> str:
+            return function.__qualname__
+
+    return cast(_Function, functools.update_wrapper(Marked(), function))

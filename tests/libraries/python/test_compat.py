@@ -10,8 +10,12 @@ The tests run with and without redis-py. Its errors of earlier versions are writ
 """
 
 import asyncio
+import contextlib
+import copy
 import functools
 import importlib.util
+import inspect
+import pickle
 import sys
 import threading
 import time
@@ -302,6 +306,111 @@ class SharedObject(Case):
                 await asyncio.ensure_future(contend(held))
 
         asyncio.run(main())
+
+
+class Objects(Case):
+    KINDS = ((Lock, lambda result: result), (rlock.compat.asyncio.Lock, asyncio.run))
+
+    def test_repr(self):
+        for kind, finish in self.KINDS:
+            held = kind(None, "order\u20287")
+            text = f"<{kind.__module__}.Lock 'order\\u20287' %s>"
+            self.assertEqual(repr(held), text % "not acquired")
+            finish(held.acquire())
+            self.assertEqual(repr(held), text % f"held, fence={held.local.lease.lock.fence}")
+            finish(held.release())
+            self.assertEqual(repr(held), text % "not acquired")
+            finish(held.acquire())
+            rlock.call("force_unlock", key=held.name, now=True)
+            wait_until(lambda: repr(held) == text % "lost: forced")
+            self.assertRaises(LockNotOwnedError, lambda: finish(held.release()))
+
+    def test_a_copy_of_a_held_lock_is_not_acquired(self):
+        for kind, finish in self.KINDS:
+            held = kind(None, "k", timeout=1000, thread_local=False)
+            finish(held.acquire())
+            others = [copy.deepcopy(held), pickle.loads(pickle.dumps(held))]
+            for other in others:
+                self.assertRaises(LockError, lambda: finish(other.release()))
+            finish(held.release())
+            for other in others:
+                self.assertTrue(finish(other.acquire(blocking=False)))
+                self.assertGreater(ttl(), 1000 - LONG)
+                finish(other.release())
+
+    def test_coroutine_functions(self):
+        kind = rlock.compat.asyncio.Lock
+        for name in ("acquire", "release", "extend", "reacquire", "locked", "owned", "__aenter__"):
+            for method in (getattr(kind, name), getattr(kind(None, "k"), name)):
+                self.assertTrue(inspect.iscoroutinefunction(method), name)
+                self.assertEqual(method.__name__, name)
+        self.assertIn("blocking", inspect.signature(kind.acquire).parameters)
+        self.assertIs(pickle.loads(pickle.dumps(kind.acquire)), kind.acquire)
+        double = mock.create_autospec(kind, instance=True)
+        asyncio.run(double.acquire())
+        double.acquire.assert_awaited_once_with()
+        self.assertRaises(TypeError, lambda: asyncio.run(double.acquire(no_such_argument=1)))
+
+
+class Nesting(Case):
+    MISTAKE = r"itself holds the lock, which is not reentrant \[key \"k\"\]$"
+
+    def test_a_wait_without_end_fails_at_once(self):
+        with lock() as outer:
+            for act in (lock().__enter__, lock().acquire, outer.acquire):
+                self.assertRaisesRegex(LockError, self.MISTAKE, act)
+            self.assertTrue(outer.owned())
+        with lock(thread_local=False):
+            self.assertRaisesRegex(LockError, self.MISTAKE, lock().__enter__)
+
+    def test_a_wait_that_ends_names_the_mistake(self):
+        with lock(timeout=1000), ThreadPoolExecutor(1) as thread:
+            inner = lock(blocking_timeout=0.01)
+            self.assertRaisesRegex(LockError, "within the time.*" + self.MISTAKE, inner.__enter__)
+            self.assertFalse(inner.acquire())
+            self.assertNotIn("itself", str(thread.submit(inner.__enter__).exception(LONG)))
+
+    def test_an_outer_lock_that_ends_is_waited_for(self):
+        self.assertTrue(lock(timeout=0.1).acquire())
+        outer = lock(timeout=0.1)
+        self.assertTrue(outer.acquire())
+        with lock():
+            self.assertFalse(outer.owned())
+
+    def test_a_lock_that_another_thread_can_release_is_waited_for(self):
+        with contextlib.ExitStack() as stack, ThreadPoolExecutor(1) as thread:
+            stack.enter_context(lock(thread_local=False))
+            thread.submit(lambda: (self.wait_for_waiters(1), stack.close()))
+            with lock():
+                pass
+
+    def test_tasks(self):
+        def alock(**terms):
+            return rlock.compat.asyncio.Lock(None, "k", **terms)
+
+        async def enter(**terms):
+            async with alock(**terms):
+                pass
+
+        async def close_later(stack):
+            await asyncio.get_running_loop().run_in_executor(None, self.wait_for_waiters, 1)
+            await stack.aclose()
+
+        async def main():
+            async with alock():
+                for terms in ({}, {"blocking_timeout": 0.01}):
+                    with self.assertRaisesRegex(LockError, self.MISTAKE):
+                        await enter(**terms)
+                other_task = asyncio.ensure_future(enter())
+                await asyncio.sleep(0)
+            await other_task
+            stack = contextlib.AsyncExitStack()
+            await stack.enter_async_context(alock())
+            closer = asyncio.ensure_future(close_later(stack))
+            await enter()
+            await closer
+
+        asyncio.run(asyncio.wait_for(main(), LONG))
 
 
 class Outages(Case):

@@ -3,9 +3,11 @@
 """A lock with a lifetime of any length, as in redis-py. All times are in seconds."""
 
 import contextlib
+import sys
 import threading
 import time
-from typing import Any, Iterator, Optional, Set
+from types import FrameType
+from typing import Any, Iterator, Optional, Set, Tuple
 
 import rlock
 from rlock._owner import Owner
@@ -23,6 +25,9 @@ def ttl_for(lifetime: float) -> float:
 class Lease:
     """A lock that lives longer than the longest ttl is renewed by a timer."""
 
+    is_thread_local = False  # no other thread can release the lock
+    block: Optional[FrameType] = None  # the frame of the `with` statement that will release it
+
     def __init__(self, lock: rlock.Lock, claim: Claim, lifetime: Optional[float]) -> None:
         self.lock = lock
         self.claim = claim
@@ -32,6 +37,30 @@ class Lease:
         self._timer: Optional[threading.Timer] = None
         if lifetime:
             self._live_for(float(lifetime))
+
+    def __reduce__(self) -> Tuple[Any, ...]:
+        """For pickle and deepcopy. The copy of a lock object has None instead of a lease."""
+        return type(None), ()
+
+    def describe(self) -> str:
+        claim = self.claim
+        if claim.session.is_inherited():
+            return "not acquired"
+        if claim.loss is not None:
+            return f"lost: {claim.loss}"
+        return f"held, fence={claim.fences[self.lock.keys[0]]}"
+
+    def outlasts_caller(self) -> bool:
+        """Whether the lock can end only after its holder's current call has returned. Otherwise it
+        might expire, or the holder might have handed it on, as with an ExitStack."""
+        if self._ends_at is not None:
+            return False
+        if self.is_thread_local:
+            return True
+        frame: Optional[FrameType] = sys._getframe()
+        while frame is not None and frame is not self.block:
+            frame = frame.f_back
+        return frame is not None
 
     @property
     def mutex(self) -> Any:

@@ -51,7 +51,7 @@ class WaitTimeoutError(Error, TimeoutError):
 
 
 class DeadlockError(WaitTimeoutError):
-    """A `with` block would wait for a lock that an enclosing block holds."""
+    """A thread or task waits for a lock that it holds itself."""
 
 
 class NotHeldError(Error):

@@ -3,28 +3,32 @@
 """The Lock class."""
 
 import asyncio
-import os
 import sys
 import threading
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Callable, Coroutine, Dict, List, Optional, Tuple, Type
+from typing import TYPE_CHECKING, Any, Callable, Coroutine, Dict, Optional, Tuple, Type
 from typing import TypeVar, Union, cast
 
-from rlock import _request, _warnings
+from rlock import _nesting, _request, _warnings
 from rlock._arguments import Duration, check, key_params, milliseconds, seconds
-from rlock._block import Block
+from rlock._block import Block, drop
+from rlock._claims import Claims
 from rlock._client import Client, default_client
 from rlock._decorator import decorate
-from rlock._errors import ArgumentError, Error, HeldError, Json, LostError, NotHeldError
-from rlock._errors import details_of
+from rlock._errors import ArgumentError, DeadlockError, Error, HeldError, Json, LostError
+from rlock._errors import NotHeldError, WaitTimeoutError, details_of, name_keys
 from rlock._owner import Owner, current_owner, returns_coroutine
 from rlock._request import Claim, Request, now
+from rlock._statement import Statement, begin_block, ends_statement
 from rlock._waiting import perform, perform_async, wait_async, wait_for
 
 _TTL_MIN_MS = 100  # the daemon refuses less
 # After these losses, nobody else gets the key before the lock's last validity has passed.
 _LOSSES_AT_EXPIRY = ("expired", "shutdown", "ttl")
-_SWEEP_EVERY = 64  # owners of one object, after which those that have ended are forgotten
+_AFTER_FAILURE = (
+    "the lock is not held, because the last attempt to acquire it has failed; a thread or task whose"
+    " attempt has failed cannot use the lock of another"
+)
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 _Result = TypeVar("_Result")
@@ -53,11 +57,10 @@ class Lock:
 
     In a decorator, a key can be a function that gets the arguments of each call.
 
-    Threads and tasks can share an object. Each of them acquires the lock for itself, and one that
-    has tried to acquire it sees only its own request. One that was refused releases nothing.
+    Threads and tasks can share an object. Each of them acquires the lock for itself. One without a
+    lock of its own can use and release that of another, unless its last attempt has failed.
     """
 
-    _sweep_at = _SWEEP_EVERY
     _needs_redis = False  # see Request.needs_redis
 
     def __init__(
@@ -110,7 +113,7 @@ class Lock:
         self._options = options
 
     def _reset(self) -> None:
-        self._claims: Dict[Owner, Claim] = {}  # the last one of each owner, even if it is over
+        self._claims = Claims()
         self._latest: Optional[Claim] = None
         self._tried: Optional[Claim] = None  # acquired by try_lock(), and not yet used in a block
 
@@ -122,12 +125,14 @@ class Lock:
 
     def acquire(self) -> "Lock":
         """Waits for the lock. If an exception interrupts the wait, the request is withdrawn."""
-        return self._acquire(None)
+        return self._acquire()
 
     @returns_coroutine
     def acquire_async(self) -> Coroutine[Any, Any, "Lock"]:
         """acquire() for asyncio. Unlike `async with`, it does not cancel the task at a loss."""
-        return self._acquire_async(None, current_owner())
+        caller = current_owner()
+        _nesting.claims_of(caller)  # so that a task which runs the coroutine inherits them
+        return self._acquire_async(caller=caller)
 
     def release(self) -> None:
         """Releases the lock, whatever this call raises. Raises LostError if the lock was lost."""
@@ -161,80 +166,93 @@ class Lock:
     def valid(self) -> bool:
         """Whether the lock is certainly held at this moment. Only if it seems to have expired, as
         after a pause of the program, this waits up to a second for the daemon to confirm it."""
-        return self._latest is not None and self._claim().is_valid()
+        claim = self._claims.to_validate(current_owner()) or self._latest
+        return claim is not None and claim.is_valid()
 
     __bool__ = valid
 
     @property
     def fence(self) -> int:
         """The fencing token of the grant. With several keys, that of the first argument."""
-        return self._claim().fences[self.keys[0]]
+        return self._claim_to_read().fences[self.keys[0]]
 
     @property
     def fences(self) -> Dict[str, int]:
         """The fencing token of each key."""
-        return dict(self._claim().fences)
+        return dict(self._claim_to_read().fences)
 
     @property
     def lost(self) -> threading.Event:
         """Set when the lock is lost, but not when it is released."""
-        return self._claim().lost
+        return self._claim_to_read().lost
 
     @property
     def wanted(self) -> threading.Event:
         """Set when others, on any host, have begun to wait for the lock, so that long work can stop
         at a good point. This needs the option wanted=True."""
-        return self._claim().wanted
+        return self._claim_to_read().wanted
 
     @property
     def at_risk(self) -> bool:
         """Whether renewals are failing, so that the lock might soon be lost."""
-        claim = self._claim()
+        claim = self._claim_to_read()
         return claim.is_at_risk or (claim.times_doubted > 0 and "auto_refresh" not in claim.params)
+
+    def __repr__(self) -> str:
+        claim = self._claims.to_read(current_owner()) or self._latest
+        return f"<rlock.Lock {', '.join(map(repr, self.keys))}: {_describe(claim, self.keys)}>"
 
     # ---- blocks and decorators ----
 
     def __enter__(self) -> "Lock":
-        return self._acquire(sys._getframe(1))
+        caller = sys._getframe(1)
+        return self._acquire(begin_block(self, caller), caller)
 
-    def __exit__(self, kind: Optional[Type[BaseException]], *_: Any) -> None:
-        own = self._claim()
-        claim = own if own.block is not None else self._claim_with_block() or own
+    @ends_statement
+    def __exit__(self, kind: Optional[Type[BaseException]], *_: Any, **bound: Statement) -> None:
+        block, other = self._find_block(bound.get("statement"))
         try:
-            if claim is own:
+            if other is None:
                 self.release()
             else:
-                self._release(claim)
+                self._release(other)
         except LostError:
             if kind is None:
                 raise
         finally:
-            self._drop(claim, ends_block=True)
+            if block is not None:
+                block.end()
 
     async def __aenter__(self) -> "Lock":
-        return await self._acquire_async(sys._getframe(1))
+        caller = sys._getframe(1)
+        return await self._acquire_async(begin_block(self, caller), caller)
 
-    async def __aexit__(self, kind: Optional[Type[BaseException]], *_: Any) -> None:
-        own = self._claim()
-        claim = own if own.block is not None else self._claim_with_block() or own
-        has_cancelled = claim.block is not None and claim.block.stop_guarding()
+    @ends_statement
+    async def __aexit__(
+        self, kind: Optional[Type[BaseException]], *_: Any, **bound: Statement
+    ) -> None:
+        block, other = self._find_block(bound.get("statement"))
+        has_cancelled = block is not None and block.stop_guarding()
         try:
-            await (self.release_async() if claim is own else self._release_async(claim))
+            await (self.release_async() if other is None else self._release_async(other))
         except LostError:
             if kind is None or (has_cancelled and kind is asyncio.CancelledError):
                 raise
         finally:
-            self._drop(claim, ends_block=True)
+            if block is not None:
+                block.end()
 
-    def __del__(self) -> None:
-        """A signal handler can raise just as a block begins or ends, where no `try` covers it."""
-        for claim in list(getattr(self, "_claims", {}).values()):
-            if claim.block is None:
-                continue
-            if claim.is_over or not claim.fences or claim.block.is_statement():
-                self._drop(claim, ends_block=True)
-            else:
-                claim.block.leave()  # the program keeps the lock, as with ExitStack.pop_all()
+    def _find_block(
+        self, statement: Optional[Statement]
+    ) -> Tuple[Optional[Block], Optional[Claim]]:
+        """Returns the block that ends. Also returns its claim, unless release() means that one, so
+        that the release() of a subclass is called where possible."""
+        owner = current_owner()
+        block = (statement and statement.block) or self._claims.block_to_end(owner)
+        claim = None if block is None else block.claim
+        if claim is None or (not claim.is_over and claim is self._claims.to_act_on(owner)):
+            return block, None
+        return block, claim
 
     def __call__(self, function: _Function) -> _Function:
         """Each call of the function acquires the lock, and holds it until its work is done. A
@@ -248,9 +266,16 @@ class Lock:
     def __copy__(self) -> "Lock":
         """Returns a lock with the same arguments that is not acquired."""
         other = object.__new__(type(self))
-        vars(other).update(vars(self), _claims={})
-        other._reset()
+        other.__setstate__(vars(self))
         return other
+
+    def __getstate__(self) -> Json:
+        """Likewise for pickle and deepcopy(). Version 0.4.0 can load this state, too."""
+        return {**vars(self), "_claims": {}, "_latest": None, "_tried": None}
+
+    def __setstate__(self, state: Json) -> None:
+        vars(self).update(state)
+        self._reset()
 
     def _for_call(self, args: Tuple[Any, ...], kwargs: Json) -> "Lock":
         lock = self.__copy__()
@@ -261,35 +286,72 @@ class Lock:
 
     # ---- claims ----
 
-    def _acquire(self, frame: Optional[FrameType]) -> "Lock":
-        """`frame` is that of the `with` statement, if there is one."""
+    def _acquire(self, block: Optional[Block] = None, frame: Optional[FrameType] = None) -> "Lock":
+        """`frame` is the caller of __enter__(), if there is a block."""
         claim = self._prepare()
         try:
-            self._register(claim, frame)
+            self._register(claim, block, frame)
             if not claim.fences:
                 perform(claim.session, claim)
-        except BaseException:
-            self._drop(claim, ends_block=frame is not None)
+        except BaseException as error:
+            self._fail(claim, block, error)
             raise
         return self
 
     async def _acquire_async(
-        self, frame: Optional[FrameType], caller: Optional[Owner] = None
+        self,
+        block: Optional[Block] = None,
+        frame: Optional[FrameType] = None,
+        caller: Optional[Owner] = None,
     ) -> "Lock":
         claim = self._prepare()
         try:
-            self._register(claim, frame)
-            if caller is not None and caller != claim.owner:
-                claim.caller = caller
-                self._claims.setdefault(caller, claim)
+            claim.caller = caller or claim.owner
+            self._register(claim, block, frame)
             if not claim.fences:
                 await perform_async(claim.session, claim)
-            if frame is not None:
-                claim.block.guard_task()
-        except BaseException:
-            self._drop(claim, ends_block=frame is not None)
+            if block is not None:
+                block.guard_task(claim)
+        except BaseException as error:
+            self._fail(claim, block, error)
             raise
         return self
+
+    def _prepare(self) -> Claim:
+        owner = current_owner()
+        claim, self._tried = self._tried, None
+        if claim is not None and not claim.session.is_inherited():
+            self._claims.hand_over(claim, owner)
+            return claim
+        if self._key_params is None:
+            raise ArgumentError("a key can be a function only in a decorator")
+        if self._claims.is_held_by(owner):
+            raise self._name_keys(Error("this object holds the lock already", "already_held"))
+        try:
+            session = (self._client or default_client())._open()
+        except Error as error:
+            self._name_keys(error)
+            raise
+        claim = Claim(session, {**self._key_params, **self._options}, owner)
+        claim.needs_redis = self._needs_redis
+        return claim
+
+    def _register(self, claim: Claim, block: Optional[Block], frame: Optional[FrameType]) -> None:
+        self._claims.add(claim, block)
+        self._latest = claim
+        _nesting.remember(claim)
+        if frame is not None:
+            _nesting.check_enclosing(claim, self.keys, frame)
+        if block is not None and block.statement is not None:
+            block.statement.enter(claim, self.keys)
+
+    def _fail(self, claim: Claim, block: Optional[Block], error: BaseException) -> None:
+        """Ends an attempt to acquire the lock. Raises if there is a more precise error."""
+        drop(claim)
+        if block is not None:
+            block.end()
+        if isinstance(error, WaitTimeoutError) and not isinstance(error, DeadlockError):
+            _nesting.check_timeout(error, claim, self.keys)
 
     def _release(self, claim: Claim) -> None:
         unlock = self._end(claim)
@@ -306,78 +368,6 @@ class Lock:
             await wait_async(claim.session, unlock)
         _conclude(claim, unlock)
 
-    def _prepare(self) -> Claim:
-        owner = current_owner()
-        claim, self._tried = self._tried, None
-        if claim is not None and not claim.session.is_inherited():
-            self._claims.pop(claim.owner, None)
-            claim.owner = claim.caller = owner
-            return claim
-        if self._key_params is None:
-            raise ArgumentError("a key can be a function only in a decorator")
-        previous = self._claims.get(owner)
-        if previous is not None and (previous.owner != owner or previous.session.is_inherited()):
-            previous = None
-        if previous is not None and not previous.is_over:
-            raise Error("this object holds the lock already", "already_held")
-        session = (self._client or default_client())._open()
-        claim = Claim(session, {**self._key_params, **self._options}, owner)
-        claim.needs_redis = self._needs_redis
-        claim.block = previous and previous.block  # released and acquired again within a block
-        return claim
-
-    def _register(self, claim: Claim, frame: Optional[FrameType]) -> None:
-        self._claims[claim.owner] = self._latest = claim
-        if frame is not None:
-            claim.block = claim.block or Block(claim, self.keys, frame)
-            claim.block.enter(frame)
-        if len(self._claims) >= self._sweep_at:
-            self._forget_ended_owners()
-
-    def _forget_ended_owners(self) -> None:
-        for owner, claim in self._claims.copy().items():
-            if owner() is None and claim.is_over and claim.block is None:
-                self._claims.pop(owner, None)
-        self._sweep_at = len(self._claims) + _SWEEP_EVERY
-
-    def _claim(self, owner: Optional[Owner] = None) -> Claim:
-        """Returns the caller's own claim. A thread or task that has never had one acts on that of
-        another, so that a lock can be acquired in one thread and watched or released in another."""
-        owner = owner or current_owner()
-        own = self._claims.get(owner)
-        if own is not None and own.owner is owner and not own.is_over:
-            return own
-        claims = [c for c in self._claims_here() if own is None or c.caller == owner]
-        for claim in claims:
-            if claim.fences and not claim.is_over:
-                return claim
-        if self._latest is None:
-            raise NotHeldError("the lock was never taken", "not_held", why="never")
-        return self._latest if own is None else max([own, *claims], key=lambda c: c.created_at)
-
-    def _claim_to_act_on(self, owner: Owner) -> Claim:
-        """Like _claim(). But the threads of a pool acquire and release one object in turns, so a
-        caller whose own lock was released can act on a grant that no block is going to release."""
-        own = self._claim(owner)
-        if not own.is_over or not own.fences or own.loss is not None or own.block is not None:
-            return own
-        for claim in self._claims_here():
-            if claim.fences and not claim.is_over and claim.block is None:
-                return claim
-        return own
-
-    def _claim_with_block(self) -> Optional[Claim]:
-        """A block in a generator can end in another thread than the one that has entered it."""
-        for claim in self._claims_here():
-            if claim.block is not None and claim.fences and not claim.is_over:
-                return claim
-        return None
-
-    def _claims_here(self) -> List[Claim]:
-        """Returns the claims that were made in this process."""
-        pid = os.getpid()
-        return [claim for claim in list(self._claims.values()) if claim.session.pid == pid]
-
     def _end(self, claim: Claim) -> Optional[Request]:
         """Ends the claim. Returns the `unlock`, if one was needed."""
         self._tried = None
@@ -389,20 +379,41 @@ class Lock:
             unlock: Optional[Request] = claim.session.withdraw(claim)
             return unlock
         finally:
-            self._drop(claim)
+            drop(claim)
 
-    def _drop(self, claim: Claim, ends_block: bool = False) -> None:
-        if claim.needs_undo:
-            claim.session.withdraw(claim)
-        claim.is_over = True
-        if ends_block and claim.block is not None:
-            claim.block.leave()
-            claim.block = None
+    def _claim_to_read(self) -> Claim:
+        return self._claims.to_read(current_owner()) or self._latest_claim()
+
+    def _claim_to_act_on(self, owner: Owner) -> Claim:
+        return self._claims.to_act_on(owner) or self._latest_claim()
+
+    def _latest_claim(self) -> Claim:
+        if self._latest is None:
+            raise self._name_keys(NotHeldError("the lock was never taken", "not_held", why="never"))
+        return self._latest
+
+    def _name_keys(self, error: Error) -> Error:
+        return error if self._key_params is None else name_keys(error, self.keys)
+
+
+def _describe(claim: Optional[Claim], keys: Tuple[str, ...]) -> str:
+    """Returns the state that the library knows, without asking the daemon."""
+    if claim is None or claim.session.is_inherited():
+        return "not acquired"
+    if not claim.fences:
+        return "not acquired" if claim.is_over else "waiting"
+    if claim.loss is not None:
+        return f"lost ({claim.loss})"
+    if claim.is_over:
+        return "released"
+    return f"held, fence {', '.join(str(claim.fences[key]) for key in keys)}"
 
 
 def _check_not_over(claim: Claim) -> None:
-    if claim.is_over:
-        raise NotHeldError("the lock was released already", "not_held", why="released")
+    if not claim.is_over:
+        return
+    message = "the lock was released already" if claim.fences else _AFTER_FAILURE
+    raise name_keys(NotHeldError(message, "not_held", why="released"), claim.keys)
 
 
 def _conclude(claim: Claim, unlock: Optional[Request]) -> None:

@@ -4,6 +4,7 @@
 
 import asyncio
 import contextlib
+import contextvars
 import copy
 import gc
 import os
@@ -143,11 +144,80 @@ class SharedObject(Case):
             lock.acquire()
         self.assertEqual(state(), "free")
 
+    def test_block_within_a_released_block(self):
+        lock = rlock.lock("k")
+        with lock:
+            lock.release()
+            with lock:
+                pass
+            lock.acquire()
+        self.assertEqual(state(), "free")
+
+    def test_block_calls_release_of_a_subclass(self):
+        class Counting(rlock.Lock):
+            n_releases = 0
+
+            def __exit__(self, *args):
+                return super().__exit__(*args)
+
+            def release(self):
+                self.n_releases += 1
+                super().release()
+
+        with Counting("k") as lock:
+            pass
+        self.assertEqual((lock.n_releases, state()), (1, "free"))
+
     def test_copies(self):
         lock = rlock.lock("k", shared=True)
         for other in (copy.copy(lock), copy.deepcopy(lock), pickle.loads(pickle.dumps(lock))):
             with lock, other:
                 self.assertNotEqual(lock.fence, other.fence)
+
+    def test_copies_of_a_used_lock_are_fresh(self):
+        def assert_fresh():
+            for other in (copy.copy(lock), copy.deepcopy(lock), pickle.loads(pickle.dumps(lock))):
+                self.assertRaisesRegex(rlock.NotHeldError, "never taken", other.release)
+                with other:
+                    self.assertGreater(other.fence, lock.fence)
+
+        lock = rlock.try_lock("k", shared=True)
+        assert_fresh()
+        with lock:
+            assert_fresh()
+        assert_fresh()
+
+    def test_repr_has_keys_and_state(self):
+        lock = rlock.lock("k", "a", wait=LONG)
+        self.assertEqual(repr(lock), "<rlock.Lock 'k', 'a': not acquired>")
+        with ThreadPoolExecutor(1) as thread:
+            with rlock.lock("k"):
+                waiting = thread.submit(lock.acquire)
+                wait_until(lambda: repr(lock).endswith(": waiting>"))
+            fences = [waiting.result().fences[key] for key in lock.keys]
+        self.assertTrue(repr(lock).endswith(f": held, fence {fences[0]}, {fences[1]}>"))
+        lock.release()
+        self.assertTrue(repr(lock).endswith(": released>"))
+        with self.assertRaises(rlock.LostError), lock:
+            rlock.call("force_unlock", key="k")
+            self.assertTrue(lock.lost.wait(LONG))
+            self.assertTrue(repr(lock).endswith(": lost (forced)>"))
+
+    def test_misuse_names_key_and_cause(self):
+        lock = rlock.lock("k", wait=0)
+
+        def assert_raises(act, cause):
+            with self.assertRaisesRegex(rlock.Error, cause + r'.* \[key "k"\]$') as caught:
+                act()
+            self.assertEqual(caught.exception.data["key"], "k")
+
+        assert_raises(lock.release, "never taken")
+        with lock:
+            assert_raises(lock.acquire, "holds the lock already")
+        assert_raises(lock.refresh, "released already")
+        with rlock.lock("k"):
+            self.assertRaises(rlock.HeldError, lock.acquire)
+        assert_raises(lock.release, "last attempt to acquire it has failed")
 
     def test_events_can_be_cleared(self):
         with rlock.lock("k", wanted=True) as lock:
@@ -179,6 +249,72 @@ class Nesting(Case):
 
         self.assertRaises(rlock.DeadlockError, recurse)
         self.assertRaises(rlock.DeadlockError, asyncio.run, recurse_async())
+
+    def test_deadlock_of_a_semaphore(self):
+        with rlock.lock("k", limit=3, permits=2):
+            with rlock.lock("k", limit=3, wait=LONG):
+                with self.assertRaises(rlock.DeadlockError), rlock.lock("k", limit=3, wait=0.01):
+                    self.fail("all permits are held")
+            with self.assertRaisesRegex(rlock.DeadlockError, "enclosing"):
+                with rlock.lock("k", limit=3, permits=2, wait=LONG):
+                    self.fail("only one permit is free")
+
+    def test_deadlock_at_the_end_of_the_wait(self):
+        @contextlib.contextmanager
+        def wrapped():
+            with rlock.lock("k"):
+                yield
+
+        def in_stack():
+            stack = contextlib.ExitStack()
+            stack.enter_context(rlock.lock("k"))
+            return stack
+
+        def in_block():
+            with rlock.lock("z", "k", wait=0.01):
+                self.fail("it is held")
+
+        for outer in (
+            wrapped,
+            in_stack,
+            lambda: rlock.lock("k", max_hold=3600),
+            lambda: rlock.lock("k", ttl=3600, auto_refresh=False),
+            lambda: rlock.lock("k", client=self.open_client()),
+        ):
+            for inner in (in_block, rlock.lock("k", shared=True, wait=0.01).acquire):
+                with outer(), self.assertRaises(rlock.DeadlockError) as caught:
+                    inner()
+                self.assertRegex(str(caught.exception), '^deadlock.*"k"')
+                self.assertEqual(caught.exception.reason, "timeout")
+                self.assertEqual(caught.exception.data["key"], "k")
+
+    def test_deadlock_at_the_end_of_a_wait_in_asyncio(self):
+        async def main():
+            outer = await asyncio.wait_for(rlock.lock("k").acquire_async(), LONG)
+            with self.assertRaises(rlock.DeadlockError):
+                async with rlock.lock("k", wait=0.01):
+                    self.fail("it is held")
+            await outer.release_async()
+
+        asyncio.run(main())
+
+    def test_lock_of_another_request_is_no_deadlock(self):
+        def time_out(**terms):
+            with self.assertRaises(rlock.WaitTimeoutError) as caught:
+                rlock.lock("k", wait=0.01, **terms).acquire()
+            self.assertIs(type(caught.exception), rlock.WaitTimeoutError)
+
+        async def time_out_in_task():
+            time_out()
+
+        with rlock.lock("k"), ThreadPoolExecutor(1) as thread:
+            thread.submit(contextvars.copy_context().run, time_out).result()
+            asyncio.run(time_out_in_task())
+        # A web framework runs two requests in one thread, each in its own context.
+        lock = contextvars.Context().run(rlock.lock("k", limit=2).acquire)
+        with rlock.lock("k", limit=2), rlock.lock("other"):
+            time_out(limit=2)
+        lock.release()
 
     def test_try_is_refused_by_the_daemon(self):
         with rlock.lock("k"), self.assertRaises(rlock.HeldError), rlock.lock("k", wait=0):

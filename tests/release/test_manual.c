@@ -36,7 +36,8 @@ START_TEST(test_manual)
     free(said);
     ck_assert_msg(status == 0, "%s: status %d, see above", path, status);
     if (has_skipped) {
-        skip_for_packages("celery python3-redis"); /* the optional dependencies of these files */
+        /* The optional dependencies of these files. */
+        skip_for_packages("celery python3-redis python3-django python3-pytest-xdist");
     }
 }
 END_TEST

@@ -3,6 +3,7 @@
 """A private Redis and two hosts for the tests of the manual. A host is a daemon of its own.
 tests/release/test_manual.c runs the tests."""
 
+import functools
 import json
 import os
 import shutil
@@ -14,6 +15,7 @@ import time
 import unittest
 from contextlib import suppress
 from pathlib import Path
+from typing import Optional
 
 from examples import TOP
 
@@ -38,6 +40,15 @@ def end_process_group(process):
     process.wait()
     for pipe in filter(None, [process.stdin, process.stdout]):
         pipe.close()
+
+
+@functools.lru_cache(maxsize=None)
+def find_python(modules: str) -> Optional[str]:
+    """Debian installs its modules for /usr/bin/python3, which might not run these tests."""
+    for python in filter(shutil.which, [sys.executable, "/usr/bin/python3"]):
+        if subprocess.run([python, "-c", f"import {modules}"], capture_output=True).returncode == 0:
+            return python
+    return None
 
 
 class Host:
@@ -99,6 +110,13 @@ class Stage(unittest.TestCase):
         path = self.directory / name
         path.write_text(f"#!/bin/sh\n{script}\n")
         path.chmod(0o755)
+
+    def need_python(self, modules: str) -> str:
+        """Returns an interpreter that can import the modules, or skips the test."""
+        python = find_python(modules)
+        if python is None:
+            self.skipTest(f"one of these modules is not installed: {modules}")
+        return python
 
     def provide_job(self, name):
         """The job prints its name and arguments, and works until the test closes its input."""

@@ -43,6 +43,7 @@ class TestReadme(Stage):
 
         def ship_order(number):
             states.append(self.two.inspect(f"order/{number}")["state"])
+            self.assertIn("max_hold_ms", self.one.inspect(f"order/{number}")["holder"])
 
         self.run_python(self.one, example("first-python"), ship_order=ship_order)
         self.assertEqual(states, ["elsewhere"])

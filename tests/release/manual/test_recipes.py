@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 """Runs the examples of daemon/docs/recipes.md on two hosts, and checks what the text says about
-them. The systemd units are in tests/release/service/checks.sh."""
+them. Django and Celery are in test_frameworks.py, PHP is in tests/libraries/php/SessionTest.php,
+and the systemd units are in tests/release/service/checks.sh."""
 
 import json
 import os
@@ -10,14 +11,12 @@ import shutil
 import signal
 import socket
 import sqlite3
-import subprocess
-import sys
 import time
 import unittest
 from unittest import mock
 
 from examples import example
-from hosts import LONG, Stage, rlock, wait_until
+from hosts import LONG, Stage, wait_until
 
 SAVE_VARIABLES = "declare -p RLOCK_KEY RLOCK_FENCE RLOCK_HELD >saved; echo ran"
 
@@ -236,18 +235,6 @@ class TestPrograms(Stage):
         super().setUp()
         self.start_hosts()
 
-    def test_an_order_is_charged_once(self):
-        charged = []
-        names = {"is_paid": charged.__contains__, "charge": charged.append}
-        pay = self.run_python(self.one, example("order"), **names)["pay"]
-        with self.two.lock("order/7"):
-            self.assertEqual([pay(7), pay(8)], [409, 200])
-        self.assertEqual([pay(7), pay(7)], [200, 200])
-        self.assertEqual(charged, [8, 7])
-        self.redis.kill()
-        self.redis.wait()
-        self.assertEqual(pay(9), 503)
-
     def test_the_database_rejects_a_late_writer(self):
         db = sqlite3.connect(":memory:")
         self.addCleanup(db.close)
@@ -279,51 +266,71 @@ class TestTesting(Stage):
         self.finish(self.start(example("test-sandbox")), status=3)
 
 
-def python_with(modules):
-    for python in filter(shutil.which, [sys.executable, "/usr/bin/python3"]):
-        if subprocess.run([python, "-c", f"import {modules}"], capture_output=True).returncode == 0:
-            return python
-    return None
+# Each worker keeps the key until the other one has acquired it, too, or has failed to.
+PARALLEL_TEST = f"""
+import os, pathlib, time, rlock
 
+@rlock.lock("order/1", wait=0)
+def ship():
+    arrive()
+    end = time.monotonic() + {LONG}
+    while len(list(pathlib.Path().glob("worker.*"))) < 2:
+        assert time.monotonic() < end, "no second worker"
+        time.sleep(0.005)
 
-CELERY_APPLICATION = """
-from celery import Celery
-app = Celery(broker="{url}", backend="{url}")
+def arrive():
+    pathlib.Path(f"worker.{{os.getpid()}}").touch()
 
-def fetch_transactions(account_id):
-    return rlock.call("inspect", key=f"account/{{account_id}}")["state"]
+def test_shipping(*_):
+    try:
+        ship()
+    finally:
+        arrive()
 """
 
-CELERY_CLIENT = f"""
-import time
-from tasks import rlock, sync_account
+DJANGO_TESTS = """
+class Shipping(SandboxTestCase):
+    test = test_shipping
 
-with rlock.lock("account/7"):
-    blocked = sync_account.delay(7)
-    print(sync_account.delay(8).get({LONG}))
-    give_up_at = time.monotonic() + {LONG}
-    while blocked.state == "PENDING" and time.monotonic() < give_up_at:
-        time.sleep(0.01)
-    print(blocked.state, type(blocked.result), str(blocked.result).partition(" (")[0])
-print(blocked.get({LONG}))
+class Returns(Shipping):
+    pass
+"""
+
+DJANGO_SETTINGS = """
+SECRET_KEY = "test"
+DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3"}}
 """
 
 
-class TestCelery(Stage):
-    def test_a_task_is_retried_until_its_key_is_free(self):
-        """The error of the first attempt reaches the client through the JSON result backend."""
-        python = python_with("celery, redis")
-        if python is None:
-            self.skipTest("Celery or redis-py is not installed")
-        self.start_hosts()
-        url = self.start_redis("queue")[1].replace("unix:", "redis+socket:")
-        application = CELERY_APPLICATION.format(url=url)
-        (self.directory / "tasks.py").write_text(example("celery") + application)
-        (self.directory / "client.py").write_text(CELERY_CLIENT)
-        worker = f"{python} -B -m celery --app tasks worker --concurrency 1 --without-mingle"
-        self.one.start(f"exec {worker} >worker.log 2>&1")
-        retry = f"RETRY {rlock.HeldError} somebody else holds the lock"
-        self.assertEqual(self.two.run(f"{python} -B client.py"), f"held\n{retry}\nheld\n")
+class TestParallelTests(Stage):
+    def setUp(self) -> None:
+        super().setUp()
+        (self.directory / "sandbox.py").write_text(example("test-worker-sandbox"))
+
+    def run_tests(self, command: str, status: int = 0) -> str:
+        output = self.finish(self.start(command, RLOCK_SOCKET="none.sock"), status)
+        self.assertEqual(list(self.directory.glob("rlock-sandbox.*")), [])
+        return output
+
+    def test_the_workers_of_pytest_hold_the_same_key_at_once(self) -> None:
+        python = self.need_python("xdist")
+        (self.directory / "conftest.py").write_text(example("test-xdist"))
+        (self.directory / "test_shop.py").write_text(PARALLEL_TEST)
+        self.assertIn("2 passed", self.run_tests(f"{python} -B -m pytest -n 2 --dist each"))
+
+    def test_the_workers_of_django_hold_the_same_key_at_once(self) -> None:
+        python = self.need_python("django")
+        (self.directory / "settings.py").write_text(DJANGO_SETTINGS)
+        tests = example("test-django") + PARALLEL_TEST + DJANGO_TESTS
+        (self.directory / "test_shop.py").write_text(tests)
+        output = self.run_tests(f"{python} -B -m django test --settings settings --parallel 2")
+        self.assertIn("Ran 2 tests", output)
+
+    def test_no_test_runs_without_its_sandbox(self) -> None:
+        """An empty RLOCK_SOCKET would select the host's own daemon."""
+        self.provide("rlock", "exit 69")
+        output = self.run_tests("python3 -c 'import sandbox; sandbox.sandbox().__enter__()'", 1)
+        self.assertIn("did not start", output)
 
 
 class TestMigration(Stage):
@@ -338,9 +345,7 @@ class TestMigration(Stage):
         self.assertEqual(self.one.run(example("migrate-check")), "1\n")
 
     def test_old_and_new_programs_exclude_each_other(self):
-        python = python_with("redis")
-        if python is None:
-            self.skipTest("redis-py is not installed")
+        python = self.need_python("redis")
         preamble = (
             "import redis, rlock, sys\n"
             f"redis_client = redis.Redis(unix_socket_path='{self.redis_socket}')\n"
@@ -358,6 +363,20 @@ class TestMigration(Stage):
         (self.directory / "try.py").write_text(preamble + try_lock)
         self.assertEqual(self.one.run(f"{python} -B try.py"), "False\n")
         self.finish(new)
+
+    def test_a_missed_release_ends_after_the_old_timeout(self) -> None:
+        (timeout,) = re.findall(r"\btimeout=(\d+)", example("migrate-before"))
+        lock = re.findall(r"with (.*):", example("migrate-after"))[0]
+        # The test does not wait for a minute and a half. The short ttl alone would end nothing.
+        lock = lock.replace(f"max_hold={timeout})", "max_hold=0.1)")
+        (self.directory / "server.py").write_text(
+            f"import rlock, sys\n{lock[:-1]}, ttl=1).acquire()\n"
+            "print('acquired', flush=True); sys.stdin.read()"
+        )
+        server = self.one.start("exec python3 server.py 2>server.log")
+        self.expect_line(server, "acquired")
+        self.two.run("rlock run -w 30 order/7 true")
+        self.assertIsNone(server.poll(), "the lock has ended only with its process")
 
 
 unittest.main()

@@ -31,7 +31,7 @@ final class Client
         if (!($timeout > 0)) {
             throw new RlockException('invalid_params', 'timeout must be more than 0 seconds');
         }
-        $this->socket = $socket ?: Platform::variable('RLOCK_SOCKET') ?: '/run/rlockd/rlockd.sock';
+        $this->socket = Platform::socket($socket);
     }
 
     /**

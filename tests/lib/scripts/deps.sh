@@ -25,6 +25,7 @@ fi
 if [ "${1-}" = --optional ]; then
     packages="$packages git g++ prometheus nodejs golang-go tmux python3-redis php-cli php-fpm
         phpunit php-redis php-symfony-lock php-symfony-framework-bundle php-symfony-yaml
+        php-symfony-dotenv php-sqlite3
         php-laravel-framework uwsgi-core uwsgi-plugin-python3 gunicorn python3-gevent
         python3-django
         python3-eventlet celery gpg gpg-agent dirmngr openssh-client openssh-server ansible-core

@@ -236,6 +236,20 @@ final class LaravelScheduleTest extends LaravelStage
         self::assertStringStartsWith('db_shop:framework/', $this->heldKey($this->two));
     }
 
+    /** The keeper inherits only the real environment, which a loader without putenv() omits. */
+    public function testTheKeeperGetsTheSocketOfTheScheduler(): void
+    {
+        $this->schedule('putenv("RLOCK_SOCKET"); $_ENV["RLOCK_SOCKET"] = "two.sock";
+            str_contains(print_r(new Rlock\Client(), true), "two.sock") || exit(1);'
+            . self::FOREGROUND . ';');
+        // This PHP only notes the keeper's arguments, so that no other socket can be tried.
+        $this->write('php', "#!/bin/sh\necho \"\$3\" >>sockets");
+        chmod("$this->directory/php", 0700);
+        $keeper = "PHP_BINARY=$this->directory/php";
+        $this->one->start('env', $keeper, PHP_BINARY, 'artisan', 'schedule:run')->finish();
+        self::assertSame(['two.sock'], $this->lines('sockets'));
+    }
+
     /** @dataProvider neighbours */
     public function testANeighbourDoesNotSuppressTheTask(string ...$difference): void
     {

@@ -87,6 +87,51 @@ final class PlatformTest extends Stage
         self::assertSame('works', $tests->finish());
     }
 
+    public static function sources(): array
+    {
+        $load = 'require "Symfony/Component/Dotenv/autoload.php";
+            (new Symfony\Component\Dotenv\Dotenv())->load(".env");';
+        return [
+            'a .env file' => [$load],
+            '$_ENV before $_SERVER' => ['$_ENV[$name] = "two.sock"; $_SERVER[$name] = "one.sock";'],
+            '$_SERVER, if $_ENV has no text' => ['$_ENV[$name] = 1; $_SERVER[$name] = "two.sock";'],
+            'getenv() first' => ['putenv("$name=two.sock"); $_ENV[$name] = "one.sock";'],
+        ];
+    }
+
+    /**
+     * The script does not connect before it has shown that it has chosen the test's socket.
+     *
+     * @dataProvider sources
+     */
+    public function testTheSourcesOfTheSocket(string $code): void
+    {
+        if (str_contains($code, 'Dotenv')) {
+            self::needLibrary('php-symfony-dotenv', 'Symfony/Component/Dotenv/autoload.php');
+        }
+        $this->write('.env', "RLOCK_SOCKET=two.sock\n");
+        $code = 'require "Rlock/autoload.php"; $name = "RLOCK_SOCKET";' . $code . '
+            $client = new Rlock\Client();
+            str_contains(print_r($client, true), "two.sock") || exit("another socket\n");
+            $client->lock("a"); echo "locked\n"; fgets(STDIN);';
+        $this->one->start('env', '-u', 'RLOCK_SOCKET', PHP_BINARY, '-r', $code)->expect('locked');
+        self::assertSame('held', $this->two->client->inspect('a')['state']);
+    }
+
+    /** The page only prints its client, which would connect to the service's socket. */
+    public function testAWebClientCannotChooseTheSocket(): void
+    {
+        $this->write('page.php', '<?php require "Rlock/autoload.php";
+            echo $_SERVER["HTTP_RLOCK_SOCKET"], "\n"; print_r(new Rlock\Client());');
+        $command = [PHP_BINARY, '-n', '-S', '127.0.0.1:0', 'page.php'];
+        $server = $this->one->start('env', '-u', 'RLOCK_SOCKET', ...$command);
+        self::assertSame(1, preg_match('{http://[\d.:]+}', $server->line(), $url));
+        $header = ['Rlock-Socket: chosen', 'RLOCK_SOCKET: chosen', 'Cookie: RLOCK_SOCKET=chosen'];
+        $context = stream_context_create(['http' => compact('header')]);
+        $body = file_get_contents("$url[0]/?RLOCK_SOCKET=chosen", context: $context);
+        self::assertMatchesRegularExpression('{\Achosen.*=> /run/rlockd/rlockd.sock\n}s', $body);
+    }
+
     public function testComposerRequiresOnlyPhp(): void
     {
         $path = __DIR__ . '/../../../proto/php/composer.json';

@@ -12,6 +12,8 @@ use Rlock\UnavailableException;
 /** @internal Turns what this system or this PHP lacks into an exception with advice. */
 final class Platform
 {
+    private const DEFAULT_SOCKET = '/run/rlockd/rlockd.sock';
+
     /** The functions that every session needs, apart from those that only compute. */
     private const SESSION_FUNCTIONS = [
         'fopen', 'fread', 'ftruncate', 'fwrite', 'getmypid', 'hrtime', 'random_bytes',
@@ -62,10 +64,29 @@ final class Platform
         return 'rlockd runs only on Linux: use a container, or see "Testing" in rlock\'s README';
     }
 
-    /** Returns an environment variable, or null if it is unset or empty. */
+    /**
+     * Returns the path of the daemon's socket. Loaders of .env files often fill only $_ENV and
+     * $_SERVER. A web client cannot set this entry, because its headers get the prefix HTTP_.
+     */
+    public static function socket(?string $given): string
+    {
+        $name = 'RLOCK_SOCKET';
+        return $given
+            ?: self::variable($name)
+            ?: self::text($_ENV[$name] ?? null)
+            ?: self::text($_SERVER[$name] ?? null)
+            ?: self::DEFAULT_SOCKET;
+    }
+
+    /** Returns a variable of the process's environment, or null if it is unset or empty. */
     public static function variable(string $name): ?string
     {
         return (function_exists('getenv') ? getenv($name) : $_SERVER[$name] ?? null) ?: null;
+    }
+
+    private static function text(mixed $value): ?string
+    {
+        return is_string($value) ? $value : null;
     }
 
     /** Like getmypid(), for code that runs before any lock is requested and must not fail. */

@@ -67,7 +67,9 @@ final class Keeper
             throw new UnavailableException('unavailable', $problem);
         }
         $php = (new PhpExecutableFinder())->find(false) ?: 'php';
-        $program = [$php, '-n', __DIR__ . '/keeper_main.php', (string) $daemonSocket, $key, $note];
+        // The keeper does not inherit $_ENV, from which the path might come.
+        $daemonSocket = Platform::socket($daemonSocket);
+        $program = [$php, '-n', __DIR__ . '/keeper_main.php', $daemonSocket, $key, $note];
         $descriptors = [['socket'], ['null'], ['null']];
         $process = proc_open([...self::SHELL, ...$program], $descriptors, $ends);
         if ($process === false) {

@@ -66,17 +66,21 @@ final class Client
         bool $failFast = false,
     ): Lock {
         $params = is_array($key) ? ['keys' => array_values($key)] : ['key' => $key];
-        $params += Seconds::toParams(compact('wait', 'ttl', 'atLeast', 'maxHold'));
-        $params += array_filter(compact('limit', 'permits', 'note'), is_scalar(...));
-        $params['wanted'] = $wanted;
-        $params['renewed'] = false; // nobody reads notifications while the program works
-        if ($shared) {
-            $params['mode'] = 'shared';
+        try {
+            $params += Seconds::toParams(compact('wait', 'ttl', 'atLeast', 'maxHold'));
+            $params += array_filter(compact('limit', 'permits', 'note'), is_scalar(...));
+            $params['wanted'] = $wanted;
+            $params['renewed'] = false; // nobody reads notifications while the program works
+            if ($shared) {
+                $params['mode'] = 'shared';
+            }
+            if ($failFast) {
+                $params['fail_fast'] = true;
+            }
+            return Session::of($this->socket)->acquire($params, $this->timeout);
+        } catch (RlockException $failure) {
+            throw $failure->addKeys($key);
         }
-        if ($failFast) {
-            $params['fail_fast'] = true;
-        }
-        return Session::of($this->socket)->acquire($params, $this->timeout);
     }
 
     /**
@@ -110,13 +114,21 @@ final class Client
      */
     public function inspect(string $key): array
     {
-        return Session::of($this->socket)->call('inspect', ['key' => $key], $this->timeout);
+        try {
+            return Session::of($this->socket)->call('inspect', ['key' => $key], $this->timeout);
+        } catch (RlockException $failure) {
+            throw $failure->addKeys($key);
+        }
     }
 
     /** @internal Waits for a lock without a time limit, unless an outage of Redis lasts. */
     public function lockUnlessOutage(string $key, bool $shared): Lock
     {
-        $watch = new OutageWatch(Session::of($this->socket), $key, $this->timeout);
-        return $watch->acquire($shared);
+        try {
+            $watch = new OutageWatch(Session::of($this->socket), $key, $this->timeout);
+            return $watch->acquire($shared);
+        } catch (RlockException $failure) {
+            throw $failure->addKeys($key);
+        }
     }
 }

@@ -7,6 +7,7 @@ declare(strict_types=1);
 
 namespace Rlock;
 
+use Rlock\Internal\Keys;
 use Rlock\Internal\Request;
 use Rlock\Internal\Seconds;
 use Rlock\Internal\Session;
@@ -68,7 +69,11 @@ final class Lock
     public function check(): float
     {
         $this->requireOwnership();
-        return $this->session->check($this->request);
+        try {
+            return $this->session->check($this->request);
+        } catch (RlockException $failure) {
+            throw $failure->addKeys($this->request->keys());
+        }
     }
 
     /** Like check(), but returns false unless the daemon confirms the lock. */
@@ -91,15 +96,19 @@ final class Lock
     /** Renews the lease in Redis now, optionally with another ttl or note. */
     public function refresh(?float $ttl = null, ?string $note = null): void
     {
-        $params = ['lock' => $this->request->id] + Seconds::toParams(compact('ttl'));
-        if ($note !== null) {
-            $params['note'] = $note;
-        }
-        $this->check();
         try {
-            $this->session->call('refresh', $params, $this->request->timeout);
-        } finally {
-            $this->request->validUntil = 0.0; // a shorter ttl outdates the last confirmation
+            $params = ['lock' => $this->request->id] + Seconds::toParams(compact('ttl'));
+            if ($note !== null) {
+                $params['note'] = $note;
+            }
+            $this->check();
+            try {
+                $this->session->call('refresh', $params, $this->request->timeout);
+            } finally {
+                $this->request->validUntil = 0.0; // a shorter ttl outdates the last confirmation
+            }
+        } catch (RlockException $failure) {
+            throw $failure->addKeys($this->request->keys());
         }
     }
 
@@ -111,15 +120,28 @@ final class Lock
      */
     public function release(): void
     {
-        if ($this->session->has($this->request)) {
-            $this->session->release($this->request);
+        try {
+            if ($this->session->has($this->request)) {
+                $this->session->release($this->request);
+            }
+        } catch (RlockException $failure) {
+            throw $failure->addKeys($this->request->keys());
         }
+    }
+
+    /** Returns the keys and the last known state, without asking the daemon. */
+    public function __toString(): string
+    {
+        $state = $this->state();
+        $text = self::class . ' ' . Keys::label($this->request->keys()) . ": $state";
+        return $state === 'held' ? "$text, fencing token $this->fence" : $text;
     }
 
     /** @return array<string, mixed> Leaves out the session, whose name is a secret. */
     public function __debugInfo(): array
     {
-        return ['fences' => $this->fences];
+        $keys = $this->request->keys();
+        return ['keys' => $keys, 'state' => $this->state(), 'fences' => $this->fences];
     }
 
     /** @return array<mixed> */
@@ -128,10 +150,21 @@ final class Lock
         throw new \LogicException('a lock cannot be serialized, because it ends with its request');
     }
 
+    private function state(): string
+    {
+        return match (true) {
+            $this->request->loss !== null => 'lost',
+            $this->session->has($this->request) => 'held',
+            $this->session->isInherited() => 'belongs to the parent process',
+            default => 'released',
+        };
+    }
+
     private function requireOwnership(): void
     {
         if (!$this->session->has($this->request)) {
-            throw new LostException('not_held', 'this process does not hold the lock any more');
+            $loss = new LostException('not_held', 'this process does not hold the lock any more');
+            throw $loss->addKeys($this->request->keys());
         }
     }
 }

@@ -7,14 +7,16 @@ declare(strict_types=1);
 
 namespace Rlock;
 
+use Rlock\Internal\Keys;
+
 /** A call has failed. Subclasses stand for the failures that programs usually handle. */
 class RlockException extends \RuntimeException
 {
     /** The name of the error in the protocol, such as "timeout" or "denied". */
     public readonly string $reason;
 
-    /** @var array<string, mixed> The details from the daemon, such as "holder" or "why". */
-    public readonly array $data;
+    /** @var array<string, mixed> The details, such as "key", "holder" or "why". */
+    public array $data;
 
     /**
      * Accepts a reason, a message and data. It also accepts the arguments of any other exception,
@@ -52,6 +54,21 @@ class RlockException extends \RuntimeException
         };
         $this->data = is_array($data) ? $data : [];
         parent::__construct($message, $code, $previous);
+    }
+
+    /**
+     * @internal Adds the keys of the call that has failed to the message and the data.
+     *
+     * @param string|array<mixed> $keys
+     */
+    final public function addKeys(string|array $keys): static
+    {
+        $keys = array_values((array) $keys);
+        // An error that names another key comes from a signal handler that has used another lock.
+        if ($keys !== [] && in_array($this->data['key'] ??= $keys[0], $keys, true)) {
+            $this->message = Keys::append($this->message, $keys);
+        }
+        return $this;
     }
 
     /**

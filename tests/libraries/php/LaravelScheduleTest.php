@@ -201,10 +201,24 @@ final class LaravelScheduleTest extends LaravelStage
         $this->schedule("$task;");
         $this->artisan($this->one, 'schedule:run');
         $this->awaitRun(1);
-        $this->one->rlock('force-unlock', $this->heldKey($this->one));
+        $key = $this->heldKey($this->one);
+        $this->one->rlock('force-unlock', $key);
         $this->endTask();
         self::await(fn () => str_contains($this->log(), 'LostException'));
         self::assertStringContainsString('sh task: ', $this->log());
+        self::assertSame(1, substr_count(explode(' {', $this->log())[0], " [key \"$key\"]"));
+    }
+
+    public function testTheEndOfTheKeeperIsReported(): void
+    {
+        $this->schedule(self::FOREGROUND . ';');
+        $scheduler = $this->artisan($this->one, 'schedule:run');
+        $this->awaitRun(1);
+        $key = $this->heldKey($this->one);
+        posix_kill($this->one->client->inspect($key)['holder']['pid'], SIGKILL);
+        $this->endTask();
+        $scheduler->finish();
+        self::assertStringContainsString("has ended, or does not reply [key \"$key\"]", $this->log());
     }
 
     public function testATaskWithoutItsLockIsNotStartedButOthersAre(): void
@@ -295,6 +309,7 @@ final class LaravelScheduleTest extends LaravelStage
         self::assertSame([], $this->lines('runs'));
         self::assertFileExists("$this->directory/other");
         self::assertMatchesRegularExpression("/UnavailableException.*$advice/", $this->log());
+        self::assertStringContainsString(' [key "' . self::PREFIX, $this->log());
     }
 
     public function testATaskInTheBackgroundEndsWithoutPutenv(): void

@@ -12,7 +12,7 @@ final class PlatformTest extends Stage
 {
     /** Functions that only compute, which nobody has a reason to disable. */
     private const HARMLESS = '/^(array_|in_array|is_|json_|preg_|str(?!eam)|substr|explode|implode'
-        . '|bin2hex|ceil|round|min|max|compact|spl_autoload_register|\w+_exists)/';
+        . '|bin2hex|ceil|round|min|max|count|compact|spl_autoload_register|\w+_exists)/';
 
     private const LOCK = 'try { $client->lock("a")->run(fn ($lock) => $lock->check());
         echo "works"; } catch (Rlock\UnavailableException $e) { echo $e->getMessage(); }';
@@ -23,7 +23,7 @@ final class PlatformTest extends Stage
     {
         self::assertSame(
             'cannot connect to rlockd at none.sock: No such file or directory (start rlockd, or set'
-            . ' RLOCK_SOCKET to its socket; for tests, use `rlock sandbox`)',
+            . ' RLOCK_SOCKET to its socket; for tests, use `rlock sandbox`) [key "a"]',
             $this->one->php(self::IMPATIENT . self::LOCK)->finish(),
         );
     }

@@ -111,6 +111,19 @@ final class SymfonyTest extends Stage
         }
     }
 
+    public function testErrorsNameTheResource(): void
+    {
+        $lock = $this->here->createLock('a "b"');
+        $lock->acquire();
+        $change = self::failure(LockAcquiringException::class, $lock->acquireRead(...));
+        self::assertStringContainsString('"a \"b\""', $change->getPrevious()->getMessage());
+        $this->one->rlock('force-unlock', 'a "b"');
+        $loss = self::failure(LockConflictedException::class, $lock->refresh(...));
+        self::assertStringEndsWith(' [key "a \"b\""]', $loss->getMessage());
+        $unlocked = self::failure(LockConflictedException::class, $lock->refresh(...));
+        self::assertSame('"a \"b\"" is not locked', $unlocked->getMessage());
+    }
+
     public function testAnOutageIsNotATakenLock(): void
     {
         $this->redis->kill();

@@ -78,7 +78,8 @@ final class OutageWatch
         if (!$this->isRedisDown()) {
             $this->downSince = null;
         } elseif ($this->hasOutageLasted()) {
-            $message = "stopped waiting for \"$this->key\": rlockd cannot reach Redis";
+            $message = 'stopped waiting for ' . Keys::quote($this->key)
+                . ': rlockd cannot reach Redis';
             throw new UnavailableException('unavailable', $message);
         }
         $this->probeAt = Seconds::now() + self::PROBE_SECONDS;

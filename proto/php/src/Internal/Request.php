@@ -58,6 +58,20 @@ final class Request
         self::checkTexts($params);
     }
 
+    /** @return list<string> the keys of a lock */
+    public function keys(): array
+    {
+        return $this->params['keys'] ?? [$this->params['key']];
+    }
+
+    /** Throws if the lock was lost. The exception is new, so that it has the caller's trace. */
+    public function reportLoss(): void
+    {
+        if ($this->loss !== null) {
+            throw new LostException('not_held', $this->loss->getMessage(), $this->loss->data);
+        }
+    }
+
     /** Returns whether this is a lock whose grant has arrived. */
     public function isGranted(): bool
     {

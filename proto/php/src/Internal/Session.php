@@ -73,6 +73,7 @@ final class Session
         // Later, the request might be ending, or a deployment might have removed the files.
         class_exists(UnavailableException::class);
         class_exists(LostException::class);
+        class_exists(Keys::class);
     }
 
     /** Returns the session of this process. A forked child gets a session of its own. */
@@ -94,6 +95,12 @@ final class Session
                 }
             }
         }
+    }
+
+    /** Returns whether this process is a forked child of the one that owns the session. */
+    public function isInherited(): bool
+    {
+        return $this->pid !== getmypid();
     }
 
     /** Returns whether this process has acquired the lock and has not released it. */
@@ -136,9 +143,7 @@ final class Session
             }
         });
         $this->await($lock, $start);
-        if ($lock->loss !== null) {
-            throw $lock->loss;
-        }
+        $lock->reportLoss();
         $lock->result();
         return max(0.0, $lock->validUntil - Seconds::now());
     }
@@ -193,12 +198,11 @@ final class Session
             // daemon is down, the unlock stays in the table for the next connection.
             if (self::IS_SCRIPT && isset($this->table[$unlock->id])) {
                 Platform::warn("rlockd at $this->socket has not confirmed a release: the key might"
-                    . ' stay locked until this process calls Rlock again or ends');
+                    . ' stay locked until this process calls Rlock again or ends '
+                    . Keys::label($lock->keys()));
             }
         }
-        if ($lock->loss !== null) {
-            throw $lock->loss;
-        }
+        $lock->reportLoss();
     }
 
     /** Decides whether a lock has lasted, if it seemed valid but its unlock got `not_held`. */
@@ -214,7 +218,7 @@ final class Session
         // The daemon has forgotten the lock. If it has only lost its journal, the leases are still
         // in Redis and belong to nobody. Otherwise, the keys were free for others.
         $canHaveOtherHolders = isset($lock->params['mode']) || isset($lock->params['limit']);
-        foreach ((array) ($lock->params['keys'] ?? $lock->params['key']) as $key) {
+        foreach ($lock->keys() as $key) {
             try {
                 $state = $this->call('inspect', ['key' => $key], $lock->timeout);
             } catch (RlockException) {

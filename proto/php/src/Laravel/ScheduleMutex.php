@@ -60,7 +60,11 @@ final class ScheduleMutex implements EventMutex
         }
         $key = $this->keyOf($event);
         $note = mb_strcut(mb_scrub($summary, 'UTF-8'), 0, self::MAX_NOTE_BYTES, 'UTF-8');
-        $keeper = Keeper::start($this->settings->socket, $key, $note);
+        try {
+            $keeper = Keeper::start($this->settings->socket, $key, $note);
+        } catch (RlockException $failure) {
+            throw $failure->addKeys($key);
+        }
         if ($keeper === null) {
             return false;
         }
@@ -103,7 +107,7 @@ final class ScheduleMutex implements EventMutex
         try {
             $keeper?->stop();
         } catch (RlockException $loss) {
-            $this->handler->report($loss);
+            $this->handler->report($loss->addKeys($key));
         }
     }
 

@@ -8,6 +8,7 @@ declare(strict_types=1);
 namespace Rlock\Symfony;
 
 use Rlock\Client;
+use Rlock\Internal\Keys;
 use Rlock\Lock;
 use Rlock\LostException;
 use Rlock\RlockException;
@@ -56,7 +57,8 @@ final class RlockStore implements BlockingStoreInterface, BlockingSharedLockStor
     /** Only checks the lock, because the daemon renews it. */
     public function putOffExpiration(Key $key, float $ttl): void
     {
-        $lock = self::lockOf($key) ?? throw new LockConflictedException("\"$key\" is not locked");
+        $lock = self::lockOf($key)
+            ?? throw new LockConflictedException(Keys::quote((string) $key) . ' is not locked');
         try {
             $lock->check();
         } catch (LostException $loss) {
@@ -96,8 +98,9 @@ final class RlockStore implements BlockingStoreInterface, BlockingSharedLockStor
                 return;
             }
             $change = $mode === self::READ ? 'a write to a read' : 'a read to a write';
+            $name = Keys::quote((string) $key);
             throw new LockStorageException(
-                "rlockd cannot change \"$key\" from $change lock: release the lock first"
+                "rlockd cannot change $name from $change lock: release the lock first"
             );
         }
         $shared = $mode === self::READ;

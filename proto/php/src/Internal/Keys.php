@@ -1,0 +1,55 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Internal;
+
+/** @internal Writes keys for people, in the format that all libraries of rlockd share. */
+final class Keys
+{
+    private const MAX_LISTED = 5;
+
+    /** No valid key is longer. */
+    private const MAX_BYTES = 512;
+
+    /** Returns a key as JSON. It also accepts what the daemon has refused as a key. */
+    public static function quote(mixed $key): string
+    {
+        if (is_string($key) && strlen($key) > self::MAX_BYTES) {
+            $key = substr($key, 0, self::MAX_BYTES) . '...';
+        }
+        $flags = JSON_UNESCAPED_UNICODE | JSON_UNESCAPED_SLASHES | JSON_INVALID_UTF8_SUBSTITUTE;
+        return (string) json_encode($key, $flags | JSON_PARTIAL_OUTPUT_ON_ERROR);
+    }
+
+    /**
+     * Returns a text such as `[key "a"]` or `[keys "a", "b"]`.
+     *
+     * @param non-empty-list<mixed> $keys
+     */
+    public static function label(array $keys): string
+    {
+        $list = implode(', ', array_map(self::quote(...), array_slice($keys, 0, self::MAX_LISTED)));
+        $unlisted = count($keys) - self::MAX_LISTED;
+        if ($unlisted > 0) {
+            $list .= ", and $unlisted more";
+        }
+        return count($keys) === 1 ? "[key $list]" : "[keys $list]";
+    }
+
+    /**
+     * Appends the label to a message, unless that already names the keys.
+     *
+     * @param non-empty-list<mixed> $keys
+     */
+    public static function append(string $message, array $keys): string
+    {
+        $label = self::label($keys);
+        $isQuoted = count($keys) === 1 && is_string($keys[0])
+            && str_contains($message, self::quote($keys[0]));
+        return $isQuoted || str_ends_with($message, $label) ? $message : "$message $label";
+    }
+}

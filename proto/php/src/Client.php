@@ -48,7 +48,7 @@ final class Client
      * @param ?string $note a text that others see in `rlock list`
      * @param bool $wanted let Lock::isWanted() report that others are waiting
      * @param bool $failFast fail as soon as an attempt cannot reach Redis, instead of retrying
-     * @throws TimeoutException if others had the lock for the whole wait
+     * @throws TimeoutException if others had the lock for the whole wait, or this process has it
      * @throws UnavailableException if the daemon or Redis is down
      * @throws RlockException if the daemon refuses the request
      */

@@ -79,6 +79,17 @@ final class SymfonyTest extends Stage
         self::assertTrue($lock->$other());
     }
 
+    /** @dataProvider modes */
+    public function testANestedLockNamesTheMistake(string $outer, string $inner): void
+    {
+        $script = $this->script($this->one, "\$lock = \$factory->createLock('a'); \$lock->$outer();
+            try { \$factory->createLock('a')->$inner(true); }
+            catch (" . LockConflictedException::class . ' $e) { echo $e->getMessage(), "\n"; }
+            echo json_encode($lock->isAcquired());');
+        self::assertStringEndsWith('locks are not reentrant [key "a"]', $script->line());
+        self::assertSame('true', $script->finish());
+    }
+
     public function testAKeyCannotLeaveItsProcess(): void
     {
         $key = new Key('a');

@@ -16,7 +16,9 @@ use Rlock\UnavailableException;
  * @internal An entry in the table of open requests. Times are readings of Seconds::now().
  *
  * @phpstan-type Error array{message: string, data: array{reason: string, cause?: string}}
- * @phpstan-type Result array{valid_for_ms?: int, defaults?: array{wait_ms: ?int}}
+ * @phpstan-type Result array{
+ *     valid_for_ms?: int, defaults?: array{wait_ms: ?int, max_hold_ms?: ?int}
+ * }
  * @phpstan-type Message array{
  *     id?: ?int, result?: Result, error?: Error,
  *     method?: string, params?: array{lock?: int, reason?: string, message?: string}

@@ -61,6 +61,9 @@ final class Session
     /** The daemon's lock.wait in seconds; null until a daemon has replied. */
     private ?float $defaultWait = null;
 
+    /** The daemon's lock.max_hold in seconds. */
+    private float $defaultMaxHold = INF;
+
     private function __construct(private readonly string $socket)
     {
         $params = ['name' => bin2hex(random_bytes(16))];
@@ -74,6 +77,7 @@ final class Session
         class_exists(UnavailableException::class);
         class_exists(LostException::class);
         class_exists(Keys::class);
+        class_exists(Nesting::class);
     }
 
     /** Returns the session of this process. A forked child gets a session of its own. */
@@ -127,8 +131,13 @@ final class Session
             $this->unlock($lock);
             throw $failure;
         }
+        if ($lock->reply === null) {
+            // The wait is hopeless. The shortest wait gets the daemon's error, with all its data.
+            $this->unlock($lock);
+            return $this->acquire(['wait_ms' => Nesting::SHORTEST_WAIT_MS] + $params, $timeout);
+        }
         unset($this->table[$lock->id]);
-        throw $lock->error();
+        throw Nesting::error($lock, $this->table);
     }
 
     /** Returns for how many seconds the lock is certain. */
@@ -266,11 +275,15 @@ final class Session
         }
     }
 
-    /** Reads until the request has its reply. The time limit counts from $start. */
+    /**
+     * Reads until the request has its reply, or turns out to wait for this session in vain. The
+     * time limit counts from $start.
+     */
     private function await(Request $request, float $start, ?\Closure $whileWaiting = null): void
     {
         while ($request->reply === null) {
-            $deadline = $start + ($request->wait($this->defaultWait) ?? 0.0) + $request->timeout;
+            $wait = $request->wait($this->defaultWait) ?? 0.0;
+            $deadline = $start + $wait + $request->timeout;
             // The clock is read first, so that a process that was paused still reads its reply.
             $isLate = Seconds::now() >= $deadline;
             if (!$this->isConnected()) {
@@ -284,6 +297,12 @@ final class Session
             if ($isLate) {
                 $message = "rlockd at $this->socket does not reply";
                 throw new UnavailableException('unavailable', $message);
+            }
+            // All notifications have been read, so a lock that seems to be held is not lost.
+            $isWaiting = $request->reply === null && $this->isConnected();
+            $maxHold = $this->defaultMaxHold;
+            if ($isWaiting && Nesting::isHopeless($request, $this->table, $wait, $maxHold)) {
+                return;
             }
             $whileWaiting?->__invoke();
         }
@@ -434,7 +453,9 @@ final class Session
     private function handleHello(array $message): void
     {
         if (isset($message['result']['defaults'])) {
-            $this->defaultWait = ($message['result']['defaults']['wait_ms'] ?? INF) / 1000;
+            $defaults = $message['result']['defaults'];
+            $this->defaultWait = ($defaults['wait_ms'] ?? INF) / 1000;
+            $this->defaultMaxHold = ($defaults['max_hold_ms'] ?? INF) / 1000;
             return;
         }
         $this->connection?->shutDown();

@@ -15,6 +15,12 @@ namespace Rlock\Internal;
  */
 final class Signals
 {
+    /** Returns whether handlers can run during a call of the client. */
+    public static function areAsynchronous(): bool
+    {
+        return function_exists('pcntl_async_signals') && pcntl_async_signals();
+    }
+
     /**
      * Calls $step, which must not block for long, and then the handlers of the signals that came.
      *

@@ -33,6 +33,16 @@ final class Host
         $this->stage->write("$this->name.conf", $redis . $listen . $times . $options);
     }
 
+    /** Changes options of the running daemon. */
+    public function reload(string $options): void
+    {
+        $log = fn () => file_get_contents("{$this->stage->directory}/$this->name.log");
+        $before = substr_count($log(), 'reloaded');
+        $this->configure($options);
+        $this->daemon->signal(SIGHUP);
+        Stage::await(fn () => substr_count($log(), 'reloaded') > $before);
+    }
+
     public function startDaemon(): void
     {
         if (isset($this->daemon) && $this->daemon->hasEndedByItself()) {

@@ -45,17 +45,21 @@ final class Lock
     public function run(callable $work): mixed
     {
         $this->requireOwnership();
+        $hasReturned = false;
         try {
             $result = $work($this);
-        } catch (\Throwable $failure) {
+            $hasReturned = true;
+        } finally {
+            // A fiber that is destroyed during the work runs this block, but no `catch`.
             try {
                 $this->release();
-            } catch (RlockException) {
-                // The caller needs to know why its work has failed.
+            } catch (RlockException $failure) {
+                // Otherwise, the caller needs to know why its work has failed.
+                if ($hasReturned) {
+                    throw $failure;
+                }
             }
-            throw $failure;
         }
-        $this->release();
         return $result;
     }
 

@@ -50,6 +50,18 @@ final class ClientTest extends Stage
         $this->two->awaitRelease('a');
     }
 
+    /** PHP unwinds such a fiber through its `finally` blocks, but not its `catch` blocks. */
+    public function testRunReleasesAfterTheWorkOfADestroyedFiberHasEnded(): void
+    {
+        $script = $this->one->php('$work = function ($lock) {
+                try { Fiber::suspend(); } finally { echo json_encode($lock->isValid()), "\n"; }
+            };
+            (new Fiber(fn () => $client->lock("a")->run($work)))->start();
+            fgets(STDIN);');
+        $script->expect('true');
+        $this->two->awaitRelease('a');
+    }
+
     public function testAForkedChildLeavesTheLocksOfItsParentAlone(): void
     {
         $script = $this->one->php('$lock = $client->lock("a");

@@ -24,11 +24,12 @@ final class Client
 
     /**
      * @param ?string $socket the daemon's socket; by default $RLOCK_SOCKET, or the service's socket
-     * @param float $timeout how long a call waits for a daemon that is down or does not reply
+     * @param ?float $timeout how long a call waits for a daemon that is down or does not reply. By
+     *     default 5 seconds, but a release on the command line waits until the lease has expired.
      */
-    public function __construct(?string $socket = null, private readonly float $timeout = 5.0)
+    public function __construct(?string $socket = null, private readonly ?float $timeout = null)
     {
-        if (!($timeout > 0)) {
+        if ($timeout !== null && !($timeout > 0)) {
             throw new RlockException('invalid_params', 'timeout must be more than 0 seconds');
         }
         $this->socket = Platform::socket($socket);

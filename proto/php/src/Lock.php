@@ -15,6 +15,9 @@ use Rlock\Internal\Session;
 /** A granted lock. The daemon renews it until release() is called or the request ends. */
 final class Lock
 {
+    /** The daemon refuses a longer ttl. */
+    private const MAX_TTL = 86_400.0;
+
     /** The fencing token. If the lock has several keys, this is the token of the lowest key. */
     public readonly int $fence;
 
@@ -107,7 +110,10 @@ final class Lock
             }
             $this->check();
             try {
-                $this->session->call('refresh', $params, $this->request->timeout);
+                // Without a reply, the lease can have either ttl.
+                $this->request->ttl = max($this->request->ttl, min($ttl ?? 0.0, self::MAX_TTL));
+                $lease = $this->session->call('refresh', $params, $this->request->timeout);
+                $this->request->ttl = ($lease['ttl_ms'] ?? 0) / 1000;
             } finally {
                 $this->request->validUntil = 0.0; // a shorter ttl outdates the last confirmation
             }
@@ -131,6 +137,12 @@ final class Lock
         } catch (RlockException $failure) {
             throw $failure->addKeys($this->request->keys());
         }
+    }
+
+    /** @internal Continues a release that has timed out, until the lease has expired. */
+    public function awaitRelease(): void
+    {
+        $this->session->awaitUnlock($this->request);
     }
 
     /** Returns the keys and the last known state, without asking the daemon. */

@@ -52,6 +52,29 @@ final class LaravelQueueTest extends LaravelStage
         self::assertSame('', $this->log());
     }
 
+    /** One job succeeds and one fails. A paused worker does not look for the next job. */
+    public function testAPausedWorkerKeepsNoKeyAfterALongOutage(): void
+    {
+        $work = 'echo "works\n"; fgets(STDIN); $this->order === 7 || throw new DomainException();';
+        $this->replaceStatement('ship($this->order)', $work);
+        $this->dispatch('new ShipOrder(7)', 'new ShipOrder(8)');
+        $workers = [];
+        foreach ([7, 8] as $order) {
+            $workers[$order] = $this->artisan($this->one, 'queue:work', '--quiet', '--timeout=0');
+            $workers[$order]->expect('works');
+        }
+        $this->one->daemon->kill();
+        $this->write('storage/framework/down', '{}');
+        array_map(fn ($worker) => $worker->proceed(), $workers);
+        foreach ($workers as $worker) {
+            self::assertStringContainsString('has not confirmed a release', $worker->line());
+        }
+        $this->one->startDaemon();
+        foreach ([7, 8] as $order) {
+            $this->two->awaitRelease(self::PREFIX . "laravel-queue-overlap:ShipOrder:$order");
+        }
+    }
+
     public function testAnOutageOfRedisFailsTheAttempt(): void
     {
         $this->schedule('$schedule->call(fn () => (new Rlock\Laravel\WithoutOverlapping(7))

@@ -94,6 +94,73 @@ final class RestartTest extends Stage
         self::assertTrue($this->two->isTaken('c'));
     }
 
+    /** The scripts run side by side, because each must outlast the default timeout. */
+    public function testAnIdleWorkerKeepsNoKeyAfterALongOutage(): void
+    {
+        $ready = 'echo "locked\n"; fgets(STDIN);';
+        $workers = [
+            'run' => '$client->lock("run")->run(function () {' . $ready . '});',
+            'unsure' => '$lock = $client->lock("unsure"); $lock->refresh();' . $ready
+                . 'try { $lock->release(); } catch (Rlock\UnavailableException) {}',
+            'longer' => '$lock = $client->lock("longer", ttl: 4); $lock->refresh(ttl: 3600);
+                $lock->check();' . $ready . '$lock->release();',
+            'adapter' => '$lock = $client->lockUnlessOutage("adapter", false);' . $ready
+                . '$lock->release();',
+        ];
+        $workers = array_map(fn ($code) => $this->one->php("$code fgets(STDIN);"), $workers);
+        $ending = $this->one->php('$lock = $client->lock("end");
+            $owner = new class ($lock) {
+                function __construct(private $lock) {}
+                function __destruct() { $this->lock->release(); }
+            };' . $ready);
+        $scripts = [...array_values($workers), $ending];
+        array_map(fn ($script) => $script->expect('locked'), $scripts);
+        $workers['withdrawn'] = $this->pauseWithAnUnreadGrant('withdrawn');
+
+        $this->one->daemon->kill();
+        array_map(fn ($script) => $script->proceed(), [...array_values($workers), $ending]);
+        // The end of a script frees its keys, so it only waits for the timeout and 3 seconds.
+        $ending->finish();
+        $this->one->startDaemon();
+        foreach ($workers as $key => $worker) {
+            $this->two->awaitRelease($key);
+            self::assertSame('', $worker->finish());
+        }
+    }
+
+    public function testAReleaseWaitsUntilTheLeaseHasExpired(): void
+    {
+        $script = $this->one->php('$lock = $client->lock("a", ttl: 6);
+            echo "locked\n"; fgets(STDIN); $start = hrtime(true);
+            try { $lock->release(); } catch (Rlock\UnavailableException) {}
+            echo hrtime(true) - $start >= 6e9 ? "released\n" : "too early\n"; fgets(STDIN);
+            echo $client->lock("a")->isValid();');
+        $script->expect('locked');
+        $this->one->daemon->kill();
+        $script->proceed();
+        $script->expect('released');
+        $this->one->startDaemon();
+        $this->two->awaitRelease('a');
+        self::assertSame('1', $script->finish());
+    }
+
+    public function testASignalHandlerEndsTheWaitOfARelease(): void
+    {
+        $script = $this->one->php('$lock = $client->lock("a"); echo "locked\n"; fgets(STDIN);
+            pcntl_async_signals(true);
+            pcntl_signal(SIGALRM, fn () => throw new DomainException());
+            pcntl_alarm(6);
+            try { $lock->release(); } catch (DomainException) { echo "stopped\n"; }
+            fgets(STDIN); $client->inspect("b"); fgets(STDIN);');
+        $script->expect('locked');
+        $this->one->daemon->kill();
+        $script->proceed();
+        $script->expect('stopped');
+        $this->one->startDaemon();
+        $script->proceed();
+        $this->two->awaitRelease('a');
+    }
+
     public static function logs(): array
     {
         return ['standard error' => [''], 'its path' => ['/dev/stderr'], 'a file' => ['log']];
@@ -168,5 +235,25 @@ final class RestartTest extends Stage
         fclose($connection);
         $this->one->startDaemon();
         self::assertSame('', $script->finish());
+    }
+
+    /** Returns a script whose signal handler withdraws the request when the script proceeds. */
+    private function pauseWithAnUnreadGrant(string $key): Process
+    {
+        $held = $this->one->client->lock($key);
+        $script = $this->one->php('pcntl_async_signals(true);
+            pcntl_signal(SIGUSR1, function () {
+                echo "paused\n"; fgets(STDIN); throw new DomainException();
+            });
+            try { $client->lock("' . $key . '", wait: INF); } catch (DomainException) {}
+            fgets(STDIN);');
+        $this->one->awaitWaiters($key, 1);
+        $script->signal(SIGUSR1);
+        $script->expect('paused');
+        $held->release();
+        $holder = fn () => $this->one->client->inspect($key)['holder']['pid'] ?? null;
+        self::await(fn () => $holder() === $script->pid);
+        $this->one->client->inspect($key); // a later turn of the daemon, so the grant is written
+        return $script;
     }
 }

@@ -28,11 +28,11 @@ final class OutageWatch
     private ?float $downSince = null;
     private float $probeAt = 0.0;
 
-    /** @param float $timeout how long to wait for a daemon that is down or does not reply */
+    /** @param ?float $timeout that of the Client */
     public function __construct(
         private readonly Session $session,
         private readonly string $key,
-        private readonly float $timeout,
+        private readonly ?float $timeout,
     ) {
     }
 

@@ -17,7 +17,7 @@ use Rlock\UnavailableException;
  *
  * @phpstan-type Error array{message: string, data: array{reason: string, cause?: string}}
  * @phpstan-type Result array{
- *     valid_for_ms?: int, defaults?: array{wait_ms: ?int, max_hold_ms?: ?int}
+ *     valid_for_ms?: int, ttl_ms?: int, defaults?: array{wait_ms: ?int, max_hold_ms?: ?int}
  * }
  * @phpstan-type Message array{
  *     id?: ?int, result?: Result, error?: Error,
@@ -26,7 +26,15 @@ use Rlock\UnavailableException;
  */
 final class Request
 {
+    public const DEFAULT_TIMEOUT = 5.0;
+
     public readonly float $createdAt;
+
+    /** How long to wait for a daemon that is down or does not reply. */
+    public readonly float $timeout;
+
+    /** Whether the program has chosen the timeout, which no wait may then exceed. */
+    public readonly bool $hasChosenTimeout;
 
     /** When the request was last sent. */
     public float $sentAt = 0.0;
@@ -40,6 +48,15 @@ final class Request
     /** For a lock: the end of the time that the daemon has last confirmed. */
     public float $validUntil = 0.0;
 
+    /** For a lock: for how many seconds its lease can outlast the daemon. */
+    public float $ttl = 0.0;
+
+    /** For a released lock: the id of its unlock, if the daemon has not confirmed that in time. */
+    public ?int $unconfirmedUnlock = null;
+
+    /** With $unconfirmedUnlock: when the lease has expired, unless a daemon returns before. */
+    public float $leaseEndsAt = 0.0;
+
     /** For a lock: why it was lost. A loss is final. */
     public ?RlockException $loss = null;
 
@@ -48,14 +65,16 @@ final class Request
 
     /**
      * @param array<string, mixed> $params
-     * @param float $timeout how long to wait for a daemon that is down or does not reply
+     * @param ?float $timeout null for the default
      */
     public function __construct(
         public readonly int $id,
         public readonly string $method,
         public array $params,
-        public readonly float $timeout = 0.0,
+        ?float $timeout = null,
     ) {
+        $this->timeout = $timeout ?? self::DEFAULT_TIMEOUT;
+        $this->hasChosenTimeout = $timeout !== null;
         $this->createdAt = Seconds::now();
         self::checkTexts($params);
     }
@@ -115,6 +134,7 @@ final class Request
         if (isset($reply['result']['valid_for_ms'])) {
             $this->params['had'] = true;
             $this->validUntil = $this->sentAt + $reply['result']['valid_for_ms'] / 1000;
+            $this->ttl = ($reply['result']['ttl_ms'] ?? 0) / 1000;
         } elseif (isset($reply['error']) && $reply['error']['data']['reason'] === 'not_held') {
             $this->loss ??= self::exception($reply['error']);
         }

@@ -21,6 +21,18 @@ final class RequestEnd extends \php_user_filter
     /** Enough for a new page of PHP's call stack. */
     private const RESERVE_BYTES = 256 * 1024;
 
+    /** Whether the shutdown functions have run, so that only destructors follow. */
+    public static bool $isShuttingDown = false;
+
+    /** Arranges that $isShuttingDown is set, after the program's own shutdown functions. */
+    public static function watchShutdown(): void
+    {
+        if (function_exists('register_shutdown_function')) {
+            $note = static fn (): bool => self::$isShuttingDown = true;
+            register_shutdown_function(register_shutdown_function(...), $note);
+        }
+    }
+
     /**
      * Returns resources that call $callback when they are closed. The callback can use all older
      * resources, but must not load a class. PHP has shut down its extensions by then, so the

@@ -28,6 +28,7 @@ final class Session
     private const MAX_RESTART_SECONDS = 60.0;
     private const MAX_END_SECONDS = 3.0;
     private const RETRY_SECONDS = 0.1;
+    private const SAME_OUTAGE_SECONDS = 1.0;
     private const MAX_GRACE_MS = 315_360_000_000;
 
     /** A separate line without an id, because daemon 0.3.0 refuses the parameter. */
@@ -58,6 +59,12 @@ final class Session
     /** The lock that was unlocked last. A reply or its loss can still be in the socket. */
     private ?Request $unlocked = null;
 
+    /** When the daemon first failed to confirm a release, in the latest outage. */
+    private float $outageStart = 0.0;
+
+    /** When a release last gave up on the daemon. */
+    private float $gaveUpAt = -INF;
+
     /** The daemon's lock.wait in seconds; null until a daemon has replied. */
     private ?float $defaultWait = null;
 
@@ -70,6 +77,7 @@ final class Session
         // Where `until_exit` has no effect, a script gets all the time that the daemon allows.
         if (self::IS_SCRIPT) {
             $params['grace_ms'] = self::MAX_GRACE_MS;
+            RequestEnd::watchShutdown();
         }
         $this->hello = (new Request(self::HELLO_ID, 'hello', $params))->toLine();
         $this->pid = getmypid();
@@ -117,7 +125,7 @@ final class Session
      * @param array<string, mixed> $params
      * @param ?\Closure(): void $whileWaiting is called repeatedly, and can throw to end the wait
      */
-    public function acquire(array $params, float $timeout, ?\Closure $whileWaiting = null): Lock
+    public function acquire(array $params, ?float $timeout, ?\Closure $whileWaiting = null): Lock
     {
         $lock = new Request(++$this->lastId, 'lock', $params, $timeout);
         try {
@@ -128,7 +136,7 @@ final class Session
             }
         } catch (\Throwable $failure) {
             // The grant might be on its way. A signal handler can have thrown, too.
-            $this->unlock($lock);
+            $this->withdraw($lock);
             throw $failure;
         }
         if ($lock->reply === null) {
@@ -138,6 +146,22 @@ final class Session
         }
         unset($this->table[$lock->id]);
         throw Nesting::error($lock, $this->table);
+    }
+
+    /** Ends a request whose wait has failed. If it turns out to be granted, that is a release. */
+    private function withdraw(Request $lock): void
+    {
+        $unlock = $this->unlock($lock);
+        if (!self::IS_SCRIPT || $lock->hasChosenTimeout || $this->isInherited()) {
+            return;
+        }
+        // A daemon that has ended can have left the grant in the socket.
+        do {
+            $isPending = $unlock->reply === null && $this->isConnected();
+        } while ($isPending && Signals::deferDuring($this->receive(...)));
+        if ($lock->isGranted()) {
+            $this->pursue($lock, $unlock, $unlock->createdAt);
+        }
     }
 
     /** Returns for how many seconds the lock is certain. */
@@ -161,7 +185,7 @@ final class Session
      * @param array<string, mixed> $params
      * @return array<string, mixed>
      */
-    public function call(string $method, array $params, float $timeout): array
+    public function call(string $method, array $params, ?float $timeout): array
     {
         return $this->exchange($method, $params, $timeout)->result();
     }
@@ -171,7 +195,7 @@ final class Session
      *
      * @param array<string, mixed> $params
      */
-    private function exchange(string $method, array $params, float $timeout): Request
+    private function exchange(string $method, array $params, ?float $timeout): Request
     {
         $request = new Request(++$this->lastId, $method, $params, $timeout);
         try {
@@ -185,15 +209,23 @@ final class Session
 
     public function release(Request $lock): void
     {
+        $start = Seconds::now();
+        $doubt = null;
         try {
             // After a restart, the reply to `unlock` alone does not reveal an earlier loss.
-            if ($lock->validUntil <= Seconds::now()) {
+            if ($lock->validUntil <= $start) {
                 $this->check($lock);
             }
         } catch (LostException) {
             // The loss is reported below, once the daemon has passed the lock on.
+        } catch (UnavailableException $doubt) {
+            // It stays unknown whether the lock has lasted, but the key must become free.
         } finally {
             $unlock = $this->unlock($lock);
+        }
+        if ($doubt !== null) {
+            $this->pursue($lock, $unlock, $start);
+            throw $doubt;
         }
         try {
             $this->await($unlock, $unlock->createdAt);
@@ -205,13 +237,72 @@ final class Session
         } catch (UnavailableException) {
             // The work was protected. If Redis is down, the daemon releases the lock later. If the
             // daemon is down, the unlock stays in the table for the next connection.
-            if (self::IS_SCRIPT && isset($this->table[$unlock->id])) {
+            $this->unlocked = null; // a loss from now on does not concern the work
+            if (!$this->pursue($lock, $unlock, $start)) {
                 Platform::warn("rlockd at $this->socket has not confirmed a release: the key might"
                     . ' stay locked until this process calls Rlock again or ends '
                     . Keys::label($lock->keys()));
             }
         }
         $lock->reportLoss();
+    }
+
+    /**
+     * Follows up an unlock that the daemon has failed to confirm since $start. A daemon that
+     * returns before the lease has expired keeps the lock for as long as a script lives, and an
+     * idle script sends nothing. Returns false if the key might stay locked for that reason.
+     */
+    private function pursue(Request $lock, Request $unlock, float $start): bool
+    {
+        // The session of a web request ends by itself.
+        if (!self::IS_SCRIPT || !isset($this->table[$unlock->id])) {
+            return true;
+        }
+        // Releases that follow each other closely wait for one ttl together.
+        if ($start > $this->gaveUpAt + self::SAME_OUTAGE_SECONDS) {
+            $this->outageStart = $start;
+        }
+        $lock->unconfirmedUnlock = $unlock->id;
+        $lock->leaseEndsAt = max($this->outageStart + $lock->ttl, $lock->validUntil);
+        // The end of the process frees the key, too.
+        if ($lock->hasChosenTimeout || RequestEnd::$isShuttingDown) {
+            return false;
+        }
+        $this->awaitUnlock($lock);
+        return true;
+    }
+
+    /** If a lock's unlock is unconfirmed, waits for the reply or until the lease has expired. */
+    public function awaitUnlock(Request $lock): void
+    {
+        $id = $lock->unconfirmedUnlock;
+        while ($id !== null && isset($this->table[$id]) && !$this->isInherited()) {
+            // The clock is read first, so that the last attempt comes after the expiry.
+            $isLate = Seconds::now() >= $lock->leaseEndsAt;
+            $this->retry();
+            if ($isLate) {
+                $this->gaveUpAt = Seconds::now();
+                return;
+            }
+        }
+    }
+
+    /** Makes one attempt to connect, and handles the next message. */
+    private function retry(): void
+    {
+        if (!$this->isConnected()) {
+            Platform::pause(self::RECONNECT_MICROSECONDS);
+        }
+        Signals::deferDuring(function (): void {
+            try {
+                if (!$this->isConnected()) {
+                    $this->connect();
+                }
+                $this->receive();
+            } catch (RlockException) {
+                // The unlocks stay in the table.
+            }
+        });
     }
 
     /** Decides whether a lock has lasted, if it seemed valid but its unlock got `not_held`. */

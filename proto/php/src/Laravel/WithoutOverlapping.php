@@ -10,10 +10,13 @@ namespace Rlock\Laravel;
 use Illuminate\Container\Container;
 use Illuminate\Contracts\Debug\ExceptionHandler;
 use Illuminate\Contracts\Events\Dispatcher;
+use Illuminate\Queue\Events\JobProcessed;
 use Illuminate\Queue\Events\Looping;
 use Illuminate\Queue\Middleware\WithoutOverlapping as CacheMiddleware;
 use Rlock\Client;
+use Rlock\Internal\Request;
 use Rlock\Internal\Session;
+use Rlock\Lock;
 use Rlock\RlockException;
 
 /**
@@ -25,13 +28,17 @@ class WithoutOverlapping extends CacheMiddleware
     /** Marks a container whose worker already retries unlocks. */
     private const RETRIES_UNLOCKS = 'rlock.retries_unlocks';
 
+    /** The lock of the last job that has returned. */
+    private static ?Lock $lastLock = null;
+
     /** @param callable(mixed): mixed $next */
     public function handle(mixed $job, mixed $next): mixed
     {
         $container = Container::getInstance();
         self::retryUnlocksBetweenJobs($container);
         $settings = $container->make(Settings::class);
-        $client = new Client($settings->socket);
+        // A long release could let the job time out before the queue has deleted it.
+        $client = new Client($settings->socket, Request::DEFAULT_TIMEOUT);
         $lock = $client->tryLock($settings->prefix . $this->getLockKey($job));
         if ($lock === null) {
             if ($this->releaseAfter !== null) {
@@ -39,8 +46,11 @@ class WithoutOverlapping extends CacheMiddleware
             }
             return null;
         }
+        $hasReturned = false;
         try {
-            return $next($job);
+            $result = $next($job);
+            $hasReturned = true;
+            return $result;
         } finally {
             try {
                 $lock->release();
@@ -48,12 +58,18 @@ class WithoutOverlapping extends CacheMiddleware
                 // If the exception were thrown, the queue would repeat a job that has finished.
                 $container->make(ExceptionHandler::class)->report($loss);
             }
+            if ($hasReturned) {
+                self::$lastLock = $lock;
+            } else {
+                $lock->awaitRelease(); // no JobProcessed follows
+            }
         }
     }
 
     /**
      * If the daemon is down when a job ends, the next daemon keeps the lock for as long as the
-     * worker lives. An idle worker makes no call that would deliver the unlock.
+     * worker lives. An idle worker makes no call that would deliver the unlock, and a paused one
+     * fires no event. So the worker waits as soon as the queue has deleted the job.
      */
     private static function retryUnlocksBetweenJobs(Container $container): void
     {
@@ -61,7 +77,13 @@ class WithoutOverlapping extends CacheMiddleware
             return;
         }
         $container->instance(self::RETRIES_UNLOCKS, true);
-        $container->make(Dispatcher::class)->listen(Looping::class, static function (): void {
+        $events = $container->make(Dispatcher::class);
+        $events->listen(JobProcessed::class, static function (): void {
+            self::$lastLock?->awaitRelease();
+            self::$lastLock = null;
+        });
+        // The job's own clients can have unconfirmed unlocks, too.
+        $events->listen(Looping::class, static function (): void {
             Session::retryUnlocks();
         });
     }

@@ -10,6 +10,7 @@ declare(strict_types=1);
 // Holds the lock of a scheduled task. Standard input is the socket that Keeper.php describes.
 
 use Rlock\Client;
+use Rlock\Internal\Request;
 use Rlock\RlockException;
 
 require __DIR__ . '/../autoload.php';
@@ -17,7 +18,8 @@ require __DIR__ . '/../autoload.php';
 [, $socket, $key, $note] = $argv;
 $error = null;
 try {
-    $lock = (new Client($socket))->lock($key, wait: 0, note: $note);
+    // The end of this process frees the key, so the release need not wait for the whole ttl.
+    $lock = (new Client($socket, Request::DEFAULT_TIMEOUT))->lock($key, wait: 0, note: $note);
     fwrite(STDIN, "null\n");
     stream_set_timeout(STDIN, 1);
     while (fgets(STDIN) === false && stream_get_meta_data(STDIN)['timed_out']) {

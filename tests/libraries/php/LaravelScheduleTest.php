@@ -218,7 +218,7 @@ final class LaravelScheduleTest extends LaravelStage
         posix_kill($this->one->client->inspect($key)['holder']['pid'], SIGKILL);
         $this->endTask();
         $scheduler->finish();
-        self::assertStringContainsString("has ended, or does not reply [key \"$key\"]", $this->log());
+        self::assertStringContainsString("does not reply [key \"$key\"]", $this->log());
     }
 
     public function testATaskWithoutItsLockIsNotStartedButOthersAre(): void

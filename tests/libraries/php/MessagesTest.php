@@ -83,7 +83,8 @@ final class MessagesTest extends Stage
         $this->two->client->lock(['a', 'b']);
         $script = $this->one->php('pcntl_async_signals(true);
             pcntl_signal(SIGUSR1, fn () => $client->lock("b", wait: 0));
-            try { $client->lock("a", wait: INF); } catch (Exception $e) { echo $e->getMessage(); }');
+            try { $client->lock("a", wait: INF); }
+            catch (Exception $e) { echo $e->getMessage(); }');
         $this->one->awaitWaiters('a', 1);
         $script->signal(SIGUSR1);
         self::assertMatchesRegularExpression('/\A[^[]* \[key "b"]\z/', $script->finish());
@@ -104,7 +105,8 @@ final class MessagesTest extends Stage
 
     public function testALockShowsItsKeysAndItsStateWithoutTheDaemon(): void
     {
-        [$held, $lost, $released] = array_map($this->one->client->lock(...), [['b', '7'], 'c', 'd']);
+        $keys = [['b', '7'], 'c', 'd'];
+        [$held, $lost, $released] = array_map($this->one->client->lock(...), $keys);
         $this->one->rlock('force-unlock', 'c');
         $released->release();
         $this->one->daemon->signal(SIGSTOP);

@@ -37,7 +37,7 @@ final class NestingTest extends Stage
     public function testAHopelessWaitEndsAtOnce(array $outer, string $inner): void
     {
         $this->one->reload("[lock]\nwait = forever\n");
-        $code = implode(array_map(fn ($arguments) => "\$outer = \$client->lock($arguments);", $outer));
+        $code = implode(array_map(fn ($terms) => "\$outer = \$client->lock($terms);", $outer));
         $script = $this->one->php($code . "try { (new Rlock\Client())->lock($inner); }" . '
             catch (Rlock\TimeoutException $e) {
                 echo $e->getMessage(), "\n$e->reason {$e->data["cause"]} {$e->data["key"]} ";
@@ -53,8 +53,8 @@ final class NestingTest extends Stage
     {
         $this->one->client->lock('a');
         self::assertNull($this->one->client->tryLock('a'));
-        $refusal = self::failure(TimeoutException::class, fn () => $this->one->client->lock('a', 0));
-        self::assertSame('held', $refusal->reason);
+        $inner = fn () => $this->one->client->lock('a', wait: 0);
+        self::assertSame('held', self::failure(TimeoutException::class, $inner)->reason);
     }
 
     public function testAPermitOfAnotherProcessIsWorthTheWait(): void

@@ -101,7 +101,8 @@ final class Nesting
      */
     private static function withKey(array $locks, mixed $key): array
     {
-        return array_filter($locks, fn (Request $lock): bool => in_array($key, $lock->keys(), true));
+        $hasKey = fn (Request $lock): bool => in_array($key, $lock->keys(), true);
+        return array_filter($locks, $hasKey);
     }
 
     /** @param array<Request> $holders locks that hold one of the keys of $inner */

@@ -12,7 +12,7 @@ final class PlatformTest extends Stage
 {
     /** Functions that only compute, which nobody has a reason to disable. */
     private const HARMLESS = '/^(array_|in_array|is_|json_|preg_|str(?!eam)|substr|explode|implode'
-        . '|bin2hex|ceil|round|min|max|count|compact|spl_autoload_register|\w+_exists)/';
+        . '|bin2hex|ceil|round|min|max|compact|spl_autoload_register|\w+_exists)/';
 
     private const LOCK = 'try { $client->lock("a")->run(fn ($lock) => $lock->check());
         echo "works"; } catch (Rlock\UnavailableException $e) { echo $e->getMessage(); }';

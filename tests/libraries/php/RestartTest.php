@@ -128,37 +128,27 @@ final class RestartTest extends Stage
         }
     }
 
-    public function testAReleaseWaitsUntilTheLeaseHasExpired(): void
+    public function testTheLeasesExpiryOrASignalHandlerEndsTheWaitOfARelease(): void
     {
-        $script = $this->one->php('$lock = $client->lock("a", ttl: 6);
+        $expiring = $this->one->php('$lock = $client->lock("a", ttl: 6);
             echo "locked\n"; fgets(STDIN); $start = hrtime(true);
             try { $lock->release(); } catch (Rlock\UnavailableException) {}
-            echo hrtime(true) - $start >= 6e9 ? "released\n" : "too early\n"; fgets(STDIN);
+            echo hrtime(true) - $start >= 6e9 ? "ended\n" : "too early\n"; fgets(STDIN);
             echo $client->lock("a")->isValid();');
-        $script->expect('locked');
-        $this->one->daemon->kill();
-        $script->proceed();
-        $script->expect('released');
-        $this->one->startDaemon();
-        $this->two->awaitRelease('a');
-        self::assertSame('1', $script->finish());
-    }
-
-    public function testASignalHandlerEndsTheWaitOfARelease(): void
-    {
-        $script = $this->one->php('$lock = $client->lock("a"); echo "locked\n"; fgets(STDIN);
+        $stopped = $this->one->php('$lock = $client->lock("b"); echo "locked\n"; fgets(STDIN);
             pcntl_async_signals(true);
             pcntl_signal(SIGALRM, fn () => throw new DomainException());
             pcntl_alarm(6);
-            try { $lock->release(); } catch (DomainException) { echo "stopped\n"; }
-            fgets(STDIN); $client->inspect("b"); fgets(STDIN);');
-        $script->expect('locked');
+            try { $lock->release(); } catch (DomainException) { echo "ended\n"; }
+            fgets(STDIN); echo $client->lock("b")->isValid();');
+        $scripts = [$expiring, $stopped];
+        array_map(fn ($script) => $script->expect('locked'), $scripts);
         $this->one->daemon->kill();
-        $script->proceed();
-        $script->expect('stopped');
+        array_map(fn ($script) => $script->proceed(), $scripts);
+        array_map(fn ($script) => $script->expect('ended'), $scripts);
         $this->one->startDaemon();
-        $script->proceed();
         $this->two->awaitRelease('a');
+        self::assertSame(['1', '1'], array_map(fn ($script) => $script->finish(), $scripts));
     }
 
     public static function logs(): array

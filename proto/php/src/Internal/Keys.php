@@ -33,11 +33,11 @@ final class Keys
     public static function label(array $keys): string
     {
         $list = implode(', ', array_map(self::quote(...), array_slice($keys, 0, self::MAX_LISTED)));
-        $unlisted = count($keys) - self::MAX_LISTED;
+        $unlisted = array_key_last($keys) + 1 - self::MAX_LISTED;
         if ($unlisted > 0) {
             $list .= ", and $unlisted more";
         }
-        return count($keys) === 1 ? "[key $list]" : "[keys $list]";
+        return array_key_last($keys) === 0 ? "[key $list]" : "[keys $list]";
     }
 
     /**
@@ -48,7 +48,7 @@ final class Keys
     public static function append(string $message, array $keys): string
     {
         $label = self::label($keys);
-        $isQuoted = count($keys) === 1 && is_string($keys[0])
+        $isQuoted = array_key_last($keys) === 0 && is_string($keys[0])
             && str_contains($message, self::quote($keys[0]));
         return $isQuoted || str_ends_with($message, $label) ? $message : "$message $label";
     }

@@ -75,7 +75,7 @@ final class Nesting
             $isBehindWriter = $outer !== [] && self::kind($inner) === 'shared'
                 && $key === ($error->data['key'] ?? null);
             if ($isBehindWriter || self::exclude($outer, $inner)) {
-                $name = count($inner->keys()) === 1 ? 'the key' : Keys::quote($key);
+                $name = $inner->keys() === [$key] ? 'the key' : Keys::quote($key);
                 $message = "{$error->getMessage()}: this process has already acquired $name and"
                     . ' has not released it; locks are not reentrant';
                 return new TimeoutException($error->reason, $message, $error->data);

@@ -250,9 +250,10 @@ class Lock:
         owner = current_owner()
         block = (statement and statement.block) or self._claims.block_to_end(owner)
         claim = None if block is None else block.claim
-        if claim is None or (not claim.is_over and claim is self._claims.to_act_on(owner)):
-            return block, None
-        return block, claim
+        if claim is None or claim.is_over:
+            return block, claim
+        is_meant = claim.owner is owner or claim is self._claims.to_act_on(owner)
+        return block, None if is_meant else claim
 
     def __call__(self, function: _Function) -> _Function:
         """Each call of the function acquires the lock, and holds it until its work is done. A
@@ -340,10 +341,8 @@ class Lock:
         self._claims.add(claim, block)
         self._latest = claim
         _nesting.remember(claim)
-        if frame is not None:
-            _nesting.check_enclosing(claim, self.keys, frame)
-        if block is not None and block.statement is not None:
-            block.statement.enter(claim, self.keys)
+        if block is not None and frame is not None:
+            _nesting.enter(claim, self.keys, frame, block.statement)
 
     def _fail(self, claim: Claim, block: Optional[Block], error: BaseException) -> None:
         """Ends an attempt to acquire the lock. Raises if there is a more precise error."""

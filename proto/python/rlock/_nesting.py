@@ -29,22 +29,15 @@ _of_context: "contextvars.ContextVar[Tuple[Owner, _Claims]]" = contextvars.Conte
 class Position:
     """Where an open `with` statement is."""
 
-    _places: List[_Place] = []
-
     def __init__(self, frame: FrameType) -> None:
         self._frame_id = id(frame)  # a reference would keep an abandoned generator's block open
         self._code = frame.f_code
-
-    def enter(self, claim: Claim, keys: Tuple[str, ...]) -> None:
-        self._places = [(claim.session, claim.owner, key) for key in keys]
-        for place in self._places:
-            _outermost.setdefault(place, (self, claim))
+        self.places: List[_Place] = []  # its entries in _outermost
 
     def leave(self) -> None:
-        for place in self._places:
-            if place in _outermost and _outermost[place][0] is self:
-                del _outermost[place]
-        self._places = []
+        while self.places:
+            _outermost.pop(self.places[-1], None)
+            del self.places[-1]
 
     def encloses(self, frame: Optional[FrameType]) -> bool:
         while frame is not None:
@@ -54,18 +47,29 @@ class Position:
         return False
 
 
-def check_enclosing(inner: Claim, keys: Tuple[str, ...], frame: FrameType) -> None:
-    """Raises if a block would wait until an enclosing `with` statement has ended."""
-    if inner.fences or inner.params.get("wait_ms") == 0:
-        return
+def enter(
+    claim: Claim, keys: Tuple[str, ...], frame: FrameType, statement: Optional[Position]
+) -> None:
+    """Notes a block's keys. Raises if it would wait until an enclosing statement has ended."""
     for key in keys:
-        position, outer = _outermost.get((inner.session, inner.owner, key), (None, inner))
-        if position is None or _ends_by_itself(outer.params):
-            continue
-        if _excludes([outer.params], inner.params) and position.encloses(frame):
-            if outer.is_valid():
-                message = with_keys("deadlock: an enclosing `with` block holds the lock", [key])
-                raise DeadlockError(message, "timeout", key=key)
+        place = (claim.session, claim.owner, key)
+        entry = _outermost.get(place)
+        if entry is None:
+            if statement is not None:
+                statement.places.append(place)
+                _outermost[place] = (statement, claim)
+        elif _waits_for(claim, entry[1]) and entry[0].encloses(frame):
+            message = with_keys("deadlock: an enclosing `with` block holds the lock", [key])
+            raise DeadlockError(message, "timeout", key=key)
+
+
+def _waits_for(inner: Claim, outer: Claim) -> bool:
+    """Whether a request has to wait until another lock on its key is released."""
+    if inner.fences or inner.params.get("wait_ms") == 0:
+        return False
+    if outer.params.get("max_hold_ms") is not None or "auto_refresh" in outer.params:
+        return False  # that lock ends by itself
+    return _excludes([outer.params], inner.params) and outer.is_valid()
 
 
 def claims_of(caller: Owner) -> _Claims:
@@ -90,10 +94,6 @@ def check_timeout(error: WaitTimeoutError, inner: Claim, keys: Tuple[str, ...]) 
         if _excludes([claim.params for claim in held if key in claim.fences], inner.params):
             message = f"deadlock: this thread or task already holds the lock: {error}"
             raise DeadlockError(message, "timeout", **{**error.data, "key": key}) from None
-
-
-def _ends_by_itself(params: Json) -> bool:
-    return params.get("max_hold_ms") is not None or "auto_refresh" in params
 
 
 def _excludes(held: List[Json], wanted: Json) -> bool:

@@ -4,7 +4,7 @@
 // Tests that the package loads in every way, and on systems that have no daemon.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
@@ -12,7 +12,7 @@ import { after, test } from "node:test";
 import vm from "node:vm";
 
 import * as source from "../../../proto/node/rlock.mjs";
-import { LONG_MS } from "./stage.mjs";
+import { LONG_MS, ask } from "./stage.mjs";
 
 const project = mkdtempSync(`${tmpdir()}/rlock-`);
 cpSync("proto/node", `${project}/node_modules/rlock`, { recursive: true });
@@ -46,6 +46,81 @@ test("require and import give the same objects, and the names of the source", ()
     assert.deepEqual({ ...require("rlock/testing") }, { enable });
     await imported.withLock("k", () =>
       assert.rejects(require("rlock").lock("k", { waitMs: 0 }), imported.RlockError));`);
+});
+
+// Each program locks with the daemon, and then with the double.
+const USE = `
+  withLock("k", async () => {
+    enable().makeBusy("busy");
+    if ((await tryLock("busy")) === null) console.log("locked");
+  });`;
+const PROGRAMS = {
+  "imports.mjs": `
+    import { tryLock, withLock } from "rlock";
+    import { enable } from "rlock/testing";`,
+  "requires.cjs": `
+    const { tryLock, withLock } = require("rlock");
+    const { enable } = require("rlock/testing");`,
+};
+for (const name in PROGRAMS) writeFileSync(`${project}/${name}`, PROGRAMS[name] + USE);
+
+function makeRelease(t) {
+  const release = mkdtempSync(`${tmpdir()}/rlock-`);
+  t.after(() => rmSync(release, { recursive: true }));
+  return release;
+}
+
+/** Copies a file of the project, and the files that it loads, as a tracer such as Nitro's does. */
+function copyTraced(path, release) {
+  cpSync(path, path.replace(project, release));
+  const code = readFileSync(path, "utf8").replace(/\/\*.*?\*\//gs, "");
+  for (const [, id] of code.matchAll(/(?:from |import |require\()"(\.[^"]*)"/g)) {
+    copyTraced(createRequire(path).resolve(id), release);
+  }
+}
+
+test("the files that a bundler traces include those that Node.js loads", (t) => {
+  // require.resolve() finds what a bundler finds for an import, too, if it has that condition.
+  const conditions = { "imports.mjs": ["-C", "import"], "requires.cjs": [] };
+  for (const name in PROGRAMS) {
+    const release = makeRelease(t);
+    for (const id of ["rlock", "rlock/testing"]) {
+      const resolve = `require.resolve("${id}", { paths: [process.argv[1]] })`;
+      copyTraced(node("-C", "module", ...conditions[name], "-p", resolve, project).trim(), release);
+    }
+    for (const file of [name, "node_modules/rlock/package.json"]) {
+      cpSync(`${project}/${file}`, `${release}/${file}`);
+    }
+    assert.equal(node(...FLAGS, `${release}/${name}`), "locked\n");
+  }
+});
+
+test("a bundle of esbuild locks, also as in Node.js 18", async (t) => {
+  if (spawnSync("esbuild", ["--version"]).error) return ask("skip the packages esbuild");
+  const release = makeRelease(t);
+  const node18 = `
+    delete process.getBuiltinModule;
+    process.on("exit", () => process.getBuiltinModule && console.log("process has changed"));`;
+  writeFileSync(`${release}/node18.cjs`, node18);
+  for (const name in PROGRAMS) {
+    for (const [format, bundle] of [["esm", `${release}/b.mjs`], ["cjs", `${release}/b.cjs`]]) {
+      const flags = ["--bundle", "--platform=node", `--format=${format}`, "--log-level=warning"];
+      const built = spawnSync("esbuild", [`${project}/${name}`, ...flags, `--outfile=${bundle}`]);
+      assert.deepEqual([built.status, `${built.stderr}`], [0, ""]);
+      assert.equal(node("--require", `${release}/node18.cjs`, bundle), "locked\n");
+    }
+  }
+});
+
+test("the files of version 0.4.0 can be loaded by their paths", () => {
+  run(`
+    const { Client } = await import("rlock");
+    const { enable } = await import("rlock/testing");
+    const load = (name) => import("./node_modules/rlock/" + name);
+    for (const name of ["index.mjs", "rlock.cjs"]) assert.equal((await load(name)).Client, Client);
+    for (const name of ["testing.mjs", "testing.cjs"]) {
+      assert.equal((await load(name)).enable, enable);
+    }`);
 });
 
 test("a copy of rlock.mjs works alone, and obeys the double", () => {

@@ -9,29 +9,29 @@
 /** Options of a lock. The daemon's configuration has the defaults. */
 export interface LockOptions {
   /** How long to wait for the lock. 0: not at all; Infinity: no limit. */
-  waitMs?: number;
+  waitMs?: number | undefined;
   /** How long the others wait for the lock if this host crashes. */
-  ttlMs?: number;
+  ttlMs?: number | undefined;
   /** True: a shared (read) lock. */
-  shared?: boolean;
+  shared?: boolean | undefined;
   /** Makes the key a semaphore with this many permits, across all hosts. */
-  limit?: number;
+  limit?: number | undefined;
   /** How many permits of the semaphore to acquire, all or none. */
-  permits?: number;
+  permits?: number | undefined;
   /** The key stays locked for this long after the grant, even if it is released earlier. */
-  atLeastMs?: number;
+  atLeastMs?: number | undefined;
   /** The daemon takes the lock away after this time. Infinity: never. */
-  maxHoldMs?: number;
+  maxHoldMs?: number | undefined;
   /** A text that others see in `rlock list`. */
-  note?: string;
+  note?: string | undefined;
   /** False: the lock ends `ttlMs` after the grant, or after the last refresh(). */
-  autoRefresh?: boolean;
+  autoRefresh?: boolean | undefined;
   /** True: do not wait for a Redis that cannot be reached. */
-  failFast?: boolean;
+  failFast?: boolean | undefined;
   /** True: the lock's `wanted` reports when others begin to wait. */
-  wanted?: boolean;
+  wanted?: boolean | undefined;
   /** Cancels the wait. A lock that is granted at that moment is released. */
-  signal?: AbortSignal;
+  signal?: AbortSignal | undefined;
 }
 
 /** A lock that is held. */
@@ -57,7 +57,7 @@ export interface Lock extends AsyncDisposable {
   /** Whether the lock is certainly held at this moment. Sends nothing. */
   valid(): boolean;
   /** Renews the lock in Redis now, perhaps with another ttl or note. */
-  refresh(options?: { ttlMs?: number; note?: string }): Promise<void>;
+  refresh(options?: { ttlMs?: number | undefined; note?: string | undefined }): Promise<void>;
   /**
    * Applies the option `atLeastMs` after the fact. Call it when a job has succeeded, so that
    * another host can retry a job that has failed.
@@ -68,6 +68,8 @@ export interface Lock extends AsyncDisposable {
    * to 5 seconds for a daemon that restarts.
    */
   release(): Promise<void>;
+  /** The keys and the state, as console.log() prints them. Sends nothing. */
+  toString(): string;
 }
 
 /** The holder of a lock, as far as it is known. */
@@ -89,6 +91,8 @@ export class RlockError extends Error {
   constructor(message?: string, code?: string, data?: Record<string, unknown>);
   readonly code: string;
   readonly data: Readonly<Record<string, unknown>> & {
+    /** The key that the error is about. Of several keys, that which failed, or else the first. */
+    readonly key?: string;
     readonly holder?: Holder & { readonly host: string };
   };
 }
@@ -100,23 +104,29 @@ export class RlockError extends Error {
 export class Client {
   constructor(path?: string);
   /** Acquires one key or several, all or none, and waits for them if necessary. */
-  lock(keys: string | string[], options?: LockOptions): Promise<Lock>;
+  lock(keys: string | readonly string[], options?: LockOptions): Promise<Lock>;
   /** Does not wait: null if the lock is taken. */
-  tryLock(keys: string | string[], options?: Omit<LockOptions, "waitMs">): Promise<Lock | null>;
+  tryLock(
+    keys: string | readonly string[],
+    options?: Omit<LockOptions, "waitMs">,
+  ): Promise<Lock | null>;
   /** Holds the lock while `work` runs, and returns its result. */
-  withLock<T>(keys: string | string[], work: (lock: Lock) => T | Promise<T>): Promise<T>;
+  withLock<T>(keys: string | readonly string[], work: (lock: Lock) => T | Promise<T>): Promise<T>;
   withLock<T>(
-    keys: string | string[],
-    options: LockOptions,
+    keys: string | readonly string[],
+    options: LockOptions | undefined,
     work: (lock: Lock) => T | Promise<T>,
   ): Promise<T>;
   /**
    * The holders of a lock, on whichever host: the present one, and then each new one, without end.
    * null: nobody holds it. `signal` ends the waiting.
    */
-  watch(key: string, options?: { signal?: AbortSignal }): AsyncGenerator<Holder | null, never>;
+  watch(
+    key: string,
+    options?: { signal?: AbortSignal | undefined },
+  ): AsyncGenerator<Holder | null, never>;
   /** Calls any method of rlock-protocol(7), with its names and units. */
-  call(method: string, params?: Record<string, unknown>): Promise<any>;
+  call(method: string, params?: Readonly<Record<string, any>>): Promise<any>;
   /** Releases all locks of this client, fails its waiting calls, and closes its connection. */
   close(): Promise<void>;
 }

@@ -76,7 +76,7 @@ class Double {
     const holders = [...key.holders].filter((claim) => claim.state !== "waiting");
     if (holders.length === 0) throw new Error(`cannot lose "${name}": nobody holds it`);
     for (const claim of holders) key.holders.delete(claim);
-    for (const claim of holders) this.#reportLoss(claim, "forced");
+    for (const claim of holders) this.#reportLoss(claim, "forced", key);
     this.#serve(key);
   }
 
@@ -307,10 +307,10 @@ class Double {
   }
 
   /** @param {Claim} claim @param {string} why */
-  #reportLoss(claim, why) {
+  #reportLoss(claim, why, key = claim.keys[0]) {
     claim.state = "lost";
     claim.why ??= why;
-    this.#notify(claim, "lost", { reason: why });
+    this.#notify(claim, "lost", { key: key.name, reason: why });
   }
 
   /**

@@ -34,4 +34,4 @@ ln -s "$types/node" "$work/node_modules/@types/node"
 cd "$work"
 # Debian's types of Node.js refer to packages that it does not always install.
 tsc --noEmit --strict --allowJs --checkJs --skipLibCheck --target es2022 --lib es2022 \
-    --module node16 same_types.mts
+    --module node16 --exactOptionalPropertyTypes same_types.mts

@@ -17,3 +17,24 @@ type Names<T> = Record<keyof T, unknown>;
 export const moduleNames: Names<typeof source> = declared;
 export const clientNames: Names<Omit<source.Client, "path">> = new declared.Client();
 export const lockNames: Names<source.SourceLock> = await declared.lock("k");
+
+// The module changes no argument, so it accepts constants. An option can be undefined.
+interface Terms {
+  readonly keys: readonly string[];
+}
+const keys = ["a", "b"] as const;
+const options = { waitMs: 1, shared: true, note: "n", signal: undefined } as const;
+const terms: Terms = { keys };
+for (const api of [declared, new declared.Client()]) {
+  await (await api.lock(keys, options)).refresh({ ttlMs: undefined, note: undefined } as const);
+  await api.tryLock(keys, options);
+  await api.withLock(keys, () => 1);
+  await api.withLock(keys, options, () => 1);
+  await api.withLock(keys, undefined, () => 1);
+  await api.call("lock", terms);
+  api.watch(keys[0], { signal: undefined } as const);
+}
+export const key: string | undefined = new declared.RlockError("", "held", options).data.key;
+
+// A mock with the parameters of version 0.4.0 still fits.
+export const mock: typeof declared.tryLock = async (_keys: string | string[]) => null;

@@ -53,6 +53,17 @@ export async function waitUntil(condition) {
   }
 }
 
+/** Returns the error with which the action fails, whose stack must show the awaiting function. */
+export async function failureOf(action) {
+  async function awaitingCaller() {
+    await action();
+  }
+  const error = await awaitingCaller().then(() => assert.fail("no failure"), (caught) => caught);
+  assert.match(error.stack, /awaitingCaller/);
+  assert(error.stack.includes(error.message));
+  return error;
+}
+
 export const nobodyWaits = async () => (await call("stats")).claims_waiting === 0;
 export const somebodyWaits = async () => !(await nobodyWaits());
 /** After each test nobody holds or wants a lock. */

@@ -6,10 +6,20 @@
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
 import { test } from "node:test";
+import { inspect } from "node:util";
 
 import { Client, RlockError, call, lock, tryLock, withLock } from "../../../proto/node/rlock.mjs";
 import { enable } from "../../../proto/node/testing.mjs";
-import { LONG_MS, aborted, isQuiet, makeDice, range, redis, waitUntil } from "./stage.mjs";
+import {
+  LONG_MS,
+  aborted,
+  failureOf,
+  isQuiet,
+  makeDice,
+  range,
+  redis,
+  waitUntil,
+} from "./stage.mjs";
 
 const REDIS_SOCKET = process.env.REDIS_SOCKET;
 
@@ -91,6 +101,116 @@ testBoth("an exclusive lock excludes all clients", async (_, key) => {
   await assert.rejects(held.refresh(), { code: "not_held" });
   assert(await other.withLock(key, (next) => next.fence > held.fence));
   await other.close();
+});
+
+testBoth("each failure names its key and its caller", async (controller, busy, key) => {
+  await controller.makeBusy(busy);
+  const lose = () => controller.lose(key);
+  const throwAtLoss = async ({ signal }) => {
+    await lose();
+    await aborted(signal);
+    signal.throwIfAborted();
+  };
+  const after = (prepare, method) => async () => {
+    const held = await lock(key);
+    await prepare(held);
+    try {
+      await held[method]();
+    } finally {
+      await held.release().catch(() => {});
+    }
+  };
+  const cases = [
+    [busy, "held", () => lock(busy, { waitMs: 0 })],
+    [busy, "timeout", () => lock(busy, { waitMs: 5 })],
+    [busy, "timeout", () => withLock(busy, { waitMs: 5 }, assert.fail)],
+    [key, "invalid_params", () => tryLock(key, { ttlMs: 1 })],
+    [key, "invalid_params", after((held) => held.rest(1e12), "release")],
+    [key, "not_held", after((held) => held.release(), "refresh")],
+    [key, "not_held", after(lose, "refresh")],
+    [key, "lost", after(lose, "release")],
+    [key, "lost", after(lose, Symbol.asyncDispose ?? "release")],
+    [key, "lost", () => withLock(key, lose)],
+    [key, "lost", () => withLock(key, throwAtLoss)],
+  ];
+  for (const [name, code, action] of cases) {
+    const error = await failureOf(action);
+    assert.deepEqual([error.code, error.data.key], [code, name]);
+    assert.match(error.message, new RegExp(`^[^[]+ \\[key "${name}"\\]$`));
+  }
+  await controller.makeFree(busy);
+});
+
+testBoth("the loss of one of several keys names that key in its data", async (controller, a, b) => {
+  const held = await lock([a, b]);
+  await controller.lose(b);
+  await aborted(held.signal);
+  const { reason } = held.signal;
+  assert.equal(reason.message, `the lock was lost: forced [keys "${a}", "${b}"]`);
+  assert.equal(reason.data.key, b);
+  assert.equal(await failureOf(() => held.release()), reason);
+});
+
+testBoth("a lock prints its keys and its state", async (controller, a, b) => {
+  const assertPrints = (held, text) => {
+    assert.deepEqual([String(held), inspect(held), inspect([held], { breakLength: Infinity })], [
+      text,
+      text,
+      `[ ${text} ]`,
+    ]);
+  };
+  const one = await lock(a);
+  assertPrints(one, `Lock(key "${a}", held, fencing token ${one.fence})`);
+  assert.doesNotThrow(() => inspect(new Proxy(one, {})) + Object.getPrototypeOf(one));
+  const released = one.release();
+  assertPrints(one, `Lock(key "${a}", releasing)`);
+  await released;
+  assertPrints(one, `Lock(key "${a}", released)`);
+  const two = await lock([b, a]);
+  assertPrints(two, `Lock(keys "${b}", "${a}", held, fencing token ${two.fence})`);
+  await controller.lose(a);
+  await aborted(two.signal);
+  assertPrints(two, `Lock(keys "${b}", "${a}", lost: forced)`);
+  await assert.rejects(two.release());
+  assertPrints(two, `Lock(keys "${b}", "${a}", lost: forced)`);
+});
+
+const NESTED = /; this process itself holds the key, which a nested lock would explain/;
+
+testBoth("the failure of a nested lock names that cause", async (_, a, b) => {
+  const other = new Client();
+  const cases = [
+    [a, {}, "timeout", () => withLock(a, { waitMs: 5 }, assert.fail)],
+    [a, { maxHoldMs: LONG_MS }, "held", () => lock(a, { waitMs: 0 })],
+    [a, { shared: true }, "timeout", () => lock(a, { waitMs: 5 })],
+    [a, { limit: 1 }, "timeout", () => lock(a, { limit: 1, waitMs: 5 })],
+    [[a, b], {}, "timeout", () => other.lock(b, { waitMs: 5 })],
+    [b, {}, "timeout", () => lock([a, b], { waitMs: 5 })],
+  ];
+  for (const [keys, options, code, inner] of cases) {
+    await assert.rejects(withLock(keys, options, inner), { code, message: NESTED });
+  }
+  await other.close();
+});
+
+testBoth("a nested lock is not suspected where it explains nothing", async (controller, a, b) => {
+  const assertUnsuspected = (promise) =>
+    assert.rejects(promise, ({ code, message }) => code === "held" && !NESTED.test(message));
+  // The holder was granted after the call had begun.
+  const [first, second] = [lock(a), lock(a, { waitMs: 0 })];
+  await assertUnsuspected(second);
+  await (await first).release();
+  // The process has released the key, has lost it, or holds only another key.
+  const lost = await lock(b);
+  await controller.lose(b);
+  await aborted(lost.signal);
+  await controller.makeBusy(b);
+  await assertUnsuspected(lock(b, { waitMs: 0 }));
+  await assert.rejects(lost.release());
+  await controller.makeBusy(a);
+  await withLock("another", () => assertUnsuspected(lock(a, { waitMs: 0 })));
+  await controller.makeFree(a);
+  await controller.makeFree(b);
 });
 
 testBoth("waiting calls are served in order, with growing fencing tokens", async (_, key) => {

@@ -10,7 +10,7 @@ import { Lock, RlockError, withLock } from "rlock";
 import { Controller, enable } from "rlock/testing";
 
 function job<T>(work: (lock: Lock) => T): Promise<T> {
-  return withLock("job", { waitMs: 0 }, work);
+  return withLock(["job"] as const, { waitMs: 0 } as const, work);
 }
 
 const isHeld = (error: unknown) => error instanceof RlockError && error.code === "held";

@@ -17,7 +17,7 @@ static const char *const node_tests[] = {
     "tests/libraries/node/test_clocks.mjs",    "tests/libraries/node/test_package.mjs",
     "tests/libraries/node/test_double.mjs",    "tests/libraries/node/test_double_and_daemon.mjs",
     "tests/libraries/node/test_arguments.mjs", "tests/libraries/node/test_blocked_output.mjs",
-    "tests/libraries/node/test_errors.mjs",
+    "tests/libraries/node/test_errors.mjs",    "tests/libraries/node/test_readme.mjs",
 };
 
 START_TEST(test_node)

@@ -50,7 +50,7 @@ check_jest() {
     extract_example report.test.js
     cp "$top/tests/libraries/node/project/"*.test.js .
     quietly jest --cacheDirectory "$work/jest" report.test.js timers.test.js
-    quietly rlock sandbox -- jest --cacheDirectory "$work/jest" daemon.test.js
+    quietly rlock sandbox -- jest --runInBand --cacheDirectory "$work/jest" daemon.test.js
 }
 
 # As .cts the program is CommonJS, and as .mts an ES module.

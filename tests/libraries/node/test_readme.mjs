@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+// Runs the text of the README's web handler in Express, with two requests at once.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { existsSync, readFileSync } from "node:fs";
+import { request } from "node:http";
+import { createRequire } from "node:module";
+import { test } from "node:test";
+
+import { call, withLock } from "../../../proto/node/rlock.mjs";
+import { ask, somebodyWaits, waitUntil } from "./stage.mjs";
+
+const DEBIAN_MODULES = "/usr/share/nodejs";
+const EXAMPLE = /^\/\/ orders\.mjs\nimport .*?\n(.*?)^```/ms;
+
+/** A database whose transactions see only what others have committed. */
+class Shop {
+  charges = [];
+  beforeCommit = () => {};
+  #paid = new Set();
+
+  async transaction(work) {
+    const transaction = { paid: new Set(this.#paid) };
+    await work(transaction);
+    await this.beforeCommit();
+    for (const id of transaction.paid) this.#paid.add(id);
+  }
+}
+
+/** Starts the example. Returns its shop, and a function that pays and returns the HTTP status. */
+async function serve(t) {
+  // Only Debian's own build of Node.js searches the directory in which Debian has its modules.
+  const require = createRequire(import.meta.url);
+  process.env.NODE_PATH = DEBIAN_MODULES;
+  require("node:module")._initPaths();
+  const shop = new Shop();
+  const names = {
+    app: require("express")(),
+    db: shop,
+    withLock,
+    isPaid: async ({ paid }, id) => paid.has(Number(id)),
+    markPaid: async ({ paid }, id) => paid.add(Number(id)),
+    charge: async (id) => shop.charges.push(Number(id)),
+  };
+  const [, code] = readFileSync("proto/node/README.md", "utf8").match(EXAMPLE);
+  new Function(...Object.keys(names), code)(...Object.values(names));
+  const server = names.app.listen(0, "127.0.0.1");
+  await once(server, "listening");
+  t.after(() => server.close());
+  const pay = async (id) => {
+    const url = `http://127.0.0.1:${server.address().port}/orders/${id}/pay`;
+    const [response] = await once(request(url, { method: "POST", agent: false }).end(), "response");
+    return response.resume().statusCode;
+  };
+  return { shop, pay };
+}
+
+async function chargesOnce(t) {
+  const { shop, pay } = await serve(t);
+  let hasAnswered = false;
+  // The first commit is as late as it can be: the other request has already made its move.
+  const hasMoved = () => hasAnswered || shop.charges.length > 1 || somebodyWaits();
+  shop.beforeCommit = async () => {
+    shop.beforeCommit = () => {};
+    await waitUntil(hasMoved);
+  };
+  const replies = ["7", "07"].map((id) => pay(id).finally(() => (hasAnswered = true)));
+  const statuses = await Promise.all(replies);
+  assert.deepEqual(shop.charges, [7]);
+  assert.match(statuses.sort().join(), /^200,(200|409)$/); // 409 on a very slow machine
+  assert.equal(await pay(7), 200);
+  assert.deepEqual(shop.charges, [7]);
+}
+
+async function limitsTheHold(t) {
+  const { shop, pay } = await serve(t);
+  let holder;
+  shop.beforeCommit = async () => {
+    [holder] = (await call("inspect", { key: "order/7", limit: 1 })).holders;
+  };
+  assert.equal(await pay(7), 200);
+  assert(holder.max_hold_ms > 0);
+}
+
+async function reportsConflict(t) {
+  const { shop, pay } = await serve(t);
+  assert.equal(await withLock("order/7", () => pay(7)), 409);
+  assert.deepEqual(shop.charges, []);
+}
+
+if (existsSync(`${DEBIAN_MODULES}/express`)) {
+  test("two requests at once charge an order once", chargesOnce);
+  test("the commit is inside a lock that ends by itself", limitsTheHold);
+  test("a request for an order that stays locked gets 409", reportsConflict);
+} else {
+  await ask("skip the packages node-express");
+}

@@ -1,0 +1,110 @@
+#!/bin/bash
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# usage: bundle_node.sh BUILD
+#
+# Installs the tarball of the module for Node.js outside the checkout, and builds programs with
+# Nitro, esbuild and Rollup. Each build is moved away from its project, and must then lock with this
+# machine's Node.js and with Node.js 18. install_node.sh runs with both, too, for Jest and tsc.
+#
+# The tools come from the npm registry, and Node.js 18 from conda-forge unless it is this machine's.
+# They are kept in BUILD/bundlers. Exit status 77: it cannot run here.
+set -euo pipefail
+
+here=$(realpath "$(dirname "$0")")
+top=$(realpath "$here/../../..")
+build=$(realpath "$1")
+tools=$build/bundlers
+programs=$top/tests/libraries/node/project
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+export RLOCK_SOCKET=$work/none.sock npm_config_audit=false npm_config_fund=false \
+    npm_config_loglevel=error
+
+cannot_run() {
+    echo "bundlers: cannot run: it needs $1" >&2
+    exit 77
+}
+
+# quietly COMMAND...: prints the output only after a failure.
+quietly() {
+    timeout 600 "$@" >"$work/output" 2>&1 || {
+        echo "failed in $PWD: $*"
+        cat "$work/output"
+        return 1
+    }
+}
+
+# Sets `runtimes` to the folders that have a program `node`.
+install_tools() {
+    command -v npm >/dev/null || cannot_run npm
+    runtimes=("$(dirname "$(command -v node)")")
+    if [[ $(node --version) != v18.* ]]; then
+        command -v micromamba >/dev/null || cannot_run 'Node.js 18 or micromamba'
+        [ -x "$tools/node18/bin/node" ] ||
+            quietly micromamba create -y -p "$tools/node18" --override-channels -c conda-forge \
+                nodejs=18
+        runtimes+=("$tools/node18/bin")
+    fi
+    quietly npm install --prefix "$tools" --no-package-lock esbuild@0 jest@29 typescript@5 \
+        @types/node@18 rollup@4 @rollup/plugin-node-resolve@16
+    PATH=$build:$tools/node_modules/.bin:$PATH
+}
+
+# Nitro looks for its own runtime in the project.
+build_programs() {
+    local format
+    cp -r "$programs/nitro" "$work/project"
+    cd "$work/project"
+    echo '{ "type": "module" }' >package.json
+    quietly npm install nitropack@2 "$work/$(cd "$work" && npm pack --silent "$top/proto/node")"
+    quietly node_modules/.bin/nitro build --preset node-server
+    cp -a .output "$work/release"
+
+    cp "$programs/job.ts" .
+    for format in esm:mjs cjs:cjs; do
+        quietly esbuild job.ts --bundle --platform=node "--format=${format%:*}" \
+            "--outfile=$work/release/job.${format#*:}"
+    done
+
+    # Without a plugin for CommonJS.
+    cp "$top/proto/examples/client.mjs" .
+    quietly rollup client.mjs --file "$work/release/client.mjs" \
+        --plugin "$tools/node_modules/@rollup/plugin-node-resolve/dist/cjs/index.js"
+
+    cd "$work/release"
+    rm -rf "$work/project"
+}
+
+# expect LINE COMMAND...
+expect() {
+    quietly "${@:2}"
+    grep -qx "$1" "$work/output" || {
+        echo "no line \"$1\" from: ${*:2}"
+        cat "$work/output"
+        return 1
+    }
+}
+
+check_programs() {
+    local version program
+    version="Node.js $(node --version)"
+    expect passed rlock sandbox -- \
+        node "$programs/ask_server.mjs" server/index.mjs "$(mktemp -u -p "$work")"
+    echo "$version, a Nitro server: works"
+    for program in job.mjs job.cjs; do
+        expect passed node "$program" double
+        expect passed rlock sandbox -- node "$program" daemon
+    done
+    echo "$version, bundles of esbuild: work"
+    expect 'done' rlock sandbox -- node client.mjs k
+    echo "$version, a bundle of Rollup: works"
+    NODE_TYPES=$tools/node_modules/@types/node "$here/install_node.sh" "$build"
+}
+
+install_tools
+build_programs
+for runtime in "${runtimes[@]}"; do
+    PATH=$build:$tools/node_modules/.bin:$runtime:$PATH check_programs
+done

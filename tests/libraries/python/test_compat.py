@@ -13,6 +13,7 @@ import asyncio
 import contextlib
 import copy
 import functools
+import gc
 import importlib.util
 import inspect
 import pickle
@@ -383,6 +384,23 @@ class Nesting(Case):
             thread.submit(lambda: (self.wait_for_waiters(1), stack.close()))
             with lock():
                 pass
+
+    def test_a_collected_generator_still_releases(self):
+        def steps(cycle):
+            with lock(thread_local=False):
+                yield
+
+        garbage = []
+        garbage.append(steps(garbage))
+        next(garbage[0])
+        del garbage
+        gc.collect()
+        self.assertFalse(lock().locked())
+
+    def test_a_mocked_refusal_needs_no_daemon(self):
+        with mock.patch("rlock._client.Client._open", side_effect=rlock.UnavailableError):
+            with mock.patch.object(Lock, "acquire", return_value=False):
+                self.assertRaises(LockError, lock().__enter__)
 
     def test_tasks(self):
         def alock(**terms):

@@ -50,11 +50,9 @@ class Lease:
             return f"lost: {claim.loss}"
         return f"held, fence={claim.fences[self.lock.keys[0]]}"
 
-    def outlasts_caller(self) -> bool:
-        """Whether the lock can end only after its holder's current call has returned. Otherwise it
-        might expire, or the holder might have handed it on, as with an ExitStack."""
-        if self._ends_at is not None:
-            return False
+    def needs_its_holder(self) -> bool:
+        """Whether only the holder, which calls this, is going to release the lock. Otherwise it
+        might have handed the lock to another thread or task, as with an ExitStack."""
         if self.is_thread_local:
             return True
         frame: Optional[FrameType] = sys._getframe()

@@ -50,7 +50,7 @@ def simulate(system):
     selectors.DefaultSelector = selectors.SelectSelector
     make_pair = socket._socket.socketpair
     socket.socketpair = lambda: [socket.socket(fileno=end.detach()) for end in make_pair()]
-    asyncio.get_event_loop_policy()
+    asyncio.new_event_loop().close()  # so that asyncio chooses its policy for the real system
     for module, names in {"darwin": NOT_ON_MACOS, "win32": NOT_ON_WINDOWS}[system].items():
         for name in names.split():
             delattr(importlib.import_module(module), name)

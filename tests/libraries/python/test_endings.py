@@ -3,12 +3,14 @@
 """Tests that whatever ends a lock reaches a daemon that was away. The daemon keeps the locks of a
 living process, so a release that is dropped leaves the key locked."""
 
+import sys
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 from stage import LONG, Case, FakeDaemon, ask, redis, restart, rlock, run_program, wait_until
+from stage import skip_for_lack_of
 from tap import TappedCase
 
 HOUR = 3600
@@ -31,6 +33,8 @@ class Hello(TappedCase):
         self.assertEqual(self.tap.sent("hello")[1::2], [{"until_exit": True}] * 2)
 
     def test_bare_client(self):
+        if sys.version_info < (3, 9):
+            skip_for_lack_of("Python 3.9")
         done = run_program(
             "sys.path.append('proto/examples'); import bare_client\n"
             "bare_client.Session().call('ping')",

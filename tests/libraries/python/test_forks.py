@@ -2,10 +2,11 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """Tests children of a fork in C, as uWSGI makes them. Such a fork runs none of Python's hooks."""
 
+import sys
 import textwrap
 import unittest
 
-from stage import Case, run_program
+from stage import Case, run_program, skip_for_lack_of
 
 # The application is loaded by a uWSGI, so no thread of the package competes for the interpreter.
 PRELUDE = """
@@ -131,6 +132,8 @@ class ForkInC(Program):
 
 class BareClient(Program):
     def test_child_cannot_use_the_session(self):
+        if sys.version_info < (3, 9):
+            skip_for_lack_of("Python 3.9")
         self.check(
             """
             sys.path.append("proto/examples")

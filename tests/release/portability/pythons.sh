@@ -5,8 +5,8 @@
 # usage: pythons.sh BUILD
 #
 # Tests the Python package with what Debian 12 lacks, from conda-forge: runs its suite with the
-# oldest supported Python, the newest one and one without the GIL, and lets mypy check a program
-# that uses the drop-ins with a redis-py that has types.
+# oldest supported Python, the newest one and one without the GIL, and checks the types and error
+# classes of the drop-ins with redis-py 5 and the newest one.
 # Exit status 77: it cannot run here.
 set -euo pipefail
 
@@ -34,17 +34,18 @@ check_suite() {
     PATH=$environments/$1/bin:$PATH RLOCK_BUILD=$build "$build/runner" python || status=1
 }
 
-# check_types NAME PACKAGE...
-check_types() {
+# check_redis_py NAME PACKAGE
+check_redis_py() {
     provide "$@" mypy
     MYPYPATH=proto/python "$environments/$1/bin/mypy" --strict --cache-dir /dev/null \
         tests/libraries/python/typed_drop_ins.py || status=1
+    "$environments/$1/bin/python3" -B tests/libraries/python/test_errors.py || status=1
 }
 
 make BUILD="$build" all runner
 check_suite oldest "python=$oldest"
 check_suite newest 'python>=3.15'
 check_suite free_threaded 'python-freethreading>=3.14'
-check_types redis_py_5 redis-py=5
-check_types redis_py_newest redis-py
+check_redis_py redis_py_5 redis-py=5
+check_redis_py redis_py_newest redis-py
 exit "$status"

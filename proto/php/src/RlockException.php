@@ -65,7 +65,11 @@ class RlockException extends \RuntimeException
     {
         $keys = array_values((array) $keys);
         // An error that names another key comes from a signal handler that has used another lock.
-        if ($keys !== [] && in_array($this->data['key'] ??= $keys[0], $keys, true)) {
+        if ($keys === [] || !in_array($this->data['key'] ??= $keys[0], $keys, true)) {
+            return $this;
+        }
+        // That failure is about the socket, and programs for 0.4.0 compare its whole message.
+        if (!str_starts_with($this->message, 'cannot connect to rlockd')) {
             $this->message = Keys::append($this->message, $keys);
         }
         return $this;

@@ -117,9 +117,11 @@ def with_keys(message: str, keys: Sequence[str]) -> str:
 def name_keys(error: Error, keys: Sequence[str]) -> Error:
     """Adds the keys to the error's message and data, and returns it. This can be repeated. An error
     about an invalid argument names only that argument, which might be a key of any size."""
-    if keys and error.reason != "invalid_params":
+    if not keys or error.reason == "invalid_params":
+        return error
+    if error.reason != "limit":  # programs written for 0.4.0 compare this message as a whole
         error.args = (with_keys(str(error), keys),)
-        error.data.setdefault("key", keys[0])
+    error.data.setdefault("key", keys[0])
     return error
 
 

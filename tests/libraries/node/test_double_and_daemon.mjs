@@ -136,7 +136,7 @@ testBoth("each failure names its key and its caller", async (controller, busy, k
   for (const [name, code, action] of cases) {
     const error = await failureOf(action);
     assert.deepEqual([error.code, error.data.key], [code, name]);
-    assert.match(error.message, new RegExp(`^[^[]+ \\[key "${name}"\\]$`));
+    assert.match(error.message, new RegExp(`^[^[]+ \\[key "${name}"\\][^[]*$`));
   }
   await controller.makeFree(busy);
 });

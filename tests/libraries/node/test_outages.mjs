@@ -69,9 +69,8 @@ test("an error names the limit once", async (t) => {
   const named = "too many (limits.locks_per_user)";
   const refusals = ["a limit is reached", named].map((message) => ({ error: { message, data } }));
   const { client } = await replying(t, ...refusals);
-  for (const text of ["a limit is reached: locks_per_user", named]) {
-    await assert.rejects(client.lock("k"), { message: `${text} [key "k"]` });
-  }
+  await assert.rejects(client.lock("k"), { message: "a limit is reached: locks_per_user" });
+  await assert.rejects(client.lock("k"), { message: named });
 });
 
 test("a wait that ends because of Redis is not called a timeout", async (t) => {

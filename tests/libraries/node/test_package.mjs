@@ -146,7 +146,7 @@ for (const platform of ["win32", "darwin", "linux"]) {
       Object.defineProperty(performance, "now", { value: now });
       process.env.RLOCK_SOCKET = "/nowhere";
       const { withLock } = await import("rlock");
-      const message = /^no rlockd at .nowhere: .*"rlock.testing" .key "k".$/;
+      const message = /^no rlockd at .nowhere: .* .key "k".; .*"rlock.testing"$/;
       await assert.rejects(withLock("k", assert.fail), { code: "unavailable", message });
       require("rlock/testing").enable();
       await withLock("k", (held) => assert(held.valid()));`);

@@ -102,7 +102,7 @@ test("a refusal names the holder", async () => {
     const error = await lock("k", { waitMs }).catch((caught) => caught);
     const { pid, user, host, note } = error.data.holder;
     assert.deepEqual([pid, note], [process.pid, "nightly"]);
-    assert(error.message.includes(` (pid ${pid} of ${user} on ${host})`));
+    assert(error.message.endsWith(` (pid ${pid} of ${user} on ${host})`));
   }
   await l.release();
 });

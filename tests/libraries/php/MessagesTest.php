@@ -20,20 +20,26 @@ final class MessagesTest extends Stage
     {
         $this->two->client->lock('order/7');
         $here = $this->one->client;
-        $nowhere = new Client("$this->directory/none.sock", 0.01);
         $failures = [
             [TimeoutException::class, fn ($key) => $here->lock($key, wait: 0)],
             [TimeoutException::class, fn ($key) => $here->lock([$key], wait: 0.01)],
             [RlockException::class, fn ($key) => $here->lock($key, wait: -1)],
             [RlockException::class, fn ($key) => $here->tryLock($key, limit: 0)],
-            [UnavailableException::class, $nowhere->lock(...)],
-            [UnavailableException::class, $nowhere->tryLock(...)],
-            [UnavailableException::class, $nowhere->inspect(...)],
-            [UnavailableException::class, fn ($key) => $nowhere->lockUnlessOutage($key, false)],
         ];
         foreach ($failures as [$class, $call]) {
             $failure = self::failure($class, fn () => $call('order/7'));
             self::assertNames('[key "order/7"]', 'order/7', $failure);
+        }
+    }
+
+    public function testAFailureToConnectHasTheKeyInItsData(): void
+    {
+        $nowhere = new Client("$this->directory/none.sock", 0.01);
+        $forSymfony = fn ($key) => $nowhere->lockUnlessOutage($key, false);
+        $calls = [$nowhere->lock(...), $nowhere->tryLock(...), $nowhere->inspect(...), $forSymfony];
+        foreach ($calls as $call) {
+            $failure = self::failure(UnavailableException::class, fn () => $call('order/7'));
+            self::assertSame('order/7', $failure->data['key']);
         }
     }
 

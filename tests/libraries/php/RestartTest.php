@@ -85,8 +85,7 @@ final class RestartTest extends Stage
         $script->proceed();
         $warning = "rlockd at {$this->one->socket} has not confirmed a release: the key might stay"
             . ' locked until this process calls Rlock again or ends';
-        array_map($script->expect(...), ["$warning [key \"a\"]", "$warning [key \"c\"]"]);
-        $script->expect('released');
+        array_map($script->expect(...), [$warning, $warning, 'released']);
         $this->one->startDaemon();
         $script->proceed();
         $this->two->awaitRelease('a');

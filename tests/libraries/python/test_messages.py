@@ -47,7 +47,7 @@ class Keys(Case):
                 return "result", FakeDaemon.HELLO
             return "error", {"code": 1, "message": "no", "data": {"reason": reason}}
 
-        for reason in ("denied", "limit", "unavailable", "no_session", "of_a_later_daemon"):
+        for reason in ("denied", "unavailable", "no_session", "of_a_later_daemon"):
             with self.subTest(reason), FakeDaemon(answer) as daemon:
                 self.check_every_request(rlock.Error, daemon.client)
                 self.check(rlock.Error, rlock.lock("k", client=daemon.client).acquire)
@@ -59,12 +59,17 @@ class Keys(Case):
             results = {"hello": FakeDaemon.HELLO, "lock": grant}
             if method in results:
                 return "result", results[method]
-            return "error", {"code": 7, "message": "no", "data": {"reason": "limit"}}
+            return "error", {"code": 1, "message": "no", "data": {"reason": reason}}
 
+        reason = "denied"
         with FakeDaemon(answer) as daemon:
             lock = rlock.lock("b", "a", client=daemon.client).acquire()
-            for act in (lock.refresh, lock.refresh_async, lock.release):
+            for act in (lock.refresh, lock.refresh_async):
                 self.check(rlock.Error, act, 'no [keys "b", "a"]')
+            reason = "limit"  # its message names only the limit
+            with self.assertRaisesRegex(rlock.Error, "^no$") as caught:
+                lock.release()
+            self.assertEqual(caught.exception.data["key"], "b")
 
     def test_no_daemon(self) -> None:
         with tempfile.TemporaryDirectory() as directory, mock.patch("rlock._request.PATIENCE", 0):

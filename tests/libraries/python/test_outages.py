@@ -92,7 +92,7 @@ class LimitTest(Case):
 
     def test_named_once(self):
         message = "too many (limits.locks_per_user)"
-        self.assertEqual(self.refusal(message), f'{message} [key "k"]')
+        self.assertEqual(self.refusal(message), message)
 
 
 if __name__ == "__main__":

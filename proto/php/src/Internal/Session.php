@@ -240,8 +240,7 @@ final class Session
             $this->unlocked = null; // a loss from now on does not concern the work
             if (!$this->pursue($lock, $unlock, $start)) {
                 Platform::warn("rlockd at $this->socket has not confirmed a release: the key might"
-                    . ' stay locked until this process calls Rlock again or ends '
-                    . Keys::label($lock->keys()));
+                    . ' stay locked until this process calls Rlock again or ends');
             }
         }
         $lock->reportLoss();

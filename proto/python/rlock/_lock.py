@@ -328,11 +328,7 @@ class Lock:
             raise ArgumentError("a key can be a function only in a decorator")
         if self._claims.is_held_by(owner):
             raise self._name_keys(Error("this object holds the lock already", "already_held"))
-        try:
-            session = (self._client or default_client())._open()
-        except Error as error:
-            self._name_keys(error)
-            raise
+        session = (self._client or default_client())._open(self.keys)
         claim = Claim(session, {**self._key_params, **self._options}, owner)
         claim.needs_redis = self._needs_redis
         return claim
@@ -450,7 +446,9 @@ def _prepare_refresh(claim: Claim, ttl: Optional[Duration], note: Optional[str])
         claim.check()
     if (params.get("ttl_ms") or 0) >= _TTL_MIN_MS:  # it might be in effect before the reply
         claim.session.shorten(claim, now() + params["ttl_ms"] / 1000 * 0.98)
-    return Request("refresh", params, _request.GRACE)
+    request = Request("refresh", params, _request.GRACE)
+    request.subject = claim
+    return request
 
 
 def _with_arguments_of(

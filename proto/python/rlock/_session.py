@@ -23,7 +23,7 @@ from rlock import _request
 from rlock._connection import Bell, Connection
 from rlock._errors import Json, UnavailableError, details_of, failure, name_keys
 from rlock._farewell import Farewell
-from rlock._request import Claim, RawCall, Request, now
+from rlock._request import Claim, Request, now
 
 _LOCKING = ("lock", "try_lock")
 _REPEATABLE = (*_LOCKING, "inspect", "list", "ping", "refresh", "stats", "watch")
@@ -124,8 +124,6 @@ class Session:
     # ---- requests ----
 
     def submit(self, request: Request) -> None:
-        if request.method == "refresh" and not isinstance(request, RawCall):
-            request.subject = request.subject or self.requests.get(request.params["lock"])
         self._change(self._add, request)
         if request.id:
             return

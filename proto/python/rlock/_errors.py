@@ -51,7 +51,7 @@ class WaitTimeoutError(Error, TimeoutError):
 
 
 class DeadlockError(WaitTimeoutError):
-    """A thread or task waits for a lock that it holds itself."""
+    """A block waits for a lock that its own thread or task holds."""
 
 
 class NotHeldError(Error):

@@ -346,7 +346,7 @@ class Lock:
         if block is not None:
             block.end()
         if isinstance(error, WaitTimeoutError) and not isinstance(error, DeadlockError):
-            _nesting.check_timeout(error, claim, self.keys)
+            _nesting.check_timeout(error, claim, is_block=block is not None)
 
     def _release(self, claim: Claim) -> None:
         unlock = self._end(claim)

@@ -86,14 +86,16 @@ def remember(claim: Claim) -> None:
     claims.add(weakref.ref(claim, claims.discard))
 
 
-def check_timeout(error: WaitTimeoutError, inner: Claim, keys: Tuple[str, ...]) -> None:
-    """Raises DeadlockError if the caller's own locks were in the way."""
+def check_timeout(error: WaitTimeoutError, inner: Claim, is_block: bool) -> None:
+    """Raises a more precise error if the caller's own locks were in the way. For acquire(), it is
+    no DeadlockError, because programs written for 0.4.0 can rely on the exact class."""
     claims = [reference() for reference in list(claims_of(inner.caller))]
     held = [c for c in claims if c and c.session.path == inner.session.path and c.is_valid()]
-    for key in keys:
+    for key in inner.keys:
         if _excludes([claim.params for claim in held if key in claim.fences], inner.params):
             message = f"deadlock: this thread or task already holds the lock: {error}"
-            raise DeadlockError(message, "timeout", **{**error.data, "key": key}) from None
+            kind = DeadlockError if is_block else WaitTimeoutError
+            raise kind(message, "timeout", **{**error.data, "key": key}) from None
 
 
 def _excludes(held: List[Json], wanted: Json) -> bool:

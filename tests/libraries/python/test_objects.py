@@ -281,9 +281,13 @@ class Nesting(Case):
             lambda: rlock.lock("k", ttl=3600, auto_refresh=False),
             lambda: rlock.lock("k", client=self.open_client()),
         ):
-            for inner in (in_block, rlock.lock("k", shared=True, wait=0.01).acquire):
-                with outer(), self.assertRaises(rlock.DeadlockError) as caught:
+            for inner, kind in (
+                (in_block, rlock.DeadlockError),
+                (rlock.lock("k", shared=True, wait=0.01).acquire, rlock.WaitTimeoutError),
+            ):
+                with outer(), self.assertRaises(kind) as caught:
                     inner()
+                self.assertIs(type(caught.exception), kind)
                 self.assertRegex(str(caught.exception), '^deadlock.*"k"')
                 self.assertEqual(caught.exception.reason, "timeout")
                 self.assertEqual(caught.exception.data["key"], "k")
@@ -302,7 +306,7 @@ class Nesting(Case):
         def time_out(**terms):
             with self.assertRaises(rlock.WaitTimeoutError) as caught:
                 rlock.lock("k", wait=0.01, **terms).acquire()
-            self.assertIs(type(caught.exception), rlock.WaitTimeoutError)
+            self.assertNotIn("deadlock", str(caught.exception))
 
         async def time_out_in_task():
             time_out()

@@ -174,20 +174,6 @@ static int claim_release_by_key(struct rlock *lock)
     return r;
 }
 
-/* For how long after a break a new daemon can find the lock in its journal, and renew it. */
-static int64_t claim_ttl_ms(const struct rlock *lock)
-{
-    /* The client has already waited for that long. */
-    if (lock->is_given_up) {
-        return 0;
-    }
-    /* The grant might be among the messages that the client has not read. */
-    if (lock->state == RLOCK_WAITING) {
-        return lock->options.ttl_ms > 0 ? lock->options.ttl_ms : lock->client->session.ttl_ms;
-    }
-    return lock->ttl_ms;
-}
-
 /* Until `hello` has its reply, it is not known which way the daemon understands, so both are
  * used. */
 void claim_release(struct rlock *lock)
@@ -202,7 +188,7 @@ void claim_release(struct rlock *lock)
             r = claim_release_by_key(lock);
         }
         if (r == 0 && client_has_session(client)) {
-            r = send_release(client, lock->id, lock->at_least_ms, claim_ttl_ms(lock));
+            r = send_release(client, lock->id, lock);
         }
     }
     if (r != 0) {

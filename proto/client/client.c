@@ -42,6 +42,11 @@ bool client_is_away(const struct rlock_client *client)
     return client->link.state == LINK_DOWN || client->link.state == LINK_GREETING;
 }
 
+bool client_is_cut_off(const struct rlock_client *client)
+{
+    return client_is_away(client) || !stream_is_usable(&client->stream);
+}
+
 void client_describe(const struct rlock_client *client, int code, struct rlock_error *ret)
 {
     bool is_refused = code == -ECONNRESET && client->link.refusal[0] != '\0';

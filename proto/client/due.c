@@ -130,6 +130,38 @@ void due_note(const struct rlock *lock)
     }
 }
 
+int64_t due_ttl_ms(const struct rlock *lock)
+{
+    /* The grant might be among the messages that the client has not read. */
+    if (lock->state == RLOCK_WAITING) {
+        return lock->options.ttl_ms > 0 ? lock->options.ttl_ms : lock->client->session.ttl_ms;
+    }
+    return lock->ttl_ms;
+}
+
+int64_t due_lease_ms(const struct rlock *lock)
+{
+    const struct rlock_client *client = lock->client;
+    /* The client has already waited for the daemon, or the lock ends by itself. */
+    if (lock->is_given_up || lock->options.no_auto_refresh) {
+        return 0;
+    }
+    if (lock->state == RLOCK_WAITING) {
+        const struct flight *request = flight_find(&client->flights, lock->id);
+        return request != NULL && request->n_writes > 0 ? due_ttl_ms(lock) : 0;
+    }
+    if (!lock_has_keys(lock)) {
+        return 0;
+    }
+    /* A lease that had or has another holder can have that holder's longer ttl. */
+    int64_t lease_ms = lock->ttl_ms;
+    for (size_t i = 0; i < lock->n_keys; i++) {
+        lease_ms =
+            deadline_later(lease_ms, lock->keys[i].valid_until_ms - client->link.heard_at_ms);
+    }
+    return lease_ms;
+}
+
 /* The timer costs a descriptor. Functions that wait do not need it. */
 int due_arm(struct rlock_client *client)
 {

@@ -70,7 +70,7 @@ static int expiry_run_away(struct rlock_client *client, int64_t now_ms)
 {
     const struct client_link *link = &client->link;
     expiry_end_overdue(client, now_ms);
-    if (!expiry_plan(client)) {
+    if (!expiry_plan(client) && !client->is_releasing) {
         int64_t patience_ms = deadline_later(flight_longest_ttl_ms(&client->flights), DUE_START_MS);
         client->due_at_ms = link->away_since_ms + patience_ms;
         if (client->due_at_ms <= now_ms) {

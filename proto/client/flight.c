@@ -52,6 +52,15 @@ int64_t flight_longest_ttl_ms(const struct flights *flights)
     return ttl_ms;
 }
 
+int64_t flight_longest_lease_ms(const struct flights *flights)
+{
+    int64_t lease_ms = 0;
+    for (const struct flight *flight = flights->all; flight != NULL; flight = flight->hh.next) {
+        lease_ms = flight->lease_ms > lease_ms ? flight->lease_ms : lease_ms;
+    }
+    return lease_ms;
+}
+
 void flight_set_wait(struct flight *flight, struct flight_wait *wait)
 {
     if (flight->wait != NULL) {

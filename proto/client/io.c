@@ -184,7 +184,7 @@ void rlock_interrupt(struct rlock_client *client)
 
 /* Waits until io_run() has something to do. Returns 0, -ETIMEDOUT, -EINTR after rlock_interrupt(),
  * or -errno of poll(2). */
-static int io_poll(const struct rlock_client *client, int64_t deadline_ms)
+static int io_poll(struct rlock_client *client, int64_t deadline_ms)
 {
     uint64_t n_interrupts;
     for (;;) {
@@ -196,6 +196,7 @@ static int io_poll(const struct rlock_client *client, int64_t deadline_ms)
         }
         if (n > 0 && fds[1].revents != 0 &&
             read(client->interrupt_fd, &n_interrupts, sizeof(n_interrupts)) > 0) {
+            client->link.is_interrupted = client_is_cut_off(client);
             return -EINTR;
         }
         if (n > 0 || deadline_left_ms(client->due_at_ms) == 0) {

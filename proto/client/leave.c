@@ -4,6 +4,9 @@
 /*
  * Delivers the end of a lock or of the session to a daemon that restarts. The daemon keeps the
  * locks for as long as the process lives, and the program might never call the library again.
+ *
+ * So the client waits for as long as a daemon that starts could renew a lock. Its last renewal was
+ * before the break, and a daemon that starts more than a ttl after that drops the lock by itself.
  */
 
 #include "proto/client/client.h"
@@ -14,8 +17,9 @@
 #include <poll.h>
 
 enum {
-    LEAVE_PATIENCE_MS = 3000,
-    LEAVE_PAUSE_MS = 20, /* between two attempts to connect */
+    LEAVE_PATIENCE_MS = 3000, /* the shortest wait for a daemon */
+    LEAVE_SPARE_MS = 1000,    /* for one more attempt to connect after a lease has expired */
+    LEAVE_PAUSE_MS = 20,      /* between two attempts to connect */
 };
 
 /* Waits for the socket, if there is one, for at most one pause. False: the deadline has passed, or
@@ -24,26 +28,105 @@ static bool leave_pause(const struct rlock_client *client, int64_t deadline_ms)
 {
     struct pollfd fds[] = {stream_pollfd(&client->stream),
                            {.fd = client->interrupt_fd, .events = POLLIN}};
-    int left_ms = deadline_left_ms(deadline_ms);
+    int left_ms = deadline_ms == DEADLINE_NEVER ? LEAVE_PAUSE_MS : deadline_left_ms(deadline_ms);
     (void)poll(fds, 2, left_ms < LEAVE_PAUSE_MS ? left_ms : LEAVE_PAUSE_MS);
     return left_ms > 0 && fds[1].revents == 0;
 }
 
-static bool leave_has_unsent_unlock(const struct rlock_client *client)
+/* How long to wait for a daemon, if a lock can be valid for `lease_ms`. */
+static int64_t leave_patience_ms(const struct rlock_client *client, int64_t lease_ms)
 {
-    return !stream_is_usable(&client->stream) && client->end_error.code == 0 &&
-           !client_is_foreign(client) && flight_longest_ttl_ms(&client->flights) > 0;
+    /* The end of the grace makes up for an unlock that no daemon has read. */
+    if (client->session.until_exit == UNTIL_EXIT_NO) {
+        return LEAVE_PATIENCE_MS;
+    }
+    /* The program has stopped waiting for this daemon, probably because it is about to exit. */
+    if (client->link.is_interrupted) {
+        return LEAVE_PATIENCE_MS;
+    }
+    return deadline_later(deadline_add(lease_ms, LEAVE_SPARE_MS), LEAVE_PATIENCE_MS);
 }
 
-void leave_send_unlocks(struct rlock_client *client)
+static bool leave_can_run(const struct rlock_client *client)
 {
-    while (leave_has_unsent_unlock(client)) {
+    return client->end_error.code == 0 && !client_is_foreign(client);
+}
+
+/* ---- locks ---- */
+
+void leave_notice_break(struct rlock_client *client)
+{
+    struct pollfd socket = stream_pollfd(&client->stream);
+    /* One run can stop before the end of the input. */
+    while (!client_is_away(client) && leave_can_run(client) && poll(&socket, 1, 0) == 1 &&
+           (socket.revents & POLLHUP) != 0) {
         (void)io_run(client); /* an error ends the loop, too */
-        if (leave_has_unsent_unlock(client) &&
-            !leave_pause(client, client->link.away_since_ms + LEAVE_PATIENCE_MS)) {
+    }
+}
+
+static bool leave_has_pending_unlock(const struct rlock_client *client)
+{
+    /* A daemon that is about to end can still accept a connection, so only a reply is proof. */
+    if (client->session.until_exit != UNTIL_EXIT_NO &&
+        flight_longest_lease_ms(&client->flights) > 0) {
+        return true;
+    }
+    return !stream_is_usable(&client->stream) && flight_longest_ttl_ms(&client->flights) > 0;
+}
+
+/* Later calls need not wait for these unlocks again. */
+static void leave_note_expiry(struct rlock_client *client)
+{
+    for (struct flight *flight = client->flights.all; flight != NULL; flight = flight->hh.next) {
+        flight->lease_ms = 0;
+    }
+}
+
+static void leave_await_unlocks(struct rlock_client *client, int64_t limit_ms)
+{
+    for (;;) {
+        (void)io_run(client);
+        if (!leave_can_run(client) || !leave_has_pending_unlock(client)) {
+            return;
+        }
+        int64_t patience_ms = leave_patience_ms(client, flight_longest_lease_ms(&client->flights));
+        int64_t expiry_ms = deadline_add(client->link.away_since_ms, patience_ms);
+        if (deadline_now_ms() >= expiry_ms) {
+            leave_note_expiry(client);
+            return;
+        }
+        if (!leave_pause(client, limit_ms)) {
             return;
         }
     }
+}
+
+void leave_send_unlocks(struct rlock_client *client, int64_t limit_ms)
+{
+    if (!client_is_cut_off(client)) {
+        return;
+    }
+    if (!leave_can_run(client) || !leave_has_pending_unlock(client)) {
+        return;
+    }
+    client->is_releasing = true;
+    leave_await_unlocks(client, limit_ms);
+    client->is_releasing = false;
+    if (client_is_away(client)) { /* the next run decides whether the client ends */
+        client->due_at_ms = 0;
+        (void)due_arm(client);
+    }
+}
+
+/* ---- the session ---- */
+
+static int64_t leave_longest_lease_ms(const struct rlock_client *client)
+{
+    int64_t lease_ms = flight_longest_lease_ms(&client->flights);
+    for (const struct rlock *lock = client->locks.all; lock != NULL; lock = lock->hh.next) {
+        lease_ms = deadline_later(lease_ms, due_lease_ms(lock));
+    }
+    return lease_ms;
 }
 
 /* Waits until the daemon has read `bye`. False: the connection broke before that. */
@@ -58,7 +141,8 @@ static bool leave_await_close(struct rlock_client *client, int64_t deadline_ms)
 
 void leave_session(struct rlock_client *client)
 {
-    int64_t deadline_ms = deadline_after(LEAVE_PATIENCE_MS);
+    int64_t patience_ms = leave_patience_ms(client, leave_longest_lease_ms(client));
+    int64_t deadline_ms = deadline_add(deadline_now_ms(), patience_ms);
     bool has_locks = client->claimed != NULL || flight_longest_ttl_ms(&client->flights) > 0;
     if (client->end_error.code != 0) {
         /* The client has given up on a daemon that was away, which might be back by now. */

@@ -123,8 +123,7 @@ static void session_fail_calls(struct rlock_client *client)
         if ((flight->kind != FLIGHT_CALL && !is_raw_lock) || flight->sent_at_ms == 0) {
             continue;
         }
-        if (is_raw_lock &&
-            send_release(client, flight->id, /* at_least_ms= */ 0, /* ttl_ms= */ 0) != 0) {
+        if (is_raw_lock && send_release(client, flight->id, /* lock= */ NULL) != 0) {
             stream_fail(&client->stream, ENOMEM);
         }
         reply_fail(client, flight, &error);
@@ -212,6 +211,7 @@ static int session_resume(struct rlock_client *client)
     int r = 0;
     stream_close_former(&client->stream);
     client->link.state = LINK_CONFIRMING;
+    client->link.is_interrupted = false;
     client->link.refusal[0] = '\0';
     HASH_ITER (hh, client->flights.all, flight, next) {
         r = session_send_again(client, flight);

@@ -108,12 +108,22 @@ static void end_by_started_unlock_and_close(void)
     end_by_close();
 }
 
+static void end_by_patient_unlock(void)
+{
+    (void)rlock_unlock(lock, RLOCK_FOREVER);
+}
+
 static const struct ending {
     void (*end)(void);
     int64_t rest_ms;
 } endings[] = {
-    {end_by_close, 0}, {end_by_free_and_close, REST_MS}, {end_by_started_unlock_and_close, REST_MS},
-    {end_by_free, 0},  {end_by_free, REST_MS},           {end_by_hasty_unlock, REST_MS},
+    {end_by_close, 0},
+    {end_by_free_and_close, REST_MS},
+    {end_by_started_unlock_and_close, REST_MS},
+    {end_by_free, 0},
+    {end_by_free, REST_MS},
+    {end_by_hasty_unlock, REST_MS},
+    {end_by_patient_unlock, 0},
 };
 enum { N_CLOSINGS = 3, N_ENDINGS = sizeof(endings) / sizeof(endings[0]) };
 
@@ -206,6 +216,128 @@ START_TEST(test_closing_when_the_daemon_dies_before_it_reads)
     stop_daemon(SIGKILL);
     start_daemon();
     expect_program_has_released(&endings[_i]);
+}
+END_TEST
+
+/* --- a long outage ---------------------------------------------------------------------------- */
+
+/* Lets the clock of this process run far ahead of the validity that the daemon has reported, as
+ * after long work, and then much faster than the machine's clock. */
+static void hurry_clock(void)
+{
+    own_clock_stop(REST_MS);
+    own_clock_step(100);
+}
+
+static const struct ending *hurried_ending;
+
+static void end_in_a_hurry(void)
+{
+    hurry_clock();
+    hurried_ending->end();
+}
+
+/* Plays daemons that die before they have read anything, for more than ten seconds of the program's
+ * clock. */
+static void drop_connections(void)
+{
+    listen_for_daemon();
+    for (int i = 0; i < 16; i++) {
+        struct pollfd called = {.fd = scene.rlockd->passed_fd, .events = POLLIN};
+        ck_assert_msg(poll(&called, 1, LONG_MS) == 1, "the program has given up after %d tries", i);
+        ck_assert_int_eq(close(accept(called.fd, NULL, NULL)), 0);
+    }
+}
+
+START_TEST(test_ending_in_a_long_outage)
+{
+    struct ending ending = {end_in_a_hurry, endings[_i].rest_ms};
+    hurried_ending = &endings[_i];
+    start_program(&ending);
+    stop_daemon(SIGKILL);
+    end_in_program();
+    drop_connections();
+    start_daemon();
+    expect_program_has_released(&ending);
+}
+END_TEST
+
+/* Asks for the lock again, and withdraws that request when the daemon has granted it and died. */
+static void end_by_withdrawal(void)
+{
+    struct rlock_options options = {.ttl_ms = HOUR_MS, .wait_ms = RLOCK_FOREVER};
+    ck_assert_int_eq(rlock_unlock(lock, LONG_MS), 0);
+    ck_assert_int_eq(rlock_lock_start(client, "k", &options, &lock), 0);
+    ck_assert_int_eq(raise(SIGSTOP), 0);
+    hurry_clock();
+    rlock_free(lock);
+}
+
+START_TEST(test_withdrawing_a_request_in_a_long_outage)
+{
+    static const struct ending ending = {end_by_withdrawal, 0};
+    start_program(&ending);
+    exchange_byte(program.fd);
+    ck_assert_int_eq(waitpid(program.pid, NULL, WUNTRACED), program.pid);
+    AWAIT(scene_stat("grants") == 2);
+    stop_daemon(SIGKILL);
+    ck_assert_int_eq(kill(program.pid, SIGCONT), 0);
+    drop_connections();
+    start_daemon();
+    expect_program_has_released(&ending);
+}
+END_TEST
+
+/* The daemon dies between rlock_unlock() and rlock_free(), and has not read the unlock. */
+START_TEST(test_freeing_after_an_unlock_that_was_not_read)
+{
+    hold();
+    rlockd_signal(scene.rlockd, SIGSTOP);
+    ck_assert_int_eq(rlock_unlock(lock, 1), -ETIMEDOUT);
+    stop_daemon(SIGKILL);
+    start_daemon();
+    rlock_free(lock);
+    expect_released(0);
+    rlock_close(client);
+}
+END_TEST
+
+/* The wait is over when the lease has expired, and the next daemon then drops the lock by itself.
+ * The client can go on with that daemon. */
+START_TEST(test_the_wait_for_a_daemon_ends_with_the_lease)
+{
+    hold_with((struct rlock_options){.ttl_ms = 5000});
+    stop_daemon(SIGKILL);
+    end_by_hasty_unlock();
+    start_daemon();
+    (void)client_lock(scene_client(), "k");
+    ck_assert_int_eq(rlock_lock(client, "m", NULL, LONG_MS, &lock), 0);
+    rlock_close(client);
+}
+END_TEST
+
+/* The next two tests would hang if the library waited for the ttl. */
+START_TEST(test_an_interrupt_ends_the_wait_for_a_daemon)
+{
+    hold_with((struct rlock_options){.ttl_ms = REST_MS});
+    stop_daemon(SIGKILL);
+    own_clock_stop(0);
+    own_clock_step(20);
+    rlock_interrupt(client);
+    endings[_i].end();
+    rlock_close(client);
+}
+END_TEST
+
+START_TEST(test_a_request_that_was_never_sent_does_not_delay_the_end)
+{
+    struct rlock_options options = {.ttl_ms = REST_MS, .wait_ms = RLOCK_FOREVER};
+    hold();
+    ck_assert_int_eq(rlock_unlock(lock, LONG_MS), 0);
+    stop_daemon(SIGKILL);
+    hurry_clock();
+    ck_assert_int_eq(rlock_lock(client, "m", &options, 0, &lock), -ETIMEDOUT);
+    rlock_close(client);
 }
 END_TEST
 
@@ -417,6 +549,12 @@ Suite *test_client_restart_suite(void)
     tcase_add_loop_test(tcase, test_ending_while_the_socket_waits_for_the_daemon, 0, N_ENDINGS);
     tcase_add_loop_test(tcase, test_ending_while_nobody_listens, 0, N_ENDINGS);
     tcase_add_loop_test(tcase, test_closing_when_the_daemon_dies_before_it_reads, 0, N_CLOSINGS);
+    tcase_add_loop_test(tcase, test_ending_in_a_long_outage, 0, N_ENDINGS);
+    tcase_add_test(tcase, test_withdrawing_a_request_in_a_long_outage);
+    tcase_add_test(tcase, test_freeing_after_an_unlock_that_was_not_read);
+    tcase_add_test(tcase, test_the_wait_for_a_daemon_ends_with_the_lease);
+    tcase_add_loop_test(tcase, test_an_interrupt_ends_the_wait_for_a_daemon, 0, N_ENDINGS);
+    tcase_add_test(tcase, test_a_request_that_was_never_sent_does_not_delay_the_end);
     tcase_add_test(tcase, test_freeing_a_lock_whose_grant_is_unread);
     tcase_add_test(tcase, test_closing_a_client_that_has_ended);
     tcase_add_test(tcase, test_event_loop_delivers_an_unlock_after_a_long_outage);

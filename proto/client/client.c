@@ -123,7 +123,11 @@ void client_tell(struct rlock *lock, size_t key_index, struct rlock_event event)
 
 void client_lose(struct rlock *lock, const char *key, const char *reason, const char *message)
 {
-    struct rlock_event event = {.type = RLOCK_EVENT_LOST, .reason = reason, .message = message};
+    struct rlock_error loss;
+    struct rlock_event event = {
+        .type = RLOCK_EVENT_LOST, .reason = reason, .message = loss.message};
+    error_set(&loss, RLOCK_E_NOT_HELD, message);
+    error_name_keys(&loss, error_keys_of_lock(lock));
     size_t index = lock_key_index(lock, key);
     lock->lost_key = index < lock->n_keys ? index : 0;
     lock_leave(lock, RLOCK_LOST, reason);

@@ -16,9 +16,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 struct reply {
-    struct flight flight;     /* a copy, whose line is not valid */
+    struct flight flight;     /* a copy, whose line is valid only in reply_init() */
     struct rlock *lock;       /* NULL: there is none, it was freed, or the flight is abandoned */
     json_t *result;           /* NULL after an error */
     struct rlock_error error; /* code 0: none */
@@ -100,6 +101,7 @@ static void reply_refused(struct rlock *lock, struct rlock_error *error)
             error->message, sizeof(error->message), "%s",
             "this client already holds the key; to acquire it twice, " CLIENT_NEEDS_VERSION);
     }
+    error_name_keys(error, error_keys_of_lock(lock));
     claim_forget(lock);
     lock_leave(lock, RLOCK_REFUSED, error->reason);
     client_tell(lock, 0, (struct rlock_event){.type = RLOCK_EVENT_REFUSED, .error = error});
@@ -262,6 +264,48 @@ static int reply_to_call(struct rlock_client *client, const struct reply *reply)
 
 /* ---- all kinds ---- */
 
+/* Whether the holder that the daemon has named is this process. */
+static bool reply_is_own_holder(const struct error_holder *holder)
+{
+    char host[256] = "";
+    return holder->object != NULL && holder->shown.pid == getpid() &&
+           gethostname(host, sizeof(host) - 1) == 0 && strcmp(holder->shown.host, host) == 0;
+}
+
+/* Whether a request has timed out for a key that this process holds, through another client or as a
+ * shared lock or a semaphore. claim.c refuses the other nested requests at once. */
+static bool reply_is_nested(const struct rlock_client *client, const struct reply *reply)
+{
+    if (reply->error.code != RLOCK_E_TIMEOUT || reply->flight.kind != FLIGHT_LOCK) {
+        return false;
+    }
+    for (const struct rlock *lock = client->locks.all; lock != NULL; lock = lock->hh.next) {
+        if (lock_is_held(lock) && lock_key_index(lock, reply->error.key) < lock->n_keys) {
+            return true;
+        }
+    }
+    return reply_is_own_holder(reply->flight.wait != NULL ? &client->holder
+                                                          : &client->event_holder);
+}
+
+/* Adds the keys to the message of an error, and the likely cause of a timeout. */
+static void reply_explain(const struct rlock_client *client, struct reply *reply)
+{
+    struct rlock_error *error = &reply->error;
+    if (reply_is_nested(client, reply)) {
+        size_t len = strlen(error->message);
+        (void)snprintf(error->message + len, sizeof(error->message) - len,
+                       "; this process itself holds the key, so a nested lock waits for itself");
+    }
+    if (reply->lock != NULL) {
+        error_name_keys(error, error_keys_of_lock(reply->lock));
+    } else if (reply->flight.kind == FLIGHT_CALL || reply->flight.kind == FLIGHT_RAW_LOCK) {
+        json_t *request = json_loadb(reply->flight.line, reply->flight.len, 0, NULL);
+        error_name_keys(error, error_keys_of_params(json_object_get(request, "params")));
+        json_decref(request);
+    }
+}
+
 static void reply_init(struct rlock_client *client, const struct flight *flight, json_t *result,
                        const struct rlock_error *error, struct reply *ret)
 {
@@ -280,6 +324,9 @@ static void reply_init(struct rlock_client *client, const struct flight *flight,
     if (reply_is_not_held(ret, "unknown")) { /* programs know this case by another name */
         strcpy(ret->error.why, "no_session");
         strcpy(ret->error.message, "reconnected, but the daemon no longer has the lock");
+    }
+    if (result == NULL) {
+        reply_explain(client, ret);
     }
 }
 

@@ -71,8 +71,12 @@ static int session_send_unlocks(struct rlock_client *client)
 /* Opens a new connection, and sends `hello` and the unlocks. False: there is no connection. */
 static bool session_connect(struct rlock_client *client)
 {
-    if (stream_reconnect(&client->stream) != 0 || send_hello(client) != 0 ||
-        session_send_unlocks(client) != 0) {
+    int r = stream_reconnect(&client->stream);
+    if (r == -EACCES) {
+        (void)snprintf(client->link.refusal, sizeof(client->link.refusal),
+                       "cannot reconnect to the daemon: %s", rlock_strerror(r));
+    }
+    if (r != 0 || send_hello(client) != 0 || session_send_unlocks(client) != 0) {
         stream_hang_up(&client->stream);
         return false;
     }

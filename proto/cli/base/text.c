@@ -253,6 +253,19 @@ void text_line(int width, const char *title, const char *fmt, ...)
     printf("%-*s %s\n", width, title, text);
 }
 
+size_t text_len_without_keys(const char *message)
+{
+    const char *keys = strstr(message, " [key");
+    return keys != NULL ? (size_t)(keys - message) : strlen(message);
+}
+
+struct rlock_error text_error_without_keys(const struct rlock_error *error)
+{
+    struct rlock_error copy = *error;
+    copy.message[text_len_without_keys(copy.message)] = '\0';
+    return copy;
+}
+
 int text_warn_failure(int code, const struct rlock_error *error, const char *what)
 {
     const int errno_max = 4095;

@@ -37,6 +37,12 @@ void text_line(int width, const char *title, const char *fmt, ...)
  */
 int text_warn_failure(int code, const struct rlock_error *error, const char *what);
 
+/* Returns the length of a message of librlock without the keys at its end. rlock names the key in
+ * its own words. */
+size_t text_len_without_keys(const char *message);
+/* Returns a copy of an error of librlock whose message lacks these keys. */
+struct rlock_error text_error_without_keys(const struct rlock_error *error);
+
 /* Prints a value as one line of JSON. On a terminal, characters that could control it are written
  * as \\u and four digits, which means the same. */
 void text_print_json(const json_t *value);

@@ -161,7 +161,7 @@ static void top_take_forced(struct top *top, const struct rlock_error *error)
     } else if (error->code == RLOCK_E_LIMIT) {
         snprintf(top->news, sizeof(top->news), TOP_LIMIT "%s", error->limit);
     } else {
-        snprintf(top->news, sizeof(top->news), "%s", error->message);
+        snprintf(top->news, sizeof(top->news), "%s", text_error_without_keys(error).message);
     }
 }
 

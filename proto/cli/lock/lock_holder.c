@@ -172,7 +172,7 @@ static void lock_holder_say_lost(const struct lock_holder *holder, const char *k
     char limit[VALUE_TIME_CAP];
     (void)value_print_time(holder->args->max_hold_ms, limit);
     if (strcmp(reason, "max_hold") != 0) {
-        text_warn("lost %s: %s", key, message);
+        text_warn("lost %s: %.*s", key, (int)text_len_without_keys(message), message);
     } else if (holder->args->max_hold_ms == 0) {
         text_warn("lost %s: the time limit of the daemon's option lock.max_hold has expired", key);
     } else if (holder->state == HOLDER_NESTED) { /* the outer rlock still holds the lock */
@@ -223,7 +223,7 @@ static void lock_holder_on_unlocked(struct lock_holder *holder, const struct rlo
     }
     holder->state = HOLDER_RETURNED;
     if (error != NULL) {
-        holder->failure = *error;
+        holder->failure = text_error_without_keys(error);
     }
     holder->is_released = error == NULL;
 }
@@ -243,7 +243,7 @@ static void lock_holder_on_event(struct rlock_client *client, const struct rlock
         break;
     case RLOCK_EVENT_REFUSED:
         holder->state = HOLDER_REFUSED;
-        holder->failure = *event->error;
+        holder->failure = text_error_without_keys(event->error);
         break;
     case RLOCK_EVENT_AT_RISK:
         lock_holder_on_risk(holder, event, now_ms);

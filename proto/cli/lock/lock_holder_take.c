@@ -205,7 +205,7 @@ static void lock_holder_request(struct lock_holder *holder)
     holder->ping_at_ms = clock_now_ms() + HOLDER_PROGRESS_MS;
     if (rlock_lock_start(holder->client, args->operand, &options, &holder->lock) != 0) {
         holder->state = HOLDER_REFUSED;
-        holder->failure = *rlock_error(holder->client);
+        holder->failure = text_error_without_keys(rlock_error(holder->client));
     } else if (retry_is_wanted(args)) {
         rlock_keep_waiting(holder->lock); /* lock_holder_see_life() sets the limit */
     }

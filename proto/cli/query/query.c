@@ -40,7 +40,7 @@ static void query_on_event(struct rlock_client *client, const struct rlock_event
     } else if (event->call_id == query->call_id) {
         query->call_id = 0;
         if (event->error != NULL) {
-            query->error = *event->error;
+            query->error = text_error_without_keys(event->error);
             return;
         }
         query->result = json_loads(event->result, JSON_DECODE_ANY, NULL);
@@ -93,11 +93,11 @@ int query_say_failure(struct query *query, int code, const char *what)
         no_daemon_say_silent(what);
         return query_fail(query, EX_UNAVAILABLE);
     }
-    const struct rlock_error *error = &query->error;
-    if (error->code != code && query->client != NULL) {
-        error = rlock_error(query->client);
+    struct rlock_error error = query->error;
+    if (error.code != code && query->client != NULL) {
+        error = text_error_without_keys(rlock_error(query->client));
     }
-    return query_fail(query, text_warn_failure(code, error->code == code ? error : NULL, what));
+    return query_fail(query, text_warn_failure(code, error.code == code ? &error : NULL, what));
 }
 
 int query_run(int (*command)(struct query *query, const struct args *args), const struct args *args)

@@ -17,7 +17,8 @@
 #include "daemon/clients/session/session.h"
 #include "daemon/daemon_messages.h"
 
-#define DETACH_UNKNOWN "the token is unknown, or its lock has ended"
+/* One message for all causes, so that another user cannot tell whether a token is valid. */
+#define DETACH_UNKNOWN "the token is unknown, or its lock has ended or belongs to another user"
 
 enum { DETACH_TOKEN_CAP = SESSION_TOKEN_LEN + 1 + DAEMON_INSTANCE_LEN + 1 };
 

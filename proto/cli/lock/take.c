@@ -251,7 +251,8 @@ static int take_call(struct query *query, const struct args *args, const char *m
                  TAKE_KEY_SHOWN_MAX, error->key, take_ending(error->why));
     }
     if (code == RLOCK_E_NO_SESSION) {
-        strcpy(error->message, "the token is unknown, or its lock has ended");
+        strcpy(error->message,
+               "the token is unknown, or its lock has ended or belongs to another user");
         if (take_is_token(args->operand) && !take_is_token(token)) {
             strcpy(error->message, "the operands are swapped; write the key before the token");
         }

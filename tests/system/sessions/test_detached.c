@@ -31,6 +31,8 @@ static struct detached detached_take(const char *params)
     return ret;
 }
 
+#define DETACHED_UNKNOWN "the token is unknown, or its lock has ended or belongs to another user"
+
 static void detached_expect_no_token(struct client *client, const char *token)
 {
     client_expect_error(client, client_ask(client, "unlock", "{'key':'k','token':'%s'}", token), 10,
@@ -212,7 +214,15 @@ START_TEST(test_another_user)
     skip_unless_root();
     struct detached lock = detached_take("'key':'k','max_hold_ms':60000");
     other_user_let_in(scene.rlockd->socket_path);
-    detached_expect_no_token(scene_client_as(OTHER_USER), lock.token);
+    struct client *other = scene_client_as(OTHER_USER);
+    detached_expect_no_token(other, lock.token);
+    /* The message names that cause, but does not reveal whether the token is valid. */
+    for (int i = 0; i < 4; i++) {
+        (void)client_ask(other, i % 2 == 0 ? "unlock" : "refresh", "{'key':'k','token':'%s'}",
+                         i < 2 ? lock.token : "none");
+        const json_t *error = json_object_get(client_message(other), "error");
+        ck_assert_str_eq(member_text(error, "message"), DETACHED_UNKNOWN);
+    }
     client_call(scene_client(), "unlock", "{'key':'k','token':'%s'}", lock.token);
 }
 END_TEST
@@ -451,7 +461,7 @@ START_TEST(test_take_extend_and_give)
     ck_assert_int_eq(rlock_status("give", "m", token, NULL), 1);
     ck_assert_int_eq(rlock_status("give", "k", token, NULL), 0);
     said = rlock_says(1, "give", "k", token, NULL);
-    ck_assert_str_eq(said, "rlock: the token is unknown, or its lock has ended\n");
+    ck_assert_str_eq(said, "rlock: " DETACHED_UNKNOWN "\n");
     free(said);
     free(token);
     ck_assert_int_eq(rlock_status("take", "k", NULL), 64);
@@ -515,7 +525,7 @@ START_TEST(test_extend_that_stops)
     ck_assert_ptr_null(strstr(said, "\"c\""));
     free(said);
     said = rlock_says(1, "extend", "b", "0123", "--for=1h", NULL);
-    ck_assert_str_eq(said, "rlock: the token is unknown, or its lock has ended\n");
+    ck_assert_str_eq(said, "rlock: " DETACHED_UNKNOWN "\n");
     free(said);
     free(token);
 }

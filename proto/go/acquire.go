@@ -38,16 +38,20 @@ func (c *Client) acquire(ctx context.Context, params *lockParams) (*Lock, error)
 		if receive(ctx, ctx.Done(), answerTime); ctx.Err() == context.Canceled {
 			return nil, ctx.Err()
 		}
-		return nil, timeoutError(params.keys()[0], l.refusal.Data)
+		err := timeoutError(params.keys()[0], l.refusal.Data)
+		if err.Data["cause"] == causeHeld {
+			err.Message += c.describeOwnHolder(ctx, params, err.Data["key"])
+		}
+		return nil, l.publicError(err)
 	case isSettled:
 		return l.outcome()
 	case isTimeout:
 		data := unavailableData(c.session.unreachable().Message)
-		return nil, timeoutError(params.keys()[0], data)
+		return nil, l.publicError(timeoutError(params.keys()[0], data))
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	default:
-		return nil, c.session.unreachable()
+		return nil, l.publicError(c.session.unreachable())
 	}
 }
 
@@ -58,7 +62,7 @@ func (c *Client) request(ctx context.Context, params *lockParams) (*Lock, error)
 	}
 	l := newLock(c.session, params)
 	if err := c.submit(ctx, l.request); err != nil {
-		return nil, err
+		return nil, l.publicError(err)
 	}
 	return l, nil
 }

@@ -32,7 +32,7 @@ func (c *Client) Call(ctx context.Context, method string, params map[string]any,
 	_ = json.Unmarshal(encoded, &target) // the daemon reports parameters of the wrong type
 	fences := c.session.rawFences(&target)
 	if err := c.submit(ctx, r); err != nil {
-		return err
+		return withKeys(err, target.keys())
 	}
 
 	c.session.readBriefly(func() bool { return len(reply) > 0 })
@@ -45,7 +45,7 @@ func (c *Client) Call(ctx context.Context, method string, params map[string]any,
 			c.session.loseUnlocked(m)
 		}
 		if m.Error != nil {
-			return m.Error
+			return withKeys(m.Error, target.keys())
 		}
 		c.session.recordRawCall(method, m, fences)
 		runtime.KeepAlive(c) // until the session knows of the lock
@@ -121,7 +121,7 @@ func (s *session) loseUnlocked(m *message) {
 		}
 		for _, r := range s.requests {
 			if r.lock != nil && r.lock.fences[g.Key] == g.Fence {
-				r.lock.lose("unlocked")
+				r.lock.loseKey("unlocked", g.Key)
 			}
 		}
 	}

@@ -6,7 +6,6 @@ package rlock
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"runtime"
 	"sync"
@@ -72,12 +71,20 @@ type Options struct {
 //
 // If the context's deadline passes, the error matches context.DeadlineExceeded, and also ErrHeld or
 // ErrUnavailable. Acquire waits up to half a second longer for the daemon to report that cause.
+//
+// Locks are not re-entrant. If the context comes from Do or Lock.Context of a lock that excludes
+// this one, and has no deadline, Acquire fails at once with the reason "already_held".
 func (c *Client) Acquire(ctx context.Context, key string, options *Options) (*Lock, error) {
 	if options == nil {
 		options = &Options{}
 	}
 	params := lockParamsOf(key, options)
 	params.Wait.deadline, _ = ctx.Deadline()
+	if params.Wait.deadline.IsZero() && !options.NoWait {
+		if key, ok := c.nestedKey(ctx, params); ok && ctx.Err() == nil {
+			return nil, withKeys(nestedError(key), params.keys())
+		}
+	}
 	return c.acquire(ctx, params)
 }
 
@@ -92,6 +99,7 @@ func (c *Client) Do(ctx context.Context, key string,
 	if err != nil {
 		return err
 	}
+	isDetached := ctx.Done() == nil
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -99,16 +107,16 @@ func (c *Client) Do(ctx context.Context, key string,
 		cancel()
 	}()
 	defer func() {
-		switch ended := l.Unlock(context.Background()); {
+		switch ended := l.unlock(context.Background()); {
 		case errors.Is(ended, ErrLost) && err != nil:
-			err = fmt.Errorf("%w (the work returned: %v)", ended, err)
+			err = &lossDuringWork{loss: l.publicError(ended).(*Error), work: err}
 		case ended == errReleased || (errors.Is(ended, ErrUnavailable) && ended != errNoCooldown):
 			// The work was protected, and the lock has ended all the same.
 		case err == nil:
-			err = ended
+			err = l.publicError(ended)
 		}
 	}()
-	return work(ctx, l)
+	return work(lockContext{Context: ctx, lock: l, isDetached: isDetached}, l)
 }
 
 // Close releases all locks of the client, fails its pending calls, and closes the connection. It
@@ -124,11 +132,11 @@ func (c *Client) Close() (err error) {
 		if done != nil {
 			receive(context.Background(), done, replyTime)
 		}
-		for _, reply := range cooldowns {
-			if len(reply) == 0 {
-				err = errNoCooldown
-			} else if m := <-reply; m.Error != nil && !m.awaitsRedis() {
-				err = m.Error
+		for _, pending := range cooldowns {
+			if len(pending.reply) == 0 {
+				err = withKeys(errNoCooldown, pending.keys)
+			} else if m := <-pending.reply; m.Error != nil && !m.awaitsRedis() {
+				err = withKeys(m.Error, pending.keys)
 			}
 		}
 	})

@@ -56,6 +56,9 @@ const (
 
 // Error is a failure with the reason and the data that rlock-protocol(7) describes. A mock can
 // build one with only a Reason.
+//
+// If the failure concerns a lock, Data["key"] is its key. For several keys, it is the one that the
+// daemon has named, or else the first, and Data["keys"] is a []string of all.
 type Error struct {
 	Reason  string
 	Message string
@@ -66,6 +69,11 @@ func (e *Error) Error() string {
 	if e == nil || (e.Message == "" && e.Reason == "") {
 		return "rlock: unknown error"
 	}
+	return e.appendKeys(e.describe())
+}
+
+// describe returns the text of the error without its keys.
+func (e *Error) describe() string {
 	text := "rlock: " + e.Message
 	if e.Message == "" {
 		text += e.Reason
@@ -134,6 +142,20 @@ func lostError(why string) *Error {
 		Message: "the lock was lost: " + why,
 		Data:    map[string]any{"why": why},
 	}
+}
+
+// lossDuringWork is the error of Do if the lock was lost and the work has failed, too.
+type lossDuringWork struct {
+	loss *Error
+	work error
+}
+
+func (e *lossDuringWork) Error() string {
+	return e.loss.appendKeys(fmt.Sprintf("%s (the work returned: %v)", e.loss.describe(), e.work))
+}
+
+func (e *lossDuringWork) Unwrap() error {
+	return e.loss
 }
 
 // timeoutError describes a wait that has timed out, with data as in the daemon's error.

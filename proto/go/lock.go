@@ -45,7 +45,7 @@ func newLock(s *session, params *lockParams) *Lock {
 // Context returns a context that is cancelled when the lock is lost or released. It does not
 // inherit from the context that was passed to Acquire; Do joins the two.
 func (l *Lock) Context() context.Context {
-	return l.ctx
+	return lockContext{Context: l.ctx, lock: l}
 }
 
 // Valid reports whether the lock is certainly held at this moment. It does not ask the daemon.

@@ -84,7 +84,7 @@ func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 	}
 
 	if isClosed(redis.failed) && ctx.Err() == nil {
-		return nil, redis.err
+		return nil, l.publicError(redis.err)
 	}
 
 	// The reply to the withdrawal says what was in the way.
@@ -92,7 +92,7 @@ func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	case m == nil || c.session.isDown():
-		return nil, c.session.unreachable()
+		return nil, l.publicError(c.session.unreachable())
 	case m.Result.Cause != causeUnavailable:
 		return nil, ErrFailedToPreemptLock
 	case firstErr != ErrFailedToPreemptLock || time.Since(queuedAt) < answerTime:
@@ -100,7 +100,8 @@ func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 		return nil, firstErr
 	default:
 		data := unavailableData(m.Result.LastError)
-		return nil, &Error{Reason: "unavailable", Message: "no attempts are left", Data: data}
+		failure := &Error{Reason: "unavailable", Message: "no attempts are left", Data: data}
+		return nil, l.publicError(failure)
 	}
 }
 
@@ -211,15 +212,16 @@ func (p *lockParams) isDropIn() bool {
 	return !p.AutoRefresh
 }
 
-// publicError gives callers of redis-lock's calls the very values that they compare with ==.
+// publicError adds the lock's keys to an error. Callers of redis-lock's calls, however, get the very
+// values that they compare with ==.
 func (l *Lock) publicError(err error) error {
 	switch {
-	case !l.params.isDropIn():
-		return err
-	case errors.Is(err, ErrFailedToPreemptLock):
+	case err == nil:
+		return nil
+	case l.params.isDropIn() && errors.Is(err, ErrFailedToPreemptLock):
 		return ErrFailedToPreemptLock
-	case errors.Is(err, ErrLockNotHold):
+	case l.params.isDropIn() && errors.Is(err, ErrLockNotHold):
 		return ErrLockNotHold
 	}
-	return err
+	return withKeys(err, l.params.keys())
 }

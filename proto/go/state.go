@@ -59,6 +59,15 @@ func (l *Lock) lose(why string) {
 	}
 }
 
+// loseKey is like lose, for a loss that concerns one key. The key is empty if it is not known.
+func (l *Lock) loseKey(why, key string) {
+	wasHeld := l.state == lockHeld
+	l.lose(why)
+	if wasHeld && key != "" {
+		l.loss.Data["key"] = key
+	}
+}
+
 // abandon ends the lock without the daemon, because the session has ended.
 func (l *Lock) abandon(err *Error, why string) {
 	if l.state == lockWaiting {
@@ -93,9 +102,10 @@ func (l *Lock) onMessage(m *message) {
 	case m.Method == "wanted":
 		closeOnce(l.wanted)
 	case m.Method == "lost":
-		l.lose(m.Params.Reason)
+		l.loseKey(m.Params.Reason, m.Params.Key)
 	case m.reason() == "not_held":
-		l.lose(m.Error.why())
+		key, _ := m.Error.Data["key"].(string)
+		l.loseKey(m.Error.why(), key)
 	case m.Method == "" && m.Error == nil:
 		l.extend(m.Result.validity)
 	}

@@ -86,6 +86,7 @@ static int io_read(struct rlock_client *client, struct rlock_error *ret_end)
     int r;
     while ((r = stream_next(&client->stream, &line, &len)) == 0) {
         client->link.heard_at_ms = deadline_now_ms();
+        client->link.is_interrupted = false;
         r = io_take_line(client, line, len, ret_end);
         if (r != 0) {
             return r;
@@ -196,7 +197,8 @@ static int io_poll(struct rlock_client *client, int64_t deadline_ms)
         }
         if (n > 0 && fds[1].revents != 0 &&
             read(client->interrupt_fd, &n_interrupts, sizeof(n_interrupts)) > 0) {
-            client->link.is_interrupted = client_is_cut_off(client);
+            client->link.is_interrupted =
+                client_is_cut_off(client) || stream_has_unread_output(&client->stream);
             return -EINTR;
         }
         if (n > 0 || deadline_left_ms(client->due_at_ms) == 0) {

@@ -82,6 +82,24 @@ static void leave_note_expiry(struct rlock_client *client)
     }
 }
 
+int64_t leave_await_reading(struct rlock_client *client)
+{
+    if (client->session.until_exit == UNTIL_EXIT_NO || client_is_cut_off(client)) {
+        return DEADLINE_NEVER;
+    }
+    int64_t patience_ms = leave_patience_ms(client, flight_longest_lease_ms(&client->flights));
+    int64_t expiry_ms = deadline_add(deadline_now_ms(), patience_ms);
+    while (leave_can_run(client) && !client_is_cut_off(client) &&
+           leave_has_pending_unlock(client) && stream_has_unread_output(&client->stream) &&
+           leave_pause(client, expiry_ms)) {
+        (void)io_run(client); /* an error ends the loop, too */
+    }
+    if (deadline_now_ms() >= expiry_ms) {
+        leave_note_expiry(client);
+    }
+    return expiry_ms;
+}
+
 static void leave_await_unlocks(struct rlock_client *client, int64_t limit_ms)
 {
     for (;;) {

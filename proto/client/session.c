@@ -215,7 +215,6 @@ static int session_resume(struct rlock_client *client)
     int r = 0;
     stream_close_former(&client->stream);
     client->link.state = LINK_CONFIRMING;
-    client->link.is_interrupted = false;
     client->link.refusal[0] = '\0';
     HASH_ITER (hh, client->flights.all, flight, next) {
         r = session_send_again(client, flight);

@@ -67,6 +67,8 @@ int stream_put(struct stream *stream, const char *bytes, size_t len);
 void stream_flush(struct stream *stream);
 /* Whether there is a connection on which no send has failed. */
 bool stream_is_usable(const struct stream *stream);
+/* Whether the daemon has not read all bytes that were queued or sent on this connection. */
+bool stream_has_unread_output(const struct stream *stream);
 /* Records an errno that must end the client, because a line could not be queued. */
 void stream_fail(struct stream *stream, int error);
 

@@ -362,7 +362,10 @@ START_TEST(test_daemon_does_not_reply)
     ck_assert_int_eq(rlock_unlock(lock, 1), -ETIMEDOUT);
     ck_assert_int_eq(rlock_state(lock), RLOCK_UNLOCKING);
     ck_assert(!rlock_valid(lock));
-    rlock_free(lock);
+    own_clock_stop(0);
+    own_clock_step(200);
+    rlock_free(lock); /* it waits for the daemon until the lease has expired */
+    own_clock_reset();
     rlockd_signal(scene.rlockd, SIGCONT);
 
     /* All requests were sent: "k" is given back, and so is "m", which was granted and withdrawn at

@@ -302,6 +302,29 @@ START_TEST(test_freeing_after_an_unlock_that_was_not_read)
 }
 END_TEST
 
+static void end_by_overdue_unlock(void)
+{
+    ck_assert_int_eq(rlock_unlock(lock, 1), -ETIMEDOUT);
+    ck_assert_int_eq(raise(SIGSTOP), 0);
+    rlock_free(lock);
+}
+
+/* The daemon still hangs during rlock_free(), and is killed after that. */
+START_TEST(test_freeing_while_the_daemon_hangs)
+{
+    static const struct ending ending = {end_by_overdue_unlock, 0};
+    start_program(&ending);
+    rlockd_signal(scene.rlockd, SIGSTOP);
+    exchange_byte(program.fd);
+    ck_assert_int_eq(waitpid(program.pid, NULL, WUNTRACED), program.pid);
+    ck_assert_int_eq(kill(program.pid, SIGCONT), 0);
+    command_await_idle(program.pid);
+    stop_daemon(SIGKILL);
+    start_daemon();
+    expect_program_has_released(&ending);
+}
+END_TEST
+
 /* The wait is over when the lease has expired, and the next daemon then drops the lock by itself.
  * The client can go on with that daemon. */
 START_TEST(test_the_wait_for_a_daemon_ends_with_the_lease)
@@ -320,12 +343,19 @@ END_TEST
 START_TEST(test_an_interrupt_ends_the_wait_for_a_daemon)
 {
     hold_with((struct rlock_options){.ttl_ms = REST_MS});
-    stop_daemon(SIGKILL);
+    if (_i < N_ENDINGS) {
+        stop_daemon(SIGKILL);
+    } else {
+        rlockd_signal(scene.rlockd, SIGSTOP);
+    }
     own_clock_stop(0);
-    own_clock_step(20);
+    own_clock_step(100);
     rlock_interrupt(client);
-    endings[_i].end();
+    endings[_i % N_ENDINGS].end();
     rlock_close(client);
+    if (_i >= N_ENDINGS) {
+        rlockd_signal(scene.rlockd, SIGCONT);
+    }
 }
 END_TEST
 
@@ -552,8 +582,9 @@ Suite *test_client_restart_suite(void)
     tcase_add_loop_test(tcase, test_ending_in_a_long_outage, 0, N_ENDINGS);
     tcase_add_test(tcase, test_withdrawing_a_request_in_a_long_outage);
     tcase_add_test(tcase, test_freeing_after_an_unlock_that_was_not_read);
+    tcase_add_test(tcase, test_freeing_while_the_daemon_hangs);
     tcase_add_test(tcase, test_the_wait_for_a_daemon_ends_with_the_lease);
-    tcase_add_loop_test(tcase, test_an_interrupt_ends_the_wait_for_a_daemon, 0, N_ENDINGS);
+    tcase_add_loop_test(tcase, test_an_interrupt_ends_the_wait_for_a_daemon, 0, 2 * N_ENDINGS);
     tcase_add_test(tcase, test_a_request_that_was_never_sent_does_not_delay_the_end);
     tcase_add_test(tcase, test_freeing_a_lock_whose_grant_is_unread);
     tcase_add_test(tcase, test_closing_a_client_that_has_ended);

@@ -8,8 +8,8 @@ package rlock
 
 import "context"
 
-// lockContext is a context that ends with a lock. Contexts that are derived from it lead back to the
-// lock through Value.
+// lockContext is a context that ends with a lock. Contexts that are derived from it lead back to
+// the lock through Value.
 type lockContext struct {
 	context.Context
 	lock *Lock
@@ -59,11 +59,9 @@ func (l *Lock) excludes(query conflictQuery) (key string, ok bool) {
 // nestedKey returns a key of the request that is held by a lock whose end also ends the context.
 // Such a request can never be granted.
 func (c *Client) nestedKey(ctx context.Context, params *lockParams) (key string, ok bool) {
-	if ctx.Done() == nil {
-		return "", false // the context has only the values of its parents
-	}
 	found, ok := ctx.Value(conflictQuery{c.session.path, params}).(conflict)
-	return string(found), ok
+	// A context that cannot end has only the values of its parents.
+	return string(found), ok && ctx.Done() != nil
 }
 
 func nestedError(key string) *Error {

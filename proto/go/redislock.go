@@ -212,8 +212,8 @@ func (p *lockParams) isDropIn() bool {
 	return !p.AutoRefresh
 }
 
-// publicError adds the lock's keys to an error. Callers of redis-lock's calls, however, get the very
-// values that they compare with ==.
+// publicError adds the lock's keys to an error. Callers of redis-lock's calls, however, get the
+// very values that they compare with ==.
 func (l *Lock) publicError(err error) error {
 	switch {
 	case err == nil:

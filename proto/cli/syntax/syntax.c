@@ -555,16 +555,15 @@ static const struct syntax_command command_give = {
     .usage = {"[OPTION]... KEY TOKEN"},
     .description =
         "Release the lock KEY. TOKEN is the output of \"rlock take\", or \"-\" to read the\n"
-        "token from standard input. The token works for the user who has run \"rlock take\",\n"
-        "and for any user on other hosts.\n",
+        "token from standard input. On the same host, the token works only for the user\n"
+        "who has acquired the lock. On other hosts, it works for any user.\n",
     .options = OPTIONS(&option_give_key, &option_json, &option_socket),
     .operands = {{.name = "KEY", .kind = SYNTAX_OPERAND_KEY},
                  {.name = "TOKEN", .kind = SYNTAX_OPERAND_SECRET}},
     .surplus_advice = "use -K for each further key",
-    .statuses =
-        STATUSES({"0", "the lock was released"},
-                 {"1", "the token is unknown, or its lock has ended or belongs to another user"},
-                 STATUS_USAGE, STATUS_UNAVAILABLE),
+    .statuses = STATUSES({"0", "the lock was released"},
+                         {"1", "the token is unknown or another user's, or its lock has ended"},
+                         STATUS_USAGE, STATUS_UNAVAILABLE),
     .examples = {{"Acquire a lock, and release it later.",
                   "token=$(rlock take --for 1h staging) || exit\n"
                   "rlock give staging \"$token\"\n"},
@@ -585,10 +584,9 @@ static const struct syntax_command command_extend = {
     .operands = {{.name = "KEY", .kind = SYNTAX_OPERAND_KEY},
                  {.name = "TOKEN", .kind = SYNTAX_OPERAND_SECRET}},
     .surplus_advice = "use --for for the time, and -K for each further key",
-    .statuses =
-        STATUSES({"0", "the lock was changed"},
-                 {"1", "the token is unknown, or its lock has ended or belongs to another user"},
-                 STATUS_USAGE, STATUS_UNAVAILABLE),
+    .statuses = STATUSES({"0", "the lock was changed"},
+                         {"1", "the token is unknown or another user's, or its lock has ended"},
+                         STATUS_USAGE, STATUS_UNAVAILABLE),
     .examples = {{"Keep the lock for 30 minutes from now.",
                   "rlock extend --for 30m staging \"$token\"\n"},
                  {"Replace the note, and read the token from a file.",

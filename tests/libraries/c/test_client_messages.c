@@ -170,13 +170,15 @@ START_TEST(test_a_nested_lock_is_named_at_the_timeout)
     struct rlock_client *client = client_new(), *other = client_new();
     struct rlock_options options = {.wait_ms = 1, .shared = _i == 1};
     struct rlock *lock = NULL;
+    struct command *run = NULL;
     if (_i == 2) {
-        command_expect(rlock_start("run", "k", "sh", "-c", "echo held; read line", NULL), "held");
+        run = rlock_start("run", "k", "sh", "-c", "echo held; read line", NULL);
+        command_expect(run, "held");
     } else {
         (void)client_hold(_i == 0 ? other : client, "k", options);
     }
     if (_i == 1) {
-        (void)rlock_start("run", "k", "true", NULL);
+        run = rlock_start("run", "-w", "forever", "k", "true", NULL);
         AWAIT(scene_stat("claims_waiting") == 1);
     }
     ck_assert_int_eq(rlock_lock(client, "k", &options, CLIENT_MS, &lock), RLOCK_E_TIMEOUT);
@@ -186,6 +188,12 @@ START_TEST(test_a_nested_lock_is_named_at_the_timeout)
     client_expect_ending(message, " [key \"k\"]");
     rlock_close(other);
     rlock_close(client);
+    if (_i == 2) {
+        command_type(run, "\n");
+    }
+    if (run != NULL) {
+        ck_assert_int_eq(command_wait(run), 0);
+    }
 }
 END_TEST
 

@@ -72,7 +72,7 @@ type Options struct {
 // If the context's deadline passes, the error matches context.DeadlineExceeded, and also ErrHeld or
 // ErrUnavailable. Acquire waits up to half a second longer for the daemon to report that cause.
 //
-// Locks are not re-entrant. If the context comes from Do or Lock.Context of a lock that excludes
+// Locks are not re-entrant. If the context is that of Do or Lock.Context for a lock that excludes
 // this one, and has no deadline, Acquire fails at once with the reason "already_held".
 func (c *Client) Acquire(ctx context.Context, key string, options *Options) (*Lock, error) {
 	if options == nil {
@@ -99,7 +99,7 @@ func (c *Client) Do(ctx context.Context, key string,
 	if err != nil {
 		return err
 	}
-	isDetached := ctx.Done() == nil
+	parent := ctx
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -116,7 +116,7 @@ func (c *Client) Do(ctx context.Context, key string,
 			err = l.publicError(ended)
 		}
 	}()
-	return work(lockContext{Context: ctx, lock: l, isDetached: isDetached}, l)
+	return work(lockContext{Context: ctx, lock: l, parent: parent}, l)
 }
 
 // Close releases all locks of the client, fails its pending calls, and closes the connection. It

@@ -184,7 +184,7 @@ func (d detached) Value(key any) any { return d.values.Value(key) }
 // Work that is started under a lock, and is meant to outlast it, can wait for the same key.
 func TestWorkThatOutlastsALockIsNotNested(t *testing.T) {
 	c := open(t)
-	results := make(chan error, 2)
+	results := make(chan error, 3)
 	followUp := func(ctx context.Context, _ *rlock.Lock) error {
 		return c.Do(ctx, "k", func(context.Context, *rlock.Lock) error { return nil })
 	}
@@ -192,11 +192,17 @@ func TestWorkThatOutlastsALockIsNotNested(t *testing.T) {
 		background := detached{context.Background(), inner}
 		go func() { results <- followUp(background, nil) }()
 		go func() { results <- c.Do(background, "other", followUp) }()
-		eventually(t, "both wait or one has failed", func() bool {
-			return len(results) > 0 || stat(t, c, "claims_waiting") == 2
+		go func() {
+			cancellable, cancel := context.WithCancel(background)
+			defer cancel()
+			results <- followUp(cancellable, nil)
+		}()
+		eventually(t, "all wait or one has failed", func() bool {
+			return len(results) > 0 || stat(t, c, "claims_waiting") == 3
 		})
 		return nil
 	}))
-	must(t, receive(t, results))
-	must(t, receive(t, results))
+	for i := 0; i < cap(results); i++ {
+		must(t, receive(t, results))
+	}
 }

@@ -2,7 +2,8 @@
 // SPDX-FileCopyrightText: The rlockd authors
 
 // Recognizes a request that waits for a lock of its own caller. Goroutines have no identity, so the
-// only evidence is that the request's context comes from that lock.
+// only evidence is that the request's context comes from that lock. A context can have the lock's
+// values and still outlast it, so the mistake is certain only if both have the same Done channel.
 
 package rlock
 
@@ -12,16 +13,17 @@ import "context"
 // the lock through Value.
 type lockContext struct {
 	context.Context
-	lock *Lock
-
-	// The parent cannot be cancelled, so this context does not end with the parent's locks.
-	isDetached bool
+	lock   *Lock
+	parent context.Context // the argument of Do; nil for Lock.Context, which has no parent
 }
 
 // conflictQuery is the key for Value that finds a held lock which excludes the request.
 type conflictQuery struct {
 	path   string
 	params *lockParams
+
+	// If this is set, a lock counts only if its end certainly ends this context.
+	mustEnd context.Context
 }
 
 // conflict is the answer to a conflictQuery: the key that both locks have.
@@ -32,13 +34,16 @@ func (c lockContext) Value(key any) any {
 	if !ok {
 		return c.Context.Value(key)
 	}
+	if query.mustEnd != nil && query.mustEnd.Done() != c.Done() {
+		return nil
+	}
 	if key, ok := c.lock.excludes(query); ok {
 		return conflict(key)
 	}
-	if c.isDetached {
-		return nil
+	if query.mustEnd != nil {
+		query.mustEnd = c.parent
 	}
-	return c.Context.Value(key)
+	return c.Context.Value(query)
 }
 
 // excludes returns a key that the request cannot get while the lock is held.
@@ -59,9 +64,8 @@ func (l *Lock) excludes(query conflictQuery) (key string, ok bool) {
 // nestedKey returns a key of the request that is held by a lock whose end also ends the context.
 // Such a request can never be granted.
 func (c *Client) nestedKey(ctx context.Context, params *lockParams) (key string, ok bool) {
-	found, ok := ctx.Value(conflictQuery{c.session.path, params}).(conflict)
-	// A context that cannot end has only the values of its parents.
-	return string(found), ok && ctx.Done() != nil
+	found, ok := ctx.Value(conflictQuery{c.session.path, params, ctx}).(conflict)
+	return string(found), ok
 }
 
 func nestedError(key string) *Error {
@@ -74,7 +78,7 @@ func nestedError(key string) *Error {
 
 // describeOwnHolder returns the end of the message for a timeout, if the holder is in this program.
 func (c *Client) describeOwnHolder(ctx context.Context, params *lockParams, key any) string {
-	if _, ok := c.nestedKey(ctx, params); ok {
+	if ctx.Value(conflictQuery{path: c.session.path, params: params}) != nil {
 		return ": the caller itself, because this lock is nested in one that holds the key"
 	}
 	if key, ok := key.(string); ok && c.session.holds(key) {

@@ -69,7 +69,8 @@ START_TEST(test_errors_name_the_key)
     client_expect_about(client, rlock_lock(client, "k", NULL, 1, &none), -ETIMEDOUT, "k");
     r = rlock_lock(client, "own", NULL, CLIENT_MS, &none);
     client_expect_about(client, r, RLOCK_E_ALREADY_HELD, "own");
-    client_expect_about(client, rlock_refresh(lock, 1, CLIENT_MS), RLOCK_E_INVALID_PARAMS, "own");
+    ck_assert_int_eq(rlock_refresh(lock, 1, CLIENT_MS), RLOCK_E_INVALID_PARAMS);
+    ck_assert_str_eq(rlock_error(client)->key, "own");
     client_expect_about(client, rlock_set_note(lock, "\xc3(", CLIENT_MS), -EINVAL, "own");
     r = rlock_call(client, "unlock", "{\"key\":\"m\",\"token\":\"t\"}", CLIENT_MS, &result);
     client_expect_about(client, r, RLOCK_E_NO_SESSION, "m");
@@ -98,10 +99,12 @@ static const struct {
 START_TEST(test_how_keys_are_named)
 {
     const char *const *keys = client_named_keys[_i].keys;
-    struct rlock_options bad = {.ttl_ms = 1, .more_keys = &keys[1]};
+    struct rlock_options options = {.more_keys = &keys[1]};
     struct rlock_client *client = client_new();
     struct rlock *none = NULL;
-    ck_assert_int_eq(rlock_lock(client, keys[0], &bad, CLIENT_MS, &none), RLOCK_E_INVALID_PARAMS);
+    rlockd_signal(scene.rlockd, SIGSTOP);
+    ck_assert_int_eq(rlock_lock(client, keys[0], &options, 1, &none), -ETIMEDOUT);
+    rlockd_signal(scene.rlockd, SIGCONT);
     client_expect_ending(rlock_error_text(client), client_named_keys[_i].ending);
     ck_assert_str_eq(rlock_error(client)->key, keys[0]);
     rlock_close(client);
@@ -225,7 +228,8 @@ START_TEST(test_a_missing_group_is_named_after_a_restart)
     int r = rlock_try(client, "k", NULL, RLOCK_FOREVER, &lock);
     other_user_return();
     own_clock_reset();
-    client_expect_about(client, r, -ECONNRESET, "k");
+    ck_assert_int_eq(r, -ECONNRESET);
+    ck_assert_str_eq(rlock_error(client)->key, "k");
     ck_assert_ptr_nonnull(strstr(rlock_error_text(client), "group"));
     rlock_close(client);
 }

@@ -23,10 +23,6 @@ s/its share uid=/its share of the daemon uid=/
 s/Prometheus is told nothing/metrics are not served/
 s/or its lock is over/or its lock has ended/
 s/unknown, or its lock has ended/& or belongs to another user/
-# A message of librlock about a lock ends with its key.
-s/(error_text\(client\), "ttl_ms must be an integer from 100 to 86400000)"/\1 [key \\"k\\"]"/
-s/(error_text\(client\), "the daemon does not reply)"/\1 [key \\"m\\"]"/
-s/(error_text\(client\), )rlock_strerror\(-ECONNRESET\)/\1"the daemon closed the connection [key \\"m\\"]"/
 s/not a master: that is/not a master; the master is/
 s/got k after 0\./acquired \\"k\\" after 0./
 s/ seconds, with fence / seconds, with fencing token /

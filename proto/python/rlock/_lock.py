@@ -26,8 +26,8 @@ _TTL_MIN_MS = 100  # the daemon refuses less
 # After these losses, nobody else gets the key before the lock's last validity has passed.
 _LOSSES_AT_EXPIRY = ("expired", "shutdown", "ttl")
 _AFTER_FAILURE = (
-    "the lock is not held, because the last attempt to acquire it has failed; a thread or task whose"
-    " attempt has failed cannot use the lock of another"
+    "the lock is not held, because the last attempt to acquire it has failed; a thread or task"
+    " whose attempt has failed cannot use the lock of another"
 )
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])

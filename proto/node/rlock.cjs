@@ -374,7 +374,7 @@ class Lock {
       await (this.#released ??= this.#release());
     } catch (error) {
       // The error of a loss is the reason of `signal`, and was made when no caller was known.
-      if (error instanceof RlockError) Error.captureStackTrace(error);
+      if (error instanceof RlockError && Object.isExtensible(error)) Error.captureStackTrace(error);
       throw error;
     }
   }

@@ -1,20 +1,21 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Decides which lock a thread or task means when it uses a Lock object that others use, too.
+"""Decides which lock a thread or task gets when it uses a Lock object that others use, too.
 
-1. A thread or task that holds the lock means its own lock. The end of a `with` statement means the
-   lock of that statement, in whichever thread or task it happens.
-2. One whose last attempt has failed, or that is still in its own block, means no other lock.
-3. Any other means the oldest lock that has not been released. So the threads of a pool can acquire,
-   use and release a lock in turns.
-4. Rule 3 is narrower for one that has held the lock before, because its call might be a late one
-   about that earlier lock. It cannot release or refresh the lock of a block, and valid() is false.
-   If it had the lock in a block, it does not see the lock of a block at all.
+1. A caller that holds the lock gets its own lock. The body and the end of a `with` statement get
+   the lock of that statement, also if a generator continues in another thread or task.
+2. A caller whose last attempt has failed, or that is still in its own block, gets no other lock.
+3. Any other caller gets the oldest lock that has not been released. So the threads of a pool can
+   acquire, use and release a lock in turns.
+4. Rule 3 is narrower for a caller that has held the lock before, because its call might be a late
+   one about that earlier lock. It cannot release or refresh the lock of a block, and valid() is
+   false. If both locks belong to blocks, it still reads its earlier lock.
 
 tests/libraries/python/test_ownership.py has a model of these rules.
 """
 
-from typing import Dict, List, Optional
+import sys
+from typing import Any, Dict, List, Optional, Tuple
 
 from rlock._block import Block, is_open
 from rlock._owner import Owner
@@ -34,6 +35,10 @@ class Claims:
     def __len__(self) -> int:
         return len(self._last)
 
+    def __reduce__(self) -> Tuple[Any, ...]:
+        """A pickle or a deep copy of a lock object is not acquired."""
+        return Claims, ()
+
     def is_held_by(self, owner: Owner) -> bool:
         """Whether the owner holds the lock or waits for it, in this process."""
         last = self._last.get(owner)
@@ -42,11 +47,14 @@ class Claims:
     def add(self, claim: Claim, block: Optional[Block]) -> None:
         """A lock that is released and acquired again within a block belongs to that block."""
         last = self._last.get(claim.caller)
-        if last is not None and is_open(last.block) and not _is_open_here(last):
+        outer = last.block if last is not None and not _is_open_here(last) else None
+        if outer is not None and is_open(outer):
             if block is None:
-                block = last.block
+                block = outer
+            elif block.statement is None and outer.statement is None:
+                block.outer = outer.outer  # such blocks need not end, and must not pile up
             else:
-                block.outer = last.block
+                block.outer = outer
         if block is not None:
             claim.block, block.claim = block, claim
         if claim.caller is not claim.owner and not self.is_held_by(claim.caller):
@@ -78,7 +86,7 @@ class Claims:
         if last is not None and last.owner is owner and not last.is_over:
             return last
         grants = self._grants()
-        own = [claim for claim in grants if claim.caller is owner]
+        own = [claim for claim in grants if claim.caller is owner or _encloses_caller(claim.block)]
         return _first(own) or last or _first(grants)
 
     def to_act_on(self, owner: Owner) -> Optional[Claim]:
@@ -97,8 +105,11 @@ class Claims:
 
     def block_to_end(self, owner: Owner) -> Optional[Block]:
         """Returns the block for an __exit__() that no `with` statement has called: the owner's, or
-        else the oldest. An ExitStack can be closed in another thread than that which filled it."""
-        for claim in (self._last.get(owner), *self._of_this_process()):
+        else the oldest, because an ExitStack can be filled in one thread and closed in another."""
+        own = self._last.get(owner)
+        if own is not None and own.block is None and own.fences and _is_open_here(own):
+            return None  # it has pushed a lock from acquire() onto the stack
+        for claim in (own, *self._grants(), *self._of_this_process()):
             if claim is None or not (claim.fences or claim.is_over):  # it is still being entered
                 continue
             block: Optional[Block] = claim.block
@@ -116,6 +127,10 @@ class Claims:
 
 def _is_open_here(claim: Claim) -> bool:
     return not claim.is_over and not claim.session.is_inherited()
+
+
+def _encloses_caller(block: Optional[Block]) -> bool:
+    return bool(block and block.statement and block.statement.encloses(sys._getframe()))
 
 
 def _is_finished(claim: Claim) -> bool:

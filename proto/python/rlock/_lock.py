@@ -199,6 +199,8 @@ class Lock:
         return claim.is_at_risk or (claim.times_doubted > 0 and "auto_refresh" not in claim.params)
 
     def __repr__(self) -> str:
+        if "keys" not in vars(self):  # __init__() has not run, or has failed
+            return super().__repr__()
         claim = self._claims.to_read(current_owner()) or self._latest
         return f"<rlock.Lock {', '.join(map(repr, self.keys))}: {_describe(claim, self.keys)}>"
 
@@ -245,15 +247,14 @@ class Lock:
     def _find_block(
         self, statement: Optional[Statement]
     ) -> Tuple[Optional[Block], Optional[Claim]]:
-        """Returns the block that ends. Also returns its claim, unless release() means that one, so
+        """Returns the block that ends. Also returns its claim, unless release() gets that one, so
         that the release() of a subclass is called where possible."""
         owner = current_owner()
         block = (statement and statement.block) or self._claims.block_to_end(owner)
         claim = None if block is None else block.claim
-        if claim is None or claim.is_over:
-            return block, claim
-        is_meant = claim.owner is owner or claim is self._claims.to_act_on(owner)
-        return block, None if is_meant else claim
+        if claim is None or (claim.owner is owner and not claim.is_over):
+            return block, None
+        return block, None if claim is self._claims.to_act_on(owner) else claim
 
     def __call__(self, function: _Function) -> _Function:
         """Each call of the function acquires the lock, and holds it until its work is done. A
@@ -267,15 +268,16 @@ class Lock:
     def __copy__(self) -> "Lock":
         """Returns a lock with the same arguments that is not acquired."""
         other = object.__new__(type(self))
-        other.__setstate__(vars(self))
+        vars(other).update(vars(self))
+        other._reset()
         return other
 
-    def __getstate__(self) -> Json:
-        """Likewise for pickle and deepcopy(). Version 0.4.0 can load this state, too."""
-        return {**vars(self), "_claims": {}, "_latest": None, "_tried": None}
-
-    def __setstate__(self, state: Json) -> None:
-        vars(self).update(state)
+    def __setstate__(self, state: Union[Json, Tuple[Json, Json]]) -> None:
+        """Also loads a pickle of an earlier version, whose `_claims` is a dictionary."""
+        members, slots = state if isinstance(state, tuple) else (state, {})
+        vars(self).update(members)
+        for name, value in slots.items():
+            setattr(self, name, value)
         self._reset()
 
     def _for_call(self, args: Tuple[Any, ...], kwargs: Json) -> "Lock":

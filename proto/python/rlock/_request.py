@@ -10,7 +10,7 @@ import functools
 import math
 import sys
 import time
-from typing import Any, Callable, Dict, Optional, Sequence
+from typing import Any, Callable, Dict, Optional, Sequence, Tuple
 
 from rlock._errors import Json, LostError, details_of, error_of, name_keys, with_keys
 from rlock._event import Event
@@ -118,6 +118,10 @@ class Claim(Request):
         self.lost = Event() if session.on_demand is None else _EventOnDemand(self)
         self.wanted = Event() if session.on_demand is None else _EventOnDemand(self)
         self.unlock_params: Json = {}  # in addition to `lock`
+
+    def __reduce__(self) -> Tuple[Any, ...]:
+        """A pickle or a deep copy of a lock object has None in place of its claims."""
+        return type(None), ()
 
     def on_reply(self, reply: Json, clock_ahead: float) -> None:
         details = details_of(reply)

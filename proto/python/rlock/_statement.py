@@ -10,18 +10,19 @@ as long as it can end. So each lookup returns a new function, which carries a St
   statement began or ended, where no `try` covers it. Nothing else is going to release the lock.
 """
 
-import contextlib
 import functools
 import sys
 import threading
 import weakref
-from types import FrameType
+from types import CodeType, FrameType, FunctionType
 from typing import Any, Callable, Optional, TypeVar, cast
 
 from rlock._block import Block
 from rlock._nesting import Position
 
 _Method = TypeVar("_Method", bound=Callable[..., Any])
+
+_METHOD_NAMES = frozenset(("__enter__", "__exit__", "__aenter__", "__aexit__"))
 
 _thread = threading.local()  # `statement` is a weak reference to that of the last lookup
 
@@ -59,6 +60,16 @@ class _ExitMethod:
         _thread.statement = weakref.ref(statement)
         return functools.partial(self._method, lock, statement=statement)
 
+    # For mock.patch(), which examines this object in place of the method.
+
+    __class__: Any = FunctionType
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._method, name)
+
+    def __call__(self, *args: Any) -> Any:
+        return self._method(*args)
+
 
 def ends_statement(method: _Method) -> _Method:
     """Decorates __exit__() or __aexit__(), which then gets the keyword argument `statement`."""
@@ -72,8 +83,16 @@ def begin_block(lock: object, caller: FrameType) -> Block:
     if statement is None:
         return Block(None)
     frame, statement.frame = statement.frame, None
-    # From Python 3.15 on, an ExitStack looks up __exit__ in the same way, but it can drop it.
-    if statement.lock is not lock or frame is not caller or caller.f_globals is vars(contextlib):
+    if statement.lock is not lock or frame is not caller or _names_the_methods(caller.f_code):
         return Block(None)
     statement.block = Block(Position(caller))
     return statement.block
+
+
+def _names_the_methods(code: CodeType) -> bool:
+    """A `with` statement needs no name. Code that calls the methods itself, as ExitStack does, is
+    free to drop __exit__ and to keep the lock."""
+    for name in code.co_names + code.co_consts:
+        if type(name) is str and name in _METHOD_NAMES:
+            return True
+    return False

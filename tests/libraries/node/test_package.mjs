@@ -95,6 +95,12 @@ test("the files that a bundler traces include those that Node.js loads", (t) => 
   }
 });
 
+test("a development server, which cannot load CommonJS, gets the plain module", () => {
+  const resolve = 'require.resolve("rlock", { paths: [process.argv[1]] })';
+  const flags = ["-C", "module", "-C", "development"];
+  assert.match(node(...flags, "-p", resolve, project), /rlock\/rlock\.mjs$/m);
+});
+
 test("a bundle of esbuild locks, also as in Node.js 18", async (t) => {
   if (spawnSync("esbuild", ["--version"]).error) return ask("skip the packages esbuild");
   const release = makeRelease(t);

@@ -13,8 +13,18 @@ import pydoc
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 from stage import LONG, Alone, Case, rlock, state, wait_until
+
+
+class WithSlot(rlock.Lock):
+    __slots__ = ("extra",)
+
+
+class WithState(rlock.Lock):
+    def __setstate__(self, state):
+        vars(self).update(state)
 
 
 class SharedObject(Case):
@@ -168,6 +178,78 @@ class SharedObject(Case):
             pass
         self.assertEqual((lock.n_releases, state()), (1, "free"))
 
+    def test_subclass_can_tolerate_an_early_release(self):
+        class Tolerant(rlock.Lock):
+            def release(self):
+                with contextlib.suppress(rlock.NotHeldError):
+                    super().release()
+
+        with Tolerant("k") as lock:
+            lock.release()
+
+    def test_end_of_a_block_can_be_mocked(self):
+        async def use_async():
+            async with lock:
+                pass
+
+        lock = rlock.lock("k")
+        with mock.patch.object(rlock.Lock, "__exit__", autospec=True) as end, lock:
+            pass
+        end.assert_called_once_with(lock, None, None, None)
+        lock.release()
+        with mock.patch.object(rlock.Lock, "__aexit__") as end:
+            asyncio.run(use_async())
+        end.assert_awaited_once()
+        rlock._client.default_client().close()
+
+    def test_generator_sees_its_lock_in_any_thread(self):
+        def stream():
+            with lock:
+                while True:
+                    yield lock.fence, lock.valid()
+
+        lock = rlock.lock("k")
+        with ThreadPoolExecutor(1) as thread:
+            thread.submit(lambda: next(stream())).result()
+            with contextlib.closing(stream()) as steps:
+                self.assertEqual(next(steps), thread.submit(next, steps).result())
+
+    def test_block_that_never_ends_is_not_in_the_way(self):
+        def keep_and_release():
+            with contextlib.ExitStack() as stack:
+                stack.enter_context(lock)
+                stack.pop_all()
+            lock.release()
+
+        def count_blocks():
+            gc.collect()
+            return sum(type(each) is rlock._block.Block for each in gc.get_objects())
+
+        lock, n_blocks = rlock.lock("k"), count_blocks()
+        with ThreadPoolExecutor(1) as thread, ThreadPoolExecutor(1) as closer:
+            for _ in range(20):
+                thread.submit(keep_and_release).result()
+            self.assertLessEqual(count_blocks(), n_blocks + 1)
+            with contextlib.ExitStack() as stack:
+                stack.push(lock.acquire())
+            stack.enter_context(lock)
+            closer.submit(stack.close).result()
+
+    def test_copies_of_a_subclass(self):
+        for kind in (WithSlot, WithState):
+            with kind("k", shared=True) as lock:
+                lock.extra = 7
+                self.assertFalse(copy.copy(lock).valid())
+                with pickle.loads(pickle.dumps(lock)) as other:
+                    self.assertEqual(other.extra, 7)
+
+    def test_pickle_of_version_0_4_0(self):
+        state = {"_claims": {}, "_latest": None, "_tried": None, "_client": None, "_options": {}}
+        lock = rlock.Lock.__new__(rlock.Lock)
+        self.assertIn("Lock object", repr(lock))
+        lock.__setstate__({**state, "keys": ("k",), "_key_params": {"key": "k"}})
+        lock.acquire().release()
+
     def test_copies(self):
         lock = rlock.lock("k", shared=True)
         for other in (copy.copy(lock), copy.deepcopy(lock), pickle.loads(pickle.dumps(lock))):
@@ -314,6 +396,10 @@ class Nesting(Case):
         with rlock.lock("k"), ThreadPoolExecutor(1) as thread:
             thread.submit(contextvars.copy_context().run, time_out).result()
             asyncio.run(time_out_in_task())
+        with ThreadPoolExecutor(1) as thread:
+            handed_over = thread.submit(rlock.try_lock("k").acquire).result()
+            time_out()
+            thread.submit(handed_over.release).result()
         # A web framework runs two requests in one thread, each in its own context.
         lock = contextvars.Context().run(rlock.lock("k", limit=2).acquire)
         with rlock.lock("k", limit=2), rlock.lock("other"):
@@ -382,6 +468,10 @@ class Clients(Case):
                 await stack.enter_async_context(rlock.lock("c", client=client))
                 stack.pop_all()
 
+        def enter_by_name(manager):
+            leave = getattr(manager, "__exit__")
+            return leave and getattr(manager, "__enter__")()
+
         client = self.open_client()
         with contextlib.ExitStack() as stack:
             stack.enter_context(rlock.lock("a", client=client))
@@ -389,9 +479,10 @@ class Clients(Case):
         with contextlib.nullcontext():
             rlock.lock("b", client=client).__enter__()
         asyncio.run(keep_async())
+        enter_by_name(rlock.lock("d", client=client))
         gc.collect()
-        states = [client.call("inspect", key=key)["state"] for key in "abc"]
-        self.assertEqual(states, ["held"] * 3)
+        states = [client.call("inspect", key=key)["state"] for key in "abcd"]
+        self.assertEqual(states, ["held"] * 4)
 
     def test_call_acquires_a_lost_lock_again(self):
         """It does not wait for the lease of the lost lock."""

@@ -294,6 +294,9 @@ class World:
             block.stack = None  # the block stays open for good
             await self.collect(actor)
             return
+        own = self.model.last_of(actor)
+        if isinstance(block, Stack) and own in self.model.grants() and own.block is None:
+            return  # by rule 1, the stack would release the actor's own lock
         if isinstance(block, AsyncGenerator) and how != "abandon":
             actor = self.dice.choice([each for each in self.actors if isinstance(each, Task)])
 

@@ -6,8 +6,8 @@ import contextlib
 import sys
 import threading
 import time
-from types import FrameType
-from typing import Any, Iterator, Optional, Set, Tuple
+from types import CodeType, FrameType
+from typing import Any, Iterator, Optional, Set, Tuple, Tuple
 
 import rlock
 from rlock._owner import Owner
@@ -26,7 +26,9 @@ class Lease:
     """A lock that lives longer than the longest ttl is renewed by a timer."""
 
     is_thread_local = False  # no other thread can release the lock
-    block: Optional[FrameType] = None  # the frame of the `with` statement that will release it
+    # The caller of __enter__(): the id of its frame, its code and its position. A reference to the
+    # frame would keep an abandoned generator from being collected.
+    block: Optional[Tuple[int, CodeType, int]] = None
 
     def __init__(self, lock: rlock.Lock, claim: Claim, lifetime: Optional[float]) -> None:
         self.lock = lock
@@ -56,9 +58,12 @@ class Lease:
         if self.is_thread_local:
             return True
         frame: Optional[FrameType] = sys._getframe()
-        while frame is not None and frame is not self.block:
+        while frame is not None and self.block is not None:
+            # A later call of a function that calls __enter__() can have a frame with the same id.
+            if (id(frame), frame.f_code) == self.block[:2] and frame.f_lasti != self.block[2]:
+                return True
             frame = frame.f_back
-        return frame is not None
+        return False
 
     @property
     def mutex(self) -> Any:

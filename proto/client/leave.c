@@ -7,6 +7,9 @@
  *
  * So the client waits for as long as a daemon that starts could renew a lock. Its last renewal was
  * before the break, and a daemon that starts more than a ttl after that drops the lock by itself.
+ *
+ * That wait would also use up the leases of the client's other locks, under which the program is
+ * about to work. So it is left to the release of the last lock.
  */
 
 #include "proto/client/client.h"
@@ -54,6 +57,16 @@ static bool leave_can_run(const struct rlock_client *client)
 
 /* ---- locks ---- */
 
+static bool leave_has_held_lock(const struct rlock_client *client)
+{
+    for (const struct rlock *lock = client->locks.all; lock != NULL; lock = lock->hh.next) {
+        if (lock_is_held(lock) && !lock->is_freed) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void leave_notice_break(struct rlock_client *client)
 {
     struct pollfd socket = stream_pollfd(&client->stream);
@@ -84,7 +97,8 @@ static void leave_note_expiry(struct rlock_client *client)
 
 int64_t leave_await_reading(struct rlock_client *client)
 {
-    if (client->session.until_exit == UNTIL_EXIT_NO || client_is_cut_off(client)) {
+    if (client->session.until_exit == UNTIL_EXIT_NO || client_is_cut_off(client) ||
+        leave_has_held_lock(client)) {
         return DEADLINE_NEVER;
     }
     int64_t patience_ms = leave_patience_ms(client, flight_longest_lease_ms(&client->flights));
@@ -111,6 +125,10 @@ static void leave_await_unlocks(struct rlock_client *client, int64_t limit_ms)
         int64_t expiry_ms = deadline_add(client->link.away_since_ms, patience_ms);
         if (deadline_now_ms() >= expiry_ms) {
             leave_note_expiry(client);
+            return;
+        }
+        if (deadline_now_ms() >= client->link.away_since_ms + LEAVE_PATIENCE_MS &&
+            leave_has_held_lock(client)) {
             return;
         }
         if (!leave_pause(client, limit_ms)) {

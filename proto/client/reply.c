@@ -294,8 +294,9 @@ static void reply_explain(const struct rlock_client *client, struct reply *reply
     struct rlock_error *error = &reply->error;
     if (reply_is_nested(client, reply)) {
         size_t len = strlen(error->message);
-        (void)snprintf(error->message + len, sizeof(error->message) - len,
-                       "; this process itself holds the key, so a nested lock waits for itself");
+        (void)snprintf(
+            error->message + len, sizeof(error->message) - len,
+            "; this process itself holds the key, in another thread or around this call");
     }
     if (reply->lock != NULL) {
         error_name_keys(error, error_keys_of_lock(reply->lock));

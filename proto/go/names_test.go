@@ -153,6 +153,27 @@ func TestNestedLockFailsInsteadOfHanging(t *testing.T) {
 		must(t, acquireSoon(outer, t, c, key, options))
 		mustSay(t, acquireSoon(outer, t, c, key, nil), "nested")
 	}
+
+	all := &rlock.Options{Limit: 2, Permits: 2}
+	outer := acquire(t, c, "all", all).Context()
+	mustSay(t, acquireSoon(outer, t, c, "all", all), "nested")
+	if text := fmt.Sprint(outer); text != "context.Background.WithCancel" {
+		t.Error(text)
+	}
+}
+
+// bag is a context that cannot be hashed, and that hashes the keys of its values.
+type bag struct {
+	context.Context
+	values map[any]any
+}
+
+func (b bag) Value(key any) any { return b.values[key] }
+
+func TestAnyContextCanAcquire(t *testing.T) {
+	acquired, err := open(t).Acquire(bag{context.Background(), map[any]any{"a": 1}}, "k", nil)
+	must(t, err)
+	must(t, acquired.Unlock(ctx))
 }
 
 func TestTimeoutSaysThatTheClientHoldsTheKey(t *testing.T) {

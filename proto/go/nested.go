@@ -7,7 +7,10 @@
 
 package rlock
 
-import "context"
+import (
+	"context"
+	"fmt"
+)
 
 // lockContext is a context that ends with a lock. Contexts that are derived from it lead back to
 // the lock through Value.
@@ -17,7 +20,8 @@ type lockContext struct {
 	parent context.Context // the argument of Do; nil for Lock.Context, which has no parent
 }
 
-// conflictQuery is the key for Value that finds a held lock which excludes the request.
+// A *conflictQuery is the key for Value that finds a held lock which excludes the request. It is a
+// pointer, because a context can use its keys in a map.
 type conflictQuery struct {
 	path   string
 	params *lockParams
@@ -30,7 +34,7 @@ type conflictQuery struct {
 type conflict string
 
 func (c lockContext) Value(key any) any {
-	query, ok := key.(conflictQuery)
+	query, ok := key.(*conflictQuery)
 	if !ok {
 		return c.Context.Value(key)
 	}
@@ -40,16 +44,22 @@ func (c lockContext) Value(key any) any {
 	if key, ok := c.lock.excludes(query); ok {
 		return conflict(key)
 	}
-	if query.mustEnd != nil {
-		query.mustEnd = c.parent
+	outer := *query
+	if outer.mustEnd != nil {
+		outer.mustEnd = c.parent
 	}
-	return c.Context.Value(query)
+	return c.Context.Value(&outer)
+}
+
+func (c lockContext) String() string {
+	return fmt.Sprint(c.Context)
 }
 
 // excludes returns a key that the request cannot get while the lock is held.
-func (l *Lock) excludes(query conflictQuery) (key string, ok bool) {
+func (l *Lock) excludes(query *conflictQuery) (key string, ok bool) {
 	own, other := l.params, query.params
-	canShare := (own.Mode != "" && other.Mode != "") || (own.Limit > 1 && other.Limit > 1)
+	hasPermitsLeft := own.Limit > 1 && permitsOf(own)+permitsOf(other) <= other.Limit
+	canShare := (own.Mode != "" && other.Mode != "") || hasPermitsLeft
 	if canShare || l.session.path != query.path || l.ctx.Err() != nil {
 		return "", false
 	}
@@ -61,10 +71,17 @@ func (l *Lock) excludes(query conflictQuery) (key string, ok bool) {
 	return "", false
 }
 
+func permitsOf(params *lockParams) int {
+	if params.Permits == 0 {
+		return 1
+	}
+	return params.Permits
+}
+
 // nestedKey returns a key of the request that is held by a lock whose end also ends the context.
 // Such a request can never be granted.
 func (c *Client) nestedKey(ctx context.Context, params *lockParams) (key string, ok bool) {
-	found, ok := ctx.Value(conflictQuery{c.session.path, params, ctx}).(conflict)
+	found, ok := ctx.Value(&conflictQuery{c.session.path, params, ctx}).(conflict)
 	return string(found), ok
 }
 
@@ -78,7 +95,7 @@ func nestedError(key string) *Error {
 
 // describeOwnHolder returns the end of the message for a timeout, if the holder is in this program.
 func (c *Client) describeOwnHolder(ctx context.Context, params *lockParams, key any) string {
-	if ctx.Value(conflictQuery{path: c.session.path, params: params}) != nil {
+	if ctx.Value(&conflictQuery{path: c.session.path, params: params}) != nil {
 		return ": the caller itself, because this lock is nested in one that holds the key"
 	}
 	if key, ok := key.(string); ok && c.session.holds(key) {

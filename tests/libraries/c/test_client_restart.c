@@ -359,6 +359,34 @@ START_TEST(test_an_interrupt_ends_the_wait_for_a_daemon)
 }
 END_TEST
 
+/* A wait for the inner lock's lease would use up that of the outer lock. */
+START_TEST(test_an_inner_release_leaves_time_for_the_outer_work)
+{
+    struct rlock_options options = {.ttl_ms = 300000};
+    struct rlock *outer = NULL;
+    hold_with(options);
+    ck_assert_int_eq(rlock_lock(client, "outer", &options, LONG_MS, &outer), 0);
+    if (_i == 0) {
+        stop_daemon(SIGKILL);
+    } else {
+        rlockd_signal(scene.rlockd, SIGSTOP);
+    }
+    own_clock_stop(0);
+    own_clock_step(100);
+    ck_assert_int_eq(rlock_unlock(lock, 1), -ETIMEDOUT);
+    rlock_free(lock);
+    ck_assert(rlock_valid(outer));
+    own_clock_reset();
+    if (_i == 1) {
+        stop_daemon(SIGKILL);
+    }
+    start_daemon();
+    ck_assert_int_eq(rlock_unlock(outer, LONG_MS), 0);
+    (void)client_lock(scene_client(), "k");
+    rlock_close(client);
+}
+END_TEST
+
 START_TEST(test_a_request_that_was_never_sent_does_not_delay_the_end)
 {
     struct rlock_options options = {.ttl_ms = REST_MS, .wait_ms = RLOCK_FOREVER};
@@ -585,6 +613,7 @@ Suite *test_client_restart_suite(void)
     tcase_add_test(tcase, test_freeing_while_the_daemon_hangs);
     tcase_add_test(tcase, test_the_wait_for_a_daemon_ends_with_the_lease);
     tcase_add_loop_test(tcase, test_an_interrupt_ends_the_wait_for_a_daemon, 0, 2 * N_ENDINGS);
+    tcase_add_loop_test(tcase, test_an_inner_release_leaves_time_for_the_outer_work, 0, 2);
     tcase_add_test(tcase, test_a_request_that_was_never_sent_does_not_delay_the_end);
     tcase_add_test(tcase, test_freeing_a_lock_whose_grant_is_unread);
     tcase_add_test(tcase, test_closing_a_client_that_has_ended);

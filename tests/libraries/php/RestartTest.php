@@ -127,6 +127,24 @@ final class RestartTest extends Stage
         }
     }
 
+    /** A wait for the inner lock's lease would use up that of the outer lock. */
+    public function testOnlyTheLastReleaseWaitsForTheLeases(): void
+    {
+        $script = $this->one->php('ini_set("error_log", "/dev/null");
+            $outer = $client->lock("outer", ttl: 3600); $inner = $client->lock("inner", ttl: 3600);
+            echo "locked\n"; fgets(STDIN);
+            $inner->release(); echo "outer work\n";
+            $outer->release(); echo "released\n"; fgets(STDIN);');
+        $script->expect('locked');
+        $this->one->daemon->kill();
+        $script->proceed();
+        $script->expect('outer work');
+        $this->one->startDaemon();
+        $script->expect('released');
+        array_map($this->two->awaitRelease(...), ['inner', 'outer']);
+        self::assertSame('', $script->finish());
+    }
+
     public function testTheLeasesExpiryOrASignalHandlerEndsTheWaitOfARelease(): void
     {
         $expiring = $this->one->php('$lock = $client->lock("a", ttl: 6);

@@ -54,7 +54,7 @@ final class Request
     /** For a released lock: the id of its unlock, if the daemon has not confirmed that in time. */
     public ?int $unconfirmedUnlock = null;
 
-    /** With $unconfirmedUnlock: when the lease has expired, unless a daemon returns before. */
+    /** For an unconfirmed unlock: when its lease has expired, unless a daemon returns before. */
     public float $leaseEndsAt = 0.0;
 
     /** For a lock: why it was lost. A loss is final. */

@@ -225,7 +225,11 @@ final class Session
         }
         if ($doubt !== null) {
             $this->pursue($lock, $unlock, $start);
-            throw $doubt;
+            if (isset($this->table[$unlock->id])) {
+                throw $doubt;
+            }
+            $message = 'it is unknown whether the lock has lasted: rlockd was away at its release';
+            throw new UnavailableException('unavailable', $message, previous: $doubt);
         }
         try {
             $this->await($unlock, $unlock->createdAt);
@@ -262,28 +266,41 @@ final class Session
             $this->outageStart = $start;
         }
         $lock->unconfirmedUnlock = $unlock->id;
-        $lock->leaseEndsAt = max($this->outageStart + $lock->ttl, $lock->validUntil);
+        $unlock->leaseEndsAt = max($this->outageStart + $lock->ttl, $lock->validUntil);
         // The end of the process frees the key, too.
         if ($lock->hasChosenTimeout || RequestEnd::$isShuttingDown) {
             return false;
         }
-        $this->awaitUnlock($lock);
-        return true;
+        return $this->awaitUnlock($lock);
     }
 
-    /** If a lock's unlock is unconfirmed, waits for the reply or until the lease has expired. */
-    public function awaitUnlock(Request $lock): void
+    /**
+     * If a lock's unlock is unconfirmed, waits for the reply, or until the leases of all such
+     * unlocks have expired. Returns false if it leaves that wait to the release of another lock,
+     * whose lease it would use up.
+     */
+    public function awaitUnlock(Request $lock): bool
     {
         $id = $lock->unconfirmedUnlock;
-        while ($id !== null && isset($this->table[$id]) && !$this->isInherited()) {
+        if ($id === null || !isset($this->table[$id])) {
+            return true;
+        }
+        foreach ($this->requests('lock') as $other) {
+            if ($other->isGranted() && $other->loss === null) {
+                return false;
+            }
+        }
+        $leasesEndAt = max(array_column($this->table, 'leaseEndsAt'));
+        while (isset($this->table[$id]) && !$this->isInherited()) {
             // The clock is read first, so that the last attempt comes after the expiry.
-            $isLate = Seconds::now() >= $lock->leaseEndsAt;
+            $isLate = Seconds::now() >= $leasesEndAt;
             $this->retry();
             if ($isLate) {
                 $this->gaveUpAt = Seconds::now();
-                return;
+                break;
             }
         }
+        return true;
     }
 
     /** Makes one attempt to connect, and handles the next message. */

@@ -27,11 +27,12 @@ class Block:
         claim = self.claim
         if claim is None:
             return
-        drop(claim)
+        if claim.needs_undo or not claim.is_over:
+            drop(claim)
         self._task = None
         if self.statement is not None:
             self.statement.leave()
-        if is_open(self.outer):
+        if self.outer is not None and is_open(self.outer):
             claim.block = self.outer
         self.claim = self.outer = None
 

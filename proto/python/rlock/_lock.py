@@ -212,12 +212,13 @@ class Lock:
 
     @ends_statement
     def __exit__(self, kind: Optional[Type[BaseException]], *_: Any, **bound: Statement) -> None:
-        block, other = self._find_block(bound.get("statement"))
+        block = self._find_block(bound.get("statement"))
+        claim = None if block is None else block.claim
         try:
-            if other is None:
+            if claim is None or (self.release != self._plain_release and self._is_callers(claim)):
                 self.release()
             else:
-                self._release(other)
+                self._release(claim)
         except LostError:
             if kind is None:
                 raise
@@ -233,10 +234,15 @@ class Lock:
     async def __aexit__(
         self, kind: Optional[Type[BaseException]], *_: Any, **bound: Statement
     ) -> None:
-        block, other = self._find_block(bound.get("statement"))
+        block = self._find_block(bound.get("statement"))
+        claim = None if block is None else block.claim
         has_cancelled = block is not None and block.stop_guarding()
         try:
-            await (self.release_async() if other is None else self._release_async(other))
+            is_replaced = self.release_async != self._plain_release_async
+            if claim is None or (is_replaced and self._is_callers(claim)):
+                await self.release_async()
+            else:
+                await self._release_async(claim)
         except LostError:
             if kind is None or (has_cancelled and kind is asyncio.CancelledError):
                 raise
@@ -244,17 +250,16 @@ class Lock:
             if block is not None:
                 block.end()
 
-    def _find_block(
-        self, statement: Optional[Statement]
-    ) -> Tuple[Optional[Block], Optional[Claim]]:
-        """Returns the block that ends. Also returns its claim, unless release() gets that one, so
-        that the release() of a subclass is called where possible."""
-        owner = current_owner()
-        block = (statement and statement.block) or self._claims.block_to_end(owner)
-        claim = None if block is None else block.claim
-        if claim is None or (claim.owner is owner and not claim.is_over):
-            return block, None
-        return block, None if claim is self._claims.to_act_on(owner) else claim
+    def _find_block(self, statement: Optional[Statement]) -> Optional[Block]:
+        return (statement and statement.block) or self._claims.block_to_end(current_owner())
+
+    def _is_callers(self, claim: Claim) -> bool:
+        return claim is self._claims.to_act_on(current_owner())
+
+    # A subclass or a mock can replace these methods. The end of a block then calls the replacement,
+    # unless that would release another lock.
+    _plain_release = release
+    _plain_release_async = release_async
 
     def __call__(self, function: _Function) -> _Function:
         """Each call of the function acquires the lock, and holds it until its work is done. A

@@ -33,6 +33,7 @@ class Statement:
     def __init__(self, lock: object, frame: FrameType) -> None:
         self.lock = lock
         self.frame: Optional[FrameType] = frame
+        self.looked_up_at = frame.f_lasti
 
     def __del__(self) -> None:
         # In a reference cycle, this can run before the finalizer of the generator that still has to
@@ -83,7 +84,10 @@ def begin_block(lock: object, caller: FrameType) -> Block:
     if statement is None:
         return Block(None)
     frame, statement.frame = statement.frame, None
-    if statement.lock is not lock or frame is not caller or _names_the_methods(caller.f_code):
+    if statement.lock is not lock or frame is not caller:
+        return Block(None)
+    # Only a `with` statement can do the lookup and the call in one step, but it does not always.
+    if caller.f_lasti != statement.looked_up_at and _names_the_methods(caller.f_code):
         return Block(None)
     statement.block = Block(Position(caller))
     return statement.block

@@ -178,6 +178,19 @@ class SharedObject(Case):
             pass
         self.assertEqual((lock.n_releases, state()), (1, "free"))
 
+    def test_block_calls_a_mock_of_release(self):
+        async def use_async():
+            with mock.patch.object(lock, "release_async") as release:
+                async with lock:
+                    pass
+            release.assert_awaited_once()
+
+        lock = rlock.lock("k")
+        with mock.patch.object(rlock.Lock, "release") as release, lock:
+            pass
+        release.assert_called_once()
+        asyncio.run(use_async())
+
     def test_subclass_can_tolerate_an_early_release(self):
         class Tolerant(rlock.Lock):
             def release(self):

@@ -7,7 +7,7 @@ import sys
 import threading
 import time
 from types import CodeType, FrameType
-from typing import Any, Iterator, Optional, Set, Tuple, Tuple
+from typing import Any, Iterator, Optional, Set, Tuple
 
 import rlock
 from rlock._owner import Owner

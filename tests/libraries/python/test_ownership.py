@@ -12,6 +12,7 @@ import inspect
 import os
 import random
 import sys
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
@@ -264,7 +265,9 @@ class World:
         result = await actor.run(action)
         if is_free:
             self.expect(result, None if kind else self.lock)
-            self.model.open_blocks += [block] if kind else []
+            if kind is not None:
+                block.of_library = self.lock._latest.block
+                self.model.open_blocks.append(block)
         else:
             self.expect(result, rlock.WaitTimeoutError if wait_ms else rlock.HeldError)
         attempt = Attempt(actor, fences_in_daemon()[-1] if is_free else None, block)
@@ -308,13 +311,14 @@ class World:
             return
         if how == "abandon":
             block.abandon()
-            await self.collect(actor)
-            while not block.has_ended:  # asyncio closes a generator in a task of its own
-                await asyncio.sleep(0)
         else:
             result = await actor.run(lambda: block.leave(how == "interrupt"))
             self.expect(result, Interrupted if how == "interrupt" else expected)
-            await actor.run(lambda: None)  # the actor has dropped the exception
+        # Without the GIL, an object that two threads have used can outlast one collection. And
+        # asyncio closes an abandoned generator in a task of its own.
+        give_up_at = time.monotonic() + LONG
+        while not block.has_ended or block.of_library.claim is not None:
+            self.expect(time.monotonic() < give_up_at, True)
             await self.collect(actor)
         self.expect(block.fences_at_end, fences)
 

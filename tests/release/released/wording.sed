@@ -41,7 +41,8 @@ s/\^type \*/^remedy */g
 # A message of rlock can follow the command's reaction to the signal that it reports.
 s/command_expect\(run, "\\ntold\\n"\)/command_expect(run, "told\\n")/
 # The completion also offers the later commands, and the later actions of `rlock admin`.
-s/<history><top>/<history><jobs><top>/
+# That of 0.2.0, which lacks `sandbox`, has its own list of commands.
+/<history><top>/{N;/<sandbox>/s/<history><top>/<history><jobs><top>/}
 s/(completion_of\("admin", "", NULL\), )"<replace>"/\1"<replace><shutdown>"/
 # No daemon answers for the made-up value of the key `lamp`.
 /"show", "lamp"/{n;s/held on another host\\n/held by an unknown daemon that does not answer/}

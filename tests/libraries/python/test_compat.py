@@ -599,5 +599,19 @@ class Asyncio(Case):
         asyncio.run(use())
 
 
+class Collection(Case):
+    def test_abandoned_generator_releases(self):
+        def stream(_):
+            with lock:
+                yield
+
+        lock, cycle = Lock(None, "k", thread_local=False), []
+        cycle.append(stream(cycle))
+        next(cycle[0])
+        del cycle
+        gc.collect()
+        self.assertFalse(lock.owned())
+
+
 if __name__ == "__main__":
     unittest.main()

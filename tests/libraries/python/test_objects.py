@@ -481,6 +481,10 @@ class Clients(Case):
                 await stack.enter_async_context(rlock.lock("c", client=client))
                 stack.pop_all()
 
+        def enter_elsewhere(manager, call):
+            leave = manager.__exit__
+            return leave and call(manager.__enter__)
+
         def enter_by_name(manager):
             leave = getattr(manager, "__exit__")
             return leave and getattr(manager, "__enter__")()
@@ -493,9 +497,10 @@ class Clients(Case):
             rlock.lock("b", client=client).__enter__()
         asyncio.run(keep_async())
         enter_by_name(rlock.lock("d", client=client))
+        enter_elsewhere(rlock.lock("e", client=client), lambda enter: enter())
         gc.collect()
-        states = [client.call("inspect", key=key)["state"] for key in "abcd"]
-        self.assertEqual(states, ["held"] * 4)
+        states = [client.call("inspect", key=key)["state"] for key in "abcde"]
+        self.assertEqual(states, ["held"] * 5)
 
     def test_call_acquires_a_lost_lock_again(self):
         """It does not wait for the lease of the lost lock."""

@@ -57,18 +57,17 @@ static int main_call(const struct syntax_command *command, const struct args *ar
     return query_run(command->ask, args);
 }
 
-/* `words` are the words after "rlock". Returns the exit status. */
-static int main_obey(char **words)
+/* `words` are the words after "rlock", which are parsed into `args`. Returns the exit status. */
+static int main_obey(char **words, struct args *args)
 {
     const struct syntax_command *command;
-    struct args args;
     if (words[0] != NULL && strcmp(words[0], COMPLETE_OPTION) == 0) {
         complete_print(words + 1);
         return EXIT_SUCCESS;
     }
-    switch (parse_line(words, &command, &args)) {
+    switch (parse_line(words, &command, args)) {
     case PARSE_COMMAND:
-        return main_call(command, &args);
+        return main_call(command, args);
     case PARSE_HELP:
         if (command != NULL) {
             help_print_command(command);
@@ -87,8 +86,10 @@ static int main_obey(char **words)
 
 int main(int argc, char **argv)
 {
+    struct args args = {0};
     main_keep_standard_fds();
-    int status = main_obey(argc > 0 ? argv + 1 : argv);
+    int status = main_obey(argc > 0 ? argv + 1 : argv, &args);
+    members_free(&args.members);
     if (fflush(stdout) != 0 && status == EXIT_SUCCESS) {
         text_warn("cannot write to standard output: %s", strerror(errno));
         return EX_IOERR;

@@ -17,6 +17,16 @@ const char *args_key(const struct args *args, size_t at)
     return at == 0 ? args->operand : args->more_keys[at - 1];
 }
 
+void args_set_keys(struct args *args, const char *const *keys, size_t n_keys)
+{
+    args->operand = keys[0];
+    args->n_more_keys = n_keys - 1;
+    for (size_t i = 1; i < n_keys; i++) {
+        args->more_keys[i - 1] = keys[i];
+    }
+    args->more_keys[args->n_more_keys] = NULL;
+}
+
 bool args_has_connect_wait(const struct args *args)
 {
     return args->connect_wait_ms != RLOCK_DEFAULT;

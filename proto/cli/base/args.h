@@ -6,6 +6,8 @@
  * The parsed command line of rlock. syntax.c says which option sets which member.
  */
 
+#include "proto/cli/base/members.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -17,6 +19,9 @@ struct args {
     char **rest;         /* further operands, or the command and its arguments; up to a NULL */
     const char *more_keys[ARGS_MORE_KEYS_MAX + 1]; /* up to a NULL */
     size_t n_more_keys;
+    const char *any;        /* the LIST of --any; NULL: the key is not a pool */
+    struct members members; /* of that pool */
+    size_t n_members;       /* how many of them to lock: the value of --permits, which is then 0 */
     const char *note;
     int64_t wait_ms; /* these five as in struct rlock_options */
     int64_t ttl_ms;
@@ -57,6 +62,8 @@ bool args_tells_conflicts(const struct args *args);
 
 /* The key on the command line, then those of -K, then NULL. */
 const char *args_key(const struct args *args, size_t at);
+/* Replaces these keys. `n_keys` is at least 1. */
+void args_set_keys(struct args *args, const char *const *keys, size_t n_keys);
 /* Whether --connect-wait was given. */
 bool args_has_connect_wait(const struct args *args);
 /* How long the daemon may be away while nothing is held. */

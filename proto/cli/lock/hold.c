@@ -237,6 +237,16 @@ static int hold_finish_output(const struct lock_holder *holder, struct outlet *o
     return status;
 }
 
+/* False: the lock is not held, and *ret_status is set. */
+static bool hold_acquire(struct lock_holder *holder, struct args *wanted, int *ret_status)
+{
+    if (wanted->any != NULL) {
+        return lock_holder_take_any(holder, wanted, ret_status);
+    }
+    return nested_leave_out(holder->client, wanted, ret_status) &&
+           lock_holder_take(holder, ret_status);
+}
+
 int hold_command(const struct args *args)
 {
     if (args->with_parent && !hold_follow_parent()) {
@@ -246,8 +256,7 @@ int hold_command(const struct args *args)
     struct outlet output = {.target_fd = STDOUT_FILENO};
     struct args wanted = *args;
     int status = lock_holder_open(&holder, &wanted);
-    if (status == 0 && nested_leave_out(holder.client, &wanted, &status) &&
-        lock_holder_take(&holder, &status)) {
+    if (status == 0 && hold_acquire(&holder, &wanted, &status)) {
         status = hold_keep(&holder, &output);
         /* If the daemon is silent, the lease is about to expire, and rlock must end now. */
         if (status == EX_TEMPFAIL && holder.state == HOLDER_HELD) {

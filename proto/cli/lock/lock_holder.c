@@ -288,15 +288,19 @@ static void lock_holder_on_event(struct rlock_client *client, const struct rlock
 
 /* --- one turn --------------------------------------------------------------------------------- */
 
+bool lock_holder_repeats(const struct lock_holder *holder)
+{
+    return retry_is_wanted(holder->args) || holder->args->any != NULL;
+}
+
 /* While it waits, rlock asks once whether it waits for itself, and until the holder is printed. On
- * a terminal each new holder is printed; a log gets a line a minute. A scheduled job waits for no
- * holder. */
+ * a terminal each new holder is printed; a log gets a line a minute. */
 static bool lock_holder_wants_inspect(const struct lock_holder *holder)
 {
     if (!holder->is_connected || holder->state != HOLDER_WAITING) {
         return holder->is_connected && holder->state == HOLDER_HELD;
     }
-    if (retry_is_wanted(holder->args)) {
+    if (lock_holder_repeats(holder)) {
         return false;
     }
     return holder->inspected_at_ms == 0 || args_tells_conflicts(holder->args);

@@ -96,6 +96,11 @@ int lock_holder_open(struct lock_holder *holder, const struct args *args);
 /* Waits for the lock, with the retries of retry.h, which can replace `client`. False: the lock was
  * not granted, or a signal came; then *ret_status is set. From here on, warnings are queued. */
 bool lock_holder_take(struct lock_holder *holder, int *ret_status);
+/* The same for --any. `wanted` is the holder's `args`, and gets the keys of the members. It also
+ * sets $RLOCK_SLOT. With --nested, the state can be HOLDER_NESTED. */
+bool lock_holder_take_any(struct lock_holder *holder, struct args *wanted, int *ret_status);
+/* Whether the command repeats attempts that do not wait, instead of waiting for a holder. */
+bool lock_holder_repeats(const struct lock_holder *holder);
 /* Replaces a client that has ended. False: there is none now, and `failure` says why. */
 bool lock_holder_reconnect(struct lock_holder *holder);
 /* Instead of acquiring a lock: closes the connection, and relies on an outer rlock, which

@@ -11,12 +11,15 @@
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/base/value.h"
+#include "proto/cli/lock/pool.h"
 #include "proto/cli/process/nested.h"
 #include "proto/cli/query/daemon_info.h"
 #include "proto/cli/query/no_daemon.h"
 #include "proto/cli/query/query.h"
 #include "proto/cli/query/refusal.h"
 
+#include <errno.h>
+#include <string.h>
 #include <sysexits.h>
 
 enum {
@@ -114,23 +117,6 @@ static bool lock_holder_see_life(struct lock_holder *holder)
     return true;
 }
 
-/* Whether a signal has ended the wait. If so, this prints a message and sets *ret_status. Closing
- * the connection then withdraws the request, or releases the lock. */
-static bool lock_holder_is_interrupted(struct lock_holder *holder, int *ret_status)
-{
-    char name[SIGNALS_NAME_CAP];
-    int signo;
-    while ((signo = signals_next(&holder->signals)) != 0) {
-        if (signo != SIGCHLD) {
-            text_warn("stopped waiting for \"%s\": received %s", holder->args->operand,
-                      signals_name(signo, name));
-            *ret_status = 128 + signo;
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Waits for the decision, or for the reply to a ping that precedes the request. False, after a
  * message: the wait is over without one. */
 static bool lock_holder_wait(struct lock_holder *holder, int *ret_status)
@@ -140,7 +126,7 @@ static bool lock_holder_wait(struct lock_holder *holder, int *ret_status)
     while (holder->state == HOLDER_WAITING && holder->is_connected &&
            (holder->lock != NULL || holder->ping_id != 0)) {
         lock_holder_turn(holder, holder->ping_at_ms, NULL, 0);
-        if (lock_holder_is_interrupted(holder, ret_status)) {
+        if (refusal_is_interrupted(&holder->signals, key, ret_status)) {
             return false;
         }
         if (holder->state == HOLDER_WAITING && holder->is_nested) {
@@ -174,9 +160,11 @@ static bool lock_holder_is_usable(struct lock_holder *holder, int *ret_status)
         return false;
     }
     lock_holder_set_cooldown(holder);
-    int64_t stood_by_ms =
-        args->standby_ms != 0 ? holder->asked_at_ms - holder->retry.begun_at_ms : 0;
-    refusal_say_grant(args, stood_by_ms + holder->grant.waited_ms, holder->grant.fence);
+    int64_t before_ms = 0; /* the wait before the request */
+    if (args->standby_ms != 0 || args->any != NULL) {
+        before_ms = holder->asked_at_ms - holder->retry.begun_at_ms;
+    }
+    refusal_say_grant(args, before_ms + holder->grant.waited_ms, holder->grant.fence);
     return true;
 }
 
@@ -195,7 +183,9 @@ static void lock_holder_request(struct lock_holder *holder)
                                     .max_hold_ms = args->max_hold_ms,
                                     .note = args->note,
                                     .wanted = args->yield_signo != 0};
-    if (args->wait_ms > 0) { /* waiting for the daemon counts */
+    if (args->any != NULL) { /* the pool waits instead */
+        options.wait_ms = 0;
+    } else if (args->wait_ms > 0) { /* waiting for the daemon counts */
         options.wait_ms =
             clock_later(holder->retry.begun_at_ms + args->wait_ms - clock_now_ms(), 1);
     }
@@ -218,7 +208,7 @@ static bool lock_holder_attempt(struct lock_holder *holder, int *ret_status)
     rlock_free(holder->lock);
     holder->lock = NULL;
     holder->state = HOLDER_WAITING;
-    if (!holder->is_connected && retry_is_wanted(holder->args) && !lock_holder_reconnect(holder)) {
+    if (!holder->is_connected && lock_holder_repeats(holder) && !lock_holder_reconnect(holder)) {
         return true;
     }
     /* The cooldown in a request would be too long by the time for which the daemon hangs. */
@@ -244,7 +234,7 @@ static bool lock_holder_pause(struct lock_holder *holder, int *ret_status)
     if (at_ms != CLOCK_NEVER_MS) {
         do {
             lock_holder_turn(holder, at_ms, NULL, 0);
-            if (lock_holder_is_interrupted(holder, ret_status)) {
+            if (refusal_is_interrupted(&holder->signals, holder->args->operand, ret_status)) {
                 return false;
             }
         } while (clock_now_ms() < at_ms);
@@ -275,4 +265,57 @@ bool lock_holder_take(struct lock_holder *holder, int *ret_status)
         }
     }
     return false;
+}
+
+/* --- --any ------------------------------------------------------------------------------------ */
+
+/* Attempts the members that the pool chooses, until they are granted. */
+static bool lock_holder_try_members(struct lock_holder *holder, struct pool *pool,
+                                    struct args *wanted, int *ret_status)
+{
+    while (pool_choose(pool, wanted, ret_status) && lock_holder_attempt(holder, ret_status)) {
+        if (holder->state != HOLDER_REFUSED && holder->is_connected) {
+            return true;
+        }
+        if (holder->failure.code != RLOCK_E_HELD) {
+            holder->is_connected = false; /* the next attempt begins with a new connection */
+        }
+        pool_on_refusal(pool, wanted, &holder->failure);
+    }
+    return false;
+}
+
+bool lock_holder_take_any(struct lock_holder *holder, struct args *wanted, int *ret_status)
+{
+    const struct args asked = *wanted;
+    text_queue_warnings();
+    *ret_status = daemon_info_check_options(holder->client, &asked);
+    if (*ret_status != 0) {
+        return false;
+    }
+    struct pool pool = {.args = &asked,
+                        .retry = &holder->retry,
+                        .signals = &holder->signals,
+                        .client = holder->client,
+                        .reports_conflict = args_tells_conflicts(&asked)};
+    holder->client = NULL;
+    holder->is_connected = false;
+    *ret_status = pool_open(&pool);
+    bool has_members =
+        *ret_status == 0 &&
+        (pool.n_wanted == 0 || lock_holder_try_members(holder, &pool, wanted, ret_status));
+    pool_close(&pool);
+    if (!has_members) {
+        return false;
+    }
+    if (!pool_set_environment(&pool, wanted)) {
+        text_warn("cannot set RLOCK_SLOT: %s", strerror(errno));
+        *ret_status = EX_OSERR;
+        return false;
+    }
+    if (pool.n_wanted == 0) {
+        lock_holder_nest(holder);
+        return true;
+    }
+    return lock_holder_is_usable(holder, ret_status);
 }

@@ -86,7 +86,7 @@ static bool retry_is_denied_by_redis(const struct rlock_error *error)
     return false;
 }
 
-static bool retry_is_temporary(const struct rlock_error *error)
+bool retry_is_temporary(const struct rlock_error *error)
 {
     switch (error->code) {
     case RLOCK_E_UNAVAILABLE:

@@ -48,6 +48,9 @@ struct retry {
 bool retry_is_wanted(const struct args *args);
 struct retry retry_begin(const struct args *args);
 
+/* Whether the error is that of an outage, which can end without an administrator. */
+bool retry_is_temporary(const struct rlock_error *error);
+
 /* Whether the period of --once-per has ended, so that no further attempt is allowed. */
 bool retry_is_period_over(const struct retry *retry);
 

@@ -485,7 +485,7 @@ static int run_keep(struct run *run)
 
 /* Acquires the keys that no outer rlock holds, and removes the other keys from `args`. False: the
  * command must not run, and *ret_status is set. */
-static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_status)
+static bool run_acquire_keys(struct lock_holder *holder, struct args *args, int *ret_status)
 {
     const char *key = args->operand;
     if (!nested_leave_out(holder->client, args, ret_status)) {
@@ -500,8 +500,17 @@ static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_
         return true;
     }
     (void)!rlock_share(holder->client); /* a broken connection is noticed later */
-    if (!lock_holder_take(holder, ret_status)) {
-        return false;
+    return lock_holder_take(holder, ret_status);
+}
+
+/* Acquires the lock, whose keys are then in `args`. False: the command must not run, and
+ * *ret_status is set. */
+static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_status)
+{
+    bool is_acquired = args->any != NULL ? lock_holder_take_any(holder, args, ret_status)
+                                         : run_acquire_keys(holder, args, ret_status);
+    if (!is_acquired || holder->state == HOLDER_NESTED) {
+        return is_acquired;
     }
     if (holder->is_note_hidden) {
         daemon_info_warn_of_note();

@@ -10,6 +10,7 @@
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/commands.h"
+#include "proto/cli/lock/pool.h"
 #include "proto/cli/lock/retry.h"
 #include "proto/cli/query/bad_value.h"
 #include "proto/cli/query/daemon_info.h"
@@ -68,7 +69,9 @@ static json_t *take_params(const struct args *args, int64_t waited_ms)
     take_add(params, "limit", args->limit);
     take_add(params, "permits", args->permits);
     take_add(params, "at_least_ms", args->at_least_ms);
-    if (args->wait_ms > 0) { /* waiting for the daemon counts */
+    if (args->any != NULL) { /* the pool waits instead */
+        (void)json_object_set_new(params, "wait_ms", json_integer(0));
+    } else if (args->wait_ms > 0) { /* waiting for the daemon counts */
         take_add(params, "wait_ms", clock_later(args->wait_ms - waited_ms, 1));
     } else if (args->wait_ms != RLOCK_DEFAULT) {
         (void)json_object_set_new(params, "wait_ms",
@@ -101,6 +104,21 @@ static int64_t take_find_fence(const json_t *result, const char *key)
     return reply_int(result, "fence", 0);
 }
 
+/* Unlike `run`, this command does not skip the work with -E 0: its caller goes on. */
+static bool take_reports_conflict(const struct args *args)
+{
+    return args->is_verbose || !args->is_quiet;
+}
+
+/* Ends the command without a lock. Returns a code for query_run(). */
+static int take_give_up(struct query *query, const struct args *args, int status)
+{
+    if (status == EXIT_SUCCESS && take_reports_conflict(args)) {
+        text_warn("warning: exiting with 0 because of -E 0, without the lock and without a token");
+    }
+    return query_fail(query, status);
+}
+
 /* Prints why the lock was not acquired. Returns a code for query_run(). */
 static int take_say_refusal(struct query *query, const struct args *args, int code,
                             int64_t waited_ms)
@@ -116,13 +134,9 @@ static int take_say_refusal(struct query *query, const struct args *args, int co
     if (!refusal_is_conflict(&error)) {
         return query_fail(query, refusal_say_failure(args, &error, waited_ms));
     }
-    /* Unlike `run`, this command does not skip the work with -E 0: its caller goes on. */
-    bool is_reported = args->is_verbose || !args->is_quiet;
-    int status = refusal_say_conflict(query->client, args, &error, waited_ms, is_reported);
-    if (status == EXIT_SUCCESS && is_reported) {
-        text_warn("warning: exiting with 0 because of -E 0, without the lock and without a token");
-    }
-    return query_fail(query, status);
+    int status =
+        refusal_say_conflict(query->client, args, &error, waited_ms, take_reports_conflict(args));
+    return take_give_up(query, args, status);
 }
 
 /* Connects, and checks the options. Returns 0 or a code for query_run(). */
@@ -171,21 +185,82 @@ static int take_acquire(struct query *query, const struct args *args)
     }
 }
 
+/* Attempts the members that the pool chooses, until they are granted. Returns 0 or a code for
+ * query_run(). */
+static int take_try_members(struct query *query, struct pool *pool, struct retry *retry,
+                            struct args *wanted)
+{
+    int status;
+    while (pool_choose(pool, wanted, &status)) {
+        int code = query->client == NULL ? take_connect(query, wanted, retry) : 0;
+        if (code != 0) {
+            return code;
+        }
+        code = query_call(query, "lock", take_params(wanted, 0));
+        if (code == 0) {
+            return 0;
+        }
+        struct rlock_error unanswered = {.code = code};
+        pool_on_refusal(pool, wanted, query->error.code == code ? &query->error : &unanswered);
+        if (code != RLOCK_E_HELD) { /* the next attempt begins with a new connection */
+            rlock_close(query->client);
+            query->client = NULL;
+        }
+    }
+    return take_give_up(query, wanted, status);
+}
+
+/* The same as take_acquire(), for --any. `wanted` gets the keys of the members. */
+static int take_acquire_any(struct query *query, const struct args *args, struct args *wanted)
+{
+    struct retry retry = retry_begin(args);
+    int code = take_connect(query, args, &retry);
+    if (code != 0) {
+        return code;
+    }
+    struct pool pool = {.args = args,
+                        .retry = &retry,
+                        .client = query->client,
+                        .reports_conflict = take_reports_conflict(args)};
+    query->client = NULL;
+    int status = pool_open(&pool);
+    code = status != 0 ? query_fail(query, status) : take_try_members(query, &pool, &retry, wanted);
+    pool_close(&pool);
+    return code;
+}
+
+/* Prints the token. For a pool, each member has a line with its key before the token. */
+static void take_print(const struct args *args, const char *token)
+{
+    const char *key;
+    if (args->any == NULL) {
+        puts(token);
+        return;
+    }
+    for (size_t i = 0; (key = args_key(args, i)) != NULL; i++) {
+        printf("%s %s\n", key, token);
+    }
+}
+
 int take_command(struct query *query, const struct args *args)
 {
+    struct args wanted = *args;
+    int64_t begun_at_ms = clock_now_ms();
     if (args->for_ms == 0) {
         text_warn("take needs --for TIME, the longest time for which the lock is held");
         return query_fail(query, EX_USAGE);
     }
-    int code = take_acquire(query, args);
+    int code =
+        args->any != NULL ? take_acquire_any(query, args, &wanted) : take_acquire(query, args);
     if (code != 0) {
         return code;
     }
     if (!args->is_json) {
-        puts(reply_text(query->result, "token"));
+        take_print(&wanted, reply_text(query->result, "token"));
     }
-    refusal_say_grant(args, reply_int(query->result, "waited_ms", 0),
-                      take_find_fence(query->result, args->operand));
+    int64_t waited_ms =
+        args->any != NULL ? clock_now_ms() - begun_at_ms : reply_int(query->result, "waited_ms", 0);
+    refusal_say_grant(&wanted, waited_ms, take_find_fence(query->result, wanted.operand));
     take_warn_of_note(query, args);
     return 0;
 }

@@ -56,8 +56,7 @@ int64_t nested_recall(const char *key)
     return 0;
 }
 
-/* The fence of the outer lock on that key; 0: there is none. */
-static int64_t nested_find(struct rlock_client *client, const char *key)
+int64_t nested_find(struct rlock_client *client, const char *key)
 {
     struct rlock_list *list;
     int64_t fence = nested_recall(key);

@@ -20,6 +20,8 @@ bool nested_tell(const struct args *args, const struct rlock *lock);
 
 /* The fence of the key in the environment; 0: none. */
 int64_t nested_recall(const char *key);
+/* The same, if the daemon confirms that this grant is still held. */
+int64_t nested_find(struct rlock_client *client, const char *key);
 
 /*
  * Finds wanted keys that are held around this process. Without --nested, the first one is refused:

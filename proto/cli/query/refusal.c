@@ -21,8 +21,7 @@
 
 enum { REFUSAL_ASK_MS = 1000 };
 
-/* The refused key, if the daemon has named it. */
-static const char *refusal_key(const struct args *args, const struct rlock_error *error)
+const char *refusal_key(const struct args *args, const struct rlock_error *error)
 {
     return error->key[0] != '\0' ? error->key : args->operand;
 }
@@ -144,11 +143,22 @@ static bool refusal_is_nested(const json_t *lock)
     return false;
 }
 
+void refusal_say_taken(const struct args *args, const struct rlock_error *error, int64_t waited_ms,
+                       const char *reason)
+{
+    const char *remedy = "";
+    char what[REFUSAL_BEGIN_CAP];
+    if (error->code == RLOCK_E_TIMEOUT && args->wait_ms == RLOCK_DEFAULT) {
+        remedy = " (-w sets a longer wait, such as -w forever)";
+    }
+    text_warn("%s%s%s", refusal_begin_error(args, error, waited_ms, what), reason, remedy);
+}
+
 int refusal_say_conflict(struct rlock_client *client, const struct args *args,
                          const struct rlock_error *error, int64_t waited_ms, bool is_reported)
 {
-    const char *key = refusal_key(args, error), *remedy = "";
-    char what[REFUSAL_BEGIN_CAP], who[TEXT_HOLDER_CAP];
+    const char *key = refusal_key(args, error);
+    char who[TEXT_HOLDER_CAP];
     json_t *lock = refusal_inspect(client, key);
     bool is_nested = refusal_is_nested(lock);
     refusal_describe(lock, who);
@@ -156,16 +166,27 @@ int refusal_say_conflict(struct rlock_client *client, const struct args *args,
     if (is_nested) {
         return nested_refuse(args, key);
     }
-    if (error->code == RLOCK_E_TIMEOUT && args->wait_ms == RLOCK_DEFAULT) {
-        remedy = " (-w sets a longer wait, such as -w forever)";
-    }
     if (is_reported) {
-        text_warn("%s%s%s", refusal_begin_error(args, error, waited_ms, what), who, remedy);
+        refusal_say_taken(args, error, waited_ms, who);
     }
     return args->conflict_status;
 }
 
 /* --- while rlock waits ------------------------------------------------------------------------ */
+
+bool refusal_is_interrupted(struct signals *signals, const char *key, int *ret_status)
+{
+    char name[SIGNALS_NAME_CAP];
+    int signo;
+    while ((signo = signals_next(signals)) != 0) {
+        if (signo != SIGCHLD) {
+            text_warn("stopped waiting for \"%s\": received %s", key, signals_name(signo, name));
+            *ret_status = 128 + signo;
+            return true;
+        }
+    }
+    return false;
+}
 
 static bool refusal_has_pid(const json_t *people, pid_t pid)
 {

@@ -8,6 +8,7 @@
 
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/text.h"
+#include "proto/cli/process/signals.h"
 #include "proto/cli/query/reply.h"
 #include "proto/rlock.h"
 
@@ -15,6 +16,8 @@
 
 enum { REFUSAL_KEY_MAX = 512, REFUSAL_BEGIN_CAP = REFUSAL_KEY_MAX + 96 };
 
+/* The refused key, if the daemon has named it; otherwise the first key. */
+const char *refusal_key(const struct args *args, const struct rlock_error *error);
 /* `cannot acquire "KEY": `, the beginning of these messages. Returns ret. */
 const char *refusal_begin(const char *key, char ret[REFUSAL_BEGIN_CAP]);
 /* Prints an error that does not tell who has the lock. `waited_ms`: how long the caller has waited.
@@ -25,6 +28,10 @@ int refusal_say_failure(const struct args *args, const struct rlock_error *error
 /* Whether the lock is taken, as opposed to an error that left this open. */
 bool refusal_is_conflict(const struct rlock_error *error);
 
+/* Prints such a conflict, and the reason for it. */
+void refusal_say_taken(const struct args *args, const struct rlock_error *error, int64_t waited_ms,
+                       const char *reason);
+
 /*
  * Asks the daemon who has the lock, and prints the holder if `is_reported`. Returns the exit
  * status: that of -E, unless the holder is an rlock around this process. Not to be called from an
@@ -32,6 +39,10 @@ bool refusal_is_conflict(const struct rlock_error *error);
  */
 int refusal_say_conflict(struct rlock_client *client, const struct args *args,
                          const struct rlock_error *error, int64_t waited_ms, bool is_reported);
+
+/* Whether a signal has ended the wait. If so, this prints a message and sets *ret_status. Closing
+ * the connection then withdraws the request, or releases the lock. */
+bool refusal_is_interrupted(struct signals *signals, const char *key, int *ret_status);
 
 /* The holder of a key that a process waits for. */
 struct refusal_holder {

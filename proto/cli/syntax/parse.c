@@ -377,6 +377,53 @@ static bool parse_check_lock(const char *name, const struct args *args)
     return true;
 }
 
+/* The option that cannot be combined with --any; NULL: there is none. */
+static const char *parse_find_pool_conflict(const struct args *args)
+{
+    if (args->is_shared) {
+        return "--shared, because each member is locked exclusively";
+    }
+    if (args->limit != 0) {
+        return "--limit, because each member is locked exclusively";
+    }
+    if (args->n_more_keys > 0) {
+        return "-K; use --permits for several members, or an inner rlock for another key";
+    }
+    if (args->once_per_ms != 0) {
+        return "--once-per, because a job needs a fixed key; give that option to an outer rlock";
+    }
+    if (args->overdue_ms != 0) {
+        return "--overdue, because a job needs a fixed key; give that option to an outer rlock";
+    }
+    return NULL;
+}
+
+/* Parses the list of --any, with which --permits counts members. */
+static bool parse_apply_any(const char *name, struct args *args)
+{
+    const char *conflict = parse_find_pool_conflict(args);
+    if (conflict != NULL) {
+        text_warn("%s: --any cannot be combined with %s", name, conflict);
+        return false;
+    }
+    if (!members_parse(args->operand, args->any, &args->members)) {
+        return false;
+    }
+    args->n_members = args->permits != 0 ? (size_t)args->permits : 1;
+    args->permits = 0;
+    if (args->n_members > ARGS_MORE_KEYS_MAX + 1) {
+        text_warn("%s: --permits %zu is too many for --any; the maximum is %d", name,
+                  args->n_members, ARGS_MORE_KEYS_MAX + 1);
+        return false;
+    }
+    if (args->n_members > args->members.n_keys) {
+        text_warn("%s: --permits %zu needs %zu members, but the list of --any has only %zu", name,
+                  args->n_members, args->n_members, args->members.n_keys);
+        return false;
+    }
+    return true;
+}
+
 static bool parse_check_combinations(const struct syntax_command *command, const struct args *args)
 {
     if (args->socket != NULL && syntax_find_option(command, "--socket") == NULL) {
@@ -469,7 +516,8 @@ static enum parse_result parse_command(struct parser *parser)
     if (!parse_operands(parser)) {
         return PARSE_MISTAKE;
     }
-    if (!parse_check_combinations(command, parser->args)) {
+    if ((parser->args->any != NULL && !parse_apply_any(command->name, parser->args)) ||
+        !parse_check_combinations(command, parser->args)) {
         mistake_refer_to_help(command);
         return PARSE_MISTAKE;
     }

@@ -92,13 +92,23 @@ static const struct syntax_option option_limit = {
 static const struct syntax_option option_permits = {
     .name = "--permits",
     .value = "M",
-    .help = "count as M of the N holders of --limit",
+    .help = "count as M holders of --limit, or M members of --any",
     .type = SYNTAX_NUMBER,
     .member = MEMBER(permits),
     .min = 1,
     .max = SYNTAX_HOLDERS_MAX,
     .since = SYNTAX_0_2,
     .guesses = {"--weight"},
+};
+
+static const struct syntax_option option_any = {
+    .name = "--any",
+    .value = "LIST",
+    .help = "lock any free KEY/NAME; LIST is like 0-3 or red,green",
+    .type = SYNTAX_TEXT,
+    .member = MEMBER(any),
+    .since = SYNTAX_0_5,
+    .guesses = {"--pool", "--one-of", "--members", "--slot"},
 };
 
 static const struct syntax_option option_key = {
@@ -439,8 +449,8 @@ static const struct syntax_option option_version = {
 #define OPTIONS(...) ((const struct syntax_option *const[]){__VA_ARGS__, &option_help, NULL})
 #define LOCK_OPTIONS                                                                               \
     &option_nonblock, &option_wait, &option_conflict_exit_code, &option_shared, &option_exclusive, \
-        &option_limit, &option_permits, &option_key, &option_at_least, &option_ttl, &option_note,  \
-        &option_connect_wait, &option_quiet, &option_verbose
+        &option_limit, &option_any, &option_permits, &option_key, &option_at_least, &option_ttl,   \
+        &option_note, &option_connect_wait, &option_quiet, &option_verbose
 #define ONLY_HELP ((const struct syntax_option *const[]){&option_help, NULL})
 
 /* --- exit statuses ---------------------------------------------------------------------------- */
@@ -471,7 +481,9 @@ static const struct syntax_command command_run = {
         "\n"
         "--once-per keeps the key locked until the present PERIOD ends, and implies\n"
         "-n -E 0 -o. PERIOD divides a day, or is 7d. With -w, rlock stands by, and with\n"
-        "--on-success it then takes over if the job fails on another host.\n",
+        "--on-success it then takes over if the job fails on another host.\n"
+        "\n"
+        "--any makes KEY a pool, such as of GPUs. $RLOCK_SLOT has the member's NAME.\n",
     .options = OPTIONS(LOCK_OPTIONS, &option_command, &option_once_per, &option_overdue,
                        &option_on_success, &option_max_hold, &option_signal, &option_kill_after,
                        &option_yield, &option_close, &option_nested, &option_socket),
@@ -531,7 +543,8 @@ static const struct syntax_command command_take = {
     .description =
         "Acquire the lock KEY, print a secret token, and exit. The lock stays held until\n"
         "\"rlock give\" releases it with that token, or until the time of --for has passed.\n"
-        "Use it for a lock that spans several steps, such as the stages of a CI job.\n",
+        "Use it for a lock that spans several steps, such as the stages of a CI job.\n"
+        "With --any, rlock prints the member's key, a space and the token.\n",
     .options = OPTIONS(&option_take_for, LOCK_OPTIONS, &option_json, &option_socket),
     .ignored_option = &option_close,
     .operands = {{.name = "KEY", .kind = SYNTAX_OPERAND_KEY}},

@@ -1,0 +1,391 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/lock/pool.h"
+
+#include "proto/cli/base/clock.h"
+#include "proto/cli/base/text.h"
+#include "proto/cli/process/nested.h"
+#include "proto/cli/query/bad_value.h"
+#include "proto/cli/query/daemon_info.h"
+#include "proto/cli/query/no_daemon.h"
+#include "proto/cli/query/query.h"
+#include "proto/cli/query/refusal.h"
+#include "proto/cli/query/reply.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sysexits.h>
+
+enum {
+    POOL_PASS_MS = 100,      /* between two passes, for each batch of members */
+    POOL_RECONNECT_MS = 100, /* between two attempts to connect */
+    POOL_REPORT_MS = 2000,   /* until the wait is reported */
+    POOL_REMIND_MS = 60000,  /* until it is reported again */
+    POOL_LATE_MS = 1000,     /* a timer that is this late was delayed by a suspension */
+};
+
+/* --- the connection --------------------------------------------------------------------------- */
+
+/* Whether the error is that of the connection, as opposed to a reply of the daemon. */
+static bool pool_is_connection_error(const struct rlock_error *error)
+{
+    return error != NULL && error->code < 0 && rlock_code_name(error->code) == NULL;
+}
+
+static void pool_on_event(struct rlock_client *client, const struct rlock_event *event, void *ctx)
+{
+    struct pool *pool = ctx;
+    (void)client;
+    if (event->type != RLOCK_EVENT_REPLY || pool_is_connection_error(event->error)) {
+        return; /* rlock_dispatch() reports the end of the connection */
+    }
+    pool->heard_at_ms = clock_now_ms();
+    pool->away_since_ms = 0;
+    if (!pool_search_on_reply(&pool->search, event)) {
+        pool_queue_on_reply(&pool->queue, event);
+    }
+}
+
+/* Begins the wait on a new connection. */
+static void pool_start(struct pool *pool)
+{
+    const struct args *args = pool->args;
+    rlock_on_event(pool->client, pool_on_event, pool);
+    pool->state = POOL_PAUSED;
+    pool->queue = pool_queue_begin(args->operand, &args->members, pool->uses_queue, pool->until_ms);
+    pool_search_begin(&pool->search);
+    pool->heard_at_ms = pool->pass_at_ms = clock_now_ms();
+    pool->failure.code = 0;
+}
+
+void pool_close(struct pool *pool)
+{
+    int64_t id;
+    if (pool->client != NULL) {
+        query_start(pool->client, "bye", NULL, &id); /* or lock.rest_after_loss would apply */
+        rlock_close(pool->client);
+        pool->client = NULL;
+    }
+}
+
+static void pool_fail(struct pool *pool, const struct rlock_error *error)
+{
+    pool->failure = *error;
+    pool->state = POOL_FAILED;
+}
+
+/* Handles the end of the connection, or a failure to connect. */
+static void pool_lose_daemon(struct pool *pool, int code)
+{
+    int64_t now_ms = clock_now_ms();
+    pool_close(pool);
+    pool->failure = (struct rlock_error){.code = code};
+    if (pool->away_since_ms == 0) {
+        pool->away_since_ms = now_ms;
+    }
+    pool->pass_at_ms = now_ms + POOL_RECONNECT_MS;
+    bool is_over = now_ms >= retry_daemon_until_ms(pool->retry, pool->away_since_ms) ||
+                   now_ms >= clock_later(pool->until_ms, pool->retry->until_ms);
+    pool->state = is_over || code == -EACCES ? POOL_FAILED : POOL_PAUSED;
+}
+
+static void pool_reconnect(struct pool *pool)
+{
+    int code = rlock_open(NULL, QUERY_MS_MAX, &pool->client);
+    if (code != 0) {
+        pool_lose_daemon(pool, code);
+        return;
+    }
+    pool_start(pool);
+}
+
+/* When the daemon counts as hanging. */
+static int64_t pool_hang_at_ms(const struct pool *pool)
+{
+    return clock_later(pool->heard_at_ms + QUERY_MS_MAX, pool->retry->until_ms);
+}
+
+/* Waits for the daemon, a signal, the next report or the instant, and handles the replies. */
+static void pool_wait(struct pool *pool, int64_t until_ms)
+{
+    bool is_reply_due =
+        pool->client != NULL && (pool->search.n_in_flight > 0 || pool->queue.call_id != 0);
+    struct pollfd fds[] = {
+        {.fd = pool->client != NULL ? rlock_fd(pool->client) : -1, .events = POLLIN},
+        {.fd = pool->signals != NULL ? pool->signals->fd : -1, .events = POLLIN},
+    };
+    until_ms = clock_earlier(until_ms, pool->report_at_ms);
+    if (is_reply_due) {
+        until_ms = clock_earlier(until_ms, pool_hang_at_ms(pool));
+    }
+    int64_t timeout_ms = clock_earlier(until_ms - clock_now_ms(), POOL_REMIND_MS);
+    (void)poll(fds, sizeof(fds) / sizeof(fds[0]), (int)clock_later(timeout_ms, 0));
+    int code = pool->client != NULL ? rlock_dispatch(pool->client) : 0;
+    int64_t now_ms = clock_now_ms();
+    if (code != 0) {
+        pool_lose_daemon(pool, code);
+    } else if (!is_reply_due || now_ms >= pool_hang_at_ms(pool) + POOL_LATE_MS) {
+        pool->heard_at_ms = now_ms;
+    } else if (now_ms >= pool_hang_at_ms(pool)) {
+        pool_fail(pool, &(struct rlock_error){.code = -ETIMEDOUT});
+    }
+}
+
+/* --- messages --------------------------------------------------------------------------------- */
+
+/* Why the request does not get its members. The result can be `ret`. */
+static const char *pool_explain(const struct pool *pool, char ret[TEXT_HOLDER_CAP])
+{
+    size_t n_members = pool->args->members.n_keys;
+    if (pool->queue.state == POOL_QUEUE_BEHIND && !pool_queue_allows_search(&pool->queue)) {
+        return pool->queue.last_error[0] != '\0' ? pool->queue.last_error
+                                                 : "an earlier request is waiting for the pool";
+    }
+    if (pool->failure.code != 0) {
+        const struct rlock_error *error = &pool->failure;
+        return error->last_error[0] != '\0' ? error->last_error : "the daemon is unavailable";
+    }
+    if (n_members == 1) {
+        return "its only member is locked";
+    }
+    if (pool->n_wanted == 1) {
+        snprintf(ret, TEXT_HOLDER_CAP, "all of its %zu members are locked", n_members);
+    } else {
+        snprintf(ret, TEXT_HOLDER_CAP, "fewer than %zu of its %zu members are free", pool->n_wanted,
+                 n_members);
+    }
+    return ret;
+}
+
+static void pool_report_wait(struct pool *pool)
+{
+    char reason[TEXT_HOLDER_CAP];
+    if (clock_now_ms() >= pool->report_at_ms) {
+        text_warn("waiting for %s: %s", pool->args->operand, pool_explain(pool, reason));
+        pool->report_at_ms = clock_now_ms() + POOL_REMIND_MS;
+    }
+}
+
+/* Returns the exit status. */
+static int pool_report_failure(const struct pool *pool)
+{
+    const struct args *args = pool->args;
+    struct rlock_error error = pool->failure;
+    int64_t waited_ms = clock_now_ms() - pool->retry->begun_at_ms;
+    char what[REFUSAL_BEGIN_CAP], reason[TEXT_HOLDER_CAP];
+    if (error.code == 0) {
+        error = (struct rlock_error){.code = args->wait_ms == 0 ? RLOCK_E_HELD : RLOCK_E_TIMEOUT};
+        if (pool->reports_conflict) {
+            refusal_say_taken(args, &error, waited_ms, pool_explain(pool, reason));
+        }
+        return args->conflict_status;
+    }
+    if (error.code == -ETIMEDOUT) {
+        no_daemon_say_silent(refusal_begin(args->operand, what));
+        return EX_UNAVAILABLE;
+    }
+    if (pool_is_connection_error(&error) && pool->client == NULL) {
+        return no_daemon_say(refusal_begin(args->operand, what), error.code);
+    }
+    return refusal_say_failure(args, &error, waited_ms) == EX_USAGE ? EX_USAGE : EX_UNAVAILABLE;
+}
+
+/* --- passes ----------------------------------------------------------------------------------- */
+
+/* Ends a pass that has found too few members. `error` says why it is unknown whether enough are
+ * free; NULL: too few are. */
+static void pool_end_pass(struct pool *pool, const struct rlock_error *error)
+{
+    int64_t until_ms = pool->until_ms;
+    pool->failure = error != NULL ? *error : (struct rlock_error){0};
+    if (error != NULL && retry_is_temporary(error)) {
+        until_ms = clock_later(until_ms, pool->retry->until_ms);
+    }
+    pool->pass_at_ms = clock_earlier(pool->pass_at_ms, until_ms);
+    pool->state = clock_now_ms() < until_ms ? POOL_PAUSED : POOL_FAILED;
+}
+
+/* Goes on with a pass whose replies have all arrived. Returns whether it has found the members. */
+static bool pool_continue_pass(struct pool *pool)
+{
+    struct pool_search *search = &pool->search;
+    if (search->failure.code != 0 && search->failure.code != RLOCK_E_UNAVAILABLE) {
+        pool_fail(pool, &search->failure);
+        return false;
+    }
+    size_t n_free = pool_search_find(search, POOL_MEMBER_FREE, NULL, 0);
+    if (n_free >= pool->n_wanted) {
+        return true;
+    }
+    if (!pool_search_ask(search, pool->client)) {
+        size_t n_unknown = pool_search_find(search, POOL_MEMBER_UNKNOWN, NULL, 0);
+        pool_end_pass(pool, n_free + n_unknown >= pool->n_wanted ? &search->failure : NULL);
+    }
+    return false;
+}
+
+static void pool_begin_pass(struct pool *pool)
+{
+    size_t n_batches = (pool->args->members.n_keys + POOL_SEARCH_BATCH - 1) / POOL_SEARCH_BATCH;
+    pool->state = POOL_SEARCHING;
+    pool->pass_at_ms = clock_now_ms() + (int64_t)n_batches * POOL_PASS_MS;
+    pool_search_begin(&pool->search);
+}
+
+/* Does what is due, or else waits for the next event. */
+static void pool_turn(struct pool *pool)
+{
+    bool is_pass_due = clock_now_ms() >= pool->pass_at_ms;
+    if (pool->client == NULL) {
+        if (is_pass_due) {
+            pool_reconnect(pool);
+        } else {
+            pool_wait(pool, pool->pass_at_ms);
+        }
+        return;
+    }
+    int64_t queue_at_ms = pool_queue_settle(&pool->queue, pool->client);
+    if (pool->state == POOL_PAUSED && pool_queue_allows_search(&pool->queue)) {
+        if (is_pass_due) {
+            pool_begin_pass(pool);
+        } else {
+            pool_wait(pool, clock_earlier(queue_at_ms, pool->pass_at_ms));
+        }
+    } else if (pool->queue.has_missed_turn) {
+        pool_fail(pool, &(struct rlock_error){0});
+    } else {
+        pool_wait(pool, queue_at_ms);
+    }
+}
+
+bool pool_choose(struct pool *pool, struct args *wanted, int *ret_status)
+{
+    while (pool->state != POOL_FAILED) {
+        if (pool->signals != NULL &&
+            refusal_is_interrupted(pool->signals, pool->args->operand, ret_status)) {
+            return false;
+        }
+        if (pool->state != POOL_SEARCHING || pool->search.n_in_flight > 0) {
+            pool_report_wait(pool);
+            pool_turn(pool);
+        } else if (pool_continue_pass(pool)) {
+            const char *keys[ARGS_MORE_KEYS_MAX + 1];
+            (void)pool_search_find(&pool->search, POOL_MEMBER_FREE, keys, pool->n_wanted);
+            args_set_keys(wanted, keys, pool->n_wanted);
+            return true;
+        }
+    }
+    *ret_status = pool_report_failure(pool);
+    return false;
+}
+
+void pool_on_refusal(struct pool *pool, const struct args *wanted, const struct rlock_error *error)
+{
+    switch (error->code) {
+    case RLOCK_E_HELD:
+        pool_search_mark_taken(&pool->search, refusal_key(wanted, error));
+        return;
+    case RLOCK_E_LIMIT:
+        /* The lock of the queue, or its connection, might be what exceeds the limit. */
+        if (pool->uses_queue) {
+            pool->uses_queue = false;
+            pool_close(pool);
+            pool_reconnect(pool);
+            return;
+        }
+        break;
+    default:
+        /* Attempts for other members would probably fail, too, and each can take a second. */
+        if (error->code == RLOCK_E_UNAVAILABLE || error->code == RLOCK_E_SHUTTING_DOWN ||
+            pool_is_connection_error(error)) {
+            pool_end_pass(pool, error);
+            return;
+        }
+    }
+    pool_fail(pool, error);
+}
+
+/* --- the beginning ---------------------------------------------------------------------------- */
+
+/* Sets the end of the wait. Returns 0, or an exit status after a message. */
+static int pool_find_deadline(struct pool *pool)
+{
+    int64_t wait_ms = pool->args->wait_ms;
+    if (wait_ms == RLOCK_DEFAULT) {
+        json_t *hello;
+        int code = daemon_info_ask(pool->client, QUERY_MS_MAX, &hello);
+        if (code != 0) {
+            pool_fail(pool, &(struct rlock_error){.code = code});
+            return pool_report_failure(pool);
+        }
+        wait_ms = reply_int(json_object_get(hello, "defaults"), "wait_ms", RLOCK_FOREVER);
+        json_decref(hello);
+    }
+    pool->until_ms = wait_ms == RLOCK_FOREVER ? CLOCK_NEVER_MS : pool->retry->begun_at_ms + wait_ms;
+    pool->uses_queue = wait_ms != 0;
+    return 0;
+}
+
+/* Finds the members that an rlock around this process holds. Returns 0, or an exit status after a
+ * message. */
+static int pool_find_outer_members(struct pool *pool)
+{
+    const struct args *args = pool->args;
+    const char *outer_key = NULL;
+    size_t n_outer = 0;
+    for (size_t i = 0; i < args->members.n_keys; i++) {
+        if (nested_find(pool->client, args->members.keys[i]) != 0) {
+            pool->search.states[i] = POOL_MEMBER_OUTER;
+            outer_key = args->members.keys[i];
+            n_outer++;
+        }
+    }
+    pool->n_wanted = args->n_members;
+    if (args->is_nested) {
+        pool->n_wanted -= n_outer < args->n_members ? n_outer : args->n_members;
+    }
+    if (pool->n_wanted > args->members.n_keys - n_outer) {
+        return nested_refuse(args, outer_key);
+    }
+    /* The first waiter might need the outer member, which is released only after this request. */
+    if (n_outer > 0) {
+        pool->uses_queue = false;
+    }
+    return 0;
+}
+
+int pool_open(struct pool *pool)
+{
+    const struct args *args = pool->args;
+    rlock_on_event(pool->client, NULL, NULL);
+    if (bad_value_explain(args)) { /* the daemon would refuse a note only after the wait */
+        return EX_USAGE;
+    }
+    pool->search.members = &args->members;
+    int status = pool_find_deadline(pool);
+    if (status == 0) {
+        status = pool_find_outer_members(pool);
+    }
+    bool reports_wait = args->wait_ms != 0 && args_tells_conflicts(args);
+    pool->report_at_ms = reports_wait ? clock_now_ms() + POOL_REPORT_MS : CLOCK_NEVER_MS;
+    pool_start(pool);
+    return status;
+}
+
+bool pool_set_environment(const struct pool *pool, const struct args *wanted)
+{
+    const struct args *args = pool->args;
+    const char *keys[ARGS_MORE_KEYS_MAX + 1];
+    char names[(ARGS_MORE_KEYS_MAX + 1) * MEMBERS_KEY_MAX], *end = names;
+    size_t n_reused = args->n_members - pool->n_wanted;
+    (void)pool_search_find(&pool->search, POOL_MEMBER_OUTER, keys, n_reused);
+    for (size_t i = 0; i < args->n_members; i++) {
+        const char *key = i < n_reused ? keys[i] : args_key(wanted, i - n_reused);
+        end = stpcpy(stpcpy(end, i > 0 ? "," : ""), key + args->members.name_offset);
+    }
+    return setenv("RLOCK_SLOT", names, 1) == 0;
+}

@@ -3,7 +3,7 @@
 #pragma once
 
 /*
- * The clock that rlock measures all times with, and comparisons of two instants.
+ * The clock that rlock measures all times with, comparisons of two instants, and timers.
  */
 
 #include <stdint.h>
@@ -29,3 +29,9 @@ static inline int64_t clock_later(int64_t a_ms, int64_t b_ms)
 {
     return a_ms > b_ms ? a_ms : b_ms;
 }
+
+/* Returns a descriptor for poll(2), whose own timeout stands still while the machine sleeps. -1,
+ * after a message: an error. */
+int clock_open_timer(void);
+/* Makes the descriptor readable from that instant on. */
+void clock_set_timer(int timer_fd, int64_t at_ms);

@@ -26,7 +26,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/timerfd.h>
 #include <sysexits.h>
 #include <unistd.h>
 
@@ -306,19 +305,6 @@ static bool lock_holder_wants_inspect(const struct lock_holder *holder)
     return holder->inspected_at_ms == 0 || args_tells_conflicts(holder->args);
 }
 
-static void lock_holder_arm(struct lock_holder *holder, int64_t at_ms)
-{
-    /* 0 would disarm the timer, so a past instant becomes the first millisecond. */
-    int64_t due_ms = clock_later(at_ms, 1);
-    struct itimerspec timer = {.it_value = {due_ms / 1000, due_ms % 1000 * 1000000}};
-    if (at_ms == INT64_MAX) {
-        timer = (struct itimerspec){0};
-    }
-    if (timerfd_settime(holder->timer_fd, TFD_TIMER_ABSTIME, &timer, NULL) != 0) {
-        abort(); /* it cannot fail with these arguments */
-    }
-}
-
 static void lock_holder_inspect(struct lock_holder *holder, int64_t now_ms)
 {
     if (!lock_holder_wants_inspect(holder) || holder->inspect_id != 0 ||
@@ -356,7 +342,7 @@ static void lock_holder_wait_for(struct lock_holder *holder, int64_t until_ms, i
         holder->inspect_at_ms < until_ms) {
         until_ms = holder->inspect_at_ms;
     }
-    lock_holder_arm(holder, until_ms);
+    clock_set_timer(holder->timer_fd, until_ms);
     if (poll(fds, N_OWN + n_extras, -1) < 0 && errno != EINTR) {
         abort(); /* only a bug in rlock can cause this */
     }
@@ -413,12 +399,8 @@ int lock_holder_open(struct lock_holder *holder, const struct args *args)
     rlock_on_event(holder->client, lock_holder_on_event, holder);
     signals_take(&holder->signals);
     signals_take_others(&holder->signals);
-    holder->timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
-    if (holder->timer_fd < 0) {
-        text_warn("cannot create a timer: timerfd_create failed (%s)", strerror(errno));
-        return EX_OSERR;
-    }
-    return 0;
+    holder->timer_fd = clock_open_timer();
+    return holder->timer_fd >= 0 ? 0 : EX_OSERR;
 }
 
 bool lock_holder_reconnect(struct lock_holder *holder)

@@ -19,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sysexits.h>
+#include <unistd.h>
 
 enum {
     POOL_PASS_MS = 100,      /* between two passes, for each batch of members */
@@ -62,7 +63,7 @@ static void pool_start(struct pool *pool)
     pool->failure.code = 0;
 }
 
-void pool_close(struct pool *pool)
+static void pool_disconnect(struct pool *pool)
 {
     int64_t id;
     if (pool->client != NULL) {
@@ -82,7 +83,7 @@ static void pool_fail(struct pool *pool, const struct rlock_error *error)
 static void pool_lose_daemon(struct pool *pool, int code)
 {
     int64_t now_ms = clock_now_ms();
-    pool_close(pool);
+    pool_disconnect(pool);
     pool->failure = (struct rlock_error){.code = code};
     if (pool->away_since_ms == 0) {
         pool->away_since_ms = now_ms;
@@ -117,13 +118,14 @@ static void pool_wait(struct pool *pool, int64_t until_ms)
     struct pollfd fds[] = {
         {.fd = pool->client != NULL ? rlock_fd(pool->client) : -1, .events = POLLIN},
         {.fd = pool->signals != NULL ? pool->signals->fd : -1, .events = POLLIN},
+        {.fd = pool->timer_fd, .events = POLLIN},
     };
     until_ms = clock_earlier(until_ms, pool->report_at_ms);
     if (is_reply_due) {
         until_ms = clock_earlier(until_ms, pool_hang_at_ms(pool));
     }
-    int64_t timeout_ms = clock_earlier(until_ms - clock_now_ms(), POOL_REMIND_MS);
-    (void)poll(fds, sizeof(fds) / sizeof(fds[0]), (int)clock_later(timeout_ms, 0));
+    clock_set_timer(pool->timer_fd, until_ms);
+    (void)poll(fds, sizeof(fds) / sizeof(fds[0]), -1);
     int code = pool->client != NULL ? rlock_dispatch(pool->client) : 0;
     int64_t now_ms = clock_now_ms();
     if (code != 0) {
@@ -293,7 +295,7 @@ void pool_on_refusal(struct pool *pool, const struct args *wanted, const struct 
         /* The lock of the queue, or its connection, might be what exceeds the limit. */
         if (pool->uses_queue) {
             pool->uses_queue = false;
-            pool_close(pool);
+            pool_disconnect(pool);
             pool_reconnect(pool);
             return;
         }
@@ -309,7 +311,7 @@ void pool_on_refusal(struct pool *pool, const struct args *wanted, const struct 
     pool_fail(pool, error);
 }
 
-/* --- the beginning ---------------------------------------------------------------------------- */
+/* --- the beginning and the end ---------------------------------------------------------------- */
 
 /* Sets the end of the wait. Returns 0, or an exit status after a message. */
 static int pool_find_deadline(struct pool *pool)
@@ -362,6 +364,10 @@ int pool_open(struct pool *pool)
 {
     const struct args *args = pool->args;
     rlock_on_event(pool->client, NULL, NULL);
+    pool->timer_fd = clock_open_timer();
+    if (pool->timer_fd < 0) {
+        return EX_OSERR;
+    }
     if (bad_value_explain(args)) { /* the daemon would refuse a note only after the wait */
         return EX_USAGE;
     }
@@ -388,4 +394,12 @@ bool pool_set_environment(const struct pool *pool, const struct args *wanted)
         end = stpcpy(stpcpy(end, i > 0 ? "," : ""), key + args->members.name_offset);
     }
     return setenv("RLOCK_SLOT", names, 1) == 0;
+}
+
+void pool_close(struct pool *pool)
+{
+    pool_disconnect(pool);
+    if (pool->timer_fd >= 0) {
+        close(pool->timer_fd);
+    }
 }

@@ -37,6 +37,7 @@ struct pool {
     bool reports_conflict;       /* a failure is also printed if the members are locked */
 
     enum pool_state state;
+    int timer_fd;
     size_t n_wanted; /* members to acquire; 0: --nested has found enough under outer locks */
     bool uses_queue;
     struct pool_queue queue;

@@ -9,6 +9,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -16,9 +17,10 @@ enum {
     POOL_QUEUE_REFRESH_MS = 500,
     /* Hosts pass the lock on with a message, so their own attempts can be rare. */
     POOL_QUEUE_RETRY_MS = 500,
-    /* A later waiter inspects the queue's key, which also shows that the daemon is alive. */
-    POOL_QUEUE_FIRST_INSPECT_MS = 1000,
-    POOL_QUEUE_INSPECT_MS = 5000,
+    /* A later waiter inspects the queue's key after growing pauses. That also shows that the
+     * daemon is alive. */
+    POOL_QUEUE_INSPECT_MS_MIN = 1000,
+    POOL_QUEUE_INSPECT_MS_MAX = 5000,
     /* A waiter that has been first for this long has found too few members. */
     POOL_QUEUE_SEARCH_MS = 200,
 };
@@ -48,7 +50,7 @@ static void pool_queue_join(struct pool_queue *queue, struct rlock_client *clien
     queue->state = POOL_QUEUE_BEHIND;
     queue->asked_at_ms = clock_now_ms();
     queue->due_at_ms =
-        clock_earlier(queue->asked_at_ms + POOL_QUEUE_FIRST_INSPECT_MS, queue->until_ms);
+        clock_earlier(queue->asked_at_ms + POOL_QUEUE_INSPECT_MS_MIN, queue->until_ms);
     query_start(client, "lock", params, &queue->lock_id);
 }
 
@@ -97,18 +99,20 @@ static void pool_queue_on_refresh(struct pool_queue *queue, const struct rlock_e
     }
 }
 
-/* Whether the key is locked, although the first waiter or its daemon has failed. */
-static bool pool_queue_is_left_locked(const json_t *lock)
+/* Whether nobody refreshes the lease, although it outlasts its ttl. After a failure of the first
+ * waiter, lock.rest_after_loss can keep the key locked for an hour. */
+static bool pool_queue_is_blocked(struct pool_queue *queue, const json_t *lock)
 {
-    return reply_is_resting(lock) || json_object_get(lock, "silence") != NULL ||
-           json_is_true(json_object_get(lock, "abandoned"));
-}
-
-/* Whether that lasts longer than a lease, because of lock.rest_after_loss. */
-static bool pool_queue_is_blocked(const json_t *lock)
-{
-    int64_t left_ms = reply_int(json_object_get(lock, "lease"), "remaining_ms", 0);
-    return pool_queue_is_left_locked(lock) && left_ms > POOL_QUEUE_TTL_MS;
+    int64_t left_ms = reply_int(json_object_get(lock, "lease"), "remaining_ms", -1);
+    if (left_ms < 0) {
+        return false;
+    }
+    int64_t expiry_ms = queue->called_at_ms + left_ms;
+    if (llabs(expiry_ms - queue->expiry_ms) >= POOL_QUEUE_REFRESH_MS) {
+        queue->expiry_ms = expiry_ms;
+        queue->expiry_seen_at_ms = queue->called_at_ms;
+    }
+    return queue->called_at_ms - queue->expiry_seen_at_ms >= POOL_QUEUE_TTL_MS;
 }
 
 /* Whether another waiter is first and finds too few members. Otherwise the queue is moving, and a
@@ -119,23 +123,26 @@ static bool pool_queue_has_waiter(const json_t *lock)
     if (holder != NULL) {
         return reply_int(holder, "held_ms", 0) >= POOL_QUEUE_SEARCH_MS;
     }
-    /* lease.describe can hide the holder. */
-    return strcmp(reply_text(lock, "state"), "elsewhere") == 0 && !pool_queue_is_left_locked(lock);
+    if (json_object_get(lock, "silence") != NULL || json_object_get(lock, "abandoned") != NULL) {
+        return false; /* the first waiter or its daemon has failed */
+    }
+    return strcmp(reply_text(lock, "state"), "elsewhere") == 0; /* lease.describe hides it */
 }
 
 /* `lock` is NULL after an error. */
 static void pool_queue_on_inspect(struct pool_queue *queue, const json_t *lock,
                                   const struct rlock_error *error)
 {
+    int64_t now_ms = clock_now_ms();
+    int64_t pause_ms = 2 * clock_later(now_ms - queue->asked_at_ms, POOL_QUEUE_INSPECT_MS_MIN);
+    bool is_last = queue->called_at_ms >= queue->until_ms;
     snprintf(queue->last_error, sizeof(queue->last_error), "%s",
              error != NULL ? error->last_error : reply_text(lock, "last_error"));
-    int64_t now_ms = clock_now_ms();
-    bool is_last = queue->called_at_ms >= queue->until_ms;
-    queue->due_at_ms = now_ms + POOL_QUEUE_INSPECT_MS;
+    queue->due_at_ms = now_ms + clock_earlier(pause_ms, POOL_QUEUE_INSPECT_MS_MAX);
     if (!is_last) {
         queue->due_at_ms = clock_earlier(queue->due_at_ms, queue->until_ms);
     }
-    if (pool_queue_is_blocked(lock) || (is_last && !pool_queue_has_waiter(lock))) {
+    if (pool_queue_is_blocked(queue, lock) || (is_last && !pool_queue_has_waiter(lock))) {
         queue->turn_until_ms = queue->due_at_ms;
     } else {
         queue->has_missed_turn = is_last;

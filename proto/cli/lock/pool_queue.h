@@ -35,14 +35,16 @@ enum { POOL_QUEUE_SUFFIX_CAP = sizeof("/queue,12345678") };
 struct pool_queue {
     char key[MEMBERS_KEY_MAX + POOL_QUEUE_SUFFIX_CAP];
     enum pool_queue_state state;
-    int64_t until_ms;                 /* the end of the wait */
-    int64_t lock_id;                  /* the request for the lock that is in flight; 0: none */
-    int64_t asked_at_ms;              /* when that request was sent */
-    int64_t call_id;                  /* the `refresh` or `inspect` in flight; 0: none */
-    int64_t called_at_ms;             /* when that call was sent */
-    int64_t due_at_ms;                /* when the next such call is due */
-    int64_t turn_until_ms;            /* this waiter is allowed to search before this instant */
-    bool has_missed_turn;             /* the wait has ended behind another waiter */
+    int64_t until_ms;          /* the end of the wait */
+    int64_t lock_id;           /* the request for the lock that is in flight; 0: none */
+    int64_t asked_at_ms;       /* when that request was sent */
+    int64_t call_id;           /* the `refresh` or `inspect` in flight; 0: none */
+    int64_t called_at_ms;      /* when that call was sent */
+    int64_t due_at_ms;         /* when the next such call is due */
+    int64_t turn_until_ms;     /* this waiter is allowed to search before this instant */
+    bool has_missed_turn;      /* the wait has ended behind another waiter */
+    int64_t expiry_ms;         /* when the lease of the first waiter expires, as last inspected */
+    int64_t expiry_seen_at_ms; /* when `inspect` first showed that expiry */
     char last_error[TEXT_HOLDER_CAP]; /* why Redis grants no lock, as last inspected; "": it does */
 };
 

@@ -37,7 +37,7 @@ START_TEST(test_manual)
     ck_assert_msg(status == 0, "%s: status %d, see above", path, status);
     if (has_skipped) {
         /* The optional dependencies of these files. */
-        skip_for_packages("celery python3-redis python3-django python3-pytest-xdist");
+        skip_for_packages("celery python3-redis python3-django python3-pytest-xdist jq");
     }
 }
 END_TEST

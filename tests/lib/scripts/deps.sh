@@ -31,7 +31,7 @@ if [ "${1-}" = --optional ]; then
         python3-eventlet celery gpg gpg-agent dirmngr openssh-client openssh-server ansible-core
         python3-django python3-pytest-xdist
         dbus-x11 dbus-bin dbus-daemon less nano sudo time python3-pytest musl-tools runsc"
-    packages="$packages esbuild node-express"
+    packages="$packages esbuild node-express jq"
     shift
 fi
 

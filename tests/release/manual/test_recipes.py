@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 """Runs the examples of daemon/docs/recipes.md on two hosts, and checks what the text says about
-them. Django and Celery are in test_frameworks.py, PHP is in tests/libraries/php/SessionTest.php,
-and the systemd units are in tests/release/service/checks.sh."""
+them. Django and Celery are in test_frameworks.py, pools are in test_pools.py, PHP is in
+tests/libraries/php/SessionTest.php, and the systemd units are in
+tests/release/service/checks.sh."""
 
 import json
 import os
@@ -219,15 +220,15 @@ class TestCommands(Stage):
         self.one.run(example("ci-give"), status=1)
 
     def test_the_semaphore_has_four_permits(self):
-        self.provide_job("train")
+        self.provide_job("report")
         large = self.one.start(example("semaphore-permits"))
-        self.expect_line(large, "train large-model")
+        self.expect_line(large, "report yearly")
         for host in [self.one, self.two]:
-            self.expect_line(host.start(example("semaphore")), "train small-model")
+            self.expect_line(host.start(example("semaphore")), "report daily")
         fifth = self.two.start(example("semaphore"))
-        self.two.await_waiters("gpus", 1)
+        self.two.await_waiters("reports", 1)
         self.finish(large)
-        self.expect_line(fifth, "train small-model")
+        self.expect_line(fifth, "report daily")
 
 
 class TestPrograms(Stage):

@@ -551,6 +551,23 @@ runs_the_leader_recipe() {
     rlock run -n scheduler/leader true
 }
 
+# Removing the file in /run stands for the reboot. manual/test_pools.py tests the promise.
+runs_the_reboot_recipe() {
+    example reboot-done >/usr/local/sbin/reboot-done
+    example reboot-service >/etc/systemd/system/reboot-done.service
+    printf '#!/bin/sh\ntest -e /root/healthy\n' >/usr/local/bin/check-health
+    chmod +x /usr/local/sbin/reboot-done /usr/local/bin/check-health
+    [ -z "$(systemd-analyze verify reboot-done.service 2>&1)" ]
+    systemctl enable reboot-done
+    example reboot | sed 's/systemctl reboot/true/' | type_in
+    rm /run/rebooting
+    systemctl start multi-user.target
+    await eval 'systemctl show -P SubState reboot-done | grep -x auto-restart'
+    fails rlock run -n reboot/1 true
+    touch healthy
+    await rlock run -n reboot/1 true
+}
+
 await redis-cli ping
 check installs "installed: enabled, started, and nobody but its group may connect"
 check has_notices "the packages have the notices of the libraries that their programs contain"
@@ -586,3 +603,4 @@ check is_purged "purged: nothing is left"
 check follows_the_readme "installed and configured with the commands of README.md"
 check runs_the_timer_recipe "the recipe with a timer runs its job once"
 check runs_the_leader_recipe "the recipe for a leader steps down, queues again and stops cleanly"
+check runs_the_reboot_recipe "the unit for rolling reboots frees the key once the host is healthy"

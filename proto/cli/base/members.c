@@ -47,14 +47,14 @@ static bool members_add(struct members *members, const char *key, const char *na
 
 /* --- ranges ----------------------------------------------------------------------------------- */
 
-/* Whether the item has only numbers and the signs of a range. "0-" and "0..3" would otherwise be
+/* Whether the item has only numbers and the signs of a range. "[0-3]" and "0..3" would otherwise be
  * single members, and the user would notice only that jobs run one at a time. */
 static bool members_resembles_range(const char *item)
 {
     if (strstr(item, "..") != NULL || strstr(item, MEMBERS_EN_DASH) != NULL) {
-        return item[strspn(item, MEMBERS_DIGITS ".{}" MEMBERS_EN_DASH)] == '\0';
+        return item[strspn(item, MEMBERS_DIGITS ".{}[]" MEMBERS_EN_DASH)] == '\0';
     }
-    return strchr(item, '-') != NULL && item[strspn(item, MEMBERS_DIGITS "-")] == '\0';
+    return strchr(item, '-') != NULL && item[strspn(item, MEMBERS_DIGITS "-{}[]")] == '\0';
 }
 
 static bool members_has_leading_zero(const char *number)

@@ -196,7 +196,7 @@ static void lock_holder_request(struct lock_holder *holder)
     if (rlock_lock_start(holder->client, args->operand, &options, &holder->lock) != 0) {
         holder->state = HOLDER_REFUSED;
         holder->failure = text_error_without_keys(rlock_error(holder->client));
-    } else if (retry_is_wanted(args)) {
+    } else if (lock_holder_repeats(holder)) {
         rlock_keep_waiting(holder->lock); /* lock_holder_see_life() sets the limit */
     }
 }
@@ -278,7 +278,10 @@ static bool lock_holder_try_members(struct lock_holder *holder, struct pool *poo
             return true;
         }
         if (holder->failure.code != RLOCK_E_HELD) {
-            holder->is_connected = false; /* the next attempt begins with a new connection */
+            rlock_close(holder->client); /* the next attempt begins with a new connection */
+            holder->client = NULL;
+            holder->lock = NULL;
+            holder->is_connected = false;
         }
         pool_on_refusal(pool, wanted, &holder->failure);
     }
@@ -301,19 +304,21 @@ bool lock_holder_take_any(struct lock_holder *holder, struct args *wanted, int *
     holder->client = NULL;
     holder->is_connected = false;
     *ret_status = pool_open(&pool);
-    bool has_members =
-        *ret_status == 0 &&
-        (pool.n_wanted == 0 || lock_holder_try_members(holder, &pool, wanted, ret_status));
+    bool is_reused = pool.n_wanted == 0;
+    bool has_members = *ret_status == 0;
+    if (has_members && !is_reused) {
+        has_members = lock_holder_try_members(holder, &pool, wanted, ret_status);
+    }
+    if (has_members && !pool_set_environment(&pool, wanted)) {
+        text_warn("cannot set RLOCK_SLOT: %s", strerror(errno));
+        *ret_status = EX_OSERR;
+        has_members = false;
+    }
     pool_close(&pool);
     if (!has_members) {
         return false;
     }
-    if (!pool_set_environment(&pool, wanted)) {
-        text_warn("cannot set RLOCK_SLOT: %s", strerror(errno));
-        *ret_status = EX_OSERR;
-        return false;
-    }
-    if (pool.n_wanted == 0) {
+    if (is_reused) {
         lock_holder_nest(holder);
         return true;
     }

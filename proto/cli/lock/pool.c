@@ -27,7 +27,10 @@ enum {
     POOL_REPORT_MS = 2000,   /* until the wait is reported */
     POOL_REMIND_MS = 60000,  /* until it is reported again */
     POOL_LATE_MS = 1000,     /* a timer that is this late was delayed by a suspension */
+    POOL_LIMIT_RETRIES_MAX = 3,
 };
+
+#define POOL_BEHIND "an earlier request is waiting for the pool"
 
 /* --- the connection --------------------------------------------------------------------------- */
 
@@ -43,6 +46,10 @@ static void pool_on_event(struct rlock_client *client, const struct rlock_event 
     (void)client;
     if (event->type != RLOCK_EVENT_REPLY || pool_is_connection_error(event->error)) {
         return; /* rlock_dispatch() reports the end of the connection */
+    }
+    if (event->error != NULL && event->error->code == RLOCK_E_SHUTTING_DOWN) {
+        pool->is_daemon_stopping = true; /* and it waits for the release of the queue's lock */
+        return;
     }
     pool->heard_at_ms = clock_now_ms();
     pool->away_since_ms = 0;
@@ -60,7 +67,8 @@ static void pool_start(struct pool *pool)
     pool->queue = pool_queue_begin(args->operand, &args->members, pool->uses_queue, pool->until_ms);
     pool_search_begin(&pool->search);
     pool->heard_at_ms = pool->pass_at_ms = clock_now_ms();
-    pool->failure.code = 0;
+    pool->is_daemon_stopping = false;
+    pool->reason[0] = '\0';
 }
 
 static void pool_disconnect(struct pool *pool)
@@ -88,10 +96,11 @@ static void pool_lose_daemon(struct pool *pool, int code)
     if (pool->away_since_ms == 0) {
         pool->away_since_ms = now_ms;
     }
-    pool->pass_at_ms = now_ms + POOL_RECONNECT_MS;
+    strcpy(pool->reason, "the daemon is not running");
+    pool->connect_at_ms = now_ms + POOL_RECONNECT_MS;
     bool is_over = now_ms >= retry_daemon_until_ms(pool->retry, pool->away_since_ms) ||
                    now_ms >= clock_later(pool->until_ms, pool->retry->until_ms);
-    pool->state = is_over || code == -EACCES ? POOL_FAILED : POOL_PAUSED;
+    pool->state = is_over || code == -EACCES ? POOL_FAILED : POOL_AWAY;
 }
 
 static void pool_reconnect(struct pool *pool)
@@ -117,7 +126,7 @@ static void pool_wait(struct pool *pool, int64_t until_ms)
         pool->client != NULL && (pool->search.n_in_flight > 0 || pool->queue.call_id != 0);
     struct pollfd fds[] = {
         {.fd = pool->client != NULL ? rlock_fd(pool->client) : -1, .events = POLLIN},
-        {.fd = pool->signals != NULL ? pool->signals->fd : -1, .events = POLLIN},
+        {.fd = pool->signals->fd, .events = POLLIN},
         {.fd = pool->timer_fd, .events = POLLIN},
     };
     until_ms = clock_earlier(until_ms, pool->report_at_ms);
@@ -130,6 +139,8 @@ static void pool_wait(struct pool *pool, int64_t until_ms)
     int64_t now_ms = clock_now_ms();
     if (code != 0) {
         pool_lose_daemon(pool, code);
+    } else if (pool->client != NULL && pool->is_daemon_stopping) {
+        pool_lose_daemon(pool, RLOCK_E_SHUTTING_DOWN);
     } else if (!is_reply_due || now_ms >= pool_hang_at_ms(pool) + POOL_LATE_MS) {
         pool->heard_at_ms = now_ms;
     } else if (now_ms >= pool_hang_at_ms(pool)) {
@@ -139,37 +150,33 @@ static void pool_wait(struct pool *pool, int64_t until_ms)
 
 /* --- messages --------------------------------------------------------------------------------- */
 
-/* Why the request does not get its members. The result can be `ret`. */
-static const char *pool_explain(const struct pool *pool, char ret[TEXT_HOLDER_CAP])
+/* What the request is waiting for; "": that is not known yet. */
+static const char *pool_explain_wait(const struct pool *pool)
 {
-    size_t n_members = pool->args->members.n_keys;
-    if (pool->queue.state == POOL_QUEUE_BEHIND && !pool_queue_allows_search(&pool->queue)) {
-        return pool->queue.last_error[0] != '\0' ? pool->queue.last_error
-                                                 : "an earlier request is waiting for the pool";
+    const struct pool_queue *queue = &pool->queue;
+    if (pool->state == POOL_AWAY || queue->state != POOL_QUEUE_BEHIND ||
+        pool_queue_allows_search(queue)) {
+        return pool->reason;
     }
-    if (pool->failure.code != 0) {
-        const struct rlock_error *error = &pool->failure;
-        return error->last_error[0] != '\0' ? error->last_error : "the daemon is unavailable";
+    if (queue->view == POOL_QUEUE_UNSEEN) {
+        return "";
     }
-    if (n_members == 1) {
-        return "its only member is locked";
-    }
-    if (pool->n_wanted == 1) {
-        snprintf(ret, TEXT_HOLDER_CAP, "all of its %zu members are locked", n_members);
-    } else {
-        snprintf(ret, TEXT_HOLDER_CAP, "fewer than %zu of its %zu members are free", pool->n_wanted,
-                 n_members);
-    }
-    return ret;
+    return queue->last_error[0] != '\0' ? queue->last_error : POOL_BEHIND;
 }
 
 static void pool_report_wait(struct pool *pool)
 {
-    char reason[TEXT_HOLDER_CAP];
-    if (clock_now_ms() >= pool->report_at_ms) {
-        text_warn("waiting for %s: %s", pool->args->operand, pool_explain(pool, reason));
-        pool->report_at_ms = clock_now_ms() + POOL_REMIND_MS;
+    const char *reason = pool_explain_wait(pool);
+    int64_t now_ms = clock_now_ms();
+    if (now_ms < pool->report_at_ms) {
+        return;
     }
+    if (reason[0] == '\0') {
+        pool->report_at_ms = now_ms + POOL_REPORT_MS;
+        return;
+    }
+    text_warn("waiting for %s: %s", pool->args->operand, reason);
+    pool->report_at_ms = now_ms + POOL_REMIND_MS;
 }
 
 /* Returns the exit status. */
@@ -178,11 +185,11 @@ static int pool_report_failure(const struct pool *pool)
     const struct args *args = pool->args;
     struct rlock_error error = pool->failure;
     int64_t waited_ms = clock_now_ms() - pool->retry->begun_at_ms;
-    char what[REFUSAL_BEGIN_CAP], reason[TEXT_HOLDER_CAP];
+    char what[REFUSAL_BEGIN_CAP];
     if (error.code == 0) {
-        error = (struct rlock_error){.code = args->wait_ms == 0 ? RLOCK_E_HELD : RLOCK_E_TIMEOUT};
+        error.code = args->wait_ms == 0 ? RLOCK_E_HELD : RLOCK_E_TIMEOUT;
         if (pool->reports_conflict) {
-            refusal_say_taken(args, &error, waited_ms, pool_explain(pool, reason));
+            refusal_say_taken(args, &error, waited_ms, pool->reason);
         }
         return args->conflict_status;
     }
@@ -193,22 +200,49 @@ static int pool_report_failure(const struct pool *pool)
     if (pool_is_connection_error(&error) && pool->client == NULL) {
         return no_daemon_say(refusal_begin(args->operand, what), error.code);
     }
+    if (error.code == RLOCK_E_UNAVAILABLE) {
+        error.key[0] = '\0'; /* an outage concerns the pool, not the member that has noticed it */
+        error.code = args->wait_ms == 0 ? RLOCK_E_UNAVAILABLE : RLOCK_E_TIMEOUT;
+    }
     return refusal_say_failure(args, &error, waited_ms) == EX_USAGE ? EX_USAGE : EX_UNAVAILABLE;
 }
 
 /* --- passes ----------------------------------------------------------------------------------- */
 
-/* Ends a pass that has found too few members. `error` says why it is unknown whether enough are
- * free; NULL: too few are. */
-static void pool_end_pass(struct pool *pool, const struct rlock_error *error)
+/* Plans the next pass, if there is time for one before that instant. */
+static void pool_pause(struct pool *pool, int64_t until_ms)
 {
-    int64_t until_ms = pool->until_ms;
-    pool->failure = error != NULL ? *error : (struct rlock_error){0};
-    if (error != NULL && retry_is_temporary(error)) {
-        until_ms = clock_later(until_ms, pool->retry->until_ms);
-    }
     pool->pass_at_ms = clock_earlier(pool->pass_at_ms, until_ms);
     pool->state = clock_now_ms() < until_ms ? POOL_PAUSED : POOL_FAILED;
+}
+
+/* Ends a pass that has left it unknown whether enough members are free. */
+static void pool_end_in_error(struct pool *pool, const struct rlock_error *error)
+{
+    pool->failure = *error;
+    snprintf(pool->reason, sizeof(pool->reason), "%s",
+             error->last_error[0] != '\0' ? error->last_error : error->message);
+    pool_pause(pool, retry_is_temporary(error) ? clock_later(pool->until_ms, pool->retry->until_ms)
+                                               : pool->until_ms);
+}
+
+/* Ends a pass that has found too few members, or has left them to an earlier request. */
+static void pool_end_in_conflict(struct pool *pool, size_t n_free)
+{
+    size_t n_members = pool->args->members.n_keys;
+    char *reason = pool->reason;
+    if (n_free >= pool->n_wanted) {
+        strcpy(reason, POOL_BEHIND);
+    } else if (n_members == 1) {
+        strcpy(reason, "its only member is locked");
+    } else if (pool->n_wanted == 1) {
+        snprintf(reason, TEXT_HOLDER_CAP, "all of its %zu members are locked", n_members);
+    } else {
+        snprintf(reason, TEXT_HOLDER_CAP, "fewer than %zu of its %zu members are free",
+                 pool->n_wanted, n_members);
+    }
+    pool->failure = (struct rlock_error){0};
+    pool_pause(pool, pool->until_ms);
 }
 
 /* Goes on with a pass whose replies have all arrived. Returns whether it has found the members. */
@@ -219,13 +253,21 @@ static bool pool_continue_pass(struct pool *pool)
         pool_fail(pool, &search->failure);
         return false;
     }
-    size_t n_free = pool_search_find(search, POOL_MEMBER_FREE, NULL, 0);
+    size_t n_free = pool_search_count(search, POOL_MEMBER_FREE);
     if (n_free >= pool->n_wanted) {
-        return true;
+        if (!pool_queue_is_standing(&pool->queue)) {
+            return true;
+        }
+        pool_end_in_conflict(pool, n_free);
+        return false;
     }
-    if (!pool_search_ask(search, pool->client)) {
-        size_t n_unknown = pool_search_find(search, POOL_MEMBER_UNKNOWN, NULL, 0);
-        pool_end_pass(pool, n_free + n_unknown >= pool->n_wanted ? &search->failure : NULL);
+    if (pool_search_ask(search, pool->client)) {
+        return false;
+    }
+    if (n_free + pool_search_count(search, POOL_MEMBER_UNKNOWN) >= pool->n_wanted) {
+        pool_end_in_error(pool, &search->failure);
+    } else {
+        pool_end_in_conflict(pool, n_free);
     }
     return false;
 }
@@ -241,34 +283,28 @@ static void pool_begin_pass(struct pool *pool)
 /* Does what is due, or else waits for the next event. */
 static void pool_turn(struct pool *pool)
 {
-    bool is_pass_due = clock_now_ms() >= pool->pass_at_ms;
-    if (pool->client == NULL) {
-        if (is_pass_due) {
+    if (pool->state == POOL_AWAY) {
+        if (clock_now_ms() >= pool->connect_at_ms) {
             pool_reconnect(pool);
         } else {
-            pool_wait(pool, pool->pass_at_ms);
+            pool_wait(pool, pool->connect_at_ms);
         }
         return;
     }
     int64_t queue_at_ms = pool_queue_settle(&pool->queue, pool->client);
-    if (pool->state == POOL_PAUSED && pool_queue_allows_search(&pool->queue)) {
-        if (is_pass_due) {
-            pool_begin_pass(pool);
-        } else {
-            pool_wait(pool, clock_earlier(queue_at_ms, pool->pass_at_ms));
-        }
-    } else if (pool->queue.has_missed_turn) {
-        pool_fail(pool, &(struct rlock_error){0});
-    } else {
+    if (pool->state == POOL_SEARCHING || !pool_queue_allows_search(&pool->queue)) {
         pool_wait(pool, queue_at_ms);
+    } else if (clock_now_ms() >= pool->pass_at_ms) {
+        pool_begin_pass(pool);
+    } else {
+        pool_wait(pool, clock_earlier(queue_at_ms, pool->pass_at_ms));
     }
 }
 
 bool pool_choose(struct pool *pool, struct args *wanted, int *ret_status)
 {
     while (pool->state != POOL_FAILED) {
-        if (pool->signals != NULL &&
-            refusal_is_interrupted(pool->signals, pool->args->operand, ret_status)) {
+        if (refusal_is_interrupted(pool->signals, pool->args->operand, ret_status)) {
             return false;
         }
         if (pool->state != POOL_SEARCHING || pool->search.n_in_flight > 0) {
@@ -276,7 +312,7 @@ bool pool_choose(struct pool *pool, struct args *wanted, int *ret_status)
             pool_turn(pool);
         } else if (pool_continue_pass(pool)) {
             const char *keys[ARGS_MORE_KEYS_MAX + 1];
-            (void)pool_search_find(&pool->search, POOL_MEMBER_FREE, keys, pool->n_wanted);
+            pool_search_find(&pool->search, POOL_MEMBER_FREE, keys, pool->n_wanted);
             args_set_keys(wanted, keys, pool->n_wanted);
             return true;
         }
@@ -285,30 +321,34 @@ bool pool_choose(struct pool *pool, struct args *wanted, int *ret_status)
     return false;
 }
 
+/* The limit might be exceeded only because the first waiter has two locks for a moment: that of the
+ * queue and that of a member. That can be this request, or the user's next one. */
+static void pool_on_limit(struct pool *pool, const struct rlock_error *error)
+{
+    if (pool->uses_queue) {
+        pool->uses_queue = false;
+        pool_disconnect(pool);
+        pool_reconnect(pool);
+    } else if (pool->n_limit_errors++ < POOL_LIMIT_RETRIES_MAX) {
+        pool_end_in_error(pool, error);
+    } else {
+        pool_fail(pool, error);
+    }
+}
+
 void pool_on_refusal(struct pool *pool, const struct args *wanted, const struct rlock_error *error)
 {
-    switch (error->code) {
-    case RLOCK_E_HELD:
+    pool->heard_at_ms = clock_now_ms(); /* nobody has read the pool's connection meanwhile */
+    if (error->code == RLOCK_E_HELD) {
         pool_search_mark_taken(&pool->search, refusal_key(wanted, error));
-        return;
-    case RLOCK_E_LIMIT:
-        /* The lock of the queue, or its connection, might be what exceeds the limit. */
-        if (pool->uses_queue) {
-            pool->uses_queue = false;
-            pool_disconnect(pool);
-            pool_reconnect(pool);
-            return;
-        }
-        break;
-    default:
-        /* Attempts for other members would probably fail, too, and each can take a second. */
-        if (error->code == RLOCK_E_UNAVAILABLE || error->code == RLOCK_E_SHUTTING_DOWN ||
-            pool_is_connection_error(error)) {
-            pool_end_pass(pool, error);
-            return;
-        }
+    } else if (error->code == RLOCK_E_LIMIT) {
+        pool_on_limit(pool, error);
+    } else if (error->code == RLOCK_E_UNAVAILABLE || error->code == RLOCK_E_SHUTTING_DOWN ||
+               pool_is_connection_error(error)) {
+        pool_end_in_error(pool, error); /* an attempt for each other member could take a second */
+    } else {
+        pool_fail(pool, error);
     }
-    pool_fail(pool, error);
 }
 
 /* --- the beginning and the end ---------------------------------------------------------------- */
@@ -388,7 +428,7 @@ bool pool_set_environment(const struct pool *pool, const struct args *wanted)
     const char *keys[ARGS_MORE_KEYS_MAX + 1];
     char names[(ARGS_MORE_KEYS_MAX + 1) * MEMBERS_KEY_MAX], *end = names;
     size_t n_reused = args->n_members - pool->n_wanted;
-    (void)pool_search_find(&pool->search, POOL_MEMBER_OUTER, keys, n_reused);
+    pool_search_find(&pool->search, POOL_MEMBER_OUTER, keys, n_reused);
     for (size_t i = 0; i < args->n_members; i++) {
         const char *key = i < n_reused ? keys[i] : args_key(wanted, i - n_reused);
         end = stpcpy(stpcpy(end, i > 0 ? "," : ""), key + args->members.name_offset);

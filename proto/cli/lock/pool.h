@@ -22,17 +22,20 @@
 #include "proto/cli/process/signals.h"
 
 /*
- *     PAUSED -- a pass is due, and the queue allows it --> SEARCHING
- *       ^                                                      |
- *       '------------------ the pass has found too few --------+--> FAILED
+ *              connected          a pass is due, and the queue allows it
+ *     AWAY <--------------> PAUSED <----------------------------------> SEARCHING
+ *           the connection             the pass has found too few
+ *           has ended
+ *
+ * Each state leads to FAILED at the end of the wait, or after a permanent error.
  */
-enum pool_state { POOL_PAUSED = 1, POOL_SEARCHING, POOL_FAILED };
+enum pool_state { POOL_AWAY = 1, POOL_PAUSED, POOL_SEARCHING, POOL_FAILED };
 
 struct pool {
     /* The caller sets these members, and leaves the others 0. */
     const struct args *args;     /* its `operand` is the pool's key */
     const struct retry *retry;   /* has the beginning of the wait, and the limits for outages */
-    struct signals *signals;     /* that end the wait; NULL: they have their default action */
+    struct signals *signals;     /* that end the wait */
     struct rlock_client *client; /* the pool takes this connection over; later NULL: none */
     bool reports_conflict;       /* a failure is also printed if the members are locked */
 
@@ -44,9 +47,13 @@ struct pool {
     struct pool_search search;
     int64_t until_ms;      /* the end of the wait for members that are locked */
     int64_t pass_at_ms;    /* when the next pass is due */
+    int64_t connect_at_ms; /* AWAY: when to connect */
     int64_t report_at_ms;  /* when to print what the request waits for */
     int64_t away_since_ms; /* when the connection was lost; 0: the daemon has replied since */
     int64_t heard_at_ms;   /* when the daemon last replied, or owed no reply */
+    bool is_daemon_stopping;
+    int n_limit_errors;
+    char reason[TEXT_HOLDER_CAP]; /* why the last pass has failed; "": no pass has ended */
     /* Why it is unknown whether enough members are free; code 0: too few are. */
     struct rlock_error failure;
 };

@@ -10,7 +10,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 enum {
     POOL_QUEUE_TTL_MS = 2000,
@@ -21,8 +20,8 @@ enum {
      * daemon is alive. */
     POOL_QUEUE_INSPECT_MS_MIN = 1000,
     POOL_QUEUE_INSPECT_MS_MAX = 5000,
-    /* A waiter that has been first for this long has found too few members. */
-    POOL_QUEUE_SEARCH_MS = 200,
+    /* A waiter that has been first for this long is not merely slow. */
+    POOL_QUEUE_STANDING_MS = 1000,
 };
 
 struct pool_queue pool_queue_begin(const char *key, const struct members *members, bool is_used,
@@ -36,7 +35,22 @@ struct pool_queue pool_queue_begin(const char *key, const struct members *member
 
 bool pool_queue_allows_search(const struct pool_queue *queue)
 {
-    return queue->state == POOL_QUEUE_UNUSED || clock_now_ms() < queue->turn_until_ms;
+    switch (queue->state) {
+    case POOL_QUEUE_UNUSED:
+        return true;
+    case POOL_QUEUE_BEHIND:
+        return queue->view == POOL_QUEUE_BLOCKED || queue->is_last_view;
+    case POOL_QUEUE_FIRST:
+        return clock_now_ms() < queue->valid_until_ms;
+    case POOL_QUEUE_OUTSIDE:
+        break;
+    }
+    return false;
+}
+
+bool pool_queue_is_standing(const struct pool_queue *queue)
+{
+    return queue->state == POOL_QUEUE_BEHIND && queue->view == POOL_QUEUE_STANDING;
 }
 
 /* --- requests --------------------------------------------------------------------------------- */
@@ -48,6 +62,8 @@ static void pool_queue_join(struct pool_queue *queue, struct rlock_client *clien
                                "ttl_ms", POOL_QUEUE_TTL_MS, "auto_refresh", false, "wait_ms",
                                "max_hold_ms", "retry", "interval_ms", POOL_QUEUE_RETRY_MS, "max");
     queue->state = POOL_QUEUE_BEHIND;
+    queue->view = POOL_QUEUE_UNSEEN;
+    queue->is_last_view = false;
     queue->asked_at_ms = clock_now_ms();
     queue->due_at_ms =
         clock_earlier(queue->asked_at_ms + POOL_QUEUE_INSPECT_MS_MIN, queue->until_ms);
@@ -73,60 +89,53 @@ int64_t pool_queue_settle(struct pool_queue *queue, struct rlock_client *client)
 
 /* --- replies ---------------------------------------------------------------------------------- */
 
-static void pool_queue_extend_turn(struct pool_queue *queue, int64_t renewed_at_ms)
+static void pool_queue_on_renewed(struct pool_queue *queue, int64_t at_ms)
 {
-    queue->turn_until_ms = renewed_at_ms + POOL_QUEUE_TTL_MS;
-    queue->due_at_ms = renewed_at_ms + POOL_QUEUE_REFRESH_MS;
+    queue->valid_until_ms = at_ms + POOL_QUEUE_TTL_MS;
+    queue->due_at_ms = at_ms + POOL_QUEUE_REFRESH_MS;
 }
 
-/* The grant is old if this process was suspended. */
+/* `grant` is NULL after an error. */
 static void pool_queue_on_lock(struct pool_queue *queue, const json_t *grant)
 {
     queue->lock_id = queue->call_id = 0;
-    queue->state = grant != NULL ? POOL_QUEUE_FIRST : POOL_QUEUE_UNUSED;
-    pool_queue_extend_turn(queue, queue->asked_at_ms + reply_int(grant, "waited_ms", 0));
+    if (grant == NULL) {
+        queue->state = POOL_QUEUE_UNUSED;
+        return;
+    }
+    queue->state = POOL_QUEUE_FIRST;
+    /* The grant is old if this process was suspended. */
+    pool_queue_on_renewed(queue, queue->asked_at_ms + reply_int(grant, "waited_ms", 0));
 }
 
 static void pool_queue_on_refresh(struct pool_queue *queue, const struct rlock_error *error)
 {
     if (error == NULL) {
-        pool_queue_extend_turn(queue, queue->called_at_ms);
+        pool_queue_on_renewed(queue, queue->called_at_ms);
     } else if (error->code == RLOCK_E_NOT_HELD) {
         queue->state = POOL_QUEUE_OUTSIDE;
-        queue->turn_until_ms = 0;
     } else {
         queue->due_at_ms = clock_now_ms() + POOL_QUEUE_REFRESH_MS;
     }
 }
 
-/* Whether nobody refreshes the lease, although it outlasts its ttl. After a failure of the first
- * waiter, lock.rest_after_loss can keep the key locked for an hour. */
-static bool pool_queue_is_blocked(struct pool_queue *queue, const json_t *lock)
+/* Judges the reply to `inspect`, and remembers the expiry for the next one. */
+static void pool_queue_update_view(struct pool_queue *queue, const json_t *lock)
 {
     int64_t left_ms = reply_int(json_object_get(lock, "lease"), "remaining_ms", -1);
-    if (left_ms < 0) {
-        return false;
-    }
     int64_t expiry_ms = queue->called_at_ms + left_ms;
-    if (llabs(expiry_ms - queue->expiry_ms) >= POOL_QUEUE_REFRESH_MS) {
+    if (left_ms < 0 || llabs(expiry_ms - queue->expiry_ms) >= POOL_QUEUE_REFRESH_MS) {
         queue->expiry_ms = expiry_ms;
         queue->expiry_seen_at_ms = queue->called_at_ms;
     }
-    return queue->called_at_ms - queue->expiry_seen_at_ms >= POOL_QUEUE_TTL_MS;
-}
-
-/* Whether another waiter is first and finds too few members. Otherwise the queue is moving, and a
- * short wait would end although a member might be free. */
-static bool pool_queue_has_waiter(const json_t *lock)
-{
-    const json_t *holder = reply_first_holder(lock);
-    if (holder != NULL) {
-        return reply_int(holder, "held_ms", 0) >= POOL_QUEUE_SEARCH_MS;
+    if (queue->called_at_ms - queue->expiry_seen_at_ms >= POOL_QUEUE_TTL_MS) {
+        /* Nobody refreshes the lease, yet it outlasts its ttl: lock.rest_after_loss applies. */
+        queue->view = POOL_QUEUE_BLOCKED;
+    } else if (reply_int(reply_first_holder(lock), "held_ms", 0) >= POOL_QUEUE_STANDING_MS) {
+        queue->view = POOL_QUEUE_STANDING;
+    } else {
+        queue->view = POOL_QUEUE_MOVING;
     }
-    if (json_object_get(lock, "silence") != NULL || json_object_get(lock, "abandoned") != NULL) {
-        return false; /* the first waiter or its daemon has failed */
-    }
-    return strcmp(reply_text(lock, "state"), "elsewhere") == 0; /* lease.describe hides it */
 }
 
 /* `lock` is NULL after an error. */
@@ -135,17 +144,13 @@ static void pool_queue_on_inspect(struct pool_queue *queue, const json_t *lock,
 {
     int64_t now_ms = clock_now_ms();
     int64_t pause_ms = 2 * clock_later(now_ms - queue->asked_at_ms, POOL_QUEUE_INSPECT_MS_MIN);
-    bool is_last = queue->called_at_ms >= queue->until_ms;
+    pool_queue_update_view(queue, lock);
     snprintf(queue->last_error, sizeof(queue->last_error), "%s",
              error != NULL ? error->last_error : reply_text(lock, "last_error"));
+    queue->is_last_view = queue->called_at_ms >= queue->until_ms;
     queue->due_at_ms = now_ms + clock_earlier(pause_ms, POOL_QUEUE_INSPECT_MS_MAX);
-    if (!is_last) {
+    if (!queue->is_last_view) {
         queue->due_at_ms = clock_earlier(queue->due_at_ms, queue->until_ms);
-    }
-    if (pool_queue_is_blocked(queue, lock) || (is_last && !pool_queue_has_waiter(lock))) {
-        queue->turn_until_ms = queue->due_at_ms;
-    } else {
-        queue->has_missed_turn = is_last;
     }
 }
 

@@ -15,8 +15,9 @@
  *        |                   UNUSED               |
  *        '----------------------------------------'
  *
- * The queue is for order, never for safety. If it fails, for example because [acl] does not allow
- * its key, each waiter searches by itself.
+ * The queue is for order, never for safety. So a waiter also searches without being first: if the
+ * queue is UNUSED, for example because [acl] does not allow its key; while it is BLOCKED; and once
+ * at the end of the wait, to find out whether too few members are free.
  */
 
 #include "proto/cli/base/members.h"
@@ -30,19 +31,28 @@ enum pool_queue_state {
     POOL_QUEUE_FIRST,
 };
 
+/* What a waiter that is BEHIND has last learned from `inspect`. */
+enum pool_queue_view {
+    POOL_QUEUE_UNSEEN = 0,
+    POOL_QUEUE_MOVING,   /* neither of the following, as far as is known */
+    POOL_QUEUE_STANDING, /* a request has long been first, and the next free members are for it */
+    POOL_QUEUE_BLOCKED,  /* the first waiter has failed, and its lock has not ended */
+};
+
 enum { POOL_QUEUE_SUFFIX_CAP = sizeof("/queue,12345678") };
 
 struct pool_queue {
     char key[MEMBERS_KEY_MAX + POOL_QUEUE_SUFFIX_CAP];
     enum pool_queue_state state;
-    int64_t until_ms;          /* the end of the wait */
-    int64_t lock_id;           /* the request for the lock that is in flight; 0: none */
-    int64_t asked_at_ms;       /* when that request was sent */
-    int64_t call_id;           /* the `refresh` or `inspect` in flight; 0: none */
-    int64_t called_at_ms;      /* when that call was sent */
-    int64_t due_at_ms;         /* when the next such call is due */
-    int64_t turn_until_ms;     /* this waiter is allowed to search before this instant */
-    bool has_missed_turn;      /* the wait has ended behind another waiter */
+    int64_t until_ms;       /* the end of the wait */
+    int64_t lock_id;        /* the request for the lock that is in flight; 0: none */
+    int64_t asked_at_ms;    /* when that request was sent */
+    int64_t call_id;        /* the `refresh` or `inspect` in flight; 0: none */
+    int64_t called_at_ms;   /* when that call was sent */
+    int64_t due_at_ms;      /* when the next such call is due */
+    int64_t valid_until_ms; /* FIRST: when the lease expires */
+    enum pool_queue_view view;
+    bool is_last_view;         /* `view` is from the end of the wait */
     int64_t expiry_ms;         /* when the lease of the first waiter expires, as last inspected */
     int64_t expiry_seen_at_ms; /* when `inspect` first showed that expiry */
     char last_error[TEXT_HOLDER_CAP]; /* why Redis grants no lock, as last inspected; "": it does */
@@ -58,3 +68,5 @@ int64_t pool_queue_settle(struct pool_queue *queue, struct rlock_client *client)
 void pool_queue_on_reply(struct pool_queue *queue, const struct rlock_event *event);
 
 bool pool_queue_allows_search(const struct pool_queue *queue);
+/* Whether members that look free are to be left to an earlier request. */
+bool pool_queue_is_standing(const struct pool_queue *queue);

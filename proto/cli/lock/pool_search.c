@@ -99,20 +99,24 @@ void pool_search_mark_taken(struct pool_search *search, const char *key)
     }
 }
 
-size_t pool_search_find(const struct pool_search *search, enum pool_member_state state,
-                        const char **ret_keys, size_t n_max)
+size_t pool_search_count(const struct pool_search *search, enum pool_member_state state)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < search->members->n_keys; i++) {
+        count += search->states[i] == state;
+    }
+    return count;
+}
+
+void pool_search_find(const struct pool_search *search, enum pool_member_state state,
+                      const char **ret_keys, size_t n_max)
 {
     const struct members *members = search->members;
     size_t n_found = 0;
-    for (size_t i = 0; i < members->n_keys; i++) {
+    for (size_t i = 0; i < members->n_keys && n_found < n_max; i++) {
         size_t member = (search->first + i) % members->n_keys;
-        if (search->states[member] != state) {
-            continue;
+        if (search->states[member] == state) {
+            ret_keys[n_found++] = members->keys[member];
         }
-        if (n_found < n_max) {
-            ret_keys[n_found] = members->keys[member];
-        }
-        n_found++;
     }
-    return n_found;
 }

@@ -48,7 +48,7 @@ bool pool_search_on_reply(struct pool_search *search, const struct rlock_event *
 /* Records that the attempt for that key was refused because of a holder. */
 void pool_search_mark_taken(struct pool_search *search, const char *key);
 
-/* Stores the keys of up to `n_max` members in that state, in the order of the pass. Returns how
- * many members have that state. */
-size_t pool_search_find(const struct pool_search *search, enum pool_member_state state,
-                        const char **ret_keys, size_t n_max);
+size_t pool_search_count(const struct pool_search *search, enum pool_member_state state);
+/* Stores the keys of the first `n_max` members in that state, in the order of the pass. */
+void pool_search_find(const struct pool_search *search, enum pool_member_state state,
+                      const char **ret_keys, size_t n_max);

@@ -12,6 +12,7 @@
 #include "proto/cli/commands.h"
 #include "proto/cli/lock/pool.h"
 #include "proto/cli/lock/retry.h"
+#include "proto/cli/process/terminal.h"
 #include "proto/cli/query/bad_value.h"
 #include "proto/cli/query/daemon_info.h"
 #include "proto/cli/query/query.h"
@@ -185,27 +186,30 @@ static int take_acquire(struct query *query, const struct args *args)
     }
 }
 
-/* Attempts the members that the pool chooses, until they are granted. Returns 0 or a code for
- * query_run(). */
-static int take_try_members(struct query *query, struct pool *pool, struct retry *retry,
-                            struct args *wanted)
+/* Attempts the members that the pool chooses, each time on a new connection, until they are
+ * granted. Returns 0 or a code for query_run(). */
+static int take_try_members(struct query *query, struct pool *pool, struct args *wanted)
 {
     int status;
     while (pool_choose(pool, wanted, &status)) {
-        int code = query->client == NULL ? take_connect(query, wanted, retry) : 0;
+        int code = rlock_open(NULL, QUERY_MS_MAX, &query->client);
         if (code != 0) {
-            return code;
+            pool_on_refusal(pool, wanted, &(struct rlock_error){.code = code});
+            continue;
         }
+        query_listen(query);
         code = query_call(query, "lock", take_params(wanted, 0));
         if (code == 0) {
             return 0;
         }
-        struct rlock_error unanswered = {.code = code};
-        pool_on_refusal(pool, wanted, query->error.code == code ? &query->error : &unanswered);
-        if (code != RLOCK_E_HELD) { /* the next attempt begins with a new connection */
-            rlock_close(query->client);
-            query->client = NULL;
+        /* The members might be granted, with a token that nobody has. Taking others would hide
+         * that. */
+        if (code < 0) {
+            return take_say_refusal(query, wanted, code, clock_now_ms() - pool->retry->begun_at_ms);
         }
+        pool_on_refusal(pool, wanted, &query->error);
+        rlock_close(query->client);
+        query->client = NULL;
     }
     return take_give_up(query, wanted, status);
 }
@@ -214,18 +218,27 @@ static int take_try_members(struct query *query, struct pool *pool, struct retry
 static int take_acquire_any(struct query *query, const struct args *args, struct args *wanted)
 {
     struct retry retry = retry_begin(args);
+    struct signals signals = {.fd = -1};
     int code = take_connect(query, args, &retry);
     if (code != 0) {
         return code;
     }
     struct pool pool = {.args = args,
                         .retry = &retry,
+                        .signals = &signals,
                         .client = query->client,
                         .reports_conflict = take_reports_conflict(args)};
     query->client = NULL;
+    query->wanted = NULL;   /* the pool reports the wait */
+    signals_take(&signals); /* so that Ctrl-C is not a failure of the queue's holder */
     int status = pool_open(&pool);
-    code = status != 0 ? query_fail(query, status) : take_try_members(query, &pool, &retry, wanted);
+    code = status != 0 ? query_fail(query, status) : take_try_members(query, &pool, wanted);
     pool_close(&pool);
+    signals_close(&signals);
+    signals_restore(&signals);
+    if (signals.is_interrupted) {
+        terminal_end_interrupted(query->status);
+    }
     return code;
 }
 

@@ -6,10 +6,13 @@
  * many jobs at once.
  */
 
+#include "tests/lib/fake/fake_daemon.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 
 #include <stdio.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 Suite *test_rlock_pool_suite(void);
 
@@ -203,6 +206,7 @@ static const struct {
     {"take --for 1h --any 3-0 p", "the range 3-0 runs backwards; write 0-3"},
     {"run --any 0- p true", "not a range: \"0-\""},
     {"run --any=-3 p true", "not a range: \"-3\""},
+    {"run --any '[0-3]' p true", "not a range: \"[0-3]\""},
     {"run --any 1-2-3 p true", "not a range: \"1-2-3\""},
     {"run --any '{0..3}' p true", "not a range: \"{0..3}\""},
     {"run --any 0\u20133 p true", "not a range"},
@@ -366,6 +370,17 @@ START_TEST(test_lingering_lease_is_free)
 }
 END_TEST
 
+/* An attempt would wait for half of redis.timeout, in case the lease only lingers. */
+START_TEST(test_member_of_a_silent_host_is_skipped)
+{
+    (void)client_lock(client_open(there->socket_path), "p/a");
+    is_there_alive = false;
+    rlockd_signal(there, SIGSTOP);
+    expect_end(start_job(here, "run -n --any a,b" SHORT_JOB, "b"), 0);
+    ck_assert_int_eq(scene_stat("attempts_held"), 0);
+}
+END_TEST
+
 START_TEST(test_last_members_of_a_large_pool)
 {
     char key[32];
@@ -432,8 +447,8 @@ START_TEST(test_waiters_keep_their_order)
     expect_slot(first, "b");
     expect_end(first, 0);
     /* The free member is kept for the large request. Only -n overtakes it. */
-    expect_run(there, "run -w 0.5 --any a,b p true",
-               "timed out after 500ms waiting for \"p\": an earlier request is waiting", 1);
+    expect_run(there, "run -w 1200ms --any a,b p true",
+               "timed out after 1200ms waiting for \"p\": an earlier request is waiting", 1);
     expect_end(start_job(there, "run -n --any a,b" SHORT_JOB, "b"), 0);
     release(client, "p/a");
     expect_slot(large, "b,a");
@@ -446,13 +461,14 @@ START_TEST(test_waiters_keep_their_order)
 }
 END_TEST
 
-/* A client plays a waiter that has just become the first. */
+/* A client plays a first waiter that is slow. */
 START_TEST(test_short_wait_behind_a_moving_queue)
 {
-    (void)client_lock(client_open((_i == 0 ? here : there)->socket_path), QUEUE);
-    struct command *job = start(here, "run -w 10ms --any a,b" SHORT_JOB);
-    AWAIT(count_users(here, QUEUE) == (_i == 0 ? 2 : 1));
-    scene_pass_ms(10);
+    open_hosts(descriptions[_i]);
+    (void)client_lock(client_open(there->socket_path), QUEUE);
+    struct command *job = start(here, "run -w 500ms --any a,b" SHORT_JOB);
+    AWAIT(count_users(here, QUEUE) == 1);
+    scene_pass_ms(500);
     command_expect(job, "slot a\n");
     expect_end(job, 0);
 }
@@ -494,19 +510,66 @@ START_TEST(test_failed_waiter_loses_its_place)
 }
 END_TEST
 
-/* Neither of these ends counts as a failure, which would keep the queue locked. */
+/* The waiter becomes the first while it is suspended, and loses that place. */
+START_TEST(test_suspended_waiter_does_not_use_an_old_turn)
+{
+    struct client *client = fill_pool(here);
+    struct command *first = start_waiter(here, "run -q -w forever --any a,b" SHORT_JOB);
+    struct command *late = start_waiter(here, "run -q -w forever --any a,b" SHORT_JOB);
+    struct command *large =
+        start_waiter(there, "run -q -w forever --any a,b --permits 2" SHORT_JOB);
+    command_signal(late, SIGSTOP);
+    command_await_stop(late->pid);
+    is_first_waiter_alive = false;
+    release(client, "p/b");
+    expect_slot(first, "b");
+    expect_end(first, 0);
+    AWAIT(count_users(here, QUEUE) == 0 || (tick(), false));
+    AWAIT(probe_ttl_ms(scene.probe, QUEUE) > QUEUE_TTL_MS / 2 || (tick(), false));
+    is_first_waiter_alive = true;
+    command_signal(late, SIGCONT);
+    AWAIT(count_users(here, QUEUE) == 1 || command_is_readable(late));
+    command_expect_silence(late);
+    release(client, "p/a");
+    expect_slot(large, "a,b");
+    expect_end(large, 0);
+    expect_line(late, "slot ");
+    expect_end(late, 0);
+}
+END_TEST
+
+static const struct {
+    const char *words;
+    int signo; /* for the waiter; 0: none */
+    bool does_daemon_stop;
+    const char *text;
+    int status;
+} departures[] = {
+    {"run -w forever --any a,b p true", SIGTERM, false,
+     "stopped waiting for \"p\": received SIGTERM", 143},
+    {"take -w forever --for 1h --any a,b p", SIGINT, false, "received SIGINT", 130},
+    {"hold -w 3 --any a,b p", 0, false, "timed out after 3s", 1},
+    {"run -w forever --any a,b p true", 0, true, "no daemon", 69},
+};
+
+/* None of these ends counts as a failure, which would keep the queue locked. */
 START_TEST(test_waiter_leaves_the_queue)
 {
     open_hosts(RESTING);
     (void)fill_pool(here);
-    struct command *job = start_waiter(there, "run -w forever --any a,b" JOB);
-    expect_line(job, "rlock: waiting for p: all of its 2 members are locked");
-    command_signal(job, SIGTERM);
-    expect_line(job, "stopped waiting for \"p\": received SIGTERM");
-    expect_end(job, 128 + SIGTERM);
-    AWAIT((tick(), !probe_has(scene.probe, QUEUE)));
-    expect_end(start_waiter(there, "take -q -w 0.3 --for 1h --any a,b p"), 1);
-    AWAIT((tick(), !probe_has(scene.probe, QUEUE)));
+    struct command *waiter = start_waiter(there, departures[_i].words);
+    expect_line(waiter, "rlock: waiting for p: all of its 2 members are locked");
+    if (departures[_i].signo != 0) {
+        command_signal(waiter, departures[_i].signo);
+    }
+    if (departures[_i].does_daemon_stop) {
+        is_there_alive = false;
+        scene_start_clock(); /* the daemon waits for its holders in real time */
+        rlockd_signal(there, SIGTERM);
+    }
+    expect_line(waiter, departures[_i].text);
+    expect_end(waiter, departures[_i].status);
+    AWAIT(!probe_has(scene.probe, QUEUE) || (tick(), false));
 }
 END_TEST
 
@@ -517,6 +580,20 @@ START_TEST(test_pool_works_without_its_queue)
     expect_run(here, "run --any a,b $(printf %0510d 1) -c 'echo slot $RLOCK_SLOT'", "slot a", 0);
     struct command *job = start_job(here, "run --any a,b" JOB, "a");
     expect_run(here, "run --any a,b p true", "locks_per_user", 69);
+    expect_end(job, 0);
+}
+END_TEST
+
+/* The client plays the user's next request, which has the locks of a queue and of a member. */
+START_TEST(test_passing_limit_is_waited_out)
+{
+    open_hosts("[limits]\nlocks_per_user = 2\n");
+    struct client *client = scene_client();
+    (void)client_call(client, "lock", "{'keys':['q/queue','q/a']}");
+    struct command *job = start(here, "run --any a,b" SHORT_JOB);
+    AWAIT(scene_stat("request_errors") >= 3); /* the queue, and two attempts */
+    release(client, "q/queue");
+    expect_slot(job, "a");
     expect_end(job, 0);
 }
 END_TEST
@@ -550,7 +627,7 @@ static const struct {
     {"run -q -w forever --connect-wait 1h --any a,b" SHORT_JOB, "slot b", "", SIGKILL},
     {"run -q -w forever --connect-wait 1h --any a,b" SHORT_JOB, "slot b", HIDDEN, SIGTERM},
     {"take -q -w forever --connect-wait 1h --for 1h --any a,b p", "p/b ", "", SIGTERM},
-    {"take -q -w forever --connect-wait 1h --for 1h --any a,b p", "p/b ", HIDDEN, SIGKILL},
+    {"take -q -w forever --connect-wait 1h --for 1h --any a,b p", "p/b ", "", SIGKILL},
 };
 
 /* With HIDDEN, the waiter has made attempts, so it has two connections. */
@@ -609,6 +686,43 @@ START_TEST(test_redis_is_down)
 }
 END_TEST
 
+/* The first waiter still has its lease, but it is unknown whether a member is free. */
+START_TEST(test_outage_behind_a_waiter)
+{
+    (void)fill_pool(there);
+    struct command *first = start_waiter(here, "run -q -w forever --any a,b p true");
+    pass_ms(QUEUE_TTL_MS);
+    is_first_waiter_alive = false;
+    redis_server_kill(scene.redis);
+    expect_run(here, "run -E 0 -w 0.1 --any a,b p true", "timed out after 100ms waiting for \"p\"",
+               69);
+    command_signal(first, SIGKILL);
+    ck_assert_int_eq(command_wait_signal(first), SIGKILL);
+}
+END_TEST
+
+/* If take went on to another member, nobody would learn that the first might stay locked. */
+START_TEST(test_take_reports_a_lost_reply)
+{
+    struct fake_daemon fake;
+    fake_daemon_open(&fake);
+    struct command *take = rlock_start("--socket", fake.path, "take", "-n", "--at-least", "1h",
+                                       "--for", "1d", "--any", "a", "p", NULL);
+    fake_daemon_accept(&fake);
+    fake_daemon_reply(&fake, fake_daemon_hear(&fake), "\"result\":{\"state\":\"free\"}");
+    int pool_fd = fake.fd;
+    fake.fd = -1;
+    fake_daemon_accept(&fake);
+    (void)fake_daemon_hear(&fake);
+    ck_assert_ptr_nonnull(strstr(fake.request, "\"detached\""));
+    ck_assert_int_eq(shutdown(fake.fd, SHUT_RDWR), 0);
+    command_expect(take, "cannot acquire \"p/a\": the daemon");
+    ck_assert_int_eq(command_wait(take), 69);
+    close(pool_fd);
+    fake_daemon_close(&fake);
+}
+END_TEST
+
 static TCase *add_case(Suite *suite, const char *name, void (*open)(void))
 {
     TCase *tcase = tcase_create(name);
@@ -633,7 +747,10 @@ Suite *test_rlock_pool_suite(void)
     tcase_add_test(tcase, test_last_members_of_a_large_pool);
     tcase_add_loop_test(tcase, test_nested, 0, COUNT(nests));
     tcase_add_test(tcase, test_waiters_keep_their_order);
-    tcase_add_loop_test(tcase, test_short_wait_behind_a_moving_queue, 0, 2);
+    tcase_add_test(tcase, test_member_of_a_silent_host_is_skipped);
+    tcase_add_test(tcase, test_suspended_waiter_does_not_use_an_old_turn);
+    tcase_add_test(tcase, test_outage_behind_a_waiter);
+    tcase_add_test(tcase, test_take_reports_a_lost_reply);
     tcase_add_loop_test(tcase, test_waiters_give_up_on_a_dead_daemon, 0, COUNT(dead_daemons));
     tcase_add_test(tcase, test_redis_is_down);
 
@@ -642,7 +759,9 @@ Suite *test_rlock_pool_suite(void)
     tcase_add_loop_test(tcase, test_members_locked_by_hand_are_skipped, 0, COUNT(descriptions));
     tcase_add_test(tcase, test_lingering_lease_is_free);
     tcase_add_loop_test(tcase, test_failed_waiter_loses_its_place, 0, COUNT(failed_waiters));
-    tcase_add_test(tcase, test_waiter_leaves_the_queue);
+    tcase_add_loop_test(tcase, test_short_wait_behind_a_moving_queue, 0, COUNT(descriptions));
+    tcase_add_loop_test(tcase, test_waiter_leaves_the_queue, 0, COUNT(departures));
+    tcase_add_test(tcase, test_passing_limit_is_waited_out);
     tcase_add_test(tcase, test_pool_works_without_its_queue);
     tcase_add_test(tcase, test_defaults_of_the_daemon);
     tcase_add_loop_test(tcase, test_waiter_survives_a_restart, 0, COUNT(restarts));

@@ -59,6 +59,10 @@ describe() {
     python) echo 'rlockd, from Python' ;;
     node) echo 'rlockd, from Node.js' ;;
     go) echo 'rlockd, from Go' ;;
+    semaphore) echo 'rlock run --limit 4' ;;
+    pool) echo 'rlock run --any 0-3' ;;
+    one_waiter) echo 'one waiter' ;;
+    twelve_waiters) echo '12 waiters on 3 hosts' ;;
     *) echo "$1" ;;
     esac
 }

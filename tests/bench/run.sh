@@ -16,6 +16,7 @@
 #     keys       one client, a repeated key, hand-overs, and a few hot keys among many
 #     languages  the modules, each beside a Redis library
 #     local      the other loads with Redis on the same host
+#     pool       --any: how long a freed member is idle, and what waiters cost Redis
 #     scale      very many connections, locks and hosts; the command; system calls
 #
 # "direct" is a C program that sends SET NX PX and an unlock script. redis-py, node-redlock,
@@ -30,7 +31,7 @@ ms=${MS_EACH:-600}
 leases=${LEASES:-100000}
 hosts=${HOSTS:-1000}
 old=${OLD:-}
-all_groups='paced redis keys languages local scale'
+all_groups='paced redis keys languages local pool scale'
 groups=${ROWS:-$all_groups}
 here=$(dirname "$0")
 server=${RLOCK_TEST_SERVER:-redis-server}
@@ -44,6 +45,8 @@ rivals="direct ${old:+old }rlockd"
 . "$here/paced.sh"
 # shellcheck source=tests/bench/saturated.sh
 . "$here/saturated.sh"
+# shellcheck source=tests/bench/pool.sh
+. "$here/pool.sh"
 # shellcheck source=tests/bench/scale.sh
 . "$here/scale.sh"
 
@@ -141,6 +144,11 @@ if wants local; then
     row "  the first host's share, %" rlockd rlockd 5 ''
     row '  the longest wait in grants, beside the mean' rlockd rlockd 6 '<= 4' rlockd 7
     beside_poller
+fi
+
+if wants pool; then
+    idle_members 'value <= 120' # 100 ms between two polls, and the end and the start of a job
+    pool_waiters '<= 2'
 fi
 
 if wants scale; then

@@ -23,8 +23,9 @@ Suite *test_rlock_pool_suite(void);
 /* The queue of the members a and b. Hosts with different versions must agree on this key. */
 #define QUEUE "p/queue,81977b96"
 #define HIDDEN "[lease]\ndescribe = no\n"
+#define RESTING "[lock]\nrest_after_loss = 1h\n" /* which adds REST_MS to the expiry */
 
-enum { LINE_CAP = 1024, QUEUE_TTL_MS = 2000, ORDER_MS = 200 };
+enum { LINE_CAP = 1024, QUEUE_TTL_MS = 2000, REST_MS = 3600000, ORDER_MS = 200 };
 
 static struct rlockd *here, *there;
 static bool is_first_waiter_alive = true, is_there_alive = true;
@@ -71,7 +72,7 @@ static void tick(void)
     if (is_there_alive) {
         ping(there);
     }
-    int64_t left_ms = is_first_waiter_alive ? probe_ttl_ms(scene.probe, QUEUE) : -1;
+    int64_t left_ms = is_first_waiter_alive ? probe_ttl_ms(scene.probe, QUEUE) % REST_MS : -1;
     if (left_ms < 0 || left_ms > QUEUE_TTL_MS / 2) {
         scene_pass_ms(10);
     }
@@ -474,8 +475,6 @@ START_TEST(test_short_wait_behind_a_moving_queue)
 }
 END_TEST
 
-#define RESTING "[lock]\nrest_after_loss = 1h\n"
-
 static const struct {
     const char *extra;
     int signo;
@@ -564,8 +563,9 @@ START_TEST(test_waiter_leaves_the_queue)
     }
     if (departures[_i].does_daemon_stop) {
         is_there_alive = false;
-        scene_start_clock(); /* the daemon waits for its holders in real time */
         rlockd_signal(there, SIGTERM);
+        AWAIT(rlockd_log_has(there, "stopping"));
+        scene_pass_ms(QUEUE_TTL_MS / 4); /* the next refresh */
     }
     expect_line(waiter, departures[_i].text);
     expect_end(waiter, departures[_i].status);

@@ -47,14 +47,14 @@ static bool members_add(struct members *members, const char *key, const char *na
 
 /* --- ranges ----------------------------------------------------------------------------------- */
 
-/* Whether the item has only numbers and the signs of a range. "[0-3]" and "0..3" would otherwise be
+/* Whether the item has only numbers and the signs of a range. "0-" and "0..3" would otherwise be
  * single members, and the user would notice only that jobs run one at a time. */
 static bool members_resembles_range(const char *item)
 {
     if (strstr(item, "..") != NULL || strstr(item, MEMBERS_EN_DASH) != NULL) {
-        return item[strspn(item, MEMBERS_DIGITS ".{}[]" MEMBERS_EN_DASH)] == '\0';
+        return item[strspn(item, MEMBERS_DIGITS "." MEMBERS_EN_DASH)] == '\0';
     }
-    return strchr(item, '-') != NULL && item[strspn(item, MEMBERS_DIGITS "-{}[]")] == '\0';
+    return strchr(item, '-') != NULL && item[strspn(item, MEMBERS_DIGITS "-")] == '\0';
 }
 
 static bool members_has_leading_zero(const char *number)
@@ -128,6 +128,10 @@ static bool members_add_item(struct members *members, const char *key, const cha
     }
     if (members_has_hidden_character(item)) {
         text_warn("--any: the name \"%s\" contains a control character or an invisible one", item);
+        return false;
+    }
+    if (item[0] == '{' || item[0] == '[') {
+        text_warn("--any: the name \"%s\" begins with a bracket; write 0-3 or red,green", item);
         return false;
     }
     if (members_resembles_range(item)) {

@@ -242,6 +242,7 @@ static void pool_end_in_conflict(struct pool *pool, size_t n_free)
                  pool->n_wanted, n_members);
     }
     pool->failure = (struct rlock_error){0};
+    pool->n_limit_errors = 0;
     pool_pause(pool, pool->until_ms);
 }
 
@@ -341,6 +342,9 @@ void pool_on_refusal(struct pool *pool, const struct args *wanted, const struct 
     pool->heard_at_ms = clock_now_ms(); /* nobody has read the pool's connection meanwhile */
     if (error->code == RLOCK_E_HELD) {
         pool_search_mark_taken(&pool->search, refusal_key(wanted, error));
+        /* Many attempts can follow each other, and the queue's lease must not expire meanwhile. */
+        (void)pool_queue_settle(&pool->queue, pool->client);
+        pool_wait(pool, /* until_ms= */ 0);
     } else if (error->code == RLOCK_E_LIMIT) {
         pool_on_limit(pool, error);
     } else if (error->code == RLOCK_E_UNAVAILABLE || error->code == RLOCK_E_SHUTTING_DOWN ||

@@ -45,14 +45,14 @@ struct pool {
     bool uses_queue;
     struct pool_queue queue;
     struct pool_search search;
-    int64_t until_ms;      /* the end of the wait for members that are locked */
-    int64_t pass_at_ms;    /* when the next pass is due */
-    int64_t connect_at_ms; /* AWAY: when to connect */
-    int64_t report_at_ms;  /* when to print what the request waits for */
-    int64_t away_since_ms; /* when the connection was lost; 0: the daemon has replied since */
-    int64_t heard_at_ms;   /* when the daemon last replied, or owed no reply */
-    bool is_daemon_stopping;
-    int n_limit_errors;
+    int64_t until_ms;        /* the end of the wait for members that are locked */
+    int64_t pass_at_ms;      /* when the next pass is due */
+    int64_t connect_at_ms;   /* AWAY: when to connect */
+    int64_t report_at_ms;    /* when to print what the request waits for */
+    int64_t away_since_ms;   /* when the connection was lost; 0: the daemon has replied since */
+    int64_t heard_at_ms;     /* when the daemon last replied, or owed no reply */
+    bool is_daemon_stopping; /* it has refused a request on this connection for that reason */
+    int n_limit_errors;      /* passes in a row that a limit of the daemon has ended */
     char reason[TEXT_HOLDER_CAP]; /* why the last pass has failed; "": no pass has ended */
     /* Why it is unknown whether enough members are free; code 0: too few are. */
     struct rlock_error failure;

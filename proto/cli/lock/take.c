@@ -186,12 +186,23 @@ static int take_acquire(struct query *query, const struct args *args)
     }
 }
 
+/* While the pool waits, a signal lets it leave the queue in order. During an attempt, a signal ends
+ * rlock at once, which withdraws the request. */
+static bool take_choose(struct pool *pool, struct args *wanted, int *ret_status)
+{
+    signals_take(pool->signals);
+    bool is_chosen = pool_choose(pool, wanted, ret_status);
+    signals_close(pool->signals);
+    signals_restore(pool->signals);
+    return is_chosen;
+}
+
 /* Attempts the members that the pool chooses, each time on a new connection, until they are
  * granted. Returns 0 or a code for query_run(). */
 static int take_try_members(struct query *query, struct pool *pool, struct args *wanted)
 {
     int status;
-    while (pool_choose(pool, wanted, &status)) {
+    while (take_choose(pool, wanted, &status)) {
         int code = rlock_open(NULL, QUERY_MS_MAX, &query->client);
         if (code != 0) {
             pool_on_refusal(pool, wanted, &(struct rlock_error){.code = code});
@@ -229,13 +240,10 @@ static int take_acquire_any(struct query *query, const struct args *args, struct
                         .client = query->client,
                         .reports_conflict = take_reports_conflict(args)};
     query->client = NULL;
-    query->wanted = NULL;   /* the pool reports the wait */
-    signals_take(&signals); /* so that Ctrl-C is not a failure of the queue's holder */
+    query->wanted = NULL; /* the pool reports the wait */
     int status = pool_open(&pool);
     code = status != 0 ? query_fail(query, status) : take_try_members(query, &pool, wanted);
     pool_close(&pool);
-    signals_close(&signals);
-    signals_restore(&signals);
     if (signals.is_interrupted) {
         terminal_end_interrupted(query->status);
     }

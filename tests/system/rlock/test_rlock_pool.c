@@ -207,9 +207,10 @@ static const struct {
     {"take --for 1h --any 3-0 p", "the range 3-0 runs backwards; write 0-3"},
     {"run --any 0- p true", "not a range: \"0-\""},
     {"run --any=-3 p true", "not a range: \"-3\""},
-    {"run --any '[0-3]' p true", "not a range: \"[0-3]\""},
+    {"run --any '[0-3]' p true", "begins with a bracket"},
     {"run --any 1-2-3 p true", "not a range: \"1-2-3\""},
-    {"run --any '{0..3}' p true", "not a range: \"{0..3}\""},
+    {"run --any '{0,1}' p true", "begins with a bracket"},
+    {"run --any 0..3 p true", "not a range: \"0..3\""},
     {"run --any 0\u20133 p true", "not a range"},
     {"run --any 0-99999999999999999999 p true", "not a range"},
     {"run --any 0-999999999999999999 p true", "too many members; the maximum is 1024"},
@@ -701,25 +702,72 @@ START_TEST(test_outage_behind_a_waiter)
 }
 END_TEST
 
+/* --- during an attempt ------------------------------------------------------------------------ */
+
+static struct fake_daemon fake;
+static int fake_pool_fd; /* the pool's connection; fake.fd is that of the attempt */
+
+/* Plays the daemon for `take`, until its request for the first member is in flight. */
+static struct command *start_attempt(int64_t *ret_id)
+{
+    fake_daemon_open(&fake);
+    struct command *take = rlock_start("--socket", fake.path, "take", "-w", "1h", "--for", "1d",
+                                       "--any", "a,b", "p", NULL);
+    fake_daemon_accept(&fake);
+    fake_daemon_reply(&fake, fake_daemon_expect(&fake, QUEUE), "\"result\":{}");
+    for (int i = 0; i < 2; i++) {
+        fake_daemon_reply(&fake, fake_daemon_expect(&fake, "inspect"),
+                          "\"result\":{\"state\":\"free\"}");
+    }
+    fake_pool_fd = fake.fd;
+    fake.fd = -1;
+    fake_daemon_accept(&fake);
+    *ret_id = fake_daemon_expect(&fake, "\"detached\"");
+    return take;
+}
+
+static void close_fake(void)
+{
+    close(fake_pool_fd);
+    fake_daemon_close(&fake);
+}
+
 /* If take went on to another member, nobody would learn that the first might stay locked. */
 START_TEST(test_take_reports_a_lost_reply)
 {
-    struct fake_daemon fake;
-    fake_daemon_open(&fake);
-    struct command *take = rlock_start("--socket", fake.path, "take", "-n", "--at-least", "1h",
-                                       "--for", "1d", "--any", "a", "p", NULL);
-    fake_daemon_accept(&fake);
-    fake_daemon_reply(&fake, fake_daemon_hear(&fake), "\"result\":{\"state\":\"free\"}");
-    int pool_fd = fake.fd;
-    fake.fd = -1;
-    fake_daemon_accept(&fake);
-    (void)fake_daemon_hear(&fake);
-    ck_assert_ptr_nonnull(strstr(fake.request, "\"detached\""));
+    int64_t id;
+    struct command *take = start_attempt(&id);
     ck_assert_int_eq(shutdown(fake.fd, SHUT_RDWR), 0);
     command_expect(take, "cannot acquire \"p/a\": the daemon");
     ck_assert_int_eq(command_wait(take), 69);
-    close(pool_fd);
-    fake_daemon_close(&fake);
+    close_fake();
+}
+END_TEST
+
+/* A signal that waited for the grant would end take before it has printed the token. */
+START_TEST(test_signal_ends_an_attempt_of_take)
+{
+    int64_t id;
+    struct command *take = start_attempt(&id);
+    command_signal(take, SIGTERM);
+    ck_assert_int_eq(command_wait_signal(take), SIGTERM);
+    close_fake();
+}
+END_TEST
+
+START_TEST(test_queue_is_refreshed_between_attempts)
+{
+    int64_t id;
+    struct command *take = start_attempt(&id);
+    scene_pass_ms(QUEUE_TTL_MS / 2);
+    fake_daemon_reply(&fake, id, "\"error\":{\"code\":1,\"message\":\"held\"}");
+    int attempt_fd = fake.fd;
+    fake.fd = fake_pool_fd;
+    (void)fake_daemon_expect(&fake, "\"refresh\"");
+    fake.fd = attempt_fd;
+    command_signal(take, SIGKILL);
+    ck_assert_int_eq(command_wait_signal(take), SIGKILL);
+    close_fake();
 }
 END_TEST
 
@@ -751,6 +799,8 @@ Suite *test_rlock_pool_suite(void)
     tcase_add_test(tcase, test_suspended_waiter_does_not_use_an_old_turn);
     tcase_add_test(tcase, test_outage_behind_a_waiter);
     tcase_add_test(tcase, test_take_reports_a_lost_reply);
+    tcase_add_test(tcase, test_signal_ends_an_attempt_of_take);
+    tcase_add_test(tcase, test_queue_is_refreshed_between_attempts);
     tcase_add_loop_test(tcase, test_waiters_give_up_on_a_dead_daemon, 0, COUNT(dead_daemons));
     tcase_add_test(tcase, test_redis_is_down);
 

@@ -78,9 +78,7 @@ class RebootingHost(Host):
         self.root = stage.directory / name
         for folder in ["run", "var/lib", "usr/local/sbin"]:
             (self.root / folder).mkdir(parents=True)
-        script = self.root / "usr/local/sbin/reboot-done"
-        script.write_text(self.localize(example("reboot-done")))
-        script.chmod(0o755)
+        self.install("reboot-done", example("reboot-done"))
         self.provide_systemctl()
         self.set_health(True)
 
@@ -89,6 +87,12 @@ class RebootingHost(Host):
         text = re.sub(r"/(run|var/lib|usr/local/sbin)/", rf"{self.root}\g<0>", text)
         return re.sub(r"systemctl|check-health", rf"{self.root}/\g<0>", text)
 
+    def install(self, name, text):
+        script = self.root / "usr/local/sbin" / name
+        script.write_text(self.localize(text))
+        script.chmod(0o755)
+        return str(script)
+
     def provide_systemctl(self, ending=""):
         self._stage.provide(f"{self.name}/systemctl", f'echo "$1 {self.name}" >>events; {ending}')
 
@@ -96,14 +100,19 @@ class RebootingHost(Host):
         self._stage.provide(f"{self.name}/check-health", "true" if is_healthy else "false")
 
     def reboot_command(self):
-        return self.localize(example("reboot")).replace("--any 1-2", f"--any {self._stage.places}")
+        text = example("reboot").replace("--any 1-2", f"--any {self._stage.places}")
+        return self.install("reboot-start", text)
+
+    def try_to_reboot(self, status=0):
+        text = without_waiting(example("reboot")).replace("1-2", self._stage.places)
+        self.run(self.install("reboot-now", text), status)
 
     def go_down(self):
         self.run(self.reboot_command())
         self.shut_down()
 
     def expect_no_place(self):
-        self.run(without_waiting(self.reboot_command()), status=1)
+        self.run(f"rlock run -n --any {self._stage.places} reboot true", status=1)
 
     def shut_down(self):
         self.daemon.terminate()
@@ -241,7 +250,7 @@ class TestRollingReboots(Stage):
         self.one.shut_down()
         self.two.expect_no_place()
         self.one.come_back()
-        self.two.run(without_waiting(self.two.reboot_command()))
+        self.two.try_to_reboot()
 
     def start_hanging_reboot(self):
         self.one.provide_systemctl("exec cat")
@@ -262,7 +271,35 @@ class TestRollingReboots(Stage):
         end_process_group(command)
         self.two.expect_no_place()
         self.one.come_back()
-        self.two.run(without_waiting(self.two.reboot_command()))
+        self.two.try_to_reboot()
+
+    def test_a_host_gets_only_one_place(self):
+        self.places = "1-2"
+        self.one.provide_systemctl("exit 5")
+        self.one.try_to_reboot(status=5)
+        self.one.try_to_reboot(status=1)
+        self.two.try_to_reboot()
+        self.assertEqual(self.rebooted(), ["one", "two"])
+
+    def test_a_waiting_host_does_not_queue_twice(self):
+        self.one.go_down()
+        waiter = self.two.start(self.two.reboot_command())
+        self.assertIn("waiting", waiter.stdout.readline())
+        second = self.two.start(self.two.reboot_command())
+        self.assertIn("already in the roll", second.stdout.readline())
+        self.one.come_back()
+        self.finish(waiter)
+        self.assertEqual(self.rebooted(), ["one", "two"])
+
+    def test_the_unit_fails_while_jq_is_missing(self):
+        self.one.go_down()
+        self.one.boot()
+        self.one.await_locks()
+        self.provide("jq", "exit 127")
+        self.one.run_unit(status=127)
+        self.provide("jq", f'exec {shutil.which("jq")} "$@"')
+        self.one.run_unit()
+        self.two.try_to_reboot()
 
     def test_the_unit_fails_until_redis_is_reachable(self):
         self.one.go_down()

@@ -559,7 +559,8 @@ runs_the_reboot_recipe() {
     chmod +x /usr/local/sbin/reboot-done /usr/local/bin/check-health
     [ -z "$(systemd-analyze verify reboot-done.service 2>&1)" ]
     systemctl enable reboot-done
-    example reboot | sed 's/systemctl reboot/true/' | type_in
+    example reboot | sed 's/systemctl reboot/true/' >reboot-start
+    sh -e reboot-start
     rm /run/rebooting
     systemctl start multi-user.target
     await eval 'systemctl show -P SubState reboot-done | grep -x auto-restart'

@@ -9,6 +9,8 @@
 
 #include "proto/cli/base/outlet.h"
 
+#include "proto/cli/base/packet.h"
+
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
@@ -54,7 +56,7 @@ static void *outlet_run_writer(void *arg)
     ssize_t len;
     int error = 0;
     free(arg);
-    while ((len = recv(writer.queue_fd, text, sizeof(text), 0)) > 0) {
+    while ((len = packet_receive(writer.queue_fd, text, sizeof(text), 0)) > 0) {
         int result = outlet_write_all(writer.target_fd, text, (size_t)len);
         error = error != 0 ? error : result;
     }
@@ -155,7 +157,7 @@ int outlet_watch(struct outlet *outlet)
 int outlet_drain(struct outlet *outlet)
 {
     int fd = outlet_watch(outlet), error = 0;
-    if (fd >= 0 && recv(fd, &error, sizeof(error), 0) == sizeof(error) && error != 0) {
+    if (fd >= 0 && packet_receive(fd, &error, sizeof(error), 0) == sizeof(error) && error != 0) {
         outlet->error = error;
     }
     if (fd >= 0) {

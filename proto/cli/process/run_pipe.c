@@ -8,6 +8,8 @@
 
 #include "proto/cli/process/run_pipe.h"
 
+#include "proto/cli/base/packet.h"
+
 #include <errno.h>
 #include <poll.h>
 #include <stdbool.h>
@@ -59,7 +61,7 @@ void run_pipe_name_group(const struct run_pipe *pipe, pid_t group)
 int run_pipe_hear(const struct run_pipe *pipe, enum run_pipe_word *ret_word, int *ret_value)
 {
     struct run_pipe_message message;
-    ssize_t len = recv(pipe->fd, &message, sizeof(message), MSG_DONTWAIT);
+    ssize_t len = packet_receive(pipe->fd, &message, sizeof(message), MSG_DONTWAIT);
     if (len != sizeof(message)) {
         return len == 0 ? -1 : 0;
     }
@@ -79,7 +81,7 @@ void run_pipe_await_gate(const struct run_pipe *pipe)
     /* These copies would hide the death of the keeper. */
     close(pipe->fd);
     close(pipe->guard_fd);
-    (void)!recv(pipe->gate_fd, &byte, 1, 0);
+    (void)!packet_receive(pipe->gate_fd, &byte, 1, 0);
 }
 
 void run_pipe_open_gate(const struct run_pipe *pipe)

@@ -8,6 +8,7 @@
 
 #include "proto/cli/process/signals.h"
 
+#include "proto/cli/base/packet.h"
 #include "proto/cli/base/text.h"
 
 #include <errno.h>
@@ -152,7 +153,8 @@ int signals_next(struct signals *signals)
         signals->is_told_to_end |= signo != 0 && signo != SIGCHLD;
         return signo;
     }
-    ssize_t len = signals->fd >= 0 ? recv(signals->fd, &signo, sizeof(signo), MSG_DONTWAIT) : -1;
+    ssize_t len =
+        signals->fd >= 0 ? packet_receive(signals->fd, &signo, sizeof(signo), MSG_DONTWAIT) : -1;
     if (len == 0) {
         /* The socket stays open, because the caller still sends to its number. */
         signals->fd = -1;

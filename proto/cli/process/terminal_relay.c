@@ -8,6 +8,8 @@
 
 #include "proto/cli/process/terminal_relay.h"
 
+#include "proto/cli/base/packet.h"
+
 #include <poll.h>
 #include <signal.h>
 #include <sys/signalfd.h>
@@ -66,13 +68,13 @@ void terminal_relay_run(int fd, int terminal_fd, pid_t group)
 bool terminal_relay_await(int fd)
 {
     char byte;
-    return recv(fd, &byte, 1, 0) == 1;
+    return packet_receive(fd, &byte, 1, 0) == 1;
 }
 
 int terminal_relay_next(int fd)
 {
     unsigned char signo;
-    return recv(fd, &signo, 1, MSG_DONTWAIT) == 1 ? signo : 0;
+    return packet_receive(fd, &signo, 1, MSG_DONTWAIT) == 1 ? signo : 0;
 }
 
 void terminal_relay_stop(int fd, pid_t pid)

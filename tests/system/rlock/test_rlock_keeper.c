@@ -264,6 +264,20 @@ START_TEST(test_children_of_others_are_buried)
 }
 END_TEST
 
+/* A warning, a signal and the status each pass between rlock's threads or processes. */
+START_TEST(test_no_message_is_lost_to_an_early_end)
+{
+    (void)preload_begin("early_end", "RLOCK_TEST_UNUSED", 1);
+    struct command *run =
+        rlock_start("run", "--verbose", "k", "sh", "-c", "echo up; exec cat", NULL);
+    command_expect(run, "acquired \"k\"");
+    command_expect(run, "up\n");
+    command_signal(run, SIGUSR1);
+    ck_assert_pstr_eq(command_line(run), NULL);
+    ck_assert_int_eq(command_wait(run), 128 + SIGUSR1);
+}
+END_TEST
+
 Suite *test_rlock_keeper_suite(void)
 {
     Suite *suite = suite_create("rlock_keeper");
@@ -277,5 +291,6 @@ Suite *test_rlock_keeper_suite(void)
     tcase_add_loop_test(tcase, test_daemon_restarts_during_the_cleanup, 0, 2);
     tcase_add_test(tcase, test_rlock_is_killed_while_the_daemon_is_down);
     tcase_add_test(tcase, test_keeper_does_not_wait_for_a_stopped_parent);
+    tcase_add_test(tcase, test_no_message_is_lost_to_an_early_end);
     return suite;
 }

@@ -7,6 +7,7 @@
  */
 
 #include "tests/lib/fake/fake_daemon.h"
+#include "tests/lib/fake/still.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 
@@ -402,6 +403,20 @@ START_TEST(test_last_members_of_a_large_pool)
 }
 END_TEST
 
+static bool gets_a_late_member(void)
+{
+    struct command *job = start(here, "run -n --any 0-1023 p -c 'echo $RLOCK_SLOT'");
+    bool is_late = strtol(await_line(job), NULL, 10) >= 512;
+    expect_end(job, 0);
+    return is_late;
+}
+
+START_TEST(test_large_pool_is_searched_from_a_random_place)
+{
+    AWAIT(gets_a_late_member());
+}
+END_TEST
+
 static const struct {
     const char *inner, *text;
     int status;
@@ -606,10 +621,8 @@ START_TEST(test_defaults_of_the_daemon)
     struct client *client = scene_client();
     (void)client_call(client, "lock", "{'keys':['p/a','p/b'],'max_hold_ms':null}");
     struct command *first = start_waiter(here, "run --any a,b p true");
-    int64_t fence = member_int(client_call(client, "inspect", "{'key':'" QUEUE "'}"), "fence");
     struct command *second = start_waiter(there, "run -E 0 -w forever --any a,b" SHORT_JOB);
-    ck_assert_int_eq(member_int(client_call(client, "inspect", "{'key':'" QUEUE "'}"), "fence"),
-                     fence);
+    ck_assert_int_eq(scene_stat("lost"), 0);
     ck_assert_int_eq(count_users(there, QUEUE), 1);
     expect_line(first, "members are locked (-w sets a longer wait, such as -w forever)");
     expect_end(first, 1);
@@ -707,20 +720,28 @@ END_TEST
 static struct fake_daemon fake;
 static int fake_pool_fd; /* the pool's connection; fake.fd is that of the attempt */
 
-/* Plays the daemon for `take`, until its request for the first member is in flight. */
-static struct command *start_attempt(int64_t *ret_id)
+#define FREE "\"result\":{\"state\":\"free\"}"
+
+/* Plays the daemon until the first pass has its replies: the member a is free. */
+static struct command *start_pass(const char *words, const char *reply_for_b)
 {
+    struct rlockd host = {0};
     fake_daemon_open(&fake);
-    struct command *take = rlock_start("--socket", fake.path, "take", "-w", "1h", "--for", "1d",
-                                       "--any", "a,b", "p", NULL);
+    strcpy(host.socket_path, fake.path);
+    struct command *command = start(&host, words);
     fake_daemon_accept(&fake);
     fake_daemon_reply(&fake, fake_daemon_expect(&fake, QUEUE), "\"result\":{}");
-    for (int i = 0; i < 2; i++) {
-        fake_daemon_reply(&fake, fake_daemon_expect(&fake, "inspect"),
-                          "\"result\":{\"state\":\"free\"}");
-    }
+    fake_daemon_reply(&fake, fake_daemon_expect(&fake, "p/a"), FREE);
+    fake_daemon_reply(&fake, fake_daemon_expect(&fake, "p/b"), reply_for_b);
     fake_pool_fd = fake.fd;
     fake.fd = -1;
+    return command;
+}
+
+/* The same for `take`, until its request for the first member is in flight. */
+static struct command *start_attempt(int64_t *ret_id)
+{
+    struct command *take = start_pass("take -w 1h --for 1d --any a,b p", FREE);
     fake_daemon_accept(&fake);
     *ret_id = fake_daemon_expect(&fake, "\"detached\"");
     return take;
@@ -731,6 +752,40 @@ static void close_fake(void)
     close(fake_pool_fd);
     fake_daemon_close(&fake);
 }
+
+START_TEST(test_denied_member_fails_the_request)
+{
+    struct command *job = start_pass(
+        "run -w forever --any a,b p true",
+        "\"error\":{\"code\":6,\"message\":\"no allow line\",\"data\":{\"key\":\"p/b\"}}");
+    expect_line(job, "cannot acquire \"p/b\": no allow line");
+    expect_end(job, 69);
+    close_fake();
+}
+END_TEST
+
+/* The daemon might have granted the member before it died, so the request is not given up. */
+START_TEST(test_attempt_of_run_survives_a_long_restart)
+{
+    struct still *still = still_begin(1000000);
+    struct command *job = start_pass("run -q -w forever --connect-wait 1h --any a,b p true", FREE);
+    fake_daemon_accept(&fake);
+    fake_daemon_greet(&fake);
+    (void)fake_daemon_expect(&fake, "\"method\":\"lock\"");
+    fake_daemon_die(&fake);
+    for (int i = 0; i < 20; i++) {
+        still_pass_ms(still, 1000);
+    }
+    still_settle(still);
+    fake_daemon_start_again(&fake);
+    still_pass_ms(still, 1000);
+    fake_daemon_greet_again(&fake, NULL);
+    (void)fake_daemon_expect(&fake, "\"method\":\"lock\"");
+    command_signal(job, SIGKILL);
+    ck_assert_int_eq(command_wait_signal(job), SIGKILL);
+    close_fake();
+}
+END_TEST
 
 /* If take went on to another member, nobody would learn that the first might stay locked. */
 START_TEST(test_take_reports_a_lost_reply)
@@ -782,9 +837,10 @@ static TCase *add_case(Suite *suite, const char *name, void (*open)(void))
 Suite *test_rlock_pool_suite(void)
 {
     Suite *suite = suite_create("rlock_pool");
-    TCase *tcase = tcase_create("mistakes");
+    TCase *tcase = tcase_create("without_servers");
     suite_add_tcase(suite, tcase);
     tcase_add_loop_test(tcase, test_mistake, 0, COUNT(mistakes));
+    tcase_add_test(tcase, test_attempt_of_run_survives_a_long_restart);
 
     tcase = add_case(suite, "defaults", open_default);
     tcase_add_loop_test(tcase, test_list, 0, COUNT(lists));
@@ -798,6 +854,8 @@ Suite *test_rlock_pool_suite(void)
     tcase_add_test(tcase, test_member_of_a_silent_host_is_skipped);
     tcase_add_test(tcase, test_suspended_waiter_does_not_use_an_old_turn);
     tcase_add_test(tcase, test_outage_behind_a_waiter);
+    tcase_add_test(tcase, test_large_pool_is_searched_from_a_random_place);
+    tcase_add_test(tcase, test_denied_member_fails_the_request);
     tcase_add_test(tcase, test_take_reports_a_lost_reply);
     tcase_add_test(tcase, test_signal_ends_an_attempt_of_take);
     tcase_add_test(tcase, test_queue_is_refreshed_between_attempts);

@@ -30,8 +30,8 @@ static inline int64_t clock_later(int64_t a_ms, int64_t b_ms)
     return a_ms > b_ms ? a_ms : b_ms;
 }
 
-/* Returns a descriptor for poll(2), whose own timeout stands still while the machine sleeps. -1,
- * after a message: an error. */
+/* Returns a timer's descriptor, or -1 after a message. Unlike the timeout of poll(2), the timer
+ * also counts the time in which the machine sleeps. */
 int clock_open_timer(void);
 /* Makes the descriptor readable from that instant on. */
 void clock_set_timer(int timer_fd, int64_t at_ms);

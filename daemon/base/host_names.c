@@ -13,6 +13,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 enum host_name_state {
     HOST_NAME_MISSING = 0, /* nobody is to be asked */
@@ -98,6 +99,14 @@ void host_names_deinit(struct host_names *names)
 bool host_names_is_empty(const struct host_names *names)
 {
     return names->all == NULL;
+}
+
+const char *host_names_own(bool is_disclosed, char ret[HOST_NAMES_HOST_CAP])
+{
+    if (!is_disclosed || gethostname(ret, HOST_NAMES_HOST_CAP) != 0) {
+        ret[0] = '\0';
+    }
+    return ret;
 }
 
 const char *host_names_find(const struct host_names *names, const char *instance)

@@ -22,7 +22,8 @@ struct host_name;
 
 enum {
     HOST_NAMES_INSTANCE_LEN = 36,
-    HOST_NAMES_HOST_MAX = 64,        /* bytes; a longer name is cut */
+    HOST_NAMES_HOST_MAX = 64, /* bytes; a longer name is cut */
+    HOST_NAMES_HOST_CAP = HOST_NAMES_HOST_MAX + 1,
     HOST_NAMES_MAX = 4096,           /* daemons */
     HOST_NAMES_TEXT_MAX = 96 * 1024, /* bytes of the text, which must fit into one message */
 };
@@ -36,6 +37,9 @@ struct host_names {
 };
 
 void host_names_deinit(struct host_names *names);
+
+/* Returns `ret` with the name of this host as other daemons know it: "" unless it is disclosed. */
+const char *host_names_own(bool is_disclosed, char ret[HOST_NAMES_HOST_CAP]);
 
 /* The host name of the daemon; NULL: unknown or not disclosed. It is foreign text, but has no ASCII
  * control characters. Valid until the directory changes. */

@@ -12,7 +12,6 @@
 #include "daemon/base/text.h"
 #include "daemon/clients/jobs/job.h"
 #include "daemon/clients/session/session.h"
-#include "daemon/clients/status/doctor.h"
 #include "daemon/core/event.h"
 #include "daemon/redis/job_table.h"
 
@@ -63,12 +62,12 @@ static void job_writer_write(struct session_set *sessions)
 {
     struct job_set *jobs = &sessions->jobs;
     const char *args[JOB_TABLE_ARGS_MAX] = {"write"};
-    char host[DOCTOR_HOST_CAP] = "";
+    char host[HOST_NAMES_HOST_CAP] = "";
     struct buf reports;
     size_t n_reports = 0;
     int64_t now_ms = clock_now_ms();
     buf_init(&reports);
-    (void)doctor_own_host(&sessions->config, host);
+    (void)host_names_own(sessions->config.tells_holder, host);
     for (; jobs->unsent != NULL && n_reports < JOB_WRITER_BATCH_MAX; n_reports++) {
         struct job *job = jobs->unsent;
         job_set_dequeue(jobs, job);

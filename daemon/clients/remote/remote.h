@@ -7,7 +7,7 @@
  */
 
 #include "daemon/clients/session/session.h"
-#include "daemon/daemon_messages.h"
+#include "daemon/hosts/daemon_messages.h"
 
 /* Asks a daemon for the client, and calls `on_answer` once; not at all if the client has gone
  * meanwhile, or if `request` is NULL, as for a notification. Takes over the params. */

@@ -15,7 +15,7 @@
  */
 
 #include "daemon/clients/session/session.h"
-#include "daemon/daemon_messages.h"
+#include "daemon/hosts/daemon_messages.h"
 
 /* One message for all causes, so that another user cannot tell whether a token is valid. */
 #define DETACH_UNKNOWN "the token is unknown, or its lock has ended or belongs to another user"

@@ -10,7 +10,7 @@
 #include "daemon/base/clock.h"
 #include "daemon/base/stats.h"
 #include "daemon/core/broker.h"
-#include "daemon/daemon_messages.h"
+#include "daemon/hosts/daemon_messages.h"
 
 #include <assert.h>
 #include <string.h>

@@ -26,20 +26,12 @@ enum {
     DOCTOR_DATABASE_MAX = INT_MAX,
 };
 
-const char *doctor_own_host(const struct session_config *config, char ret[DOCTOR_HOST_CAP])
-{
-    if (!config->tells_holder || gethostname(ret, DOCTOR_HOST_CAP) != 0) {
-        ret[0] = '\0';
-    }
-    return ret;
-}
-
 /* Prints what this daemon tells about itself, without the braces. */
 static void doctor_print_self(struct print *print, const struct session_config *config)
 {
-    char host[DOCTOR_HOST_CAP];
+    char host[HOST_NAMES_HOST_CAP];
     print_optional(print, "instance", config->instance);
-    print_optional(print, "host", doctor_own_host(config, host));
+    print_optional(print, "host", host_names_own(config->tells_holder, host));
     print_optional(print, "version", config->version);
     print_member(print, "prefix", config->prefix, strlen(config->prefix));
     print_number(print, "database", config->database);
@@ -268,7 +260,7 @@ static bool doctor_note_if_gone(void *ctx, const char *instance, const char *hos
 static void doctor_print_gone(struct buf *out, const struct session_set *sessions,
                               const struct survey *survey)
 {
-    char own_host[DOCTOR_HOST_CAP];
+    char own_host[HOST_NAMES_HOST_CAP];
     struct doctor_gone gone = {.survey = survey};
     if (survey->has_more || survey->masters[0].error[0] != '\0') {
         return;
@@ -278,7 +270,7 @@ static void doctor_print_gone(struct buf *out, const struct session_set *session
             gone.running[i] = host_names_find(&sessions->host_names, survey->others[i]);
         }
     }
-    gone.running[survey->n_others] = doctor_own_host(&sessions->config, own_host);
+    gone.running[survey->n_others] = host_names_own(sessions->config.tells_holder, own_host);
     host_names_each(&sessions->host_names, doctor_note_if_gone, &gone);
     if (gone.n_found == 0) {
         return;

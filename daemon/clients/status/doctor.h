@@ -14,11 +14,6 @@
 /* Answers the request when all others have replied, or after half a second. */
 void doctor_begin(struct request *request);
 
-/* The name of this host as other daemons may know it; "": lease.describe forbids that. Returns
- * ret. */
-enum { DOCTOR_HOST_CAP = HOST_NAMES_HOST_MAX + 1 };
-const char *doctor_own_host(const struct session_config *config, char ret[DOCTOR_HOST_CAP]);
-
 /* Another daemon asks about this one. With the parameter `names`, the answer also has the host
  * names that this daemon knows (introductions.h). */
 void doctor_take_question(struct session_set *sessions, const struct rpc_call *call);

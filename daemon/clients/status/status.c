@@ -12,7 +12,6 @@
 #include "daemon/base/clock.h"
 #include "daemon/base/stats.h"
 #include "daemon/clients/print_buf.h"
-#include "daemon/clients/status/doctor.h"
 #include "daemon/clients/status/holder.h"
 #include "daemon/clients/status/metrics.h"
 #include "daemon/clients/status/stall.h"
@@ -214,7 +213,8 @@ static bool status_is_being_freed(const struct session_set *sessions, const stru
 
 /* The host that has left the key locked after its release; NULL: unknown, or there is none. */
 static const char *status_find_last_host(const struct session_set *sessions,
-                                         const struct fx_reply *reply, char room[DOCTOR_HOST_CAP])
+                                         const struct fx_reply *reply,
+                                         char room[HOST_NAMES_HOST_CAP])
 {
     if (reply->holding != HOLDING_RESTING || reply->instance == NULL) {
         return NULL;
@@ -222,7 +222,7 @@ static const char *status_find_last_host(const struct session_set *sessions,
     if (strcmp(reply->instance, sessions->config.instance) != 0) {
         return host_names_find(&sessions->host_names, reply->instance);
     }
-    return gethostname(room, DOCTOR_HOST_CAP) == 0 ? room : NULL;
+    return gethostname(room, HOST_NAMES_HOST_CAP) == 0 ? room : NULL;
 }
 
 /* The grant of the client that asks; NULL: it has none, or waits. */
@@ -238,7 +238,7 @@ void status_print_inspect(struct buf *out, const struct request *request,
 {
     struct session_set *sessions = request->session->set;
     const struct key *key = broker_find(sessions->broker, reply->key, reply->key_len);
-    char host[DOCTOR_HOST_CAP];
+    char host[HOST_NAMES_HOST_CAP];
     struct message_key shown = {
         .key = reply->key,
         .key_len = reply->key_len,

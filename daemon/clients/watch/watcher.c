@@ -8,7 +8,7 @@
 #include "daemon/clients/watch/watcher.h"
 
 #include "daemon/base/user.h"
-#include "daemon/daemon_messages.h"
+#include "daemon/hosts/daemon_messages.h"
 
 #include <string.h>
 

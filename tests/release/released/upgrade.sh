@@ -343,16 +343,22 @@ runs_jobs_on_both() {
     grep '^watched  *failed .* exit=3 ' said
 }
 
-# The first warning needs a question to a running daemon, and the second one an announcement.
+doctor_says() {
+    at warned "$new/rlock" doctor | tr -s '\n ' ' ' | grep "$1"
+}
+
+# The first warning in the log needs a reply of the old daemon, and the second one its announcement.
 warns_about_old_hosts() {
     mkdir -p other.conf.d later.conf.d
     printf '[lease]\nprefix = other:\n' >other.conf.d/prefix.conf
     printf '[redis]\nurl = unix:///proc/self/cwd/redis.sock?db=2\n' >later.conf.d/database.conf
     start other "$old/rlockd"
     start warned "$new/rlockd" 2>warned.log
-    until_true grep 'another prefix: .* uses the prefix "other:"' warned.log
-    if ! is_release 0.2.0; then
-        start later "$old/rlockd"
+    start later "$old/rlockd"
+    until_true doctor_says 'prefix "other:"'
+    until_true doctor_says 'database 2'
+    if ! is_release 0.2.0 && ! is_release 0.3.0; then
+        until_true grep 'another prefix: .* uses the prefix "other:"' warned.log
         until_true grep 'another database: .* uses database 2' warned.log
     fi
 }
@@ -492,7 +498,7 @@ if is_release 0.2.0; then
     check questions_cover_an_old_host "show has the old host's waiters, and history names that host"
 fi
 if ! is_release 0.1.0; then
-    check warns_about_old_hosts "the log names an old host that has another prefix or database"
+    check warns_about_old_hosts "an old host with another prefix or database is reported"
 fi
 check configuration_is_understood "the configuration is understood, with every option"
 check released_program_runs "a program in C runs with today's librlock.so"

@@ -20,7 +20,7 @@ Suite *test_lock_spaces_suite(void);
 #define STRANGER "22222222-2222-8222-8222-222222222222"
 #define LONG "0123456789012345678901234567890123456789012345678901234567890123456789"
 
-enum { SPACES_DAEMONS_MAX = 8, SPACES_TEXT_CAP = 1024 };
+enum { SPACES_DAEMONS_MAX = 8, SPACES_TEXT_CAP = 1024, SPACES_PAUSE_MAX_MS = 600 };
 
 static struct rlockd *spaces_daemons[SPACES_DAEMONS_MAX];
 static int spaces_n_daemons;
@@ -267,32 +267,45 @@ START_TEST(test_missed_change_of_a_known_daemon)
 }
 END_TEST
 
-/* Reads messages until `n_questions` have come, and returns the number of replies among them. */
-static int spaces_count_replies(redisContext *listener, int n_questions)
+/* Returns when the daemon's longest pause has ended, and Redis has what it has published. */
+static void spaces_await_pause(const struct rlockd *rlockd)
 {
-    int n_replies = 0;
-    while (n_questions > 0) {
-        redisReply *reply = NULL;
-        ck_assert_int_eq(redisGetReply(listener, (void **)&reply), REDIS_OK);
-        n_questions -= strncmp(reply->element[2]->str, "ask ", strlen("ask ")) == 0;
-        n_replies += strncmp(reply->element[2]->str, "space ", strlen("space ")) == 0;
-        freeReplyObject(reply);
-    }
-    return n_replies;
+    struct client *client = client_open(rlockd->socket_path);
+    int id = client_ask(client, "lock", "{'key':'taken','wait_ms':%d}", SPACES_PAUSE_MAX_MS + 1);
+    (void)client_expect_error(client, id, 3, "timeout");
+    client_close(client);
+    spaces_lock(rlockd);
 }
 
-/* Without PUBSUB there are no samples, so the announcement and its reply must be enough. */
+/* Counts the messages about the space of the hosts "one" that the listener has received. */
+static int spaces_count_messages(redisContext *listener)
+{
+    int n_messages = 0;
+    bool is_last = false;
+    spaces_publish("last");
+    while (!is_last) {
+        redisReply *reply = NULL;
+        ck_assert_int_eq(redisGetReply(listener, (void **)&reply), REDIS_OK);
+        const char *message = reply->element[2]->str;
+        is_last = strcmp(message, "last") == 0;
+        n_messages +=
+            strncmp(message, "space ", strlen("space ")) == 0 && strstr(message, "\"one\"") != NULL;
+        freeReplyObject(reply);
+    }
+    return n_messages;
+}
+
 START_TEST(test_first_reply_cancels_the_others)
 {
     enum { N_DAEMONS = 4 };
-    skip_unless_all_rights();
+    probe_do(scene.probe, "SET taken other");
     for (int i = 0; i < N_DAEMONS; i++) {
         spaces_lock(spaces_start("one", "\nfailover_pause = 0"));
+        AWAIT(probe_n_listening(scene.probe) == i + 1);
+        spaces_await_pause(spaces_daemons[i]);
     }
-    probe_set_user(scene.probe, "default -pubsub");
     redisContext *listener = probe_open(redis_server_socket(scene.redis));
     freeReplyObject(redisCommand(listener, "SUBSCRIBE rlockd:hosts"));
-    freeReplyObject(redisCommand(listener, "SUBSCRIBE rlockd:" STRANGER));
     for (int i = 1; i < N_DAEMONS; i++) {
         rlockd_signal(spaces_daemons[i], SIGSTOP);
     }
@@ -301,10 +314,9 @@ START_TEST(test_first_reply_cancels_the_others)
     for (int i = 1; i < N_DAEMONS; i++) {
         rlockd_signal(spaces_daemons[i], SIGCONT);
         AWAIT(rlockd_log_has(spaces_daemons[i], WARNING));
+        spaces_await_pause(spaces_daemons[i]);
     }
-    /* Each daemon asks an older one that never answers, which shows that its pause has ended. */
-    spaces_publish("name " STRANGER " old\n");
-    ck_assert_int_eq(spaces_count_replies(listener, N_DAEMONS + 1), 1);
+    ck_assert_int_eq(spaces_count_messages(listener), 1);
     probe_close(listener);
 }
 END_TEST

@@ -6,7 +6,7 @@
  */
 
 #include "daemon/base/buf.h"
-#include "daemon/v0_1_messages.h"
+#include "daemon/hosts/v0_1_messages.h"
 
 #include <check.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* SPDX-FileCopyrightText: The rlockd authors */
 
-#include "daemon/v0_1_messages.h"
+#include "daemon/hosts/v0_1_messages.h"
 
 #include "daemon/base/buf.h"
 #include "proto/wire/rpc.h"

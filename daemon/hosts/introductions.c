@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /* SPDX-FileCopyrightText: The rlockd authors */
 
-#include "daemon/introductions.h"
+#include "daemon/hosts/introductions.h"
 
 #include "daemon/base/host_names.h"
-#include "daemon/clients/session/session.h"
-#include "daemon/clients/status/doctor.h"
 #include "daemon/core/state/route.h"
-#include "daemon/daemon_messages.h"
+#include "daemon/hosts/daemon_messages.h"
 #include "daemon/redis/connection/link.h"
 #include "daemon/redis/roll_call.h"
 #include "daemon/redis/topology/endpoint.h"
@@ -26,9 +24,9 @@ enum {
 
 static void introductions_write_self(const struct introductions *introductions, struct buf *out)
 {
-    const struct session_config *config = &introductions->sessions->config;
-    char host[DOCTOR_HOST_CAP];
-    host_names_write_line(out, config->instance, doctor_own_host(config, host));
+    const struct own_host *own = introductions->own;
+    char host[HOST_NAMES_HOST_CAP];
+    host_names_write_line(out, own->instance, host_names_own(own->is_disclosed, host));
 }
 
 static bool introductions_is_closed(const struct introductions *introductions)
@@ -54,7 +52,7 @@ static void introductions_announce(struct introductions *introductions, struct l
     buf_init(&message);
     buf_printf(&message, INTRODUCTIONS_TYPE);
     introductions_write_self(introductions, &message);
-    lock_spaces_write_announcement(&introductions->spaces, &message);
+    lock_spaces_write(introductions->own, /* wants_replies= */ false, &message);
     buf_append(&message, "", 1);
     bool is_news = announced->len == 0 || strcmp(buf_bytes(announced), buf_bytes(&message)) != 0;
     const char *words[] = {"PUBLISH", KEY_NAMES_HOSTS, buf_bytes(&message), NULL};
@@ -68,12 +66,11 @@ static void introductions_announce(struct introductions *introductions, struct l
 static void introductions_take_former(struct introductions *introductions, const char *text,
                                       size_t len)
 {
-    struct session_set *sessions = introductions->sessions;
     const char *instance = text + strlen(HOST_NAMES_FORMER);
-    if (strncmp(instance, sessions->config.instance, HOST_NAMES_INSTANCE_LEN) == 0) {
+    if (strncmp(instance, introductions->own->instance, HOST_NAMES_INSTANCE_LEN) == 0) {
         buf_clear(&introductions->announced); /* it is repeated after the next roll call */
     } else {
-        host_names_read(&sessions->host_names, text, len, HOST_NAMES_SECOND_HAND);
+        host_names_read(introductions->names, text, len, HOST_NAMES_SECOND_HAND);
     }
 }
 
@@ -89,7 +86,6 @@ static void introductions_announce_former(struct introductions *introductions, c
 
 bool introductions_take(struct introductions *introductions, const char *text, size_t len)
 {
-    struct session_set *sessions = introductions->sessions;
     const size_t type_len = strlen(INTRODUCTIONS_TYPE);
     if (strncmp(text, HOST_NAMES_FORMER, strlen(HOST_NAMES_FORMER)) == 0) {
         introductions_take_former(introductions, text, len);
@@ -99,14 +95,14 @@ bool introductions_take(struct introductions *introductions, const char *text, s
         return lock_spaces_take(&introductions->spaces, text, len);
     }
     const char *line = text + type_len;
-    if (strncmp(line, sessions->config.instance, HOST_NAMES_INSTANCE_LEN) == 0) {
+    if (strncmp(line, introductions->own->instance, HOST_NAMES_INSTANCE_LEN) == 0) {
         return true;
     }
-    host_names_read(&sessions->host_names, line, len - type_len, HOST_NAMES_FIRST_HAND);
+    host_names_read(introductions->names, line, len - type_len, HOST_NAMES_FIRST_HAND);
     const char *newline = strchr(line, '\n');
-    const char *space = newline != NULL ? newline + 1 : text + len;
-    if (!lock_spaces_take(&introductions->spaces, space, (size_t)(text + len - space))) {
-        lock_spaces_on_older_daemon(&introductions->spaces, line);
+    if (newline != NULL) {
+        const char *space = newline + 1;
+        (void)lock_spaces_take(&introductions->spaces, space, (size_t)(text + len - space));
     }
     return true;
 }
@@ -140,18 +136,17 @@ static void introductions_take_result(struct host_names *names, const char *inst
 
 /* This host's name, unless a running daemon is known to have it, too; otherwise "". */
 static const char *introductions_unique_host(const struct introductions *introductions,
-                                             char room[DOCTOR_HOST_CAP])
+                                             char room[HOST_NAMES_HOST_CAP])
 {
-    const struct session_set *sessions = introductions->sessions;
-    const char *host = doctor_own_host(&sessions->config, room);
-    return host_names_has_heard_from(&sessions->host_names, host) ? "" : host;
+    const char *host = host_names_own(introductions->own->is_disclosed, room);
+    return host_names_has_heard_from(introductions->names, host) ? "" : host;
 }
 
 static bool introductions_is_predecessor(const struct introductions *introductions,
                                          const struct daemon_answer *answer)
 {
-    char room[DOCTOR_HOST_CAP];
-    const char *host = host_names_find(&introductions->sessions->host_names, answer->instance);
+    char room[HOST_NAMES_HOST_CAP];
+    const char *host = host_names_find(introductions->names, answer->instance);
     return answer->is_silent && host != NULL &&
            strcmp(host, introductions_unique_host(introductions, room)) == 0;
 }
@@ -160,8 +155,8 @@ static bool introductions_is_predecessor(const struct introductions *introductio
 static bool introductions_pop_next(struct introductions *introductions,
                                    char ret[HOST_NAMES_INSTANCE_LEN + 1])
 {
-    char room[DOCTOR_HOST_CAP];
-    struct host_names *names = &introductions->sessions->host_names;
+    char room[HOST_NAMES_HOST_CAP];
+    struct host_names *names = introductions->names;
     if (host_names_pop_wanted(names, ret)) {
         return true;
     }
@@ -172,7 +167,7 @@ static bool introductions_pop_next(struct introductions *introductions,
     const char *host = introductions_unique_host(introductions, room);
     while (host_names_pop_namesake(names, host, ret)) {
         /* The names from another daemon include this daemon's own. */
-        if (strcmp(ret, introductions->sessions->config.instance) != 0) {
+        if (strcmp(ret, introductions->own->instance) != 0) {
             return true;
         }
     }
@@ -186,13 +181,11 @@ static void introductions_on_answer(void *ctx, uint64_t request_id,
     struct introductions *introductions = ctx;
     (void)request_id;
     if (json_is_object(answer->result)) {
-        introductions_take_result(&introductions->sessions->host_names, answer->instance,
-                                  answer->result);
+        introductions_take_result(introductions->names, answer->instance, answer->result);
         introductions->has_answer = true;
     } else if (introductions_is_predecessor(introductions, answer)) {
         introductions_announce_former(introductions, answer->instance);
     }
-    lock_spaces_on_answer(&introductions->spaces, answer);
     introductions->is_asking = false;
     introductions_ask_in(introductions, INTRODUCTIONS_PAUSE_MS);
 }
@@ -200,7 +193,6 @@ static void introductions_on_answer(void *ctx, uint64_t request_id,
 static void introductions_on_timer(uv_timer_t *timer)
 {
     struct introductions *introductions = timer->data;
-    struct session_set *sessions = introductions->sessions;
     char instance[HOST_NAMES_INSTANCE_LEN + 1];
     /* No answer can arrive without a subscription. A roll call follows each new subscription. */
     if (server_route(introductions->server, introductions->route_id)->heard_since_ms == INT64_MAX) {
@@ -211,14 +203,14 @@ static void introductions_on_timer(uv_timer_t *timer)
     }
     json_t *params = json_pack("{s:b}", "names", 1);
     introductions->is_asking = true;
-    daemon_messages_ask(sessions->messages, &(struct daemon_question){
-                                                .instance = instance,
-                                                .method = "doctor",
-                                                .params = params,
-                                                .wait_ms = INTRODUCTIONS_ANSWER_MS,
-                                                .on_answer = introductions_on_answer,
-                                                .ctx = introductions,
-                                            });
+    daemon_messages_ask(introductions->messages, &(struct daemon_question){
+                                                     .instance = instance,
+                                                     .method = "doctor",
+                                                     .params = params,
+                                                     .wait_ms = INTRODUCTIONS_ANSWER_MS,
+                                                     .on_answer = introductions_on_answer,
+                                                     .ctx = introductions,
+                                                 });
     json_decref(params);
 }
 
@@ -227,10 +219,9 @@ static void introductions_on_timer(uv_timer_t *timer)
 /* A daemon of version 0.1.0, whose entry ends with "old", cannot be asked. */
 static void introductions_want(struct introductions *introductions, const char *member, size_t len)
 {
-    struct session_set *sessions = introductions->sessions;
-    bool is_own = strncmp(member, sessions->config.instance, HOST_NAMES_INSTANCE_LEN) == 0;
+    bool is_own = strncmp(member, introductions->own->instance, HOST_NAMES_INSTANCE_LEN) == 0;
     if (!is_own && memmem(member, len, " old", strlen(" old")) == NULL) {
-        host_names_want(&sessions->host_names, member, len);
+        host_names_want(introductions->names, member, len);
     }
 }
 
@@ -266,7 +257,6 @@ void introductions_on_roll_call(struct introductions *introductions,
     if (answer->answer != ANSWER_OURS) {
         return;
     }
-    struct session_set *sessions = introductions->sessions;
     const struct endpoint *endpoint = server_route(introductions->server, answer->route_id);
     introductions->route_id = answer->route_id;
     introductions_announce(introductions, endpoint->link);
@@ -278,9 +268,9 @@ void introductions_on_roll_call(struct introductions *introductions,
         introductions_want(introductions, member, len);
         member += len + (member[len] == '\n');
     }
-    const char *awaited = route_get(sessions->broker, answer->route_id)->recovery.wait.awaited;
-    if (host_names_is_stranger(&sessions->host_names, awaited)) {
-        host_names_want(&sessions->host_names, awaited, strlen(awaited));
+    const char *awaited = route_get(introductions->broker, answer->route_id)->recovery.wait.awaited;
+    if (host_names_is_stranger(introductions->names, awaited)) {
+        host_names_want(introductions->names, awaited, strlen(awaited));
         introductions_read_list(introductions, endpoint);
         return;
     }
@@ -294,7 +284,7 @@ void introductions_open(struct introductions *introductions, uv_loop_t *loop)
     buf_init(&introductions->announced);
     uv_timer_init(loop, &introductions->timer);
     introductions->timer.data = introductions;
-    lock_spaces_open(&introductions->spaces, loop, introductions->sessions, introductions->server);
+    lock_spaces_open(&introductions->spaces, loop, introductions->own, introductions->server);
 }
 
 void introductions_close(struct introductions *introductions)

@@ -6,8 +6,9 @@
  * Learns the host names of the other daemons while they are alive (base/host_names.h).
  *
  *   - A daemon announces "name INSTANCE HOST" to all others after its first roll call, and again
- *     only if its name changes. A second line has its database and prefix (lock_spaces.h).
- *     Daemons of version 0.3.0 ignore that line, and older ones the whole message.
+ *     only if its name changes. A second line has its database and prefix (lock_spaces.h),
+ *     for which daemons of version 0.4.0 would otherwise ask. Those of version 0.3.0 ignore that
+ *     line, and older ones the whole message.
  *   - If Redis's list has daemons whose names are unknown, they are asked one at a time, with the
  *     question `doctor`. The answer has all names that the other daemon knows, so one question is
  *     usually enough. A daemon of version 0.2.0 answers with its own name only.
@@ -21,20 +22,25 @@
  */
 
 #include "daemon/base/buf.h"
-#include "daemon/lock_spaces.h"
+#include "daemon/hosts/lock_spaces.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>
 
+struct broker;
+struct daemon_messages;
 struct ev_roll_call;
+struct host_names;
 struct server;
-struct session_set;
 
 /* Embedded in its owner. */
 struct introductions {
-    struct session_set *sessions; /* has the directory, this daemon's name and the messages */
+    const struct own_host *own;
+    struct host_names *names;
+    struct daemon_messages *messages;
+    struct broker *broker; /* read only; knows the daemon for which a recovery waits */
     struct server *server;
     uv_timer_t timer;     /* for the next question */
     struct buf announced; /* the last announcement, NUL-terminated; empty: none */

@@ -8,17 +8,17 @@
  * none.
  */
 
-#include "daemon/daemon_messages.h"
+#include "daemon/hosts/daemon_messages.h"
 
 #include "daemon/base/alloc.h"
 #include "daemon/base/buf.h"
 #include "daemon/base/clock.h"
 #include "daemon/base/table.h"
 #include "daemon/base/user.h"
+#include "daemon/hosts/v0_1_messages.h"
 #include "daemon/redis/channel.h"
 #include "daemon/redis/connection/resp.h"
 #include "daemon/redis/store.h"
-#include "daemon/v0_1_messages.h"
 #include "proto/wire/message.h"
 
 #include <inttypes.h>

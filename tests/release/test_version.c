@@ -81,12 +81,26 @@ START_TEST(test_modules_have_the_version_of_the_release)
 }
 END_TEST
 
+START_TEST(test_build_without_assertions_is_refused)
+{
+    char build[SCRATCH_PATH_CAP];
+    const char *argv[] = {"sh", "-euc",
+                          "unset MAKEFLAGS MFLAGS MAKELEVEL;"
+                          "make BUILD=$TREE CPPFLAGS=-DNDEBUG $TREE/obj/proto/version.o 2>&1 |"
+                          "  grep 'error.*build it without NDEBUG'",
+                          NULL};
+    setenv("TREE", scratch_path(build, "build"), 1);
+    ck_assert_int_eq(command_wait(command_start(argv)), 0);
+}
+END_TEST
+
 Suite *test_version_suite(void)
 {
     Suite *suite = suite_create("version");
     TCase *tcase = tcase_create("version");
     tcase_add_test(tcase, test_newer_commits_have_newer_versions);
     tcase_add_test(tcase, test_modules_have_the_version_of_the_release);
+    tcase_add_test(tcase, test_build_without_assertions_is_refused);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -59,7 +59,8 @@ static void fuzz_on_event(struct rlock_client *client, const struct rlock_event 
     if (event->lock != NULL && event->fence % 2 == 0) {
         rlock_free(event->lock);
     }
-    assert(rlock_dispatch(client) != 0);
+    int r = rlock_dispatch(client);
+    assert(r != 0);
 }
 
 /* Everything that was sent to the program, in pieces. */
@@ -145,7 +146,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
     int r = data[0] == 255 && len > 1 ? fuzz_ask(client, fd, data, len)
                                       : fuzz_feed(client, fd, data, len);
     assert((r != 0) == (n_after_end != 0));
-    assert(r == 0 || rlock_dispatch(client) == r);
+    if (r != 0) {
+        int again = rlock_dispatch(client);
+        assert(again == r);
+    }
     rlock_close(client);
     close(fd);
     fuzz_drain(listen_fd);

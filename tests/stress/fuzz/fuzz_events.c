@@ -140,7 +140,8 @@ static void world_take_reply(struct world *world, const struct effect *effect)
         world->n_more_answers[reply->request_id] = (uint8_t)(reply->n_grants - 1);
         return;
     }
-    assert(++world->n_answers[reply->request_id] <= 1 + world->n_more_answers[reply->request_id]);
+    world->n_answers[reply->request_id]++;
+    assert(world->n_answers[reply->request_id] <= 1 + world->n_more_answers[reply->request_id]);
     if (effect->kind == FX_REPEATED) {
         int holder = world->holders[reply->request_id];
         assert(world->fences[key_index(reply->key, reply->key_len)][holder] == reply->fence);

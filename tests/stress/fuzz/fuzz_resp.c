@@ -82,7 +82,8 @@ static void greet(struct handshake *handshake, const struct link_config *config)
     int n_sent = 0;
     while (handshake_next(handshake, config, &command)) {
         assert(command.argc >= 1 && command.argv[0] != NULL);
-        assert(++n_sent < 20);
+        n_sent++;
+        assert(n_sent < 20);
     }
 }
 

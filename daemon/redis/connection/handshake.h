@@ -98,6 +98,7 @@ struct handshake_command {
     int argc;
     const char *argv[HANDSHAKE_ARGC_MAX];
     size_t argv_len[HANDSHAKE_ARGC_MAX];
+    bool is_probe; /* it asks whether Redis has a script; an error reply means "no" */
 };
 
 /* Begins with a new connection. `former` stays the last one whose handshake succeeded. */

@@ -117,8 +117,11 @@ static void pipeline_answer(struct pipeline *pipeline, const struct resp_value *
                              value->items[2].len);
         return;
     }
-    pipeline->stats->redis_errors += value->kind == RESP_ERROR;
-    if (pipeline_pop(pipeline, &command)) {
+    bool is_reply = pipeline_pop(pipeline, &command);
+    if (value->kind == RESP_ERROR && !(is_reply && command.is_probe)) {
+        pipeline->stats->redis_errors++;
+    }
+    if (is_reply) {
         command.on_done(command.ctx, value, NULL);
     } else if (value->kind == RESP_ERROR) {
         /* "ERR max number of clients reached" and similar errors */

@@ -27,6 +27,7 @@ struct pipeline_command {
     reply_fn on_done;
     void *ctx;
     int64_t sent_at_ms;
+    bool is_probe; /* an error reply only means "no", and is not counted as an error */
 };
 
 enum { PIPELINE_READ_CAP = 16384 };

@@ -25,9 +25,9 @@
 #include <uv.h>
 
 struct broker;
+struct client_context;
 struct journal;
 struct main_loop;
-struct session_set;
 struct store;
 
 /* The parts that the main loop connects. They must outlive it, and while it calls them, they may
@@ -36,7 +36,7 @@ struct main_loop_parts {
     struct broker *broker;
     struct store *store;
     struct journal *journal;
-    struct session_set *sessions;
+    struct client_context *context;
     void (*flush)(void *ctx); /* writes all output; may call main_loop_stop() */
     /* Called after the broker has handled the answer to a roll call. */
     void (*on_roll_call)(void *ctx, const struct ev_roll_call *answer);

@@ -8,6 +8,7 @@
 #include "daemon/clients/accept.h"
 
 #include "daemon/base/stats.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/socket/unwanted_fds.h"
 
 #include <assert.h>
@@ -24,10 +25,10 @@ enum {
 /* Whether there are too many connections for one more of this user. The last tenth is for users who
  * have fewer than are left, so that a few greedy users leave room for others. Administrators get in
  * even if all are taken. */
-static bool accept_is_full(const struct session_set *sessions, const struct user *user)
+static bool accept_is_full(const struct client_context *context, const struct user *user)
 {
-    int64_t max = sessions->config.connections_max;
-    int64_t left = max - (int64_t)sessions->stats->connections;
+    int64_t max = context->config.connections_max;
+    int64_t left = max - (int64_t)context->stats->connections;
     if (account_is_owner(user)) {
         return user->n_connections >= max || left <= -ACCEPT_FOR_ADMIN;
     }
@@ -56,15 +57,15 @@ static bool accept_lacks_memory(const struct session_set *sessions, const struct
 }
 
 /* The name of the limit that forbids one more connection of this user, or NULL. */
-static const char *accept_charge(struct session_set *sessions, struct user *user)
+static const char *accept_charge(struct client_context *context, struct user *user)
 {
-    if (accept_is_full(sessions, user)) {
+    if (accept_is_full(context, user)) {
         return "connections";
     }
-    if (accept_has_too_many(sessions, user)) {
+    if (accept_has_too_many(&context->sessions, user)) {
         return "connections_per_user";
     }
-    if (accept_lacks_memory(sessions, user)) {
+    if (accept_lacks_memory(&context->sessions, user)) {
         return "memory_per_user";
     }
     return NULL;
@@ -93,19 +94,19 @@ static void accept_refuse(struct session_set *sessions, int fd, struct process *
 
 void accept_client(void *ctx, int fd)
 {
-    struct session_set *sessions = ctx;
+    struct client_context *context = ctx;
     struct creds creds;
     struct process process;
     if (creds_read(fd, &creds) < 0) {
         close(fd);
         return;
     }
-    process_open(&process, sessions->users, &creds);
-    const char *limit = accept_charge(sessions, process.user);
+    process_open(&process, context->sessions.users, &creds);
+    const char *limit = accept_charge(context, process.user);
     if (limit != NULL) {
-        accept_refuse(sessions, fd, &process, limit);
+        accept_refuse(&context->sessions, fd, &process, limit);
         return;
     }
-    sessions->stats->connections_total++;
-    (void)lifetime_open(sessions, &process, SESSION_CONNECTED, fd);
+    context->stats->connections_total++;
+    (void)lifetime_open(&context->sessions, &process, SESSION_CONNECTED, fd);
 }

@@ -8,5 +8,5 @@
 
 #include "daemon/clients/session/lifetime.h"
 
-/* A client has connected: takes over the descriptor. `sessions` is a struct session_set. */
-void accept_client(void *sessions, int fd);
+/* A client has connected: takes over the descriptor. `context` is a struct client_context. */
+void accept_client(void *context, int fd);

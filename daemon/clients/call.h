@@ -23,9 +23,9 @@ struct rpc_call;
  *     list             the keys that are held or wanted here (remote_list.h)
  *     history          the past grants of this daemon (remote_history.h)
  *
- * `sessions` is a struct session_set. False: there is no such question.
+ * `context` is a struct client_context. False: there is no such question.
  */
-bool call_take_question(void *sessions, const struct rpc_call *call);
+bool call_take_question(void *context, const struct rpc_call *call);
 
 /* Functions for conn_sinks. `session` is the struct session that has sent the line. */
 bool call_take_line(void *session, const char *line, size_t len);

@@ -11,6 +11,7 @@
 #include "daemon/base/clock.h"
 #include "daemon/base/stats.h"
 #include "daemon/base/text.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/jobs/own_jobs.h"
 #include "daemon/clients/remote/remote_history.h"
 #include "daemon/clients/remote/remote_list.h"
@@ -260,7 +261,7 @@ static void handle_history(const struct call *call)
     }
     size_t cost = HANDLE_STATUS_COST + HANDLE_RECORD_COST * (size_t)call->message->limit;
     if (call->message->before != 0) {
-        const struct history *history = &call->session->set->history;
+        const struct history *history = &client_context_of(call->session)->history;
         cost += HANDLE_SKIPPED_COST * (history->n + history->archive.n_records);
     }
     handle_echo(call, cost);
@@ -289,7 +290,7 @@ static void handle_job(const struct call *call)
 
 static void handle_end_job(const struct call *call)
 {
-    if (own_jobs_end(call->session->set, call->message)) {
+    if (own_jobs_end(client_context_of(call->session), call->message)) {
         handle_count_result(call->session->set->stats, call->message->exit_status);
     }
     handle_jobs(call);
@@ -338,7 +339,8 @@ static void handle_bye(const struct call *call)
 /* The next program answers, or this one if it is not replaced. */
 static void handle_replace(const struct call *call)
 {
-    call->session->set->on_replace(call->session->set->post_ctx);
+    const struct client_sinks *sinks = &client_context_of(call->session)->sinks;
+    sinks->on_replace(sinks->ctx);
 }
 
 static void handle_cancel(const struct call *call)

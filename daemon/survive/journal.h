@@ -20,11 +20,11 @@
 #include "daemon/base/log.h"
 
 struct broker;
+struct client_context;
 struct config;
 struct fx_journal;
 struct journal_file;
 struct lease_values;
-struct session_set;
 
 /* The kinds of records, in the order in which they are read. The numbers are part of the format. */
 enum journal_kind {
@@ -55,7 +55,7 @@ struct journal {
     struct journal_file *file; /* NULL: nothing is written */
     struct broker *broker;
     struct lease_values *values;
-    struct session_set *sessions;
+    struct client_context *context;
     struct buf next;       /* the record that is being written */
     struct id_map missing; /* changes for which there was no room, by the id of their record */
     size_t missing_at;     /* where in `missing` the next retry begins */

@@ -3,6 +3,7 @@
 
 #include "daemon/survive/journal_takeover.h"
 
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/jobs/own_jobs.h"
 #include "daemon/clients/session/session_record.h"
 #include "daemon/core/effect.h"
@@ -43,7 +44,7 @@ static bool journal_takeover_lease(struct journal_takeover *takeover, uint64_t l
 static bool journal_takeover_grant(struct journal_takeover *takeover, struct record_input *in)
 {
     uint64_t session_id = (uint64_t)record_read_int(in);
-    return session_record_exists(takeover->journal->sessions, session_id) &&
+    return session_record_exists(&takeover->journal->context->sessions, session_id) &&
            journal_record_read_grant(&takeover->reader, in);
 }
 
@@ -58,7 +59,7 @@ static bool journal_takeover_record(struct journal_takeover *takeover, enum jour
     }
     switch (kind) {
     case JOURNAL_SESSION:
-        session_record_restore_durable(journal->sessions, in);
+        session_record_restore_durable(&journal->context->sessions, in);
         return !in->is_bad;
     case JOURNAL_LEASE:
         return journal_takeover_lease(takeover, number, in);
@@ -68,17 +69,17 @@ static bool journal_takeover_record(struct journal_takeover *takeover, enum jour
         last_run_read(journal->broker, in);
         return !in->is_bad;
     case JOURNAL_HISTORY:
-        history_restore(&journal->sessions->history, number, in->at, (size_t)(in->end - in->at));
+        history_restore(&journal->context->history, number, in->at, (size_t)(in->end - in->at));
         return true;
     case JOURNAL_ARCHIVE:
-        return history_restore_archived(&journal->sessions->history, number, in->at,
+        return history_restore_archived(&journal->context->history, number, in->at,
                                         (size_t)(in->end - in->at));
     case JOURNAL_NAMES:
-        host_names_read(&journal->sessions->host_names, in->at, (size_t)(in->end - in->at),
+        host_names_read(&journal->context->host_names, in->at, (size_t)(in->end - in->at),
                         HOST_NAMES_SECOND_HAND);
         return true;
     case JOURNAL_JOB:
-        return own_jobs_restore(journal->sessions, in);
+        return own_jobs_restore(journal->context, in);
     case JOURNAL_CLOSED:
         recovery_close_until(journal->broker, record_read_int(in));
         return !in->is_bad;
@@ -104,14 +105,14 @@ static bool journal_takeover_v0_1_key(struct journal_takeover *takeover, struct 
 {
     struct journal *journal = takeover->journal;
     while (record_read_int(in) != 0) {
-        (void)session_record_restore(journal->sessions, in);
+        (void)session_record_restore(&journal->context->sessions, in);
     }
     while (lease_values_read_one(journal->values, in)) {
     }
     if (in->is_bad || !journal_record_read_v0_1_key(&takeover->reader, in)) {
         return false;
     }
-    session_record_read_commands(journal->sessions, in);
+    session_record_read_commands(&journal->context->sessions, in);
     return true;
 }
 
@@ -214,7 +215,7 @@ void journal_takeover_start(struct journal *journal)
     }
     journal_takeover_read(&takeover);
     journal_record_finish(&takeover.reader);
-    session_record_finish(journal->sessions);
+    session_record_finish(&journal->context->sessions);
     journal_takeover_rewrite(&takeover);
 }
 

@@ -20,11 +20,11 @@
 #include <uv.h>
 
 struct broker;
+struct client_context;
 struct config;
-struct listener;
 struct event;
 struct journal;
-struct session_set;
+struct listener;
 struct server;
 struct stats;
 struct store;
@@ -39,7 +39,7 @@ struct replace_parts {
     struct broker *broker;
     struct listener *listener;
     struct journal *journal;
-    struct session_set *sessions;
+    struct client_context *context;
     struct server *server;
     struct stats *stats;
     struct store *store;

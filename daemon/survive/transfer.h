@@ -16,13 +16,15 @@
 #include "daemon/base/record.h"
 #include "daemon/clients/session/session.h"
 
+struct client_context;
+
 void transfer_pause(struct session_set *sessions, bool is_held);
 bool transfer_is_ready(const struct session_set *sessions);
 
-void transfer_write(const struct session_set *sessions, struct buf *out);
+void transfer_write(const struct client_context *context, struct buf *out);
 /* Reads into new sessions, before anybody can connect. Invalid input sets in->is_bad, and then the
  * process can only end. */
-void transfer_read(struct session_set *sessions, struct record_input *in);
+void transfer_read(struct client_context *context, struct record_input *in);
 
 /* Replies to the clients that asked for the replacement: `is_done` if this is the new program. */
 void transfer_answer(struct session_set *sessions, bool is_done);

@@ -10,8 +10,8 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/base/text.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/print_buf.h"
-#include "daemon/clients/session/session.h"
 #include "daemon/clients/status/status.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/state/claim.h"
@@ -77,7 +77,7 @@ static void session_history_log(const struct history_record *record)
 /* Completes the record with what the session knows. */
 static void session_history_keep(struct session *session, struct history_record *record)
 {
-    const struct session_config *config = &session->set->config;
+    const struct client_config *config = &client_context_of(session)->config;
     const char *command = process_cmdline(&session->process);
     record->command = command != NULL ? command : "";
     record->command_len = strlen(record->command);
@@ -85,7 +85,7 @@ static void session_history_keep(struct session *session, struct history_record 
     record->pid = session->process.creds.pid;
     record->ended_at_ms = clock_now_ms();
     if (config->history_max > 0) {
-        history_add(&session->set->history, record, (size_t)config->history_max);
+        history_add(&client_context_of(session)->history, record, (size_t)config->history_max);
     }
     if (config->logs_grants) {
         session_history_log(record);
@@ -170,7 +170,8 @@ static void session_history_print_process(struct print *print, struct session_hi
         print_number(print, "uid", record->uid);
     }
     print_positive(print, "pid", record->pid);
-    if (record->command_len > 0 && (!is_for_other || asker->set->config.tells_command)) {
+    if (record->command_len > 0 &&
+        (!is_for_other || client_context_of(asker)->config.tells_command)) {
         print_member(print, "command", record->command, record->command_len);
     }
 }
@@ -217,16 +218,16 @@ static uint64_t session_history_print_page(struct buf *out, struct session_histo
 static void session_history_want(void *ctx, struct rights_keys keys)
 {
     struct session_history_query *query = ctx;
-    history_want(&query->request->session->set->history, &query->search, keys.text, keys.len,
-                 keys.is_prefix);
+    history_want(&client_context_of(query->request->session)->history, &query->search, keys.text,
+                 keys.len, keys.is_prefix);
 }
 
-static int64_t session_history_covers_ms(const struct session_set *sessions)
+static int64_t session_history_covers_ms(const struct client_context *context)
 {
-    if (sessions->config.history_max == 0) {
+    if (context->config.history_max == 0) {
         return 0;
     }
-    int64_t since_ms = history_complete_since(&sessions->history, sessions->started_at_ms);
+    int64_t since_ms = history_complete_since(&context->history, context->started_at_ms);
     return clock_now_ms() - since_ms + 1; /* rounded up, because 0 means that there is no history */
 }
 
@@ -255,8 +256,9 @@ void session_history_reply(struct buf *out, const struct request *request)
     } else {
         print_json(&print, "next", "null");
     }
-    print_number(&print, "covers_ms", session_history_covers_ms(session->set));
-    print_flag(&print, "has_other_hosts", !host_names_is_empty(&session->set->host_names));
+    print_number(&print, "covers_ms", session_history_covers_ms(client_context_of(session)));
+    print_flag(&print, "has_other_hosts",
+               !host_names_is_empty(&client_context_of(session)->host_names));
     print_literal(&print, "}");
     rpc_print_close(&print);
     print_buf_close(out, &print);

@@ -9,8 +9,8 @@
 #include "daemon/clients/jobs/job_metrics.h"
 
 #include "daemon/base/text.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/jobs/job_record.h"
-#include "daemon/clients/session/session.h"
 #include "daemon/redis/job_table.h"
 
 #include <inttypes.h>
@@ -39,7 +39,7 @@ static const struct {
 
 /* A read in progress. */
 struct job_metrics_scan {
-    struct session_set *sessions;
+    struct client_context *context;
     struct job_metrics_reader reader;
     int n_pages;
     struct buf lines[N_JOB_METRICS];
@@ -144,14 +144,14 @@ static void job_metrics_read_page(struct job_metrics_scan *scan, int64_t positio
     char from[TEXT_NUMBER_CAP + 1];
     const char *args[] = {"list", from, JOB_METRICS_PAGE_LEN};
     snprintf(from, sizeof(from), "%" PRId64, position);
-    job_table_call(scan->sessions->jobs.table, args, sizeof(args) / sizeof(args[0]),
+    job_table_call(scan->context->jobs.table, args, sizeof(args) / sizeof(args[0]),
                    job_metrics_on_page, scan);
 }
 
-void job_metrics_read(struct session_set *sessions, const struct job_metrics_reader *reader)
+void job_metrics_read(struct client_context *context, const struct job_metrics_reader *reader)
 {
     struct job_metrics_scan *scan = alloc_zeroed(1, sizeof(*scan));
-    scan->sessions = sessions;
+    scan->context = context;
     scan->reader = *reader;
     job_metrics_read_page(scan, 0);
 }

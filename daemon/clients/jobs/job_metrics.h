@@ -10,7 +10,7 @@
 #include <stdbool.h>
 
 struct buf;
-struct session_set;
+struct client_context;
 
 struct job_metrics_reader {
     /* Whether the job is included. NULL: all jobs are. */
@@ -22,4 +22,4 @@ struct job_metrics_reader {
 };
 
 /* The reader is copied. */
-void job_metrics_read(struct session_set *sessions, const struct job_metrics_reader *reader);
+void job_metrics_read(struct client_context *context, const struct job_metrics_reader *reader);

@@ -10,12 +10,12 @@
 #include "daemon/clients/jobs/job_reply.h"
 
 #include "daemon/base/text.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/jobs/job.h"
 #include "daemon/clients/jobs/job_metrics.h"
 #include "daemon/clients/jobs/job_record.h"
 #include "daemon/clients/jobs/job_writer.h"
 #include "daemon/clients/print_buf.h"
-#include "daemon/clients/session/session.h"
 #include "daemon/clients/status/status.h"
 #include "daemon/redis/job_table.h"
 
@@ -27,21 +27,21 @@
 enum { JOB_REPLY_READS_MAX = 4 };
 
 struct job_reply_call {
-    struct session_set *sessions;
+    struct client_context *context;
     uint64_t request_id;
 };
 
 /* NULL: the client has gone. */
 static struct request *job_reply_find_request(const struct job_reply_call *call)
 {
-    return request_find(&call->sessions->requests, call->request_id);
+    return request_find(&call->context->sessions.requests, call->request_id);
 }
 
 /* Frees the call, and returns its request like job_reply_find_request(). */
 static struct request *job_reply_end_call(struct job_reply_call *call)
 {
     struct request *request = job_reply_find_request(call);
-    call->sessions->jobs.n_reads--;
+    call->context->jobs.n_reads--;
     free(call);
     return request;
 }
@@ -114,7 +114,8 @@ static void job_reply_send_page(struct request *request, struct job_record_page 
 {
     struct session *session = request->session;
     struct buf *out = session_open_reply(request);
-    const struct job *own = job_set_find(&session->set->jobs, request->key.bytes, request->key.len);
+    const struct job *own =
+        job_set_find(&client_context_of(session)->jobs, request->key.bytes, request->key.len);
     struct job_record record;
     size_t start_len = out->len;
     status_open_result(out, request);
@@ -150,7 +151,7 @@ static void job_reply_on_page(void *ctx, const struct resp_value *value, const c
     if (!job_record_open_page(value, &page)) {
         job_reply_send_unavailable(request, job_record_failure(value, text));
     } else if (request->method == METHOD_JOBS &&
-               job_table_is_in_doubt(request->session->set->jobs.table)) {
+               job_table_is_in_doubt(client_context_of(request->session)->jobs.table)) {
         job_reply_send_unavailable(
             request, "Redis might have lost data, and not all hosts have restored their jobs yet");
     } else {
@@ -195,33 +196,33 @@ static void job_reply_on_metrics(void *ctx, const struct buf *text, const char *
 
 static void job_reply_begin(struct request *request)
 {
-    struct session_set *sessions = request->session->set;
+    struct client_context *context = client_context_of(request->session);
     const struct request_text *key = &request->key;
     struct job_reply_call *call = alloc_bytes(sizeof(*call));
     char operand[MESSAGE_KEY_MAX + 1];
-    *call = (struct job_reply_call){.sessions = sessions, .request_id = request->id};
-    sessions->jobs.n_reads++;
-    job_writer_flush_for_read(sessions, key->len > 0 ? key->bytes : NULL, key->len);
+    *call = (struct job_reply_call){.context = context, .request_id = request->id};
+    context->jobs.n_reads++;
+    job_writer_flush_for_read(context, key->len > 0 ? key->bytes : NULL, key->len);
     if (request->jobs.for_prometheus) {
-        job_metrics_read(sessions, &(struct job_metrics_reader){.may_see = job_reply_may_see,
-                                                                .on_done = job_reply_on_metrics,
-                                                                .ctx = call});
+        job_metrics_read(context, &(struct job_metrics_reader){.may_see = job_reply_may_see,
+                                                               .on_done = job_reply_on_metrics,
+                                                               .ctx = call});
     } else if (key->len > 0) {
         snprintf(operand, sizeof(operand), "%.*s", (int)key->len, key->bytes);
-        job_table_call(sessions->jobs.table, (const char *[]){"find", operand}, 2,
-                       job_reply_on_page, call);
+        job_table_call(context->jobs.table, (const char *[]){"find", operand}, 2, job_reply_on_page,
+                       call);
     } else {
         snprintf(operand, sizeof(operand), "%" PRId64, request->jobs.from);
-        job_table_call(sessions->jobs.table, (const char *[]){"list", operand, JOB_REPLY_PAGE_LEN},
+        job_table_call(context->jobs.table, (const char *[]){"list", operand, JOB_REPLY_PAGE_LEN},
                        3, job_reply_on_page, call);
     }
 }
 
-void job_reply_flush(struct session_set *sessions)
+void job_reply_flush(struct client_context *context)
 {
     struct request *request;
-    while (sessions->jobs.n_reads < JOB_REPLY_READS_MAX &&
-           (request = request_pop_job_reader(&sessions->requests)) != NULL) {
+    while (context->jobs.n_reads < JOB_REPLY_READS_MAX &&
+           (request = request_pop_job_reader(&context->sessions.requests)) != NULL) {
         job_reply_begin(request);
     }
 }

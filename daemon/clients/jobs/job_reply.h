@@ -7,8 +7,8 @@
  * host's changes to them.
  */
 
-struct session_set;
+struct client_context;
 
 /* Asks Redis for the next requests of `job_readers`, and replies when it has answered or failed.
  * Call this once in each turn of the loop. */
-void job_reply_flush(struct session_set *sessions);
+void job_reply_flush(struct client_context *context);

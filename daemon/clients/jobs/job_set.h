@@ -19,7 +19,7 @@ struct record_input;
 /* Stores a job under its id for the next run of the daemon, or deletes it if `bytes` is NULL. */
 typedef void (*job_set_save_fn)(void *ctx, uint64_t id, const char *bytes, size_t len);
 
-/* Embedded in the session set. Its owner zeroes it, and sets the members before `all`. */
+/* Embedded in struct client_context. Its owners zero it, and set the members before `all`. */
 struct job_set {
     const struct job_table *table; /* borrowed, like `timers` */
     struct heap *timers;

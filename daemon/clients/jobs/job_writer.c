@@ -10,8 +10,8 @@
 #include "daemon/base/clock.h"
 #include "daemon/base/stats.h"
 #include "daemon/base/text.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/jobs/job.h"
-#include "daemon/clients/session/session.h"
 #include "daemon/core/event.h"
 #include "daemon/redis/job_table.h"
 
@@ -20,17 +20,17 @@ enum {
     JOB_WRITER_RETRY_MS = 1000,
 };
 
-static void job_writer_note_refusal(struct session_set *sessions, const struct resp_value *key)
+static void job_writer_note_refusal(struct client_context *context, const struct resp_value *key)
 {
     char safe[TEXT_SAFE_CAP];
     struct job *job =
-        key->kind == RESP_TEXT ? job_set_find(&sessions->jobs, key->text, key->len) : NULL;
+        key->kind == RESP_TEXT ? job_set_find(&context->jobs, key->text, key->len) : NULL;
     if (job == NULL) {
         return;
     }
     job->is_refused = true;
-    sessions->stats->jobs_unrecorded++;
-    log_limited(&sessions->jobs.full_limit, LOG_SELDOM_MS, LOG_LEVEL_WARNING,
+    context->stats->jobs_unrecorded++;
+    log_limited(&context->jobs.full_limit, LOG_SELDOM_MS, LOG_LEVEL_WARNING,
                 "jobs: \"%s\" is not recorded, because the limit of 1000 jobs, or 900 of one user, "
                 "is reached; `rlock jobs --forget KEY` makes room",
                 text_quotable(key->text, key->len, safe));
@@ -38,17 +38,17 @@ static void job_writer_note_refusal(struct session_set *sessions, const struct r
 
 static void job_writer_on_written(void *ctx, const struct resp_value *value, const char *text)
 {
-    struct session_set *sessions = ctx;
-    struct job_set *jobs = &sessions->jobs;
+    struct client_context *context = ctx;
+    struct job_set *jobs = &context->jobs;
     jobs->n_writes--;
     if (value != NULL && value->kind == RESP_LIST) {
         for (size_t i = 0; i < value->n_items; i++) {
-            job_writer_note_refusal(sessions, &value->items[i]);
+            job_writer_note_refusal(context, &value->items[i]);
         }
         return;
     }
     if (value != NULL) { /* an outage has its own line and metric */
-        sessions->stats->jobs_unrecorded++;
+        context->stats->jobs_unrecorded++;
         log_limited(&jobs->error_limit, LOG_SELDOM_MS, LOG_LEVEL_WARNING,
                     "jobs: Redis refuses the records of jobs, so they will be written later: %s",
                     text);
@@ -58,16 +58,16 @@ static void job_writer_on_written(void *ctx, const struct resp_value *value, con
 }
 
 /* Writes the first jobs of the queue. */
-static void job_writer_write(struct session_set *sessions)
+static void job_writer_write(struct client_context *context)
 {
-    struct job_set *jobs = &sessions->jobs;
+    struct job_set *jobs = &context->jobs;
     const char *args[JOB_TABLE_ARGS_MAX] = {"write"};
     char host[HOST_NAMES_HOST_CAP] = "";
     struct buf reports;
     size_t n_reports = 0;
     int64_t now_ms = clock_now_ms();
     buf_init(&reports);
-    (void)host_names_own(sessions->config.tells_holder, host);
+    (void)host_names_own(context->config.tells_holder, host);
     for (; jobs->unsent != NULL && n_reports < JOB_WRITER_BATCH_MAX; n_reports++) {
         struct job *job = jobs->unsent;
         job_set_dequeue(jobs, job);
@@ -79,38 +79,38 @@ static void job_writer_write(struct session_set *sessions)
         args[i] = report;
     }
     jobs->n_writes++;
-    job_table_call(jobs->table, args, 1 + n_reports, job_writer_on_written, sessions);
+    job_table_call(jobs->table, args, 1 + n_reports, job_writer_on_written, context);
     buf_deinit(&reports);
 }
 
-void job_writer_flush(struct session_set *sessions)
+void job_writer_flush(struct client_context *context)
 {
-    struct job_set *jobs = &sessions->jobs;
+    struct job_set *jobs = &context->jobs;
     if (jobs->unsent == NULL || jobs->n_writes > 0) {
         return;
     }
     if (jobs->retry_at_ms <= clock_now_ms()) {
-        job_writer_write(sessions);
+        job_writer_write(context);
     }
     if (jobs->n_writes == 0) { /* the write has failed at once, or must wait */
-        job_set_wake_at(&sessions->jobs, jobs->retry_at_ms);
+        job_set_wake_at(&context->jobs, jobs->retry_at_ms);
     }
 }
 
-void job_writer_flush_for_read(struct session_set *sessions, const char *key, size_t key_len)
+void job_writer_flush_for_read(struct client_context *context, const char *key, size_t key_len)
 {
-    struct job_set *jobs = &sessions->jobs;
+    struct job_set *jobs = &context->jobs;
     struct job *job = key != NULL ? job_set_find(jobs, key, key_len) : jobs->unsent;
     if (job != NULL && job->is_unsent) {
         DL_DELETE(jobs->unsent, job);
         DL_PREPEND(jobs->unsent, job);
-        job_writer_write(sessions);
+        job_writer_write(context);
     }
 }
 
-void job_writer_on_roll_call(struct session_set *sessions, const struct ev_roll_call *answer)
+void job_writer_on_roll_call(struct client_context *context, const struct ev_roll_call *answer)
 {
-    struct job_set *jobs = &sessions->jobs;
+    struct job_set *jobs = &context->jobs;
     if (jobs->all == NULL || answer->answer != ANSWER_OURS ||
         answer->route_id != job_table_route_id(jobs->table)) {
         return;

@@ -4,9 +4,9 @@
 #include "daemon/clients/jobs/own_jobs.h"
 
 #include "daemon/base/clock.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/jobs/job.h"
 #include "daemon/clients/jobs/job_writer.h"
-#include "daemon/clients/session/session.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/state/claim.h"
 #include "daemon/core/state/key.h"
@@ -16,7 +16,7 @@ enum { OWN_JOBS_ALIVE_MS_MIN = 3000 }; /* a shorter ttl does not cause more writ
 /* Finds or adds the job that the session names. */
 static struct job *own_jobs_get(struct session *session, const struct message *message)
 {
-    struct job_set *jobs = &session->set->jobs;
+    struct job_set *jobs = &client_context_of(session)->jobs;
     const char *user = account_name(session->process.user);
     struct job *job = job_set_find(jobs, message->key, message->key_len);
     if (job == NULL) {
@@ -36,7 +36,7 @@ static const struct claim *own_jobs_find_grant(const struct session_set *session
     return claim != NULL && claim_is_held(claim) && claim->state != CLAIM_RESERVED ? claim : NULL;
 }
 
-static void own_jobs_confirm_run(struct session_set *sessions, struct job *job,
+static void own_jobs_confirm_run(struct client_context *context, struct job *job,
                                  const struct claim *grant)
 {
     int64_t now_ms = clock_now_ms();
@@ -44,8 +44,8 @@ static void own_jobs_confirm_run(struct session_set *sessions, struct job *job,
     int64_t alive_ms = ttl_ms > OWN_JOBS_ALIVE_MS_MIN ? ttl_ms : OWN_JOBS_ALIVE_MS_MIN;
     job->run.alive_until_ms = now_ms + alive_ms;
     job->run.confirm_at_ms = now_ms + alive_ms / 3;
-    job_set_wake_at(&sessions->jobs, job->run.confirm_at_ms);
-    job_set_note_change(&sessions->jobs, job);
+    job_set_wake_at(&context->jobs, job->run.confirm_at_ms);
+    job_set_note_change(&context->jobs, job);
 }
 
 /* Begins a run if the session holds the key, unless that run or a later one is known, or the job
@@ -63,14 +63,15 @@ static void own_jobs_begin_run(struct session *session, struct job *job)
                                 .is_shared = grant->terms.limit != 0,
                                 .started_at_ms = grant->granted_at_ms,
                                 .ended_at_ms = JOB_NEVER};
-    own_jobs_confirm_run(session->set, job, grant);
+    own_jobs_confirm_run(client_context_of(session), job, grant);
 }
 
 /* The job of the session, if it has that key; otherwise NULL. */
 static struct job *own_jobs_find_declared(const struct session *session, const char *key,
                                           size_t key_len)
 {
-    struct job *job = session->job_id != 0 ? job_set_find(&session->set->jobs, key, key_len) : NULL;
+    struct job *job =
+        session->job_id != 0 ? job_set_find(&client_context_of(session)->jobs, key, key_len) : NULL;
     return job != NULL && job->id == session->job_id ? job : NULL;
 }
 
@@ -121,12 +122,12 @@ void own_jobs_on_ended(struct session *session, const struct fx_notice *ended)
     if (job->run.state == JOB_RUN_RUNNING && job->run.fence == ended->fence) {
         own_jobs_end_run(job, ended->reason, status, clock_now_ms());
     }
-    job_set_note_change(&session->set->jobs, job);
+    job_set_note_change(&client_context_of(session)->jobs, job);
 }
 
-bool own_jobs_end(struct session_set *sessions, const struct message *message)
+bool own_jobs_end(struct client_context *context, const struct message *message)
 {
-    struct job *job = job_set_find(&sessions->jobs, message->key, message->key_len);
+    struct job *job = job_set_find(&context->jobs, message->key, message->key_len);
     if (job == NULL || job->run.fence != message->fence || job->run.exit_status.is_known) {
         return false;
     }
@@ -142,7 +143,7 @@ bool own_jobs_end(struct session_set *sessions, const struct message *message)
     }
     own_jobs_count_success(job, message->fence, status, at_ms);
     own_jobs_end_run(job, ENDING_RELEASED, status, at_ms);
-    job_set_note_change(&sessions->jobs, job);
+    job_set_note_change(&context->jobs, job);
     return true;
 }
 
@@ -158,7 +159,7 @@ void own_jobs_declare(struct session *session, const struct message *message)
         job->overdue_at_ms = job->requested_at_ms;
     }
     session->job_id = job->id;
-    job_set_note_change(&session->set->jobs, job);
+    job_set_note_change(&client_context_of(session)->jobs, job);
     own_jobs_begin_run(session, job); /* a client repeats the call after a restart of the daemon */
 }
 
@@ -166,55 +167,55 @@ void own_jobs_forget(struct session *session, const struct message *message)
 {
     struct job *job = own_jobs_get(session, message);
     job_forget(job, clock_now_ms(), /* is_announced= */ !message->is_quiet);
-    job_set_note_change(&session->set->jobs, job);
+    job_set_note_change(&client_context_of(session)->jobs, job);
 }
 
 /* A restart of the daemon can end a lock without FX_ENDED. */
-static void own_jobs_check_run(struct session_set *sessions, struct job *job)
+static void own_jobs_check_run(struct client_context *context, struct job *job)
 {
-    const struct claim *grant = own_jobs_find_grant(sessions, job, job->run.session_id);
+    const struct claim *grant = own_jobs_find_grant(&context->sessions, job, job->run.session_id);
     if (grant != NULL && grant->fence == job->run.fence) {
-        own_jobs_confirm_run(sessions, job, grant);
+        own_jobs_confirm_run(context, job, grant);
     } else {
         job->run.state = JOB_RUN_GONE;
-        job_set_note_change(&sessions->jobs, job);
+        job_set_note_change(&context->jobs, job);
     }
 }
 
-void own_jobs_tick(struct session_set *sessions)
+void own_jobs_tick(struct client_context *context)
 {
-    struct job_set *jobs = &sessions->jobs;
+    struct job_set *jobs = &context->jobs;
     struct job *job, *next;
     int64_t now_ms = clock_now_ms();
     heap_clear(jobs->timers, &jobs->due);
     HASH_ITER (hh, jobs->all, job, next) {
         bool is_running = job->run.state == JOB_RUN_RUNNING;
         if (is_running && job->run.confirm_at_ms <= now_ms) {
-            own_jobs_check_run(sessions, job);
+            own_jobs_check_run(context, job);
         } else if (is_running) {
-            job_set_wake_at(&sessions->jobs, job->run.confirm_at_ms);
+            job_set_wake_at(&context->jobs, job->run.confirm_at_ms);
         } else if (job_expires_at_ms(job) <= now_ms) {
             job_set_drop(jobs, job);
         } else {
-            job_set_wake_at(&sessions->jobs, job_expires_at_ms(job));
+            job_set_wake_at(&context->jobs, job_expires_at_ms(job));
         }
     }
     if (jobs->retry_at_ms > now_ms) {
-        job_set_wake_at(&sessions->jobs, jobs->retry_at_ms);
+        job_set_wake_at(&context->jobs, jobs->retry_at_ms);
     }
-    job_writer_flush(sessions);
+    job_writer_flush(context);
 }
 
-bool own_jobs_restore(struct session_set *sessions, struct record_input *in)
+bool own_jobs_restore(struct client_context *context, struct record_input *in)
 {
-    const struct job *job = job_set_restore(&sessions->jobs, in);
+    const struct job *job = job_set_restore(&context->jobs, in);
     if (job == NULL) {
         return false;
     }
-    struct session *session = session_find(sessions, job->run.session_id);
+    struct session *session = session_find(&context->sessions, job->run.session_id);
     if (session != NULL && job->run.state == JOB_RUN_RUNNING) {
         session->job_id = job->id;
     }
-    job_set_wake_at(&sessions->jobs, clock_now_ms());
+    job_set_wake_at(&context->jobs, clock_now_ms());
     return true;
 }

@@ -21,24 +21,24 @@
 
 #include <stdbool.h>
 
+struct client_context;
 struct fx_notice;
 struct fx_reply;
 struct message;
 struct record_input;
 struct session;
-struct session_set;
 
 /* Carry out the methods `job`, `end_job` and `forget_job`. own_jobs_end() returns whether it has
  * changed the run. */
 void own_jobs_declare(struct session *session, const struct message *message);
-bool own_jobs_end(struct session_set *sessions, const struct message *message);
+bool own_jobs_end(struct client_context *context, const struct message *message);
 void own_jobs_forget(struct session *session, const struct message *message);
 
 /* Take note of FX_GRANTED and FX_ENDED. */
 void own_jobs_on_granted(struct session *session, const struct fx_reply *granted);
 void own_jobs_on_ended(struct session *session, const struct fx_notice *ended);
 /* Confirms the running jobs, and drops the expired ones. Call this when their timer is due. */
-void own_jobs_tick(struct session_set *sessions);
+void own_jobs_tick(struct client_context *context);
 
 /* Takes over a saved job, after the sessions have been restored. False: it is damaged. */
-bool own_jobs_restore(struct session_set *sessions, struct record_input *in);
+bool own_jobs_restore(struct client_context *context, struct record_input *in);

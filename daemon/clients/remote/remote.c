@@ -7,6 +7,7 @@
 
 #include "daemon/clients/remote/remote.h"
 
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/print_buf.h"
 
 #include <jansson.h>
@@ -27,28 +28,29 @@ void remote_ask(struct session *session, struct request *request, const char *in
     if (request != NULL) {
         request->on_answer = on_answer;
     }
-    daemon_messages_ask(session->set->messages, &(struct daemon_question){
-                                                    .instance = instance,
-                                                    .method = method,
-                                                    .params = params,
-                                                    .wait_ms = wait_ms,
-                                                    .user = session->process.user,
-                                                    .on_answer = remote_on_answer,
-                                                    .ctx = session->set,
-                                                    .request_id = request != NULL ? request->id : 0,
-                                                });
+    daemon_messages_ask(client_context_of(session)->messages,
+                        &(struct daemon_question){
+                            .instance = instance,
+                            .method = method,
+                            .params = params,
+                            .wait_ms = wait_ms,
+                            .user = session->process.user,
+                            .on_answer = remote_on_answer,
+                            .ctx = session->set,
+                            .request_id = request != NULL ? request->id : 0,
+                        });
     json_decref(params);
 }
 
-const char *remote_silent_host(const struct session_set *sessions,
+const char *remote_silent_host(const struct client_context *context,
                                const struct daemon_answer *answer)
 {
-    return answer->is_silent ? host_names_find(&sessions->host_names, answer->instance) : NULL;
+    return answer->is_silent ? host_names_find(&context->host_names, answer->instance) : NULL;
 }
 
-bool remote_is_former(const struct session_set *sessions, const struct daemon_answer *answer)
+bool remote_is_former(const struct client_context *context, const struct daemon_answer *answer)
 {
-    return answer->is_silent && host_names_is_former(&sessions->host_names, answer->instance);
+    return answer->is_silent && host_names_is_former(&context->host_names, answer->instance);
 }
 
 void remote_reply(struct request *request, const struct daemon_answer *answer)
@@ -65,13 +67,13 @@ void remote_reply(struct request *request, const struct daemon_answer *answer)
     session_close_reply(request);
 }
 
-void remote_answer(struct session_set *sessions, struct rpc_id id, const char *json)
+void remote_answer(struct client_context *context, struct rpc_id id, const char *json)
 {
     struct buf reply;
     buf_init(&reply);
     struct print print = print_buf_open(&reply, PRINT_ROOM + strlen(json));
     message_print_result(&print, id, json);
     print_buf_close(&reply, &print);
-    daemon_messages_answer(sessions->messages, buf_bytes(&reply), reply.len);
+    daemon_messages_answer(context->messages, buf_bytes(&reply), reply.len);
     buf_deinit(&reply);
 }

@@ -51,8 +51,8 @@ void remote_history_ask(void *ctx)
                     remote_history_on_answer);
 }
 
-struct session *remote_history_admit_question(struct session_set *sessions,
+struct session *remote_history_admit_question(struct client_context *context,
                                               const struct rpc_call *call)
 {
-    return remote_page_admit_question(sessions, call, "{\"grants\":[],\"next\":null}");
+    return remote_page_admit_question(context, call, "{\"grants\":[],\"next\":null}");
 }

@@ -11,6 +11,7 @@
 #include "daemon/clients/remote/remote_holder.h"
 
 #include "daemon/base/clock.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/status/holder.h"
 #include "daemon/clients/status/status.h"
 #include "daemon/core/broker.h"
@@ -54,14 +55,14 @@ bool remote_holder_is_own_lease(const struct session_set *sessions, const struct
 bool remote_holder_ask_daemon(struct request *request, const struct fx_reply *reply,
                               remote_answer_fn on_answer)
 {
-    const struct session_set *sessions = request->session->set;
-    const char *other = remote_holder_find_other(sessions, reply);
+    const struct client_context *context = client_context_of(request->session);
+    const char *other = remote_holder_find_other(&context->sessions, reply);
     if (other == NULL || reply->holding == HOLDING_RESTING ||
-        scan_is_held(broker_find(sessions->broker, reply->key, reply->key_len))) {
+        scan_is_held(broker_find(context->broker, reply->key, reply->key_len))) {
         return false;
     }
     json_t *params =
-        json_pack("{s:s+%}", "key", sessions->config.prefix, reply->key, (size_t)reply->key_len);
+        json_pack("{s:s+%}", "key", context->config.prefix, reply->key, (size_t)reply->key_len);
     request->is_remote = true;
     remote_ask(request->session, request, other, "holder", params, REMOTE_HOLDER_MS, on_answer);
     return true;
@@ -79,7 +80,7 @@ bool remote_holder_ask(struct request *request, const struct fx_reply *reply)
 static void remote_holder_ask_part(struct request *list, size_t at)
 {
     struct session *session = list->session;
-    const struct scan_name *name = session->set->scan.names[at];
+    const struct scan_name *name = client_context_of(session)->scan.names[at];
     struct request from;
     request_init(&from, METHOD_INSPECT);
     from.key = (struct request_text){name->bytes, name->len};
@@ -91,12 +92,12 @@ static void remote_holder_ask_part(struct request *list, size_t at)
 
 bool remote_holder_ask_for_list(struct request *request)
 {
-    const struct session_set *sessions = request->session->set;
-    const struct scan *scan = &sessions->scan;
+    const struct client_context *context = client_context_of(request->session);
+    const struct scan *scan = &context->scan;
     int64_t now_ms = clock_now_ms();
     for (size_t i = 0; !request->list.has_asked && i < scan->len; i++) {
         const struct key *key =
-            broker_find(sessions->broker, scan->names[i]->bytes, scan->names[i]->len);
+            broker_find(context->broker, scan->names[i]->bytes, scan->names[i]->len);
         if (key != NULL && scan_is_elsewhere(key, now_ms) &&
             request->list.n_awaited < REMOTE_HOLDER_LIST_MAX) {
             remote_holder_ask_part(request, i);
@@ -112,19 +113,19 @@ static char *remote_holder_keep(const char *text)
 }
 
 /* Stores what is known of the holder of one key of a list. The list keeps its turn until it is
- * answered, so sessions->scan still has its keys, unless the daemon is stopping. */
+ * answered, so context->scan still has its keys, unless the daemon is stopping. */
 static void remote_holder_end_part(struct request *part, const struct status_remote *remote)
 {
     struct session *session = part->session;
-    struct session_set *sessions = session->set;
-    struct request *list = request_find(&sessions->requests, part->inspect.list_id);
-    if (sessions->scan.request_id == part->inspect.list_id) {
-        struct scan_name *name = sessions->scan.names[part->inspect.list_index];
+    struct client_context *context = client_context_of(session);
+    struct request *list = request_find(&context->sessions.requests, part->inspect.list_id);
+    if (context->scan.request_id == part->inspect.list_id) {
+        struct scan_name *name = context->scan.names[part->inspect.list_index];
         name->holder = remote_holder_keep(remote->holder);
         name->silent_host = remote_holder_keep(remote->silent_host);
         name->silence = remote->silence;
     }
-    request_free(&sessions->requests, &session->requests, part);
+    request_free(&context->sessions.requests, &session->requests, part);
     if (list != NULL && --list->list.n_awaited == 0) {
         session_post_echo(list);
     }
@@ -213,10 +214,11 @@ static void remote_holder_on_answer(struct request *request, const struct daemon
     struct status_remote remote = {
         .holder = remote_holder_copy(answer->result, room) ? room : NULL,
         .limit = limit > 0 && limit <= MESSAGE_HOLDERS_MAX ? limit : 0,
-        .silent_host = remote_silent_host(request->session->set, answer),
+        .silent_host = remote_silent_host(client_context_of(request->session), answer),
     };
     if (answer->is_silent) {
-        remote.silence = remote_is_former(request->session->set, answer) ? "former" : "no_answer";
+        remote.silence =
+            remote_is_former(client_context_of(request->session), answer) ? "former" : "no_answer";
     }
     if (request->inspect.list_id != 0) {
         remote_holder_end_part(request, &remote);
@@ -237,10 +239,10 @@ static void remote_holder_on_answer(struct request *request, const struct daemon
 
 /* --- being asked ------------------------------------------------------------------------------ */
 
-const char *remote_holder_read_key(const struct session_set *sessions, const struct rpc_call *call,
-                                   size_t *ret_len)
+const char *remote_holder_read_key(const struct client_context *context,
+                                   const struct rpc_call *call, size_t *ret_len)
 {
-    const char *prefix = sessions->config.prefix;
+    const char *prefix = context->config.prefix;
     const json_t *name = json_object_get(call->params, "key");
     size_t prefix_len = strlen(prefix), name_len = json_string_length(name);
     if (name_len <= prefix_len || name_len - prefix_len > MESSAGE_KEY_MAX ||
@@ -251,28 +253,28 @@ const char *remote_holder_read_key(const struct session_set *sessions, const str
     return json_string_value(name) + prefix_len;
 }
 
-void remote_holder_answer(struct session_set *sessions, struct rpc_id id, const struct key *key,
+void remote_holder_answer(struct client_context *context, struct rpc_id id, const struct key *key,
                           bool is_watched)
 {
-    bool tells_holder = sessions->config.tells_holder,
-         has_lease = key != NULL && key_has_lease(key);
+    bool tells_holder = context->config.tells_holder, has_lease = key != NULL && key_has_lease(key);
     int64_t limit = has_lease && lease_is_counted(key->lease) ? key->lease->limit : 0;
     char json[PRINT_ROOM];
     struct print print = print_into(json, sizeof(json));
     if (limit == 0 && !(tells_holder && (has_lease || is_watched))) {
-        remote_answer(sessions, id, "null");
+        remote_answer(context, id, "null");
         return;
     }
     print_literal(&print, "{");
     print_number(&print, "limit", limit); /* 0: the key has no limit */
     if (tells_holder && is_watched) {
-        print_number(&print, "seen", holder_seen(sessions, key, sessions->config.tells_command));
+        print_number(&print, "seen",
+                     holder_seen(&context->sessions, key, context->config.tells_command));
     }
     if (tells_holder && has_lease) {
         /* `seen` and the description must be those of the same holder. */
         const struct claim *grant = is_watched ? holder_find(key) : key->grants;
-        holder_print(&print, sessions, grant, sessions->config.tells_command);
+        holder_print(&print, &context->sessions, grant, context->config.tells_command);
     }
     print_literal(&print, "}\0");
-    remote_answer(sessions, id, json);
+    remote_answer(context, id, json);
 }

@@ -21,6 +21,7 @@
 #include "daemon/clients/status/holder.h"
 #include "daemon/core/effect.h"
 
+struct client_context;
 struct key;
 
 /* Asks another daemon if that makes sense, and returns whether it did. If so, this file replies to
@@ -36,7 +37,7 @@ bool remote_holder_copy(const json_t *result, char ret[HOLDER_OBJECT_MAX]);
 /* The same for a result of remote_holder_copy(), with its times as they are `age_ms` later. */
 bool remote_holder_age(const char *holder, int64_t age_ms, char ret[HOLDER_OBJECT_MAX]);
 
-/* Asks about the keys that sessions->scan has found for a LIST, once. The list is looked at
+/* Asks about the keys that context->scan has found for a LIST, once. The list is looked at
  * again when the answers are there. */
 bool remote_holder_ask_for_list(struct request *request);
 /* Takes the core's reply to a request that was made here, for one key of a list. */
@@ -44,8 +45,8 @@ void remote_holder_take_part(struct request *request, enum effect_kind kind,
                              const struct fx_reply *reply);
 
 /* The key that another daemon asks about; NULL: it cannot be one of ours. */
-const char *remote_holder_read_key(const struct session_set *sessions, const struct rpc_call *call,
-                                   size_t *ret_len);
+const char *remote_holder_read_key(const struct client_context *context,
+                                   const struct rpc_call *call, size_t *ret_len);
 /* Answers `holder`. `key` is NULL if nobody here wants it. `is_watched` adds `seen`. */
-void remote_holder_answer(struct session_set *sessions, struct rpc_id id, const struct key *key,
+void remote_holder_answer(struct client_context *context, struct rpc_id id, const struct key *key,
                           bool is_watched);

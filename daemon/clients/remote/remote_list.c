@@ -111,8 +111,8 @@ void remote_list_ask(void *ctx)
     remote_list_ask_page(request, request->list.after, request->list.page_len);
 }
 
-struct session *remote_list_admit_question(struct session_set *sessions,
+struct session *remote_list_admit_question(struct client_context *context,
                                            const struct rpc_call *call)
 {
-    return remote_page_admit_question(sessions, call, "{\"locks\":[],\"next\":null}");
+    return remote_page_admit_question(context, call, "{\"locks\":[],\"next\":null}");
 }

@@ -9,9 +9,11 @@
 #include "daemon/clients/session/session.h"
 #include "proto/wire/rpc.h"
 
+struct client_context;
+
 /* Asks the daemon that the request names, and replies. `ctx` is the struct request. */
 void remote_list_ask(void *ctx);
 
 /* Admits the `list` of another daemon, as remote_page_admit_question() does. */
-struct session *remote_list_admit_question(struct session_set *sessions,
+struct session *remote_list_admit_question(struct client_context *context,
                                            const struct rpc_call *call);

@@ -9,6 +9,7 @@
 
 #include "daemon/clients/remote/remote_page.h"
 
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/session/lifetime.h"
 
 #include <jansson.h>
@@ -34,7 +35,7 @@ bool remote_page_is_meant(const struct session_set *sessions, const struct messa
 void remote_page_ask(struct request *request, const char *instance, const char *method,
                      json_t *params, remote_answer_fn on_answer)
 {
-    const struct session_config *config = &request->session->set->config;
+    const struct client_config *config = &client_context_of(request->session)->config;
     json_t *space =
         json_pack("{s:s, s:I}", "prefix", config->prefix, "database", (json_int_t)config->database);
     (void)json_object_set_new(params, "space", space);
@@ -104,7 +105,7 @@ bool remote_page_may_see(struct request *request, const json_t *key)
 
 /* --- being asked ------------------------------------------------------------------------------ */
 
-static bool remote_page_shares(const struct session_config *config, const json_t *space)
+static bool remote_page_shares(const struct client_config *config, const json_t *space)
 {
     const json_t *prefix = json_object_get(space, "prefix");
     return json_is_string(prefix) && strcmp(json_string_value(prefix), config->prefix) == 0 &&
@@ -123,17 +124,17 @@ static struct session *remote_page_open_session(struct session_set *sessions)
     return session;
 }
 
-struct session *remote_page_admit_question(struct session_set *sessions,
+struct session *remote_page_admit_question(struct client_context *context,
                                            const struct rpc_call *call, const char *empty_page)
 {
-    if (!sessions->config.tells_holder) {
-        daemon_messages_refuse(sessions->messages, call->id, &MESSAGE_ERROR(WIRE_DENIED));
+    if (!context->config.tells_holder) {
+        daemon_messages_refuse(context->messages, call->id, &MESSAGE_ERROR(WIRE_DENIED));
         return NULL;
     }
-    bool is_shared = remote_page_shares(&sessions->config, json_object_get(call->params, "space"));
+    bool is_shared = remote_page_shares(&context->config, json_object_get(call->params, "space"));
     if (!is_shared || json_object_del(call->params, "space") != 0) {
-        remote_answer(sessions, call->id, empty_page);
+        remote_answer(context, call->id, empty_page);
         return NULL;
     }
-    return remote_page_open_session(sessions);
+    return remote_page_open_session(&context->sessions);
 }

@@ -17,6 +17,8 @@
 
 #include "daemon/clients/remote/remote.h"
 
+struct client_context;
+
 /* Whether the message is about another host. */
 bool remote_page_is_meant(const struct session_set *sessions, const struct message *message);
 
@@ -36,5 +38,5 @@ bool remote_page_may_see(struct request *request, const json_t *key);
 /* Removes `space` from the question of another daemon, and returns a new session in which the
  * caller must carry out the question. Returns NULL if it has already answered: with a refusal, or
  * with `empty_page` for another space. */
-struct session *remote_page_admit_question(struct session_set *sessions,
+struct session *remote_page_admit_question(struct client_context *context,
                                            const struct rpc_call *call, const char *empty_page);

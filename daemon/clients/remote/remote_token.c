@@ -7,6 +7,7 @@
 
 #include "daemon/clients/remote/remote_token.h"
 
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/remote/remote.h"
 #include "daemon/clients/session/detach.h"
 
@@ -40,9 +41,9 @@ static void remote_token_on_answer(struct request *request, const struct daemon_
         (void)json_object_set_new(answer->result, "valid_until_ms",
                                   json_integer(json_integer_value(until) + answer->behind_ms));
     }
-    const char *host = remote_silent_host(request->session->set, answer);
+    const char *host = remote_silent_host(client_context_of(request->session), answer);
     /* If the name is not UTF-8, the message stays as it is. */
-    if (remote_is_former(request->session->set, answer)) {
+    if (remote_is_former(client_context_of(request->session), answer)) {
         (void)json_object_set_new(
             answer->error, "message",
             json_sprintf(
@@ -71,19 +72,19 @@ void remote_token_ask(struct session *session, const struct rpc_call *call,
 
 /* --- being asked ------------------------------------------------------------------------------ */
 
-struct session *remote_token_admit_question(struct session_set *sessions,
+struct session *remote_token_admit_question(struct client_context *context,
                                             const struct rpc_call *call)
 {
     const json_t *token = json_object_get(call->params, "token");
     struct session *session =
         json_string_length(token) > SESSION_TOKEN_LEN
-            ? session_find_token(sessions, json_string_value(token), SESSION_TOKEN_LEN,
+            ? session_find_token(&context->sessions, json_string_value(token), SESSION_TOKEN_LEN,
                                  /* user= */ NULL)
             : NULL;
     if (session == NULL || session->state != SESSION_DETACHED) {
         struct message_error error = MESSAGE_ERROR(WIRE_NO_SESSION);
         error.message = DETACH_UNKNOWN;
-        daemon_messages_refuse(sessions->messages, call->id, &error);
+        daemon_messages_refuse(context->messages, call->id, &error);
         return NULL;
     }
     return session;

@@ -15,6 +15,8 @@
 #include "daemon/clients/session/session.h"
 #include "proto/wire/rpc.h"
 
+struct client_context;
+
 /* Sends a call whose token belongs to another daemon. The request is answered when that daemon has
  * answered, or with an error if it cannot. `request` is NULL for a notification. */
 void remote_token_ask(struct session *session, const struct rpc_call *call,
@@ -22,5 +24,5 @@ void remote_token_ask(struct session *session, const struct rpc_call *call,
 
 /* Returns the session in which the caller must carry out such a request of another daemon. If no
  * detached lock has the token, refuses the request and returns NULL. */
-struct session *remote_token_admit_question(struct session_set *sessions,
+struct session *remote_token_admit_question(struct client_context *context,
                                             const struct rpc_call *call);

@@ -14,13 +14,13 @@
  * The second part tells other hosts which daemon to ask.
  */
 
+#include "daemon/base/host_names.h"
 #include "daemon/clients/session/session.h"
-#include "daemon/hosts/daemon_messages.h"
 
 /* One message for all causes, so that another user cannot tell whether a token is valid. */
 #define DETACH_UNKNOWN "the token is unknown, or its lock has ended or belongs to another user"
 
-enum { DETACH_TOKEN_CAP = SESSION_TOKEN_LEN + 1 + DAEMON_INSTANCE_LEN + 1 };
+enum { DETACH_TOKEN_CAP = SESSION_TOKEN_LEN + 1 + HOST_NAMES_INSTANCE_LEN + 1 };
 
 /* The name of the limit that forbids one more detached lock, or NULL. */
 const char *detach_limit(const struct session *client);

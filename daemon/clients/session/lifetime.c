@@ -10,11 +10,7 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/base/stats.h"
-#include "daemon/clients/history/session_history.h"
-#include "daemon/clients/jobs/own_jobs.h"
 #include "daemon/clients/peer/cmdline.h"
-#include "daemon/clients/status/refusal.h"
-#include "daemon/clients/watch/watch.h"
 #include "daemon/core/broker.h"
 
 #include <assert.h>
@@ -105,7 +101,7 @@ static void lifetime_cancel_some(void *ctx)
         if (request_is_claim(request) && request->parked == NULL) {
             session_cancel(request);
         }
-        watch_hurry(request);
+        session->set->hooks.hurry(request);
     }
     if (requests->cursor != NULL) {
         conn_set_add_job(&session->set->conns, requests->user, &session->cancelling);
@@ -196,7 +192,7 @@ static void lifetime_go_away(struct session *session, enum lifetime_cause cause)
     rights_set_fd(&session->rights, -1);
     lifetime_forget_return(session);
     DL_FOREACH (session->requests.all, request) {
-        watch_hurry(request);
+        session->set->hooks.hurry(request);
     }
     rpc_close(&session->unread);
     DL_FOREACH_SAFE (session->batches, batch, next) {
@@ -420,10 +416,8 @@ void lifetime_begin_all(struct session_set *set, uv_loop_t *loop, struct conn_si
     sinks.on_read = lifetime_on_read;
     sinks.on_flushed = lifetime_on_flushed;
     sinks.on_end = lifetime_on_conn_end;
-    set->started_at_ms = clock_now_ms();
     set->conns.users = set->users;
     heap_init(&set->due);
-    watch_open(set);
     uv_timer_init(loop, &set->timer);
     lifetime_reconfigure(set, &set->config);
     conn_set_init(&set->conns, loop, &sinks);
@@ -446,19 +440,14 @@ static void lifetime_on_timer(uv_timer_t *timer)
 /* Returns the cost, see LIFETIME_TICK_MAX. */
 static size_t lifetime_carry_out(struct session_set *set, struct timer *due)
 {
-    size_t cost = LIFETIME_TIMER_COST;
-    if (due->kind == SESSION_DUE_WATCHER) {
-        watch_tick(set);
-    } else if (due->kind == SESSION_DUE_REFUSAL) {
-        refusal_end(due);
-    } else if (due->kind == SESSION_DUE_JOBS) {
-        own_jobs_tick(set);
-    } else {
-        struct session *session = CONTAINER_OF(due, struct session, until);
-        cost += HASH_CNT(hh_name, session->requests.by_name);
-        lifetime_end(session);
+    if (due->kind != SESSION_DUE_END) {
+        set->hooks.on_due(set->hooks.ctx, due);
+        return LIFETIME_TIMER_COST;
     }
-    return cost;
+    struct session *session = CONTAINER_OF(due, struct session, until);
+    size_t n_requests = HASH_CNT(hh_name, session->requests.by_name);
+    lifetime_end(session);
+    return LIFETIME_TIMER_COST + n_requests;
 }
 
 bool lifetime_tick(struct session_set *set)
@@ -498,35 +487,27 @@ void lifetime_flush(struct session_set *set)
     lifetime_free_over(set);
 }
 
-/* The last connection is closed. */
-static void lifetime_on_empty(void *ctx)
-{
-    struct session_set *set = ctx;
-    lifetime_free_over(set);
-    scan_end(&set->scan);
-    id_map_deinit(&set->requests.by_id);
-    watch_close(set);
-    refusal_close_all(set);
-    heap_deinit(&set->due);
-    uv_close((uv_handle_t *)&set->timer, NULL);
-    account_forget_all(set->users);
-    set->on_empty(set->on_empty_ctx);
-}
-
-void lifetime_end_all(struct session_set *set, void (*on_empty)(void *ctx), void *ctx)
+void lifetime_end_all(struct session_set *set)
 {
     struct session *session, *next;
-    set->on_empty = on_empty;
-    set->on_empty_ctx = ctx;
     conn_set_write(&set->conns);
     HASH_ITER (hh, set->all, session, next) {
         lifetime_end(session);
     }
     /* The core gets no more events, so it ends none of their locks. */
     for (size_t at = 0; (session = id_map_next(&set->departing, &at)) != NULL;) {
-        session_history_add_closing(session);
+        set->hooks.on_abandoned(session);
         lifetime_forget(session);
     }
     id_map_deinit(&set->departing);
-    conn_set_close(&set->conns, lifetime_on_empty, set);
+    conn_set_close(&set->conns, set->hooks.on_empty, set->hooks.ctx);
+}
+
+void lifetime_close(struct session_set *set)
+{
+    lifetime_free_over(set);
+    id_map_deinit(&set->requests.by_id);
+    heap_deinit(&set->due);
+    uv_close((uv_handle_t *)&set->timer, NULL);
+    account_forget_all(set->users);
 }

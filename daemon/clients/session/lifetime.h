@@ -12,7 +12,7 @@
 
 #include "daemon/clients/session/session.h"
 
-/* `set` is zeroed except for config, users, broker, stats and its callbacks. `sinks` has only the
+/* `set` is zeroed except for the members that its owner sets. `sinks` has only the
  * callbacks that take a client's lines (call.h); the others are set here. */
 void lifetime_begin_all(struct session_set *set, uv_loop_t *loop, struct conn_sinks sinks);
 void lifetime_reconfigure(struct session_set *set, const struct session_config *config);
@@ -23,9 +23,11 @@ bool lifetime_tick(struct session_set *set) MUST_CHECK;
 void lifetime_on_departed(struct session_set *set, uint64_t session_id);
 /* Ends the turn, and has its output written. */
 void lifetime_flush(struct session_set *set);
-/* Ends all sessions, after writing as much output as the sockets take. Calls on_empty when the last
- * connection is closed, maybe at once. */
-void lifetime_end_all(struct session_set *set, void (*on_empty)(void *ctx), void *ctx);
+/* Ends all sessions, after writing as much output as the sockets take. Calls hooks.on_empty when
+ * the last connection is closed, maybe at once. */
+void lifetime_end_all(struct session_set *set);
+/* Frees the set after hooks.on_empty, when its owner has cleared its own timers. */
+void lifetime_close(struct session_set *set);
 
 /* Makes a session, which takes over the process, and begins it. */
 struct session *lifetime_open(struct session_set *set, const struct process *process,

@@ -9,8 +9,6 @@
 
 #include "daemon/clients/session/request.h"
 
-#include "daemon/clients/watch/watcher.h"
-
 #include <string.h>
 
 static const char *request_keep(char **at, const char *bytes, size_t len)
@@ -170,7 +168,7 @@ static void request_deinit_method(struct request_set *set, struct request *reque
         buf_deinit(&request->doctor.json);
         break;
     case METHOD_WATCH:
-        watcher_free(request->watch.watcher);
+        set->free_watcher(request->watch.watcher);
         break;
     case METHOD_JOB:
     case METHOD_JOBS:

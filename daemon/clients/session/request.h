@@ -13,7 +13,7 @@
 #include "daemon/base/id_map.h"
 #include "daemon/base/table.h"
 #include "daemon/base/user.h"
-#include "daemon/clients/remote/errand.h"
+#include "daemon/clients/session/errand.h"
 #include "daemon/core/effect.h"
 #include "proto/wire/message.h"
 
@@ -24,6 +24,7 @@ struct batch;
 struct lane;
 struct parked;
 struct refused_key;
+struct watcher;
 
 /* Takes the answer of another daemon, see remote.h. */
 typedef void (*remote_answer_fn)(struct request *request, const struct daemon_answer *answer);
@@ -180,6 +181,7 @@ struct request_set {
     struct request *job_readers; /* requests for jobs that wait for their turn to ask Redis */
     struct errand_set errands;
     uint64_t last_id;
+    void (*free_watcher)(struct watcher *watcher); /* set by the owner; accepts NULL */
 };
 
 /* Prepares the argument `from` of request_new(). All members but the method are zero. */

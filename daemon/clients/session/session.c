@@ -10,7 +10,6 @@
 #include "daemon/base/clock.h"
 #include "daemon/base/stats.h"
 #include "daemon/core/broker.h"
-#include "daemon/hosts/daemon_messages.h"
 
 #include <assert.h>
 #include <string.h>
@@ -149,7 +148,7 @@ void session_post(struct session *session, const struct event *event)
 {
     struct session_set *set = session->set;
     conn_set_spend(&set->conns, sizeof(*event));
-    set->post(set->post_ctx, event);
+    set->hooks.post(set->hooks.ctx, event);
 }
 
 void session_post_echo(struct request *request)
@@ -270,7 +269,7 @@ void session_printed(struct session *session)
 {
     struct session_set *set = session->set;
     if (session_replies_to_daemon(session)) {
-        daemon_messages_answer(set->messages, buf_bytes(&session->kept), session->kept.len);
+        set->hooks.answer_daemon(set->hooks.ctx, buf_bytes(&session->kept), session->kept.len);
         buf_clear(&session->kept);
         return;
     }

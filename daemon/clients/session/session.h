@@ -16,23 +16,16 @@
  * sessions begin and end.
  */
 
-#include "daemon/base/host_names.h"
-#include "daemon/clients/history/history.h"
-#include "daemon/clients/jobs/job_set.h"
+#include "daemon/base/heap.h"
 #include "daemon/clients/peer/process.h"
 #include "daemon/clients/peer/rights.h"
 #include "daemon/clients/session/batch.h"
 #include "daemon/clients/session/request.h"
 #include "daemon/clients/socket/conn.h"
-#include "daemon/clients/status/scan.h"
-#include "daemon/clients/watch/watcher.h"
 
 struct broker;
-struct daemon_messages;
 struct process_watch;
-struct refused_key;
 struct stats;
-struct survey_config;
 
 enum { SESSION_TOKEN_LEN = 32 }; /* 128 random bits, as hexadecimal digits */
 
@@ -53,77 +46,53 @@ enum session_state {
     SESSION_OVER, /* only its memory is left, and its process until the core has ended its locks */
 };
 
-/* What `doctor` reports so that a remedy can name the right files. The texts are borrowed until the
- * next reload; NULL: there is none. */
-struct session_setup {
-    const char *config_file; /* in which to change these settings */
-    const char *service;     /* the name of the daemon's systemd unit, without ".service" */
-    const char *journal;     /* as configured, also if it could not be opened */
-    const char *password_file;
-    const char *ca_file, *ca_path, *cert_file, *key_file, *server_name;
-    bool has_tls;
-    bool is_cluster;
-};
-
 struct session_config {
-    const char *version, *instance; /* for hello; borrowed */
-    struct terms defaults;
-    int64_t connections_max, connections_per_user_max;
-    int64_t held_per_connection_max, waiting_per_connection_max, locks_per_user_max; /* for hello */
-    int64_t attempts_per_user_max; /* bounds the queries for watched keys */
+    const char *instance; /* of this daemon; borrowed */
+    int64_t connections_per_user_max;
     int64_t line_max, output_max;
     int64_t grace_max_ms;  /* 0: no session outlives its connection */
     bool has_journal;      /* sessions outlive the daemon */
-    bool tells_holder;     /* other hosts are told who holds a key here ... */
-    bool tells_command;    /* ... and with which command and note */
-    int64_t history_max;   /* ended locks that are remembered */
-    bool logs_grants;      /* each ended lock is a line of the log */
-    const char *prefix;    /* of every key in Redis; borrowed */
-    int64_t database;      /* of Redis */
     const struct acl *acl; /* borrowed until the next reload */
-    struct session_setup setup;
 };
 
-/* The kinds of timers in `session_set.due`. */
-enum session_due {
-    SESSION_DUE_END,     /* of a session that is away or given up */
-    SESSION_DUE_WATCHER, /* watches have work to do, see watch.h */
-    SESSION_DUE_REFUSAL, /* a refused key times out, see refusal.h */
-    SESSION_DUE_JOBS,    /* records of jobs need attention, see own_jobs.h */
+/* The kind of the timer that ends a session. The set's owner uses other kinds in `due`. */
+enum { SESSION_DUE_END = 0 };
+
+/* How sessions reach the layers above them. */
+struct session_hooks {
+    void (*post)(void *ctx, const struct event *event);
+    /* Sends the output of a session whose requests come from another daemon. */
+    void (*answer_daemon)(void *ctx, const char *reply, size_t len);
+    /* The request's client has left or is away, so the request should not wait any longer. */
+    void (*hurry)(struct request *request);
+    /* Handles one of the owner's timers, which must be cleared or set to a later time. */
+    void (*on_due)(void *ctx, struct timer *due);
+    /* The daemon stops before the core has ended the session's locks. */
+    void (*on_abandoned)(struct session *session);
+    /* The last connection is closed, after lifetime_end_all(). */
+    void (*on_empty)(void *ctx);
+    void *ctx;
 };
 
 struct session_set {
+    /* The owner sets these members. The pointers are borrowed. */
     struct session_config config;
+    struct session_hooks hooks;
     struct user_set *users;
+    struct broker *broker; /* read only */
+    struct stats *stats;
+
     struct conn_set conns;
     struct request_set requests;
-    uint64_t list_id;   /* the request of the list that was posted last */
-    uint64_t list_turn; /* conns.n_turns when a list was last worked on */
-    struct scan scan;   /* the search for that list */
-    struct history history;
-    struct job_set jobs;
-    struct host_names host_names;     /* of the other daemons */
-    struct refused_key *refused_keys; /* of other hosts, see refusal.h */
-    struct watch_set watches;         /* see watch.h */
+    uint64_t list_id; /* the request of the list that was posted last */
+    struct rights_book rights;
     struct session *all, *by_token;
     size_t n_away;
     struct id_map departing; /* by id: sessions that are OVER, and await FX_DEPARTED */
     struct session *over;    /* to be freed at the end of the turn */
-    struct heap due;         /* looked at in each turn, see enum session_due */
+    struct heap due;         /* timers that are checked in each turn */
     uv_timer_t timer;        /* wakes the loop for `due` */
     uint64_t last_session_id;
-    struct rights_book rights;
-    struct broker *broker; /* read only, for the status methods */
-    struct stats *stats;
-    int64_t started_at_ms;
-    void (*post)(void *ctx, const struct event *event);
-    void (*on_replace)(void *ctx);      /* a client wants another program in place of this one */
-    void *post_ctx;                     /* for post() and on_replace() */
-    struct daemon_messages *messages;   /* the way to other daemons; borrowed */
-    const struct survey_config *survey; /* for asking Redis about itself; borrowed */
-    const char *redis_refusal;          /* the sentence of redis/health.h; borrowed */
-    void (*on_empty)(void *ctx); /* after lifetime_end_all(): the last connection is closed */
-    void *on_empty_ctx;
 };
 
 struct session {

@@ -11,6 +11,7 @@
 #include "daemon/clients/status/doctor.h"
 
 #include "daemon/base/clock.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/print_buf.h"
 #include "daemon/clients/remote/remote.h"
 #include "daemon/redis/survey.h"
@@ -27,7 +28,7 @@ enum {
 };
 
 /* Prints what this daemon tells about itself, without the braces. */
-static void doctor_print_self(struct print *print, const struct session_config *config)
+static void doctor_print_self(struct print *print, const struct client_config *config)
 {
     char host[HOST_NAMES_HOST_CAP];
     print_optional(print, "instance", config->instance);
@@ -63,9 +64,9 @@ static void doctor_print_path(struct buf *out, const char *name, const char *pat
 }
 
 /* Only this host's clients get these facts, and no other daemon. */
-static void doctor_print_setup(struct buf *out, const struct session_config *config)
+static void doctor_print_setup(struct buf *out, const struct client_context *context)
 {
-    const struct session_setup *setup = &config->setup;
+    const struct client_setup *setup = &context->config.setup;
     print_buf_text(out, ",\"setup\":{");
     doctor_print_text(out, "config_file", setup->config_file);
     doctor_print_text(out, "service", setup->service);
@@ -77,7 +78,7 @@ static void doctor_print_setup(struct buf *out, const struct session_config *con
     doctor_print_path(out, "key_file", setup->key_file);
     doctor_print_text(out, "server_name", setup->server_name);
     struct print print = print_buf_open(out, PRINT_ROOM);
-    print_flag(&print, "has_journal", config->has_journal);
+    print_flag(&print, "has_journal", context->sessions.config.has_journal);
     print_flag(&print, "has_tls", setup->has_tls);
     print_flag(&print, "is_cluster", setup->is_cluster);
     print_literal(&print, "}");
@@ -135,7 +136,7 @@ static void doctor_copy_answer(struct print *print, const json_t *result, int64_
 static void doctor_on_answer(struct request *request, const struct daemon_answer *answer)
 {
     /* Redis lists a daemon for about a minute after its end, also if its host is back by then. */
-    if (remote_is_former(request->session->set, answer)) {
+    if (remote_is_former(client_context_of(request->session), answer)) {
         doctor_end_part(request);
         return;
     }
@@ -147,8 +148,9 @@ static void doctor_on_answer(struct request *request, const struct daemon_answer
         doctor_copy_answer(&print, answer->result, answer->took_ms);
     } else {
         int64_t code = json_integer_value(json_object_get(answer->error, "code"));
-        print_optional(&print, "host",
-                       host_names_find(&request->session->set->host_names, answer->instance));
+        print_optional(
+            &print, "host",
+            host_names_find(&client_context_of(request->session)->host_names, answer->instance));
         print_optional(&print, "error", code == WIRE_METHOD_NOT_FOUND ? "too_old" : "no_answer");
     }
     print_literal(&print, "}");
@@ -257,7 +259,7 @@ static bool doctor_note_if_gone(void *ctx, const char *instance, const char *hos
 }
 
 /* Names the hosts of known daemons that Redis no longer lists. That needs Redis's whole list. */
-static void doctor_print_gone(struct buf *out, const struct session_set *sessions,
+static void doctor_print_gone(struct buf *out, const struct client_context *context,
                               const struct survey *survey)
 {
     char own_host[HOST_NAMES_HOST_CAP];
@@ -266,12 +268,12 @@ static void doctor_print_gone(struct buf *out, const struct session_set *session
         return;
     }
     for (size_t i = 0; i < survey->n_others; i++) {
-        if (!host_names_is_former(&sessions->host_names, survey->others[i])) {
-            gone.running[i] = host_names_find(&sessions->host_names, survey->others[i]);
+        if (!host_names_is_former(&context->host_names, survey->others[i])) {
+            gone.running[i] = host_names_find(&context->host_names, survey->others[i]);
         }
     }
-    gone.running[survey->n_others] = host_names_own(sessions->config.tells_holder, own_host);
-    host_names_each(&sessions->host_names, doctor_note_if_gone, &gone);
+    gone.running[survey->n_others] = host_names_own(context->config.tells_holder, own_host);
+    host_names_each(&context->host_names, doctor_note_if_gone, &gone);
     if (gone.n_found == 0) {
         return;
     }
@@ -289,20 +291,20 @@ static void doctor_print_gone(struct buf *out, const struct session_set *session
  * before all are asked. */
 static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey *survey)
 {
-    struct session_set *sessions = ctx;
-    struct request *request = request_find(&sessions->requests, request_id);
+    struct client_context *context = ctx;
+    struct request *request = request_find(&context->sessions.requests, request_id);
     if (request == NULL) {
         return; /* its client has gone */
     }
     struct print print = print_buf_open(&request->doctor.json, PRINT_ROOM);
     print_literal(&print, "{\"server\":{");
-    doctor_print_self(&print, &sessions->config);
+    doctor_print_self(&print, &context->config);
     print_literal(&print, "}");
     print_buf_close(&request->doctor.json, &print);
-    doctor_print_setup(&request->doctor.json, &sessions->config);
+    doctor_print_setup(&request->doctor.json, context);
     doctor_print_redis(&request->doctor.json, survey);
     doctor_print_more_masters(&request->doctor.json, survey);
-    doctor_print_gone(&request->doctor.json, sessions, survey);
+    doctor_print_gone(&request->doctor.json, context, survey);
     print = print_buf_open(&request->doctor.json, PRINT_ROOM);
     doctor_print_sentinels(&print, &survey->sentinels);
     print_flag(&print, "has_more", survey->has_more);
@@ -318,30 +320,30 @@ static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey
 
 void doctor_begin(struct request *request)
 {
-    struct session_set *sessions = request->session->set;
-    survey_begin(sessions->survey, request->id, doctor_on_survey, sessions);
+    struct client_context *context = client_context_of(request->session);
+    survey_begin(context->survey, request->id, doctor_on_survey, context);
 }
 
 /* --- being asked ------------------------------------------------------------------------------ */
 
-void doctor_take_question(struct session_set *sessions, const struct rpc_call *call)
+void doctor_take_question(struct client_context *context, const struct rpc_call *call)
 {
     struct buf names;
     struct buf json;
     buf_init(&names);
     buf_init(&json);
     if (json_is_true(json_object_get(call->params, "names"))) {
-        host_names_write(&sessions->host_names, &names);
+        host_names_write(&context->host_names, &names);
     }
     struct print print = print_buf_open(&json, PRINT_ROOM + 6 * names.len);
     print_literal(&print, "{");
-    doctor_print_self(&print, &sessions->config);
+    doctor_print_self(&print, &context->config);
     if (names.len > 0) {
         print_member(&print, "names", buf_bytes(&names), names.len);
     }
     print_literal(&print, "}\0");
     print_buf_close(&json, &print);
-    remote_answer(sessions, call->id, buf_bytes(&json));
+    remote_answer(context, call->id, buf_bytes(&json));
     buf_deinit(&json);
     buf_deinit(&names);
 }

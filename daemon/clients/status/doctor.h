@@ -11,9 +11,11 @@
 
 #include "daemon/clients/session/session.h"
 
+struct client_context;
+
 /* Answers the request when all others have replied, or after half a second. */
 void doctor_begin(struct request *request);
 
 /* Another daemon asks about this one. With the parameter `names`, the answer also has the host
  * names that this daemon knows (introductions.h). */
-void doctor_take_question(struct session_set *sessions, const struct rpc_call *call);
+void doctor_take_question(struct client_context *context, const struct rpc_call *call);

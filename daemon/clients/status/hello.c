@@ -11,6 +11,7 @@
 #include "daemon/clients/status/hello.h"
 
 #include "daemon/base/clock.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/print_buf.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/state/key.h"
@@ -89,7 +90,7 @@ static void hello_print_bound(struct print *print, const char *name, int64_t val
 }
 
 /* The value of lease.describe. */
-static const char *hello_describe(const struct session_config *config)
+static const char *hello_describe(const struct client_config *config)
 {
     if (config->tells_command) {
         return "yes";
@@ -103,8 +104,8 @@ static const char *hello_describe(const struct session_config *config)
 void hello_print(struct buf *out, const struct request *request)
 {
     const struct session *session = request->session;
-    const struct session_set *sessions = session->set;
-    const struct session_config *config = &sessions->config;
+    const struct client_context *context = client_context_of(session);
+    const struct client_config *config = &context->config;
     const struct terms *defaults = &config->defaults;
     size_t prefix_len = strlen(config->prefix);
     struct print print = print_buf_open(out, PRINT_ROOM + print_buf_room(prefix_len));
@@ -128,13 +129,13 @@ void hello_print(struct buf *out, const struct request *request)
     print_json(&print, "until_exit", "false");
     print_literal(&print, "},\"limits\":{");
     print_number(&print, "connections", config->connections_max);
-    print_number(&print, "connections_per_user", config->connections_per_user_max);
+    print_number(&print, "connections_per_user", session->set->config.connections_per_user_max);
     print_number(&print, "held_per_connection", config->held_per_connection_max);
     print_number(&print, "waiting_per_connection", config->waiting_per_connection_max);
     print_number(&print, "locks_per_user", config->locks_per_user_max);
-    print_number(&print, "line", config->line_max);
-    print_number(&print, "output_buffer", config->output_max);
-    print_number(&print, "memory_per_user", (int64_t)sessions->users->bytes_max);
+    print_number(&print, "line", session->set->config.line_max);
+    print_number(&print, "output_buffer", session->set->config.output_max);
+    print_number(&print, "memory_per_user", (int64_t)context->sessions.users->bytes_max);
     print_literal(&print, "}");
     print_buf_close(out, &print);
     bool has_session = session->token[0] != '\0' || session->is_named;

@@ -9,6 +9,8 @@
 #include "daemon/clients/status/holder.h"
 
 #include "daemon/base/clock.h"
+#include "daemon/clients/status/scan.h"
+#include "daemon/clients/watch/watcher.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/state/grant_index.h"
 #include "daemon/core/state/key.h"

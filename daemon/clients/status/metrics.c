@@ -12,7 +12,7 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/base/log.h"
-#include "daemon/clients/session/session.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/status/stall.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/trace.h"
@@ -37,16 +37,16 @@ struct metrics_users {
     struct metrics_user list[METRICS_USERS_MAX + 1];
 };
 
-struct stats metrics_now(const struct session_set *sessions)
+struct stats metrics_now(const struct client_context *context)
 {
-    struct stats stats = *sessions->stats;
+    struct stats stats = *context->stats;
     int64_t now_ms = clock_now_ms();
-    int64_t oldest_at_ms = broker_oldest_grant_at(sessions->broker);
-    stats.uptime_ms = (uint64_t)(now_ms - sessions->started_at_ms);
+    int64_t oldest_at_ms = broker_oldest_grant_at(context->broker);
+    stats.uptime_ms = (uint64_t)(now_ms - context->started_at_ms);
     stats.oldest_lock_age_ms = oldest_at_ms < now_ms ? (uint64_t)(now_ms - oldest_at_ms) : 0;
     stats.log_dropped = log_dropped();
-    stats.recovering = stall_has_recovery(sessions);
-    stats.stalled = stall_longest(sessions).reason != STALL_NONE;
+    stats.recovering = stall_has_recovery(&context->sessions);
+    stats.stalled = stall_longest(context).reason != STALL_NONE;
     return stats;
 }
 
@@ -173,11 +173,11 @@ static void metrics_print_histogram(struct buf *out, const char *name, const cha
                name, histogram->sum_ms / 1000, (int)(histogram->sum_ms % 1000), name, n_so_far);
 }
 
-void metrics_print(struct buf *out, const struct session_set *sessions, const struct user *asker)
+void metrics_print(struct buf *out, const struct client_context *context, const struct user *asker)
 {
-    struct stats stats = metrics_now(sessions);
+    struct stats stats = metrics_now(context);
     struct metrics_users users;
-    metrics_gather_users(&users, sessions, asker);
+    metrics_gather_users(&users, &context->sessions, asker);
 #define STAT(name, kind, sentence) \
     metrics_print_stat(out, METRICS_##kind, #name, sentence, stats.name);
 #define PARTS(name, label, sentence)                                                  \

@@ -18,11 +18,11 @@
 #include "daemon/base/buf.h"
 #include "daemon/base/stats.h"
 
+struct client_context;
 struct user;
-struct session_set;
 
 /* The counters, including those that other parts keep. */
-struct stats metrics_now(const struct session_set *sessions);
+struct stats metrics_now(const struct client_context *context);
 
 /* Appends the text with the users that `asker` may see; NULL may see all. */
-void metrics_print(struct buf *out, const struct session_set *sessions, const struct user *asker);
+void metrics_print(struct buf *out, const struct client_context *context, const struct user *asker);

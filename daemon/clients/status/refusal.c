@@ -13,6 +13,7 @@
 #include "daemon/clients/status/refusal.h"
 
 #include "daemon/base/clock.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/print_buf.h"
 #include "daemon/clients/remote/remote_holder.h"
 #include "daemon/clients/status/holder.h"
@@ -34,13 +35,13 @@ enum {
 
 /* A key that another host has, and the holder as its daemon has described it. */
 struct refused_key {
-    struct session_set *sessions;
+    struct client_context *context;
     int64_t asked_at_ms;
     struct timer due;   /* ends the wait for the answer; later frees the key */
     bool is_answered;   /* also set when the wait has timed out */
     char *holder;       /* JSON; NULL: not known */
     struct buf waiting; /* the numbers of the requests that wait for the answer */
-    UT_hash_handle hh;  /* in sessions->refused_keys */
+    UT_hash_handle hh;  /* in context->refused_keys */
     size_t name_len;
     char name[];
 };
@@ -79,7 +80,8 @@ void refusal_print(struct buf *out, const struct request *request, const struct 
         room += 6 * strlen(refused->last_error);
     }
     if (refused->last_error != NULL && request_is_claim(request)) {
-        struct stall stall = stall_of_key(request->session->set, refused->key, refused->key_len);
+        struct stall stall =
+            stall_of_key(client_context_of(request->session), refused->key, refused->key_len);
         error.stall = stall_describe(&stall, &texts);
         room += STALL_PRINT_ROOM;
     }
@@ -114,18 +116,18 @@ static void refusal_send(struct request *request, const struct fx_reply *refused
 
 /* --- keys of other hosts ---------------------------------------------------------------------- */
 
-static struct refused_key *refused_key_find(const struct session_set *sessions, const char *name,
+static struct refused_key *refused_key_find(const struct client_context *context, const char *name,
                                             size_t len)
 {
     struct refused_key *key;
-    HASH_FIND(hh, sessions->refused_keys, name, len, key);
+    HASH_FIND(hh, context->refused_keys, name, len, key);
     return key;
 }
 
 static void refused_key_free(struct refused_key *key)
 {
-    HASH_DEL(key->sessions->refused_keys, key);
-    heap_clear(&key->sessions->due, &key->due);
+    HASH_DEL(key->context->refused_keys, key);
+    heap_clear(&key->context->sessions.due, &key->due);
     buf_deinit(&key->waiting);
     free(key->holder);
     free(key);
@@ -137,12 +139,12 @@ static void refused_key_answer(struct refused_key *key, const char *holder)
     struct buf waiting = key->waiting;
     key->holder = holder != NULL ? alloc_copy(holder, strlen(holder)) : NULL;
     key->is_answered = true;
-    heap_set(&key->sessions->due, &key->due, key->asked_at_ms + REFUSAL_KEPT_MS);
+    heap_set(&key->context->sessions.due, &key->due, key->asked_at_ms + REFUSAL_KEPT_MS);
     buf_init(&key->waiting);
     for (size_t at = 0; at < waiting.len; at += sizeof(uint64_t)) {
         uint64_t id;
         memcpy(&id, buf_bytes(&waiting) + at, sizeof(id));
-        struct request *request = request_find(&key->sessions->requests, id);
+        struct request *request = request_find(&key->context->sessions.requests, id);
         if (request != NULL) { /* NULL: its client has gone */
             struct fx_reply refused = {
                 .key = key->name,
@@ -170,16 +172,16 @@ void refusal_end(struct timer *due)
 
 static struct refused_key *refusal_ask(struct request *request, const struct fx_reply *refused)
 {
-    struct session_set *sessions = request->session->set;
+    struct client_context *context = client_context_of(request->session);
     struct refused_key *key = alloc_zeroed(1, sizeof(*key) + refused->key_len + 1);
-    key->sessions = sessions;
+    key->context = context;
     key->asked_at_ms = clock_now_ms();
     buf_init(&key->waiting);
     memcpy(key->name, refused->key, refused->key_len);
     key->name_len = refused->key_len;
-    key->due.kind = SESSION_DUE_REFUSAL;
-    heap_set(&sessions->due, &key->due, key->asked_at_ms + REFUSAL_WAIT_MS);
-    HASH_ADD_KEYPTR(hh, sessions->refused_keys, key->name, refused->key_len, key);
+    key->due.kind = CLIENT_DUE_REFUSAL;
+    heap_set(&context->sessions.due, &key->due, key->asked_at_ms + REFUSAL_WAIT_MS);
+    HASH_ADD_KEYPTR(hh, context->refused_keys, key->name, refused->key_len, key);
     session_post_inspect(request, key->name, refused->key_len);
     return key;
 }
@@ -190,7 +192,7 @@ static bool refusal_waits(struct request *request, const struct fx_reply *refuse
 {
     const struct session *session = request->session;
     if ((key != NULL && key->is_answered) || session->state == SESSION_LEAVING ||
-        (key == NULL && HASH_COUNT(session->set->refused_keys) >= REFUSAL_KEYS_MAX)) {
+        (key == NULL && HASH_COUNT(client_context_of(session)->refused_keys) >= REFUSAL_KEYS_MAX)) {
         return false;
     }
     key = key != NULL ? key : refusal_ask(request, refused);
@@ -211,16 +213,17 @@ static bool refusal_has_holder(const struct fx_reply *refused)
 
 void refusal_reply(struct request *request, const struct fx_reply *refused)
 {
-    struct session_set *sessions = request->session->set;
-    const struct key *key = broker_find(sessions->broker, refused->key, refused->key_len);
+    struct client_context *context = client_context_of(request->session);
+    const struct key *key = broker_find(context->broker, refused->key, refused->key_len);
     if (!refusal_has_holder(refused)) {
         refusal_send(request, refused, NULL);
     } else if (key != NULL && key_has_lease(key)) {
         char holder[HOLDER_OBJECT_MAX];
-        bool is_told = key->grants != NULL && holder_print_object(key->grants, sessions, holder);
+        bool is_told =
+            key->grants != NULL && holder_print_object(key->grants, &context->sessions, holder);
         refusal_send(request, refused, is_told ? holder : NULL);
     } else {
-        struct refused_key *other = refused_key_find(sessions, refused->key, refused->key_len);
+        struct refused_key *other = refused_key_find(context, refused->key, refused->key_len);
         if (!refusal_waits(request, refused, other)) {
             refusal_send(request, refused, other != NULL ? other->holder : NULL);
         }
@@ -243,10 +246,10 @@ void refusal_take_inspected(struct request *request, enum effect_kind kind,
     }
 }
 
-void refusal_close_all(struct session_set *sessions)
+void refusal_close_all(struct client_context *context)
 {
     struct refused_key *key, *next;
-    HASH_ITER (hh, sessions->refused_keys, key, next) {
+    HASH_ITER (hh, context->refused_keys, key, next) {
         refused_key_free(key);
     }
 }

@@ -14,6 +14,8 @@
 #include "daemon/clients/session/session.h"
 #include "daemon/core/effect.h"
 
+struct client_context;
+
 /* Replies to the claim, at once or when the holder is known. */
 void refusal_reply(struct request *request, const struct fx_reply *refused);
 /* Takes the core's reply to the question about the key of a refused claim. */
@@ -24,6 +26,6 @@ void refusal_take_inspected(struct request *request, enum effect_kind kind,
 void refusal_print(struct buf *out, const struct request *request, const struct fx_reply *refused,
                    const char *holder);
 
-/* Handles a SESSION_DUE_REFUSAL timer: replies without the holder, or forgets the key. */
+/* Handles a CLIENT_DUE_REFUSAL timer: replies without the holder, or forgets the key. */
 void refusal_end(struct timer *due);
-void refusal_close_all(struct session_set *sessions);
+void refusal_close_all(struct client_context *context);

@@ -6,7 +6,7 @@
 #include "daemon/base/clock.h"
 #include "daemon/base/log.h"
 #include "daemon/base/text.h"
-#include "daemon/clients/session/session.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/core/state/route.h"
 #include "proto/wire/print.h"
 
@@ -53,7 +53,7 @@ static struct stall stall_between(enum stall_reason reason, int64_t since_ms, in
                           .remaining_ms = timing_max(until_ms - now_ms, 0)};
 }
 
-static struct stall stall_of_recovery(const struct session_set *sessions,
+static struct stall stall_of_recovery(const struct client_context *context,
                                       const struct recovery_wait *wait)
 {
     struct stall stall = stall_between(STALL_HOST, wait->since_ms, wait->until_ms);
@@ -64,7 +64,7 @@ static struct stall stall_of_recovery(const struct session_set *sessions,
     } else if (strcmp(wait->awaited, "unseen") == 0) {
         stall.reason = STALL_OLD_HOSTS;
     } else {
-        const char *host = host_names_find(&sessions->host_names, wait->awaited);
+        const char *host = host_names_find(&context->host_names, wait->awaited);
         snprintf(stall.instance, sizeof(stall.instance), "%s", wait->awaited);
         snprintf(stall.host, sizeof(stall.host), "%s", host != NULL ? host : "");
         stall.n_more = timing_max(wait->n_awaited - 1, 0);
@@ -72,18 +72,18 @@ static struct stall stall_of_recovery(const struct session_set *sessions,
     return stall;
 }
 
-static struct stall stall_of_route(const struct session_set *sessions, const struct route *route)
+static struct stall stall_of_route(const struct client_context *context, const struct route *route)
 {
     const struct recovery *recovery = &route->recovery;
     int64_t since_ms = recovery->entered_at_ms;
-    int64_t closed_until_ms = sessions->broker->closed_until_ms;
+    int64_t closed_until_ms = context->broker->closed_until_ms;
     /* Without a connection or an answer to the roll call, Redis's own error says more. */
     if (route->state != LINK_UP || recovery->state == RECOVERY_UNSURE ||
         recovery->error[0] != '\0') {
         return (struct stall){0};
     }
     if (recovery->wait.is_recovery) {
-        return stall_of_recovery(sessions, &recovery->wait);
+        return stall_of_recovery(context, &recovery->wait);
     }
     if (recovery->state == RECOVERY_JOINING) {
         return stall_between(STALL_REGISTRATION, since_ms, since_ms + RECOVERY_ALONE_MS);
@@ -97,16 +97,16 @@ static struct stall stall_of_route(const struct session_set *sessions, const str
     return (struct stall){0};
 }
 
-struct stall stall_of_key(const struct session_set *sessions, const char *key, size_t key_len)
+struct stall stall_of_key(const struct client_context *context, const char *key, size_t key_len)
 {
-    return stall_of_route(sessions, route_of(sessions->broker, key, key_len));
+    return stall_of_route(context, route_of(context->broker, key, key_len));
 }
 
-struct stall stall_longest(const struct session_set *sessions)
+struct stall stall_longest(const struct client_context *context)
 {
     struct stall longest = {0};
-    for (size_t i = 0; i < sessions->broker->n_routes; i++) {
-        struct stall stall = stall_of_route(sessions, sessions->broker->routes[i]);
+    for (size_t i = 0; i < context->broker->n_routes; i++) {
+        struct stall stall = stall_of_route(context, context->broker->routes[i]);
         if (longest.reason == STALL_NONE || stall.remaining_ms > longest.remaining_ms) {
             longest = stall;
         }
@@ -229,9 +229,9 @@ static void stall_log_write(const struct stall *stall)
                 text_safe(stall->instance, strlen(stall->instance), instance));
 }
 
-void stall_log_update(struct stall_log *log, const struct session_set *sessions)
+void stall_log_update(struct stall_log *log, const struct client_context *context)
 {
-    struct stall stall = stall_longest(sessions);
+    struct stall stall = stall_longest(context);
     if (stall.reason == STALL_NONE) {
         log->logged = stall;
         return;

@@ -15,6 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct client_context;
 struct session_set;
 
 /* What new locks wait for. */
@@ -42,9 +43,9 @@ struct stall {
 };
 
 /* The stall at the master of the key. */
-struct stall stall_of_key(const struct session_set *sessions, const char *key, size_t key_len);
+struct stall stall_of_key(const struct client_context *context, const char *key, size_t key_len);
 /* Of the stalls at all masters, the one that can last longest. */
-struct stall stall_longest(const struct session_set *sessions);
+struct stall stall_longest(const struct client_context *context);
 /* Whether a recovery is running at any master. */
 bool stall_has_recovery(const struct session_set *sessions);
 
@@ -74,4 +75,4 @@ struct stall_log {
 
 /* Logs a stall that has lasted for a second, and again if it changes. Call this after each roll
  * call. */
-void stall_log_update(struct stall_log *log, const struct session_set *sessions);
+void stall_log_update(struct stall_log *log, const struct client_context *context);

@@ -11,6 +11,7 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/base/stats.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/print_buf.h"
 #include "daemon/clients/status/holder.h"
 #include "daemon/clients/status/metrics.h"
@@ -57,16 +58,16 @@ bool status_is_page_full(const struct buf *out, size_t start_len, const struct s
 
 /* Describes the client of a claim. `is_listed`: as one of several, with how long it waits or holds
  * the key. False: it has gone; the core will hear of it in this turn or the next. */
-static bool status_print_client(struct print *print, struct session_set *sessions,
+static bool status_print_client(struct print *print, struct client_context *context,
                                 const struct claim *claim, bool is_listed, bool is_for_other)
 {
-    struct session *session = session_find(sessions, claim->session->id);
+    struct session *session = session_find(&context->sessions, claim->session->id);
     int64_t now_ms = clock_now_ms();
     if (session == NULL) {
         return false;
     }
     print_literal(print, "{");
-    holder_print_client(print, session, claim, !is_for_other || sessions->config.tells_command);
+    holder_print_client(print, session, claim, !is_for_other || context->config.tells_command);
     if (is_for_other) {
         print_optional(print, "user", account_name(session->process.user));
     } else {
@@ -92,11 +93,11 @@ static bool status_print_client(struct print *print, struct session_set *session
 
 /* Prints the first `max` of a list of claims, if there are any. The member is "waiting" or
  * "holders", by their state. */
-static void status_print_claims(struct buf *out, struct session_set *sessions,
+static void status_print_claims(struct buf *out, struct client_context *context,
                                 const struct claim *claim, size_t max, bool is_for_other)
 {
     size_t n_seen = 0, start_len = out->len;
-    for (; claim != NULL && n_seen < max && !status_is_long(out, start_len, sessions);
+    for (; claim != NULL && n_seen < max && !status_is_long(out, start_len, &context->sessions);
          claim = claim->next) {
         struct print print = print_buf_open(out, PRINT_ROOM);
         n_seen++;
@@ -105,7 +106,7 @@ static void status_print_claims(struct buf *out, struct session_set *sessions,
             print_literal(&print, "[");
         }
         print_comma(&print);
-        if (status_print_client(&print, sessions, claim, /* is_listed= */ true, is_for_other)) {
+        if (status_print_client(&print, context, claim, /* is_listed= */ true, is_for_other)) {
             print_buf_close(out, &print);
         }
     }
@@ -134,7 +135,7 @@ static void status_show_lease(struct message_key *shown, const struct key *key, 
 
 /* Another host learns what lease.describe allows. `shown` has name and state; a key that is held
  * here gets its grants and lease from `key`. */
-static void status_print_key(struct buf *out, struct session_set *sessions, const struct key *key,
+static void status_print_key(struct buf *out, struct client_context *context, const struct key *key,
                              struct message_key shown, size_t claims_max, bool is_for_other)
 {
     int64_t now_ms = clock_now_ms();
@@ -145,7 +146,7 @@ static void status_print_key(struct buf *out, struct session_set *sessions, cons
     /* A list explains a stall only for the keys that wait because of it. */
     struct stall_texts texts;
     if (shown.stall == NULL && shown.last_error != NULL) {
-        struct stall stall = stall_of_key(sessions, shown.key, shown.key_len);
+        struct stall stall = stall_of_key(context, shown.key, shown.key_len);
         shown.stall = stall_describe(&stall, &texts);
     }
     if (key != NULL && key_has_lease(key)) {
@@ -153,7 +154,7 @@ static void status_print_key(struct buf *out, struct session_set *sessions, cons
         if (key->n_grants == 1) {
             shown.fence = key->grants->fence;
             shown.held_ms = now_ms - key->grants->granted_at_ms;
-            bool is_there = status_print_client(&print, sessions, key->grants,
+            bool is_there = status_print_client(&print, context, key->grants,
                                                 /* is_listed= */ false, is_for_other);
             print_literal(&print, "\0");
             shown.holder = is_there ? holder : NULL;
@@ -166,9 +167,9 @@ static void status_print_key(struct buf *out, struct session_set *sessions, cons
     message_print_key_open(&print, &shown);
     print_buf_close(out, &print);
     if (key != NULL) {
-        status_print_claims(out, sessions, key->grants, claims_max > 0 ? claims_max : 1,
+        status_print_claims(out, context, key->grants, claims_max > 0 ? claims_max : 1,
                             is_for_other);
-        status_print_claims(out, sessions, key->waiting, claims_max, is_for_other);
+        status_print_claims(out, context, key->waiting, claims_max, is_for_other);
     }
     print = print_buf_open(out, PRINT_ROOM);
     message_print_key_close(&print, key != NULL ? key->n_waiting : 0);
@@ -212,15 +213,15 @@ static bool status_is_being_freed(const struct session_set *sessions, const stru
 }
 
 /* The host that has left the key locked after its release; NULL: unknown, or there is none. */
-static const char *status_find_last_host(const struct session_set *sessions,
+static const char *status_find_last_host(const struct client_context *context,
                                          const struct fx_reply *reply,
                                          char room[HOST_NAMES_HOST_CAP])
 {
     if (reply->holding != HOLDING_RESTING || reply->instance == NULL) {
         return NULL;
     }
-    if (strcmp(reply->instance, sessions->config.instance) != 0) {
-        return host_names_find(&sessions->host_names, reply->instance);
+    if (strcmp(reply->instance, context->config.instance) != 0) {
+        return host_names_find(&context->host_names, reply->instance);
     }
     return gethostname(room, HOST_NAMES_HOST_CAP) == 0 ? room : NULL;
 }
@@ -236,8 +237,8 @@ static const struct claim *status_find_own(const struct key *key, const struct s
 void status_print_inspect(struct buf *out, const struct request *request,
                           const struct fx_reply *reply, const struct status_remote *remote)
 {
-    struct session_set *sessions = request->session->set;
-    const struct key *key = broker_find(sessions->broker, reply->key, reply->key_len);
+    struct client_context *context = client_context_of(request->session);
+    const struct key *key = broker_find(context->broker, reply->key, reply->key_len);
     char host[HOST_NAMES_HOST_CAP];
     struct message_key shown = {
         .key = reply->key,
@@ -258,23 +259,23 @@ void status_print_inspect(struct buf *out, const struct request *request,
             int64_t n_elsewhere = reply->n_permits - key->lease->n_permits;
             shown.permits_elsewhere = n_elsewhere > 0 ? n_elsewhere : 0;
         }
-    } else if (reply->elsewhere && !status_is_being_freed(sessions, key, reply)) {
+    } else if (reply->elsewhere && !status_is_being_freed(&context->sessions, key, reply)) {
         status_show_elsewhere(&shown, reply);
-        shown.is_abandoned = status_is_abandoned(sessions, key, reply);
+        shown.is_abandoned = status_is_abandoned(&context->sessions, key, reply);
         shown.elsewhere = remote->holder;
         shown.silent_host = remote->silent_host;
         shown.silence = remote->silence;
-        shown.last_host = status_find_last_host(sessions, reply, host);
+        shown.last_host = status_find_last_host(context, reply, host);
         shown.limit = remote->limit;
     } else {
         shown.state = key != NULL && key->waiting != NULL ? "acquiring" : "free";
     }
-    struct stall stall = stall_of_key(sessions, reply->key, reply->key_len);
+    struct stall stall = stall_of_key(context, reply->key, reply->key_len);
     struct stall_texts texts;
     shown.stall = stall_describe(&stall, &texts);
-    shown.has_other_hosts = !host_names_is_empty(&sessions->host_names);
+    shown.has_other_hosts = !host_names_is_empty(&context->host_names);
     status_open_result(out, request);
-    status_print_key(out, sessions, key, shown, (size_t)request->inspect.claims_max,
+    status_print_key(out, context, key, shown, (size_t)request->inspect.claims_max,
                      /* is_for_other= */ false);
     print_buf_text(out, "}");
 }
@@ -304,20 +305,20 @@ static struct message_key status_known(const struct key *key, const struct scan_
 
 void status_print_list(struct buf *out, const struct request *request)
 {
-    struct session_set *sessions = request->session->set;
+    struct client_context *context = client_context_of(request->session);
     bool is_for_other = session_replies_to_daemon(request->session);
-    const struct scan *scan = &sessions->scan;
+    const struct scan *scan = &context->scan;
     int64_t now_ms = clock_now_ms();
     size_t start_len = out->len, i;
     status_open_result(out, request);
     print_buf_text(out, "{\"locks\":[");
     for (i = 0; i < scan->len && !status_is_page_full(out, start_len, request->session); i++) {
         const struct scan_name *name = scan->names[i];
-        const struct key *key = broker_find(sessions->broker, name->bytes, name->len);
+        const struct key *key = broker_find(context->broker, name->bytes, name->len);
         if (key == NULL || !scan_is_wanted(key)) {
             continue; /* given back since the scan found it */
         }
-        status_print_key(out, sessions, key, status_known(key, name, now_ms),
+        status_print_key(out, context, key, status_known(key, name, now_ms),
                          STATUS_LIST_WAITING_MAX, is_for_other);
     }
     struct print print = print_buf_open(out, PRINT_ROOM);
@@ -370,9 +371,9 @@ static void status_print_users(struct print *print, const struct session_set *se
     print_literal(print, "]");
 }
 
-static void status_print_stall(struct print *print, const struct session_set *sessions)
+static void status_print_stall(struct print *print, const struct client_context *context)
 {
-    struct stall stall = stall_longest(sessions);
+    struct stall stall = stall_longest(context);
     struct stall_texts texts;
     if (stall_describe(&stall, &texts) != NULL) {
         print_json(print, "stall", texts.object);
@@ -380,14 +381,14 @@ static void status_print_stall(struct print *print, const struct session_set *se
 }
 
 /* Why a master is down or refuses new locks; "": none is or does. */
-static const char *status_redis_error(const struct session_set *sessions)
+static const char *status_redis_error(const struct client_context *context)
 {
-    for (size_t i = 0; i < sessions->broker->n_routes; i++) {
-        if (sessions->broker->routes[i]->state == LINK_DOWN) {
-            return sessions->broker->routes[i]->error;
+    for (size_t i = 0; i < context->broker->n_routes; i++) {
+        if (context->broker->routes[i]->state == LINK_DOWN) {
+            return context->broker->routes[i]->error;
         }
     }
-    return sessions->redis_refusal;
+    return context->redis_refusal;
 }
 
 /* Prints the counters for Prometheus: the whole text as one string. */
@@ -395,7 +396,7 @@ static void status_print_metrics(struct buf *out, const struct request *request)
 {
     struct buf text;
     buf_init(&text);
-    metrics_print(&text, request->session->set, status_asker(request));
+    metrics_print(&text, client_context_of(request->session), status_asker(request));
     /* a newline becomes two bytes */
     struct print print = print_buf_open(out, 2 * text.len + PRINT_ROOM);
     rpc_print_open(&print, request->wire_id, "result");
@@ -407,12 +408,12 @@ static void status_print_metrics(struct buf *out, const struct request *request)
 
 void status_print_stats(struct buf *out, const struct request *request)
 {
-    const struct session_set *sessions = request->session->set;
+    const struct client_context *context = client_context_of(request->session);
     if (request->stats.for_prometheus) {
         status_print_metrics(out, request);
         return;
     }
-    struct stats stats = metrics_now(sessions);
+    struct stats stats = metrics_now(context);
     struct print print = print_buf_open(out, PRINT_ROOM);
     rpc_print_open(&print, request->wire_id, "result");
     print_literal(&print, "{");
@@ -421,11 +422,11 @@ void status_print_stats(struct buf *out, const struct request *request)
 #define GAUGES(name, label, sentence) PARTS(name, label, sentence)
 #include "daemon/base/stats.def"
     if (request->stats.with_users) {
-        status_print_users(&print, sessions, status_asker(request));
+        status_print_users(&print, &context->sessions, status_asker(request));
     }
     if (request->stats.with_stall) {
-        status_print_stall(&print, sessions);
-        print_optional(&print, "redis_error", status_redis_error(sessions));
+        status_print_stall(&print, context);
+        print_optional(&print, "redis_error", status_redis_error(context));
     }
     print_literal(&print, "}");
     rpc_print_close(&print);

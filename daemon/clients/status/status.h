@@ -28,6 +28,6 @@ struct status_remote {
 /* Each function prints a whole response, without the newline. */
 void status_print_inspect(struct buf *out, const struct request *request,
                           const struct fx_reply *reply, const struct status_remote *remote);
-/* Prints the keys that sessions->scan has found. */
+/* Prints the keys that context->scan has found. */
 void status_print_list(struct buf *out, const struct request *request);
 void status_print_stats(struct buf *out, const struct request *request);

@@ -14,6 +14,7 @@
 #include "daemon/clients/watch/watch.h"
 
 #include "daemon/base/clock.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/print_buf.h"
 #include "daemon/clients/remote/remote_holder.h"
 #include "daemon/clients/status/holder.h"
@@ -94,7 +95,7 @@ static void watch_refuse(struct request *request, const struct sighting *failed)
 static bool watch_has_ended(const struct watcher *watcher)
 {
     const struct watched *key = watcher->interest->key;
-    int64_t here = watcher_seen(key->set->sessions->config.instance, 0, NULL, 0);
+    int64_t here = watcher_seen(key->set->context->config.instance, 0, NULL, 0);
     return watcher->seen > WATCHER_NOBODY &&
            (watcher->seen == key->ended_seen || watcher_is_same_host(watcher->seen, here));
 }
@@ -177,7 +178,7 @@ static void watch_decide(struct watcher *watcher)
 void watch_begin(struct request *request)
 {
     struct session *session = request->session;
-    request->watch.watcher = watcher_new(&session->set->watches, request->key.bytes,
+    request->watch.watcher = watcher_new(&client_context_of(session)->watches, request->key.bytes,
                                          request->key.len, session->requests.user);
     request->watch.watcher->request = request;
     request->watch.watcher->seen = request->watch.seen;
@@ -187,9 +188,9 @@ void watch_begin(struct request *request)
 /* From now on, the watcher is woken at its deadline, and only later looks count for it. */
 static void watch_set_bounds(struct request *request)
 {
-    struct session_set *sessions = request->session->set;
-    request->watch.watcher->since_id = sessions->requests.last_id;
-    watch_set_timer(&sessions->watches, &request->watch.watcher->timer, WATCH_DUE_WATCHER,
+    struct client_context *context = client_context_of(request->session);
+    request->watch.watcher->since_id = context->sessions.requests.last_id;
+    watch_set_timer(&context->watches, &request->watch.watcher->timer, WATCH_DUE_WATCHER,
                     request->watch.until_ms);
 }
 
@@ -235,13 +236,13 @@ void watch_cancel(struct request *request)
 
 /* --- all watches ------------------------------------------------------------------------------ */
 
-void watch_changed(struct session_set *sessions, const char *key, size_t key_len)
+void watch_changed(struct client_context *context, const char *key, size_t key_len)
 {
-    struct watched *watched = watched_find(&sessions->watches, key, key_len);
+    struct watched *watched = watched_find(&context->watches, key, key_len);
     if (watched != NULL) {
         (void)watch_look_here(watched);
     }
-    watch_question_changed(&sessions->watches, key, key_len);
+    watch_question_changed(&context->watches, key, key_len);
 }
 
 static void watch_on_timer(struct watch_set *set, struct timer *due)
@@ -263,9 +264,9 @@ static void watch_on_timer(struct watch_set *set, struct timer *due)
     }
 }
 
-void watch_tick(struct session_set *sessions)
+void watch_tick(struct client_context *context)
 {
-    struct watch_set *set = &sessions->watches;
+    struct watch_set *set = &context->watches;
     int64_t now_ms = clock_now_ms();
     for (int i = 0; i < WATCH_TURN_MAX && heap_next_ms(&set->timers) <= now_ms; i++) {
         watch_on_timer(set, heap_peek(&set->timers));
@@ -284,18 +285,18 @@ void watch_tick(struct session_set *sessions)
     }
 }
 
-void watch_open(struct session_set *sessions)
+void watch_open(struct client_context *context)
 {
-    struct watch_set *set = &sessions->watches;
-    set->sessions = sessions;
-    set->due = &sessions->due;
-    set->tick.kind = SESSION_DUE_WATCHER;
+    struct watch_set *set = &context->watches;
+    set->context = context;
+    set->due = &context->sessions.due;
+    set->tick.kind = CLIENT_DUE_WATCHER;
     heap_init(&set->timers);
 }
 
-void watch_close(struct session_set *sessions)
+void watch_close(struct client_context *context)
 {
-    struct watch_set *set = &sessions->watches;
+    struct watch_set *set = &context->watches;
     watch_question_close_all(set);
     id_map_deinit(&set->looks);
     heap_deinit(&set->timers);

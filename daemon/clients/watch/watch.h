@@ -21,8 +21,10 @@
 #include "daemon/clients/session/session.h"
 #include "daemon/clients/watch/watch_question.h"
 
-void watch_open(struct session_set *sessions);
-void watch_close(struct session_set *sessions); /* after all sessions have ended */
+struct client_context;
+
+void watch_open(struct client_context *context);
+void watch_close(struct client_context *context); /* after all sessions have ended */
 
 /* Creates the request's watcher. The caller posts an event for the request, whose reply shows that
  * its turn has come, and leads to watch_start(). */
@@ -36,7 +38,7 @@ void watch_resume(struct request *request);
 void watch_hurry(struct request *request);
 void watch_cancel(struct request *request);
 
-/* Handles the SESSION_DUE_WATCHER timer: does one turn's work for all watches. */
-void watch_tick(struct session_set *sessions);
+/* Handles the CLIENT_DUE_WATCHER timer: does one turn's work for all watches. */
+void watch_tick(struct client_context *context);
 /* The holder of a key on this host might have changed, or its note. */
-void watch_changed(struct session_set *sessions, const char *key, size_t key_len);
+void watch_changed(struct client_context *context, const char *key, size_t key_len);

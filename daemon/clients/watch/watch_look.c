@@ -12,6 +12,7 @@
 #include "daemon/clients/watch/watch_look.h"
 
 #include "daemon/base/clock.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/remote/remote_holder.h"
 #include "daemon/clients/status/holder.h"
 #include "daemon/clients/watch/watch_question.h"
@@ -37,7 +38,7 @@ static_assert(LOOK_INSTANCE_CAP == DAEMON_INSTANCE_LEN + 1, "an instance fits");
 
 static const struct key *watch_look_find_key(const struct watched *key)
 {
-    return broker_find(key->set->sessions->broker, key->name, key->name_len);
+    return broker_find(key->set->context->broker, key->name, key->name_len);
 }
 
 /* --- when to look ----------------------------------------------------------------------------- */
@@ -117,11 +118,11 @@ static struct user *watch_look_payer(const struct watched *key)
 
 static void watch_look_begin(struct watched *key)
 {
-    struct session_set *sessions = key->set->sessions;
+    struct client_context *context = key->set->context;
     struct look *look = &key->look;
     int64_t now_ms = clock_now_ms();
     watch_look_stop(key);
-    if (sessions->conns.is_paused) {
+    if (context->sessions.conns.is_paused) {
         /* A replacement waits for a moment in which no command is in flight. */
         watch_set_timer(key->set, &key->timer, WATCH_DUE_KEY, now_ms + LOOK_FREE_MS);
         return;
@@ -129,15 +130,15 @@ static void watch_look_begin(struct watched *key)
     look->is_needed = false;
     look->began_at_ms = now_ms;
     look->state = LOOK_INSPECTING;
-    look->id = ++sessions->requests.last_id;
+    look->id = ++context->sessions.requests.last_id;
     id_map_add(&key->set->looks, look->id, key);
     watch_look_schedule(key);
-    sessions->post(sessions->post_ctx,
-                   &(struct event){.kind = EV_INSPECT,
-                                   .inspect = {.user_id = watch_look_payer(key)->id,
-                                               .request_id = look->id,
-                                               .key = key->name,
-                                               .key_len = key->name_len}});
+    context->sinks.post(context->sinks.ctx,
+                        &(struct event){.kind = EV_INSPECT,
+                                        .inspect = {.user_id = watch_look_payer(key)->id,
+                                                    .request_id = look->id,
+                                                    .key = key->name,
+                                                    .key_len = key->name_len}});
 }
 
 static void watch_look_await_turn(struct watch_set *set, struct watch_user *user)
@@ -179,7 +180,7 @@ void watch_look_on_user_due(struct watch_set *set, struct watch_user *user)
 {
     if (user->queued != NULL) { /* otherwise its keys had the turns of other users */
         int64_t every_us = (int64_t)LOOK_ATTEMPTS * LOOK_US_PER_SECOND /
-                           set->sessions->config.attempts_per_user_max;
+                           set->context->config.attempts_per_user_max;
         int64_t earliest_us = (clock_now_ms() - LOOK_CATCH_UP_MS) * LOOK_US_PER_MS;
         user->next_look_us = timing_max(user->next_look_us, earliest_us) + every_us;
         watch_look_begin(user->queued->key);
@@ -258,7 +259,7 @@ static void watch_look_again(struct watched *key)
 bool watch_look_here(struct watched *key)
 {
     int64_t seen =
-        holder_seen(key->set->sessions, watch_look_find_key(key), /* with_texts= */ true);
+        holder_seen(&key->set->context->sessions, watch_look_find_key(key), /* with_texts= */ true);
     if (seen == WATCHER_NOBODY) {
         if (key->sighting.kind == SIGHTING_HERE) {
             watch_look_again(key);
@@ -313,7 +314,7 @@ static void watch_look_end_described(struct watched *key, const json_t *result, 
 /* The holder's daemon has not answered, or does not describe its holders. */
 static void watch_look_end_undescribed(struct watched *key, const struct daemon_answer *answer)
 {
-    const char *host = remote_silent_host(key->set->sessions, answer);
+    const char *host = remote_silent_host(key->set->context, answer);
     watch_look_end(key, (struct sighting){
                             .kind = SIGHTING_TAKEN,
                             .seen = watcher_seen(answer->instance, 0, NULL, 0),
@@ -345,26 +346,26 @@ static void watch_look_on_answer(void *ctx, uint64_t look_id, const struct daemo
  * With `seen` and no time to wait, a daemon answers at once and includes its own `seen`. */
 static void watch_look_ask(struct watched *key, const char *instance)
 {
-    struct session_set *sessions = key->set->sessions;
+    struct client_context *context = key->set->context;
     bool is_known = key->sighting.kind == SIGHTING_DESCRIBED &&
                     watcher_is_same_host(key->sighting.seen, watcher_seen(instance, 0, NULL, 0));
     bool waits = is_known && key->pending == NULL;
     int64_t wait_ms = waits ? WATCH_QUESTION_WAIT_MS : 0;
     json_t *params =
-        json_pack("{s:s+%, s:I, s:I}", "key", sessions->config.prefix, key->name, key->name_len,
+        json_pack("{s:s+%, s:I, s:I}", "key", context->config.prefix, key->name, key->name_len,
                   "seen", (json_int_t)key->sighting.seen, "wait_ms", (json_int_t)wait_ms);
     key->look.state = waits ? LOOK_AWAITING : LOOK_ASKING;
     watch_look_schedule(key);
-    daemon_messages_ask(sessions->messages, &(struct daemon_question){
-                                                .instance = instance,
-                                                .method = "holder",
-                                                .params = params,
-                                                .wait_ms = wait_ms + LOOK_ANSWER_MS,
-                                                .user = watch_look_payer(key),
-                                                .on_answer = watch_look_on_answer,
-                                                .ctx = key->set,
-                                                .request_id = key->look.id,
-                                            });
+    daemon_messages_ask(context->messages, &(struct daemon_question){
+                                               .instance = instance,
+                                               .method = "holder",
+                                               .params = params,
+                                               .wait_ms = wait_ms + LOOK_ANSWER_MS,
+                                               .user = watch_look_payer(key),
+                                               .on_answer = watch_look_on_answer,
+                                               .ctx = key->set,
+                                               .request_id = key->look.id,
+                                           });
     json_decref(params);
 }
 
@@ -375,7 +376,7 @@ static void watch_look_ask_next(struct watched *key)
     struct look *look = &key->look;
     for (; look->n_hosts_passed < look->n_hosts; look->n_hosts_passed++) {
         const char *instance = look->hosts[look->n_hosts_passed];
-        if (strcmp(instance, key->set->sessions->config.instance) != 0) {
+        if (strcmp(instance, key->set->context->config.instance) != 0) {
             watch_look_ask(key, instance);
             return;
         }

@@ -9,6 +9,7 @@
 #include "daemon/clients/watch/watch_question.h"
 
 #include "daemon/base/clock.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/clients/remote/remote_holder.h"
 #include "daemon/clients/status/holder.h"
 #include "daemon/core/broker.h"
@@ -78,42 +79,43 @@ static void watch_question_free(struct watch_set *set, struct watch_question *qu
 }
 
 /* The holder of the key, as other hosts see it. */
-static int64_t watch_question_seen(const struct session_set *sessions, const char *name, size_t len)
+static int64_t watch_question_seen(const struct client_context *context, const char *name,
+                                   size_t len)
 {
-    return holder_seen(sessions, broker_find(sessions->broker, name, len),
-                       sessions->config.tells_command);
+    return holder_seen(&context->sessions, broker_find(context->broker, name, len),
+                       context->config.tells_command);
 }
 
 /* Whether the answer can wait. If nobody holds the key here, the next holder can be on any host, so
  * the other daemon must ask Redis again. */
-static bool watch_question_can_wait(const struct session_set *sessions, const struct rpc_call *call,
-                                    int64_t seen_now)
+static bool watch_question_can_wait(const struct client_context *context,
+                                    const struct rpc_call *call, int64_t seen_now)
 {
-    return sessions->config.tells_holder && seen_now != WATCHER_NOBODY &&
+    return context->config.tells_holder && seen_now != WATCHER_NOBODY &&
            seen_now == json_integer_value(json_object_get(call->params, "seen")) &&
-           sessions->watches.n_questions < WATCH_QUESTIONS_MAX &&
+           context->watches.n_questions < WATCH_QUESTIONS_MAX &&
            call->id.len <= WATCH_QUESTION_ID_MAX;
 }
 
-void watch_take_question(struct session_set *sessions, const struct rpc_call *call)
+void watch_take_question(struct client_context *context, const struct rpc_call *call)
 {
     int64_t wait_ms = json_integer_value(json_object_get(call->params, "wait_ms"));
     bool is_watched = json_object_get(call->params, "seen") != NULL;
     size_t len;
-    const char *name = remote_holder_read_key(sessions, call, &len);
+    const char *name = remote_holder_read_key(context, call, &len);
     if (name == NULL) {
-        remote_holder_answer(sessions, call->id, NULL, is_watched);
+        remote_holder_answer(context, call->id, NULL, is_watched);
         return;
     }
-    int64_t seen = watch_question_seen(sessions, name, len);
-    if (wait_ms <= 0 || !watch_question_can_wait(sessions, call, seen)) {
-        remote_holder_answer(sessions, call->id, broker_find(sessions->broker, name, len),
+    int64_t seen = watch_question_seen(context, name, len);
+    if (wait_ms <= 0 || !watch_question_can_wait(context, call, seen)) {
+        remote_holder_answer(context, call->id, broker_find(context->broker, name, len),
                              is_watched);
         return;
     }
-    struct watch_question *question = watch_question_new(&sessions->watches, name, len, call->id);
+    struct watch_question *question = watch_question_new(&context->watches, name, len, call->id);
     question->key->seen = seen;
-    watch_set_timer(&sessions->watches, &question->timer, WATCH_DUE_QUESTION,
+    watch_set_timer(&context->watches, &question->timer, WATCH_DUE_QUESTION,
                     clock_now_ms() + timing_min(wait_ms, WATCH_QUESTION_WAIT_MS));
 }
 
@@ -121,7 +123,7 @@ void watch_question_changed(struct watch_set *set, const char *key, size_t key_l
 {
     struct asked_key *asked = asked_key_find(set, key, key_len);
     if (asked == NULL || asked->seen == 0 ||
-        asked->seen == watch_question_seen(set->sessions, key, key_len)) {
+        asked->seen == watch_question_seen(set->context, key, key_len)) {
         return;
     }
     struct watch_question *question;
@@ -135,9 +137,9 @@ void watch_question_answer(struct watch_set *set, struct timer *due)
 {
     struct watch_question *question = CONTAINER_OF(due, struct watch_question, timer);
     const struct asked_key *key = question->key;
-    remote_holder_answer(set->sessions,
+    remote_holder_answer(set->context,
                          (struct rpc_id){.text = question->id, .len = question->id_len},
-                         broker_find(set->sessions->broker, key->name, key->name_len),
+                         broker_find(set->context->broker, key->name, key->name_len),
                          /* is_watched= */ true);
     watch_question_free(set, question);
 }

@@ -10,9 +10,12 @@
 
 #include "daemon/clients/session/session.h"
 
+struct client_context;
+struct watch_set;
+
 enum { WATCH_QUESTION_WAIT_MS = 2000 }; /* the longest time that an answer waits */
 
-void watch_take_question(struct session_set *sessions, const struct rpc_call *call);
+void watch_take_question(struct client_context *context, const struct rpc_call *call);
 
 /* The holder of a key on this host might have changed, or its note. */
 void watch_question_changed(struct watch_set *set, const char *key, size_t key_len);

@@ -21,8 +21,8 @@
 #include <stdbool.h>
 
 struct asked_key;
+struct client_context;
 struct request;
-struct session_set;
 struct user;
 
 /* Values of `seen` that stand for no host. */
@@ -39,9 +39,9 @@ enum watch_due {
     WATCH_DUE_QUESTION,    /* another daemon's question is due for its answer */
 };
 
-/* Embedded in struct session_set. */
+/* Embedded in struct client_context. */
 struct watch_set {
-    struct session_set *sessions;
+    struct client_context *context;
     struct watched *keys;         /* by name */
     struct watch_user *users;     /* by address of the user */
     struct id_map looks;          /* keys with a look in flight, by its number */

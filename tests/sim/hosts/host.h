@@ -9,7 +9,7 @@
 
 #include "daemon/base/stats.h"
 #include "daemon/base/user.h"
-#include "daemon/clients/session/session.h"
+#include "daemon/clients/client_context.h"
 #include "daemon/core/broker.h"
 #include "daemon/redis/connection/script.h"
 #include "daemon/survive/journal.h"
@@ -57,8 +57,8 @@ struct host {
     struct broker *broker;
     struct store *store;
     struct journal journal;
-    struct session_set sessions; /* empty; the journal sets flags in it, and finds the broker */
-    int journal_fd;              /* where they stand; -1: nothing is noted */
+    struct client_context clients; /* empty; the journal sets flags in it, and finds the broker */
+    int journal_fd;                /* where they stand; -1: nothing is noted */
     uint64_t unused[HOST_UNUSED_MAX]; /* leases of the last daemon that no client held */
     size_t n_unused;
     uint64_t n_steps;                   /* of the core, while there is a journal */

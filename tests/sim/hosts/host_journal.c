@@ -89,9 +89,9 @@ void job_set_save_all(const struct job_set *jobs, job_set_save_fn save, void *ct
     (void)jobs, (void)save, (void)ctx;
 }
 
-bool own_jobs_restore(struct session_set *sessions, struct record_input *in)
+bool own_jobs_restore(struct client_context *context, struct record_input *in)
 {
-    (void)sessions, (void)in;
+    (void)context, (void)in;
     return true;
 }
 
@@ -153,7 +153,7 @@ void host_open_notes(struct host *host)
         int r = journal_open(&host->journal, &config, dup(host->journal_fd), host->instance_name,
                              /* is_replacement= */ false);
         assert(r == 0 && host->journal.file != NULL);
-        host->journal.sessions = &host->sessions;
+        host->journal.context = &host->clients;
     }
 }
 

@@ -10,6 +10,7 @@
  * These are written, read back and compared.
  */
 
+#include "daemon/clients/clients.h"
 #include "daemon/clients/session/lifetime.h"
 #include "daemon/clients/session/session_record.h"
 #include "daemon/config/acl.h"
@@ -250,12 +251,14 @@ END_TEST
 
 #define TOKEN "0123456789abcdef0123456789abcdef"
 /* clang-format off */
-static const struct session_set set_values = {
-    {0}, NULL, {0}, /* requests */ {{0}, {0}, NULL, {0}, /* last_id */ 101},
-    0, 0, {0}, {0}, {0}, {0},
-    NULL, {0}, NULL, NULL, 0, {0}, NULL, {0}, {0}, /* last_session_id */ 102, {0}, NULL, NULL,
-    /* started_at_ms */ 1,
-    NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
+static const struct client_context context_values = {
+    {0}, NULL, NULL, NULL, NULL, NULL, {0}, {0},
+    /* sessions */ {
+        {0}, {0}, NULL, NULL, NULL, {0},
+        /* requests */ {{0}, {0}, NULL, {0}, /* last_id */ 101, NULL},
+        0, {0}, NULL, NULL, 0, {0}, NULL, {0}, {0}, /* last_session_id */ 102,
+    },
+    {0}, {0}, {0}, NULL, {0}, 0, /* started_at_ms */ 1,
 };
 
 static const struct user user_values = {
@@ -326,16 +329,16 @@ static void saved_park(struct batch *batch, struct event event)
     ck_assert(!batch_begin(batch, NULL, &event));
 }
 
-static void saved_open_set(struct session_set *set, uv_loop_t *loop, struct user_set *users)
+static void saved_open_context(struct client_context *context, uv_loop_t *loop,
+                               struct user_set *users)
 {
     static struct stats stats;
     static const struct acl acl;
     users->bytes_max = SIZE_MAX;
-    set->users = users;
-    set->stats = &stats;
-    set->config = (struct session_config){.line_max = 1000, .output_max = 1000, .acl = &acl};
+    context->stats = &stats;
     ck_assert_int_eq(uv_loop_init(loop), 0);
-    lifetime_begin_all(set, loop, (struct conn_sinks){0}); /* no client sends a line */
+    clients_open(context, loop, users, &(struct client_config){0},
+                 &(struct session_config){.line_max = 1000, .output_max = 1000, .acl = &acl});
 }
 
 static struct session *saved_add_session(struct session_set *set)
@@ -394,15 +397,16 @@ static void saved_compare_batch(const struct session *session, const struct requ
 
 START_TEST(test_clients)
 {
-    static struct session_set before, after; /* not closed, for the same reason */
+    static struct client_context before, after; /* not closed, for the same reason */
     static uv_loop_t loops[2];
     static struct user_set users[2];
     static struct buf saved;
     int fds[2];
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
-    saved_open_set(&before, &loops[0], &users[0]);
-    saved_open_set(&after, &loops[1], &users[1]);
-    struct session *session = saved_add_session(&before), *away = saved_add_session(&before);
+    saved_open_context(&before, &loops[0], &users[0]);
+    saved_open_context(&after, &loops[1], &users[1]);
+    struct session *session = saved_add_session(&before.sessions),
+                   *away = saved_add_session(&before.sessions);
     lifetime_begin(session, SESSION_LEAVING, fds[0]);
     session_set_token(away, TOKEN);
     session_record_await(away);
@@ -414,14 +418,14 @@ START_TEST(test_clients)
     buf_append(&session->out, "half", 4);
     buf_append(&away->kept, "kept", 4);
     buf_append(&away->lost, "lost", 4);
-    PUT(&before, set_values);
+    PUT(&before, context_values);
     transfer_write(&before, &saved);
 
     struct record_input in = {.at = buf_bytes(&saved), .end = buf_bytes(&saved) + saved.len};
     transfer_read(&after, &in);
     ck_assert(!in.is_bad && in.at == in.end);
-    COMPARE(&after, set_values);
-    session = session_find(&after, session->id);
+    COMPARE(&after, context_values);
+    session = session_find(&after.sessions, session->id);
     COMPARE(session, leaving_values);
     COMPARE(session->conn, conn_values);
     ck_assert_int_eq(session->conn->fd, fds[0]);
@@ -431,7 +435,7 @@ START_TEST(test_clients)
     ck_assert_int_eq(session->process.creds.gid, 2);
     COMPARE(session->process.user, user_values);
     saved_compare_batch(session, request_values[_i]);
-    away = session_find(&after, away->id);
+    away = session_find(&after.sessions, away->id);
     COMPARE(away, away_values);
     ck_assert_mem_eq(buf_bytes(&away->kept), "kept", 4);
     ck_assert_mem_eq(buf_bytes(&away->lost), "lost", 4);

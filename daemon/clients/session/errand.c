@@ -6,7 +6,7 @@
  * connections' turn, so the end of one errand never calls into another session.
  */
 
-#include "daemon/clients/remote/errand.h"
+#include "daemon/clients/session/errand.h"
 
 #include "daemon/base/table.h"
 

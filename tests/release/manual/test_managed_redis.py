@@ -47,6 +47,12 @@ def table_row(product):
     return row
 
 
+def note_on(product):
+    page = (TOP / "daemon/docs/operations.md").read_text("utf-8")
+    (note,) = re.findall(rf"^- \*\*{product}:\*\*(.*\n(?:  .*\n)*)", page, re.MULTILINE)
+    return " ".join(note.split())
+
+
 def free_cluster_port():
     """Returns a port outside the ephemeral range. Its cluster bus, 10000 higher, is free too."""
     while True:
@@ -90,8 +96,8 @@ class TestRows(Stage):
                 self.assertEqual(host.run("rlock run -q job echo granted"), "granted\n")
 
     def test_azure_policy_allows_what_the_daemon_needs(self):
-        """The first policy that the row names is its advice, and the second one its warning."""
-        advised, unfit = re.findall("|".join(AZURE_POLICIES), table_row("Azure Cache"))
+        """The first policy that the note names is its advice, and the second one its warning."""
+        advised, unfit = re.findall("|".join(AZURE_POLICIES), note_on("Azure Cache"))
         _, url = self.start_redis()
 
         def denials(policy):

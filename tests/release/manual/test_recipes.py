@@ -63,6 +63,24 @@ class TestScheduledJob(Stage):
         shown = self.two.run(prompt.removeprefix("$ "))
         self.assertEqual(particulars.sub("", shown).split(), particulars.sub("", printed).split())
 
+    def test_cron_has_an_alert_to_mail_unless_the_job_has_succeeded(self):
+        job = command_of(example("cron"))
+        alert = command_of(example("cron-alert"))
+        self.assertIn("no record", self.two.run(alert))
+        self.provide("backup", "exit 3")
+        self.one.run(job, status=3)
+        self.await_state("backup", "failed")
+        self.assertIn("exit=3", self.two.run(alert))
+        self.one.run("rlock force-unlock backup")
+        self.one.await_free("backup")
+        self.provide("backup", "exit 0")
+        self.one.run(job)
+        self.await_state("backup", "ok")
+        self.assertEqual(self.two.run(alert), "")
+        self.redis.kill()
+        self.redis.wait()
+        self.assertIn("Redis", self.two.run(alert))
+
     def test_a_failure_of_redis_is_reported(self):
         self.redis.kill()
         self.redis.wait()

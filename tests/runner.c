@@ -394,7 +394,7 @@ static bool suites_sum_up(void)
     }
     names_print(&missing_others, "Skipped tests need: ", ", ");
     names_print(&missing_packages,
-                "Skipped tests need packages; install them with: tests/lib/scripts/deps.sh ", " ");
+                "Skipped tests need packages; install them with: daemon/tools/deps.sh ", " ");
     printf("Skipped: %d, Repeated: %d\n", sum.n_skipped, n_repeated);
     int n_checks = tally_n_checks(&sum);
     printf("%d%%: Checks: %d, Failures: %d, Errors: %d\n",

@@ -58,7 +58,7 @@ $(BUILD)/obj/tests/%.o: private MORE_CFLAGS = $(TEST_CFLAGS)
         musl-syntax
 
 test: ## unit tests and a few simulated worlds, without a Redis; installs nothing
-	@tests/lib/scripts/deps.sh --name
+	@daemon/tools/deps.sh --name
 	@+$(SUBMAKE) test-built
 
 check: deps ## install what is missing, build, run the main tests (or TESTS="frame link")
@@ -152,7 +152,7 @@ attack: all $(BUILD)/attack ## check that users of a host cannot harm each other
 	@$(BUILD)/attack $(BUILD)/rlockd $(ROWS)
 
 coverage: ## print the lines and branches that the tests reach
-	@tests/lib/scripts/deps.sh lcov
+	@daemon/tools/deps.sh lcov
 	@+$(SUBMAKE) BUILD=$(BUILD)/cov \
 	  CFLAGS='-O0 -g --coverage -fprofile-update=atomic -DCOVERAGE' \
 	  OBJCOPY=: LDFLAGS=-Wl,-z,muldefs check-built # gcov's own names must stay visible in librlock.a

@@ -10,9 +10,9 @@
 # scripts that use $(BUILD) as the context.
 deb: ## build the Debian packages into $(BUILD)
 	$(if $(CROSS),$(error make deb cannot cross-compile; make dist and make rpm can))
-	@tests/lib/scripts/deps.sh build-essential debhelper dpkg-dev dh-python python3
+	@daemon/tools/deps.sh build-essential debhelper dpkg-dev dh-python python3
 	@pkg-config --exists systemd || \
-	  tests/lib/scripts/deps.sh "$$(apt-cache show systemd-dev >/dev/null 2>&1 && echo systemd-dev || \
+	  daemon/tools/deps.sh "$$(apt-cache show systemd-dev >/dev/null 2>&1 && echo systemd-dev || \
 	    echo systemd)"
 	@test ! -e .git/shallow || echo "deb: the history of this clone is cut off, so newer packages" \
 	  "may have the same version: git fetch --unshallow" >&2
@@ -28,7 +28,7 @@ deb: ## build the Debian packages into $(BUILD)
 	! command -v lintian >/dev/null || lintian --fail-on error,warning $(BUILD)/*.changes
 
 wheel: ## build the Python module's wheel into $(BUILD)
-	@tests/lib/scripts/deps.sh python3-setuptools python3-wheel
+	@daemon/tools/deps.sh python3-setuptools python3-wheel
 	rm -rf $(BUILD)/wheel $(BUILD)/*.whl && mkdir -p $(BUILD) && cp -r proto/python $(BUILD)/wheel
 	sed -i 's/^__version__ = .*/__version__ = "$(VERSION)"/' $(BUILD)/wheel/rlock/__init__.py
 	cd $(BUILD)/wheel && PATH=/usr/bin:$$PATH python3 -W ignore -c \

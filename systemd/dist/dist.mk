@@ -27,7 +27,7 @@ write_sums = cd $(DISTDIR) && \
 dist: ## build an archive with static programs into build/dist (ARCH=aarch64: for Arm)
 	@test -n '$(can_make_dist)' || \
 	  { echo "make dist needs Debian 12, Ubuntu 22.04, or a later release" >&2; exit 1; }
-	@tests/lib/scripts/deps.sh $(if $(CROSS),--cross $(MACHINE))
+	@daemon/tools/deps.sh $(if $(CROSS),--cross $(MACHINE))
 	@$(CC) -dumpmachine | grep -q '^$(MACHINE)-' || { echo "make dist: $(CC) does not compile" \
 	  "for $(MACHINE); ARCH can be aarch64 or x86_64" >&2; exit 1; }
 	@rm -f $(BUILD)/static/rlock $(BUILD)/static/rlockd
@@ -44,7 +44,7 @@ dist-built:
 	@echo $(DISTDIR)/$(DIST_NAME).tar.gz
 
 rpm: dist ## build that archive, and an RPM with the same files (ARCH=aarch64: for Arm)
-	@tests/lib/scripts/deps.sh rpm
+	@daemon/tools/deps.sh rpm
 	@+$(MAKE) --no-print-directory rpm-built ARCH=$(MACHINE)
 
 # rpmbuild needs absolute paths without blanks, so it works in a temporary directory.
@@ -64,7 +64,7 @@ stage: $(BUILD)/static/rlockd $(BUILD)/static/rlock man
 	test '$(DESTDIR)' = '$(STAGE)' && rm -rf '$(STAGE)'
 	$(call install_programs,$(BUILD)/static)
 	install -m 755 systemd/dist/service.sh $(DESTDIR)$(DATADIR)
-	systemd/dist/licences.sh $(DESTDIR)$(DATADIR)/licences $(BUILD)/static/rlock*.map
+	daemon/tools/licences.sh $(DESTDIR)$(DATADIR)/licences $(BUILD)/static/rlock*.map
 
 # ------------------------------------------------------------------------------- the static rlockd
 

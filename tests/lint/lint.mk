@@ -4,7 +4,7 @@
 # Checks and formats the source. The Makefile includes this file.
 
 SCRIPTS    := .ci/run .ci/long conf/rlock.bash-completion \
-    $(call below,tests systemd,*.sh) $(sort $(wildcard systemd/debian/*.p*))
+    $(call below,daemon tests systemd,*.sh) $(sort $(wildcard systemd/debian/*.p*))
 ALL_C      := $(call below,daemon proto tests,*.[ch])
 LINTERS := clang-format clang-tidy shellcheck mandoc black mypy gofmt flake8 eslint tsc luacheck \
     php phpcs

@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests which version the Makefile gives to what it builds: a newer commit must have a newer one,
- * or installing its packages would do nothing. It is asked in a history of its own.
+ * Tests the Makefile in copies of the source. A newer commit must get a newer version, or
+ * installing its packages would do nothing. The targets for users must work without tests/.
  */
 
 #include "tests/lib/real/command.h"
@@ -94,6 +94,28 @@ START_TEST(test_build_without_assertions_is_refused)
 }
 END_TEST
 
+/* A dry run fails if a prerequisite is missing, and prints the scripts that the recipes run. */
+START_TEST(test_targets_for_users_need_no_tests)
+{
+    char tree[SCRATCH_PATH_CAP];
+    const char *argv[] = {
+        "sh", "-euc",
+        "unset MAKEFLAGS MFLAGS MAKELEVEL ARCH BUILD; mkdir \"$TREE\";"
+        "cp -r Makefile LICENSE README.md conf daemon lua proto systemd \"$TREE\"; cd \"$TREE\";"
+        "make --dry-run --no-print-directory -j1"
+        "  deps run demo man static install uninstall deb wheel dist rpm >commands;"
+        "grep -q daemon/tools/run.sh commands;"
+        "if grep -E '^[^#]*\\<tests/' commands daemon/tools/*; then exit 1; fi",
+        NULL};
+    setenv("TREE", scratch_path(tree, "tree"), 1);
+    struct command *command = command_start(argv);
+    command_expect_end(command);
+    char *said = strdup(command->said != NULL ? command->said : "");
+    ck_assert_msg(command_wait(command) == 0, "%.3000s", said);
+    free(said);
+}
+END_TEST
+
 Suite *test_version_suite(void)
 {
     Suite *suite = suite_create("version");
@@ -101,6 +123,7 @@ Suite *test_version_suite(void)
     tcase_add_test(tcase, test_newer_commits_have_newer_versions);
     tcase_add_test(tcase, test_modules_have_the_version_of_the_release);
     tcase_add_test(tcase, test_build_without_assertions_is_refused);
+    tcase_add_test(tcase, test_targets_for_users_need_no_tests);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -18,7 +18,8 @@ debian_root() {
     [ "$(id -u)" = 0 ] || cannot "only root can run a system of its own"
     unshare --mount --pid --fork true 2>/dev/null || cannot "no namespaces can be made here"
     [ "$(cat "$root/packages" 2>/dev/null)" != "$packages" ] || return 0
-    "$(dirname "${BASH_SOURCE[0]}")/deps.sh" debootstrap || cannot "there is no debootstrap"
+    "$(dirname "${BASH_SOURCE[0]}")/../../../daemon/tools/deps.sh" debootstrap ||
+        cannot "there is no debootstrap"
     own=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
     # shellcheck disable=SC2016 # apt's variables
     read -r uri component < <(apt-get indextargets --format '$(REPO_URI) $(COMPONENT)' \

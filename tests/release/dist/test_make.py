@@ -43,7 +43,7 @@ class Make(RootStage):
 
     def test_licences_name_a_library_without_a_package(self):
         self.write("map", f"{self.build}/librlock.a(librlock.o)\n/opt/lib/libown.a(own.o)\n")
-        said = self.shell("'my source'/systemd/dist/licences.sh licences root/map")
+        said = self.shell("'my source'/daemon/tools/licences.sh licences root/map")
         self.assertRegex(said, r"licences: no package has /opt/lib/libown.a; .*\n$")
         self.assertNotIn("librlock", said)
 

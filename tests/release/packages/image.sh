@@ -12,7 +12,7 @@ set -eu
 build=$1
 root=$2
 here=$(dirname "$0")
-"$here/../../lib/scripts/deps.sh" podman runc python3-yaml docker-compose iproute2
+"$here/../../../daemon/tools/deps.sh" podman runc python3-yaml docker-compose iproute2
 # Debian 12 has only Compose 1, which starts containers in another order than later versions.
 if command -v micromamba >/dev/null; then
     compose=$(realpath -m "$build/compose")

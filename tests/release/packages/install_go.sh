@@ -11,7 +11,7 @@ set -eu
 
 top=$(realpath "$(dirname "$0")/../../..")
 build=$(realpath "$1")
-command -v go >/dev/null || "$top/tests/lib/scripts/deps.sh" golang-go git
+command -v go >/dev/null || "$top/daemon/tools/deps.sh" golang-go git
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 

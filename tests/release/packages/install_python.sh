@@ -12,7 +12,7 @@ set -eu
 top=$(realpath "$(dirname "$0")/../../..")
 build=$(realpath "$1")
 python=/usr/bin/python3
-"$top/tests/lib/scripts/deps.sh" git python3-pip python3-pytest python3-setuptools python3-wheel
+"$top/daemon/tools/deps.sh" git python3-pip python3-pytest python3-setuptools python3-wheel
 
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT

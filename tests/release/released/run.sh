@@ -58,7 +58,7 @@ build_released() {
     mkdir -p "$tree"
     git archive "$commit" | tar -x -C "$tree"
     cd "$tree"
-    "$(find tests/lib -name deps.sh)"
+    "$(find daemon tests/lib -name deps.sh)"
     find tests \( -path 'tests/system/*.c' -o -path 'tests/libraries/*.c' \) \
         -exec sed -i -E -f "$here/wording.sed" {} +
     preloads=$(find tests -name 'preload_*.c' | sed 's|.*/preload_\(.*\)\.c|build/preload/\1.so|')

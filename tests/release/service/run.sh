@@ -42,8 +42,8 @@ list_packages() {
 prepare() {
     # Of the same release as this one, since the packages were built here.
     debian_root "$base" "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$(list_packages)"
-    "$here/../../lib/scripts/deps.sh" systemd-container || cannot "there is no systemd-nspawn"
-    "$here/../../lib/scripts/deps.sh" redis-server || cannot "there is no redis-server"
+    "$here/../../../daemon/tools/deps.sh" systemd-container || cannot "there is no systemd-nspawn"
+    "$here/../../../daemon/tools/deps.sh" redis-server || cannot "there is no redis-server"
 }
 
 copy_system() {

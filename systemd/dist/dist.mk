@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 #
-# Builds the static rlockd, and packs it with the static rlock as an archive and as an RPM. This
+# Packs the static rlockd and rlock of daemon/tools/static.mk as an archive and as an RPM. This
 # needs Debian or Ubuntu, and the result runs on any Linux. The Makefile includes this file.
 
 .PHONY: dist dist-built rpm rpm-built stage
@@ -12,6 +12,10 @@ DIST_NAME  = rlockd-$(VERSION)-linux-$(MACHINE)
 STAGE     := $(BUILD)/stage
 # rpm allows no hyphen in a version. With a tilde, 1.0~rc1 is older than 1.0.
 RPM_VERSION = $(subst -,~,$(VERSION))
+
+# licences.sh needs dpkg, and daemon/static/modules.c needs this version of glibc.
+can_make_dist = $(shell exec 2>/dev/null; \
+    dpkg --compare-versions "$$(getconf GNU_LIBC_VERSION | cut -d ' ' -f 2)" ge 2.34 && echo yes)
 
 # The time of all files, so that one commit and one set of libraries give one checksum.
 dist-built rpm-built: export SOURCE_DATE_EPOCH ?= \
@@ -65,33 +69,3 @@ stage: $(BUILD)/static/rlockd $(BUILD)/static/rlock man
 	$(call install_programs,$(BUILD)/static)
 	install -m 755 systemd/dist/service.sh $(DESTDIR)$(DATADIR)
 	daemon/tools/licences.sh $(DESTDIR)$(DATADIR)/licences $(BUILD)/static/rlock*.map
-
-# ------------------------------------------------------------------------------- the static rlockd
-
-# licences.sh needs dpkg, and modules.c needs this version of glibc.
-can_make_dist = $(shell exec 2>/dev/null; \
-    dpkg --compare-versions "$$(getconf GNU_LIBC_VERSION | cut -d ' ' -f 2)" ge 2.34 && echo yes)
-
-STATIC_DAEMON_OBJ := $(call obj,$(filter-out daemon/base/linkage.c,$(DAEMON_SRC)) $(WIRE_SRC) \
-    $(sort $(wildcard daemon/static/*.c)))
-
-# libmicrohttpd is named directly, because pkg-config would add GnuTLS; see no_gnutls.c.
-STATIC_DAEMON_LIBS = -lmicrohttpd $(shell $(PKG_CONFIG) --static --libs libuv-static \
-    $(filter-out libuv libmicrohttpd,$(PACKAGES)))
-gnutls_names = $(shell $(CROSS)nm -u --quiet $$($(CC) -print-file-name=libmicrohttpd.a) | \
-    grep -o 'gnutls_.*' | grep -v gnutls_global_ | sort -u)
-
-# A single object that hides its names. Otherwise a function such as tls_free() would clash with an
-# internal one of OpenSSL, or take its place.
-$(BUILD)/static/rlockd.o: $(STATIC_DAEMON_OBJ)
-	@mkdir -p $(@D)
-	$(Q)$(LD) -r --wrap=SSL_CTX_set_default_verify_paths -o $@ $^
-	$(Q)$(OBJCOPY) --wildcard --keep-global-symbol=main --keep-global-symbol='gnutls_*' $@
-
-# The linker warns of each function that can load modules, which modules.c prevents. So its
-# messages are shown only if it fails.
-$(BUILD)/static/rlockd: private LINKING = $(STATIC_LINKING) \
-    $(foreach name,$(gnutls_names),-Wl,--defsym=$(name)=abort)
-$(BUILD)/static/rlockd: $(BUILD)/static/rlockd.o
-	$(call say,LINK)
-	$(Q)$(LINK) $(STATIC_DAEMON_LIBS) -pthread > $@.log 2>&1 || { cat $@.log >&2; exit 1; }

@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# Installs and uninstalls the programs, the libraries and the manual. The Makefile includes this
+# file. systemd/dist/dist.mk fills the archive and the RPM with install_programs, too.
+
+.PHONY: install uninstall
+
+BINDIR      := $(PREFIX)/bin
+SBINDIR     := $(PREFIX)/sbin
+LIBDIR      := $(PREFIX)/lib
+INCLUDEDIR  := $(PREFIX)/include
+PKGCONFIGDIR := $(LIBDIR)/pkgconfig
+MANDIR      := $(PREFIX)/share/man
+COMPLETIONDIR := $(PREFIX)/share/bash-completion/completions
+UNITDIR     := $(PREFIX)/lib/systemd/system
+SYSUSERSDIR := $(PREFIX)/lib/sysusers.d
+CONFDIR     := /etc/rlockd
+RESTARTDIR  := /etc/needrestart/conf.d
+DATADIR     := $(PREFIX)/share/rlockd
+NODEDIR     := $(PREFIX)/share/nodejs/rlock
+PHPDIR      := $(PREFIX)/share/php/Rlock
+# The directory below $(PREFIX) in which the Python of this machine searches for modules.
+PYTHONDIR    = $(eval PYTHONDIR := $$(shell python3 -c 'import site; print(*[path for path in \
+    site.getsitepackages() if path.startswith("$(PREFIX)/lib/")][:1])' 2>/dev/null | grep . || \
+    echo $(PREFIX)/lib/python3/dist-packages))$(PYTHONDIR)
+
+PYTHON_SRC  = $(sort $(shell find proto/python/rlock -name '*.py' -o -name py.typed))
+NODE_SRC    = $(sort $(shell find proto/node -type f ! -name '*.tgz' ! -path '*/node_modules/*'))
+PHP_SRC     = $(sort $(shell find proto/php/src -type f))
+
+# Each file becomes a unit and its template: rlockd.service, rlockd@.service.
+UNITS      := $(foreach unit,rlockd rlockd@,$(unit).service $(unit).socket)
+
+# $(call install_tree,FROM,FILES,TO): installs FILES, which are below FROM, with their directories.
+install_tree = for file in $(2:$(1)/%=%); do \
+    install -D -m 644 $(1)/$$file $(DESTDIR)$(3)/$$file || exit; done
+
+# The path of an installed manual page. The end of its name is the section.
+man_path      = $(MANDIR)/man$(patsubst .%,%,$(suffix $(1)))/$(notdir $(1))
+INSTALLED_MAN = $(foreach page,$(MAN_PAGES),$(DESTDIR)$(call man_path,$(page)))
+
+# $(call install_programs,FROM): installs the rlockd and rlock in FROM, with their units,
+# configuration and manual. The libraries are not included.
+define install_programs
+	rm -f $(BUILD)/gen/unit # `sudo make install` might have written it
+	install -d $(DESTDIR)$(SBINDIR) $(DESTDIR)$(UNITDIR) $(DESTDIR)$(SYSUSERSDIR) \
+	  $(DESTDIR)$(CONFDIR)/rlockd.conf.d $(DESTDIR)$(RESTARTDIR)
+	install -m 755 $(1)/rlockd $(DESTDIR)$(SBINDIR)/rlockd
+	test -e $(DESTDIR)$(CONFDIR)/rlockd.conf || \
+	  install -m 644 conf/rlockd.conf $(DESTDIR)$(CONFDIR)/rlockd.conf
+	for unit in $(UNITS); do \
+	  sed -e 's|@SBINDIR@|$(SBINDIR)|' -e 's|@BINDIR@|$(BINDIR)|' \
+	    $(if $(filter aarch64,$(MACHINE)),-e 's|hugetlb=1|hugetlb=0|') \
+	    systemd/rlockd.$${unit##*.} > $(BUILD)/gen/unit && \
+	  install -m 644 $(BUILD)/gen/unit $(DESTDIR)$(UNITDIR)/$$unit || exit; done
+	install -m 644 systemd/rlockd.sysusers $(DESTDIR)$(SYSUSERSDIR)/rlockd.conf
+	install -m 644 systemd/rlockd.needrestart $(DESTDIR)$(RESTARTDIR)/rlockd.conf
+	$(foreach page,$(MAN_PAGES), \
+	  install -D -m 644 $(BUILD)/man/$(page) $(DESTDIR)$(call man_path,$(page)) &&) true
+	sed -i 's|/usr/local/share/|$(PREFIX)/share/|' $(INSTALLED_MAN)
+	install -d $(DESTDIR)$(DATADIR)
+	install -m 644 conf/rlockd.rules.yml conf/rlockd.dashboard.json proto/protocol.md \
+	  LICENSE conf/NOTICES $(DESTDIR)$(DATADIR)
+	install -d $(DESTDIR)$(BINDIR) $(DESTDIR)$(COMPLETIONDIR)
+	install -m 755 $(1)/rlock $(DESTDIR)$(BINDIR)/rlock
+	install -m 644 conf/rlock.bash-completion $(DESTDIR)$(COMPLETIONDIR)/rlock
+endef
+
+install: all man ## install below $(DESTDIR)$(PREFIX); an existing configuration file is left alone
+	$(call install_programs,$(BUILD))
+	rm -f $(BUILD)/gen/rlock.pc # `sudo make install` might have written it
+	install -d $(DESTDIR)$(PKGCONFIGDIR) $(DESTDIR)$(INCLUDEDIR)
+	install -m 644 $(BUILD)/librlock.a $(BUILD)/$(SONAME) $(DESTDIR)$(LIBDIR)
+	ln -sf $(SONAME) $(DESTDIR)$(LIBDIR)/librlock.so
+	install -m 644 proto/rlock.h $(DESTDIR)$(INCLUDEDIR)/rlock.h
+	$(call rlock_pc,$(PREFIX),$(LIBDIR),$(INCLUDEDIR)) > $(BUILD)/gen/rlock.pc
+	install -m 644 $(BUILD)/gen/rlock.pc $(DESTDIR)$(PKGCONFIGDIR)/rlock.pc
+	$(call install_tree,proto/python/rlock,$(PYTHON_SRC),$(PYTHONDIR)/rlock)
+	sed 's/^__version__ = .*/__version__ = "$(VERSION)"/' proto/python/rlock/__init__.py \
+	  > $(DESTDIR)$(PYTHONDIR)/rlock/__init__.py
+	rm -f $(DESTDIR)$(PYTHONDIR)/rlock.py $(DESTDIR)$(PYTHONDIR)/rlock/compat.py # as 0.1.0 had them
+	$(call install_tree,proto/node,$(NODE_SRC),$(NODEDIR))
+	sed 's/"version": .*/"version": "$(VERSION)",/' proto/node/package.json \
+	  > $(DESTDIR)$(NODEDIR)/package.json
+	$(call install_tree,proto/php/src,$(PHP_SRC),$(PHPDIR))
+ifeq ($(DESTDIR),)
+	ldconfig # or programs do not find the library
+	@ldconfig -p | grep -q ' $(LIBDIR)/$(SONAME)$$' || \
+	  echo "To run programs with librlock: export LD_LIBRARY_PATH=$(LIBDIR)"
+endif
+
+uninstall: ## remove what install has installed, except the configuration
+	rm -f $(DESTDIR)$(SBINDIR)/rlockd $(UNITS:%=$(DESTDIR)$(UNITDIR)/%) \
+	      $(DESTDIR)$(SYSUSERSDIR)/rlockd.conf $(DESTDIR)$(RESTARTDIR)/rlockd.conf \
+	      $(patsubst %,$(DESTDIR)$(DATADIR)/%,rlockd.rules.yml rlockd.dashboard.json protocol.md) \
+	      $(DESTDIR)$(DATADIR)/LICENSE $(DESTDIR)$(DATADIR)/NOTICES \
+	      $(DESTDIR)$(LIBDIR)/librlock.a $(DESTDIR)$(LIBDIR)/librlock.so \
+	      $(DESTDIR)$(LIBDIR)/$(SONAME) \
+	      $(DESTDIR)$(INCLUDEDIR)/rlock.h $(DESTDIR)$(PKGCONFIGDIR)/rlock.pc \
+	      $(INSTALLED_MAN) \
+	      $(DESTDIR)$(BINDIR)/rlock $(DESTDIR)$(COMPLETIONDIR)/rlock \
+	      $(DESTDIR)$(PYTHONDIR)/rlock.py
+	rm -rf $(DESTDIR)$(PYTHONDIR)/rlock $(DESTDIR)$(NODEDIR) $(DESTDIR)$(PHPDIR)
+	@echo "Left: $(DESTDIR)$(CONFDIR), the user rlockd, and the daemon if it runs:" \
+	  "systemctl disable --now rlockd.service rlockd.socket"

@@ -3,7 +3,7 @@
 
 /*
  * The parent process of `rlock run`: starts the other two, passes on signals and waits for the
- * command's status. Also the guard, which has little to do.
+ * command's status. Also the guard, which has little to do. See parent_terminal.h for the terminal.
  *
  *     Ctrl-C, terminal lent -----> the command's group; relay --> parent --> rlock's group
  *     Ctrl-C otherwise ----------> parent --> keeper --> the command's group
@@ -17,9 +17,8 @@
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/process/child.h"
+#include "proto/cli/process/parent_terminal.h"
 #include "proto/cli/process/proc.h"
-#include "proto/cli/process/shell_job.h"
-#include "proto/cli/process/terminal_relay.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -35,7 +34,6 @@
 
 enum {
     PARENT_TOLD_MS = 50,       /* a service manager signals all processes within that time */
-    PARENT_ECHO_MS = 1000,     /* a wrapper passes a signal on to rlock within that time */
     PARENT_FOREGROUND_MS = 50, /* how often a background job looks for the foreground */
 };
 
@@ -43,18 +41,6 @@ enum {
 static bool parent_weighs(int signo)
 {
     return signo != SIGCHLD && signo != SIGCONT && signo != SIGTSTP;
-}
-
-/* Renames this process, so that `pkill rlock` does not hit it. */
-static void parent_hide(const char *name)
-{
-    size_t size = strlen(name) + 1;
-    char *begin = program_invocation_name, *end = environ[0];
-    (void)prctl(PR_SET_NAME, name);
-    if (end > begin && (size_t)(end - begin) > size) { /* the arguments lie there */
-        memset(begin, 0, (size_t)(end - begin));
-        memcpy(begin, name, size);
-    }
 }
 
 /* ---- the guard ---- */
@@ -70,7 +56,7 @@ static _Noreturn void parent_guard(const struct parent *parent, int keeper_fd,
     sigset_t all;
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, NULL);
-    parent_hide("lock-guard");
+    proc_hide("lock-guard");
     /* Programs that read the output need not wait for the guard. */
     child_leave_standard_fds(/* last_fd= */ STDERR_FILENO);
     child_leave_descriptors();
@@ -159,13 +145,8 @@ struct parent_wait {
     struct parent *parent;
     struct signals *signals;
     struct terminal *terminal;
-    pid_t relay_pid;
-    int relay_fd;        /* -1: there is no relay */
-    bool is_running;     /* the command has started */
-    bool is_interrupted; /* Ctrl-C was typed */
-    sigset_t kept_keys;  /* the signals of keys that were typed at a prompt of the command */
-    /* For each signal: until when it counts as the echo of one that the parent has repeated. */
-    int64_t echo_until_ms[NSIG];
+    struct parent_terminal sharing;
+    bool is_running; /* the command has started */
     /* For each signal: how often it was sent to the parent, minus how often to the guard. */
     int balance[NSIG];
     int64_t pass_at_ms; /* when the signals in `balance` are forwarded; or CLOCK_NEVER_MS */
@@ -207,21 +188,6 @@ static void parent_reap(void)
     }
 }
 
-/* Whether the parent has sent this signal to its own group. A wrapper in that group, such as
- * timeout(1) or sudo, sends it to the parent again. */
-static bool parent_is_echo(const struct parent_wait *state, int signo, pid_t sender)
-{
-    return sender == getpid() ||
-           (clock_now_ms() < state->echo_until_ms[signo] && shell_job_descends(getpid(), sender));
-}
-
-static void parent_continue_command(struct parent_wait *state)
-{
-    state->terminal->was_told_to_stop = false;
-    terminal_offer(state->terminal);
-    run_pipe_pass(&state->parent->pipe, SIGCONT);
-}
-
 static void parent_take_signal(struct parent_wait *state, int signo, pid_t sender)
 {
     if (signo == SIGCHLD) {
@@ -229,12 +195,12 @@ static void parent_take_signal(struct parent_wait *state, int signo, pid_t sende
     } else if (signo == SIGTTIN || signo == SIGTTOU) {
         terminal_settle_claim(state->terminal, signo);
     } else if (signo == SIGCONT) {
-        parent_continue_command(state);
+        parent_terminal_continue_command(&state->sharing);
     } else if (signo == SIGTSTP) {
         state->terminal->was_told_to_stop = true;
         run_pipe_pass(&state->parent->pipe, signo);
     } else if (sender == SIGNALS_KERNEL) {
-        state->is_interrupted |= signo == SIGINT;
+        state->sharing.is_interrupted |= signo == SIGINT;
         run_pipe_pass(&state->parent->pipe, signo);
     } else if (state->is_running && parent_weighs(signo)) {
         parent_weigh_signal(state, signo, PARENT_ITSELF);
@@ -248,108 +214,9 @@ static void parent_take_signals(struct parent_wait *state)
     int signo;
     pid_t sender;
     while ((signo = signals_read_sender(state->signals->fd, &sender)) != 0) {
-        if (!parent_is_echo(state, signo, sender)) {
+        if (!parent_terminal_is_echo(&state->sharing, signo, sender)) {
             parent_take_signal(state, signo, sender);
         }
-    }
-}
-
-/* ---- the parent and the terminal ---- */
-
-static bool parent_start_relay(struct parent_wait *state)
-{
-    int fds[2];
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) != 0) {
-        return false;
-    }
-    state->relay_pid = fork();
-    if (state->relay_pid == 0) {
-        close(fds[0]);
-        close(state->parent->pipe.fd); /* this copy would hide the death of the parent */
-        parent_hide(TERMINAL_RELAY_NAME);
-        terminal_relay_run(fds[1], state->terminal->fd, state->terminal->group);
-    }
-    close(fds[1]);
-    if (!terminal_relay_await(fds[0])) {
-        close(fds[0]);
-        return false;
-    }
-    state->relay_fd = fds[0];
-    return true;
-}
-
-/* Prepares the terminal for the command, which waits at the gate. */
-static void parent_share_terminal(struct parent_wait *state, pid_t group)
-{
-    state->terminal->group = group;
-    signals_take_claims(state->signals);
-    if (!parent_start_relay(state)) {
-        state->terminal->policy = TERMINAL_ON_DEMAND; /* Ctrl-C would miss a calling script */
-    }
-    terminal_offer(state->terminal);
-    run_pipe_open_gate(&state->parent->pipe);
-}
-
-static void parent_repeat_key(struct parent_wait *state, int signo)
-{
-    terminal_repeat(signo);
-    state->echo_until_ms[signo] = clock_now_ms() + PARENT_ECHO_MS;
-    if (sigismember(&state->signals->taken, signo) == 1) {
-        state->is_interrupted |= signo == SIGINT;
-        run_pipe_pass(&state->parent->pipe, RUN_PIPE_TYPED + signo);
-    }
-}
-
-/* Handles the signals that the terminal has sent to the command's group. */
-static void parent_take_keys(struct parent_wait *state)
-{
-    /* One of these has an event once the command has ended. */
-    struct pollfd ends[] = {{.fd = state->parent->pipe.fd, .events = POLLIN},
-                            {.fd = state->relay_fd}};
-    int signo;
-    while (state->relay_fd >= 0 && (signo = terminal_relay_next(state->relay_fd)) != 0) {
-        /* Ctrl-C at the prompt of an interactive shell only clears the line. */
-        if (signals_is_stop(signo) && shell_job_is_interactive_shell(state->terminal->group)) {
-            continue;
-        }
-        if (signals_is_stop(signo) && terminal_is_at_prompt(state->terminal, ends, 2)) {
-            sigaddset(&state->kept_keys, signo);
-        } else {
-            parent_repeat_key(state, signo);
-        }
-    }
-}
-
-static void parent_stop_relay(struct parent_wait *state)
-{
-    if (state->relay_fd >= 0) {
-        terminal_relay_stop(state->relay_fd, state->relay_pid);
-        parent_take_keys(state);
-        close(state->relay_fd);
-    }
-    state->relay_fd = -1;
-}
-
-/* The command has ended. Other processes of it might still be in the foreground. */
-static void parent_reclaim_terminal(struct parent_wait *state)
-{
-    terminal_take_back(state->terminal);
-    parent_stop_relay(state);
-    state->terminal->group = 0;
-}
-
-static void parent_settle_stop(struct parent_wait *state, int signo)
-{
-    switch (terminal_settle_stop(state->terminal, signo)) {
-    case TERMINAL_STOP_STAYS:
-        break;
-    case TERMINAL_STOP_ENDS:
-        parent_continue_command(state);
-        break;
-    case TERMINAL_STOP_ORPHANED:
-        parent_stop_relay(state); /* it would keep the command's group from being orphaned */
-        run_pipe_pass(&state->parent->pipe, RUN_PIPE_ORPHANED);
-        break;
     }
 }
 
@@ -363,19 +230,15 @@ static void parent_take_word(struct parent_wait *state, enum run_pipe_word word,
             descendants_set_group(value);
         }
         if (state->terminal->fd >= 0) {
-            parent_share_terminal(state, value);
+            parent_terminal_share(&state->sharing, value);
         }
         state->is_running = true;
         break;
     case RUN_PIPE_STOPPED:
-        parent_settle_stop(state, value);
+        parent_terminal_settle_stop(&state->sharing, value);
         break;
     case RUN_PIPE_EXITED:
-        parent_reclaim_terminal(state);
-        if (value > 128 && sigismember(&state->kept_keys, value - 128) == 1) {
-            parent_repeat_key(state, value - 128); /* the command has died of the key after all */
-        }
-        run_pipe_pass(&state->parent->pipe, RUN_PIPE_ALL_TYPED);
+        parent_terminal_handle_exit(&state->sharing, value);
         break;
     case RUN_PIPE_TOLD:
         if (state->is_running) {
@@ -436,19 +299,18 @@ int parent_wait(struct parent *parent, struct signals *signals)
     struct parent_wait state = {.parent = parent,
                                 .signals = signals,
                                 .terminal = &parent->terminal,
-                                .relay_fd = -1,
                                 .pass_at_ms = CLOCK_NEVER_MS,
                                 .status = -1};
-    sigemptyset(&state.kept_keys);
+    parent_terminal_init(&state.sharing, &parent->terminal, &parent->pipe, signals);
     parent_reap(); /* others may have ended while rlock waited for the lock */
     while (state.status < 0) {
         struct pollfd fds[] = {{.fd = signals->fd, .events = POLLIN},
                                {.fd = parent->pipe.fd, .events = POLLIN},
-                               {.fd = state.relay_fd, .events = POLLIN}};
+                               {.fd = state.sharing.relay_fd, .events = POLLIN}};
         (void)poll(fds, 3, parent_patience_ms(&state));
-        parent_take_keys(&state);
+        parent_terminal_read_keys(&state.sharing);
         if ((fds[2].revents & POLLHUP) != 0) { /* SIGKILL for the command's group */
-            parent_stop_relay(&state);
+            parent_terminal_stop_relay(&state.sharing);
         }
         parent_take_words(&state);
         if (state.status < 0) {
@@ -461,10 +323,10 @@ int parent_wait(struct parent *parent, struct signals *signals)
             parent_forward_signals(&state);
         }
     }
-    parent_reclaim_terminal(&state);
+    parent_terminal_reclaim(&state.sharing);
     terminal_close(state.terminal);
     (void)text_flush_warnings(INT64_MAX);
-    if (state.is_interrupted) {
+    if (state.sharing.is_interrupted) {
         terminal_end_interrupted(state.status);
     }
     return state.status;

@@ -4,10 +4,12 @@
 #include "proto/cli/process/proc.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -193,4 +195,15 @@ bool proc_writes_to(pid_t writer, pid_t reader)
     }
     closedir(descriptors);
     return is_found;
+}
+
+void proc_hide(const char *name)
+{
+    size_t size = strlen(name) + 1;
+    char *begin = program_invocation_name, *end = environ[0];
+    (void)prctl(PR_SET_NAME, name);
+    if (end > begin && (size_t)(end - begin) > size) { /* the arguments lie there */
+        memset(begin, 0, (size_t)(end - begin));
+        memcpy(begin, name, size);
+    }
 }

@@ -41,3 +41,6 @@ bool proc_ignores(pid_t pid, int signo);
 bool proc_has_other_end(pid_t pid, pid_t owner, int fd);
 /* Whether `writer` has a pipe open for writing, on any descriptor, that `reader` reads. */
 bool proc_writes_to(pid_t writer, pid_t reader);
+
+/* Changes the name and the command line of this process, so that `pkill rlock` does not hit it. */
+void proc_hide(const char *name);

@@ -377,6 +377,18 @@ void lock_holder_ask(struct lock_holder *holder, int64_t patience_ms)
     }
 }
 
+bool lock_holder_is_away(struct lock_holder *holder)
+{
+    while (holder->is_connected && holder->away_at_ms == 0) {
+        struct pollfd input = {.fd = rlock_fd(holder->client), .events = POLLIN};
+        if (poll(&input, 1, 0) <= 0) {
+            break;
+        }
+        lock_holder_wait_for(holder, clock_now_ms(), -1, NULL, 0);
+    }
+    return holder->is_connected && holder->away_at_ms != 0;
+}
+
 /* --- from the beginning to the end ------------------------------------------------------------ */
 
 int lock_holder_open(struct lock_holder *holder, const struct args *args)

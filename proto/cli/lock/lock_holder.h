@@ -133,3 +133,7 @@ void lock_holder_turn(struct lock_holder *holder, int64_t until_ms, struct pollf
  * the machine slept. Signals are not read meanwhile.
  */
 void lock_holder_ask(struct lock_holder *holder, int64_t patience_ms);
+
+/* Whether the connection is broken at this moment. It first handles all input that has arrived,
+ * because the end of the connection might follow unread messages. It does not wait. */
+bool lock_holder_is_away(struct lock_holder *holder);

@@ -163,7 +163,7 @@ static void run_lose_parent(struct run *run)
 {
     if (!run->is_released) {
         run->end.parent_killed_at_ms = clock_now_ms();
-        run->end.has_no_holder = run->holder.is_connected && run->holder.away_at_ms != 0;
+        run->end.has_no_holder = lock_holder_is_away(&run->holder);
     }
     if (run->holder.is_connected) {
         (void)!rlock_inherit(run->holder.client); /* if this fails, the old connection stays */

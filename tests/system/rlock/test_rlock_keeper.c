@@ -225,6 +225,34 @@ START_TEST(test_rlock_is_killed_while_the_daemon_is_down)
 }
 END_TEST
 
+/* The keeper finds both deaths at once, and a notification precedes the end of its connection. */
+START_TEST(test_slow_keeper_finds_that_the_daemon_is_down)
+{
+    struct round round = {.run = rlock_start("run", "-t", "1h", "-k", "1h", "--yield", "INT", "k",
+                                             "sh", "-c", KEEPER_LISTENS, NULL)};
+    keeper_expect_up(&round);
+    pid_t keeper = round.pids[KEEPER_KEEPER];
+    command_await_idle(keeper);
+    ck_assert_int_eq(kill(keeper, SIGSTOP), 0);
+    command_await_stop(keeper);
+    struct client *waiter = scene_client();
+    (void)client_ask_lock(waiter, "k");
+    (void)client_call(waiter, "inspect", "{'key':'k'}");
+    keeper_stop_daemon(SIGKILL);
+
+    siginfo_t death;
+    command_signal(round.run, SIGKILL);
+    ck_assert_int_eq(waitid(P_PID, round.run->pid, &death, WEXITED | WNOWAIT), 0);
+    (void)kill(keeper, SIGCONT); /* the kernel might have continued the orphaned group already */
+    ck_assert_pstr_eq(command_line(round.run), "rlock: sent SIGKILL to the command because rlock "
+                                               "was killed while the daemon was down");
+    AWAIT(kill(round.pids[KEEPER_COMMAND], 0) != 0);
+    client_close(waiter);
+    keeper_start_daemon();
+    ck_assert_int_eq(command_wait_signal(round.run), SIGKILL);
+}
+END_TEST
+
 /* A program such as cpulimit stops the command again and again. The keeper reports each stop to the
  * parent, which does not read while it is stopped itself. */
 START_TEST(test_keeper_does_not_wait_for_a_stopped_parent)
@@ -290,6 +318,7 @@ Suite *test_rlock_keeper_suite(void)
     tcase_add_test(tcase, test_children_of_others_are_buried);
     tcase_add_loop_test(tcase, test_daemon_restarts_during_the_cleanup, 0, 2);
     tcase_add_test(tcase, test_rlock_is_killed_while_the_daemon_is_down);
+    tcase_add_test(tcase, test_slow_keeper_finds_that_the_daemon_is_down);
     tcase_add_test(tcase, test_keeper_does_not_wait_for_a_stopped_parent);
     tcase_add_test(tcase, test_no_message_is_lost_to_an_early_end);
     return suite;

@@ -26,6 +26,16 @@ def example(name):
     return read_examples()[name]
 
 
+def without_particulars(output):
+    """Masks what differs between two runs: times, pids, fencing tokens, users, and the widths of
+    columns. Small numbers, such as an exit status, remain."""
+    output = re.sub(r"\b(\d[\d.]*(ms|s|m|h))+\b", "TIME", output)
+    output = re.sub(r"\b(pid|process) \d+( \(\S+\))?", r"\1 PID", output)
+    output = re.sub(r"^(\[\d\]) \d+$", r"\1 PID", output, flags=re.MULTILINE)
+    output = re.sub(r"\b\d{10,}\b", "TOKEN", output)
+    return re.sub(r" +", " ", output)
+
+
 if __name__ == "__main__":
     directory = Path(sys.argv[1])
     directory.mkdir(exist_ok=True)

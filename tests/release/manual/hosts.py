@@ -122,18 +122,31 @@ class Stage(unittest.TestCase):
         """The job prints its name and arguments, and works until the test closes its input."""
         self.provide(name, f'echo {name} "$@"; cat')
 
-    def start(self, script, **variables):
-        environment = {
+    def provide_make(self, options):
+        """make uses the programs under test, and neither installs nor builds anything."""
+        build = self.directory / "build"
+        build.mkdir()
+        for program in ["rlock", "rlockd"]:
+            (build / program).symlink_to(BUILD / program)
+        make = f"{shutil.which('make')} -s -o deps -o all"
+        self.provide(
+            "make", f"MAKEFLAGS= exec {make} -C {TOP} MAKE='{make}' BUILD={build} {options} \"$@\""
+        )
+
+    def environment(self, **variables):
+        return {
             **os.environ,
             "PATH": f"{self.directory}:{BUILD}:{os.environ['PATH']}",
             "PYTHONPATH": str(TOP / "proto/python"),
             "TMPDIR": str(self.directory),
             **variables,
         }
+
+    def start(self, script, **variables):
         process = subprocess.Popen(
             ["setpriv", "--pdeathsig", "KILL", "sh", "-ec", script],
             cwd=self.directory,
-            env=environment,
+            env=self.environment(**variables),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

@@ -3,8 +3,8 @@
 # SPDX-FileCopyrightText: The rlockd authors
 #
 # Checks that proto/protocol.md quotes every dialogue in proto/examples word for word, because the
-# tests run these files. README.md must link every example client, and those that need no library
-# must be short.
+# tests run these files. The index of the manual must link every example client, and those that need
+# no library must be short.
 set -eu
 
 failed=0
@@ -16,8 +16,8 @@ for file in proto/examples/*.jsonl; do
     fi
 done
 for file in proto/examples/client.*; do
-    if ! grep -qF "($file)" README.md; then
-        echo "examples: README.md does not link $file" >&2
+    if ! grep -qF "(../../$file)" daemon/docs/README.md; then
+        echo "examples: daemon/docs/README.md does not link $file" >&2
         failed=1
     fi
     if [[ $file != *.c ]] && [ "$(grep -cvE '^\s*(#|//|$)' "$file")" -gt 30 ]; then

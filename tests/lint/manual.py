@@ -5,7 +5,8 @@
 
 - Every link leads to a file and a heading that exist.
 - The manual has an entry for each option, command, agent and C function, and for no others.
-- Every code block of README.md and of the recipes has a name, by which a test runs it.
+- The index of the manual links every page.
+- Every code block of README.md, the tutorial and the recipes has a name, by which a test runs it.
 - No example of an installation sets lease.prefix.
 
 metrics.sh checks the metrics and alerts.
@@ -18,6 +19,7 @@ from pathlib import Path
 
 DOCS = Path("daemon/docs")
 CODE_BLOCK = re.compile(r"^ *```.*?^ *```$", re.MULTILINE | re.DOTALL)
+LINK_TARGET = re.compile(r"\]\(([^)\s]+)\)")
 
 
 def read(path):
@@ -52,7 +54,7 @@ def anchors_of(page):
 
 def check_links(page):
     prose = re.sub(r"`[^`\n]*`", "", prose_of(page))
-    for target in re.findall(r"\]\(([^)\s]+)\)", prose):
+    for target in LINK_TARGET.findall(prose):
         if "://" in target:
             continue
         name, _, anchor = target.partition("#")
@@ -64,6 +66,15 @@ def check_links(page):
     for label in re.findall(r"^(\[.+\]): ", prose, re.MULTILINE):
         if prose.count(label) < 2:
             yield f"{page}: nothing uses the link {label}"
+
+
+def check_index():
+    index = DOCS / "README.md"
+    linked = {os.path.normpath(DOCS / target) for target in LINK_TARGET.findall(prose_of(index))}
+    proto = Path("proto")
+    for page in sorted([*DOCS.glob("*.md"), *proto.glob("*.md"), *proto.glob("*/README.md")]):
+        if page != index and str(page) not in linked:
+            yield f"{index} does not link {page}"
 
 
 # --- entries --------------------------------------------------------------------------------------
@@ -157,10 +168,12 @@ def check_all():
     readme = Path("README.md")
     folders = [Path(name) for name in [".github", "daemon", "proto", "tests"]]
     pages = [readme] + [page for folder in folders for page in sorted(folder.rglob("*.md"))]
+    fully_tested = [readme, DOCS / "tutorial.md", DOCS / "recipes.md"]
     for page in pages:
         if "node_modules" not in page.parts:
             yield from check_links(page)
-            yield from check_examples(page, page in [readme, DOCS / "recipes.md"])
+            yield from check_examples(page, page in fully_tested)
+    yield from check_index()
     yield from check_no_prefix()
     yield from check_configuration()
     yield from check_rlock()

@@ -3,22 +3,42 @@
 """Runs the examples of README.md. Those that install the service are in
 tests/release/service/checks.sh."""
 
-import re
 import shutil
 import signal
+import socket
 import unittest
+from xml.etree import ElementTree
 
-from examples import TOP, example
-from hosts import BUILD, LONG, Stage, wait_until
+from examples import TOP, example, without_particulars
+from hosts import LONG, Stage, wait_until
 
 
-def without_particulars(output):
-    """Removes what differs between two runs: numbers, users and hosts."""
-    output = re.sub(r"\(\S+\)( on \S+)?", "(USER)", output)
-    return re.sub(r"\d[\d.]*(ms|s)?", "N", output)
+def text_of(picture):
+    texts = ElementTree.fromstring(picture).iterfind(".//{*}text")
+    return "\n".join("".join(text.itertext()) for text in texts)
 
 
 class TestReadme(Stage):
+    def test_jobs_reports_the_cron_job(self):
+        self.start_hosts()
+        self.provide_job("backup")
+        cron_command = example("first-cron").split(maxsplit=5)[5]
+        self.assertEqual(self.one.run(cron_command), "backup --all\n")
+        prompt, printed = example("first-jobs").split("\n", 1)
+        command = prompt.removeprefix("$ ")
+        wait_until(lambda: "exit=" in self.two.run(command))
+        shown = self.two.run(command).replace(f" {socket.gethostname()} ", " web2 ")
+        self.assertEqual(without_particulars(shown), without_particulars(printed))
+
+    def test_the_picture_shows_what_the_programs_print(self):
+        docs = TOP / "daemon/docs"
+        drawn = self.finish(self.start(f"rlock sandbox -- python3 {docs}/draw_terminals.py"))
+        self.assertEqual(
+            without_particulars(text_of(drawn)),
+            without_particulars(text_of((docs / "terminals.svg").read_text("utf-8"))),
+            "draw the picture again; draw_terminals.py says how",
+        )
+
     def test_deploys_take_turns(self):
         self.start_hosts()
         self.provide_job("deploy")
@@ -26,13 +46,6 @@ class TestReadme(Stage):
         self.expect_line(first, "deploy production")
         second = self.two.start(example("first-run"))
         self.two.await_waiters("deploy/web", 1)
-        # The daemon reads the command line of the waiter in the background.
-        wait_until(lambda: "production" in self.two.inspect("deploy/web")["waiting"][0]["command"])
-
-        prompt, printed = example("first-show").split("\n", 1)
-        shown = self.two.run(prompt.partition("$ ")[2])
-        self.assertEqual(without_particulars(shown), without_particulars(printed))
-
         self.finish(first)
         self.expect_line(second, "deploy production")
         self.finish(second)
@@ -49,17 +62,6 @@ class TestReadme(Stage):
         self.assertEqual(states, ["elsewhere"])
         self.two.await_free("order/42")
         self.two.run("rlock run -n order/42 true")
-
-    def provide_make(self, options):
-        """make uses the programs under test, and neither installs nor builds anything."""
-        build = self.directory / "build"
-        build.mkdir()
-        for program in ["rlock", "rlockd"]:
-            (build / program).symlink_to(BUILD / program)
-        make = f"{shutil.which('make')} -s -o deps -o all"
-        self.provide(
-            "make", f"MAKEFLAGS= exec {make} -C {TOP} MAKE='{make}' BUILD={build} {options} \"$@\""
-        )
 
     def start_make_run(self):
         """Returns the process, and the commands that it has printed."""
@@ -90,14 +92,6 @@ class TestReadme(Stage):
             self.assertNotEqual(line, "", "make run has ended")
         make.send_signal(signal.SIGTERM)
         make.stdout.read()
-
-    def test_the_sandbox_runs_a_command_and_a_shell(self):
-        self.provide_make("")
-        command, shell = example("first-sandbox").splitlines()
-        self.assertRegex(self.finish(self.start(command)), r"key +demo\nstate +held")
-        session = self.start(shell, SHELL="/bin/sh")
-        session.stdin.write("rlock ping --redis\n")
-        self.assertEqual(self.finish(session), "pong\n")
 
     def test_make_check_starts_the_runner(self):
         """This test is itself a part of `make check`, so it asks make only what it would do."""

@@ -33,7 +33,10 @@
 
 #include <assert.h>
 
-enum { BROKER_BESIDE_PART = 4 };
+enum {
+    BROKER_BESIDE_PART = 4,
+    BROKER_PACE_SLICES = 8, /* more deadlines than clients can send requests in a turn */
+};
 
 struct broker *broker_new(const struct broker_settings *settings, struct user_set *users,
                           struct stats *stats)
@@ -166,7 +169,9 @@ static size_t broker_deadlines_before(const struct broker *broker, const struct 
     if (usual == 0 || !event_has_request(event)) {
         return 0;
     }
-    return 1;
+    /* A deadline can cause requests of the daemon itself, as the end of a detached lock does.
+     * Without a bound, each turn would then be longer than the turn before. */
+    return broker->n_due_beside < BROKER_PACE_SLICES * broker->settings.deadlines_max ? 1 : 0;
 }
 
 /* Settles a bounded number of keys whose deadlines have come, so that the event is not late. Later

@@ -191,7 +191,7 @@ def ends(stage: Stage, n: int) -> Iterator[Row]:
     holder.call("bye")
     here.wait_for("keys", 0)
 
-    end = time.monotonic() + 1 + n / 10000
+    end = time.monotonic() + 1 + n / 5000  # after the last lock, also on a busy machine
     for first in range(0, n, 25):
         keys = [f"job/{i}" for i in range(first, first + 25)]
         hold_ms = max(int((end - time.monotonic()) * 1000), 1)

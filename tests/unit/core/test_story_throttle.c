@@ -242,12 +242,29 @@ START_TEST(a_flood_of_deadlines_has_smaller_slices_beside_another_user)
     ck_assert_uint_eq(time_out_slice(), DEADLINES_MAX);
     story_claim(story, 1, 1, "a", CLAIM());
     ck_assert_uint_eq(time_out_slice(), DEADLINES_MAX / 4);
-    /* One request times out for each new one, however many arrive before the next slice. */
+    /* One request times out for each new one, if as many arrive as a turn has room for. */
     uint64_t n_waiting = story_stats(story)->claims_waiting;
     for (uint64_t id = 2; id < 50; id++) {
         story_claim(story, id, id, "a", CLAIM());
     }
     ck_assert_uint_eq(story_stats(story)->claims_waiting, n_waiting);
+}
+END_TEST
+
+/* The daemon makes requests itself when a detached lock reaches its end. If each of these handled
+ * another deadline, every turn would be twice as long as the turn before. */
+START_TEST(requests_handle_a_bounded_number_of_deadlines_in_a_turn)
+{
+    flood(400, CLAIM(.wait_ms = 50));
+    story_sleep_until(story, 50);
+    (void)time_out_slice();
+    story_claim(story, 1, 1, "a", CLAIM());
+    (void)time_out_slice();
+    uint64_t n_waiting = story_stats(story)->claims_waiting;
+    for (uint64_t id = 2; id < 300; id++) {
+        story_unlock(story, 1, id, "b", 0);
+    }
+    ck_assert_uint_eq(n_waiting - story_stats(story)->claims_waiting, 8 * (size_t)DEADLINES_MAX);
 }
 END_TEST
 
@@ -268,6 +285,7 @@ Suite *test_story_throttle_suite(void)
     tcase_add_test(tcase, two_commands_of_another_user_pass_a_flood);
     tcase_add_test(tcase, many_renewals_keep_all_commands_in_flight);
     tcase_add_test(tcase, a_flood_of_deadlines_has_smaller_slices_beside_another_user);
+    tcase_add_test(tcase, requests_handle_a_bounded_number_of_deadlines_in_a_turn);
     suite_add_tcase(suite, tcase);
     return suite;
 }

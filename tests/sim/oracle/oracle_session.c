@@ -9,6 +9,7 @@
 #include "daemon/core/broker.h"
 #include "tests/sim/hosts/held.h"
 #include "tests/sim/oracle/oracle_state.h"
+#include "tests/sim/redis/lease_call.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -50,10 +51,40 @@ static bool call_names(const struct sim_call *call, const char *value)
     return false;
 }
 
+/* Finds the call's request of this kind for the key. A call has at most one request for a key. */
+static bool oracle_find_request(const struct world *world, const struct sim_call *call,
+                                enum lease_call_kind kind, int key, struct lease_call *ret)
+{
+    for (int i = 0; lease_call_read(world, call, i, ret); i++) {
+        if (ret->kind == kind && !ret->is_probe && ret->key == key) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether the attempt joins the queue of hosts, and the same write then releases `value`. That
+ * order keeps the release from passing the key to a later request of another host. */
+static bool oracle_queues_ahead(const struct world *world, const struct sim_call *attempt, int key,
+                                const char *value)
+{
+    struct lease_call request;
+    if (!oracle_find_request(world, attempt, CALL_LOCK, key, &request) || !request.may_queue) {
+        return false;
+    }
+    for (const struct sim_call *later = attempt->next; later != NULL; later = later->next) {
+        if (oracle_find_request(world, later, CALL_UNLOCK, key, &request) &&
+            call_names(later, value)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A lock in the journal that nobody holds is released before the key is asked for, unless a client
- * may believe in it. Not judged where a replica takes over: it may bring back a lock that had been
- * released before, which no journal can know. Nor where Redis's clock steps back: then a lock stays
- * there after its time. */
+ * may believe in it, or the attempt only queues ahead of the release. Not judged where a replica
+ * takes over: it may bring back a lock that had been released before, which no journal can know.
+ * Nor where Redis's clock steps back: then a lock stays there after its time. */
 void oracle_judge_own(struct oracle *oracle, const struct host *host, const struct sim_call *sent)
 {
     for (int key = 0; key < oracle->world->plan.n_keys; key++) {
@@ -66,6 +97,7 @@ void oracle_judge_own(struct oracle *oracle, const struct host *host, const stru
             heritage[0] = '\0';
         } else if (oracle_is_attempt(oracle->world, sent) &&
                    call_names(sent, client_key_name(key)) &&
+                   !oracle_queues_ahead(oracle->world, sent, key, heritage) &&
                    oracle->world->plan.trouble != TROUBLE_FAILOVER &&
                    oracle->world->plan.step_back_ms_max == 0 &&
                    !plan_has_kinds(&oracle->world->plan) && /* there keys rest */

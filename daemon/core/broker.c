@@ -35,7 +35,9 @@
 
 enum {
     BROKER_BESIDE_PART = 4,
-    BROKER_PACE_SLICES = 8, /* more deadlines than clients can send requests in a turn */
+    /* Between two EV_TIME, requests handle at most this many slices of deadlines. That makes 128
+     * deadlines, and the sockets deliver about 80 requests in a turn (CONN_TURN_MAX). */
+    BROKER_PACE_SLICES = 8,
 };
 
 struct broker *broker_new(const struct broker_settings *settings, struct user_set *users,

@@ -28,6 +28,7 @@
  */
 
 #include "daemon/base/heap.h"
+#include "daemon/base/host_names.h"
 #include "daemon/base/id_map.h"
 #include "proto/wire/rpc.h"
 
@@ -36,7 +37,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-enum { DAEMON_INSTANCE_LEN = 36 }; /* of a daemon's name, a UUID as text */
+enum { DAEMON_INSTANCE_LEN = HOST_NAMES_INSTANCE_LEN }; /* of a daemon's name, a UUID as text */
 
 struct message_error;
 struct store;

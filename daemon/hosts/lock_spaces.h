@@ -10,7 +10,8 @@
  * Channels belong to no database, so the message "space JSON" reaches all daemons. JSON has the
  * members instance, host, prefix and database. A daemon announces its space, with `is_new`, after
  * each new subscription. The daemons of each other space reply after a random pause. The first
- * reply cancels the others, so a space sends about two replies, whatever its size.
+ * reply cancels the others, so a space sends about two replies, whatever its size. Announcements
+ * after a reconnect are delayed and cancelled in the same way.
  *
  * No lock waits for these messages, and their errors are ignored. Daemons before version 0.4.0 send
  * none, so only `rlock doctor` finds those.

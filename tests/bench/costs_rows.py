@@ -196,6 +196,8 @@ def ends(stage: Stage, n: int) -> Iterator[Row]:
         keys = [f"job/{i}" for i in range(first, first + 25)]
         hold_ms = max(int((end - time.monotonic()) * 1000), 1)
         here.admin.call("lock", keys=keys, **{**DETACHED, "max_hold_ms": hold_ms})
+    if time.monotonic() > end:
+        raise RuntimeError("the machine is too busy: the first locks ended before the last began")
     time.sleep(max(end - time.monotonic() - 0.1, 0))
     yield ending("detached locks, at max_hold_ms", n, here, lambda: None)
 

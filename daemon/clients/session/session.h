@@ -75,7 +75,7 @@ struct session_hooks {
 };
 
 struct session_set {
-    /* The owner sets these members. The pointers are borrowed. */
+    /* The owner sets these members, and requests.free_watcher. The pointers are borrowed. */
     struct session_config config;
     struct session_hooks hooks;
     struct user_set *users;

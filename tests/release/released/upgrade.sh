@@ -347,6 +347,11 @@ doctor_says() {
     at warned "$new/rlock" doctor | tr -s '\n ' ' ' | grep "$1"
 }
 
+# Daemons before 0.4.0 do not announce their prefix and database.
+until_logged() {
+    is_release 0.2.0 || is_release 0.3.0 || until_true grep "$1" warned.log
+}
+
 # The first warning in the log needs a reply of the old daemon, and the second one its announcement.
 warns_about_old_hosts() {
     mkdir -p other.conf.d later.conf.d
@@ -354,13 +359,11 @@ warns_about_old_hosts() {
     printf '[redis]\nurl = unix:///proc/self/cwd/redis.sock?db=2\n' >later.conf.d/database.conf
     start other "$old/rlockd"
     start warned "$new/rlockd" 2>warned.log
-    start later "$old/rlockd"
     until_true doctor_says 'prefix "other:"'
+    until_logged 'another prefix: .* uses the prefix "other:"'
+    start later "$old/rlockd"
     until_true doctor_says 'database 2'
-    if ! is_release 0.2.0 && ! is_release 0.3.0; then
-        until_true grep 'another prefix: .* uses the prefix "other:"' warned.log
-        until_true grep 'another database: .* uses database 2' warned.log
-    fi
+    until_logged 'another database: .* uses database 2'
 }
 
 shows_old_waiter() {

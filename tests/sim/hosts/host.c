@@ -331,7 +331,8 @@ static void host_open(struct host *host)
     sim_server_view_begin(&host->server, host);
     store_use_server(host->store, &host->server);
     broker_use_routes(host->broker, store_route_id, host->store);
-    host->journal.broker = host->clients.sessions.broker = host->broker;
+    host->journal.broker = host->broker;
+    host->clients.broker = host->clients.sessions.broker = host->broker;
     host->journal.values = store_values(host->store);
 }
 

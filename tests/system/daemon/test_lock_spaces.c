@@ -55,7 +55,7 @@ static struct rlockd *spaces_start(const char *host, const char *more)
     return spaces_start_with(host, settings);
 }
 
-/* Returns when the daemon has announced itself, because that precedes its first lock. */
+/* Returns when the daemon has announced its name, because that precedes its first lock. */
 static void spaces_lock(const struct rlockd *rlockd)
 {
     struct client *client = client_open(rlockd->socket_path);
@@ -239,7 +239,7 @@ START_TEST(test_missed_announcement)
 }
 END_TEST
 
-/* A daemon keeps its instance in a restart, so the other one already knows its name. */
+/* The daemon that has missed the restart already knows the other one, and has announced itself. */
 START_TEST(test_missed_change_of_a_known_daemon)
 {
     char settings[SPACES_TEXT_CAP], path[SCRATCH_PATH_CAP];

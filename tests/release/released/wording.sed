@@ -48,3 +48,5 @@ s/(completion_of\("admin", "", NULL\), )"<replace>"/\1"<replace><shutdown>"/
 /"show", "lamp"/{n;s/held on another host\\n/held by an unknown daemon that does not answer/}
 # Later versions add metrics. Each released metric must still be there.
 /START_TEST\(test_names\)/,/^END_TEST/s/ck_assert_int_eq\(n, 0\)/ck_assert_int_le(n, 0)/
+# This test would wait for ever for a message between daemons that they no longer send.
+/tcase_add_test\(tcase, test_first_reply_cancels_the_others\);/d

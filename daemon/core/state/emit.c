@@ -115,6 +115,7 @@ void emit_roll_call(struct broker *broker, const struct route *route, const char
         .version = emit_text(broker, version),
         .fence_end = broker->fence_end,
         .is_first = !recovery->has_called,
+        .is_report = recovery->must_report,
         .is_out_of_date = !recovery->is_up_to_date,
         .asks_replica = recovery->state == RECOVERY_CONFIRMING,
         .lists_itself = recovery->state == RECOVERY_JOINING &&

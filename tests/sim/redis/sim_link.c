@@ -217,7 +217,7 @@ static void link_on_task(void *ctx)
 /* The call's word, unless it runs one of the daemon's named scripts. */
 static const char *link_name_command(const struct link *link, const char *name, size_t len)
 {
-    static const char *const names[] = {"ASKING", "INFO", "ROLE", "WAIT"};
+    static const char *const names[] = {"ASKING", "INFO", "ROLE", "WAIT", "ZREM"};
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         if (strlen(names[i]) == len && memcmp(names[i], name, len) == 0) {
             return names[i];

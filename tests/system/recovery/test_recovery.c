@@ -88,6 +88,39 @@ START_TEST(test_locks_of_several_are_set_again)
 }
 END_TEST
 
+/* Runs Lua code in which `queue` is the name of the only queue, or of the last one that it saw. */
+static int64_t with_queue(const char *code)
+{
+    static const char find[] = "local queue = redis.call('KEYS', 'rlockd:queue:*')[1] "
+                               "or redis.call('GET', 'name') or '' "
+                               "if queue ~= '' then redis.call('SET', 'name', queue) end ";
+    return probe_do(scene.probe, "EVAL %s%s 0", find, code);
+}
+
+enum waiter_fate { WAITER_LEAVES, WAITER_HOLDS, WAITER_WAITS, N_WAITER_FATES };
+
+/* Older data has a place in the queue. The key must not be offered to it, unless it is in use. */
+START_TEST(test_a_place_in_the_queue_comes_back)
+{
+    struct client *holder = client_open(other_host->socket_path), *waiter = scene_client();
+    (void)client_lock(holder, "k");
+    int id = client_ask(waiter, "lock", "{'key':'k','wait_ms':null,'retry':{'interval_ms':60000}}");
+    AWAIT(with_queue("return redis.call('ZCARD', queue)") == 1);
+    with_queue("redis.call('ZUNIONSTORE', 'old', 1, queue)");
+    if (_i == WAITER_LEAVES) {
+        client_close(waiter);
+        AWAIT(scene_stat("keys") == 0);
+    } else if (_i == WAITER_HOLDS) {
+        client_call(holder, "unlock", "{'key':'k'}");
+        client_expect_result(waiter, id);
+    }
+    with_queue("redis.call('ZUNIONSTORE', queue, 1, 'old') "
+               "redis.call('DEL', 'rlockd:history', 'rlockd:fence')");
+    (void)client_lock(holder, "another key");
+    ck_assert_int_eq(with_queue("return redis.call('ZCARD', queue)"), _i == WAITER_WAITS);
+}
+END_TEST
+
 /* The holder has been notified, and is still at work. A recovery begins, although Redis has lost
  * only its own records. */
 START_TEST(test_a_revoked_lock_stays_until_its_holder_ends)
@@ -264,6 +297,7 @@ Suite *test_recovery_suite(void)
     TCase *tcase = tcase_create("recovery");
     tcase_add_checked_fixture(tcase, open_hosts, close_hosts);
     tcase_add_test(tcase, test_flushall);
+    tcase_add_loop_test(tcase, test_a_place_in_the_queue_comes_back, 0, N_WAITER_FATES);
     tcase_add_test(tcase, test_restart_without_data);
     tcase_add_test(tcase, test_locks_of_several_are_set_again);
     tcase_add_loop_test(tcase, test_a_revoked_lock_stays_until_its_holder_ends, 0, 2);

@@ -14,7 +14,8 @@
 
 struct old_place {
     uint64_t lease_id;
-    bool is_served; /* the exclusive lease has acquired its key, and has thereby left the queue */
+    bool is_served;          /* the lease is exclusive and has been renewed, so it waits no more */
+    int64_t left_in_version; /* the last recovery in which the place was removed; 0: none */
     unsigned slot;
     char value[LEASE_VALUE_CAP];
     size_t queue_len;
@@ -58,34 +59,40 @@ void old_places_note(struct old_places *places, const struct op *op,
 {
     struct old_place **place = &places->places[op->command.lease_id % OLD_PLACES_MAX];
     if (*place != NULL && (*place)->lease_id == op->command.lease_id) {
-        (*place)->is_served |= op->kind == FX_ACQUIRE && answer->answer == ANSWER_OURS &&
-                               fx_command_is_exclusive(&op->command);
+        /* A successful attempt proves less, because the core can still discard its answer. */
+        (*place)->is_served |= op->kind == FX_RENEW && fx_command_is_exclusive(&op->command);
     } else if (old_places_might_have_joined(op, answer)) {
         free(*place);
         *place = old_place_new(op);
     }
 }
 
-/* A lease with several holders can wait for more permits. Its release leaves the queue. */
 static bool old_place_is_left(const struct old_place *place, const struct lease_values *values)
 {
+    /* This daemon was a clone and has a new name, so its twin might still wait there. */
+    if (strstr(place->value, values->instance) == NULL) {
+        return false;
+    }
+    /* A lease with several holders can wait for more permits until its release. */
     const struct lease_value *value = lease_values_find(values, place->lease_id);
     return place->is_served || value == NULL || value->is_spent;
 }
 
-void old_places_leave(const struct old_places *places, const struct lease_values *values,
-                      struct server *server, uint32_t route_id)
+void old_places_leave(struct old_places *places, const struct lease_values *values,
+                      struct server *server, const struct fx_roll_call *report)
 {
     for (size_t i = 0; i < OLD_PLACES_MAX; i++) {
-        const struct old_place *place = places->places[i];
-        if (place == NULL || !old_place_is_left(place, values)) {
+        struct old_place *place = places->places[i];
+        if (place == NULL || place->left_in_version == report->reported ||
+            !old_place_is_left(place, values)) {
             continue;
         }
         struct endpoint *endpoint = server_endpoint(server, place->slot);
         const char *argv[] = {"ZREM", place->queue, place->value};
         const size_t argv_len[] = {strlen(argv[0]), place->queue_len, strlen(place->value)};
-        if (endpoint->id == route_id) {
-            (void)!link_send(endpoint->link, 3, argv, argv_len, reply_ignore, NULL);
+        if (endpoint->id == report->route_id &&
+            link_send(endpoint->link, 3, argv, argv_len, reply_ignore, NULL) == 0) {
+            place->left_in_version = report->reported;
         }
     }
 }

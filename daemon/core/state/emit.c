@@ -115,7 +115,6 @@ void emit_roll_call(struct broker *broker, const struct route *route, const char
         .version = emit_text(broker, version),
         .fence_end = broker->fence_end,
         .is_first = !recovery->has_called,
-        .is_report = recovery->must_report,
         .is_out_of_date = !recovery->is_up_to_date,
         .asks_replica = recovery->state == RECOVERY_CONFIRMING,
         .lists_itself = recovery->state == RECOVERY_JOINING &&
@@ -124,6 +123,7 @@ void emit_roll_call(struct broker *broker, const struct route *route, const char
         .named = emit_text(broker, named),
         .known = emit_text(broker, recovery->known),
         .digest = recovery->known_digest,
+        .reported = recovery->must_report ? recovery->version : 0,
     };
 }
 

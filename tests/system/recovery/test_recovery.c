@@ -118,6 +118,10 @@ START_TEST(test_a_place_in_the_queue_comes_back)
                "redis.call('DEL', 'rlockd:history', 'rlockd:fence')");
     (void)client_lock(holder, "another key");
     ck_assert_int_eq(with_queue("return redis.call('ZCARD', queue)"), _i == WAITER_WAITS);
+    if (_i == WAITER_WAITS) { /* it has not merely joined again */
+        ck_assert(with_queue("return redis.call('ZRANGE', queue, 0, 0, 'WITHSCORES')[2] == "
+                             "redis.call('ZRANGE', 'old', 0, 0, 'WITHSCORES')[2]"));
+    }
 }
 END_TEST
 

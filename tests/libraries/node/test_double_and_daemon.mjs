@@ -32,13 +32,20 @@ function moveRedisSocket(path) {
 const reachesRedis = () => call("inspect", { key: "unused" }).then(Boolean, () => false);
 
 const otherProgram = new Client();
+const busyKeys = new Set();
 
 // The controller, by real means.
 const daemon = {
-  makeBusy: (key) => otherProgram.call("lock", { key }),
+  async makeBusy(key) {
+    await otherProgram.call("lock", { key });
+    busyKeys.add(key);
+  },
   async makeFree(key) {
     await otherProgram.close();
-    await redis("DEL", key);
+    // A busy key might already have its next holder, so only a cooldown is deleted.
+    if (!busyKeys.delete(key)) {
+      await redis("DEL", key);
+    }
   },
   async lose(key) {
     const { holders } = await call("inspect", { key, limit: 10 });

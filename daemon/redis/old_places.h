@@ -31,6 +31,6 @@ void old_places_deinit(struct old_places *places);
 /* Notes the place of the op's lease, if the command might have joined a queue. */
 void old_places_note(struct old_places *places, const struct op *op,
                      const struct redis_answer *answer);
-/* Removes the places at the report's master in which no lease waits any more, once in a recovery. */
+/* Removes the places at the report's master in which no lease waits, once in each recovery. */
 void old_places_leave(struct old_places *places, const struct lease_values *values,
                       struct server *server, const struct fx_roll_call *report);

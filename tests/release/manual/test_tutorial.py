@@ -81,14 +81,14 @@ class TestTutorial(Stage):
         terminal.type("echo end\n")
         self.assertEqual(self.read_output(terminal, "end"), "end")
 
-    def await_listed(self, command):
-        """Waits until the daemon knows the request and its command line, as it does by the time
-        a reader has changed terminals."""
+    def await_listed(self, role, command):
+        """Waits until the request has that role and the daemon knows its command line, as is the
+        case by the time a reader has changed terminals."""
 
         def show():
             return self.finish(self.start("rlock show demo", RLOCK_SOCKET="build/run/rlockd.sock"))
 
-        wait_until(lambda: command in show())
+        wait_until(lambda: re.search(f"^{role} .*{command}", show(), re.MULTILINE))
 
     def test_each_step_prints_what_the_page_shows(self):
         self.provide_make("")
@@ -102,10 +102,10 @@ class TestTutorial(Stage):
             terminal.type("PATH=/usr/bin:/bin\n" + example("tutorial-environment"))
 
         self.play(example("tutorial-hold"))
-        self.await_listed("sleep")
+        self.await_listed("holder", "sleep")
         self.play(example("tutorial-try"))
         self.play(example("tutorial-wait"))
-        self.await_listed("printenv")
+        self.await_listed("waiting", "printenv")
         shown = self.play(example("tutorial-show"))
         (first_token,) = [line.split()[1] for line in shown if line.startswith("fence")]
 
@@ -114,7 +114,7 @@ class TestTutorial(Stage):
         self.assertGreater(int(second_token), int(first_token))
 
         self.play(example("tutorial-second-job"))
-        self.await_listed("sleep")
+        self.await_listed("holder", "sleep")
         self.play(example("tutorial-stop"))
         self.play(example("tutorial-lost"), b)
         self.play(example("tutorial-continue"))

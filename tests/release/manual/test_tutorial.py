@@ -124,6 +124,9 @@ class TestTutorial(Stage):
         self.assertTrue(sandbox.exists())
         daemon.type("\x03")  # Ctrl-C
         wait_until(lambda: not sandbox.exists())
+        # A hangup sends SIGCONT, which can make LeakSanitizer hang in a process that is exiting.
+        daemon.type("echo make has returned\n")
+        wait_until(lambda: daemon.read_line() == "make has returned")
 
 
 unittest.main()

@@ -20,7 +20,7 @@ static void exchange(const struct effect *effect, const char *reply)
     store_stage_until_seen(store_stage.n_seen + 1);
 }
 
-/* A `limit` of 0 is an exclusive lock. */
+/* A `limit` of 0 is an exclusive lock. A lease that renews has one permit so far. */
 static void send_command(enum effect_kind kind, int64_t limit, int64_t n_permits, const char *reply)
 {
     struct effect effect = {.kind = kind};
@@ -32,8 +32,9 @@ static void send_command(enum effect_kind kind, int64_t limit, int64_t n_permits
         .ttl_ms = 30000,
         .limit = limit,
         .n_permits = n_permits,
+        .n_more = kind == FX_RENEW ? n_permits - 1 : 0,
         .fence_count = kind == FX_ACQUIRE,
-        .may_queue = kind == FX_ACQUIRE,
+        .may_queue = kind != FX_RELEASE,
     };
     exchange(&effect, reply);
 }
@@ -65,6 +66,14 @@ START_TEST(a_place_is_removed_once_in_each_recovery)
 }
 END_TEST
 
+START_TEST(a_place_is_remembered_longer_than_its_lease)
+{
+    join_and_leave();
+    store_stage_order(FX_FORGET, LEASE, 0);
+    ck_assert_int_eq(report(RECOVERY), 1);
+}
+END_TEST
+
 START_TEST(a_clone_does_not_remove_the_place_of_its_twin)
 {
     join_and_leave();
@@ -83,11 +92,22 @@ START_TEST(a_lease_with_too_few_permits_keeps_its_place_until_its_release)
 }
 END_TEST
 
-START_TEST(a_lease_that_got_all_permits_at_once_has_no_place)
+START_TEST(a_renewal_that_waits_for_more_permits_has_a_place)
 {
-    send_command(FX_ACQUIRE, 5, 3, "ours fence=7 permits=3");
+    send_command(FX_ACQUIRE, 5, 1, "ours fence=7 permits=1");
+    send_command(FX_RENEW, 5, 3, "ours permits=1 queued=1");
     send_command(FX_RELEASE, 5, 0, "ours");
-    ck_assert_int_eq(report(RECOVERY), 0);
+    ck_assert_int_eq(report(RECOVERY), 1);
+}
+END_TEST
+
+START_TEST(a_grant_has_a_place_only_if_it_is_partial)
+{
+    bool is_partial = _i == 1;
+    send_command(FX_ACQUIRE, 5, 3,
+                 is_partial ? "ours fence=7 permits=1" : "ours fence=7 permits=3");
+    send_command(FX_RELEASE, 5, 0, "ours");
+    ck_assert_int_eq(report(RECOVERY), is_partial);
 }
 END_TEST
 
@@ -97,9 +117,11 @@ Suite *test_old_places_suite(void)
     TCase *tcase = tcase_create("fake");
     tcase_add_checked_fixture(tcase, store_stage_open_fake, store_stage_close);
     tcase_add_test(tcase, a_place_is_removed_once_in_each_recovery);
+    tcase_add_test(tcase, a_place_is_remembered_longer_than_its_lease);
     tcase_add_test(tcase, a_clone_does_not_remove_the_place_of_its_twin);
     tcase_add_test(tcase, a_lease_with_too_few_permits_keeps_its_place_until_its_release);
-    tcase_add_test(tcase, a_lease_that_got_all_permits_at_once_has_no_place);
+    tcase_add_test(tcase, a_renewal_that_waits_for_more_permits_has_a_place);
+    tcase_add_loop_test(tcase, a_grant_has_a_place_only_if_it_is_partial, 0, 2);
     suite_add_tcase(suite, tcase);
     return suite;
 }

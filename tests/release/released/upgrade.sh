@@ -329,7 +329,7 @@ questions_cover_an_old_host() {
     grep 'too old to ask other hosts' said
 }
 
-# An old daemon records nothing, but runs the job. Only --overdue deserves a warning.
+# A daemon before 0.5.0 records nothing, but runs the job. Only --overdue deserves a warning.
 runs_jobs_on_both() {
     start_both
     at old "$new/rlock" run --once-per 7d quiet -- true >said 2>&1
@@ -341,6 +341,17 @@ runs_jobs_on_both() {
     exits 3 at new "$new/rlock" run --overdue 1h watched -- sh -c 'exit 3'
     exits 1 at new "$new/rlock" jobs >said
     grep '^watched  *failed .* exit=3 ' said
+}
+
+share_their_jobs() {
+    start_both
+    exits 3 at old "$old/rlock" run --overdue 1h watched -- sh -c 'exit 3'
+    until_true exits 1 at old "$old/rlock" jobs watched
+    exits 1 at new "$new/rlock" jobs watched >said
+    grep '^watched  *failed .* exit=3 ' said
+    at new "$new/rlock" run --overdue 1h watched -- true
+    at new "$new/rlock" jobs watched
+    at old "$old/rlock" jobs watched | grep '^watched  *ok .* exit=0 '
 }
 
 doctor_says() {
@@ -496,7 +507,11 @@ check exclude_each_other "an old and a new host exclude each other, with ascendi
 check starve_neither "a busy host does not keep the other one from a key"
 check share_with_each_other "they count alike how many may hold a key"
 check understand_each_other "they answer each other's questions, and give back each other's locks"
-check runs_jobs_on_both "today's rlock runs jobs on both, and the new host records its own"
+if "$old/rlock" --help | grep -q '^ *jobs '; then
+    check share_their_jobs "they read and continue each other's records of jobs"
+else
+    check runs_jobs_on_both "today's rlock runs jobs on both, and the new host records its own"
+fi
 if is_release 0.2.0; then
     check questions_cover_an_old_host "show has the old host's waiters, and history names that host"
 fi

@@ -11,7 +11,7 @@ s/did not get ([a-z]):/cannot acquire \\"\1\\":/
 s/it was granted, but is over/the lock was granted, but ended/
 s/the daemon has gone: waiting for the next one/the daemon has stopped; waiting for it to start again/
 # The cause follows this sentence, so the output is compared only up to its end.
-/said = rlock_says\(69, "ping", "--redis", NULL\);/s/$/ said[strlen("rlock: the daemon is not connected to Redis")] = 0;/
+/said = rlock_says\(69, "ping", "--redis", NULL\);/{N;s/ck_assert_str_eq/said[strlen("rlock: the daemon is not connected to Redis")] = 0; &/}
 s/"rlock: the daemon is (there, but )?not connected to Redis;[^"]*"/"rlock: the daemon is not connected to Redis"/
 s/Redis may have forgotten locks/Redis might have lost data/
 s/it asks for more than its share/this user asks for more than its share/
@@ -22,7 +22,7 @@ s/; free when no holder is left \(--now: at once\)/; the key is free when the la
 s/its share uid=/its share of the daemon uid=/
 s/Prometheus is told nothing/metrics are not served/
 s/or its lock is over/or its lock has ended/
-s/unknown, or its lock has ended/& or belongs to another user/
+/belongs to another/!s/unknown, or its lock has ended/& or belongs to another user/
 s/not a master: that is/not a master; the master is/
 s/got k after 0\./acquired \\"k\\" after 0./
 s/ seconds, with fence / seconds, with fencing token /

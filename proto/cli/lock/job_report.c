@@ -29,16 +29,21 @@ void job_report_skip_nested(struct job_report *report, const struct args *args)
     report->key = NULL;
 }
 
+static json_t *job_report_pack_declaration(const struct job_report *report)
+{
+    json_t *params = json_pack("{s:s}", "key", report->key);
+    if (report->overdue_ms != 0) {
+        json_object_set_new(params, "overdue_ms", json_integer(report->overdue_ms));
+    }
+    return params;
+}
+
 void job_report_declare(struct job_report *report, struct rlock_client *client)
 {
     if (report->key == NULL || report->is_declared) {
         return;
     }
-    json_t *params = json_pack("{s:s}", "key", report->key);
-    if (report->overdue_ms != 0) {
-        json_object_set_new(params, "overdue_ms", json_integer(report->overdue_ms));
-    }
-    query_start(client, "job", params, &report->call_id);
+    query_start(client, "job", job_report_pack_declaration(report), &report->call_id);
     report->is_declared = true;
 }
 
@@ -75,17 +80,27 @@ void job_report_on_reply(struct job_report *report, const struct rlock_event *ev
 }
 
 /* Whether a daemon has read the call. It then keeps the result, even if Redis is unavailable. */
-static bool job_report_try_delivery(const char *params)
+static bool job_report_try_delivery(const char *method, const char *params)
 {
     struct rlock_client *client = NULL;
     char *reply = NULL;
     int code = rlock_open(NULL, QUERY_MS_MAX, &client);
     if (code == 0) {
-        code = rlock_call(client, "end_job", params, QUERY_MS_MAX, &reply);
+        code = rlock_call(client, method, params, QUERY_MS_MAX, &reply);
     }
     free(reply);
     rlock_close(client);
     return code == 0 || code == RLOCK_E_UNAVAILABLE || code == RLOCK_E_METHOD_NOT_FOUND;
+}
+
+void job_report_declare_without_run(const struct args *args)
+{
+    struct job_report report = job_report_begin(args);
+    json_t *params = job_report_pack_declaration(&report);
+    char *text = json_dumps(params, JSON_COMPACT);
+    (void)job_report_try_delivery("job", text);
+    free(text);
+    json_decref(params);
 }
 
 void job_report_deliver(const struct job_report *report)
@@ -96,7 +111,7 @@ void job_report_deliver(const struct job_report *report)
         json_pack("{s:s, s:I, s:I, s:i}", "key", report->key, "fence", (json_int_t)result->fence,
                   "held_ms", (json_int_t)result->held_ms, "exit_status", result->exit_status);
     char *text = json_dumps(params, JSON_COMPACT);
-    while (!job_report_try_delivery(text) && clock_now_ms() < until_ms) {
+    while (!job_report_try_delivery("end_job", text) && clock_now_ms() < until_ms) {
         (void)poll(NULL, 0, JOB_REPORT_PAUSE_MS);
     }
     free(text);

@@ -32,6 +32,8 @@ void job_report_skip_nested(struct job_report *report, const struct args *args);
 
 /* Declares the job, unless that has been done. This must precede the request for the lock. */
 void job_report_declare(struct job_report *report, struct rlock_client *client);
+/* Declares a job that this host cannot run, so that it becomes overdue unless another host can. */
+void job_report_declare_without_run(const struct args *args);
 /* Marks the run as unfinished, because rlock has been killed. */
 void job_report_killed(struct job_report *report, struct rlock_client *client, int64_t fence);
 /* Handles the reply to `call_id`. */

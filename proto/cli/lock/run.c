@@ -14,6 +14,7 @@
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/commands.h"
+#include "proto/cli/lock/cancellation.h"
 #include "proto/cli/lock/leftover.h"
 #include "proto/cli/lock/lock_holder.h"
 #include "proto/cli/lock/max_hold.h"
@@ -42,6 +43,8 @@ enum { RUN_RESTART_MS = 3000 };
 /* A background process can change its program without a signal to the keeper. So the keeper looks
  * at these processes again after a time that doubles up to this limit. */
 enum { RUN_LOOK_MS_MAX = 5000 };
+/* How long the keeper waits for RUN_PIPE_ALL_TYPED, which a stopped parent does not send. */
+enum { RUN_TYPED_MS_MAX = 2000 };
 
 struct run {
     struct lock_holder holder;
@@ -49,7 +52,8 @@ struct run {
     struct child child;
     struct run_end end;
     struct max_hold max_hold;
-    sigset_t forwarded;   /* the signals that were forwarded to the running command, or typed */
+    struct cancellation cancellation;
+    int64_t typed_by_ms;  /* the end of the wait for RUN_PIPE_ALL_TYPED; or CLOCK_NEVER_MS */
     int64_t ended_at_ms;  /* when the command ended; or CLOCK_NEVER_MS */
     bool has_leftovers;   /* the command has ended, but other processes of the job still run */
     pid_t named_pid;      /* the one of them that the last look has reported; 0: none */
@@ -60,27 +64,6 @@ struct run {
 };
 
 /* --- a cancelled job -------------------------------------------------------------------------- */
-
-/* The forwarded signal that has cancelled the command, which has ended; 0: none. */
-static int run_find_cancelling_signal(const struct run *run)
-{
-    static const int stop_signals[] = {SIGTERM, SIGINT, SIGQUIT};
-    int status = child_exit_status(&run->child);
-    for (size_t i = 0; i < sizeof(stop_signals) / sizeof(stop_signals[0]); i++) {
-        if (sigismember(&run->forwarded, stop_signals[i]) == 1) {
-            return stop_signals[i];
-        }
-    }
-    /* HUP also means "reload", after which a command can succeed as usual. */
-    if (status != EXIT_SUCCESS && sigismember(&run->forwarded, SIGHUP) == 1) {
-        return SIGHUP;
-    }
-    /* Any other signal counts only if it has killed the command. */
-    if (status > 128 && sigismember(&run->forwarded, status - 128) == 1) {
-        return status - 128;
-    }
-    return 0;
-}
 
 /* Terminates the processes that the command has left behind, unless they end at once. */
 static void run_cancel(struct run *run, int signo, pid_t group)
@@ -114,8 +97,9 @@ static void run_look_at_leftovers(struct run *run)
 static void run_note_end(struct run *run)
 {
     run->ended_at_ms = clock_now_ms();
-    int signo = run_find_cancelling_signal(run);
-    if (signo != 0) {
+    run->typed_by_ms = CLOCK_NEVER_MS;
+    int signo = cancellation_find_forwarded(&run->cancellation);
+    if (signo != 0 && !run->holder.args->lets_go) {
         run_cancel(run, signo, run->child.pid);
     }
 }
@@ -135,6 +119,7 @@ static void run_look_at_child(struct run *run)
     if (!had_ended && run->parent.pipe.gate_fd >= 0) {
         /* A typed key might be in flight. */
         run_pipe_say(&run->parent.pipe, RUN_PIPE_EXITED, child_exit_status(&run->child));
+        run->typed_by_ms = clock_now_ms() + RUN_TYPED_MS_MAX;
     } else if (!had_ended) {
         run_note_end(run);
     }
@@ -173,12 +158,21 @@ static void run_lose_parent(struct run *run)
     }
 }
 
+/* Whether a signal would interrupt the job. Without -o, background processes are part of it. */
+static bool run_is_working(const struct run *run)
+{
+    return !run->child.has_ended || (run->has_leftovers && !run->holder.args->lets_go);
+}
+
 static void run_forward(struct run *run, int signo)
 {
     child_forward(&run->child, signo);
     if (!run->child.has_ended) {
-        sigaddset(&run->forwarded, signo);
+        cancellation_note(&run->cancellation, signo, CANCELLATION_FORWARDED);
     } else if (signals_is_stop(signo)) {
+        if (run_is_working(run)) {
+            cancellation_note(&run->cancellation, signo, CANCELLATION_FORWARDED);
+        }
         run_cancel(run, signo, /* group= */ 0);
     }
 }
@@ -205,7 +199,7 @@ static void run_take_signal(struct run *run, int signo)
     } else if (signo == RUN_PIPE_ORPHANED) {
         run_orphan(run);
     } else if (signo > RUN_PIPE_TYPED) {
-        sigaddset(&run->forwarded, signo - RUN_PIPE_TYPED);
+        cancellation_note(&run->cancellation, signo - RUN_PIPE_TYPED, CANCELLATION_FORWARDED);
     } else {
         run_forward(run, signo);
     }
@@ -216,10 +210,16 @@ static void run_take_signals(struct run *run)
     struct signals *signals = &run->holder.signals;
     int signo;
     bool is_sent;
+    bool was_working = run_is_working(run); /* a signal can be read after the end it has caused */
     while ((signo = signals_read(signals->own_fd, &is_sent)) != 0) {
         if (signo == SIGCHLD) {
             run_look_at_child(run);
-        } else if (run->is_released) { /* before that, the parent passes them on */
+            continue;
+        }
+        if (was_working) {
+            cancellation_note(&run->cancellation, signo, CANCELLATION_BROADCAST);
+        }
+        if (run->is_released) { /* before that, the parent passes them on */
             run_forward(run, signo);
         }
     }
@@ -240,6 +240,10 @@ static int64_t run_release_parent_at_ms(const struct run *run)
     }
     /* The parent waits for terminated processes, so that the lock is free when rlock exits. */
     if (run->end.cause != RUN_END_NONE || run->end.cancel.at_ms != CLOCK_NEVER_MS) {
+        return CLOCK_NEVER_MS;
+    }
+    /* The end of rlock can make systemd or a container runtime kill the steps. */
+    if (run->cancellation.has_steps) {
         return CLOCK_NEVER_MS;
     }
     /* The next daemon releases the lock if the parent ends before the keeper has reconnected. */
@@ -324,11 +328,15 @@ static bool run_set_environment(const struct lock_holder *holder)
 static bool run_is_over(const struct run *run)
 {
     const struct lock_holder *holder = &run->holder;
+    /* A typed Ctrl-C decides whether the run is a success. */
+    if (run->typed_by_ms != CLOCK_NEVER_MS && run->end.cause == RUN_END_NONE) {
+        return false;
+    }
     if (!run->child.has_ended || !run->has_leftovers) {
         return run->child.has_ended;
     }
     if (run->end.cause == RUN_END_NONE) {
-        return holder->args->lets_go;
+        return holder->args->lets_go && !run->cancellation.has_steps;
     }
     return run_end_has_failed(&run->end) &&
            (holder->state == HOLDER_LOST || clock_now_ms() >= holder->valid_until_ms);
@@ -340,6 +348,7 @@ static int64_t run_wake_at_ms(const struct run *run)
     if (run->has_leftovers) {
         at_ms = clock_earlier(at_ms, run->look_at_ms);
     }
+    at_ms = clock_earlier(at_ms, run->typed_by_ms);
     return clock_earlier(at_ms, max_hold_due_at_ms(&run->max_hold));
 }
 
@@ -365,6 +374,12 @@ static void run_turn(struct run *run)
     if (run->has_leftovers && clock_now_ms() >= run->look_at_ms) {
         run_look_at_child(run);
     }
+    if (clock_now_ms() >= run->typed_by_ms) {
+        run_note_end(run);
+    }
+    if (run->has_leftovers && run->end.cause == RUN_END_NONE) {
+        cancellation_check_steps(&run->cancellation, run->ended_at_ms);
+    }
     if (run->must_continue) {
         run_continue(run);
     }
@@ -382,6 +397,7 @@ static void run_yield(struct run *run)
                       signals_name(args->yield_signo, name), args->operand);
         }
         child_signal(&run->child, args->yield_signo);
+        cancellation_note(&run->cancellation, args->yield_signo, CANCELLATION_YIELDED);
     }
 }
 
@@ -391,8 +407,8 @@ static int run_child(struct run *run)
     struct lock_holder *holder = &run->holder;
     run->end = run_end_begin(holder, &run->child);
     run->max_hold = max_hold_begin(holder);
-    run->ended_at_ms = CLOCK_NEVER_MS;
-    sigemptyset(&run->forwarded);
+    run->cancellation = cancellation_begin(holder->args, &run->child);
+    run->ended_at_ms = run->typed_by_ms = CLOCK_NEVER_MS;
     if (!run_set_environment(holder) ||
         !child_spawn(&run->child, holder->args->rest, &holder->signals, &run->parent.pipe)) {
         text_warn("cannot start the command: %s", strerror(errno));
@@ -447,14 +463,18 @@ static int run_give_back_after_success(struct lock_holder *holder)
     return EXIT_SUCCESS;
 }
 
-/* The status for the history and the metrics. A job that rlock has terminated never looks like a
- * success. After a loss, the history has the daemon's reason instead. */
+/* The status for the history and the metrics. Only a job that has ended by itself can look like
+ * a success. After a loss, the history has the daemon's reason instead. */
 static int run_recorded_status(const struct run *run)
 {
     int status = child_exit_status(&run->child);
     bool hides_failure = run->end.cause == RUN_END_PARENT && status == EXIT_SUCCESS;
     bool is_terminated = run->end.cause == RUN_END_RISK || run->end.cause == RUN_END_LOSS;
-    return is_terminated || hides_failure ? EX_TEMPFAIL : status;
+    if (is_terminated || hides_failure) {
+        return EX_TEMPFAIL;
+    }
+    int signo = cancellation_find_signal(&run->cancellation);
+    return status == EXIT_SUCCESS && signo != 0 ? 128 + signo : status;
 }
 
 /* Runs the keeper until it ends. Returns the exit status, for the parent if that still runs. */
@@ -477,7 +497,9 @@ static int run_keep(struct run *run)
         (void)!rlock_unlock_start(holder->lock);
         return status;
     }
-    if (status == EXIT_SUCCESS && holder->args->on_success) {
+    if (status == EXIT_SUCCESS && run_recorded_status(run) != EXIT_SUCCESS) {
+        cancellation_explain(&run->cancellation);
+    } else if (status == EXIT_SUCCESS && holder->args->on_success) {
         return run_give_back_after_success(holder);
     }
     return lock_holder_give_back(holder) != 0 ? EX_TEMPFAIL : status;
@@ -543,11 +565,26 @@ static int run_end_keeper(struct run *run, int status)
     return status;
 }
 
+/* Checks this host for --once-per, before the lock uses up the period. Returns 0, or an exit status
+ * after a message. */
+static int run_check_host(const struct args *args)
+{
+    int status = child_check_program(args->rest);
+    if (status != 0) {
+        job_report_declare_without_run(args);
+    }
+    return status;
+}
+
 int run_command(const struct args *args)
 {
     static struct run run; /* never closed in the parent: the keeper uses its connection */
     struct args wanted = *args;
-    int status = lock_holder_open(&run.holder, &wanted);
+    int status = args->once_per_ms != 0 ? run_check_host(args) : 0;
+    if (status != 0) {
+        return status;
+    }
+    status = lock_holder_open(&run.holder, &wanted);
     if (status == 0 && run_acquire(&run.holder, &wanted, &status)) {
         if (run.holder.state == HOLDER_NESTED && args->max_hold_ms == 0) {
             child_become(args->rest, &run.holder.signals); /* the outer rlock supervises it */

@@ -11,6 +11,7 @@
 #include "proto/cli/base/text.h"
 #include "proto/cli/process/agents.h"
 #include "proto/cli/process/proc.h"
+#include "proto/cli/process/program.h"
 #include "proto/rlock.h"
 
 #include <dirent.h>
@@ -44,6 +45,22 @@ static void child_explain_error(char **argv, int error)
         text_warn("the key is \"%s\", and the command follows it; see \"rlock help run\"",
                   getenv("RLOCK_KEY"));
     }
+}
+
+int child_check_program(char **argv)
+{
+    int error = program_check(argv[0]);
+    if (error == 0) {
+        return 0;
+    }
+    text_warn("cannot run \"%s\": %s", argv[0], strerror(error));
+    if (error == ENOENT && strchr(argv[0], '/') != NULL && access(argv[0], F_OK) == 0) {
+        text_warn("its #! line names a missing program, or ends with a carriage return");
+    } else if (error == ENOENT) {
+        text_warn("check the program and $PATH; a line with cd, variables, && or | needs a shell, "
+                  "so write it after the key as -c 'LINE'");
+    }
+    return child_status_of_error(error);
 }
 
 void child_become(char **argv, const struct signals *signals)

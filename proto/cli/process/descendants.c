@@ -143,6 +143,36 @@ pid_t descendants_find_child(enum descendants_scope scope)
     return pid;
 }
 
+/* A child in the group proves that the group's number has not been reused. */
+static bool descendants_are_in_known_group(void)
+{
+    pid_t group = descendants_known_group;
+    siginfo_t info;
+    return group > 0 && waitid(P_PGID, (id_t)group, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+/* A shell starts background processes with INT and QUIT ignored, and nohup(1) with HUP. A process
+ * that also ignores TERM has chosen that itself, as a cleanup does. */
+static bool descendants_is_shielded(pid_t pid, int signo)
+{
+    return proc_ignores(pid, signo) && !proc_ignores(pid, SIGTERM);
+}
+
+pid_t descendants_find_step(enum descendants_scope scope, pid_t session, int signo)
+{
+    struct family family = descendants_find(scope);
+    pid_t pid = descendants_are_in_known_group() ? descendants_known_group : 0;
+    for (size_t i = 0; i < family.n && pid == 0; i++) {
+        const struct relative *one = &family.members[i];
+        bool is_in_session = session == DESCENDANTS_ANY_SESSION || getsid(one->pid) == session;
+        if (!one->is_spared && is_in_session && !descendants_is_shielded(one->pid, signo)) {
+            pid = one->pid;
+        }
+    }
+    free(family.members);
+    return pid;
+}
+
 static bool descendants_is_spared(const struct family *family, pid_t pid)
 {
     for (size_t i = 0; i < family->n; i++) {
@@ -186,13 +216,10 @@ void descendants_set_group(pid_t group)
     descendants_known_group = group;
 }
 
-/* A child in the group proves that the group's number has not been reused. */
 static void descendants_kill_known_group(int signo)
 {
-    pid_t group = descendants_known_group;
-    siginfo_t info;
-    if (group > 0 && waitid(P_PGID, (id_t)group, &info, WEXITED | WNOHANG | WNOWAIT) == 0) {
-        descendants_kill(-group, signo);
+    if (descendants_are_in_known_group()) {
+        descendants_kill(-descendants_known_group, signo);
     }
 }
 

@@ -45,5 +45,9 @@ void descendants_end_all(enum descendants_scope scope);
 
 /* The pid of a child; 0: none was found. */
 pid_t descendants_find_child(enum descendants_scope scope);
+/* The pid of a descendant that can be a step of a job which the signal has cancelled; 0: none. A
+ * server is no step if it has left the session, or was started with that signal ignored. */
+pid_t descendants_find_step(enum descendants_scope scope, pid_t session, int signo);
+enum { DESCENDANTS_ANY_SESSION = -1 };
 /* Whether there are descendants, and DESCENDANTS_WITHOUT_AGENTS leaves out all of them. */
 bool descendants_are_agents(void);

@@ -5,7 +5,9 @@
 
 #include "tests/lib/await.h"
 
+#include <fnmatch.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sysexits.h>
 
@@ -62,4 +64,43 @@ void job_await_state(const struct rlockd *host, const char *key, const char *sta
         ck_assert_msg(await_now_ms() < end_ms, "%s stays %s instead of %s", key, found, state);
         (void)poll(NULL, 0, 5);
     }
+}
+
+void job_set_noon(void)
+{
+    char zone[16];
+    snprintf(zone, sizeof(zone), "NOON%+d", (int)(time(NULL) / 3600 % 24) - 12);
+    setenv("TZ", zone, 1);
+}
+
+static struct command *job_start_shell(struct command *(*start)(const char *const *argv),
+                                       const struct rlockd *host, const char *line)
+{
+    static const char script[] = "export PATH=\"$(realpath \"${0%/*}\"):$PATH\" SHELL=/bin/sh "
+                                 "RLOCK_SOCKET=\"$1\"; cd \"$2\" && eval \"$3\"";
+    return start((const char *[]){"sh", "-c", script, rlock_program(), host->socket_path,
+                                  scratch_dir(), line, NULL});
+}
+
+struct command *job_start_line(const struct rlockd *host, const char *line)
+{
+    return job_start_shell(command_start, host, line);
+}
+
+struct command *job_type_line(const struct rlockd *host, const char *line)
+{
+    return job_start_shell(command_start_on_terminal, host, line);
+}
+
+void job_expect_output(struct command *line, const char *pattern)
+{
+    command_expect_end(line);
+    const char *said = line->said_len > 0 ? line->said : "";
+    ck_assert_msg(fnmatch(pattern, said, 0) == 0, "\"%s\" does not match \"%s\"", said, pattern);
+}
+
+void job_expect_end(struct command *line, int status, const char *pattern)
+{
+    job_expect_output(line, pattern);
+    ck_assert_int_eq(command_wait(line), status);
 }

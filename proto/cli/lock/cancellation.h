@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Decides whether a signal has cancelled the job of `rlock run`. Many programs exit with 0 on
+ * SIGTERM, so the exit status cannot show that.
+ *
+ * With -o, the lock ends with the command. But a shell dies of a signal at once, while its steps
+ * still clean up, and another host can be waiting to repeat the job. So with --once-per or
+ * --on-success, the steps of a cancelled job take the command's place until they have ended.
+ */
+
+#include "proto/cli/base/args.h"
+#include "proto/cli/process/child.h"
+
+/* How a signal has reached the job. */
+enum cancellation_route {
+    CANCELLATION_FORWARDED = 1, /* by rlock, or typed in its terminal */
+    /* The keeper has received the signal itself. A service manager signals all processes, and the
+     * parent then forwards nothing. */
+    CANCELLATION_BROADCAST,
+    CANCELLATION_YIELDED, /* --yield */
+};
+
+struct cancellation {
+    const struct args *args;
+    const struct child *child;
+    pid_t session;     /* in which the command was started */
+    sigset_t received; /* the signals of all routes */
+    sigset_t forwarded, broadcast;
+    bool has_steps;      /* the result of cancellation_check_steps() */
+    bool has_named_step; /* the wait for the steps has been reported */
+};
+
+struct cancellation cancellation_begin(const struct args *args, const struct child *child);
+/* Takes note of any signal that has reached the job while it was working. */
+void cancellation_note(struct cancellation *cancellation, int signo, enum cancellation_route route);
+
+/* The following functions are for a command that has ended. */
+
+/* The signal that has cancelled the job; 0: none. */
+int cancellation_find_signal(const struct cancellation *cancellation);
+/* Like cancellation_find_signal(), but only among the forwarded signals. */
+int cancellation_find_forwarded(const struct cancellation *cancellation);
+/* Finds out whether steps of a cancelled job keep the lock despite -o, and reports a long wait. */
+void cancellation_check_steps(struct cancellation *cancellation, int64_t ended_at_ms);
+/* For a cancelled job that has exited with 0: reports that, if any option depends on a success. */
+void cancellation_explain(const struct cancellation *cancellation);

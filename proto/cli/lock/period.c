@@ -5,6 +5,12 @@
 
 #include "proto/cli/base/clock.h"
 
+#include <ctype.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 
 enum {
@@ -16,6 +22,7 @@ enum {
     PERIOD_LEAD_MS_MAX = 30 * PERIOD_SECOND_MS,
     PERIOD_SINCE_MONDAY_MS = 3 * PERIOD_DAY_MS, /* 1970 began on a Thursday */
     PERIOD_CHANGE_MS_MAX = 3 * PERIOD_HOUR_MS,  /* no time zone sets its clocks back by more */
+    PERIOD_ZONE_NAME_MIN = 3,                   /* letters, in a rule of POSIX for $TZ */
 };
 
 bool period_is_valid(int64_t length_ms)
@@ -90,4 +97,50 @@ struct period period_now(int64_t length_ms)
     int64_t now_ms = clock_now_ms();
     int64_t wall_ms = (int64_t)wall.tv_sec * PERIOD_SECOND_MS + wall.tv_nsec / 1000000;
     return period_shift(period_find(length_ms, wall_ms), now_ms - wall_ms);
+}
+
+/* --- the time zone ---------------------------------------------------------------------------- */
+
+/* Whether UTC is right for the zone without a file: by its name, or by a rule such as "WET0". */
+static bool period_needs_no_zone_file(const char *zone)
+{
+    static const char *const names[] = {"", "UTC", "GMT", "Etc/UTC", "Etc/GMT", "/etc/localtime"};
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        if (strcasecmp(zone, names[i]) == 0) {
+            return true;
+        }
+    }
+    const char *offset = zone;
+    while (isalpha((unsigned char)*offset)) {
+        offset++;
+    }
+    bool has_name = offset - zone >= PERIOD_ZONE_NAME_MIN;
+    offset += strspn(offset, "+-");
+    return zone[0] == '<' || (has_name && isdigit((unsigned char)*offset));
+}
+
+static bool period_has_zone_file(const char *zone)
+{
+    const char *folder = getenv("TZDIR");
+    char path[PATH_MAX];
+    struct stat file;
+    if (folder == NULL || folder[0] == '\0') {
+        folder = "/usr/share/zoneinfo";
+    }
+    snprintf(path, sizeof(path), "%s/%s", zone[0] == '/' ? "" : folder, zone);
+    return stat(path, &file) == 0 && S_ISREG(file.st_mode);
+}
+
+bool period_lacks_zone(int64_t length_ms)
+{
+    const char *zone = getenv("TZ");
+    if (length_ms <= PERIOD_HOUR_MS || zone == NULL) {
+        return false;
+    }
+    tzset();
+    if (timezone != 0 || daylight != 0) {
+        return false; /* the C library has found the zone, in whichever folder */
+    }
+    zone += strspn(zone, ":");
+    return !period_needs_no_zone_file(zone) && !period_has_zone_file(zone);
 }

@@ -29,3 +29,7 @@ int64_t period_lead_ms(int64_t length_ms);
 struct period period_find(int64_t length_ms, int64_t at_ms);
 /* The present period, as instants of clock_now_ms(). */
 struct period period_now(int64_t length_ms);
+
+/* Whether these periods depend on the time zone, and $TZ names a zone that is not installed. The C
+ * library then uses UTC without an error. */
+bool period_lacks_zone(int64_t length_ms);

@@ -569,6 +569,11 @@ static int run_end_keeper(struct run *run, int status)
  * after a message. */
 static int run_check_host(const struct args *args)
 {
+    if (period_lacks_zone(args->once_per_ms)) {
+        text_warn("the time zone TZ=%s is not installed, so --once-per counts in UTC; correct the "
+                  "name, or install tzdata",
+                  getenv("TZ"));
+    }
     int status = child_check_program(args->rest);
     if (status != 0) {
         job_report_declare_without_run(args);

@@ -202,8 +202,27 @@ static void table_cut_row(const struct table_layout *layout, char *const *row)
     }
 }
 
+static bool table_can_use_colours(void)
+{
+    const char *no_colour = getenv("NO_COLOR"), *terminal = getenv("TERM");
+    if (no_colour != NULL && no_colour[0] != '\0') {
+        return false;
+    }
+    return isatty(STDOUT_FILENO) && terminal != NULL && strcmp(terminal, "dumb") != 0;
+}
+
+static void table_print_cell(const struct table_column *column, const char *cell, bool has_colours)
+{
+    if (has_colours && column->colour_of != NULL && column->colour_of(cell) != TABLE_UNCOLOURED) {
+        printf("\033[%dm%s\033[0m", (int)column->colour_of(cell), cell);
+    } else {
+        fputs(cell, stdout);
+    }
+}
+
 /* printf's widths count bytes, so the padding is added here. */
-static void table_print_row(const struct table_layout *layout, const char *const *row)
+static void table_print_row(const struct table_layout *layout, const char *const *row,
+                            bool has_colours)
 {
     int n_blanks = 0; /* to be printed before the next cell */
     for (size_t i = 0; i < layout->table->n_columns; i++) {
@@ -215,7 +234,8 @@ static void table_print_row(const struct table_layout *layout, const char *const
             n_blanks += n_padding;
             n_padding = 0;
         }
-        printf("%*s%s", n_blanks, "", row[i]);
+        printf("%*s", n_blanks, "");
+        table_print_cell(&layout->table->columns[i], row[i], has_colours);
         n_blanks = n_padding + TABLE_GAP;
     }
     putchar('\n');
@@ -231,9 +251,10 @@ void table_print(const struct table *table)
     for (size_t i = 0; i < table->n_columns; i++) {
         titles[i] = table->columns[i].title;
     }
-    table_print_row(&layout, titles);
+    table_print_row(&layout, titles, /* has_colours= */ false);
+    bool has_colours = table_can_use_colours();
     for (size_t at = 0; at < table->n_cells; at += table->n_columns) {
         table_cut_row(&layout, table->cells + at);
-        table_print_row(&layout, (const char *const *)table->cells + at);
+        table_print_row(&layout, (const char *const *)table->cells + at, has_colours);
     }
 }

@@ -21,12 +21,16 @@ enum table_content {
     TABLE_NOTE,
 };
 
+/* The values are those of the terminal's escape sequences. */
+enum table_colour { TABLE_UNCOLOURED = 0, TABLE_RED = 31, TABLE_YELLOW = 33 };
+
 struct table_column {
     const char *title;
     enum table_content content;
     bool is_hidden;
     /* On a narrow terminal, columns with a rank are left out in its order, from 1 on. */
     int spare_rank;
+    enum table_colour (*colour_of)(const char *cell); /* on a terminal; can be NULL */
 };
 
 enum { TABLE_COLUMNS_MAX = 10 };

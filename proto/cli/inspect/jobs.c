@@ -87,9 +87,22 @@ enum {
     N_JOBS_COLUMNS
 };
 
+static bool jobs_is_healthy(const char *state)
+{
+    return strcmp(state, "ok") == 0 || strcmp(state, "running") == 0 || strcmp(state, "new") == 0;
+}
+
+static enum table_colour jobs_colour_of(const char *state)
+{
+    if (strcmp(state, "ok") == 0) {
+        return TABLE_UNCOLOURED;
+    }
+    return jobs_is_healthy(state) ? TABLE_YELLOW : TABLE_RED;
+}
+
 static const struct table_column jobs_columns[N_JOBS_COLUMNS] = {
     [JOBS_KEY] = {.title = "JOB", .content = TABLE_KEY},
-    [JOBS_STATE] = {.title = "STATE", .content = TABLE_PLAIN},
+    [JOBS_STATE] = {.title = "STATE", .content = TABLE_PLAIN, .colour_of = jobs_colour_of},
     [JOBS_LAST_RUN] = {.title = "LAST RUN", .content = TABLE_PLAIN},
     [JOBS_HOST] = {.title = "HOST", .content = TABLE_NAME},
     [JOBS_TOOK] = {.title = "TOOK", .content = TABLE_PLAIN, .spare_rank = 1},
@@ -156,9 +169,7 @@ static void jobs_print(const json_t *jobs)
 static bool jobs_are_healthy(const json_t *jobs)
 {
     for (size_t i = 0; i < json_array_size(jobs); i++) {
-        const char *state = reply_text(json_array_get(jobs, i), "state");
-        if (strcmp(state, "ok") != 0 && strcmp(state, "running") != 0 &&
-            strcmp(state, "new") != 0) {
+        if (!jobs_is_healthy(reply_text(json_array_get(jobs, i), "state"))) {
             return false;
         }
     }

@@ -7,7 +7,8 @@
 # names a function in a comment, "Runs remedy_acl()", and quotes such a text.
 set -eu
 
-tests=(tests/system/doctor/test_remedies.c tests/release/service/checks.sh)
+tests=(tests/system/doctor/test_remedies.c tests/release/service/checks.sh
+    tests/system/rlock/test_rlock_skips.c)
 programs='sudo|redis-cli|valkey-cli|[a-z]+ctl|usermod|ch(mod|own)|ACL SETUSER|CONFIG SET|REPLICAOF'
 failed=0
 

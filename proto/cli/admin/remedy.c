@@ -103,13 +103,39 @@ struct shell_line remedy_reload(const json_t *setup)
 }
 
 /* sudo drops RLOCK_SOCKET, so the line names the socket. */
+static void remedy_add_socket(struct shell_line *line)
+{
+    if (socket_path_origin() != NULL) {
+        remedy_add(line, "--socket", rlock_socket_path());
+    }
+}
+
 struct shell_line remedy_replace(void)
 {
     struct shell_line line = {0};
     remedy_add(&line, "sudo", "rlock");
     remedy_add(&line, "admin", "replace");
-    if (socket_path_origin() != NULL) {
-        remedy_add(&line, "--socket", rlock_socket_path());
+    remedy_add_socket(&line);
+    return line;
+}
+
+struct shell_line remedy_force_unlock(const char *key, bool is_now)
+{
+    struct shell_line line = {0};
+    remedy_add(&line, "sudo", "rlock");
+    shell_line_add(&line, "force-unlock");
+    remedy_add_socket(&line);
+    if (is_now) {
+        shell_line_add(&line, "--now");
+    }
+    if (key[0] == '-') {
+        shell_line_add(&line, "--");
+    }
+    struct shell_line without_key = line;
+    shell_line_add(&line, key);
+    if (line.is_cut) { /* a part of the key could name another lock */
+        line = without_key;
+        shell_line_add(&line, "KEY");
     }
     return line;
 }

@@ -3,7 +3,7 @@
 #pragma once
 
 /*
- * The commands that `rlock doctor` advises. Each must be safe on a Redis or a host that others use
+ * The commands that rlock advises. Each must be safe on a Redis or a host that others use
  * too, so advice that needs a decision is a sentence and no command.
  *
  * tests/lint/remedies.sh requires a test that runs each of these commands, and rejects commands
@@ -26,3 +26,5 @@ struct shell_line remedy_restart(const json_t *setup);
 struct shell_line remedy_reload(const json_t *setup);
 /* Replaces the daemon that rlock talks to by the installed program. */
 struct shell_line remedy_replace(void);
+/* Frees the key of a job, so that the job can run again in its period. */
+struct shell_line remedy_force_unlock(const char *key, bool is_now);

@@ -19,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sysexits.h>
 #include <time.h>
 #include <unistd.h>
@@ -225,6 +226,22 @@ void text_warn(const char *fmt, ...)
     } else {
         (void)!write(STDERR_FILENO, line, len); /* there is no other way to report it */
     }
+}
+
+/* Jobs of cron inherit JOURNAL_STREAM, so its device and inode must be compared. */
+bool text_warns_to_terminal_or_journal(void)
+{
+    const char *journal = getenv("JOURNAL_STREAM");
+    char own[2 * sizeof("18446744073709551615")];
+    struct stat file;
+    if (isatty(STDERR_FILENO)) {
+        return true;
+    }
+    if (journal == NULL || fstat(STDERR_FILENO, &file) != 0) {
+        return false;
+    }
+    snprintf(own, sizeof(own), "%ju:%ju", (uintmax_t)file.st_dev, (uintmax_t)file.st_ino);
+    return strcmp(own, journal) == 0;
 }
 
 void text_queue_warnings(void)

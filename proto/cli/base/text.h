@@ -19,6 +19,9 @@ enum { TEXT_AGE_CAP = 32, TEXT_TIME_CAP = 32, TEXT_USER_CAP = 64, TEXT_HOLDER_CA
 /* One line on stderr, with "rlock: " before it, in one write. */
 void text_warn(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 
+/* Whether standard error is a terminal or systemd's journal, where a line causes no mail. */
+bool text_warns_to_terminal_or_journal(void);
+
 /* From now on, text_warn() never blocks, because it only queues its line; see outlet.h. The process
  * must call one of the next two functions before it exits. */
 void text_queue_warnings(void);

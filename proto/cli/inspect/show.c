@@ -6,6 +6,7 @@
  * daemon's reply instead.
  */
 
+#include "proto/cli/admin/remedy.h"
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
@@ -25,6 +26,7 @@
 enum {
     SHOW_HELD_CAP = 4 * TEXT_AGE_CAP,
     SHOW_STALL_MS = 500, /* `ping` reports no shorter stall */
+    SHOW_JOB_MS = 2000,  /* the longest wait for the record of a job */
 };
 
 /* --- show ------------------------------------------------------------------------------------- */
@@ -333,6 +335,22 @@ static bool show_needs_other_hosts(const json_t *lock)
            json_object_get(lock, "elsewhere") != NULL;
 }
 
+/* Prints nothing unless the key has the record of a job. */
+static void show_job(struct rlock_client *client, const json_t *lock, const char *key)
+{
+    char run[TEXT_HOLDER_CAP];
+    json_t *job = query_try_job(client, key, SHOW_JOB_MS);
+    if (job == NULL) {
+        return;
+    }
+    show_line("last run", "%s", reply_last_run(job, run));
+    if (reply_is_resting(lock)) {
+        show_line("rerun", "start the job after: %s",
+                  remedy_force_unlock(key, /* is_now= */ false).text);
+    }
+    json_decref(job);
+}
+
 int show_key(struct query *query, const struct args *args)
 {
     int code = query_ask(query, "inspect", args->operand);
@@ -348,6 +366,7 @@ int show_key(struct query *query, const struct args *args)
     query->result = lock;
     if (!args->is_json) {
         show_lock(lock);
+        show_job(query->client, lock, args->operand);
         for (size_t i = 0; i < json_array_size(peers.missing); i++) {
             show_line(i == 0 ? "not shown" : "", "%s",
                       json_string_value(json_array_get(peers.missing, i)));

@@ -10,7 +10,7 @@
 
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
-#include "proto/cli/base/value.h"
+#include "proto/cli/lock/job_skip.h"
 #include "proto/cli/lock/pool.h"
 #include "proto/cli/process/nested.h"
 #include "proto/cli/query/daemon_info.h"
@@ -25,7 +25,6 @@
 enum {
     HOLDER_NESTED_MS = 50,    /* until rlock checks whether it waits for itself */
     HOLDER_DELIVERY_MS = 100, /* a grant usually arrives within this time */
-    HOLDER_ROUNDING_MS = 500, /* for a time that is printed in whole seconds */
 };
 
 /* The cooldown that the options ask for, if the daemon grants the lock at `from_ms`. A run belongs
@@ -56,18 +55,6 @@ static void lock_holder_set_cooldown(struct lock_holder *holder)
     }
 }
 
-static void lock_holder_say_skip(const struct lock_holder *holder)
-{
-    const struct args *args = holder->args;
-    char length[VALUE_TIME_CAP], end[TEXT_TIME_CAP];
-    if (args->once_per_ms != 0 && args->is_verbose) {
-        int64_t left_ms = holder->retry.period.end_ms - clock_now_ms();
-        text_warn("skipping the command; the next period of --once-per %s begins at %s",
-                  value_print_time(args->once_per_ms, length),
-                  text_time(left_ms + HOLDER_ROUNDING_MS, end));
-    }
-}
-
 /* -E applies only if another process has the lock, not if that could not be found out. */
 static int lock_holder_say_refusal(const struct lock_holder *holder)
 {
@@ -81,7 +68,9 @@ static int lock_holder_say_refusal(const struct lock_holder *holder)
     if (refusal_is_conflict(&error)) {
         int status = refusal_say_conflict(holder->client, args, &error, waited_ms,
                                           args_tells_conflicts(args));
-        lock_holder_say_skip(holder);
+        if (args->once_per_ms != 0 && status == args->conflict_status) {
+            job_skip_explain(&holder->retry, holder->client, refusal_key(args, &error));
+        }
         return status;
     }
     if (refusal_say_failure(args, &error, waited_ms) == EX_USAGE) {

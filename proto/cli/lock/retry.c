@@ -102,19 +102,6 @@ bool retry_is_temporary(const struct rlock_error *error)
     }
 }
 
-/* Calls a method with a key. Returns the result, which the caller frees; NULL after an error. */
-static json_t *retry_ask(struct rlock_client *client, const char *method, const char *key)
-{
-    json_t *params = json_pack("{s:s}", "key", key);
-    char *text = json_dumps(params, JSON_COMPACT), *reply = NULL;
-    (void)!rlock_call(client, method, text, QUERY_MS_MAX, &reply);
-    json_t *result = reply != NULL ? json_loads(reply, 0, NULL) : NULL;
-    free(reply);
-    free(text);
-    json_decref(params);
-    return result;
-}
-
 /* Whether the reply to `inspect` shows that a process holds the key, or has held it. */
 static bool retry_is_taken(const struct retry *retry, const json_t *lock)
 {
@@ -142,7 +129,7 @@ static bool retry_is_own_grant(const struct retry *retry, struct rlock_client *c
     if (!reply_is_resting(lock) && !json_is_true(json_object_get(lock, "abandoned"))) {
         return false;
     }
-    json_t *history = retry_ask(client, "history", key);
+    json_t *history = query_try(client, "history", key, QUERY_MS_MAX);
     const json_t *last = json_array_get(json_object_get(history, "grants"), 0);
     bool is_own = reply_int(last, "pid", 0) == getpid() &&
                   reply_int(last, "ended_ms_ago", 0) <= clock_now_ms() - retry->begun_at_ms;
@@ -182,8 +169,7 @@ static bool retry_suspects_rival(struct retry *retry)
 
 /* --- --once-per ------------------------------------------------------------------------------- */
 
-/* The rest of the key's cooldown, according to `inspect`; 0: it has none, or that is unknown. */
-static int64_t retry_find_cooldown_ms(const struct retry *retry, const json_t *lock)
+int64_t retry_find_cooldown_ms(const struct retry *retry, const json_t *lock)
 {
     /* If the holder's daemon is dead or tells nothing, only the expiry in Redis is known. With
      * --on-success, that expiry includes no cooldown before the release. */
@@ -255,7 +241,7 @@ static bool retry_follows_refusal(struct retry *retry, struct rlock_client *clie
 {
     const struct rlock_error refusal = *error; /* a copy, since `error` can be replaced */
     const char *key = refusal.key[0] != '\0' ? refusal.key : retry->args->operand;
-    json_t *lock = retry_ask(client, "inspect", key);
+    json_t *lock = query_try(client, "inspect", key, QUERY_MS_MAX);
     bool is_wanted = retry_doubts_holder(retry, client, key, lock, error) ||
                      (error->code == RLOCK_E_HELD && retry_suspects_rival(retry));
     if (!is_wanted && retry_outwaits_holder(retry, lock)) {

@@ -31,6 +31,8 @@
 #include "proto/cli/lock/period.h"
 #include "proto/rlock.h"
 
+#include <jansson.h>
+
 struct retry {
     const struct args *args;
     int64_t begun_at_ms;
@@ -53,6 +55,9 @@ bool retry_is_temporary(const struct rlock_error *error);
 
 /* Whether the period of --once-per has ended, so that no further attempt is allowed. */
 bool retry_is_period_over(const struct retry *retry);
+
+/* The rest of the key's cooldown, according to `inspect`; 0: it has none, or that is unknown. */
+int64_t retry_find_cooldown_ms(const struct retry *retry, const json_t *lock);
 
 /* When to give up on a daemon that has not been running since `since_ms`. */
 int64_t retry_daemon_until_ms(const struct retry *retry, int64_t since_ms);

@@ -4,6 +4,8 @@
 #include "proto/cli/query/daemon_info.h"
 
 #include "proto/cli/base/text.h"
+#include "proto/cli/query/peers.h"
+#include "proto/cli/query/query.h"
 #include "proto/cli/query/reply.h"
 
 #include <stdio.h>
@@ -81,6 +83,24 @@ int daemon_info_check_options(struct rlock_client *client, const struct args *ar
 int daemon_info_check_note_change(struct rlock_client *client, const char *name)
 {
     return daemon_info_require_0_2(client, name);
+}
+
+bool daemon_info_has_older_peer(struct rlock_client *client, const char *version)
+{
+    json_t *doctor = query_try(client, "doctor", /* key= */ NULL, DAEMON_INFO_VERSION_MS);
+    if (doctor == NULL) {
+        return false;
+    }
+    struct peers peers = {0};
+    bool has_older = false;
+    peers_take(&peers, doctor);
+    for (size_t i = 0; i < json_array_size(peers.others); i++) {
+        const char *other = reply_text(json_array_get(peers.others, i), "version");
+        has_older |= other[0] != '\0' && strverscmp(other, version) < 0;
+    }
+    peers_deinit(&peers);
+    json_decref(doctor);
+    return has_older;
 }
 
 /* --- notes ------------------------------------------------------------------------------------ */

@@ -30,3 +30,6 @@ int daemon_info_check_note_change(struct rlock_client *client, const char *name)
  * report that setting. */
 bool daemon_info_hides_note(struct rlock_client *client, const struct args *args, const char *note);
 void daemon_info_warn_of_note(void);
+
+/* Whether a daemon that shares this host's locks is known to have an earlier version. */
+bool daemon_info_has_older_peer(struct rlock_client *client, const char *version);

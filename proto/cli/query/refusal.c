@@ -11,6 +11,7 @@
 #include "proto/cli/base/value.h"
 #include "proto/cli/process/nested.h"
 #include "proto/cli/query/bad_value.h"
+#include "proto/cli/query/query.h"
 #include "proto/cli/query/reply.h"
 
 #include <stdio.h>
@@ -100,21 +101,7 @@ bool refusal_is_conflict(const struct rlock_error *error)
            (error->code == RLOCK_E_TIMEOUT && error->last_error[0] == '\0');
 }
 
-/* The daemon's description of the key, which the caller frees. NULL: no reply in time. */
-static json_t *refusal_inspect(struct rlock_client *client, const char *key)
-{
-    json_t *params = json_pack("{s:s}", "key", key);
-    char *text = json_dumps(params, JSON_COMPACT), *result = NULL;
-    (void)!rlock_call(client, "inspect", text, REFUSAL_ASK_MS, &result);
-    json_t *lock = result != NULL ? json_loads(result, 0, NULL) : NULL;
-    free(result);
-    free(text);
-    json_decref(params);
-    return lock;
-}
-
-/* The holder of the key, and how long it can keep the key at most, if that is known. */
-static void refusal_describe(const json_t *lock, char ret[TEXT_HOLDER_CAP])
+void refusal_describe(const json_t *lock, char ret[TEXT_HOLDER_CAP])
 {
     char who[TEXT_HOLDER_CAP], left[TEXT_AGE_CAP], held[REPLY_HELD_CAP];
     const char *state = reply_text(lock, "state");
@@ -159,7 +146,7 @@ int refusal_say_conflict(struct rlock_client *client, const struct args *args,
 {
     const char *key = refusal_key(args, error);
     char who[TEXT_HOLDER_CAP];
-    json_t *lock = refusal_inspect(client, key);
+    json_t *lock = query_try(client, "inspect", key, REFUSAL_ASK_MS);
     bool is_nested = refusal_is_nested(lock);
     refusal_describe(lock, who);
     json_decref(lock);
@@ -223,7 +210,7 @@ void refusal_say_waiting(struct rlock_client *client, const struct args *args)
     const char *key;
     bool is_said = !args_tells_conflicts(args);
     for (size_t i = 0; !is_said && (key = args_key(args, i)) != NULL; i++) {
-        json_t *lock = refusal_inspect(client, key);
+        json_t *lock = query_try(client, "inspect", key, REFUSAL_ASK_MS);
         struct refusal_holder holder = refusal_find_holder(lock, getpid());
         is_said = lock != NULL && !holder.is_own;
         if (is_said) {

@@ -28,7 +28,11 @@ int refusal_say_failure(const struct args *args, const struct rlock_error *error
 /* Whether the lock is taken, as opposed to an error that left this open. */
 bool refusal_is_conflict(const struct rlock_error *error);
 
-/* Prints such a conflict, and the reason for it. */
+/* The holder of the key, and how long it can keep the key at most, if that is known. `lock` is the
+ * reply to `inspect`, or NULL. */
+void refusal_describe(const json_t *lock, char ret[TEXT_HOLDER_CAP]);
+
+/* Prints a conflict, and the reason for it. */
 void refusal_say_taken(const struct args *args, const struct rlock_error *error, int64_t waited_ms,
                        const char *reason);
 

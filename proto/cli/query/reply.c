@@ -293,6 +293,31 @@ const char *reply_left_text(const json_t *lock, const json_t *holder, char ret[T
     return ret;
 }
 
+const char *reply_last_run(const json_t *job, char ret[TEXT_HOLDER_CAP])
+{
+    const json_t *run = json_object_get(job, "last_run");
+    const char *ending = reply_text(run, "ended"), *host = reply_text(run, "host");
+    int64_t status = reply_int(run, "exit_status", -1);
+    char result[2 * TEXT_AGE_CAP], age[TEXT_AGE_CAP];
+    if (run == NULL) {
+        return strcpy(ret, "none is recorded");
+    }
+    if (status >= 0) {
+        snprintf(result, sizeof(result), "%s (exit=%" PRId64 ")", status == 0 ? "ok" : "failed",
+                 status);
+    } else if (ending[0] == '\0') {
+        strcpy(result, "running");
+    } else if (strcmp(ending, "gone") == 0) {
+        strcpy(result, "unfinished");
+    } else {
+        snprintf(result, sizeof(result), "failed (%s)", ending);
+    }
+    snprintf(ret, TEXT_HOLDER_CAP, "%s, started %s ago%s%s", result,
+             text_age(reply_int(run, "started_ms_ago", 0), age), host[0] != '\0' ? " on " : "",
+             host);
+    return ret;
+}
+
 const char *reply_stall_bound(const json_t *stall, char ret[REPLY_BOUND_CAP])
 {
     char age[TEXT_AGE_CAP];

@@ -68,10 +68,10 @@ const char *reply_absence(const json_t *lock, char ret[TEXT_HOLDER_CAP]);
 /* ", for 4m10s": how long its only holder has had it; "" if that is not known. Returns ret. */
 enum { REPLY_HELD_CAP = TEXT_AGE_CAP + 8 };
 const char *reply_for_how_long(const json_t *lock, char ret[REPLY_HELD_CAP]);
-/* Whether nobody holds the key, but it stays taken: because of --at-least, or after a loss. The
- * daemon does not say which. */
+/* Whether the key has no holder, but a cooldown. The daemon does not know which option has caused
+ * the cooldown, so messages name none. */
 bool reply_is_resting(const json_t *lock);
-#define REPLY_STILL_LOCKED "but still locked because of --at-least or lock.rest_after_loss"
+#define REPLY_STILL_LOCKED "but still locked until its cooldown ends"
 #define REPLY_RESTING "released, " REPLY_STILL_LOCKED
 /* The same for a key that is `abandoned`. */
 #define REPLY_ABANDONED "left to expire: a former holder on this host might still be working"
@@ -86,6 +86,9 @@ struct reply_left reply_find_left(const json_t *lock, const json_t *holder);
 int64_t reply_left_ms(const json_t *lock);
 /* For a column: "59m3s", or "59m3s+" if it may be longer; "": not known. Returns ret. */
 const char *reply_left_text(const json_t *lock, const json_t *holder, char ret[TEXT_AGE_CAP]);
+
+/* The last run in a job's record: "failed (exit=3), started 9h12m ago on web2". Returns ret. */
+const char *reply_last_run(const json_t *job, char ret[TEXT_HOLDER_CAP]);
 
 /* How long a stall of new locks can last: ", for 27s at most". Returns ret. */
 enum { REPLY_BOUND_CAP = TEXT_AGE_CAP + 16 };

@@ -77,7 +77,9 @@ static bool parse_period(const struct scanner_item *item, int64_t *ret_ms)
     if (!value_parse_time(item->value, ret_ms) || !period_is_valid(*ret_ms)) {
         text_warn("%s: not a period: \"%s\"", item->spelling, item->value);
         text_warn("use a whole number of seconds that divides a day, such as 30s, 5m, 6h or 1d, or "
-                  "7d for a week; for any other spacing of up to 7d, use --at-least");
+                  "7d for a week");
+        text_warn("choose the longest period that does not exceed the shortest gap between two "
+                  "starts; for a monthly job, use 1d");
         return false;
     }
     return true;

@@ -210,7 +210,7 @@ static const struct syntax_option option_overdue = {
 
 static const struct syntax_option option_on_success = {
     .name = "--on-success",
-    .help = "apply --once-per or --at-least only after status 0",
+    .help = "apply --once-per or --at-least only after a success",
     .type = SYNTAX_SET,
     .member = MEMBER(on_success),
     .since = SYNTAX_0_2,
@@ -497,8 +497,9 @@ static const struct syntax_command command_run = {
     .examples =
         {{"In the crontab of every host: one host runs the job, the others skip it.\n"
           "\"rlock jobs\" shows the result, and fails after 26 hours without a success.\n"
-          "--max-hold ends a job that hangs, which would block all later runs.",
-          "0 3 * * *  rlock run --once-per 1d --overdue 26h --max-hold 6h dump -- backup\n"},
+          "--max-hold ends a job that hangs, which would block all later runs.\n"
+          "Put cd, && and pipes inside the quotes; see \"man rlockd-jobs\".",
+          "0 3 * * *  rlock run --once-per 1d --overdue 26h --max-hold 6h db -c 'backup'\n"},
          {"One deploy at a time. -o releases the lock when ./deploy exits, so that a\n"
           "server that it has started neither keeps the lock nor is terminated with it.",
           "rlock run -o -w 10m deploy/web -- ./deploy production\n"}},

@@ -18,6 +18,8 @@ s/it asks for more than its share/this user asks for more than its share/
 s/which is no lock/which is not a lock/
 s/no lock can be taken/no lock can be acquired/
 s/held by nobody, but kept taken by --at-least or after a loss/released, but still locked because of --at-least or lock.rest_after_loss/
+/still locked because of (--at-least or )?"$/{N;s/"\n *"//}
+s/still locked because of --at-least or lock\.rest_after_loss/still locked until its cooldown ends/
 s/; free when no holder is left \(--now: at once\)/; the key is free when the last holder has ended, or at once with --now/
 s/its share uid=/its share of the daemon uid=/
 s/Prometheus is told nothing/metrics are not served/
@@ -50,3 +52,5 @@ s/(completion_of\("admin", "", NULL\), )"<replace>"/\1"<replace><shutdown>"/
 /START_TEST\(test_names\)/,/^END_TEST/s/ck_assert_int_eq\(n, 0\)/ck_assert_int_le(n, 0)/
 # This test would wait for ever for a message between daemons that they no longer send.
 /tcase_add_test\(tcase, test_first_reply_cancels_the_others\);/d
+# `rlock show` also asks for the record of a job, and these fake daemons have stopped its clock.
+/fake_daemon_reply\(&fake, fake_daemon_hear\(&fake\), (reply|result)\);$/{N;s/command_expect_end\(look\)/if (strcmp(argv[1], "show") == 0 \&\& fake_daemon_expect(\&fake, "ping")) fake_daemon_reply(\&fake, fake_daemon_hear(\&fake), "\\"result\\":{}"); &/}

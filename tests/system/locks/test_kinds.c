@@ -247,9 +247,7 @@ START_TEST(test_rest_after_a_loss)
     client_close(here);
     ck_assert_int_gt(kinds_await_rest(there, "crash"), 50000);
     struct command *show = rlock_start("show", "crash", NULL);
-    command_expect(
-        show,
-        "resting: released, but still locked because of --at-least or lock.rest_after_loss\n");
+    command_expect(show, "resting: released, but still locked until its cooldown ends\n");
     ck_assert_int_eq(command_wait(show), 0);
 
     here = kinds_client(0);

@@ -69,11 +69,10 @@ START_TEST(test_once_in_half_a_day)
     scene_pass_ms(1000);
     char host[65] = "", wanted[256];
     ck_assert_int_eq(gethostname(host, sizeof(host) - 1), 0);
-    snprintf(
-        wanted, sizeof(wanted),
-        "rlock: cannot acquire \"k\": released on %s, but still locked because of --at-least or "
-        "lock.rest_after_loss, for another 11h59m at most\n",
-        host);
+    snprintf(wanted, sizeof(wanted),
+             "rlock: cannot acquire \"k\": released on %s, but still locked until its cooldown "
+             "ends, for another 11h59m at most\n",
+             host);
     kinds_expect_said(rlock_says(1, "run", "-n", "--at-least", "12h", "k", "echo", "up", NULL),
                       wanted);
     ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), 43100000);
@@ -319,8 +318,7 @@ static const struct {
      "kind       limit 5: 0 here, 2 elsewhere\n"},
     {"show", KINDS_RESTING,
      "key        job\n"
-     "state      resting: released, but still locked because of --at-least or "
-     "lock.rest_after_loss\n"
+     "state      resting: released, but still locked until its cooldown ends\n"
      "until      TIME, in 1m0s\n"
      "lease      1m0s left\n"},
     {"show", KINDS_SHARED,
@@ -357,6 +355,10 @@ START_TEST(test_looks)
     fake_daemon_accept(&fake);
     snprintf(reply, sizeof(reply), "\"result\":%s", kinds_looks[_i].result);
     fake_daemon_reply(&fake, fake_daemon_hear(&fake), reply);
+    if (strcmp(argv[1], "show") == 0) {
+        (void)fake_daemon_expect(&fake, "ping");
+        fake_daemon_reply(&fake, fake_daemon_expect(&fake, "jobs"), "\"result\":{\"jobs\":[]}");
+    }
     command_expect_end(look);
     kinds_hide_time(look->said);
     ck_assert_str_eq(look->said, kinds_looks[_i].said);

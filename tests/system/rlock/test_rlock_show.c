@@ -386,8 +386,8 @@ START_TEST(test_force_unlock_says_from_whom)
     client_call(first, "lock", "{'key':'resting','at_least_ms':60000}");
     client_call(first, "unlock", "{'key':'resting'}");
     said = rlock_says(0, "force-unlock", "resting", NULL);
-    ck_assert_str_eq(said, "resting: free now; it was released, but still locked because of "
-                           "--at-least or lock.rest_after_loss\n");
+    ck_assert_str_eq(
+        said, "resting: free now; it was released, but still locked until its cooldown ends\n");
     ck_assert(!probe_has(scene.probe, "resting"));
     free(said);
 

@@ -303,12 +303,12 @@ static const struct {
      "\"user\":\"ada\",\"held_ms\":250000,\"command\":\"./deploy\"}}",
      "held by pid 5 (ada) on db2, ./deploy, for 4m10s"},
     {"\"result\":{\"key\":\"k\",\"state\":\"resting\",\"lease\":{\"remaining_ms\":61000}}",
-     "released, but still locked because of --at-least or lock.rest_after_loss, for another 1m1s "
+     "released, but still locked until its cooldown ends, for another 1m1s "
      "at most"},
     /* The two clocks differ by a millisecond. */
     {"\"result\":{\"key\":\"k\",\"state\":\"resting\",\"at_least_ms\":61001,"
      "\"lease\":{\"remaining_ms\":61000}}",
-     "released, but still locked because of --at-least or lock.rest_after_loss, for another 1m1s "
+     "released, but still locked until its cooldown ends, for another 1m1s "
      "at most"},
     {"\"result\":{\"key\":\"k\",\"state\":\"held\",\"holders\":[{\"pid\":5,\"uid\":0,\"detached\":"
      "true,"
@@ -358,6 +358,10 @@ static struct command *stream_look(const char *command, const char *result)
     struct command *look = command_start(argv);
     fake_daemon_accept(&fake);
     fake_daemon_reply(&fake, fake_daemon_hear(&fake), result);
+    if (strcmp(argv[1], "show") == 0) {
+        (void)fake_daemon_expect(&fake, "ping");
+        fake_daemon_reply(&fake, fake_daemon_expect(&fake, "jobs"), "\"result\":{\"jobs\":[]}");
+    }
     command_expect_end(look);
     fake_daemon_hang_up(&fake);
     return look;

@@ -1,0 +1,259 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/lock/job_skip.h"
+
+#include "proto/cli/admin/remedy.h"
+#include "proto/cli/base/text.h"
+#include "proto/cli/base/value.h"
+#include "proto/cli/query/daemon_info.h"
+#include "proto/cli/query/query.h"
+#include "proto/cli/query/refusal.h"
+#include "proto/cli/query/reply.h"
+
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    /* The winner's daemon writes the record after the grant, and again a second after a failure.
+     * rlock waits for that record with pauses that double, for about three seconds in all. */
+    JOB_SKIP_PAUSE_MS_MIN = 25,
+    JOB_SKIP_PAUSE_MS_MAX = 1600,
+    JOB_SKIP_SLACK_MS_MAX = 2000, /* the error of an instant that another host has measured */
+    JOB_SKIP_ROUNDING_MS = 500,   /* for a time that is printed in whole seconds */
+};
+
+enum job_skip_reason {
+    JOB_SKIP_RUNNING = 1,
+    JOB_SKIP_HAS_RUN,
+    JOB_SKIP_UNKNOWN,   /* a run without a record might have locked the key */
+    JOB_SKIP_FOREIGN,   /* another program has a Redis key of that name */
+    JOB_SKIP_OTHER_KEY, /* the job's key is free, but a key of -K is locked */
+    JOB_SKIP_COOLDOWN,  /* the key's cooldown comes from no run of this period */
+    JOB_SKIP_HOLDER,    /* the key's holder is no run of the job */
+};
+
+struct job_skip {
+    const struct retry *retry;
+    struct rlock_client *client;
+    const char *refused_key;
+    json_t *lock; /* the reply to `inspect` for the job's key; NULL: the call has failed */
+    json_t *job;  /* the job's record; NULL: there is none, or it cannot be read */
+};
+
+/* --- the reason ------------------------------------------------------------------------------- */
+
+static bool job_skip_is_fault(enum job_skip_reason reason)
+{
+    return reason != JOB_SKIP_RUNNING && reason != JOB_SKIP_HAS_RUN && reason != JOB_SKIP_UNKNOWN;
+}
+
+static int64_t job_skip_slack_ms(const struct job_skip *skip)
+{
+    return clock_earlier(period_lead_ms(skip->retry->args->once_per_ms) / 2, JOB_SKIP_SLACK_MS_MAX);
+}
+
+/* Whether the last run, which has ended, accounts for the skip. */
+static bool job_skip_has_run(const struct job_skip *skip, const json_t *run)
+{
+    const struct retry *retry = skip->retry;
+    int64_t started_at_ms = clock_now_ms() - reply_int(run, "started_ms_ago", 0);
+    /* A run of an earlier period was still working when this rlock started. */
+    if (started_at_ms + reply_int(run, "held_ms", 0) >= retry->begun_at_ms) {
+        return true;
+    }
+    /* This rlock was meant to repeat the failed run, unless that run has left a cooldown. */
+    if (retry->args->on_success && reply_int(run, "exit_status", -1) != EXIT_SUCCESS &&
+        !reply_is_resting(skip->lock)) {
+        return false;
+    }
+    int64_t since_ms =
+        clock_earlier(retry->period.begin_ms, retry->begun_at_ms - retry->args->at_least_ms);
+    return started_at_ms >= since_ms - job_skip_slack_ms(skip);
+}
+
+/* Whether the job might have locked its key in a run that has no record. */
+static bool job_skip_might_be_unrecorded(const struct job_skip *skip)
+{
+    const struct retry *retry = skip->retry;
+    const struct period *period = &retry->period;
+    int64_t cooldown_ms = retry_find_cooldown_ms(retry, skip->lock);
+    int64_t longest_ms = clock_later(period->end_ms - period->begin_ms, retry->args->at_least_ms);
+    /* No run with this schedule leaves such a long cooldown. */
+    if (cooldown_ms > longest_ms + period_lead_ms(retry->args->once_per_ms)) {
+        return false;
+    }
+    /* Redis is recovering, has no room for the record, or this host's daemon keeps no records. */
+    if (skip->job == NULL) {
+        return true;
+    }
+    if (strcmp(reply_text(skip->job, "state"), "overdue") == 0) {
+        return false;
+    }
+    /* Another host can have the job's line with --at-least, whose cooldown ignores the periods. */
+    return cooldown_ms > 0 &&
+           llabs(clock_now_ms() + cooldown_ms - period->end_ms) > job_skip_slack_ms(skip);
+}
+
+static enum job_skip_reason job_skip_decide(const struct job_skip *skip)
+{
+    const json_t *run = json_object_get(skip->job, "last_run");
+    if (json_is_true(json_object_get(skip->lock, "foreign"))) {
+        return JOB_SKIP_FOREIGN;
+    }
+    if (run != NULL && json_object_get(run, "ended") == NULL) {
+        return JOB_SKIP_RUNNING;
+    }
+    if (run != NULL && job_skip_has_run(skip, run)) {
+        return JOB_SKIP_HAS_RUN;
+    }
+    if (strcmp(reply_text(skip->lock, "state"), "free") == 0 &&
+        strcmp(skip->refused_key, skip->retry->args->operand) != 0) {
+        return JOB_SKIP_OTHER_KEY;
+    }
+    if (skip->lock == NULL || job_skip_might_be_unrecorded(skip)) {
+        return JOB_SKIP_UNKNOWN;
+    }
+    return reply_is_resting(skip->lock) ? JOB_SKIP_COOLDOWN : JOB_SKIP_HOLDER;
+}
+
+static void job_skip_load(struct job_skip *skip)
+{
+    const char *key = skip->retry->args->operand;
+    json_decref(skip->lock);
+    json_decref(skip->job);
+    skip->lock = query_try(skip->client, "inspect", key, QUERY_MS_MAX);
+    skip->job = query_try_job(skip->client, key, QUERY_MS_MAX);
+}
+
+static enum job_skip_reason job_skip_find_reason(struct job_skip *skip)
+{
+    job_skip_load(skip);
+    enum job_skip_reason reason = job_skip_decide(skip);
+    /* Another program's key is certain. Any other fault can turn out to be a run that begins. */
+    for (int pause_ms = JOB_SKIP_PAUSE_MS_MIN;
+         job_skip_is_fault(reason) && reason != JOB_SKIP_FOREIGN &&
+         pause_ms <= JOB_SKIP_PAUSE_MS_MAX;
+         pause_ms *= 2) {
+        (void)poll(NULL, 0, pause_ms);
+        job_skip_load(skip);
+        reason = job_skip_decide(skip);
+    }
+    if ((reason == JOB_SKIP_COOLDOWN || reason == JOB_SKIP_HOLDER) &&
+        daemon_info_has_older_peer(skip->client, "0.5.0")) {
+        return JOB_SKIP_UNKNOWN; /* such a daemon records no run */
+    }
+    return reason;
+}
+
+/* --- the message ------------------------------------------------------------------------------ */
+
+static void job_skip_say_locked(const struct job_skip *skip, const char *key, const char *lead)
+{
+    char who[TEXT_HOLDER_CAP];
+    json_t *lock = query_try(skip->client, "inspect", key, QUERY_MS_MAX);
+    refusal_describe(lock, who);
+    json_decref(lock);
+    text_warn("skipping the job \"%s\"%s: the key \"%s\" is %s", skip->retry->args->operand, lead,
+              key, who);
+}
+
+static void job_skip_say_reason(const struct job_skip *skip, enum job_skip_reason reason)
+{
+    const char *key = skip->retry->args->operand;
+    switch (reason) {
+    case JOB_SKIP_RUNNING:
+        text_warn("skipping the job \"%s\": it is still running", key);
+        break;
+    case JOB_SKIP_HAS_RUN:
+        text_warn("skipping the job \"%s\": it has already run", key);
+        break;
+    case JOB_SKIP_UNKNOWN:
+        job_skip_say_locked(skip, key, "");
+        break;
+    case JOB_SKIP_OTHER_KEY:
+        job_skip_say_locked(skip, skip->refused_key, ", although it is due");
+        break;
+    case JOB_SKIP_FOREIGN:
+    case JOB_SKIP_COOLDOWN:
+    case JOB_SKIP_HOLDER:
+        job_skip_say_locked(skip, key, ", although it is due");
+        break;
+    }
+}
+
+static void job_skip_say_rerun(const struct job_skip *skip)
+{
+    const char *key;
+    /* force-unlock would terminate a holder's work. */
+    if (reply_first_holder(skip->lock) != NULL || skip->lock == NULL) {
+        text_warn("to run the job, repeat this command when the holder has ended");
+        return;
+    }
+    if (strcmp(reply_text(skip->lock, "state"), "free") == 0) {
+        text_warn("to run the job now, repeat this command");
+        return;
+    }
+    text_warn("to run the job now, %sunlock it as follows, and repeat this command:",
+              reply_is_resting(skip->lock) ? "" : "make sure that no process uses the lock, ");
+    for (size_t i = 0; (key = args_key(skip->retry->args, i)) != NULL; i++) {
+        text_warn("  %s", remedy_force_unlock(key, !reply_is_resting(skip->lock)).text);
+    }
+}
+
+static void job_skip_say_next_step(const struct job_skip *skip, enum job_skip_reason reason)
+{
+    switch (reason) {
+    case JOB_SKIP_RUNNING:
+        text_warn("wait for the end of that run; \"rlock jobs\" then shows its result");
+        break;
+    case JOB_SKIP_FOREIGN:
+        text_warn("give the job another key, because this one might be an application's data");
+        break;
+    case JOB_SKIP_OTHER_KEY:
+        text_warn("--once-per does not wait for a key of -K, and locks it for the whole period; to "
+                  "share that key, lock it with a second \"rlock run\" inside each job");
+        break;
+    case JOB_SKIP_COOLDOWN:
+        text_warn("a run with a longer period or another time zone leaves such a cooldown, and so "
+                  "does another job that locks this key");
+        job_skip_say_rerun(skip);
+        break;
+    case JOB_SKIP_HAS_RUN:
+    case JOB_SKIP_UNKNOWN:
+    case JOB_SKIP_HOLDER:
+        job_skip_say_rerun(skip);
+        break;
+    }
+}
+
+static void job_skip_say_next_period(const struct retry *retry)
+{
+    char length[VALUE_TIME_CAP], end[TEXT_TIME_CAP];
+    text_warn("skipping the command; the next period of --once-per %s begins at %s",
+              value_print_time(retry->args->once_per_ms, length),
+              text_time(retry->period.end_ms - clock_now_ms() + JOB_SKIP_ROUNDING_MS, end));
+}
+
+void job_skip_explain(const struct retry *retry, struct rlock_client *client,
+                      const char *refused_key)
+{
+    const struct args *args = retry->args;
+    struct job_skip skip = {.retry = retry, .client = client, .refused_key = refused_key};
+    char run[TEXT_HOLDER_CAP];
+    if (args->is_verbose) {
+        job_skip_say_next_period(retry);
+    }
+    enum job_skip_reason reason = job_skip_find_reason(&skip);
+    if (job_skip_is_fault(reason) || args->is_verbose ||
+        (!args->is_quiet && text_warns_to_terminal_or_journal())) {
+        job_skip_say_reason(&skip, reason);
+        if (skip.job != NULL) {
+            text_warn("last run: %s", reply_last_run(skip.job, run));
+        }
+        job_skip_say_next_step(&skip, reason);
+    }
+    json_decref(skip.lock);
+    json_decref(skip.job);
+}

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Says why `rlock run --once-per` skips its command.
+ *
+ * cron mails any output, so a skip is silent if the job has run in this period or is running. It is
+ * also silent if that cannot be ruled out, because not every run has a record. Any other reason is
+ * printed. A terminal and systemd's journal get an explanation of every skip.
+ */
+
+#include "proto/cli/lock/retry.h"
+
+/* `refused_key` is the job's key, or a key of -K. This function asks the daemon, and can take some
+ * seconds. Not to be called from an event function. */
+void job_skip_explain(const struct retry *retry, struct rlock_client *client,
+                      const char *refused_key);

@@ -1,0 +1,263 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests what `rlock run --once-per` prints when it skips its job, and other messages about jobs.
+ * The clock begins at noon.
+ */
+
+#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/real/job.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+Suite *test_rlock_skips_suite(void);
+
+#define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
+#define DAILY "rlock run --once-per 1d "
+#define HOURLY "rlock run --once-per 1h "
+#define WORK "job echo worked"
+#define STAYS " -c 'echo up; cat'" /* until the test closes its input */
+#define ENDS " true; echo up"
+#define DUE "rlock: skipping the job \"job\", although it is due: "
+#define RECORDS "rlockd:jobs:{3560}:"
+#define UNLOCK "rlock:   sudo rlock force-unlock --socket * job"
+
+enum { HOUR_MS = 3600 * 1000, DAY_MS = 24 * HOUR_MS };
+
+static struct rlockd *first, *second;
+
+static void open_at_noon(const char *extra)
+{
+    scene.clock->realtime_ms += DAY_MS + 12 * HOUR_MS - time(NULL) * 1000 % DAY_MS;
+    scene_open(extra);
+}
+
+static void skips_open(void)
+{
+    setenv("TZ", "UTC", 1);
+    scene_open_still(open_at_noon, "");
+    scene_start_clock();
+    first = scene.rlockd;
+    second = scene_add_host("");
+}
+
+static void skips_close(void)
+{
+    rlockd_free(second);
+    scene_close();
+}
+
+/* A jump of the clock ends the daemons' registrations, so this waits for the new ones. */
+static void pass_hours(int n_hours)
+{
+    static const char line[] = "rlock run -q -w forever \"$RLOCK_SOCKET\" true";
+    (void)job_state(first, "job"); /* no write of a record is in flight during the jump */
+    scene_pass_ms((int64_t)n_hours * HOUR_MS);
+    AWAIT(command_wait(job_start_line(first, line)) == 0);
+    AWAIT(command_wait(job_start_line(second, line)) == 0);
+    AWAIT(strcmp(job_state(second, "job"), "unavailable") != 0);
+}
+
+/* --- under cron ------------------------------------------------------------------------------- */
+
+static const struct {
+    const char *earlier; /* on the first host */
+    int n_hours;         /* between the two lines */
+    const char *line, *output;
+} skips[] = {
+    /* The job has run, or is running. */
+    {DAILY "job" ENDS, 11, DAILY WORK, ""},
+    {DAILY "job false; echo up", 1, DAILY "--on-success " WORK, ""},
+    {DAILY "-K db job" ENDS, 1, DAILY "-K db " WORK, ""},
+    {DAILY "--on-success -K db job" STAYS, 0, DAILY "--on-success -K db " WORK, ""},
+    {HOURLY "-t 1d job" STAYS, 2, HOURLY WORK, ""},
+    {HOURLY "--at-least 3h job" ENDS, 2, HOURLY "--at-least 3h " WORK, ""},
+    {"rlock run -n --at-least 23h job" ENDS, 0, DAILY WORK, ""},
+    {"rlock run -n --at-least 23h job" STAYS, 0, DAILY WORK, ""},
+    /* The period was longer. */
+    {DAILY "job" ENDS, 1, HOURLY WORK,
+     DUE "*its cooldown ends, for another 10h5*\nrlock: last run: ok (exit=0), started 1h* ago on *"
+         "a longer period*" UNLOCK "\n"},
+    {DAILY "job" ENDS, 11, HOURLY "-q " WORK, DUE "*" UNLOCK "\n"},
+    {"rlock run --at-least 7d job" ENDS, 0, DAILY "--on-success -w 6h " WORK, DUE "*" UNLOCK "\n"},
+    /* Another job has one of the keys. */
+    {DAILY "-K db dump" ENDS, 0, DAILY "-K db " WORK,
+     DUE "the key \"db\" is released *a second \"rlock run\" inside each job\n"},
+    {"rlock run web" STAYS, 0, DAILY "-K web " WORK, DUE "the key \"web\" is held by pid *"},
+    {DAILY "-K job dump" ENDS, 0, DAILY WORK, DUE "*last run: none is recorded\n*another job*"},
+    /* The holder is no run of the job. */
+    {"rlock run job" STAYS, 0, DAILY WORK, DUE "*held by pid *when the holder has ended\n"},
+    {"rlock take --for 1h job; echo up", 0, DAILY "-w 1 " WORK, DUE "*held by a token*"},
+    {DAILY "--on-success job false; rlock run -t 1d job" STAYS, 1, DAILY "--on-success " WORK,
+     DUE "*last run: failed (exit=1)*"},
+    /* An overdue job gets no benefit of the doubt. */
+    {"rlock run --overdue 1m job true; rlock run --at-least 150m job" ENDS, 2, HOURLY WORK,
+     DUE "*"},
+};
+
+START_TEST(test_skip)
+{
+    struct command *earlier = job_start_line(first, skips[_i].earlier);
+    command_expect(earlier, "up\n");
+    pass_hours(skips[_i].n_hours);
+    struct command *on_first = job_start_line(first, skips[_i].line);
+    job_expect_end(job_start_line(second, skips[_i].line), 0, skips[_i].output);
+    job_expect_end(on_first, 0, skips[_i].output);
+    command_close_input(earlier);
+    ck_assert_int_eq(command_wait(earlier), 0);
+}
+END_TEST
+
+START_TEST(test_key_of_an_application)
+{
+    probe_do(scene.probe, _i == 0 ? "SET job data" : "SET job data EX 600");
+    job_expect_end(job_start_line(first, DAILY WORK), 0,
+                   DUE "*held by another program*give the job another key*data\n");
+}
+END_TEST
+
+START_TEST(test_record_arrives_after_the_refusal)
+{
+    struct client *winner = scene_client();
+    (void)client_lock(winner, "job");
+    struct command *line = job_start_line(first, "exec " DAILY WORK);
+    AWAIT(scene_stat("request_errors") > 0);
+    /* Each reading of the record is a call of a script. */
+    int64_t n_calls = probe_script_calls(scene.probe);
+    AWAIT(probe_script_calls(scene.probe) >= n_calls + 2 || command_is_readable(line));
+    command_signal(line, SIGSTOP);
+    client_call(winner, "job", "{'key':'job'}");
+    command_signal(line, SIGCONT);
+    job_expect_end(line, 0, "");
+}
+END_TEST
+
+START_TEST(test_skip_without_records_is_silent)
+{
+    job_expect_end(job_start_line(first, DAILY WORK), 0, "worked\n");
+    job_await_state(second, "job", "ok");
+    ck_assert(probe_has(scene.probe, RECORDS));
+    probe_do(scene.probe, "SET " RECORDS " damaged");
+    job_expect_end(job_start_line(second, DAILY WORK), 0, "");
+}
+END_TEST
+
+/* --- for people ------------------------------------------------------------------------------- */
+
+#define HAS_RUN                                            \
+    "rlock: skipping the job \"job\": it has already run*" \
+    "rlock: last run: failed (exit=1), started * ago on *" UNLOCK "*"
+#define IN_JOURNAL(file) "touch log other; JOURNAL_STREAM=$(stat -c %d:%i " file ") "
+
+START_TEST(test_terminal_and_journal_get_every_reason)
+{
+    job_expect_end(job_start_line(first, DAILY "job false"), 1, "");
+    job_await_state(second, "job", "failed");
+    job_expect_end(job_type_line(second, DAILY WORK), 0, HAS_RUN);
+    job_expect_end(job_type_line(second, DAILY "-q " WORK), 0, "");
+    job_expect_end(job_start_line(second, DAILY "--verbose " WORK), 0, "*" HAS_RUN);
+    job_expect_end(job_start_line(second, IN_JOURNAL("log") DAILY WORK " 2>log; cat log"), 0,
+                   HAS_RUN);
+    job_expect_end(job_start_line(second, IN_JOURNAL("other") DAILY WORK " 2>log; cat log"), 0, "");
+}
+END_TEST
+
+START_TEST(test_running_job_is_not_to_be_forced)
+{
+    struct command *job = job_start(first, "--once-per 1d", "job");
+    job_expect_end(job_type_line(second, DAILY WORK), 0,
+                   "*it is still running*last run: running, started *then shows its result\r\n");
+    job_finish(job, 0);
+}
+END_TEST
+
+static const char *const advised_keys[] = {"job", "-K db job", "\"it's \\$HOME; a job\"",
+                                           "-K -db job"};
+
+/* Runs remedy_force_unlock(). */
+START_TEST(test_advice_runs_the_job_again)
+{
+    char line[512];
+    snprintf(line, sizeof(line),
+             "job() { " DAILY "$1 %s echo worked; }; job; "
+             "job --verbose 2>&1 | sed -n 's/^rlock:   sudo //p' | env -u RLOCK_SOCKET sh -e; job",
+             advised_keys[_i]);
+    job_expect_end(job_start_line(first, line), 0, "worked\n*: free now; *\nworked\n");
+}
+END_TEST
+
+START_TEST(test_messages_name_no_other_option)
+{
+    job_expect_end(job_start_line(first, DAILY "job false"), 1, "");
+    job_await_state(second, "job", "failed");
+    struct command *line =
+        job_start_line(second, "rlock show job; rlock run -n job true; rlock force-unlock job");
+    job_expect_output(line, "*\nlast run   failed (exit=1), started *\nrerun *force-unlock*");
+    ck_assert_ptr_null(strstr(line->said, "--at-least"));
+    ck_assert_ptr_null(strstr(line->said, "rest_after_loss"));
+    ck_assert_int_eq(command_wait(line), 0);
+    job_expect_end(job_start_line(first, "rlock run --once-per 30d " WORK), 64,
+                   "*for a monthly job, use 1d\n*");
+}
+END_TEST
+
+START_TEST(test_states_have_colours)
+{
+    static const char plain[] = "JOB   STATE *\nbad   failed  [0-9]*\ngood  ok      [0-9]*";
+    job_expect_end(job_start_line(first, DAILY "good true; " DAILY "bad false"), 1, "");
+    setenv("TERM", "xterm", 1);
+    job_expect_end(job_type_line(first, "NO_COLOR= rlock jobs"), 1,
+                   "JOB   STATE *\nbad   \033\\[31mfailed\033\\[0m  [0-9]*\ngood  ok      [0-9]*");
+    job_expect_end(job_type_line(first, "NO_COLOR=1 rlock jobs"), 1, plain);
+    job_expect_end(job_type_line(first, "NO_COLOR= TERM=dumb rlock jobs"), 1, plain);
+    job_expect_end(job_start_line(first, "NO_COLOR= rlock jobs"), 1, plain);
+}
+END_TEST
+
+/* --- time zones ------------------------------------------------------------------------------- */
+
+#define NO_ZONE "rlock: the time zone TZ=* is not installed, so --once-per counts in UTC; *\n"
+
+static const struct {
+    const char *line, *output;
+} zones[] = {
+    {"TZ=Europe/Berlim " DAILY WORK, NO_ZONE "worked\n"},
+    {"TZ=:Asia/Tokyo TZDIR=/missing " DAILY WORK, NO_ZONE "worked\n"},
+    {"TZ=Etc/GMT+5 TZDIR=/missing " DAILY WORK, NO_ZONE "worked\n"},
+    {"TZ=CEST " DAILY WORK, NO_ZONE "worked\n"},
+    {"TZ=Europe " DAILY WORK, NO_ZONE "worked\n"},
+    {"TZ=/missing " DAILY WORK, NO_ZONE "worked\n"},
+    {"TZ=Europe/Berlim " HOURLY WORK, "worked\n"}, /* hours are counted in UTC anyway */
+    {"touch Zone; TZ=Zone TZDIR=$PWD " DAILY WORK, "worked\n"},
+    {"TZ=Etc/UTC TZDIR=/missing " DAILY WORK, "worked\n"},
+    {"TZ=JST-9 " DAILY WORK, "worked\n"},
+    {"TZ=WET-0 " DAILY WORK, "worked\n"},
+    {"TZ= " DAILY WORK, "worked\n"},
+};
+
+START_TEST(test_missing_time_zone)
+{
+    job_expect_end(job_start_line(first, zones[_i].line), 0, zones[_i].output);
+}
+END_TEST
+
+Suite *test_rlock_skips_suite(void)
+{
+    Suite *suite = suite_create("rlock_skips");
+    TCase *tcase = tcase_create("skips");
+    tcase_add_checked_fixture(tcase, skips_open, skips_close);
+    tcase_add_loop_test(tcase, test_skip, 0, COUNT(skips));
+    tcase_add_loop_test(tcase, test_key_of_an_application, 0, 2);
+    tcase_add_test(tcase, test_record_arrives_after_the_refusal);
+    tcase_add_test(tcase, test_skip_without_records_is_silent);
+    tcase_add_test(tcase, test_terminal_and_journal_get_every_reason);
+    tcase_add_test(tcase, test_running_job_is_not_to_be_forced);
+    tcase_add_loop_test(tcase, test_advice_runs_the_job_again, 0, COUNT(advised_keys));
+    tcase_add_test(tcase, test_messages_name_no_other_option);
+    tcase_add_test(tcase, test_states_have_colours);
+    tcase_add_loop_test(tcase, test_missing_time_zone, 0, COUNT(zones));
+    suite_add_tcase(suite, tcase);
+    return suite;
+}

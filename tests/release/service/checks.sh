@@ -462,6 +462,27 @@ runs_the_timer_recipe() {
     systemctl start backup.service
     [ "$(cat backups)" = --all ]
     rlock jobs backup | grep '^backup  *ok '
+    await eval 'journalctl -t rlock | grep "it has already run"'
+}
+
+records_a_stopped_job_as_failed() {
+    rlock force-unlock backup
+    printf '%s\n' '#!/bin/sh' 'trap "exit 0" TERM' 'touch /root/began' \
+        'while :; do sleep 1; done' >/usr/local/bin/backup
+    systemctl start --no-block backup.service
+    await test -e began
+    systemctl stop backup.service
+    await eval '(rlock jobs backup || true) | grep "^backup  *failed .* exit=143 "'
+}
+
+logs_why_a_cron_job_has_failed() {
+    rlock force-unlock backup
+    printf '#!/bin/sh\necho the disk is full >&2; exit 3\n' >/usr/local/bin/backup
+    example cron | cut -d ' ' -f 6- | sh
+    await eval 'example cron-log | type_in | grep "the disk is full"'
+    printf '#!/bin/sh\necho saved\n' >/usr/local/bin/backup
+    example cron-rerun | type_in | grep -x saved
+    rlock jobs backup | grep '^backup  *ok '
 }
 
 runs_the_leader_recipe() {
@@ -537,5 +558,7 @@ check stops "stopped and started: the holder goes on, and leaves no lock behind"
 check is_purged "purged: nothing is left"
 check follows_the_readme "installed and configured with the commands of README.md"
 check runs_the_timer_recipe "the recipe with a timer runs its job once"
+check records_a_stopped_job_as_failed "a job that exits with 0 when its unit is stopped has failed"
+check logs_why_a_cron_job_has_failed "the journal has the error of a cron job, and a rerun works"
 check runs_the_leader_recipe "the recipe for a leader steps down, queues again and stops cleanly"
 check runs_the_reboot_recipe "the unit for rolling reboots frees the key once the host is healthy"

@@ -4,7 +4,7 @@
 /*
  * usage: RLOCK_BUILD=DIR cron [-n NIGHTS] [-s SEED]
  *
- * Twenty daemons with the default settings run the cron line of daemon/docs/recipes.md, with a
+ * Twenty daemons with the default settings run the cron line of daemon/docs/jobs.md, with a
  * fault at that second. Each night, the job must run exactly once, and all lines must exit with 0
  * and print nothing. When the fault is over, one more host starts the line, as if its clock were
  * late. Then `rlock jobs` on another host must report that run as a success.
@@ -40,8 +40,8 @@ enum {
 };
 
 #define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
-#define AT_LEAST_LINE "rlock run -o -n -E 0 --at-least 1h backup -- backup --all"
-#define STANDBY_LINE "rlock run --once-per 1d --on-success -w 6h backup -- backup --all"
+#define AT_LEAST_LINE "rlock run -o -n -E 0 --at-least 1h backup -c 'backup --all'"
+#define STANDBY_LINE "rlock run --once-per 1d --on-success -w 6h backup -c 'backup --all'"
 
 static struct cron {
     int n_nights;
@@ -54,7 +54,7 @@ static struct cron {
 } cron = {.n_nights = 50};
 
 static struct night {
-    const char *line; /* its key is the word before " -- " */
+    const char *line; /* its key is the word before " -c " */
     char key[32];
     char runs_path
         [SCRATCH_PATH_CAP]; /* the job appends the number of its host, unless it is doomed */
@@ -80,13 +80,15 @@ static void pass_up_to_ms(int ms)
 static void read_recipe(void)
 {
     char line[LINE_CAP];
-    FILE *page = fopen("daemon/docs/recipes.md", "re");
+    FILE *page = fopen("daemon/docs/jobs.md", "re");
     ck_assert_ptr_nonnull(page);
     do {
         ck_assert_ptr_nonnull(fgets(line, sizeof(line), page));
     } while (strcmp(line, "<!-- example: cron -->\n") != 0);
     ck_assert_int_eq(fscanf(page, "```crontab %*s %*s %*s %*s %*s %255[^\n]", cron.recipe), 1);
-    ck_assert_ptr_nonnull(strstr(cron.recipe, " -- backup"));
+    char *logger = strstr(cron.recipe, " 2>&1 | logger "); /* it would hide the exit status */
+    ck_assert_ptr_nonnull(logger);
+    *logger = '\0';
     (void)fclose(page);
 }
 
@@ -123,7 +125,7 @@ static void set_time_zone(void)
 static struct command *start_line(int host)
 {
     char line[2 * LINE_CAP], number[16];
-    const char *job = strstr(night.line, " -- ");
+    const char *job = strstr(night.line, " -c ");
     const char *key = memrchr(night.line, ' ', (size_t)(job - night.line));
     snprintf(line, sizeof(line), "exec %.*s %s%s", (int)(key - night.line), night.line, night.key,
              job);

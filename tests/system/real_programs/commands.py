@@ -9,6 +9,7 @@ tests/system/real_programs/test_real_programs.c provides Redis and the daemons o
 import os
 import re
 import select
+import shlex
 import signal
 import subprocess
 import sys
@@ -99,9 +100,10 @@ class CommandTest(unittest.TestCase):
 
     def run_nightly(self, host: str, command: str) -> None:
         """Runs the command with the recipe's cron line, whose status is 0 even if it skips."""
-        line = example("cron").split(maxsplit=5)[5]
+        line = example("cron").split(maxsplit=5)[5].partition(" 2>&1 | logger ")[0]
         # The options that --once-per implies, because its cooldown would hide a held lock.
-        line = re.sub(r"--once-per \S+", "-n -E 0 -o", line).replace("backup --all", command)
+        line = re.sub(r"--once-per \S+", "-n -E 0 -o", line)
+        line = line.replace("'backup --all'", shlex.quote(command))
         home = self.new_home(host)
         self.assertEqual(home.run(line), 0)
         self.assertEqual(home.output(), "")

@@ -1,0 +1,163 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Runs the examples of daemon/docs/jobs.md on two hosts, and checks what the text says about them.
+The journal and the timer are in tests/release/service/checks.sh."""
+
+import json
+import os
+import re
+import socket
+import time
+import unittest
+from unittest import mock
+
+from examples import example
+from hosts import Stage, wait_until
+
+
+def command_of(crontab_line):
+    """Without logger, which would hide the output and the exit status."""
+    return crontab_line.split(maxsplit=5)[5].partition(" 2>&1 | logger ")[0]
+
+
+def scheduled_commands():
+    """The command of each way to schedule the job."""
+    lines = [command_of(example(name)) for name in ["cron", "cron-standby", "cron-retry"]]
+    timer = example("timer-service").partition("ExecStart=")[2]
+    return [*lines, timer, example("cronjob").partition("[")[2].rstrip("]\n").replace(",", "")]
+
+
+class TestScheduledJob(Stage):
+    def setUp(self):
+        super().setUp()
+        # It is 3 o'clock in this time zone, so no test spans two days.
+        zone = mock.patch.dict(os.environ, TZ=f"CRON{time.gmtime().tm_hour - 3:+d}")
+        zone.start()
+        self.addCleanup(zone.stop)
+        self.start_hosts()
+
+    def await_state(self, key, state):
+        def has_state():
+            jobs = json.loads(self.two.run(f"rlock jobs --json {key} 2>/dev/null || true"))["jobs"]
+            return [job["state"] for job in jobs] == [state]
+
+        wait_until(has_state)
+
+    def test_one_host_runs_it_and_another_reports_it(self):
+        self.provide_job("backup")
+        command = command_of(example("cron"))
+        first = self.one.start(command_of(example("first-cron")))
+        self.expect_line(first, "backup --all")
+        self.assertEqual(self.two.run(command), "")
+        self.finish(first)
+        self.assertEqual(self.two.run(command), "", "a late host has run the job again")
+        self.await_state("backup", "ok")
+        prompt, printed = example("cron-jobs").split("\n", 1)
+        particulars = re.compile(rf"\b\d[\d.hms]*[hms]\b|web2|{re.escape(socket.gethostname())}")
+        shown = self.two.run(prompt.removeprefix("$ "))
+        self.assertEqual(particulars.sub("", shown).split(), particulars.sub("", printed).split())
+
+    def test_cron_has_an_alert_to_mail_unless_the_job_has_succeeded(self):
+        job = command_of(example("cron"))
+        alert = command_of(example("cron-alert"))
+        self.assertIn("no record", self.two.run(alert))
+        self.provide("backup", "exit 3")
+        self.one.run(job, status=3)
+        self.await_state("backup", "failed")
+        self.assertIn("exit=3", self.two.run(alert))
+        self.one.run("rlock force-unlock backup")
+        self.one.await_free("backup")
+        self.provide("backup", "exit 0")
+        self.one.run(job)
+        self.await_state("backup", "ok")
+        self.assertEqual(self.two.run(alert), "")
+        self.redis.kill()
+        self.redis.wait()
+        self.assertIn("Redis", self.two.run(alert))
+
+    def test_a_failure_of_redis_is_reported(self):
+        self.redis.kill()
+        self.redis.wait()
+        self.assertIn("backup", self.one.run(command_of(example("cron")), status=69))
+
+    def test_a_standby_takes_over_a_failed_run(self):
+        command = command_of(example("cron-standby"))
+        self.provide("backup", "echo started; read -r status; exit ${status:-0}")
+        first = self.one.start(command)
+        self.expect_line(first, "started")
+        standby = self.two.start(command.replace(" run ", " run --verbose "))
+        self.assertIn("standing by", standby.stdout.readline())
+        first.stdin.write("3\n")
+        self.finish(first, status=3)
+        self.assertIn("started", self.finish(standby))
+        self.await_state("backup", "ok")
+        self.assertEqual(self.one.run(command), "")
+
+    def test_only_a_failed_job_is_retried(self):
+        command = command_of(example("cron-retry"))
+        self.provide("backup", "exit 3")
+        self.one.run(command, status=3)
+        self.await_state("backup", "failed")
+        self.two.await_free("backup")
+        self.provide_job("backup")
+        self.assertEqual(self.two.run(command), "backup --all\n")
+        self.assertEqual(self.one.run(command), "")
+
+    def test_a_failed_dump_is_no_success(self):
+        self.provide("dump", "exit 3")
+        self.one.run(command_of(example("cron-pipe")), status=3)
+        self.await_state("dump", "failed")
+
+    def test_each_schedule_runs_once_and_is_not_blocked_by_a_helper_of_the_job(self):
+        self.provide("backup", "echo ran; exec 3<&0; cat <&3 &")
+        for line in scheduled_commands():
+            job = self.one.start(line)
+            self.assertEqual(job.wait(), 0)
+            self.assertEqual(self.one.inspect("backup")["state"], "resting")
+            self.assertEqual(self.finish(job), "ran\n")
+            self.assertEqual(self.two.run(line), "")
+            self.one.run("rlock force-unlock backup")
+            self.one.await_free("backup")
+
+    def test_the_test_by_hand_does_not_use_up_the_day(self):
+        self.provide_job("backup")
+        self.assertEqual(self.one.run(example("cron-test")), "backup --all\n")
+        self.await_state("backup", "ok")
+        self.two.await_free("backup")
+        self.assertEqual(self.two.run(command_of(example("cron"))), "backup --all\n")
+
+    def test_a_failure_is_logged_and_can_be_repeated_by_hand(self):
+        line = example("cron").split(maxsplit=5)[5].rstrip()
+        self.provide("backup", "echo the disk is full >&2; exit 3")
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:
+            log.bind(str(self.directory / "log"))
+            self.assertEqual(self.one.run(f"{line} --socket log"), "")
+            self.assertIn(b" backup: the disk is full", log.recv(1024, socket.MSG_DONTWAIT))
+        self.await_state("backup", "failed")
+        self.provide_job("backup")
+        self.provide("sudo", 'exec "$@"')
+        self.assertRegex(self.two.run(example("cron-rerun")), "free now.*\nbackup --all\n$")
+        self.await_state("backup", "ok")
+        self.assertEqual(self.one.run(command_of(example("cron"))), "")
+
+    def test_steps_inside_the_quotes_run_once_under_the_lock(self):
+        steps = "cd / && echo $PWD $RLOCK_KEY && echo pruned"
+        command = command_of(example("cron")).replace("backup --all", steps)
+        self.assertEqual(self.one.run(command), "/ backup\npruned\n")
+        self.assertEqual(self.two.run(command), "")
+
+    def test_two_jobs_take_turns_on_a_database(self):
+        self.provide_job("vacuum")
+        self.provide_job("dump")
+        command = command_of(example("cron-shared"))
+        vacuum = self.one.start(command)
+        self.expect_line(vacuum, "vacuum")
+        dump = self.two.start(command.replace("vacuum", "dump"))
+        self.two.await_waiters("db", 1)
+        self.finish(vacuum)
+        self.assertEqual(self.finish(dump), "dump\n")
+        self.one.await_free("db")
+
+
+if __name__ == "__main__":
+    unittest.main()

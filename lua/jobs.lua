@@ -30,8 +30,10 @@
 local JOBS = KEYS[1]
 local operation = ARGV[1]
 
-local RECORDS_MAX = 1000
+local RECORDS_MAX = 5000
 local RECORDS_PER_OWNER_MAX = 900
+local CENSUS_POSITION = 2 ^ 52 - 1 -- the last position
+local CENSUS_KEPT_MS = 10000
 local PAGE_BYTES_MAX = 64 * 1024
 local DAY_MS = 24 * 3600 * 1000
 local KEPT_MS = 90 * DAY_MS       -- an unused record is kept this long after it has become overdue
@@ -194,19 +196,63 @@ end
 
 -- --- limits -------------------------------------------------------------------------------------
 
-local census -- nil until the table is nearly full
+-- A census visits every record, so the following calls reuse it. Between calls, it is the last
+-- member of the set. It has no `expires`, so readers skip it like an expired record, and the script
+-- of 0.5.0 deletes it before adding a record.
+local census            -- {jobs_of, has_forgotten, valid_until}; nil until a limit might be reached
+local forgotten_members -- nil unless this call has taken the census
+
+-- Removes the saved census from the set, which then has only records.
+local function load_census()
+    local last = redis.call('ZRANGE', JOBS, -1, -1, 'WITHSCORES')
+    if tonumber(last[2]) ~= CENSUS_POSITION then
+        return
+    end
+    redis.call('ZREM', JOBS, last[1])
+    local is_json, saved = pcall(cjson.decode, last[1])
+    if is_json and type(saved) == 'table' and type(saved.jobs_of) == 'table' and
+        now < (tonumber(saved.valid_until) or 0) then
+        census = saved
+    end
+end
+
+local function save_census()
+    if census and redis.call('ZCARD', JOBS) >= RECORDS_PER_OWNER_MAX then
+        redis.call('ZADD', JOBS, integer(CENSUS_POSITION), cjson.encode(census))
+    end
+end
+
+-- Adds `n` to the jobs of the owner, which is nil for a forgotten job.
+local function count_jobs(owner, n)
+    if type(owner) == 'string' then
+        census.jobs_of[owner] = (census.jobs_of[owner] or 0) + n
+    elseif n > 0 then
+        census.has_forgotten = true
+    end
+end
+
+-- Returns what the pattern captures after `label`, or nil. The census blocks Redis, and this search
+-- is much faster than decoding. No string can contain a label, because its quotes are escaped.
+local function match_after(member, label, pattern)
+    local _, last = string.find(member, label, 1, true)
+    return last and string.match(member, pattern, last + 1)
+end
 
 -- Counts the jobs of each owner, lists the forgotten jobs, and deletes the expired records.
 local function take_census()
-    census = {jobs_of = {}, forgotten = {}}
+    census = {jobs_of = {}, valid_until = now + CENSUS_KEPT_MS}
+    forgotten_members = {}
     for _, member in ipairs(redis.call('ZRANGE', JOBS, 0, -1)) do
-        local record = decode(member)
-        if not record then
+        local expires = tonumber(match_after(member, 'expires":', '^%d+')) or 0
+        local owner = match_after(member, 'owner":"', '^[^"]*')
+        if expires <= now then
             redis.call('ZREM', JOBS, member)
-        elseif record.owner then
-            census.jobs_of[record.owner] = (census.jobs_of[record.owner] or 0) + 1
         else
-            table.insert(census.forgotten, member)
+            census.valid_until = math.min(census.valid_until, expires)
+            count_jobs(owner, 1)
+            if not owner then
+                table.insert(forgotten_members, member)
+            end
         end
     end
 end
@@ -216,20 +262,18 @@ local function make_room(owner)
     if redis.call('ZCARD', JOBS) < RECORDS_PER_OWNER_MAX then
         return true
     end
-    if not census then
+    local is_full = redis.call('ZCARD', JOBS) >= RECORDS_MAX
+    if not census or (is_full and census.has_forgotten and not forgotten_members) then
         take_census()
     end
     if owner and (census.jobs_of[owner] or 0) >= RECORDS_PER_OWNER_MAX then
         return false
     end
     while redis.call('ZCARD', JOBS) >= RECORDS_MAX do
-        if #census.forgotten == 0 then
+        if not forgotten_members or #forgotten_members == 0 then
             return false
         end
-        redis.call('ZREM', JOBS, table.remove(census.forgotten))
-    end
-    if owner then
-        census.jobs_of[owner] = (census.jobs_of[owner] or 0) + 1
+        redis.call('ZREM', JOBS, table.remove(forgotten_members))
     end
     return true
 end
@@ -253,6 +297,10 @@ local function write_report(report)
         redis.call('ZREM', JOBS, member)
     end
     redis.call('ZADD', JOBS, integer(position), cjson.encode(record))
+    if census then
+        count_jobs(had_owner, -1)
+        count_jobs(record.owner, 1)
+    end
     return record
 end
 
@@ -262,6 +310,7 @@ local function write()
     -- After one write, Redis also accepts the following ones when its memory is full. A job that
     -- gets no lock for that reason must still become overdue.
     redis.call('PERSIST', JOBS)
+    load_census()
     for i = 2, #ARGV do
         local report = cjson.decode(ARGV[i])
         local record = write_report(report)
@@ -271,6 +320,7 @@ local function write()
             table.insert(refused_keys, report.key)
         end
     end
+    save_census()
     redis.call('PEXPIRE', JOBS, integer(math.max(ttl_ms, 1)))
     return refused_keys
 end

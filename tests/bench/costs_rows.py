@@ -21,10 +21,12 @@ from costs_stage import OTHER_USER, Client, Daemon, Stage, request
 
 CALLS = 300
 ROW_SECONDS = 1
-JOBS_MAX = 1000  # records in Redis
+JOBS_MAX = 5000  # records in Redis
 LONG = {"ttl_ms": 3600000}  # no renewal falls into a measurement
 DETACHED = {"detached": True, "max_hold_ms": 3600000, **LONG}
 RULES = "[acl]\nallow = * seen/* zebra\n"
+JOB_USERS = range(OTHER_USER - 10, OTHER_USER)
+JOB_RULES = RULES + "".join(f"allow = {uid} job/*\n" for uid in JOB_USERS)
 
 GROUPS = []
 
@@ -422,11 +424,11 @@ def several_keys(stage, n):
 
 
 def declare_jobs(daemon: Daemon, n: int) -> None:
-    """Runs `n` jobs once. One user can have only 900 records, so they belong to two users."""
-    for uid in OTHER_USER, None:
+    """Runs `n` jobs once. One user can have only 900 records, so they belong to ten users."""
+    for user, uid in enumerate(JOB_USERS):
         client = daemon.client(uid)
-        for i in range(n // 2):
-            run_job(client, f"{'seen' if uid else 'job'}/{i}")
+        for i in range(user // 2, n // 2, len(JOB_USERS) // 2):
+            run_job(client, f"{'seen' if user % 2 else 'job'}/{i}")
 
 
 def run_job(client: Client, key: str) -> None:
@@ -451,7 +453,7 @@ def for_each_job(row: Row, n: int) -> Row:
     return f"{name}{',' if ':' in name else ':'} for each job", None, lambda: n * run()
 
 
-@group("scheduled jobs", 100, lambda n: RULES)
+@group("scheduled jobs", JOBS_MAX // 10, lambda n: JOB_RULES)
 def jobs(stage: Stage, n: int) -> Iterator[Row]:
     here, there = stage.here, stage.add_daemon()
     client, user = here.client(), here.client(OTHER_USER)
@@ -475,7 +477,7 @@ def jobs(stage: Stage, n: int) -> Iterator[Row]:
     yield "forget_job: each of them", n // 2, lambda: client.call_all("forget_job", keys)
 
 
-@group("scheduled jobs beyond the limit", 150)
+@group("scheduled jobs beyond the limit", 250)
 def refused_jobs(stage: Stage, n: int) -> Iterator[Row]:
     """At the larger size, the daemon must also drop records from its own memory."""
     declare_jobs(stage.here, JOBS_MAX)

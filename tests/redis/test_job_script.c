@@ -203,11 +203,23 @@ END_TEST
 
 /* --- limits ----------------------------------------------------------------------------------- */
 
+enum { RECORDS_MAX = 5000, RECORDS_PER_OWNER_MAX = 900 };
+
+/* The owners "a", "aa" and so on get their full shares. */
 static void fill_table(void)
 {
-    for (int i = 0; i < 1000; i++) {
-        ck_assert(request(i < 900 ? "a" : "b", i));
+    enum { N_HEAD = 5 };
+    static char reports[RECORDS_MAX][80];
+    const char *argv[N_HEAD + RECORDS_MAX] = {"EVAL", script_jobs, "1", "jobs", "write"};
+    for (int i = 0; i < RECORDS_MAX; i++) {
+        snprintf(reports[i], sizeof(reports[i]),
+                 "{\"key\":\"a%d\",\"owner\":\"%.*s\",\"first\":0,\"requested\":0}", i,
+                 1 + i / RECORDS_PER_OWNER_MAX, "aaaaaa");
+        argv[N_HEAD + i] = reports[i];
     }
+    redisReply *refused = expect_list(redisCommandArgv(probe, N_HEAD + RECORDS_MAX, argv, NULL));
+    ck_assert_int_eq(refused->elements, 0);
+    freeReplyObject(refused);
 }
 
 START_TEST(test_one_user_cannot_take_all_records)
@@ -229,7 +241,27 @@ START_TEST(test_forgetting_makes_room_in_a_full_table)
     ck_assert(write_report("{'key':'a5','forgotten':0}"));
     ck_assert(request("c", 0));
     ck_assert(!request("c", 1));
-    ck_assert_int_eq(probe_do(probe, "ZCARD jobs"), 1000);
+    ck_assert_int_eq(probe_do(probe, "ZCARD jobs"), RECORDS_MAX + 1); /* with the census */
+}
+END_TEST
+
+/* Only a census deletes the damaged member. */
+START_TEST(test_a_census_is_reused_for_ten_seconds)
+{
+    for (int i = 0; i <= RECORDS_PER_OWNER_MAX; i++) {
+        ck_assert(request("a", i) == (i < RECORDS_PER_OWNER_MAX));
+    }
+    ck_assert_int_eq(probe_do(probe, "ZADD jobs 1 damaged"), 1);
+    script_stage_pass_ms(9999);
+    ck_assert(request("b", 0));
+    ck_assert(request("a", 0));
+    ck_assert(write_report("{'key':'a5','forgotten':0}"));
+    ck_assert(request("a", 900));
+    ck_assert(!request("a", 901));
+    ck_assert_int_eq(probe_do(probe, "ZCOUNT jobs 1 1"), 1);
+    script_stage_pass_ms(1);
+    ck_assert(!request("a", 901));
+    ck_assert_int_eq(probe_do(probe, "ZCOUNT jobs 1 1"), 0);
 }
 END_TEST
 
@@ -300,6 +332,7 @@ Suite *test_job_script_suite(void)
     tcase_add_loop_test(tcase, test_a_damaged_record_is_replaced, 0, 9);
     tcase_add_test(tcase, test_one_user_cannot_take_all_records);
     tcase_add_test(tcase, test_forgetting_makes_room_in_a_full_table);
+    tcase_add_test(tcase, test_a_census_is_reused_for_ten_seconds);
     tcase_add_test(tcase, test_a_forgotten_key_gets_no_room_beyond_its_users_share);
     tcase_add_test(tcase, test_expired_records_make_room_and_the_key_expires);
     tcase_add_loop_test(tcase, test_pages_are_small_and_have_each_record_once, 0, 2);

@@ -19,7 +19,7 @@
 #define JOB_METRICS_PAGE_LEN "200"
 
 enum {
-    JOB_METRICS_PAGES_MAX = 50, /* more than a full table needs */
+    JOB_METRICS_PAGES_MAX = 500, /* more than a full table of the longest keys needs */
     /* Longer than the time for which rlockd.rules.yml remembers a job while Prometheus is down. */
     JOB_METRICS_ANNOUNCED_MS = 7 * 24 * 3600 * 1000,
 };

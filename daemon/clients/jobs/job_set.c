@@ -8,7 +8,8 @@
 #include <assert.h>
 #include <string.h>
 
-enum { JOB_SET_MAX = 2000 }; /* twice as many as Redis keeps */
+/* About twice as many as Redis keeps. */
+enum { JOB_SET_MAX = 10000, JOB_SET_PER_USER_MAX = 2000 };
 
 struct job *job_set_find(const struct job_set *jobs, const char *key, size_t key_len)
 {
@@ -71,14 +72,17 @@ void job_set_drop(struct job_set *jobs, struct job *job)
     free(job);
 }
 
-/* A user who has half of the records replaces its own, and so cannot push out all others. */
+/* A user at its limit replaces its own records, and so cannot push out all others. */
 static void job_set_make_room(struct job_set *jobs, uint32_t uid)
 {
     size_t n_of_user = 0;
     for (const struct job *job = jobs->all; job != NULL; job = job->hh.next) {
         n_of_user += job->uid == uid;
     }
-    bool replaces_own = n_of_user >= JOB_SET_MAX / 2;
+    bool replaces_own = n_of_user >= JOB_SET_PER_USER_MAX;
+    if (!replaces_own && HASH_COUNT(jobs->all) < JOB_SET_MAX) {
+        return;
+    }
     struct job *oldest = NULL;
     for (struct job *job = jobs->all; job != NULL; job = job->hh.next) {
         if ((job->uid == uid) == replaces_own &&
@@ -86,7 +90,7 @@ static void job_set_make_room(struct job_set *jobs, uint32_t uid)
             oldest = job;
         }
     }
-    assert(oldest != NULL); /* the set is full, so the chosen side has half of it */
+    assert(oldest != NULL); /* a full set has more than one user's records */
     job_set_drop(jobs, oldest);
 }
 
@@ -98,7 +102,7 @@ static void job_set_insert(struct job_set *jobs, struct job *job)
 
 struct job *job_set_add(struct job_set *jobs, const char *key, size_t key_len, uint32_t uid)
 {
-    if (HASH_COUNT(jobs->all) >= JOB_SET_MAX) {
+    if (HASH_COUNT(jobs->all) >= JOB_SET_PER_USER_MAX) {
         job_set_make_room(jobs, uid);
     }
     struct job *job = job_new(jobs->last_id + 1, key, key_len);

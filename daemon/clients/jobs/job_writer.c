@@ -31,7 +31,7 @@ static void job_writer_note_refusal(struct client_context *context, const struct
     job->is_refused = true;
     context->stats->jobs_unrecorded++;
     log_limited(&context->jobs.full_limit, LOG_SELDOM_MS, LOG_LEVEL_WARNING,
-                "jobs: \"%s\" is not recorded, because the limit of 1000 jobs, or 900 of one user, "
+                "jobs: \"%s\" is not recorded, because the limit of 5000 jobs, or 900 of one user, "
                 "is reached; `rlock jobs --forget KEY` makes room",
                 text_quotable(key->text, key->len, safe));
 }

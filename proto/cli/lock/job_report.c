@@ -66,7 +66,7 @@ void job_report_on_reply(struct job_report *report, const struct rlock_event *ev
     if (event->error == NULL) {
         json_t *result = json_loads(event->result, 0, NULL);
         if (json_is_true(json_object_get(result, "limit_reached"))) {
-            text_warn("the job \"%s\" is not recorded, because the limit of 1000 jobs, or 900 of "
+            text_warn("the job \"%s\" is not recorded, because the limit of 5000 jobs, or 900 of "
                       "one user, is reached; \"rlock jobs --forget KEY\" makes room",
                       report->key);
             report->has_warned = true;

@@ -499,12 +499,12 @@ START_TEST(test_a_job_beyond_the_limit_runs_with_a_warning)
         client_call(client, "job", "{'key':'job%03d'}", i * 7 % N_JOBS);
     }
     struct command *job = job_start(web2, "--overdue 1h", "more");
-    AWAIT(rlockd_log_has(web2, "jobs: \"more\" is not recorded, because the limit of 1000 jobs"));
+    AWAIT(rlockd_log_has(web2, "jobs: \"more\" is not recorded, because the limit of 5000 jobs"));
     ck_assert_int_gt(scene_stat("jobs_unrecorded"), 0);
     job_finish(job, 0);
     (void)client_lock(client, "held");
     job = rlock_start("run", "--overdue", "1h", "held", "true", NULL);
-    command_expect(job, "the job \"held\" is not recorded, because the limit of 1000 jobs");
+    command_expect(job, "the job \"held\" is not recorded, because the limit of 5000 jobs");
     client_call(client, "unlock", "{'key':'held'}");
     ck_assert_int_eq(command_wait(job), 0);
 
@@ -533,6 +533,34 @@ START_TEST(test_one_user_does_not_push_out_the_runs_of_another)
     }
     lose_data();
     job_await_state(web1, "k", "ok");
+}
+END_TEST
+
+/* The metrics need more than 50 pages for these keys. */
+START_TEST(test_users_with_full_shares_keep_their_jobs_after_a_data_loss)
+{
+    enum { N_USERS = 4, N_JOBS = 900 };
+    char padding[401] = "";
+    skip_unless_root();
+    memset(padding, '/', sizeof(padding) - 1);
+    rlockd_configure(web2, redis_server_socket(scene.redis),
+                     REDIS_PATIENT "[limits]\noutput_buffer = 32m\n");
+    rlockd_reload(web2);
+    for (int user = 0; user < N_USERS; user++) {
+        struct client *client = scene_client_as(OTHER_USER - user);
+        for (int i = 0; i < N_JOBS; i++) {
+            client_call(client, "job", "{'key':'%d%s%d','overdue_ms':1000}", user, padding, i);
+        }
+    }
+    ck_assert_int_eq(scene_stat("jobs_unrecorded"), 0);
+    lose_data();
+    AWAIT(probe_do(scene.probe, "ZCARD " TABLE) > (int64_t)N_USERS * N_JOBS); /* a census */
+    const char *at = json_string_value(client_call(scene_client(), "jobs", "{'prometheus':true}"));
+    int n = 0;
+    for (; (at = strstr(at, "\nrlockd_job_running{")) != NULL; at++) {
+        n++;
+    }
+    ck_assert_int_eq(n, (int64_t)N_USERS * N_JOBS);
 }
 END_TEST
 
@@ -623,6 +651,7 @@ Suite *test_rlock_jobs_suite(void)
     tcase_add_test(tcase, test_an_unused_record_expires_90_days_after_it_became_overdue);
     tcase_add_test(tcase, test_a_job_beyond_the_limit_runs_with_a_warning);
     tcase_add_test(tcase, test_one_user_does_not_push_out_the_runs_of_another);
+    tcase_add_test(tcase, test_users_with_full_shares_keep_their_jobs_after_a_data_loss);
     tcase_add_test(tcase, test_a_user_has_only_the_jobs_that_it_can_lock);
     tcase_add_test(tcase, test_each_prefix_has_its_own_jobs);
     tcase_add_test(tcase, test_describe_can_hide_the_host);

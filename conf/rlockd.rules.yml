@@ -9,8 +9,15 @@
 groups:
   - name: rlockd
     rules:
+      # Two hosts at a time have ten minutes for a reboot, provided that another host is up.
       - alert: RlockdDown
-        expr: up{job="rlockd"} == 0
+        expr: |
+          up{job="rlockd"} == 0
+          unless (
+            max_over_time(up{job="rlockd"}[9m]) == 1
+            and on (fleet) count by (fleet) (up{job="rlockd"} == 0) <= 2
+            and on (fleet) up{job="rlockd"} == 1
+          )
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -77,24 +84,32 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: Redis has refused the record of a job, so the job is not monitored; the daemon's log has the reason"
 
+      # A few long waits, as of deploys in a queue, are no sign of overload.
       - alert: RlockdLongWaits
-        expr: >
-          sum by (instance) (rate(rlockd_wait_seconds_bucket{le="32.768"}[10m]))
-          / sum by (instance) (rate(rlockd_wait_seconds_count[10m])) < 0.9
+        expr: |
+          sum by (instance) (increase(rlockd_long_waits_total[10m])) > 10
+          and
+          sum by (instance) (rate(rlockd_long_waits_total[10m]))
+            / sum by (instance) (rate(rlockd_wait_seconds_count[10m])) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: more than one lock in ten is granted after a wait of more than 32 seconds"
+          summary: "{{ $labels.instance }}: more than one lock in ten is granted after a wait of more than 30 seconds and more than half of its time limit"
 
-      # Raise the threshold above your longest job, and exclude hosts that hold a lock as a leader.
+      # Raise the threshold above your longest job that has no --max-hold.
       - alert: RlockdLongHold
-        expr: rlockd_oldest_lock_age_seconds > 6 * 3600
+        expr: rlockd_oldest_task_age_seconds > 6 * 3600
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: a lock has been held for more than six hours, so a job might be hanging; `rlock list` shows the holder"
 
+      # A busy application lets a few requests time out on purpose, such as double clicks.
       - alert: RlockdTimeouts
-        expr: increase(rlockd_request_errors_total{reason="timeout"}[10m]) > 10
+        expr: |
+          increase(rlockd_request_errors_total{reason="timeout"}[10m]) > 10
+          unless ignoring (reason)
+          increase(rlockd_request_errors_total{reason="timeout"}[10m])
+            <= ignoring (reason) 0.05 * increase(rlockd_grants_total[10m])
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: lock requests time out"

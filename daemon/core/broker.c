@@ -455,13 +455,26 @@ static int broker_compare_ages(const struct claim *a, const struct claim *b)
     return (a->granted_at_ms > b->granted_at_ms) - (a->granted_at_ms < b->granted_at_ms);
 }
 
-int64_t broker_oldest_grant_at(struct broker *broker)
+static int64_t broker_oldest_of_span_at(struct broker *broker, enum claim_span span)
 {
     if (broker->has_unsorted_grants) {
-        DL_SORT2(broker->grants, broker_compare_ages, age_prev, age_next);
+        for (int i = 0; i < N_CLAIM_SPANS; i++) {
+            DL_SORT2(broker->grants[i], broker_compare_ages, age_prev, age_next);
+        }
         broker->has_unsorted_grants = false;
     }
-    return broker->grants != NULL ? broker->grants->granted_at_ms : DEADLINE_NEVER;
+    return broker->grants[span] != NULL ? broker->grants[span]->granted_at_ms : DEADLINE_NEVER;
+}
+
+int64_t broker_oldest_task_at(struct broker *broker)
+{
+    return broker_oldest_of_span_at(broker, CLAIM_SPAN_TASK);
+}
+
+int64_t broker_oldest_grant_at(struct broker *broker)
+{
+    return timing_min(broker_oldest_task_at(broker),
+                      broker_oldest_of_span_at(broker, CLAIM_SPAN_ANY));
 }
 
 size_t broker_count_held(const struct broker *broker, uint64_t session_id)

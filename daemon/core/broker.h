@@ -70,6 +70,8 @@ bool broker_describe_lock(const struct broker *broker, uint64_t session_id, uint
 
 /* When the oldest grant of this host began; DEADLINE_NEVER: there is none. */
 int64_t broker_oldest_grant_at(struct broker *broker);
+/* Like broker_oldest_grant_at(), for the grants that are expected to end soon. */
+int64_t broker_oldest_task_at(struct broker *broker);
 
 size_t broker_count_held(const struct broker *broker, uint64_t session_id);
 /* When the session can end without cutting a lock short: DEADLINE_NEVER while it holds a lock or

@@ -9,13 +9,31 @@ evaluation_interval: 15s
 tests:
   - interval: 1m
     input_series:
-      - {series: 'up{job="rlockd", instance="bad"}', values: 1 0 0 0}
-      - {series: 'up{job="rlockd", instance="good"}', values: 1 0 1 1}
-      - {series: 'up{job="other", instance="good"}', values: 0 0 0 0}
+      - {series: 'up{job="rlockd", instance="bad"}', values: 1 0x11}
+      - {series: 'up{job="rlockd", instance="good"}', values: 1 1 0x8 1}
+      - {series: 'up{job="rlockd", instance="steady"}', values: 1x12}
+      - {series: 'up{job="other", instance="good"}', values: 0x12}
     promql_expr_test:
       - expr: &firing count by (alertname, instance) (ALERTS{alertstate="firing"})
-        eval_time: 2m
+        eval_time: 10m30s
         exp_samples: [{labels: '{alertname="RlockdDown", instance="bad"}', value: 1}]
+
+  # Three hosts of a fleet, or all of them, are more than a rolling reboot.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="rlockd", fleet="three", instance="a"}', values: 1 0 0}
+      - {series: 'up{job="rlockd", fleet="three", instance="b"}', values: 1 0 0}
+      - {series: 'up{job="rlockd", fleet="three", instance="c"}', values: 1 0 0}
+      - {series: 'up{job="rlockd", fleet="three", instance="d"}', values: 1 1 1}
+      - {series: 'up{job="rlockd", fleet="all", instance="e"}', values: 1 0 0}
+      - {series: 'up{job="rlockd", fleet="two", instance="f"}', values: 1 0 0}
+      - {series: 'up{job="rlockd", fleet="two", instance="g"}', values: 1 0 0}
+      - {series: 'up{job="rlockd", fleet="two", instance="h"}', values: 1 1 1}
+      - {series: 'up{job="rlockd", fleet="brief", instance="i"}', values: 1 0 1}
+    promql_expr_test:
+      - expr: count by (fleet) (ALERTS{alertname="RlockdDown", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{fleet="three"}', value: 3}, {labels: '{fleet="all"}', value: 1}]
 
   - interval: 15s
     input_series:
@@ -116,20 +134,16 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{alertname="RlockdJobUnrecorded", instance="bad"}', value: 1}]
 
-  # Of 100 locks, 11 are waited for 40 s. Or 9 are, and the others for 17 s. Or there are none.
+  # Of 100 locks, 11 come after a long wait. Or 9 do. Or there are few locks, or none.
   - interval: 1m
     input_series:
-      - {series: 'rlockd_wait_seconds_bucket{instance="bad", le="16.384"}', values: 0+89x30}
-      - {series: 'rlockd_wait_seconds_bucket{instance="bad", le="32.768"}', values: 0+89x30}
-      - {series: 'rlockd_wait_seconds_bucket{instance="bad", le="65.536"}', values: 0+100x30}
-      - {series: 'rlockd_wait_seconds_bucket{instance="bad", le="+Inf"}', values: 0+100x30}
+      - {series: 'rlockd_long_waits_total{instance="bad"}', values: 0+11x30}
       - {series: 'rlockd_wait_seconds_count{instance="bad"}', values: 0+100x30}
-      - {series: 'rlockd_wait_seconds_bucket{instance="good", le="16.384"}', values: 0x30}
-      - {series: 'rlockd_wait_seconds_bucket{instance="good", le="32.768"}', values: 0+91x30}
-      - {series: 'rlockd_wait_seconds_bucket{instance="good", le="65.536"}', values: 0+100x30}
-      - {series: 'rlockd_wait_seconds_bucket{instance="good", le="+Inf"}', values: 0+100x30}
+      - {series: 'rlockd_long_waits_total{instance="good"}', values: 0+9x30}
       - {series: 'rlockd_wait_seconds_count{instance="good"}', values: 0+100x30}
-      - {series: 'rlockd_wait_seconds_bucket{instance="idle", le="32.768"}', values: 0x30}
+      - {series: 'rlockd_long_waits_total{instance="few"}', values: 0+0.9x30}
+      - {series: 'rlockd_wait_seconds_count{instance="few"}', values: 0+0.9x30}
+      - {series: 'rlockd_long_waits_total{instance="idle"}', values: 0x30}
       - {series: 'rlockd_wait_seconds_count{instance="idle"}', values: 0x30}
     promql_expr_test:
       - expr: *ever
@@ -141,6 +155,9 @@ tests:
       - {series: 'rlockd_request_errors_total{instance="bad", reason="timeout"}', values: 0x10 12x10}
       - {series: 'rlockd_request_errors_total{instance="good", reason="timeout"}', values: 0x10 8x10}
       - {series: 'rlockd_request_errors_total{instance="good", reason="held"}', values: 0+100x20}
+      - {series: 'rlockd_request_errors_total{instance="busy", reason="timeout"}', values: 0+4x20}
+      - {series: 'rlockd_grants_total{instance="bad"}', values: 0+20x20}
+      - {series: 'rlockd_grants_total{instance="busy"}', values: 0+100x20}
     promql_expr_test:
       - expr: *ever
         eval_time: 20m
@@ -185,8 +202,8 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'rlockd_oldest_lock_age_seconds{instance="bad"}', values: 21500+60x2}
-      - {series: 'rlockd_oldest_lock_age_seconds{instance="good"}', values: 21500 21560 0}
+      - {series: 'rlockd_oldest_task_age_seconds{instance="bad"}', values: 21500+60x2}
+      - {series: 'rlockd_oldest_task_age_seconds{instance="good"}', values: 21500 21560 0}
     promql_expr_test:
       - expr: *firing
         eval_time: 2m

@@ -42,8 +42,10 @@ struct stats metrics_now(const struct client_context *context)
     struct stats stats = *context->stats;
     int64_t now_ms = clock_now_ms();
     int64_t oldest_at_ms = broker_oldest_grant_at(context->broker);
+    int64_t task_at_ms = broker_oldest_task_at(context->broker);
     stats.uptime_ms = (uint64_t)(now_ms - context->started_at_ms);
     stats.oldest_lock_age_ms = oldest_at_ms < now_ms ? (uint64_t)(now_ms - oldest_at_ms) : 0;
+    stats.oldest_task_age_ms = task_at_ms < now_ms ? (uint64_t)(now_ms - task_at_ms) : 0;
     stats.log_dropped = log_dropped();
     stats.recovering = stall_has_recovery(&context->sessions);
     stats.stalled = stall_longest(context).reason != STALL_NONE;

@@ -144,9 +144,10 @@ void grant_head(struct broker *broker, struct key *key)
 
 void grant_restart_age(struct broker *broker, struct claim *grant)
 {
+    enum claim_span span = key_claim_span(grant);
     grant->granted_at_ms = broker->now_ms;
-    DL_DELETE2(broker->grants, grant, age_prev, age_next);
-    DL_APPEND2(broker->grants, grant, age_prev, age_next);
+    DL_DELETE2(broker->grants[span], grant, age_prev, age_next);
+    DL_APPEND2(broker->grants[span], grant, age_prev, age_next);
 }
 
 /* --- the end ---------------------------------------------------------------------------------- */
@@ -161,8 +162,9 @@ static bool grant_is_kept(enum ending ending)
 static void grant_drop(struct broker *broker, struct claim *grant)
 {
     struct key *key = grant->key;
+    enum claim_span span = key_claim_span(grant);
     DL_DELETE(key->grants, grant);
-    DL_DELETE2(broker->grants, grant, age_prev, age_next);
+    DL_DELETE2(broker->grants[span], grant, age_prev, age_next);
     key->n_grants--;
     grant_index_remove(broker, grant);
     key->n_unreported -= !claim_is_reported(grant);

@@ -70,6 +70,13 @@ struct claim_wait {
     struct claim_try trying;
 };
 
+/* Whether a long hold suggests that the holder hangs. Only the metrics depend on it. */
+enum claim_span {
+    CLAIM_SPAN_TASK, /* the holder is expected to release the lock soon */
+    CLAIM_SPAN_ANY,  /* a long hold might be intended */
+    N_CLAIM_SPANS,
+};
+
 struct claim {
     uint64_t id; /* claims are numbered in their order */
     struct key *key;

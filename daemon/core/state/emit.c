@@ -13,6 +13,8 @@
 
 #include <string.h>
 
+enum { EMIT_LONG_WAIT_MS = 30000 };
+
 static struct effect *emit(struct broker *broker, enum effect_kind kind)
 {
     struct effects *effects = &broker->effects;
@@ -280,6 +282,15 @@ static struct fx_grant emit_describe_grant(const struct broker *broker, const st
     };
 }
 
+static void emit_count_wait(struct broker *broker, const struct terms *terms, int64_t waited_ms)
+{
+    histogram_add(&broker->stats->wait, waited_ms);
+    if (waited_ms > EMIT_LONG_WAIT_MS && terms->wait_ms != FOREVER &&
+        waited_ms > terms->wait_ms / 2) {
+        broker->stats->long_waits++;
+    }
+}
+
 void emit_granted_all(struct broker *broker, const struct multi_lock *multi_lock)
 {
     struct fx_grant grants[MULTI_LOCK_KEYS_MAX];
@@ -296,7 +307,7 @@ void emit_granted_all(struct broker *broker, const struct multi_lock *multi_lock
     reply->grants = lent;
     reply->n_grants = multi_lock->n_claims;
     reply->waited_ms = waited_ms;
-    histogram_add(&broker->stats->wait, waited_ms);
+    emit_count_wait(broker, &multi_lock->asked.terms, waited_ms);
 }
 
 void emit_granted(struct broker *broker, const struct claim *grant)
@@ -308,7 +319,7 @@ void emit_granted(struct broker *broker, const struct claim *grant)
     reply->valid_until_ms = emit_valid_until(broker, grant);
     reply->waited_ms = broker->now_ms - grant->asked_at_ms;
     broker->stats->grants++;
-    histogram_add(&broker->stats->wait, reply->waited_ms);
+    emit_count_wait(broker, &grant->terms, reply->waited_ms);
 }
 
 size_t emit_describe_lock(const struct broker *broker, const struct claim *first,

@@ -368,12 +368,31 @@ void key_dequeue(struct broker *broker, struct claim *claim)
     key_touch(broker, key);
 }
 
+enum claim_span key_claim_span(const struct claim *claim)
+{
+    /* The client has stated how long it needs the lock, and the daemon enforces that. */
+    if (claim->terms.max_hold_ms != FOREVER) {
+        return CLAIM_SPAN_ANY;
+    }
+    /* A client that waits for ever, such as a leader, expects holds of any length. */
+    if (claim->terms.wait_ms == FOREVER) {
+        return CLAIM_SPAN_ANY;
+    }
+    /* This might be KEY/NAME of a pool, such as a worker's id. `rlock --any` waits on another
+     * connection, and then only tries the member. */
+    if (claim->terms.wait_ms == 0 && memchr(claim->key->name, '/', claim->key->name_len) != NULL) {
+        return CLAIM_SPAN_ANY;
+    }
+    return CLAIM_SPAN_TASK;
+}
+
 void key_add_grant(struct broker *broker, struct claim *claim, enum claim_state state)
 {
     struct key *key = claim->key;
+    enum claim_span span = key_claim_span(claim);
     claim_end_wait(claim, state);
     DL_APPEND(key->grants, claim);
-    DL_APPEND2(broker->grants, claim, age_prev, age_next);
+    DL_APPEND2(broker->grants[span], claim, age_prev, age_next);
     key->n_grants++;
     grant_index_add(broker, claim);
     key->n_unreported += !claim_is_reported(claim);

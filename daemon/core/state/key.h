@@ -55,6 +55,8 @@ void key_add_claim(struct broker *broker, struct key *key, struct claim *claim);
 void key_dequeue(struct broker *broker, struct claim *claim);
 /* Ends a claim that is in no queue any more. */
 void key_end_claim(struct broker *broker, struct claim *claim);
+/* The result never changes during the claim's life. */
+enum claim_span key_claim_span(const struct claim *claim);
 /* Appends a claim that has left the queue to the grants of its key. Its fence must be set. */
 void key_add_grant(struct broker *broker, struct claim *claim, enum claim_state state);
 /* The claim joins a request for several keys, or leaves its request if `multi_lock` is NULL. A

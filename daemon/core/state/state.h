@@ -143,10 +143,11 @@ struct broker {
     struct id_map leases;       /* by id: all leases of which something was sent */
     struct id_map sessions;     /* by id: those that have asked for a lock */
     struct id_map grant_tables; /* by the address of a key, see grant_index.h */
-    struct claim *grants;       /* of all keys; the oldest first, unless has_unsorted_grants */
-    bool has_unsorted_grants;   /* grants were restored in another order */
-    struct user_set *users;     /* borrowed */
-    struct route **routes;      /* by number - ROUTE_ID_MIN, see route.h */
+    /* The grants of all keys, by key_claim_span(); the oldest first, unless has_unsorted_grants. */
+    struct claim *grants[N_CLAIM_SPANS];
+    bool has_unsorted_grants; /* grants were restored in another order */
+    struct user_set *users;   /* borrowed */
+    struct route **routes;    /* by number - ROUTE_ID_MIN, see route.h */
     size_t n_routes;
     /* NULL: there is only one route */
     uint32_t (*ask_route)(void *ctx, const char *key, size_t key_len);

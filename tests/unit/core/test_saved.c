@@ -65,7 +65,7 @@ enum { SAVED_SESSION = 7 };
 /* Members that belong together stand on one line. */
 /* clang-format off */
 static const struct broker broker_values = {
-    {0}, NULL, /* now_ms */ 1, {0}, {0}, {0}, {0}, NULL, false, NULL, NULL, 0, NULL, NULL,
+    {0}, NULL, /* now_ms */ 1, {0}, {0}, {0}, {0}, {NULL}, false, NULL, NULL, 0, NULL, NULL,
     /* closed_until_ms, fence_end */ 2, 3, false, NULL, 0, {0}, 0, {0}, 0, {0}, NULL, NULL, NULL,
     NULL, NULL, NULL, /* n_multi_locks */ 1, NULL, 0, NULL,
     /* is_stopping */ true, /* last_claim_id, last_lease_id, last_command_id */ 101, 102, 103,

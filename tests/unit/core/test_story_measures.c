@@ -71,6 +71,32 @@ START_TEST(a_lock_from_its_request_to_its_end)
 }
 END_TEST
 
+static const struct {
+    int64_t wait_ms, granted_at_ms;
+    uint64_t n_long_waits;
+} waits[] = {{40000, 30000, 0},
+             {40000, 30001, 1},
+             {80000, 40000, 0},
+             {80000, 40001, 1},
+             {FOREVER, 50000, 0}};
+
+START_TEST(a_long_wait_uses_most_of_its_limit)
+{
+    struct story *story = story_new();
+    struct ev_claim claim = CLAIM();
+    claim.terms.wait_ms = waits[_i].wait_ms;
+    claim.terms.ttl_ms = 600000;
+    claim.terms.attempt_timeout_ms = 60000;
+    story_link(story, LINK_UP, NULL);
+    story_claim(story, 1, 1, "a", claim);
+    story_until(story, waits[_i].granted_at_ms);
+    story_answer(story, 1, ANSWER_OURS);
+    ck_assert_uint_eq(story_stats(story)->grants, 1);
+    ck_assert_uint_eq(story_stats(story)->long_waits, waits[_i].n_long_waits);
+    story_free(story);
+}
+END_TEST
+
 START_TEST(who_comes_second_finds_it_taken)
 {
     struct story *story = story_new();
@@ -106,6 +132,8 @@ Suite *test_story_measures_suite(void)
     TCase *tcase = tcase_create("measures");
     tcase_add_test(tcase, buckets);
     tcase_add_test(tcase, a_lock_from_its_request_to_its_end);
+    tcase_add_loop_test(tcase, a_long_wait_uses_most_of_its_limit, 0,
+                        sizeof(waits) / sizeof(waits[0]));
     tcase_add_test(tcase, who_comes_second_finds_it_taken);
     tcase_add_test(tcase, losses_have_reasons);
     suite_add_tcase(suite, tcase);

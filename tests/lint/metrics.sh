@@ -20,6 +20,7 @@ rows=$(sed -nE '
     s/^GAUGES\((\w+), \w+, "(.*)"\)$/rlockd_\1 \2/p
     s/^HISTOGRAM\((\w+), "(.*)"\)$/rlockd_\1_seconds \2/p
     s/^OF_USER\((\w+), "(.*)"\)$/rlockd_user_\1 \2/p
+    s/^USER_INFO\((\w+), "(.*)"\)$/rlockd_user_\1 \2/p
     s/^OF_JOB\(\w+, (\w+), "(.*)"\)$/rlockd_job_\1 \2/p' daemon/base/stats.def)
 if [ "${1:-}" = --list ]; then
     echo "$rows"

@@ -34,6 +34,7 @@ struct metrics_user {
 struct metrics_users {
     size_t len;
     char uids[METRICS_USERS_MAX + 1][16];
+    const char *names[METRICS_USERS_MAX + 1]; /* borrowed */
     struct metrics_user list[METRICS_USERS_MAX + 1];
 };
 
@@ -61,6 +62,17 @@ static void metrics_add_user(struct metrics_user *sum, const struct user *user, 
     sum->memory_bytes += sign * (int64_t)user->n_bytes;
 }
 
+/* /etc/passwd can have any bytes, and one invalid label makes Prometheus reject the whole text. */
+static bool metrics_is_plain_label(const char *text)
+{
+    for (const char *at = text; *at != '\0'; at++) {
+        if (*at < ' ' || *at > '~' || *at == '"' || *at == '\\') {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void metrics_gather_users(struct metrics_users *users, const struct session_set *sessions,
                                  const struct user *asker)
 {
@@ -71,6 +83,8 @@ static void metrics_gather_users(struct metrics_users *users, const struct sessi
     struct metrics_user *others = &users->list[users->len];
     for (size_t i = 0; i < users->len; i++) {
         snprintf(users->uids[i], sizeof(users->uids[i]), "%" PRIu32, (uint32_t)shown[i]->id);
+        const char *name = account_name(user_find(set, shown[i]->id));
+        users->names[i] = metrics_is_plain_label(name) ? name : users->uids[i];
         metrics_add_user(&users->list[i], shown[i], 1);
         metrics_add_user(others, shown[i], -1);
     }
@@ -78,6 +92,7 @@ static void metrics_gather_users(struct metrics_users *users, const struct sessi
         for (const struct user *user = set->all; user != NULL; user = user->hh.next) {
             metrics_add_user(others, user, 1);
         }
+        users->names[users->len] = "other";
         strcpy(users->uids[users->len++], "other");
     }
 }
@@ -90,6 +105,17 @@ static void metrics_print_users(struct buf *out, const struct metrics_users *use
     for (size_t i = 0; i < users->len; i++) {
         int64_t value = *(const int64_t *)((const char *)&users->list[i] + offset);
         buf_printf(out, "rlockd_user_%s{uid=\"%s\"} %" PRId64 "\n", name, users->uids[i], value);
+    }
+}
+
+static void metrics_print_user_names(struct buf *out, const struct metrics_users *users,
+                                     const char *name, const char *sentence)
+{
+    buf_printf(out, "# HELP rlockd_user_%s %s\n# TYPE rlockd_user_%s gauge\n", name, sentence,
+               name);
+    for (size_t i = 0; i < users->len; i++) {
+        buf_printf(out, "rlockd_user_%s{uid=\"%s\",user=\"%s\"} 1\n", name, users->uids[i],
+                   users->names[i]);
     }
 }
 
@@ -190,5 +216,6 @@ void metrics_print(struct buf *out, const struct client_context *context, const 
 #define HISTOGRAM(name, sentence) metrics_print_histogram(out, #name, sentence, &stats.name);
 #define OF_USER(name, sentence) \
     metrics_print_users(out, &users, #name, sentence, offsetof(struct metrics_user, name));
+#define USER_INFO(name, sentence) metrics_print_user_names(out, &users, #name, sentence);
 #include "daemon/base/stats.def"
 }

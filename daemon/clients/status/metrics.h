@@ -13,6 +13,7 @@
  *      GAUGES(redis_refusing, ...)  rlockd_redis_refusing{reason="memory"}, and so on
  *      HISTOGRAM(wait)              rlockd_wait_seconds_bucket, _sum and _count
  *      OF_USER(locks)               rlockd_user_locks{uid="1000"}; those of many users: uid="other"
+ *      USER_INFO(info)              rlockd_user_info{uid="1000",user="alice"}
  */
 
 #include "daemon/base/buf.h"

@@ -2,8 +2,9 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests the alerts for scheduled jobs with a real Prometheus, which reads two daemons. It has the
- * shipped rules without their `for` durations; tests/lint/job_alerts.yml tests those.
+ * Tests the alerts for scheduled jobs and the dashboard with a real Prometheus, which reads two
+ * daemons. It has the shipped rules without their `for` durations; tests/lint/job_alerts.yml tests
+ * those. RlockdLate is left out, because it would report a stall of the test's machine.
  *
  * The clock of Redis, the daemons and rlock begins two hours in the past, and then jumps to the
  * time of Prometheus. One test follows all jobs, because Prometheus needs five seconds to start.
@@ -15,6 +16,8 @@
 #include "tests/lib/skip.h"
 
 #include <fcntl.h>
+#include <pwd.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -31,13 +34,15 @@ static struct {
 
 static struct rlockd *survivor; /* the scene's daemon */
 static struct rlockd *doomed;   /* it dies, together with the data of Redis */
+static int ports[2];            /* of their metrics */
 
 /* --- Prometheus ------------------------------------------------------------------------------- */
 
 static void prometheus_configure(int port, int other_port)
 {
     char rules_path[SCRATCH_PATH_CAP];
-    const char *const argv[] = {"sh", "-c", "sed '/^ *for: /d' conf/rlockd.rules.yml >$0",
+    const char *const argv[] = {"sh", "-c",
+                                "sed '/RlockdLate/,/^$/d; /^ *for: /d' conf/rlockd.rules.yml >$0",
                                 scratch_path(rules_path, "rules.yml"), NULL};
     ck_assert_int_eq(command_wait(command_start(argv)), 0);
     FILE *conf = fopen(scratch_path(prometheus.conf_path, "prometheus.yml"), "we");
@@ -167,7 +172,8 @@ static void alerts_open(void)
     char extra[128];
     skip_unless_program("prometheus");
     skip_unless_program("promtool");
-    int ports[] = {port_reserve(), port_reserve()};
+    ports[0] = port_reserve();
+    ports[1] = port_reserve();
     prometheus_configure(ports[0], ports[1]);
     scene.clock = shifted_clock_begin();
     scene.clock->realtime_ms = -ALERTS_PAST_MS;
@@ -267,9 +273,75 @@ START_TEST(test_alerts)
 }
 END_TEST
 
+/* --- the dashboard ---------------------------------------------------------------------------- */
+
+/* Waits until dashboard.py prints this line for the title. */
+static void __attribute__((format(printf, 2, 3)))
+dashboard_await(const char *title, const char *fmt, ...)
+{
+    char port[16], expected[ALERTS_TEXT_CAP], shown[ALERTS_TEXT_CAP];
+    const char *const argv[] = {"python3", "tests/system/status/dashboard.py", port, title, NULL};
+    int64_t end_ms = await_now_ms() + AWAIT_MS_MAX;
+    va_list args;
+    va_start(args, fmt);
+    vsnprintf(expected, sizeof(expected), fmt, args);
+    va_end(args);
+    snprintf(port, sizeof(port), "%d", prometheus.port);
+    do {
+        struct command *dashboard = command_start(argv);
+        const char *line = command_line(dashboard);
+        snprintf(shown, sizeof(shown), "%s", line != NULL ? line : "");
+        ck_assert_msg(command_wait(dashboard) == 0, "%s", shown);
+    } while (strcmp(shown, expected) != 0 && await_now_ms() < end_ms);
+    ck_assert_str_eq(shown, expected);
+}
+
+START_TEST(test_dashboard)
+{
+    skip_unless_program("python3");
+    job_run(survivor, "late", "7d", 0);
+    scene_pass_ms(ALERTS_PAST_MS);
+    job_run(survivor, "good", "1h", 0);
+    prometheus_start();
+    prometheus_await("count by (key) (rlockd_job_running{key='good'}) == 2", "good");
+    prometheus_await("key:rlockd_job_overdue_after_seconds:kept", "good late");
+    dashboard_await("first row", "%s", "");
+
+    /* The second run is a skip. Only the malformed request after it counts as refused. */
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(rlock_status("run", "-n", "--at-least", "1h", "daily", "true", NULL), i);
+    }
+    struct client *client = scene_client();
+    client_expect_error(client, client_ask(client, "lock", "{}"), -32602, "invalid_params");
+    dashboard_await("Refused requests per second", "invalid");
+
+    const struct passwd *user = getpwuid(geteuid());
+    client_lock(client, "held");
+    if (user != NULL) {
+        dashboard_await("Locks of users", "%s, 127.0.0.1:%d", user->pw_name, ports[0]);
+    }
+
+    client_call(client, "job", "{'key':'late','overdue_ms':3600000}");
+    job_run(doomed, "bad", "1h", 1);
+    rlockd_free(doomed);
+    dashboard_await("first row", "Failed jobs: bad; Overdue jobs: late; Hosts down: 127.0.0.1:%d",
+                    ports[1]);
+
+    job_run(survivor, "bad", "1h", 0);
+    job_run(survivor, "late", "1h", 0);
+    dashboard_await("first row", "Hosts down: 127.0.0.1:%d", ports[1]);
+    client_call(client, "unlock", "{'key':'held'}");
+    redis_server_kill(scene.redis);
+    dashboard_await("Other alerts", "RlockdRedisDown 127.0.0.1:%d", ports[0]);
+    redis_server_restart(scene.redis);
+    prometheus_stop();
+}
+END_TEST
+
 Suite *test_job_alerts_suite(void)
 {
     Suite *suite = suite_create("system: job alerts");
     tcase_add_test(scene_case(suite, "job alerts", alerts_open), test_alerts);
+    tcase_add_test(scene_case(suite, "dashboard", alerts_open), test_dashboard);
     return suite;
 }

@@ -7,6 +7,7 @@
 #include "proto/cli/base/text.h"
 #include "proto/cli/base/value.h"
 #include "proto/cli/query/daemon_info.h"
+#include "proto/cli/query/lookup.h"
 #include "proto/cli/query/query.h"
 #include "proto/cli/query/refusal.h"
 #include "proto/cli/query/reply.h"
@@ -123,8 +124,8 @@ static void job_skip_load(struct job_skip *skip)
     const char *key = skip->retry->args->operand;
     json_decref(skip->lock);
     json_decref(skip->job);
-    skip->lock = query_try(skip->client, "inspect", key, QUERY_MS_MAX);
-    skip->job = query_try_job(skip->client, key, QUERY_MS_MAX);
+    skip->lock = lookup_call(skip->client, "inspect", key, QUERY_MS_MAX);
+    skip->job = lookup_job(skip->client, key, QUERY_MS_MAX);
 }
 
 static enum job_skip_reason job_skip_find_reason(struct job_skip *skip)
@@ -152,7 +153,7 @@ static enum job_skip_reason job_skip_find_reason(struct job_skip *skip)
 static void job_skip_say_locked(const struct job_skip *skip, const char *key, const char *lead)
 {
     char who[TEXT_HOLDER_CAP];
-    json_t *lock = query_try(skip->client, "inspect", key, QUERY_MS_MAX);
+    json_t *lock = lookup_call(skip->client, "inspect", key, QUERY_MS_MAX);
     refusal_describe(lock, who);
     json_decref(lock);
     text_warn("skipping the job \"%s\"%s: the key \"%s\" is %s", skip->retry->args->operand, lead,

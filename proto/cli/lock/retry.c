@@ -5,6 +5,7 @@
 
 #include "proto/cli/base/text.h"
 #include "proto/cli/query/daemon_info.h"
+#include "proto/cli/query/lookup.h"
 #include "proto/cli/query/no_daemon.h"
 #include "proto/cli/query/query.h"
 #include "proto/cli/query/refusal.h"
@@ -129,7 +130,7 @@ static bool retry_is_own_grant(const struct retry *retry, struct rlock_client *c
     if (!reply_is_resting(lock) && !json_is_true(json_object_get(lock, "abandoned"))) {
         return false;
     }
-    json_t *history = query_try(client, "history", key, QUERY_MS_MAX);
+    json_t *history = lookup_call(client, "history", key, QUERY_MS_MAX);
     const json_t *last = json_array_get(json_object_get(history, "grants"), 0);
     bool is_own = reply_int(last, "pid", 0) == getpid() &&
                   reply_int(last, "ended_ms_ago", 0) <= clock_now_ms() - retry->begun_at_ms;
@@ -241,7 +242,7 @@ static bool retry_follows_refusal(struct retry *retry, struct rlock_client *clie
 {
     const struct rlock_error refusal = *error; /* a copy, since `error` can be replaced */
     const char *key = refusal.key[0] != '\0' ? refusal.key : retry->args->operand;
-    json_t *lock = query_try(client, "inspect", key, QUERY_MS_MAX);
+    json_t *lock = lookup_call(client, "inspect", key, QUERY_MS_MAX);
     bool is_wanted = retry_doubts_holder(retry, client, key, lock, error) ||
                      (error->code == RLOCK_E_HELD && retry_suspects_rival(retry));
     if (!is_wanted && retry_outwaits_holder(retry, lock)) {

@@ -4,8 +4,8 @@
 #include "proto/cli/query/daemon_info.h"
 
 #include "proto/cli/base/text.h"
+#include "proto/cli/query/lookup.h"
 #include "proto/cli/query/peers.h"
-#include "proto/cli/query/query.h"
 #include "proto/cli/query/reply.h"
 
 #include <stdio.h>
@@ -87,7 +87,7 @@ int daemon_info_check_note_change(struct rlock_client *client, const char *name)
 
 bool daemon_info_has_older_peer(struct rlock_client *client, const char *version)
 {
-    json_t *doctor = query_try(client, "doctor", /* key= */ NULL, DAEMON_INFO_VERSION_MS);
+    json_t *doctor = lookup_call(client, "doctor", /* key= */ NULL, DAEMON_INFO_VERSION_MS);
     if (doctor == NULL) {
         return false;
     }

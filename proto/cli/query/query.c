@@ -202,23 +202,3 @@ int query_ask(struct query *query, const char *method, const char *key)
 {
     return query_call(query, method, key != NULL ? json_pack("{s:s}", "key", key) : json_object());
 }
-
-json_t *query_try(struct rlock_client *client, const char *method, const char *key, int timeout_ms)
-{
-    json_t *params = json_pack("{s:s*}", "key", key);
-    char *text = json_dumps(params, JSON_COMPACT), *reply = NULL;
-    (void)!rlock_call(client, method, text, timeout_ms, &reply);
-    json_t *result = reply != NULL ? json_loads(reply, 0, NULL) : NULL;
-    free(reply);
-    free(text);
-    json_decref(params);
-    return result;
-}
-
-json_t *query_try_job(struct rlock_client *client, const char *key, int timeout_ms)
-{
-    json_t *page = query_try(client, "jobs", key, timeout_ms);
-    json_t *job = json_incref(json_array_get(json_object_get(page, "jobs"), 0));
-    json_decref(page);
-    return job;
-}

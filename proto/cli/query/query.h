@@ -37,13 +37,6 @@ int query_connect(struct rlock_client **ret_client, int64_t patience_ms, const c
  * and the next dispatch says so. Takes over the params; NULL: none. */
 void query_start(struct rlock_client *client, const char *method, json_t *params, int64_t *ret_id);
 
-/* For a question that a command can do without: calls the method with the key, or without
- * parameters (NULL). Returns the result, which the caller frees, or NULL after any error. Not to be
- * called from an event function. */
-json_t *query_try(struct rlock_client *client, const char *method, const char *key, int timeout_ms);
-/* Like query_try(), for the record of the job with that key. NULL also if there is no record. */
-json_t *query_try_job(struct rlock_client *client, const char *key, int timeout_ms);
-
 /* Runs a command that makes calls and returns the code of the last one. With --json, the result of
  * that call is printed here. Returns the exit status. */
 int query_run(int (*command)(struct query *query, const struct args *args),

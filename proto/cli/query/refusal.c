@@ -11,7 +11,7 @@
 #include "proto/cli/base/value.h"
 #include "proto/cli/process/nested.h"
 #include "proto/cli/query/bad_value.h"
-#include "proto/cli/query/query.h"
+#include "proto/cli/query/lookup.h"
 #include "proto/cli/query/reply.h"
 
 #include <stdio.h>
@@ -146,7 +146,7 @@ int refusal_say_conflict(struct rlock_client *client, const struct args *args,
 {
     const char *key = refusal_key(args, error);
     char who[TEXT_HOLDER_CAP];
-    json_t *lock = query_try(client, "inspect", key, REFUSAL_ASK_MS);
+    json_t *lock = lookup_call(client, "inspect", key, REFUSAL_ASK_MS);
     bool is_nested = refusal_is_nested(lock);
     refusal_describe(lock, who);
     json_decref(lock);
@@ -210,7 +210,7 @@ void refusal_say_waiting(struct rlock_client *client, const struct args *args)
     const char *key;
     bool is_said = !args_tells_conflicts(args);
     for (size_t i = 0; !is_said && (key = args_key(args, i)) != NULL; i++) {
-        json_t *lock = query_try(client, "inspect", key, REFUSAL_ASK_MS);
+        json_t *lock = lookup_call(client, "inspect", key, REFUSAL_ASK_MS);
         struct refusal_holder holder = refusal_find_holder(lock, getpid());
         is_said = lock != NULL && !holder.is_own;
         if (is_said) {

@@ -39,8 +39,9 @@ struct job_skip {
     const struct retry *retry;
     struct rlock_client *client;
     const char *refused_key;
-    json_t *lock; /* the reply to `inspect` for the job's key; NULL: the call has failed */
-    json_t *job;  /* the job's record; NULL: there is none, or it cannot be read */
+    const char *key; /* the obstacle: the job's key, or `refused_key` if the job's key is free */
+    json_t *lock;    /* the reply to `inspect` for `key`; NULL: the call has failed */
+    json_t *job;     /* the job's record; NULL: there is none, or it cannot be read */
 };
 
 /* --- the reason ------------------------------------------------------------------------------- */
@@ -55,23 +56,38 @@ static int64_t job_skip_slack_ms(const struct job_skip *skip)
     return clock_earlier(period_lead_ms(skip->retry->args->once_per_ms) / 2, JOB_SKIP_SLACK_MS_MAX);
 }
 
+static bool job_skip_is_free(const struct job_skip *skip)
+{
+    return strcmp(reply_text(skip->lock, "state"), "free") == 0;
+}
+
+static bool job_skip_is_other_key(const struct job_skip *skip)
+{
+    return strcmp(skip->key, skip->retry->args->operand) != 0;
+}
+
 /* Whether the last run, which has ended, accounts for the skip. */
 static bool job_skip_has_run(const struct job_skip *skip, const json_t *run)
 {
     const struct retry *retry = skip->retry;
     int64_t started_at_ms = clock_now_ms() - reply_int(run, "started_ms_ago", 0);
-    /* A run of an earlier period was still working when this rlock started. */
-    if (started_at_ms + reply_int(run, "held_ms", 0) >= retry->begun_at_ms) {
-        return true;
+    int64_t since_ms =
+        clock_earlier(retry->period.begin_ms, retry->begun_at_ms - retry->args->at_least_ms) -
+        job_skip_slack_ms(skip);
+    /* The run might have begun in an earlier period, and have released its keys just now. */
+    if (job_skip_is_free(skip)) {
+        return started_at_ms + reply_int(run, "held_ms", 0) >= since_ms;
+    }
+    /* A run that counts for the period would also have locked the job's key. */
+    if (job_skip_is_other_key(skip)) {
+        return false;
     }
     /* This rlock was meant to repeat the failed run, unless that run has left a cooldown. */
     if (retry->args->on_success && reply_int(run, "exit_status", -1) != EXIT_SUCCESS &&
         !reply_is_resting(skip->lock)) {
         return false;
     }
-    int64_t since_ms =
-        clock_earlier(retry->period.begin_ms, retry->begun_at_ms - retry->args->at_least_ms);
-    return started_at_ms >= since_ms - job_skip_slack_ms(skip);
+    return started_at_ms >= since_ms;
 }
 
 /* Whether the job might have locked its key in a run that has no record. */
@@ -92,6 +108,10 @@ static bool job_skip_might_be_unrecorded(const struct job_skip *skip)
     if (strcmp(reply_text(skip->job, "state"), "overdue") == 0) {
         return false;
     }
+    /* The winner might be waiting out a short outage of its daemon, or of its link to Redis. */
+    if (strcmp(reply_text(skip->lock, "silence"), "no_answer") == 0) {
+        return true;
+    }
     /* Another host can have the job's line with --at-least, whose cooldown ignores the periods. */
     return cooldown_ms > 0 &&
            llabs(clock_now_ms() + cooldown_ms - period->end_ms) > job_skip_slack_ms(skip);
@@ -109,8 +129,7 @@ static enum job_skip_reason job_skip_decide(const struct job_skip *skip)
     if (run != NULL && job_skip_has_run(skip, run)) {
         return JOB_SKIP_HAS_RUN;
     }
-    if (strcmp(reply_text(skip->lock, "state"), "free") == 0 &&
-        strcmp(skip->refused_key, skip->retry->args->operand) != 0) {
+    if (job_skip_is_other_key(skip)) {
         return JOB_SKIP_OTHER_KEY;
     }
     if (skip->lock == NULL || job_skip_might_be_unrecorded(skip)) {
@@ -124,7 +143,13 @@ static void job_skip_load(struct job_skip *skip)
     const char *key = skip->retry->args->operand;
     json_decref(skip->lock);
     json_decref(skip->job);
+    skip->key = key;
     skip->lock = lookup_call(skip->client, "inspect", key, QUERY_MS_MAX);
+    if (job_skip_is_free(skip) && strcmp(skip->refused_key, key) != 0) {
+        json_decref(skip->lock);
+        skip->key = skip->refused_key;
+        skip->lock = lookup_call(skip->client, "inspect", skip->key, QUERY_MS_MAX);
+    }
     skip->job = lookup_job(skip->client, key, QUERY_MS_MAX);
 }
 
@@ -150,56 +175,45 @@ static enum job_skip_reason job_skip_find_reason(struct job_skip *skip)
 
 /* --- the message ------------------------------------------------------------------------------ */
 
-static void job_skip_say_locked(const struct job_skip *skip, const char *key, const char *lead)
-{
-    char who[TEXT_HOLDER_CAP];
-    json_t *lock = lookup_call(skip->client, "inspect", key, QUERY_MS_MAX);
-    refusal_describe(lock, who);
-    json_decref(lock);
-    text_warn("skipping the job \"%s\"%s: the key \"%s\" is %s", skip->retry->args->operand, lead,
-              key, who);
-}
-
 static void job_skip_say_reason(const struct job_skip *skip, enum job_skip_reason reason)
 {
-    const char *key = skip->retry->args->operand;
-    switch (reason) {
-    case JOB_SKIP_RUNNING:
-        text_warn("skipping the job \"%s\": it is still running", key);
-        break;
-    case JOB_SKIP_HAS_RUN:
-        text_warn("skipping the job \"%s\": it has already run", key);
-        break;
-    case JOB_SKIP_UNKNOWN:
-        job_skip_say_locked(skip, key, "");
-        break;
-    case JOB_SKIP_OTHER_KEY:
-        job_skip_say_locked(skip, skip->refused_key, ", although it is due");
-        break;
-    case JOB_SKIP_FOREIGN:
-    case JOB_SKIP_COOLDOWN:
-    case JOB_SKIP_HOLDER:
-        job_skip_say_locked(skip, key, ", although it is due");
-        break;
+    const char *job = skip->retry->args->operand;
+    char who[TEXT_HOLDER_CAP];
+    if (reason == JOB_SKIP_RUNNING) {
+        text_warn("skipping the job \"%s\": it is still running", job);
+    } else if (reason == JOB_SKIP_HAS_RUN) {
+        text_warn("skipping the job \"%s\": it has already run", job);
+    } else {
+        refusal_describe(skip->lock, who);
+        text_warn("skipping the job \"%s\"%s: the key \"%s\" is %s", job,
+                  job_skip_is_fault(reason) ? ", although it is due" : "", skip->key, who);
     }
+}
+
+/* force-unlock would terminate the work of a known holder, or delete another program's data. */
+static bool job_skip_can_unlock(const json_t *lock)
+{
+    bool is_elsewhere = strcmp(reply_text(lock, "state"), "elsewhere") == 0;
+    return reply_is_resting(lock) || (is_elsewhere && reply_first_holder(lock) == NULL &&
+                                      !json_is_true(json_object_get(lock, "foreign")));
 }
 
 static void job_skip_say_rerun(const struct job_skip *skip)
 {
     const char *key;
-    /* force-unlock would terminate a holder's work. */
-    if (reply_first_holder(skip->lock) != NULL || skip->lock == NULL) {
-        text_warn("to run the job, repeat this command when the holder has ended");
-        return;
-    }
-    if (strcmp(reply_text(skip->lock, "state"), "free") == 0) {
-        text_warn("to run the job now, repeat this command");
+    if (!job_skip_can_unlock(skip->lock)) {
+        text_warn("to run the job, repeat this command%s",
+                  job_skip_is_free(skip) ? "" : " when the key is free");
         return;
     }
     text_warn("to run the job now, %sunlock it as follows, and repeat this command:",
               reply_is_resting(skip->lock) ? "" : "make sure that no process uses the lock, ");
     for (size_t i = 0; (key = args_key(skip->retry->args, i)) != NULL; i++) {
-        text_warn("  %s", remedy_force_unlock(key, !reply_is_resting(skip->lock)).text);
+        json_t *lock = lookup_call(skip->client, "inspect", key, QUERY_MS_MAX);
+        if (job_skip_can_unlock(lock)) {
+            text_warn("  %s", remedy_force_unlock(key, /* is_now= */ !reply_is_resting(lock)).text);
+        }
+        json_decref(lock);
     }
 }
 
@@ -215,10 +229,11 @@ static void job_skip_say_next_step(const struct job_skip *skip, enum job_skip_re
     case JOB_SKIP_OTHER_KEY:
         text_warn("--once-per does not wait for a key of -K, and locks it for the whole period; to "
                   "share that key, lock it with a second \"rlock run\" inside each job");
+        job_skip_say_rerun(skip);
         break;
     case JOB_SKIP_COOLDOWN:
         text_warn("a run with a longer period or another time zone leaves such a cooldown, and so "
-                  "does another job that locks this key");
+                  "does a forgotten run, or another job that locks this key");
         job_skip_say_rerun(skip);
         break;
     case JOB_SKIP_HAS_RUN:

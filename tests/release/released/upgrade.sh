@@ -338,6 +338,8 @@ runs_jobs_on_both() {
     grep -x ran said
     grep -e '--overdue has no effect' said
     exits 69 at old "$new/rlock" jobs
+    at new "$new/rlock" run --once-per 7d quiet -- true >said 2>&1
+    [ ! -s said ]
     exits 3 at new "$new/rlock" run --overdue 1h watched -- sh -c 'exit 3'
     exits 1 at new "$new/rlock" jobs >said
     grep '^watched  *failed .* exit=3 ' said

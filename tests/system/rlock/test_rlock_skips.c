@@ -84,11 +84,13 @@ static const struct {
     {"rlock run --at-least 7d job" ENDS, 0, DAILY "--on-success -w 6h " WORK, DUE "*" UNLOCK "\n"},
     /* Another job has one of the keys. */
     {DAILY "-K db dump" ENDS, 0, DAILY "-K db " WORK,
-     DUE "the key \"db\" is released *a second \"rlock run\" inside each job\n"},
+     DUE "the key \"db\" is released *a second \"rlock run\" inside each job\n*"},
+    {DAILY "-K db job false; rlock force-unlock job; echo up", 0, DAILY "-K db " WORK,
+     DUE "the key \"db\" *this command:\nrlock:   sudo rlock force-unlock --socket * db\n"},
     {"rlock run web" STAYS, 0, DAILY "-K web " WORK, DUE "the key \"web\" is held by pid *"},
     {DAILY "-K job dump" ENDS, 0, DAILY WORK, DUE "*last run: none is recorded\n*another job*"},
     /* The holder is no run of the job. */
-    {"rlock run job" STAYS, 0, DAILY WORK, DUE "*held by pid *when the holder has ended\n"},
+    {"rlock run job" STAYS, 0, DAILY WORK, DUE "*held by pid *when the key is free\n"},
     {"rlock take --for 1h job; echo up", 0, DAILY "-w 1 " WORK, DUE "*held by a token*"},
     {DAILY "--on-success job false; rlock run -t 1d job" STAYS, 1, DAILY "--on-success " WORK,
      DUE "*last run: failed (exit=1)*"},
@@ -112,8 +114,9 @@ END_TEST
 
 START_TEST(test_key_of_an_application)
 {
-    probe_do(scene.probe, _i == 0 ? "SET job data" : "SET job data EX 600");
-    job_expect_end(job_start_line(first, DAILY WORK), 0,
+    static const char *const commands[] = {"SET job data", "SET job data EX 600", "SET db data"};
+    probe_do(scene.probe, commands[_i]);
+    job_expect_end(job_start_line(first, _i < 2 ? DAILY WORK : DAILY "-K db " WORK), 0,
                    DUE "*held by another program*give the job another key*data\n");
 }
 END_TEST
@@ -131,6 +134,16 @@ START_TEST(test_record_arrives_after_the_refusal)
     client_call(winner, "job", "{'key':'job'}");
     command_signal(line, SIGCONT);
     job_expect_end(line, 0, "");
+}
+END_TEST
+
+START_TEST(test_winner_whose_daemon_hangs_might_still_run)
+{
+    struct command *winner = job_start(first, "--once-per 1d -t 1h -K job", "other");
+    rlockd_signal(first, SIGSTOP);
+    job_expect_end(job_start_line(second, DAILY WORK), 0, "");
+    rlockd_signal(first, SIGCONT);
+    job_finish(winner, 0);
 }
 END_TEST
 
@@ -249,8 +262,9 @@ Suite *test_rlock_skips_suite(void)
     TCase *tcase = tcase_create("skips");
     tcase_add_checked_fixture(tcase, skips_open, skips_close);
     tcase_add_loop_test(tcase, test_skip, 0, COUNT(skips));
-    tcase_add_loop_test(tcase, test_key_of_an_application, 0, 2);
+    tcase_add_loop_test(tcase, test_key_of_an_application, 0, 3);
     tcase_add_test(tcase, test_record_arrives_after_the_refusal);
+    tcase_add_test(tcase, test_winner_whose_daemon_hangs_might_still_run);
     tcase_add_test(tcase, test_skip_without_records_is_silent);
     tcase_add_test(tcase, test_terminal_and_journal_get_every_reason);
     tcase_add_test(tcase, test_running_job_is_not_to_be_forced);

@@ -7,7 +7,6 @@
 #include "proto/cli/base/text.h"
 
 #include <stdlib.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 enum { CANCELLATION_QUIET_MS = 2000 }; /* a shorter wait for the steps is not reported */
@@ -53,10 +52,10 @@ static int cancellation_find_among(const struct child *child, const sigset_t *si
 
 int cancellation_find_signal(const struct cancellation *cancellation)
 {
-    int status = cancellation->child->status;
+    int signo = child_exit_status(cancellation->child) - 128;
     /* This also covers a signal that was sent past rlock, as to the command's process group. */
-    if (WIFSIGNALED(status) && signals_is_stop(WTERMSIG(status))) {
-        return WTERMSIG(status);
+    if (signals_is_stop(signo)) {
+        return signo;
     }
     return cancellation_find_among(cancellation->child, &cancellation->received);
 }
@@ -66,6 +65,22 @@ int cancellation_find_forwarded(const struct cancellation *cancellation)
     return cancellation_find_among(cancellation->child, &cancellation->forwarded);
 }
 
+static struct descendants_steps cancellation_select_steps(const struct cancellation *cancellation,
+                                                          int signo)
+{
+    return (struct descendants_steps){
+        .scope = child_scope(cancellation->child),
+        .session = cancellation->session,
+        .group = cancellation->child->pid,
+        .signo = signo,
+        .has_reached_group =
+            signals_is_for_job(signo) && sigismember(&cancellation->received, signo) == 1,
+        /* `pkill rlock` also reaches the keeper, but the parent forwards that signal. */
+        .has_reached_all = sigismember(&cancellation->broadcast, signo) == 1 &&
+                           sigismember(&cancellation->forwarded, signo) != 1,
+    };
+}
+
 void cancellation_check_steps(struct cancellation *cancellation, int64_t ended_at_ms)
 {
     const struct args *args = cancellation->args;
@@ -73,12 +88,15 @@ void cancellation_check_steps(struct cancellation *cancellation, int64_t ended_a
     if (signo == 0 || !args->lets_go || (args->once_per_ms == 0 && !args->on_success)) {
         return;
     }
-    /* `pkill rlock` also reaches the keeper, but the parent forwards that signal. */
-    bool has_reached_all = sigismember(&cancellation->broadcast, signo) == 1 &&
-                           sigismember(&cancellation->forwarded, signo) != 1;
-    pid_t session = has_reached_all ? DESCENDANTS_ANY_SESSION : cancellation->session;
-    pid_t pid = descendants_find_step(child_scope(cancellation->child), session, signo);
+    struct descendants_steps steps = cancellation_select_steps(cancellation, signo);
+    pid_t pid = descendants_find_step(&steps);
     cancellation->has_steps = pid > 0;
+    /* This waits, because a step that has received the signal after all might be cleaning up. */
+    if (!cancellation->has_terminated_steps &&
+        clock_now_ms() >= ended_at_ms + args->kill_after_ms) {
+        descendants_terminate_unaware_steps(&steps);
+        cancellation->has_terminated_steps = true;
+    }
     if (pid > 0 && !args->is_quiet && !cancellation->has_named_step &&
         clock_now_ms() >= ended_at_ms + CANCELLATION_QUIET_MS) {
         text_warn("\"%s\" stays locked while pid %d of the cancelled job runs; to terminate it, "

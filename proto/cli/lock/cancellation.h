@@ -29,8 +29,9 @@ struct cancellation {
     pid_t session;     /* in which the command was started */
     sigset_t received; /* the signals of all routes */
     sigset_t forwarded, broadcast;
-    bool has_steps;      /* the result of cancellation_check_steps() */
-    bool has_named_step; /* the wait for the steps has been reported */
+    bool has_steps;            /* the result of cancellation_check_steps() */
+    bool has_named_step;       /* the wait for the steps has been reported */
+    bool has_terminated_steps; /* the steps that might have missed the signal have got TERM */
 };
 
 struct cancellation cancellation_begin(const struct args *args, const struct child *child);
@@ -43,7 +44,8 @@ void cancellation_note(struct cancellation *cancellation, int signo, enum cancel
 int cancellation_find_signal(const struct cancellation *cancellation);
 /* Like cancellation_find_signal(), but only among the forwarded signals. */
 int cancellation_find_forwarded(const struct cancellation *cancellation);
-/* Finds out whether steps of a cancelled job keep the lock despite -o, and reports a long wait. */
+/* Finds out whether steps of a cancelled job keep the lock despite -o, and reports a long wait.
+ * After the time of -k, it terminates the steps that might have missed the signal. */
 void cancellation_check_steps(struct cancellation *cancellation, int64_t ended_at_ms);
 /* For a cancelled job that has exited with 0: reports that, if any option depends on a success. */
 void cancellation_explain(const struct cancellation *cancellation);

@@ -574,7 +574,7 @@ static int run_check_host(const struct args *args)
                   "name, or install tzdata",
                   getenv("TZ"));
     }
-    int status = child_check_program(args->rest);
+    int status = child_check_program(args->rest, /* is_shell= */ args->rest == args->rest_room);
     if (status != 0) {
         job_report_declare_without_run(args);
     }

@@ -47,18 +47,20 @@ static void child_explain_error(char **argv, int error)
     }
 }
 
-int child_check_program(char **argv)
+int child_check_program(char **argv, bool is_shell)
 {
     int error = program_check(argv[0]);
     if (error == 0) {
         return 0;
     }
     text_warn("cannot run \"%s\": %s", argv[0], strerror(error));
-    if (error == ENOENT && strchr(argv[0], '/') != NULL && access(argv[0], F_OK) == 0) {
+    if (is_shell) {
+        text_warn("-c runs the program in $SHELL; set SHELL=/bin/sh");
+    } else if (error == ENOENT && strchr(argv[0], '/') != NULL && access(argv[0], F_OK) == 0) {
         text_warn("its #! line names a missing program, or ends with a carriage return");
     } else if (error == ENOENT) {
-        text_warn("check the program and $PATH; a line with cd, variables, && or | needs a shell, "
-                  "so write it after the key as -c 'LINE'");
+        text_warn("write the program's full path; a line with cd, variables, && or | needs a "
+                  "shell, so write it after the key as -c 'LINE'");
     }
     return child_status_of_error(error);
 }

@@ -26,8 +26,9 @@ struct child {
     int error_fd;                      /* a pipe with the errno of a failed execvp() */
 };
 
-/* Returns 0, or 127 or 126 after a message if argv[0] cannot be executed. */
-int child_check_program(char **argv);
+/* Returns 0, or 127 or 126 after a message if argv[0] cannot be executed. `is_shell`: the command
+ * comes from -c. */
+int child_check_program(char **argv, bool is_shell);
 
 /* Executes argv[0], searched in $PATH, in this process. */
 _Noreturn void child_become(char **argv, const struct signals *signals);

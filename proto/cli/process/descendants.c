@@ -158,15 +158,19 @@ static bool descendants_is_shielded(pid_t pid, int signo)
     return proc_ignores(pid, signo) && !proc_ignores(pid, SIGTERM);
 }
 
-pid_t descendants_find_step(enum descendants_scope scope, pid_t session, int signo)
+static bool descendants_is_step(const struct relative *one, const struct descendants_steps *steps)
 {
-    struct family family = descendants_find(scope);
+    bool is_in_session = steps->has_reached_all || getsid(one->pid) == steps->session;
+    return !one->is_spared && is_in_session && !descendants_is_shielded(one->pid, steps->signo);
+}
+
+pid_t descendants_find_step(const struct descendants_steps *steps)
+{
+    struct family family = descendants_find(steps->scope);
     pid_t pid = descendants_are_in_known_group() ? descendants_known_group : 0;
     for (size_t i = 0; i < family.n && pid == 0; i++) {
-        const struct relative *one = &family.members[i];
-        bool is_in_session = session == DESCENDANTS_ANY_SESSION || getsid(one->pid) == session;
-        if (!one->is_spared && is_in_session && !descendants_is_shielded(one->pid, signo)) {
-            pid = one->pid;
+        if (descendants_is_step(&family.members[i], steps)) {
+            pid = family.members[i].pid;
         }
     }
     free(family.members);
@@ -287,6 +291,24 @@ void descendants_terminate_unaware(enum descendants_scope scope, pid_t group, in
         bool has_received = group == 0 || getpgid(one->pid) == group;
         if (!one->is_spared && (!has_received || proc_ignores(one->pid, signo))) {
             descendants_kill(one->pid, proc_ignores(one->pid, end_signo) ? SIGTERM : end_signo);
+        }
+    }
+    free(family.members);
+}
+
+void descendants_terminate_unaware_steps(const struct descendants_steps *steps)
+{
+    if (steps->has_reached_all) {
+        return;
+    }
+    struct family family = descendants_find(steps->scope);
+    for (size_t i = 0; i < family.n; i++) {
+        const struct relative *one = &family.members[i];
+        /* Outside the group, a parent such as timeout(1) or rlock passes the signal on. */
+        bool is_unaware =
+            getpgid(one->pid) == steps->group ? !steps->has_reached_group : one->parent == getpid();
+        if (is_unaware && descendants_is_step(one, steps)) {
+            descendants_kill(one->pid, SIGTERM);
         }
     }
     free(family.members);

@@ -45,9 +45,20 @@ void descendants_end_all(enum descendants_scope scope);
 
 /* The pid of a child; 0: none was found. */
 pid_t descendants_find_child(enum descendants_scope scope);
-/* The pid of a descendant that can be a step of a job which the signal has cancelled; 0: none. A
- * server is no step if it has left the session, or was started with that signal ignored. */
-pid_t descendants_find_step(enum descendants_scope scope, pid_t session, int signo);
-enum { DESCENDANTS_ANY_SESSION = -1 };
 /* Whether there are descendants, and DESCENDANTS_WITHOUT_AGENTS leaves out all of them. */
 bool descendants_are_agents(void);
+
+/* Selects the descendants that are steps of a cancelled job. A server is no step if it has escaped
+ * the signal by leaving the session, or was started with the signal ignored. */
+struct descendants_steps {
+    enum descendants_scope scope;
+    pid_t session, group;   /* of the job's command */
+    int signo;              /* the signal that has cancelled the job */
+    bool has_reached_group; /* the whole group is known to have received the signal */
+    bool has_reached_all;   /* all descendants are known to have received the signal */
+};
+
+/* The pid of a step; 0: none is left. */
+pid_t descendants_find_step(const struct descendants_steps *steps);
+/* Sends TERM to the steps that might have missed the signal. */
+void descendants_terminate_unaware_steps(const struct descendants_steps *steps);

@@ -273,6 +273,8 @@ static const struct {
     {"-c 'cd . && " CLEANS_UP " && echo next'", signal_rlock, SIGTERM},
     {"-c 'cd . && " CLEANS_UP " && echo next'", signal_all, SIGTERM},
     {"-c 'cd . && " CLEANS_UP " && echo next'", signal_command_group, SIGTERM},
+    {"-c 'trap \"exit 143\" TERM; exec 3<&0; " CLEANS_UP " <&3 & wait'", signal_command_group,
+     SIGTERM},
     {"-c '" IGNORES " | cat'", signal_rlock, SIGTERM},
     {"-c 'setsid " CLEANS_UP "; true'", signal_all, SIGTERM},
     /* These two signals miss the step, because timeout(1) has its own process group, and because
@@ -296,16 +298,35 @@ START_TEST(test_standby_waits_for_the_steps)
 }
 END_TEST
 
-/* The message comes after the time of -k, which only a second signal begins. */
+#define SHORT_GRACE "exec rlock run -q --once-per 1d -k 0.1 job "
+
+static const struct {
+    const char *line;
+    int signo;
+} missed_steps[] = {
+    {SHORT_GRACE "-c 'timeout 600 sh -c \"echo up; exec cat\"; true'", SIGTERM},
+    {SHORT_GRACE "-c 'sh -c \"echo up; exec cat\"; true'", SIGUSR1},
+};
+
+START_TEST(test_step_that_has_missed_the_signal_is_terminated)
+{
+    struct command *run = job_start_line(first, missed_steps[_i].line);
+    command_expect(run, "up\n");
+    command_signal(run, missed_steps[_i].signo);
+    job_expect_end(run, 128 + missed_steps[_i].signo, "");
+}
+END_TEST
+
+/* The message comes after the time of -k, so that time does not limit the cleanup. */
 START_TEST(test_second_signal_terminates_the_steps)
 {
     struct command *run =
-        job_start_line(first, "exec rlock run --once-per 1d -k 0.1 job -c '" IGNORES "; true'");
+        job_start_line(first, "exec rlock run --once-per 1d -k 0.1 job -c '" CLEANS_UP "; true'");
     command_expect(run, "up\n");
     command_signal(run, SIGTERM);
     command_expect(run, "stays locked while pid ");
     command_signal(run, SIGTERM);
-    job_expect_end(run, 128 + SIGTERM, "*sent SIGKILL*");
+    job_expect_end(run, 128 + SIGTERM, "*");
 }
 END_TEST
 
@@ -349,7 +370,7 @@ static const struct {
     {RUN "''", 127, "*-c 'LINE'\n"},
     {SCRIPT("a", "#!/bin/sh\\r\\n") RUN "./a", 127, "*ends with a carriage return\n"},
     {SCRIPT("a", "#! /missing -e\\n") "PATH=.:$PATH " RUN "a", 127, "rlock: cannot run \"a\": *"},
-    {"SHELL=/missing rlock run --once-per 1d job -c true", 127, "*cannot run \"/missing\": *"},
+    {"SHELL=/missing rlock run --once-per 1d job -c true", 127, "*; set SHELL=/bin/sh\n"},
     {"touch a; " RUN "./a", 126, "rlock: cannot run \"./a\": Permission denied\n"},
     {"mkdir -p a; PATH=.:$PATH " RUN "a", 126, "rlock: cannot run \"a\": Permission denied\n"},
 };
@@ -388,6 +409,8 @@ Suite *test_rlock_endings_suite(void)
     tcase_add_test(tcase, test_cancelled_background_work_is_no_success);
     tcase_add_test(tcase, test_cancelled_plain_command_is_silent);
     tcase_add_loop_test(tcase, test_standby_waits_for_the_steps, 0, COUNT(steps));
+    tcase_add_loop_test(tcase, test_step_that_has_missed_the_signal_is_terminated, 0,
+                        COUNT(missed_steps));
     tcase_add_test(tcase, test_second_signal_terminates_the_steps);
     tcase_add_loop_test(tcase, test_server_of_a_cancelled_job_is_left_alone, 0, COUNT(servers));
     tcase_add_loop_test(tcase, test_bad_program_does_not_use_up_the_period, 0, COUNT(programs));

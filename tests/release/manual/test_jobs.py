@@ -6,13 +6,14 @@ The journal and the timer are in tests/release/service/checks.sh."""
 import json
 import os
 import re
+import signal
 import socket
 import time
 import unittest
 from unittest import mock
 
 from examples import example
-from hosts import Stage, wait_until
+from hosts import LONG, Stage, wait_until
 
 
 def command_of(crontab_line):
@@ -140,6 +141,20 @@ class TestScheduledJob(Stage):
         self.await_state("backup", "ok")
         self.assertEqual(self.one.run(command_of(example("cron"))), "")
 
+    def test_the_protected_logger_outlives_a_cleanup(self):
+        self.provide(
+            "backup", "trap 'echo cleaned; exit' TERM; echo began; while :; do sleep .1; done 2>&-"
+        )
+        logger = example("cron-logger").replace(" -t ", " --socket log -t ")
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:
+            log.bind(str(self.directory / "log"))
+            log.settimeout(LONG)
+            line = self.one.start(f"{command_of(example('cron'))} {logger}")
+            self.assertIn(b"began", log.recv(1024))
+            os.killpg(line.pid, signal.SIGTERM)
+            self.assertIn(b"cleaned", log.recv(1024))
+        self.await_state("backup", "failed")
+
     def test_steps_inside_the_quotes_run_once_under_the_lock(self):
         steps = "cd / && echo $PWD $RLOCK_KEY && echo pruned"
         command = command_of(example("cron")).replace("backup --all", steps)
@@ -155,7 +170,8 @@ class TestScheduledJob(Stage):
         dump = self.two.start(command.replace("vacuum", "dump"))
         self.two.await_waiters("db", 1)
         self.finish(vacuum)
-        self.assertEqual(self.finish(dump), "dump\n")
+        self.expect_line(dump, "dump")
+        self.finish(dump)
         self.one.await_free("db")
 
 

@@ -38,6 +38,7 @@ s/^#define KINDS_NESTED_NOW .*/#define KINDS_NESTED_NOW KINDS_NESTED/
 s/not a time \(2, 0\.5, 10m\): /not a time: /
 s/connections: 10000 need 30064 descriptors, and 200 are /connections = 10000 needs 30064 file descriptors, but /
 s/allowed \(RLIMIT_NOFILE\): 45 are served/RLIMIT_NOFILE allows 200, so only 45 connections are served/
+s/limit of 1000 jobs/limit of 5000 jobs/
 s/"type   nothing/"remedy nothing/
 s/\^type \*/^remedy */g
 # A message of rlock can follow the command's reaction to the signal that it reports.

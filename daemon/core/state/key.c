@@ -379,8 +379,9 @@ enum claim_span key_claim_span(const struct claim *claim)
         return CLAIM_SPAN_ANY;
     }
     /* This might be KEY/NAME of a pool, such as a worker's id. `rlock --any` waits on another
-     * connection, and then only tries the member. */
-    if (claim->terms.wait_ms == 0 && memchr(claim->key->name, '/', claim->key->name_len) != NULL) {
+     * connection, and then only tries the member. A cooldown suggests a scheduled job instead. */
+    if (claim->terms.wait_ms == 0 && claim->terms.at_least_ms == 0 &&
+        memchr(claim->key->name, '/', claim->key->name_len) != NULL) {
         return CLAIM_SPAN_ANY;
     }
     return CLAIM_SPAN_TASK;

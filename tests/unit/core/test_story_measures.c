@@ -72,6 +72,35 @@ START_TEST(a_lock_from_its_request_to_its_end)
 END_TEST
 
 static const struct {
+    const char *key;
+    int64_t wait_ms, max_hold_ms, at_least_ms;
+    bool is_task;
+} holds[] = {
+    {"deploy/web", 1000, FOREVER, 0, true}, {"backup", 0, FOREVER, 0, true},
+    {"db/backup", 0, FOREVER, 60000, true}, {"backup", 0, 60000, 0, false},
+    {"leader", FOREVER, FOREVER, 0, false}, {"gpu/2", 0, FOREVER, 0, false},
+};
+
+START_TEST(only_a_task_is_expected_to_end_soon)
+{
+    struct story *story = story_new();
+    struct ev_claim claim = CLAIM();
+    claim.terms.wait_ms = holds[_i].wait_ms;
+    claim.terms.max_hold_ms = holds[_i].max_hold_ms;
+    claim.terms.at_least_ms = holds[_i].at_least_ms;
+    story_link(story, LINK_UP, NULL);
+    story_claim(story, 1, 1, holds[_i].key, claim);
+    story_answer(story, 1, ANSWER_OURS);
+    struct broker *broker = (struct broker *)story_broker(story); /* asking can sort the grants */
+    int64_t granted_at_ms = broker_oldest_grant_at(broker);
+    ck_assert_int_ne(granted_at_ms, DEADLINE_NEVER);
+    ck_assert_int_eq(broker_oldest_task_at(broker),
+                     holds[_i].is_task ? granted_at_ms : DEADLINE_NEVER);
+    story_free(story);
+}
+END_TEST
+
+static const struct {
     int64_t wait_ms, granted_at_ms;
     uint64_t n_long_waits;
 } waits[] = {{40000, 30000, 0},
@@ -132,6 +161,8 @@ Suite *test_story_measures_suite(void)
     TCase *tcase = tcase_create("measures");
     tcase_add_test(tcase, buckets);
     tcase_add_test(tcase, a_lock_from_its_request_to_its_end);
+    tcase_add_loop_test(tcase, only_a_task_is_expected_to_end_soon, 0,
+                        sizeof(holds) / sizeof(holds[0]));
     tcase_add_loop_test(tcase, a_long_wait_uses_most_of_its_limit, 0,
                         sizeof(waits) / sizeof(waits[0]));
     tcase_add_test(tcase, who_comes_second_finds_it_taken);

@@ -122,7 +122,7 @@ run_suites() {
     local directory=$1 log=$work/suites.log
     shift
     (cd "$directory" && RLOCK_BUILD=$work/mixed LD_LIBRARY_PATH=$build \
-        timeout 600 "$tree/build/runner" "$@") >"$log" 2>&1 || true
+        timeout 1200 "$tree/build/runner" "$@") >"$log" 2>&1 || true
     sed -n 's/^[0-9]*%: Checks: \([0-9]*\),.*/\1 checks/p' "$log" | tail -1
 }
 

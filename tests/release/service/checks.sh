@@ -476,6 +476,7 @@ records_a_stopped_job_as_failed() {
 }
 
 logs_why_a_cron_job_has_failed() {
+    local -x PATH=/usr/local/bin:$PATH
     rlock force-unlock backup
     printf '#!/bin/sh\necho the disk is full >&2; exit 3\n' >/usr/local/bin/backup
     example cron | cut -d ' ' -f 6- | sh

@@ -98,6 +98,10 @@ bool daemon_info_has_older_peer(struct rlock_client *client, const char *version
         const char *other = reply_text(json_array_get(peers.others, i), "version");
         has_older |= other[0] != '\0' && strverscmp(other, version) < 0;
     }
+    const json_t *daemons = json_object_get(doctor, "others"); /* 0.1.0 reports no version */
+    for (size_t i = 0; i < json_array_size(daemons); i++) {
+        has_older |= strcmp(reply_text(json_array_get(daemons, i), "error"), "too_old") == 0;
+    }
     peers_deinit(&peers);
     json_decref(doctor);
     return has_older;

@@ -266,6 +266,7 @@ START_TEST(test_a_day_of_all_recipes_fires_no_alert)
     pass_minutes(HOUR);
     command_signal(leader, SIGTERM);
     command_expect_end(leader);
+    ck_assert_int_eq(command_wait(leader), 128 + SIGTERM);
     client_expect_result(standby, standby_id);
     pass_minutes(DAY + HOUR - minute);
     expect_alerts("");

@@ -227,6 +227,37 @@ static void oracle_assume_sponsor(struct oracle *oracle, const struct roll_call_
     }
 }
 
+/*
+ * After slots have moved, daemons can make their roll calls in different slots. A sponsor then
+ * registers the caller on a list that the caller does not read, and the caller's requests neither
+ * acquire a key nor join its queue. Guarantees allows this stall:
+ *
+ *     "A daemon grants no locks before it is registered."
+ *     "Slots of a cluster move": "For other keys, usually none; at most about 3 s, or the window
+ *     plus 4 s if a daemon has just died."
+ *
+ * The longer bound is for a recovery. Without one, the stall ends with the registration, and at the
+ * latest 3 s after the first roll call of a connection that has found the caller unregistered.
+ */
+static void oracle_note_sponsor_wait(struct oracle *oracle, const struct roll_call_note *roll_call)
+{
+    struct membership *membership = &roll_call->caller->at[roll_call->master];
+    int64_t now_us = oracle->world->now_us;
+    if (roll_call->is_listed || roll_call->is_recovery) {
+        membership->unlisted_at_us = 0;
+        membership->stalled_until_us = oracle_earlier(membership->stalled_until_us, now_us);
+        return;
+    }
+    if (membership->unlisted_at_us == 0 || roll_call->is_first) {
+        membership->unlisted_at_us = now_us;
+    }
+    bool are_slots_apart =
+        oracle->masters[roll_call->master].renamed_at_us > membership->unlisted_at_us;
+    if (are_slots_apart) {
+        membership->stalled_until_us = membership->unlisted_at_us + UNKNOWN_WAIT_MS * 1010;
+    }
+}
+
 void oracle_note_roll_call(struct oracle *oracle, const struct sim_call *call,
                            const struct roll_call_note *roll_call)
 {
@@ -240,6 +271,7 @@ void oracle_note_roll_call(struct oracle *oracle, const struct sim_call *call,
     (void)snprintf(list_name, MODEL_KEY_CAP, "%.*s", (int)call->argv_len[ARG_LIST],
                    call->argv[ARG_LIST]);
     oracle_read_list(oracle, roll_call);
+    oracle_note_sponsor_wait(oracle, roll_call);
 
     bool is_widened = roll_call->window_ms != membership->called_window_ms;
     bool has_joined = roll_call->is_listed && (!membership->is_listed || is_widened);

@@ -35,6 +35,8 @@ struct membership {
     int64_t notified_at_ms;      /* when it was last asked to restore, by its host's clock */
     int64_t recovered_at_us;     /* the reply that the recovery had ended; INT64_MAX: none yet */
     int64_t joined_at_us;        /* when it last asked for a new entry, or got one */
+    int64_t unlisted_at_us;      /* when its wait for a sponsor began; 0: it is not waiting */
+    int64_t stalled_until_us;    /* the end of its last stall that a move of slots excuses */
     int64_t confirmed_at_us;     /* when it last learned of its entry outside a recovery */
     int64_t remembered_at_us;    /* when the list, or a daemon, was last seen to know it */
     bool is_listed;              /* according to its last roll call */

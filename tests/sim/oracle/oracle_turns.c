@@ -287,6 +287,13 @@ static int64_t oracle_idle_grace_ms(const struct world *world)
     return IDLE_GRACE_MS + (may_be_offered ? world->plan.n_hosts * OFFER_MS : 0);
 }
 
+/* Until when the claim is allowed to wait for the registration of its daemon. */
+static int64_t oracle_stalled_until_us(const struct oracle *oracle, const struct ask *ask)
+{
+    const struct daemon_note *daemon = oracle->current[ask->host->idx];
+    return daemon->at[oracle_master_of(oracle, ask->key)].stalled_until_us;
+}
+
 /* Whether the holder should have been told by now that this claim waits. */
 static bool oracle_must_tell(const struct oracle *oracle, const struct tenure *tenure,
                              const struct ask *ask)
@@ -308,6 +315,7 @@ static bool oracle_must_tell(const struct oracle *oracle, const struct tenure *t
         since_us = oracle_later(since_us, fair_since_us);
         since_us = oracle_later(since_us, oracle->unlinked_at_us[ask->host->idx]);
         since_us = oracle_later(since_us, oracle->unlinked_at_us[tenure->host->idx]);
+        since_us = oracle_later(since_us, oracle_stalled_until_us(oracle, ask));
     }
     return world->now_us - since_us > (is_here ? 0 : IDLE_GRACE_MS * 1000) &&
            !oracle_has_paused(oracle, ask->host, host_now_ms(ask->host) - IDLE_GRACE_MS) &&
@@ -355,6 +363,7 @@ void oracle_judge_idle(struct oracle *oracle)
         const struct ask *ask = &oracle->asks[i];
         int64_t since_us = oracle_later(ask->asked_at_us, fair_since_us);
         since_us = oracle_later(since_us, oracle->taken_at_us[ask->key]);
+        since_us = oracle_later(since_us, oracle_stalled_until_us(oracle, ask));
         since_us = oracle_later(since_us, oracle->unlinked_at_us[ask->host->idx]);
         if (ask->kind == EV_CLAIM && !ask->is_one_of_two &&
             world->now_us - since_us > oracle_idle_grace_ms(world) * 1000 &&

@@ -24,12 +24,13 @@ REPLAYS    := $(FUZZERS:%=$(BUILD)/fuzz/replay_%)
 SIM_SRC    := $(filter-out tests/sim/test_%,$(call below,tests/sim,*.c))
 PRELOADS   := $(sort \
     $(patsubst tests/lib/preload/preload_%.c,%,$(wildcard tests/lib/preload/preload_*.c)))
-SOAK_SRC   := $(sort $(wildcard tests/stress/soak/*.c))
+RIG_SRC    := tests/stress/soak/rig.c tests/lib/scratch.c tests/lib/real/daemon.c
+SOAK_SRC   := $(sort $(wildcard tests/stress/soak/*.c) $(RIG_SRC))
 FAILOVERS_SRC := $(sort $(wildcard tests/stress/failovers/*.c)) tests/lib/port.c \
     $(filter-out tests/stress/soak/soak.c,$(SOAK_SRC))
-CRON_SRC   := tests/stress/cron/cron.c tests/stress/failovers/servers.c \
-    $(addprefix tests/lib/,fork_safe.c match.c other_user.c port.c scratch.c skip.c \
-      real/client.c real/command.c real/daemon.c real/probe.c real/redis.c \
+CRON_SRC   := tests/stress/cron/cron.c tests/stress/failovers/servers.c $(RIG_SRC) \
+    $(addprefix tests/lib/,fork_safe.c match.c other_user.c port.c skip.c \
+      real/client.c real/command.c real/probe.c real/redis.c \
       fake/preload.c fake/proxy.c fixtures/scene.c)
 ATTACK_SRC := $(sort $(wildcard tests/stress/attack/*.c))
 # The simulator: the core, the store and the scripts, without libuv, hiredis and clocks.
@@ -204,11 +205,8 @@ $(BUILD)/sim: $(SIM_OBJ)
 
 $(BUILD)/soak: $(call obj,$(SOAK_SRC)) $(BUILD)/librlock.a
 $(BUILD)/failovers: $(call obj,$(FAILOVERS_SRC)) $(BUILD)/librlock.a
-$(BUILD)/soak $(BUILD)/failovers:
-	$(call say,LINK)
-	$(Q)$(LINK) -lhiredis -ljansson
-
 $(BUILD)/cron: $(call obj,$(CRON_SRC))
+$(BUILD)/soak $(BUILD)/failovers $(BUILD)/cron:
 	$(call say,LINK)
 	$(Q)$(LINK) $(TEST_LIBS) -lhiredis -ljansson -lutil
 

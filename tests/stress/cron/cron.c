@@ -21,6 +21,7 @@
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 #include "tests/stress/failovers/servers.h"
+#include "tests/stress/soak/rig.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -505,7 +506,7 @@ static void start_single_redis(void)
 static void start_sentinels(void)
 {
     char redis[SERVERS_CONF_CAP], text[2 * SERVERS_CONF_CAP];
-    servers_open(scratch_dir(), /* is_cluster= */ false);
+    servers_open(/* is_cluster= */ false);
     servers_configure(redis);
     for (int i = 0; i < N_HOSTS; i++) {
         struct rlockd *host = cron.hosts[i] = rlockd_prepare_text("");
@@ -559,15 +560,6 @@ int main(int argc, char **argv)
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
     (void)signal(SIGPIPE, SIG_IGN);
     printf("make cron SEED=%lu NIGHTS=%d\n", seed, cron.n_nights);
-
-    Suite *suite = suite_create("cron");
-    TCase *tcase = tcase_create("nights");
-    tcase_set_timeout(tcase, (2 * cron.n_nights + 1) * (double)SILENCE_MS / 1000);
-    tcase_add_test(tcase, test_job_runs_once_each_night);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int n_failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return n_failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    double timeout_s = (2 * cron.n_nights + 1) * (double)SILENCE_MS / 1000;
+    return rig_run(test_job_runs_once_each_night, timeout_s);
 }

@@ -22,9 +22,10 @@
  */
 
 #include "proto/rlock.h"
+#include "tests/lib/real/daemon.h"
 #include "tests/stress/failovers/servers.h"
 #include "tests/stress/soak/history.h"
-#include "tests/stress/soak/look.h"
+#include "tests/stress/soak/rig.h"
 #include "tests/stress/soak/ring.h"
 
 #include <poll.h>
@@ -39,7 +40,6 @@
 
 enum {
     N_DAEMONS = 2,
-    PATH_CAP = 100,
     TIMES_MAX = 10000,
     GAP_MS = 300,     /* a longer time without a grant shows that locks are not available */
     GOOD_MS = 1000,   /* of grants, before the next fault */
@@ -55,7 +55,9 @@ enum gap { GAP_IN_ALL, GAP_ANSWERED, N_GAPS };
 
 static struct failovers {
     const char *rlockd[N_DAEMONS], *replicas;
-    char dir[32];
+    bool is_cluster;
+    int n_faults;
+    struct rlockd *daemons[N_DAEMONS];
     struct ring *rings;
     struct history *history;
     uint64_t n_findings, n_grants, n_lost, n_taken;
@@ -66,23 +68,18 @@ static struct failovers {
     int n_times[N_WAYS];
 } failovers;
 
-static void failovers_start_daemon(int i, char ret_socket[PATH_CAP])
+static void failovers_start_daemon(int i)
 {
-    char path[PATH_CAP], log[16], redis[SERVERS_CONF_CAP];
-    snprintf(ret_socket, PATH_CAP, "%s/%d.sock", failovers.dir, i);
-    snprintf(path, sizeof(path), "%s/rlockd.%d.conf", failovers.dir, i);
-    snprintf(log, sizeof(log), "rlockd.%d", i);
+    char redis[SERVERS_CONF_CAP], text[3 * SERVERS_CONF_CAP];
+    struct rlockd *rlockd = failovers.daemons[i] = rlockd_prepare_text("");
     servers_configure(redis);
-    FILE *conf = fopen(path, "we");
-    fprintf(conf,
-            "[listen]\nsocket = %s\n[lease]\nttl = 3s\n[lock]\nretry_interval = 50ms\n%s"
-            "timeout = 500ms\nreconnect_max = 200ms\nreplicas = %s\nreplica_timeout = 500ms\n",
-            ret_socket, redis, failovers.replicas);
-    fclose(conf);
-    if (servers_fork(failovers.dir, log) == 0) {
-        execl(failovers.rlockd[i], "rlockd", "-c", path, (char *)NULL);
-        _exit(127);
-    }
+    snprintf(text, sizeof(text),
+             "[listen]\nsocket = %s\n[lease]\nttl = 3s\n[lock]\nretry_interval = 50ms\n%s"
+             "timeout = 500ms\nreconnect_max = 200ms\nreplicas = %s\nreplica_timeout = 500ms\n",
+             rlockd->socket_path, redis, failovers.replicas);
+    rlockd_configure_text(rlockd, text);
+    setenv("RLOCKD", failovers.rlockd[i], 1);
+    rlockd_spawn(rlockd, NULL);
 }
 
 static _Noreturn void failovers_lock_free_keys(const char *socket_path)
@@ -173,10 +170,7 @@ static void failovers_await(bool (*is_true)(void), int every_ms, const char *wha
     int64_t until_ms = soak_now_ms() + STUCK_MS;
     while (!is_true()) {
         failovers_pass(every_ms);
-        if (soak_now_ms() > until_ms) {
-            printf("failovers: %s did not come; logs in %s\n", what, failovers.dir);
-            exit(1);
-        }
+        ck_assert_msg(soak_now_ms() <= until_ms, "timed out waiting for %s", what);
     }
 }
 
@@ -260,32 +254,26 @@ static void failovers_once(enum way way)
 
 /* --- the test --------------------------------------------------------------------------------- */
 
-static void failovers_open(bool is_cluster)
+static void failovers_open(void)
 {
-    strcpy(failovers.dir, "/tmp/rlockd-failovers.XXXXXX");
-    if (mkdtemp(failovers.dir) == NULL) {
-        soak_fail(failovers.dir);
-    }
     failovers.history = history_new();
     failovers.rings = mmap(NULL, sizeof(struct ring) * SOAK_CLIENTS, PROT_READ | PROT_WRITE,
                            MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     failovers.granted_at_ms = mmap(NULL, sizeof(*failovers.granted_at_ms), PROT_READ | PROT_WRITE,
                                    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    servers_open(failovers.dir, is_cluster);
+    servers_open(failovers.is_cluster);
     failovers_await(servers_are_ready, 100, "the first master");
-    static char sockets[N_DAEMONS][PATH_CAP];
     for (int i = 0; i < SOAK_CLIENTS; i++) {
         if (i < N_DAEMONS) {
-            failovers_start_daemon(i, sockets[i]);
+            failovers_start_daemon(i);
         }
-        char log[16];
-        snprintf(log, sizeof(log), "client.%d", i);
-        if (servers_fork(failovers.dir, log) == 0) {
-            client_live(sockets[i % N_DAEMONS], &failovers.rings[i], (uint64_t)i);
+        if (rig_fork("client", i) == 0) {
+            client_live(failovers.daemons[i % N_DAEMONS]->socket_path, &failovers.rings[i],
+                        (uint64_t)i);
         }
     }
-    if (servers_fork(failovers.dir, "free_keys") == 0) {
-        failovers_lock_free_keys(sockets[0]);
+    if (rig_fork("free_keys", 0) == 0) {
+        failovers_lock_free_keys(failovers.daemons[0]->socket_path);
     }
     failovers_await(failovers_is_well, 100, "the first second with new locks");
 }
@@ -319,23 +307,34 @@ static void failovers_report(void)
            (unsigned long long)failovers.n_findings);
 }
 
+START_TEST(test_locks_survive_data_loss)
+{
+    failovers_open();
+    for (int i = 0; i < failovers.n_faults; i++) {
+        failovers_once((enum way)(i % (failovers.is_cluster ? WAY_FLUSH : N_WAYS)));
+    }
+    failovers_report();
+    ck_assert_uint_eq(failovers.n_findings, 0);
+}
+END_TEST
+
 int main(int argc, char **argv)
 {
-    int c, n_times = 30;
-    bool is_cluster = false;
+    int c;
+    failovers.n_faults = 30;
     failovers.replicas = "0";
     while ((c = getopt(argc, argv, "cn:r:")) != -1) {
         if (c == 'c') {
-            is_cluster = true;
+            failovers.is_cluster = true;
         } else if (c == 'n') {
-            n_times = atoi(optarg);
+            failovers.n_faults = atoi(optarg);
         } else if (c == 'r') {
             failovers.replicas = optarg;
         } else {
             return 64;
         }
     }
-    if ((argc != optind + 1 && argc != optind + N_DAEMONS) || n_times > TIMES_MAX) {
+    if ((argc != optind + 1 && argc != optind + N_DAEMONS) || failovers.n_faults > TIMES_MAX) {
         fprintf(stderr, "usage: failovers [-c] [-n TIMES] [-r REPLICAS] RLOCKD [OLD_RLOCKD]\n");
         return 64;
     }
@@ -344,15 +343,5 @@ int main(int argc, char **argv)
     }
     setvbuf(stdout, NULL, _IOLBF, 0);
     signal(SIGPIPE, SIG_IGN);
-    failovers_open(is_cluster);
-    for (int i = 0; i < n_times; i++) {
-        failovers_once((enum way)(i % (is_cluster ? WAY_FLUSH : N_WAYS)));
-    }
-    failovers_report();
-    if (failovers.n_findings == 0) {
-        soak_remove_dir(failovers.dir);
-        return 0;
-    }
-    printf("the logs are in %s\n", failovers.dir);
-    return 1;
+    return rig_run_keeping_logs(test_locks_survive_data_loss);
 }

@@ -9,46 +9,28 @@
 
 #include "tests/lib/port.h"
 #include "tests/lib/real/redis_program.h"
-#include "tests/stress/soak/look.h"
+#include "tests/lib/scratch.h"
+#include "tests/stress/soak/rig.h"
 
-#include <fcntl.h>
 #include <hiredis/hiredis.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 enum {
-    SERVERS_PATH_CAP = 100,
     SERVERS_ARGS_MAX = 32,
     SERVERS_BUS = 10000, /* the port of a cluster's node for others, above its own */
     SERVERS_SLOTS = 16384,
 };
 
 static struct servers {
-    const char *dir;
     bool is_cluster;
     int ports[SERVERS_ALL]; /* the watchers come last */
     pid_t pids[SERVERS_ALL];
 } servers;
-
-pid_t servers_fork(const char *dir, const char *log)
-{
-    fflush(stdout);
-    pid_t pid = fork();
-    if (pid == 0) {
-        char path[SERVERS_PATH_CAP];
-        snprintf(path, sizeof(path), "%s/%s.log", dir, log);
-        int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-        (void)dup2(fd, STDOUT_FILENO);
-        (void)dup2(fd, STDERR_FILENO);
-        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-    }
-    return pid;
-}
 
 /* --- asking ----------------------------------------------------------------------------------- */
 
@@ -86,12 +68,11 @@ static bool servers_says(int server, const char *command, const char *text)
 
 static void servers_run(int server, char *const *more)
 {
-    char port[8], dump[16], nodes[16], log[16];
+    char port[8], dump[16], nodes[16];
     snprintf(port, sizeof(port), "%d", servers.ports[server]);
     snprintf(dump, sizeof(dump), "%d.rdb", server);
     snprintf(nodes, sizeof(nodes), "%d.nodes", server);
-    snprintf(log, sizeof(log), "redis.%d", server);
-    servers.pids[server] = servers_fork(servers.dir, log);
+    servers.pids[server] = rig_fork("redis", server);
     if (servers.pids[server] == 0) {
         char *args[SERVERS_ARGS_MAX] = {
             (char *)redis_program(),
@@ -102,7 +83,7 @@ static void servers_run(int server, char *const *more)
             "--save",
             "",
             "--dir",
-            (char *)servers.dir,
+            (char *)scratch_dir(),
             "--dbfilename",
             dump,
             "--repl-diskless-sync-delay",
@@ -125,16 +106,15 @@ static void servers_run(int server, char *const *more)
 
 static void servers_run_sentinel(int sentinel)
 {
-    char path[SERVERS_PATH_CAP], log[16];
-    snprintf(path, sizeof(path), "%s/%d.conf", servers.dir, sentinel);
-    snprintf(log, sizeof(log), "sentinel.%d", sentinel);
+    char path[SCRATCH_PATH_CAP];
+    snprintf(path, sizeof(path), "%s/%d.conf", scratch_dir(), sentinel);
     FILE *conf = fopen(path, "we");
     fprintf(conf,
             "port %d\nbind 127.0.0.1\ndir %s\nsentinel monitor main 127.0.0.1 %d 2\n"
             "sentinel down-after-milliseconds main 500\nsentinel failover-timeout main 1000\n",
-            servers.ports[sentinel], servers.dir, servers.ports[0]);
+            servers.ports[sentinel], scratch_dir(), servers.ports[0]);
     fclose(conf);
-    servers.pids[sentinel] = servers_fork(servers.dir, log);
+    servers.pids[sentinel] = rig_fork("sentinel", sentinel);
     if (servers.pids[sentinel] == 0) {
         execlp(redis_program(), redis_program(), path, "--sentinel", (char *)NULL);
         _exit(127);
@@ -183,9 +163,8 @@ static void servers_join_cluster(void)
     }
 }
 
-void servers_open(const char *dir, bool is_cluster)
+void servers_open(bool is_cluster)
 {
-    servers.dir = dir;
     servers.is_cluster = is_cluster;
     for (int i = 0; i < SERVERS_ALL; i++) {
         servers.ports[i] = is_cluster ? port_reserve_with(SERVERS_BUS) : port_reserve();
@@ -283,9 +262,9 @@ void servers_signal(int server, int signal)
 
 void servers_restart(int server, bool keeps_data)
 {
-    char path[SERVERS_PATH_CAP];
+    char path[SCRATCH_PATH_CAP];
     (void)waitpid(servers.pids[server], NULL, 0);
-    snprintf(path, sizeof(path), "%s/%d.rdb", servers.dir, server);
+    snprintf(path, sizeof(path), "%s/%d.rdb", scratch_dir(), server);
     if (!keeps_data) {
         (void)unlink(path);
     }

@@ -11,12 +11,11 @@
  */
 
 #include <stdbool.h>
-#include <sys/types.h>
 
 enum { SERVERS = 3, SERVERS_ALL = 6, SERVERS_CONF_CAP = 256 };
 
-/* Starts all of them in that directory. They end with this process. */
-void servers_open(const char *dir, bool is_cluster);
+/* Starts all of them in scratch_dir(). They end with this process. */
+void servers_open(bool is_cluster);
 /* The configuration of a daemon that uses them, from the section [redis] on. */
 void servers_configure(char ret[SERVERS_CONF_CAP]);
 
@@ -32,6 +31,3 @@ void servers_restart(int server, bool keeps_data);
 bool servers_order_failover(void);
 /* False: it has failed. */
 bool servers_tell(int server, const char *command);
-
-/* A child process that ends with this one, and writes to a log there. 0: this is the child. */
-pid_t servers_fork(const char *dir, const char *log);

@@ -20,12 +20,14 @@
  * and excuses only clients that held a lock at that moment.
  */
 
+#include "tests/lib/await.h"
+#include "tests/lib/real/daemon.h"
 #include "tests/lib/real/redis_program.h"
 #include "tests/stress/soak/history.h"
 #include "tests/stress/soak/look.h"
+#include "tests/stress/soak/rig.h"
 #include "tests/stress/soak/ring.h"
 
-#include <fcntl.h>
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
 #include <poll.h>
@@ -35,13 +37,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 enum {
     N_DAEMONS = 2,
-    PATH_CAP = 100,
     ACT_EVERY_MS = 1000,
     STOP_MS_MAX = 4000,
     LATE_MS_MAX = 1000, /* the time to read `lost`, if the process was not stopped or delayed */
@@ -65,8 +65,9 @@ struct process {
 static struct soak {
     uint64_t seed;
     int64_t end_ms;
-    const char *rlockd;
-    char dir[32], redis_path[PATH_CAP], daemon_paths[N_DAEMONS][PATH_CAP];
+    double minutes;
+    char redis_path[SCRATCH_PATH_CAP];
+    struct rlockd *rlockds[N_DAEMONS];
     struct process redis, daemons[N_DAEMONS], clients[SOAK_CLIENTS];
     struct ring *rings;
     struct history *history;
@@ -82,99 +83,51 @@ static struct soak {
 
 /* --- processes -------------------------------------------------------------------------------- */
 
-/* Forks a child that ends with this process. */
-static pid_t soak_fork(const char *log)
-{
-    pid_t pid = fork();
-    if (pid < 0) {
-        soak_fail("fork");
-    }
-    if (pid == 0) {
-        char path[PATH_CAP];
-        snprintf(path, sizeof(path), "%s/%s", soak.dir, log);
-        int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-        (void)dup2(fd, STDOUT_FILENO);
-        (void)dup2(fd, STDERR_FILENO);
-        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-    }
-    return pid;
-}
-
 static void soak_start(struct process *process)
 {
-    fflush(stdout);
     if (process == &soak.redis) {
-        process->pid = soak_fork("redis.log");
+        /* redis_server_restart() would suspend the checks until Redis has loaded its data. */
+        process->pid = rig_fork("redis", 0);
         if (process->pid == 0) {
             /* Only the process is killed, so its writes need not wait for a slow disk. */
             execlp(redis_program(), redis_program(), "--port", "0", "--unixsocket", soak.redis_path,
-                   "--save", "", "--appendonly", "yes", "--appendfsync", "no", "--dir", soak.dir,
-                   (char *)NULL);
+                   "--save", "", "--appendonly", "yes", "--appendfsync", "no", "--dir",
+                   scratch_dir(), (char *)NULL);
             _exit(127);
         }
     } else if (process < soak.clients) {
-        char conf[PATH_CAP];
-        snprintf(conf, sizeof(conf), "%s/%d.conf", soak.dir, process->number);
-        process->pid = soak_fork("rlockd.log");
-        if (process->pid == 0) {
-            execl(soak.rlockd, "rlockd", "-c", conf, (char *)NULL);
-            _exit(127);
-        }
+        struct rlockd *rlockd = soak.rlockds[process->number];
+        rlockd->pid = 0; /* soak_kill() has waited for the previous process */
+        rlockd_spawn(rlockd, NULL);
+        process->pid = rlockd->pid;
     } else {
         uint64_t seed = soak_draw(&soak.seed, UINT64_MAX);
-        char log[32];
-        snprintf(log, sizeof(log), "client.%d.log", process->number);
-        process->pid = soak_fork(log);
+        process->pid = rig_fork("client", process->number);
         if (process->pid == 0) {
             int number = process->number, daemon = number % N_DAEMONS;
             bool is_spared = daemon == 0 || soak.safe_from_ms == INT64_MAX;
             (is_spared && number < SOAK_CLIENTS / 2 ? client_live : session_live)(
-                soak.daemon_paths[daemon], &soak.rings[number], seed);
+                soak.rlockds[daemon]->socket_path, &soak.rings[number], seed);
         }
     }
 }
 
-static void soak_write_conf(int number)
-{
-    char path[PATH_CAP];
-    snprintf(path, sizeof(path), "%s/%d.conf", soak.dir, number);
-    FILE *file = fopen(path, "we");
-    if (file == NULL) {
-        soak_fail(path);
-    }
-    fprintf(
-        file,
-        "[listen]\nsocket = %s\n[redis]\nurl = unix://%s\ntimeout = 500ms\nreconnect_max = 200ms\n"
-        "[lock]\nretry_interval = 50ms\n",
-        soak.daemon_paths[number], soak.redis_path);
-    fclose(file);
-}
-
 static void soak_open(void)
 {
-    strcpy(soak.dir, "/tmp/rlockd-soak.XXXXXX");
-    if (mkdtemp(soak.dir) == NULL) {
-        soak_fail(soak.dir);
-    }
-    snprintf(soak.redis_path, PATH_CAP, "%s/redis.sock", soak.dir);
+    scratch_path(soak.redis_path, "redis.sock");
     soak.rings = mmap(NULL, sizeof(struct ring) * SOAK_CLIENTS, PROT_READ | PROT_WRITE,
                       MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (soak.rings == MAP_FAILED) {
-        soak_fail("mmap");
-    }
+    ck_assert_ptr_ne(soak.rings, MAP_FAILED);
     soak.history = history_new();
-    char acts[PATH_CAP];
-    snprintf(acts, sizeof(acts), "%s/acts.log", soak.dir);
-    soak.acts = fopen(acts, "we");
-    if (soak.acts == NULL) {
-        soak_fail(acts);
-    }
+    char acts[SCRATCH_PATH_CAP];
+    soak.acts = fopen(scratch_path(acts, "acts.log"), "we");
+    ck_assert_ptr_nonnull(soak.acts);
     setvbuf(soak.acts, NULL, _IOLBF, 0);
     soak.redis = (struct process){.name = "redis"};
     soak_start(&soak.redis);
     for (int i = 0; i < N_DAEMONS; i++) {
-        snprintf(soak.daemon_paths[i], PATH_CAP, "%s/%d.sock", soak.dir, i);
-        soak_write_conf(i);
+        soak.rlockds[i] = rlockd_prepare(soak.redis_path, "timeout = 500ms\nreconnect_max = 200ms\n"
+                                                          "[lock]\nretry_interval = 50ms\n");
         soak.daemons[i] = (struct process){.name = "daemon", .number = i};
         soak_start(&soak.daemons[i]);
     }
@@ -401,8 +354,7 @@ static void soak_look_for_the_dead(void)
     pid_t pid;
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
         soak.n_findings++;
-        printf("FINDING: process %d has ended by itself, status 0x%x; logs in %s\n", (int)pid,
-               status, soak.dir);
+        printf("FINDING: process %d has ended by itself, status 0x%x\n", (int)pid, status);
         for (int i = 0; i < N_DAEMONS; i++) {
             soak.daemons[i].pid = soak.daemons[i].pid == pid ? 0 : soak.daemons[i].pid;
         }
@@ -413,14 +365,9 @@ static void soak_look_for_the_dead(void)
 
 static void soak_await_start(void)
 {
+    AWAIT(soak_n_keys(soak.redis_path, false) == 0);
     for (int i = 0; i < N_DAEMONS; i++) {
-        while (!soak_can_connect(soak.redis_path) || !soak_can_connect(soak.daemon_paths[i])) {
-            soak_look_for_the_dead();
-            if (soak.n_findings > 0) {
-                exit(1);
-            }
-            (void)poll(NULL, 0, 10);
-        }
+        ck_assert(rlockd_await_ready(soak.rlockds[i]));
     }
     (void)poll(NULL, 0, 500); /* for the daemons' links */
 }
@@ -461,14 +408,14 @@ static void soak_wind_down(void)
 static void soak_check_size(long rss_kib, int n_fds)
 {
     int64_t until_ms = soak_now_ms() + 10000;
-    pid_t pid = soak.daemons[0].pid;
-    while (soak_n_fds(pid) != n_fds && soak_now_ms() < until_ms) {
+    int n_fds_now;
+    while ((n_fds_now = rlockd_n_fds(soak.rlockds[0])) != n_fds && soak_now_ms() < until_ms) {
         (void)poll(NULL, 0, 50);
     }
     printf(
         "the first daemon: %ld KiB resident at the beginning, %ld at the end; %d descriptors, %d\n",
-        rss_kib, soak_rss_kib(pid), n_fds, soak_n_fds(pid));
-    if (soak_n_fds(pid) != n_fds || soak_rss_kib(pid) > rss_kib + RSS_KIB_MAX) {
+        rss_kib, rlockd_rss_kib(soak.rlockds[0]), n_fds, n_fds_now);
+    if (n_fds_now != n_fds || rlockd_rss_kib(soak.rlockds[0]) > rss_kib + RSS_KIB_MAX) {
         soak.n_findings++;
         printf("FINDING: the first daemon has grown\n");
     }
@@ -517,40 +464,20 @@ static void soak_report(void)
     printf("%" PRIu64 " steps of the clock, %" PRIu64 " findings\n", soak.n_steps, soak.n_findings);
 }
 
-int main(int argc, char **argv)
+START_TEST(test_locks_survive_random_faults)
 {
-    uint64_t seed = (uint64_t)soak_now_ms();
-    double minutes = 1;
-    int c;
-    while ((c = getopt(argc, argv, "m:s:")) != -1) {
-        if (c == 'm') {
-            minutes = strtod(optarg, NULL);
-        } else if (c == 's') {
-            seed = strtoull(optarg, NULL, 0);
-        } else {
-            return 64;
-        }
-    }
-    if (optind + 1 != argc || (soak.rlockd = realpath(argv[optind], NULL)) == NULL) {
-        fprintf(stderr, "usage: soak [-m MINUTES] [-s SEED] RLOCKD\n");
-        return 64;
-    }
-    setvbuf(stdout, NULL, _IOLBF, 0);
-    signal(SIGPIPE, SIG_IGN);
-    printf("soak: seed %" PRIu64 ", %g minutes\n", seed, minutes);
-    soak.seed = seed;
     soak.safe_from_ms = INT64_MAX;
     soak_open();
     soak_await_start();
-    long rss_kib = soak_rss_kib(soak.daemons[0].pid);
-    int n_fds = soak_n_fds(soak.daemons[0].pid);
+    long rss_kib = rlockd_rss_kib(soak.rlockds[0]);
+    int n_fds = rlockd_n_fds(soak.rlockds[0]);
 
     for (int i = 0; i < SOAK_CLIENTS; i++) {
         soak_start(&soak.clients[i]);
     }
     soak.wall_offset_ms = soak_wall_offset_ms();
     int64_t act_at_ms = soak_now_ms() + ACT_EVERY_MS;
-    soak.end_ms = soak_now_ms() + (int64_t)(minutes * 60000);
+    soak.end_ms = soak_now_ms() + (int64_t)(soak.minutes * 60000);
     int64_t half_ms = (soak_now_ms() + soak.end_ms) / 2;
     while (soak_now_ms() < soak.end_ms && soak.n_findings < 20) {
         if (soak_now_ms() >= act_at_ms) {
@@ -568,10 +495,33 @@ int main(int argc, char **argv)
     soak_end_daemons();
     soak_report();
     soak.history = history_free(soak.history);
-    if (soak.n_findings == 0) {
-        soak_remove_dir(soak.dir);
-    } else {
-        printf("the logs are in %s; the same dice: SEED=%" PRIu64 "\n", soak.dir, seed);
+    ck_assert_uint_eq(soak.n_findings, 0);
+}
+END_TEST
+
+int main(int argc, char **argv)
+{
+    uint64_t seed = (uint64_t)soak_now_ms();
+    double minutes = 1;
+    int c;
+    while ((c = getopt(argc, argv, "m:s:")) != -1) {
+        if (c == 'm') {
+            minutes = strtod(optarg, NULL);
+        } else if (c == 's') {
+            seed = strtoull(optarg, NULL, 0);
+        } else {
+            return 64;
+        }
     }
-    return soak.n_findings == 0 ? 0 : 1;
+    if (optind + 1 != argc || access(argv[optind], X_OK) != 0) {
+        fprintf(stderr, "usage: soak [-m MINUTES] [-s SEED] RLOCKD\n");
+        return 64;
+    }
+    setvbuf(stdout, NULL, _IOLBF, 0);
+    signal(SIGPIPE, SIG_IGN);
+    printf("make soak SEED=%" PRIu64 " MINUTES=%g\n", seed, minutes);
+    soak.seed = seed;
+    soak.minutes = minutes;
+    setenv("RLOCKD", argv[optind], 1);
+    return rig_run_keeping_logs(test_locks_survive_random_faults);
 }

@@ -32,7 +32,8 @@ CRON_SRC   := tests/stress/cron/cron.c tests/stress/failovers/servers.c $(RIG_SR
     $(addprefix tests/lib/,fork_safe.c match.c other_user.c port.c skip.c \
       real/client.c real/command.c real/probe.c real/redis.c \
       fake/preload.c fake/proxy.c fixtures/scene.c)
-ATTACK_SRC := $(sort $(wildcard tests/stress/attack/*.c))
+ATTACK_SRC := $(sort $(wildcard tests/stress/attack/*.c)) $(RIG_SRC) \
+    tests/lib/real/probe.c tests/lib/real/redis.c
 # The simulator: the core, the store and the scripts, without libuv, hiredis and clocks.
 SIM_OBJ   := $(call obj,$(call below,daemon/core,*.c) $(SIM_SRC) \
     $(filter-out daemon/base/clock.c daemon/base/log.c,$(wildcard daemon/base/*.c)) \
@@ -206,13 +207,10 @@ $(BUILD)/sim: $(SIM_OBJ)
 $(BUILD)/soak: $(call obj,$(SOAK_SRC)) $(BUILD)/librlock.a
 $(BUILD)/failovers: $(call obj,$(FAILOVERS_SRC)) $(BUILD)/librlock.a
 $(BUILD)/cron: $(call obj,$(CRON_SRC))
-$(BUILD)/soak $(BUILD)/failovers $(BUILD)/cron:
-	$(call say,LINK)
-	$(Q)$(LINK) $(TEST_LIBS) -lhiredis -ljansson -lutil
-
 $(BUILD)/attack: $(call obj,$(ATTACK_SRC))
+$(BUILD)/soak $(BUILD)/failovers $(BUILD)/cron $(BUILD)/attack:
 	$(call say,LINK)
-	$(Q)$(LINK) -lhiredis -lpthread
+	$(Q)$(LINK) $(TEST_LIBS) -lhiredis -ljansson -lpthread -lutil
 
 comma := ,
 $(BUILD)/gen/suites.h: FORCE

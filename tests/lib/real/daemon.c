@@ -156,6 +156,9 @@ void rlockd_spawn(struct rlockd *rlockd, const char *option)
             unsetenv("UBSAN_OPTIONS");
         }
         rlockd_limit_quarantine();
+        if (rlockd->before_exec != NULL) {
+            rlockd->before_exec();
+        }
         execl(rlockd_program(), "rlockd", "-c", rlockd->conf_path, option, (char *)NULL);
         _exit(127);
     }

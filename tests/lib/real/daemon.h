@@ -20,6 +20,7 @@ struct rlockd {
     char conf_path[SCRATCH_PATH_CAP];
     char log_path[SCRATCH_PATH_CAP];
     char notify_path[SCRATCH_PATH_CAP];
+    void (*before_exec)(void); /* if set, rlockd_spawn() calls it in the child process */
 };
 
 /*

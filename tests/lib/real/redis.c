@@ -31,6 +31,8 @@ struct redis_server {
     const char *args[REDIS_ARGS_MAX + 1];
 };
 
+void (*redis_server_before_exec)(void);
+
 static void redis_server_await_ready(int log_fd)
 {
     FILE *log = fdopen(log_fd, "r");
@@ -53,6 +55,9 @@ static void redis_server_spawn(struct redis_server *server)
     if (server->pid == 0) {
         (void)dup2(fds[1], STDOUT_FILENO);
         (void)dup2(fds[1], STDERR_FILENO);
+        if (redis_server_before_exec != NULL) {
+            redis_server_before_exec();
+        }
         execvp(server->args[0], (char **)server->args);
         perror(server->args[0]);
         _exit(127);

@@ -15,6 +15,9 @@
 
 struct redis_server;
 
+/* If set, the child process of each server calls this function before it executes Redis. */
+extern void (*redis_server_before_exec)(void);
+
 /*
  * Starts a server and waits until it accepts connections. Arguments for it may follow, as on its
  * command line; NULL ends them: redis_server_start("--requirepass", "secret", NULL).

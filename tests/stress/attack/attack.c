@@ -21,13 +21,13 @@
  * has its answer.
  */
 
-#include "tests/lib/real/redis_program.h"
+#include "tests/lib/real/daemon.h"
+#include "tests/lib/real/redis.h"
 #include "tests/stress/attack/evil.h"
 #include "tests/stress/attack/good.h"
 #include "tests/stress/attack/wire.h"
+#include "tests/stress/soak/rig.h"
 
-#include <fcntl.h>
-#include <ftw.h>
 #include <hiredis/hiredis.h>
 #include <poll.h>
 #include <signal.h>
@@ -48,13 +48,11 @@ enum {
     EVIL_USER = 65534,
     OUR_NICE = -10,
     EVIL_NICE = 10,
-    PATH_CAP = 100,
     ALONE_MS = 1000,
     ATTACK_MS = 4000,
     ROOT_EVERY_MS = 50,
     ROOT_MS_MAX = 2000,
-    AFTER_MS = 1000, /* the attacker is dead, and its locks are given back */
-    START_MS_MAX = 10000,
+    AFTER_MS = 1000,    /* the attacker is dead, and its locks are given back */
     END_MS_MAX = 10000, /* the time for the last reply to the good user */
     WAIT_US_MAX = 50000,
     /* the processes that must wake up, one after another, until the good user has its reply */
@@ -65,10 +63,11 @@ enum {
 };
 
 static struct stage {
-    const char *rlockd;
-    char dir[32], redis_path[PATH_CAP], socket_path[PATH_CAP], conf_path[PATH_CAP];
-    char journal_path[PATH_CAP];
-    pid_t redis, daemon, good, bystander, evil;
+    char **names; /* the chosen attacks; an empty list chooses all */
+    int n_files;  /* the daemon's limit on descriptors; 0: unchanged */
+    struct redis_server *redis;
+    struct rlockd *daemon;
+    pid_t good, bystander, evil;
     struct tally *tally;
 } stage;
 
@@ -97,17 +96,14 @@ static void stage_set_nice(int nice)
 static pid_t stage_fork(uid_t user)
 {
     fflush(stdout);
-    pid_t pid = fork();
-    if (pid < 0) {
-        attack_fail("fork");
-    }
+    pid_t pid = scratch_fork();
     if (pid == 0) {
         (void)setsid();
         stage_set_nice(user == EVIL_USER ? EVIL_NICE : OUR_NICE);
-        if (user != 0 && (setgid(user) != 0 || setuid(user) != 0)) {
+        if (setgid(user) != 0 || setuid(user) != 0) {
             attack_fail("another user");
         }
-        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+        (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* setuid() has cleared it */
     }
     return pid;
 }
@@ -122,56 +118,25 @@ static void stage_kill(pid_t *pid)
     *pid = 0;
 }
 
-static void stage_log_to(const char *name)
+static void stage_set_up_server(void)
 {
-    char path[PATH_CAP];
-    snprintf(path, sizeof(path), "%s/%s", stage.dir, name);
-    int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    (void)dup2(fd, STDOUT_FILENO);
-    (void)dup2(fd, STDERR_FILENO);
+    (void)setsid();
+    stage_set_nice(OUR_NICE);
 }
 
-static void stage_start_redis(void)
+static void stage_set_up_daemon(void)
 {
-    stage.redis = stage_fork(0);
-    if (stage.redis == 0) {
-        stage_log_to("redis.log");
-        execlp(redis_program(), redis_program(), "--port", "0", "--unixsocket", stage.redis_path,
-               "--save", "", "--appendonly", "no", "--dir", stage.dir, (char *)NULL);
-        _exit(127);
+    const rlim_t n = (rlim_t)stage.n_files;
+    stage_set_up_server();
+    if (n > 0) {
+        (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){n, n});
     }
-}
-
-static void stage_start_daemon(int n_files)
-{
-    stage.daemon = stage_fork(0);
-    if (stage.daemon == 0) {
-        const rlim_t n = (rlim_t)n_files;
-        stage_log_to("rlockd.log");
-        if (n_files > 0) {
-            (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){n, n});
-        }
-        execl(stage.rlockd, "rlockd", "-c", stage.conf_path, (char *)NULL);
-        _exit(127);
-    }
-}
-
-static void stage_await_socket(const char *path)
-{
-    int fd;
-    for (int i = 0; (fd = wire_connect(path)) < 0; i++) {
-        if (i == START_MS_MAX) {
-            attack_fail(path);
-        }
-        (void)poll(NULL, 0, 1);
-    }
-    close(fd);
 }
 
 /* Takes the keys as another host does: the daemon only sees that they are not free. */
 static void stage_hold_elsewhere(int n_keys)
 {
-    redisContext *redis = redisConnectUnix(stage.redis_path);
+    redisContext *redis = redisConnectUnix(redis_server_socket(stage.redis));
     redisReply *reply;
     for (int i = 0; i < n_keys; i++) {
         (void)redisAppendCommand(redis, "SET elsewhere-%d another-host NX PX 600000", i);
@@ -187,15 +152,18 @@ static void stage_hold_elsewhere(int n_keys)
 
 static void stage_start(const struct attack *attack)
 {
-    stage_start_redis();
-    stage_await_socket(stage.redis_path);
+    redis_server_before_exec = stage_set_up_server;
+    stage.redis = redis_server_start(NULL);
     stage_hold_elsewhere(attack->n_elsewhere);
-    stage_start_daemon(attack->n_files);
-    stage_await_socket(stage.socket_path);
+    stage.n_files = attack->n_files;
+    stage.daemon = rlockd_prepare(redis_server_socket(stage.redis), "[listen]\nmode = 0666");
+    stage.daemon->before_exec = stage_set_up_daemon;
+    rlockd_spawn(stage.daemon, NULL);
+    ck_assert(rlockd_await_ready(stage.daemon));
     memset(stage.tally, 0, sizeof(*stage.tally));
     stage.good = stage_fork(GOOD_USER);
     if (stage.good == 0) {
-        good_live(stage.socket_path, stage.tally);
+        good_live(stage.daemon->socket_path, stage.tally);
     }
     stage.bystander = stage_fork(GOOD_USER);
     if (stage.bystander == 0) {
@@ -214,31 +182,11 @@ static void stage_end(void)
     stage_kill(&stage.evil);
     stage_kill(&stage.good);
     stage_kill(&stage.bystander);
-    stage_kill(&stage.daemon);
-    stage_kill(&stage.redis);
-    /* The next daemon would release these locks while the good user is measured alone. */
-    (void)unlink(stage.journal_path);
+    rlockd_free(stage.daemon);
+    redis_server_stop(stage.redis);
 }
 
 /* --- one attack ------------------------------------------------------------------------------- */
-
-/* A line of /proc/PID/status, in KiB. */
-static long stage_daemon_kib(const char *name)
-{
-    char path[PATH_CAP], line[256];
-    long kib = -1;
-    snprintf(path, sizeof(path), "/proc/%d/status", (int)stage.daemon);
-    FILE *file = fopen(path, "re");
-    while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
-        if (strncmp(line, name, strlen(name)) == 0) {
-            kib = atol(line + strlen(name));
-        }
-    }
-    if (file != NULL) {
-        fclose(file);
-    }
-    return kib;
-}
 
 /* How long root waits for a reply on a new connection, to a request that depends on nothing else;
  * -1: too long. */
@@ -248,7 +196,7 @@ static int64_t stage_ask_as_root(void)
     const struct timeval patience = {.tv_sec = ROOT_MS_MAX / 1000};
     int64_t since_us = attack_now_us();
     wire.len = wire.taken = 0;
-    wire.fd = wire_connect(stage.socket_path);
+    wire.fd = wire_connect(stage.daemon->socket_path);
     if (wire.fd < 0) {
         return -1;
     }
@@ -274,12 +222,12 @@ static int64_t stage_be_root(int64_t until_us)
 static void stage_play(const struct attack *attack, struct findings *findings)
 {
     (void)poll(NULL, 0, ALONE_MS);
-    findings->before_kib = stage_daemon_kib("VmRSS:");
+    findings->before_kib = rlockd_rss_kib(stage.daemon);
     int64_t start_us = attack_now_us();
     atomic_store(&stage.tally->phase, PHASE_ATTACKED);
     stage.evil = stage_fork(EVIL_USER);
     if (stage.evil == 0) {
-        attack->run(stage.socket_path);
+        attack->run(stage.daemon->socket_path);
         _exit(0);
     }
     findings->root_us = stage_be_root(start_us + ATTACK_MS * 1000);
@@ -291,7 +239,7 @@ static void stage_play(const struct attack *attack, struct findings *findings)
     for (int i = 0; i < END_MS_MAX && !atomic_load(&stage.tally->is_done); i++) {
         (void)poll(NULL, 0, 1);
     }
-    findings->peak_kib = stage_daemon_kib("VmHWM:");
+    findings->peak_kib = rlockd_peak_rss_kib(stage.daemon);
 }
 
 static int attack_compare(const void *a, const void *b)
@@ -374,40 +322,10 @@ static bool findings_print(const struct attack *attack, const struct findings *f
 
 /* --- all of them ------------------------------------------------------------------------------ */
 
-static int stage_remove(const char *path, const struct stat *st, int type, struct FTW *ftw)
-{
-    (void)st, (void)type, (void)ftw;
-    return remove(path);
-}
-
-static void stage_leave(void)
-{
-    stage_end();
-    if (getenv("RLOCK_TEST_KEEP") == NULL) {
-        (void)nftw(stage.dir, stage_remove, 8, FTW_DEPTH | FTW_PHYS);
-    }
-}
-
 /* All users may enter the directory, but use nothing in it except the daemon's socket. */
-static void stage_open(const char *rlockd)
+static void stage_open(void)
 {
-    stage.rlockd = rlockd;
-    strcpy(stage.dir, "/tmp/rlockd-attack.XXXXXX");
-    if (mkdtemp(stage.dir) == NULL || chmod(stage.dir, 0711) != 0) {
-        attack_fail(stage.dir);
-    }
-    (void)atexit(stage_leave);
-    snprintf(stage.redis_path, PATH_CAP, "%s/redis.sock", stage.dir);
-    snprintf(stage.socket_path, PATH_CAP, "%s/rlockd.sock", stage.dir);
-    snprintf(stage.journal_path, PATH_CAP, "%s/rlockd.sock.journal", stage.dir);
-    snprintf(stage.conf_path, PATH_CAP, "%s/rlockd.conf", stage.dir);
-    FILE *file = fopen(stage.conf_path, "we");
-    if (file == NULL) {
-        attack_fail(stage.conf_path);
-    }
-    fprintf(file, "[listen]\nsocket = %s\nmode = 0666\n[redis]\nurl = unix://%s\n",
-            stage.socket_path, stage.redis_path);
-    fclose(file);
+    ck_assert_int_eq(chmod(scratch_dir(), 0711), 0);
     stage.tally =
         mmap(NULL, sizeof(struct tally), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (stage.tally == MAP_FAILED) {
@@ -424,21 +342,13 @@ static bool attack_is_chosen(const struct attack *attack, char **names)
     return is_any;
 }
 
-int main(int argc, char **argv)
+START_TEST(test_users_cannot_harm_each_other)
 {
     int n_bad = 0, n = 0;
-    if (argc < 2) {
-        fprintf(stderr, "usage: attack RLOCKD [ATTACK...]\n");
-        return 64;
-    }
-    if (geteuid() != 0) {
-        fprintf(stderr, "attack: needs root, to be two other users\n");
-        return 2;
-    }
-    stage_open(argv[1]);
+    stage_open();
     for (const struct attack *attack = attacks; attack->name != NULL; attack++) {
         struct findings findings = {0};
-        if (!attack_is_chosen(attack, argv + 2)) {
+        if (!attack_is_chosen(attack, stage.names)) {
             continue;
         }
         if (n++ == 0) {
@@ -453,5 +363,23 @@ int main(int argc, char **argv)
     for (const struct attack *attack = attacks; n == 0 && attack->name != NULL; attack++) {
         printf("%-11s %s\n", attack->name, attack->what);
     }
-    return n == 0 || n_bad > 0;
+    ck_assert_msg(n > 0, "choose one of the attacks above");
+    ck_assert_int_eq(n_bad, 0);
+}
+END_TEST
+
+int main(int argc, char **argv)
+{
+    if (argc < 2) {
+        fprintf(stderr, "usage: attack RLOCKD [ATTACK...]\n");
+        return 64;
+    }
+    if (geteuid() != 0) {
+        fprintf(stderr, "attack: needs root, to be two other users\n");
+        return 2;
+    }
+    setvbuf(stdout, NULL, _IOLBF, 0);
+    setenv("RLOCKD", argv[1], 1);
+    stage.names = argv + 2;
+    return rig_run(test_users_cannot_harm_each_other, RIG_NO_TIMEOUT);
 }

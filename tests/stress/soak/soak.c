@@ -425,6 +425,7 @@ static void soak_end_daemons(void)
 {
     for (int i = 0; i < N_DAEMONS; i++) {
         int status = 0;
+        ck_assert_msg(soak.daemons[i].pid > 0, "daemon %d has already ended", i);
         (void)kill(soak.daemons[i].pid, SIGTERM);
         if (waitpid(soak.daemons[i].pid, &status, 0) != soak.daemons[i].pid || status != 0) {
             soak.n_findings++;

@@ -93,9 +93,11 @@ static struct client *costs_there;
 static char costs_instance[64];
 
 /* The clock stands still, because a daemon waits only half a second for another one. */
+/* A replacement waits for pending calls for `timeout` plus a second. That must suffice on a busy
+ * machine, but not if the calls of `doctor` took turns, eight in each half second. */
 static void costs_open_two_hosts(void)
 {
-    scene_open_still(scene_open, "[acl]\nallow = * m/* p \u00e9* \u0100*\n");
+    scene_open_still(scene_open, "timeout = 4s\n[acl]\nallow = * m/* p \u00e9* \u0100*\n");
     costs_other = scene_add_host("");
     costs_there = client_open(costs_other->socket_path);
     AWAIT(probe_n_listening(scene.probe) == 2);

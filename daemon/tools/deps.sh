@@ -57,12 +57,11 @@ is_debian() {
     command -v apt-get >/dev/null && command -v dpkg-query >/dev/null
 }
 
-# A library can be installed for several architectures. A name without one means this machine's.
-is_installed() {
-    architecture=$(dpkg --print-architecture)
-    [ "$1" = "${1%:*}" ] || architecture=${1#*:}
-    dpkg-query -W -f '${db:Status-Status} ${Architecture}\n' "$1" 2>/dev/null |
-        grep -qxE "installed ($architecture|all)"
+# Prints each installed package as NAME:ARCHITECTURE, because a library can be installed for several
+# architectures. A package for this machine is also printed as NAME.
+list_installed() {
+    dpkg-query -W -f '${db:Status-Status} ${Package}:${Architecture}\n' |
+        sed -nE "/^installed /!d; s/^installed //p; s/:($(dpkg --print-architecture)|all)\$//p"
 }
 
 # The libraries may also have been installed by hand.
@@ -101,8 +100,9 @@ if ! is_debian; then
 fi
 
 missing=
+installed=$(list_installed)
 for package in $packages "$@"; do
-    is_installed "$package" || missing="$missing $package"
+    echo "$installed" | grep -xF "$package" >/dev/null || missing="$missing $package"
 done
 [ -n "$missing" ] || exit 0
 if [ -n "$name_only" ]; then

@@ -19,8 +19,12 @@ list_libraries() {
     grep -hoE '^/.*\.a\(' "$@" | sed '/\/librlock\.a($/d; s/($//' | sort -u
 }
 
+# A search reads the file lists of all packages, so there is only one. Its lines are "OWNER: PATH".
+owners=$(list_libraries "$@" | xargs -d '\n' realpath -m |
+    xargs -d '\n' dpkg-query --search 2>/dev/null) || true
+
 list_libraries "$@" | while read -r library; do
-    if ! owner=$(dpkg-query --search "$(realpath -m "$library")" 2>/dev/null); then
+    if ! owner=$(grep -F ": $(realpath -m "$library")" <<<"$owners"); then
         echo "licences: no package has $library; distribute its notices with the programs" >&2
         continue
     fi

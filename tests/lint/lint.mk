@@ -12,6 +12,9 @@ TIDY_FLAGS = -std=gnu11 $(ALL_CPPFLAGS) -Iproto $(PKG_CFLAGS)
 
 .PHONY: lint lint-new format node-module
 
+# clang-tidy's analyzer is faster with large pages.
+lint lint-new: export GLIBC_TUNABLES = glibc.malloc.hugetlb=1
+
 # FILES="tests/unit/test_a.c lua/b.lua": only these.
 lint-new: $(LUA_H) $(BUILD)/gen/version.h $(BUILD)/gen/suites.h ## lint the files added since 0.2.0
 	@BUILD=$(BUILD) TIDY_FLAGS='$(TIDY_FLAGS) $(TEST_CFLAGS)' tests/lint/new_files.sh $(FILES)
@@ -41,7 +44,7 @@ lint: all man ## check the structure, the documents, and all code with its linte
 	cd tests/libraries/go && GOCACHE=$(abspath $(BUILD))/go go vet . rlock
 	@+$(MAKE) --no-print-directory lint-new FILES=
 	printf '%s\n' $(filter %.c,$(filter-out tests/%,$(ALL_C))) | grep -xFf tests/lint/old_files.txt | \
-	  xargs -P 2 -I FILE clang-tidy --quiet FILE -- $(TIDY_FLAGS) 2>/dev/null
+	  xargs -P "$$(nproc)" -I FILE clang-tidy --quiet FILE -- $(TIDY_FLAGS) 2>/dev/null
 
 format: ## format all C files
 	@clang-format -i $(ALL_C)

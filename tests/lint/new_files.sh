@@ -59,16 +59,19 @@ lint_c() {
         clang-tidy --quiet FILE -- -x c -fno-caret-diagnostics ${TIDY_FLAGS-}
 }
 
+# The files share a cache, so that mypy checks the modules that they import only once.
 lint_python() {
-    local file
+    local file cache
+    cache=$(mktemp -d)
     run_linter black --quiet --check --diff --line-length 100 "$@"
     run_linter flake8 "$@"
     for file in "$@"; do
         if [[ $file != tests/* ]]; then
             MYPYPATH=proto/python run_linter mypy --strict --no-error-summary \
-                --cache-dir /dev/null "$file"
+                --cache-dir "$cache" "$file"
         fi
     done
+    rm -r "$cache"
 }
 
 # Only Debian's own build of Node.js searches the directory in which Debian has eslint's modules.

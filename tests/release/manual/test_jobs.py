@@ -79,7 +79,9 @@ class TestScheduledJob(Stage):
     def test_a_failure_of_redis_is_reported(self):
         self.redis.kill()
         self.redis.wait()
-        self.assertIn("backup", self.one.run(command_of(example("cron")), status=69))
+        # The retries last for half of the period, up to a minute.
+        command = command_of(example("cron")).replace("--once-per 1d", "--once-per 10s")
+        self.assertIn("backup", self.one.run(command, status=69))
 
     def test_a_standby_takes_over_a_failed_run(self):
         command = command_of(example("cron-standby"))

@@ -2,16 +2,17 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * The test runner. It runs all suites, or the suites and folders that are named. Each suite is a
- * process, and several run side by side, because they wait more than they compute.
+ * The test runner. It runs all suites, or the suites and folders that are named. Each test case
+ * (TCase) of a suite is a job with its own process. Several jobs run side by side, because they
+ * often wait for servers. Those in longest_jobs.txt begin first, so that none runs alone at the end.
  *
- *     runner --+-- suite --- test --- daemon, Redis, ...
- *              `-- suite --- test
+ *     runner --+-- job --- test --- daemon, Redis, ...
+ *              `-- job --- test
  *
- * A suite's output is kept until it ends, so that the lines of two never mix.
+ * A job's output is kept until it ends, so that the lines of two never mix.
  *
  * A failed assertion, a crash or a sanitizer's report in any of these processes fails the run. If
- * a suite's only failures are tests that reached their time limit, the suite runs once more at the
+ * a job's only failures are tests that reached their time limit, the job runs once more at the
  * end. The summary counts these tests, and the skipped ones (lib/skip.h).
  *
  * gen/suites.h is made from the names of the files: tests/unit/proto/test_frame.c defines
@@ -19,6 +20,7 @@
  */
 
 #include "tests/lib/skip.h"
+#include "tests/schedule.h"
 
 #include <check.h>
 #include <glob.h>
@@ -37,24 +39,23 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { JOBS_PER_CORE = 5, NAMES_MAX = 64, EXIT_USAGE = 64 };
+enum { JOBS_PER_CORE = 4, NAMES_MAX = 64, EXIT_USAGE = 64 };
 
-/* The result of a suite, in memory that its process shares with the runner. */
+/* The result of a job, in memory that its process shares with the runner. */
 struct tally {
     int n_passed, n_failures, n_errors, n_skipped;
     int n_timeouts;    /* errors of tests that reached their time limit */
     char failure[256]; /* the first failure or error */
 };
 
-struct suite {
-    const char *folder, *name;
-    Suite *(*make)(void);
-    bool is_chosen;
+struct job {
+    const struct suite *suite;
+    const char *case_name;
     pid_t pid; /* 0: does not run */
     int out_fd;
     double begin_s;
     struct tally *tally;
-    struct tally before_repetition; /* all zero if the suite ran only once */
+    struct tally before_repetition; /* all zero if the job ran only once */
 };
 
 /* A set of names for the summary. */
@@ -67,7 +68,7 @@ struct names {
 #include "gen/suites.h"
 #undef SUITE
 
-static struct suite suites[] = {
+static const struct suite suites[] = {
 #define SUITE(dir, file) {.folder = #dir, .name = #file, .make = test_##file##_suite},
 #include "gen/suites.h"
 #undef SUITE
@@ -75,10 +76,13 @@ static struct suite suites[] = {
 
 enum { N_SUITES = sizeof(suites) / sizeof(suites[0]) };
 
+static struct job *jobs;
+static size_t n_jobs;
+
 /* What the skipped tests need. */
 static struct names missing_packages, missing_others;
 
-/* Sanitizers write their reports here, as SUITE.PID. */
+/* Sanitizers write their reports here, as JOB.PID, where JOB is the index in `jobs`. */
 static char reports_dir[] = "/tmp/rlockd-reports.XXXXXX";
 
 static double now_s(void)
@@ -95,14 +99,14 @@ static bool is_in_folder(const struct suite *suite, const char *folder)
            (suite->folder[len] == '\0' || suite->folder[len] == '/');
 }
 
-/* Selects the suite of this name, or those in the folder of this name and its subfolders; NULL:
+/* Schedules the suite of this name, or those in the folder of this name and its subfolders; NULL:
  * all. Returns how many there are. */
-static int suites_choose(const char *name)
+static int suites_choose(struct schedule *schedule, const char *name)
 {
     int n = 0;
     for (size_t i = 0; i < N_SUITES; i++) {
         if (name == NULL || strcmp(suites[i].name, name) == 0 || is_in_folder(&suites[i], name)) {
-            suites[i].is_chosen = true;
+            schedule_add_suite(schedule, &suites[i]);
             n++;
         }
     }
@@ -137,7 +141,7 @@ static void names_print(const struct names *names, const char *lead, const char 
     }
 }
 
-/* --- the process of a suite ------------------------------------------------------------------- */
+/* --- the process of a job --------------------------------------------------------------------- */
 
 static void tally_add_result(struct tally *tally, TestResult *result)
 {
@@ -163,7 +167,7 @@ static void tally_add_result(struct tally *tally, TestResult *result)
 
 /* A test might read neither the output nor the status of a program, so reports go to files. With
  * gcc, UBSan ignores log_path beside ASan. Therefore it aborts, and ASan reports the abort. */
-static void suite_redirect_reports(const struct suite *suite)
+static void job_redirect_reports(const struct job *job)
 {
     static const struct {
         const char *variable, *more;
@@ -175,40 +179,40 @@ static void suite_redirect_reports(const struct suite *suite)
     for (size_t i = 0; i < sizeof(sanitizers) / sizeof(sanitizers[0]); i++) {
         const char *given = getenv(sanitizers[i].variable);
         char options[PATH_MAX];
-        snprintf(options, sizeof(options), "%s:%s:log_path=%s/%s", given != NULL ? given : "",
-                 sanitizers[i].more, reports_dir, suite->name);
+        snprintf(options, sizeof(options), "%s:%s:log_path=%s/%td", given != NULL ? given : "",
+                 sanitizers[i].more, reports_dir, job - jobs);
         setenv(sanitizers[i].variable, options, /* overwrite= */ 1);
     }
 }
 
-static _Noreturn void suite_live(const struct suite *suite)
+static _Noreturn void job_live(const struct job *job)
 {
-    suite_redirect_reports(suite);
-    SRunner *runner = srunner_create(suite->make());
-    srunner_run_all(runner, CK_SILENT);
+    job_redirect_reports(job);
+    SRunner *runner = srunner_create(job->suite->make());
+    srunner_run(runner, NULL, job->case_name, CK_SILENT);
     srunner_print(runner, CK_NORMAL);
     TestResult **results = srunner_results(runner);
     for (int i = 0; i < srunner_ntests_run(runner); i++) {
-        tally_add_result(suite->tally, results[i]);
+        tally_add_result(job->tally, results[i]);
     }
     free(results);
     srunner_free(runner);
     exit(EXIT_SUCCESS);
 }
 
-static void suite_begin(struct suite *suite)
+static void job_begin(struct job *job)
 {
     pid_t runner_pid = getpid();
     fflush(stdout);
-    suite->begin_s = now_s();
-    suite->out_fd = memfd_create(suite->name, MFD_CLOEXEC);
-    suite->pid = fork();
-    if (suite->out_fd < 0 || suite->pid < 0) {
+    job->begin_s = now_s();
+    job->out_fd = memfd_create(job->suite->name, MFD_CLOEXEC);
+    job->pid = fork();
+    if (job->out_fd < 0 || job->pid < 0) {
         perror("runner");
         exit(EXIT_FAILURE);
     }
-    if (suite->pid == 0) {
-        /* If the runner ends in any way, its suites get SIGINT, as from Ctrl-C. Check passes it on
+    if (job->pid == 0) {
+        /* If the runner ends in any way, its jobs get SIGINT, as from Ctrl-C. Check passes it on
          * to the running test, and to its own process group, which is therefore not the
          * runner's. */
         setpgid(0, 0);
@@ -216,13 +220,13 @@ static void suite_begin(struct suite *suite)
         if (getppid() != runner_pid) {
             _exit(EXIT_FAILURE); /* the runner had already ended */
         }
-        (void)dup2(suite->out_fd, STDOUT_FILENO);
-        (void)dup2(suite->out_fd, STDERR_FILENO);
-        suite_live(suite);
+        (void)dup2(job->out_fd, STDOUT_FILENO);
+        (void)dup2(job->out_fd, STDERR_FILENO);
+        job_live(job);
     }
 }
 
-/* --- the end of a suite ----------------------------------------------------------------------- */
+/* --- the end of a job ------------------------------------------------------------------------- */
 
 static int tally_n_checks(const struct tally *tally)
 {
@@ -264,14 +268,14 @@ static bool begins_sanitizer_report(const char *line)
     return false;
 }
 
-/* Prints and closes a file with output of the suite, and counts the sanitizers' reports in it.
+/* Prints and closes a file with output of the job, and counts the sanitizers' reports in it.
  * Skipped tests and Check's totals appear only in the runner's summary. */
-static void suite_read_output(const struct suite *suite, FILE *file)
+static void job_read_output(const struct job *job, FILE *file)
 {
     char *line = NULL;
     size_t cap = 0;
     if (file == NULL) {
-        tally_add_error(suite->tally, "cannot read the suite's output");
+        tally_add_error(job->tally, "cannot read the job's output");
         return;
     }
     rewind(file);
@@ -284,103 +288,118 @@ static void suite_read_output(const struct suite *suite, FILE *file)
             puts(line);
         }
         if (begins_sanitizer_report(line)) {
-            tally_add_error(suite->tally, line);
+            tally_add_error(job->tally, line);
         }
     }
     free(line);
     (void)fclose(file);
 }
 
-static void suite_read_reports(const struct suite *suite)
+static void job_read_reports(const struct job *job)
 {
     char pattern[PATH_MAX];
     glob_t reports = {0};
-    snprintf(pattern, sizeof(pattern), "%s/%s.*", reports_dir, suite->name);
+    snprintf(pattern, sizeof(pattern), "%s/%td.*", reports_dir, job - jobs);
     (void)glob(pattern, 0, NULL, &reports);
     for (size_t i = 0; i < reports.gl_pathc; i++) {
-        suite_read_output(suite, fopen(reports.gl_pathv[i], "re"));
+        job_read_output(job, fopen(reports.gl_pathv[i], "re"));
         (void)unlink(reports.gl_pathv[i]);
     }
     globfree(&reports);
 }
 
-static void suite_end(struct suite *suite, int status)
+static void job_end(struct job *job, int status)
 {
-    suite->pid = 0;
-    double took_s = now_s() - suite->begin_s;
-    printf("%-18s %4d checks %6.1f s", suite->name, tally_n_checks(suite->tally), took_s);
-    if (suite->tally->n_skipped > 0) {
-        printf(", %d skipped", suite->tally->n_skipped);
+    job->pid = 0;
+    double took_s = now_s() - job->begin_s;
+    printf("%-18s %4d checks %6.1f s  %s", job->suite->name, tally_n_checks(job->tally), took_s,
+           job->case_name);
+    if (job->tally->n_skipped > 0) {
+        printf(", %d skipped", job->tally->n_skipped);
     }
     if (status != 0) { /* whatever it counted */
         printf(", %s %d", WIFSIGNALED(status) ? "killed by signal" : "ended with status",
                WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
-        tally_add_error(suite->tally, "the suite's own process");
+        tally_add_error(job->tally, "the job's own process");
     }
     putchar('\n');
-    suite_read_output(suite, fdopen(suite->out_fd, "r"));
-    suite_read_reports(suite);
+    job_read_output(job, fdopen(job->out_fd, "r"));
+    job_read_reports(job);
 }
 
-/* --- all suites ------------------------------------------------------------------------------- */
+/* --- all jobs --------------------------------------------------------------------------------- */
 
-static void suites_await_one(void)
+static void jobs_create(const struct schedule *schedule)
+{
+    struct tally *tallies = mmap(NULL, SCHEDULE_JOBS_MAX * sizeof(*tallies), PROT_READ | PROT_WRITE,
+                                 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    n_jobs = schedule->n_jobs;
+    jobs = calloc(n_jobs, sizeof(*jobs));
+    if (tallies == MAP_FAILED || jobs == NULL) {
+        perror("runner");
+        exit(EXIT_FAILURE);
+    }
+    for (size_t i = 0; i < n_jobs; i++) {
+        jobs[i].suite = schedule->jobs[i].suite;
+        jobs[i].case_name = schedule->jobs[i].case_name;
+        jobs[i].tally = &tallies[i];
+    }
+}
+
+static void jobs_await_one(void)
 {
     int status;
     pid_t pid = wait(&status);
-    for (size_t i = 0; i < N_SUITES; i++) {
-        if (suites[i].pid == pid) {
-            suite_end(&suites[i], status);
+    for (size_t i = 0; i < n_jobs; i++) {
+        if (jobs[i].pid == pid) {
+            job_end(&jobs[i], status);
         }
     }
 }
 
-static void suites_run(int n_jobs)
+static void jobs_run(int n_at_once)
 {
     int n_running = 0;
-    for (size_t i = 0; i < N_SUITES; i++) {
-        if (!suites[i].is_chosen) {
-            continue;
-        }
-        if (n_running == n_jobs) {
-            suites_await_one();
+    for (size_t i = 0; i < n_jobs; i++) {
+        if (n_running == n_at_once) {
+            jobs_await_one();
             n_running--;
         }
-        suite_begin(&suites[i]);
+        job_begin(&jobs[i]);
         n_running++;
     }
     for (; n_running > 0; n_running--) {
-        suites_await_one();
+        jobs_await_one();
     }
 }
 
-/* Check cannot select a single test, so the whole suite runs again, and must pass as a whole. */
-static void suites_repeat_timeouts(void)
+/* Check cannot select a single test, so the whole job runs again, and must pass as a whole. */
+static void jobs_repeat_timeouts(void)
 {
-    for (size_t i = 0; i < N_SUITES; i++) {
-        struct tally *tally = suites[i].tally;
+    for (size_t i = 0; i < n_jobs; i++) {
+        struct tally *tally = jobs[i].tally;
         if (tally->n_timeouts > 0 && tally->n_timeouts == tally->n_failures + tally->n_errors) {
-            suites[i].before_repetition = *tally;
+            jobs[i].before_repetition = *tally;
             *tally = (struct tally){0};
-            suite_begin(&suites[i]);
-            suites_await_one();
+            job_begin(&jobs[i]);
+            jobs_await_one();
         }
     }
 }
 
 /* Prints the summary, and returns whether the run has passed. The failures are listed again,
  * because people read the end. The last line has Check's format, and omits skipped tests. */
-static bool suites_sum_up(void)
+static bool jobs_sum_up(void)
 {
     struct tally sum = {0};
     int n_repeated = 0;
-    for (size_t i = 0; i < N_SUITES; i++) {
-        const struct tally *tally = suites[i].tally, *before = &suites[i].before_repetition;
+    for (size_t i = 0; i < n_jobs; i++) {
+        const struct tally *tally = jobs[i].tally, *before = &jobs[i].before_repetition;
         if (before->n_timeouts > 0) {
-            printf("repeated: %s: %s\n", suites[i].name, before->failure);
+            printf("repeated: %s: %s\n", jobs[i].suite->name, before->failure);
         }
         if (tally->n_failures + tally->n_errors > 0) {
-            printf("failed: %s: %s\n", suites[i].name, tally->failure);
+            printf("failed: %s: %s\n", jobs[i].suite->name, tally->failure);
         }
         n_repeated += before->n_timeouts;
         sum.n_passed += tally->n_passed;
@@ -446,23 +465,17 @@ int main(int argc, char **argv)
     /* In seconds. This only ends tests that hang: no other test takes so long, even on a slow
      * machine. */
     (void)setenv("CK_DEFAULT_TIMEOUT", "600", /* overwrite= */ 0);
-    struct tally *tallies = mmap(NULL, N_SUITES * sizeof(*tallies), PROT_READ | PROT_WRITE,
-                                 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (tallies == MAP_FAILED) {
-        perror("runner");
-        return EXIT_FAILURE;
-    }
-    for (size_t i = 0; i < N_SUITES; i++) {
-        suites[i].tally = &tallies[i];
-    }
+    struct schedule *schedule = schedule_new();
     for (int i = 1; i < argc; i++) {
-        if (suites_choose(argv[i]) == 0) {
+        if (suites_choose(schedule, argv[i]) == 0) {
             return complain_of(argv[i]);
         }
     }
     if (argc == 1) {
-        (void)suites_choose(NULL);
+        (void)suites_choose(schedule, NULL);
     }
+    schedule_begin_with(schedule, "tests/longest_jobs.txt");
+    jobs_create(schedule);
 
     /* As in the daemon: writing to a closed socket is an error, and does not end the process. */
     signal(SIGPIPE, SIG_IGN);
@@ -474,8 +487,8 @@ int main(int argc, char **argv)
         perror("runner");
         return EXIT_FAILURE;
     }
-    suites_run(jobs_wanted());
-    suites_repeat_timeouts();
+    jobs_run(jobs_wanted());
+    jobs_repeat_timeouts();
     (void)rmdir(reports_dir);
-    return suites_sum_up() ? EXIT_SUCCESS : EXIT_FAILURE;
+    return jobs_sum_up() ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -11,13 +11,13 @@ RELEASED := cb8b0c0 746c12a3 044f5c6e fa3cc3ea e8bb1074
 FUZZ_SECONDS ?= 60
 # TESTS="frame link": `make check` runs only these suites. The name of a folder means all in it.
 TESTS  ?=
-# How many suites run at the same time; the default is five for each core.
+# How many test cases run at the same time; the default is four for each core.
 JOBS   ?=
 
 # ----------------------------------------------------------------------------------------- sources
 
 LIB_SRC    := $(filter-out tests/lib/preload/%,$(call below,tests/lib,*.c))
-# Suites begin in this order, the long ones first.
+# After the test cases in longest_jobs.txt, suites begin in this order.
 SUITE_SRC  := $(call below,$(addprefix tests/,sim libraries release system redis unit),test_*.c)
 FUZZERS    := $(patsubst tests/stress/fuzz/fuzz_%.c,%,$(call below,tests/stress/fuzz,fuzz_*.c))
 REPLAYS    := $(FUZZERS:%=$(BUILD)/fuzz/replay_%)
@@ -52,6 +52,8 @@ SIM_LIBS   = $(eval SIM_LIBS := $$(shell $(PKG_CONFIG) --libs $(SIM_PACKAGES)))$
 TEST_LIBS  = $(eval TEST_LIBS := $$(shell $(PKG_CONFIG) --libs $(TEST_PACKAGES)))$(TEST_LIBS)
 
 $(BUILD)/obj/tests/%.o: private MORE_CFLAGS = $(TEST_CFLAGS)
+# Optimizing the suites takes far longer than it saves. The code under test keeps its flags.
+$(call obj,$(SUITE_SRC)): private ALL_CFLAGS += -O0 -U_FORTIFY_SOURCE
 
 # ----------------------------------------------------------------------------------------- targets
 
@@ -162,14 +164,14 @@ coverage: ## print the lines and branches that the tests reach
 
 # ------------------------------------------------------------------------------------------- rules
 
-$(BUILD)/runner: $(call obj,tests/runner.c \
+$(BUILD)/runner: $(call obj,tests/runner.c tests/schedule.c \
     tests/sim/redis/redis_model.c tests/sim/redis/redis_lua.c \
     $(addprefix proto/cli/,inspect/top_keys.c lock/period.c query/reply.c \
       base/outlet.c base/shorten.c base/text.c) \
     $(LIB_SRC) $(SUITE_SRC)) $(INNER_OBJ) \
     $(BUILD)/librlock.a
 	$(call say,LINK)
-	$(Q)$(LINK) $(TEST_LIBS) $(PKG_LIBS) -lutil
+	$(Q)$(LINK) -Wl,--wrap=tcase_create $(TEST_LIBS) $(PKG_LIBS) -lutil
 
 $(BUILD)/fuzz/replay_%: $(BUILD)/obj/tests/stress/fuzz/fuzz_%.o \
     $(BUILD)/obj/tests/stress/fuzz/replay.o $(INNER_OBJ)

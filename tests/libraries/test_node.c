@@ -9,6 +9,8 @@
 #include "tests/lib/real/guest.h"
 #include "tests/lib/skip.h"
 
+#include <string.h>
+
 Suite *test_node_suite(void);
 
 static const char *const node_tests[] = {
@@ -52,9 +54,11 @@ END_TEST
 Suite *test_node_suite(void)
 {
     Suite *suite = suite_create("node");
-    TCase *tcase = scene_case(suite, "node", scene_open_default);
-    tcase_add_loop_test(tcase, test_node, 0, sizeof(node_tests) / sizeof(node_tests[0]));
-    tcase = scene_case(suite, "virtual_time", guest_open_with_clock);
+    for (int i = 0; i < (int)(sizeof(node_tests) / sizeof(node_tests[0])); i++) {
+        TCase *file = scene_case(suite, basename(node_tests[i]), scene_open_default);
+        tcase_add_loop_test(file, test_node, i, i + 1);
+    }
+    TCase *tcase = scene_case(suite, "virtual_time", guest_open_with_clock);
     tcase_add_test(tcase, test_virtual_time);
     tcase = scene_case(suite, "restarts", open_with_lasting_clock);
     tcase_add_test(tcase, test_restarts);

@@ -9,6 +9,7 @@
 
 #include <check.h>
 #include <glob.h>
+#include <string.h>
 
 Suite *test_php_suite(void);
 
@@ -23,10 +24,12 @@ END_TEST
 Suite *test_php_suite(void)
 {
     Suite *suite = suite_create("php");
-    TCase *tcase = tcase_create("php");
     /* Without a match, the pattern itself is run, and fails. */
     (void)glob("tests/libraries/php/*Test.php", GLOB_NOCHECK, NULL, &php_tests);
-    tcase_add_loop_test(tcase, test_php, 0, (int)php_tests.gl_pathc);
-    suite_add_tcase(suite, tcase);
+    for (int i = 0; i < (int)php_tests.gl_pathc; i++) {
+        TCase *file = tcase_create(basename(php_tests.gl_pathv[i]));
+        tcase_add_loop_test(file, test_php, i, i + 1);
+        suite_add_tcase(suite, file);
+    }
     return suite;
 }

@@ -11,6 +11,7 @@
 #include "tests/lib/skip.h"
 
 #include <glob.h>
+#include <string.h>
 
 Suite *test_python_suite(void);
 
@@ -82,11 +83,13 @@ END_TEST
 Suite *test_python_suite(void)
 {
     Suite *suite = suite_create("python");
-    TCase *tcase = scene_case(suite, "python", scene_open_default);
     /* Without a match, the pattern itself is run, and fails. */
     (void)glob("tests/libraries/python/test_*.py", GLOB_NOCHECK, NULL, &python_tests);
-    tcase_add_loop_test(tcase, test_python, 0, (int)python_tests.gl_pathc);
-    tcase = scene_case(suite, "redis_py", scene_open_default);
+    for (int i = 0; i < (int)python_tests.gl_pathc; i++) {
+        TCase *file = scene_case(suite, basename(python_tests.gl_pathv[i]), scene_open_default);
+        tcase_add_loop_test(file, test_python, i, i + 1);
+    }
+    TCase *tcase = scene_case(suite, "redis_py", scene_open_default);
     tcase_add_loop_test(tcase, test_with_redis_py, 0,
                         sizeof(redis_py_tests) / sizeof(redis_py_tests[0]));
     tcase = scene_case(suite, "greenlets", scene_open_default);

@@ -277,11 +277,14 @@ END_TEST
 Suite *test_snippets_suite(void)
 {
     Suite *suite = suite_create("snippets");
-    TCase *tcase = scene_case(suite, "snippets", snippet_open);
+    TCase *tcase = scene_case(suite, "languages", snippet_open);
     tcase_add_loop_test(tcase, test_in_other_languages, 0,
                         sizeof(snippet_rows) / sizeof(snippet_rows[0]));
+    /* These two write the same files in the build directory, so they must share a test case. */
+    tcase = scene_case(suite, "installed", snippet_open);
     tcase_add_test(tcase, test_with_the_library);
     tcase_add_test(tcase, test_install_after_root);
+    tcase = scene_case(suite, "uninstalled", snippet_open);
     tcase_add_test(tcase, test_static);
     tcase_add_test(tcase, test_no_memory);
     tcase_add_test(tcase, test_path_in_a_setuid_program);

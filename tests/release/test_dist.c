@@ -75,16 +75,21 @@ START_TEST(test_rpm)
 }
 END_TEST
 
+static void dist_add_case(Suite *suite, const TTest *test)
+{
+    TCase *tcase = tcase_create(test->name);
+    tcase_set_timeout(tcase, 600);
+    tcase_add_checked_fixture(tcase, dist_open, NULL);
+    tcase_add_test(tcase, test);
+    suite_add_tcase(suite, tcase);
+}
+
 Suite *test_dist_suite(void)
 {
     Suite *suite = suite_create("dist");
-    TCase *tcase = tcase_create("dist");
-    tcase_set_timeout(tcase, 600);
-    tcase_add_checked_fixture(tcase, dist_open, NULL);
-    tcase_add_test(tcase, test_static_daemon);
-    tcase_add_test(tcase, test_install_script);
-    tcase_add_test(tcase, test_make);
-    tcase_add_test(tcase, test_rpm);
-    suite_add_tcase(suite, tcase);
+    dist_add_case(suite, test_static_daemon);
+    dist_add_case(suite, test_install_script);
+    dist_add_case(suite, test_make);
+    dist_add_case(suite, test_rpm);
     return suite;
 }

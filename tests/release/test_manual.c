@@ -45,10 +45,12 @@ END_TEST
 Suite *test_manual_suite(void)
 {
     Suite *suite = suite_create("manual");
-    TCase *tcase = tcase_create("manual");
     /* Without a match, the pattern itself is run, and fails. */
     (void)glob("tests/release/manual/test_*.py", GLOB_NOCHECK, NULL, &manual_tests);
-    tcase_add_loop_test(tcase, test_manual, 0, (int)manual_tests.gl_pathc);
-    suite_add_tcase(suite, tcase);
+    for (int i = 0; i < (int)manual_tests.gl_pathc; i++) {
+        TCase *file = tcase_create(basename(manual_tests.gl_pathv[i]));
+        tcase_add_loop_test(file, test_manual, i, i + 1);
+        suite_add_tcase(suite, file);
+    }
     return suite;
 }

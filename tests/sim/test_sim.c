@@ -98,6 +98,8 @@ Suite *test_sim_suite(void)
     Suite *suite = suite_create("sim");
     TCase *tcase = tcase_create("worlds");
     tcase_add_loop_test(tcase, a_world_has_no_finding, 0, sizeof(worlds) / sizeof(worlds[0]));
+    suite_add_tcase(suite, tcase);
+    tcase = tcase_create("repetition");
     tcase_add_test(tcase, one_seed_is_one_trace);
     tcase_add_test(tcase, a_world_begins_anew);
     suite_add_tcase(suite, tcase);

@@ -469,7 +469,6 @@ Suite *test_remedies_suite(void)
     TCase *tcase = scene_case(suite, "one server", open_redis);
     tcase_add_loop_test(tcase, test_shared_user, 0, sizeof(shared_users) / sizeof(shared_users[0]));
     tcase_add_test(tcase, test_commands_of_the_manual);
-    tcase_add_loop_test(tcase, test_each_command_of_the_manual, 0, N_MANUAL_COMMANDS);
     tcase_add_test(tcase, test_no_advice_for_unused_commands);
     tcase_add_test(tcase, test_one_line_for_two_findings);
     tcase_add_test(tcase, test_some_keys_and_no_prefix);
@@ -478,6 +477,9 @@ Suite *test_remedies_suite(void)
     tcase_add_loop_test(tcase, test_policy_of_a_cache_stays, 0, sizeof(caches) / sizeof(caches[0]));
     tcase_add_test(tcase, test_replace);
     tcase_add_test(tcase, test_reload);
+
+    tcase = scene_case(suite, "commands", open_redis);
+    tcase_add_loop_test(tcase, test_each_command_of_the_manual, 0, N_MANUAL_COMMANDS);
 
     tcase = scene_case(suite, "special servers", NULL);
     tcase_add_test(tcase, test_renamed_command);

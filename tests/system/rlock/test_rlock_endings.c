@@ -404,6 +404,10 @@ Suite *test_rlock_endings_suite(void)
     TCase *tcase = tcase_create("endings");
     tcase_add_checked_fixture(tcase, endings_open, endings_close);
     tcase_add_loop_test(tcase, test_ending, 0, COUNT(endings) * N_SCHEDULES);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("particulars");
+    tcase_add_checked_fixture(tcase, endings_open, endings_close);
     tcase_add_test(tcase, test_ctrl_c_is_no_success);
     tcase_add_test(tcase, test_yielding_is_no_success);
     tcase_add_test(tcase, test_cancelled_background_work_is_no_success);

@@ -618,12 +618,19 @@ START_TEST(test_the_bounds_of_overdue)
 }
 END_TEST
 
+static TCase *add_case(Suite *suite, const char *name)
+{
+    TCase *tcase = tcase_create(name);
+    tcase_set_timeout(tcase, 600);
+    tcase_add_checked_fixture(tcase, open_hosts, close_hosts);
+    suite_add_tcase(suite, tcase);
+    return tcase;
+}
+
 Suite *test_rlock_jobs_suite(void)
 {
     Suite *suite = suite_create("rlock_jobs");
-    TCase *tcase = tcase_create("jobs");
-    tcase_set_timeout(tcase, 600);
-    tcase_add_checked_fixture(tcase, open_hosts, close_hosts);
+    TCase *tcase = add_case(suite, "states");
     tcase_add_test(tcase, test_another_host_sees_each_result);
     tcase_add_test(tcase, test_overdue_counts_from_the_last_success_or_the_first_request);
     tcase_add_test(tcase, test_a_job_that_hangs_is_running_until_it_is_overdue);
@@ -633,6 +640,7 @@ Suite *test_rlock_jobs_suite(void)
     tcase_add_test(tcase, test_a_job_whose_host_dies_is_unfinished_after_the_ttl);
     tcase_add_test(tcase, test_each_success_of_a_semaphore_counts);
     tcase_add_test(tcase, test_only_the_first_key_names_the_job);
+    tcase = add_case(suite, "faults");
     tcase_add_loop_test(tcase, test_each_host_writes_its_runs_back_after_a_data_loss, 0, N_CHANGES);
     tcase_add_loop_test(tcase, test_a_running_job_is_followed_by_the_next_daemon, RESTARTED,
                         N_CHANGES);
@@ -647,6 +655,7 @@ Suite *test_rlock_jobs_suite(void)
     tcase_add_test(tcase, test_a_run_of_a_forgotten_request_is_not_recorded);
     tcase_add_test(tcase, test_a_job_is_recorded_while_redis_is_full);
     tcase_add_test(tcase, test_a_refused_record_fails_no_job_and_is_written_later);
+    tcase = add_case(suite, "limits");
     tcase_add_test(tcase, test_a_forgotten_job_begins_anew);
     tcase_add_test(tcase, test_an_unused_record_expires_90_days_after_it_became_overdue);
     tcase_add_test(tcase, test_a_job_beyond_the_limit_runs_with_a_warning);
@@ -656,6 +665,5 @@ Suite *test_rlock_jobs_suite(void)
     tcase_add_test(tcase, test_each_prefix_has_its_own_jobs);
     tcase_add_test(tcase, test_describe_can_hide_the_host);
     tcase_add_test(tcase, test_the_bounds_of_overdue);
-    suite_add_tcase(suite, tcase);
     return suite;
 }

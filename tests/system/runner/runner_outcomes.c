@@ -84,6 +84,19 @@ START_TEST(ignores_a_program)
 }
 END_TEST
 
+/* Neither of these two ends unless the other runs at the same time. */
+START_TEST(writes_fifo)
+{
+    ck_assert_int_eq(system("echo >fifo"), 0);
+}
+END_TEST
+
+START_TEST(reads_fifo)
+{
+    ck_assert_int_eq(system("read line <fifo"), 0);
+}
+END_TEST
+
 static Suite *suite_of(const TTest *first, const TTest *second)
 {
     Suite *suite = suite_create(first->name);
@@ -109,3 +122,24 @@ OUTCOME(slow_and_crashing, hangs_once, crashes_once)
 OUTCOME(unprivileged, passes, lacks_root)
 OUTCOME(bare, lacks_packages, lacks_packages)
 OUTCOME(careless, passes, ignores_a_program)
+
+static void add_case(Suite *suite, const TTest *test)
+{
+    TCase *tcase = tcase_create(test->name);
+    tcase_add_test(tcase, test);
+    suite_add_tcase(suite, tcase);
+}
+
+/* A suite with a test case for each of its two tests. */
+#define SPLIT_OUTCOME(name, first, second)  \
+    Suite *test_##name##_suite(void)        \
+    {                                       \
+        Suite *suite = suite_create(#name); \
+        add_case(suite, first);             \
+        add_case(suite, second);            \
+        return suite;                       \
+    }
+
+SPLIT_OUTCOME(namesakes, passes, passes)
+SPLIT_OUTCOME(meeting, writes_fifo, reads_fifo)
+SPLIT_OUTCOME(half_failing, passes, fails_once)

@@ -17,12 +17,12 @@ Suite *test_runner_suite(void);
 
 /* Builds a runner in the directory $1, and runs the command $2 there. */
 static const char runner_script[] =
-    "unset CK_RUN_CASE CK_RUN_SUITE RLOCK_TEST_REQUIRE_PACKAGES; ulimit -c 0;"
+    "unset JOBS CK_RUN_CASE CK_RUN_SUITE RLOCK_TEST_REQUIRE_PACKAGES; ulimit -c 0;"
     "outcomes=tests/system/runner/runner_outcomes.c; mkdir \"$1/gen\";"
-    "sed -n 's|^OUTCOME(\\([a-z_]*\\),.*|SUITE(of_\\1/inner, \\1)|p' $outcomes"
+    "sed -n 's|^[A-Z_]*OUTCOME(\\([a-z_]*\\),.*|SUITE(of_\\1/inner, \\1)|p' $outcomes"
     "    >\"$1/gen/suites.h\";"
-    "gcc -D_GNU_SOURCE -I. -I\"$1\" -o \"$1/runner\" tests/runner.c $outcomes"
-    "    $(pkg-config --cflags --libs check);"
+    "gcc -D_GNU_SOURCE -I. -I\"$1\" -o \"$1/runner\" tests/runner.c tests/schedule.c $outcomes"
+    "    -Wl,--wrap=tcase_create $(pkg-config --cflags --libs check);"
     "cd \"$1\"; eval \"$2\"";
 
 #define WITH_PROGRAM(body)                                                                     \
@@ -40,6 +40,15 @@ static const struct {
     {"./runner steady slow", 0, "Repeated: 1\n100%: Checks: 4, Failures: 0, Errors: 0\n"},
     /* A folder includes its subfolders, but not of_slow_and_crashing. */
     {"./runner of_steady/inner of_slow", 0, "100%: Checks: 4, Failures: 0, Errors: 0\n"},
+    /* Each test runs once, also if its suite is named twice or two test cases have one name. */
+    {"./runner steady of_steady namesakes", 0, "100%: Checks: 4, Failures: 0, Errors: 0\n"},
+    {"mkfifo fifo; ./runner meeting", 0, "Repeated: 0\n100%: Checks: 2, Failures: 0, Errors: 0\n"},
+    {"./runner half_failing", 1, "50%: Checks: 2, Failures: 1, Errors: 0\n"},
+    {"CK_RUN_CASE=passes ./runner half_failing", 0, "100%: Checks: 1, Failures: 0, Errors: 0\n"},
+    {"mkdir tests; printf '%s\\n' '# A comment.' '' 'half_failing fails_once' 'gone passes'"
+     "    'namesakes passes' 'half_failing fails_once' >tests/longest_jobs.txt;"
+     "JOBS=1 ./runner steady namesakes half_failing | awk '/ checks / { printf $1 FS $6 \",\" }'",
+     0, "half_failing fails_once,namesakes passes,steady passes,half_failing passes,"},
     {"./runner hanging", 1, "Repeated: 1\n50%: Checks: 2, Failures: 0, Errors: 1\n"},
     {"./runner slow_and_crashing", 1, "Repeated: 0\n0%: Checks: 2, Failures: 0, Errors: 2\n"},
     {"./runner steady bare", 0, "deps.sh nodejs tmux\nSkipped: 2, Repeated: 0\n100%: Checks: 2,"},

@@ -60,8 +60,10 @@ Suite *test_slow_redis_suite(void)
 {
     const int n_setups = sizeof(slow_redis_setups) / sizeof(slow_redis_setups[0]);
     Suite *suite = suite_create("slow_redis");
-    TCase *tcase = tcase_create("slow_redis");
+    TCase *tcase = tcase_create("distant");
     tcase_add_loop_test(tcase, test_distant, 0, n_setups);
+    suite_add_tcase(suite, tcase);
+    tcase = tcase_create("busy");
     tcase_add_loop_test(tcase, test_busy, 0, n_setups);
     tcase_add_test(tcase, test_trickling);
     suite_add_tcase(suite, tcase);

@@ -293,8 +293,9 @@ END_TEST
 Suite *test_recipe_alerts_suite(void)
 {
     Suite *suite = suite_create("system: recipe alerts");
-    TCase *tcase = scene_case(suite, "recipe alerts", open_at_midnight);
+    TCase *tcase = scene_case(suite, "a day", open_at_midnight);
     tcase_add_test(tcase, test_a_day_of_all_recipes_fires_no_alert);
+    tcase = scene_case(suite, "a job that hangs", open_at_midnight);
     tcase_add_loop_test(tcase, test_a_leader_does_not_hide_a_job_that_hangs, 0,
                         sizeof(hanging_lines) / sizeof(hanging_lines[0]));
     return suite;

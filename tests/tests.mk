@@ -72,10 +72,11 @@ check: deps ## install what is missing, build, run the main tests (or TESTS="fra
 check-long: deps ## run the checks that are too slow for CI (or ONLY="valgrind fuzz")
 	@.ci/long $(ONLY)
 
-# RELEASED=COMMIT: only this release.
+# RELEASED=COMMIT: only this release. CHANGED=1: only the suites that `make check` does not cover.
 check-released: all runner ## test programs for the released versions with this one
 	@failed=0; for commit in $(RELEASED); do \
-	  tests/release/released/run.sh $(BUILD) $$commit || failed=1; done; exit $$failed
+	  tests/release/released/run.sh $(BUILD) $$commit $(if $(CHANGED),--changed) || failed=1; \
+	  done; exit $$failed
 
 check-service: deb ## test the packages and the archive in a booted systemd (root)
 	@+$(MAKE) --no-print-directory rpm DISTDIR=$(BUILD)/checked

@@ -2,10 +2,11 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 #
-# usage: run.sh BUILD COMMIT
+# usage: run.sh BUILD COMMIT [--changed]
 #
 # Checks that programs for a released version still work: builds that commit from the history, and
-# runs its programs, modules and tests with the programs in BUILD.
+# runs its programs, modules and tests with the programs in BUILD. With --changed, it builds and
+# runs only the released suites that select_suites.sh prints.
 #
 #     released tests --+-- released modules ---------+-- rlockd, rlock, librlock.so of today
 #                      +-- today's modules ----------+
@@ -37,6 +38,7 @@ top=$PWD
 here=$(realpath "$(dirname "$0")")
 build=$(realpath "$1")
 commit=$2
+selection=${3-}
 lists=$here/$commit
 tree=$build/released/$commit
 work=$build/mixed/$commit # a test of the history expects no word "released" in the path of rlock
@@ -52,8 +54,7 @@ export CK_TIMEOUT_MULTIPLIER="${CK_TIMEOUT_MULTIPLIER:-5}"
 # Its programs get their librlock when they are started. So the archive that they are linked with is
 # only a pointer to the shared library. Version 0.4.0 has rearranged tests/, so files are searched
 # for by name, here and below.
-build_released() {
-    local preloads
+unpack_released() {
     rm -rf "$tree"
     mkdir -p "$tree"
     git archive "$commit" | tar -x -C "$tree"
@@ -61,12 +62,24 @@ build_released() {
     "$(find daemon tests/lib -name deps.sh)"
     find tests \( -path 'tests/system/*.c' -o -path 'tests/libraries/*.c' \) \
         -exec sed -i -E -f "$here/wording.sed" {} +
-    preloads=$(find tests -name 'preload_*.c' | sed 's|.*/preload_\(.*\)\.c|build/preload/\1.so|')
     make -s -j"$(nproc)" CFLAGS=-O0 build/librlock.so
     echo "INPUT($tree/build/librlock.so.0)" >build/librlock.a
-    # shellcheck disable=SC2086 # a list
-    make -s -j"$(nproc)" CFLAGS=-O0 all runner $preloads
     cp "$here/wording.sed" built
+}
+
+build_released() {
+    local preloads suite sources=''
+    cmp -s "$here/wording.sed" "$tree/built" || unpack_released
+    cd "$tree"
+    preloads=$(find tests -name 'preload_*.c' | sed 's|.*/preload_\(.*\)\.c|build/preload/\1.so|')
+    if [ "$selection" = --changed ]; then
+        sources=$(for suite in $program_suites $module_suites; do
+            find tests -name "test_$suite.c"
+        done | sort -u | xargs)
+    fi
+    # shellcheck disable=SC2086 # a list
+    make -s -j"$(nproc)" CFLAGS=-O0 ${sources:+"SUITE_SRC=$sources"} -o build/librlock.a \
+        all runner $preloads
 }
 
 # The build directory for the released tests: today's products, and their own tools.
@@ -117,6 +130,15 @@ mix_modules() {
 
 # --- its tests ------------------------------------------------------------------------------------
 
+# list_suites KIND: those of that kind in suites.txt that are to run.
+list_suites() {
+    if [ "$selection" = --changed ]; then
+        sed -n "s/^$1 //p" "$lists/suites.txt" | xargs "$here/select_suites.sh" "$commit"
+    else
+        sed -n "s/^$1 //p" "$lists/suites.txt"
+    fi
+}
+
 # run_suites DIRECTORY SUITES...: with today's products.
 run_suites() {
     local directory=$1 log=$work/suites.log
@@ -147,13 +169,13 @@ list_breaks() {
     ' "$work/suites.log"
 }
 
-# check_suites WHAT DIRECTORY KIND: runs the suites of that kind in suites.txt. Some released tests
-# depend on the machine's speed, and cannot be mended. So suites that fail run once more by
-# themselves, and the output shows their first failures.
+# check_suites WHAT DIRECTORY 'SUITE...': some released tests depend on the machine's speed, and
+# cannot be mended. So suites that fail run once more by themselves, and the output shows their
+# first failures.
 check_suites() {
     local what=$1 directory=$2 summary again
-    # shellcheck disable=SC2046 # a list
-    summary=$(run_suites "$directory" $(sed -n "s/^$3 //p" "$lists/suites.txt"))
+    # shellcheck disable=SC2086 # a list
+    summary=$(run_suites "$directory" $3)
     again=$(list_breaks | cut -d ' ' -f 1 | sort -u)
     list_breaks | sort -u | sed 's/^/  repeat  /'
     # shellcheck disable=SC2086 # a list
@@ -201,14 +223,14 @@ git cat-file -e "$commit^{commit}" 2>/dev/null || {
     echo "released: left out: commit $commit is not here; it needs a clone with the whole history"
     exit 0
 }
-if ! cmp -s "$here/wording.sed" "$tree/built"; then
-    echo "released: building $commit, once"
-    set +e # or bash takes no notice of lines that fail
-    (set -e; build_released) >"$build/released.log" 2>&1
-    status=$?
-    set -e
-    [ "$status" = 0 ] || { tail "$build/released.log"; exit 1; }
-fi
+program_suites=$(list_suites programs)
+module_suites=$(list_suites modules)
+echo "released: building $commit"
+set +e # or bash takes no notice of lines that fail
+(set -e; build_released) >"$build/released.log" 2>&1
+status=$?
+set -e
+[ "$status" = 0 ] || { tail "$build/released.log"; exit 1; }
 mix
 mix_programs
 mix_modules
@@ -218,10 +240,11 @@ gcc -I"$tree/proto" "$here/program.c" "$tree/build/librlock.so.0" -o "$work/prog
 echo "released: $commit with $("$build/rlockd" --version)"
 timeout 120 "$here/upgrade.sh" "$build" "$tree/build" "$work" || failed=1
 timeout 120 "$here/wide_windows.sh" "$build" "$tree/build" "$work" || failed=1
-check_suites "the released tests, programs and modules" "$work/programs" programs
+check_suites "the released tests, programs and modules" "$work/programs" "$program_suites"
 # The last two checks have few suites, which mostly wait, so they run side by side.
 check_released_daemon &
 daemon_check=$!
-check_suites "the released tests of the modules, with those of today" "$work/modules" modules
+check_suites "the released tests of the modules, with those of today" "$work/modules" \
+    "$module_suites"
 wait "$daemon_check" || failed=1
 exit "$failed"

@@ -1,0 +1,43 @@
+#!/bin/bash
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# usage: select_suites.sh COMMIT SUITE...
+#
+# Prints those suites of a release that check something which `make check` does not check in the
+# working tree:
+#
+# - a suite that uses a library, because the replay combines released and present code;
+# - a suite whose file has been changed, moved or removed;
+# - a suite that names a fixture or an example in which a line has been changed or removed.
+set -euo pipefail
+
+commit=$1
+shift
+
+# list_inputs FILE: the file's fixtures, scripts and examples. A header stands for its source, too.
+list_inputs() {
+    git grep -hoE '"(tests/|proto/examples)[A-Za-z0-9_./-]*' "$commit" -- "$1" |
+        sed 's/^"//; s/\.h$/.[ch]/'
+}
+
+needs_replay() {
+    local file=$1 inputs
+    mapfile -t inputs < <(list_inputs "$file")
+    [[ $file == tests/libraries/* ]] ||
+        git grep -q '#include "proto/rlock.h"' "$commit" -- "$file" "${inputs[@]}" ||
+        ! git diff --quiet "$commit" -- "$file" ||
+        git diff --numstat --no-renames "$commit" -- "$file" "${inputs[@]}" |
+        awk '$2 != 0 { has_removed_line = 1 } END { exit !has_removed_line }'
+}
+
+files=$(git ls-tree -r --name-only "$commit" tests)
+for suite; do
+    if ! file=$(grep "/test_$suite\.c$" <<<"$files"); then
+        echo "released: $commit has no suite \"$suite\"" >&2
+        exit 1
+    fi
+    if needs_replay "$file"; then
+        echo "$suite"
+    fi
+done

@@ -41,11 +41,11 @@ measure_idle_members() {
     LC_ALL=C sort -n "$dir/job.log" | idle_times | summarize | cut -f 1,3
 }
 
-# idle_members LONGEST-MUST-BE
+# idle_members MEDIAN-MUST-BE
 idle_members() {
     in_turns "$rounds" 'semaphore pool' measure_idle_members
-    compare 'Four members, jobs on 3 hosts: a freed one is idle, ms' 1
-    compare '  the longest idle time, ms' 2 pool "$1"
+    compare 'Four members, jobs on 3 hosts: a freed one is idle, ms' 1 pool "$1"
+    compare '  the longest idle time, ms' 2
 }
 
 # Prints how many requests wait behind the first waiter.

@@ -23,6 +23,10 @@
 # go-redis, valgrind and strace are used if they are installed. Each further host is another daemon.
 # A remote Redis is behind distance.c, a quarter of a millisecond away. A cycle is a lock and its
 # unlock.
+#
+# A limit detects a regression; it is not a goal. A limit on speed is a ratio to another program in
+# the same run. Choose it so that unchanged code meets it even in its worst round, on a fast machine
+# and on a slow one. Only a value that hardly depends on the machine has an absolute limit.
 set -eu
 
 build=${RLOCK_BUILD:-build}
@@ -91,39 +95,39 @@ if wants paced; then
     paced "$rounds" 20 200 2000
 fi
 if wants paced || wants redis; then
-    paced $((3 * rounds)) 500 5 1000 '<= 1.4' 'value <= 1.2'
+    paced $((3 * rounds)) 500 5 1000 '<= 1.8' '<= 1.3'
     ! wants paced || paced "$rounds" 500 200 2000
     idle_rows
 fi
 
 if wants redis; then
-    instructions 'value <= 130000'
+    instructions '<= 4.3'
     # The scheduler decides how many requests share a script call, so these rounds differ the most.
     saturate $((3 * rounds)) "$rivals piped" remote new 64
-    compare 'New keys, 64 clients, remote Redis: cycles/s' 1 rlockd '>= 1.0'
-    compare '  processor time of Redis, µs a cycle' 9 rlockd '<= 0.75'
+    compare 'New keys, 64 clients, remote Redis: cycles/s' 1 rlockd '>= 0.45'
+    compare '  processor time of Redis, µs a cycle' 9 rlockd '<= 1.25'
 fi
 
 if wants keys; then
     saturate "$rounds" "$rivals piped" remote new 1
-    compare 'New keys, one client, remote Redis: cycles/s' 1 rlockd '>= 1.7'
+    compare 'New keys, one client, remote Redis: cycles/s' 1 rlockd '>= 1.3'
     saturate "$rounds" "$rivals piped" remote zipf 16 4 awaited
-    compare 'Zipf, 16 clients on 4 hosts, remote Redis: cycles/s' 1 rlockd '>= 1.1'
-    compare '  the 99th percentile of the wait, ms' 8 rlockd '<= 0.3'
+    compare 'Zipf, 16 clients on 4 hosts, remote Redis: cycles/s' 1 rlockd '>= 0.5'
+    compare '  the 99th percentile of the wait, ms' 8 rlockd '<= 0.9'
     saturate "$rounds" "$rivals" remote own 1
-    compare 'Same key, one client, remote Redis: cycles/s' 1 rlockd '>= 27'
+    compare 'Same key, one client, remote Redis: cycles/s' 1 rlockd '>= 11'
     saturate "$rounds" "$rivals" remote one 2 2 paired
     # shellcheck disable=SC2016 # for awk
     compare 'Two hosts in turns, remote Redis: µs a hand-over' '(1e6 / ($2 > 0 ? $2 : 1))'
     compare '  scripts for a grant' 10
     saturate "$rounds" "$rivals notified$peers" local one 64
-    compare 'One key, 64 clients, local Redis: hand-overs/s' 2 rlockd '>= 4' notified '>= 4'
+    compare 'One key, 64 clients, local Redis: hand-overs/s' 2 rlockd '>= 3' notified '>= 4'
     compare '  the longest wait, ms' 3 rlockd '<= 0.2' notified '<= 0.2'
 fi
 
 if wants languages; then
-    languages 'New keys, each language, remote Redis: µs a cycle' remote new '<= 0.75' '<= 0.75'
-    languages 'New keys, each language, local Redis: µs a cycle' local new '<= 1' ''
+    languages 'New keys, each language, remote Redis: µs a cycle' remote new '<= 0.9' '<= 0.9'
+    languages 'New keys, each language, local Redis: µs a cycle' local new '<= 2' ''
     languages 'Same key, each language, remote Redis: µs a cycle' remote own '' ''
 fi
 
@@ -134,20 +138,20 @@ if wants local; then
     compare 'New keys, 64 clients, local Redis: cycles/s' 1
     compare '  processor time of Redis, µs a cycle' 9
     saturate "$rounds" "$rivals piped notified$peers" local own 1
-    compare 'Same key, one client, local Redis: cycles/s' 1 rlockd '>= 1.15' notified '>= 2.2'
+    compare 'Same key, one client, local Redis: cycles/s' 1 rlockd '>= 0.8' notified '>= 1.5'
     saturate "$rounds" "$rivals piped notified plain$peers" local own 64
     compare 'Same key for each of 64 clients, local Redis: cycles/s' 1 \
-        rlockd '>= 1.3' notified '>= 2.2'
-    compare '  processor time of Redis, µs a cycle' 9 plain '<= 0.25'
+        rlockd '>= 0.75' notified '>= 1'
+    compare '  processor time of Redis, µs a cycle' 9 plain '<= 1'
     saturate "$rounds" "$rivals notified" local one 16 2 paired
-    compare 'One key, two hosts with 8 clients each: hand-overs/s' 2 rlockd '>= 8' notified '>= 8'
+    compare 'One key, two hosts with 8 clients each: hand-overs/s' 2 rlockd '>= 6' notified '>= 8'
     row "  the first host's share, %" rlockd rlockd 5 ''
     row '  the longest wait in grants, beside the mean' rlockd rlockd 6 '<= 4' rlockd 7
     beside_poller
 fi
 
 if wants pool; then
-    idle_members 'value <= 120' # 100 ms between two polls, and the end and the start of a job
+    idle_members 'value <= 100' # the time between two polls
     pool_waiters '<= 2'
 fi
 

@@ -46,8 +46,8 @@ measure_leases() {
 
 many_leases() {
     in_turns $(((rounds + 1) / 2)) "$rivals" measure_leases
-    compare "$leases held locks, ttl 30 s: µs a renewal" 1
-    compare "  the daemon's part of a core, %" 2 rlockd '<= 3.5'
+    compare "$leases held locks, ttl 30 s: µs a renewal" 1 rlockd '<= 1.5'
+    compare "  the daemon's part of a core, %" 2
     compare '  memory for a lock, bytes' 3
 }
 
@@ -60,8 +60,12 @@ measure_replacement() {
 replacement() {
     in_turns "$rounds" "${old:+old_plain }plain" measure_replacement
     load='A replacement, 1000 clients with 10 locks each, ms'
-    [ -z "$old" ] || row "$load" 'the old rlockd' old_plain 1 ''
-    row "$load" rlockd plain 1 '<= 50'
+    if [ -n "$old" ]; then
+        row "$load" 'the old rlockd' old_plain 1 '' old_plain 1
+        row "$load" rlockd plain 1 '<= 1.5' old_plain 1
+    else
+        row "$load" rlockd plain 1 ''
+    fi
 }
 
 # A thousand daemons take long to start, so all rounds use the same ones.

@@ -4,12 +4,12 @@
 #
 # usage: select_suites.sh COMMIT SUITE...
 #
-# Prints those suites of a release that check something which `make check` does not check in the
-# working tree:
+# Prints those suites of a release that are more than a repetition of `make check`:
 #
 # - a suite that uses a library, because the replay combines released and present code;
 # - a suite whose file has been changed, moved or removed;
-# - a suite that names a fixture or an example in which a line has been changed or removed.
+# - a suite that names a fixture or an example in which a line has been changed or removed. A
+#   fixture that the suite reaches only through another fixture does not count.
 set -euo pipefail
 
 commit=$1
@@ -17,8 +17,8 @@ shift
 
 # list_inputs FILE: the file's fixtures, scripts and examples. A header stands for its source, too.
 list_inputs() {
-    git grep -hoE '"(tests/|proto/examples)[A-Za-z0-9_./-]*' "$commit" -- "$1" |
-        sed 's/^"//; s/\.h$/.[ch]/'
+    git show "$commit:$1" | grep -oP '"[^"]*?\K(tests/|conf/|proto/examples)[\w./-]*' |
+        sed 's/\.h$/.[ch]/'
 }
 
 needs_replay() {

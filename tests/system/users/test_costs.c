@@ -93,8 +93,6 @@ static struct client *costs_there;
 static char costs_instance[64];
 
 /* The clock stands still, because a daemon waits only half a second for another one. */
-/* A replacement waits for pending calls for `timeout` plus a second. That must suffice on a busy
- * machine, but not if the calls of `doctor` took turns, eight in each half second. */
 static void costs_open_two_hosts(void)
 {
     scene_open_still(scene_open, "timeout = 4s\n[acl]\nallow = * m/* p \u00e9* \u0100*\n");
@@ -168,6 +166,8 @@ START_TEST(test_calls_of_a_client_that_has_gone)
 }
 END_TEST
 
+/* A replacement waits for pending calls for `timeout` plus a second. That must suffice on a busy
+ * machine, but not if the calls of `doctor` took turns, eight in each half second. */
 START_TEST(test_waiting_calls_are_answered_before_a_replacement)
 {
     scene_start_clock();

@@ -4,7 +4,7 @@
 /*
  * The test runner. It runs all suites, or the suites and folders that are named. Each test case
  * (TCase) of a suite is a job with its own process. Several jobs run side by side, because they
- * often wait for servers. Those in longest_jobs.txt begin first, so that none runs alone at the end.
+ * often wait for servers. Those in longest_jobs.txt begin first, so that no long job is last.
  *
  *     runner --+-- job --- test --- daemon, Redis, ...
  *              `-- job --- test
@@ -165,15 +165,15 @@ static void tally_add_result(struct tally *tally, TestResult *result)
     }
 }
 
-/* A test might read neither the output nor the status of a program, so reports go to files. With
- * gcc, UBSan ignores log_path beside ASan. Therefore it aborts, and ASan reports the abort. */
+/* A test might read neither the output nor the status of a program, so reports go to files. gcc's
+ * UBSan obeys log_path beside ASan only if both are linked statically, as the Makefile does. */
 static void job_redirect_reports(const struct job *job)
 {
     static const struct {
         const char *variable, *more;
     } sanitizers[] = {
         {"ASAN_OPTIONS", "handle_abort=1:verify_asan_link_order=0"}, /* tests preload clocks */
-        {"UBSAN_OPTIONS", "abort_on_error=1"},
+        {"UBSAN_OPTIONS", ""},
         {"TSAN_OPTIONS", ""},
     };
     for (size_t i = 0; i < sizeof(sanitizers) / sizeof(sanitizers[0]); i++) {

@@ -72,7 +72,7 @@ check: deps ## install what is missing, build, run the main tests (or TESTS="fra
 check-long: deps ## run the checks that are too slow for CI (or ONLY="valgrind fuzz")
 	@.ci/long $(ONLY)
 
-# RELEASED=COMMIT: only this release. CHANGED=1: only the suites that `make check` does not cover.
+# RELEASED=COMMIT: only this release. CHANGED=1: only changed suites and those that use a library.
 check-released: all runner ## test programs for the released versions with this one
 	@failed=0; for commit in $(RELEASED); do \
 	  tests/release/released/run.sh $(BUILD) $$commit $(if $(CHANGED),--changed) || failed=1; \
@@ -182,8 +182,8 @@ $(BUILD)/fuzz/replay_%: $(BUILD)/obj/tests/stress/fuzz/fuzz_%.o \
 
 $(BUILD)/fuzz/replay_client: $(BUILD)/librlock.a
 
-# Libraries that tests preload into processes. They have no sanitizer, because they are loaded
-# first.
+# Libraries that tests preload into processes. They have no sanitizer, because programs without
+# one load them, too.
 $(BUILD)/preload/%.so: tests/lib/preload/preload_%.c $(wildcard tests/lib/fake/*_page.h) \
     tests/lib/fake/still.h
 	@mkdir -p $(@D)

@@ -99,7 +99,7 @@ class Daemon:
             clock,
             [str(self._program), "-c", str(self._config)],
             self.log,
-            ASAN_OPTIONS="verify_asan_link_order=0",  # the clock is loaded before the sanitizer
+            ASAN_OPTIONS="verify_asan_link_order=0",  # the clock is preloaded
             UBSAN_OPTIONS="print_stacktrace=1",
         )
 

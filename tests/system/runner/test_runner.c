@@ -27,7 +27,8 @@ static const char runner_script[] =
 
 #define WITH_PROGRAM(body)                                                                     \
     "echo 'int main(int n, char **v) {" body "}' | gcc -w -include stdlib.h -x c - -o program" \
-    " -fsanitize=address,undefined -fno-sanitize-recover=all; ./runner careless"
+    " -fsanitize=address,undefined -fno-sanitize-recover=all"                                  \
+    " -no-pie -static-libasan -static-libubsan; ./runner careless"
 
 static const struct {
     const char *command;
@@ -55,7 +56,9 @@ static const struct {
     {"RLOCK_TEST_REQUIRE_PACKAGES=1 ./runner steady bare", 1, "failed: packages are missing"},
     {"RLOCK_TEST_REQUIRE_PACKAGES=1 ./runner unprivileged", 0, "need: root\nSkipped: 1,"},
     {WITH_PROGRAM("char *p = malloc(1); free(p); return *p;"), 1, "heap-use-after-free"},
+    {WITH_PROGRAM("while (n++ < 9) malloc(n);"), 1, "detected memory leaks"},
     {WITH_PROGRAM("return n + 2147483647;"), 1, "failed: careless"},
+    {WITH_PROGRAM("abort();"), 1, "failed: careless"},
     /* A developer's options for the daemon do not reach the programs that a test starts. */
     {"export RLOCKD_LOG_LEVEL=debug;" WITH_PROGRAM(
          "return getenv(\"RLOCKD_LOG_LEVEL\") ? n + 2147483647 : 0;"),

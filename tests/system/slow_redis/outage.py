@@ -97,7 +97,7 @@ class Host:
             service.clock,
             [str(service.build / "rlockd"), "-c", str(config)],
             self.log,
-            ASAN_OPTIONS="verify_asan_link_order=0",  # the clock is loaded before the sanitizer
+            ASAN_OPTIONS="verify_asan_link_order=0",  # the clock is preloaded
         )
         self.process.has_worked()
         self._client = socket.socket(socket.AF_UNIX)

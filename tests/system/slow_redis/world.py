@@ -113,7 +113,7 @@ class World:
             self.clock,
             [str(self._program), "-c", str(config)],
             self._log,
-            ASAN_OPTIONS="verify_asan_link_order=0",  # the clock is loaded before the sanitizer
+            ASAN_OPTIONS="verify_asan_link_order=0",  # the clock is preloaded
         )
         self._daemon.has_worked()
         self._client = socket.socket(socket.AF_UNIX)

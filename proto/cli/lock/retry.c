@@ -20,7 +20,10 @@
 #include <unistd.h>
 
 enum {
-    RETRY_MS_MAX = 60000,
+    RETRY_AT_LEAST_MS_MAX = 60000,
+    /* Default Sentinels fail over in 32 s, and a dead host then stalls new locks for 36 s. */
+    RETRY_ONCE_PER_MS_MAX = 90000,
+    RETRY_EARLY_MS = 60000,   /* a start this early in a period can meet the last period's lock */
     RETRY_PAUSE_MS_MIN = 125, /* doubles after each attempt, up to a second */
     RETRY_DOUBLINGS_MAX = 3,
     RETRY_OFFER_MS_MAX = 1000, /* how long Redis keeps a free key for a host that has queued */
@@ -41,7 +44,8 @@ static int64_t retry_duration_ms(const struct args *args)
     if (args->standby_ms != 0) {
         return args->standby_ms == RLOCK_FOREVER ? CLOCK_NEVER_MS : args->standby_ms;
     }
-    return clock_earlier(clock_later(args->at_least_ms, args->once_per_ms) / 2, RETRY_MS_MAX);
+    int64_t max_ms = args->once_per_ms != 0 ? RETRY_ONCE_PER_MS_MAX : RETRY_AT_LEAST_MS_MAX;
+    return clock_earlier(clock_later(args->at_least_ms, args->once_per_ms) / 2, max_ms);
 }
 
 struct retry retry_begin(const struct args *args)
@@ -200,9 +204,10 @@ static bool retry_outwaits_holder(const struct retry *retry, const json_t *lock)
     if (args->standby_ms != 0) {
         return true;
     }
-    /* A cooldown counts from the grant, so after a late grant it reaches into the next period. That
-     * must not make all hosts skip the job. */
-    return reply_is_resting(lock) && retry->begun_at_ms < period->begin_ms + RETRY_MS_MAX &&
+    /* A cooldown counts from the grant, so after a late grant it reaches into the next period. So
+     * does the lease of a host that has just died. Neither must make all hosts skip the job. */
+    bool is_expiring = reply_is_resting(lock) || (cooldown_ms > 0 && reply_is_silent(lock));
+    return is_expiring && retry->begun_at_ms < period->begin_ms + RETRY_EARLY_MS &&
            free_at_ms < retry->until_ms;
 }
 

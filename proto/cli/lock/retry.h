@@ -22,8 +22,9 @@
  *   - A request without a reply is not withdrawn before the time is over. The daemon might have
  *     granted it, and releasing that lock would begin the cooldown.
  *
- * With --once-per, the retries end with the period at the latest. A standby (-w) retries for its
- * whole time, and also after a refusal, unless the key stays locked until the period ends.
+ * With --once-per, the limit is 90 seconds, and the retries end with the period at the latest. A
+ * standby (-w) retries for its whole time, and also after a refusal, unless the key stays locked
+ * until the period ends.
  */
 
 #include "proto/cli/base/args.h"

@@ -195,6 +195,11 @@ bool reply_is_of_former_daemon(const json_t *lock)
     return strcmp(reply_text(lock, "silence"), "former") == 0;
 }
 
+bool reply_is_silent(const json_t *lock)
+{
+    return reply_text(lock, "silent_host")[0] != '\0' || reply_text(lock, "silence")[0] != '\0';
+}
+
 const char *reply_silence(const json_t *lock, char ret[TEXT_HOLDER_CAP])
 {
     const char *host = reply_text(lock, "silent_host");

@@ -58,6 +58,8 @@ const char *reply_holder(const json_t *holder, char ret[TEXT_HOLDER_CAP]);
 /* A phrase with the holder, or the reason why none is known: "held by pid 12 (ada), make -j4 and
  * others", "held on another host". Returns ret. */
 const char *reply_who(const json_t *lock, char ret[TEXT_HOLDER_CAP]);
+/* Whether the daemon that has the key does not answer. */
+bool reply_is_silent(const json_t *lock);
 /* Whether an earlier daemon of `silent_host`, from before a reboot, has left the key. */
 bool reply_is_of_former_daemon(const json_t *lock);
 #define REPLY_FORMER "an earlier daemon of %s"

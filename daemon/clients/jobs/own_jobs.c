@@ -12,6 +12,9 @@
 #include "daemon/core/state/key.h"
 
 enum { OWN_JOBS_ALIVE_MS_MIN = 3000 }; /* a shorter ttl does not cause more writes */
+/* How far a record can lag behind a refreshed lease. `rlock run` ends a job with a long ttl earlier
+ * than that before the ttl has passed. */
+enum { OWN_JOBS_LAG_MS_MAX = 10000 };
 
 /* Finds or adds the job that the session names. */
 static struct job *own_jobs_get(struct session *session, const struct message *message)
@@ -36,11 +39,9 @@ static const struct claim *own_jobs_find_grant(const struct session_set *session
     return claim != NULL && claim_is_held(claim) && claim->state != CLAIM_RESERVED ? claim : NULL;
 }
 
-static void own_jobs_confirm_run(struct client_context *context, struct job *job,
-                                 const struct claim *grant)
+static void own_jobs_confirm_run(struct client_context *context, struct job *job, int64_t ttl_ms)
 {
     int64_t now_ms = clock_now_ms();
-    int64_t ttl_ms = grant->terms.ttl_ms;
     int64_t alive_ms = ttl_ms > OWN_JOBS_ALIVE_MS_MIN ? ttl_ms : OWN_JOBS_ALIVE_MS_MIN;
     job->run.alive_until_ms = now_ms + alive_ms;
     job->run.confirm_at_ms = now_ms + alive_ms / 3;
@@ -63,7 +64,7 @@ static void own_jobs_begin_run(struct session *session, struct job *job)
                                 .is_shared = grant->terms.limit != 0,
                                 .started_at_ms = grant->granted_at_ms,
                                 .ended_at_ms = JOB_NEVER};
-    own_jobs_confirm_run(client_context_of(session), job, grant);
+    own_jobs_confirm_run(client_context_of(session), job, grant->terms.ttl_ms);
 }
 
 /* The job of the session, if it has that key; otherwise NULL. */
@@ -86,6 +87,19 @@ void own_jobs_on_granted(struct session *session, const struct fx_reply *granted
     }
     if (job != NULL) {
         own_jobs_begin_run(session, job);
+    }
+}
+
+/* The job can work for the whole ttl without its daemon. If it looked unfinished earlier, an
+ * administrator would start it a second time. */
+void own_jobs_on_refreshed(struct session *session, const struct fx_reply *refreshed)
+{
+    struct job *job = own_jobs_find_declared(session, refreshed->key, refreshed->key_len);
+    if (job == NULL || job->run.state != JOB_RUN_RUNNING || job->run.fence != refreshed->fence) {
+        return;
+    }
+    if (job->run.alive_until_ms + OWN_JOBS_LAG_MS_MAX < clock_now_ms() + refreshed->ttl_ms) {
+        own_jobs_confirm_run(client_context_of(session), job, refreshed->ttl_ms);
     }
 }
 
@@ -175,7 +189,7 @@ static void own_jobs_check_run(struct client_context *context, struct job *job)
 {
     const struct claim *grant = own_jobs_find_grant(&context->sessions, job, job->run.session_id);
     if (grant != NULL && grant->fence == job->run.fence) {
-        own_jobs_confirm_run(context, job, grant);
+        own_jobs_confirm_run(context, job, grant->terms.ttl_ms);
     } else {
         job->run.state = JOB_RUN_GONE;
         job_set_note_change(&context->jobs, job);

@@ -34,8 +34,9 @@ void own_jobs_declare(struct session *session, const struct message *message);
 bool own_jobs_end(struct client_context *context, const struct message *message);
 void own_jobs_forget(struct session *session, const struct message *message);
 
-/* Take note of FX_GRANTED and FX_ENDED. */
+/* Take note of FX_GRANTED, FX_REFRESHED and FX_ENDED. */
 void own_jobs_on_granted(struct session *session, const struct fx_reply *granted);
+void own_jobs_on_refreshed(struct session *session, const struct fx_reply *refreshed);
 void own_jobs_on_ended(struct session *session, const struct fx_notice *ended);
 /* Confirms the running jobs, and drops the expired ones. Call this when their timer is due. */
 void own_jobs_tick(struct client_context *context);

@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #define ADMIN_ENDS "; the key is free when the last holder has ended, or at once with --now"
+#define ADMIN_UNSURE "; if the key is still locked, add --now"
 
 /* Prints the outcome. `before` is the key as it was a moment ago. */
 static void admin_say(const json_t *before, bool is_now)
@@ -45,12 +46,12 @@ static void admin_say(const json_t *before, bool is_now)
     } else if (holder == NULL && !has_others && reply_is_of_former_daemon(before)) {
         snprintf(text, sizeof(text), REPLY_FORMER, reply_text(before, "silent_host"));
         text_clean(text);
-        printf("%s: taken from %s%s\n", key, text,
-               is_now ? "" : "; if the key is still locked, add --now");
+        printf("%s: taken from %s%s\n", key, text, is_now ? "" : ADMIN_UNSURE);
     } else {
+        const char *ending = reply_is_silent(before) ? ADMIN_UNSURE : ADMIN_ENDS;
         printf("%s: taken from %s%s%s\n", key,
                holder != NULL ? reply_holder(holder, text) : "another host",
-               has_others ? " and others" : "", is_free ? "" : ADMIN_ENDS);
+               has_others ? " and others" : "", is_free ? "" : ending);
     }
 }
 
@@ -72,6 +73,19 @@ static void admin_warn_if_foreign(const json_t *before, const struct args *args)
     if (is_foreign_string && !admin_would_spoil_json(args)) {
         text_warn("warning: \"%s\" was not a lock of rlockd: the deleted Redis string was another "
                   "program's lock or data; lease.prefix keeps locks apart from other data",
+                  args->operand);
+    }
+}
+
+/* A holder whose daemon is stopped or cut off works for as long as its last lease was valid. */
+static void admin_warn_if_silent(const json_t *before, const struct args *args)
+{
+    bool might_work =
+        reply_is_silent(before) && !reply_is_resting(before) && !reply_is_of_former_daemon(before);
+    if (might_work && !args->is_now && !admin_would_spoil_json(args)) {
+        text_warn("warning: the holder of \"%s\" might still be working, because its daemon does "
+                  "not answer; it stops within its ttl, by default 30 seconds, or up to 10 minutes "
+                  "for a scheduled job",
                   args->operand);
     }
 }
@@ -114,6 +128,7 @@ int admin_force_unlock(struct query *query, const struct args *args)
     }
     if (code == 0) {
         admin_warn_if_foreign(before, args);
+        admin_warn_if_silent(before, args);
     }
     if (code == 0 && !args->is_json) {
         admin_say(before, args->is_now);

@@ -12,7 +12,7 @@
 #include <poll.h>
 #include <stdlib.h>
 
-enum { JOB_REPORT_DELIVER_MS = 60000, JOB_REPORT_PAUSE_MS = 100 };
+enum { JOB_REPORT_PAUSE_MS = 100 };
 
 struct job_report job_report_begin(const struct args *args)
 {
@@ -103,10 +103,9 @@ void job_report_declare_without_run(const struct args *args)
     json_decref(params);
 }
 
-void job_report_deliver(const struct job_report *report)
+void job_report_deliver(const struct job_report *report, int64_t until_ms)
 {
     const struct job_report_result *result = &report->undelivered;
-    int64_t until_ms = clock_now_ms() + JOB_REPORT_DELIVER_MS;
     json_t *params =
         json_pack("{s:s, s:I, s:I, s:i}", "key", report->key, "fence", (json_int_t)result->fence,
                   "held_ms", (json_int_t)result->held_ms, "exit_status", result->exit_status);

@@ -38,5 +38,5 @@ void job_report_declare_without_run(const struct args *args);
 void job_report_killed(struct job_report *report, struct rlock_client *client, int64_t fence);
 /* Handles the reply to `call_id`. */
 void job_report_on_reply(struct job_report *report, const struct rlock_event *event);
-/* Reports `undelivered` over a new connection, and waits up to a minute for the daemon. */
-void job_report_deliver(const struct job_report *report);
+/* Reports `undelivered` over a new connection, and waits for the daemon until that instant. */
+void job_report_deliver(const struct job_report *report, int64_t until_ms);

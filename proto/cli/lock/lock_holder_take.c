@@ -179,6 +179,7 @@ static void lock_holder_request(struct lock_holder *holder)
             clock_later(holder->retry.begun_at_ms + args->wait_ms - clock_now_ms(), 1);
     }
     job_report_declare(&holder->job, holder->client);
+    holder->renewal = renewal_begin(&options);
     holder->asked_at_ms = clock_now_ms();
     holder->inspect_at_ms = holder->asked_at_ms + HOLDER_NESTED_MS;
     holder->ping_at_ms = clock_now_ms() + HOLDER_PROGRESS_MS;

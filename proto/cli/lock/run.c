@@ -45,6 +45,8 @@ enum { RUN_RESTART_MS = 3000 };
 enum { RUN_LOOK_MS_MAX = 5000 };
 /* How long the keeper waits for RUN_PIPE_ALL_TYPED, which a stopped parent does not send. */
 enum { RUN_TYPED_MS_MAX = 2000 };
+/* How long the keeper waits for a daemon, to deliver the result of a recorded job. */
+enum { RUN_DELIVER_MS_MIN = 60000 };
 
 struct run {
     struct lock_holder holder;
@@ -542,6 +544,17 @@ static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_
     return true;
 }
 
+/* A job can outlive its daemon for as long as its lock is valid, and so can its result. The keeper
+ * of a cancelled job does not wait that long, because it might delay a shutdown. */
+static int64_t run_deliver_until_ms(const struct run *run)
+{
+    int64_t until_ms = clock_now_ms() + RUN_DELIVER_MS_MIN;
+    if (cancellation_find_signal(&run->cancellation) != 0) {
+        return until_ms;
+    }
+    return clock_later(until_ms, run->holder.valid_until_ms);
+}
+
 /* Ends the keeper after the release, and lets the parent exit with the status. The keeper stays
  * behind to write its warnings if standard error is blocked, and to deliver the result of a
  * recorded job if the daemon is down, so that the caller need not wait for either. */
@@ -560,7 +573,7 @@ static int run_end_keeper(struct run *run, int status)
     if (has_result) {
         child_leave_standard_fds(/* last_fd= */ STDERR_FILENO);
         signals_restore(&run->holder.signals);
-        job_report_deliver(&run->holder.job);
+        job_report_deliver(&run->holder.job, run_deliver_until_ms(run));
     }
     return status;
 }

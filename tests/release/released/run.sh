@@ -28,7 +28,7 @@
 #               A test in C needs its file only if another suite has a test of that name.
 #
 # wording.sed puts today's wording of messages into the released tests, so that those tests still
-# check statuses and behaviour, and need no line in changed.txt.
+# check statuses and behaviour, and need no line in changed.txt. It also corrects a fake daemon.
 #
 # The folder can also have a patch for each language. It adapts the tests of a module that use its
 # private names or play a daemon, and says why. It changes nothing that a program could see.

@@ -55,3 +55,6 @@ s/(completion_of\("admin", "", NULL\), )"<replace>"/\1"<replace><shutdown>"/
 /tcase_add_test\(tcase, test_first_reply_cancels_the_others\);/d
 # `rlock show` also asks for the record of a job, and these fake daemons have stopped its clock.
 /fake_daemon_reply\(&fake, fake_daemon_hear\(&fake\), (reply|result)\);$/{N;s/command_expect_end\(look\)/if (strcmp(argv[1], "show") == 0 \&\& fake_daemon_expect(\&fake, "ping")) fake_daemon_reply(\&fake, fake_daemon_hear(\&fake), "\\"result\\":{}"); &/}
+
+# A fake daemon answers every request with "pong", which is no valid reply to `refresh`.
+/^static void reconnect_take_back/,/^}/s/fake_daemon_reply.*pong.*/if (!strstr(fake.request, "refresh")) &/

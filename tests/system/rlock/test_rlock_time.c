@@ -240,6 +240,72 @@ START_TEST(test_command_goes_on_with_an_older_daemon)
 }
 END_TEST
 
+#define TIME_LONG_TTL "\"result\":{\"ttl_ms\":150000,\"valid_until_ms\":1148000}"
+
+/* Starts a job with a cooldown of ten minutes, and replies to its request for a long ttl. */
+static void time_run_job(const char *reply)
+{
+    time_run("--at-least=10m", 30000, 29698);
+    time_go_alone(10);
+    time_reply();
+    fake_daemon_reply(&fake, fake_daemon_expect(&fake, "\"ttl_ms\":150000"), reply);
+    still_settle(still);
+}
+
+/* The signals precede the end of a long lease by the same times as with the usual ttl. */
+START_TEST(test_job_uses_its_long_ttl_when_the_daemon_dies)
+{
+    time_run_job(TIME_LONG_TTL);
+    fake_daemon_hang_up(&fake);
+    time_go_alone(148000 - 8701);
+    time_expect_no_signal(SIGTERM);
+    time_go_alone(148000 - 8700);
+    time_expect_signal(SIGTERM, 148000 - 8700);
+    still->now_ms = TIME_BEGIN_MS + 148000 - 300;
+    time_expect_end(75);
+    time_expect_signal(SIGKILL, 148000 - 300);
+}
+END_TEST
+
+START_TEST(test_long_ttl_is_requested_again_unless_it_is_denied)
+{
+    bool is_denied = _i == 1;
+    time_run_job(is_denied ? "\"error\":{\"code\":6,\"message\":\"max_ttl\"}"
+                           : "\"error\":{\"code\":4,\"message\":\"Redis is down\"}");
+    time_go_alone(3010);
+    time_reply();
+    (void)fake_daemon_expect(&fake, is_denied ? "\"fence\":7}" : "\"ttl_ms\":150000}");
+    command_expect(command, "\n");
+    command_expect_silence(command);
+    fake_daemon_hang_up(&fake);
+    still->now_ms = TIME_BEGIN_MS + 29698;
+    time_expect_end(75);
+}
+END_TEST
+
+/* The daemon has renewed a job's lease beyond its cooldown, and hangs when rlock shortens it. Redis
+ * might have the shorter ttl, so the job must not outlive the cooldown. */
+START_TEST(test_job_ends_if_a_shorter_ttl_is_unconfirmed)
+{
+    enum { RENEWED_AT_MS = 560000 };
+    time_run_job(TIME_LONG_TTL);
+    time_valid_until_ms = TIME_BEGIN_MS + RENEWED_AT_MS + 148000;
+    time_say_renewed();
+    still_settle(still);
+    time_go_alone(RENEWED_AT_MS);
+    time_reply();
+    (void)fake_daemon_expect(&fake, "\"ttl_ms\":30000");
+    for (int64_t at_ms = 570000; at_ms <= 585000; at_ms += 1000) {
+        time_go_alone(at_ms);
+    }
+    time_expect_signal(SIGTERM, 583000);
+    time_go_alone(589700);
+    still->now_ms += 150;
+    time_expect_end(75);
+    time_expect_signal(SIGKILL, 589850);
+}
+END_TEST
+
 /* For a daemon that hangs, rlock waits a little: half of the time that SIGKILL leaves. */
 START_TEST(test_command_is_ended_when_the_daemon_hangs)
 {
@@ -589,6 +655,9 @@ Suite *test_rlock_time_suite(void)
     tcase_add_loop_test(tcase, test_command_is_not_ended_for_nothing, 0,
                         sizeof(time_risks) / sizeof(time_risks[0]));
     tcase_add_test(tcase, test_command_goes_on_with_an_older_daemon);
+    tcase_add_test(tcase, test_job_uses_its_long_ttl_when_the_daemon_dies);
+    tcase_add_loop_test(tcase, test_long_ttl_is_requested_again_unless_it_is_denied, 0, 2);
+    tcase_add_test(tcase, test_job_ends_if_a_shorter_ttl_is_unconfirmed);
     tcase_add_test(tcase, test_command_is_ended_when_the_daemon_hangs);
     tcase_add_test(tcase, test_command_is_ended_when_the_daemon_dies_during_a_ping);
     tcase_add_loop_test(tcase, test_times_count_from_the_last_renewal, 0, 2);

@@ -28,6 +28,8 @@ struct client_setup {
     const char *journal;     /* as configured, also if it could not be opened */
     const char *password_file;
     const char *ca_file, *ca_path, *cert_file, *key_file, *server_name;
+    const char *sentinel_master;
+    int64_t reconnect_max_ms;
     bool has_tls;
     bool is_cluster;
 };

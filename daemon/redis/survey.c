@@ -19,6 +19,7 @@
 #include "daemon/redis/topology/endpoint.h"
 #include "daemon/redis/topology/key_names.h"
 #include "daemon/redis/topology/replica_ack.h"
+#include "daemon/redis/topology/sentinel_vote.h"
 #include "daemon/redis/topology/server.h"
 #include "daemon/redis/topology/slot.h"
 
@@ -246,6 +247,7 @@ static void survey_end_call(struct surveyor *surveyor)
     }
     surveyor->on_done(surveyor->ctx, surveyor->request_id, &surveyor->survey);
     free(surveyor->survey.masters);
+    free(surveyor->survey.timeouts);
     free(surveyor);
 }
 
@@ -275,6 +277,104 @@ static void survey_on_reply(void *ctx, const struct resp_value *value, const cha
     }
     survey_end_call(call->surveyor);
     free(call);
+}
+
+/* --- failover timeouts ------------------------------------------------------------------------ */
+
+/* A query for a timeout, in flight. The answer is only for advice, so no error is reported. */
+struct survey_timeout_call {
+    struct surveyor *surveyor;
+    const char *setting;
+    struct link_facts link;
+};
+
+static void survey_add_timeout(const struct survey_timeout_call *call, int64_t timeout_ms)
+{
+    struct survey *survey = &call->surveyor->survey;
+    if (timeout_ms <= 0 || timeout_ms > INT32_MAX) {
+        return;
+    }
+    survey->timeouts =
+        alloc_resize(survey->timeouts, (survey->n_timeouts + 1) * sizeof(*survey->timeouts));
+    struct survey_timeout *timeout = &survey->timeouts[survey->n_timeouts++];
+    memcpy(timeout->address, call->link.place, sizeof(timeout->address));
+    timeout->timeout_ms = timeout_ms;
+}
+
+/* The reply is a list of alternating names and values. */
+static void survey_on_timeout(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct survey_timeout_call *call = ctx;
+    size_t n_items = value != NULL && value->kind == RESP_LIST ? value->n_items : 0;
+    (void)text;
+    for (size_t i = 0; i + 1 < n_items; i += 2) {
+        const struct resp_value *name = &value->items[i];
+        const struct resp_value *number = &value->items[i + 1];
+        if (name->kind == RESP_TEXT && number->kind == RESP_TEXT &&
+            strcmp(name->text, call->setting) == 0) {
+            survey_add_timeout(call, strtoll(number->text, NULL, 10));
+            break;
+        }
+    }
+    survey_end_call(call->surveyor);
+    free(call);
+}
+
+static void survey_ask_timeout(struct surveyor *surveyor, struct link *link, const char **words,
+                               const char *setting)
+{
+    struct survey_timeout_call *call = alloc_bytes(sizeof(*call));
+    *call = (struct survey_timeout_call){.surveyor = surveyor, .setting = setting};
+    link_describe(link, &call->link);
+    if (link_ask(link, words, survey_on_timeout, call) == 0) {
+        surveyor->n_pending++;
+    } else {
+        free(call);
+    }
+}
+
+/* The reply to the regular poll could predate a remedy that has just been applied. */
+static void survey_ask_sentinel_timeouts(struct surveyor *surveyor, const struct sentinel *sentinel)
+{
+    for (size_t i = 0; i < surveyor->survey.sentinels.n_named; i++) {
+        const struct vote *vote = sentinel_at(sentinel, i);
+        const char *words[] = {"SENTINEL", "master", vote->master, NULL};
+        if (vote->kind != VOTE_FAILED && !vote->hides_count) {
+            survey_ask_timeout(surveyor, vote->link, words, "down-after-milliseconds");
+            link_flush(vote->link);
+        }
+    }
+}
+
+static void survey_take_config_access(const struct survey_call *call,
+                                      const struct resp_value *value)
+{
+    const char *setting = "cluster-node-timeout";
+    const char *words[] = {"CONFIG", "GET", setting, NULL};
+    if (value->kind == RESP_INTEGER) {
+        survey_ask_timeout(call->surveyor, call->endpoint->link, words, setting);
+    }
+}
+
+/* A cluster without replicas never fails over. Otherwise every master votes on the failure. */
+static void survey_ask_cluster_timeouts(struct surveyor *surveyor,
+                                        const struct endpoint **endpoints)
+{
+    /* Restricted users lack CONFIG. From Redis 7 on, this keeps a denial out of the ACL log. */
+    static const char script[] =
+        "if not redis.acl_check_cmd then return true end "
+        "local exists, is_allowed = pcall(redis.acl_check_cmd, 'config', 'get', '') "
+        "return exists and is_allowed";
+    static const struct survey_question config_access = {
+        .words = {"EVAL", script, "0"}, .takes_errors = true, .take = survey_take_config_access};
+    struct survey *survey = &surveyor->survey;
+    bool has_replica = false;
+    for (size_t i = 0; i < survey->n_masters; i++) {
+        has_replica |= endpoints[i]->has_replica;
+    }
+    for (size_t i = 0; has_replica && i < survey->n_masters; i++) {
+        survey_ask(surveyor, &survey->masters[i], endpoints[i], &config_access);
+    }
 }
 
 /* --- commands --------------------------------------------------------------------------------- */
@@ -422,11 +522,15 @@ void survey_begin(const struct survey_config *config, uint64_t request_id, surve
     const struct sentinel *sentinel = server_sentinel(config->server);
     if (sentinel != NULL) {
         survey->sentinels = sentinel_count(sentinel);
+        survey_ask_sentinel_timeouts(surveyor, sentinel);
     }
     const struct endpoint **endpoints = survey_find_masters(config->server, &survey->n_masters);
     survey->masters = alloc_zeroed(survey->n_masters, sizeof(*survey->masters));
     for (size_t i = 0; i < survey->n_masters; i++) {
         survey_ask_master(surveyor, &survey->masters[i], endpoints[i]);
+    }
+    if (config->is_cluster) {
+        survey_ask_cluster_timeouts(surveyor, endpoints);
     }
     free(endpoints);
     survey_end_call(surveyor);

@@ -24,6 +24,7 @@ struct survey_config {
     const char *instance;  /* of this daemon */
     const char *prefix;    /* of every key */
     int64_t database;
+    bool is_cluster;
 };
 
 enum { SURVEY_DATA_CAP = 10, SURVEY_INSTANCE_CAP = 37, SURVEY_OTHERS_MAX = 200 };
@@ -48,10 +49,18 @@ struct survey_master {
     char deaf_reason[TEXT_REASON_CAP];     /* of the connection for messages */
 };
 
+/* The time after which one Sentinel, or one master of a cluster, regards a master as failed. */
+struct survey_timeout {
+    char address[TEXT_SAFE_CAP];
+    int64_t timeout_ms;
+};
+
 struct survey {
     struct survey_master *masters; /* at least one; the master of slot 0 is the first */
     size_t n_masters;
     struct sentinel_census sentinels; /* all zeroes without Sentinels */
+    struct survey_timeout *timeouts;  /* of the servers that have reported theirs */
+    size_t n_timeouts;
     /* A name for the locks, such as "3f9c-12ab": daemons have the same one if they use the same
      * database of the same Redis with the same prefix. It changes when Redis may have forgotten
      * locks. "": Redis does not say. */

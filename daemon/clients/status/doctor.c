@@ -16,6 +16,7 @@
 #include "daemon/clients/remote/remote.h"
 #include "daemon/redis/survey.h"
 
+#include <inttypes.h>
 #include <jansson.h>
 #include <limits.h>
 #include <unistd.h>
@@ -222,6 +223,28 @@ static void doctor_print_sentinels(struct print *print, const struct sentinel_ce
     print_literal(print, "}");
 }
 
+static void doctor_print_failover(struct buf *out, const struct client_config *config,
+                                  const struct survey *survey)
+{
+    if (survey->n_timeouts == 0) {
+        return;
+    }
+    struct print print = print_buf_open(out, PRINT_ROOM);
+    print_literal(&print, ",\"failover\":{");
+    print_number(&print, "ttl_ms", config->defaults.ttl_ms);
+    print_number(&print, "reconnect_max_ms", config->setup.reconnect_max_ms);
+    print_optional(&print, "master", config->setup.sentinel_master);
+    print_literal(&print, ",\"timeouts\":[");
+    print_buf_close(out, &print);
+    for (size_t i = 0; i < survey->n_timeouts; i++) {
+        const struct survey_timeout *timeout = &survey->timeouts[i];
+        buf_printf(out, "%s{\"timeout_ms\":%" PRId64, i > 0 ? "," : "", timeout->timeout_ms);
+        doctor_print_text(out, "address", timeout->address);
+        print_buf_text(out, "}");
+    }
+    print_buf_text(out, "]}");
+}
+
 /* The search for hosts whose daemon has stopped. */
 struct doctor_gone {
     const struct survey *survey;
@@ -304,6 +327,7 @@ static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey
     doctor_print_setup(&request->doctor.json, context);
     doctor_print_redis(&request->doctor.json, survey);
     doctor_print_more_masters(&request->doctor.json, survey);
+    doctor_print_failover(&request->doctor.json, &context->config, survey);
     doctor_print_gone(&request->doctor.json, context, survey);
     print = print_buf_open(&request->doctor.json, PRINT_ROOM);
     doctor_print_sentinels(&print, &survey->sentinels);

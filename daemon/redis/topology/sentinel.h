@@ -18,6 +18,7 @@
 #include <uv.h>
 
 struct sentinel;
+struct vote;
 
 /* The daemon leaves the master after this time without a majority. That is less than Sentinels take
  * to notice a failed master, so a daemon that is cut off with the old master usually stops renewing
@@ -58,6 +59,8 @@ struct sentinel_census {
     bool is_refused;   /* a Sentinel does not allow the question */
 };
 struct sentinel_census sentinel_count(const struct sentinel *sentinel);
+/* One of the `n_named` Sentinels of the url; see sentinel_vote.h. */
+const struct vote *sentinel_at(const struct sentinel *sentinel, size_t index);
 
 /* The master may have changed: asks at once. Accepts NULL. */
 void sentinel_ask(struct sentinel *sentinel);

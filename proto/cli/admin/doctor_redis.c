@@ -6,6 +6,7 @@
 #include "proto/cli/admin/doctor_causes.h"
 #include "proto/cli/admin/doctor_facts.h"
 #include "proto/cli/admin/doctor_permissions.h"
+#include "proto/cli/admin/remedy.h"
 #include "proto/cli/query/reply.h"
 
 #include <inttypes.h>
@@ -13,6 +14,8 @@
 #include <string.h>
 
 enum { DOCTOR_REDIS_NAME_CAP = 512 };
+/* `rlock run` renews after 10% of the ttl, and terminates its command at 70%. */
+enum { DOCTOR_REDIS_SURVIVED_PERCENT = 60 };
 
 /* Advises on a command that does not work. A daemon before version 0.4.0 does not report the
  * error, so a missing permission is assumed. */
@@ -150,6 +153,98 @@ static void doctor_redis_judge_sentinels(struct doctor *doctor, const json_t *se
     }
 }
 
+/* Estimates the outage after a master has died: the timeout, and then an election. The nodes of a
+ * cluster can take half a timeout more, because they ping each other at that interval. */
+static int64_t doctor_redis_outage_ms(const struct doctor *doctor, int64_t timeout_ms)
+{
+    const int64_t sentinel_election_ms = 2000, cluster_election_ms = 2500;
+    if (doctor_has(doctor->setup, "is_cluster")) {
+        return timeout_ms + timeout_ms / 2 + cluster_election_ms;
+    }
+    return timeout_ms + sentinel_election_ms;
+}
+
+/* The longest outage that a command under `rlock run` always survives. */
+static int64_t doctor_redis_survived_ms(const json_t *failover)
+{
+    int64_t survived_ms = reply_int(failover, "ttl_ms", 0) * DOCTOR_REDIS_SURVIVED_PERCENT / 100 -
+                          reply_int(failover, "reconnect_max_ms", 0);
+    return survived_ms > 0 ? survived_ms : 0;
+}
+
+/* The ttl with which a command survives this outage, raised to the next multiple of 10 seconds. */
+static int64_t doctor_redis_needed_ttl_s(const json_t *failover, int64_t outage_ms)
+{
+    int64_t unrenewed_ms = outage_ms + reply_int(failover, "reconnect_max_ms", 0);
+    int64_t ttl_s = unrenewed_ms * 100 / DOCTOR_REDIS_SURVIVED_PERCENT / 1000;
+    return ttl_s - ttl_s % 10 + 10;
+}
+
+/* Prints a command for each server whose timeout is too long. */
+static void doctor_redis_advise_timeouts(struct doctor *doctor, const json_t *failover,
+                                         const char *setting)
+{
+    bool is_cluster = doctor_has(doctor->setup, "is_cluster");
+    const char *master = reply_text(failover, "master");
+    const json_t *timeouts = json_object_get(failover, "timeouts");
+    for (size_t i = 0; i < json_array_size(timeouts); i++) {
+        const json_t *server = json_array_get(timeouts, i);
+        const char *address = reply_text(server, "address");
+        int64_t outage_ms = doctor_redis_outage_ms(doctor, reply_int(server, "timeout_ms", 0));
+        struct shell_line line = is_cluster
+                                     ? remedy_cluster_timeout(doctor->setup, address)
+                                     : remedy_sentinel_timeout(doctor->setup, address, master);
+        if (outage_ms > doctor_redis_survived_ms(failover) && !line.is_cut) {
+            doctor_remedy(doctor, "%s", line.text);
+        }
+    }
+    doctor_remedy(doctor,
+                  "set %s to %d %s, as an administrator (--user NAME --askpass, if it "
+                  "needs a login)",
+                  setting, REMEDY_TIMEOUT_MS,
+                  is_cluster ? "on every master and replica, and in redis.conf"
+                             : "on every Sentinel");
+    doctor_remedy(doctor, "a master that pauses for that long is then replaced, for all programs "
+                          "that use it");
+}
+
+/* The longest timeout counts, because the vote of any server might be needed. */
+static void doctor_redis_judge_failover(struct doctor *doctor, const json_t *failover)
+{
+    const json_t *timeouts = json_object_get(failover, "timeouts");
+    int64_t longest_ms = 0;
+    for (size_t i = 0; i < json_array_size(timeouts); i++) {
+        int64_t timeout_ms = reply_int(json_array_get(timeouts, i), "timeout_ms", 0);
+        longest_ms = timeout_ms > longest_ms ? timeout_ms : longest_ms;
+    }
+    int64_t outage_ms = doctor_redis_outage_ms(doctor, longest_ms);
+    int64_t survived_ms = doctor_redis_survived_ms(failover);
+    if (json_array_size(timeouts) == 0 || outage_ms <= survived_ms) {
+        return;
+    }
+    bool is_cluster = doctor_has(doctor->setup, "is_cluster");
+    const char *setting = is_cluster ? "cluster-node-timeout" : "down-after-milliseconds";
+    findings_add(&doctor->findings, FINDINGS_ADVICE, "slow_failover",
+                 "a failover can take about %" PRId64 "s because %s is %" PRId64
+                 ", but a command under rlock run survives only %" PRId64 "s without Redis",
+                 (outage_ms + 999) / 1000, setting, longest_ms, survived_ms / 1000);
+
+    int64_t best_outage_ms = doctor_redis_outage_ms(doctor, REMEDY_TIMEOUT_MS);
+    bool is_timeout_enough = best_outage_ms <= survived_ms;
+    if (is_timeout_enough) {
+        doctor_redis_advise_timeouts(doctor, failover, setting);
+    }
+    doctor_remedy(doctor,
+                  "%sset [lease] ttl = %" PRId64 "s on all hosts, and reload their daemons; the "
+                  "locks of a host that dies then stay held for that long",
+                  is_timeout_enough ? "or " : "", doctor_redis_needed_ttl_s(failover, outage_ms));
+    if (!is_timeout_enough && longest_ms > REMEDY_TIMEOUT_MS) {
+        doctor_remedy(doctor, "a ttl of %" PRId64 "s is enough if you also set %s to %d",
+                      doctor_redis_needed_ttl_s(failover, best_outage_ms), setting,
+                      REMEDY_TIMEOUT_MS);
+    }
+}
+
 void doctor_redis_judge(struct doctor *doctor)
 {
     const json_t *master;
@@ -164,6 +259,7 @@ void doctor_redis_judge(struct doctor *doctor)
         doctor_redis_judge_safety(doctor, master, name);
         doctor_redis_judge_commands(doctor, master, name);
     }
+    doctor_redis_judge_failover(doctor, json_object_get(doctor->facts, "failover"));
 }
 
 /* Without a prefix, a lock and an application's data can have the same key. */

@@ -78,6 +78,31 @@ struct shell_line remedy_policy(const json_t *setup, const char *address)
     return line;
 }
 
+static void remedy_add_timeout(struct shell_line *line, const char *setting)
+{
+    char value[sizeof("2147483647")];
+    snprintf(value, sizeof(value), "%d", REMEDY_TIMEOUT_MS);
+    remedy_add(line, setting, value);
+}
+
+struct shell_line remedy_sentinel_timeout(const json_t *setup, const char *address,
+                                          const char *master)
+{
+    struct shell_line line = remedy_connect(setup, address);
+    remedy_add(&line, "SENTINEL", "SET");
+    shell_line_add(&line, master);
+    remedy_add_timeout(&line, "down-after-milliseconds");
+    return line;
+}
+
+struct shell_line remedy_cluster_timeout(const json_t *setup, const char *address)
+{
+    struct shell_line line = remedy_connect(setup, address);
+    remedy_add(&line, "CONFIG", "SET");
+    remedy_add_timeout(&line, "cluster-node-timeout");
+    return line;
+}
+
 static struct shell_line remedy_control(const json_t *setup, const char *verb)
 {
     struct shell_line line = {0};

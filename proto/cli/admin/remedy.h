@@ -15,11 +15,19 @@
 
 #include <jansson.h>
 
+/* The advised timeout of Sentinels and clusters. A shorter one is unsafe: see SENTINEL_DOUBT_MS. */
+enum { REMEDY_TIMEOUT_MS = 5000 };
+
 /* The beginning of a line that adds permissions to a user of the Redis at `address`. The caller
  * appends the rules. */
 struct shell_line remedy_acl(const json_t *setup, const char *address, const char *user);
 /* Stops the eviction of keys. This is safe only if Redis stores nothing but locks. */
 struct shell_line remedy_policy(const json_t *setup, const char *address);
+/* Sets the timeout for `master` to REMEDY_TIMEOUT_MS, in the Sentinel at `address`. */
+struct shell_line remedy_sentinel_timeout(const json_t *setup, const char *address,
+                                          const char *master);
+/* The same for a node of a cluster. */
+struct shell_line remedy_cluster_timeout(const json_t *setup, const char *address);
 /* Restarts the daemon. The result is a sentence unless the daemon runs as a known service. */
 struct shell_line remedy_restart(const json_t *setup);
 /* The same for a reload. */

@@ -463,6 +463,126 @@ START_TEST(test_reload)
 }
 END_TEST
 
+/* --- slow failovers --------------------------------------------------------------------------- */
+
+static void open_sentinels(void)
+{
+    skip_unless_program("redis-cli");
+    sentinels_start();
+}
+
+static void close_sentinels(void)
+{
+    scene_close();
+    sentinels_stop();
+}
+
+/* Runs doctor only once, because a change must show at once. The status is that of a lone host. */
+static void expect_report(const char *text, bool is_expected)
+{
+    char *said = rlock_says(1, "doctor", NULL);
+    ck_assert_msg((strstr(said, text) != NULL) == is_expected, "\"%s\": %s", text, said);
+    free(said);
+}
+
+/* Runs the commands with which the remedy begins, and returns their number. */
+static int type_commands(const char *remedy)
+{
+    int n_commands = 0;
+    for (; strstr(remedy, "redis-cli ") == remedy; remedy = strchr(remedy, '\n') + 1) {
+        diagnosis_type(remedy, "OK\n");
+        n_commands++;
+    }
+    return n_commands;
+}
+
+/* Runs remedy_sentinel_timeout(). */
+START_TEST(test_slow_sentinels)
+{
+    const char *name = "$HOME|%s*";
+    char extra[TEXT_CAP];
+    for (int i = 0; i < SENTINELS; i++) {
+        probe_do(sentinels.asked[i], "SENTINEL MONITOR %s 127.0.0.1 %d 4", name,
+                 sentinels.server_ports[0]);
+    }
+    probe_do(sentinels.asked[0], "SENTINEL SET %s down-after-milliseconds 10000", name);
+    probe_do(sentinels.asked[2], "SENTINEL SET %s down-after-milliseconds 20000", name);
+    (void)snprintf(extra, sizeof(extra), REDIS_PATIENT "mode = sentinel\n[sentinel]\nmaster = %s\n",
+                   name);
+    diagnosis_start_daemon(sentinels.url, extra);
+    (void)diagnosis_await("slow_failover", "down-after-milliseconds is 30000");
+    expect_report("\nadvice a failover can take about 32s", true);
+
+    ck_assert_int_eq(type_commands(diagnosis_await("slow_failover", "")), 2);
+    expect_report("a failover can take", false);
+}
+END_TEST
+
+static void reload_with_ttl(const char *ttl)
+{
+    char text[TEXT_CAP];
+    (void)snprintf(text, sizeof(text),
+                   "[listen]\nsocket = %s\n[redis]\nmode = sentinel\nurl = %s\n" REDIS_PATIENT
+                   "failover_pause = 0\n[sentinel]\nmaster = main\n[lease]\nttl = %s\n",
+                   scene.rlockd->socket_path, sentinels.url, ttl);
+    rlockd_configure_text(scene.rlockd, text);
+    rlockd_reload(scene.rlockd);
+}
+
+/* These Sentinels have a timeout of one minute. */
+START_TEST(test_ttl_for_slow_sentinels)
+{
+    diagnosis_start_daemon(sentinels.url,
+                           REDIS_PATIENT "mode = sentinel\n[sentinel]\nmaster = main\n");
+    reload_with_ttl("30s");
+    expect_text(diagnosis_await("slow_failover", "only 16s"), "or set [lease] ttl = 110s");
+    reload_with_ttl("110s");
+    expect_report("a failover can take", false);
+
+    reload_with_ttl("10s");
+    const char *remedy = diagnosis_await("slow_failover", "");
+    ck_assert_int_eq(type_commands(remedy), 0);
+    expect_text(remedy, "set [lease] ttl = 110s");
+    expect_text(remedy, "a ttl of 20s is enough");
+}
+END_TEST
+
+static void expect_no_denial_of_config(struct redisContext *probe)
+{
+    redisReply *stats = redisCommand(probe, "INFO commandstats");
+    ck_assert_msg(probe_version(probe) < 700 || strstr(stats->str, "config|get") == NULL, "%s",
+                  stats->str);
+    freeReplyObject(stats);
+}
+
+/* Runs remedy_cluster_timeout(). Only the first master has a replica, but all of them vote. */
+START_TEST(test_slow_cluster)
+{
+    skip_unless_program("redis-cli");
+    nodes_start();
+    probe_do(nodes.probes[0], "CONFIG SET cluster-node-timeout 12000");
+    probe_do(nodes.probes[1], "CONFIG SET cluster-node-timeout 15000");
+    probe_do(nodes.probes[2], "ACL SETUSER default -config");
+    diagnosis_start_daemon(nodes.url, REDIS_PATIENT "mode = cluster\n");
+    const char *remedy = diagnosis_await("slow_failover", "25s because cluster-node-timeout");
+    ck_assert_int_eq(type_commands(remedy), 2);
+    expect_report("a failover can take", false);
+    diagnosis_await_cure();
+    expect_no_denial_of_config(nodes.probes[2]);
+}
+END_TEST
+
+START_TEST(test_cluster_that_cannot_fail_over)
+{
+    nodes_start();
+    probe_do(nodes.probes[NODES_REPLICA], "CLUSTER RESET");
+    probe_do(nodes.probes[0], "CLIENT KILL TYPE replica");
+    diagnosis_start_daemon(nodes.url, REDIS_PATIENT "mode = cluster\n");
+    diagnosis_await_cure();
+    expect_report("a failover can take", false);
+}
+END_TEST
+
 Suite *test_remedies_suite(void)
 {
     Suite *suite = suite_create("remedies");
@@ -489,6 +609,14 @@ Suite *test_remedies_suite(void)
     tcase = tcase_create("cluster");
     tcase_add_checked_fixture(tcase, NULL, close_nodes);
     tcase_add_test(tcase, test_one_master_of_a_cluster);
+    tcase_add_test(tcase, test_slow_cluster);
+    tcase_add_test(tcase, test_cluster_that_cannot_fail_over);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("sentinels");
+    tcase_add_checked_fixture(tcase, open_sentinels, close_sentinels);
+    tcase_add_test(tcase, test_slow_sentinels);
+    tcase_add_test(tcase, test_ttl_for_slow_sentinels);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -112,6 +112,7 @@ START_TEST(test_sentinels_that_cannot_be_counted)
     start_with_sentinels(1);
     char *said = rlock_says(1, "doctor", NULL);
     ck_assert_msg(strstr(said, "note   cannot check whether [redis] url") != NULL, "%s", said);
+    ck_assert_msg(strstr(said, "a failover can take") == NULL, "%s", said);
     free(said);
 }
 END_TEST

@@ -54,7 +54,7 @@ static struct ev_outcome renew_answer_within_window(const struct broker *broker,
                                                     const struct ev_outcome *outcome)
 {
     struct ev_outcome covered = *outcome;
-    covered.ttl_ms = timing_min(outcome->ttl_ms, window_covered_ms(broker, key->route));
+    covered.ttl_ms = timing_min(outcome->ttl_ms, window_lasting_ms(broker, key->route));
     return covered;
 }
 

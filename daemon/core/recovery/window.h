@@ -17,6 +17,21 @@
  *
  * A window is "secured" when the master's list has the entry and, if the master has a replica, the
  * replica has confirmed the entry. Only then does the master's successor wait for this daemon.
+ *
+ * A recovery waits for the whole window, counted from the start of the recovery. Do not shorten
+ * that stall. The last renewal that Redis remembers is no starting point, because the later ones
+ * can be among the lost data, and a second holder then gets the key while the first is still valid.
+ * Nor can replication offsets or the other daemons prove that the missing daemon held nothing: it
+ * might have acquired a lease that only the former master has seen.
+ *
+ * A widened window narrows again. Time is divided into periods of ten times lease.ttl, and of at
+ * least one window. At the end of a period, the window narrows to what the ttls of the last two
+ * periods need. Every validity from before them has expired, whatever became of its lease. With the
+ * defaults, a ttl that is used every ten minutes keeps its window, which matters because all
+ * daemons read the list after each change.
+ *
+ * Narrowing stalls nothing. The narrower entry needs neither a sponsor nor the replica, because a
+ * recovery that knows only the wider entry waits long enough.
  */
 
 #include "daemon/core/state/route.h"
@@ -26,9 +41,9 @@ bool window_is_long(const struct broker_settings *settings, int64_t ttl_ms);
 /* Whether the window of an earlier run is wider than the settings allow. */
 bool window_is_too_wide(const struct broker_settings *settings, int64_t window_ms);
 /* Sets the window anew, by the settings and the leases that the daemon has. */
-void window_reset(const struct broker *broker, struct route *route);
+void window_reset(struct broker *broker, struct route *route);
 /* Sets the first window at a master. It is as wide as the window at the other masters. */
-void window_begin(const struct broker *broker, struct route *route);
+void window_begin(struct broker *broker, struct route *route);
 
 /* Whether a lease with this ttl needs no more than the secured window. */
 bool window_covers(const struct broker *broker, const struct route *route, int64_t ttl_ms);
@@ -40,3 +55,10 @@ bool window_is_split(const struct broker *broker, const struct lease *lease);
 
 /* The longest ttl that the secured window protects. */
 int64_t window_covered_ms(const struct broker *broker, const struct route *route);
+/* The longest ttl that the secured window still protects if it narrows at the end of the period. */
+int64_t window_lasting_ms(const struct broker *broker, const struct route *route);
+
+/* Keeps the window from narrowing below this ttl, unless the ttl is long. */
+void window_record_ttl(struct broker *broker, int64_t ttl_ms);
+/* Ends the period if that is due. Returns true if the window has narrowed at any master. */
+bool window_narrow(struct broker *broker);

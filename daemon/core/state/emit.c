@@ -72,6 +72,9 @@ void emit_command(struct broker *broker, const struct lease *lease)
     bool is_restore = command->expiry == EXPIRY_RESTORE;
     bool opens_gap = command->kind == COMMAND_RELEASE && lease->release->gap_ms > 0;
     lease->key->route->n_under_way++;
+    if (command->kind != COMMAND_RELEASE) {
+        window_record_ttl(broker, lease->ttl_ms);
+    }
     emit(broker, (enum effect_kind)command->kind)->command = (struct fx_command){
         .lease_id = lease->id,
         .op_id = command->id,

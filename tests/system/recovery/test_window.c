@@ -9,6 +9,7 @@
 #include "tests/lib/fixtures/fleet.h"
 #include "tests/lib/real/sentinels.h"
 
+#include <hiredis/hiredis.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +17,7 @@
 Suite *test_window_suite(void);
 
 enum { WINDOW_STALL_MAX_MS = 180000 }; /* for any ttl, unless the configuration asks for more */
+enum { WINDOW_NARROWING_MS_MAX = 16 * 60000 };
 
 /* Kills the daemon, and makes Redis lose its data. Returns the time of the loss. */
 static int64_t lose_host_and_data(struct host *host)
@@ -79,6 +81,45 @@ START_TEST(test_a_lease_that_a_refresh_has_extended_is_waited_for)
     (void)lose_host_and_data(victim);
     (void)host_lock_within(survivor, "k", WINDOW_STALL_MAX_MS);
     ck_assert_int_gt(fleet_now_ms(), valid_until_ms);
+}
+END_TEST
+
+/* After FLUSHALL, only the survivor's copy of the list has the victim's window. */
+START_TEST(test_a_finished_lock_stops_lengthening_the_stall)
+{
+    struct host *survivor = fleet_add_host(""), *victim = fleet_add_host("");
+    client_call(victim->client, "lock", "{'key':'k','ttl_ms':120000}");
+    client_call(victim->client, "unlock", "{'key':'k'}");
+    fleet_pass_ms(WINDOW_NARROWING_MS_MAX + FLEET_SLACK_MS);
+    ck_assert_int_eq(probe_do(fleet.probe, "ZCARD rlockd:hosts"), 2);
+    int64_t lost_at_ms = lose_host_and_data(victim);
+    host_await_open(survivor, FLEET_STALL_MS);
+    ck_assert_int_ge(fleet_now_ms() - lost_at_ms, FLEET_WINDOW_MS);
+}
+END_TEST
+
+/* New locks would wait for the sponsor. A request for one would precede the test's own message. */
+START_TEST(test_a_narrower_window_needs_no_sponsor)
+{
+    struct host *peer = fleet_add_host(""), *host = fleet_add_host("[lease]\nttl = 5s\n");
+    client_call(host->client, "lock", "{'key':'k','ttl_ms':20000}");
+    client_call(host->client, "unlock", "{'key':'k'}");
+    const char *instance = member_text(client_query(peer->client, "hello"), "instance");
+    struct redisContext *listener = probe_open(redis_server_socket(fleet.master));
+    freeReplyObject(redisCommand(listener, "SUBSCRIBE rlockd:%s", instance));
+    char channel[64], member[64];
+    snprintf(channel, sizeof(channel), "rlockd:%s", instance);
+    snprintf(member, sizeof(member), "%s 5000",
+             member_text(client_query(host->client, "hello"), "instance"));
+
+    fleet_pass_ms(200000);
+    ck_assert_int_eq(probe_do(fleet.probe, "ZSCORE rlockd:hosts %s", member), 1);
+    probe_do(fleet.probe, "PUBLISH %s hosts", channel);
+    redisReply *message;
+    ck_assert_int_eq(redisGetReply(listener, (void **)&message), REDIS_OK);
+    ck_assert_str_eq(message->element[2]->str, "hosts");
+    freeReplyObject(message);
+    probe_close(listener);
 }
 END_TEST
 
@@ -149,6 +190,8 @@ Suite *test_window_suite(void)
     tcase_add_loop_test(tcase, test_other_leases_are_waited_for, 0,
                         sizeof(covered_leases) / sizeof(covered_leases[0]));
     tcase_add_test(tcase, test_a_lease_that_a_refresh_has_extended_is_waited_for);
+    tcase_add_test(tcase, test_a_finished_lock_stops_lengthening_the_stall);
+    tcase_add_test(tcase, test_a_narrower_window_needs_no_sponsor);
     tcase_add_loop_test(tcase, test_a_host_that_died_long_ago_is_not_waited_for, 0, 2);
     tcase_add_test(tcase, test_a_restart_does_not_turn_a_long_lease_into_a_window);
     tcase = tcase_create("sentinels");

@@ -2,9 +2,9 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests the window of daemon/core/recovery/window.h: which leases widen it, and for how long a
- * renewal counts while a replica confirms nothing. See tests/lib/fixtures/story.h for how to read a
- * trace.
+ * Tests the window of daemon/core/recovery/window.h: which leases widen it, when it narrows, and
+ * for how long a renewal counts while a replica confirms nothing. See tests/lib/fixtures/story.h
+ * for how to read a trace.
  */
 
 #include "daemon/core/broker.h"
@@ -423,6 +423,165 @@ START_TEST(test_a_lease_near_its_end_waits_for_the_recovery)
 }
 END_TEST
 
+/* --- narrowing -------------------------------------------------------------------------------- */
+
+enum {
+    WIDE_TTL_MS = 2 * MINUTE_MS,
+    WIDE_MS = 150000,
+    /* The time from the last use of a ttl until the window has narrowed. */
+    NARROWING_MS_MIN = 10 * MINUTE_MS,
+    NARROWING_MS_MAX = 16 * MINUTE_MS,
+};
+
+static uint64_t last_command_id(void)
+{
+    return story_broker(story)->last_command_id;
+}
+
+static void lock_and_unlock(int64_t ttl_ms)
+{
+    story_claim(story, 2, 1, "b", CLAIM(.ttl_ms = ttl_ms));
+    story_answer(story, last_command_id(), ANSWER_OURS);
+    story_unlock(story, 2, 2, "b", 0);
+    story_answer(story, last_command_id(), ANSWER_OURS);
+    story_skip(story);
+}
+
+/* Lets time pass, and confirms each renewal of the only lease. */
+static void renew_until(int64_t at_ms)
+{
+    const struct lease *lease = story_broker(story)->keys.all->lease;
+    while (lease->times.renew_at_ms <= at_ms) {
+        story_until(story, lease->times.renew_at_ms);
+        if (lease->ttl_ms > WIDE_TTL_MS) {
+            story_answer_interim(story, last_command_id());
+            story_answer_confirmed(story, last_command_id());
+        } else {
+            story_answer(story, last_command_id(), ANSWER_OURS);
+        }
+    }
+    story_until(story, at_ms);
+}
+
+START_TEST(test_the_window_narrows_after_its_last_use)
+{
+    int64_t used_at_ms = (int64_t)_i * MINUTE_MS;
+    story_until(story, used_at_ms);
+    lock_and_unlock(WIDE_TTL_MS);
+    story_until(story, used_at_ms + NARROWING_MS_MIN);
+    ck_assert_int_eq(window_ms(), WIDE_MS);
+    story_until(story, used_at_ms + NARROWING_MS_MAX);
+    ck_assert_int_eq(window_ms(), DEFAULT_MS);
+}
+END_TEST
+
+START_TEST(test_the_window_narrows_to_what_a_held_lease_needs)
+{
+    static const struct {
+        int64_t ttl_ms, window_ms;
+    } rows[] = {{WIDE_TTL_MS, WIDE_MS}, {100000, 125000}, {WIDE_TTL_MS + 1, DEFAULT_MS}};
+    hold(WIDE_TTL_MS, 0);
+    story_refresh(story, 1, 2, "a", 0, rows[_i].ttl_ms);
+    story_answer(story, 2, ANSWER_OURS);
+    renew_until(NARROWING_MS_MAX);
+    ck_assert_int_eq(window_ms(), rows[_i].window_ms);
+}
+END_TEST
+
+START_TEST(test_a_recurring_ttl_keeps_its_window)
+{
+    lock_and_unlock(WIDE_TTL_MS);
+    for (int64_t at_ms = 0; at_ms < 120 * MINUTE_MS; at_ms += NARROWING_MS_MIN) {
+        story_until(story, at_ms);
+        ck_assert_int_eq(window_ms(), at_ms < NARROWING_MS_MAX ? WIDE_MS : 50000);
+        lock_and_unlock(40000);
+    }
+}
+END_TEST
+
+START_TEST(test_a_fixed_window_does_not_narrow)
+{
+    story_settings(story)->failover_pause_ms = MINUTE_MS;
+    story_apply(story);
+    story_until(story, NARROWING_MS_MAX);
+    ck_assert_int_eq(window_ms(), MINUTE_MS);
+}
+END_TEST
+
+/* Ten default ttls are far less than the validity of the lock. */
+START_TEST(test_the_window_outlasts_a_lease_without_renewals)
+{
+    story_settings(story)->ttl_ms = 1000;
+    story_apply(story);
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = WIDE_TTL_MS, .auto_refresh = false));
+    story_answer(story, 1, ANSWER_OURS);
+    story_until(story, WIDE_TTL_MS);
+    ck_assert_int_eq(window_ms(), WIDE_MS);
+}
+END_TEST
+
+START_TEST(test_no_unconfirmed_renewal_outlasts_the_narrowed_window)
+{
+    hold(WIDE_TTL_MS + 1, 0);
+    lock_and_unlock(WIDE_TTL_MS);
+    renew_until(NARROWING_MS_MIN + 2 * MINUTE_MS);
+    const struct broker *broker = story_broker(story);
+    const struct lease *lease = broker->keys.all->lease;
+    while (window_ms() == WIDE_MS) {
+        ck_assert_int_lt(broker->now_ms, NARROWING_MS_MAX);
+        story_until(story, lease->times.renew_at_ms);
+        story_answer_unconfirmed(story, last_command_id());
+    }
+    ck_assert_int_le(lease->times.valid_until_ms, broker->now_ms + DEFAULT_MS);
+}
+END_TEST
+
+START_TEST(test_only_the_widening_waits_for_the_replica)
+{
+    lock_and_unlock(WIDE_TTL_MS);
+    story_dead_replica(story, true);
+    for (int64_t at_ms = 0; at_ms < NARROWING_MS_MAX; at_ms += 1000) {
+        story_until(story, at_ms);
+        ck_assert_int_eq(recovery_state(), RECOVERY_OPEN);
+    }
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = WIDE_TTL_MS));
+    ck_assert_int_eq(recovery_state(), RECOVERY_CONFIRMING);
+    story_expect(story, "");
+}
+END_TEST
+
+/* Otherwise the second master would cover a lease whose slot can move to the first. */
+START_TEST(test_the_window_also_narrows_at_a_master_that_is_down)
+{
+    story_routes(story, "z");
+    story_link_2(story, LINK_UP, NULL);
+    lock_and_unlock(WIDE_TTL_MS);
+    story_link_2(story, LINK_DOWN, "connection refused");
+    story_until(story, NARROWING_MS_MAX);
+    story_link_2(story, LINK_UP, NULL);
+    ck_assert_int_eq(window_ms(), DEFAULT_MS);
+    ck_assert_int_eq(story_broker(story)->routes[1]->recovery.secured_window_ms, DEFAULT_MS);
+}
+END_TEST
+
+/* The next run does not know which ttls the holders of the last run were granted. */
+START_TEST(test_an_inherited_window_narrows_after_the_restart)
+{
+    story_lasts(story, 1);
+    story_until(story, NARROWING_MS_MAX);
+    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = WIDE_TTL_MS));
+    story_answer(story, 1, ANSWER_OURS);
+    story_restart(story);
+    story_link(story, LINK_UP, NULL);
+    story_gone(story, 1);
+    story_answer(story, last_command_id(), ANSWER_OURS);
+    story_until(story, NARROWING_MS_MAX + NARROWING_MS_MIN);
+    ck_assert_int_ge(window_ms(), WIDE_TTL_MS);
+    story_until(story, 2 * NARROWING_MS_MAX);
+    ck_assert_int_eq(window_ms(), DEFAULT_MS);
+}
+END_TEST
+
 Suite *test_story_window_suite(void)
 {
     Suite *suite = suite_create("story_window");
@@ -454,6 +613,15 @@ Suite *test_story_window_suite(void)
     tcase_add_loop_test(tcase, test_an_earlier_restoring_does_not_count_for_the_next_recovery, 0,
                         2);
     tcase_add_loop_test(tcase, test_a_lease_near_its_end_waits_for_the_recovery, 0, 3);
+    tcase_add_loop_test(tcase, test_the_window_narrows_after_its_last_use, 0, 6);
+    tcase_add_loop_test(tcase, test_the_window_narrows_to_what_a_held_lease_needs, 0, 3);
+    tcase_add_test(tcase, test_a_recurring_ttl_keeps_its_window);
+    tcase_add_test(tcase, test_a_fixed_window_does_not_narrow);
+    tcase_add_test(tcase, test_the_window_outlasts_a_lease_without_renewals);
+    tcase_add_test(tcase, test_no_unconfirmed_renewal_outlasts_the_narrowed_window);
+    tcase_add_test(tcase, test_only_the_widening_waits_for_the_replica);
+    tcase_add_test(tcase, test_the_window_also_narrows_at_a_master_that_is_down);
+    tcase_add_test(tcase, test_an_inherited_window_narrows_after_the_restart);
     suite_add_tcase(suite, tcase);
     return suite;
 }

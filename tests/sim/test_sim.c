@@ -65,6 +65,14 @@ START_TEST(a_world_has_no_finding)
 }
 END_TEST
 
+START_TEST(windows_narrow_during_the_faults)
+{
+    char *summary = run_sim("-s 6000000000000034");
+    ck_assert_ptr_nonnull(strstr(summary, "windows narrowed during the faults, in 1 worlds"));
+    free(summary);
+}
+END_TEST
+
 /* Byte for byte, in worlds with much trouble and with little. */
 START_TEST(one_seed_is_one_trace)
 {
@@ -98,6 +106,7 @@ Suite *test_sim_suite(void)
     Suite *suite = suite_create("sim");
     TCase *tcase = tcase_create("worlds");
     tcase_add_loop_test(tcase, a_world_has_no_finding, 0, sizeof(worlds) / sizeof(worlds[0]));
+    tcase_add_test(tcase, windows_narrow_during_the_faults);
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("repetition");
     tcase_add_test(tcase, one_seed_is_one_trace);

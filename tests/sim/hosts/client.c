@@ -147,7 +147,7 @@ static bool slot_has_long_jobs(const struct slot *slot)
 }
 
 /* Long and short ones, for a lease must bear the change. */
-int64_t slot_draw_ttl_ms(struct slot *slot)
+static int64_t slot_draw_any_ttl_ms(struct slot *slot)
 {
     struct dice *dice = &slot->client->world->dice;
     const struct plan *plan = &slot->client->world->plan;
@@ -158,6 +158,21 @@ int64_t slot_draw_ttl_ms(struct slot *slot)
     }
     bool is_short = dice_chance(dice, 500) && usual_ms_max > plan->ttl_ms_min * 2;
     return dice_between(dice, plan->ttl_ms_min, is_short ? plan->ttl_ms_min * 2 : usual_ms_max);
+}
+
+int64_t slot_draw_ttl_ms(struct slot *slot)
+{
+    const int64_t burst_ms = 3000;
+    struct world *world = slot->client->world;
+    const struct plan *plan = &world->plan;
+    int64_t ttl_ms = slot_draw_any_ttl_ms(slot);
+    if (plan->widening_every_ms == 0 || ttl_ms > plan->long_ttl_ms) {
+        return ttl_ms;
+    }
+    if (host_now_ms(slot->client->host) % plan->widening_every_ms < burst_ms) {
+        return dice_between(&world->dice, plan->ttl_ms_min, plan->long_ttl_ms);
+    }
+    return ttl_ms < plan->lease_ttl_ms ? ttl_ms : plan->lease_ttl_ms;
 }
 
 /* For how long the key stays locked at least, even if it is released earlier. */

@@ -182,6 +182,9 @@ static void host_step(struct host *host, const struct event *event)
         if (effect->kind == FX_RENEW && !host->is_hidden) {
             oracle_renews(world->oracle, host, &effect->command);
         }
+        if (!host->is_hidden) {
+            oracle_follow_window(world->oracle, host, effect);
+        }
         if (effect->kind <= FX_LEAVE) {
             store_carry_out(host->store, effect);
         } else if (effect->kind == FX_JOURNAL) {
@@ -576,6 +579,7 @@ static void host_init(struct host *host, struct world *world, int idx)
         .rest_after_loss_ms = plan->rest_after_loss_ms,
         .failover_pause_ms = FAILOVER_PAUSE_AUTO,
         .long_ttl_ms = plan->long_ttl_ms,
+        .window_period_ms = plan->window_period_ms,
         .split_ms = plan->split_ms,
         .redis_timeout_ms = plan->redis_timeout_ms,
         .held_per_session_max = 100,

@@ -30,6 +30,7 @@
  *     release      keys that no client of the host wants are deleted in Redis, unless they linger
  *     rest         a key stays locked for at_least_ms, and for rest_after_loss
  *     stall        a probe gets an unused key within the longest stall that the manual states
+ *     window       a window narrows when it is unused, but never below the validity of a lock
  *     needless     no lock expires whose daemon could reach its master in the last third of the ttl
  *     progress     when faults have ended, all waiting clients are served, soon
  *     the end      nothing is left, in Redis and in the daemons
@@ -107,6 +108,8 @@ void oracle_sent(struct oracle *oracle, const struct host *host, const struct si
 /* Its daemon begins a renewal, which is never sent if the connection is down. */
 void oracle_renews(struct oracle *oracle, const struct host *host,
                    const struct fx_command *renewal);
+/* Checks the window in a roll call of its daemon, and notes the ttl of any other command. */
+void oracle_follow_window(struct oracle *oracle, struct host *host, const struct effect *effect);
 void oracle_leaves(struct oracle *oracle, struct host *host); /* its daemon leaves the list */
 void oracle_before_call(struct oracle *oracle, int master);   /* it is about to execute a command */
 void oracle_executed(struct oracle *oracle, const struct sim_call *executed);

@@ -66,12 +66,20 @@ bool oracle_is_long(const struct oracle *oracle, int64_t ttl_ms)
     return ttl_ms > plan->long_ttl_ms && ttl_ms > plan->lease_ttl_ms;
 }
 
+static void oracle_note_window_use(struct oracle *oracle, struct host *host, int64_t ttl_ms)
+{
+    if (ttl_ms > oracle->world->plan.lease_ttl_ms && !oracle_is_long(oracle, ttl_ms)) {
+        oracle_daemon_of(oracle, host)->wide_at_us = oracle->world->now_us;
+    }
+}
+
 void oracle_note_ttl(struct oracle *oracle, struct host *host, int64_t ttl_ms)
 {
     struct daemon_note *daemon = oracle_daemon_of(oracle, host);
     if (!oracle_is_long(oracle, ttl_ms)) {
         daemon->longest_ttl_ms = oracle_later(daemon->longest_ttl_ms, ttl_ms);
     }
+    oracle_note_window_use(oracle, host, ttl_ms);
 }
 
 int64_t oracle_window_max_ms(const struct oracle *oracle, const struct daemon_note *daemon)
@@ -81,6 +89,72 @@ int64_t oracle_window_max_ms(const struct oracle *oracle, const struct daemon_no
         return plan->lease_ttl_ms + plan->split_ms;
     }
     return daemon->longest_ttl_ms * 5 / 4 + plan->split_ms;
+}
+
+/* The narrower window must cover each validity that a holder has read, except for long leases. */
+static void oracle_judge_narrowing(struct oracle *oracle, const struct daemon_note *daemon,
+                                   int64_t window_ms)
+{
+    struct world *world = oracle->world;
+    int64_t covered_until_ms = host_now_ms(daemon->host) + window_ms - world->plan.split_ms;
+    TRACE(world, "oracle: host %d narrows its window to %" PRId64, daemon->host->idx, window_ms);
+    world->tally.n_narrowings += !world->is_calm;
+    for (size_t i = 0; i < oracle->n_tenures; i++) {
+        const struct tenure *tenure = &oracle->tenures[i];
+        if (tenure->daemon == daemon && tenure_is_believed(tenure) &&
+            tenure->read_until_ms > covered_until_ms &&
+            daemon->leases[tenure->key].long_until_us < world->now_us) {
+            world_judge(world, "window: host %d narrows it below the validity of fence %" PRId64,
+                        daemon->host->idx, tenure->fence);
+        }
+    }
+}
+
+/* A widened window lasts for three periods after its last use. Each period ends with a roll call
+ * outside a recovery. */
+static void oracle_judge_wide_window(struct oracle *oracle, const struct daemon_note *daemon)
+{
+    struct world *world = oracle->world;
+    const struct plan *plan = &world->plan;
+    int64_t period_ms =
+        plan->window_period_ms != 0 ? plan->window_period_ms : 10 * plan->lease_ttl_ms;
+    period_ms = oracle_later(period_ms, oracle_window_max_ms(oracle, daemon)) + ROLL_CALL_EVERY_MS;
+    int64_t since_us = oracle_reaches_since_us(oracle, daemon->host);
+    since_us = oracle_later(since_us, daemon->wide_at_us);
+    since_us = oracle_later(since_us, world->server->replica.silent_until_us);
+    for (int master = 0; master < plan->n_masters; master++) {
+        since_us = oracle_later(since_us, daemon->at[master].recovered_at_us);
+        since_us = oracle_later(since_us, daemon->at[master].joined_at_us);
+    }
+    if (since_us < world->now_us - 3 * period_ms * 1010) {
+        world_judge(world, "window: host %d has not needed its wide window for %" PRId64 " ms",
+                    daemon->host->idx, (world->now_us - since_us) / 1000);
+    }
+}
+
+void oracle_follow_window(struct oracle *oracle, struct host *host, const struct effect *effect)
+{
+    if (effect->kind == FX_ACQUIRE || effect->kind == FX_RENEW) {
+        oracle_note_window_use(oracle, host, effect->command.ttl_ms);
+    }
+    if (effect->kind != FX_ROLL_CALL) {
+        return;
+    }
+    const struct plan *plan = &oracle->world->plan;
+    struct daemon_note *daemon = oracle_daemon_of(oracle, host);
+    int64_t window_ms = effect->roll_call.window_ms;
+    if (window_ms > plan->lease_ttl_ms + plan->split_ms) {
+        oracle_judge_wide_window(oracle, daemon);
+    }
+    if (effect->roll_call.route_id != ROUTE_ID_MIN) {
+        return;
+    }
+    /* A new run of the daemon can begin with a narrower window, which is no narrowing. */
+    if (window_ms < daemon->sent_window_ms && daemon->sent_window_at_us >= host->started_at_us) {
+        oracle_judge_narrowing(oracle, daemon, window_ms);
+    }
+    daemon->sent_window_ms = window_ms;
+    daemon->sent_window_at_us = oracle->world->now_us;
 }
 
 /* --- the list --------------------------------------------------------------------------------- */
@@ -273,12 +347,15 @@ void oracle_note_roll_call(struct oracle *oracle, const struct sim_call *call,
     oracle_read_list(oracle, roll_call);
     oracle_note_sponsor_wait(oracle, roll_call);
 
-    bool is_widened = roll_call->window_ms != membership->called_window_ms;
-    bool has_joined = roll_call->is_listed && (!membership->is_listed || is_widened);
+    bool is_changed = roll_call->window_ms != membership->called_window_ms;
+    bool has_joined = roll_call->is_listed && (!membership->is_listed || is_changed);
     if (has_joined && !roll_call->is_recovery) {
         oracle_assume_sponsor(oracle, roll_call);
     }
-    if (has_joined || is_widened) {
+    /* The narrowing of a window excuses no stall. */
+    bool has_narrowed = roll_call->window_ms < membership->called_window_ms &&
+                        roll_call->is_listed && membership->is_listed && !roll_call->is_first;
+    if ((has_joined || is_changed) && !has_narrowed) {
         membership->joined_at_us = now_us;
     }
     if (now_us - membership->called_at_us > (roll_call->window_ms + EXPIRY_MARGIN_MS) * 1020) {

@@ -59,6 +59,9 @@ struct daemon_note {
     struct host *host;
     char name[INSTANCE_LEN + 1];
     int64_t longest_ttl_ms; /* of its clients' requests, apart from those for long leases */
+    int64_t wide_at_us;     /* time of its last request or command that needed a widened window */
+    int64_t sent_window_ms; /* in the last roll call that it has sent by its first route */
+    int64_t sent_window_at_us; /* time of that roll call */
     struct membership at[SIM_MASTERS_MAX];
     struct lease_note leases[CLIENT_KEYS_MAX];
     struct daemon_note *next;

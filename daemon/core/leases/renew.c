@@ -325,9 +325,12 @@ static int64_t renew_ttl(const struct broker *broker, const struct key *key)
         return lease->ttl_ms;
     }
     /* Several holders need the longest of their ttls. There can be thousands of holders, so only a
-     * regular renewal checks whether a shorter ttl than lease->ttl_ms would do. No holder has a
-     * longer ttl than that, so the search ends when it has reached lease->ttl_ms. */
-    int64_t ttl_ms = broker->now_ms < lease->times.renew_at_ms ? lease->ttl_ms : 0;
+     * regular renewal checks whether a shorter ttl than lease->ttl_ms would do, and a `refresh`,
+     * which postpones the regular renewal. No holder has a longer ttl than lease->ttl_ms, so the
+     * search ends when it has reached that. */
+    bool must_search =
+        broker->now_ms >= lease->times.renew_at_ms || pending_reply_has_unsent(lease);
+    int64_t ttl_ms = must_search ? 0 : lease->ttl_ms;
     if (serves_head) {
         ttl_ms = timing_max(ttl_ms, head->terms.ttl_ms);
     }

@@ -80,11 +80,20 @@ static bool is_renewed(int64_t ttl_ms)
     return read_lease("ttl_ms") == ttl_ms && read_lease("remaining_ms") >= ttl_ms - drift_ms;
 }
 
+/* Returns when Redis has answered the daemon's earlier commands, also those for a second key. */
+static void await_answers(void)
+{
+    struct client *client = client_open(home->socket_path);
+    (void)client_call(client, "inspect", "{'key':'never locked'}");
+    client_close(client);
+}
+
 /* Lets time pass, at least until the next ping, and waits for a renewal with this ttl. */
 static void pass_and_renew(int64_t ms, int64_t ttl_ms)
 {
     scene_pass_ms(ms);
     AWAIT(is_renewed(ttl_ms));
+    await_answers();
 }
 
 static struct command *start_with_long_ttl(const char *options)
@@ -119,6 +128,17 @@ START_TEST(test_each_ping_renews_with_the_ttl_for_the_cooldown)
     }
     command_expect_silence(job);
     job_finish(job, 0);
+}
+END_TEST
+
+/* The daemon makes no renewals of its own here, because those of rlock always come first. */
+START_TEST(test_longer_ttl_ends_with_its_holder)
+{
+    struct command *staying = job_start(home, _i == 0 ? "-s" : "--limit 2", "job");
+    job_finish(job_start(home, _i == 0 ? "-s -t 3m" : "--limit 2 -t 3m", "job"), 0);
+    pass_and_renew(PING_MS, USUAL_TTL_MS);
+    ck_assert_int_le(probe_ttl_ms(scene.probe, "job"), USUAL_TTL_MS);
+    job_finish(staying, 0);
 }
 END_TEST
 
@@ -259,6 +279,7 @@ static void work_until(int64_t end_ms)
         int64_t step_ms = read_lease("ttl_ms") > USUAL_TTL_MS ? 20 * SECOND_MS : PING_MS;
         scene_pass_ms(step_ms);
         AWAIT(is_renewed(read_lease("ttl_ms")));
+        await_answers();
     }
 }
 
@@ -341,6 +362,7 @@ Suite *test_rlock_outages_suite(void)
     TCase *tcase = tcase_create("survival");
     tcase_add_checked_fixture(tcase, open_hosts, close_hosts);
     tcase_add_loop_test(tcase, test_each_ping_renews_with_the_ttl_for_the_cooldown, 0, COUNT(ttls));
+    tcase_add_loop_test(tcase, test_longer_ttl_ends_with_its_holder, 0, 2);
     tcase_add_loop_test(tcase, test_job_survives_an_outage, 0, COUNT(outages));
     tcase_add_test(tcase, test_job_succeeds_while_redis_is_down);
     tcase_add_test(tcase, test_result_waits_for_the_daemon_as_long_as_the_job_would);

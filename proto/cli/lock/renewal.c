@@ -72,7 +72,7 @@ static bool renewal_is_useful(const struct rlock *lock)
     if (rlock_state(lock) == RLOCK_AT_RISK) {
         return false;
     }
-    /* A shared lease can have the longer ttl of another holder. */
+    /* A renewal adds nothing to a validity of a whole ttl. */
     struct rlock_grant grant = rlock_grant(lock);
     return grant.valid_until_ms < clock_now_ms() + grant.ttl_ms;
 }

@@ -58,8 +58,8 @@ $(call obj,$(SUITE_SRC)): private ALL_CFLAGS += -O0 -U_FORTIFY_SOURCE
 # ----------------------------------------------------------------------------------------- targets
 
 .PHONY: test test-built test-programs check check-built runner check-long check-released \
-        check-service check-packages sim mutants fuzz soak failovers cron crowd attack coverage \
-        musl-syntax
+        check-service check-packages sim mutants fuzz soak failovers cron crowd outages attack \
+        coverage musl-syntax
 
 test: ## unit tests and a few simulated worlds, without a Redis; installs nothing
 	@daemon/tools/deps.sh --name
@@ -151,6 +151,10 @@ cron: all $(BUILD)/cron ## run a cron job on 20 hosts, each time with a fault (N
 HOSTS ?= 1000
 crowd: all ## measure how soon very many hosts set their locks again (HOSTS=1000)
 	@tests/stress/failovers/crowd.sh $(BUILD) $(HOSTS)
+
+# ROWS="restart cluster-killed": only these cases.
+outages: all ## run a cron job through restarts and failovers of Redis, with all defaults
+	@RLOCK_BUILD=$(BUILD) python3 -B tests/stress/outages/outages.py $(ROWS)
 
 # ROWS="pings connects": only these attacks.
 attack: all $(BUILD)/attack ## check that users of a host cannot harm each other (root)

@@ -17,15 +17,20 @@ double meters_clock_us(clockid_t clock)
     return (double)now.tv_sec * 1e6 + (double)now.tv_nsec / 1e3;
 }
 
+static double meters_parse_count(const char *info, const char *name)
+{
+    const char *at = strstr(info, name);
+    return at != NULL ? strtod(at + strlen(name), NULL) : 0;
+}
+
 static double meters_script_calls(redisContext *redis)
 {
-    static const char name[] = "cmdstat_evalsha:calls=";
     redisReply *reply = redisCommand(redis, "INFO commandstats");
     if (reply == NULL || reply->type != REDIS_REPLY_STRING) {
         errx(1, "Redis does not answer INFO");
     }
-    const char *at = strstr(reply->str, name);
-    double n_calls = at != NULL ? strtod(at + strlen(name), NULL) : 0;
+    double n_calls = meters_parse_count(reply->str, "cmdstat_evalsha:calls=") +
+                     meters_parse_count(reply->str, "cmdstat_eval:calls=");
     freeReplyObject(reply);
     return n_calls;
 }

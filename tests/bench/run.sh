@@ -17,6 +17,7 @@
 #     languages  the modules, each beside a Redis library
 #     local      the other loads with Redis on the same host
 #     pool       --any: how long a freed member is idle, and what waiters cost Redis
+#     running    1,000 running commands, and 900 scheduled jobs; needs an rlock beside OLD
 #     scale      very many connections, locks and hosts; the command; system calls
 #
 # "direct" is a C program that sends SET NX PX and an unlock script. redis-py, node-redlock,
@@ -35,7 +36,7 @@ ms=${MS_EACH:-600}
 leases=${LEASES:-100000}
 hosts=${HOSTS:-1000}
 old=${OLD:-}
-all_groups='paced redis keys languages local pool scale'
+all_groups='paced redis keys languages local pool running scale'
 groups=${ROWS:-$all_groups}
 here=$(dirname "$0")
 server=${RLOCK_TEST_SERVER:-redis-server}
@@ -51,6 +52,8 @@ rivals="direct ${old:+old }rlockd"
 . "$here/saturated.sh"
 # shellcheck source=tests/bench/pool.sh
 . "$here/pool.sh"
+# shellcheck source=tests/bench/running.sh
+. "$here/running.sh"
 # shellcheck source=tests/bench/scale.sh
 . "$here/scale.sh"
 
@@ -153,6 +156,14 @@ fi
 if wants pool; then
     idle_members 'value <= 100' # the time between two polls
     pool_waiters '<= 2'
+fi
+
+if wants running; then
+    running '1000 running commands' 0 1000
+    running '1000 running commands, with a replica' 1 1000
+    # Redis records at most 900 jobs of one user.
+    running '900 running scheduled jobs' 0 900 --once-per 1d
+    running '900 running scheduled jobs, with a replica' 1 900 --once-per 1d
 fi
 
 if wants scale; then

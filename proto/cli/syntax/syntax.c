@@ -482,6 +482,7 @@ static const struct syntax_command command_run = {
         "--once-per keeps the key locked until the present PERIOD ends, and implies\n"
         "-n -E 0 -o. PERIOD divides a day, or is 7d. With -w, rlock stands by, and with\n"
         "--on-success it then takes over if the job fails on another host.\n"
+        "Without --on-success, its ttl defaults to up to 10m, to outlast a failover.\n"
         "\n"
         "--any makes KEY a pool, such as of GPUs. $RLOCK_SLOT has the member's NAME.\n",
     .options = OPTIONS(LOCK_OPTIONS, &option_command, &option_once_per, &option_overdue,

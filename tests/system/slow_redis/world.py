@@ -139,7 +139,10 @@ class World:
                 self.clock.advance(STEP_MS)
 
     def pass_ms(self, ms: int) -> None:
+        """Waits for each second by itself, so that a long pause on a busy machine is no hang."""
         end = self.clock.now + ms
+        while self.clock.now + SECOND < end:
+            self.pass_ms(SECOND)
         self.until(lambda: self.clock.now >= end, "end of a pause")
 
     def call(self, method: str, **params: object) -> Any:

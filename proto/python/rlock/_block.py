@@ -39,7 +39,7 @@ class Block:
     def guard_task(self, claim: Claim) -> None:
         """Cancels the current task when the lock is lost."""
         self._task = asyncio.current_task()
-        self._cancellations_before = _count_cancellations(self._task)
+        self._cancellations_before = count_cancellations(self._task)
         loop = asyncio.get_running_loop()
         claim.lost.subscribe(lambda: call_in_loop(loop, self._cancel))
 
@@ -54,7 +54,7 @@ class Block:
         task, self._task = self._task, None
         if self._has_cancelled and hasattr(task, "uncancel"):
             task.uncancel()
-        return self._has_cancelled and _count_cancellations(task) <= self._cancellations_before
+        return self._has_cancelled and count_cancellations(task) <= self._cancellations_before
 
 
 def is_open(block: Optional[Block]) -> bool:
@@ -68,5 +68,5 @@ def drop(claim: Claim) -> None:
     claim.is_over = True
 
 
-def _count_cancellations(task: Any) -> int:
+def count_cancellations(task: Any) -> int:
     return int(task.cancelling()) if hasattr(task, "cancelling") else 0

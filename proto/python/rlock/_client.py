@@ -113,8 +113,8 @@ def _await_farewell(session: Session, give_up_at: float) -> None:
         return
     with contextlib.suppress(RuntimeError), session.with_keeper():  # no thread can start at exit
         farewell.ended.wait(give_up_at - time.monotonic())
-    if not farewell.is_delivered and any("at_least_ms" in r.params for r in farewell.unlocks):
-        _warnings.warn_of_cooldown(session.path)
+    if not farewell.is_delivered:
+        _warnings.warn_of_unconfirmed(session.path, farewell.unlocks)
 
 
 def _prepare(method: str, params: Json) -> _request.Request:

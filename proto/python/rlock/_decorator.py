@@ -16,6 +16,26 @@ MakeLock = Callable[[Tuple[Any, ...], Dict[str, Any]], Any]  # gets the argument
 _is_coroutine_function = (inspect if sys.version_info >= (3, 14) else asyncio).iscoroutinefunction
 
 
+def _is_kind(function: Function, test: Callable[[Any], bool]) -> bool:
+    return test(function) or test(type(function).__call__)
+
+
+def is_async(function: Function) -> bool:
+    return _is_kind(function, _is_coroutine_function)
+
+
+def is_generator(function: Function) -> bool:
+    tests = (inspect.isgeneratorfunction, inspect.isasyncgenfunction)
+    return any(_is_kind(function, test) for test in tests)
+
+
+def refuse_coroutine(function: Function, result: object) -> None:
+    """Raises if a plain function has only created its work, which would run without the lock."""
+    if inspect.iscoroutine(result):
+        result.close()
+        raise TypeError(f"the work of {function} begins later: lock the function that it wraps")
+
+
 def decorate(function: Function, make_lock: MakeLock) -> Function:
     # The work of a context manager is in the generator from which contextlib has made it.
     makers: List[Any] = [contextlib.contextmanager, contextlib.asynccontextmanager]
@@ -24,14 +44,11 @@ def decorate(function: Function, make_lock: MakeLock) -> Function:
             manager: Function = make(decorate(getattr(function, "__wrapped__"), make_lock))
             return manager
 
-    def is_kind(test: Callable[[Any], bool]) -> bool:
-        return test(function) or test(type(function).__call__)
-
-    if is_kind(_is_coroutine_function):
+    if is_async(function):
         wrap = _wrap_coroutine
-    elif is_kind(inspect.isgeneratorfunction):
+    elif _is_kind(function, inspect.isgeneratorfunction):
         wrap = _wrap_generator
-    elif is_kind(inspect.isasyncgenfunction):
+    elif _is_kind(function, inspect.isasyncgenfunction):
         wrap = _wrap_async_generator
     else:
         wrap = _wrap_function
@@ -42,9 +59,7 @@ def _wrap_function(function: Function, make_lock: MakeLock) -> Function:
     def locked(*args: Any, **kwargs: Any) -> Any:
         with make_lock(args, kwargs):
             result = function(*args, **kwargs)
-        if inspect.iscoroutine(result):
-            result.close()
-            raise TypeError(f"the work of {function} begins later: lock the function that it wraps")
+        refuse_coroutine(function, result)
         return result
 
     return locked

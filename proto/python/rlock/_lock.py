@@ -435,8 +435,8 @@ def _conclude(claim: Claim, unlock: Optional[Request]) -> None:
     claim.check()
     if details.get("reason") in ("invalid_params", "limit"):
         unlock.result()
-    if (unlock.reply == {} or why == "unknown") and "at_least_ms" in unlock.params:
-        _warnings.warn_of_cooldown(claim.session.path)
+    if unlock.reply == {} or why == "unknown":
+        _warnings.warn_of_unconfirmed(claim.session.path, [unlock])
     if unlock.reply == {} and claim.session.on_demand is not None:
         _warnings.warn_of_pending_release(claim.session.path)
 

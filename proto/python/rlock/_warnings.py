@@ -18,7 +18,7 @@ import select
 import sys
 import threading
 import time
-from typing import Callable, Deque, Dict
+from typing import Callable, Deque, Dict, Sequence
 
 from rlock import _request, _uwsgi
 from rlock._threads import start_without_signals
@@ -98,13 +98,24 @@ def warn(logger: str, message: str, *args: object) -> None:
         time.sleep(_WAIT_STEP)
 
 
-def warn_of_cooldown(path: str) -> None:
+def warn_of_unconfirmed(path: str, unlocks: Sequence[_request.Request]) -> None:
     """This is no exception, because the background thread might still deliver the `unlock`."""
-    warn(
-        "rlock",
-        "rlockd at %s has not confirmed a release with rest(): the key might become free too early",
-        path,
-    )
+    if any("at_least_ms" in unlock.params for unlock in unlocks):
+        warn(
+            "rlock",
+            "rlockd at %s has not confirmed a release with rest(): the key might become free too"
+            " early",
+            path,
+        )
+    for unlock in unlocks:
+        if "exit_status" in unlock.params:
+            warn(
+                "rlock",
+                "rlockd at %s has not confirmed the result of the job %r: the run might count as"
+                " unfinished",
+                path,
+                unlock.keys[0],
+            )
 
 
 def warn_of_pending_release(path: str) -> None:

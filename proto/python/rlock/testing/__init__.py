@@ -17,9 +17,8 @@ from typing import Iterator
 
 from rlock import _client
 from rlock._arguments import key_params
-from rlock._errors import ArgumentError
+from rlock._params import check_params
 from rlock.testing._broker import Broker
-from rlock.testing._params import refusal_of
 from rlock.testing._sessions import Sessions
 
 __all__ = ["enable", "Controller"]
@@ -87,9 +86,7 @@ class Controller:
 
 
 def _check_key(key: str) -> None:
-    refusal = refusal_of(key_params([key]))
-    if refusal is not None:
-        raise ArgumentError(refusal["error"]["message"])
+    check_params(key_params([key]))
 
 
 def enable() -> Controller:

@@ -12,10 +12,10 @@ from rlock._client import Client
 from rlock._connection import Bell
 from rlock._errors import Json
 from rlock._event import Event
+from rlock._params import refusal_of
 from rlock._request import Claim, RawCall, Request
 from rlock._session import End, Session
 from rlock.testing._broker import Broker
-from rlock.testing._params import refusal_of
 
 
 class Sessions:

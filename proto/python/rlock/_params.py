@@ -1,22 +1,24 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""The checks of parameters that the library leaves to the daemon; see rlock-protocol(7)."""
+"""The daemon's checks of parameters, for rlock.testing and for the definition of a job, which have
+no daemon to ask; see rlock-protocol(7)."""
 
 import re
 from typing import Any, Iterator, Optional
 
-from rlock._errors import Json, failure
+from rlock._errors import ArgumentError, Json, failure
 
-_INTEGERS = {  # the minimum, the maximum, and whether null is allowed
+INTEGERS = {  # the minimum, the maximum, and whether null is allowed
     "ttl_ms": (100, 86_400_000, False),
     "wait_ms": (0, 315_360_000_000, True),
     "max_hold_ms": (1, 315_360_000_000, True),
     "at_least_ms": (0, 604_800_000, False),
+    "overdue_ms": (1000, 34_560_000_000, False),
     "limit": (1, 1_000_000, False),
     "permits": (1, 1_000_000, False),
 }
 _FLAGS = ("auto_refresh", "fail_fast", "wanted", "early_reply")
-_ALWAYS_VALID = ("lock", "mode")  # the library chooses their values
+_ALWAYS_VALID = ("lock", "mode", "job", "exit_status")  # the library chooses or checks their values
 _KEYS_MAX = 32
 _KEY_SIZE_MAX = 512
 _NOTE_SIZE_MAX = 256
@@ -28,6 +30,12 @@ def refusal_of(params: Json) -> Optional[Json]:
     """Returns the daemon's reply if a parameter is invalid."""
     fault = next(_faults_of(params), None)
     return None if fault is None else failure(fault, "invalid_params")
+
+
+def check_params(params: Json) -> None:
+    """Raises ArgumentError if a parameter is invalid."""
+    for fault in _faults_of(params):
+        raise ArgumentError(fault)
 
 
 def _faults_of(params: Json) -> Iterator[str]:
@@ -44,8 +52,8 @@ def _faults_of(params: Json) -> Iterator[str]:
 
 
 def _faults_of_value(name: str, value: Any) -> Iterator[str]:
-    if name in _INTEGERS:
-        low, high, can_be_null = _INTEGERS[name]
+    if name in INTEGERS:
+        low, high, can_be_null = INTEGERS[name]
         is_integer = isinstance(value, (int, float)) and not isinstance(value, bool)
         if not (is_integer and value % 1 == 0 and low <= value <= high):
             if not can_be_null:

@@ -59,7 +59,7 @@ type Options struct {
 	Limit   int           // use the key as a semaphore with this many permits, across all hosts
 	Permits int           // how many permits of the semaphore to acquire
 	AtLeast time.Duration // keep the key locked for this long after the grant, even if released
-	MaxHold time.Duration // the daemon takes the lock away after this time
+	MaxHold time.Duration // take the lock away after this time; others wait up to one TTL longer
 	Note    string        // a text that others see in `rlock list`
 	Wanted  bool          // close the channel Lock.Wanted when others begin to wait
 
@@ -94,11 +94,23 @@ func (c *Client) Acquire(ctx context.Context, key string, options *Options) (*Lo
 // If the lock was lost, the error matches ErrLost, whatever work has returned. Otherwise it is the
 // error of Acquire or of work, or else the failure of a call of Lock.Rest.
 func (c *Client) Do(ctx context.Context, key string,
-	work func(context.Context, *Lock) error) (err error) {
-	l, err := c.Acquire(ctx, key, nil)
+	work func(context.Context, *Lock) error) error {
+	return c.DoWithOptions(ctx, key, nil, work)
+}
+
+// DoWithOptions is like Do, with the options of Acquire. They can be nil.
+func (c *Client) DoWithOptions(ctx context.Context, key string, options *Options,
+	work func(context.Context, *Lock) error) error {
+	l, err := c.Acquire(ctx, key, options)
 	if err != nil {
 		return err
 	}
+	return l.runAndRelease(ctx, work)
+}
+
+// runAndRelease is the part of Do that follows the grant.
+func (l *Lock) runAndRelease(ctx context.Context,
+	work func(context.Context, *Lock) error) (err error) {
 	parent := ctx
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -123,6 +135,9 @@ func (c *Client) Do(ctx context.Context, key string,
 // waits at most 5 seconds for a daemon that is restarting. After that, the client delivers the
 // releases in the background, and the end of the program releases the locks, too. Close returns an
 // error only if the daemon has not confirmed the cooldown of a call of Lock.Rest.
+//
+// Close cancels the contexts of the locks, but does not wait for their work, so stop that work
+// first. A job that still runs counts as failed.
 //
 // A client that is dropped without Close keeps its locks. Once it has none, the garbage collector
 // closes it.

@@ -27,6 +27,7 @@ type Lock struct {
 	loss      *Error        // why the lock was lost, or nil
 	grantedAt time.Duration // the bootTime at which the daemon sent the grant
 	atLeastMS int64         // set by Rest
+	run       *jobRun       // nil unless the lock was granted for a job
 }
 
 func newLock(s *session, params *lockParams) *Lock {

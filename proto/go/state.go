@@ -28,7 +28,11 @@ func (l *Lock) release() <-chan *message {
 		reply <- &message{} // the daemon has never seen the request
 		return reply
 	}
-	s.unlock(unlockParams{Lock: id, AtLeastMS: l.atLeastMS}, func(m *message) { reply <- m })
+	params := unlockParams{Lock: id, AtLeastMS: l.atLeastMS}
+	if l.run != nil {
+		params.ExitStatus = &l.run.exitStatus
+	}
+	s.unlock(params, func(m *message) { reply <- m })
 	return reply
 }
 
@@ -120,7 +124,10 @@ func (l *Lock) onAnswer(m *message) {
 		l.state = lockHeld
 		l.fences = m.Result.Fences
 		l.grantedAt = duration(m.Result.ValidUntilMS-m.Result.ValidForMS) - l.session.clockOffset
-		l.params.Had = true
+		if l.params.Job != nil {
+			l.run = &jobRun{exitStatus: exitFailure}
+		}
+		l.params.Had, l.params.Job = true, nil
 		l.extend(m.Result.validity)
 	}
 	close(l.settled)

@@ -31,6 +31,7 @@ for (const api of [declared, new declared.Client()]) {
   await api.withLock(keys, () => 1);
   await api.withLock(keys, options, () => 1);
   await api.withLock(keys, undefined, () => 1);
+  await api.runJob(keys[0], { oncePerMs: 1000, overdueMs: undefined } as const, () => 1);
   await api.call("lock", terms);
   api.watch(keys[0], { signal: undefined } as const);
 }

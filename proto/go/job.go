@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+// Scheduled jobs. The daemon decides on their periods, cooldowns and ttls.
+
+package rlock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// jobWaitTime outlasts a default failover of Redis, together with its stall.
+const jobWaitTime = 90 * time.Second
+
+const (
+	exitSuccess = 0
+	exitFailure = 1
+)
+
+// JobOptions describe a scheduled job; see rlockd-jobs(7). Only OncePer is required.
+type JobOptions struct {
+	// OncePer is the period, in the daemon's time zone: whole seconds that divide a day, or 7 days.
+	OncePer time.Duration
+	// Overdue is the time without a success after which `rlock jobs` reports the job as overdue.
+	Overdue time.Duration
+	// OnSuccess lets only a successful run count for the period, so a later call repeats a failure.
+	OnSuccess bool
+	// TTL replaces the ttl that the daemon chooses, which lets most jobs survive a long outage.
+	TTL time.Duration
+	// MaxHold is the time after which the daemon takes the lock away.
+	MaxHold time.Duration
+	// Note is a text that others see in `rlock list`.
+	Note string
+}
+
+// jobRun is the part of a lock that only a job has.
+type jobRun struct {
+	exitStatus int // exitFailure until the work has succeeded
+}
+
+// RunJob calls work on one replica in each period, and records the result for `rlock jobs`. Call it
+// from the scheduler of every replica. It needs rlockd 0.6.0 or later.
+//
+// The result ran reports whether work was called. If the key is held or has a cooldown, RunJob
+// skips the job, and returns false and nil at once. It waits out a short outage; after a longer
+// one, the error matches ErrUnavailable.
+//
+// The context of work and the other errors are those of Do. A run is a success only if work returns
+// nil while it still holds the lock, and before ctx ends. If work returns nil after ctx has ended,
+// the error is that of ctx.
+func (c *Client) RunJob(ctx context.Context, key string, options JobOptions,
+	work func(context.Context, *Lock) error) (ran bool, err error) {
+	if err := options.check(); err != nil {
+		return false, withKeys(err, []string{key})
+	}
+	l, err := c.acquireJob(ctx, key, options)
+	if err != nil {
+		return false, c.refusalOfJob(err, key)
+	}
+	return true, l.runAndRelease(ctx, func(workCtx context.Context, l *Lock) error {
+		if err := work(workCtx, l); err != nil {
+			return err
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		l.recordSuccess()
+		return nil
+	})
+}
+
+func (o JobOptions) check() error {
+	const day = 24 * time.Hour
+	invalid := func(name, rule string, value time.Duration) error {
+		message := fmt.Sprintf("JobOptions.%s must be %s, not %v", name, rule, value)
+		return &Error{Reason: "invalid_params", Message: message}
+	}
+	dividesDay := o.OncePer > 0 && o.OncePer%time.Second == 0 && day%o.OncePer == 0
+	if !dividesDay && o.OncePer != 7*day {
+		return invalid("OncePer", "whole seconds that divide a day, or 7 days", o.OncePer)
+	}
+	if o.Overdue != 0 && (o.Overdue < time.Second || o.Overdue > 400*day) {
+		return invalid("Overdue", "from 1 second to 400 days", o.Overdue)
+	}
+	return nil
+}
+
+func (c *Client) acquireJob(ctx context.Context, key string, o JobOptions) (*Lock, error) {
+	params := lockParamsOf(key, &Options{TTL: o.TTL, MaxHold: o.MaxHold, Note: o.Note})
+	params.Job = &jobParams{
+		OncePerMS: millis(o.OncePer),
+		OverdueMS: millis(o.Overdue),
+		OnSuccess: o.OnSuccess,
+	}
+	params.Wait.deadline = time.Now().Add(jobWaitTime)
+	if deadline, ok := ctx.Deadline(); ok && deadline.Before(params.Wait.deadline) {
+		params.Wait.deadline = deadline
+	}
+	ctx, cancel := context.WithTimeout(ctx, jobWaitTime+replyTime) // in case the daemon hangs
+	defer cancel()
+	return c.acquire(ctx, params)
+}
+
+// refusalOfJob returns the error of RunJob for a request that has failed, or nil for a skip.
+func (c *Client) refusalOfJob(err error, key string) error {
+	var e *Error
+	switch {
+	case !errors.As(err, &e):
+		return err
+	case e.Reason == "held":
+		return nil
+	case e.Reason == "invalid_params" && strings.Contains(e.Message, `no parameter "job"`):
+		const need = "scheduled jobs need rlockd 0.6.0 or later"
+		message := fmt.Sprintf("rlockd at %s is too old: %s", c.session.path, need)
+		return withKeys(&Error{Reason: "unavailable", Message: message}, []string{key})
+	default:
+		return err
+	}
+}
+
+// recordSuccess makes the release report that the job has succeeded, unless its lock has ended.
+func (l *Lock) recordSuccess() {
+	l.session.mu.Lock()
+	defer l.session.mu.Unlock()
+	if l.state == lockHeld {
+		l.run.exitStatus = exitSuccess
+	}
+}

@@ -128,10 +128,11 @@ static int claim_send(struct rlock *lock, struct flight_wait *wait)
 }
 
 /* A conflict is not refused at once, because the other lock might have ended in a message that the
- * client has not read yet. A ping is sent first, and claim_decide() follows its reply. */
+ * client has not read yet. A ping is sent first, and claim_decide() follows its reply. A job
+ * never waits for a holder, so it has no conflict. */
 int claim_begin(struct rlock *lock, struct flight_wait *wait)
 {
-    if (claim_find_conflict(lock) != NULL) {
+    if (!lock_is_job(lock) && claim_find_conflict(lock) != NULL) {
         return send_lock(lock, FLIGHT_DEFERRED, wait);
     }
     return claim_send(lock, wait);

@@ -25,6 +25,8 @@ enum {
     DUE_DOUBTS_PER_PATIENCE = 4, /* at most, for a lock that is about to end */
     DUE_OVERDUE_MS = 1000,       /* from the end of a wait to the ping */
     DUE_PING_MS = 5000,          /* for the reply to that ping */
+    DUE_JOB_TTL_MS_MAX = 600000,
+    DUE_JOB_TTLS_PER_PERIOD = 4, /* at least */
 };
 
 static int64_t due_patience_ms(const struct rlock *lock)
@@ -99,7 +101,7 @@ static int64_t due_give_up_held_ms(const struct rlock *lock)
     /* Without reports, the last renewal might have come just before the connection broke. */
     if (!lock->gets_renewals && client_is_away(client)) {
         return deadline_later(lock->sure_until_ms,
-                              deadline_add(client->link.away_since_ms, lock->ttl_ms));
+                              deadline_add(client->link.away_since_ms, due_ttl_ms(lock)));
     }
     return DEADLINE_NEVER;
 }
@@ -130,13 +132,23 @@ void due_note(const struct rlock *lock)
     }
 }
 
+/* The longest ttl with which the daemon might renew a job, whatever the grant has reported. */
+static int64_t due_job_ttl_ms(const struct rlock_options *options)
+{
+    if (options->ttl_ms > 0 || options->on_success) {
+        return 0;
+    }
+    return deadline_earlier(options->once_per_ms / DUE_JOB_TTLS_PER_PERIOD, DUE_JOB_TTL_MS_MAX);
+}
+
 int64_t due_ttl_ms(const struct rlock *lock)
 {
+    int64_t ttl_ms = lock->ttl_ms;
     /* The grant might be among the messages that the client has not read. */
     if (lock->state == RLOCK_WAITING) {
-        return lock->options.ttl_ms > 0 ? lock->options.ttl_ms : lock->client->session.ttl_ms;
+        ttl_ms = lock->options.ttl_ms > 0 ? lock->options.ttl_ms : lock->client->session.ttl_ms;
     }
-    return lock->ttl_ms;
+    return deadline_later(ttl_ms, due_job_ttl_ms(&lock->options));
 }
 
 int64_t due_lease_ms(const struct rlock *lock)
@@ -154,7 +166,7 @@ int64_t due_lease_ms(const struct rlock *lock)
         return 0;
     }
     /* A lease that had or has another holder can have that holder's longer ttl. */
-    int64_t lease_ms = lock->ttl_ms;
+    int64_t lease_ms = due_ttl_ms(lock);
     for (size_t i = 0; i < lock->n_keys; i++) {
         lease_ms =
             deadline_later(lease_ms, lock->keys[i].valid_until_ms - client->link.heard_at_ms);

@@ -8,6 +8,7 @@
  *
  *     RLOCK_UNVERSIONED   the structs of commit 2fac411
  *     RLOCK_0             those of commit cb8b0c0
+ *     RLOCK_1             the options of commit 746c12a3 (versions 0.2.0 to 0.5.0)
  *
  * A program that was linked with the library of 2fac411 asks for RLOCK_0, too, and its options are
  * shorter: see options_are_short().
@@ -27,7 +28,8 @@
 
 /* ---- options ---- */
 
-/* Of commit cb8b0c0. At 2fac411 the struct ended before `shared`. */
+/* Of commit 746c12a3. The struct ended before `wanted` at cb8b0c0, and before `shared` at
+ * 2fac411. */
 struct old_options {
     int64_t ttl_ms, wait_ms, retry_interval_ms, retry_max, attempt_timeout_ms, max_hold_ms;
     const char *note;
@@ -35,6 +37,8 @@ struct old_options {
     bool shared;
     int64_t limit, at_least_ms;
     const char *const *more_keys;
+    bool wanted;
+    int64_t permits;
 };
 
 static const struct rlock_options *options_of_2fac411(const struct old_options *old,
@@ -81,6 +85,17 @@ static const struct rlock_options *options_of_cb8b0c0(const struct old_options *
     return old != NULL ? ret_options : NULL;
 }
 
+static const struct rlock_options *options_of_746c12a3(const struct old_options *old,
+                                                       struct rlock_options *ret_options)
+{
+    if (options_of_cb8b0c0(old, ret_options) == NULL) {
+        return NULL;
+    }
+    ret_options->wanted = old->wanted;
+    ret_options->permits = old->permits;
+    return ret_options;
+}
+
 /* The functions that take options, for programs of that commit. */
 #define LAYOUTS_WAITING(name, commit, node)                                              \
     LAYOUTS_VERSION(name##_##commit, rlock_##name, node);                                \
@@ -108,6 +123,7 @@ static const struct rlock_options *options_of_cb8b0c0(const struct old_options *
 
 LAYOUTS_OPTIONS(2fac411, RLOCK_UNVERSIONED)
 LAYOUTS_OPTIONS(cb8b0c0, RLOCK_0)
+LAYOUTS_OPTIONS(746c12a3, RLOCK_1)
 
 /* ---- lists ---- */
 

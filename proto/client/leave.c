@@ -175,8 +175,19 @@ static bool leave_await_close(struct rlock_client *client, int64_t deadline_ms)
     return r >= 0;
 }
 
+/* `bye` alone would not report their results. */
+static void leave_release_jobs(struct rlock_client *client)
+{
+    for (struct rlock *lock = client->locks.all; lock != NULL; lock = lock->hh.next) {
+        if (lock_is_job(lock)) {
+            claim_release(lock);
+        }
+    }
+}
+
 void leave_session(struct rlock_client *client)
 {
+    leave_release_jobs(client);
     int64_t patience_ms = leave_patience_ms(client, leave_longest_lease_ms(client));
     int64_t deadline_ms = deadline_add(deadline_now_ms(), patience_ms);
     bool has_locks = client->claimed != NULL || flight_longest_ttl_ms(&client->flights) > 0;

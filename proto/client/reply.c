@@ -101,6 +101,11 @@ static void reply_refused(struct rlock *lock, struct rlock_error *error)
             error->message, sizeof(error->message), "%s",
             "this client already holds the key; to acquire it twice, " CLIENT_NEEDS_VERSION);
     }
+    if (error->code == RLOCK_E_INVALID_PARAMS &&
+        strstr(error->message, "has no parameter \"job\"") != NULL) {
+        error_set(error, -EOPNOTSUPP, "scheduled jobs need rlockd 0.6.0 or later");
+        strcpy(error->reason, "unsupported");
+    }
     error_name_keys(error, error_keys_of_lock(lock));
     claim_forget(lock);
     lock_leave(lock, RLOCK_REFUSED, error->reason);
@@ -222,6 +227,10 @@ static void reply_to_unlock(struct reply *reply)
     /* A daemon that has restarted does not remember an unlock that it had carried out. */
     bool is_repeated = reply->flight.n_writes > 1;
     if (reply_is_not_held(reply, "no_session") && is_repeated && lock->was_sure_at_unlock) {
+        reply->error.code = 0;
+    }
+    /* The daemon keeps a job's result and cooldown until Redis is back. */
+    if (reply->error.code == RLOCK_E_UNAVAILABLE && lock_is_job(lock)) {
         reply->error.code = 0;
     }
     if (lock->reason[0] == '\0' || lock_is_revoked(lock)) {

@@ -20,6 +20,9 @@ use Rlock\Internal\Session;
  */
 final class Client
 {
+    /** Outlasts a default failover together with its stall. */
+    private const JOB_WAIT_SECONDS = 90.0;
+
     private readonly string $socket;
 
     /**
@@ -45,7 +48,8 @@ final class Client
      * @param ?int $limit use the key as a semaphore with this many permits
      * @param ?int $permits how many of these permits to acquire
      * @param ?float $atLeast keep the key locked for this long, even if it is released earlier
-     * @param ?float $maxHold take the lock away after this time
+     * @param ?float $maxHold take the lock away after this time. If the holder hangs, others wait
+     *     for up to $maxHold plus $ttl.
      * @param ?string $note a text that others see in `rlock list`
      * @param bool $wanted let Lock::isWanted() report that others are waiting
      * @param bool $failFast fail as soon as an attempt cannot reach Redis, instead of retrying
@@ -106,6 +110,49 @@ final class Client
         } catch (TimeoutException) {
             return null;
         }
+    }
+
+    /**
+     * Runs a scheduled job on one host in each period, and records the result for `rlock jobs`.
+     * Returns false at once if the job has run in this period, or is still running.
+     *
+     * @param callable(Lock): mixed $work has succeeded if it returns, with any value
+     * @param float $oncePer the period: whole seconds that divide a day, or 7 days
+     * @param ?float $overdue the job is overdue after this time without a success
+     * @param bool $onSuccess count only a successful run for the period
+     * @param ?float $ttl as for lock(). By default, the daemon chooses up to 10 minutes.
+     * @throws LostException if the lock was lost. An exception of $work takes precedence.
+     * @throws UnavailableException if an outage outlasts the wait, or as for Lock::run()
+     * @throws RlockException if the daemon refuses the request, or is older than 0.6.0
+     */
+    public function runJob(
+        string $key,
+        callable $work,
+        float $oncePer,
+        ?float $overdue = null,
+        bool $onSuccess = false,
+        ?float $ttl = null,
+        ?float $maxHold = null,
+        ?string $note = null,
+    ): bool {
+        $wait = self::JOB_WAIT_SECONDS;
+        try {
+            $job = Seconds::toParams(compact('oncePer', 'overdue')) + ['on_success' => $onSuccess];
+            $params = compact('key', 'job') + Seconds::toParams(compact('wait', 'ttl', 'maxHold'));
+            $params += array_filter(compact('note'), is_string(...));
+            // Only a renewal reveals the long ttl. The report stays readable if the daemon ends.
+            $params['renewed'] = true;
+            $lock = Session::of($this->socket)->acquire($params, $this->timeout);
+        } catch (RlockException $failure) {
+            $failure->addKeys($key);
+            // An error about another key comes from a signal handler.
+            if ($failure->reason === 'held' && $failure->data['key'] === $key) {
+                return false;
+            }
+            throw $failure;
+        }
+        $lock->runAsJob($work);
+        return true;
     }
 
     /**

@@ -67,8 +67,28 @@ final class Lock
     }
 
     /**
+     * @internal Like run(), but the release reports whether $work has succeeded.
+     *
+     * @param callable(Lock): mixed $work
+     */
+    public function runAsJob(callable $work): void
+    {
+        $this->run(function () use ($work): void {
+            $status = Request::JOB_FAILED;
+            try {
+                if ($work($this) instanceof \Generator) {
+                    throw new \LogicException('a job cannot be a generator: nothing would run it');
+                }
+                $status = Request::JOB_SUCCEEDED;
+            } finally {
+                $this->request->exitStatus = $status;
+            }
+        });
+    }
+
+    /**
      * Asks the daemon whether the lock is still held, and returns for how many seconds that is
-     * certain.
+     * certain. If the daemon does not reply, a job's lock is certain until its lease might expire.
      *
      * @throws LostException if the lock was lost or released
      * @throws UnavailableException if the daemon does not reply
@@ -115,7 +135,9 @@ final class Lock
                 $lease = $this->session->call('refresh', $params, $this->request->timeout);
                 $this->request->ttl = ($lease['ttl_ms'] ?? 0) / 1000;
             } finally {
-                $this->request->validUntil = 0.0; // a shorter ttl outdates the last confirmation
+                if ($ttl !== null || !$this->request->isJob()) {
+                    $this->request->forgetValidity(); // a shorter ttl outdates it
+                }
             }
         } catch (RlockException $failure) {
             throw $failure->addKeys($this->request->keys());
@@ -123,13 +145,17 @@ final class Lock
     }
 
     /**
-     * Releases the lock. It does nothing if it is called again, or in a forked child.
+     * Releases the lock. It does nothing if it is called again, in a forked child, or during the
+     * work of Client::runJob().
      *
      * @throws LostException if the lock was lost, so that the work was not protected
      * @throws UnavailableException if that is unknown, because the daemon does not reply
      */
     public function release(): void
     {
+        if ($this->request->isJob() && $this->request->exitStatus === null) {
+            return;
+        }
         try {
             if ($this->session->has($this->request)) {
                 $this->session->release($this->request);

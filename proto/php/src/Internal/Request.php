@@ -17,16 +17,23 @@ use Rlock\UnavailableException;
  *
  * @phpstan-type Error array{message: string, data: array{reason: string, cause?: string}}
  * @phpstan-type Result array{
- *     valid_for_ms?: int, ttl_ms?: int, defaults?: array{wait_ms: ?int, max_hold_ms?: ?int}
+ *     valid_for_ms?: int, valid_until_ms?: int, ttl_ms?: int,
+ *     defaults?: array{wait_ms: ?int, max_hold_ms?: ?int}
  * }
  * @phpstan-type Message array{
  *     id?: ?int, result?: Result, error?: Error,
- *     method?: string, params?: array{lock?: int, reason?: string, message?: string}
+ *     method?: string,
+ *     params?: array{lock?: int, reason?: string, message?: string, valid_until_ms?: int}
  * }
  */
 final class Request
 {
     public const DEFAULT_TIMEOUT = 5.0;
+    public const JOB_SUCCEEDED = 0;
+    public const JOB_FAILED = 1;
+
+    private const MAX_JOB_TTL = 600.0;
+    private const MIN_JOB_TTLS_PER_PERIOD = 4;
 
     public readonly float $createdAt;
 
@@ -48,7 +55,7 @@ final class Request
     /** For a lock: the end of the time that the daemon has last confirmed. */
     public float $validUntil = 0.0;
 
-    /** For a lock: for how many seconds its lease can outlast the daemon. */
+    /** For a lock: its ttl in seconds, as the daemon reports it. */
     public float $ttl = 0.0;
 
     /** For a released lock: the id of its unlock, if the daemon has not confirmed that in time. */
@@ -62,6 +69,12 @@ final class Request
 
     /** For a lock: whether others have begun to wait. */
     public bool $isWanted = false;
+
+    /** For a job: its result; null until its work has ended. */
+    public ?int $exitStatus = null;
+
+    /** For a lock: by how many seconds the daemon's clock is ahead at most. */
+    private float $clockLead = INF;
 
     /**
      * @param array<string, mixed> $params
@@ -99,6 +112,41 @@ final class Request
         return isset($this->params['had']);
     }
 
+    /** Returns whether this is the lock of a scheduled job. */
+    public function isJob(): bool
+    {
+        return isset($this->params['job']);
+    }
+
+    /** Returns for how many seconds the lease of a lock can outlast the daemon. */
+    public function longestTtl(): float
+    {
+        $job = $this->params['job'] ?? null;
+        if ($job === null || $job['on_success'] || isset($this->params['ttl_ms'])) {
+            return $this->ttl;
+        }
+        // The daemon might renew this job with a longer ttl than it reports.
+        $period = $job['once_per_ms'] / 1000;
+        return max($this->ttl, min($period / self::MIN_JOB_TTLS_PER_PERIOD, self::MAX_JOB_TTL));
+    }
+
+    /** Makes a lock uncertain until its next check, whatever the unread notifications say. */
+    public function forgetValidity(): void
+    {
+        $this->validUntil = 0.0;
+        $this->clockLead = INF;
+    }
+
+    /** Returns the request that ends this lock. A job whose work has not ended has failed. */
+    public function toUnlock(int $id): self
+    {
+        $params = ['lock' => $this->id];
+        if ($this->isJob()) {
+            $params['exit_status'] = $this->exitStatus ?? self::JOB_FAILED;
+        }
+        return new self($id, 'unlock', $params, $this->timeout);
+    }
+
     /** Returns for how many seconds the daemon can delay its reply; null if that is unknown. */
     public function wait(?float $defaultWait): ?float
     {
@@ -115,6 +163,9 @@ final class Request
     public function toLine(?float $defaultWait = null): string
     {
         $params = $this->params;
+        if ($this->isGranted()) {
+            unset($params['job']); // after a downgrade, the daemon would refuse it
+        }
         $wait = $this->wait($defaultWait);
         if ($wait > 0 && $wait < INF) {
             $remaining = $wait - (Seconds::now() - $this->createdAt);
@@ -134,6 +185,8 @@ final class Request
         if (isset($reply['result']['valid_for_ms'])) {
             $this->params['had'] = true;
             $this->validUntil = $this->sentAt + $reply['result']['valid_for_ms'] / 1000;
+            $validUntilForDaemon = ($reply['result']['valid_until_ms'] ?? INF) / 1000;
+            $this->clockLead = $validUntilForDaemon - $this->validUntil;
             $this->ttl = ($reply['result']['ttl_ms'] ?? 0) / 1000;
         } elseif (isset($reply['error']) && $reply['error']['data']['reason'] === 'not_held') {
             $this->loss ??= self::exception($reply['error']);
@@ -154,6 +207,8 @@ final class Request
         $params = $notification['params'] ?? [];
         if ($method === 'wanted') {
             $this->isWanted = true;
+        } elseif ($this->isJob() && isset($params['valid_until_ms'])) {
+            $this->validUntil = max(0.0, $params['valid_until_ms'] / 1000 - $this->clockLead);
         } elseif ($method === 'lost' && isset($params['message'], $params['reason'])) {
             $data = ['why' => $params['reason']] + $params;
             $this->loss ??= new LostException('not_held', $params['message'], $data);
@@ -190,6 +245,10 @@ final class Request
         };
         $message = $error['message'];
         if ($data['reason'] === 'invalid_params') {
+            if (str_contains($message, 'has no parameter "job"')) {
+                $problem = 'scheduled jobs need rlockd 0.6.0 or later';
+                return new RlockException('unsupported', $problem);
+            }
             $message = Seconds::explain($message);
         }
         return new $class($data['reason'], $message, $data);

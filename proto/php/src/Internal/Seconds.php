@@ -18,6 +18,8 @@ final class Seconds
         'ttl' => 'ttl_ms',
         'atLeast' => 'at_least_ms',
         'maxHold' => 'max_hold_ms',
+        'oncePer' => 'once_per_ms',
+        'overdue' => 'overdue_ms',
     ];
 
     /** Reads the monotonic clock. */
@@ -48,6 +50,7 @@ final class Seconds
     /** Rewrites the daemon's refusal of a parameter, so that it names the argument and its unit. */
     public static function explain(string $message): string
     {
+        $message = preg_replace('/^job\./', '', $message) ?? $message;
         if (preg_match('/^(\w+_ms) must be an integer from (\d+) to (\d+)/', $message, $found)) {
             [$least, $most] = [(int) $found[2] / 1000, (int) $found[3] / 1000];
             $message = "$found[1] must be from $least to $most seconds";

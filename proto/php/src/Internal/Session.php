@@ -167,6 +167,21 @@ final class Session
     /** Returns for how many seconds the lock is certain. */
     public function check(Request $lock): float
     {
+        try {
+            $this->confirm($lock);
+        } catch (UnavailableException $outage) {
+            // An outage does not end a job whose lease is known to last.
+            if (!$lock->isJob() || !$this->has($lock) || $lock->validUntil <= Seconds::now()) {
+                throw $outage;
+            }
+            $lock->reportLoss();
+        }
+        return max(0.0, $lock->validUntil - Seconds::now());
+    }
+
+    /** Throws unless the daemon confirms the lock. */
+    private function confirm(Request $lock): void
+    {
         $start = Seconds::now();
         // A pending reply describes an earlier time, and the daemon would ignore a repetition.
         $this->await($lock, $start);
@@ -178,7 +193,6 @@ final class Session
         $this->await($lock, $start);
         $lock->reportLoss();
         $lock->result();
-        return max(0.0, $lock->validUntil - Seconds::now());
     }
 
     /**
@@ -266,7 +280,7 @@ final class Session
             $this->outageStart = $start;
         }
         $lock->unconfirmedUnlock = $unlock->id;
-        $unlock->leaseEndsAt = max($this->outageStart + $lock->ttl, $lock->validUntil);
+        $unlock->leaseEndsAt = max($this->outageStart + $lock->longestTtl(), $lock->validUntil);
         // The end of the process frees the key, too.
         if ($lock->hasChosenTimeout || RequestEnd::$isShuttingDown) {
             return false;
@@ -355,7 +369,7 @@ final class Session
         return Signals::deferDuring(function () use ($lock): Request {
             unset($this->table[$lock->id]);
             $this->unlocked = $lock;
-            $unlock = new Request(++$this->lastId, 'unlock', ['lock' => $lock->id], $lock->timeout);
+            $unlock = $lock->toUnlock(++$this->lastId);
             $this->post($unlock);
             return $unlock;
         });
@@ -488,6 +502,13 @@ final class Session
     private function end(): void
     {
         try {
+            // The request has ended in the middle of these jobs.
+            $jobs = array_filter($this->table, fn (Request $open): bool => $open->isJob());
+            foreach ($jobs as $job) {
+                $unlock = $job->toUnlock(++$this->lastId);
+                $this->table[$unlock->id] = $unlock;
+                $this->send($unlock);
+            }
             if ($this->table !== []) {
                 $this->reachDaemon();
             }

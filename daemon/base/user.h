@@ -29,7 +29,7 @@ struct quota {
     struct quota *next;
 };
 
-enum { USER_LOGS_MAX = 6 };
+enum { USER_LOGS_MAX = 7 };
 
 struct user {
     uint32_t id; /* its uid */

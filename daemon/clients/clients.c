@@ -9,6 +9,7 @@
 #include "daemon/clients/jobs/job_reply.h"
 #include "daemon/clients/jobs/job_writer.h"
 #include "daemon/clients/jobs/own_jobs.h"
+#include "daemon/clients/jobs/skip_log.h"
 #include "daemon/clients/session/lifetime.h"
 #include "daemon/clients/status/refusal.h"
 #include "daemon/clients/watch/watch.h"
@@ -96,6 +97,7 @@ void clients_reconfigure(struct client_context *context, const struct client_con
 bool clients_tick(struct client_context *context)
 {
     job_reply_flush(context);
+    skip_log_flush(context);
     job_writer_flush(context); /* this can set a timer, which the next line starts */
     return lifetime_tick(&context->sessions);
 }
@@ -108,6 +110,7 @@ void clients_close(struct client_context *context)
 void clients_deinit(struct client_context *context)
 {
     history_deinit(&context->history);
+    skip_log_deinit(&context->jobs);
     job_set_deinit(&context->jobs);
     host_names_deinit(&context->host_names);
 }

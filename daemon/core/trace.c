@@ -102,6 +102,10 @@ static void trace_terms(struct buf *out, const struct terms *terms)
     if (terms->at_least_ms > 0) {
         buf_printf(out, " at least %" PRId64, terms->at_least_ms);
     }
+    if (terms->once_per_ms != 0) {
+        buf_printf(out, " once per %" PRId32 " outage %" PRId32 " job ttl %" PRId32,
+                   terms->once_per_ms, terms->outage_wait_ms, terms->job_ttl_ms);
+    }
     buf_printf(out, "%s", terms->tells_wanted ? " tells if wanted" : "");
 }
 

@@ -27,7 +27,8 @@ struct job_run {
     enum job_run_state state;
     uint64_t session_id;
     int64_t fence;
-    bool is_shared; /* other runs can hold the key at the same time */
+    bool is_shared;  /* other runs can hold the key at the same time */
+    bool has_period; /* its `lock` had the parameter `job`, so its session has declared nothing */
     int64_t started_at_ms;
     int64_t alive_until_ms;         /* RUNNING: other hosts count it as dead after this time */
     int64_t confirm_at_ms;          /* RUNNING: when alive_until_ms is extended; not saved */
@@ -46,6 +47,8 @@ struct job {
     int64_t forgotten_at_ms;
     bool is_announced; /* the metrics can name the forgotten key */
     struct job_run run;
+
+    int64_t skips_ignored_until_ms; /* see skip_log.h; not saved */
 
     bool is_unsent;          /* Redis might lack the last change */
     bool is_refused;         /* Redis had no room for the last report */

@@ -15,6 +15,7 @@
 struct job;
 struct job_table;
 struct record_input;
+struct skip;
 
 /* Stores a job under its id for the next run of the daemon, or deletes it if `bytes` is NULL. */
 typedef void (*job_set_save_fn)(void *ctx, uint64_t id, const char *bytes, size_t len);
@@ -32,6 +33,13 @@ struct job_set {
     uint64_t last_id;
 
     size_t n_reads; /* requests for which Redis is being asked; see job_reply.h */
+
+    bool has_warned_of_zone; /* the log says that the zone of TZ is not installed */
+
+    /* See skip_log.h. */
+    struct skip *skips; /* the oldest comes first */
+    size_t n_skips;
+    bool is_checking_skip; /* Redis is being asked */
 
     /* See job_writer.h. */
     size_t n_writes;          /* calls in flight */

@@ -33,6 +33,7 @@ static const struct account_log_rate {
     [ACCOUNT_LOG_DROPPED] = {1, 60000},
     [ACCOUNT_LOG_REFUSED] = {1, 60000},
     [ACCOUNT_LOG_DELAYED] = {1, 60000},
+    [ACCOUNT_LOG_SKIPPED] = {50, 10000},
 };
 
 /* Removes the user from the idle list, and drops the list's reference. The user lives on if

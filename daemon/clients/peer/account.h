@@ -22,6 +22,7 @@ enum account_log {
     ACCOUNT_LOG_DROPPED, /* a connection was dropped */
     ACCOUNT_LOG_REFUSED, /* a connection was refused */
     ACCOUNT_LOG_DELAYED, /* the user asks for more than its share */
+    ACCOUNT_LOG_SKIPPED, /* a job was skipped although it was due */
     N_ACCOUNT_LOGS,
 };
 static_assert((int)N_ACCOUNT_LOGS <= (int)USER_LOGS_MAX, "each has a limit");

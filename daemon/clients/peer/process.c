@@ -20,7 +20,7 @@
 #include <sys/sysinfo.h>
 #include <unistd.h>
 
-enum { PROCESS_LINE_CAP = 768, PROCESS_TEXT_CAP = 400 };
+enum { PROCESS_LINE_CAP = 768 };
 
 /* /proc/PID/stat: room for its line, and the numbers of two fields as in proc(5). */
 enum { PROCESS_STAT_CAP = 1024, PROCESS_STAT_NAME = 2, PROCESS_STAT_START = 22 };
@@ -59,8 +59,7 @@ const char *process_cmdline(struct process *process)
     return text[0] != '\0' ? text : NULL;
 }
 
-/* uid=0 pid=17 command="rlock hold a", as far as it is known. */
-static void process_print(struct process *process, char ret[PROCESS_TEXT_CAP])
+void process_print(struct process *process, char ret[PROCESS_TEXT_CAP])
 {
     const char *cmdline = process_cmdline(process);
     char safe[TEXT_SAFE_CAP];

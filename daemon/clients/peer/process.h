@@ -36,6 +36,10 @@ int64_t process_uptime_s(void);
  * block, so it is only for the daemon's start. */
 bool process_has_started_after(const struct process *process, int64_t uptime_s);
 
+enum { PROCESS_TEXT_CAP = 400 };
+/* Prints uid=0 pid=17 command="rlock hold a", as far as it is known. */
+void process_print(struct process *process, char ret[PROCESS_TEXT_CAP]);
+
 /* Logs a message with name=value pairs, followed by the process and its user. Limited for each kind
  * and user. */
 void process_log(struct process *process, enum account_log kind, enum log_level level,

@@ -14,6 +14,7 @@
 
 #include "daemon/base/clock.h"
 #include "daemon/clients/client_context.h"
+#include "daemon/clients/jobs/skip_log.h"
 #include "daemon/clients/print_buf.h"
 #include "daemon/clients/remote/remote_holder.h"
 #include "daemon/clients/status/holder.h"
@@ -110,6 +111,9 @@ void refusal_print(struct buf *out, const struct request *request, const struct 
 static void refusal_send(struct request *request, const struct fx_reply *refused,
                          const char *holder)
 {
+    if (request->lock.once_per_ms != 0 && refused->refusal == REFUSED_HELD) {
+        skip_log_add(request, refused->remaining_ms, holder);
+    }
     refusal_print(session_open_reply(request), request, refused, holder);
     session_close_reply(request);
 }

@@ -14,8 +14,7 @@ static bool window_is_fixed(const struct broker_settings *settings)
     return settings->failover_pause_ms != FAILOVER_PAUSE_AUTO;
 }
 
-/* The longest ttl that is not long. */
-static int64_t window_ttl_max(const struct broker_settings *settings)
+int64_t window_ttl_max(const struct broker_settings *settings)
 {
     int64_t ttl_ms = timing_max(settings->long_ttl_ms, settings->ttl_ms);
     return window_is_fixed(settings) ? timing_max(ttl_ms, settings->failover_pause_ms) : ttl_ms;

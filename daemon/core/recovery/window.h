@@ -36,6 +36,8 @@
 
 #include "daemon/core/state/route.h"
 
+/* The longest ttl that is not long. */
+int64_t window_ttl_max(const struct broker_settings *settings);
 bool window_is_long(const struct broker_settings *settings, int64_t ttl_ms);
 
 /* Whether the window of an earlier run is wider than the settings allow. */

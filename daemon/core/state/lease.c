@@ -274,6 +274,14 @@ void lease_let_rest(struct lease *lease, int64_t until_ms)
     }
 }
 
+int64_t lease_cooldown_from(const struct lease *lease, int64_t now_ms)
+{
+    if (lease->cooldown_end_ms != 0) {
+        return timing_max(lease->cooldown_end_ms - now_ms, 0);
+    }
+    return lease->at_least_ms;
+}
+
 bool lease_is_for_one(const struct lease *lease)
 {
     return lease->at_least_ms != 0 || lease_has_rest(lease);

@@ -173,6 +173,8 @@ struct lease {
     int32_t ttl_ms;         /* the ttl for the next command */
     int32_t longest_ttl_ms; /* the longest ttl that Redis might have for the key */
     int32_t at_least_ms;    /* that term of the claim for which the lease was acquired */
+    /* claim_cooldown_end_ms() of the claim for which the lease was acquired. */
+    int64_t cooldown_end_ms;
 
     struct lease_command *command;         /* NULL: no answer is awaited */
     struct lease_release *release;         /* NULL unless the lease is RELEASING */
@@ -356,6 +358,8 @@ int64_t lease_offer_ms(const struct lease *lease);
 
 /* Keeps the key locked until `until_ms` at least. Only the key of an exclusive lease can rest. */
 void lease_let_rest(struct lease *lease, int64_t until_ms);
+/* How long the key stays locked after a grant at `now_ms`. */
+int64_t lease_cooldown_from(const struct lease *lease, int64_t now_ms);
 /* Whether the lease serves only one grant, because the key rests afterwards. */
 bool lease_is_for_one(const struct lease *lease);
 /* Whether the key would stay locked after a release at this time. */

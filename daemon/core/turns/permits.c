@@ -20,7 +20,8 @@ static bool permits_have_kind(const struct lease *lease, const struct terms *ter
 bool permits_fit(const struct lease *lease, const struct claim *claim)
 {
     /* Redis must know from the start how long the key stays locked, in case this daemon dies. */
-    if (lease->at_least_ms != claim->terms.at_least_ms) {
+    if (lease->at_least_ms != claim->terms.at_least_ms ||
+        lease->cooldown_end_ms != claim_cooldown_end_ms(claim)) {
         return false;
     }
     /* The key rests after the grant that has ended. */

@@ -4,13 +4,9 @@
 #include "proto/cli/lock/renewal.h"
 
 #include "proto/cli/base/clock.h"
+#include "proto/wire/job_ttl.h"
 
-enum {
-    RENEWAL_LONG_ABOVE_MS = 120000, /* see daemon/core/recovery/window.h */
-    RENEWAL_LONG_MS_MAX = 600000,
-    RENEWAL_TTLS_PER_COOLDOWN = 4,
-    RENEWAL_SURE_PERCENT = 75, /* of a time in Redis, with the largest lease.drift */
-};
+enum { RENEWAL_SURE_PERCENT = 75 }; /* of a time in Redis, with the largest lease.drift */
 
 /* With --on-success, the request has no cooldown: a standby is to take over from a dead host. */
 struct renewal renewal_begin(const struct rlock_options *options)
@@ -18,8 +14,7 @@ struct renewal renewal_begin(const struct rlock_options *options)
     struct renewal renewal = {.cooldown_end_ms = clock_now_ms() + options->at_least_ms,
                               .sure_until_ms = CLOCK_NEVER_MS};
     if (options->ttl_ms <= 0) {
-        renewal.long_ttl_ms =
-            clock_earlier(options->at_least_ms / RENEWAL_TTLS_PER_COOLDOWN, RENEWAL_LONG_MS_MAX);
+        renewal.long_ttl_ms = job_ttl_for_cooldown(options->at_least_ms);
     }
     return renewal;
 }
@@ -32,10 +27,8 @@ void renewal_on_grant(struct renewal *renewal, const struct rlock_grant *grant)
 
 static int64_t renewal_choose_ttl(const struct renewal *renewal)
 {
-    int64_t ttl_ms = clock_earlier(renewal->long_ttl_ms, renewal->cooldown_end_ms - clock_now_ms());
-    if (ttl_ms <= RENEWAL_LONG_ABOVE_MS) {
-        return renewal->usual_ttl_ms;
-    }
+    int64_t left_ms = renewal->cooldown_end_ms - clock_now_ms();
+    int64_t ttl_ms = job_ttl_for_renewal(renewal->long_ttl_ms, left_ms, LONG_TTL_MS);
     return clock_later(ttl_ms, renewal->usual_ttl_ms);
 }
 

@@ -7,19 +7,7 @@
  * after a third of its ttl. rlock requests a renewal with each ping (lock_holder.h), because the
  * later the last renewal, the longer the outage that the command survives.
  *
- * A key with a cooldown stays locked if its host dies. A short ttl frees such a key no sooner, and
- * only ends the job in an outage. So without --ttl, the lock gets a long ttl. That ttl never
- * outlasts the cooldown, or a dead host would block the next run. For an hourly job:
- *
- *     ttl  10 min  .----------------------------.
- *                  |                              `.
- *           2 min  |                                `.
- *           usual  '                                 '---------->
- *                grant                  minute 50   58   60: the cooldown ends
- *
- * A ttl between the usual one and two minutes is left out, because it would widen the daemon's
- * window and so prolong stalls. The request for the lock has the usual ttl, because a long one can
- * be denied, or wait for a replica.
+ * Without --ttl, a lock with a cooldown gets the long ttl of proto/wire/job_ttl.h.
  */
 
 #include "proto/rlock.h"

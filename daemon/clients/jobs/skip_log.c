@@ -1,0 +1,187 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "daemon/clients/jobs/skip_log.h"
+
+#include "daemon/base/clock.h"
+#include "daemon/base/text.h"
+#include "daemon/clients/client_context.h"
+#include "daemon/clients/jobs/job.h"
+#include "daemon/clients/jobs/job_record.h"
+#include "daemon/redis/job_table.h"
+#include "proto/wire/period.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+enum {
+    SKIP_LOG_DELAY_MS = 1500, /* the winner's daemon repeats a failed write after a second */
+    SKIP_LOG_TICK_MS = 250,   /* checks share their wake-ups */
+    SKIP_LOG_SLACK_MS = 250,  /* a refusal can wait for the holder's name (status/refusal.h) */
+    SKIP_LOG_SKIPS_MAX = 5000,
+};
+
+struct skip {
+    struct client_context *context;
+    uid_t uid; /* of the client */
+    int64_t at_ms;
+    int64_t check_at_ms;
+    int64_t once_per_ms;
+    bool on_success;
+    char *facts; /* for the line: the obstacle and the client */
+    struct skip *prev, *next;
+    char key[]; /* NUL-terminated */
+};
+
+static void skip_log_free(struct skip *skip)
+{
+    free(skip->facts);
+    free(skip);
+}
+
+/* --- the check -------------------------------------------------------------------------------- */
+
+/* `ahead_ms` is the difference between the record's clock and ours. */
+static bool skip_log_is_explained(const struct skip *skip, const struct job_record *record,
+                                  int64_t ahead_ms)
+{
+    if (record->outcome == JOB_NEW) {
+        return false;
+    }
+    /* The run has held the key at the time of the skip, or has made up for the skip since. */
+    if (record->outcome == JOB_RUNNING ||
+        record->ended_at_ms - ahead_ms >= skip->at_ms - SKIP_LOG_SLACK_MS) {
+        return true;
+    }
+    /* The request was meant to repeat that run. */
+    if (skip->on_success && record->outcome != JOB_OK) {
+        return false;
+    }
+    struct period period =
+        period_at(skip->once_per_ms, skip->at_ms - SKIP_LOG_SLACK_MS, clock_now_ms());
+    return record->started_at_ms - ahead_ms >= period.begin_ms - SKIP_LOG_SLACK_MS;
+}
+
+static void skip_log_write(const struct skip *skip)
+{
+    struct job *job = job_set_find(&skip->context->jobs, skip->key, strlen(skip->key));
+    struct user_set *users = skip->context->sessions.users;
+    struct user *user = account_open(users, skip->uid); /* the client might have left */
+    struct log_limit *limit = account_log_limit(user, ACCOUNT_LOG_SKIPPED, LOG_LEVEL_WARNING);
+    char key[TEXT_SAFE_CAP];
+    if (limit != NULL) {
+        log_due(limit, LOG_LEVEL_WARNING,
+                "skipped key=\"%s\" %s hint=\"the job is due, but its key is locked, and no "
+                "recorded run explains that; rlock show KEY names the holder, the cooldown or the "
+                "other program\"",
+                text_quotable(skip->key, strlen(skip->key), key), skip->facts);
+    }
+    if (limit != NULL && job != NULL) {
+        job->skips_ignored_until_ms = skip->at_ms + LOG_SELDOM_MS;
+    }
+    account_close(users, user);
+}
+
+static void skip_log_on_record(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct skip *skip = ctx;
+    struct job_set *jobs = &skip->context->jobs;
+    struct job_record_page page;
+    struct job_record record;
+    (void)text;
+    jobs->is_checking_skip = false;
+    bool has_record = job_record_open_page(value, &page) && job_record_next(&page, &record) &&
+                      record.requested_at_ms != 0 && !job_table_is_in_doubt(jobs->table);
+    if (has_record && !skip_log_is_explained(skip, &record, page.now_ms - clock_now_ms())) {
+        skip_log_write(skip);
+    }
+    skip_log_free(skip);
+}
+
+/* --- the queue -------------------------------------------------------------------------------- */
+
+static void skip_log_print_holder(struct buf *out, const char *holder)
+{
+    json_t *object = json_loads(holder, 0, NULL);
+    const char *host = json_string_value(json_object_get(object, "host"));
+    int64_t pid = json_integer_value(json_object_get(object, "pid"));
+    char safe[TEXT_SAFE_CAP];
+    if (host != NULL) {
+        buf_printf(out, "holder_host=\"%s\" ", text_quotable(host, strlen(host), safe));
+    }
+    if (pid > 0) {
+        buf_printf(out, "holder_pid=%" PRId64 " ", pid);
+    }
+    json_decref(object);
+}
+
+/* The caller frees the text. */
+static char *skip_log_describe(struct process *client, int64_t remaining_ms, const char *holder)
+{
+    char process[PROCESS_TEXT_CAP];
+    struct buf out;
+    buf_init(&out);
+    if (remaining_ms >= 0) {
+        buf_printf(&out, "remaining_ms=%" PRId64 " ", remaining_ms);
+    }
+    if (holder != NULL) {
+        skip_log_print_holder(&out, holder);
+    }
+    process_print(client, process);
+    buf_printf(&out, "%s", process);
+    char *facts = alloc_copy(buf_bytes(&out), out.len);
+    buf_deinit(&out);
+    return facts;
+}
+
+void skip_log_add(const struct request *request, int64_t remaining_ms, const char *holder)
+{
+    struct client_context *context = client_context_of(request->session);
+    struct job_set *jobs = &context->jobs;
+    struct job *job = job_set_find(jobs, request->key.bytes, request->key.len);
+    int64_t now_ms = clock_now_ms();
+    if (job == NULL || now_ms < job->skips_ignored_until_ms ||
+        jobs->n_skips >= SKIP_LOG_SKIPS_MAX) {
+        return;
+    }
+    struct skip *skip = alloc_zeroed(1, sizeof(*skip) + request->key.len + 1);
+    *skip = (struct skip){
+        .context = context,
+        .uid = request->session->process.creds.uid,
+        .at_ms = now_ms,
+        .check_at_ms = now_ms - now_ms % SKIP_LOG_TICK_MS + SKIP_LOG_DELAY_MS,
+        .once_per_ms = request->lock.once_per_ms,
+        .on_success = request->lock.on_success,
+        .facts = skip_log_describe(&request->session->process, remaining_ms, holder),
+    };
+    memcpy(skip->key, request->key.bytes, request->key.len);
+    DL_APPEND(jobs->skips, skip);
+    jobs->n_skips++;
+    job->skips_ignored_until_ms = skip->check_at_ms;
+    job_set_wake_at(jobs, skip->check_at_ms);
+}
+
+void skip_log_flush(struct client_context *context)
+{
+    struct job_set *jobs = &context->jobs;
+    while (jobs->skips != NULL && !jobs->is_checking_skip) {
+        struct skip *skip = jobs->skips;
+        if (skip->check_at_ms > clock_now_ms()) {
+            job_set_wake_at(jobs, skip->check_at_ms);
+            return;
+        }
+        DL_DELETE(jobs->skips, skip);
+        jobs->n_skips--;
+        jobs->is_checking_skip = true;
+        job_table_call(jobs->table, (const char *[]){"find", skip->key}, 2, skip_log_on_record,
+                       skip);
+    }
+}
+
+void skip_log_deinit(struct job_set *jobs)
+{
+    struct skip *skip, *next;
+    DL_FOREACH_SAFE (jobs->skips, skip, next) {
+        skip_log_free(skip);
+    }
+}

@@ -484,6 +484,56 @@ unversioned_program_runs() {
     run_program unversioned/program
 }
 
+# downgrade_by COMMAND...: an application's job and a command keep their locks while COMMAND
+# replaces today's daemon by the old one. A further job is then refused.
+downgrade_by() {
+    local job command
+    cp "$new/rlockd" next
+    mv next program
+    start host ./program
+    exec 8<>end
+    PYTHONPATH=$here/../../../proto/python at host python3 -B -c '
+import rlock, sys
+@rlock.job(sys.argv[1], once_per=86400)
+def job():
+    with open("end") as end:
+        print("runs", flush=True)
+        end.read()
+job()
+print("has kept its lock")
+job()
+' "$1" >"$1.said" 2>&1 8>&- &
+    job=$!
+    at host "$new/rlock" run beside -- cat end 8>&- &
+    command=$!
+    until_true grep -x runs "$1.said"
+    until_true exits 1 at host "$new/rlock" run -n beside -- true
+    cp "$old/rlockd" next
+    mv next program
+    "$@"
+    until_true test "/proc/$host_pid/exe" -ef program
+    until_true at host "$new/rlock" ping --redis
+    exec 8>&-
+    wait "$command"
+    exits 1 wait "$job"
+    grep -x 'has kept its lock' "$1.said"
+    grep -F 'rlockd 0.6.0' "$1.said"
+    at host "$new/rlock" jobs "$1" | grep ' ok '
+    kill -TERM "$host_pid"
+    wait "$host_pid"
+}
+
+crash_and_start() {
+    kill -KILL "$host_pid"
+    wait "$host_pid" || true
+    start host ./program
+}
+
+is_downgraded() {
+    downgrade_by crash_and_start
+    downgrade_by at host "$new/rlock" admin replace
+}
+
 rm -rf "$work/hosts"
 mkdir -m 700 "$work/hosts"
 cd "$work/hosts"
@@ -504,6 +554,9 @@ check is_replaced_in_the_middle "what clients have begun goes on, also if it is 
 check keeps_many_readers "1,000 readers of a key survive it, and a kill -9 right after it"
 if is_release 0.1.0; then
     check keeps_its_prefix "it is not replaced by a daemon that reads its prefix differently"
+fi
+if is_release 0.5.0; then
+    check is_downgraded "an application's job keeps its lock in a downgrade"
 fi
 check exclude_each_other "an old and a new host exclude each other, with ascending fences"
 check starve_neither "a busy host does not keep the other one from a key"

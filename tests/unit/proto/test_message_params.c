@@ -61,6 +61,10 @@ static const struct integer {
      AT(grace_ms)},
     {"job", "{'key':'a','overdue_ms':", "}", "overdue_ms", 1000, INT64_C(34560000000), false,
      AT(overdue_ms)},
+    {"lock", "{'key':'a','job':{'once_per_ms':", "}}", "job.once_per_ms", 1000, 604800000, false,
+     AT(once_per_ms)},
+    {"lock", "{'key':'a','job':{'once_per_ms':1000,'overdue_ms':", "}}", "job.overdue_ms", 1000,
+     INT64_C(34560000000), false, AT(overdue_ms)},
     {"jobs", "{'from':", "}", "from", 1, INT64_C(9007199254740991), false, AT(from)},
     {"end_job", "{'key':'a','fence':", "}", "fence", 1, INT64_C(9007199254740991), false,
      AT(fence)},
@@ -511,6 +515,33 @@ START_TEST(jobs_means_one_key_or_all)
 }
 END_TEST
 
+#define JOB "'job':{'once_per_ms':60000}"
+
+static const struct {
+    const char *method, *params, *message;
+} invalid_jobs[] = {
+    {"lock", "{'key':'a','job':{}}",
+     "job.once_per_ms is missing; it must be an integer from 1000 to 604800000"},
+    {"lock", "{'key':'a','job':{'once_per_ms':7000}}",
+     "job.once_per_ms must be whole seconds that divide a day, or 7 days"},
+    {"lock", "{'keys':['a']," JOB "}", "job needs an exclusive lock on one key"},
+    {"lock", "{'key':'a','mode':'shared'," JOB "}", "job needs an exclusive lock on one key"},
+    {"lock", "{'key':'a','limit':1," JOB "}", "job needs an exclusive lock on one key"},
+    {"lock", "{'key':'a','at_least_ms':1," JOB "}",
+     "job cannot be combined with detached or at_least_ms"},
+    {"lock", "{'key':'a','detached':true,'max_hold_ms':1," JOB "}",
+     "job cannot be combined with detached or at_least_ms"},
+    {"lock", "{'key':'a','retry':{}," JOB "}", "job cannot be combined with retry"},
+    {"try_lock", "{'key':'a'," JOB "}", "try_lock has no parameter \"job\""},
+};
+
+START_TEST(an_invalid_job_is_refused)
+{
+    draft_parse(invalid_jobs[_i].method, invalid_jobs[_i].params);
+    draft_assert_refused(invalid_jobs[_i].message);
+}
+END_TEST
+
 Suite *test_message_params_suite(void)
 {
     Suite *suite = suite_create("message_params");
@@ -530,6 +561,7 @@ Suite *test_message_params_suite(void)
     tcase_add_loop_test(tcase, a_flag_of_a_job_is_true_or_false, 0, N(job_flags));
     tcase_add_test(tcase, end_job_needs_only_the_key_and_the_fence);
     tcase_add_test(tcase, jobs_means_one_key_or_all);
+    tcase_add_loop_test(tcase, an_invalid_job_is_refused, 0, N(invalid_jobs));
     suite_add_tcase(suite, tcase);
     return suite;
 }

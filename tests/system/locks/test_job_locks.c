@@ -1,0 +1,525 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Tests `lock` with the parameter `job` on two hosts. Each test begins at 03:00 UTC.
+ */
+
+#include "tests/lib/fake/preload.h"
+#include "tests/lib/fake/proxy.h"
+#include "tests/lib/fixtures/fleet.h"
+#include "tests/lib/other_user.h"
+#include "tests/lib/real/job.h"
+#include "tests/lib/skip.h"
+
+#include <signal.h>
+#include <stdlib.h>
+
+Suite *test_job_locks_suite(void);
+
+#define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
+#define HOURLY "'job':{'once_per_ms':3600000}"
+#define DAILY "'job':{'once_per_ms':86400000}"
+#define ON_SUCCESS "'job':{'once_per_ms':3600000,'on_success':true}"
+#define SKIPPED "skipped key=\"job\""
+
+enum {
+    SECOND_MS = 1000,
+    MINUTE_MS = 60 * SECOND_MS,
+    HOUR_MS = 60 * MINUTE_MS,
+    DAY_MS = 24 * HOUR_MS,
+    LEAD_MS = 30 * SECOND_MS, /* periods begin this early */
+    TTL_MS = 30 * SECOND_MS,
+    WAIT_MS = 90 * SECOND_MS,
+    CHECK_MS = 3 * SECOND_MS, /* the daemon has then checked the reason for a skip */
+};
+
+static struct host *first, *second;
+static int64_t start_ms; /* 03:00, by fleet_now_ms() */
+
+static void open_hosts(void)
+{
+    setenv("TZ", "UTC", 1);
+    fleet_skip_ms(DAY_MS - time(NULL) * SECOND_MS % DAY_MS + 3 * HOUR_MS);
+    start_ms = fleet_now_ms();
+    first = fleet_add_host("");
+    second = fleet_add_host("");
+}
+
+static void open_plain(void)
+{
+    fleet_open();
+    open_hosts();
+}
+
+static void open_with_replica(void)
+{
+    fleet_open_with_replica();
+    open_hosts();
+}
+
+/* --- replicas of an application --------------------------------------------------------------- */
+
+struct run {
+    struct client *client;
+    int session; /* the number in the session's name */
+    int id;      /* of the lock */
+};
+
+static void connect_run(struct run *run, const struct host *host)
+{
+    run->client = client_open(host->rlockd->socket_path);
+    client_call(run->client, "hello", "{'name':'the replica number %d'}", run->session);
+}
+
+static void ask_again(struct run *run, const char *key, const char *terms)
+{
+    static int n_locks;
+    run->id = ++n_locks;
+    client_send(run->client,
+                "{'jsonrpc':'2.0','id':%d,'method':'lock','params':"
+                "{'key':'%s','wait_ms':%d,'renewed':false,%s}}",
+                run->id, key, WAIT_MS, terms);
+}
+
+/* Requests the key "job" in a new session. */
+static struct run ask(const struct host *host, const char *terms)
+{
+    static int n_sessions;
+    struct run run = {.session = ++n_sessions};
+    connect_run(&run, host);
+    ask_again(&run, "job", terms);
+    return run;
+}
+
+static struct run expect_grant(struct run run)
+{
+    client_expect_result(run.client, run.id);
+    return run;
+}
+
+static void expect_skip(struct run run)
+{
+    client_expect_error(run.client, run.id, 1, "held");
+    client_close(run.client);
+}
+
+static void finish(struct run run, int status)
+{
+    client_call(run.client, "unlock", "{'lock':%d,'exit_status':%d,'early_reply':false}", run.id,
+                status);
+}
+
+/* Checks the lock as a client does, and returns a member of the grant. */
+static int64_t check(struct run run, const char *member)
+{
+    client_send(run.client,
+                "{'jsonrpc':'2.0','id':%d,'method':'lock','params':{'key':'job','had':true}}",
+                run.id);
+    return member_int(client_expect_result(run.client, run.id), member);
+}
+
+/* Expects that the key expires in Redis at the end of a period, `after_ms` after 03:00. */
+static void expect_cooldown_until(int64_t after_ms)
+{
+    int64_t end_ms = fleet_now_ms() + probe_ttl_ms(fleet.probe, "job");
+    ck_assert_int_lt(llabs(end_ms - (start_ms + after_ms - LEAD_MS)), FLEET_SLACK_MS);
+}
+
+static void pass_until(int64_t after_ms)
+{
+    fleet_pass_ms(start_ms + after_ms - fleet_now_ms());
+}
+
+/* Only for hosts without a running job. */
+static void jump_to(int64_t after_ms)
+{
+    fleet_skip_ms(start_ms + after_ms - fleet_now_ms());
+    host_await_open(first, FLEET_STALL_MS);
+    host_await_open(second, FLEET_STALL_MS);
+}
+
+/* --- periods and results ---------------------------------------------------------------------- */
+
+static const struct {
+    const char *terms;
+    int status; /* -1: the client dies */
+    const char *state;
+    bool uses_period;
+} endings[] = {
+    {HOURLY, 0, "ok", true},          {HOURLY, 1, "failed", true},
+    {HOURLY, -1, "unfinished", true}, {ON_SUCCESS, 0, "ok", true},
+    {ON_SUCCESS, 1, "failed", false}, {ON_SUCCESS, -1, "unfinished", false},
+};
+
+START_TEST(test_run_counts_for_its_period)
+{
+    const char *terms = endings[_i].terms;
+    struct run run = expect_grant(ask(first, terms));
+    job_await_state(second->rlockd, "job", "running");
+    expect_skip(ask(first, terms));
+    expect_skip(ask(second, terms));
+    fleet_pass_ms(CHECK_MS);
+    if (endings[_i].status >= 0) {
+        finish(run, endings[_i].status);
+    }
+    client_close(run.client);
+    job_await_state(second->rlockd, "job", endings[_i].state);
+    fleet_pass_ms(SECOND_MS);
+    if (endings[_i].uses_period) {
+        expect_cooldown_until(HOUR_MS);
+        expect_skip(ask(first, terms));
+        expect_skip(ask(second, terms));
+        fleet_pass_ms(CHECK_MS);
+        jump_to(HOUR_MS);
+    }
+    expect_grant(ask(second, terms));
+    ck_assert(!rlockd_log_has(first->rlockd, SKIPPED) && !rlockd_log_has(second->rlockd, SKIPPED));
+}
+END_TEST
+
+START_TEST(test_session_has_several_jobs)
+{
+    struct run good = expect_grant(ask(first, HOURLY)), bad = good;
+    ask_again(&bad, "other", "'job':{'once_per_ms':3600000,'overdue_ms':7200000}");
+    expect_grant(bad);
+    finish(good, 0);
+    finish(bad, 1);
+    job_await_state(second->rlockd, "job", "ok");
+    job_await_state(second->rlockd, "other", "failed");
+    jump_to(3 * HOUR_MS);
+    job_await_state(second->rlockd, "other", "overdue");
+}
+END_TEST
+
+START_TEST(test_unlock_by_key_sets_the_cooldown)
+{
+    struct run run = expect_grant(ask(first, ON_SUCCESS));
+    client_call(run.client, "unlock", "{'key':'job','exit_status':0}");
+    expect_cooldown_until(HOUR_MS);
+}
+END_TEST
+
+START_TEST(test_command_shares_the_job)
+{
+    static const char line[] = "rlock run --once-per 1h job echo ran";
+    finish(expect_grant(ask(first, HOURLY)), 0);
+    job_expect_end(job_start_line(second->rlockd, line), 0, "");
+    jump_to(HOUR_MS);
+    job_expect_end(job_start_line(second->rlockd, line), 0, "ran\n");
+    fleet_pass_ms(SECOND_MS);
+    expect_skip(ask(first, HOURLY));
+    fleet_pass_ms(CHECK_MS);
+    ck_assert(!rlockd_log_has(first->rlockd, SKIPPED));
+}
+END_TEST
+
+static const struct {
+    const char *zone;
+    int64_t left_ms; /* of the day */
+    int n_warnings;
+} zones[] = {{"EST5", 2 * HOUR_MS, 0}, {"Europe/Nowhere", 21 * HOUR_MS, 1}};
+
+START_TEST(test_day_is_that_of_the_daemon)
+{
+    setenv("TZ", zones[_i].zone, 1);
+    struct host *host = fleet_add_host("");
+    expect_grant(ask(host, DAILY));
+    expect_skip(ask(host, DAILY));
+    expect_cooldown_until(zones[_i].left_ms);
+    ck_assert_int_eq(rlockd_log_count(host->rlockd, "is not installed"), zones[_i].n_warnings);
+}
+END_TEST
+
+START_TEST(test_job_needs_a_named_session)
+{
+    int id = client_ask(first->client, "lock", "{'key':'job'," HOURLY "}");
+    client_expect_error(first->client, id, -32602, "invalid_params");
+    ck_assert_str_eq(job_state(first->rlockd, "job"), "none");
+}
+END_TEST
+
+/* --- outages at the tick ---------------------------------------------------------------------- */
+
+START_TEST(test_late_grant_does_not_move_the_cooldown)
+{
+    host_cut_off(first);
+    struct run run = ask(first, HOURLY);
+    client_expect_nothing(run.client);
+    fleet_pass_ms(MINUTE_MS);
+    client_expect_nothing(run.client);
+    host_reconnect(first);
+    expect_grant(run);
+    expect_cooldown_until(HOUR_MS);
+    finish(run, 0);
+    expect_cooldown_until(HOUR_MS);
+    ck_assert_int_eq(client_stat(first->pacer, "long_waits"), 0);
+}
+END_TEST
+
+START_TEST(test_unanswered_attempt_runs_the_job)
+{
+    proxy_hold_replies(first->proxy, true);
+    struct run run = ask(first, HOURLY);
+    AWAIT(probe_has(fleet.probe, "job"));
+    expect_skip(ask(second, HOURLY));
+    host_cut_off(first);
+    proxy_hold_replies(first->proxy, false);
+    fleet_pass_ms(10 * SECOND_MS);
+    host_reconnect(first);
+    finish(expect_grant(run), 0);
+    job_await_state(second->rlockd, "job", "ok");
+}
+END_TEST
+
+START_TEST(test_stall_is_waited_out)
+{
+    host_cut_off(second);
+    fleet_restart_master();
+    fleet_await_recovery();
+    struct run run = ask(first, HOURLY);
+    fleet_await_message(run.client, FLEET_STALL_MS + FLEET_SLACK_MS);
+    expect_grant(run);
+}
+END_TEST
+
+static const struct {
+    const char *terms;
+    int64_t at_ms, until_ms; /* after 03:00 */
+} waits[] = {
+    {HOURLY, HOUR_MS, HOUR_MS + WAIT_MS},
+    {"'job':{'once_per_ms':120000}", HOUR_MS, HOUR_MS + MINUTE_MS},
+    {HOURLY, HOUR_MS - 80 * SECOND_MS, HOUR_MS - LEAD_MS},
+};
+
+START_TEST(test_lasting_outage_is_an_error)
+{
+    host_cut_off(first);
+    fleet_skip_ms(start_ms + waits[_i].at_ms - fleet_now_ms());
+    struct run run = ask(first, waits[_i].terms);
+    client_expect_nothing(run.client);
+    pass_until(waits[_i].until_ms - FLEET_SLACK_MS);
+    client_expect_nothing(run.client);
+    pass_until(waits[_i].until_ms + FLEET_SLACK_MS);
+    (void)client_ask(run.client, "ping", "{}"); /* its reply must not come first */
+    client_expect_error(run.client, run.id, 4, "unavailable");
+}
+END_TEST
+
+START_TEST(test_permanent_error_ends_the_wait)
+{
+    probe_do(fleet.probe, "HSET job field value");
+    struct run run = ask(first, HOURLY);
+    client_expect_error(run.client, run.id, 4, "unavailable");
+}
+END_TEST
+
+/* --- outages during the run ------------------------------------------------------------------- */
+
+static const struct {
+    const char *terms;
+    int64_t ttl_ms;
+} ttls[] = {
+    {HOURLY, 10 * MINUTE_MS},
+    {"'job':{'once_per_ms':1200000}", 5 * MINUTE_MS},
+    {"'job':{'once_per_ms':300000}", TTL_MS},
+    {ON_SUCCESS, TTL_MS},
+    {HOURLY ",'ttl_ms':30000", TTL_MS},
+};
+
+static void expect_ttl(struct run run, int64_t ttl_ms)
+{
+    json_t *renewed = client_call(run.client, "refresh", "{'lock':%d}", run.id);
+    ck_assert_int_le(member_int(renewed, "valid_for_ms"), ttl_ms);
+    ck_assert_int_gt(member_int(renewed, "valid_for_ms"), ttl_ms - TTL_MS);
+}
+
+START_TEST(test_ttl_follows_the_cooldown)
+{
+    expect_ttl(expect_grant(ask(first, ttls[_i].terms)), ttls[_i].ttl_ms);
+}
+END_TEST
+
+START_TEST(test_max_ttl_limits_the_ttl)
+{
+    skip_unless_root();
+    struct host *host = fleet_add_host("[acl]\nallow = * * max_ttl=3m\n");
+    other_user_let_in(host->rlockd->socket_path);
+    other_user_become(OTHER_USER);
+    struct run run = ask(host, HOURLY);
+    other_user_return();
+    expect_ttl(expect_grant(run), 3 * MINUTE_MS);
+}
+END_TEST
+
+START_TEST(test_run_survives_minutes_without_its_daemon)
+{
+    struct run run = expect_grant(ask(first, HOURLY));
+    AWAIT(check(run, "valid_for_ms") > 9 * MINUTE_MS);
+    job_await_state(second->rlockd, "job", "running");
+    host_stop(first, SIGKILL);
+    fleet_pass_ms(8 * MINUTE_MS);
+    ck_assert_str_eq(job_state(second->rlockd, "job"), "running");
+    host_start(first);
+    connect_run(&run, first);
+    host_await_open(first, FLEET_STALL_MS);
+    connect_run(&run, first); /* without the notifications of the meantime */
+    expect_ttl(run, 10 * MINUTE_MS);
+    finish(run, 0);
+    job_await_state(second->rlockd, "job", "ok");
+}
+END_TEST
+
+START_TEST(test_validity_never_shrinks_or_outlasts_the_cooldown)
+{
+    jump_to(48 * MINUTE_MS);
+    struct run run = expect_grant(ask(first, HOURLY));
+    AWAIT(check(run, "valid_for_ms") > 2 * MINUTE_MS);
+    int64_t known_ms = 0;
+    while (fleet_now_ms() < start_ms + HOUR_MS + MINUTE_MS) {
+        int64_t until_ms = check(run, "valid_until_ms");
+        ck_assert_int_ge(until_ms, known_ms);
+        known_ms = until_ms;
+        if (probe_ttl_ms(fleet.probe, "job") > TTL_MS) {
+            expect_cooldown_until(HOUR_MS);
+        }
+        fleet_pass_ms(TTL_MS);
+    }
+    expect_skip(ask(second, HOURLY)); /* the run of the last period continues */
+    fleet_pass_ms(CHECK_MS);
+    ck_assert(!rlockd_log_has(second->rlockd, SKIPPED));
+    finish(run, 0);
+    expect_grant(ask(second, HOURLY));
+}
+END_TEST
+
+START_TEST(test_hanging_replica_ends_no_run)
+{
+    fleet_freeze_replica();
+    struct run run = expect_grant(ask(first, HOURLY));
+    fleet_pass_ms(2 * MINUTE_MS);
+    ck_assert_int_lt(check(run, "valid_for_ms"), 2 * TTL_MS);
+    fleet_thaw_replica();
+    fleet_pass_ms(TTL_MS);
+    AWAIT(check(run, "valid_for_ms") > 9 * MINUTE_MS);
+}
+END_TEST
+
+START_TEST(test_next_daemon_continues_the_run)
+{
+    struct run run = expect_grant(ask(first, ON_SUCCESS));
+    if (_i == 0) {
+        host_stop(first, SIGKILL);
+        host_start(first);
+        connect_run(&run, first);
+    } else {
+        client_query(first->client, "replace");
+    }
+    host_await_open(first, FLEET_STALL_MS);
+    finish(run, 0);
+    expect_cooldown_until(HOUR_MS);
+
+    /* An ordinary lock of that session is no run. */
+    client_call(first->client, "force_unlock", "{'key':'job'}");
+    ask_again(&run, "job", "'note':'by hand'");
+    finish(expect_grant(run), 1);
+    job_await_state(first->rlockd, "job", "ok");
+}
+END_TEST
+
+/* --- skips that no run explains --------------------------------------------------------------- */
+
+static void block_by_data(void)
+{
+    probe_do(fleet.probe, "SET job data");
+}
+
+static void block_by_holder(void)
+{
+    client_lock(first->client, "job");
+}
+
+static void block_by_local_holder(void)
+{
+    client_lock(second->client, "job");
+}
+
+static void block_by_longer_period(void)
+{
+    finish(expect_grant(ask(first, DAILY)), 0);
+    jump_to(HOUR_MS);
+}
+
+static void block_after_failure(void)
+{
+    finish(expect_grant(ask(first, ON_SUCCESS)), 1);
+    job_await_state(second->rlockd, "job", "failed");
+    fleet_pass_ms(FLEET_SLACK_MS);
+    block_by_holder();
+}
+
+static const struct {
+    void (*block)(void);
+    const char *terms;
+    const char *fact;
+} obstacles[] = {
+    {block_by_data, HOURLY, SKIPPED " uid="},
+    {block_by_holder, HOURLY, SKIPPED " remaining_ms="},
+    {block_by_local_holder, HOURLY, " holder_pid="},
+    {block_by_longer_period, HOURLY, SKIPPED " remaining_ms="},
+    {block_after_failure, ON_SUCCESS, SKIPPED " remaining_ms="},
+};
+
+START_TEST(test_skip_without_a_run_is_logged)
+{
+    obstacles[_i].block();
+    for (int i = 0; i < 3; i++) {
+        expect_skip(ask(second, obstacles[_i].terms));
+        fleet_pass_ms(CHECK_MS);
+        AWAIT(rlockd_log_has(second->rlockd, obstacles[_i].fact));
+    }
+    ck_assert_int_eq(rlockd_log_count(second->rlockd, SKIPPED), 1);
+    fleet_pass_ms(MINUTE_MS);
+    expect_skip(ask(second, obstacles[_i].terms));
+    AWAIT(rlockd_log_count(second->rlockd, SKIPPED) == 2); /* by the daemon's own timer */
+}
+END_TEST
+
+START_TEST(test_daemon_stops_before_a_check)
+{
+    block_by_data();
+    expect_skip(ask(second, HOURLY));
+    host_stop(second, SIGTERM);
+}
+END_TEST
+
+Suite *test_job_locks_suite(void)
+{
+    Suite *suite = suite_create("job_locks");
+    TCase *tcase = fleet_case(suite, "periods", open_plain);
+    tcase_add_loop_test(tcase, test_run_counts_for_its_period, 0, COUNT(endings));
+    tcase_add_test(tcase, test_session_has_several_jobs);
+    tcase_add_test(tcase, test_unlock_by_key_sets_the_cooldown);
+    tcase_add_test(tcase, test_command_shares_the_job);
+    tcase_add_loop_test(tcase, test_day_is_that_of_the_daemon, 0, COUNT(zones));
+    tcase_add_test(tcase, test_job_needs_a_named_session);
+
+    tcase = fleet_case(suite, "outages", open_plain);
+    tcase_add_test(tcase, test_late_grant_does_not_move_the_cooldown);
+    tcase_add_test(tcase, test_unanswered_attempt_runs_the_job);
+    tcase_add_test(tcase, test_stall_is_waited_out);
+    tcase_add_loop_test(tcase, test_lasting_outage_is_an_error, 0, COUNT(waits));
+    tcase_add_test(tcase, test_permanent_error_ends_the_wait);
+    tcase_add_loop_test(tcase, test_ttl_follows_the_cooldown, 0, COUNT(ttls));
+    tcase_add_test(tcase, test_max_ttl_limits_the_ttl);
+    tcase_add_test(tcase, test_run_survives_minutes_without_its_daemon);
+    tcase_add_test(tcase, test_validity_never_shrinks_or_outlasts_the_cooldown);
+    tcase_add_loop_test(tcase, test_next_daemon_continues_the_run, 0, 2);
+    tcase_add_test(fleet_case(suite, "replica", open_with_replica),
+                   test_hanging_replica_ends_no_run);
+
+    tcase = fleet_case(suite, "skips", open_plain);
+    tcase_add_loop_test(tcase, test_skip_without_a_run_is_logged, 0, COUNT(obstacles));
+    tcase_add_test(tcase, test_daemon_stops_before_a_check);
+    return suite;
+}

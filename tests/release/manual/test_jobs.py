@@ -6,6 +6,7 @@ The journal and the timer are in tests/release/service/checks.sh."""
 import json
 import os
 import re
+import shlex
 import signal
 import socket
 import time
@@ -14,6 +15,22 @@ from unittest import mock
 
 from examples import example
 from hosts import LONG, Stage, wait_until
+
+# A replica for the application's job. It makes the tick due at once, and ends after it.
+REPLICA = """
+import datetime, queue, subprocess, rlock
+from apscheduler.events import EVENT_JOB_ERROR, EVENT_JOB_EXECUTED
+from apscheduler.schedulers.background import BackgroundScheduler
+scheduler, events = BackgroundScheduler(timezone="UTC"), queue.Queue()
+scheduler.add_listener(events.put, EVENT_JOB_ERROR | EVENT_JOB_EXECUTED)
+def write_backup():
+    subprocess.run(["backup", "--all"], check=True)
+{}
+now = datetime.datetime.now(datetime.timezone.utc)
+scheduler.get_jobs()[0].modify(next_run_time=now, misfire_grace_time=None)
+scheduler.start()
+events.get()
+"""
 
 
 def command_of(crontab_line):
@@ -175,6 +192,21 @@ class TestScheduledJob(Stage):
         self.expect_line(dump, "dump")
         self.finish(dump)
         self.one.await_free("db")
+
+    def test_an_application_runs_it_once_and_a_failed_run_is_repeated_by_hand(self):
+        code = REPLICA.format(example("application-job"))
+        replica = f"{self.need_python('apscheduler')} -B -W ignore -c {shlex.quote(code)}"
+        self.provide("backup", "exit 3")
+        self.assertIn("CalledProcessError", self.one.run(replica))
+        self.await_state("backup", "failed")
+        self.provide_job("backup")
+        self.assertEqual(self.two.run(replica), "")
+        self.one.run("rlock force-unlock backup")
+        self.two.await_free("backup")
+        self.assertEqual(self.two.run(replica), "backup --all\n")
+        self.await_state("backup", "ok")
+        self.assertEqual(self.one.run(replica), "")
+        self.assertEqual(self.one.run(command_of(example("cron"))), "")
 
 
 if __name__ == "__main__":

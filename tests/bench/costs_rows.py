@@ -437,6 +437,13 @@ def run_job(client: Client, key: str) -> None:
     client.call("unlock", key=key, exit_status=0)
 
 
+def fail_weekly_job(client: Client, lock_id: int) -> None:
+    """An application's job, with the period that takes longest to find. It leaves no cooldown."""
+    job = {"once_per_ms": 7 * 86400000, "on_success": True}
+    client.exchange([request(lock_id, "lock", key="job/0", job=job)], 1)
+    client.call("unlock", lock=lock_id, exit_status=1)
+
+
 def list_jobs(client: Client, n_expected: int) -> None:
     page = client.call("jobs")
     n_listed = len(page["jobs"])
@@ -461,6 +468,9 @@ def jobs(stage: Stage, n: int) -> Iterator[Row]:
     yield again("job, try_lock, unlock: one more run", lambda _: run_job(client, "job/0"))
     fence = client.call("jobs", key="job/0")["jobs"][0]["last_run"]["fence"]
     yield repeated("end_job", client, key="job/0", fence=fence, exit_status=0)
+    replica = here.client(JOB_USERS[0])
+    replica.call("hello", name="a-replica-with-a-scheduler")
+    yield again("lock, unlock: a weekly job", lambda i: fail_weekly_job(replica, i + 1))
     yield cycles("lock, unlock: no job", here.admin)
     yield repeated("stats", client)
     yield repeated("jobs: one key", there.admin, key="job/0")

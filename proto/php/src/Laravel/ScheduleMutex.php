@@ -15,6 +15,7 @@ use Illuminate\Contracts\Debug\ExceptionHandler;
 use Illuminate\Contracts\Events\Dispatcher;
 use Rlock\Client;
 use Rlock\Internal\Platform;
+use Rlock\Internal\Request;
 use Rlock\RlockException;
 
 /**
@@ -72,21 +73,17 @@ final class ScheduleMutex implements EventMutex
         return true;
     }
 
+    /** Must not throw, because an exception would end the scheduler with all its tasks. */
     public function exists(Event $event): bool
     {
-        $client = new Client($this->settings->socket, self::EXISTS_TIMEOUT_SECONDS);
         $key = $this->keyOf($event);
+        if ($event->onOneServer) {
+            return $this->mustLeaveToOthers($key);
+        }
         try {
-            if ($client->inspect($key)['state'] === 'free') {
-                return false;
-            }
-            // Another host keeps the key for a moment after its release. Only a try can tell.
-            $lock = $client->tryLock($key);
-            $lock?->release();
-            return $lock === null;
+            return $this->isTaken($key, self::EXISTS_TIMEOUT_SECONDS);
         } catch (RlockException) {
-            // An exception would end the scheduler here. One from create() fails only this task.
-            return false;
+            return false; // create() tries again, and its exception fails only this task
         }
     }
 
@@ -109,6 +106,34 @@ final class ScheduleMutex implements EventMutex
         } catch (RlockException $loss) {
             $this->handler->report($loss->addKeys($key));
         }
+    }
+
+    /**
+     * Laravel assigns a task with onOneServer() to this host before it calls create(). If that call
+     * then failed, no host would run the task. So the host first proves that it can lock. It uses
+     * another key, because the host that has got the task must find the real key free.
+     */
+    private function mustLeaveToOthers(string $key): bool
+    {
+        try {
+            Keeper::start($this->settings->socket, "$key:probe", 'onOneServer() probe')?->stop();
+            return $this->isTaken($key, Request::DEFAULT_TIMEOUT);
+        } catch (RlockException $failure) {
+            $this->handler->report($failure->addKeys($key));
+            return true;
+        }
+    }
+
+    private function isTaken(string $key, float $timeout): bool
+    {
+        $client = new Client($this->settings->socket, $timeout);
+        if ($client->inspect($key)['state'] === 'free') {
+            return false;
+        }
+        // Another host keeps the key for a moment after its release. Only a try can tell.
+        $lock = $client->tryLock($key);
+        $lock?->release();
+        return $lock === null;
     }
 
     /** Detaches from a task in the background, so that later tasks do not inherit its lock. */

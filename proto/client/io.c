@@ -87,6 +87,7 @@ static int io_read(struct rlock_client *client, struct rlock_error *ret_end)
     while ((r = stream_next(&client->stream, &line, &len)) == 0) {
         client->link.heard_at_ms = deadline_now_ms();
         client->link.is_interrupted = false;
+        client->link.paused_ms = 0;
         r = io_take_line(client, line, len, ret_end);
         if (r != 0) {
             return r;

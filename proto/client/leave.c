@@ -10,6 +10,10 @@
  *
  * That wait would also use up the leases of the client's other locks, under which the program is
  * about to work. So it is left to the release of the last lock.
+ *
+ * It must not keep a program from exiting either. SIGTERM normally ends it together with the
+ * process. But a program that handles the signal releases its locks afterwards, and nothing
+ * distinguishes that release from any other. So such a program waits only briefly.
  */
 
 #include "proto/client/client.h"
@@ -18,22 +22,54 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <signal.h>
 
 enum {
     LEAVE_PATIENCE_MS = 3000, /* the shortest wait for a daemon */
     LEAVE_SPARE_MS = 1000,    /* for one more attempt to connect after a lease has expired */
     LEAVE_PAUSE_MS = 20,      /* between two attempts to connect */
+    LEAVE_STOPPING_MS = 8000, /* Docker sends SIGKILL ten seconds after SIGTERM */
 };
+
+/* Whether the program might have received SIGTERM, and be on its way to the exit. */
+static bool leave_might_be_stopping(void)
+{
+    struct sigaction action;
+    sigset_t blocked;
+    if (sigaction(SIGTERM, NULL, &action) == 0 && action.sa_handler != SIG_DFL &&
+        action.sa_handler != SIG_IGN) {
+        return true;
+    }
+    /* On Linux, this is the mask of the thread. pthread_sigmask() can need another library. */
+    return sigprocmask(SIG_BLOCK, NULL, &blocked) == 0 && sigismember(&blocked, SIGTERM) == 1;
+}
+
+/* Like the timeout of a service manager, this clock stops while the machine sleeps. */
+static int64_t leave_monotonic_ms(void)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
 
 /* Waits for the socket, if there is one, for at most one pause. False: the deadline has passed, or
  * the program has called rlock_interrupt(). That interrupt also ends the program's next wait. */
-static bool leave_pause(const struct rlock_client *client, int64_t deadline_ms)
+static bool leave_pause(struct rlock_client *client, int64_t deadline_ms)
 {
     struct pollfd fds[] = {stream_pollfd(&client->stream),
                            {.fd = client->interrupt_fd, .events = POLLIN}};
     int left_ms = deadline_ms == DEADLINE_NEVER ? LEAVE_PAUSE_MS : deadline_left_ms(deadline_ms);
+    int64_t begun_at_ms = leave_monotonic_ms();
     (void)poll(fds, 2, left_ms < LEAVE_PAUSE_MS ? left_ms : LEAVE_PAUSE_MS);
+    client->link.paused_ms += leave_monotonic_ms() - begun_at_ms;
     return left_ms > 0 && fds[1].revents == 0;
+}
+
+/* The same for the calls that have no timeout, which must not delay an exit for long. */
+static bool leave_pause_unless_stopping(struct rlock_client *client, int64_t deadline_ms)
+{
+    return leave_pause(client, deadline_ms) &&
+           (client->link.paused_ms < LEAVE_STOPPING_MS || !leave_might_be_stopping());
 }
 
 /* How long to wait for a daemon, if a lock can be valid for `lease_ms`. */
@@ -105,7 +141,7 @@ int64_t leave_await_reading(struct rlock_client *client)
     int64_t expiry_ms = deadline_add(deadline_now_ms(), patience_ms);
     while (leave_can_run(client) && !client_is_cut_off(client) &&
            leave_has_pending_unlock(client) && stream_has_unread_output(&client->stream) &&
-           leave_pause(client, expiry_ms)) {
+           leave_pause_unless_stopping(client, expiry_ms)) {
         (void)io_run(client); /* an error ends the loop, too */
     }
     if (deadline_now_ms() >= expiry_ms) {
@@ -114,7 +150,7 @@ int64_t leave_await_reading(struct rlock_client *client)
     return expiry_ms;
 }
 
-static void leave_await_unlocks(struct rlock_client *client, int64_t limit_ms)
+static void leave_await_unlocks(struct rlock_client *client, int64_t limit_ms, bool has_timeout)
 {
     for (;;) {
         (void)io_run(client);
@@ -131,13 +167,15 @@ static void leave_await_unlocks(struct rlock_client *client, int64_t limit_ms)
             leave_has_held_lock(client)) {
             return;
         }
-        if (!leave_pause(client, limit_ms)) {
+        bool continues = has_timeout ? leave_pause(client, limit_ms)
+                                     : leave_pause_unless_stopping(client, limit_ms);
+        if (!continues) {
             return;
         }
     }
 }
 
-void leave_send_unlocks(struct rlock_client *client, int64_t limit_ms)
+void leave_send_unlocks(struct rlock_client *client, int64_t limit_ms, bool has_timeout)
 {
     if (!client_is_cut_off(client)) {
         return;
@@ -146,7 +184,7 @@ void leave_send_unlocks(struct rlock_client *client, int64_t limit_ms)
         return;
     }
     client->is_releasing = true;
-    leave_await_unlocks(client, limit_ms);
+    leave_await_unlocks(client, limit_ms, has_timeout);
     client->is_releasing = false;
     if (client_is_away(client)) { /* the next run decides whether the client ends */
         client->due_at_ms = 0;
@@ -169,7 +207,7 @@ static int64_t leave_longest_lease_ms(const struct rlock_client *client)
 static bool leave_await_close(struct rlock_client *client, int64_t deadline_ms)
 {
     int r = stream_drain(&client->stream);
-    while (r == STREAM_E_MORE && leave_pause(client, deadline_ms)) {
+    while (r == STREAM_E_MORE && leave_pause_unless_stopping(client, deadline_ms)) {
         r = stream_drain(&client->stream);
     }
     return r >= 0;
@@ -209,5 +247,5 @@ void leave_session(struct rlock_client *client)
             return;
         }
         stream_hang_up(&client->stream);
-    } while (leave_pause(client, deadline_ms));
+    } while (leave_pause_unless_stopping(client, deadline_ms));
 }

@@ -165,10 +165,14 @@ final class Lock
         }
     }
 
-    /** @internal Continues a release that has timed out, until the lease has expired. */
-    public function awaitRelease(): void
+    /**
+     * @internal Continues a release that has timed out, until the lease has expired.
+     *
+     * @param ?\Closure(): bool $isStopping as for Session::awaitUnlock()
+     */
+    public function awaitRelease(?\Closure $isStopping = null): void
     {
-        $this->session->awaitUnlock($this->request);
+        $this->session->awaitUnlock($this->request, $isStopping);
     }
 
     /** Returns the keys and the last known state, without asking the daemon. */

@@ -147,6 +147,7 @@ static void start_program(const struct ending *ending)
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds), 0);
     program = (struct program){.pid = scratch_fork(), .fd = fds[0]};
     if (program.pid == 0) {
+        (void)signal(SIGTERM, SIG_DFL); /* Check has a handler */
         hold();
         rlock_rest(lock, ending->rest_ms);
         exchange_byte(fds[1]);
@@ -356,6 +357,72 @@ START_TEST(test_an_interrupt_ends_the_wait_for_a_daemon)
     if (_i >= N_ENDINGS) {
         rlockd_signal(scene.rlockd, SIGCONT);
     }
+}
+END_TEST
+
+static void ignore_signal(int signo)
+{
+    (void)signo;
+}
+
+static void end_after_sigterm(bool blocks, const char *key)
+{
+    struct rlock_options options = {.ttl_ms = HOUR_MS, .wait_ms = LONG_MS};
+    sigset_t term;
+    (void)sigemptyset(&term);
+    (void)sigaddset(&term, SIGTERM);
+    (void)sigprocmask(blocks ? SIG_BLOCK : SIG_UNBLOCK, &term, NULL);
+    (void)signal(SIGTERM, blocks ? SIG_DFL : ignore_signal);
+    ck_assert_int_eq(rlock_open(scene.rlockd->socket_path, LONG_MS, &client), 0);
+    ck_assert_int_eq(rlock_lock(client, key, &options, LONG_MS, &lock), 0);
+    ck_assert_int_eq(raise(SIGSTOP), 0);
+    ck_assert_int_eq(raise(SIGTERM), 0);
+    if (blocks) {
+        (void)rlock_unlock(lock, 1);
+        rlock_free(lock);
+    }
+    rlock_close(client);
+    _exit(0);
+}
+
+static void end_by_patient_unlock_with_handler(void)
+{
+    (void)signal(SIGTERM, ignore_signal);
+    hurry_clock();
+    end_by_patient_unlock();
+}
+
+/* The signal comes before the release, so the library cannot see it. Another program continues to
+ * wait, because SIGTERM would kill it (0), or because it has chosen its timeout (1). The programs
+ * run side by side, because the limit takes real time. */
+START_TEST(test_a_worker_ends_after_sigterm)
+{
+    static const struct ending idle[] = {{end_by_free, 0}, {end_by_patient_unlock_with_handler, 0}};
+    static const char *const keys[] = {"handles", "blocks"};
+    pid_t workers[2];
+    start_program(&idle[_i]);
+    for (int i = 0; i < 2; i++) {
+        workers[i] = scratch_fork();
+        if (workers[i] == 0) {
+            end_after_sigterm(/* blocks= */ i == 1, keys[i]);
+        }
+        ck_assert_int_eq(waitpid(workers[i], NULL, WUNTRACED), workers[i]);
+    }
+    stop_daemon(SIGKILL);
+    end_in_program();
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(kill(workers[i], SIGCONT), 0);
+    }
+    for (int i = 0; i < 2; i++) {
+        int status;
+        AWAIT(waitpid(workers[i], &status, WNOHANG) == workers[i]);
+        ck_assert_int_eq(status, 0);
+    }
+    start_daemon();
+    AWAIT(!probe_has(scene.probe, keys[0]) && !probe_has(scene.probe, keys[1]));
+    AWAIT(!probe_has(scene.probe, "k"));
+    ck_assert_int_eq(kill(program.pid, SIGKILL), 0);
+    ck_assert_int_eq(waitpid(program.pid, NULL, 0), program.pid);
 }
 END_TEST
 
@@ -624,5 +691,7 @@ Suite *test_client_restart_suite(void)
     tcase_add_test(tcase, test_the_error_names_the_key_of_an_expired_lock);
     tcase_add_test(tcase, test_background_process_keeps_the_lock_over_a_restart);
     tcase_add_test(tcase, test_a_child_leaves_the_session_alone);
+    tcase = scene_case(suite, "sigterm", scene_open_default);
+    tcase_add_loop_test(tcase, test_a_worker_ends_after_sigterm, 0, 2);
     return suite;
 }

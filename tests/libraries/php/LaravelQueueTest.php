@@ -52,25 +52,30 @@ final class LaravelQueueTest extends LaravelStage
         self::assertSame('', $this->log());
     }
 
-    /** One job succeeds and one fails. A paused worker does not look for the next job. */
+    /**
+     * One job succeeds and one fails. A paused worker does not look for the next job. The outage
+     * lasts until a third worker has ended after SIGTERM.
+     */
     public function testAPausedWorkerKeepsNoKeyAfterALongOutage(): void
     {
         $work = 'echo "works\n"; fgets(STDIN); $this->order === 7 || throw new DomainException();';
         $this->replaceStatement('ship($this->order)', $work);
-        $this->dispatch('new ShipOrder(7)', 'new ShipOrder(8)');
+        $this->dispatch('new ShipOrder(7)', 'new ShipOrder(8)', 'new ShipOrder(9)');
         $workers = [];
-        foreach ([7, 8] as $order) {
+        foreach ([7, 8, 9] as $order) {
             $workers[$order] = $this->artisan($this->one, 'queue:work', '--quiet', '--timeout=0');
             $workers[$order]->expect('works');
         }
         $this->one->daemon->kill();
+        $workers[9]->signal(SIGTERM);
         $this->write('storage/framework/down', '{}');
         array_map(fn ($worker) => $worker->proceed(), $workers);
         foreach ($workers as $worker) {
             self::assertStringContainsString('has not confirmed a release', $worker->line());
         }
+        $workers[9]->finish();
         $this->one->startDaemon();
-        foreach ([7, 8] as $order) {
+        foreach ([7, 8, 9] as $order) {
             $this->two->awaitRelease(self::PREFIX . "laravel-queue-overlap:ShipOrder:$order");
         }
     }

@@ -127,6 +127,29 @@ final class RestartTest extends Stage
         }
     }
 
+    /** The signal comes before the release, so the client cannot see it. */
+    public function testAWorkerEndsAfterSigtermWhileTheDaemonIsDown(): void
+    {
+        $handle = 'pcntl_async_signals(true); pcntl_signal(SIGTERM, fn () => null);';
+        $work = 'function () { echo "works\n"; fgets(STDIN); }';
+        $workers = array_map(fn ($code) => $this->one->php($code), [
+            "$handle \$client->lock('handles')->run($work);",
+            "$handle \$client->runJob('job', $work, 86400);",
+            "pcntl_sigprocmask(SIG_BLOCK, [SIGTERM]); \$client->lock('blocks')->run($work);",
+        ]);
+        $idle = $this->one->php("\$client->lock('idle')->run($work); fgets(STDIN);");
+        array_map(fn ($script) => $script->expect('works'), [$idle, ...$workers]);
+        $this->one->daemon->kill();
+        array_map(fn ($worker) => $worker->signal(SIGTERM), $workers);
+        array_map(fn ($script) => $script->proceed(), [$idle, ...$workers]);
+        foreach ($workers as $worker) {
+            self::assertStringContainsString('has not confirmed a release', $worker->finish());
+        }
+        $this->one->startDaemon();
+        array_map($this->two->awaitRelease(...), ['handles', 'blocks', 'idle']);
+        self::assertSame('', $idle->finish());
+    }
+
     /** A wait for the inner lock's lease would use up that of the outer lock. */
     public function testOnlyTheLastReleaseWaitsForTheLeases(): void
     {

@@ -31,6 +31,9 @@ final class Session
     private const SAME_OUTAGE_SECONDS = 1.0;
     private const MAX_GRACE_MS = 315_360_000_000;
 
+    /** Docker sends SIGKILL ten seconds after SIGTERM. */
+    private const MAX_STOPPING_SECONDS = 8.0;
+
     /** A separate line without an id, because daemon 0.3.0 refuses the parameter. */
     private const UNTIL_EXIT =
         '{"jsonrpc":"2.0","method":"hello","params":{"until_exit":true}}' . "\n";
@@ -291,10 +294,13 @@ final class Session
     /**
      * If a lock's unlock is unconfirmed, waits for the reply, or until the leases of all such
      * unlocks have expired. Returns false if it leaves that wait to the release of another lock,
-     * whose lease it would use up.
+     * whose lease it would use up, or cuts the wait short because the script might have to exit.
+     *
+     * @param ?\Closure(): bool $isStopping for a caller that knows whether SIGTERM has arrived
      */
-    public function awaitUnlock(Request $lock): bool
+    public function awaitUnlock(Request $lock, ?\Closure $isStopping = null): bool
     {
+        $isStopping ??= Signals::mightBeStopping(...);
         $id = $lock->unconfirmedUnlock;
         if ($id === null || !isset($this->table[$id])) {
             return true;
@@ -307,11 +313,13 @@ final class Session
         $leasesEndAt = max(array_column($this->table, 'leaseEndsAt'));
         while (isset($this->table[$id]) && !$this->isInherited()) {
             // The clock is read first, so that the last attempt comes after the expiry.
-            $isLate = Seconds::now() >= $leasesEndAt;
+            $now = Seconds::now();
+            $hasExpired = $now >= $leasesEndAt;
+            $mustStop = $now >= $this->outageStart + self::MAX_STOPPING_SECONDS && $isStopping();
             $this->retry();
-            if ($isLate) {
+            if ($hasExpired || $mustStop) {
                 $this->gaveUpAt = Seconds::now();
-                break;
+                return $hasExpired || !isset($this->table[$id]);
             }
         }
         return true;
@@ -526,6 +534,10 @@ final class Session
     private function reachDaemon(): void
     {
         $timeout = min(max(array_column($this->table, 'timeout')), self::MAX_END_SECONDS);
+        // A release has just waited for this daemon in vain.
+        if (Seconds::now() < $this->gaveUpAt + self::SAME_OUTAGE_SECONDS) {
+            $timeout = self::RETRY_SECONDS;
+        }
         $deadline = (self::$endedAt ??= Seconds::now()) + $timeout;
         $ping = new Request(++$this->lastId, 'ping', []);
         $this->table = $this->requests('unlock') + [$ping->id => $ping];

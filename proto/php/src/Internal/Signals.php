@@ -21,6 +21,20 @@ final class Signals
         return function_exists('pcntl_async_signals') && pcntl_async_signals();
     }
 
+    /** Returns whether the script handles or blocks SIGTERM, and so might have received it. */
+    public static function mightBeStopping(): bool
+    {
+        if (function_exists('pcntl_signal_get_handler')) {
+            if (!in_array(pcntl_signal_get_handler(SIGTERM), [SIG_DFL, SIG_IGN], true)) {
+                return true;
+            }
+        }
+        // PHP 8.4 refuses an empty set. Blocking SIGKILL changes nothing.
+        return function_exists('pcntl_sigprocmask')
+            && pcntl_sigprocmask(SIG_BLOCK, [SIGKILL], $blocked)
+            && in_array(SIGTERM, $blocked, true);
+    }
+
     /**
      * Calls $step, which must not block for long, and then the handlers of the signals that came.
      *

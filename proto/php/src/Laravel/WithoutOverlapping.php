@@ -13,9 +13,11 @@ use Illuminate\Contracts\Events\Dispatcher;
 use Illuminate\Queue\Events\JobProcessed;
 use Illuminate\Queue\Events\Looping;
 use Illuminate\Queue\Middleware\WithoutOverlapping as CacheMiddleware;
+use Illuminate\Queue\Worker;
 use Rlock\Client;
 use Rlock\Internal\Request;
 use Rlock\Internal\Session;
+use Rlock\Internal\Signals;
 use Rlock\Lock;
 use Rlock\RlockException;
 
@@ -61,9 +63,22 @@ class WithoutOverlapping extends CacheMiddleware
             if ($hasReturned) {
                 self::$lastLock = $lock;
             } else {
-                $lock->awaitRelease(); // no JobProcessed follows
+                self::awaitRelease($lock); // no JobProcessed follows
             }
         }
+    }
+
+    /** A worker records SIGTERM, so it can wait for the whole lease unless that has arrived. */
+    private static function awaitRelease(?Lock $lock): void
+    {
+        $lock?->awaitRelease(static function (): bool {
+            foreach (array_column(debug_backtrace(), 'object') as $caller) {
+                if ($caller instanceof Worker) {
+                    return $caller->shouldQuit;
+                }
+            }
+            return Signals::mightBeStopping(); // the job runs synchronously
+        });
     }
 
     /**
@@ -79,7 +94,7 @@ class WithoutOverlapping extends CacheMiddleware
         $container->instance(self::RETRIES_UNLOCKS, true);
         $events = $container->make(Dispatcher::class);
         $events->listen(JobProcessed::class, static function (): void {
-            self::$lastLock?->awaitRelease();
+            self::awaitRelease(self::$lastLock);
             self::$lastLock = null;
         });
         // The job's own clients can have unconfirmed unlocks, too.

@@ -18,6 +18,7 @@
 #include "proto/client/client.h"
 
 #include "proto/client/deadline.h"
+#include "proto/wire/job_ttl.h"
 
 enum {
     DUE_PATIENCE_MS_MAX = 1000,
@@ -25,8 +26,6 @@ enum {
     DUE_DOUBTS_PER_PATIENCE = 4, /* at most, for a lock that is about to end */
     DUE_OVERDUE_MS = 1000,       /* from the end of a wait to the ping */
     DUE_PING_MS = 5000,          /* for the reply to that ping */
-    DUE_JOB_TTL_MS_MAX = 600000,
-    DUE_JOB_TTLS_PER_PERIOD = 4, /* at least */
 };
 
 static int64_t due_patience_ms(const struct rlock *lock)
@@ -138,7 +137,7 @@ static int64_t due_job_ttl_ms(const struct rlock_options *options)
     if (options->ttl_ms > 0 || options->on_success) {
         return 0;
     }
-    return deadline_earlier(options->once_per_ms / DUE_JOB_TTLS_PER_PERIOD, DUE_JOB_TTL_MS_MAX);
+    return job_ttl_for_cooldown(options->once_per_ms);
 }
 
 int64_t due_ttl_ms(const struct rlock *lock)

@@ -11,6 +11,7 @@
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/real/command.h"
+#include "tests/lib/real/job.h"
 #include "tests/lib/skip.h"
 
 #include <limits.h>
@@ -24,6 +25,7 @@ Suite *test_snippets_suite(void);
 static void snippet_open(void)
 {
     char program[SCRATCH_PATH_CAP], path[PATH_MAX];
+    job_set_noon();
     scene_open("[session]\ngrace_max = 0\n[lease]\nttl = 1h\n");
     setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
     setenv("RLOCK_BUILD", "build", 0);
@@ -224,6 +226,21 @@ START_TEST(test_static)
 }
 END_TEST
 
+/* The first two examples of the library's page: an order, and a job that the second call skips. */
+START_TEST(test_examples_of_the_c_page)
+{
+    snippet_use_build();
+    snippet_shell("{ echo '#define ship(order, fence) puts(\"shipped\")';"
+                  "  echo '#define back_up() (puts(\"saved\") > 0)';"
+                  "  awk '/^```/ { on = /c$/ && ++n <= 2; next } on' proto/client/README.md;"
+                  "  echo 'int main(void) { return ship_order() || on_timer() || on_timer(); }';"
+                  "} | cc -Wall -Werror -include stdio.h -o $PROGRAM -x c - "
+                  "$(pkg-config --cflags --libs rlock)");
+    snippet_shell("output=$($PROGRAM); test \"$(echo $output)\" = 'shipped saved'");
+    job_await_state(scene.rlockd, "backup", "ok");
+}
+END_TEST
+
 /* The library must report any lack of memory. */
 START_TEST(test_no_memory)
 {
@@ -286,6 +303,7 @@ Suite *test_snippets_suite(void)
     tcase_add_test(tcase, test_install_after_root);
     tcase = scene_case(suite, "uninstalled", snippet_open);
     tcase_add_test(tcase, test_static);
+    tcase_add_test(tcase, test_examples_of_the_c_page);
     tcase_add_test(tcase, test_no_memory);
     tcase_add_test(tcase, test_path_in_a_setuid_program);
     tcase_add_test(tcase, test_in_cxx);

@@ -159,6 +159,26 @@ START_TEST(test_more_keys)
 }
 END_TEST
 
+/* Effect of rlock_options(once_per_ms, overdue_ms, on_success) */
+START_TEST(test_job)
+{
+    bool is_try = strcmp(method_of(_i), "try_lock") == 0;
+    struct rlock_options options = RLOCK_OPTIONS;
+    options.once_per_ms = 3600000;
+    options.overdue_ms = 7200500;
+    options.on_success = true;
+    (void)acquire_by(_i, "a", &options);
+    expect_sent("lock", "{'job':{'once_per_ms':3600000,'overdue_ms':7200500,'on_success':true}}");
+    expect_sent("lock", "{'key':'a','wait_ms':%d}", is_try ? 0 : 90000);
+    options.wait_ms = 0;
+    (void)acquire_by(_i, "b", &options);
+    expect_sent("lock", "{'key':'b','wait_ms':%d}", is_try ? 0 : 90000);
+    options.wait_ms = 70500;
+    (void)acquire_by(_i, "c", &options);
+    expect_sent("lock", "{'key':'c','wait_ms':%d}", is_try ? 0 : 70500);
+}
+END_TEST
+
 /* --- other calls ------------------------------------------------------------------------------ */
 
 /* Effect of rlock_refresh(ttl_ms)
@@ -425,6 +445,7 @@ Suite *test_client_arguments_suite(void)
     tcase_add_checked_fixture(tcase, open_tapped, close_tapped);
     tcase_add_loop_test(tcase, test_options, 0, N_WAYS);
     tcase_add_loop_test(tcase, test_more_keys, 0, N_WAYS);
+    tcase_add_loop_test(tcase, test_job, 0, N_WAYS);
     tcase_add_test(tcase, test_refresh);
     tcase_add_test(tcase, test_rest);
     tcase_add_test(tcase, test_exit_status);

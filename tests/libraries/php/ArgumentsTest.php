@@ -23,6 +23,46 @@ final class ArgumentsTest extends Stage
     }
 
     /**
+     * Effect of Client.runJob(key, work, oncePer, overdue, onSuccess, ttl, maxHold, note)
+     * Effect of Lock.runAsJob(work)
+     */
+    public function testTermsOfAJob(): void
+    {
+        $client = $this->one->client;
+        $options = ['oncePer' => 86_400, 'overdue' => 90_000.5, 'onSuccess' => true];
+        $fail = fn () => $client->runJob('a', fn () => throw new \DomainException(), ...$options);
+        self::failure(\DomainException::class, $fail);
+        $work = function () use ($client): void {
+            $state = $client->inspect('a');
+            self::assertSame([70_500, 'x'], [$state['lease']['ttl_ms'], $state['holder']['note']]);
+        };
+        self::assertTrue($client->runJob('a', $work, ...$options, ttl: 70.5, note: 'x'));
+        self::assertSame(90_000_500, $this->two->awaitJob('a', 'ok')['overdue_ms']);
+        self::assertEqualsWithDelta(11.5, $client->inspect('a')['at_least_ms'] / 3_600_000, 1);
+
+        $hang = fn (Lock $lock) => self::await(fn () => !$lock->isValid());
+        $run = fn () => $client->runJob('short', $hang, 86_400, maxHold: 0.05);
+        self::assertSame('max_hold', self::failure(LostException::class, $run)->data['why']);
+    }
+
+    /** Effect of Lock.awaitRelease(isStopping) */
+    public function testAStoppingCallerEndsTheWaitOfARelease(): void
+    {
+        $script = $this->one->php('ini_set("error_log", "/dev/null");
+            eval("namespace Rlock\Internal; function hrtime() { return ahead() + \hrtime(true); }");
+            function ahead() { return $GLOBALS["ahead"] ?? 0; }
+            $lock = (new Rlock\Client(timeout: 0.1))->lock("a", wait: 60);
+            echo "locked\n"; fgets(STDIN);
+            $lock->release();
+            [$ahead, $calls] = [8e9, 0];
+            $lock->awaitRelease(fn () => ++$GLOBALS["calls"] === 3);
+            echo $calls;');
+        $script->expect('locked');
+        $this->one->daemon->kill();
+        self::assertSame('3', $script->finish());
+    }
+
+    /**
      * Effect of Client.lock(key, ttl, note, atLeast, maxHold, wanted)
      * Effect of Client.tryLock(key, ttl, note, atLeast, maxHold, wanted)
      * Effect of Client.inspect(key)

@@ -233,6 +233,37 @@ final class LaravelScheduleTest extends LaravelStage
         self::assertStringContainsString('runInBackground() with user()', $this->log());
     }
 
+    public function testABrokenHostLeavesATaskForOneServerToTheOthers(): void
+    {
+        self::needRedisExtension();
+        $this->reconfigure('cache', 'default', 'redis');
+        // Laravel's mark for the server is valid for the minute in which the scheduler has started.
+        $this->classes .= 'Illuminate\Support\Carbon::setTestNow("2030-01-01 03:00");';
+        $this->schedule('$schedule->exec("echo | tee -a runs")->onOneServer()
+            ->withoutOverlapping();');
+        $restricted = [PHP_BINARY, '-d', 'disable_functions=proc_open', 'artisan', 'schedule:run'];
+        $this->one->start(...$restricted)->finish();
+        self::assertStringContainsString('without the function proc_open', $this->log());
+        $this->one->daemon->kill();
+        $this->artisan($this->one, 'schedule:run')->finish();
+        self::assertStringContainsString('cannot connect to rlockd', $this->log());
+
+        $this->artisan($this->two, 'schedule:run')->finish();
+        self::assertCount(1, $this->lines('runs'));
+    }
+
+    public function testTheJobOfTheManualRunsOnOneHost(): void
+    {
+        $this->classes .= 'Illuminate\Support\Carbon::setTestNow("2030-01-01 03:00");
+            function backUp() { echo "ran"; }';
+        $this->schedule(self::example('php-job')
+            . '$schedule->events()[0]->onFailure(fn () => print("failed"));');
+        $run = fn (Host $host) => $this->artisan($host, 'schedule:run', '-q')->finish();
+        self::assertSame(['ran', ''], array_map($run, [$this->one, $this->two]));
+        $this->two->awaitJob('backup', 'ok');
+        self::assertSame('', $this->log());
+    }
+
     public function testTheOptionsAndAMutexOfAnUnchangedHost(): void
     {
         self::needRedisExtension();

@@ -24,12 +24,12 @@ final class Host
         $this->startDaemon();
     }
 
-    public function configure(string $options, string $graceMax = '1h'): void
+    public function configure(string $options, string $graceMax = '1h', string $ttl = '1h'): void
     {
         $redis = "[redis]\nurl = unix://{$this->stage->directory}/redis.sock\n";
         $listen = "[listen]\nsocket = $this->socket\nmode = 0666\n";
         // Neither a lease nor a session expires while a test waits for a release.
-        $times = "[lease]\nttl = 1h\n[session]\ngrace_max = $graceMax\n";
+        $times = "[lease]\nttl = $ttl\n[session]\ngrace_max = $graceMax\n";
         $this->stage->write("$this->name.conf", $redis . $listen . $times . $options);
     }
 
@@ -49,7 +49,7 @@ final class Host
             Stage::fail("daemon $this->name has ended before it was killed");
         }
         $script = "exec rlockd -c $this->name.conf 2>>$this->name.log";
-        $this->daemon = $this->stage->start(['sh', '-c', $script]);
+        $this->daemon = $this->stage->start(['sh', '-c', $script], ['TZ' => $this->stage->zone]);
         $this->rlock('run', '-q', '-w', '60', '--connect-wait', '60', 'ready', 'true');
     }
 
@@ -119,6 +119,15 @@ final class Host
         // The daemon can reply before Redis has executed the release, or let the lease linger.
         $redis = stream_socket_client("unix://{$this->stage->directory}/redis.sock");
         Stage::await(fn () => fwrite($redis, "EXISTS $key\r\n") && fgets($redis) === ":0\r\n");
+    }
+
+    /** Waits until `rlock jobs` reports this state, and returns the job's record. */
+    public function awaitJob(string $key, string $state): array
+    {
+        $params = json_encode(compact('key'));
+        $read = fn () => json_decode($this->rlock('call', 'jobs', $params), true)['jobs'][0] ?? [];
+        Stage::await(fn () => ($read()['state'] ?? null) === $state);
+        return $read();
     }
 
     public function awaitWaiters(string $key, int $count): void

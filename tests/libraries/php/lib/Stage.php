@@ -17,6 +17,9 @@ abstract class Stage extends TestCase
     private const TOP = __DIR__ . '/../../../..';
 
     public string $directory;
+
+    /** The daemons' time zone. It is noon there, so no day ends during a test. */
+    public string $zone;
     protected Process $redis;
     protected Host $one;
     protected Host $two;
@@ -62,6 +65,7 @@ abstract class Stage extends TestCase
         $options = ['--port', '0', '--unixsocket', 'redis.sock', '--unixsocketperm', '777'];
         $this->redis = $this->start([$server, ...$options, '--save', '', '--logfile', 'redis.log']);
         self::await(fn () => file_exists("$this->directory/redis.sock"));
+        $this->zone = sprintf('NOON%+d', (int) gmdate('G') - 12);
         $this->one = new Host($this, 'one');
         $this->two = new Host($this, 'two');
     }

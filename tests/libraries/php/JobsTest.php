@@ -1,0 +1,173 @@
+<?php
+
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+declare(strict_types=1);
+
+namespace Rlock\Tests;
+
+use Rlock\Lock;
+use Rlock\LostException;
+use Rlock\RlockException;
+use Rlock\TimeoutException;
+use Rlock\UnavailableException;
+
+/** Tests Client::runJob(): skips, results, outages, and daemons of other versions. */
+final class JobsTest extends Stage
+{
+    private const DAY = 86_400;
+
+    public function testAJobIsSkippedDuringItsRunAndAfterIt(): void
+    {
+        $work = function (Lock $lock): bool {
+            $lock->release();
+            self::assertTrue($lock->isValid());
+            $this->assertSkipped('a');
+            return false;
+        };
+        self::assertTrue($this->one->client->runJob('a', $work, self::DAY));
+        $this->assertSkipped('a');
+        $this->two->awaitJob('a', 'ok');
+    }
+
+    public function testARefusalInsideTheWorkIsNoSkip(): void
+    {
+        $work = fn () => $this->two->client->lock('a', wait: 0);
+        $run = fn () => $this->one->client->runJob('a', $work, self::DAY);
+        self::assertSame('held', self::failure(TimeoutException::class, $run)->reason);
+        self::assertSame(1, $this->two->awaitJob('a', 'failed')['last_run']['exit_status']);
+        $this->assertSkipped('a');
+    }
+
+    public function testWorkThatDoesNotEndByItselfHasFailed(): void
+    {
+        $endings = [
+            'exit' => ['$run(fn () => exit(0));', 0],
+            'fatal' => ['$run(fn () => str_repeat("x", 1 << 30));', 255],
+            'fiber' => ['(new Fiber($run))->start(fn () => Fiber::suspend());', 0],
+            'generator' => ['$run(fn () => yield);', 255],
+        ];
+        foreach ($endings as $key => [$code, $status]) {
+            $run = "\$run = fn (\$work) => \$client->runJob('$key', \$work, 86400);";
+            $this->one->php($run . $code)->finish($status);
+            self::assertSame(1, $this->two->awaitJob($key, 'failed')['last_run']['exit_status']);
+        }
+    }
+
+    public function testTheLockCoversTheCleanupAfterAnExit(): void
+    {
+        $script = $this->one->php('function wait() { echo "cleans up\n"; fgets(STDIN); }
+            $client->runJob("a", function () {
+                register_shutdown_function(wait(...));
+                $GLOBALS["object"] = new class { function __destruct() { wait(); } };
+                exit;
+            }, 86400, onSuccess: true);');
+        foreach (['shutdown function', 'destructor'] as $step) {
+            $script->expect('cleans up');
+            self::assertTrue($this->two->isTaken('a'), $step);
+            $script->proceed();
+        }
+        $this->two->awaitRelease('a');
+    }
+
+    public function testALossReachesTheCaller(): void
+    {
+        $work = fn () => $this->one->rlock('force-unlock', 'a');
+        self::failure(LostException::class, fn () => $this->one->client->runJob('a', $work, 3600));
+    }
+
+    public function testAnInvalidArgumentIsNamed(): void
+    {
+        $invalid = ['oncePer' => [0, -1, 7, 1.5, INF, NAN], 'overdue' => [0, INF], 'ttl' => [0]];
+        foreach ($invalid as $name => $values) {
+            foreach ($values as $value) {
+                $options = [$name => $value] + ['oncePer' => self::DAY];
+                $run = fn () => $this->one->client->runJob('a', fn () => null, ...$options);
+                $message = self::failure(RlockException::class, $run)->getMessage();
+                self::assertMatchesRegularExpression("/^$name must be .*\bseconds/", $message);
+            }
+        }
+    }
+
+    public function testAnOutageOfRedisIsNeitherAFailureNorASkip(): void
+    {
+        self::assertTrue($this->one->client->runJob('a', fn () => $this->redis->kill(), self::DAY));
+        $run = fn () => $this->one->client->runJob('b', fn () => null, oncePer: 1);
+        self::failure(UnavailableException::class, $run);
+    }
+
+    public function testTheResultOutlastsARestartOfTheDaemon(): void
+    {
+        $script = $this->one->php('$work = function () { echo "works\n"; fgets(STDIN); };
+            $client->runJob("a", $work, 86400, onSuccess: true);');
+        $script->expect('works');
+        $this->one->killDaemonDuring($script->proceed(...));
+        $this->one->startDaemon();
+        self::assertSame('', $script->finish());
+        $this->two->awaitJob('a', 'ok');
+        $this->assertSkipped('a');
+    }
+
+    public function testARunCanRelyOnTheLongTtlWithoutItsDaemon(): void
+    {
+        $this->one->configure('', ttl: '30s');
+        $this->one->restartDaemon();
+        $script = $this->one->php('(new Rlock\Client(timeout: 0.1))->runJob("a", function ($lock) {
+            echo "works\n"; fgets(STDIN); echo $lock->check(), "\n"; fgets(STDIN);
+        }, 86400);');
+        $script->expect('works');
+        self::await(fn () => $this->one->client->inspect('a')['lease']['remaining_ms'] > 60_000);
+        $this->one->client->inspect('a'); // a later turn, so the renewal has been reported
+        $this->one->daemon->kill();
+        $script->proceed();
+        self::assertEqualsWithDelta(500, (float) $script->line(), 100);
+    }
+
+    public function testAnOldDaemonIsNamed(): void
+    {
+        $server = $this->one->replaceDaemon();
+        $script = $this->one->php('try { $client->runJob("a", fn () => print("ran"), 60); }
+            catch (Rlock\RlockException $e) { echo "$e->reason: {$e->getMessage()}"; }');
+        $connection = stream_socket_accept($server, self::LONG);
+        $request = self::firstRequest($connection);
+        self::assertEqualsWithDelta(75_001, $request['params']['wait_ms'], 14_999);
+        self::assertArrayNotHasKey('ttl_ms', $request['params']);
+        $error = ['message' => 'lock has no parameter "job"'];
+        $error['data'] = ['reason' => 'invalid_params'];
+        fwrite($connection, json_encode(['id' => $request['id'], 'error' => $error]) . "\n");
+        $message = 'unsupported: scheduled jobs need rlockd 0.6.0 or later [key "a"]';
+        self::assertSame($message, $script->finish());
+    }
+
+    /** A daemon of version 0.5.0 would refuse the parameter, and so not confirm the lock. */
+    public function testAGrantedLockIsNotResentAsAJob(): void
+    {
+        $script = $this->one->php('$client->runJob("a", function ($lock) {
+            echo "works\n"; fgets(STDIN); $lock->check();
+        }, 86400);');
+        $script->expect('works');
+        $server = $this->one->replaceDaemon();
+        $script->proceed();
+        $params = self::firstRequest(stream_socket_accept($server, self::LONG))['params'];
+        self::assertTrue($params['had']);
+        self::assertArrayNotHasKey('job', $params);
+    }
+
+    /**
+     * @param resource $connection
+     * @return array<string, mixed>
+     */
+    private static function firstRequest(mixed $connection): array
+    {
+        fgets($connection); // hello
+        return json_decode(fgets($connection), true);
+    }
+
+    private function assertSkipped(string $key): void
+    {
+        foreach ([$this->one, $this->two] as $host) {
+            self::assertFalse($host->client->runJob($key, fn () => self::fail('ran'), self::DAY));
+        }
+    }
+}

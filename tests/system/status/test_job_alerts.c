@@ -273,6 +273,44 @@ START_TEST(test_alerts)
 }
 END_TEST
 
+/* --- a job in an application ------------------------------------------------------------------ */
+
+/* Runs the statement as a job of the Python library, and returns the program's exit status. A
+ * failure has no cooldown, so the next run needs no new period. */
+static int application_run(const struct rlockd *host, const char *key, const char *statement)
+{
+    static const char program[] =
+        "import rlock, sys\n"
+        "_, socket, key, statement = sys.argv\n"
+        "client = rlock.Client(socket)\n"
+        "@rlock.job(key, once_per=3600, overdue=5400, on_success=True, client=client)\n"
+        "def work(): exec(statement)\n"
+        "work()\n";
+    return command_wait(
+        command_start((const char *[]){"env", "PYTHONPATH=proto/python", "python3", "-Bc", program,
+                                       host->socket_path, key, statement, NULL}));
+}
+
+START_TEST(test_application)
+{
+    skip_unless_program("python3");
+    ck_assert_int_eq(application_run(doomed, "abandoned", "pass"), 0);
+    prometheus_start();
+    prometheus_await("max by (key) (rlockd_job_last_success_timestamp_seconds) > 0", "abandoned");
+    scene_pass_ms(ALERTS_PAST_MS);
+    ck_assert_int_eq(application_run(doomed, "moves", "pass"), 0);
+    ck_assert_int_eq(application_run(doomed, "fails", "raise OSError"), 1);
+    alerts_expect("abandoned", "fails");
+
+    /* A success on another host ends each alert. */
+    ck_assert_int_eq(application_run(survivor, "abandoned", "pass"), 0);
+    ck_assert_int_eq(application_run(survivor, "fails", "pass"), 0);
+    alerts_expect("", "");
+    prometheus_stop();
+    rlockd_free(doomed);
+}
+END_TEST
+
 /* --- the dashboard ---------------------------------------------------------------------------- */
 
 /* Waits until dashboard.py prints this line for the title. */
@@ -342,6 +380,7 @@ Suite *test_job_alerts_suite(void)
 {
     Suite *suite = suite_create("system: job alerts");
     tcase_add_test(scene_case(suite, "job alerts", alerts_open), test_alerts);
+    tcase_add_test(scene_case(suite, "application", alerts_open), test_application);
     tcase_add_test(scene_case(suite, "dashboard", alerts_open), test_dashboard);
     return suite;
 }

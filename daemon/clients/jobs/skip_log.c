@@ -28,7 +28,8 @@ struct skip {
     int64_t check_at_ms;
     int64_t once_per_ms;
     bool on_success;
-    char *facts; /* for the line: the obstacle and the client */
+    bool has_holder; /* a daemon has named the process that held the key */
+    char *facts;     /* for the line: the obstacle and the client */
     struct skip *prev, *next;
     char key[]; /* NUL-terminated */
 };
@@ -45,21 +46,25 @@ static void skip_log_free(struct skip *skip)
 static bool skip_log_is_explained(const struct skip *skip, const struct job_record *record,
                                   int64_t ahead_ms)
 {
+    int64_t refused_at_ms = skip->at_ms - SKIP_LOG_SLACK_MS;
+    struct period period = period_at(skip->once_per_ms, refused_at_ms, clock_now_ms());
+    bool is_of_period = record->started_at_ms - ahead_ms >= period.begin_ms - SKIP_LOG_SLACK_MS;
     if (record->outcome == JOB_NEW) {
         return false;
     }
+    /* An earlier period's run also looks like this for a while after its host has died. */
+    if (record->outcome == JOB_RUNNING) {
+        return is_of_period || skip->has_holder;
+    }
     /* The run has held the key at the time of the skip, or has made up for the skip since. */
-    if (record->outcome == JOB_RUNNING ||
-        record->ended_at_ms - ahead_ms >= skip->at_ms - SKIP_LOG_SLACK_MS) {
+    if (record->ended_at_ms - ahead_ms >= refused_at_ms) {
         return true;
     }
     /* The request was meant to repeat that run. */
     if (skip->on_success && record->outcome != JOB_OK) {
         return false;
     }
-    struct period period =
-        period_at(skip->once_per_ms, skip->at_ms - SKIP_LOG_SLACK_MS, clock_now_ms());
-    return record->started_at_ms - ahead_ms >= period.begin_ms - SKIP_LOG_SLACK_MS;
+    return is_of_period;
 }
 
 static void skip_log_write(const struct skip *skip)
@@ -71,9 +76,8 @@ static void skip_log_write(const struct skip *skip)
     char key[TEXT_SAFE_CAP];
     if (limit != NULL) {
         log_due(limit, LOG_LEVEL_WARNING,
-                "skipped key=\"%s\" %s hint=\"the job is due, but its key is locked, and no "
-                "recorded run explains that; rlock show KEY names the holder, the cooldown or the "
-                "other program\"",
+                "skipped key=\"%s\" %s hint=\"the job's key is locked, although no run that counts "
+                "for this period is recorded; see rlock jobs KEY and rlock show KEY\"",
                 text_quotable(skip->key, strlen(skip->key), key), skip->facts);
     }
     if (limit != NULL && job != NULL) {
@@ -152,6 +156,7 @@ void skip_log_add(const struct request *request, int64_t remaining_ms, const cha
         .check_at_ms = now_ms - now_ms % SKIP_LOG_TICK_MS + SKIP_LOG_DELAY_MS,
         .once_per_ms = request->lock.once_per_ms,
         .on_success = request->lock.on_success,
+        .has_holder = holder != NULL,
         .facts = skip_log_describe(&request->session->process, remaining_ms, holder),
     };
     memcpy(skip->key, request->key.bytes, request->key.len);

@@ -488,6 +488,7 @@ unversioned_program_runs() {
 # replaces today's daemon by the old one. A further job is then refused.
 downgrade_by() {
     local job command
+    local -x TZ=NOON$(($(date -u +%-H) - 12)) # the job then has its long ttl
     cp "$new/rlockd" next
     mv next program
     start host ./program
@@ -507,6 +508,7 @@ job()
     at host "$new/rlock" run beside -- cat end 8>&- &
     command=$!
     until_true grep -x runs "$1.said"
+    until_true has_long_ttl "$1"
     until_true exits 1 at host "$new/rlock" run -n beside -- true
     cp "$old/rlockd" next
     mv next program
@@ -521,6 +523,10 @@ job()
     at host "$new/rlock" jobs "$1" | grep ' ok '
     kill -TERM "$host_pid"
     wait "$host_pid"
+}
+
+has_long_ttl() {
+    at host "$new/rlock" show --json "$1" | grep -q '"ttl_ms":600000'
 }
 
 crash_and_start() {

@@ -385,9 +385,9 @@ START_TEST(test_validity_never_shrinks_or_outlasts_the_cooldown)
         }
         fleet_pass_ms(TTL_MS);
     }
-    expect_skip(ask(second, HOURLY)); /* the run of the last period continues */
+    expect_skip(ask(first, HOURLY)); /* the run of the last period continues */
     fleet_pass_ms(CHECK_MS);
-    ck_assert(!rlockd_log_has(second->rlockd, SKIPPED));
+    ck_assert(!rlockd_log_has(first->rlockd, SKIPPED));
     finish(run, 0);
     expect_grant(ask(second, HOURLY));
 }
@@ -485,10 +485,39 @@ START_TEST(test_skip_without_a_run_is_logged)
 }
 END_TEST
 
-START_TEST(test_daemon_stops_before_a_check)
+START_TEST(test_lease_of_a_dead_host_is_logged)
+{
+    jump_to(HOUR_MS - 2 * MINUTE_MS);
+    expect_grant(ask(first, HOURLY));
+    pass_until(HOUR_MS);
+    host_stop(first, SIGKILL);
+    expect_skip(ask(second, HOURLY));
+    AWAIT(rlockd_log_has(second->rlockd, SKIPPED));
+}
+END_TEST
+
+START_TEST(test_skip_after_a_replacement_is_logged)
+{
+    block_by_data();
+    host_cut_off(second);
+    struct run run = ask(second, HOURLY);
+    client_expect_nothing(run.client);
+    client_query(second->client, "replace");
+    host_reconnect(second);
+    expect_skip(run);
+    AWAIT(rlockd_log_has(second->rlockd, SKIPPED));
+}
+END_TEST
+
+START_TEST(test_daemon_stops_before_or_during_a_check)
 {
     block_by_data();
     expect_skip(ask(second, HOURLY));
+    if (_i == 1) {
+        proxy_hold_requests(second->proxy, true);
+        fleet_skip_ms(CHECK_MS);
+        client_expect_nothing(second->client);
+    }
     host_stop(second, SIGTERM);
 }
 END_TEST
@@ -520,6 +549,8 @@ Suite *test_job_locks_suite(void)
 
     tcase = fleet_case(suite, "skips", open_plain);
     tcase_add_loop_test(tcase, test_skip_without_a_run_is_logged, 0, COUNT(obstacles));
-    tcase_add_test(tcase, test_daemon_stops_before_a_check);
+    tcase_add_test(tcase, test_lease_of_a_dead_host_is_logged);
+    tcase_add_test(tcase, test_skip_after_a_replacement_is_logged);
+    tcase_add_loop_test(tcase, test_daemon_stops_before_or_during_a_check, 0, 2);
     return suite;
 }

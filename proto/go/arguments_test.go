@@ -174,6 +174,51 @@ func TestArgumentsOfDo(t *testing.T) {
 	tap.expect(t, "unlock", sentParams{"lock": firstID})
 }
 
+// Effect of Client.DoWithOptions(ctx, key, options, work)
+func TestArgumentsOfDoWithOptions(t *testing.T) {
+	c, tap := openTapped(t)
+	parent, cancel := context.WithCancel(ctx)
+	defer cancel()
+	options := &rlock.Options{MaxHold: time.Hour}
+	err := c.DoWithOptions(parent, "k", options, func(ctx context.Context, _ *rlock.Lock) error {
+		cancel()
+		return ctx.Err()
+	})
+	mustEqual(t, err, context.Canceled)
+	tap.expect(t, "lock",
+		sentParams{"key": "k", "wait_ms": nil, "auto_refresh": true, "max_hold_ms": 3600000})
+	tap.expect(t, "unlock", sentParams{"lock": firstID})
+}
+
+// Effect of Client.RunJob(ctx, key, options, work)
+// Effect of JobOptions(OncePer, Overdue, OnSuccess, TTL, MaxHold, Note)
+func TestArgumentsOfRunJob(t *testing.T) {
+	c, tap := openTapped(t)
+	check := func(timeout, wait time.Duration, options rlock.JobOptions, wanted string) {
+		t.Helper()
+		began := time.Now()
+		limited, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		_, err := c.RunJob(limited, "job", options, succeed)
+		must(t, err)
+		sent := tap.take("lock")[0]
+		sentWait := time.Duration(sent["wait_ms"].(float64)) * time.Millisecond
+		delete(sent, "wait_ms")
+		text, err := json.Marshal(sent)
+		must(t, err)
+		if string(text) != wanted || sentWait > wait || sentWait < wait-time.Since(began) {
+			t.Fatalf("sent %s with a wait of %v", text, sentWait)
+		}
+	}
+	check(time.Hour, 90*time.Second, daily,
+		`{"auto_refresh":true,"job":{"once_per_ms":86400000},"key":"job"}`)
+	all := rlock.JobOptions{OncePer: 7 * day, Overdue: 8 * day, OnSuccess: true,
+		TTL: time.Minute, MaxHold: time.Hour, Note: "busy"}
+	check(long, long, all, `{"auto_refresh":true,`+
+		`"job":{"on_success":true,"once_per_ms":604800000,"overdue_ms":691200000},`+
+		`"key":"job","max_hold_ms":3600000,"note":"busy","ttl_ms":60000}`)
+}
+
 // Effect of Client.Call(method, params, result)
 func TestArgumentsOfCall(t *testing.T) {
 	c, tap := openTapped(t)

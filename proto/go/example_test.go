@@ -16,11 +16,11 @@ func Example() {
 	client := rlock.NewClient(rlock.Socket(""))
 	defer client.Close()
 
-	backUp := func(ctx context.Context, lock *rlock.Lock) error {
+	charge := func(ctx context.Context, lock *rlock.Lock) error {
 		fmt.Println("held:", lock.Valid())
 		return ctx.Err()
 	}
-	if err := client.Do(context.Background(), "nightly-backup", backUp); err != nil {
+	if err := client.Do(context.Background(), "order/7", charge); err != nil {
 		log.Fatal(err)
 	}
 	// Output: held: true

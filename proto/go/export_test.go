@@ -11,3 +11,10 @@ func (c *Client) SetGraceTime(d time.Duration) {
 	defer c.session.mu.Unlock()
 	c.session.graceTime = d
 }
+
+// TimeUntilWarning spares a test the wait for a warning of AtRisk that must not come.
+func (l *Lock) TimeUntilWarning() time.Duration {
+	l.session.mu.Lock()
+	defer l.session.mu.Unlock()
+	return l.lease.warnAt() - bootTime()
+}

@@ -39,7 +39,8 @@ type JobOptions struct {
 
 // jobRun is the part of a lock that only a job has.
 type jobRun struct {
-	exitStatus int // exitFailure until the work has succeeded
+	exitStatus int           // exitFailure until the work has succeeded
+	ttl        time.Duration // the ttl of the grant
 }
 
 // RunJob calls work on one replica in each period, and records the result for `rlock jobs`. Call it

@@ -70,7 +70,7 @@ func (l *Lock) Fences() map[string]int64 {
 	return fences
 }
 
-// AtRisk returns a channel that is closed when 60% of the ttl has passed without a renewal, because
+// AtRisk returns a channel that is closed when the lease has only 40% of its ttl left, because
 // Redis or the daemon does not respond. Use the remaining time to stop the work. The channel is
 // also closed by a loss that comes without a warning. If the lock is renewed after a warning, later
 // calls return a new channel.
@@ -131,8 +131,8 @@ func (l *Lock) refresh(ctx context.Context, note *string) error {
 }
 
 // Rest keeps the key locked for atLeast after the grant, even if the lock is released earlier. It
-// takes effect with Unlock or Client.Close. Call it when a job has succeeded, so that another host
-// can retry a job that has failed.
+// takes effect with Unlock or Client.Close. Call it when the work has succeeded, so that another
+// host can retry work that has failed. For a scheduled job, use Client.RunJob instead.
 func (l *Lock) Rest(atLeast time.Duration) {
 	l.session.mu.Lock()
 	defer l.session.mu.Unlock()

@@ -120,3 +120,13 @@ func TestWhatEndsAWait(t *testing.T) {
 		})
 	}
 }
+
+// A daemon that has restarted does not know why the request was waiting.
+func TestOutageIsNotTakenForAHolder(t *testing.T) {
+	p := startPuppet(t)
+	result := lockInBackground(rlock.NewClient(rlock.Socket(p.path)), "k", retries(1))
+	p.greet()
+	p.reply(p.expect("lock"), `"error":{"data":{"reason":"unavailable","last_error":"refused"}}`)
+	p.reply(p.skipTo("unlock"), mockError("not_held", "unknown"))
+	mustBeANetworkError(t, receive(t, result))
+}

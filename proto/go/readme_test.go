@@ -6,6 +6,8 @@ package rlock_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log"
 	"os"
 	"strings"
 	"sync"
@@ -52,6 +54,67 @@ func TestReadmeHasTheCodeAbove(t *testing.T) {
 	code, _, _ := strings.Cut(block, "```")
 	if code == "" || !strings.Contains(string(source), code) {
 		t.Fatalf("this file lacks the code of the section Testing:\n%s", code)
+	}
+}
+
+func TestFirstExamplesAreThoseBelow(t *testing.T) {
+	read := func(name string) string {
+		text, err := os.ReadFile(name)
+		must(t, err)
+		return strings.NewReplacer("//", "", "\t", "").Replace(string(text))
+	}
+	for _, block := range strings.Split(read("README.md"), "```go\n")[1:3] {
+		code, _, _ := strings.Cut(block, "```")
+		for _, name := range []string{"readme_test.go", "doc.go"} {
+			if !strings.Contains(read(name), code) {
+				t.Errorf("%s lacks this example:\n%s", name, code)
+			}
+		}
+	}
+}
+
+func TestExampleLocksAnOrder(t *testing.T) {
+	const id = 7
+	chargeUnlessPaid := func(ctx context.Context, _ int) error {
+		_, err := open(t).Acquire(ctx, "order/7", &rlock.Options{NoWait: true})
+		return err
+	}
+	client := rlock.NewClient("")
+	defer client.Close()
+
+	key := fmt.Sprint("order/", id)
+	options := &rlock.Options{MaxHold: time.Minute}
+	err := client.DoWithOptions(ctx, key, options, func(ctx context.Context, _ *rlock.Lock) error {
+		return chargeUnlessPaid(ctx, id)
+	})
+	mustBe(t, err, rlock.ErrHeld)
+}
+
+// threeTicks stands in for robfig/cron, because this module has no dependencies.
+type threeTicks struct{}
+
+func (threeTicks) AddFunc(_ string, tick func()) (id int, err error) {
+	for i := 0; i < 3; i++ {
+		tick()
+	}
+	return 1, nil
+}
+
+func TestExampleRunsAJobOnce(t *testing.T) {
+	client, scheduler, runs := open(t), threeTicks{}, 0
+	backUp := func(context.Context, *rlock.Lock) error {
+		runs++
+		return nil
+	}
+	daily := rlock.JobOptions{OncePer: 24 * time.Hour, Overdue: 26 * time.Hour}
+	_, err := scheduler.AddFunc("0 3 * * *", func() {
+		if _, err := client.RunJob(ctx, "backup", daily, backUp); err != nil {
+			log.Print("backup: ", err)
+		}
+	})
+	must(t, err)
+	if runs != 1 {
+		t.Fatalf("the job has run %d times", runs)
 	}
 }
 

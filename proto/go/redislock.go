@@ -93,6 +93,9 @@ func (c *Client) Lock(ctx context.Context, key string, expiration time.Duration,
 		return nil, ctx.Err()
 	case m == nil || c.session.isDown():
 		return nil, l.publicError(c.session.unreachable())
+	case m.Result.Cause == "":
+		// The daemon has restarted, or has just answered the request.
+		return nil, firstErr
 	case m.Result.Cause != causeUnavailable:
 		return nil, ErrFailedToPreemptLock
 	case firstErr != ErrFailedToPreemptLock || time.Since(queuedAt) < answerTime:

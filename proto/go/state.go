@@ -125,7 +125,7 @@ func (l *Lock) onAnswer(m *message) {
 		l.fences = m.Result.Fences
 		l.grantedAt = duration(m.Result.ValidUntilMS-m.Result.ValidForMS) - l.session.clockOffset
 		if l.params.Job != nil {
-			l.run = &jobRun{exitStatus: exitFailure}
+			l.run = &jobRun{exitStatus: exitFailure, ttl: duration(m.Result.TTLMS)}
 		}
 		l.params.Had, l.params.Job = true, nil
 		l.extend(m.Result.validity)

@@ -8,6 +8,7 @@
 
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/guest.h"
+#include "tests/lib/real/job.h"
 #include "tests/lib/skip.h"
 
 Suite *test_go_suite(void);
@@ -31,10 +32,16 @@ START_TEST(test_go)
 }
 END_TEST
 
+static void open_at_noon(void)
+{
+    job_set_noon();
+    scene_open_default();
+}
+
 Suite *test_go_suite(void)
 {
     Suite *suite = suite_create("go");
-    TCase *tcase = scene_case(suite, "go", scene_open_default);
+    TCase *tcase = scene_case(suite, "go", open_at_noon);
     tcase_add_test(tcase, test_go);
     return suite;
 }

@@ -7,6 +7,7 @@
 
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/guest.h"
+#include "tests/lib/real/job.h"
 #include "tests/lib/skip.h"
 
 #include <string.h>
@@ -20,6 +21,7 @@ static const char *const node_tests[] = {
     "tests/libraries/node/test_double.mjs",    "tests/libraries/node/test_double_and_daemon.mjs",
     "tests/libraries/node/test_arguments.mjs", "tests/libraries/node/test_blocked_output.mjs",
     "tests/libraries/node/test_errors.mjs",    "tests/libraries/node/test_readme.mjs",
+    "tests/libraries/node/test_jobs.mjs",
 };
 
 START_TEST(test_node)
@@ -39,6 +41,7 @@ END_TEST
 /* Like guest_open_with_clock(), but a daemon that is started later gets the clock, too. */
 static void open_with_lasting_clock(void)
 {
+    job_set_noon();
     scene.clock = shifted_clock_begin();
     scene_open("timeout = 1m\n");
 }
@@ -51,11 +54,17 @@ START_TEST(test_restarts)
 }
 END_TEST
 
+static void open_at_noon(void)
+{
+    job_set_noon();
+    scene_open_default();
+}
+
 Suite *test_node_suite(void)
 {
     Suite *suite = suite_create("node");
     for (int i = 0; i < (int)(sizeof(node_tests) / sizeof(node_tests[0])); i++) {
-        TCase *file = scene_case(suite, basename(node_tests[i]), scene_open_default);
+        TCase *file = scene_case(suite, basename(node_tests[i]), open_at_noon);
         tcase_add_loop_test(file, test_node, i, i + 1);
     }
     TCase *tcase = scene_case(suite, "virtual_time", guest_open_with_clock);

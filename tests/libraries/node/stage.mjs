@@ -15,6 +15,7 @@ import { setTimeout } from "node:timers/promises";
 import { Client, call } from "../../../proto/node/rlock.mjs";
 
 export const LONG_MS = 60_000; // which a good run never needs
+export const DAILY = { oncePerMs: 86_400_000 }; // never ends, because it is noon for the daemon
 
 export const range = (n) => Array.from({ length: n }, (_, i) => i);
 export const aborted = (signal) => waitUntil(() => signal.aborted);
@@ -68,6 +69,20 @@ export const nobodyWaits = async () => (await call("stats")).claims_waiting === 
 export const somebodyWaits = async () => !(await nobodyWaits());
 /** After each test nobody holds or wants a lock. */
 export const isQuiet = async () => (await nobodyWaits()) && (await call("stats")).leases_held === 0;
+
+/**
+ * Waits until the record of a job has a run that has ended, and returns that run.
+ * @param {string} key @param {typeof call} callDaemon
+ */
+export async function lastRunOf(key, callDaemon = call) {
+  let run;
+  await waitUntil(async () => {
+    const { jobs } = await callDaemon("jobs", { key }).catch(() => ({ jobs: [] })); // a recovery
+    run = jobs[0]?.last_run;
+    return run?.ended;
+  });
+  return run;
+}
 
 /**
  * A daemon that says what the test wants, to one client. `answer` gets the method of a request and

@@ -13,7 +13,7 @@ import { createInterface } from "node:readline";
 import { afterEach, test } from "node:test";
 
 import * as rlock from "../../../proto/node/rlock.mjs";
-import { LONG_MS, isQuiet, waitUntil } from "./stage.mjs";
+import { DAILY, LONG_MS, isQuiet, waitUntil } from "./stage.mjs";
 
 const DAEMON = process.env.RLOCK_SOCKET;
 
@@ -149,6 +149,32 @@ testBoth("the signal of a lock", async (api, tap) => {
 testBoth("the work", async (api) => {
   assert.equal(await api.withLock("k", (held) => held.valid()), true);
   assert.equal(await api.withLock("k", {}, (held) => held.valid()), true);
+});
+
+// Effect of Client.runJob(key, options, work)
+// Effect of JobOptions(oncePerMs, overdueMs, onSuccess, ttlMs, maxHoldMs, note, signal)
+testBoth("a job", async (api, tap) => {
+  const job = { once_per_ms: DAILY.oncePerMs };
+  const rows = [
+    [{}, {}],
+    [{ oncePerMs: 604_800_000 }, { job: { once_per_ms: 604_800_000 } }],
+    [{ overdueMs: 7500 }, { job: { ...job, overdue_ms: 7500 } }],
+    [{ onSuccess: true }, { job: { ...job, on_success: true } }],
+    [{ ttlMs: 20500 }, { ttl_ms: 20500 }],
+    [{ maxHoldMs: 600500 }, { max_hold_ms: 600500 }],
+    [{ note: "busy" }, { note: "busy" }],
+  ];
+  for (const [options, params] of rows) {
+    const key = newKey();
+    const beganMs = performance.now();
+    assert(await api.runJob(key, { ...DAILY, ...options }, (held) => assert(held.valid())));
+    const { wait_ms: waitMs, ...sent } = tap.sent("lock").at(-1);
+    assert.deepEqual(sent, { key, job, ...params });
+    assert(waitMs >= 90_000 - (performance.now() - beganMs) && waitMs <= 90_001, `${waitMs}`);
+  }
+  const signal = AbortSignal.abort(new Error("enough"));
+  await assert.rejects(api.runJob(newKey(), { ...DAILY, signal }, () => {}), signal.reason);
+  assert.equal(tap.sent("lock").length, rows.length);
 });
 
 // Effect of Lock.refresh(options, ttlMs, note)

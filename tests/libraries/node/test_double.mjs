@@ -8,7 +8,7 @@ import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 
 import { Client, RlockError, call, lock, tryLock } from "../../../proto/node/rlock.mjs";
-import { watch, withLock } from "../../../proto/node/rlock.mjs";
+import { runJob, watch, withLock } from "../../../proto/node/rlock.mjs";
 import { enable } from "../../../proto/node/testing.mjs";
 import { LONG_MS } from "./stage.mjs";
 
@@ -111,6 +111,17 @@ test("fencing tokens grow whatever date a test fakes", async (t) => {
     assert(Number.isSafeInteger(fence) && fence > last);
     last = fence;
   }
+});
+
+test("a job has a cooldown of half its period", async (t) => {
+  const pass = fakeTimers(t);
+  enableFor(t);
+  const tick = () => runJob("k", { oncePerMs: DAY_MS }, () => {});
+  assert.equal(await tick(), true);
+  pass(DAY_MS / 2 - 1);
+  assert.equal(await tick(), false);
+  pass(1);
+  assert.equal(await tick(), true);
 });
 
 test("fake timers end waits and cooldowns, but no lock that is renewed", async (t) => {

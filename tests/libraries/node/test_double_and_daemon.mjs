@@ -8,9 +8,18 @@ import { renameSync } from "node:fs";
 import { test } from "node:test";
 import { inspect } from "node:util";
 
-import { Client, RlockError, call, lock, tryLock, withLock } from "../../../proto/node/rlock.mjs";
+import {
+  Client,
+  RlockError,
+  call,
+  lock,
+  runJob,
+  tryLock,
+  withLock,
+} from "../../../proto/node/rlock.mjs";
 import { enable } from "../../../proto/node/testing.mjs";
 import {
+  DAILY,
   LONG_MS,
   aborted,
   failureOf,
@@ -464,4 +473,42 @@ test("both grant the same of many random tries", async () => {
     for (const held of locks) await held.release();
     return outcomes;
   });
+});
+
+// --- scheduled jobs ------------------------------------------------------------------------------
+
+const mustNotRun = () => assert.fail("the job has run");
+
+testBoth("a job is skipped during and after its run, and for a busy key", async (locks, a, b) => {
+  const expectSkip = async (key) => assert.equal(await runJob(key, DAILY, mustNotRun), false);
+  assert.equal(await runJob(a, DAILY, () => expectSkip(a)), true);
+  await expectSkip(a);
+  await locks.makeBusy(b);
+  await expectSkip(b);
+  await locks.makeFree(b);
+});
+
+testBoth("a failed job is repeated only with onSuccess", async (_, a, b) => {
+  const failure = new Error("the work has failed");
+  for (const [key, onSuccess] of [[a, false], [b, true]]) {
+    const options = { ...DAILY, onSuccess };
+    await assert.rejects(runJob(key, options, () => Promise.reject(failure)), failure);
+    assert.equal(await runJob(key, options, () => {}), onSuccess);
+    assert.equal(await runJob(key, options, mustNotRun), false);
+  }
+});
+
+testBoth("a job reports the loss of its lock", async (locks, key) => {
+  await assert.rejects(runJob(key, DAILY, () => locks.lose(key)), { code: "lost" });
+});
+
+testBoth("an outage fails a job that has not begun, but none that has run", async (locks, a, b) => {
+  const options = { ...DAILY, onSuccess: true };
+  try {
+    assert.equal(await runJob(a, options, () => locks.makeUnavailable()), true);
+    await assert.rejects(runJob(b, { oncePerMs: 1000 }, mustNotRun), { code: "unavailable" });
+  } finally {
+    await locks.makeAvailable();
+  }
+  assert.equal(await runJob(a, options, mustNotRun), false);
 });

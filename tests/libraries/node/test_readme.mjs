@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // SPDX-FileCopyrightText: The rlockd authors
 
-// Runs the text of the README's web handler in Express, with two requests at once.
+// Runs the text of the README's first examples, and of its web handler in Express.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -10,8 +10,8 @@ import { request } from "node:http";
 import { createRequire } from "node:module";
 import { test } from "node:test";
 
-import { call, withLock } from "../../../proto/node/rlock.mjs";
-import { ask, somebodyWaits, waitUntil } from "./stage.mjs";
+import { call, runJob, withLock } from "../../../proto/node/rlock.mjs";
+import { ask, lastRunOf, somebodyWaits, waitUntil } from "./stage.mjs";
 
 const DEBIAN_MODULES = "/usr/share/nodejs";
 const EXAMPLE = /^\/\/ orders\.mjs\nimport .*?\n(.*?)^```/ms;
@@ -98,3 +98,32 @@ if (existsSync(`${DEBIAN_MODULES}/express`)) {
 } else {
   await ask("skip the packages node-express");
 }
+
+/** @param {number} index @param {Record<string, unknown>} names Also replace the imports. */
+function runExample(index, names) {
+  const blocks = [...readFileSync("proto/node/README.md", "utf8").matchAll(/^```js\n(.*?)^```/gms)];
+  const code = `return (async () => {${blocks[index][1].replace(/^import .*/gm, "")}})();`;
+  return new Function(...Object.keys(names), code)(...Object.values(names));
+}
+
+test("the first example locks an order", async () => {
+  let found;
+  const chargeUnlessPaid = async () => (found = await call("inspect", { key: "order/8" }));
+  await runExample(0, { withLock, id: 8, chargeUnlessPaid });
+  assert.equal(found.state, "held");
+});
+
+test("the second example runs a job once, and its failure reaches no scheduler", async () => {
+  const failure = new Error("the disk is full");
+  const logged = [];
+  let tick;
+  await runExample(1, {
+    runJob,
+    cron: { schedule: (_times, callback) => (tick = callback) },
+    console: { error: (error) => logged.push(error) },
+    backUp: () => Promise.reject(failure),
+  });
+  await Promise.all([tick(), tick(), tick()]);
+  assert.deepEqual(logged, [failure]);
+  assert.equal((await lastRunOf("backup")).exit_status, 1);
+});

@@ -13,7 +13,7 @@ import { promisify } from "node:util";
 import { Worker } from "node:worker_threads";
 
 import { Client } from "../../../proto/node/rlock.mjs";
-import { FakeDaemon, range, redis, waitUntil } from "./stage.mjs";
+import { DAILY, FakeDaemon, lastRunOf, range, redis, waitUntil } from "./stage.mjs";
 import {
   askSync,
   blockEventLoop,
@@ -333,4 +333,84 @@ test("an unlock that an earlier daemon might have carried out succeeds", async (
   daemon.replies.unlock = refusal("not_held", "unknown");
   daemon.socket.destroy();
   await finish(release);
+});
+
+// --- long outages, and scheduled jobs ------------------------------------------------------------
+
+test("a job keeps its lock through minutes without a daemon", async (t) => {
+  const job = openClient(t).runJob("long", DAILY, async (held) => {
+    await waitUntil(async () => Number((await redis("PTTL", "long")).slice(1)) > 5 * MINUTE_MS);
+    await held.refresh(); // the module now knows the long validity
+    askSync("kill");
+    await idle(3 * MINUTE_MS);
+    const wasSafe = held.valid() && !held.isAtRisk;
+    askSync("start");
+    passHere(500);
+    await finish(held.refresh());
+    assert(wasSafe);
+  });
+  assert.equal(await job, true);
+  assert.equal((await lastRunOf("long", callOnce)).exit_status, 0);
+});
+
+test("without a daemon, a lock lasts exactly as long as its validity", async (t) => {
+  const client = openClient(t);
+  const short = await client.lock("j", { ttlMs: 1.5 * MINUTE_MS });
+  const long = await client.lock("k", { ttlMs: 10 * MINUTE_MS, wanted: true });
+  askSync("kill");
+  await idle(2 * MINUTE_MS);
+  askSync("start");
+  assert.deepEqual([short.signal.reason.data.why, long.valid()], ["expired", true]);
+  // The client reconnects without another call.
+  passHere(500);
+  const next = openClient(t).lock("k");
+  await runUntil(() => long.wanted.aborted);
+  await long.release();
+  await (await next).release();
+  await assert.rejects(short.release(), { code: "lost" });
+});
+
+test("a job that ends while the daemon is away delivers its result before bye", async (t) => {
+  const client = openClient(t);
+  const options = { ...DAILY, onSuccess: true };
+  let hasRun = false;
+  const job = client.runJob("away", options, () => {
+    askSync("kill");
+    hasRun = true;
+  });
+  await waitUntil(() => hasRun);
+  await idle(6000);
+  assert.equal(await job, true);
+  const closed = client.close();
+  askSync("start");
+  passHere(500);
+  await finish(closed);
+  assert.equal((await lastRunOf("away", callOnce)).exit_status, 0);
+  assert.equal(await openClient(t).runJob("away", options, () => {}), false);
+});
+
+test("a result that is refused after runJob() has returned causes a warning", async (t) => {
+  const warnings = t.mock.method(process, "emitWarning", () => {}).mock;
+  const daemon = await openFake(t);
+  delete daemon.replies.unlock;
+  const job = daemon.client.runJob("k", DAILY, () => {});
+  const { id } = await daemon.read("unlock");
+  await idle(6000);
+  assert.equal(await job, true);
+  daemon.say({ id, ...refusal("not_held", "expired") });
+  await waitUntil(() => warnings.callCount() > 0);
+  assert.match(warnings.calls[0].arguments[0], /has not confirmed the result of the job 'k'/);
+});
+
+test("an unanswered refresh() with a ttl ends the long validity of a job", async (t) => {
+  const daemon = await openFake(t);
+  const job = daemon.client.runJob("k", DAILY, async (held) => {
+    daemon.replies.refresh = { result: { ttl_ms: TTL_MS, valid_until_ms: nowMs + 10 * MINUTE_MS } };
+    await held.refresh();
+    delete daemon.replies.refresh;
+    held.refresh({ ttlMs: MINUTE_MS }).catch(() => {});
+    passHere(MINUTE_MS);
+    assert(!held.valid());
+  });
+  await finish(job);
 });

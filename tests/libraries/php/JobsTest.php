@@ -124,6 +124,24 @@ final class JobsTest extends Stage
         self::assertEqualsWithDelta(500, (float) $script->line(), 100);
     }
 
+    /** The script's clock jumps beyond all reported renewals, and then runs fast. */
+    public function testAReleaseWaitsForTheLongTtl(): void
+    {
+        $this->one->configure('', ttl: '30s');
+        $this->one->restartDaemon();
+        $script = $this->one->php('[$now, $step] = [0, 0];
+            function tick() { return ($GLOBALS["now"] += $GLOBALS["step"]) * 1e9; }
+            eval("namespace Rlock\Internal; function hrtime() { return tick(); }");
+            $work = function () use (&$now, &$step) {
+                echo "works\n"; fgets(STDIN); [$now, $step] = [3600, 20];
+            };
+            try { $client->runJob("a", $work, 86400); }
+            catch (Rlock\UnavailableException) { echo $now - 3600; }');
+        $script->expect('works');
+        $this->one->daemon->kill();
+        self::assertEqualsWithDelta(700, (int) $script->finish(), 100);
+    }
+
     public function testAnOldDaemonIsNamed(): void
     {
         $server = $this->one->replaceDaemon();

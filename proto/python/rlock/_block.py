@@ -20,7 +20,8 @@ class Block:
     _has_cancelled = False
 
     def __init__(self, statement: Optional[_nesting.Position]) -> None:
-        self.statement = statement  # None unless a `with` statement has entered the block
+        self.statement = statement  # None unless a `with` statement is certain to end the block
+        self.position = statement  # of any open `with` statement that has entered the block
 
     def end(self) -> None:
         """Releases the lock if that has not happened yet, without waiting. This can be repeated."""
@@ -29,12 +30,16 @@ class Block:
             return
         if claim.needs_undo or not claim.is_over:
             drop(claim)
-        self._task = None
-        if self.statement is not None:
-            self.statement.leave()
+        self.leave()
         if self.outer is not None and is_open(self.outer):
             claim.block = self.outer
         self.claim = self.outer = None
+
+    def leave(self) -> None:
+        """Notes that the thread or task is no longer within the block."""
+        self._task = None
+        if self.position is not None:
+            self.position.leave()
 
     def guard_task(self, claim: Claim) -> None:
         """Cancels the current task when the lock is lost."""
@@ -55,6 +60,16 @@ class Block:
         if self._has_cancelled and hasattr(task, "uncancel"):
             task.uncancel()
         return self._has_cancelled and count_cancellations(task) <= self._cancellations_before
+
+
+class Ender:
+    """Ends a block when this object is freed."""
+
+    def __init__(self, block: Block) -> None:
+        self._block = block
+
+    def __del__(self) -> None:
+        self._block.end()
 
 
 def is_open(block: Optional[Block]) -> bool:

@@ -17,7 +17,7 @@ tests/libraries/python/test_ownership.py has a model of these rules.
 import sys
 from typing import Any, Dict, List, Optional, Tuple
 
-from rlock._block import Block, is_open
+from rlock._block import Block, Ender, is_open
 from rlock._owner import Owner
 from rlock._request import Claim
 
@@ -31,6 +31,7 @@ class Claims:
 
     def __init__(self) -> None:
         self._last: Dict[Owner, Claim] = {}
+        self._enders: Dict[Block, Ender] = {}
 
     def __len__(self) -> int:
         return len(self._last)
@@ -67,6 +68,14 @@ class Claims:
         """Gives the lock from try_lock() to the thread or task that uses it."""
         self._last.pop(claim.owner, None)
         claim.owner = claim.caller = owner
+
+    def end_with_object(self, block: Block) -> None:
+        """Ends the block when the lock object is freed, unless the program ends it before."""
+        for earlier in list(self._enders):
+            claim = earlier.claim
+            if claim is None or claim.is_over:
+                self._enders.pop(earlier, None)
+        self._enders[block] = Ender(block)
 
     def _append(self, owner: Owner, claim: Claim) -> None:
         self._last.pop(owner, None)

@@ -69,6 +69,13 @@ class LostError(NotHeldError):
     """The lock was taken away from its holder. data["why"] has the cause."""
 
 
+class NoFenceError(NotHeldError, KeyError):
+    """The lock has not been granted. Programs written for 0.5.0 catch this as a KeyError."""
+
+    def __str__(self) -> str:
+        return Exception.__str__(self)  # a KeyError would quote its message
+
+
 class UnavailableError(Error, ConnectionError):
     """There is no daemon, or it cannot reach Redis."""
 

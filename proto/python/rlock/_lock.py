@@ -16,15 +16,16 @@ from rlock._claims import Claims
 from rlock._client import Client, default_client
 from rlock._decorator import decorate
 from rlock._errors import ArgumentError, DeadlockError, Error, HeldError, Json, LostError
-from rlock._errors import NotHeldError, WaitTimeoutError, details_of, name_keys
+from rlock._errors import NoFenceError, NotHeldError, WaitTimeoutError, details_of, name_keys
 from rlock._owner import Owner, current_owner, returns_coroutine
 from rlock._request import Claim, Request, now
-from rlock._statement import Statement, begin_block, ends_statement
+from rlock._statement import Statement, begin_block, ends_statement, watch_overrides
 from rlock._waiting import perform, perform_async, wait_async, wait_for
 
 _TTL_MIN_MS = 100  # the daemon refuses less
 # After these losses, nobody else gets the key before the lock's last validity has passed.
 _LOSSES_AT_EXPIRY = ("expired", "shutdown", "ttl")
+_WHILE_WAITING = "the lock is not held, because its request is still waiting"
 _AFTER_FAILURE = (
     "the lock is not held, because the last attempt to acquire it has failed; a thread or task"
     " whose attempt has failed cannot use the lock of another"
@@ -48,7 +49,8 @@ class Lock:
     limit         use the key as a semaphore with this many permits, across all hosts
     permits       how many of these permits to acquire, all or none
     at_least      keep the key locked for this long after the grant, even if it is released earlier
-    max_hold      the daemon takes the lock away after this time; FOREVER: never
+    max_hold      the daemon takes the lock away after this time; FOREVER: never. If the holder
+                  hangs, others wait for up to max_hold plus ttl
     note          a text that others see in `rlock list`
     auto_refresh  False: the lock ends `ttl` after the grant or the last refresh()
     fail_fast     fail at once while Redis is unreachable
@@ -112,6 +114,10 @@ class Lock:
             check(name, value)
         self._options = options
 
+    def __init_subclass__(cls, **arguments: Any) -> None:
+        super().__init_subclass__(**arguments)
+        watch_overrides(cls)
+
     def _reset(self) -> None:
         self._claims = Claims()
         self._latest: Optional[Claim] = None
@@ -156,8 +162,7 @@ class Lock:
         await perform_async(claim.session, _prepare_refresh(claim, ttl, note))
 
     def rest(self, at_least: Duration) -> None:
-        """Keeps the key locked for this long after the grant, even if it is released earlier. Call
-        this when a job has succeeded, so that another host can retry a job that has failed."""
+        """Keeps the key locked for this long after the grant, even if it is released earlier."""
         claim = self._claim_to_act_on(current_owner())
         claim.unlock_params["at_least_ms"] = milliseconds("at_least", at_least)
 
@@ -174,7 +179,11 @@ class Lock:
     @property
     def fence(self) -> int:
         """The fencing token of the grant. With several keys, that of the first argument."""
-        return self._claim_to_read().fences[self.keys[0]]
+        claim = self._claim_to_read()
+        if not claim.fences:
+            message = _AFTER_FAILURE if claim.is_over else _WHILE_WAITING
+            raise self._name_keys(NoFenceError(message, "not_held", why="never"))
+        return claim.fences[self.keys[0]]
 
     @property
     def fences(self) -> Dict[str, int]:
@@ -345,7 +354,7 @@ class Lock:
         self._latest = claim
         _nesting.remember(claim)
         if block is not None and frame is not None:
-            _nesting.enter(claim, self.keys, frame, block.statement)
+            _nesting.enter(claim, self.keys, frame, block.position)
 
     def _fail(self, claim: Claim, block: Optional[Block], error: BaseException) -> None:
         """Ends an attempt to acquire the lock. Raises if there is a more precise error."""

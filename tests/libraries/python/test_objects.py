@@ -7,6 +7,7 @@ import contextlib
 import contextvars
 import copy
 import gc
+import itertools
 import os
 import pickle
 import pydoc
@@ -314,6 +315,22 @@ class SharedObject(Case):
             self.assertRaises(rlock.HeldError, lock.acquire)
         assert_raises(lock.release, "last attempt to acquire it has failed")
 
+    def test_no_fence_without_a_grant(self):
+        def assert_no_fence(cause):
+            with self.assertRaisesRegex(rlock.NotHeldError, cause + r'.* \[key "k"\]$') as caught:
+                lock.fence
+            self.assertIsInstance(caught.exception, KeyError)  # as up to version 0.5.0
+            self.assertEqual((lock.fences, lock.valid(), lock.at_risk), ({}, False, False))
+
+        with ThreadPoolExecutor(1) as thread, rlock.lock("k"):
+            lock = rlock.try_lock("k")
+            assert_no_fence("has failed")
+            lock = rlock.lock("k", wait=LONG)
+            thread.submit(lambda: lock.acquire().release())
+            self.wait_for_waiters(1)
+            assert_no_fence("still waiting")
+            self.assertRaises(rlock.NotHeldError, lock.refresh)
+
     def test_events_can_be_cleared(self):
         with rlock.lock("k", wanted=True) as lock:
             self.assertRaises(rlock.WaitTimeoutError, rlock.lock("k", wait=0.01).acquire)
@@ -456,6 +473,119 @@ class Nesting(Case):
                 wait_until(lambda: waiting.done() or rlock.call("stats")["claims_waiting"])
                 generator.close()
                 generator = waiting.result()
+
+
+class Commit:
+    """A mixin whose own cleanup precedes the release, and fails for the key "bad"."""
+
+    def commit(self):
+        if self.keys == ("bad",):
+            raise ConnectionError
+
+    def __exit__(self, *error):
+        self.commit()
+        return super().__exit__(*error)
+
+    async def __aexit__(self, *error):
+        self.commit()
+        return await super().__aexit__(*error)
+
+
+class WithMixin(Commit, rlock.Lock):
+    pass
+
+
+class WithExit(rlock.Lock):
+    def __exit__(self, kind, error, traceback):
+        Commit.commit(self)
+        return rlock.Lock.__exit__(self, kind, error, traceback)
+
+    async def __aexit__(self, kind, error, traceback):
+        Commit.commit(self)
+        return await rlock.Lock.__aexit__(self, kind, error, traceback)
+
+
+class WithBoth(Commit, WithExit):
+    pass
+
+
+def in_statement(make, *keys):
+    with make(keys[0], wait=LONG):
+        if keys[1:]:
+            in_statement(make, *keys[1:])
+
+
+def in_async_statement(make, *keys):
+    async def nest(key, *others):
+        async with make(key, wait=LONG):
+            if others:
+                await nest(*others)
+
+    asyncio.run(nest(*keys))
+
+
+class OverriddenExit(Case):
+    KINDS = (WithExit, WithMixin, WithBoth)
+    FORMS = list(itertools.product(KINDS, (in_statement, in_async_statement)))
+
+    def setUp(self):
+        super().setUp()
+        self.addCleanup(rlock._client.default_client().close)
+
+    def test_failure_frees_the_key_with_the_object(self):
+        for kind, use in self.FORMS:
+            self.assertRaises(ConnectionError, use, kind, "bad")
+            gc.collect()
+            self.assertNotEqual(state("bad"), "held")
+
+    def test_program_can_still_release_after_a_failure(self):
+        for kind, use in self.FORMS:
+            lock = kind("bad")
+            self.assertRaises(ConnectionError, use, lambda *_, **__: lock, "bad")
+            gc.collect()
+            self.assertTrue(lock.valid())
+            lock.release()
+
+    def test_nested_block_is_reported_at_once(self):
+        for kind, use in self.FORMS:
+            self.assertRaisesRegex(rlock.DeadlockError, "enclosing", use, kind, "k", "k")
+            self.assertEqual(state(), "free")
+
+    def test_kept_lock_outlives_its_object(self):
+        for kind in self.KINDS:
+            with contextlib.ExitStack() as stack:
+                stack.enter_context(kind(kind.__name__))
+                stack.pop_all()
+            gc.collect()
+            self.assertEqual(state(kind.__name__), "held")
+
+    def test_loss_cancels_the_cleanup(self):
+        class Slow(rlock.Lock):
+            async def __aexit__(self, *error):
+                try:
+                    await rlock.call_async("force_unlock", key="k")
+                    await asyncio.sleep(LONG)
+                finally:
+                    await super().__aexit__(*error)
+
+        with self.assertRaises(rlock.LostError) as caught:
+            in_async_statement(Slow, "k")
+        self.assertIsInstance(caught.exception.__context__, asyncio.CancelledError)
+
+    def test_order_of_the_bases_is_kept(self):
+        class Suppressing(rlock.Lock):
+            def __exit__(self, *error):
+                super().__exit__(*error)
+                return True
+
+        class Plain(rlock.Lock):
+            pass
+
+        class Diamond(Plain, WithMixin, Suppressing):
+            pass
+
+        with Diamond("k"):
+            self.fail("this is suppressed")
 
 
 class Clients(Case):

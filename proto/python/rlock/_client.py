@@ -6,6 +6,7 @@ import asyncio
 import atexit
 import contextlib
 import os
+import sys
 import threading
 import time
 import weakref
@@ -16,6 +17,7 @@ from rlock._arguments import check
 from rlock._errors import Json, UnavailableError, name_keys
 from rlock._keeper import Keeper
 from rlock._session import End, Session
+from rlock._threads import program_has_other_threads
 from rlock._waiting import perform, perform_async
 
 if TYPE_CHECKING:
@@ -213,10 +215,33 @@ def _at_exit() -> None:
     """Also waits for a client that was closed earlier, if the end of the process is not enough."""
     sessions = [s for s in _list_sessions() if s.is_open() or (s.farewell and s.farewell.unlocks)]
     give_up_at = time.monotonic() + max((s.patience_for_ending() for s in sessions), default=0)
+    # An orderly release spares the keys lock.rest_after_loss, but is safe only if no work goes on.
+    can_work_go_on = program_has_other_threads()
     for session in sessions:
-        session.close(End.EXIT)
+        if can_work_go_on:
+            session.exit_with_locks()
+        else:
+            session.close(End.EXIT)
     for session in sessions:
         _await_farewell(session, give_up_at)
+
+
+class _LastExitHandler:
+    """Exit handlers that were registered before the import of this package run after its own, and
+    can rely on locks. CPython frees the handlers when all have run, so the sessions end then."""
+
+    _is_exiting = False  # multiprocessing also frees the handlers when it starts a child
+
+    def __call__(self) -> None:
+        self._is_exiting = True
+        if sys.implementation.name != "cpython":  # the finalizer might never run
+            _at_exit()
+        _warnings.flush_unless_blocked()
+
+    def __del__(self) -> None:
+        if self._is_exiting:
+            with _warnings.after_shutdown_of_logging():
+                _at_exit()
 
 
 def _in_child() -> None:
@@ -225,6 +250,6 @@ def _in_child() -> None:
         session.is_inherited()
 
 
-atexit.register(_at_exit)
+atexit.register(_LastExitHandler())
 if hasattr(os, "register_at_fork"):  # not on Windows
     os.register_at_fork(after_in_child=_in_child)

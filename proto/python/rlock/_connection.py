@@ -75,6 +75,7 @@ class Connection:
         self.loops: "weakref.WeakSet[asyncio.AbstractEventLoop]" = weakref.WeakSet()  # its readers
         self.unsent = bytearray()
         self._partial_line = b""
+        self._is_kept_open = False
 
     def send(self, request_id: Optional[int], method: str, params: Json) -> bool:
         """Returns whether the socket has just become full. receive() then sends the rest."""
@@ -116,14 +117,19 @@ class Connection:
         except (json.JSONDecodeError, UnicodeDecodeError):
             raise ConnectionError("it does not speak JSON-RPC") from None
 
-    def shut_down(self) -> None:
+    def keep_open(self) -> None:
+        """From now on, the connection ends only with the process, even if this object is freed."""
+        self._is_kept_open = True
+        self._duplicate.detach()
+
+    def shut_down(self, how: int = socket.SHUT_RDWR) -> None:
         """Ends the connection, and the session if this is its current connection."""
-        with contextlib.suppress(OSError):
-            self._socket.shutdown(socket.SHUT_RDWR)
+        if not self._is_kept_open:
+            with contextlib.suppress(OSError):
+                self._socket.shutdown(how)
 
     def stop_sending(self) -> None:
-        with contextlib.suppress(OSError):
-            self._socket.shutdown(socket.SHUT_WR)
+        self.shut_down(socket.SHUT_WR)
 
     def disown(self) -> None:
         self._socket.disown()

@@ -3,7 +3,8 @@
 """The last messages of a session that was closed while the daemon might have locks of it.
 
 A daemon that restarts keeps those locks for as long as this process lives. So `bye` is sent again
-until it has a reply, or until no daemon can have the locks any more.
+until it has a reply, or until no daemon can have the locks any more. If the locks are to end only
+with the process, `ping` takes the place of `bye`.
 """
 
 import contextlib
@@ -17,11 +18,13 @@ Wait = Callable[[float, Optional[Connection], int], None]  # seconds, connection
 
 
 class Farewell:
-    def __init__(self, unlocks: List[Request], bye: Request, sent_on: Optional[Connection]) -> None:
+    def __init__(
+        self, unlocks: List[Request], last: Request, sent_on: Optional[Connection]
+    ) -> None:
         self.unlocks = unlocks  # those that do more than `bye` does
         self.is_delivered = False
         self.ended = Event()
-        self._bye = bye
+        self._last = last
         self._connection = sent_on
 
     def deliver(self, path: str, name: str, give_up_at: float, wait: Wait) -> None:
@@ -30,12 +33,14 @@ class Farewell:
                 self._await_reply(self._connection or self._send(path, name), wait)
             self._connection = None
             if not self.is_delivered and now() < give_up_at:
-                wait(min(0.005 + (now() - self._bye.created_at) / 4, RETRY_MAX), None, 0)
+                wait(min(0.005 + (now() - self._last.created_at) / 4, RETRY_MAX), None, 0)
 
     def _send(self, path: str, name: str) -> Connection:
         connection = self._connection = Connection(path)
+        if self._last.method != "bye":
+            connection.keep_open()
         connection.send(0, "hello", {"name": name})
-        for request in (*self.unlocks, self._bye):
+        for request in (*self.unlocks, self._last):
             connection.send(request.id, request.method, request.params)
         return connection
 
@@ -48,6 +53,6 @@ class Farewell:
             for message in connection.receive():
                 if message.get("id") == 0 and "error" in message:
                     return
-                if message.get("id") == self._bye.id:
+                if message.get("id") == self._last.id:
                     self.is_delivered = "result" in message
                     return

@@ -13,7 +13,7 @@ from rlock._connection import READ, WRITE, Connection
 from rlock._errors import Error, Json, error_of, failure
 from rlock._request import RETRY_MAX, now
 from rlock._session import End, Session
-from rlock._threads import start_without_signals
+from rlock._threads import KEEPER_NAME, start_without_signals
 
 IDLE = 0.01  # seconds without a request, after which this thread reads the connection
 
@@ -39,7 +39,7 @@ class Keeper:
             session.on_demand = self
 
     def start(self) -> None:
-        self._thread = threading.Thread(target=self._run, name="rlock", daemon=True)
+        self._thread = threading.Thread(target=self._run, name=KEEPER_NAME, daemon=True)
         start_without_signals(self._thread)
 
     def __enter__(self) -> None:

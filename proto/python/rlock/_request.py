@@ -110,6 +110,7 @@ class Claim(Request):
         self.caller = owner  # differs if acquire_async() runs in a task of its own
         self.block: Any = None  # the `with` block that will release the lock
         self.is_over = False  # the program has released the lock, or the request has failed
+        self.granted_by = 0.0  # when the grant arrived, which can be later than the grant
         self.valid_until = 0.0
         self.ttl = 0.0
         self.times_doubted = 0  # since the last renewal
@@ -128,6 +129,7 @@ class Claim(Request):
         if "result" in reply:
             self.is_at_risk = False  # otherwise a notification follows
             self.renew(reply["result"], clock_ahead)
+            self.granted_by = self.granted_by or now()
             self.fences = self.fences or reply["result"]["fences"]
         elif self.fences:
             why = details.get("why", "unknown")
@@ -168,6 +170,10 @@ class Claim(Request):
     def has_missed_its_chance(self, at: float) -> bool:
         """Whether the program was paused during the doubt, and so could not reconnect."""
         return self.times_doubted == 1 and at - self.due > _PATIENCE_AFTER_PAUSE
+
+    def owes_cooldown(self) -> bool:
+        """Whether the time from rest() lasts beyond this moment."""
+        return now() < self.granted_by + (self.unlock_params.get("at_least_ms") or 0) / 1000
 
     def lose(self, why: str) -> None:
         if self.loss is None:

@@ -1,9 +1,18 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Starts the threads of this package."""
+"""Starts the threads of this package, and tells them from those of the program."""
 
 import signal
 import threading
+
+KEEPER_NAME = "rlock"
+LOGGER_NAME = "rlock-log"
+
+
+def program_has_other_threads() -> bool:
+    """Greenlets, and threads that C code has started, count once they have acquired a lock."""
+    others = set(threading.enumerate()) - {threading.current_thread()}
+    return any(thread.name not in (KEEPER_NAME, LOGGER_NAME) for thread in others)
 
 
 def start_without_signals(thread: threading.Thread) -> None:

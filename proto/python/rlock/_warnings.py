@@ -4,10 +4,9 @@
 
 A log handler blocks on a full pipe or a paused terminal, and so does any thread that needs the same
 handler. So another thread calls the logger, and the caller waits for that thread only while the
-standard streams accept output. The exit waits for all warnings, after it has released the locks.
+standard streams accept output. The exit waits for all warnings, after it has ended the sessions.
 """
 
-import atexit
 import collections
 import contextlib
 import contextvars
@@ -18,10 +17,10 @@ import select
 import sys
 import threading
 import time
-from typing import Callable, Deque, Dict, Sequence
+from typing import Callable, Deque, Dict, Iterator, Sequence
 
 from rlock import _request, _uwsgi
-from rlock._threads import start_without_signals
+from rlock._threads import LOGGER_NAME, start_without_signals
 
 _WAIT_MAX = 5.0  # seconds for which a caller waits for a handler that has another target
 _WAIT_STEP = 0.002
@@ -34,6 +33,7 @@ class _Backlog:
     def __init__(self) -> None:
         self.entries: Deque[Callable[[], None]] = collections.deque()
         self.is_exiting = False
+        self.are_handlers_closed = False
         self._writer = threading.Lock()
 
     def write(self) -> None:
@@ -47,8 +47,7 @@ class _Backlog:
             finally:
                 self._writer.release()
 
-    def finish(self) -> None:
-        self.is_exiting = True
+    def flush(self) -> None:
         with self._writer:
             while self.entries:
                 self._write_first()
@@ -79,8 +78,15 @@ def _is_output_blocked() -> bool:
     return False
 
 
+def _log(logger: logging.Logger, message: str, *args: object) -> None:
+    if not _backlog().are_handlers_closed:
+        logger.warning(message, *args)
+    elif logging.lastResort is not None and logger.isEnabledFor(logging.WARNING):
+        logging.lastResort.handle(logging.makeLogRecord({"msg": message, "args": args}))
+
+
 def warn(logger: str, message: str, *args: object) -> None:
-    log = functools.partial(logging.getLogger(logger).warning, message, *args)
+    log = functools.partial(_log, logging.getLogger(logger), message, *args)
     backlog = _backlog()
     # There is no lock to protect, or no thread is allowed to outlast this call.
     if not _request.CAN_HAVE_DAEMON or backlog.is_exiting or _uwsgi.will_fork():
@@ -89,7 +95,7 @@ def warn(logger: str, message: str, *args: object) -> None:
     context = contextvars.copy_context()  # for the program's filters
     backlog.entries.append(lambda: context.run(log))
     try:
-        start_without_signals(threading.Thread(target=backlog.write, name="rlock-log", daemon=True))
+        start_without_signals(threading.Thread(target=backlog.write, name=LOGGER_NAME, daemon=True))
     except RuntimeError:  # no thread can start, so the warning waits for the next one or the exit
         return
     for _ in range(int(_WAIT_MAX / _WAIT_STEP)):
@@ -127,5 +133,18 @@ def warn_of_pending_release(path: str) -> None:
     )
 
 
-# Handlers run in reverse order: this one after that of rlock._client, and before that of logging.
-atexit.register(lambda: _backlog().finish())
+def flush_unless_blocked() -> None:
+    """For the exit, before logging closes its handlers."""
+    backlog = _backlog()
+    if backlog.entries and not _is_output_blocked():
+        backlog.flush()
+
+
+@contextlib.contextmanager
+def after_shutdown_of_logging() -> Iterator[None]:
+    """From now on, warnings go to standard error. The end of the context waits for all of them."""
+    backlog = _backlog()
+    backlog.are_handlers_closed = True
+    yield
+    backlog.is_exiting = True
+    backlog.flush()

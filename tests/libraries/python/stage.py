@@ -5,6 +5,7 @@ daemon and a Redis, and carries out the requests that tests/lib/real/guest.h lis
 
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -15,12 +16,14 @@ import time
 import traceback
 import unittest
 from contextlib import suppress
+from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../../../proto/python"))
 
 import rlock  # noqa: E402
 
 LONG = 60.0  # seconds, which a good run never needs
+DAY = 86400  # it is noon for the daemon, so this period does not end during a test
 
 
 def ask(wish):
@@ -56,19 +59,36 @@ def wait_until(condition):
         time.sleep(0.001)
 
 
+def _command_for(program, *options):
+    return [sys.executable, *options, "-c", f"import sys; sys.path[:0] = {sys.path!r}\n{program}"]
+
+
 def run_program(program, *options):
     """Runs the text in another Python process that can import the package."""
-    command = [
-        sys.executable,
-        *options,
-        "-c",
-        f"import sys; sys.path[:0] = {sys.path!r}\n{program}",
-    ]
-    return subprocess.run(command, capture_output=True, timeout=LONG)
+    return subprocess.run(_command_for(program, *options), capture_output=True, timeout=LONG)
+
+
+def start_program(program):
+    """Like run_program(), but returns the process, which has a pipe for each standard stream."""
+    pipe = subprocess.PIPE
+    return subprocess.Popen(_command_for(program, "-B"), stdin=pipe, stdout=pipe, stderr=pipe)
 
 
 def state(key="k"):
     return rlock.call("inspect", key=key)["state"]
+
+
+def job_record(key):
+    """It is empty while Redis lacks the record, or is unavailable."""
+    with suppress(rlock.UnavailableError):
+        return next(iter(rlock.call("jobs", key=key)["jobs"]), {})
+    return {}
+
+
+def example(name):
+    """Returns the code of a named example in the package's README."""
+    page = (Path(__file__).resolve().parents[3] / "proto/python/README.md").read_text("utf-8")
+    return re.search(f"(?s)<!-- example: {name} -->\n```python\n(.*?)```", page)[1]
 
 
 class Interrupted(BaseException):

@@ -3,10 +3,11 @@
 """Tests programs that end while threads of theirs have or want locks, and programs whose standard
 library another package has changed."""
 
+import contextlib
 import sys
 import unittest
 
-from stage import Case, redis, run_program, wait_until
+from stage import LONG, Case, ask, redis, rlock, run_program, start_program, state, wait_until
 
 DAEMON_THREADS = """
 import asyncio, threading, time
@@ -66,6 +67,102 @@ import rlock
 held = rlock.lock("k").acquire()
 """
 
+# pause() lets the test look at the locks. A finalizer runs after all exit handlers.
+SLOW_EXIT = """
+import atexit, os, threading, types
+
+def pause(*_, read=os.read, write=os.write):
+    write(1, b"paused\\n")
+    read(0, 1)
+
+def pause_in_finalizer():
+    sys.modules["late"] = types.ModuleType("late")
+    sys.modules["late"].finalizer = type("Finalizer", (), {"__del__": pause})()
+
+def in_daemon_thread(decorate):
+    works = threading.Event()
+    work = decorate(lambda: (works.set(), threading.Event().wait()))
+    threading.Thread(target=work, daemon=True).start()
+    works.wait()
+
+atexit.register(pause)
+import rlock, rlock.compat
+"""
+
+
+def free(key):
+    with contextlib.suppress(rlock.NotHeldError):
+        rlock.call("force_unlock", key=key, now=True)
+
+
+class SlowExit(Case):
+    def start(self, code):
+        program = start_program(SLOW_EXIT + code)
+        self.addCleanup(free, "rested")
+        self.addCleanup(program.__exit__, None, None, None)
+        self.addCleanup(program.kill)
+        self.assertEqual(program.stdout.readline(), b"paused\n")
+        return program
+
+    def go_on(self, program):
+        program.stdin.write(b"\n")
+        program.stdin.flush()
+        self.assertEqual(program.stdout.readline(), b"paused\n")
+
+    def finish(self, program):
+        self.assertEqual((program.communicate(timeout=LONG)[1], program.returncode), (b"", 0))
+
+    def test_exit_handler_has_the_locks(self):
+        """Without other threads, the release is orderly, so lock.rest_after_loss does not apply."""
+        program = self.start('rlock.lock("k").acquire(); rlock.compat.Lock(None, "c").acquire()')
+        self.assertEqual((state("k"), state("c")), ("held", "held"))
+        self.finish(program)
+        self.assertIn("'ended': 'released'", str(rlock.call("history", key="c")))
+
+    def test_locks_end_with_the_process_if_a_thread_is_left(self):
+        program = self.start(
+            'in_daemon_thread(rlock.lock("k"))\n'
+            'rlock.Client().call("lock", key="called")\n'
+            'rlock.lock("passed").acquire().rest(0)\n'
+            'rlock.lock("rested").acquire().rest(3600)\n'
+            "pause_in_finalizer()"
+        )
+        keys = ("k", "called", "passed", "rested")
+        self.assertEqual(list(map(state, keys)), ["held"] * 4)
+        self.go_on(program)
+        self.assertEqual(list(map(state, keys)), ["held"] * 3 + ["resting"])
+        self.finish(program)
+
+    def test_cooldown_reaches_a_new_daemon_while_a_thread_works(self):
+        program = self.start(
+            f"rlock._request.PATIENCE = {LONG}\n"
+            'in_daemon_thread(rlock.lock("k", ttl=3600))\n'
+            'rlock.lock("rested", ttl=3600).acquire().rest(3600)\n'
+            "wait = rlock._client._await_farewell\n"
+            "rlock._client._await_farewell = lambda *args: (pause(), wait(*args))\n"
+            "pause_in_finalizer()"
+        )
+        ask("kill")
+        try:
+            self.go_on(program)
+        finally:
+            ask("start")
+        self.go_on(program)
+        wait_until(lambda: state("rested") == "resting")
+        self.assertEqual(state("k"), "held")
+        self.finish(program)
+
+    def test_lost_cooldown_is_reported(self):
+        """The program's log handlers have been closed by then."""
+        program = self.start(
+            "import logging; logging.basicConfig(filename=os.devnull)\n"
+            'rlock.lock("rested").acquire().rest(3600)\n'
+            "rlock._request.PATIENCE = 0.02"
+        )
+        ask("kill")
+        self.addCleanup(ask, "start")
+        self.assertIn(b"not confirmed a release with rest()", program.communicate(timeout=LONG)[1])
+
 
 class Exit(Case):
     def test_daemon_threads(self):
@@ -79,6 +176,15 @@ class Exit(Case):
         done = run_program(AT_EXIT)
         self.assertEqual((done.returncode, done.stderr), (0, b""))
         self.assertEqual(done.stdout, b"late\n" if sys.version_info < (3, 12) else b"")
+
+    def test_interpreter_that_does_not_free_the_handlers(self):
+        run_program(
+            "import rlock; sys.implementation.name = 'other'\n"
+            "del rlock._client._LastExitHandler.__del__\n"
+            "rlock.lock('k').acquire().rest(3600)"
+        )
+        self.assertEqual(state(), "resting")
+        rlock.call("force_unlock", key="k")
 
     def test_eventlet(self):
         done = run_program(EVENTLET)

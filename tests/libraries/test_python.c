@@ -8,6 +8,7 @@
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 #include "tests/lib/real/guest.h"
+#include "tests/lib/real/job.h"
 #include "tests/lib/skip.h"
 
 #include <glob.h>
@@ -80,13 +81,33 @@ START_TEST(test_with_django)
 }
 END_TEST
 
+START_TEST(test_with_apscheduler)
+{
+    const char *python = python_with("import apscheduler", "python3-apscheduler");
+    guest_run(
+        (const char *[]){python, PYTHON_OPTIONS, "tests/libraries/python/in_apscheduler.py", NULL});
+}
+END_TEST
+
+static void python_open_at_noon(void)
+{
+    job_set_noon();
+    scene_open_default();
+}
+
+static void python_open_with_clock(void)
+{
+    job_set_noon();
+    guest_open_with_clock();
+}
+
 Suite *test_python_suite(void)
 {
     Suite *suite = suite_create("python");
     /* Without a match, the pattern itself is run, and fails. */
     (void)glob("tests/libraries/python/test_*.py", GLOB_NOCHECK, NULL, &python_tests);
     for (int i = 0; i < (int)python_tests.gl_pathc; i++) {
-        TCase *file = scene_case(suite, basename(python_tests.gl_pathv[i]), scene_open_default);
+        TCase *file = scene_case(suite, basename(python_tests.gl_pathv[i]), python_open_at_noon);
         tcase_add_loop_test(file, test_python, i, i + 1);
     }
     TCase *tcase = scene_case(suite, "redis_py", scene_open_default);
@@ -96,7 +117,9 @@ Suite *test_python_suite(void)
     tcase_add_test(tcase, test_with_greenlets);
     tcase = scene_case(suite, "django", scene_open_default);
     tcase_add_test(tcase, test_with_django);
-    tcase = scene_case(suite, "virtual_time", guest_open_with_clock);
+    tcase = scene_case(suite, "apscheduler", python_open_at_noon);
+    tcase_add_test(tcase, test_with_apscheduler);
+    tcase = scene_case(suite, "virtual_time", python_open_with_clock);
     tcase_add_test(tcase, test_virtual_time);
     return suite;
 }

@@ -38,7 +38,7 @@ lint: all man ## check the structure, the documents, and all code with its linte
 	shellcheck $(SCRIPTS)
 	mandoc -T lint -W warning $(MAN_PAGES:%=$(BUILD)/man/%)
 	black --quiet --check --line-length 100 proto/python tests/libraries/python
-	mypy --strict --cache-dir /dev/null proto/python/rlock
+	mypy --strict --cache-dir /dev/null proto/python/rlock tests/libraries/python/typed_jobs.py
 	tests/libraries/node/check_types.sh $(BUILD)
 	! gofmt -l proto tests | grep .
 	cd tests/libraries/go && GOCACHE=$(abspath $(BUILD))/go go vet . rlock

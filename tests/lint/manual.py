@@ -139,7 +139,7 @@ def check_examples(page, must_all_be_named):
     tested = find(r"/examples/([\w-]+)\"", "tests/release/packages/image.sh")
     for test in Path("tests/release/service").glob("*.sh"):
         tested += find(r"^[^#\n]*\bexample ([\w-]+)", test)
-    for test in [*Path("tests").rglob("test_*.py"), "tests/release/dist/roots.py"]:
+    for test in Path("tests").rglob("*.py"):
         tested += find(r'^[^#\n]*\bexample\("([\w-]+)', test)
     for test in Path("tests/libraries/php").rglob("*.php"):
         tested += find(r"::example\('([\w-]+)", test)

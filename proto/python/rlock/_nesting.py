@@ -65,7 +65,7 @@ def enter(
 
 def _waits_for(inner: Claim, outer: Claim) -> bool:
     """Whether a request has to wait until another lock on its key is released."""
-    if inner.fences or inner.params.get("wait_ms") == 0:
+    if inner.fences or inner.params.get("wait_ms") == 0 or "job" in inner.params:
         return False
     if outer.params.get("max_hold_ms") is not None or "auto_refresh" in outer.params:
         return False  # that lock ends by itself

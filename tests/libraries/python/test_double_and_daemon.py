@@ -12,7 +12,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
-from stage import LONG, Alone, Case, ask, rlock, state, wait_until
+from stage import DAY, LONG, Alone, Case, ask, rlock, state, wait_until
 
 import rlock.compat.asyncio
 import rlock.testing
@@ -405,6 +405,40 @@ class Behaviour:
         self.locks.make_unavailable()
         wait_until(lambda: lock.at_risk)
         self.assert_lost(lock, "expired")
+
+    # ---- scheduled jobs ----
+
+    def test_a_job_runs_once_in_its_period(self):
+        class Shop:
+            @rlock.job(self.a, once_per=DAY)
+            def report(self, name):
+                return name, self.report("while it runs")
+
+            @rlock.job(self.b, once_per=DAY)
+            async def count(self, name):
+                return name, await self.count("while it runs")
+
+        for call in (Shop().report, lambda name: asyncio.run(Shop().count(name=name))):
+            self.assertEqual([call("first"), call("second")], [("first", None), None])
+        self.locks.make_free(self.a)
+        self.assertEqual(Shop().report("again"), ("again", None))
+
+    def test_a_failed_job_is_repeated_only_with_on_success(self):
+        for key, on_success, result in ((self.a, False, None), (self.b, True, 7)):
+            job = rlock.job(key, once_per=DAY, on_success=on_success)(int)
+            self.assertRaises(ValueError, job, "no number")
+            self.assertEqual([job("7"), job("8")], [result, None])
+
+    def test_a_job_skips_a_busy_key_but_reports_an_outage(self):
+        self.locks.make_busy(self.a)
+        self.assertIsNone(rlock.job(self.a, once_per=DAY)(self.fail)())
+        self.locks.make_unavailable()
+        self.refusal(rlock.UnavailableError, rlock.job(self.b, once_per=1)(self.fail))
+
+    def test_a_job_that_loses_its_lock(self):
+        hangs = rlock.job(self.a, once_per=DAY, max_hold=SHORT)(asyncio.sleep)
+        self.refusal(rlock.LostError, asyncio.run, hangs(LONG))
+        self.refusal(rlock.LostError, rlock.job(self.b, once_per=DAY)(self.locks.lose), self.b)
 
     # ---- arguments ----
 

@@ -9,7 +9,7 @@ import time
 import unittest
 from unittest import mock
 
-from stage import LONG, Case, ask, rlock, state, wait_until
+from stage import DAY, LONG, Case, ask, example, rlock, state, wait_until
 
 TTL = 60
 
@@ -61,6 +61,35 @@ class VirtualTime(Case):
         finally:
             ask("continue")
         self.assertRaisesRegex(rlock.LostError, "expired", lock.release)
+
+    def test_job_outlasts_the_grace_without_its_daemon(self):
+        def work():
+            session = client._open()
+            (claim,) = session._held_claims()
+            wait_until(lambda: claim.valid_until > self.now + 500)
+            with mock.patch.object(session, "path", session.path + ".missing"):
+                session._change(session._disconnect)
+                wait_until(lambda: session.fault)
+                self.pass_here(400)
+                session.give_up()
+                session.check_deadlines()
+                self.assertTrue(claim.is_valid())
+            wait_until(lambda: session.connection)
+            return "done"
+
+        client = self.open_client()
+        self.assertEqual(rlock.job("job", once_per=DAY, client=client)(work)(), "done")
+
+    def test_short_lock_of_the_readme(self):
+        def hang():
+            for _ in range(2 + 5 + 1):
+                self.pass_everywhere(1)
+            states.append(state("cache/prices"))
+
+        states = []
+        with self.assertRaises(rlock.LostError):
+            exec(example("python-short"), {"rlock": rlock, "fill_cache": hang})
+        self.assertEqual(states, ["free"])
 
     def test_other_keys_of_an_expired_lock(self):
         client = self.open_client()

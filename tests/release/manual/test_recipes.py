@@ -16,6 +16,8 @@ from examples import example
 from hosts import LONG, Stage, wait_until
 
 SAVE_VARIABLES = "declare -p RLOCK_KEY RLOCK_FENCE RLOCK_HELD >saved; echo ran"
+OUTLAST_SIGTERM = """trap '' TERM; exec 3<&0; cat <&3 &
+trap 'echo continues' TERM; echo begins; wait; wait"""
 
 
 class TestCommands(Stage):
@@ -79,6 +81,19 @@ class TestCommands(Stage):
             deploy.stdin.flush()
             self.expect_line(deploy, "the server runs")
             self.finish(deploy)
+
+    def test_a_terminated_replica_keeps_the_lock_of_its_migration(self):
+        self.provide("migrate", OUTLAST_SIGTERM)
+        first = self.one.start("exec " + example("migrations"))
+        self.expect_line(first, "begins")
+        first.terminate()
+        self.expect_line(first, "continues")
+        second = self.two.start(example("migrations"))
+        self.two.await_waiters("migrations", 1)
+        self.assertEqual(self.one.inspect("migrations")["state"], "held")
+        self.finish(first)
+        self.expect_line(second, "begins")
+        self.finish(second)
 
     def test_a_script_that_locks_itself_covers_its_last_step(self):
         self.provide("script", example("self-locking") + "\nsh -c 'echo $PPID; cat'; true")

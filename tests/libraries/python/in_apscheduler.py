@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Tests rlock.job() under APScheduler. Each scheduler stands for a replica."""
+
+import asyncio
+import functools
+import inspect
+import pickle
+import queue
+import unittest
+from datetime import datetime, timezone
+from typing import Any, List
+from unittest import mock
+
+from apscheduler import events
+from apscheduler.executors.pool import ProcessPoolExecutor
+from apscheduler.schedulers.asyncio import AsyncIOScheduler
+from apscheduler.schedulers.background import BackgroundScheduler
+
+from stage import DAY, LONG, Case, example, job_record, rlock, wait_until
+
+REPLICAS = range(3)
+
+
+@rlock.job("report", once_per=DAY)
+def report(name: str) -> str:
+    return name
+
+
+class Shop:
+    @rlock.job("count", once_per=DAY)
+    async def count(self, name: str) -> str:
+        return name
+
+
+class Schedulers(Case):
+    def setUp(self) -> None:
+        super().setUp()
+        self.ends: "queue.Queue[Any]" = queue.Queue()
+
+    def make(self, kind: type, **options: Any) -> Any:
+        scheduler = kind(timezone="UTC", job_defaults={"misfire_grace_time": None}, **options)
+        scheduler.add_listener(self.ends.put, events.EVENT_JOB_EXECUTED | events.EVENT_JOB_ERROR)
+        return scheduler
+
+    def await_results(self) -> List[Any]:
+        ends = [self.ends.get(timeout=LONG) for _ in REPLICAS]
+        return [end.exception or end.retval for end in ends]
+
+    def test_example(self) -> None:
+        copy_database = mock.Mock()
+        for _ in REPLICAS:
+            scheduler = self.make(BackgroundScheduler)
+            names = {"rlock": rlock, "scheduler": scheduler, "copy_database": copy_database}
+            exec(example("python-job"), names)
+            scheduler.get_jobs()[0].modify(next_run_time=datetime.now(timezone.utc))
+            scheduler.start()
+            self.addCleanup(scheduler.shutdown)
+        self.assertEqual(self.await_results(), [None] * 3)
+        copy_database.assert_called_once()
+        wait_until(lambda: job_record("backup").get("state") == "ok")
+
+    def test_async_method(self) -> None:
+        async def main() -> List[Any]:
+            for _ in REPLICAS:
+                scheduler = self.make(AsyncIOScheduler)
+                scheduler.add_job(Shop().count, args=["stock"])
+                scheduler.start()
+            return await asyncio.get_running_loop().run_in_executor(None, self.await_results)
+
+        self.assertCountEqual(asyncio.run(main()), ["stock", None, None])
+
+    def test_reference_by_name_in_other_processes(self) -> None:
+        scheduler = self.make(BackgroundScheduler, executors={"default": ProcessPoolExecutor(3)})
+        scheduler.start()
+        self.addCleanup(scheduler.shutdown)
+        for function in (report, report, "__main__:report"):
+            job = scheduler.add_job(function, kwargs={"name": "sales"})
+            self.assertIs(pickle.loads(pickle.dumps(job)).func, report)
+        self.assertCountEqual(self.await_results(), ["sales", None, None])
+
+    def test_outer_decorator_can_supply_an_argument(self) -> None:
+        """APScheduler would refuse this job if wraps() found a __signature__ to copy."""
+        self.assertEqual(str(inspect.signature(report)), "(name: str) -> str")
+        self.make(BackgroundScheduler).add_job(functools.wraps(report)(lambda: report("sales")))
+
+
+if __name__ == "__main__":
+    unittest.main()

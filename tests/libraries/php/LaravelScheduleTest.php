@@ -252,6 +252,18 @@ final class LaravelScheduleTest extends LaravelStage
         self::assertCount(1, $this->lines('runs'));
     }
 
+    public function testATaskRunsIfOnlyTheKeyOfTheProbeIsRefused(): void
+    {
+        self::needRedisExtension();
+        $this->reconfigure('cache', 'default', 'redis');
+        $room = 512 - strlen('framework/schedule-' . sha1(''));
+        $this->configure('rlock', ['prefix' => str_repeat('x', $room)]);
+        $this->schedule('$schedule->exec("echo | tee -a runs")->onOneServer()
+            ->withoutOverlapping();');
+        $this->artisan($this->one, 'schedule:run')->finish();
+        self::assertCount(1, $this->lines('runs'));
+    }
+
     public function testTheJobOfTheManualRunsOnOneHost(): void
     {
         $this->classes .= 'Illuminate\Support\Carbon::setTestNow("2030-01-01 03:00");

@@ -116,11 +116,23 @@ final class ScheduleMutex implements EventMutex
     private function mustLeaveToOthers(string $key): bool
     {
         try {
-            Keeper::start($this->settings->socket, "$key:probe", 'onOneServer() probe')?->stop();
+            $this->probe($key);
             return $this->isTaken($key, Request::DEFAULT_TIMEOUT);
         } catch (RlockException $failure) {
             $this->handler->report($failure->addKeys($key));
             return true;
+        }
+    }
+
+    private function probe(string $key): void
+    {
+        try {
+            Keeper::start($this->settings->socket, "$key:probe", 'onOneServer() probe')?->stop();
+        } catch (RlockException $failure) {
+            // The keeper has reached the daemon, which might still accept the real key.
+            if (!in_array($failure->reason, ['denied', 'invalid_params'], true)) {
+                throw $failure;
+            }
         }
     }
 

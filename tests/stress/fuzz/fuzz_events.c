@@ -297,8 +297,18 @@ static void world_claim_by_id(struct world *world, struct ev_claim *claim, uint8
     }
 }
 
+static void terms_make_job(struct terms *terms)
+{
+    terms->once_per_ms = 2000;
+    terms->outage_wait_ms = terms->fail_fast ? 0 : 700;
+    if (terms->at_least_ms > 0 && terms->auto_refresh) {
+        terms->at_least_ms = 400;
+        terms->job_ttl_ms = 300;
+    }
+}
+
 /* Of the kinds 0 to 20 a third each is exclusive, shared and for two at a time. Of these, half take
- * the place of both. */
+ * the place of both. Half of the tries of the kinds 6 and 9 are scheduled jobs. */
 static void world_claim(struct world *world, struct ev_request from, int key, int kind, uint8_t how)
 {
     static const int64_t limits[] = {0, FOREVER, 2};
@@ -324,6 +334,9 @@ static void world_claim(struct world *world, struct ev_request from, int key, in
                 .auto_refresh = (how & 3) != 3,
             },
     };
+    if ((kind == 6 || kind == 9) && claim.terms.wait_ms == 0 && how & 8) {
+        terms_make_job(&claim.terms);
+    }
     if (kind >= 15) {
         world_add_key(&claim, &names, key);
     }

@@ -46,6 +46,11 @@ class Clock:
             self.woke_at = self.now
         self._shared[:] = [self.booted_at + self.now, self.now]
 
+    def period_end(self, once_per_ms: int, at: int) -> int:
+        """Returns the end of a job's period in UTC. Each period begins a little early."""
+        lead_ms = min(once_per_ms // 2, 30 * SECOND)
+        return at + once_per_ms - (self.booted_at + at + lead_ms) % once_per_ms
+
 
 class Process:
     """A server in virtual time. Its output is appended to `log`."""

@@ -5,7 +5,7 @@
     - Holders that exclude each other never overlap, and fencing tokens grow.
     - A key is not passed on before the validity that a holder was told before its daemon ended,
       unless that holder has returned, its process has ended, or the key was unlocked by force.
-    - A key is not granted while it stays locked for at_least_ms.
+    - A key is not granted while it stays locked for at_least_ms, or for the period of a job.
     - A lock ends only for a cause, and it does end at max_hold_ms and at the end of its ttl.
 
 The rules are checked after each round, when all servers are idle and all messages have been read.
@@ -56,6 +56,7 @@ class Ledger:
             valid_until=grant["valid_until_ms"],
             renewed_until=grant["valid_until_ms"],
             lock_id=request.id if request.has_lock_id else None,
+            job=request.params.get("job"),
         )
         if request.ungranted_round < self.round - 1:  # the reply was delayed
             hold.may_be_forced = hold.is_doubtful = key.forced_at >= granted_at
@@ -67,6 +68,7 @@ class Ledger:
         fence = max(hold.fence, key.past.fences.get(hold.kind, 0))
         key.past = Past({**key.past.fences, hold.kind: fence}, key.past.rests_until)
         self.rest(hold, request.params.get("at_least_ms", 0))
+        self.rest_job(hold, request.sent_at, exit_status=None)
         key.holds.append(hold)
         if hold.client is not None:
             expect(key.name not in client.holds, f"{client} is granted {key.name} twice")
@@ -112,6 +114,11 @@ class Ledger:
         key.may_stay_taken(until)
         if at_least_ms > 0 and not hold.may_be_forced:
             key.past = key.past._replace(rests_until=max(key.past.rests_until, until))
+
+    def rest_job(self, hold: Hold, at: int, exit_status: int | None) -> None:
+        """The key of a job stays locked until the end of the period that contains `at`."""
+        if hold.job and (exit_status == 0 or not hold.job.get("on_success")):
+            self.rest(hold, self._clock.period_end(hold.job["once_per_ms"], at) - hold.granted_at)
 
     def force(self, key: Key) -> None:
         key.forced_at = self._clock.now

@@ -86,6 +86,7 @@ class Hold:
     valid_until: int  # the last valid_until_ms that the client was told
     renewed_until: int  # a daemon that renews in time has extended the lease at least this far
     lock_id: int | None = None  # in a named session
+    job: Json | None = None  # that parameter of its request
     listed_until: int = 0  # after its end: until when `inspect` can still show it
     blocks_until: int = 0  # after `lost`: others must wait until this time, or for its unlock
     is_forced: bool = False  # force_unlock came after the grant

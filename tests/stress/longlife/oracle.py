@@ -87,7 +87,7 @@ class Oracle:
         params, options = request.params, request.client.daemon.options
         request.ttl = params.get("ttl_ms", options["lease.ttl"])
         request.max_hold = or_never(params.get("max_hold_ms", options["lock.max_hold"]))
-        if request.method == "lock":
+        if request.method == "lock" and "job" not in params:
             request.due_at += or_never(params.get("wait_ms", options["lock.wait"]))
         self._note_ungranted(request, self.ledger.round - 1)
         request.client.longest_ttl = max(request.client.longest_ttl, request.ttl)
@@ -260,6 +260,7 @@ class Oracle:
                 hold.key.may_run_out(self._clock.now)
             else:
                 self.ledger.rest(hold, request.params.get("at_least_ms", 0))
+                self.ledger.rest_job(hold, hold.granted_at, request.params.get("exit_status"))
             if hold in hold.key.holds:
                 self.ledger.end(hold)
 

@@ -41,6 +41,11 @@ class Redis:
             with connection.makefile("rb") as stream:
                 return self._read(stream)
 
+    def locked_ms(self, key: str) -> int:
+        """Returns how long the key stays locked if no daemon touches it."""
+        escaped = "".join(f"\\x{byte:02x}" for byte in key.encode())
+        return max(self.call(f'PTTL "{escaped}"'), 0)
+
     def last_commands(self) -> list[str]:
         return [" ".join(entry[3]) for entry in reversed(self.call("SLOWLOG GET -1"))]
 
@@ -99,6 +104,7 @@ class Daemon:
             clock,
             [str(self._program), "-c", str(self._config)],
             self.log,
+            TZ="UTC",
             ASAN_OPTIONS="verify_asan_link_order=0",  # the clock is preloaded
             UBSAN_OPTIONS="print_stacktrace=1",
         )

@@ -9,12 +9,12 @@ reloads, replacements, restarts and crashes.
 import json
 import re
 
-from clock import DAY, SECOND
+from clock import DAY, HOUR, MINUTE, SECOND
 from dice import JOB_KEYS, JOB_USER, PRIVATE_JOB_KEY, Dice
 from finding import expect
 from job_ledger import FORGOTTEN_KEPT_MS, KEPT_MS, Record, Run
-from ledger import RENEWED_PART
-from model import LEAD_MS, Client, Hold, Json, Key
+from ledger import RENEWED_PART, REST_TOLERANCE_MS
+from model import LEAD_MS, REST_AFTER_LOSS_MAX_MS, Client, Hold, Json, Key, Request
 from operate import Operate
 from oracle import is_administrator
 from servers import Daemon
@@ -27,6 +27,7 @@ TTL_MIN_MS = 20 * SECOND  # the lease survives the time that a daemon needs to s
 OVERDUE_MAX_MS = 399 * DAY  # so a job expires before one that is forgotten later
 UNUSED_MAX_MS = 60 * DAY  # less than KEPT_MS by more than a period can last
 EVENTS_MAX = 3  # during one run
+PERIODS_MS = [10 * SECOND, 5 * MINUTE, HOUR, 4 * HOUR]  # a cooldown ends within the idle day
 
 
 class UseJobs(Steps):
@@ -39,7 +40,7 @@ class UseJobs(Steps):
         self._used_at: dict[tuple[str, Daemon], int] = {}  # each daemon has its own copy
 
     def weights(self) -> dict[Step, float]:
-        return {self.run_job: 1.5, self.list_jobs: 1, self.forget_job: 0.3, self.lose_jobs: 0.2}
+        return {self.run_job: 2, self.list_jobs: 1, self.forget_job: 0.3, self.lose_jobs: 0.2}
 
     @property
     def n_records(self) -> int:
@@ -190,11 +191,14 @@ class UseJobs(Steps):
         record.run = Run(hold.fence, hold.granted_at)
         return hold
 
+    def _name_session(self, client: Client) -> None:
+        self.world.ask(client, "hello", name=f"the session of {client}", grace_ms=TTL_MIN_MS)
+
     def _run(self, client: Client, record: Record) -> None:
         world, dice = self.world, self.dice
-        world.ask(client, "hello", name=f"the session of {client}", grace_ms=TTL_MIN_MS)
+        self._name_session(client)
         max_hold_ms = dice.randint(SECOND, TTL_MIN_MS // 4) if dice.chance(0.1) else None
-        hold = self._begin(client, record, max_hold_ms)
+        hold = dice.choice([self._begin, self._begin_period])(client, record, max_hold_ms)
         if hold is None:
             return
         if max_hold_ms is not None:
@@ -205,7 +209,11 @@ class UseJobs(Steps):
         for _ in range(dice.randint(0, EVENTS_MAX)):
             self._disturb(hold, record)
             self._check_elsewhere(client.daemon)
+        if hold.job and "on_success" not in hold.job:
+            self._check_cooldown(hold, lease_ms=hold.ttl)
         self._end(hold, record)
+        if hold.job:
+            self._end_period(hold, record)
 
     def _disturb(self, hold: Hold, record: Record) -> None:
         """The run must outlast each of these events."""
@@ -218,7 +226,8 @@ class UseJobs(Steps):
         else:
             self._restart(daemon)
             self._sessions.come_back(client)
-            self._declare(client, record)
+            if not hold.job:
+                self._declare(client, record)
 
     def _end(self, hold: Hold, record: Record) -> None:
         world, client, run = self.world, hold.client, record.run
@@ -268,6 +277,67 @@ class UseJobs(Steps):
             held_ms, exit_status = self.dice.randint(1, hold.ttl // 2), self._any_exit_status()
             self._report_end(hold, held_ms=held_ms, exit_status=exit_status)
             record.set_result(hold.granted_at + held_ms, exit_status)
+
+    # Runs with the parameter `job`.
+
+    def _lock_job(self, client: Client, record: Record, job: Json, **terms: object) -> Request:
+        world = self.world
+        world.advance(1)
+        request = world.call(client, "lock", key=record.key, job=job, wait_ms=90 * SECOND, **terms)
+        record.request(request.sent_at, job.get("overdue_ms"))
+        self._used_at[record.key, client.daemon] = request.sent_at
+        if request.result:
+            hold = client.holds[record.key]
+            record.run = Run(hold.fence, hold.granted_at)
+        return request
+
+    def _begin_period(self, client: Client, record: Record, max_hold_ms: int | None) -> Hold | None:
+        dice = self.dice
+        if not self._may_lock(client, record.key):
+            return None
+        job = {"once_per_ms": dice.choice(PERIODS_MS)}
+        job |= dice.some(0.4, overdue_ms=dice.spread(DAY, OVERDUE_MAX_MS), on_success=True)
+        terms = {"max_hold_ms": max_hold_ms}
+        if client.daemon.options["lease.ttl"] < TTL_MIN_MS or dice.chance(0.2):
+            terms["ttl_ms"] = max(dice.duration(), TTL_MIN_MS)
+        self._lock_job(client, record, job, **terms)
+        return client.holds.get(record.key)
+
+    def _check_cooldown(self, hold: Hold, lease_ms: int) -> None:
+        """Redis keeps the key until the cooldown ends, and beyond that only for the lease."""
+        left_ms = hold.key.past.rests_until - self.world.clock.now
+        most_ms = max(left_ms, lease_ms + REST_AFTER_LOSS_MAX_MS) + REST_TOLERANCE_MS
+        locked_ms = self.world.redis.locked_ms(hold.key.name)
+        expect(
+            left_ms <= locked_ms <= most_ms,
+            f"{hold} is locked for {locked_ms} ms, but its cooldown ends in {left_ms} ms",
+        )
+
+    def _end_period(self, hold: Hold, record: Record) -> None:
+        """Another request skips the job during its cooldown, and runs it afterwards."""
+        world, key = self.world, hold.key
+        client = world.new_administrator(self.any_daemon())
+        client.is_reserved = True
+        self._name_session(client)
+        if key.past.rests_until > world.clock.now:
+            self._check_cooldown(hold, lease_ms=0)
+            self._try_failing_run(client, record, hold.job)  # the ledger rejects an early grant
+        left_ms = max(key.past.rests_until - world.clock.now, REST_AFTER_LOSS_MAX_MS)
+        if left_ms <= 10 * self.dice.pace:
+            world.advance(left_ms)
+            request = self._try_failing_run(client, record, hold.job)
+            expect(request.error != "held", f"{request} is skipped after the cooldown")
+        elif self.dice.chance(0.8):
+            world.ask(client, "force_unlock", key=key.name)
+        world.hang_up(client)
+
+    def _try_failing_run(self, client: Client, record: Record, job: Json) -> Request:
+        job = job | {"on_success": True}
+        request = self._lock_job(client, record, job, ttl_ms=TTL_MIN_MS, max_hold_ms=None)
+        if request.result:
+            record.set_result(self.world.clock.now, exit_status=1)
+            self.world.ask(client, "unlock", lock=request.id, exit_status=1)
+        return request
 
     # Expiry.
 

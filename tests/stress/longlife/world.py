@@ -117,6 +117,7 @@ class World:
     def _repetition(self, request: Request) -> Json:
         self.used.add(f"{request.method}.had")
         params = {**request.params, "had": True}
+        params.pop("job", None)  # as the protocol demands
         return {"jsonrpc": "2.0", "id": request.id, "method": request.method, "params": params}
 
     def notify(self, client: Client, method: str, **params: Any) -> None:

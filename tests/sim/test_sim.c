@@ -35,28 +35,30 @@ static char *run_sim(const char *args)
 
 /* Together, these worlds have every fault, trouble, outage and server variant of plan.h. */
 static const char *const worlds[] = {
-    "-s 3000000000000001", /* exclusive locks */
-    "-s 3000000000000005", /* FLUSHALL; Redis is away */
-    "-s 3000000000000006", /* a cluster loses its data; named sessions */
-    "-s 3000000000000007", /* the clock of Redis steps back, among all ordinary faults */
-    "-s 3000000000000008", /* semaphores of named sessions */
-    "-s 3000000000000018", /* shared locks and semaphores in a cluster that fails over */
-    "-s 3000000000000030", /* a host is cloned */
-    "-s 3000000000000033", /* all ordinary faults; daemons are replaced in place */
-    "-s 3000000000000034", /* data loss with Sentinels; semaphores */
-    "-s 3000000000000041", /* slots move; one host is away, and one dies */
-    "-s 3000000000000050", /* early replies to unlocks */
-    "-s 3000000000000108", /* the clock of Redis steps forward */
-    "-s 3000000000000111", /* failovers; another program locks with a hash */
-    "-s 3000000000000119", /* a partition; a host reboots; shards behind one address */
-    "-s 3000000000000124", /* forced unlocks; another program locks with SET NX */
-    "-s 3000000000000127", /* scripts can access only their declared keys */
-    "-s 3000000000000129", /* scripts cannot call INFO */
-    "-s 3000000000000169", /* two data losses; a silent replica; a constant replication id */
-    "-s 3000000000000206", /* the clock of Redis runs fast */
-    "-s 3000000000000237", /* hosts take turns after a data loss */
-    "-s 4000000000000004", /* sessions end in slices */
-    "-s 5000000000000035", /* new keys, whose releases leave together */
+    "-s 3000000000000001",  /* exclusive locks */
+    "-s 3000000000000005",  /* FLUSHALL; Redis is away */
+    "-s 3000000000000006",  /* a cluster loses its data; named sessions */
+    "-s 3000000000000007",  /* the clock of Redis steps back, among all ordinary faults */
+    "-s 3000000000000008",  /* semaphores of named sessions */
+    "-s 3000000000000018",  /* shared locks and semaphores in a cluster that fails over */
+    "-s 3000000000000030",  /* a host is cloned */
+    "-s 3000000000000033",  /* all ordinary faults; daemons are replaced in place */
+    "-s 3000000000000034",  /* data loss with Sentinels; semaphores */
+    "-s 3000000000000041",  /* slots move; one host is away, and one dies */
+    "-s 3000000000000050",  /* early replies to unlocks */
+    "-s 3000000000000108",  /* the clock of Redis steps forward */
+    "-s 3000000000000111",  /* failovers; another program locks with a hash */
+    "-s 3000000000000119",  /* a partition; a host reboots; shards behind one address */
+    "-s 3000000000000124",  /* forced unlocks; another program locks with SET NX */
+    "-s 3000000000000127",  /* scripts can access only their declared keys */
+    "-s 3000000000000129",  /* scripts cannot call INFO */
+    "-s 3000000000000169",  /* two data losses; a silent replica; a constant replication id */
+    "-s 3000000000000206",  /* the clock of Redis runs fast */
+    "-s 3000000000000237",  /* hosts take turns after a data loss */
+    "-s 4000000000000004",  /* sessions end in slices */
+    "-s 5000000000000035",  /* new keys, whose releases leave together */
+    "-s 20000000000000045", /* scheduled jobs */
+    "-s 20000000000000052", /* scheduled jobs with short periods */
 };
 
 START_TEST(a_world_has_no_finding)
@@ -69,6 +71,19 @@ START_TEST(windows_narrow_during_the_faults)
 {
     char *summary = run_sim("-s 6000000000000034");
     ck_assert_ptr_nonnull(strstr(summary, "windows narrowed during the faults, in 1 worlds"));
+    free(summary);
+}
+END_TEST
+
+START_TEST(jobs_wait_out_and_survive_outages)
+{
+    char *summary = run_sim("-s 20000000000000265");
+    const char *line = strstr(summary, "\njobs: ");
+    int n_late = 0, n_surviving = 0;
+    ck_assert_ptr_nonnull(line);
+    ck_assert_int_eq(sscanf(line, " jobs: %d waited out an outage, %d", &n_late, &n_surviving), 2);
+    ck_assert_int_gt(n_late, 0);
+    ck_assert_int_gt(n_surviving, 0);
     free(summary);
 }
 END_TEST
@@ -107,6 +122,7 @@ Suite *test_sim_suite(void)
     TCase *tcase = tcase_create("worlds");
     tcase_add_loop_test(tcase, a_world_has_no_finding, 0, sizeof(worlds) / sizeof(worlds[0]));
     tcase_add_test(tcase, windows_narrow_during_the_faults);
+    tcase_add_test(tcase, jobs_wait_out_and_survive_outages);
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("repetition");
     tcase_add_test(tcase, one_seed_is_one_trace);

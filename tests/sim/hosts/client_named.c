@@ -60,6 +60,29 @@ static void slot_send_refresh(struct slot *slot)
     client_send(client, &(struct event){.kind = EV_REFRESH, .refresh = refresh});
 }
 
+/* Gives the terms the form that daemon/clients/jobs/job_lock.c derives from the parameter `job`. */
+static void slot_draw_job(struct slot *slot, struct terms *terms)
+{
+    struct world *world = slot->client->world;
+    const struct plan *plan = &world->plan;
+    int64_t cooldown_ms = plan->once_per_ms - world->now_us / 1000 % plan->once_per_ms;
+    int64_t wait_ms = cooldown_ms < plan->once_per_ms / 2 ? cooldown_ms : plan->once_per_ms / 2;
+    bool is_on_success = dice_chance(&world->dice, 250);
+    bool has_ttl = dice_chance(&world->dice, 200);
+    terms->wait_ms = terms->limit = terms->permits = 0;
+    terms->retry_max = FOREVER;
+    terms->tells_renewals = true;
+    terms->once_per_ms = (int32_t)plan->once_per_ms;
+    terms->outage_wait_ms = terms->fail_fast ? 0 : (int32_t)wait_ms;
+    terms->at_least_ms = is_on_success ? 0 : cooldown_ms;
+    if (!has_ttl) {
+        terms->ttl_ms = plan->lease_ttl_ms;
+    }
+    if (!has_ttl && !is_on_success && terms->auto_refresh) {
+        terms->job_ttl_ms = (int32_t)plan->job_ttl_ms;
+    }
+}
+
 void client_named_lock(struct slot *slot)
 {
     struct client *client = slot->client;
@@ -69,7 +92,9 @@ void client_named_lock(struct slot *slot)
     slot->key = (int)dice_between(dice, 0, plan->n_keys - 1);
     *lock = (struct slot_lock){.claim = slot_draw_claim(slot), .n_keys = 1};
     lock->claim.from.lock_id = ++client->last_lock_id;
-    if (plan_has_kinds(plan) && slot->key + 1 < plan->n_keys && dice_chance(dice, 400)) {
+    if (plan_has_jobs(plan) && dice_chance(dice, plan->jobs_per_mille)) {
+        slot_draw_job(slot, &lock->claim.terms);
+    } else if (plan_has_kinds(plan) && slot->key + 1 < plan->n_keys && dice_chance(dice, 400)) {
         slot_ask_for_both(slot, &lock->claim);
         lock->n_keys = 2;
     }
@@ -187,7 +212,7 @@ static void slot_read_notice(struct slot *slot, int key, enum effect_kind kind,
                              const struct fx_notice *notice)
 {
     struct client *client = slot->client;
-    if (kind == FX_SAFE) {
+    if (kind == FX_SAFE || kind == FX_RENEWED) {
         slot_hear(slot, key, notice->fence, notice->valid_until_ms);
     } else if (kind == FX_LOST) {
         oracle_believes_no_more(client->world->oracle, client->session_id, key, notice->fence);

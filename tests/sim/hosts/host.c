@@ -182,6 +182,9 @@ static void host_step(struct host *host, const struct event *event)
         if (effect->kind == FX_RENEW && !host->is_hidden) {
             oracle_renews(world->oracle, host, &effect->command);
         }
+        if (effect->kind <= FX_RELEASE && !host->is_hidden) {
+            oracle_judge_cooldown(world->oracle, host, effect);
+        }
         if (!host->is_hidden) {
             oracle_follow_window(world->oracle, host, effect);
         }

@@ -29,6 +29,7 @@
  *     limits       those of the configuration, as it is now
  *     release      keys that no client of the host wants are deleted in Redis, unless they linger
  *     rest         a key stays locked for at_least_ms, and for rest_after_loss
+ *     jobs         a job waits out an outage; its cooldown and its long ttl end with its period
  *     stall        a probe gets an unused key within the longest stall that the manual states
  *     window       a window narrows when it is unused, but never below the validity of a lock
  *     needless     no lock expires whose daemon could reach its master in the last third of the ttl
@@ -110,6 +111,9 @@ void oracle_renews(struct oracle *oracle, const struct host *host,
                    const struct fx_command *renewal);
 /* Checks the window in a roll call of its daemon, and notes the ttl of any other command. */
 void oracle_follow_window(struct oracle *oracle, struct host *host, const struct effect *effect);
+/* Checks the cooldown in an acquire, a renewal or a release of its daemon. */
+void oracle_judge_cooldown(struct oracle *oracle, const struct host *host,
+                           const struct effect *effect);
 void oracle_leaves(struct oracle *oracle, struct host *host); /* its daemon leaves the list */
 void oracle_before_call(struct oracle *oracle, int master);   /* it is about to execute a command */
 void oracle_executed(struct oracle *oracle, const struct sim_call *executed);
@@ -123,6 +127,8 @@ void oracle_forgot(struct oracle *oracle);
 void oracle_promoted(struct oracle *oracle, bool was_confirming);
 /* In a cluster, the key's slot moves, or a daemon hears who has it. */
 void oracle_routed(struct oracle *oracle, int key);
+/* A redirect names a master that the daemon does not know yet. */
+void oracle_misrouted(struct oracle *oracle, const struct host *host);
 void oracle_clock_stepped(struct oracle *oracle); /* forward */
 void oracle_clock_set_back(struct oracle *oracle, int64_t by_ms);
 void oracle_cluster_flushed(struct oracle *oracle);

@@ -105,6 +105,7 @@ static void oracle_note_claim(struct oracle *oracle, struct ask *ask, const stru
                              ask->host->settings.waiting_per_session_max;
     }
     oracle->claimed_seq[ask->host->idx][ask->key] = ask->seq;
+    oracle_note_cooldown(oracle, ask);
     if (claim->terms.wait_ms == 0) {
         oracle_note_try(oracle, ask);
     }
@@ -145,6 +146,7 @@ static void oracle_note_refresh(struct oracle *oracle, struct ask *ask,
         /* less the margin for clocks */
         int64_t until_ms = ask->asked_at_ms + refresh->ttl_ms - refresh->ttl_ms / 100 - 3;
         tenure->ttl_ms = refresh->ttl_ms;
+        tenure->job_ttl_ms = 0;
         tenure->ttl_asked_at_us = ask->asked_at_us;
         tenure->ttl_seq = ask->seq;
         if (tenure->least_until_ms > until_ms) {
@@ -221,6 +223,7 @@ static void oracle_asked_for_two(struct oracle *oracle, struct host *host,
 void oracle_read(struct oracle *oracle, struct host *host, const struct event *event)
 {
     oracle_daemon_of(oracle, host);
+    oracle->answer = event->kind == EV_OUTCOME ? event->outcome.answer : 0;
     if (event_has_request(event) && event->from.lock_id != 0 &&
         oracle_read_named(oracle, host, event)) {
         return;

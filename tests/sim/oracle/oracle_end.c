@@ -31,7 +31,7 @@ int64_t oracle_patience_ms(const struct oracle *oracle)
     int64_t ttl_ms = plan->ttl_ms_max + plan->ttl_ms_max / 20 + plan->step_back_ms_max;
     int64_t turn_ms = plan->hold_ms_max * 2 + plan->retry_ms_max + plan->redis_timeout_ms / 10 +
                       20 + plan->rest_after_loss_ms;
-    int64_t rests_ms = plan->n_long_rests * plan->long_rest_ms_max;
+    int64_t rests_ms = plan->n_long_rests * plan->long_rest_ms_max + plan->once_per_ms * 2;
     /* The window covers ttls up to ttl_ms_max, which are counted above, and lease.ttl. */
     int64_t recovery_ms = oracle_later(plan->lease_ttl_ms - plan->ttl_ms_max, 0) + plan->split_ms;
     /* The lease of a dead holder expires; then all waiting clients take their turns. */

@@ -292,6 +292,11 @@ static void oracle_judge_kept_out(struct oracle *oracle, const struct sim_call *
         plan_has_kinds(&world->plan)) { /* there a key may rest for a client that was never told */
         return;
     }
+    /* The lease of a job that has lost its lock is left to expire, which takes the cooldown. */
+    const struct rest *rest = &oracle->rests[call->key];
+    if (rest->is_requested && rest->at_most_us > world->now_us) {
+        return;
+    }
     const char *name = client_key_name(call->key);
     const struct model_entry *entry = redis_model_find(world->server->model, name, strlen(name));
     if (entry != NULL && oracle_is_same_instance(call, entry)) {
@@ -385,6 +390,12 @@ int64_t oracle_unconfirmed_until_us(const struct oracle *oracle, const struct ho
                           sent_at_us + 2 * REPLICA_WAIT_MS * 1010);
 }
 
+void oracle_misrouted(struct oracle *oracle, const struct host *host)
+{
+    const struct world *world = oracle->world;
+    oracle->misrouted_until_us[host->idx] = world->now_us + world->plan.redis_timeout_ms * 1010;
+}
+
 /* A ttl is what a crash of the host costs the others. The lease may have been another's before, and
  * may be as long as that one wanted until the next renewal is due; one that is not renewed stands
  * on a fresh one. A slot may have moved to a master whose recovery holds renewals up. */
@@ -400,6 +411,10 @@ static void oracle_judge_cost(struct oracle *oracle, const struct tenure *tenure
     since_us = since_us > tenure->ttl_asked_at_us ? since_us : tenure->ttl_asked_at_us;
     since_us =
         oracle_later(since_us, oracle_unconfirmed_until_us(oracle, tenure->host, tenure->key));
+    since_us = oracle_later(since_us, oracle->misrouted_until_us[tenure->host->idx]);
+    if (tenure->cooldown_end_ms != 0) {
+        return; /* oracle_job.c checks how long the others would wait */
+    }
     if (tenure->is_unrenewed) {
         due_ms = 0;
     }
@@ -452,11 +467,14 @@ void oracle_judge_leases(struct oracle *oracle)
 {
     oracle_note_hindrances(oracle);
     for (size_t i = 0; i < oracle->n_tenures; i++) {
-        const struct tenure *tenure = &oracle->tenures[i];
+        struct tenure *tenure = &oracle->tenures[i];
         if (oracle_is_on_duty(oracle, tenure)) {
             oracle_judge_warning(oracle, tenure);
             oracle_judge_cost(oracle, tenure);
             oracle_judge_kept_promise(oracle, tenure);
+            if (tenure->job_ttl_ms != 0) {
+                oracle_judge_long_ttl(oracle, tenure);
+            }
         }
     }
 }

@@ -249,7 +249,9 @@ static void oracle_at_risk(struct oracle *oracle, const struct host *host, struc
         world_judge(oracle->world, "notices: fence %" PRId64 " is warned twice, or for nothing",
                     tenure->fence);
     }
+    /* The commands for a job show its cooldown instead of its ttl. */
     if (host_now_ms(host) < oracle_risk_at_least_ms(oracle, host, tenure->key) &&
+        tenure->cooldown_end_ms == 0 &&
         !plan_has_kinds(&oracle->world->plan)) { /* a renewal for another may have left it less */
         world_judge(oracle->world, "notices: fence %" PRId64 " is warned, and nothing is at risk",
                     tenure->fence);
@@ -270,7 +272,8 @@ static void oracle_safe(struct oracle *oracle, const struct host *host, struct t
         world_judge(oracle->world, "notices: fence %" PRId64 " is said to be safe, and is at risk",
                     tenure->fence);
     }
-    if (notice->valid_until_ms > host_now_ms(host) + tenure->ttl_ms) {
+    if (notice->valid_until_ms >
+        oracle_later(host_now_ms(host) + tenure->ttl_ms, tenure_long_until_ms(tenure))) {
         world_judge(oracle->world,
                     "expiry: fence %" PRId64 " is said to be safe for longer than it asked for",
                     tenure->fence);
@@ -307,6 +310,8 @@ void oracle_noticed(struct oracle *oracle, struct host *host, enum effect_kind k
         oracle_lost(oracle, host, tenure, notice->reason);
     } else if (kind == FX_SAFE) {
         oracle_safe(oracle, host, tenure, notice);
+    } else if (kind == FX_RENEWED) {
+        oracle_job_renewed(oracle, tenure, notice->valid_until_ms);
     } else if (kind == FX_WANTED) {
         if (!tenure->tells_wanted) {
             world_judge(oracle->world, "notices: fence %" PRId64 " is told of others, unasked",

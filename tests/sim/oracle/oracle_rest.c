@@ -48,11 +48,14 @@ void oracle_judge_resting(struct oracle *oracle, const struct ask *granted)
     }
     rest->at_least_us = 0; /* the rest has ended for later requests, too */
     if (granted->terms.at_least_ms > 0) {
+        int64_t rest_ms = granted->terms.at_least_ms;
+        if (ask_cooldown_end_ms(granted) != 0) {
+            rest_ms = ask_cooldown_end_ms(granted) - host_now_ms(granted->host);
+        }
         oracle_begin_rest(oracle, oracle_daemon_of(oracle, granted->host), granted->key,
-                          now_us + granted->terms.at_least_ms * 990);
+                          now_us + rest_ms * 990);
         rest->is_requested = true;
-        rest->at_most_us =
-            oracle_later(rest->at_most_us, now_us + granted->terms.at_least_ms * 1010);
+        rest->at_most_us = oracle_later(rest->at_most_us, now_us + rest_ms * 1010);
     }
 }
 

@@ -21,6 +21,7 @@
  *     oracle_session.c    the locks that outlive a daemon
  *     oracle_turns.c      the order among hosts
  *     oracle_try.c        when a try is refused
+ *     oracle_job.c        scheduled jobs
  *     oracle_end.c        the end of a world
  */
 
@@ -79,6 +80,7 @@ struct ask {
     bool is_one_of_two;  /* a claim: its request wants another key, too */
     bool was_waited_for; /* an unlock: others on the host waited */
     bool was_wanted;     /* a claim: others had the key, or waited for it */
+    bool was_taken_here; /* a try: its host had a lease for a holder or for an earlier claim */
     bool is_over_limit;  /* a claim beyond what its connection may wait for */
     int64_t quiet_us;    /* a claim: for how long nothing had happened to the key */
     /* an unlock: the protocol allows an early reply for its lock and its parameters */
@@ -128,6 +130,10 @@ struct tenure {
     bool is_warned;               /* at_risk, and not safe since */
     bool tells_wanted, is_wanted; /* it wants to know if others wait; it was told so */
     bool may_unlock;              /* lost by a shutdown: there is a moment left to unlock */
+
+    int64_t cooldown_end_ms; /* of a job; 0: none */
+    int64_t job_ttl_ms;      /* the long ttl of a job, until a refresh sets a ttl; 0: none */
+    bool has_outlasted_ttl;  /* the tally has counted this job */
 };
 
 /* The state of a daemon's lease of a key, by Redis's replies to it. */
@@ -166,6 +172,12 @@ struct rest {
     /* the end and the daemon of the last rest during which the key was granted */
     int64_t cut_until_us;
     const struct daemon_note *cut_daemon;
+};
+
+/* The longest cooldowns that the clients of a host have requested for a key. */
+struct cooldown_note {
+    int64_t job_end_ms;  /* the latest end of a job's period, by the host's clock */
+    int64_t at_least_ms; /* of the other requests */
 };
 
 enum loss {
@@ -216,6 +228,7 @@ struct oracle {
     struct ask asks[ORACLE_LIST_MAX];
     size_t n_asks;
     struct due due;
+    enum answer answer; /* of Redis, if a daemon is handling one in this step; otherwise 0 */
     uint64_t last_seq, n_strangers;
     struct standing standings[HOSTS_MAX][CLIENT_KEYS_MAX];
     struct tenure tenures[ORACLE_LIST_MAX];
@@ -233,11 +246,12 @@ struct oracle {
     int64_t taken_at_us[CLIENT_KEYS_MAX];   /* when the key was last seen to be somebody's */
     int64_t touched_at_us[CLIENT_KEYS_MAX]; /* when anybody asked for it, or got or lost it */
     int64_t hasty_at_us[HOSTS_MAX]
-                       [CLIENT_KEYS_MAX]; /* who has no time for an attempt was answered */
-    int64_t unlinked_at_us[HOSTS_MAX];    /* when the host was last seen without a link to Redis */
-    int64_t hindered_at_us[HOSTS_MAX];    /* ... or without a prompt and good answer of Redis */
-    int64_t set_back_us;                  /* by how much the clock of Redis has been set back */
-    int64_t host_gone_at_us;              /* when a daemon died or ended, the last time */
+                       [CLIENT_KEYS_MAX];  /* who has no time for an attempt was answered */
+    int64_t unlinked_at_us[HOSTS_MAX];     /* when the host was last seen without a link to Redis */
+    int64_t hindered_at_us[HOSTS_MAX];     /* ... or without a prompt and good answer of Redis */
+    int64_t misrouted_until_us[HOSTS_MAX]; /* a command can wait for an unknown master */
+    int64_t set_back_us;                   /* by how much the clock of Redis has been set back */
+    int64_t host_gone_at_us;               /* when a daemon died or ended, the last time */
     /* what was in Redis at the last look; "": nothing */
     char values[CLIENT_KEYS_MAX][MODEL_VALUE_CAP];
     /* another host waits: claims after that one are not served by that lease */
@@ -261,6 +275,7 @@ struct oracle {
     int64_t deleted_until_us[CLIENT_KEYS_MAX];
     struct surplus surpluses[CLIENT_KEYS_MAX];
     struct rest rests[CLIENT_KEYS_MAX];
+    struct cooldown_note cooldowns[HOSTS_MAX][CLIENT_KEYS_MAX];
     int64_t fence_max[CLIENT_KEYS_MAX], fence_max_at_us[CLIENT_KEYS_MAX];
     bool is_fence_max_unknown[CLIENT_KEYS_MAX]; /* its daemon was an unknown holder */
     int64_t fence_alone_max[CLIENT_KEYS_MAX];   /* of those who held the key alone */
@@ -316,6 +331,9 @@ bool oracle_is_well_since(const struct oracle *oracle, int64_t since_us);
  * stay that long. */
 void oracle_judge_promise(struct oracle *oracle, const struct host *host, int key,
                           int64_t until_ms);
+
+/* oracle_wire.c: whether an attempt for the claim had less time than a healthy Redis needs. */
+bool oracle_is_hasty(const struct oracle *oracle, const struct ask *refused);
 
 /* oracle_exclusion.c */
 void oracle_judge_exclusion(struct oracle *oracle,
@@ -402,6 +420,7 @@ void oracle_judge_executed(struct oracle *oracle, const struct sim_call *execute
 void oracle_judge_leases(struct oracle *oracle); /* from time to time */
 
 /* oracle_try.c: a try is made; it is told `held`. */
+const struct key *oracle_find_key(const struct host *host, int key);
 bool oracle_lingers(const struct host *host, int key);
 /* Whether the lease lingers for the next claim on its host, and not only until a joint release. */
 bool oracle_lingers_for_claim(const struct host *host, int key);
@@ -409,6 +428,16 @@ bool oracle_lingers_for_claim(const struct host *host, int key);
 bool oracle_invites_inquiries(const struct model_entry *entry);
 void oracle_note_try(const struct oracle *oracle, struct ask *ask);
 void oracle_judge_try_time(struct oracle *oracle, const struct ask *refused);
+
+/* oracle_job.c. The end of a job's period, by its host's clock; 0: no job with a cooldown. */
+int64_t ask_cooldown_end_ms(const struct ask *ask);
+/* The latest validity that a job's long ttl allows now. For other locks, that time has come. */
+int64_t tenure_long_until_ms(const struct tenure *tenure);
+void oracle_note_cooldown(struct oracle *oracle, const struct ask *ask);
+/* A claim with outage_wait_ms is answered; `refusal` is 0 for a grant. */
+void oracle_judge_job_answer(struct oracle *oracle, const struct ask *ask, enum refusal refusal);
+void oracle_job_renewed(struct oracle *oracle, struct tenure *tenure, int64_t until_ms);
+void oracle_judge_long_ttl(struct oracle *oracle, struct tenure *tenure); /* from time to time */
 
 /* oracle_turns.c */
 void oracle_judge_idle(struct oracle *oracle); /* from time to time */

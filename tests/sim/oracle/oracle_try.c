@@ -19,7 +19,7 @@
 /* Without faults, the attempts and messages of a try together take less time than this. */
 enum { TRY_PROMPT_MS = 100 };
 
-static const struct key *oracle_find_key(const struct host *host, int key)
+const struct key *oracle_find_key(const struct host *host, int key)
 {
     const char *name = client_key_name(key);
     return broker_find(host->broker, name, strlen(name));
@@ -65,6 +65,8 @@ static bool oracle_is_stale_offer(const struct host *host, const struct model_en
 void oracle_note_try(const struct oracle *oracle, struct ask *ask)
 {
     const struct key *here = oracle_find_key(ask->host, ask->key);
+    ask->was_taken_here =
+        here != NULL && key_has_lease(here) && (here->grants != NULL || here->waiting != NULL);
     if (here != NULL && here->grants != NULL) {
         return; /* also a holder that has lost its lock, and might not know that yet */
     }
@@ -120,6 +122,10 @@ void oracle_judge_try_time(struct oracle *oracle, const struct ask *refused)
                     "tries: #%" PRIu64 " is told after %" PRId64
                     " ms that %s is held, which only lingers",
                     refused->request_id, waited_ms, client_key_name(refused->key));
+    }
+    /* Where a plain try fails because attempt_timeout_ms is too short, a job retries. */
+    if (refused->terms.outage_wait_ms != 0 && oracle_is_hasty(oracle, refused)) {
+        return;
     }
     if (waited_ms > TRY_PROMPT_MS && oracle_is_well_since(oracle, refused->asked_at_us)) {
         world_judge(oracle->world,

@@ -152,6 +152,8 @@ static void oracle_granted(struct oracle *oracle, const struct ask *ask,
         .n_permits = ask->terms.permits > 0 ? ask->terms.permits : 1,
         .is_unrenewed = !ask->terms.auto_refresh,
         .tells_wanted = ask->terms.tells_wanted,
+        .cooldown_end_ms = ask_cooldown_end_ms(ask),
+        .job_ttl_ms = ask->terms.job_ttl_ms,
     };
 }
 
@@ -365,7 +367,7 @@ static void oracle_unlock_refused(struct oracle *oracle, const struct ask *ask,
 /* An attempt may be given less time than it takes. It is made for all clients that wait on that
  * host, with the details of the first, which may have gone since. A request for two keys may be
  * refused for either. */
-static bool oracle_is_hasty(const struct oracle *oracle, const struct ask *refused)
+bool oracle_is_hasty(const struct oracle *oracle, const struct ask *refused)
 {
     int64_t until_us = oracle->hasty_at_us[refused->host->idx][refused->key] + HASTE_MS * 1000;
     bool is_hasty = until_us >= refused->asked_at_us || refused->is_one_of_two;
@@ -400,9 +402,10 @@ static void oracle_refreshed(struct oracle *oracle, const struct ask *ask,
 {
     struct tenure *tenure = oracle_find_tenure(oracle, ask->session_id, ask->key, reply->fence);
     int64_t least_ms = ask->asked_at_ms + ask->ttl_ms - ask->ttl_ms / 100 - 3;
+    int64_t most_ms = oracle_later(host_now_ms(ask->host) + ask->ttl_ms_max,
+                                   tenure != NULL ? tenure_long_until_ms(tenure) : 0);
     oracle_judge_promise(oracle, ask->host, ask->key, reply->valid_until_ms);
-    if (ask->fence != reply->fence ||
-        reply->valid_until_ms > host_now_ms(ask->host) + ask->ttl_ms_max ||
+    if (ask->fence != reply->fence || reply->valid_until_ms > most_ms ||
         (reply->valid_until_ms < least_ms &&
          !oracle_may_be_cut(oracle, ask->host, ask->key, ask->ttl_ms))) {
         world_judge(oracle->world,
@@ -494,6 +497,9 @@ static void oracle_answered(struct oracle *oracle, struct host *host, enum effec
     }
     oracle_note_haste(oracle, &ask);
     oracle_judge_waited(oracle, &ask, kind, reply);
+    if (ask.terms.outage_wait_ms != 0) {
+        oracle_judge_job_answer(oracle, &ask, kind == FX_REFUSED ? reply->refusal : 0);
+    }
     if (kind == FX_GRANTED) {
         oracle_judge_limits(oracle, &ask, 0);
         if (ask.is_one_of_two) {

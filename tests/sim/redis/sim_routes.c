@@ -121,6 +121,7 @@ struct endpoint *server_redirect(struct server *server, const struct endpoint *f
     }
     if (is_moved && world->now_us < world->disturbed_until_us && dice_chance(&world->dice, 200)) {
         sim_server_hinder_path(world->server, server->host->idx, world->now_us);
+        oracle_misrouted(world->oracle, server->host);
         return NULL;
     }
     if (is_moved && key >= 0) {

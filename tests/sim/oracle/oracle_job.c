@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/*
+ * Checks the rules of scheduled jobs, also during faults:
+ *
+ *     refusals    `held` needs a holder; `unavailable` follows the wait or a permanent error
+ *     cooldown    no command moves it beyond the period, so the host can die at any time
+ *     long ttl    a job gets it at once, keeps it, and has it only within the cooldown
+ *
+ * The holder's validity is recorded like any other, so the checks of expiry and exclusion show that
+ * the lock lasts that long in an outage. oracle_rest.c checks that no cooldown ends early.
+ */
+
+#include "daemon/core/state/key.h"
+#include "daemon/redis/lease_values.h"
+#include "daemon/redis/store.h"
+#include "tests/sim/oracle/oracle_state.h"
+
+#include <inttypes.h>
+
+enum { JOB_FIRST_RENEWAL_MS = 100 }; /* without faults, and with a replica's confirmation */
+
+int64_t ask_cooldown_end_ms(const struct ask *ask)
+{
+    bool has_end = ask->terms.once_per_ms != 0 && ask->terms.at_least_ms > 0;
+    return has_end ? ask->asked_at_ms + ask->terms.at_least_ms : 0;
+}
+
+/* --- answers ---------------------------------------------------------------------------------- */
+
+/* Whether the key is taken only by a job's attempt of this host that has led to no grant. */
+static bool oracle_is_own_attempt(const struct oracle *oracle, const struct ask *ask)
+{
+    const struct host *host = ask->host;
+    const struct model_entry *entry = oracle_has_in_redis(oracle, host, ask->key);
+    if (entry == NULL) {
+        return false;
+    }
+    uint64_t id = lease_values_find_uuid(store_values(host->store), entry->value, entry->value_len);
+    const struct lease *lease = id != 0 ? id_map_find(&host->broker->leases, id) : NULL;
+    return lease != NULL && lease->cooldown_end_ms != 0 && !lease_has_rest(lease);
+}
+
+/* A request for two keys can get the key and give it up within one step. */
+static bool oracle_has_holder(const struct host *host, const struct key *key)
+{
+    const struct lease *lease;
+    KEY_FOREACH_RELEASING (key, lease) {
+        if (lease->granted_until_ms == host_now_ms(host)) {
+            return true;
+        }
+    }
+    return key_has_lease(key) &&
+           (key->grants != NULL || key->lease->granted_until_ms == host_now_ms(host));
+}
+
+static void oracle_judge_skip(struct oracle *oracle, const struct ask *ask)
+{
+    const struct key *here = oracle_find_key(ask->host, ask->key);
+    if (ask->was_taken_here || (here != NULL && oracle_has_holder(ask->host, here))) {
+        return; /* a client of this host has the key, or is about to get it */
+    }
+    bool is_behind_waiter = here != NULL && here->n_waiting > here->n_tries;
+    if (oracle->answer != ANSWER_TAKEN ||
+        (!is_behind_waiter && oracle_is_own_attempt(oracle, ask))) {
+        world_judge(oracle->world, "jobs: #%" PRIu64 " is skipped because of an outage",
+                    ask->request_id);
+    }
+}
+
+void oracle_judge_job_answer(struct oracle *oracle, const struct ask *ask, enum refusal refusal)
+{
+    const struct terms *terms = &ask->terms;
+    int64_t waited_ms = host_now_ms(ask->host) - ask->asked_at_ms;
+    int64_t bound_ms = oracle_later(terms->outage_wait_ms, terms->attempt_timeout_ms);
+    if (refusal == REFUSED_HELD) {
+        oracle_judge_skip(oracle, ask);
+    }
+    if (refusal == REFUSED_UNAVAILABLE && waited_ms < bound_ms &&
+        oracle->answer != ANSWER_REFUSED) {
+        world_judge(oracle->world, "jobs: #%" PRIu64 " fails after %" PRId64 " of %" PRId64 " ms",
+                    ask->request_id, waited_ms, bound_ms);
+    }
+    if (waited_ms > bound_ms + GRACE_MS &&
+        !oracle_has_paused(oracle, ask->host, ask->asked_at_ms)) {
+        world_judge(oracle->world, "jobs: #%" PRIu64 " has waited for too long", ask->request_id);
+    }
+    oracle->world->tally.n_late_jobs += refusal == 0 && waited_ms > terms->attempt_timeout_ms;
+}
+
+/* --- the cooldown ----------------------------------------------------------------------------- */
+
+void oracle_note_cooldown(struct oracle *oracle, const struct ask *ask)
+{
+    struct cooldown_note *note = &oracle->cooldowns[ask->host->idx][ask->key];
+    if (ask->terms.once_per_ms != 0) {
+        note->job_end_ms = oracle_later(note->job_end_ms, ask_cooldown_end_ms(ask));
+    } else {
+        note->at_least_ms = oracle_later(note->at_least_ms, ask->terms.at_least_ms);
+    }
+}
+
+void oracle_judge_cooldown(struct oracle *oracle, const struct host *host,
+                           const struct effect *effect)
+{
+    const struct fx_command *command = &effect->command;
+    const struct plan *plan = &oracle->world->plan;
+    if (!plan_has_jobs(plan) || !oracle_is_client_key(command->key, command->key_len)) {
+        return;
+    }
+    int key = oracle_key(command->key);
+    const struct cooldown_note *note = &oracle->cooldowns[host->idx][key];
+    int64_t allowed_ms = oracle_later(note->job_end_ms - command->sent_at_ms, note->at_least_ms);
+    /* rest_after_loss follows the lease, and a restored cooldown can replace a lease. */
+    if (plan->rest_after_loss_ms > 0 || command->recovery_version != 0) {
+        int64_t ttl_ms = effect->kind == FX_RELEASE ? plan->ttl_ms_max : command->ttl_ms;
+        allowed_ms = oracle_later(allowed_ms, ttl_ms + plan->rest_after_loss_ms);
+    }
+    if (command->rest_ms > allowed_ms) {
+        world_judge(oracle->world, "jobs: host %d locks %s for %" PRId64 " ms beyond the period",
+                    host->idx, client_key_name(key), command->rest_ms - allowed_ms);
+    }
+}
+
+/* --- the long ttl ----------------------------------------------------------------------------- */
+
+int64_t tenure_long_until_ms(const struct tenure *tenure)
+{
+    const struct host *host = tenure->host;
+    return oracle_earlier(host_now_ms(host) + tenure->job_ttl_ms,
+                          tenure->cooldown_end_ms - host->world->plan.rest_after_loss_ms);
+}
+
+void oracle_job_renewed(struct oracle *oracle, struct tenure *tenure, int64_t until_ms)
+{
+    int64_t now_ms = host_now_ms(tenure->host);
+    oracle_judge_promise(oracle, tenure->host, tenure->key, until_ms);
+    /* Without auto_refresh, a new ttl applies only from the reply to its refresh on. */
+    if (!tenure->is_unrenewed &&
+        until_ms > oracle_later(now_ms + tenure->ttl_ms, tenure_long_until_ms(tenure))) {
+        world_judge(oracle->world, "jobs: fence %" PRId64 " is valid beyond its ttl or cooldown",
+                    tenure->fence);
+    }
+    if (tenure->job_ttl_ms == 0) {
+        return;
+    }
+    if (until_ms < tenure->least_until_ms) {
+        world_judge(oracle->world, "jobs: the validity of fence %" PRId64 " has moved back",
+                    tenure->fence);
+    }
+    tenure->least_until_ms = tenure->written_until_ms = until_ms;
+}
+
+void oracle_judge_long_ttl(struct oracle *oracle, struct tenure *tenure)
+{
+    const struct host *host = tenure->host;
+    int64_t now_ms = host_now_ms(host), long_ms = tenure_long_until_ms(tenure) - now_ms;
+    int64_t renewed_at_ms = oracle->standings[host->idx][tenure->key].sent_at_ms;
+    if (now_ms > renewed_at_ms + tenure->ttl_ms && !tenure->has_outlasted_ttl) {
+        tenure->has_outlasted_ttl = true;
+        oracle->world->tally.n_surviving_jobs++;
+    }
+    if (!oracle_is_long(oracle, long_ms) || now_ms < tenure->granted_at_ms + JOB_FIRST_RENEWAL_MS ||
+        !oracle_is_well_since(oracle, oracle->world->now_us - tenure->ttl_ms * 1000)) {
+        return;
+    }
+    /* The last renewal can be half a ttl old, and is reported only if it has added a tenth. */
+    if (tenure->least_until_ms < now_ms + long_ms * 88 / 100 - tenure->ttl_ms / 2) {
+        world_judge(oracle->world, "jobs: fence %" PRId64 " would not survive an outage",
+                    tenure->fence);
+    }
+}

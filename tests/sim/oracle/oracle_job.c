@@ -125,11 +125,29 @@ void oracle_judge_cooldown(struct oracle *oracle, const struct host *host,
 
 /* --- the long ttl ----------------------------------------------------------------------------- */
 
-int64_t tenure_long_until_ms(const struct tenure *tenure)
+/* The long ttl that fits into the rest of the job's cooldown. */
+static int64_t tenure_long_ttl_ms(const struct tenure *tenure, int64_t now_ms)
 {
-    const struct host *host = tenure->host;
-    return oracle_earlier(host_now_ms(host) + tenure->job_ttl_ms,
-                          tenure->cooldown_end_ms - host->world->plan.rest_after_loss_ms);
+    int64_t after_loss_ms = tenure->host->world->plan.rest_after_loss_ms;
+    return oracle_earlier(tenure->job_ttl_ms, tenure->cooldown_end_ms - after_loss_ms - now_ms);
+}
+
+/* The command is judged instead of the validity, because a delayed command also ends later. */
+void oracle_judge_job_renewal(struct oracle *oracle, const struct host *host,
+                              const struct fx_command *renewal)
+{
+    for (size_t i = 0; i < oracle->n_tenures; i++) {
+        const struct tenure *tenure = &oracle->tenures[i];
+        if (tenure->job_ttl_ms == 0 || tenure->host != host || tenure->instance != host->instance ||
+            tenure->key != oracle_key(renewal->key) || tenure->is_lost || tenure->is_given_back) {
+            continue;
+        }
+        if (renewal->ttl_ms >
+            oracle_later(tenure->ttl_ms, tenure_long_ttl_ms(tenure, renewal->sent_at_ms))) {
+            world_judge(oracle->world, "jobs: the ttl of fence %" PRId64 " outlasts its cooldown",
+                        tenure->fence);
+        }
+    }
 }
 
 void oracle_job_renewed(struct oracle *oracle, struct tenure *tenure, int64_t until_ms)
@@ -138,8 +156,8 @@ void oracle_job_renewed(struct oracle *oracle, struct tenure *tenure, int64_t un
     oracle_judge_promise(oracle, tenure->host, tenure->key, until_ms);
     /* Without auto_refresh, a new ttl applies only from the reply to its refresh on. */
     if (!tenure->is_unrenewed &&
-        until_ms > oracle_later(now_ms + tenure->ttl_ms, tenure_long_until_ms(tenure))) {
-        world_judge(oracle->world, "jobs: fence %" PRId64 " is valid beyond its ttl or cooldown",
+        until_ms > now_ms + oracle_later(tenure->ttl_ms, tenure->job_ttl_ms)) {
+        world_judge(oracle->world, "jobs: fence %" PRId64 " is valid beyond its ttl",
                     tenure->fence);
     }
     if (tenure->job_ttl_ms == 0) {
@@ -155,7 +173,7 @@ void oracle_job_renewed(struct oracle *oracle, struct tenure *tenure, int64_t un
 void oracle_judge_long_ttl(struct oracle *oracle, struct tenure *tenure)
 {
     const struct host *host = tenure->host;
-    int64_t now_ms = host_now_ms(host), long_ms = tenure_long_until_ms(tenure) - now_ms;
+    int64_t now_ms = host_now_ms(host), long_ms = tenure_long_ttl_ms(tenure, now_ms);
     int64_t renewed_at_ms = oracle->standings[host->idx][tenure->key].sent_at_ms;
     if (now_ms > renewed_at_ms + tenure->ttl_ms && !tenure->has_outlasted_ttl) {
         tenure->has_outlasted_ttl = true;

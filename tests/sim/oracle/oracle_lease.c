@@ -85,6 +85,9 @@ static void standing_fail_shortening(struct standing *standing, int64_t ttl_ms)
 
 void oracle_renews(struct oracle *oracle, const struct host *host, const struct fx_command *renewal)
 {
+    if (renewal->recovery_version == 0) { /* restoring only repeats an earlier validity */
+        oracle_judge_job_renewal(oracle, host, renewal);
+    }
     if (!renewal->may_shorten || !oracle_is_client_key(renewal->key, renewal->key_len)) {
         return;
     }

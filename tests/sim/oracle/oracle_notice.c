@@ -273,7 +273,7 @@ static void oracle_safe(struct oracle *oracle, const struct host *host, struct t
                     tenure->fence);
     }
     if (notice->valid_until_ms >
-        oracle_later(host_now_ms(host) + tenure->ttl_ms, tenure_long_until_ms(tenure))) {
+        host_now_ms(host) + oracle_later(tenure->ttl_ms, tenure->job_ttl_ms)) {
         world_judge(oracle->world,
                     "expiry: fence %" PRId64 " is said to be safe for longer than it asked for",
                     tenure->fence);

@@ -256,6 +256,11 @@ static void oracle_give_up(struct oracle *oracle, struct daemon_note *daemon,
         return;
     }
 
+    /* The replica had not confirmed the wider window, so the daemon had only its former one. */
+    if (master->loss == LOSS_OF_UNCONFIRMED && membership->awaited_ms > 0) {
+        oracle_expose_at(oracle, daemon, number, EXCEPTION_LOST_REST);
+    }
+
     /* Neither the data nor a reporter knew the daemon's entry. */
     bool has_waited_for_unknown = master->has_informed_report ||
                                   oracle_has_passed(oracle, master->noticed_at_us, UNKNOWN_WAIT_MS);

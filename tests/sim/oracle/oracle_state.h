@@ -431,11 +431,11 @@ void oracle_judge_try_time(struct oracle *oracle, const struct ask *refused);
 
 /* oracle_job.c. The end of a job's period, by its host's clock; 0: no job with a cooldown. */
 int64_t ask_cooldown_end_ms(const struct ask *ask);
-/* The latest validity that a job's long ttl allows now. For other locks, that time has come. */
-int64_t tenure_long_until_ms(const struct tenure *tenure);
 void oracle_note_cooldown(struct oracle *oracle, const struct ask *ask);
 /* A claim with outage_wait_ms is answered; `refusal` is 0 for a grant. */
 void oracle_judge_job_answer(struct oracle *oracle, const struct ask *ask, enum refusal refusal);
+void oracle_judge_job_renewal(struct oracle *oracle, const struct host *host,
+                              const struct fx_command *renewal);
 void oracle_job_renewed(struct oracle *oracle, struct tenure *tenure, int64_t until_ms);
 void oracle_judge_long_ttl(struct oracle *oracle, struct tenure *tenure); /* from time to time */
 

@@ -402,8 +402,8 @@ static void oracle_refreshed(struct oracle *oracle, const struct ask *ask,
 {
     struct tenure *tenure = oracle_find_tenure(oracle, ask->session_id, ask->key, reply->fence);
     int64_t least_ms = ask->asked_at_ms + ask->ttl_ms - ask->ttl_ms / 100 - 3;
-    int64_t most_ms = oracle_later(host_now_ms(ask->host) + ask->ttl_ms_max,
-                                   tenure != NULL ? tenure_long_until_ms(tenure) : 0);
+    int64_t most_ms = host_now_ms(ask->host) +
+                      oracle_later(ask->ttl_ms_max, tenure != NULL ? tenure->job_ttl_ms : 0);
     oracle_judge_promise(oracle, ask->host, ask->key, reply->valid_until_ms);
     if (ask->fence != reply->fence || reply->valid_until_ms > most_ms ||
         (reply->valid_until_ms < least_ms &&

@@ -40,6 +40,7 @@ afterEach(() => waitUntil(isQuiet));
 const ENDINGS = {
   "returns false": [() => false, 0],
   "throws": [() => JSON.parse(""), 1, SyntaxError],
+  "returns a generator": [() => (function* () {})(), 1, /must not return a generator/],
   "finds another lock held": [() => Promise.reject(HELD), 1, HELD],
   "ignores its cancellation": [({ abort }) => abort.abort(), 1, { name: "AbortError" }],
   "outlasts its client": [({ client }) => client.close(), 1, { code: "lost" }],

@@ -40,6 +40,16 @@ class Results(JobCase):
         self.assertRaisesRegex(TypeError, "begins later", self.job(lambda: asyncio.sleep(0)))
         self.assert_ends_as("failed")
 
+    def test_work_that_has_not_ended_is_no_success(self) -> None:
+        async def hand_over(make):
+            return make()
+
+        makers = [lambda: asyncio.sleep(0), asyncio.Future, lambda: (step for step in "ab")]
+        for number, make in enumerate(makers):
+            self.key = f"job {number}"
+            self.assertRaises(TypeError, asyncio.run, self.job(hand_over)(make))
+            self.assert_ends_as("failed")
+
     async def be_cancelled(self, *caught: type) -> None:
         asyncio.current_task().cancel()
         with contextlib.suppress(*caught):

@@ -215,13 +215,13 @@ def _at_exit() -> None:
     """Also waits for a client that was closed earlier, if the end of the process is not enough."""
     sessions = [s for s in _list_sessions() if s.is_open() or (s.farewell and s.farewell.unlocks)]
     give_up_at = time.monotonic() + max((s.patience_for_ending() for s in sessions), default=0)
-    # An orderly release spares the keys lock.rest_after_loss, but is safe only if no work goes on.
-    can_work_go_on = program_has_other_threads()
+    # Our own warning must not keep keys locked for ever, unless a thread might still use them.
+    must_release = _warnings.is_blocked() and not program_has_other_threads()
     for session in sessions:
-        if can_work_go_on:
-            session.exit_with_locks()
-        else:
+        if must_release:
             session.close(End.EXIT)
+        else:
+            session.exit_with_locks()
     for session in sessions:
         _await_farewell(session, give_up_at)
 

@@ -70,7 +70,7 @@ class LostError(NotHeldError):
 
 
 class NoFenceError(NotHeldError, KeyError):
-    """The lock has not been granted. Programs written for 0.5.0 catch this as a KeyError."""
+    """The lock is still waiting. Programs written for 0.5.0 catch this as a KeyError."""
 
     def __str__(self) -> str:
         return Exception.__str__(self)  # a KeyError would quote its message

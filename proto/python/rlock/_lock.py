@@ -180,10 +180,9 @@ class Lock:
     def fence(self) -> int:
         """The fencing token of the grant. With several keys, that of the first argument."""
         claim = self._claim_to_read()
-        if not claim.fences:
-            message = _AFTER_FAILURE if claim.is_over else _WHILE_WAITING
-            raise self._name_keys(NoFenceError(message, "not_held", why="never"))
-        return claim.fences[self.keys[0]]
+        if not claim.fences and not claim.is_over:
+            raise self._name_keys(NoFenceError(_WHILE_WAITING, "not_held", why="never"))
+        return claim.fences[self.keys[0]]  # a KeyError after a refusal, as programs expect
 
     @property
     def fences(self) -> Dict[str, int]:

@@ -98,6 +98,7 @@ class _Override(_ExitMethod):
 
     def _bind(self, lock: object, statement: Statement) -> Any:
         bound: Any = functools.partial(self._method, lock)
+        bound.__self__ = lock
         bound.statement = statement  # as an argument, it would live as long as a traceback
         return bound
 

@@ -133,6 +133,11 @@ def warn_of_pending_release(path: str) -> None:
     )
 
 
+def is_blocked() -> bool:
+    """Whether a warning waits for a standard stream, and so is going to delay the exit."""
+    return bool(_backlog().entries) and _is_output_blocked()
+
+
 def flush_unless_blocked() -> None:
     """For the exit, before logging closes its handlers."""
     backlog = _backlog()

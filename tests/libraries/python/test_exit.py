@@ -112,12 +112,16 @@ class SlowExit(Case):
     def finish(self, program):
         self.assertEqual((program.communicate(timeout=LONG)[1], program.returncode), (b"", 0))
 
-    def test_exit_handler_has_the_locks(self):
-        """Without other threads, the release is orderly, so lock.rest_after_loss does not apply."""
-        program = self.start('rlock.lock("k").acquire(); rlock.compat.Lock(None, "c").acquire()')
+    def test_exit_handler_and_finalizer_have_the_locks(self):
+        program = self.start(
+            'rlock.lock("k").acquire(); rlock.compat.Lock(None, "c").acquire()\n'
+            "pause_in_finalizer()"
+        )
+        self.assertEqual((state("k"), state("c")), ("held", "held"))
+        self.go_on(program)
         self.assertEqual((state("k"), state("c")), ("held", "held"))
         self.finish(program)
-        self.assertIn("'ended': 'released'", str(rlock.call("history", key="c")))
+        rlock.lock("k", "c", wait=LONG).acquire().release()
 
     def test_locks_end_with_the_process_if_a_thread_is_left(self):
         program = self.start(

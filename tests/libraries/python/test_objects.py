@@ -315,20 +315,15 @@ class SharedObject(Case):
             self.assertRaises(rlock.HeldError, lock.acquire)
         assert_raises(lock.release, "last attempt to acquire it has failed")
 
-    def test_no_fence_without_a_grant(self):
-        def assert_no_fence(cause):
-            with self.assertRaisesRegex(rlock.NotHeldError, cause + r'.* \[key "k"\]$') as caught:
-                lock.fence
-            self.assertIsInstance(caught.exception, KeyError)  # as up to version 0.5.0
-            self.assertEqual((lock.fences, lock.valid(), lock.at_risk), ({}, False, False))
-
+    def test_no_fence_during_the_wait(self):
         with ThreadPoolExecutor(1) as thread, rlock.lock("k"):
-            lock = rlock.try_lock("k")
-            assert_no_fence("has failed")
             lock = rlock.lock("k", wait=LONG)
             thread.submit(lambda: lock.acquire().release())
             self.wait_for_waiters(1)
-            assert_no_fence("still waiting")
+            with self.assertRaisesRegex(rlock.NotHeldError, r'waiting \[key "k"\]$') as caught:
+                lock.fence
+            self.assertIsInstance(caught.exception, KeyError)  # as up to version 0.5.0
+            self.assertEqual((lock.fences, lock.valid(), lock.at_risk), ({}, False, False))
             self.assertRaises(rlock.NotHeldError, lock.refresh)
 
     def test_events_can_be_cleared(self):

@@ -69,7 +69,7 @@ async def outcome_of(action):
     try:
         result = action()
         return await result if inspect.isawaitable(result) else result
-    except (rlock.Error, Interrupted) as error:
+    except (rlock.Error, KeyError, Interrupted) as error:
         return type(error)
 
 
@@ -230,8 +230,7 @@ class World:
             self.expect(await actor.run(self.lock.valid), valid in self.model.valid_grants())
             self.expect(actor.n_cancellations, self.cancellations.get(actor, 0))
             if read is not None:
-                fence = read.fence or rlock._errors.NoFenceError
-                self.expect(await actor.run(lambda: self.lock.fence), fence)
+                self.expect(await actor.run(lambda: self.lock.fence), read.fence or KeyError)
                 self.expect(await actor.run(lambda: self.lock.lost.is_set()), read.is_lost)
 
     async def acquire(self, actor):

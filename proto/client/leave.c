@@ -31,17 +31,23 @@ enum {
     LEAVE_STOPPING_MS = 8000, /* Docker sends SIGKILL ten seconds after SIGTERM */
 };
 
-/* Whether the program might have received SIGTERM, and be on its way to the exit. */
-static bool leave_might_be_stopping(void)
+/* Whether the program handles or blocks the signal. */
+static bool leave_catches_signal(int signo)
 {
     struct sigaction action;
     sigset_t blocked;
-    if (sigaction(SIGTERM, NULL, &action) == 0 && action.sa_handler != SIG_DFL &&
+    if (sigaction(signo, NULL, &action) == 0 && action.sa_handler != SIG_DFL &&
         action.sa_handler != SIG_IGN) {
         return true;
     }
     /* On Linux, this is the mask of the thread. pthread_sigmask() can need another library. */
-    return sigprocmask(SIG_BLOCK, NULL, &blocked) == 0 && sigismember(&blocked, SIGTERM) == 1;
+    return sigprocmask(SIG_BLOCK, NULL, &blocked) == 0 && sigismember(&blocked, signo) == 1;
+}
+
+/* Whether the program might have been asked to stop, and be on its way to the exit. */
+static bool leave_might_be_stopping(void)
+{
+    return leave_catches_signal(SIGTERM) || leave_catches_signal(SIGINT);
 }
 
 /* Like the timeout of a service manager, this clock stops while the machine sleeps. */

@@ -29,7 +29,7 @@ final class Client
      * @param ?string $socket the daemon's socket; by default $RLOCK_SOCKET, or the service's socket
      * @param ?float $timeout how long a call waits for a daemon that is down or does not reply. By
      *     default 5 seconds, but a release on the command line waits until the lease has expired,
-     *     or for 8 seconds if the script handles or blocks SIGTERM.
+     *     or for 8 seconds if the script handles or blocks SIGTERM or SIGINT.
      */
     public function __construct(?string $socket = null, private readonly ?float $timeout = null)
     {

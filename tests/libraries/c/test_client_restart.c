@@ -147,7 +147,8 @@ static void start_program(const struct ending *ending)
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds), 0);
     program = (struct program){.pid = scratch_fork(), .fd = fds[0]};
     if (program.pid == 0) {
-        (void)signal(SIGTERM, SIG_DFL); /* Check has a handler */
+        (void)signal(SIGTERM, SIG_DFL); /* Check has handlers */
+        (void)signal(SIGINT, SIG_DFL);
         hold();
         rlock_rest(lock, ending->rest_ms);
         exchange_byte(fds[1]);
@@ -365,18 +366,20 @@ static void ignore_signal(int signo)
     (void)signo;
 }
 
-static void end_after_sigterm(bool blocks, const char *key)
+static void end_after_signal(int signo, bool blocks, const char *key)
 {
     struct rlock_options options = {.ttl_ms = HOUR_MS, .wait_ms = LONG_MS};
-    sigset_t term;
-    (void)sigemptyset(&term);
-    (void)sigaddset(&term, SIGTERM);
-    (void)sigprocmask(blocks ? SIG_BLOCK : SIG_UNBLOCK, &term, NULL);
-    (void)signal(SIGTERM, blocks ? SIG_DFL : ignore_signal);
+    sigset_t set;
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, signo);
+    (void)sigprocmask(blocks ? SIG_BLOCK : SIG_UNBLOCK, &set, NULL);
+    (void)signal(SIGTERM, SIG_DFL); /* Check has handlers */
+    (void)signal(SIGINT, SIG_DFL);
+    (void)signal(signo, blocks ? SIG_DFL : ignore_signal);
     ck_assert_int_eq(rlock_open(scene.rlockd->socket_path, LONG_MS, &client), 0);
     ck_assert_int_eq(rlock_lock(client, key, &options, LONG_MS, &lock), 0);
     ck_assert_int_eq(raise(SIGSTOP), 0);
-    ck_assert_int_eq(raise(SIGTERM), 0);
+    ck_assert_int_eq(raise(signo), 0);
     if (blocks) {
         (void)rlock_unlock(lock, 1);
         rlock_free(lock);
@@ -404,7 +407,7 @@ START_TEST(test_a_worker_ends_after_sigterm)
     for (int i = 0; i < 2; i++) {
         workers[i] = scratch_fork();
         if (workers[i] == 0) {
-            end_after_sigterm(/* blocks= */ i == 1, keys[i]);
+            end_after_signal(_i == 0 ? SIGTERM : SIGINT, /* blocks= */ i == 1, keys[i]);
         }
         ck_assert_int_eq(waitpid(workers[i], NULL, WUNTRACED), workers[i]);
     }

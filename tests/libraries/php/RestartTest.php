@@ -136,6 +136,8 @@ final class RestartTest extends Stage
             "$handle \$client->lock('handles')->run($work);",
             "$handle \$client->runJob('job', $work, 86400);",
             "pcntl_sigprocmask(SIG_BLOCK, [SIGTERM]); \$client->lock('blocks')->run($work);",
+            "pcntl_signal(SIGTERM, SIG_IGN); pcntl_signal(SIGINT, fn () => null);
+                \$client->lock('interrupt', ttl: 3600)->run($work);",
         ]);
         $idle = $this->one->php("\$client->lock('idle')->run($work); fgets(STDIN);");
         array_map(fn ($script) => $script->expect('works'), [$idle, ...$workers]);

@@ -21,18 +21,24 @@ final class Signals
         return function_exists('pcntl_async_signals') && pcntl_async_signals();
     }
 
-    /** Returns whether the script handles or blocks SIGTERM, and so might have received it. */
+    /** Returns whether the script might have been asked to stop, and be on its way to the exit. */
     public static function mightBeStopping(): bool
     {
+        return defined('SIGTERM') && (self::catches(SIGTERM) || self::catches(SIGINT));
+    }
+
+    /** Returns whether the script handles or blocks the signal. */
+    private static function catches(int $signal): bool
+    {
         if (function_exists('pcntl_signal_get_handler')) {
-            if (!in_array(pcntl_signal_get_handler(SIGTERM), [SIG_DFL, SIG_IGN], true)) {
+            if (!in_array(pcntl_signal_get_handler($signal), [SIG_DFL, SIG_IGN], true)) {
                 return true;
             }
         }
         // PHP 8.4 refuses an empty set. Blocking SIGKILL changes nothing.
         return function_exists('pcntl_sigprocmask')
             && pcntl_sigprocmask(SIG_BLOCK, [SIGKILL], $blocked)
-            && in_array(SIGTERM, $blocked, true);
+            && in_array($signal, $blocked, true);
     }
 
     /**

@@ -440,6 +440,8 @@ void oracle_job_renewed(struct oracle *oracle, struct tenure *tenure, int64_t un
 void oracle_judge_long_ttl(struct oracle *oracle, struct tenure *tenure); /* from time to time */
 
 /* oracle_turns.c */
+/* Until when the claim is allowed to wait for the registration of its daemon. */
+int64_t oracle_stalled_until_us(const struct oracle *oracle, const struct ask *ask);
 void oracle_judge_idle(struct oracle *oracle); /* from time to time */
 /* A daemon hears that another host waits for what it has. Here it counts if the daemon does not
  * know yet that it has it, since the answer comes later. */

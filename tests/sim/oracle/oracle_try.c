@@ -127,7 +127,10 @@ void oracle_judge_try_time(struct oracle *oracle, const struct ask *refused)
     if (refused->terms.outage_wait_ms != 0 && oracle_is_hasty(oracle, refused)) {
         return;
     }
-    if (waited_ms > TRY_PROMPT_MS && oracle_is_well_since(oracle, refused->asked_at_us)) {
+    int64_t unstalled_ms =
+        (oracle->world->now_us - oracle_stalled_until_us(oracle, refused)) / 1000;
+    if (oracle_earlier(waited_ms, unstalled_ms) > TRY_PROMPT_MS &&
+        oracle_is_well_since(oracle, refused->asked_at_us)) {
         world_judge(oracle->world,
                     "tries: #%" PRIu64 " is told only after %" PRId64 " ms that %s is held",
                     refused->request_id, waited_ms, client_key_name(refused->key));

@@ -287,8 +287,7 @@ static int64_t oracle_idle_grace_ms(const struct world *world)
     return IDLE_GRACE_MS + (may_be_offered ? world->plan.n_hosts * OFFER_MS : 0);
 }
 
-/* Until when the claim is allowed to wait for the registration of its daemon. */
-static int64_t oracle_stalled_until_us(const struct oracle *oracle, const struct ask *ask)
+int64_t oracle_stalled_until_us(const struct oracle *oracle, const struct ask *ask)
 {
     const struct daemon_note *daemon = oracle->current[ask->host->idx];
     return daemon->at[oracle_master_of(oracle, ask->key)].stalled_until_us;

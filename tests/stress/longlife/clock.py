@@ -34,7 +34,8 @@ class Clock:
         path.write_bytes(bytes(16))
         with path.open("r+b") as file:
             self._shared = (ctypes.c_int64 * 2).from_buffer(mmap.mmap(file.fileno(), 16))
-        self.booted_at = int(time.time()) * SECOND
+        # The next midnight, so that the periods of jobs do not depend on when the test runs.
+        self.booted_at = (int(time.time()) * SECOND // DAY + 1) * DAY
         self.environment = {"LD_PRELOAD": str(preload), "RLOCK_TEST_TIME": str(path)}
         self.now = 0
         self.woke_at = 0  # the end of the last stride in which a daemon can drop off Redis's list

@@ -22,6 +22,8 @@ HOUR = 60 * MINUTE
 DAY = 24 * HOUR
 NEVER = 2**62
 
+REJOIN_MS = 3 * SECOND  # the longest wait of a daemon for its entry on Redis's list
+
 # The only limit in real time: a server that needs longer for one step hangs.
 PATIENCE_SECONDS = 120
 
@@ -46,6 +48,10 @@ class Clock:
         if ms >= 20 * SECOND:
             self.woke_at = self.now
         self._shared[:] = [self.booted_at + self.now, self.now]
+
+    def might_be_rejoining(self, at: int) -> bool:
+        """Whether a daemon that has slept might still be missing from Redis's list at that time."""
+        return at <= self.woke_at + REJOIN_MS
 
     def period_end(self, once_per_ms: int, at: int) -> int:
         """Returns the end of a job's period in UTC. Each period begins a little early."""

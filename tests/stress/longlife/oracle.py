@@ -220,7 +220,7 @@ class Oracle:
         timeout = request.params.get("attempt_timeout_ms", SECOND)
         return (
             ("stall" in data or "forgotten" in data.get("last_error", ""))
-            and request.sent_at <= self._clock.woke_at + 3 * SECOND
+            and self._clock.might_be_rejoining(request.sent_at)
             and self._clock.now >= request.sent_at + timeout
         )
 

@@ -93,7 +93,10 @@ class UseLocks(Steps):
         client = self.any_client()
         if free := self.world.progress.free_keys():
             key = self.dice.choice(free)
-            request = self.world.call(client, "try_lock", **self.dice.terms([key]))
+            terms = self.dice.terms([key])
+            if self.world.clock.might_be_rejoining(self.world.clock.now):
+                terms.pop("attempt_timeout_ms", None)  # it can be shorter than the registration
+            request = self.world.call(client, "try_lock", **terms)
             expect(request.result, f"{key.name} is free, but {request} fails: {request.error}")
 
     def unlock(self) -> None:

@@ -137,6 +137,7 @@ class Request:
     # which the request was certainly not granted yet.
     ttl: int = 0
     max_hold: int = NEVER
+    attempt_ends_at: int = NEVER  # the earliest timeout of an attempt that counts for the request
     ungranted_round: int = 0
     ungranted_at: int = 0
     pasts: list[Past] = field(default_factory=list)  # of `keys` at that moment

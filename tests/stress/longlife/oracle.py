@@ -90,9 +90,26 @@ class Oracle:
         if request.method == "lock" and "job" not in params:
             request.due_at += or_never(params.get("wait_ms", options["lock.wait"]))
         self._note_ungranted(request, self.ledger.round - 1)
+        self._share_attempts(request)
         request.client.longest_ttl = max(request.client.longest_ttl, request.ttl)
         for key in request.keys:
             key.longest_ttl = max(key.longest_ttl, request.ttl)
+
+    def _share_attempts(self, request: Request) -> None:
+        """A host makes one attempt for all requests for a key, with the first one's timeout. The
+        order of requests from one round is unknown."""
+        request.attempt_ends_at = self._own_attempt_end(request)
+        for other in self.pending():
+            is_local = other.is_lock and other.client.daemon is request.client.daemon
+            if not is_local or not any(key in other.keys for key in request.keys):
+                continue
+            request.attempt_ends_at = min(request.attempt_ends_at, self._own_attempt_end(other))
+            if other.sent_round == request.sent_round:
+                other.attempt_ends_at = min(other.attempt_ends_at, self._own_attempt_end(request))
+
+    def _own_attempt_end(self, request: Request) -> int:
+        timeout_ms: int = request.params.get("attempt_timeout_ms", SECOND)
+        return max(request.sent_at, self._clock.woke_at) + timeout_ms
 
     def _note_ungranted(self, request: Request, last_round: int) -> None:
         request.ungranted_round = last_round
@@ -217,11 +234,10 @@ class Oracle:
         """A daemon that slept for longer than its leases grants nothing until it is on Redis's list
         again, which can take three seconds. An attempt that times out meanwhile has failed."""
         data = request.reply["error"]["data"]
-        timeout = request.params.get("attempt_timeout_ms", SECOND)
         return (
             ("stall" in data or "forgotten" in data.get("last_error", ""))
             and self._clock.might_be_rejoining(request.sent_at)
-            and self._clock.now >= request.sent_at + timeout
+            and self._clock.now >= request.attempt_ends_at
         )
 
     def _judge_refusal(self, request: Request) -> None:

@@ -154,6 +154,20 @@ START_TEST(test_a_try_says_what_it_has_waited_for)
 }
 END_TEST
 
+START_TEST(test_a_shared_attempt_has_the_timeout_of_the_first_claim)
+{
+    story_forget(story);
+    story_claim(story, 1, 1, "a", CLAIM(.attempt_timeout_ms = 50));
+    story_claim(story, 2, 2, "a", CLAIM(.attempt_timeout_ms = 500, .fail_fast = true));
+    story_claim(story, 3, 3, "a", CLAIM(.attempt_timeout_ms = 500, .wait_ms = 0));
+    story_until(story, 50);
+    story_expect(story, "[  50] 2:2 refused a unavailable (Redis might have lost data: all "
+                        "hosts are restoring their locks)\n"
+                        "[  50] 3:3 refused a unavailable (Redis might have lost data: all "
+                        "hosts are restoring their locks)\n");
+}
+END_TEST
+
 /* The lease is this host's own, whatever Redis has forgotten. */
 START_TEST(test_a_held_lease_is_passed_on_during_a_doubt)
 {
@@ -586,6 +600,7 @@ Suite *test_story_recovery_suite(void)
     tcase_add_test(tcase, test_new_locks_wait_until_all_hosts_have_set_theirs);
     tcase_add_test(tcase, test_locks_are_tried_after_a_long_doubt);
     tcase_add_test(tcase, test_a_try_says_what_it_has_waited_for);
+    tcase_add_test(tcase, test_a_shared_attempt_has_the_timeout_of_the_first_claim);
     tcase_add_test(tcase, test_a_held_lease_is_passed_on_during_a_doubt);
     tcase_add_test(tcase, test_a_doubt_does_not_put_off_a_shorter_ttl);
     tcase_add_test(tcase, test_a_lease_needs_new_fences_after_a_doubt);

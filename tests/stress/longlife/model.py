@@ -155,6 +155,10 @@ class Request:
         return self.is_lock and self.client.is_named and "detached" not in self.params
 
     @property
+    def has_retry_limit(self) -> bool:
+        return self.params.get("retry", {}).get("max") is not None
+
+    @property
     def is_awaited(self) -> bool:
         """Whether a reply must come without waiting for a key."""
         is_pending = self.id in self.client.pending and not self.may_get_no_reply

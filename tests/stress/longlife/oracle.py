@@ -241,10 +241,9 @@ class Oracle:
         )
 
     def _judge_refusal(self, request: Request) -> None:
-        client, params = request.client, request.params
+        client = request.client
         has_cause = {
-            "held": request.due_at == request.sent_at
-            or params.get("retry", {}).get("max") is not None,
+            "held": request.due_at == request.sent_at or request.has_retry_limit,
             "timeout": self._clock.now >= request.due_at,
             "cancelled": request.is_cancelled or client.state is State.LEAVING,
             "shutting_down": client.daemon.is_stopping and not client.is_named,

@@ -75,6 +75,7 @@ class Sessions:
         return (
             client.has_outlived_daemon
             or self._clock.now > client.left_at
+            or request.has_retry_limit  # its last attempt can fail while no time passes
             or any(key.forced_at >= client.left_at for key in request.keys)
         )
 

@@ -206,6 +206,7 @@ class Operate(Steps):
         was_idle = self.world.is_settled
         self.world.note(f"{daemon} gets SIGKILL")
         daemon.process.kill()
+        self.world.oracle.crashed_at = self.world.clock.now
         daemon.process = None
         self.world.read()
         self._on_end(daemon, was_idle)

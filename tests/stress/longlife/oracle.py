@@ -29,6 +29,7 @@ class Oracle:
         self._clock = clock
         self.ledger = Ledger(clock, keys)
         self.sessions = Sessions(clock, self.ledger)
+        self.crashed_at = NEVER  # when a daemon was last killed
         self._resumed: list[Request] = []
         self._judges: dict[str, Callable[[Request], None]] = {
             "lock": self._judge_lock,
@@ -232,11 +233,12 @@ class Oracle:
 
     def _has_outwaited_rejoin(self, request: Request) -> bool:
         """A daemon that slept for longer than its leases grants nothing until it is on Redis's list
-        again, which can take three seconds. An attempt that times out meanwhile has failed."""
-        data = request.reply["error"]["data"]
+        again, which can take three seconds. A longer ttl needs a new entry, too, which is late if
+        the other daemon dies just then. An attempt that times out meanwhile has failed."""
+        data, sent_at = request.reply["error"]["data"], request.sent_at
         return (
             ("stall" in data or "forgotten" in data.get("last_error", ""))
-            and self._clock.might_be_rejoining(request.sent_at)
+            and (self._clock.might_be_rejoining(sent_at) or sent_at == self.crashed_at)
             and self._clock.now >= request.attempt_ends_at
         )
 

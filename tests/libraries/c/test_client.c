@@ -479,6 +479,9 @@ START_TEST(test_signal_handler_ends_the_waiting)
     ck_assert_int_eq(setitimer(ITIMER_REAL, &soon, NULL), 0);
     ck_assert_int_eq(rlock_lock(client, "k", NULL, RLOCK_FOREVER, &none), -EINTR);
     AWAIT(scene_stat("claims_waiting") == 0);
+    char *pong = NULL; /* follows the replies to the request and to its withdrawal */
+    ck_assert_int_eq(rlock_call(client, "ping", NULL, CLIENT_MS, &pong), 0);
+    free(pong);
     raise(SIGALRM);
     ck_assert_int_eq(rlock_wait(client, RLOCK_FOREVER), -EINTR);
     ck_assert_int_eq(rlock_wait(client, 0), -ETIMEDOUT);

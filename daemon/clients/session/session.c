@@ -23,6 +23,7 @@ enum {
     SESSION_FREE_FOR_LOCK = 256,   /* allowed on top for each lock, so that a user can resume */
     SESSION_HANG_UP_MS = 2000,     /* for the client to read the last output */
     SESSION_END_REQUEST_COST = 64, /* see conn_set_spend() */
+    SESSION_EVENT_COST = 184,      /* about the size of an event */
 };
 
 struct session *session_new(struct session_set *set, uint64_t id, const struct process *process)
@@ -147,7 +148,7 @@ void session_end_idle(struct session *session)
 void session_post(struct session *session, const struct event *event)
 {
     struct session_set *set = session->set;
-    conn_set_spend(&set->conns, sizeof(*event));
+    conn_set_spend(&set->conns, SESSION_EVENT_COST);
     set->hooks.post(set->hooks.ctx, event);
 }
 

@@ -247,8 +247,8 @@ START_TEST(test_many_clients_with_much_to_say)
         client_send(talkers[i], "{'jsonrpc':'2.0','id':'last','method':'ping'}");
         while (!strstr(client_line(talkers[i]), "\"last\"")) {
         }
+        ck_assert_int_le(rlockd_rss_kib(scene.rlockd), rss_kib + BURDEN_RSS_KIB_MAX);
     }
-    ck_assert_int_le(rlockd_rss_kib(scene.rlockd), rss_kib + BURDEN_RSS_KIB_MAX);
 }
 END_TEST
 

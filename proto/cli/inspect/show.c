@@ -352,6 +352,27 @@ static void show_job(struct rlock_client *client, const json_t *lock, const char
     json_decref(job);
 }
 
+/* A pool's own key is free while its members are locked. Asking every host about every free key
+ * would be slow, so that is left to the advised command. */
+static void show_keys_below(struct query *query, const json_t *lock, const char *key)
+{
+    char prefix[SHELL_LINE_CAP];
+    snprintf(prefix, sizeof(prefix), "%s%s", key, key[strlen(key) - 1] == '/' ? "" : "/");
+    (void)query_call(query, "list", json_pack("{s:s, s:i}", "prefix", prefix, "limit", 1));
+    const json_t *first = json_array_get(json_object_get(query->result, "locks"), 0);
+    if (first != NULL) {
+        show_line("below", "%s is in use; to list all such keys:", reply_text(first, "key"));
+    } else if (json_is_true(json_object_get(lock, "has_other_hosts"))) {
+        show_line("below", "other hosts might hold members, if this is a pool; to list them:");
+    } else {
+        return;
+    }
+    struct shell_line word = {0};
+    shell_line_add(&word, prefix);
+    show_line("", "rlock list --all-hosts %s%s", key[0] == '-' ? "-- " : "",
+              word.is_cut ? "KEY/" : word.text);
+}
+
 int show_key(struct query *query, const struct args *args)
 {
     int code = query_ask(query, "inspect", args->operand);
@@ -363,11 +384,12 @@ int show_key(struct query *query, const struct args *args)
     if (show_needs_other_hosts(lock)) {
         show_ask_other_hosts(query, lock, &peers);
     }
-    json_decref(query->result);
-    query->result = lock;
     if (!args->is_json) {
         show_lock(lock);
         show_job(query->client, lock, args->operand);
+        if (strcmp(reply_text(lock, "state"), "free") == 0) {
+            show_keys_below(query, lock, args->operand);
+        }
         for (size_t i = 0; i < json_array_size(peers.missing); i++) {
             show_line(i == 0 ? "not shown" : "", "%s",
                       json_string_value(json_array_get(peers.missing, i)));
@@ -375,6 +397,8 @@ int show_key(struct query *query, const struct args *args)
     } else if (json_array_size(peers.missing) > 0) {
         json_object_set(lock, "missing", peers.missing);
     }
+    json_decref(query->result);
+    query->result = lock;
     peers_deinit(&peers);
     return 0;
 }

@@ -289,6 +289,90 @@ START_TEST(test_show)
 }
 END_TEST
 
+/* Expects `text` in the output for a free key, and that the advised command lists `member`. */
+static void show_expect_below(const char *key, const char *text, const char *member)
+{
+    char *said = rlock_says(0, "show", "--", key, NULL), *script;
+    const char *advice = strstr(said, "rlock list ");
+    ck_assert_msg(advice != NULL && show_says(said, "state      free\nbelow      %s", text), "%s",
+                  said);
+    ck_assert_int_gt(asprintf(&script, "\"$0\"%s", advice + strlen("rlock")), 0);
+    const char *const argv[] = {"/bin/sh", "-c", script, rlock_program(), NULL};
+    struct command *shell = command_start(argv);
+    command_expect(shell, member);
+    ck_assert_int_eq(command_wait(shell), 0);
+    free(script);
+    free(said);
+}
+
+static const struct {
+    const char *key, *member;
+} show_pools[] = {
+    {"gpu", "gpu/0"},
+    {"gpu/", "gpu/0"},
+    {"gpu", "gpu/web1/0"},
+    {"-it's;$(false)%s", "-it's;$(false)%s/0"},
+};
+
+START_TEST(test_show_names_a_locked_member)
+{
+    const char *member = show_pools[_i].member;
+    ck_assert_int_eq(rlock_status("take", "--for=1h", "--", member, NULL), 0);
+    show_expect_below(show_pools[_i].key, member, member);
+}
+END_TEST
+
+START_TEST(test_show_names_a_member_in_its_cooldown)
+{
+    ck_assert_int_eq(rlock_status("run", "--any=0-1", "--at-least=1h", "gpu", "true", NULL), 0);
+    show_expect_below("gpu", "gpu/0 is in use", "gpu/0");
+    char *said = rlock_says(0, "show", "--json", "gpu", NULL);
+    ck_assert_str_eq(said, "{\"key\":\"gpu\",\"state\":\"free\"}\n");
+    free(said);
+}
+END_TEST
+
+static bool show_knows_other_hosts(void)
+{
+    json_t *lock = show_json("show", "gpu");
+    bool has_other_hosts = json_is_true(json_object_get(lock, "has_other_hosts"));
+    json_decref(lock);
+    return has_other_hosts;
+}
+
+START_TEST(test_show_leads_to_members_on_other_hosts)
+{
+    struct rlockd *other = scene_add_host("");
+    ck_assert_int_eq(
+        rlock_status("--socket", other->socket_path, "take", "--for=1h", "gpu/0", NULL), 0);
+    AWAIT(show_knows_other_hosts());
+    show_expect_below("gpu", "other hosts might", "gpu/0");
+    rlockd_free(other);
+}
+END_TEST
+
+START_TEST(test_show_ignores_released_members_and_similar_keys)
+{
+    ck_assert_int_eq(rlock_status("run", "gpu/0", "true", NULL), 0);
+    client_lock(scene_client(), "gpus/0");
+    char *said = rlock_says(0, "show", "gpu", NULL);
+    ck_assert_str_eq(said, "key        gpu\nstate      free\n");
+    free(said);
+}
+END_TEST
+
+/* A part of the key would list other keys. */
+START_TEST(test_show_advises_no_cut_key)
+{
+    char key[400] = "";
+    memset(key, '\'', sizeof(key) - 1);
+    ck_assert_int_eq(rlock_status("take", "--for=1h", "--any=0", key, NULL), 0);
+    char *said = rlock_says(0, "show", key, NULL);
+    ck_assert_msg(show_says(said, "rlock list --all-hosts KEY/\n"), "%s", said);
+    free(said);
+}
+END_TEST
+
 START_TEST(test_stats_and_ping)
 {
     char *said = rlock_says(0, "stats", NULL);
@@ -490,5 +574,12 @@ Suite *test_rlock_show_suite(void)
     tcase_add_test(tcase, test_force_unlock_says_from_whom);
     tcase_add_test(tcase, test_json_on_a_terminal);
     tcase_add_test(tcase, test_call);
+    tcase = scene_case(suite, "pools", scene_open_still_default);
+    tcase_add_loop_test(tcase, test_show_names_a_locked_member, 0,
+                        sizeof(show_pools) / sizeof(show_pools[0]));
+    tcase_add_test(tcase, test_show_names_a_member_in_its_cooldown);
+    tcase_add_test(tcase, test_show_leads_to_members_on_other_hosts);
+    tcase_add_test(tcase, test_show_ignores_released_members_and_similar_keys);
+    tcase_add_test(tcase, test_show_advises_no_cut_key);
     return suite;
 }

@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Runs the recipes of daemon/docs/recipes.md that use --any, and checks their promises.
+"""Runs the examples of daemon/docs/pools.md and the recipe for reboots, and checks their promises.
 tests/release/service/checks.sh runs the unit for reboots under systemd."""
 
 import os
 import re
 import shutil
 import signal
+import subprocess
 import unittest
 from itertools import accumulate
 
@@ -49,23 +50,109 @@ class TestGpus(Stage):
         self.assertIn(f"GPU {gpus[2][0]}\n", self.finish(waiter))
 
     def test_a_gpu_is_taken_out_of_service_after_its_job(self):
-        jobs = [self.start_job(self.one) for _ in range(4)]
-        job_on = {self.gpus_of(job)[0]: job for job in jobs}
+        job_on = self.fill_pool()
         waiter = self.start_job(self.one)
         service = self.one.start(example("gpu-service"))
-        self.one.await_waiters("gpu/one/2", 1)
-        self.finish(job_on["2"])
+        self.one.await_waiters("gpu/one/0", 1)
+        self.finish(job_on["0"])
         self.finish(service)
         self.finish(job_on["3"])
         self.assertEqual(self.gpus_of(waiter), ["3"])
         self.one.run(without_waiting(example("gpu")), status=1)
-        self.one.run("rlock give gpu/one/2 - <gpu2.token")
-        self.assertEqual(self.gpus_of(self.start_job(self.one)), ["2"])
+        self.one.run("rlock give gpu/one/0 - <gpu0.token")
+        self.assertEqual(self.gpus_of(self.start_job(self.one)), ["0"])
+
+    def break_first_gpu(self) -> None:
+        self.provide("train", '[ "$CUDA_VISIBLE_DEVICES" != 0 ] || exit 3')
+
+    def test_a_broken_gpu_attracts_every_job_until_it_is_out_of_service(self) -> None:
+        self.break_first_gpu()
+        for _ in range(3):
+            self.finish(self.start_job(self.one), status=3)
+            self.one.await_free("gpu/one/0")
+        self.one.run(example("gpu-service"))
+        for _ in range(4):
+            self.finish(self.start_job(self.one))
+
+    def test_a_cooldown_keeps_jobs_from_a_broken_gpu_and_from_healthy_ones(self) -> None:
+        self.break_first_gpu()
+        for status in [3, 0, 0, 0]:
+            self.finish(self.start_job(self.one, "--at-least 5m"), status)
+        self.one.run(without_waiting(example("gpu")), status=1)
+        self.assertEqual(self.one.run(example("pool-list")).count("resting"), 4)
+
+    def fill_pool(self) -> "dict[str, subprocess.Popen[str]]":
+        jobs = [self.start_job(self.one) for _ in range(4)]
+        return {self.gpus_of(job)[0]: job for job in jobs}
+
+    def start_waiter(self, options: str = "") -> "subprocess.Popen[str]":
+        waiter = self.start_job(self.one, f"--verbose {options}")
+        self.assertIn("waiting", waiter.stdout.readline())
+        return waiter
+
+    def test_another_host_lists_the_members_and_the_queue(self) -> None:
+        self.fill_pool()
+        self.start_waiter()
+
+        def list_names() -> "list[str]":
+            """On a busy machine, the other host can miss the time for its answer."""
+            output = self.two.run(f"{example('pool-list').strip()} || [ $? = 69 ]")
+            return re.findall(r"^gpu/one/(\w+)", output, re.MULTILINE)
+
+        wait_until(lambda: list_names() == ["0", "1", "2", "3", "queue"])
+
+    def test_a_fixed_pair_is_served_before_the_queue(self) -> None:
+        job_on = self.fill_pool()
+        waiter = self.start_waiter()
+        pair = self.one.start(example("gpu-pair"))
+        for gpu in ["0", "1"]:
+            self.one.await_waiters(f"gpu/one/{gpu}", 1)
+            self.finish(job_on[gpu])
+        self.assertEqual(self.gpus_of(pair), ["0", "1"])
+        self.one.run(without_waiting(example("gpu")), status=1)
+        self.finish(pair)
+        self.assertRegex(self.finish(waiter), r"GPU [01]\n")
+
+    def test_only_a_request_for_all_members_waits_for_every_job(self) -> None:
+        job = self.start_job(self.one)
+        self.gpus_of(job)
+        self.one.run("rlock run -n gpu/one true; rlock run --limit 1 gpu/one true")
+        update = self.start_waiter("--permits 4")
+        self.finish(job)
+        self.assertIn("GPU 0,1,2,3\n", self.finish(update))
 
     def test_workers_on_all_hosts_have_different_ids(self):
         command = "rlock run --any 0-1023 worker -c 'echo $RLOCK_SLOT; cat'"
         workers = [host.start(command) for host in [self.one, self.two] * 3]
         self.assertEqual(len({int(worker.stdout.readline()) for worker in workers}), 6)
+
+
+class TestSteps(Stage):
+    def setUp(self) -> None:
+        super().setUp()
+        self.start_hosts()
+        self.provide("deploy", 'echo "$1"')
+
+    def test_pipelines_deploy_to_different_members(self) -> None:
+        for host, member in [(self.one, "red"), (self.two, "green")]:
+            host.run(example("pool-take"))
+            self.assertEqual(host.run(example("pool-use")), f"{member}\n")
+        self.assertEqual((self.directory / "staging.token").stat().st_mode & 0o077, 0)
+
+    def test_a_pipeline_without_a_member_deploys_nothing(self) -> None:
+        self.two.run("rlock take --for 1h -K staging/green staging/red")
+        self.one.run(example("pool-take").replace("-w 30m", "-n"), status=1)
+        self.assertEqual(self.one.run(example("pool-use"), status=1), "")
+
+    def test_the_last_step_frees_only_its_member_after_a_failed_deploy(self) -> None:
+        self.provide("deploy", "exit 3")
+        self.two.run("rlock take --for 1h staging/red")
+        self.one.run(example("pool-take"))
+        self.one.run(example("pool-use"), status=3)
+        self.assertEqual(self.one.inspect("staging/green")["state"], "held")
+        self.one.run(example("pool-give"))
+        self.two.await_free("staging/green")
+        self.assertEqual(self.two.inspect("staging/red")["state"], "held")
 
 
 class RebootingHost(Host):

@@ -358,7 +358,9 @@ static void show_keys_below(struct query *query, const json_t *lock, const char 
 {
     char prefix[SHELL_LINE_CAP];
     snprintf(prefix, sizeof(prefix), "%s%s", key, key[strlen(key) - 1] == '/' ? "" : "/");
-    (void)query_call(query, "list", json_pack("{s:s, s:i}", "prefix", prefix, "limit", 1));
+    if (query_call(query, "list", json_pack("{s:s, s:i}", "prefix", prefix, "limit", 1)) != 0) {
+        return;
+    }
     const json_t *first = json_array_get(json_object_get(query->result, "locks"), 0);
     if (first != NULL) {
         show_line("below", "%s is in use; to list all such keys:", reply_text(first, "key"));

@@ -347,6 +347,11 @@ START_TEST(test_show_leads_to_members_on_other_hosts)
         rlock_status("--socket", other->socket_path, "take", "--for=1h", "gpu/0", NULL), 0);
     AWAIT(show_knows_other_hosts());
     show_expect_below("gpu", "other hosts might", "gpu/0");
+    char longest[512 + 1] = ""; /* no key can be below it */
+    memset(longest, 'k', sizeof(longest) - 1);
+    char *said = rlock_says(0, "show", longest, NULL);
+    ck_assert_msg(!show_says(said, "below"), "%s", said);
+    free(said);
     rlockd_free(other);
 }
 END_TEST

@@ -16,6 +16,7 @@
 #include "daemon/clients/jobs/job_record.h"
 #include "daemon/clients/jobs/job_writer.h"
 #include "daemon/clients/print_buf.h"
+#include "daemon/clients/status/refusal.h"
 #include "daemon/clients/status/status.h"
 #include "daemon/redis/job_table.h"
 
@@ -60,6 +61,7 @@ static void job_reply_send_unavailable(struct request *request, const char *reas
 {
     struct message_error error = MESSAGE_ERROR(WIRE_UNAVAILABLE);
     error.last_error = reason;
+    error.why = refusal_classify(reason);
     job_reply_send_error(request, &error);
 }
 

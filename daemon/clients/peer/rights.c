@@ -283,6 +283,15 @@ bool rights_allow(struct rights *rights, struct message *message, struct rights_
     }
 }
 
+const char *rights_classify_denial(struct rights *rights, const struct message *message)
+{
+    /* A request with a ttl, for a key that a rule allows, is denied only because of that ttl. */
+    if (message->has_ttl && rights_find(rights, message->key, message->key_len).is_allowed) {
+        return "max_ttl";
+    }
+    return "acl";
+}
+
 void rights_write_key(struct buf *out, const char *key, size_t key_len, struct rights_quota quota)
 {
     record_write_bytes(out, key, key_len);

@@ -90,3 +90,6 @@ bool rights_allow_all(struct rights *rights, struct message *message, struct buf
                       char ret_fault[RIGHTS_FAULT_CAP]);
 /* Appends one key to such a record. */
 void rights_write_key(struct buf *out, const char *key, size_t key_len, struct rights_quota quota);
+
+/* Returns `why` for a message that has just been denied: "max_ttl" or "acl". */
+const char *rights_classify_denial(struct rights *rights, const struct message *message);

@@ -80,6 +80,7 @@ json_t *remote_page_open(struct request *request, const struct daemon_answer *an
     }
     switch (json_integer_value(json_object_get(answer->error, "code"))) {
     case WIRE_DENIED:
+        request->why = "describe";
         remote_page_fail(request, WIRE_DENIED,
                          "that host does not disclose its locks (lease.describe = no)");
         break;

@@ -68,6 +68,43 @@ static const char *refusal_describe_data(const char *last_error, char ret[REFUSA
     return ret;
 }
 
+static bool refusal_begins_with_denial(const char *text)
+{
+    static const char *const codes[] = {"NOPERM ", "NOAUTH ", "WRONGPASS ", "WRONGTYPE "};
+    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
+        if (strncmp(text, codes[i], strlen(codes[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the error that `text` wraps, or NULL. The daemon writes "... (ERROR)" or "...: ERROR",
+ * and Redis 6 also "...: -ERROR". The search ends at a quotation, which can be a user's key. */
+static const char *refusal_unwrap(const char *text)
+{
+    for (const char *at = text; *at != '\0' && strncmp(at, " '", 2) != 0; at++) {
+        if (strncmp(at, " (", 2) == 0 || strncmp(at, ": ", 2) == 0) {
+            return at[2] == '-' ? at + 3 : at + 2;
+        }
+    }
+    return NULL;
+}
+
+const char *refusal_classify(const char *last_error)
+{
+    char message[REFUSAL_MESSAGE_CAP];
+    if (refusal_describe_data(last_error, message) != NULL) {
+        return "not_a_lock";
+    }
+    for (const char *error = last_error; error != NULL; error = refusal_unwrap(error)) {
+        if (refusal_begins_with_denial(error)) {
+            return "redis_denied";
+        }
+    }
+    return "outage";
+}
+
 void refusal_print(struct buf *out, const struct request *request, const struct fx_reply *refused,
                    const char *holder)
 {
@@ -93,6 +130,10 @@ void refusal_print(struct buf *out, const struct request *request, const struct 
     error.key_len = refused->key_len;
     if (refused->refusal == REFUSED_NOT_HELD) {
         error.why = refusal_why(request, refused->why);
+    }
+    /* The libraries for Python and Node.js read any `why` of an unlock as the reason of a loss. */
+    if (refused->last_error != NULL && request->method != METHOD_UNLOCK) {
+        error.why = error.stall != NULL ? "outage" : refusal_classify(refused->last_error);
     }
     error.has_cause = refused->refusal == REFUSED_TIMEOUT && request->lock_id != 0;
     error.limit = refused->limit;

@@ -43,6 +43,12 @@ static void faults_expect_unavailable(const char *key, const char *text)
     client_close(client);
 }
 
+static void faults_expect_why(struct client *client, const char *method, const char *why)
+{
+    int id = client_ask(client, method, "{'key':'k'}");
+    ck_assert_str_eq(member_text(client_expect_error(client, id, 4, "unavailable"), "why"), why);
+}
+
 START_TEST(test_scripts_flushed)
 {
     struct client *client = scene_client();
@@ -72,6 +78,7 @@ START_TEST(test_key_of_another_type)
     id = client_ask(client, "lock", "{'key':'k','wait_ms':null}"); /* waiting would not help */
     data = client_expect_error(client, id, 4, "unavailable");
     ck_assert_ptr_nonnull(strstr(member_text(data, "last_error"), "WRONGTYPE"));
+    ck_assert_str_eq(member_text(data, "why"), "not_a_lock");
     ck_assert_int_eq(probe_do(scene.probe, "LLEN k"), 3);
 }
 END_TEST
@@ -92,11 +99,28 @@ START_TEST(test_rights_are_taken_away)
 }
 END_TEST
 
+START_TEST(test_why_of_each_method)
+{
+    struct client *client = scene_client();
+    (void)client_lock(client, "held");
+    probe_do(scene.probe, "ACL SETUSER default -evalsha -eval");
+    faults_expect_why(client, "try_lock", "redis_denied");
+    faults_expect_why(client, "inspect", "redis_denied");
+    faults_expect_why(client, "job", "redis_denied");
+
+    /* The libraries would report a lost lock. */
+    int id = client_ask(client, "unlock", "{'key':'held','at_least_ms':3600000}");
+    ck_assert_ptr_null(json_object_get(client_expect_error(client, id, 4, "unavailable"), "why"));
+    probe_do(scene.probe, "ACL SETUSER default +@all");
+}
+END_TEST
+
 static bool faults_has_last_error(struct client *client, const char *failure)
 {
     (void)client_ask(client, "lock", "{'key':'k','wait_ms':20}");
     const json_t *error = json_object_get(client_message(client), "error");
     ck_assert_str_eq(member_text(error, "message"), "timed out waiting for the lock");
+    ck_assert_str_eq(member_text(json_object_get(error, "data"), "why"), "outage");
     return member_is(json_object_get(error, "data"), "last_error", failure);
 }
 
@@ -356,6 +380,7 @@ START_TEST(test_password_from_a_file)
     data = client_expect_error(client, client_ask(client, "try_lock", "{'key':'m'}"), 4,
                                "unavailable");
     ck_assert_ptr_nonnull(strstr(member_text(data, "last_error"), "WRONGPASS"));
+    ck_assert_str_eq(member_text(data, "why"), "redis_denied");
     ck_assert_ptr_null(strstr(member_text(data, "last_error"), "verraten"));
     ck_assert(!rlockd_log_has(wrong, "verraten"));
     ck_assert(!rlockd_log_has(right, "geheim"));
@@ -440,6 +465,7 @@ Suite *test_redis_faults_suite(void)
     tcase_add_test(tcase, test_scripts_flushed);
     tcase_add_test(tcase, test_key_of_another_type);
     tcase_add_test(tcase, test_rights_are_taken_away);
+    tcase_add_test(tcase, test_why_of_each_method);
     tcase_add_test(tcase, test_outage_is_named);
     tcase_add_test(tcase, test_redis_is_full);
     tcase_add_test(tcase, test_held_key_becomes_another_type);

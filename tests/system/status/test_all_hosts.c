@@ -111,7 +111,7 @@ START_TEST(test_told_nothing)
     client_lock(hosts_client, "k");
     struct client *client = scene_client();
     int id = client_ask(client, "list", "{'instance':'%s'}", hosts_instance);
-    client_expect_error(client, id, 6, "denied");
+    ck_assert_str_eq(member_text(client_expect_error(client, id, 6, "denied"), "why"), "describe");
 }
 END_TEST
 

@@ -39,7 +39,9 @@ static void rules_set(const char *lines)
 static void rules_expect_denied(struct client *client, const char *method, const char *key)
 {
     int id = client_ask(client, method, "{'key':'%s'}", key);
-    ck_assert_str_eq(member_text(client_expect_error(client, id, 6, "denied"), "key"), key);
+    const json_t *data = client_expect_error(client, id, 6, "denied");
+    ck_assert_str_eq(member_text(data, "key"), key);
+    ck_assert_str_eq(member_text(data, "why"), "acl");
 }
 
 static void rules_may_lock(struct client *client, const char *key)
@@ -160,11 +162,13 @@ START_TEST(test_max_ttl)
     rules_set("allow = * k max_ttl=10s");
     struct client *client = scene_client_as(OTHER_USER);
     int id = client_ask(client, "lock", "{'key':'k','ttl_ms':10001}");
-    client_expect_error(client, id, 6, "denied");
+    ck_assert_str_eq(member_text(client_expect_error(client, id, 6, "denied"), "why"), "max_ttl");
+    id = client_ask(client, "lock", "{'keys':['k','max_ttl'],'ttl_ms':10000}");
+    ck_assert_str_eq(member_text(client_expect_error(client, id, 6, "denied"), "why"), "acl");
     json_t *grant = client_call(client, "lock", "{'key':'k'}");
     ck_assert_int_eq(member_int(grant, "ttl_ms"), 10000); /* and not the default */
     id = client_ask(client, "refresh", "{'key':'k','ttl_ms':10001}");
-    client_expect_error(client, id, 6, "denied");
+    ck_assert_str_eq(member_text(client_expect_error(client, id, 6, "denied"), "why"), "max_ttl");
     client_call(client, "refresh", "{'key':'k','ttl_ms':10000}");
     client_call(client, "refresh", "{'key':'k'}");
     client_call(client, "unlock", "{'key':'k'}");

@@ -3,7 +3,7 @@
 # SPDX-FileCopyrightText: The rlockd authors
 #
 # Checks that a test runs every command that `rlock doctor` advises. The commands are the functions
-# of proto/cli/admin/remedy.h, and the texts with "sudo" in proto/cli/query/no_daemon.c. A test
+# of proto/cli/query/remedy.h, and the texts with "sudo" in proto/cli/query/no_daemon.c. A test
 # names a function in a comment, "Runs remedy_acl()", and quotes such a text.
 set -eu
 
@@ -17,7 +17,7 @@ while read -r name; do
         echo "remedies: no test runs $name()" >&2
         failed=1
     fi
-done < <(grep -oE '\bremedy_[a-z_]+\(' proto/cli/admin/remedy.h | tr -d '(')
+done < <(grep -oE '\bremedy_[a-z_]+\(' proto/cli/query/remedy.h | tr -d '(')
 
 while read -r command; do
     if ! grep -qF "$command" "${tests[@]}"; then
@@ -27,7 +27,7 @@ while read -r command; do
 done < <(grep -oE ': sudo [a-z]+ [a-zA-Z-]+' proto/cli/query/no_daemon.c | cut -c 3-)
 
 if grep -nE "\"([^\"]*[ :])?($programs)[ \"]" proto/cli/admin/doctor*.[ch] >&2; then
-    echo "remedies: a command belongs in proto/cli/admin/remedy.c, with a test that runs it" >&2
+    echo "remedies: a command belongs in proto/cli/query/remedy.c, with a test that runs it" >&2
     failed=1
 fi
 exit "$failed"

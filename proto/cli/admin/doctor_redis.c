@@ -6,7 +6,7 @@
 #include "proto/cli/admin/doctor_causes.h"
 #include "proto/cli/admin/doctor_facts.h"
 #include "proto/cli/admin/doctor_permissions.h"
-#include "proto/cli/admin/remedy.h"
+#include "proto/cli/query/remedy.h"
 #include "proto/cli/query/reply.h"
 
 #include <inttypes.h>

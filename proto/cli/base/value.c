@@ -3,8 +3,6 @@
 
 #include "proto/cli/base/value.h"
 
-#include "proto/cli/process/signals.h"
-
 #include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
@@ -116,26 +114,6 @@ bool value_parse_number(const char *text, int64_t *ret)
     errno = 0;
     *ret = strtoll(text, &end, 10);
     return text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0;
-}
-
-bool value_parse_signal(const char *text, int *ret)
-{
-    int64_t number;
-    if (value_parse_number(text, &number)) {
-        *ret = (int)number;
-        return number > 0 && number <= SIGRTMAX;
-    }
-    if (strncasecmp(text, "SIG", strlen("SIG")) == 0) {
-        text += strlen("SIG");
-    }
-    for (int signo = 1; signo < SIGRTMIN; signo++) {
-        const char *name = signals_short_name(signo);
-        if (name != NULL && strcasecmp(text, name) == 0) {
-            *ret = signo;
-            return true;
-        }
-    }
-    return false;
 }
 
 bool value_is_utf8(const char *text)

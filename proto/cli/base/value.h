@@ -24,6 +24,4 @@ bool value_parse_time(const char *text, int64_t *ret_ms);
 const char *value_print_time(int64_t ms, char ret[VALUE_TIME_CAP]);
 /* Decimal digits without a sign. */
 bool value_parse_number(const char *text, int64_t *ret);
-/* A signal's number, or its name with or without SIG. */
-bool value_parse_signal(const char *text, int *ret);
 bool value_is_utf8(const char *text);

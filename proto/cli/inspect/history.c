@@ -8,7 +8,6 @@
  * Hosts report how long ago a lock has ended, so the order does not depend on their clocks.
  */
 
-#include "proto/cli/admin/remedy.h"
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/table.h"
@@ -16,6 +15,7 @@
 #include "proto/cli/commands.h"
 #include "proto/cli/query/peers.h"
 #include "proto/cli/query/query.h"
+#include "proto/cli/query/remedy.h"
 #include "proto/cli/query/reply.h"
 
 #include <inttypes.h>

@@ -6,13 +6,13 @@
  * and reports ages, so nothing depends on the clock of this host.
  */
 
-#include "proto/cli/admin/remedy.h"
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/table.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/commands.h"
 #include "proto/cli/query/query.h"
+#include "proto/cli/query/remedy.h"
 #include "proto/cli/query/reply.h"
 
 #include <inttypes.h>

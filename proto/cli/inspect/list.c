@@ -5,13 +5,13 @@
  * `rlock list`: a row for each holder of a key, on this host or on all hosts.
  */
 
-#include "proto/cli/admin/remedy.h"
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/table.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/commands.h"
 #include "proto/cli/query/hosts.h"
 #include "proto/cli/query/query.h"
+#include "proto/cli/query/remedy.h"
 #include "proto/cli/query/reply.h"
 
 #include <inttypes.h>

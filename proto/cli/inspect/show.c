@@ -6,7 +6,6 @@
  * daemon's reply instead.
  */
 
-#include "proto/cli/admin/remedy.h"
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
@@ -14,6 +13,7 @@
 #include "proto/cli/query/lookup.h"
 #include "proto/cli/query/peers.h"
 #include "proto/cli/query/query.h"
+#include "proto/cli/query/remedy.h"
 #include "proto/cli/query/reply.h"
 #include "proto/cli/query/stall.h"
 

@@ -6,17 +6,17 @@
  * token. The token is a secret, so it must not appear in a list of processes either.
  */
 
+#include "proto/cli/acquire/pool.h"
+#include "proto/cli/acquire/refusal.h"
+#include "proto/cli/acquire/retry.h"
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/commands.h"
-#include "proto/cli/lock/pool.h"
-#include "proto/cli/lock/retry.h"
 #include "proto/cli/process/terminal.h"
 #include "proto/cli/query/bad_value.h"
 #include "proto/cli/query/daemon_info.h"
 #include "proto/cli/query/query.h"
-#include "proto/cli/query/refusal.h"
 #include "proto/cli/query/reply.h"
 
 #include <fnmatch.h>

@@ -7,10 +7,10 @@
 
 #include "proto/cli/query/query.h"
 
+#include "proto/cli/acquire/refusal.h"
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/query/no_daemon.h"
-#include "proto/cli/query/refusal.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* SPDX-FileCopyrightText: The rlockd authors */
 
-#include "proto/cli/lock/pool_queue.h"
+#include "proto/cli/acquire/pool_queue.h"
 
 #include "proto/cli/base/clock.h"
 #include "proto/cli/query/query.h"

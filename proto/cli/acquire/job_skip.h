@@ -10,7 +10,7 @@
  * printed. A terminal and systemd's journal get an explanation of every skip.
  */
 
-#include "proto/cli/lock/retry.h"
+#include "proto/cli/acquire/retry.h"
 
 /* `refused_key` is the job's key, or a key of -K. This function asks the daemon, and can take some
  * seconds. Not to be called from an event function. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* SPDX-FileCopyrightText: The rlockd authors */
 
-#include "proto/cli/admin/remedy.h"
+#include "proto/cli/query/remedy.h"
 
 #include "proto/cli/base/socket_path.h"
 #include "proto/cli/query/reply.h"

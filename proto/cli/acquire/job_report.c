@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /* SPDX-FileCopyrightText: The rlockd authors */
 
-#include "proto/cli/lock/job_report.h"
+#include "proto/cli/acquire/job_report.h"
 
-#include "proto/cli/admin/remedy.h"
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/query/query.h"
+#include "proto/cli/query/remedy.h"
 
 #include <jansson.h>
 #include <poll.h>

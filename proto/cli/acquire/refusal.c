@@ -6,7 +6,7 @@
  * from an extra `inspect`.
  */
 
-#include "proto/cli/query/refusal.h"
+#include "proto/cli/acquire/refusal.h"
 
 #include "proto/cli/base/value.h"
 #include "proto/cli/process/nested.h"

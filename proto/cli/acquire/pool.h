@@ -15,10 +15,10 @@
  * daemon restarts, the pool reconnects and joins the queue again.
  */
 
+#include "proto/cli/acquire/pool_queue.h"
+#include "proto/cli/acquire/pool_search.h"
+#include "proto/cli/acquire/retry.h"
 #include "proto/cli/base/args.h"
-#include "proto/cli/lock/pool_queue.h"
-#include "proto/cli/lock/pool_search.h"
-#include "proto/cli/lock/retry.h"
 #include "proto/cli/process/signals.h"
 
 /*

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 /* SPDX-FileCopyrightText: The rlockd authors */
 
-#include "proto/cli/lock/job_skip.h"
+#include "proto/cli/acquire/job_skip.h"
 
-#include "proto/cli/admin/remedy.h"
+#include "proto/cli/acquire/refusal.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/base/value.h"
 #include "proto/cli/query/daemon_info.h"
 #include "proto/cli/query/lookup.h"
 #include "proto/cli/query/query.h"
-#include "proto/cli/query/refusal.h"
+#include "proto/cli/query/remedy.h"
 #include "proto/cli/query/reply.h"
 
 #include <poll.h>

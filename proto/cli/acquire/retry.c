@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /* SPDX-FileCopyrightText: The rlockd authors */
 
-#include "proto/cli/lock/retry.h"
+#include "proto/cli/acquire/retry.h"
 
+#include "proto/cli/acquire/refusal.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/query/daemon_info.h"
 #include "proto/cli/query/lookup.h"
 #include "proto/cli/query/no_daemon.h"
 #include "proto/cli/query/query.h"
-#include "proto/cli/query/refusal.h"
 #include "proto/cli/query/reply.h"
 
 #include <errno.h>

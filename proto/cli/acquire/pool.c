@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /* SPDX-FileCopyrightText: The rlockd authors */
 
-#include "proto/cli/lock/pool.h"
+#include "proto/cli/acquire/pool.h"
 
+#include "proto/cli/acquire/refusal.h"
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/process/nested.h"
@@ -10,7 +11,6 @@
 #include "proto/cli/query/daemon_info.h"
 #include "proto/cli/query/no_daemon.h"
 #include "proto/cli/query/query.h"
-#include "proto/cli/query/refusal.h"
 #include "proto/cli/query/reply.h"
 
 #include <errno.h>

@@ -5,10 +5,11 @@
  * rlock, the command line of rlockd: parses the line and calls its command. It uses librlock alone
  * to talk to the daemon. syntax.c has the table of all commands.
  *
- *     main.c --> run, hold --> lock_holder (lock, signals, clock) --> librlock --> the daemon
- *           |      |--> child (process group, what it leaves behind)   ^
- *           |      `--> parent (terminal), guard: see parent.h         |
- *           |--> show, admin, take, doctor --> query ------------------'
+ *     main.c --> run, hold, take --> acquire (until the grant) --> link --> librlock --> the daemon
+ *           |      |--> lock_holder (after the grant) ---------------^
+ *           |      |--> child (process group, what it leaves behind) |
+ *           |      `--> parent (terminal), guard: see parent.h       |
+ *           |--> show, admin, give, doctor --> query ----------------'
  *           `--> parse, help, complete --> syntax
  */
 

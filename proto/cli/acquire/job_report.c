@@ -5,12 +5,7 @@
 
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
-#include "proto/cli/query/query.h"
 #include "proto/cli/query/remedy.h"
-
-#include <jansson.h>
-#include <poll.h>
-#include <stdlib.h>
 
 enum { JOB_REPORT_PAUSE_MS = 100 };
 
@@ -38,21 +33,19 @@ static json_t *job_report_pack_declaration(const struct job_report *report)
     return params;
 }
 
-void job_report_declare(struct job_report *report, struct rlock_client *client)
+void job_report_declare(struct job_report *report, struct link *link)
 {
-    if (report->key == NULL || report->is_declared) {
-        return;
+    if (report->key != NULL && report->call_id == 0) {
+        report->call_id = link_send(link, "job", job_report_pack_declaration(report));
     }
-    query_start(client, "job", job_report_pack_declaration(report), &report->call_id);
-    report->is_declared = true;
 }
 
-void job_report_killed(struct job_report *report, struct rlock_client *client, int64_t fence)
+void job_report_killed(struct job_report *report, struct link *link, int64_t fence)
 {
     if (report->key != NULL) {
-        query_start(client, "end_job",
-                    json_pack("{s:s, s:I}", "key", report->key, "fence", (json_int_t)fence),
-                    &report->call_id);
+        report->call_id =
+            link_send(link, "end_job",
+                      json_pack("{s:s, s:I}", "key", report->key, "fence", (json_int_t)fence));
         report->key = NULL;
     }
 }
@@ -80,27 +73,18 @@ void job_report_on_reply(struct job_report *report, const struct rlock_event *ev
 }
 
 /* Whether a daemon has read the call. It then keeps the result, even if Redis is unavailable. */
-static bool job_report_try_delivery(const char *method, const char *params)
+static bool job_report_try_delivery(const char *method, json_t *params)
 {
-    struct rlock_client *client = NULL;
-    char *reply = NULL;
-    int code = rlock_open(NULL, QUERY_MS_MAX, &client);
-    if (code == 0) {
-        code = rlock_call(client, method, params, QUERY_MS_MAX, &reply);
-    }
-    free(reply);
-    rlock_close(client);
+    json_t *result;
+    int code = link_call_once(NULL, method, params, LINK_HANG_MS, &result);
+    json_decref(result);
     return code == 0 || code == RLOCK_E_UNAVAILABLE || code == RLOCK_E_METHOD_NOT_FOUND;
 }
 
 void job_report_declare_without_run(const struct args *args)
 {
     struct job_report report = job_report_begin(args);
-    json_t *params = job_report_pack_declaration(&report);
-    char *text = json_dumps(params, JSON_COMPACT);
-    (void)job_report_try_delivery("job", text);
-    free(text);
-    json_decref(params);
+    (void)job_report_try_delivery("job", job_report_pack_declaration(&report));
 }
 
 void job_report_deliver(const struct job_report *report, int64_t until_ms)
@@ -109,10 +93,8 @@ void job_report_deliver(const struct job_report *report, int64_t until_ms)
     json_t *params =
         json_pack("{s:s, s:I, s:I, s:i}", "key", report->key, "fence", (json_int_t)result->fence,
                   "held_ms", (json_int_t)result->held_ms, "exit_status", result->exit_status);
-    char *text = json_dumps(params, JSON_COMPACT);
-    while (!job_report_try_delivery("end_job", text) && clock_now_ms() < until_ms) {
+    while (!job_report_try_delivery("end_job", json_incref(params)) && clock_now_ms() < until_ms) {
         (void)poll(NULL, 0, JOB_REPORT_PAUSE_MS);
     }
-    free(text);
     json_decref(params);
 }

@@ -9,13 +9,12 @@
  */
 
 #include "proto/cli/base/args.h"
-#include "proto/rlock.h"
+#include "proto/cli/query/link.h"
 
 struct job_report {
     const char *key; /* NULL: the run is not recorded */
     int64_t overdue_ms;
-    bool is_declared; /* on the present connection; the caller clears it for a new one */
-    int64_t call_id;  /* of the last call; 0: none */
+    int64_t call_id; /* of the last call on this connection; the caller clears it for a new one */
     bool has_warned;
 
     /* The result, if the daemon has not confirmed the unlock that carries it. */
@@ -31,11 +30,11 @@ struct job_report job_report_begin(const struct args *args);
 void job_report_skip_nested(struct job_report *report, const struct args *args);
 
 /* Declares the job, unless that has been done. This must precede the request for the lock. */
-void job_report_declare(struct job_report *report, struct rlock_client *client);
+void job_report_declare(struct job_report *report, struct link *link);
 /* Declares a job that this host cannot run, so that it becomes overdue unless another host can. */
 void job_report_declare_without_run(const struct args *args);
 /* Marks the run as unfinished, because rlock has been killed. */
-void job_report_killed(struct job_report *report, struct rlock_client *client, int64_t fence);
+void job_report_killed(struct job_report *report, struct link *link, int64_t fence);
 /* Handles the reply to `call_id`. */
 void job_report_on_reply(struct job_report *report, const struct rlock_event *event);
 /* Reports `undelivered` over a new connection, and waits for the daemon until that instant. */

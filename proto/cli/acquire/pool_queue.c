@@ -4,7 +4,6 @@
 #include "proto/cli/acquire/pool_queue.h"
 
 #include "proto/cli/base/clock.h"
-#include "proto/cli/query/query.h"
 #include "proto/cli/query/reply.h"
 
 #include <inttypes.h>
@@ -56,7 +55,7 @@ bool pool_queue_is_standing(const struct pool_queue *queue)
 /* --- requests --------------------------------------------------------------------------------- */
 
 /* The limits of the daemon's configuration are for the member's lock, so they are turned off. */
-static void pool_queue_join(struct pool_queue *queue, struct rlock_client *client)
+static void pool_queue_join(struct pool_queue *queue, struct link *link)
 {
     json_t *params = json_pack("{s:s, s:i, s:b, s:n, s:n, s:{s:i, s:n}}", "key", queue->key,
                                "ttl_ms", POOL_QUEUE_TTL_MS, "auto_refresh", false, "wait_ms",
@@ -67,13 +66,13 @@ static void pool_queue_join(struct pool_queue *queue, struct rlock_client *clien
     queue->asked_at_ms = clock_now_ms();
     queue->due_at_ms =
         clock_earlier(queue->asked_at_ms + POOL_QUEUE_INSPECT_MS_MIN, queue->until_ms);
-    query_start(client, "lock", params, &queue->lock_id);
+    queue->lock_id = link_send(link, "lock", params);
 }
 
-int64_t pool_queue_settle(struct pool_queue *queue, struct rlock_client *client)
+int64_t pool_queue_settle(struct pool_queue *queue, struct link *link)
 {
     if (queue->state == POOL_QUEUE_OUTSIDE) {
-        pool_queue_join(queue, client);
+        pool_queue_join(queue, link);
     }
     if (queue->state == POOL_QUEUE_UNUSED || queue->call_id != 0) {
         return CLOCK_NEVER_MS;
@@ -82,8 +81,8 @@ int64_t pool_queue_settle(struct pool_queue *queue, struct rlock_client *client)
         return queue->due_at_ms;
     }
     queue->called_at_ms = clock_now_ms();
-    query_start(client, queue->state == POOL_QUEUE_FIRST ? "refresh" : "inspect",
-                json_pack("{s:s}", "key", queue->key), &queue->call_id);
+    queue->call_id = link_send(link, queue->state == POOL_QUEUE_FIRST ? "refresh" : "inspect",
+                               json_pack("{s:s}", "key", queue->key));
     return CLOCK_NEVER_MS;
 }
 

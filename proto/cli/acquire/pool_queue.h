@@ -22,7 +22,7 @@
 
 #include "proto/cli/base/members.h"
 #include "proto/cli/base/text.h"
-#include "proto/rlock.h"
+#include "proto/cli/query/link.h"
 
 enum pool_queue_state {
     POOL_QUEUE_UNUSED = 1,
@@ -63,7 +63,7 @@ struct pool_queue pool_queue_begin(const char *key, const struct members *member
                                    int64_t until_ms);
 
 /* Sends the request that is due, if any. Returns when to call this function again. */
-int64_t pool_queue_settle(struct pool_queue *queue, struct rlock_client *client);
+int64_t pool_queue_settle(struct pool_queue *queue, struct link *link);
 /* Ignores a reply to any other call. */
 void pool_queue_on_reply(struct pool_queue *queue, const struct rlock_event *event);
 

@@ -4,7 +4,6 @@
 #include "proto/cli/acquire/pool_search.h"
 
 #include "proto/cli/base/text.h"
-#include "proto/cli/query/query.h"
 #include "proto/cli/query/reply.h"
 
 #include <string.h>
@@ -28,7 +27,7 @@ void pool_search_begin(struct pool_search *search)
     search->first = n_members > POOL_SEARCH_BATCH ? (size_t)noise.tv_nsec / 1000 % n_members : 0;
 }
 
-bool pool_search_ask(struct pool_search *search, struct rlock_client *client)
+bool pool_search_ask(struct pool_search *search, struct link *link)
 {
     const struct members *members = search->members;
     while (search->n_in_flight < POOL_SEARCH_BATCH && search->n_asked < members->n_keys) {
@@ -36,8 +35,7 @@ bool pool_search_ask(struct pool_search *search, struct rlock_client *client)
         if (search->states[member] == POOL_MEMBER_UNSEEN) {
             struct pool_search_call *call = &search->calls[search->n_in_flight++];
             call->member = member;
-            query_start(client, "inspect", json_pack("{s:s}", "key", members->keys[member]),
-                        &call->id);
+            call->id = link_send(link, "inspect", json_pack("{s:s}", "key", members->keys[member]));
         }
     }
     return search->n_in_flight > 0;

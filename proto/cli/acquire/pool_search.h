@@ -13,7 +13,7 @@
  */
 
 #include "proto/cli/base/members.h"
-#include "proto/rlock.h"
+#include "proto/cli/query/link.h"
 
 enum { POOL_SEARCH_BATCH = 32 };
 
@@ -42,7 +42,7 @@ struct pool_search {
 /* Begins a pass. Late replies to an earlier pass are ignored. */
 void pool_search_begin(struct pool_search *search);
 /* Inspects the next batch. False: the pass has reached all members. */
-bool pool_search_ask(struct pool_search *search, struct rlock_client *client);
+bool pool_search_ask(struct pool_search *search, struct link *link);
 /* False: the reply is that of another call. */
 bool pool_search_on_reply(struct pool_search *search, const struct rlock_event *event);
 /* Records that the attempt for that key was refused because of a holder. */

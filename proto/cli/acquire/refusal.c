@@ -8,6 +8,7 @@
 
 #include "proto/cli/acquire/refusal.h"
 
+#include "proto/cli/base/clock.h"
 #include "proto/cli/base/value.h"
 #include "proto/cli/process/nested.h"
 #include "proto/cli/query/bad_value.h"
@@ -20,7 +21,13 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-enum { REFUSAL_ASK_MS = 1000 };
+enum {
+    REFUSAL_ASK_MS = 1000,
+    REFUSAL_NESTED_MS = 50,    /* until a request checks whether it waits for itself */
+    REFUSAL_PRINT_MS = 2000,   /* until the holder is printed */
+    REFUSAL_INSPECT_MS = 1000, /* between two checks for a new holder */
+    REFUSAL_REMIND_MS = 60000, /* until the same holder is printed again */
+};
 
 const char *refusal_key(const struct args *args, const struct rlock_error *error)
 {
@@ -62,12 +69,23 @@ static void refusal_say_redis_error(const char *what, const char *last_error)
     }
 }
 
-/* Whether the message says that the key has data instead of a lock. Older daemons name the key's
- * type only in `last_error`. */
-static bool refusal_is_for_data(const struct rlock_error *error)
+/* Daemons before 0.6.0 send no `why` with these errors, so only their text shows the reason. */
+static const char *refusal_infer_reason(const struct rlock_error *error)
 {
-    return strstr(error->last_error, "WRONGTYPE") != NULL &&
-           strstr(error->message, "without an expiry") != NULL;
+    static const char *const codes[] = {"WRONGTYPE", "NOPERM", "NOAUTH", "WRONGPASS"};
+    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
+        if (strstr(error->last_error, codes[i]) != NULL) {
+            return strstr(error->message, "without an expiry") != NULL ? "not_a_lock"
+                                                                       : "redis_denied";
+        }
+    }
+    return error->code == RLOCK_E_DENIED && strstr(error->message, "max_ttl") != NULL ? "max_ttl"
+                                                                                      : "";
+}
+
+bool refusal_has_reason(const struct rlock_error *error, const char *why)
+{
+    return strcmp(error->why[0] != '\0' ? error->why : refusal_infer_reason(error), why) == 0;
 }
 
 int refusal_say_failure(const struct args *args, const struct rlock_error *error, int64_t waited_ms)
@@ -77,7 +95,7 @@ int refusal_say_failure(const struct args *args, const struct rlock_error *error
         return EX_USAGE;
     }
     (void)refusal_begin_error(args, error, waited_ms, what);
-    if (refusal_is_for_data(error)) {
+    if (refusal_has_reason(error, "not_a_lock")) {
         text_warn("%s%s", what, error->message);
         return EX_UNAVAILABLE;
     }
@@ -85,9 +103,7 @@ int refusal_say_failure(const struct args *args, const struct rlock_error *error
         refusal_say_redis_error(what, error->last_error);
         return EX_UNAVAILABLE;
     }
-    /* Only the setting's name in the message distinguishes this denial from that of a key. */
-    if (error->code == RLOCK_E_DENIED && args->ttl_ms != 0 &&
-        strstr(error->message, "max_ttl") != NULL) {
+    if (args->ttl_ms != 0 && refusal_has_reason(error, "max_ttl")) {
         text_warn("%s-t %s exceeds max_ttl of the allow line in the daemon's [acl] section", what,
                   value_print_time(args->ttl_ms, ttl));
         return EXIT_FAILURE;
@@ -119,44 +135,43 @@ void refusal_describe(const json_t *lock, char ret[TEXT_HOLDER_CAP])
     }
 }
 
-/* Whether an rlock around this process holds the key. */
-static bool refusal_is_nested(const json_t *lock)
+int64_t refusal_count_outer(const json_t *lock)
 {
+    int64_t n_permits = 0;
     for (size_t i = 0; i < reply_count_holders(lock); i++) {
-        if (nested_is_under((pid_t)reply_int(reply_find_holder(lock, i), "pid", 0))) {
-            return true;
+        const json_t *holder = reply_find_holder(lock, i);
+        if (nested_is_under((pid_t)reply_int(holder, "pid", 0))) {
+            n_permits += reply_int(holder, "permits", 1);
         }
     }
-    return false;
+    return n_permits;
 }
 
-void refusal_say_taken(const struct args *args, const struct rlock_error *error, int64_t waited_ms,
-                       const char *reason)
+int refusal_say_taken(const struct args *args, const struct rlock_error *error, int64_t waited_ms,
+                      const char *reason)
 {
     const char *remedy = "";
     char what[REFUSAL_BEGIN_CAP];
     if (error->code == RLOCK_E_TIMEOUT && args->wait_ms == RLOCK_DEFAULT) {
         remedy = " (-w sets a longer wait, such as -w forever)";
     }
-    text_warn("%s%s%s", refusal_begin_error(args, error, waited_ms, what), reason, remedy);
+    /* Unlike `run`, `take` does not skip the work with -E 0: its caller goes on. */
+    if (args_tells_conflicts(args) || (args_is_detached(args) && !args->is_quiet)) {
+        text_warn("%s%s%s", refusal_begin_error(args, error, waited_ms, what), reason, remedy);
+    }
+    return args->conflict_status;
 }
 
 int refusal_say_conflict(struct rlock_client *client, const struct args *args,
-                         const struct rlock_error *error, int64_t waited_ms, bool is_reported)
+                         const struct rlock_error *error, int64_t waited_ms)
 {
     const char *key = refusal_key(args, error);
     char who[TEXT_HOLDER_CAP];
     json_t *lock = lookup_call(client, "inspect", key, REFUSAL_ASK_MS);
-    bool is_nested = refusal_is_nested(lock);
+    bool is_nested = refusal_count_outer(lock) > 0;
     refusal_describe(lock, who);
     json_decref(lock);
-    if (is_nested) {
-        return nested_refuse(args, key);
-    }
-    if (is_reported) {
-        refusal_say_taken(args, error, waited_ms, who);
-    }
-    return args->conflict_status;
+    return is_nested ? nested_refuse(args, key) : refusal_say_taken(args, error, waited_ms, who);
 }
 
 /* --- while rlock waits ------------------------------------------------------------------------ */
@@ -175,55 +190,84 @@ bool refusal_is_interrupted(struct signals *signals, const char *key, int *ret_s
     return false;
 }
 
-static bool refusal_has_pid(const json_t *people, pid_t pid)
+const json_t *refusal_find_pid(const json_t *lock, pid_t pid)
 {
-    const json_t *one;
-    size_t i;
-    json_array_foreach (people, i, one) {
-        if (reply_int(one, "pid", 0) == pid) {
-            return true;
+    for (size_t i = 0; i < reply_count_holders(lock); i++) {
+        if (reply_int(reply_find_holder(lock, i), "pid", 0) == pid) {
+            return reply_find_holder(lock, i);
         }
     }
-    return false;
+    return NULL;
 }
 
-struct refusal_holder refusal_find_holder(const json_t *lock, pid_t self)
+/* Whether `take` can get its lock while the rlocks around it keep theirs. */
+static bool refusal_fits_beside_outer(const struct args *args, const json_t *lock)
 {
-    struct refusal_holder holder = {
-        .is_own = refusal_has_pid(json_object_get(lock, "holders"), self),
-        .is_nested = refusal_is_nested(lock),
-    };
+    if (args->is_shared) {
+        return strcmp(reply_text(lock, "mode"), "shared") == 0;
+    }
+    return reply_int(lock, "limit", 0) == args->limit &&
+           refusal_count_outer(lock) + clock_later(args->permits, 1) <= args->limit;
+}
+
+struct refusal_wait refusal_begin_wait(pid_t pid)
+{
+    return (struct refusal_wait){.pid = pid,
+                                 .inspect_at_ms = clock_now_ms() + REFUSAL_NESTED_MS,
+                                 .print_at_ms = clock_now_ms() + REFUSAL_PRINT_MS};
+}
+
+int64_t refusal_inspect(struct refusal_wait *wait, const struct args *args, struct link *link)
+{
+    if (clock_now_ms() >= wait->inspect_at_ms) {
+        const char *key = args_key(args, wait->key_index);
+        wait->call_id = link_send(link, "inspect", json_pack("{s:s}", "key", key));
+        wait->inspect_at_ms = CLOCK_NEVER_MS;
+    }
+    return wait->inspect_at_ms;
+}
+
+/* Prints the holder if that is due, and plans the next `inspect`. `lock` is NULL after an error. */
+static void refusal_print_holder(struct refusal_wait *wait, const struct args *args,
+                                 const json_t *lock)
+{
+    char who[TEXT_HOLDER_CAP] = "whose holder is unknown because Redis cannot be asked";
+    char time[REPLY_BOUND_CAP] = "";
     const json_t *stall = json_object_get(lock, "stall");
     if (stall != NULL && reply_count_holders(lock) == 0) {
-        /* The phrase must not count down: it is printed again whenever it changes. */
-        snprintf(holder.phrase, sizeof(holder.phrase), "because %s", reply_text(stall, "text"));
-        (void)reply_stall_bound(stall, holder.held);
-        return holder;
+        /* `who` must not count down: it is printed again whenever it changes. */
+        snprintf(who, sizeof(who), "because %s", reply_text(stall, "text"));
+        (void)reply_stall_bound(stall, time);
+    } else if (lock != NULL) {
+        (void)reply_who(lock, who);
+        (void)reply_for_how_long(lock, time);
     }
-    (void)reply_who(lock, holder.phrase);
-    (void)reply_for_how_long(lock, holder.held);
-    return holder;
+    int64_t now_ms = clock_now_ms();
+    bool is_new = wait->printed[0] != '\0' && strcmp(wait->printed, who) != 0;
+    if (is_new || now_ms >= wait->print_at_ms) {
+        text_warn("waiting for %s, %s%s", args_key(args, wait->key_index), who, time);
+        strcpy(wait->printed, who);
+        wait->print_at_ms = now_ms + REFUSAL_REMIND_MS;
+    }
+    bool is_watched = wait->printed[0] != '\0' && (args->is_verbose || isatty(STDERR_FILENO));
+    wait->inspect_at_ms = is_watched ? now_ms + REFUSAL_INSPECT_MS : wait->print_at_ms;
 }
 
-void refusal_say_waiting(struct rlock_client *client, const struct args *args)
+void refusal_on_event(struct refusal_wait *wait, const struct args *args,
+                      const struct rlock_event *event)
 {
-    const char *key;
-    bool is_said = !args_tells_conflicts(args);
-    for (size_t i = 0; !is_said && (key = args_key(args, i)) != NULL; i++) {
-        json_t *lock = lookup_call(client, "inspect", key, REFUSAL_ASK_MS);
-        struct refusal_holder holder = refusal_find_holder(lock, getpid());
-        is_said = lock != NULL && !holder.is_own;
-        if (is_said) {
-            text_warn("waiting for %s, %s%s", key, holder.phrase, holder.held);
-        }
-        json_decref(lock);
+    if (event->type != RLOCK_EVENT_REPLY || event->call_id != wait->call_id) {
+        return;
     }
-}
-
-void refusal_say_grant(const struct args *args, int64_t waited_ms, int64_t fence)
-{
-    if (args->is_verbose) {
-        text_warn("acquired \"%s\" after %.3f seconds, with fencing token %lld", args->operand,
-                  (double)waited_ms / 1000, (long long)fence);
+    json_t *lock = event->result != NULL ? json_loads(event->result, 0, NULL) : NULL;
+    if (refusal_count_outer(lock) > 0 &&
+        !(args_is_detached(args) && refusal_fits_beside_outer(args, lock))) {
+        wait->outer_key = args_key(args, wait->key_index);
+    } else if (refusal_find_pid(lock, wait->pid) != NULL) {
+        wait->key_index = (wait->key_index + 1) % (args->n_more_keys + 1);
+        wait->inspect_at_ms = clock_now_ms() + REFUSAL_INSPECT_MS;
+    } else if (args_tells_conflicts(args)) {
+        refusal_print_holder(wait, args, lock);
     }
+    json_decref(lock);
 }

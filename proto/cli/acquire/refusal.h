@@ -9,8 +9,8 @@
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/process/signals.h"
+#include "proto/cli/query/link.h"
 #include "proto/cli/query/reply.h"
-#include "proto/rlock.h"
 
 #include <sys/types.h>
 
@@ -25,6 +25,8 @@ const char *refusal_begin(const char *key, char ret[REFUSAL_BEGIN_CAP]);
 int refusal_say_failure(const struct args *args, const struct rlock_error *error,
                         int64_t waited_ms);
 
+/* Whether the error has that `why` of protocol.md, or would have it if the daemon were newer. */
+bool refusal_has_reason(const struct rlock_error *error, const char *why);
 /* Whether the lock is taken, as opposed to an error that left this open. */
 bool refusal_is_conflict(const struct rlock_error *error);
 
@@ -32,36 +34,40 @@ bool refusal_is_conflict(const struct rlock_error *error);
  * reply to `inspect`, or NULL. */
 void refusal_describe(const json_t *lock, char ret[TEXT_HOLDER_CAP]);
 
-/* Prints a conflict, and the reason for it. */
-void refusal_say_taken(const struct args *args, const struct rlock_error *error, int64_t waited_ms,
-                       const char *reason);
+/* Prints a conflict and its reason, unless the options ask for silence. Returns the status of -E. */
+int refusal_say_taken(const struct args *args, const struct rlock_error *error, int64_t waited_ms,
+                      const char *reason);
 
 /*
- * Asks the daemon who has the lock, and prints the holder if `is_reported`. Returns the exit
+ * Asks the daemon who has the lock, and prints it in the same way. Returns the exit
  * status: that of -E, unless the holder is an rlock around this process. Not to be called from an
  * event function.
  */
 int refusal_say_conflict(struct rlock_client *client, const struct args *args,
-                         const struct rlock_error *error, int64_t waited_ms, bool is_reported);
+                         const struct rlock_error *error, int64_t waited_ms);
 
 /* Whether a signal has ended the wait. If so, this prints a message and sets *ret_status. Closing
  * the connection then withdraws the request, or releases the lock. */
 bool refusal_is_interrupted(struct signals *signals, const char *key, int *ret_status);
 
-/* The holder of a key that a process waits for. */
-struct refusal_holder {
-    bool is_own;    /* the process itself: of several keys, it has got this one */
-    bool is_nested; /* an rlock around the process, which therefore waits for itself */
-    char phrase[TEXT_HOLDER_CAP];
-    /* For how long it has held the key, or how long a stall can last; "": not known. */
-    char held[REPLY_BOUND_CAP];
+/* How many permits of the key the rlocks around this process hold, according to `inspect`. */
+int64_t refusal_count_outer(const json_t *lock);
+/* The holder on this host with that pid, or NULL. */
+const json_t *refusal_find_pid(const json_t *lock, pid_t pid);
+
+/* Inspects the keys of a waiting request: to find out whether it waits for itself, and to print the
+ * holder. A terminal gets a line for each new holder, and a log gets one line a minute. */
+struct refusal_wait {
+    pid_t pid;        /* under which the daemon knows this process */
+    size_t key_index; /* the key to inspect; the request has got the earlier ones */
+    int64_t call_id;  /* the `inspect` in flight; 0: none */
+    int64_t inspect_at_ms, print_at_ms;
+    char printed[TEXT_HOLDER_CAP]; /* the holder as last printed; "": none yet */
+    const char *outer_key;         /* a key for which the request would wait for ever; NULL: none */
 };
-/* `lock`: the reply to `inspect`. */
-struct refusal_holder refusal_find_holder(const json_t *lock, pid_t self);
 
-/* Prints the holder for a process that waits in a blocking call. Of several keys, the first may be
- * granted already. */
-void refusal_say_waiting(struct rlock_client *client, const struct args *args);
-
-/* With --verbose, reports the end of the wait. */
-void refusal_say_grant(const struct args *args, int64_t waited_ms, int64_t fence);
+struct refusal_wait refusal_begin_wait(pid_t pid);
+/* Sends `inspect` if that is due. Returns when to call this function again. */
+int64_t refusal_inspect(struct refusal_wait *wait, const struct args *args, struct link *link);
+void refusal_on_event(struct refusal_wait *wait, const struct args *args,
+                      const struct rlock_event *event);

@@ -5,18 +5,12 @@
 
 #include "proto/cli/acquire/refusal.h"
 #include "proto/cli/base/text.h"
-#include "proto/cli/query/daemon_info.h"
 #include "proto/cli/query/lookup.h"
-#include "proto/cli/query/no_daemon.h"
-#include "proto/cli/query/query.h"
 #include "proto/cli/query/reply.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sysexits.h>
 #include <unistd.h>
 
 enum {
@@ -29,6 +23,9 @@ enum {
     RETRY_OFFER_MS_MAX = 1000, /* how long Redis keeps a free key for a host that has queued */
     RETRY_SOME_KEYS_MS = 3000, /* how long a host that fails to get all keys can hold some */
     RETRY_STANDBY_PAUSE_MS_MAX = 666, /* with the random part, two attempts a second */
+    RETRY_CLOCKS_MS = 1000,   /* the tolerance for a duration that the daemon has measured */
+    RETRY_CONNECT_MS = 20,    /* between two attempts to connect at the start */
+    RETRY_RECONNECT_MS = 100, /* the same after a restart, which all waiters notice together */
 };
 
 bool retry_is_wanted(const struct args *args)
@@ -50,8 +47,11 @@ static int64_t retry_duration_ms(const struct args *args)
 
 struct retry retry_begin(const struct args *args)
 {
-    struct retry retry = {
-        .args = args, .begun_at_ms = clock_now_ms(), .period.end_ms = CLOCK_NEVER_MS};
+    struct retry retry = {.args = args,
+                          .pid = getpid(),
+                          .wait_ms = args->wait_ms,
+                          .begun_at_ms = clock_now_ms(),
+                          .period.end_ms = CLOCK_NEVER_MS};
     if (args->once_per_ms != 0) {
         retry.period = period_at(args->once_per_ms, retry.begun_at_ms, clock_now_ms());
     }
@@ -60,51 +60,91 @@ struct retry retry_begin(const struct args *args)
     return retry;
 }
 
+static void retry_miss_daemon(struct retry *retry)
+{
+    if (retry->absent_since_ms == 0) {
+        retry->absent_since_ms = clock_now_ms();
+    }
+}
+
+void retry_on_event(struct retry *retry, const struct rlock_event *event)
+{
+    if (event->type == RLOCK_EVENT_AWAY) {
+        retry->has_lost_daemon = true;
+        retry_miss_daemon(retry);
+    } else if (event->error == NULL || event->error->code == RLOCK_E_HELD ||
+               event->error->code == RLOCK_E_UNAVAILABLE) {
+        retry->absent_since_ms = 0;
+    }
+}
+
 bool retry_is_period_over(const struct retry *retry)
 {
     return clock_now_ms() >= retry->period.end_ms;
 }
 
-int64_t retry_daemon_until_ms(const struct retry *retry, int64_t since_ms)
+int64_t retry_plan_cooldown(struct retry *retry, int64_t from_ms)
+{
+    const struct args *args = retry->args;
+    if (args->once_per_ms == 0) {
+        return args->at_least_ms;
+    }
+    if (retry_is_period_over(retry)) {
+        int64_t now_ms = clock_now_ms();
+        retry->period = period_at(args->once_per_ms, now_ms, now_ms);
+    }
+    /* The week in which the clocks are set back is longer than the longest cooldown. */
+    int64_t left_ms = clock_earlier(retry->period.end_ms - from_ms, RLOCK_AT_LEAST_MS_MAX);
+    return clock_later(left_ms, args->at_least_ms);
+}
+
+int64_t retry_wait_until_ms(const struct retry *retry)
+{
+    return retry->wait_ms >= 0 ? retry->begun_at_ms + retry->wait_ms : CLOCK_NEVER_MS;
+}
+
+int64_t retry_daemon_until_ms(const struct retry *retry)
 {
     const struct args *args = retry->args;
     if (!retry_is_wanted(args)) {
-        return since_ms + args_patience_ms(args);
+        return retry->absent_since_ms + args_patience_ms(args);
     }
     if (!args_has_connect_wait(args)) {
         return retry->until_ms;
     }
-    return clock_earlier(since_ms + args->connect_wait_ms, retry->until_ms);
+    return clock_earlier(retry->absent_since_ms + args->connect_wait_ms, retry->until_ms);
+}
+
+static int64_t retry_reconnect_until_ms(const struct retry *retry)
+{
+    return clock_earlier(retry_daemon_until_ms(retry), retry_wait_until_ms(retry));
+}
+
+json_t *retry_greet(struct retry *retry, struct rlock_client *client)
+{
+    /* systemd accepts connections while the daemon is still absent. */
+    int64_t until_ms = retry->absent_since_ms != 0 && !retry_is_wanted(retry->args)
+                           ? retry_reconnect_until_ms(retry)
+                           : retry->until_ms;
+    int64_t timeout_ms = clock_later(until_ms - clock_now_ms(), LINK_HANG_MS);
+    json_t *hello = lookup_call(client, "hello", NULL, (int)clock_earlier(timeout_ms, INT32_MAX));
+    const json_t *defaults = json_object_get(hello, "defaults");
+    retry->pid = (pid_t)reply_int(defaults, "pid", retry->pid);
+    if (hello != NULL && retry->wait_ms == RLOCK_DEFAULT) {
+        retry->wait_ms = reply_int(defaults, "wait_ms", RLOCK_FOREVER);
+    }
+    return hello;
 }
 
 /* --- what a failure means --------------------------------------------------------------------- */
 
-/* Whether Redis refuses for a reason that only an administrator can remove. */
-static bool retry_is_denied_by_redis(const struct rlock_error *error)
-{
-    static const char *const codes[] = {"WRONGTYPE", "NOPERM", "NOAUTH", "WRONGPASS"};
-    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
-        if (strstr(error->last_error, codes[i]) != NULL) {
-            return true;
-        }
-    }
-    return false;
-}
-
 bool retry_is_temporary(const struct rlock_error *error)
 {
-    switch (error->code) {
-    case RLOCK_E_UNAVAILABLE:
-        return !retry_is_denied_by_redis(error);
-    case RLOCK_E_SHUTTING_DOWN:
-    case -ENOENT:
-    case -ECONNREFUSED:
-    case -ECONNRESET:
-    case -ETIMEDOUT:
-        return true;
-    default:
-        return false;
+    if (error->code == RLOCK_E_UNAVAILABLE) {
+        return !refusal_has_reason(error, "redis_denied") &&
+               !refusal_has_reason(error, "not_a_lock");
     }
+    return link_is_absence(error->code) || error->code == -ETIMEDOUT;
 }
 
 /* Whether the reply to `inspect` shows that a process holds the key, or has held it. */
@@ -124,22 +164,54 @@ static bool retry_is_taken(const struct retry *retry, const json_t *lock)
     return reply_text(lock, "silent_host")[0] == '\0' || left_ms > RETRY_OFFER_MS_MAX;
 }
 
+/* A token outlives its process, so an older lock can have the same pid. */
+static bool retry_is_own_holder(const struct retry *retry, const json_t *lock)
+{
+    const json_t *own = refusal_find_pid(lock, retry->pid);
+    return own != NULL &&
+           reply_int(own, "held_ms", 0) <= clock_now_ms() - retry->begun_at_ms + RETRY_CLOCKS_MS;
+}
+
 /* Whether the key is locked because of a grant to this very process, which never arrived. */
 static bool retry_is_own_grant(const struct retry *retry, struct rlock_client *client,
                                const char *key, const json_t *lock)
 {
     if (reply_count_holders(lock) > 0) {
-        return reply_int(reply_find_holder(lock, 0), "pid", 0) == getpid();
+        return retry_is_own_holder(retry, lock);
     }
     if (!reply_is_resting(lock) && !json_is_true(json_object_get(lock, "abandoned"))) {
         return false;
     }
-    json_t *history = lookup_call(client, "history", key, QUERY_MS_MAX);
+    json_t *history = lookup_call(client, "history", key, LINK_HANG_MS);
     const json_t *last = json_array_get(json_object_get(history, "grants"), 0);
-    bool is_own = reply_int(last, "pid", 0) == getpid() &&
+    bool is_own = reply_int(last, "pid", 0) == retry->pid &&
                   reply_int(last, "ended_ms_ago", 0) <= clock_now_ms() - retry->begun_at_ms;
     json_decref(history);
     return is_own;
+}
+
+static void retry_blame_lost_grant(struct rlock_error *error, const char *key)
+{
+    *error = (struct rlock_error){
+        .code = RLOCK_E_UNAVAILABLE,
+        .message = "the daemon stopped before it could deliver the lock, and the key stays locked"};
+    snprintf(error->key, sizeof(error->key), "%s", key);
+}
+
+bool retry_find_lost_grant(const struct retry *retry, struct rlock_client *client,
+                           struct rlock_error *ret_error)
+{
+    const char *key;
+    for (size_t i = 0; (key = args_key(retry->args, i)) != NULL; i++) {
+        json_t *lock = lookup_call(client, "inspect", key, LINK_HANG_MS);
+        bool is_own = retry_is_own_holder(retry, lock);
+        json_decref(lock);
+        if (is_own) {
+            retry_blame_lost_grant(ret_error, key);
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Checks a refusal because of a holder. Returns whether another attempt makes sense. */
@@ -150,9 +222,7 @@ static bool retry_doubts_holder(const struct retry *retry, struct rlock_client *
     bool is_taken = is_own || retry_is_taken(retry, lock);
     /* In these two cases the job might run on no host, so the status of -E would hide a failure. */
     if (is_own) {
-        error->code = RLOCK_E_UNAVAILABLE;
-        snprintf(error->message, sizeof(error->message),
-                 "the daemon stopped before it could deliver the lock, and the key stays locked");
+        retry_blame_lost_grant(error, key);
     } else if (!is_taken && retry->failure.code != 0) {
         *error = retry->failure;
     }
@@ -192,7 +262,7 @@ static bool retry_outwaits_holder(const struct retry *retry, const json_t *lock)
     const struct period *period = &retry->period;
     int64_t cooldown_ms = retry_find_cooldown_ms(retry, lock);
     int64_t free_at_ms = clock_now_ms() + cooldown_ms;
-    if (args->once_per_ms == 0 || refusal_find_holder(lock, getpid()).is_nested) {
+    if (args->once_per_ms == 0 || refusal_count_outer(lock) > 0) {
         return false;
     }
     /* The job is done. The cooldown can end early by this host's clock if the winner's clock is
@@ -247,7 +317,7 @@ static bool retry_follows_refusal(struct retry *retry, struct rlock_client *clie
 {
     const struct rlock_error refusal = *error; /* a copy, since `error` can be replaced */
     const char *key = refusal.key[0] != '\0' ? refusal.key : retry->args->operand;
-    json_t *lock = lookup_call(client, "inspect", key, QUERY_MS_MAX);
+    json_t *lock = lookup_call(client, "inspect", key, LINK_HANG_MS);
     bool is_wanted = retry_doubts_holder(retry, client, key, lock, error) ||
                      (error->code == RLOCK_E_HELD && retry_suspects_rival(retry));
     if (!is_wanted && retry_outwaits_holder(retry, lock)) {
@@ -262,89 +332,41 @@ static bool retry_follows_refusal(struct retry *retry, struct rlock_client *clie
     return is_wanted;
 }
 
-int64_t retry_plan(struct retry *retry, struct rlock_client *client, struct rlock_error *error)
+static int64_t retry_plan_reconnect(struct retry *retry, const struct link *link)
 {
+    retry_miss_daemon(retry);
+    retry->has_lost_daemon |= link->state != LINK_CLOSED;
+    if (retry_is_wanted(retry->args)) {
+        return retry_pause(retry, retry_daemon_until_ms(retry));
+    }
+    int64_t now_ms = clock_now_ms();
+    int64_t pause_ms = retry->has_lost_daemon ? RETRY_RECONNECT_MS : RETRY_CONNECT_MS;
+    return now_ms < retry_reconnect_until_ms(retry) ? now_ms + pause_ms : CLOCK_NEVER_MS;
+}
+
+int64_t retry_plan(struct retry *retry, const struct link *link, struct rlock_error *error)
+{
+    /* A pool waits out other errors by itself. Its waiters can exceed a limit of connections. */
+    if (retry->args->any != NULL) {
+        bool is_absent = link_is_absence(error->code) || link->state == LINK_ENDED;
+        return is_absent ? retry_plan_reconnect(retry, link) : CLOCK_NEVER_MS;
+    }
     if (!retry_is_wanted(retry->args)) {
-        return CLOCK_NEVER_MS;
+        return link_is_absence(error->code) ? retry_plan_reconnect(retry, link) : CLOCK_NEVER_MS;
     }
     if (error->code == RLOCK_E_HELD) {
-        retry->absent_since_ms = 0;
-        return retry_follows_refusal(retry, client, error) ? retry_pause(retry, retry->until_ms)
-                                                           : CLOCK_NEVER_MS;
+        return retry_follows_refusal(retry, link->client, error)
+                   ? retry_pause(retry, retry->until_ms)
+                   : CLOCK_NEVER_MS;
     }
     if (!retry_is_temporary(error)) {
         return CLOCK_NEVER_MS;
     }
-    if (client == NULL) {
-        if (retry->absent_since_ms == 0) {
-            retry->absent_since_ms = clock_now_ms();
-        }
-        return retry_pause(retry, retry_daemon_until_ms(retry, retry->absent_since_ms));
+    if (link->state == LINK_CLOSED) {
+        return retry_plan_reconnect(retry, link);
     }
-    retry->absent_since_ms = retry->refused_since_ms = 0;
+    retry->refused_since_ms = 0;
     retry->has_lost_daemon |= error->code != RLOCK_E_UNAVAILABLE;
     retry->failure = *error;
     return retry_pause(retry, retry->until_ms);
-}
-
-void retry_sleep(int64_t until_ms)
-{
-    (void)poll(NULL, 0, (int)clock_later(until_ms - clock_now_ms(), 0));
-}
-
-/* --- connecting ------------------------------------------------------------------------------- */
-
-/* Sends `hello` if an option needs the daemon's version. --nested needs a reply, too, because
- * nested_leave_out() takes silence to mean that there is no outer lock. Returns 0 or an error code;
- * *ret_status is the result of checking the version. */
-static int retry_greet(const struct retry *retry, struct rlock_client *client, int *ret_status)
-{
-    const char *option = daemon_info_find_new_option(retry->args);
-    json_t *hello;
-    if (option == NULL && !retry->args->is_nested) {
-        return 0;
-    }
-    int64_t timeout_ms = clock_later(retry->until_ms - clock_now_ms(), QUERY_MS_MAX);
-    int code = daemon_info_ask(client, (int)timeout_ms, &hello);
-    if (code == 0) {
-        *ret_status = option != NULL ? daemon_info_check_version(hello, option) : 0;
-        json_decref(hello);
-    }
-    return code;
-}
-
-static int retry_say_unconnected(const struct rlock_client *client, int code, const char *what)
-{
-    if (client == NULL) {
-        return no_daemon_say(what, code);
-    }
-    if (code == -ETIMEDOUT) {
-        no_daemon_say_silent(what);
-    } else {
-        (void)text_warn_failure(code, rlock_error(client), what);
-    }
-    return EX_UNAVAILABLE;
-}
-
-int retry_connect(struct retry *retry, struct rlock_client **client, const char *what)
-{
-    for (;;) {
-        int status = 0;
-        rlock_close(*client);
-        *client = NULL;
-        struct rlock_error error = {.code = rlock_open(NULL, QUERY_MS_MAX, client)};
-        if (error.code == 0) {
-            error.code = retry_greet(retry, *client, &status);
-        }
-        if (error.code == 0) {
-            return status;
-        }
-        int64_t at_ms = retry_plan(retry, *client, &error);
-        if (at_ms != CLOCK_NEVER_MS) {
-            retry_sleep(at_ms);
-        }
-        if (at_ms == CLOCK_NEVER_MS || retry_is_period_over(retry)) {
-            return retry_say_unconnected(*client, error.code, what);
-        }
-    }
 }

@@ -3,15 +3,11 @@
 #pragma once
 
 /*
- * Lets a scheduled job wait out a short outage. With --at-least, -n means "do not wait for a
+ * Decides when to ask again. Every request waits for an absent daemon, within --connect-wait.
+ *
+ * A scheduled job also waits out a short outage. With --at-least, -n means "do not wait for a
  * holder": while Redis or the daemon is unavailable, `run`, `hold` and `take` retry silently, for
  * up to a minute and for at most half of the --at-least time.
- *
- *                            granted, a holder, or a permanent error
- *     connect --> attempt ------------------------------------------> end
- *                  ^   |                                               ^
- *                  |   | any other failure                             |
- *                  '- pause ---------------- the time is over ---------'
  *
  * An attempt without a reply might have locked the key in Redis. All other hosts are then refused
  * and skip the job, so this host must be the one that runs it. Two rules ensure that:
@@ -29,50 +25,56 @@
 
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/clock.h"
-#include "proto/rlock.h"
+#include "proto/cli/query/link.h"
 #include "proto/wire/period.h"
-
-#include <jansson.h>
 
 struct retry {
     const struct args *args;
+    pid_t pid; /* under which the daemon knows this process */
     int64_t begun_at_ms;
-    int64_t until_ms;     /* the last attempt begins at this instant */
+    int64_t wait_ms;      /* -w; retry_greet() replaces RLOCK_DEFAULT */
+    int64_t until_ms;     /* when the last attempt of a scheduled job begins */
     struct period period; /* of --once-per, by clock_now_ms(); without that option, it never ends */
     bool has_said_standby; /* --verbose has reported the standby */
     unsigned n_pauses;
-    int64_t absent_since_ms;    /* the first failure to connect in a row; 0: none */
+    int64_t absent_since_ms;    /* when the daemon was first missed; 0: it has replied since */
     int64_t refused_since_ms;   /* the first refusal of several keys since `failure`; 0: none */
-    bool has_lost_daemon;       /* a connection has broken; the caller can set it, too */
+    bool has_lost_daemon;       /* a connection has broken */
     struct rlock_error failure; /* the last temporary error of a request; code 0: none */
 };
 
-/* Whether the options ask for retries. If not, retry_plan() never plans one. */
+/* Whether the options are those of a scheduled job. */
 bool retry_is_wanted(const struct args *args);
 struct retry retry_begin(const struct args *args);
+void retry_on_event(struct retry *retry, const struct rlock_event *event);
+/* Asks the daemon for `pid` and `wait_ms`. Returns the result of `hello`, which the caller frees,
+ * or NULL after an error. */
+json_t *retry_greet(struct retry *retry, struct rlock_client *client);
 
 /* Whether the error is that of an outage, which can end without an administrator. */
 bool retry_is_temporary(const struct rlock_error *error);
 
 /* Whether the period of --once-per has ended, so that no further attempt is allowed. */
 bool retry_is_period_over(const struct retry *retry);
+/* The cooldown that the options ask for, if the daemon grants the lock at `from_ms`. A run belongs
+ * to the period in which it begins, so this moves on to the present period. */
+int64_t retry_plan_cooldown(struct retry *retry, int64_t from_ms);
 
 /* The rest of the key's cooldown, according to `inspect`; 0: it has none, or that is unknown. */
 int64_t retry_find_cooldown_ms(const struct retry *retry, const json_t *lock);
 
-/* When to give up on a daemon that has not been running since `since_ms`. */
-int64_t retry_daemon_until_ms(const struct retry *retry, int64_t since_ms);
+/* When the wait for a holder ends; CLOCK_NEVER_MS also if only the daemon knows that. */
+int64_t retry_wait_until_ms(const struct retry *retry);
+/* When to give up on the daemon, which is absent. */
+int64_t retry_daemon_until_ms(const struct retry *retry);
 
-/* For a command with retries: closes *client, connects anew, and checks that the daemon supports
- * the options. `what` begins the error message. Returns 0, or an exit status after a message. The
- * caller closes *client in both cases. */
-int retry_connect(struct retry *retry, struct rlock_client **client, const char *what);
+/* Whether a key is held by a grant to this process that never arrived. If so, it sets the error. */
+bool retry_find_lost_grant(const struct retry *retry, struct rlock_client *client,
+                           struct rlock_error *ret_error);
 
 /*
  * Decides what follows a failed attempt, and returns when the next one is due. CLOCK_NEVER_MS: the
- * caller is to report `error`, which this function replaces if it would be misleading. `client` is
- * NULL after a failure to connect. Not to be called from an event function.
+ * caller is to report `error`, which this function replaces if it would be misleading. Not to be
+ * called from an event function.
  */
-int64_t retry_plan(struct retry *retry, struct rlock_client *client, struct rlock_error *error);
-/* Waits until that instant, for a caller that does not handle signals. */
-void retry_sleep(int64_t until_ms);
+int64_t retry_plan(struct retry *retry, const struct link *link, struct rlock_error *error);

@@ -272,9 +272,8 @@ static int doctor_report_failure(struct query *query, struct doctor *doctor, int
 /* Returns the exit status. */
 static int doctor_check(struct query *query, struct doctor *doctor)
 {
-    struct rlock_client *client = NULL;
-    int code = rlock_open(NULL, DOCTOR_CONNECT_MS, &client);
-    rlock_close(client);
+    int code = link_open(&query->link, DOCTOR_CONNECT_MS);
+    link_close(&query->link);
     if (code != 0) {
         struct no_daemon_diagnosis diagnosis;
         no_daemon_diagnose(code, &diagnosis);

@@ -48,7 +48,7 @@ enum {
     SHUTDOWN_QUIET_ROUNDS = 3,
     SHUTDOWN_FAILURES_MAX = 3, /* of systemctl, in a row */
     /* systemd kills this command if it has made no progress for this time. */
-    SHUTDOWN_EXTEND_MS = 2 * (SYSTEMCTL_TIMEOUT_MS + QUERY_MS_MAX),
+    SHUTDOWN_EXTEND_MS = 2 * (SYSTEMCTL_TIMEOUT_MS + LINK_HANG_MS),
 };
 
 /* Limits of the protocol. */
@@ -405,7 +405,7 @@ int shutdown_command(struct query *query, const struct args *args)
     if (is_stopping) {
         struct shutdown shutdown = {
             .query = query, .begin_ms = CLOCK_NEVER_MS, .signals = json_object()};
-        query->timeout_ms = QUERY_MS_MAX;
+        query->timeout_ms = LINK_HANG_MS;
         code = shutdown_await_clients(&shutdown);
         json_decref(shutdown.jobs);
         json_decref(shutdown.signals);

@@ -12,6 +12,11 @@ bool args_tells_conflicts(const struct args *args)
     return args->is_verbose || (!args->is_quiet && args->conflict_status != 0);
 }
 
+bool args_is_detached(const struct args *args)
+{
+    return args->for_ms != 0;
+}
+
 const char *args_key(const struct args *args, size_t at)
 {
     return at == 0 ? args->operand : args->more_keys[at - 1];

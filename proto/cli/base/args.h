@@ -60,6 +60,9 @@ struct args {
  * lock is nothing to report. */
 bool args_tells_conflicts(const struct args *args);
 
+/* Whether the lock is to belong to a token, as with `take`. */
+bool args_is_detached(const struct args *args);
+
 /* The key on the command line, then those of -K, then NULL. */
 const char *args_key(const struct args *args, size_t at);
 /* Replaces these keys. `n_keys` is at least 1. */

@@ -388,7 +388,7 @@ int show_key(struct query *query, const struct args *args)
     }
     if (!args->is_json) {
         show_lock(lock);
-        show_job(query->client, lock, args->operand);
+        show_job(query->link.client, lock, args->operand);
         if (strcmp(reply_text(lock, "state"), "free") == 0) {
             show_keys_below(query, lock, args->operand);
         }

@@ -18,12 +18,12 @@
 #include "proto/cli/inspect/top_screen.h"
 #include "proto/cli/process/signals.h"
 #include "proto/cli/query/hosts.h"
-#include "proto/cli/query/query.h"
+#include "proto/cli/query/link.h"
+#include "proto/cli/query/no_daemon.h"
 #include "proto/cli/query/reply.h"
 
 #include <inttypes.h>
 #include <ncurses.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -43,7 +43,7 @@ enum {
 };
 
 struct top {
-    struct rlock_client *client; /* NULL: the daemon has gone */
+    struct link link;
     struct signals signals;
     int64_t call_id; /* of the request for counters or keys; 0: none is in flight */
     int64_t asked_at_ms, next_at_ms;
@@ -71,17 +71,6 @@ static void top_complain(struct top *top, const char *what, const char *why)
 {
     snprintf(top->head, sizeof(top->head), "%s%s", what, why);
     top->is_new = true;
-}
-
-/* If the connection has ended, the request is dropped here, and rlock_dispatch() finds the end. */
-static void top_ask(struct top *top, const char *method, json_t *params, int64_t *ret_id)
-{
-    *ret_id = 0;
-    if (top->client != NULL) {
-        query_start(top->client, method, params, ret_id);
-    } else {
-        json_decref(params);
-    }
 }
 
 /* Prints the first line with the numbers of held locks and of waiters. */
@@ -132,7 +121,7 @@ static void top_ask_keys(struct top *top)
     json_t *params;
     if (hosts_next(&top->hosts, &method, &params)) {
         top->asked_at_ms = clock_now_ms();
-        top_ask(top, method, params, &top->call_id);
+        top->call_id = link_send(&top->link, method, params);
         return;
     }
     json_t *locks = hosts_locks(&top->hosts);
@@ -198,25 +187,14 @@ static void top_on_event(struct rlock_client *client, const struct rlock_event *
     top_ask_keys(top);
 }
 
-static void top_connect(struct top *top)
-{
-    if (rlock_open(NULL, TOP_CONNECT_MS, &top->client) == 0) {
-        rlock_on_event(top->client, top_on_event, top);
-    } else {
-        top_complain(top, "no daemon at ", rlock_socket_path());
-    }
-}
-
-/* Handles the daemon's messages, and starts the next round if it is due. */
+/* Starts the next round if it is due. */
 static void top_tend(struct top *top)
 {
     int64_t now_ms = clock_now_ms();
-    int code = top->client != NULL ? rlock_dispatch(top->client) : 0;
-    if (code != 0) {
-        rlock_close(top->client);
-        top->client = NULL;
+    if (top->link.state == LINK_ENDED) {
+        link_close(&top->link);
         /* A daemon that has refused the connection would refuse the next one at once, too. */
-        top->next_at_ms = code == RLOCK_E_LIMIT ? now_ms + TOP_PAUSE_MS : now_ms;
+        top->next_at_ms = top->link.error.code == RLOCK_E_LIMIT ? now_ms + TOP_PAUSE_MS : now_ms;
     }
     if (top->call_id != 0 && now_ms >= top->asked_at_ms + TOP_SILENCE_MS) {
         top_complain(top, "the daemon does not reply", "");
@@ -226,11 +204,11 @@ static void top_tend(struct top *top)
     }
     top->asked_at_ms = now_ms;
     top->next_at_ms = now_ms + TOP_PAUSE_MS;
-    if (top->client == NULL) {
-        top_connect(top);
+    if (top->link.state == LINK_CLOSED && link_open(&top->link, TOP_CONNECT_MS) != 0) {
+        top_complain(top, "no daemon at ", rlock_socket_path());
     }
     hosts_deinit(&top->hosts);
-    top_ask(top, "stats", json_object(), &top->call_id);
+    top->call_id = link_send(&top->link, "stats", json_object());
 }
 
 /* --- the keyboard ----------------------------------------------------------------------------- */
@@ -309,7 +287,8 @@ static void top_take_key(struct top *top, int c)
     } else if (top->mode == TOP_FORCING) {
         top->mode = TOP_LOOKING;
         if (c == 'y' || c == 'Y') {
-            top_ask(top, "force_unlock", json_pack("{s:s}", "key", top->forced), &top->force_id);
+            top->force_id =
+                link_send(&top->link, "force_unlock", json_pack("{s:s}", "key", top->forced));
             strcpy(top->news,
                    top->force_id != 0 ? "waiting for the daemon ..." : "the daemon is not running");
         }
@@ -356,14 +335,13 @@ static void top_draw(struct top *top)
 static void top_wait(struct top *top)
 {
     int signo;
-    int64_t left_ms = clock_later(top->next_at_ms - clock_now_ms(), 0);
+    int64_t until_ms = top->call_id != 0 ? clock_now_ms() + TOP_PAUSE_MS : top->next_at_ms;
     struct pollfd fds[] = {
         {.fd = STDIN_FILENO, .events = POLLIN},
         {.fd = top->signals.fd, .events = POLLIN},
-        {.fd = top->client != NULL ? rlock_fd(top->client) : -1, .events = POLLIN},
     };
-    if (poll(fds, 3, top->call_id != 0 ? TOP_PAUSE_MS : (int)left_ms) > 0 &&
-        (fds[0].revents & ~POLLIN) != 0) {
+    link_wait(&top->link, until_ms, fds, 2);
+    if ((fds[0].revents & ~POLLIN) != 0) {
         top->mode = TOP_OVER; /* the terminal has gone */
     }
     while ((signo = signals_next(&top->signals)) != 0) {
@@ -385,13 +363,12 @@ static void top_take_signals(struct top *top)
 int top_command(const struct args *args)
 {
     struct top top = {.mode = TOP_LOOKING, .is_new = true, .all_hosts = args->all_hosts};
-    int c, status = query_connect(&top.client, 0, "");
-    if (status != 0) {
-        return status;
+    top.link = (struct link){.on_event = top_on_event, .ctx = &top};
+    if (link_open(&top.link, LINK_HANG_MS) != 0) {
+        return no_daemon_say("", top.link.error.code);
     }
-    rlock_on_event(top.client, top_on_event, &top);
     top_take_signals(&top);
-    status = top_screen_open();
+    int c, status = top_screen_open();
     while (status == 0 && top.mode != TOP_OVER) {
         top_tend(&top);
         if (top.is_new) {
@@ -406,7 +383,7 @@ int top_command(const struct args *args)
     if (status == 0) {
         top_screen_close();
     }
-    rlock_close(top.client);
+    link_close(&top.link);
     signals_close(&top.signals);
     top_keys_free(&top.top_keys);
     hosts_deinit(&top.hosts);

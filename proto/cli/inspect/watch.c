@@ -68,8 +68,7 @@ static bool watch_is_refused(const struct rlock_error *error)
 /* Closes the connection, so that the next call waits for a new connection. */
 static void watch_disconnect(struct query *query)
 {
-    rlock_close(query->client);
-    query->client = NULL;
+    link_close(&query->link);
     query->patience_ms = WATCH_PATIENCE_MS;
 }
 

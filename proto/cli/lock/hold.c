@@ -11,7 +11,6 @@
 #include "proto/cli/base/text.h"
 #include "proto/cli/commands.h"
 #include "proto/cli/lock/lock_holder.h"
-#include "proto/cli/process/nested.h"
 #include "proto/cli/query/daemon_info.h"
 
 #include <errno.h>
@@ -83,7 +82,7 @@ static int hold_next_signal(struct lock_holder *holder)
 static bool hold_is_held(struct lock_holder *holder)
 {
     const char *key = holder->args->operand;
-    if (!holder->is_connected) {
+    if (!link_is_open(&holder->link)) {
         text_warn("lost %s: the connection to the daemon has ended", key);
         return false;
     }
@@ -129,13 +128,14 @@ static int hold_check_output(int error)
  * lost. Returns the exit status. */
 static int hold_until_end(struct lock_holder *holder, struct pollfd input, struct outlet *output)
 {
-    enum { INPUT, OUTPUT, N_FDS };
+    enum { INPUT, OUTPUT, SIGNALS, N_FDS };
     for (;;) {
         if (hold_check_output(outlet_flush(output, /* max_ms= */ 0)) != 0) {
             return EX_IOERR;
         }
-        struct pollfd fds[N_FDS] = {
-            [INPUT] = input, [OUTPUT] = {.fd = outlet_watch(output), .events = POLLIN}};
+        struct pollfd fds[N_FDS] = {[INPUT] = input,
+                                    [OUTPUT] = {.fd = outlet_watch(output), .events = POLLIN},
+                                    [SIGNALS] = {.fd = holder->signals.fd, .events = POLLIN}};
         lock_holder_turn(holder, holder->valid_until_ms, fds, N_FDS);
         if (!hold_is_held(holder)) {
             return EX_TEMPFAIL;
@@ -237,16 +237,6 @@ static int hold_finish_output(const struct lock_holder *holder, struct outlet *o
     return status;
 }
 
-/* False: the lock is not held, and *ret_status is set. */
-static bool hold_acquire(struct lock_holder *holder, struct args *wanted, int *ret_status)
-{
-    if (wanted->any != NULL) {
-        return lock_holder_take_any(holder, wanted, ret_status);
-    }
-    return nested_leave_out(holder->client, wanted, ret_status) &&
-           lock_holder_take(holder, ret_status);
-}
-
 int hold_command(const struct args *args)
 {
     if (args->with_parent && !hold_follow_parent()) {
@@ -255,8 +245,8 @@ int hold_command(const struct args *args)
     struct lock_holder holder;
     struct outlet output = {.target_fd = STDOUT_FILENO};
     struct args wanted = *args;
-    int status = lock_holder_open(&holder, &wanted);
-    if (status == 0 && hold_acquire(&holder, &wanted, &status)) {
+    int status;
+    if (lock_holder_open(&holder, &wanted, &status)) {
         status = hold_keep(&holder, &output);
         /* If the daemon is silent, the lease is about to expire, and rlock must end now. */
         if (status == EX_TEMPFAIL && holder.state == HOLDER_HELD) {

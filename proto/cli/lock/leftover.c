@@ -5,7 +5,6 @@
 
 #include "proto/cli/base/text.h"
 #include "proto/cli/process/proc.h"
-#include "proto/cli/query/query.h"
 
 #include <jansson.h>
 #include <sys/socket.h>
@@ -53,12 +52,12 @@ static bool leftover_shares_pids(struct rlock_client *client)
 
 void leftover_report(struct lock_holder *holder, pid_t pid)
 {
-    if (!holder->is_connected || holder->away_at_ms != 0 || holder->is_leftover_refused) {
+    if (holder->link.state != LINK_UP || holder->is_leftover_refused) {
         return;
     }
     json_t *params = json_pack("{s:o}", "leftover_command", leftover_pack_command(pid));
-    if (leftover_shares_pids(holder->client)) {
+    if (leftover_shares_pids(holder->link.client)) {
         json_object_set_new(params, "leftover_pid", json_integer(pid));
     }
-    query_start(holder->client, "hello", params, &holder->leftover_id);
+    holder->leftover_id = link_send(&holder->link, "hello", params);
 }

@@ -50,7 +50,7 @@ int note_change(struct query *query, const struct args *args)
     if (code != 0) {
         return code;
     }
-    int status = daemon_info_check_note_change(query->client, "\"rlock note\"");
+    int status = daemon_info_check_note_change(query->link.client, "\"rlock note\"");
     if (status != 0) {
         return query_fail(query, status);
     }
@@ -64,7 +64,7 @@ int note_change(struct query *query, const struct args *args)
     if (bad_value_is_error(code) && bad_value_explain_note("the note", args->rest[0])) {
         return query_fail(query, EX_USAGE);
     }
-    if (code == 0 && daemon_info_hides_note(query->client, args, args->rest[0])) {
+    if (code == 0 && daemon_info_hides_note(query->link.client, args, args->rest[0])) {
         daemon_info_warn_of_note();
     }
     if (code == RLOCK_E_NOT_HELD) {

@@ -22,9 +22,9 @@ struct renewal {
     bool is_pending; /* a request has no reply yet */
 };
 
-/* Prepares the renewals of a lock that is requested with these options. */
-struct renewal renewal_begin(const struct rlock_options *options);
-void renewal_on_grant(struct renewal *renewal, const struct rlock_grant *grant);
+/* Prepares the renewals of a lock that was requested with these options, at that time. */
+struct renewal renewal_begin(const struct rlock_options *options, int64_t sent_at_ms,
+                             const struct rlock_grant *grant);
 
 /* Whether the lock is to get another ttl than the one that the daemon has confirmed. */
 bool renewal_changes_ttl(const struct renewal *renewal, const struct rlock *lock);

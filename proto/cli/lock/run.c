@@ -152,11 +152,11 @@ static void run_lose_parent(struct run *run)
         run->end.parent_killed_at_ms = clock_now_ms();
         run->end.has_no_holder = lock_holder_is_away(&run->holder);
     }
-    if (run->holder.is_connected) {
-        (void)!rlock_inherit(run->holder.client); /* if this fails, the old connection stays */
+    if (link_is_open(&run->holder.link)) {
+        (void)!rlock_inherit(run->holder.link.client); /* if this fails, the old connection stays */
     }
-    if (run->holder.is_connected && !run->is_released && !run->child.has_ended) {
-        job_report_killed(&run->holder.job, run->holder.client, run_job_fence(run));
+    if (link_is_open(&run->holder.link) && !run->is_released && !run->child.has_ended) {
+        job_report_killed(&run->holder.job, &run->holder.link, run_job_fence(run));
     }
 }
 
@@ -249,7 +249,7 @@ static int64_t run_release_parent_at_ms(const struct run *run)
         return CLOCK_NEVER_MS;
     }
     /* The next daemon releases the lock if the parent ends before the keeper has reconnected. */
-    if (run->holder.is_connected && run->holder.away_at_ms != 0) {
+    if (run->holder.link.state == LINK_AWAY) {
         return run->ended_at_ms + RUN_RESTART_MS;
     }
     return run->ended_at_ms + RUN_LINGER_MS;
@@ -357,15 +357,16 @@ static int64_t run_wake_at_ms(const struct run *run)
 static void run_turn(struct run *run)
 {
     struct lock_holder *holder = &run->holder;
-    struct pollfd own = {.fd = holder->signals.own_fd, .events = POLLIN};
-    bool was_connected = holder->is_connected;
-    lock_holder_turn(holder, run_wake_at_ms(run), &own, 1);
-    if (was_connected && !holder->is_connected && holder->state != HOLDER_LOST) {
+    struct pollfd signals[] = {{.fd = holder->signals.fd, .events = POLLIN},
+                               {.fd = holder->signals.own_fd, .events = POLLIN}};
+    bool was_connected = link_is_open(&holder->link);
+    lock_holder_turn(holder, run_wake_at_ms(run), signals, 2);
+    if (was_connected && !link_is_open(&holder->link) && holder->state != HOLDER_LOST) {
         text_warn("%s is at risk: the daemon has gone, so the lease is not renewed",
                   holder->args->operand);
     }
     if (holder->has_returned) {
-        int fd = rlock_share(holder->client);
+        int fd = rlock_share(holder->link.client);
         if (fd >= 0) {
             run_pipe_entrust(&run->parent.pipe, fd);
         }
@@ -507,34 +508,17 @@ static int run_keep(struct run *run)
     return lock_holder_give_back(holder) != 0 ? EX_TEMPFAIL : status;
 }
 
-/* Acquires the keys that no outer rlock holds, and removes the other keys from `args`. False: the
- * command must not run, and *ret_status is set. */
-static bool run_acquire_keys(struct lock_holder *holder, struct args *args, int *ret_status)
-{
-    const char *key = args->operand;
-    if (!nested_leave_out(holder->client, args, ret_status)) {
-        return false;
-    }
-    if (args->operand != key) {
-        job_report_skip_nested(&holder->job, args);
-    }
-    if (args->operand == NULL) {
-        args->operand = key; /* for messages */
-        lock_holder_nest(holder);
-        return true;
-    }
-    (void)!rlock_share(holder->client); /* a broken connection is noticed later */
-    return lock_holder_take(holder, ret_status);
-}
-
 /* Acquires the lock, whose keys are then in `args`. False: the command must not run, and
  * *ret_status is set. */
 static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_status)
 {
-    bool is_acquired = args->any != NULL ? lock_holder_take_any(holder, args, ret_status)
-                                         : run_acquire_keys(holder, args, ret_status);
-    if (!is_acquired || holder->state == HOLDER_NESTED) {
-        return is_acquired;
+    if (!lock_holder_open(holder, args, ret_status)) {
+        return false;
+    }
+    if (args->any != NULL && !pool_set_environment(&holder->acquire.pool, args)) {
+        text_warn("cannot set RLOCK_SLOT: %s", strerror(errno));
+        *ret_status = EX_OSERR;
+        return false;
     }
     if (holder->is_note_hidden) {
         daemon_info_warn_of_note();
@@ -602,8 +586,7 @@ int run_command(const struct args *args)
     if (status != 0) {
         return status;
     }
-    status = lock_holder_open(&run.holder, &wanted);
-    if (status == 0 && run_acquire(&run.holder, &wanted, &status)) {
+    if (run_acquire(&run.holder, &wanted, &status)) {
         if (run.holder.state == HOLDER_NESTED && args->max_hold_ms == 0) {
             child_become(args->rest, &run.holder.signals); /* the outer rlock supervises it */
         }

@@ -6,11 +6,8 @@
  * token. The token is a secret, so it must not appear in a list of processes either.
  */
 
-#include "proto/cli/acquire/pool.h"
-#include "proto/cli/acquire/refusal.h"
-#include "proto/cli/acquire/retry.h"
+#include "proto/cli/acquire/acquire.h"
 #include "proto/cli/base/args.h"
-#include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/commands.h"
 #include "proto/cli/process/terminal.h"
@@ -19,37 +16,17 @@
 #include "proto/cli/query/query.h"
 #include "proto/cli/query/reply.h"
 
+#include <ctype.h>
+#include <errno.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sysexits.h>
 
-enum { TAKE_TOKEN_CAP = 300, TAKE_KEY_SHOWN_MAX = 400 };
+#define TAKE_BOM "\ufeff"
 
-/* Makes params with `key` or `keys`. NULL: a key is not UTF-8. */
-static json_t *take_name_keys(const struct args *args)
-{
-    if (args->n_more_keys == 0) {
-        return json_pack("{s:s}", "key", args->operand);
-    }
-    json_t *keys = json_array();
-    const char *key;
-    for (size_t i = 0; (key = args_key(args, i)) != NULL; i++) {
-        if (json_array_append_new(keys, json_string(key)) != 0) {
-            json_decref(keys);
-            return NULL;
-        }
-    }
-    return json_pack("{s:o}", "keys", keys);
-}
-
-static void take_add(json_t *params, const char *name, int64_t value)
-{
-    if (value != 0) {
-        (void)json_object_set_new(params, name, json_integer(value));
-    }
-}
+enum { TAKE_LINE_CAP = 1024, TAKE_KEY_SHOWN_MAX = 400 };
 
 /* Adds the text, unless it is NULL, and returns params. NULL: the text is not UTF-8. */
 static json_t *take_with_text(json_t *params, const char *name, const char *text)
@@ -61,33 +38,9 @@ static json_t *take_with_text(json_t *params, const char *name, const char *text
     return params;
 }
 
-static json_t *take_params(const struct args *args, int64_t waited_ms)
+static void take_warn_of_note(const struct link *link, const struct args *args)
 {
-    json_t *params = take_name_keys(args);
-    (void)json_object_set_new(params, "detached", json_true());
-    take_add(params, "max_hold_ms", args->for_ms);
-    take_add(params, "ttl_ms", args->ttl_ms);
-    take_add(params, "limit", args->limit);
-    take_add(params, "permits", args->permits);
-    take_add(params, "at_least_ms", args->at_least_ms);
-    if (args->any != NULL) { /* the pool waits instead */
-        (void)json_object_set_new(params, "wait_ms", json_integer(0));
-    } else if (args->wait_ms > 0) { /* waiting for the daemon counts */
-        take_add(params, "wait_ms", clock_later(args->wait_ms - waited_ms, 1));
-    } else if (args->wait_ms != RLOCK_DEFAULT) {
-        (void)json_object_set_new(params, "wait_ms",
-                                  args->wait_ms == RLOCK_FOREVER ? json_null()
-                                                                 : json_integer(args->wait_ms));
-    }
-    if (args->is_shared) {
-        (void)json_object_set_new(params, "mode", json_string("shared"));
-    }
-    return take_with_text(params, "note", args->note);
-}
-
-static void take_warn_of_note(struct query *query, const struct args *args)
-{
-    if (daemon_info_hides_note(query->client, args, args->note)) {
+    if (daemon_info_hides_note(link->client, args, args->note)) {
         daemon_info_warn_of_note();
     }
 }
@@ -105,202 +58,129 @@ static int64_t take_find_fence(const json_t *result, const char *key)
     return reply_int(result, "fence", 0);
 }
 
-/* Unlike `run`, this command does not skip the work with -E 0: its caller goes on. */
-static bool take_reports_conflict(const struct args *args)
+/* Prints the token. For a pool, each member has a line with its key before the token. False: the
+ * output has failed. */
+static bool take_print(const struct args *args, const json_t *result)
 {
-    return args->is_verbose || !args->is_quiet;
-}
-
-/* Ends the command without a lock. Returns a code for query_run(). */
-static int take_give_up(struct query *query, const struct args *args, int status)
-{
-    if (status == EXIT_SUCCESS && take_reports_conflict(args)) {
-        text_warn("warning: exiting with 0 because of -E 0, without the lock and without a token");
-    }
-    return query_fail(query, status);
-}
-
-/* Prints why the lock was not acquired. Returns a code for query_run(). */
-static int take_say_refusal(struct query *query, const struct args *args, int code,
-                            int64_t waited_ms)
-{
-    const struct rlock_error error = query->error; /* a copy, because the next call replaces it */
-    char what[REFUSAL_BEGIN_CAP];
-    if (bad_value_is_error(code) && bad_value_explain(args)) {
-        return query_fail(query, EX_USAGE);
-    }
-    if (error.code != code) { /* the daemon has not replied */
-        return query_say_failure(query, code, refusal_begin(args->operand, what));
-    }
-    if (!refusal_is_conflict(&error)) {
-        return query_fail(query, refusal_say_failure(args, &error, waited_ms));
-    }
-    int status =
-        refusal_say_conflict(query->client, args, &error, waited_ms, take_reports_conflict(args));
-    return take_give_up(query, args, status);
-}
-
-/* Connects, and checks the options. Returns 0 or a code for query_run(). */
-static int take_connect(struct query *query, const struct args *args, struct retry *retry)
-{
-    int status;
-    if (retry_is_wanted(args)) {
-        query->hang_until_ms = retry->until_ms;
-        status = retry_connect(retry, &query->client, "");
-        if (status != 0) {
-            return query_fail(query, status);
-        }
-        query_listen(query);
-        return 0;
-    }
-    query->wanted = args;
-    query->patience_ms = args_patience_ms(args);
-    int code = query_open(query);
-    if (code != 0) {
-        return code;
-    }
-    status = daemon_info_check_options(query->client, args);
-    return status != 0 ? query_fail(query, status) : 0;
-}
-
-/* Makes the attempts, each on a new connection. Returns 0 or a code for query_run(). */
-static int take_acquire(struct query *query, const struct args *args)
-{
-    struct retry retry = retry_begin(args);
-    for (;;) {
-        int code = take_connect(query, args, &retry);
-        if (code != 0) {
-            return code;
-        }
-        code = query_call(query, "lock", take_params(args, clock_now_ms() - retry.begun_at_ms));
-        if (code == 0) {
-            return 0;
-        }
-        struct rlock_error unanswered = {.code = code};
-        struct rlock_error *error = query->error.code == code ? &query->error : &unanswered;
-        int64_t at_ms = retry_plan(&retry, query->client, error);
-        if (at_ms == CLOCK_NEVER_MS) {
-            return take_say_refusal(query, args, error->code, clock_now_ms() - retry.begun_at_ms);
-        }
-        retry_sleep(at_ms);
-    }
-}
-
-/* While the pool waits, a signal lets it leave the queue in order. During an attempt, a signal ends
- * rlock at once, which withdraws the request. */
-static bool take_choose(struct pool *pool, struct args *wanted, int *ret_status)
-{
-    signals_take(pool->signals);
-    bool is_chosen = pool_choose(pool, wanted, ret_status);
-    signals_close(pool->signals);
-    signals_restore(pool->signals);
-    return is_chosen;
-}
-
-/* Attempts the members that the pool chooses, each time on a new connection, until they are
- * granted. Returns 0 or a code for query_run(). */
-static int take_try_members(struct query *query, struct pool *pool, struct args *wanted)
-{
-    int status;
-    while (take_choose(pool, wanted, &status)) {
-        int code = rlock_open(NULL, QUERY_MS_MAX, &query->client);
-        if (code != 0) {
-            pool_on_refusal(pool, wanted, &(struct rlock_error){.code = code});
-            continue;
-        }
-        query_listen(query);
-        code = query_call(query, "lock", take_params(wanted, 0));
-        if (code == 0) {
-            return 0;
-        }
-        /* The members might be granted, with a token that nobody has. Taking others would hide
-         * that. */
-        if (code < 0) {
-            return take_say_refusal(query, wanted, code, clock_now_ms() - pool->retry->begun_at_ms);
-        }
-        pool_on_refusal(pool, wanted, &query->error);
-        rlock_close(query->client);
-        query->client = NULL;
-    }
-    return take_give_up(query, wanted, status);
-}
-
-/* The same as take_acquire(), for --any. `wanted` gets the keys of the members. */
-static int take_acquire_any(struct query *query, const struct args *args, struct args *wanted)
-{
-    struct retry retry = retry_begin(args);
-    struct signals signals = {.fd = -1};
-    int code = take_connect(query, args, &retry);
-    if (code != 0) {
-        return code;
-    }
-    struct pool pool = {.args = args,
-                        .retry = &retry,
-                        .signals = &signals,
-                        .client = query->client,
-                        .reports_conflict = take_reports_conflict(args)};
-    query->client = NULL;
-    query->wanted = NULL; /* the pool reports the wait */
-    int status = pool_open(&pool);
-    code = status != 0 ? query_fail(query, status) : take_try_members(query, &pool, wanted);
-    pool_close(&pool);
-    if (signals.is_interrupted) {
-        terminal_end_interrupted(query->status);
-    }
-    return code;
-}
-
-/* Prints the token. For a pool, each member has a line with its key before the token. */
-static void take_print(const struct args *args, const char *token)
-{
-    const char *key;
-    if (args->any == NULL) {
+    const char *key, *token = reply_text(result, "token");
+    (void)signal(SIGPIPE, SIG_IGN);
+    (void)signal(SIGXFSZ, SIG_IGN);
+    if (args->is_json) {
+        text_print_json(result);
+    } else if (args->any == NULL) {
         puts(token);
-        return;
+    } else {
+        for (size_t i = 0; (key = args_key(args, i)) != NULL; i++) {
+            printf("%s %s\n", key, token);
+        }
     }
-    for (size_t i = 0; (key = args_key(args, i)) != NULL; i++) {
-        printf("%s %s\n", key, token);
+    return fflush(stdout) == 0 && !ferror(stdout);
+}
+
+/* Passes the token on, or else releases the lock. Returns the exit status. */
+static int take_deliver(struct query *query, const struct acquire *acquire)
+{
+    const struct args *args = acquire->args;
+    const json_t *result = acquire->request.result;
+    if (take_print(args, result)) {
+        acquire_report_grant(acquire, reply_int(result, "waited_ms", 0),
+                             take_find_fence(result, args->operand));
+        take_warn_of_note(acquire->link, args);
+        return EXIT_SUCCESS;
     }
+    text_warn("cannot write to standard output: %s", strerror(errno));
+    link_close(acquire->link);
+    query->patience_ms = args_patience_ms(args);
+    json_t *params = take_with_text(request_pack_keys(args), "token", reply_text(result, "token"));
+    (void)query_say_failure(query, query_call(query, "unlock", params),
+                            "cannot release the lock: ");
+    return EX_IOERR;
 }
 
 int take_command(struct query *query, const struct args *args)
 {
-    struct args wanted = *args;
-    int64_t begun_at_ms = clock_now_ms();
     if (args->for_ms == 0) {
         text_warn("take needs --for TIME, the longest time for which the lock is held");
         return query_fail(query, EX_USAGE);
     }
-    int code =
-        args->any != NULL ? take_acquire_any(query, args, &wanted) : take_acquire(query, args);
-    if (code != 0) {
-        return code;
+    struct args wanted = *args;
+    struct link link = {.on_event = acquire_on_event};
+    struct signals signals = {.fd = -1};
+    struct job_report no_job = {0};
+    struct acquire acquire = {.args = &wanted, .link = &link, .signals = &signals, .job = &no_job};
+    link.ctx = &acquire;
+    bool is_granted = acquire_run(&acquire);
+    int status = is_granted ? take_deliver(query, &acquire) : acquire.status;
+    if (!is_granted && status == EXIT_SUCCESS && (args->is_verbose || !args->is_quiet)) {
+        text_warn("warning: exiting with 0 because of -E 0, without the lock and without a token");
     }
-    if (!args->is_json) {
-        take_print(&wanted, reply_text(query->result, "token"));
+    json_decref(acquire.request.result);
+    link_close(&link);
+    if (signals.is_interrupted) {
+        terminal_end_interrupted(status);
     }
-    int64_t waited_ms =
-        args->any != NULL ? clock_now_ms() - begun_at_ms : reply_int(query->result, "waited_ms", 0);
-    refusal_say_grant(&wanted, waited_ms, take_find_fence(query->result, wanted.operand));
-    take_warn_of_note(query, args);
-    return 0;
+    return query_fail(query, status); /* even for 0, so that query_run() prints nothing more */
 }
 
-/* Reads the token from the command line, where it is then overwritten, or from the first line of
- * stdin. A byte order mark and blanks around it are left out. */
-static bool take_read_token(char *operand, char ret[TAKE_TOKEN_CAP])
+/* Whether the text has the form of the daemon's tokens: digits, a dot and a UUID. */
+static bool take_is_token(const char *text)
 {
-    if (strcmp(operand, "-") != 0) {
-        snprintf(ret, TAKE_TOKEN_CAP, "%s", operand);
+    return fnmatch("*.*-*-*-*-*", text, 0) == 0;
+}
+
+/* What `give` and `extend` have read. */
+struct take_input {
+    struct args args; /* the key of a pool is replaced by those of the members */
+    const char *token;
+    char lines[ARGS_MORE_KEYS_MAX + 1][TAKE_LINE_CAP];
+};
+
+/* Finds the token in a line of `take`, without a byte order mark and blanks around it. Returns the
+ * key before the token if that is a member of the pool `key`, or else NULL. */
+static const char *take_parse_line(char *line, const char *key, const char **ret_token)
+{
+    char *begin = line + (strstr(line, TAKE_BOM) == line ? strlen(TAKE_BOM) : 0);
+    begin += strspn(begin, " \t");
+    size_t len = strcspn(begin, "\r\n");
+    while (len > 0 && isblank((unsigned char)begin[len - 1])) {
+        len--;
+    }
+    begin[len] = '\0';
+    char *blank = strrchr(begin, ' ');
+    if (blank == NULL || strchr(begin, '/') == NULL || !take_is_token(blank + 1)) {
+        begin[strcspn(begin, " \t")] = '\0';
+        *ret_token = begin;
+        return NULL;
+    }
+    *blank = '\0';
+    *ret_token = blank + 1;
+    return strstr(begin, key) == begin && begin[strlen(key)] == '/' ? begin : NULL;
+}
+
+/* Reads the token from the command line, where it is then overwritten, or from stdin. */
+static bool take_read_token(const struct args *args, struct take_input *ret)
+{
+    const char *members[ARGS_MORE_KEYS_MAX + 1], *token;
+    char *operand = args->rest[0];
+    bool is_stdin = strcmp(operand, "-") == 0;
+    ret->args = *args;
+    if (!is_stdin) {
+        snprintf(ret->lines[0], TAKE_LINE_CAP, "%s", operand);
         memset(operand, '*', strlen(operand));
-    } else if (fgets(ret, TAKE_TOKEN_CAP, stdin) == NULL) {
+    } else if (fgets(ret->lines[0], TAKE_LINE_CAP, stdin) == NULL) {
         text_warn("the token is \"-\", but standard input is empty");
         return false;
     }
-    const char *begin = ret + strspn(ret, "\ufeff \t");
-    size_t len = strcspn(begin, " \t\r\n");
-    memmove(ret, begin, len);
-    ret[len] = '\0';
+    members[0] = take_parse_line(ret->lines[0], args->operand, &ret->token);
+    if (!is_stdin || members[0] == NULL || args->n_more_keys > 0) {
+        return true;
+    }
+    size_t n = 1;
+    while (n <= ARGS_MORE_KEYS_MAX && fgets(ret->lines[n], TAKE_LINE_CAP, stdin) != NULL) {
+        members[n] = take_parse_line(ret->lines[n], args->operand, &token);
+        n += members[n] != NULL;
+    }
+    args_set_keys(&ret->args, members, n);
     return true;
 }
 
@@ -324,12 +204,6 @@ static const char *take_ending(const char *why)
         }
     }
     return " any more";
-}
-
-/* Whether the text has the form of the daemon's tokens: digits, a dot and a UUID. */
-static bool take_is_token(const char *text)
-{
-    return fnmatch("*.*-*-*-*-*", text, 0) == 0;
 }
 
 /* Calls a method with a token. Replaces the daemon's messages that speak of a connection or a
@@ -358,18 +232,18 @@ static int take_call(struct query *query, const struct args *args, const char *m
 
 int take_give_back(struct query *query, const struct args *args)
 {
-    char token[TAKE_TOKEN_CAP];
-    if (!take_read_token(args->rest[0], token)) {
+    struct take_input input;
+    if (!take_read_token(args, &input)) {
         return query_fail(query, EX_USAGE);
     }
-    return take_call(query, args, "unlock", take_name_keys(args), token);
+    return take_call(query, &input.args, "unlock", request_pack_keys(&input.args), input.token);
 }
 
 static int take_refresh(struct query *query, const struct args *args, const char *key,
                         const char *token)
 {
-    json_t *params = json_pack("{s:s}", "key", key);
-    take_add(params, "max_hold_ms", args->for_ms);
+    json_t *params = json_pack("{s:s, s:o*}", "key", key, "max_hold_ms",
+                               args->for_ms != 0 ? json_integer(args->for_ms) : NULL);
     return take_call(query, args, "refresh", take_with_text(params, "note", args->note), token);
 }
 
@@ -409,7 +283,7 @@ static int take_check_note_change(struct query *query)
     if (code != 0) {
         return code;
     }
-    int status = daemon_info_check_note_change(query->client, "extend --note");
+    int status = daemon_info_check_note_change(query->link.client, "extend --note");
     if (status != 0) {
         return query_fail(query, status);
     }
@@ -418,25 +292,25 @@ static int take_check_note_change(struct query *query)
 
 int take_extend(struct query *query, const struct args *args)
 {
-    char token[TAKE_TOKEN_CAP];
+    struct take_input input;
     if (args->for_ms == 0 && args->note == NULL) {
         text_warn("extend needs --for TIME, the time left from now on, or --note TEXT");
         return query_fail(query, EX_USAGE);
     }
-    if (!take_read_token(args->rest[0], token)) {
+    if (!take_read_token(args, &input)) {
         return query_fail(query, EX_USAGE);
     }
     int code = args->note != NULL ? take_check_note_change(query) : 0;
     if (code != 0) {
         return code;
     }
-    if (args->n_more_keys == 0) {
-        code = take_refresh(query, args, args->operand, token);
+    if (input.args.n_more_keys == 0) {
+        code = take_refresh(query, &input.args, input.args.operand, input.token);
     } else {
-        code = take_extend_several(query, args, token);
+        code = take_extend_several(query, &input.args, input.token);
     }
     if (code == 0) {
-        take_warn_of_note(query, args);
+        take_warn_of_note(&query->link, args);
     }
     return code;
 }

@@ -4,33 +4,20 @@
 #include "proto/cli/query/daemon_info.h"
 
 #include "proto/cli/base/text.h"
+#include "proto/cli/query/link.h"
 #include "proto/cli/query/lookup.h"
 #include "proto/cli/query/peers.h"
 #include "proto/cli/query/reply.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sysexits.h>
 #include <unistd.h>
 
 enum {
-    DAEMON_INFO_VERSION_MS = 5000, /* after this time, the daemon counts as hanging */
-    DAEMON_INFO_NOTE_MS = 1000,    /* a warning is not worth a longer delay */
+    DAEMON_INFO_NOTE_MS = 1000, /* a warning is not worth a longer delay */
     DAEMON_INFO_WHAT_CAP = 128,
 };
-
-int daemon_info_ask(struct rlock_client *client, int timeout_ms, json_t **ret_hello)
-{
-    char *result;
-    int code = rlock_call(client, "hello", NULL, timeout_ms, &result);
-    if (code != 0) {
-        return code;
-    }
-    *ret_hello = json_loads(result, 0, NULL);
-    free(result);
-    return 0;
-}
 
 /* --- the version ------------------------------------------------------------------------------ */
 
@@ -58,11 +45,10 @@ int daemon_info_check_version(const json_t *hello, const char *name)
     return EX_USAGE;
 }
 
-/* Asks for the daemon's version, and checks it. */
-static int daemon_info_require_0_2(struct rlock_client *client, const char *name)
+int daemon_info_check_note_change(struct rlock_client *client, const char *name)
 {
     json_t *hello;
-    int code = daemon_info_ask(client, DAEMON_INFO_VERSION_MS, &hello);
+    int code = link_call(client, "hello", NULL, LINK_HANG_MS, &hello);
     if (code != 0) {
         char what[DAEMON_INFO_WHAT_CAP];
         snprintf(what, sizeof(what), "cannot check whether the daemon supports %s: ", name);
@@ -74,20 +60,9 @@ static int daemon_info_require_0_2(struct rlock_client *client, const char *name
     return status;
 }
 
-int daemon_info_check_options(struct rlock_client *client, const struct args *args)
-{
-    const char *name = daemon_info_find_new_option(args);
-    return name != NULL ? daemon_info_require_0_2(client, name) : 0;
-}
-
-int daemon_info_check_note_change(struct rlock_client *client, const char *name)
-{
-    return daemon_info_require_0_2(client, name);
-}
-
 bool daemon_info_has_older_peer(struct rlock_client *client, const char *version)
 {
-    json_t *doctor = lookup_call(client, "doctor", /* key= */ NULL, DAEMON_INFO_VERSION_MS);
+    json_t *doctor = lookup_call(client, "doctor", /* key= */ NULL, LINK_HANG_MS);
     if (doctor == NULL) {
         return false;
     }
@@ -119,7 +94,7 @@ bool daemon_info_hides_note(struct rlock_client *client, const struct args *args
     if (!isatty(STDERR_FILENO)) {
         return false;
     }
-    if (daemon_info_ask(client, DAEMON_INFO_NOTE_MS, &hello) != 0) {
+    if (link_call(client, "hello", NULL, DAEMON_INFO_NOTE_MS, &hello) != 0) {
         return false;
     }
     const char *describe = reply_text(json_object_get(hello, "defaults"), "describe");

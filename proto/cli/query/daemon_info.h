@@ -12,16 +12,10 @@
 
 #include <jansson.h>
 
-/* Returns 0 and the result of `hello`, which the caller frees, or an error code. */
-int daemon_info_ask(struct rlock_client *client, int timeout_ms, json_t **ret_hello);
 /* The first option of a lock request that needs version 0.2.0; NULL: there is none. */
 const char *daemon_info_find_new_option(const struct args *args);
 /* Checks that the daemon supports that option. Returns 0, or an exit status after a message. */
 int daemon_info_check_version(const json_t *hello, const char *name);
-
-/* Checks that the daemon supports all options of a lock request. Returns 0, or an exit status after
- * a message. */
-int daemon_info_check_options(struct rlock_client *client, const struct args *args);
 /* The same for changing a note. `name` is the option or command that the user has typed. */
 int daemon_info_check_note_change(struct rlock_client *client, const char *name);
 

@@ -3,18 +3,13 @@
 
 #include "proto/cli/query/lookup.h"
 
-#include <stdlib.h>
+#include "proto/cli/query/link.h"
 
 json_t *lookup_call(struct rlock_client *client, const char *method, const char *key,
                     int timeout_ms)
 {
-    json_t *params = json_pack("{s:s*}", "key", key);
-    char *text = json_dumps(params, JSON_COMPACT), *reply = NULL;
-    (void)!rlock_call(client, method, text, timeout_ms, &reply);
-    json_t *result = reply != NULL ? json_loads(reply, 0, NULL) : NULL;
-    free(reply);
-    free(text);
-    json_decref(params);
+    json_t *result;
+    (void)link_call(client, method, json_pack("{s:s*}", "key", key), timeout_ms, &result);
     return result;
 }
 

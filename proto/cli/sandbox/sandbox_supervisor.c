@@ -12,9 +12,9 @@
 #include "proto/cli/base/text.h"
 #include "proto/cli/process/child.h"
 #include "proto/cli/process/descendants.h"
+#include "proto/cli/query/link.h"
 #include "proto/cli/query/reply.h"
 #include "proto/cli/sandbox/sandbox_folder.h"
-#include "proto/rlock.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -117,20 +117,10 @@ static bool sandbox_supervisor_is_redis_ready(void)
 /* Asks for `redis_up`. A trial lock would appear in the history and the counters. */
 static bool sandbox_supervisor_is_daemon_ready(void)
 {
-    struct rlock_client *client;
-    char *text;
-    if (rlock_open(SANDBOX_SOCKET, SANDBOX_REPLY_MS, &client) != 0) {
-        return false;
-    }
-    int code = rlock_call(client, "stats", NULL, SANDBOX_REPLY_MS, &text);
-    rlock_close(client);
-    if (code != 0) {
-        return false;
-    }
-    json_t *stats = json_loads(text, 0, NULL);
+    json_t *stats;
+    (void)link_call_once(SANDBOX_SOCKET, "stats", NULL, SANDBOX_REPLY_MS, &stats);
     bool is_up = reply_int(stats, "redis_up", 0) == 1;
     json_decref(stats);
-    free(text);
     return is_up;
 }
 

@@ -1,0 +1,401 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "proto/cli/acquire/acquire.h"
+
+#include "proto/cli/acquire/job_skip.h"
+#include "proto/cli/process/nested.h"
+#include "proto/cli/query/daemon_info.h"
+#include "proto/cli/query/no_daemon.h"
+
+#include <errno.h>
+#include <sysexits.h>
+
+static bool acquire_has_pool(const struct acquire *acquire)
+{
+    return acquire->args->any != NULL;
+}
+
+/* Whether the loop repeats requests that do not wait, instead of waiting in the daemon's queue. */
+static bool acquire_repeats(const struct acquire *acquire)
+{
+    return acquire_has_pool(acquire) || retry_is_wanted(acquire->args);
+}
+
+/* Between two attempts, a pool has a connection of its own, and messages name the pool's key. */
+static bool acquire_is_in_pool(const struct acquire *acquire)
+{
+    return acquire_has_pool(acquire) && acquire->state != ACQUIRE_ASK &&
+           acquire->state != ACQUIRE_WAIT;
+}
+
+static struct link *acquire_link(struct acquire *acquire)
+{
+    return acquire_is_in_pool(acquire) ? &acquire->pool.link : acquire->link;
+}
+
+static const struct args *acquire_args(const struct acquire *acquire)
+{
+    return acquire_is_in_pool(acquire) ? &acquire->pool.args : acquire->args;
+}
+
+void acquire_on_event(struct rlock_client *client, const struct rlock_event *event, void *ctx)
+{
+    struct acquire *acquire = ctx;
+    retry_on_event(&acquire->retry, event);
+    if (client == acquire->pool.link.client) {
+        pool_on_event(&acquire->pool, event);
+    } else if (acquire->request.state == REQUEST_PENDING) {
+        refusal_on_event(&acquire->wait, acquire->args, event);
+        request_on_event(&acquire->request, event);
+    }
+}
+
+/* --- failures --------------------------------------------------------------------------------- */
+
+/* Returns the exit status. -E applies only if another process is known to have the lock. */
+static int acquire_report_failure(struct acquire *acquire, const struct rlock_error *error)
+{
+    const struct args *args = acquire_args(acquire);
+    struct rlock_client *client = acquire_link(acquire)->client;
+    int64_t waited_ms = clock_now_ms() - acquire->retry.begun_at_ms;
+    char what[REFUSAL_BEGIN_CAP];
+    if (client == NULL) {
+        return no_daemon_say(refusal_begin(args->operand, what), error->code);
+    }
+    if (error->code == -ETIMEDOUT) {
+        no_daemon_say_silent(refusal_begin(args->operand, what));
+        return EX_UNAVAILABLE;
+    }
+    if (!refusal_is_conflict(error)) {
+        int status = refusal_say_failure(args, error, waited_ms);
+        /* Scripts rely on the status 1 of a plain `take` for a denial or a limit. */
+        bool is_plain_take = args_is_detached(args) && !acquire_has_pool(acquire);
+        return status == EX_USAGE || is_plain_take ? status : EX_UNAVAILABLE;
+    }
+    if (acquire_has_pool(acquire)) {
+        return refusal_say_taken(args, error, waited_ms, acquire->pool.reason);
+    }
+    int status = refusal_say_conflict(client, args, error, waited_ms);
+    if (args->once_per_ms != 0 && status == args->conflict_status) {
+        job_skip_explain(&acquire->retry, client, refusal_key(args, error));
+    }
+    return status;
+}
+
+static enum acquire_state acquire_fail(struct acquire *acquire, const struct rlock_error *error)
+{
+    acquire->status = acquire_report_failure(acquire, error);
+    return ACQUIRE_FAILED;
+}
+
+/* Plans the next attempt after an error, or else reports the error. */
+static enum acquire_state acquire_retry(struct acquire *acquire, const struct rlock_error *error)
+{
+    acquire->failure = *error;
+    acquire->pause_until_ms = retry_plan(&acquire->retry, acquire_link(acquire), &acquire->failure);
+    if (acquire->pause_until_ms == CLOCK_NEVER_MS) {
+        return acquire_fail(acquire, &acquire->failure);
+    }
+    if (acquire_has_pool(acquire)) {
+        pool_lose_daemon(&acquire->pool);
+    }
+    /* These connections have no session, or an idle one, and a stopping daemon might have them. */
+    if (acquire_has_pool(acquire) || args_is_detached(acquire->args) ||
+        acquire->state == ACQUIRE_CONNECT) {
+        link_close(acquire->link);
+    }
+    return ACQUIRE_PAUSE;
+}
+
+/* --- waiting ---------------------------------------------------------------------------------- */
+
+/* `take` must die at once during an attempt: a signal that waited for the grant would leave a lock
+ * whose token nobody has. So it handles signals only to leave a pool's queue in order. */
+static void acquire_handle_signals(struct acquire *acquire)
+{
+    struct signals *signals = acquire->signals;
+    bool is_detached = args_is_detached(acquire->args);
+    bool is_wanted = !is_detached || acquire_is_in_pool(acquire);
+    if (is_wanted && signals->fd < 0) {
+        signals_take(signals);
+        if (!is_detached) {
+            signals_take_others(signals);
+        }
+    } else if (!is_wanted && signals->fd >= 0) {
+        signals_close(signals);
+        signals_restore(signals);
+    }
+}
+
+/* Waits for an event or the instant. Returns the present state, unless a signal has arrived, or the
+ * daemon hangs or stays away while it owes a reply. */
+static enum acquire_state acquire_poll(struct acquire *acquire, int64_t until_ms)
+{
+    struct link *link = acquire_link(acquire);
+    struct pollfd signals = {.fd = acquire->signals->fd, .events = POLLIN};
+    bool is_alive = true;
+    if (acquire->state == ACQUIRE_PAUSE) {
+        link_wait(link, until_ms, &signals, 1);
+    } else if (link->state == LINK_AWAY) {
+        int64_t limit_ms = retry_daemon_until_ms(&acquire->retry);
+        link_wait(link, limit_ms, &signals, 1);
+        is_alive = link->state != LINK_AWAY || clock_now_ms() < limit_ms;
+    } else {
+        is_alive = link_watch(link, until_ms, &signals, 1);
+    }
+    if (refusal_is_interrupted(acquire->signals, acquire_args(acquire)->operand,
+                               &acquire->status)) {
+        return ACQUIRE_FAILED;
+    }
+    if (!is_alive && acquire->request.state != REQUEST_GRANTED) {
+        return acquire_fail(acquire, &(struct rlock_error){.code = -ETIMEDOUT});
+    }
+    return acquire->state;
+}
+
+/* --- the states ------------------------------------------------------------------------------- */
+
+static int acquire_open(struct acquire *acquire)
+{
+    struct link *link = acquire_link(acquire);
+    link->hang_not_before_ms = acquire->retry.until_ms;
+    acquire->job->call_id = 0;
+    int code = link_open(link, LINK_HANG_MS);
+    if (code == 0 && acquire->args->rest[0] != NULL) {
+        (void)!rlock_share(link->client); /* `run` forks; a broken connection is noticed later */
+    }
+    return code;
+}
+
+/* Whether a new connection is to send again the waiting request of `take`, which has no session. */
+static bool acquire_is_resuming(const struct acquire *acquire)
+{
+    return acquire->request.state != REQUEST_NONE && !acquire_repeats(acquire);
+}
+
+/* The usual request does without this round trip. */
+static bool acquire_needs_hello(const struct acquire *acquire)
+{
+    const struct args *args = acquire->args;
+    if (acquire->is_prepared) {
+        return acquire_is_resuming(acquire);
+    }
+    /* nested_find() would conclude from a hang that there is no outer lock. */
+    if (args->is_nested && retry_is_wanted(args)) {
+        return true;
+    }
+    return daemon_info_find_new_option(args) != NULL ||
+           (acquire_has_pool(acquire) && args->wait_ms == RLOCK_DEFAULT);
+}
+
+/* Refuses the keys that an outer rlock holds, or with --nested leaves them out. */
+static enum acquire_state acquire_prepare(struct acquire *acquire)
+{
+    struct args *args = acquire->args;
+    const char *key = args->operand;
+    acquire->is_prepared = true;
+    acquire_handle_signals(acquire);
+    if (acquire_has_pool(acquire)) {
+        acquire->status = pool_prepare(&acquire->pool);
+        if (acquire->status != 0) {
+            return ACQUIRE_FAILED;
+        }
+        return acquire->pool.n_wanted == 0 ? ACQUIRE_GRANTED : ACQUIRE_CHOOSE;
+    }
+    /* Such a lock of `take` can fit beside the outer one. refusal.c checks that if it waits. */
+    if (args_is_detached(args) && (args->is_shared || args->limit != 0)) {
+        return ACQUIRE_CHOOSE;
+    }
+    if (!nested_leave_out(acquire->link->client, args, &acquire->status)) {
+        return ACQUIRE_FAILED;
+    }
+    if (args->operand != key) {
+        job_report_skip_nested(acquire->job, args);
+    }
+    if (args->operand == NULL) {
+        args->operand = key; /* for messages */
+        return ACQUIRE_GRANTED;
+    }
+    return ACQUIRE_CHOOSE;
+}
+
+static enum acquire_state acquire_connect(struct acquire *acquire)
+{
+    struct link *link = acquire_link(acquire);
+    if (link_is_open(link)) {
+        return ACQUIRE_CHOOSE;
+    }
+    pool_disconnect(&acquire->pool);
+    if (acquire_open(acquire) != 0) {
+        return acquire_retry(acquire, &link->error);
+    }
+    if (acquire_needs_hello(acquire)) {
+        json_t *hello = retry_greet(&acquire->retry, link->client);
+        if (hello == NULL) {
+            return acquire_retry(acquire, rlock_error(link->client));
+        }
+        const char *option = daemon_info_find_new_option(acquire->args);
+        acquire->status = option != NULL ? daemon_info_check_version(hello, option) : 0;
+        json_decref(hello);
+        if (acquire->status != 0) {
+            return ACQUIRE_FAILED;
+        }
+    }
+    /* A second request would wait behind the first one's lock, or get another permit. */
+    if (acquire_is_resuming(acquire) &&
+        retry_find_lost_grant(&acquire->retry, link->client, &acquire->failure)) {
+        return acquire_fail(acquire, &acquire->failure);
+    }
+    return acquire->is_prepared ? ACQUIRE_CHOOSE : acquire_prepare(acquire);
+}
+
+static enum acquire_state acquire_choose(struct acquire *acquire)
+{
+    struct pool *pool = &acquire->pool;
+    if (!args_is_detached(acquire->args)) {
+        text_queue_warnings(); /* a blocked message must not delay the supervision of a lock */
+    }
+    if (!acquire_has_pool(acquire)) {
+        return ACQUIRE_ASK;
+    }
+    acquire_handle_signals(acquire);
+    if (pool->link.state == LINK_ENDED) {
+        return acquire_retry(acquire, &pool->link.error);
+    }
+    int64_t at_ms = pool_choose(pool, acquire->args);
+    switch (pool->state) {
+    case POOL_CHOSEN:
+        return ACQUIRE_ASK;
+    case POOL_FAILED:
+        return acquire_retry(acquire, &pool->failure);
+    default:
+        return acquire_poll(acquire, at_ms);
+    }
+}
+
+static enum acquire_state acquire_ask(struct acquire *acquire)
+{
+    struct link *link = acquire->link;
+    acquire_handle_signals(acquire);
+    if (link->state == LINK_CLOSED && acquire_open(acquire) != 0) {
+        return acquire_retry(acquire, &link->error);
+    }
+    /* The cooldown in the request would be too long by the time for which the daemon hangs. */
+    if (acquire->args->once_per_ms != 0) {
+        (void)link_ping(link);
+        while (link->ping_id != 0) {
+            if (acquire_poll(acquire, CLOCK_NEVER_MS) == ACQUIRE_FAILED) {
+                return ACQUIRE_FAILED;
+            }
+        }
+    }
+    job_report_declare(acquire->job, link);
+    acquire->wait = refusal_begin_wait(acquire->retry.pid);
+    request_send(&acquire->request, link, &acquire->retry);
+    if (acquire_repeats(acquire) && acquire->request.lock != NULL) {
+        rlock_keep_waiting(acquire->request.lock); /* acquire_poll() sets the limit */
+    }
+    return ACQUIRE_WAIT;
+}
+
+static enum acquire_state acquire_on_refusal(struct acquire *acquire,
+                                             const struct rlock_error *error)
+{
+    bool is_detached = args_is_detached(acquire->args);
+    rlock_free(acquire->request.lock);
+    acquire->request.state = REQUEST_REFUSED;
+    /* librlock has already waited for an absent daemon. */
+    if (!is_detached && !acquire_repeats(acquire)) {
+        return acquire_fail(acquire, error);
+    }
+    /* The members might be granted, with a token that nobody has. Other members would hide that. */
+    if (is_detached && acquire_has_pool(acquire) && error->code == -ECONNRESET) {
+        return acquire_fail(acquire, error);
+    }
+    if (!acquire_has_pool(acquire) || link_is_absence(error->code)) {
+        return acquire_retry(acquire, error);
+    }
+    pool_on_refusal(&acquire->pool, refusal_key(acquire->args, error), error);
+    /* The end of an idle connection would look like a lost reply at the next attempt. */
+    if (is_detached || error->code != RLOCK_E_HELD) {
+        link_close(acquire->link);
+    }
+    acquire->pause_until_ms = clock_now_ms();
+    return ACQUIRE_PAUSE;
+}
+
+static enum acquire_state acquire_wait(struct acquire *acquire)
+{
+    const struct request *request = &acquire->request;
+    struct link *link = acquire->link;
+    if (request->state == REQUEST_GRANTED && (request->lock == NULL || link_is_open(link))) {
+        return ACQUIRE_GRANTED;
+    }
+    if (request->state == REQUEST_REFUSED) {
+        return acquire_on_refusal(acquire, &request->error);
+    }
+    if (link->state == LINK_ENDED) {
+        return acquire_on_refusal(acquire, &link->error);
+    }
+    if (acquire->wait.outer_key != NULL) {
+        acquire->status = nested_refuse(acquire->args, acquire->wait.outer_key);
+        return ACQUIRE_FAILED;
+    }
+    if (acquire_repeats(acquire)) {
+        return acquire_poll(acquire, CLOCK_NEVER_MS);
+    }
+    return acquire_poll(acquire, refusal_inspect(&acquire->wait, acquire->args, link));
+}
+
+static enum acquire_state acquire_pause(struct acquire *acquire)
+{
+    enum acquire_state next = acquire_poll(acquire, acquire->pause_until_ms);
+    if (next == ACQUIRE_FAILED || clock_now_ms() < acquire->pause_until_ms) {
+        return next;
+    }
+    if (retry_is_period_over(&acquire->retry)) {
+        return acquire_fail(acquire, &acquire->failure);
+    }
+    return ACQUIRE_CONNECT;
+}
+
+bool acquire_run(struct acquire *acquire)
+{
+    acquire->retry = retry_begin(acquire->args);
+    acquire->pool.args = *acquire->args;
+    acquire->pool.retry = &acquire->retry;
+    acquire->pool.link = (struct link){.on_event = acquire_on_event, .ctx = acquire};
+    for (;;) {
+        switch (acquire->state) {
+        case ACQUIRE_CONNECT:
+            acquire->state = acquire_connect(acquire);
+            break;
+        case ACQUIRE_CHOOSE:
+            acquire->state = acquire_choose(acquire);
+            break;
+        case ACQUIRE_ASK:
+            acquire->state = acquire_ask(acquire);
+            break;
+        case ACQUIRE_WAIT:
+            acquire->state = acquire_wait(acquire);
+            break;
+        case ACQUIRE_PAUSE:
+            acquire->state = acquire_pause(acquire);
+            break;
+        case ACQUIRE_GRANTED:
+        case ACQUIRE_FAILED:
+            pool_disconnect(&acquire->pool);
+            return acquire->state == ACQUIRE_GRANTED;
+        }
+    }
+}
+
+void acquire_report_grant(const struct acquire *acquire, int64_t waited_ms, int64_t fence)
+{
+    int64_t total_ms = acquire->request.sent_at_ms - acquire->retry.begun_at_ms + waited_ms;
+    if (acquire->args->is_verbose) {
+        text_warn("acquired \"%s\" after %.3f seconds, with fencing token %lld",
+                  acquire->args->operand, (double)total_ms / 1000, (long long)fence);
+    }
+}

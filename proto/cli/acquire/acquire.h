@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * The loop in which `run`, `hold` and `take` acquire a lock. A plain key is a pool with one choice,
+ * and a plain wait is a retry with one attempt.
+ *
+ *     CONNECT --> CHOOSE --> ASK --> WAIT --> GRANTED | FAILED
+ *        ^                            |
+ *        '---------- PAUSE <----------'
+ *
+ * The other states also lead to PAUSE if the daemon is absent, and to FAILED.
+ */
+
+#include "proto/cli/acquire/job_report.h"
+#include "proto/cli/acquire/pool.h"
+#include "proto/cli/acquire/refusal.h"
+#include "proto/cli/acquire/request.h"
+
+enum acquire_state {
+    ACQUIRE_CONNECT = 0, /* connects, unless there is a connection */
+    ACQUIRE_CHOOSE,      /* waits until it knows which keys to ask for: pool.h */
+    ACQUIRE_ASK,         /* sends the request: request.h */
+    ACQUIRE_WAIT,        /* waits for the daemon's decision */
+    ACQUIRE_PAUSE,       /* waits for the next attempt: retry.h */
+    ACQUIRE_GRANTED,     /* with REQUEST_NONE, --nested has found all keys under outer locks */
+    ACQUIRE_FAILED,      /* the reason has been printed: refusal.h */
+};
+
+struct acquire {
+    /* The caller sets these four members, and leaves the others 0. */
+    struct args *args;       /* its keys are replaced by the acquired ones */
+    struct link *link;       /* closed at first; its event function calls acquire_on_event() */
+    struct signals *signals; /* with `fd` -1; the loop takes the signals over, except for `take` */
+    struct job_report *job;
+
+    enum acquire_state state;
+    int status;       /* the exit status in the state FAILED */
+    bool is_prepared; /* the daemon's version and outer locks have been checked */
+    struct retry retry;
+    struct pool pool;
+    struct request request;
+    struct refusal_wait wait;
+    struct rlock_error failure; /* why the last attempt has failed */
+    int64_t pause_until_ms;
+};
+
+/* Runs the loop. False: there is no lock, and `status` is set. */
+bool acquire_run(struct acquire *acquire);
+/* `ctx` is the struct acquire. */
+void acquire_on_event(struct rlock_client *client, const struct rlock_event *event, void *ctx);
+/* With --verbose, reports the grant. `waited_ms` is the wait of the last request. */
+void acquire_report_grant(const struct acquire *acquire, int64_t waited_ms, int64_t fence);

@@ -127,6 +127,7 @@ void hello_print(struct buf *out, const struct request *request)
     print_member(&print, "prefix", config->prefix, prefix_len);
     print_number(&print, "database", config->database);
     print_json(&print, "until_exit", "false");
+    print_positive(&print, "pid", session->process.creds.pid);
     print_literal(&print, "},\"limits\":{");
     print_number(&print, "connections", config->connections_max);
     print_number(&print, "connections_per_user", session->set->config.connections_per_user_max);

@@ -39,6 +39,7 @@ START_TEST(test_hello_tells_where_the_keys_are)
     const json_t *defaults = json_object_get(client_query(scene_client(), "hello"), "defaults");
     ck_assert_str_eq(member_text(defaults, "prefix"), "");
     ck_assert_int_eq(member_int(defaults, "database"), 0);
+    ck_assert_int_eq(member_int(defaults, "pid"), getpid());
 
     char url[SCRATCH_PATH_CAP + 8];
     (void)snprintf(url, sizeof(url), "%s?db=3", redis_server_socket(scene.redis));

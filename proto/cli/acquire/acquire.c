@@ -100,7 +100,7 @@ static enum acquire_state acquire_retry(struct acquire *acquire, const struct rl
     if (acquire_has_pool(acquire)) {
         pool_lose_daemon(&acquire->pool);
     }
-    /* These connections have no session, or an idle one, and a stopping daemon might have them. */
+    /* The daemon might be stopping, and librlock resumes only the session of a request. */
     if (acquire_has_pool(acquire) || args_is_detached(acquire->args) ||
         acquire->state == ACQUIRE_CONNECT) {
         link_close(acquire->link);

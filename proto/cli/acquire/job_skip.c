@@ -7,7 +7,6 @@
 #include "proto/cli/base/text.h"
 #include "proto/cli/base/value.h"
 #include "proto/cli/query/daemon_info.h"
-#include "proto/cli/query/lookup.h"
 #include "proto/cli/query/remedy.h"
 #include "proto/cli/query/reply.h"
 
@@ -143,13 +142,13 @@ static void job_skip_load(struct job_skip *skip)
     json_decref(skip->lock);
     json_decref(skip->job);
     skip->key = key;
-    skip->lock = lookup_call(skip->client, "inspect", key, LINK_HANG_MS);
+    skip->lock = link_lookup(skip->client, "inspect", key, LINK_HANG_MS);
     if (job_skip_is_free(skip) && strcmp(skip->refused_key, key) != 0) {
         json_decref(skip->lock);
         skip->key = skip->refused_key;
-        skip->lock = lookup_call(skip->client, "inspect", skip->key, LINK_HANG_MS);
+        skip->lock = link_lookup(skip->client, "inspect", skip->key, LINK_HANG_MS);
     }
-    skip->job = lookup_job(skip->client, key, LINK_HANG_MS);
+    skip->job = daemon_info_find_job(skip->client, key, LINK_HANG_MS);
 }
 
 static enum job_skip_reason job_skip_find_reason(struct job_skip *skip)
@@ -208,7 +207,7 @@ static void job_skip_say_rerun(const struct job_skip *skip)
     text_warn("to run the job now, %sunlock it as follows, and repeat this command:",
               reply_is_resting(skip->lock) ? "" : "make sure that no process uses the lock, ");
     for (size_t i = 0; (key = args_key(skip->retry->args, i)) != NULL; i++) {
-        json_t *lock = lookup_call(skip->client, "inspect", key, LINK_HANG_MS);
+        json_t *lock = link_lookup(skip->client, "inspect", key, LINK_HANG_MS);
         if (job_skip_can_unlock(lock)) {
             text_warn("  %s", remedy_force_unlock(key, /* is_now= */ !reply_is_resting(lock)).text);
         }

@@ -290,7 +290,8 @@ int pool_prepare(struct pool *pool)
     pool->uses_queue = pool->retry->wait_ms != 0;
     int status = pool_find_outer_members(pool);
     if (status == 0 && pool->n_wanted > 0 && pool_is_ttl_denied(pool)) {
-        (void)refusal_say_failure(args, rlock_error(pool->link.client), /* waited_ms= */ 0);
+        struct rlock_error error = text_error_without_keys(rlock_error(pool->link.client));
+        (void)refusal_say_failure(args, &error, /* waited_ms= */ 0);
         return EX_UNAVAILABLE;
     }
     return status;

@@ -12,7 +12,6 @@
 #include "proto/cli/base/value.h"
 #include "proto/cli/process/nested.h"
 #include "proto/cli/query/bad_value.h"
-#include "proto/cli/query/lookup.h"
 #include "proto/cli/query/reply.h"
 
 #include <stdio.h>
@@ -59,7 +58,7 @@ static const char *refusal_begin_error(const struct args *args, const struct rlo
     return ret;
 }
 
-/* Older daemons report only the system's error, such as "connection refused". */
+/* Names Redis unless the text does, which can be as bare as "connection refused". */
 static void refusal_say_redis_error(const char *what, const char *last_error)
 {
     if (strstr(last_error, "Redis") != NULL) {
@@ -167,7 +166,7 @@ int refusal_say_conflict(struct rlock_client *client, const struct args *args,
 {
     const char *key = refusal_key(args, error);
     char who[TEXT_HOLDER_CAP];
-    json_t *lock = lookup_call(client, "inspect", key, REFUSAL_ASK_MS);
+    json_t *lock = link_lookup(client, "inspect", key, REFUSAL_ASK_MS);
     bool is_nested = refusal_count_outer(lock) > 0;
     refusal_describe(lock, who);
     json_decref(lock);

@@ -5,7 +5,6 @@
 
 #include "proto/cli/acquire/refusal.h"
 #include "proto/cli/base/text.h"
-#include "proto/cli/query/lookup.h"
 #include "proto/cli/query/reply.h"
 
 #include <errno.h>
@@ -60,18 +59,10 @@ struct retry retry_begin(const struct args *args)
     return retry;
 }
 
-static void retry_miss_daemon(struct retry *retry)
-{
-    if (retry->absent_since_ms == 0) {
-        retry->absent_since_ms = clock_now_ms();
-    }
-}
-
 void retry_on_event(struct retry *retry, const struct rlock_event *event)
 {
     if (event->type == RLOCK_EVENT_AWAY) {
         retry->has_lost_daemon = true;
-        retry_miss_daemon(retry);
     } else if (event->error == NULL || event->error->code == RLOCK_E_HELD ||
                event->error->code == RLOCK_E_UNAVAILABLE) {
         retry->absent_since_ms = 0;
@@ -103,9 +94,12 @@ int64_t retry_wait_until_ms(const struct retry *retry)
     return retry->wait_ms >= 0 ? retry->begun_at_ms + retry->wait_ms : CLOCK_NEVER_MS;
 }
 
-int64_t retry_daemon_until_ms(const struct retry *retry)
+int64_t retry_daemon_until_ms(struct retry *retry)
 {
     const struct args *args = retry->args;
+    if (retry->absent_since_ms == 0) {
+        retry->absent_since_ms = clock_now_ms();
+    }
     if (!retry_is_wanted(args)) {
         return retry->absent_since_ms + args_patience_ms(args);
     }
@@ -115,7 +109,7 @@ int64_t retry_daemon_until_ms(const struct retry *retry)
     return clock_earlier(retry->absent_since_ms + args->connect_wait_ms, retry->until_ms);
 }
 
-static int64_t retry_reconnect_until_ms(const struct retry *retry)
+static int64_t retry_reconnect_until_ms(struct retry *retry)
 {
     return clock_earlier(retry_daemon_until_ms(retry), retry_wait_until_ms(retry));
 }
@@ -127,7 +121,7 @@ json_t *retry_greet(struct retry *retry, struct rlock_client *client)
                            ? retry_reconnect_until_ms(retry)
                            : retry->until_ms;
     int64_t timeout_ms = clock_later(until_ms - clock_now_ms(), LINK_HANG_MS);
-    json_t *hello = lookup_call(client, "hello", NULL, (int)clock_earlier(timeout_ms, INT32_MAX));
+    json_t *hello = link_lookup(client, "hello", NULL, (int)clock_earlier(timeout_ms, INT32_MAX));
     const json_t *defaults = json_object_get(hello, "defaults");
     retry->pid = (pid_t)reply_int(defaults, "pid", retry->pid);
     if (hello != NULL && retry->wait_ms == RLOCK_DEFAULT) {
@@ -182,7 +176,7 @@ static bool retry_is_own_grant(const struct retry *retry, struct rlock_client *c
     if (!reply_is_resting(lock) && !json_is_true(json_object_get(lock, "abandoned"))) {
         return false;
     }
-    json_t *history = lookup_call(client, "history", key, LINK_HANG_MS);
+    json_t *history = link_lookup(client, "history", key, LINK_HANG_MS);
     const json_t *last = json_array_get(json_object_get(history, "grants"), 0);
     bool is_own = reply_int(last, "pid", 0) == retry->pid &&
                   reply_int(last, "ended_ms_ago", 0) <= clock_now_ms() - retry->begun_at_ms;
@@ -203,7 +197,7 @@ bool retry_find_lost_grant(const struct retry *retry, struct rlock_client *clien
 {
     const char *key;
     for (size_t i = 0; (key = args_key(retry->args, i)) != NULL; i++) {
-        json_t *lock = lookup_call(client, "inspect", key, LINK_HANG_MS);
+        json_t *lock = link_lookup(client, "inspect", key, LINK_HANG_MS);
         bool is_own = retry_is_own_holder(retry, lock);
         json_decref(lock);
         if (is_own) {
@@ -317,7 +311,7 @@ static bool retry_follows_refusal(struct retry *retry, struct rlock_client *clie
 {
     const struct rlock_error refusal = *error; /* a copy, since `error` can be replaced */
     const char *key = refusal.key[0] != '\0' ? refusal.key : retry->args->operand;
-    json_t *lock = lookup_call(client, "inspect", key, LINK_HANG_MS);
+    json_t *lock = link_lookup(client, "inspect", key, LINK_HANG_MS);
     bool is_wanted = retry_doubts_holder(retry, client, key, lock, error) ||
                      (error->code == RLOCK_E_HELD && retry_suspects_rival(retry));
     if (!is_wanted && retry_outwaits_holder(retry, lock)) {
@@ -334,14 +328,14 @@ static bool retry_follows_refusal(struct retry *retry, struct rlock_client *clie
 
 static int64_t retry_plan_reconnect(struct retry *retry, const struct link *link)
 {
-    retry_miss_daemon(retry);
     retry->has_lost_daemon |= link->state != LINK_CLOSED;
     if (retry_is_wanted(retry->args)) {
         return retry_pause(retry, retry_daemon_until_ms(retry));
     }
+    int64_t until_ms = retry_reconnect_until_ms(retry);
     int64_t now_ms = clock_now_ms();
     int64_t pause_ms = retry->has_lost_daemon ? RETRY_RECONNECT_MS : RETRY_CONNECT_MS;
-    return now_ms < retry_reconnect_until_ms(retry) ? now_ms + pause_ms : CLOCK_NEVER_MS;
+    return now_ms < until_ms ? now_ms + pause_ms : CLOCK_NEVER_MS;
 }
 
 int64_t retry_plan(struct retry *retry, const struct link *link, struct rlock_error *error)

@@ -65,8 +65,8 @@ int64_t retry_find_cooldown_ms(const struct retry *retry, const json_t *lock);
 
 /* When the wait for a holder ends; CLOCK_NEVER_MS also if only the daemon knows that. */
 int64_t retry_wait_until_ms(const struct retry *retry);
-/* When to give up on the daemon, which is absent. */
-int64_t retry_daemon_until_ms(const struct retry *retry);
+/* Records that the daemon is absent, and returns when to give up on it. */
+int64_t retry_daemon_until_ms(struct retry *retry);
 
 /* Whether a key is held by a grant to this process that never arrived. If so, it sets the error. */
 bool retry_find_lost_grant(const struct retry *retry, struct rlock_client *client,

@@ -6,11 +6,9 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #define VALUE_DIGITS "0123456789"
 #define VALUE_MS_MAX 315360000000.0 /* ten years, the bound of the protocol */

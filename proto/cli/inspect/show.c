@@ -10,7 +10,7 @@
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/commands.h"
-#include "proto/cli/query/lookup.h"
+#include "proto/cli/query/daemon_info.h"
 #include "proto/cli/query/peers.h"
 #include "proto/cli/query/query.h"
 #include "proto/cli/query/remedy.h"
@@ -340,7 +340,7 @@ static bool show_needs_other_hosts(const json_t *lock)
 static void show_job(struct rlock_client *client, const json_t *lock, const char *key)
 {
     char run[TEXT_HOLDER_CAP];
-    json_t *job = lookup_job(client, key, SHOW_JOB_MS);
+    json_t *job = daemon_info_find_job(client, key, SHOW_JOB_MS);
     if (job == NULL) {
         return;
     }

@@ -46,13 +46,9 @@ int note_change(struct query *query, const struct args *args)
 {
     const char *key = args->operand;
     int64_t fence;
-    int code = query_open(query);
+    int code = daemon_info_check_note_change(query, "\"rlock note\"");
     if (code != 0) {
         return code;
-    }
-    int status = daemon_info_check_note_change(query->link.client, "\"rlock note\"");
-    if (status != 0) {
-        return query_fail(query, status);
     }
     code = note_find_fence(query, key, &fence);
     if (code != 0) {

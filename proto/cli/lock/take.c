@@ -276,20 +276,6 @@ static int take_extend_several(struct query *query, const struct args *args, con
     return query_say_failure(query, code, what);
 }
 
-/* Connects, and checks that the daemon can change a note. Returns 0 or a code for query_run(). */
-static int take_check_note_change(struct query *query)
-{
-    int code = query_open(query);
-    if (code != 0) {
-        return code;
-    }
-    int status = daemon_info_check_note_change(query->link.client, "extend --note");
-    if (status != 0) {
-        return query_fail(query, status);
-    }
-    return 0;
-}
-
 int take_extend(struct query *query, const struct args *args)
 {
     struct take_input input;
@@ -300,7 +286,7 @@ int take_extend(struct query *query, const struct args *args)
     if (!take_read_token(args, &input)) {
         return query_fail(query, EX_USAGE);
     }
-    int code = args->note != NULL ? take_check_note_change(query) : 0;
+    int code = args->note != NULL ? daemon_info_check_note_change(query, "extend --note") : 0;
     if (code != 0) {
         return code;
     }

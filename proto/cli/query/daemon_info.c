@@ -4,8 +4,6 @@
 #include "proto/cli/query/daemon_info.h"
 
 #include "proto/cli/base/text.h"
-#include "proto/cli/query/link.h"
-#include "proto/cli/query/lookup.h"
 #include "proto/cli/query/peers.h"
 #include "proto/cli/query/reply.h"
 
@@ -14,10 +12,15 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-enum {
-    DAEMON_INFO_NOTE_MS = 1000, /* a warning is not worth a longer delay */
-    DAEMON_INFO_WHAT_CAP = 128,
-};
+enum { DAEMON_INFO_NOTE_MS = 1000 }; /* a warning is not worth a longer delay */
+
+json_t *daemon_info_find_job(struct rlock_client *client, const char *key, int timeout_ms)
+{
+    json_t *page = link_lookup(client, "jobs", key, timeout_ms);
+    json_t *job = json_incref(json_array_get(json_object_get(page, "jobs"), 0));
+    json_decref(page);
+    return job;
+}
 
 /* --- the version ------------------------------------------------------------------------------ */
 
@@ -45,24 +48,18 @@ int daemon_info_check_version(const json_t *hello, const char *name)
     return EX_USAGE;
 }
 
-int daemon_info_check_note_change(struct rlock_client *client, const char *name)
+int daemon_info_check_note_change(struct query *query, const char *name)
 {
-    json_t *hello;
-    int code = link_call(client, "hello", NULL, LINK_HANG_MS, &hello);
-    if (code != 0) {
-        char what[DAEMON_INFO_WHAT_CAP];
-        snprintf(what, sizeof(what), "cannot check whether the daemon supports %s: ", name);
-        (void)text_warn_failure(code, rlock_error(client), what);
-        return EX_UNAVAILABLE;
+    if (query_say_failure(query, query_ask(query, "hello", NULL), "") != 0) {
+        return query_fail(query, EX_UNAVAILABLE);
     }
-    int status = daemon_info_check_version(hello, name);
-    json_decref(hello);
-    return status;
+    int status = daemon_info_check_version(query->result, name);
+    return status != 0 ? query_fail(query, status) : 0;
 }
 
 bool daemon_info_has_older_peer(struct rlock_client *client, const char *version)
 {
-    json_t *doctor = lookup_call(client, "doctor", /* key= */ NULL, LINK_HANG_MS);
+    json_t *doctor = link_lookup(client, "doctor", /* key= */ NULL, LINK_HANG_MS);
     if (doctor == NULL) {
         return false;
     }
@@ -86,7 +83,6 @@ bool daemon_info_has_older_peer(struct rlock_client *client, const char *version
 
 bool daemon_info_hides_note(struct rlock_client *client, const struct args *args, const char *note)
 {
-    json_t *hello;
     if (note == NULL || note[0] == '\0' || !args_tells_conflicts(args)) {
         return false;
     }
@@ -94,9 +90,7 @@ bool daemon_info_hides_note(struct rlock_client *client, const struct args *args
     if (!isatty(STDERR_FILENO)) {
         return false;
     }
-    if (link_call(client, "hello", NULL, DAEMON_INFO_NOTE_MS, &hello) != 0) {
-        return false;
-    }
+    json_t *hello = link_lookup(client, "hello", /* key= */ NULL, DAEMON_INFO_NOTE_MS);
     const char *describe = reply_text(json_object_get(hello, "defaults"), "describe");
     bool is_hidden = describe[0] != '\0' && strcmp(describe, "yes") != 0;
     json_decref(hello);

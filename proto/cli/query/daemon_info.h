@@ -8,16 +8,14 @@
  */
 
 #include "proto/cli/base/args.h"
-#include "proto/rlock.h"
-
-#include <jansson.h>
+#include "proto/cli/query/query.h"
 
 /* The first option of a lock request that needs version 0.2.0; NULL: there is none. */
 const char *daemon_info_find_new_option(const struct args *args);
 /* Checks that the daemon supports that option. Returns 0, or an exit status after a message. */
 int daemon_info_check_version(const json_t *hello, const char *name);
-/* The same for changing a note. `name` is the option or command that the user has typed. */
-int daemon_info_check_note_change(struct rlock_client *client, const char *name);
+/* The same for changing a note, with a code for query_run(). `name` is what the user has typed. */
+int daemon_info_check_note_change(struct query *query, const char *name);
 
 /* Whether the note deserves daemon_info_warn_of_note(): lease.describe hides it from other hosts,
  * standard error is a terminal, and the options do not ask for silence. Daemons before 0.3.0 do not
@@ -27,3 +25,5 @@ void daemon_info_warn_of_note(void);
 
 /* Whether a daemon that shares this host's locks is known to have an earlier version. */
 bool daemon_info_has_older_peer(struct rlock_client *client, const char *version);
+/* The record of the job with that key, which the caller frees. NULL: none, or an error. */
+json_t *daemon_info_find_job(struct rlock_client *client, const char *key, int timeout_ms);

@@ -187,3 +187,11 @@ int link_call_once(const char *path, const char *method, json_t *params, int tim
     rlock_close(client);
     return code;
 }
+
+json_t *link_lookup(struct rlock_client *client, const char *method, const char *key,
+                    int timeout_ms)
+{
+    json_t *result;
+    (void)link_call(client, method, json_pack("{s:s*}", "key", key), timeout_ms, &result);
+    return result;
+}

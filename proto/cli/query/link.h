@@ -65,3 +65,7 @@ int link_call(struct rlock_client *client, const char *method, json_t *params, i
 /* The same on a temporary connection. `path` is NULL for the usual socket. */
 int link_call_once(const char *path, const char *method, json_t *params, int timeout_ms,
                    json_t **ret_result);
+/* For a question that a command can do without: calls the method with the key, or without
+ * parameters (NULL). Returns the result, or NULL after any error. */
+json_t *link_lookup(struct rlock_client *client, const char *method, const char *key,
+                    int timeout_ms);

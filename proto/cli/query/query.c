@@ -104,7 +104,8 @@ static int query_await(struct query *query)
     return 0;
 }
 
-int query_open(struct query *query)
+/* Waits up to `patience_ms` for the daemon. Returns 0 or the code of query_fail(). */
+static int query_open(struct query *query)
 {
     int64_t end_ms = clock_now_ms() + query->patience_ms;
     int code;

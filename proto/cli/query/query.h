@@ -31,8 +31,6 @@ int query_fail(struct query *query, int status);
 /* Prints the error of a call, with `what` before it, and returns the code of query_fail(). Prints
  * nothing for that code, or for 0, and returns it. */
 int query_say_failure(struct query *query, int code, const char *what);
-/* Connects now instead of at the first call. Returns 0 or the code of query_fail(). */
-int query_open(struct query *query);
 
 /*
  * Calls a method and waits for the reply. The wait has no limit as long as the daemon answers

@@ -17,10 +17,9 @@
  * of the command, which can still release their locks while they terminate.
  */
 
-#include "proto/cli/sandbox/sandbox.h"
-
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/text.h"
+#include "proto/cli/commands.h"
 #include "proto/cli/process/descendants.h"
 #include "proto/cli/process/signals.h"
 #include "proto/cli/sandbox/sandbox_folder.h"

@@ -10,7 +10,6 @@
 
 #include "proto/cli/base/args.h"
 #include "proto/cli/commands.h"
-#include "proto/cli/sandbox/sandbox.h"
 #include "proto/rlock.h"
 
 #include <string.h>

@@ -2,7 +2,7 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Makes and finds the sessions of detached locks.
+ * Makes, finds and ends the sessions of detached locks.
  */
 
 #include "daemon/clients/session/detach.h"
@@ -52,4 +52,35 @@ struct session *detach_find(const struct session *client, const char *token, siz
     }
     struct session *session = session_find_token(client->set, token, len, client->requests.user);
     return session != NULL && session->state == SESSION_DETACHED ? session : NULL;
+}
+
+void detach_on_ended(struct session *session)
+{
+    if (session->state == SESSION_DETACHED) {
+        session_end_idle(session);
+    }
+}
+
+/* The core does not know a claim that is parked in its batch, so its session only seems idle. */
+static void detach_keep_requested(const struct session *client)
+{
+    const struct request *request;
+    DL_FOREACH (client->requests.all, request) {
+        struct session *session = session_find(client->set, request->detached_id);
+        if (session != NULL && request_is_claim(request)) {
+            heap_clear(&client->set->due, &session->until);
+        }
+    }
+}
+
+void detach_restore_ends(struct session_set *set)
+{
+    for (struct session *session = set->all; session != NULL; session = session->hh.next) {
+        if (session->state == SESSION_DETACHED) {
+            session_end_idle(session);
+        }
+    }
+    for (const struct session *client = set->all; client != NULL; client = client->hh.next) {
+        detach_keep_requested(client);
+    }
 }

@@ -31,3 +31,10 @@ struct session *detach_open(const struct session *client);
 struct session *detach_find(const struct session *client, const char *token, size_t token_len);
 
 void detach_token(const struct session *session, char ret[DETACH_TOKEN_CAP]);
+
+/* Handles FX_ENDED for any session. A detached session ends with its last lock, even if the request
+ * that released the lock was dropped with its connection. */
+void detach_on_ended(struct session *session);
+/* Schedules the end of each detached session that has no lock left, after a replacement has
+ * restored the core and all requests. Daemons before 0.6.0 can have kept such sessions for ever. */
+void detach_restore_ends(struct session_set *set);

@@ -146,6 +146,30 @@ is_replaced_in_the_middle() {
     wait "$host_pid"
 }
 
+# Daemons before 0.6.0 keep the session of a detached lock if they drop the request that unlocks it.
+ends_leaked_sessions() {
+    end_leaked_session_by crash_and_start
+    end_leaked_session_by at host "$new/rlock" admin replace
+}
+
+end_leaked_session_by() {
+    cp "$old/rlockd" program
+    start host ./program
+    at host "$old/rlock" take --for 1h leaked >token
+    python3 "$here/drop_unlock.py" host.sock "$host_pid" leaked "$(cat token)"
+    until_true nothing_is_held host
+    cp "$new/rlockd" next
+    mv next program
+    "$@"
+    until_true nothing_is_detached
+    kill -TERM "$host_pid"
+    wait "$host_pid"
+}
+
+nothing_is_detached() {
+    at host "$new/rlock" stats --json | grep '"detached":0'
+}
+
 # Version 0.1.0 takes the quotes as part of the prefix, so its locks have other names in Redis.
 keeps_its_prefix() {
     cp "$old/rlockd" program
@@ -557,6 +581,7 @@ if is_release 0.3.0; then
     check serves_the_new_drop_in "today's rlock.compat works with it"
 fi
 check is_replaced_in_the_middle "what clients have begun goes on, also if it is replaced again"
+check ends_leaked_sessions "a detached session that has no lock left ends in an upgrade"
 check keeps_many_readers "1,000 readers of a key survive it, and a kill -9 right after it"
 if is_release 0.1.0; then
     check keeps_its_prefix "it is not replaced by a daemon that reads its prefix differently"

@@ -6,13 +6,16 @@ tests/lib/preload/preload_virtual_time.c is the other end. The clocks of all ser
 until the test moves them, and the test moves them only while all servers are idle.
 """
 
+import contextlib
 import ctypes
 import mmap
 import os
+import signal
 import socket
 import subprocess
 import time
 from pathlib import Path
+from typing import Iterator
 
 from finding import Finding
 
@@ -96,6 +99,16 @@ class Process:
 
     def signal(self, number: int) -> None:
         self._child.send_signal(number)
+
+    @contextlib.contextmanager
+    def stopped(self) -> Iterator[None]:
+        """The server finds everything that the block has sent at once, as a busy server does."""
+        self.signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        try:
+            yield
+        finally:
+            self.signal(signal.SIGCONT)
 
     def kill(self) -> None:
         self._child.kill()

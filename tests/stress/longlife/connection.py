@@ -76,6 +76,10 @@ class Connection:
         *lines, self._unread = (self._unread + data).split(b"\n")
         return [line.decode() for line in lines]
 
+    def await_input(self) -> None:
+        """Waits for a message, and leaves it unread."""
+        self._socket.recv(1, socket.MSG_PEEK)
+
     def half_close(self) -> None:
         self._socket.shutdown(socket.SHUT_WR)
 

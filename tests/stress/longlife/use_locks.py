@@ -26,6 +26,7 @@ class UseLocks(Steps):
             self.ask_if_held: 1,
             self.many_tasks: 0.3,
             self.use_token: 6,
+            self.unlock_token_and_close: 1,
             self.use_stale_fence: 0.5,
             self.set_note_of_other: 0.5,
             self.cancel: 2,
@@ -157,6 +158,36 @@ class UseLocks(Steps):
             keys = [other.key.name for other in holds if other.token == hold.token]
             world.call(client, "unlock", keys=keys, token=hold.token)
         world.hang_up(client)
+
+    def unlock_token_and_close(self) -> None:
+        """A client releases a detached lock and closes with an unread reply, so the daemon drops
+        the request. Nobody else wants the keys and no time passes between the two counts, so no
+        other detached lock can end meanwhile."""
+        world, dice, daemon = self.world, self.dice, self.any_daemon()
+        free = world.progress.free_keys()
+        if not free:
+            return
+        names = [key.name for key in dice.sample(free, min(len(free), dice.randint(1, 3)))]
+        client = world.new_client(daemon, self.any_uid())
+        lock = world.call(client, "try_lock", keys=names, detached=True, max_hold_ms=MINUTE)
+        if lock.result is None:  # the oracle has checked the cause
+            world.hang_up(client)
+            return
+        observer = world.new_administrator(daemon)
+        expected = world.ask(observer, "stats")["detached"] - 1
+
+        world.send(client, "ping")
+        client.connection.await_input()
+        with daemon.process.stopped():
+            unlock = world.send(client, "unlock", keys=names, token=lock.result["token"])
+            world.hang_up(client)
+        for hold in unlock.holds:
+            world.ledger.end(hold)
+        world.settle()
+
+        found = world.ask(observer, "stats")["detached"]
+        expect(found == expected, f"{found} detached locks instead of {expected} after {unlock}")
+        world.hang_up(observer)
 
     def use_stale_fence(self) -> None:
         if hold := self._any_hold():

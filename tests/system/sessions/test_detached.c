@@ -395,6 +395,142 @@ START_TEST(test_what_is_sent_to_others)
 }
 END_TEST
 
+/* --- the session ends with its last lock ------------------------------------------------------ */
+
+/* Leaves a reply unread and stops the daemon. After detached_hang_up(), the daemon reads the next
+ * requests together with the end of the connection, and drops them before the core answers. */
+static void detached_prepare_hang_up(struct rlockd *rlockd, struct client *client)
+{
+    (void)client_ask(client, "ping", "{}");
+    AWAIT(client_has_input(client, 0));
+    rlockd_signal(rlockd, SIGSTOP);
+}
+
+static void detached_hang_up(struct rlockd *rlockd, struct client *client)
+{
+    client_close(client);
+    rlockd_signal(rlockd, SIGCONT);
+}
+
+static const struct detached_last_request {
+    const char *method;
+    const char *keys;  /* of the lock and of the request */
+    const char *hello; /* NULL: none */
+    bool is_remote, is_notification;
+} detached_last_requests[] = {
+    {"unlock", .keys = "'key':'k'"},
+    {"unlock", .keys = "'keys':['k','m']"},
+    {"unlock", "'key':'k'", .hello = "'session':{'grace_ms':60000}"},
+    {"unlock", "'key':'k'", .hello = "'name':'the name of a session'"},
+    {"unlock", "'key':'k'", .hello = "'name':'the name of a session','closes_for_good':false"},
+    {"unlock", "'key':'k'", .is_notification = true},
+    {"unlock", "'keys':['k','m']", .is_remote = true},
+    {"unlock", "'key':'k'", .is_remote = true, .is_notification = true},
+    {"refresh", .keys = "'key':'k'"},
+    {"refresh", "'key':'k'", .is_remote = true},
+    {"force_unlock", .keys = "'key':'k'"},
+    {"force_unlock", "'key':'k'", .is_remote = true},
+};
+
+START_TEST(test_last_request_is_dropped)
+{
+    const struct detached_last_request *row = &detached_last_requests[_i];
+    struct rlockd *rlockd = row->is_remote ? scene_add_host("") : scene.rlockd;
+    struct client *client = client_open(rlockd->socket_path);
+    char params[64];
+    (void)snprintf(params, sizeof(params), "%s,'max_hold_ms':60000", row->keys);
+    struct detached lock = detached_take(params);
+    scene_await_subscriptions(row->is_remote ? 2 : 1);
+    if (row->hello != NULL) {
+        client_call(client, "hello", "{%s}", row->hello);
+    }
+    if (strcmp(row->method, "refresh") == 0) {
+        probe_do(scene.probe, "DEL k"); /* so the refresh ends the lock */
+    }
+
+    detached_prepare_hang_up(rlockd, client);
+    if (strcmp(row->method, "force_unlock") == 0) {
+        (void)client_ask(client, row->method, "{%s}", row->keys);
+    } else if (row->is_notification) {
+        client_tell(client, row->method, "{%s,'token':'%s'}", row->keys, lock.token);
+    } else {
+        (void)client_ask(client, row->method, "{%s,'token':'%s'}", row->keys, lock.token);
+    }
+    detached_hang_up(rlockd, client);
+
+    AWAIT(scene_stat("detached") == 0);
+    detached_expect_no_token(scene_client(), lock.token);
+    if (row->is_remote) {
+        detached_end_other(rlockd);
+    }
+}
+END_TEST
+
+START_TEST(test_dropped_unlock_leaves_other_keys)
+{
+    struct detached lock = detached_take("'keys':['k','m'],'max_hold_ms':1000");
+    struct client *client = scene_client();
+    detached_prepare_hang_up(scene.rlockd, client);
+    (void)client_ask(client, "unlock", "{'key':'k','token':'%s'}", lock.token);
+    detached_hang_up(scene.rlockd, client);
+    AWAIT(!probe_has(scene.probe, "k"));
+    client_call(scene_client(), "refresh", "{'key':'m','token':'%s'}", lock.token);
+    scene_pass_ms(1000);
+    detached_expect_nothing_left();
+}
+END_TEST
+
+START_TEST(test_closed_before_the_grant)
+{
+    struct client *observer = scene_client(), *client = scene_client();
+    client_expect_nothing(client); /* the daemon has counted the connection */
+    int64_t n_connections = client_stat(observer, "connections");
+    detached_prepare_hang_up(scene.rlockd, client);
+    (void)client_ask(client, "lock", "{%s,'detached':true,'max_hold_ms':60000}",
+                     _i == 0 ? "'key':'k'" : "'keys':['k','m']");
+    detached_hang_up(scene.rlockd, client);
+    AWAIT(client_stat(observer, "connections") < n_connections);
+    AWAIT(client_stat(observer, "detached") == 0);
+    client_call(observer, "lock", "{'keys':['k','m']}");
+}
+END_TEST
+
+/* A lock without renewals is lost shortly before its validity ends, and its session stays until
+ * that end if another holder keeps the lease alive. */
+START_TEST(test_replaced_while_the_lock_expires)
+{
+    struct client *client = scene_client();
+    client_call(client, "lock", "{'key':'k','mode':'shared'}");
+    const json_t *result = client_call(client, "lock",
+                                       "{'key':'k','mode':'shared','detached':true,"
+                                       "'max_hold_ms':60000,'ttl_ms':1000,'auto_refresh':false}");
+    scene_pass_ms(member_int(result, "valid_until_ms") - scene_now_ms() - 1);
+    AWAIT(rlockd_log_has(scene.rlockd, "reason=ttl"));
+    client_call(client, "replace", "{}");
+    ck_assert_int_eq(client_stat(client, "detached"), 1);
+    scene_pass_ms(1);
+    AWAIT(client_stat(client, "detached") == 0);
+}
+END_TEST
+
+/* The session of a request that waits in its batch has no claim yet, and must stay. */
+START_TEST(test_replaced_before_the_claim_begins)
+{
+    struct client *holder = scene_client(), *client = scene_client();
+    (void)client_lock(holder, "k");
+    client_send(client, "[{'jsonrpc':'2.0','id':1,'method':'lock','params':{'key':'k'}},"
+                        "{'jsonrpc':'2.0','method':'unlock','params':{'key':'k'}},"
+                        "{'jsonrpc':'2.0','id':2,'method':'lock',"
+                        "'params':{'key':'k','detached':true,'max_hold_ms':60000}}]");
+    AWAIT(client_stat(holder, "detached") == 1);
+    client_call(holder, "replace", "{}");
+    client_call(holder, "unlock", "{'key':'k'}");
+    const json_t *result = json_object_get(json_array_get(client_message(client), 1), "result");
+    client_call(holder, "unlock", "{'key':'k','token':'%s'}", member_text(result, "token"));
+    AWAIT(client_stat(holder, "detached") == 0);
+}
+END_TEST
+
 /* --- rlock ------------------------------------------------------------------------------------ */
 
 static void detached_cut(char *line)
@@ -629,6 +765,13 @@ Suite *test_detached_suite(void)
     tcase_add_loop_test(tcase, test_the_other_host_is_silent, 0, 2);
     tcase_add_test(tcase, test_what_is_sent_to_others);
     tcase_add_test(tcase, test_the_other_host_has_another_clock);
+    tcase = scene_case(suite, "ends", detached_open_with_journal);
+    tcase_add_loop_test(tcase, test_last_request_is_dropped, 0,
+                        sizeof(detached_last_requests) / sizeof(detached_last_requests[0]));
+    tcase_add_test(tcase, test_dropped_unlock_leaves_other_keys);
+    tcase_add_loop_test(tcase, test_closed_before_the_grant, 0, 2);
+    tcase_add_test(tcase, test_replaced_while_the_lock_expires);
+    tcase_add_test(tcase, test_replaced_before_the_claim_begins);
     tcase = scene_case(suite, "rlock", scene_open_still_default);
     tcase_add_test(tcase, test_take_extend_and_give);
     tcase_add_test(tcase, test_extend_several_keys);

@@ -34,25 +34,31 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { SLICE_MS = 5, MASK_LEN = 8 /* of the kernel's signals */ };
+enum { SLICE_MS = 5, TIMERS_MAX = 8, MASK_LEN = 8 /* of the kernel's signals */ };
 
 static struct clock_page *page;
-static int timer_fd = -1;         /* the last timer that was set to an instant of CLOCK_BOOTTIME */
-static struct itimerspec timer;   /* what it was set to, in the shifted clock */
-static int64_t timer_boottime_ms; /* the shift at that time */
-static int64_t timer_sequence;    /* the page's sequence number at that time */
-static int64_t timer_early_ms;    /* by how much it fires early */
+
+/* The timers that are set to an instant of CLOCK_BOOTTIME. rlock and each of its connections have
+ * one. If a process has more, they share the last entry. */
+static struct timer {
+    bool is_set;
+    int fd;
+    struct itimerspec at; /* what it was set to, in the shifted clock */
+    int64_t boottime_ms;  /* the shift at that time */
+    int64_t sequence;     /* the page's sequence number at that time */
+    int64_t early_ms;     /* by how much it fires early */
+} timers[TIMERS_MAX];
 
 /* The child of `rlock run` goes on with the timers, so the parent must not set them anew. */
-static void clock_forget_timer(void)
+static void clock_forget_timers(void)
 {
-    timer_fd = -1;
+    memset(timers, 0, sizeof(timers));
 }
 
 __attribute__((constructor)) static void clock_map(void)
 {
     if (strcmp(program_invocation_short_name, "rlock") == 0) {
-        (void)pthread_atfork(NULL, clock_forget_timer, NULL);
+        (void)pthread_atfork(NULL, clock_forget_timers, NULL);
     }
     const char *path = getenv(CLOCK_PAGE_VARIABLE);
     int fd = path != NULL ? open(path, O_RDWR | O_CLOEXEC) : -1;
@@ -149,12 +155,12 @@ time_t time(time_t *ret)
     return now.tv_sec;
 }
 
-static int timer_set(void)
+static int timer_set(struct timer *timer)
 {
-    struct itimerspec real = timer;
-    timer_sequence = page->sequence;
-    timer_boottime_ms = page->boottime_ms;
-    clock_add(&real.it_value, -(timer_boottime_ms + timer_early_ms));
+    struct itimerspec real = timer->at;
+    timer->sequence = page->sequence;
+    timer->boottime_ms = page->boottime_ms;
+    clock_add(&real.it_value, -(timer->boottime_ms + timer->early_ms));
     if (real.it_value.tv_sec < 0) {
         /* it has expired; 0 would mean that it is not set */
         real.it_value = (struct timespec){.tv_nsec = 1};
@@ -162,32 +168,62 @@ static int timer_set(void)
         int64_t at_ns = real.it_value.tv_sec * INT64_C(1000000000) + real.it_value.tv_nsec;
         real.it_value = (struct timespec){.tv_nsec = at_ns <= page->stopped_boottime_ns ? 1 : 0};
     }
-    return (int)syscall(SYS_timerfd_settime, timer_fd, TFD_TIMER_ABSTIME, &real, NULL);
+    return (int)syscall(SYS_timerfd_settime, timer->fd, TFD_TIMER_ABSTIME, &real, NULL);
+}
+
+static void timer_forget(int fd)
+{
+    for (struct timer *timer = timers; timer < timers + TIMERS_MAX; timer++) {
+        if (timer->fd == fd) {
+            timer->is_set = false;
+        }
+    }
+}
+
+static struct timer *timer_find_unused(void)
+{
+    struct timer *timer = timers;
+    while (timer->is_set && timer < timers + TIMERS_MAX - 1) {
+        timer++;
+    }
+    return timer;
+}
+
+/* A new timer can have the descriptor of one that was closed while it was set. */
+int timerfd_create(int clock, int flags)
+{
+    int fd = (int)syscall(SYS_timerfd_create, clock, flags);
+    timer_forget(fd);
+    return fd;
 }
 
 int timerfd_settime(int fd, int flags, const struct itimerspec *new, struct itimerspec *old)
 {
     bool is_off = new->it_value.tv_sec == 0 && new->it_value.tv_nsec == 0;
+    timer_forget(fd);
     if (page == NULL || is_off || (flags & TFD_TIMER_ABSTIME) == 0) {
-        timer_fd = fd == timer_fd ? -1 : timer_fd;
         return (int)syscall(SYS_timerfd_settime, fd, flags, new, old);
     }
     page->n_timers++;
+    struct timer *timer = timer_find_unused();
     /* If it is set to the same instant again, it fires in time. */
-    bool is_restore = new->it_value.tv_sec == timer.it_value.tv_sec &&new->it_value.tv_nsec ==
-                      timer.it_value.tv_nsec;
-    timer_early_ms = is_restore ? 0 : (int64_t)page->early_ms;
-    timer_fd = fd;
-    timer = *new;
-    return timer_set();
+    bool is_restore = new->it_value.tv_sec == timer->at.it_value.tv_sec &&new->it_value.tv_nsec ==
+                      timer->at.it_value.tv_nsec;
+    timer->early_ms = is_restore ? 0 : (int64_t)page->early_ms;
+    timer->fd = fd;
+    timer->at = *new;
+    timer->is_set = true;
+    return timer_set(timer);
 }
 
 /* How long to sleep at a time, after a look at whether the clock has moved. */
 static int wait_slice(int timeout_ms)
 {
-    if (page != NULL && timer_fd >= 0 &&
-        (timer_boottime_ms != page->boottime_ms || timer_sequence != page->sequence)) {
-        (void)timer_set();
+    for (struct timer *timer = timers; page != NULL && timer < timers + TIMERS_MAX; timer++) {
+        if (timer->is_set &&
+            (timer->boottime_ms != page->boottime_ms || timer->sequence != page->sequence)) {
+            timer->is_set = timer_set(timer) == 0; /* it fails after close(2) */
+        }
     }
     return page == NULL || (timeout_ms >= 0 && timeout_ms <= SLICE_MS) ? timeout_ms : SLICE_MS;
 }

@@ -58,11 +58,12 @@ static void preload_lost_token(void)
 /* Starts `take`, and returns when the daemon has died with the token on its way. */
 static struct command *lose_token(const char *wrapper, const char *operands)
 {
-    contest_stop_daemon(SIGTERM);
+    contest_stop_daemon(SIGKILL);
     scene.rlockd->before_exec = preload_lost_token;
     contest_resume_daemon();
     scene.rlockd->before_exec = NULL;
     struct client *witness = scene_client();
+    AWAIT(client_stat(witness, "stalled") == 0); /* no time passes for a second attempt */
     struct command *take = contest_start("%s" TAKE "%s", wrapper, operands);
     client_expect_end(witness);
     client_close(witness);
@@ -79,6 +80,8 @@ static const struct {
     {"", "--shared k", 1},
     {"", "-K k2 k", 2},
     {"", "--at-least 1m k", 1},
+    {"", "-w 0 --at-least 1m k", 1},
+    {IN_NAMESPACE, "-w 0 --at-least 1m k", 1},
     {IN_NAMESPACE, "k", 1},
     {IN_NAMESPACE, "--limit 2 k", 1},
 };
@@ -92,6 +95,22 @@ START_TEST(test_restored_lock_is_reported)
     (void)contest_expect_line(take, UNDELIVERED);
     contest_expect_exit(take, EX_UNAVAILABLE);
     ck_assert_int_eq(contest_count_users("k"), lost_tokens[_i].n_keys);
+}
+END_TEST
+
+/* By default, `inspect` lists only the first ten holders. */
+START_TEST(test_restored_lock_is_found_among_many_holders)
+{
+    enum { N_OTHERS = 12 };
+    char token[CONTEST_LINE_CAP];
+    for (int i = 0; i < N_OTHERS; i++) {
+        expect_token(contest_start(TAKE "--limit 20 k"), token);
+    }
+    struct command *take = lose_token("", "--limit 20 k");
+    contest_resume_daemon();
+    (void)contest_expect_line(take, UNDELIVERED);
+    contest_expect_exit(take, EX_UNAVAILABLE);
+    ck_assert_int_eq(scene_stat("detached"), N_OTHERS + 1);
 }
 END_TEST
 
@@ -341,6 +360,7 @@ Suite *test_rlock_take_suite(void)
     Suite *suite = suite_create("rlock_take");
     TCase *tcase = contest_case(suite, "crashes");
     tcase_add_loop_test(tcase, test_restored_lock_is_reported, 0, COUNT(lost_tokens));
+    tcase_add_test(tcase, test_restored_lock_is_found_among_many_holders);
     tcase_add_test(tcase, test_pool_stops_after_a_lost_token);
     tcase_add_test(tcase, test_expired_lock_is_acquired_again);
     tcase_add_loop_test(tcase, test_restart_between_two_keys, 0, COUNT(stop_signals));

@@ -42,7 +42,7 @@ static void give(const char *keys, const char *token)
     contest_expect_exit(contest_start("rlock give %s %s", keys, token), 0);
 }
 
-/* --- a crash between the grant and its reply -------------------------------------------------- */
+/* --- a fault between the grant and its reply -------------------------------------------------- */
 
 /* The library is in the same directory as that of the scene's clock. */
 static void preload_lost_token(void)
@@ -134,6 +134,27 @@ START_TEST(test_expired_lock_is_acquired_again)
     contest_resume_daemon();
     expect_token(take, token);
     give("k", token);
+    contest_expect_nothing_left();
+}
+END_TEST
+
+/* Redis grants the lease while the daemon hangs. When the daemon continues, it reads that reply
+ * before the end of the connection. */
+START_TEST(test_grant_after_take_has_given_up)
+{
+    struct client *client = scene_client();
+    int64_t n_attempts = client_stat(client, "attempts");
+    scene_stop_redis();
+    struct command *take = contest_start(TAKE "k");
+    AWAIT(client_stat(client, "attempts") > n_attempts);
+    (void)client_query(client, "ping"); /* the attempt has left the daemon */
+    client_close(client);
+    contest_stop_daemon(SIGSTOP);
+    scene_continue_redis();
+    AWAIT(probe_has(scene.probe, "k"));
+    (void)contest_expect_line(take, "rlock: cannot acquire \"k\": the daemon does not reply");
+    ck_assert_int_eq(command_wait(take), EX_UNAVAILABLE);
+    contest_resume_daemon();
     contest_expect_nothing_left();
 }
 END_TEST
@@ -363,6 +384,7 @@ Suite *test_rlock_take_suite(void)
     tcase_add_test(tcase, test_restored_lock_is_found_among_many_holders);
     tcase_add_test(tcase, test_pool_stops_after_a_lost_token);
     tcase_add_test(tcase, test_expired_lock_is_acquired_again);
+    tcase_add_test(tcase, test_grant_after_take_has_given_up);
     tcase_add_loop_test(tcase, test_restart_between_two_keys, 0, COUNT(stop_signals));
     tcase_add_loop_test(tcase, test_crash_behind_another_token, 0, COUNT(twins));
 

@@ -34,7 +34,7 @@ bool refusal_is_conflict(const struct rlock_error *error);
  * reply to `inspect`, or NULL. */
 void refusal_describe(const json_t *lock, char ret[TEXT_HOLDER_CAP]);
 
-/* Prints a conflict and its reason, unless the options ask for silence. Returns the status of -E. */
+/* Prints a conflict and its reason, unless -q or -E 0 prevents it. Returns the status of -E. */
 int refusal_say_taken(const struct args *args, const struct rlock_error *error, int64_t waited_ms,
                       const char *reason);
 

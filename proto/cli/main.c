@@ -6,7 +6,7 @@
  * to talk to the daemon. syntax.c has the table of all commands.
  *
  *     main.c --> run, hold, take --> acquire (until the grant) --> link --> librlock --> the daemon
- *           |      |--> lock_holder (after the grant) ---------------^
+ *           |--> run, hold --> lock_holder (after the grant) --------^
  *           |      |--> child (process group, what it leaves behind) |
  *           |      `--> parent (terminal), guard: see parent.h       |
  *           |--> show, admin, give, doctor --> query ----------------'

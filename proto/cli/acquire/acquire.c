@@ -19,7 +19,7 @@ static bool acquire_has_pool(const struct acquire *acquire)
 /* Whether the loop repeats requests that do not wait, instead of waiting in the daemon's queue. */
 static bool acquire_repeats(const struct acquire *acquire)
 {
-    return acquire_has_pool(acquire) || retry_is_wanted(acquire->args);
+    return acquire_has_pool(acquire) || retry_is_scheduled(acquire->args);
 }
 
 /* Between two attempts, a pool has a connection of its own, and messages name the pool's key. */
@@ -70,7 +70,8 @@ static int acquire_report_failure(struct acquire *acquire, const struct rlock_er
     if (!refusal_is_conflict(error)) {
         int status = refusal_say_failure(args, error, waited_ms);
         /* Scripts rely on the status 1 of a plain `take` for a denial or a limit. */
-        bool is_plain_take = args_is_detached(args) && !acquire_has_pool(acquire);
+        bool is_plain_take =
+            args_is_detached(args) && !acquire_has_pool(acquire) && acquire->state == ACQUIRE_WAIT;
         return status == EX_USAGE || is_plain_take ? status : EX_UNAVAILABLE;
     }
     if (acquire_has_pool(acquire)) {
@@ -100,7 +101,7 @@ static enum acquire_state acquire_retry(struct acquire *acquire, const struct rl
     if (acquire_has_pool(acquire)) {
         pool_lose_daemon(&acquire->pool);
     }
-    /* The daemon might be stopping, and librlock resumes only the session of a request. */
+    /* Only `run` and `hold` of a plain key keep a checked connection, which librlock resumes. */
     if (acquire_has_pool(acquire) || args_is_detached(acquire->args) ||
         acquire->state == ACQUIRE_CONNECT) {
         link_close(acquire->link);
@@ -181,8 +182,8 @@ static bool acquire_needs_hello(const struct acquire *acquire)
     if (acquire->is_prepared) {
         return acquire_is_resuming(acquire);
     }
-    /* nested_find() would conclude from a hang that there is no outer lock. */
-    if (args->is_nested && retry_is_wanted(args)) {
+    /* This waits out a hang, from which nested_find() would conclude that no outer lock exists. */
+    if (args->is_nested && retry_is_scheduled(args)) {
         return true;
     }
     return daemon_info_find_new_option(args) != NULL ||
@@ -195,7 +196,6 @@ static enum acquire_state acquire_prepare(struct acquire *acquire)
     struct args *args = acquire->args;
     const char *key = args->operand;
     acquire->is_prepared = true;
-    acquire_handle_signals(acquire);
     if (acquire_has_pool(acquire)) {
         acquire->status = pool_prepare(&acquire->pool);
         if (acquire->status != 0) {
@@ -220,12 +220,10 @@ static enum acquire_state acquire_prepare(struct acquire *acquire)
     return ACQUIRE_CHOOSE;
 }
 
-static enum acquire_state acquire_connect(struct acquire *acquire)
+/* Opens a new connection, and makes the checks that precede a request on it. */
+static enum acquire_state acquire_establish(struct acquire *acquire)
 {
     struct link *link = acquire_link(acquire);
-    if (link_is_open(link)) {
-        return ACQUIRE_CHOOSE;
-    }
     pool_disconnect(&acquire->pool);
     if (acquire_open(acquire) != 0) {
         return acquire_retry(acquire, &link->error);
@@ -250,6 +248,21 @@ static enum acquire_state acquire_connect(struct acquire *acquire)
     return acquire->is_prepared ? ACQUIRE_CHOOSE : acquire_prepare(acquire);
 }
 
+static enum acquire_state acquire_connect(struct acquire *acquire)
+{
+    enum acquire_state next =
+        link_is_open(acquire_link(acquire)) ? ACQUIRE_CHOOSE : acquire_establish(acquire);
+    /* Signals keep their default action until the first connection has passed its checks. */
+    if (next == ACQUIRE_CHOOSE || next == ACQUIRE_GRANTED) {
+        acquire_handle_signals(acquire);
+    }
+    /* The cooldown in a request would be too long by the time for which the daemon hangs. */
+    if (next == ACQUIRE_CHOOSE && acquire->args->once_per_ms != 0) {
+        (void)link_ping(acquire->link);
+    }
+    return next;
+}
+
 static enum acquire_state acquire_choose(struct acquire *acquire)
 {
     struct pool *pool = &acquire->pool;
@@ -257,9 +270,9 @@ static enum acquire_state acquire_choose(struct acquire *acquire)
         text_queue_warnings(); /* a blocked message must not delay the supervision of a lock */
     }
     if (!acquire_has_pool(acquire)) {
-        return ACQUIRE_ASK;
+        bool awaits_ping = acquire->args->once_per_ms != 0 && acquire->link->ping_id != 0;
+        return awaits_ping ? acquire_poll(acquire, CLOCK_NEVER_MS) : ACQUIRE_ASK;
     }
-    acquire_handle_signals(acquire);
     if (pool->link.state == LINK_ENDED) {
         return acquire_retry(acquire, &pool->link.error);
     }
@@ -280,15 +293,6 @@ static enum acquire_state acquire_ask(struct acquire *acquire)
     acquire_handle_signals(acquire);
     if (link->state == LINK_CLOSED && acquire_open(acquire) != 0) {
         return acquire_retry(acquire, &link->error);
-    }
-    /* The cooldown in the request would be too long by the time for which the daemon hangs. */
-    if (acquire->args->once_per_ms != 0) {
-        (void)link_ping(link);
-        while (link->ping_id != 0) {
-            if (acquire_poll(acquire, CLOCK_NEVER_MS) == ACQUIRE_FAILED) {
-                return ACQUIRE_FAILED;
-            }
-        }
     }
     job_report_declare(acquire->job, link);
     acquire->wait = refusal_begin_wait(acquire->retry.pid);

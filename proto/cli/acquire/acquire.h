@@ -32,7 +32,7 @@ struct acquire {
     /* The caller sets these four members, and leaves the others 0. */
     struct args *args;       /* its keys are replaced by the acquired ones */
     struct link *link;       /* closed at first; its event function calls acquire_on_event() */
-    struct signals *signals; /* with `fd` -1; the loop takes the signals over, except for `take` */
+    struct signals *signals; /* with `fd` -1; for `run` and `hold`, the loop takes them over */
     struct job_report *job;
 
     enum acquire_state state;

@@ -177,6 +177,26 @@ static void pool_begin_pass(struct pool *pool)
     pool_search_begin(&pool->search);
 }
 
+/* Fails if [acl] denies --ttl for all members. The daemon checks the ttl of a refresh before
+ * it finds that the key is not held, and unlike an attempt, a refresh cannot overtake the queue. */
+static void pool_check_ttl(struct pool *pool)
+{
+    const struct args *args = &pool->args;
+    pool->is_ttl_checked = true;
+    for (size_t i = 0; i < args->members.n_keys; i++) {
+        json_t *params = json_pack("{s:s, s:I}", "key", args->members.keys[i], "ttl_ms",
+                                   (json_int_t)args->ttl_ms);
+        json_t *result;
+        if (link_call(pool->link.client, "refresh", params, LINK_HANG_MS, &result) !=
+            RLOCK_E_DENIED) {
+            json_decref(result);
+            return;
+        }
+    }
+    struct rlock_error error = text_error_without_keys(rlock_error(pool->link.client));
+    pool_fail(pool, &error);
+}
+
 int64_t pool_choose(struct pool *pool, struct args *wanted)
 {
     if (pool->state == POOL_AWAY) {
@@ -194,6 +214,10 @@ int64_t pool_choose(struct pool *pool, struct args *wanted)
         pool_search_find(&pool->search, POOL_MEMBER_FREE, keys, pool->n_wanted);
         args_set_keys(wanted, keys, pool->n_wanted);
         pool->state = POOL_CHOSEN;
+    } else if (pool->args.ttl_ms != 0 && !pool->is_ttl_checked &&
+               pool_explain_wait(pool)[0] != '\0') {
+        pool_check_ttl(pool);
+        at_ms = clock_now_ms(); /* other replies might have arrived meanwhile */
     } else if (pool->state != POOL_FAILED) {
         pool_report_wait(pool, pool_explain_wait(pool));
     }
@@ -233,22 +257,6 @@ void pool_on_refusal(struct pool *pool, const char *key, const struct rlock_erro
 
 /* --- the beginning and the end ---------------------------------------------------------------- */
 
-/* Whether [acl] denies --ttl for all members. The daemon checks the ttl of a refresh before it
- * finds that the key is not held, and unlike an attempt, a refresh cannot overtake the queue. */
-static bool pool_is_ttl_denied(const struct pool *pool)
-{
-    const struct args *args = &pool->args;
-    bool is_denied = args->ttl_ms != 0;
-    for (size_t i = 0; is_denied && i < args->members.n_keys; i++) {
-        json_t *result, *params = json_pack("{s:s, s:I}", "key", args->members.keys[i], "ttl_ms",
-                                            (json_int_t)args->ttl_ms);
-        is_denied = link_call(pool->link.client, "refresh", params, LINK_HANG_MS, &result) ==
-                    RLOCK_E_DENIED;
-        json_decref(result);
-    }
-    return is_denied;
-}
-
 /* Finds the members that an rlock around this process holds. Returns 0, or an exit status after a
  * message. */
 static int pool_find_outer_members(struct pool *pool)
@@ -280,7 +288,7 @@ static int pool_find_outer_members(struct pool *pool)
 int pool_prepare(struct pool *pool)
 {
     const struct args *args = &pool->args;
-    /* The daemon would refuse a note or a ttl only when a member is free. */
+    /* The daemon would refuse a note only when a member is free. */
     if (bad_value_explain(args)) {
         return EX_USAGE;
     }
@@ -288,13 +296,7 @@ int pool_prepare(struct pool *pool)
     pool->report_at_ms = reports_wait ? clock_now_ms() + POOL_REPORT_MS : CLOCK_NEVER_MS;
     pool->search.members = &args->members;
     pool->uses_queue = pool->retry->wait_ms != 0;
-    int status = pool_find_outer_members(pool);
-    if (status == 0 && pool->n_wanted > 0 && pool_is_ttl_denied(pool)) {
-        struct rlock_error error = text_error_without_keys(rlock_error(pool->link.client));
-        (void)refusal_say_failure(args, &error, /* waited_ms= */ 0);
-        return EX_UNAVAILABLE;
-    }
-    return status;
+    return pool_find_outer_members(pool);
 }
 
 bool pool_set_environment(const struct pool *pool, const struct args *wanted)

@@ -33,6 +33,7 @@ struct pool {
     enum pool_state state;
     size_t n_wanted; /* members to acquire; 0: --nested has found enough under outer locks */
     bool uses_queue;
+    bool is_ttl_checked;
     struct pool_queue queue;
     struct pool_search search;
     int64_t pass_at_ms;           /* when the next pass is due */

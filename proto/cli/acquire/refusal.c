@@ -134,7 +134,7 @@ void refusal_describe(const json_t *lock, char ret[TEXT_HOLDER_CAP])
     }
 }
 
-int64_t refusal_count_outer(const json_t *lock)
+bool refusal_is_nested(const struct args *args, const json_t *lock)
 {
     int64_t n_permits = 0;
     for (size_t i = 0; i < reply_count_holders(lock); i++) {
@@ -143,7 +143,15 @@ int64_t refusal_count_outer(const json_t *lock)
             n_permits += reply_int(holder, "permits", 1);
         }
     }
-    return n_permits;
+    if (n_permits == 0 || !args_is_detached(args)) {
+        return n_permits > 0;
+    }
+    /* `take` is allowed a lock that fits beside the outer ones. */
+    if (args->is_shared) {
+        return strcmp(reply_text(lock, "mode"), "shared") != 0;
+    }
+    return reply_int(lock, "limit", 0) != args->limit ||
+           n_permits + clock_later(args->permits, 1) > args->limit;
 }
 
 int refusal_say_taken(const struct args *args, const struct rlock_error *error, int64_t waited_ms,
@@ -167,7 +175,7 @@ int refusal_say_conflict(struct rlock_client *client, const struct args *args,
     const char *key = refusal_key(args, error);
     char who[TEXT_HOLDER_CAP];
     json_t *lock = link_lookup(client, "inspect", key, REFUSAL_ASK_MS);
-    bool is_nested = refusal_count_outer(lock) > 0;
+    bool is_nested = refusal_is_nested(args, lock);
     refusal_describe(lock, who);
     json_decref(lock);
     return is_nested ? nested_refuse(args, key) : refusal_say_taken(args, error, waited_ms, who);
@@ -197,16 +205,6 @@ const json_t *refusal_find_pid(const json_t *lock, pid_t pid)
         }
     }
     return NULL;
-}
-
-/* Whether `take` can get its lock while the rlocks around it keep theirs. */
-static bool refusal_fits_beside_outer(const struct args *args, const json_t *lock)
-{
-    if (args->is_shared) {
-        return strcmp(reply_text(lock, "mode"), "shared") == 0;
-    }
-    return reply_int(lock, "limit", 0) == args->limit &&
-           refusal_count_outer(lock) + clock_later(args->permits, 1) <= args->limit;
 }
 
 struct refusal_wait refusal_begin_wait(pid_t pid)
@@ -242,13 +240,12 @@ static void refusal_print_holder(struct refusal_wait *wait, const struct args *a
         (void)reply_for_how_long(lock, time);
     }
     int64_t now_ms = clock_now_ms();
-    bool is_new = wait->printed[0] != '\0' && strcmp(wait->printed, who) != 0;
-    if (is_new || now_ms >= wait->print_at_ms) {
+    if (strcmp(wait->printed, who) != 0 || now_ms >= wait->print_at_ms) {
         text_warn("waiting for %s, %s%s", args_key(args, wait->key_index), who, time);
         strcpy(wait->printed, who);
         wait->print_at_ms = now_ms + REFUSAL_REMIND_MS;
     }
-    bool is_watched = wait->printed[0] != '\0' && (args->is_verbose || isatty(STDERR_FILENO));
+    bool is_watched = args->is_verbose || isatty(STDERR_FILENO);
     wait->inspect_at_ms = is_watched ? now_ms + REFUSAL_INSPECT_MS : wait->print_at_ms;
 }
 
@@ -259,13 +256,19 @@ void refusal_on_event(struct refusal_wait *wait, const struct args *args,
         return;
     }
     json_t *lock = event->result != NULL ? json_loads(event->result, 0, NULL) : NULL;
-    if (refusal_count_outer(lock) > 0 &&
-        !(args_is_detached(args) && refusal_fits_beside_outer(args, lock))) {
+    size_t n_keys = args->n_more_keys + 1;
+    if (refusal_is_nested(args, lock)) {
         wait->outer_key = args_key(args, wait->key_index);
+    } else if (++wait->n_replies < n_keys) { /* the first round only looks for outer locks */
+        wait->key_index++;
+        wait->inspect_at_ms = clock_now_ms();
+    } else if (wait->n_replies == n_keys) {
+        wait->key_index = 0;
+        wait->inspect_at_ms = args_tells_conflicts(args) ? wait->print_at_ms : CLOCK_NEVER_MS;
     } else if (refusal_find_pid(lock, wait->pid) != NULL) {
-        wait->key_index = (wait->key_index + 1) % (args->n_more_keys + 1);
+        wait->key_index = (wait->key_index + 1) % n_keys;
         wait->inspect_at_ms = clock_now_ms() + REFUSAL_INSPECT_MS;
-    } else if (args_tells_conflicts(args)) {
+    } else {
         refusal_print_holder(wait, args, lock);
     }
     json_decref(lock);

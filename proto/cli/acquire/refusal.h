@@ -50,8 +50,8 @@ int refusal_say_conflict(struct rlock_client *client, const struct args *args,
  * the connection then withdraws the request, or releases the lock. */
 bool refusal_is_interrupted(struct signals *signals, const char *key, int *ret_status);
 
-/* How many permits of the key the rlocks around this process hold, according to `inspect`. */
-int64_t refusal_count_outer(const json_t *lock);
+/* Whether the request would wait for an rlock around this process, according to `inspect`. */
+bool refusal_is_nested(const struct args *args, const json_t *lock);
 /* The holder on this host with that pid, or NULL. */
 const json_t *refusal_find_pid(const json_t *lock, pid_t pid);
 
@@ -59,8 +59,9 @@ const json_t *refusal_find_pid(const json_t *lock, pid_t pid);
  * holder. A terminal gets a line for each new holder, and a log gets one line a minute. */
 struct refusal_wait {
     pid_t pid;        /* under which the daemon knows this process */
-    size_t key_index; /* the key to inspect; the request has got the earlier ones */
-    int64_t call_id;  /* the `inspect` in flight; 0: none */
+    size_t key_index; /* the key to inspect */
+    size_t n_replies;
+    int64_t call_id; /* the `inspect` in flight; 0: none */
     int64_t inspect_at_ms, print_at_ms;
     char printed[TEXT_HOLDER_CAP]; /* the holder as last printed; "": none yet */
     const char *outer_key;         /* a key for which the request would wait for ever; NULL: none */

@@ -104,7 +104,7 @@ void request_on_event(struct request *request, const struct rlock_event *event)
 {
     bool is_decision = event->type == RLOCK_EVENT_GRANTED || event->type == RLOCK_EVENT_REFUSED ||
                        (event->type == RLOCK_EVENT_REPLY && event->call_id == request->call_id);
-    if (request->state != REQUEST_PENDING || !is_decision) {
+    if (!is_decision) {
         return;
     }
     if (event->error != NULL) {

@@ -22,7 +22,7 @@ struct request {
 
 /* Requests the keys of retry->args. */
 void request_send(struct request *request, struct link *link, struct retry *retry);
-/* Ignores events that do not decide the request. */
+/* For a pending request. Ignores events that do not decide it. */
 void request_on_event(struct request *request, const struct rlock_event *event);
 
 /* Returns parameters with `key` or `keys`. */

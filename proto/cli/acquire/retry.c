@@ -23,18 +23,19 @@ enum {
     RETRY_SOME_KEYS_MS = 3000, /* how long a host that fails to get all keys can hold some */
     RETRY_STANDBY_PAUSE_MS_MAX = 666, /* with the random part, two attempts a second */
     RETRY_CLOCKS_MS = 1000,   /* the tolerance for a duration that the daemon has measured */
+    RETRY_HOLDERS_MAX = 100,  /* that `inspect` can list */
     RETRY_CONNECT_MS = 20,    /* between two attempts to connect at the start */
     RETRY_RECONNECT_MS = 100, /* the same after a restart, which all waiters notice together */
 };
 
-bool retry_is_wanted(const struct args *args)
+bool retry_is_scheduled(const struct args *args)
 {
     return args->wait_ms == 0 && (args->at_least_ms > 0 || args->once_per_ms > 0);
 }
 
 static int64_t retry_duration_ms(const struct args *args)
 {
-    if (!retry_is_wanted(args)) {
+    if (!retry_is_scheduled(args)) {
         return 0;
     }
     if (args->standby_ms != 0) {
@@ -100,7 +101,7 @@ int64_t retry_daemon_until_ms(struct retry *retry)
     if (retry->absent_since_ms == 0) {
         retry->absent_since_ms = clock_now_ms();
     }
-    if (!retry_is_wanted(args)) {
+    if (!retry_is_scheduled(args)) {
         return retry->absent_since_ms + args_patience_ms(args);
     }
     if (!args_has_connect_wait(args)) {
@@ -117,14 +118,16 @@ static int64_t retry_reconnect_until_ms(struct retry *retry)
 json_t *retry_greet(struct retry *retry, struct rlock_client *client)
 {
     /* systemd accepts connections while the daemon is still absent. */
-    int64_t until_ms = retry->absent_since_ms != 0 && !retry_is_wanted(retry->args)
+    int64_t until_ms = retry->absent_since_ms != 0 && !retry_is_scheduled(retry->args)
                            ? retry_reconnect_until_ms(retry)
                            : retry->until_ms;
     int64_t timeout_ms = clock_later(until_ms - clock_now_ms(), LINK_HANG_MS);
     json_t *hello = link_lookup(client, "hello", NULL, (int)clock_earlier(timeout_ms, INT32_MAX));
     const json_t *defaults = json_object_get(hello, "defaults");
     retry->pid = (pid_t)reply_int(defaults, "pid", retry->pid);
-    if (hello != NULL && retry->wait_ms == RLOCK_DEFAULT) {
+    /* Otherwise the daemon applies its default itself, from the arrival of the request. */
+    bool counts_wait = retry->args->any != NULL || retry->has_lost_daemon;
+    if (hello != NULL && counts_wait && retry->wait_ms == RLOCK_DEFAULT) {
         retry->wait_ms = reply_int(defaults, "wait_ms", RLOCK_FOREVER);
     }
     return hello;
@@ -167,10 +170,14 @@ static bool retry_is_own_holder(const struct retry *retry, const json_t *lock)
 }
 
 /* Whether the key is locked because of a grant to this very process, which never arrived. */
-static bool retry_is_own_grant(const struct retry *retry, struct rlock_client *client,
-                               const char *key, const json_t *lock)
+static bool retry_is_own_grant(struct retry *retry, struct rlock_client *client, const char *key,
+                               const json_t *lock)
 {
     if (reply_count_holders(lock) > 0) {
+        if (args_is_detached(retry->args) &&
+            json_object_get(reply_find_holder(lock, 0), "detached") != NULL) {
+            json_decref(retry_greet(retry, client)); /* for the pid outside a container */
+        }
         return retry_is_own_holder(retry, lock);
     }
     if (!reply_is_resting(lock) && !json_is_true(json_object_get(lock, "abandoned"))) {
@@ -197,7 +204,8 @@ bool retry_find_lost_grant(const struct retry *retry, struct rlock_client *clien
 {
     const char *key;
     for (size_t i = 0; (key = args_key(retry->args, i)) != NULL; i++) {
-        json_t *lock = link_lookup(client, "inspect", key, LINK_HANG_MS);
+        json_t *lock, *params = json_pack("{s:s, s:i}", "key", key, "limit", RETRY_HOLDERS_MAX);
+        (void)link_call(client, "inspect", params, LINK_HANG_MS, &lock);
         bool is_own = retry_is_own_holder(retry, lock);
         json_decref(lock);
         if (is_own) {
@@ -209,8 +217,8 @@ bool retry_find_lost_grant(const struct retry *retry, struct rlock_client *clien
 }
 
 /* Checks a refusal because of a holder. Returns whether another attempt makes sense. */
-static bool retry_doubts_holder(const struct retry *retry, struct rlock_client *client,
-                                const char *key, const json_t *lock, struct rlock_error *error)
+static bool retry_doubts_holder(struct retry *retry, struct rlock_client *client, const char *key,
+                                const json_t *lock, struct rlock_error *error)
 {
     bool is_own = retry->has_lost_daemon && retry_is_own_grant(retry, client, key, lock);
     bool is_taken = is_own || retry_is_taken(retry, lock);
@@ -256,7 +264,7 @@ static bool retry_outwaits_holder(const struct retry *retry, const json_t *lock)
     const struct period *period = &retry->period;
     int64_t cooldown_ms = retry_find_cooldown_ms(retry, lock);
     int64_t free_at_ms = clock_now_ms() + cooldown_ms;
-    if (args->once_per_ms == 0 || refusal_count_outer(lock) > 0) {
+    if (args->once_per_ms == 0 || refusal_is_nested(args, lock)) {
         return false;
     }
     /* The job is done. The cooldown can end early by this host's clock if the winner's clock is
@@ -310,7 +318,7 @@ static bool retry_follows_refusal(struct retry *retry, struct rlock_client *clie
                                   struct rlock_error *error)
 {
     const struct rlock_error refusal = *error; /* a copy, since `error` can be replaced */
-    const char *key = refusal.key[0] != '\0' ? refusal.key : retry->args->operand;
+    const char *key = refusal_key(retry->args, &refusal);
     json_t *lock = link_lookup(client, "inspect", key, LINK_HANG_MS);
     bool is_wanted = retry_doubts_holder(retry, client, key, lock, error) ||
                      (error->code == RLOCK_E_HELD && retry_suspects_rival(retry));
@@ -329,7 +337,7 @@ static bool retry_follows_refusal(struct retry *retry, struct rlock_client *clie
 static int64_t retry_plan_reconnect(struct retry *retry, const struct link *link)
 {
     retry->has_lost_daemon |= link->state != LINK_CLOSED;
-    if (retry_is_wanted(retry->args)) {
+    if (retry_is_scheduled(retry->args)) {
         return retry_pause(retry, retry_daemon_until_ms(retry));
     }
     int64_t until_ms = retry_reconnect_until_ms(retry);
@@ -340,13 +348,14 @@ static int64_t retry_plan_reconnect(struct retry *retry, const struct link *link
 
 int64_t retry_plan(struct retry *retry, const struct link *link, struct rlock_error *error)
 {
-    /* A pool waits out other errors by itself. Its waiters can exceed a limit of connections. */
-    if (retry->args->any != NULL) {
-        bool is_absent = link_is_absence(error->code) || link->state == LINK_ENDED;
-        return is_absent ? retry_plan_reconnect(retry, link) : CLOCK_NEVER_MS;
-    }
-    if (!retry_is_wanted(retry->args)) {
-        return link_is_absence(error->code) ? retry_plan_reconnect(retry, link) : CLOCK_NEVER_MS;
+    /* A pool waits out other errors by itself. */
+    if (retry->args->any != NULL || !retry_is_scheduled(retry->args)) {
+        /* Many waiters connect at once after a restart, and in a pool. */
+        bool is_rejected = !link_is_open(link) &&
+                           (error->code == RLOCK_E_LIMIT || error->code == -ETIMEDOUT) &&
+                           (retry->has_lost_daemon || retry->args->any != NULL);
+        return link_is_absence(error->code) || is_rejected ? retry_plan_reconnect(retry, link)
+                                                           : CLOCK_NEVER_MS;
     }
     if (error->code == RLOCK_E_HELD) {
         return retry_follows_refusal(retry, link->client, error)

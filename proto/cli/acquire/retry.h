@@ -44,7 +44,7 @@ struct retry {
 };
 
 /* Whether the options are those of a scheduled job. */
-bool retry_is_wanted(const struct args *args);
+bool retry_is_scheduled(const struct args *args);
 struct retry retry_begin(const struct args *args);
 void retry_on_event(struct retry *retry, const struct rlock_event *event);
 /* Asks the daemon for `pid` and `wait_ms`. Returns the result of `hello`, which the caller frees,

@@ -63,8 +63,6 @@ static int64_t take_find_fence(const json_t *result, const char *key)
 static bool take_print(const struct args *args, const json_t *result)
 {
     const char *key, *token = reply_text(result, "token");
-    (void)signal(SIGPIPE, SIG_IGN);
-    (void)signal(SIGXFSZ, SIG_IGN);
     if (args->is_json) {
         text_print_json(result);
     } else if (args->any == NULL) {
@@ -82,18 +80,21 @@ static int take_deliver(struct query *query, const struct acquire *acquire)
 {
     const struct args *args = acquire->args;
     const json_t *result = acquire->request.result;
+    (void)signal(SIGPIPE, SIG_IGN);
+    (void)signal(SIGXFSZ, SIG_IGN);
+    acquire_report_grant(acquire, reply_int(result, "waited_ms", 0),
+                         take_find_fence(result, args->operand));
     if (take_print(args, result)) {
-        acquire_report_grant(acquire, reply_int(result, "waited_ms", 0),
-                             take_find_fence(result, args->operand));
         take_warn_of_note(acquire->link, args);
         return EXIT_SUCCESS;
     }
-    text_warn("cannot write to standard output: %s", strerror(errno));
+    int error = errno;
     link_close(acquire->link);
     query->patience_ms = args_patience_ms(args);
     json_t *params = take_with_text(request_pack_keys(args), "token", reply_text(result, "token"));
-    (void)query_say_failure(query, query_call(query, "unlock", params),
-                            "cannot release the lock: ");
+    int code = query_call(query, "unlock", params);
+    text_warn("cannot write to standard output: %s", strerror(error));
+    (void)query_say_failure(query, code, "cannot release the lock: ");
     return EX_IOERR;
 }
 
@@ -105,7 +106,7 @@ int take_command(struct query *query, const struct args *args)
     }
     struct args wanted = *args;
     struct link link = {.on_event = acquire_on_event};
-    struct signals signals = {.fd = -1};
+    struct signals signals = {.fd = -1, .own_fd = -1};
     struct job_report no_job = {0};
     struct acquire acquire = {.args = &wanted, .link = &link, .signals = &signals, .job = &no_job};
     link.ctx = &acquire;
@@ -128,16 +129,9 @@ static bool take_is_token(const char *text)
     return fnmatch("*.*-*-*-*-*", text, 0) == 0;
 }
 
-/* What `give` and `extend` have read. */
-struct take_input {
-    struct args args; /* the key of a pool is replaced by those of the members */
-    const char *token;
-    char lines[ARGS_MORE_KEYS_MAX + 1][TAKE_LINE_CAP];
-};
-
 /* Finds the token in a line of `take`, without a byte order mark and blanks around it. Returns the
- * key before the token if that is a member of the pool `key`, or else NULL. */
-static const char *take_parse_line(char *line, const char *key, const char **ret_token)
+ * member's key before the token, or "" if the line has none. */
+static const char *take_parse_line(char *line, const char **ret_token)
 {
     char *begin = line + (strstr(line, TAKE_BOM) == line ? strlen(TAKE_BOM) : 0);
     begin += strspn(begin, " \t");
@@ -150,38 +144,50 @@ static const char *take_parse_line(char *line, const char *key, const char **ret
     if (blank == NULL || strchr(begin, '/') == NULL || !take_is_token(blank + 1)) {
         begin[strcspn(begin, " \t")] = '\0';
         *ret_token = begin;
-        return NULL;
+        return "";
     }
     *blank = '\0';
     *ret_token = blank + 1;
-    return strstr(begin, key) == begin && begin[strlen(key)] == '/' ? begin : NULL;
+    return begin;
 }
 
-/* Reads the token from the command line, where it is then overwritten, or from stdin. */
-static bool take_read_token(const struct args *args, struct take_input *ret)
+/* `give` or `extend` with one token. Returns a code for query_run(). */
+typedef int take_action_fn(struct query *query, const struct args *args, const char *token);
+
+/* Acts on the token of the command line, where it is then overwritten, or of stdin. From the output
+ * of `take --any`, the key selects one member, or all members of a pool. */
+static int take_apply(struct query *query, const struct args *args, take_action_fn *action)
 {
-    const char *members[ARGS_MORE_KEYS_MAX + 1], *token;
-    char *operand = args->rest[0];
-    bool is_stdin = strcmp(operand, "-") == 0;
-    ret->args = *args;
-    if (!is_stdin) {
-        snprintf(ret->lines[0], TAKE_LINE_CAP, "%s", operand);
+    char line[TAKE_LINE_CAP], *operand = args->rest[0];
+    const char *token, *key = args->operand;
+    if (strcmp(operand, "-") != 0) {
+        snprintf(line, sizeof(line), "%s", operand);
         memset(operand, '*', strlen(operand));
-    } else if (fgets(ret->lines[0], TAKE_LINE_CAP, stdin) == NULL) {
+        (void)take_parse_line(line, &token);
+        return action(query, args, token);
+    }
+    size_t n_lines = 0, n_members = 0;
+    for (; fgets(line, sizeof(line), stdin) != NULL; n_lines++) {
+        struct args member = *args;
+        member.operand = take_parse_line(line, &token);
+        if (strcmp(member.operand, key) == 0 || (n_lines == 0 && member.operand[0] == '\0')) {
+            return action(query, args, token);
+        }
+        if (strncmp(member.operand, key, strlen(key)) == 0 && member.operand[strlen(key)] == '/') {
+            n_members++;
+            if (query_say_failure(query, action(query, &member, token), "") == 0 && args->is_json) {
+                text_print_json(query->result);
+            }
+        }
+    }
+    if (n_lines == 0) {
         text_warn("the token is \"-\", but standard input is empty");
-        return false;
+        return query_fail(query, EX_USAGE);
     }
-    members[0] = take_parse_line(ret->lines[0], args->operand, &ret->token);
-    if (!is_stdin || members[0] == NULL || args->n_more_keys > 0) {
-        return true;
+    if (n_members == 0) {
+        text_warn("standard input has no token for %s", key);
     }
-    size_t n = 1;
-    while (n <= ARGS_MORE_KEYS_MAX && fgets(ret->lines[n], TAKE_LINE_CAP, stdin) != NULL) {
-        members[n] = take_parse_line(ret->lines[n], args->operand, &token);
-        n += members[n] != NULL;
-    }
-    args_set_keys(&ret->args, members, n);
-    return true;
+    return query_fail(query, n_members == 0 ? EXIT_FAILURE : query->status);
 }
 
 /* The end of the message for a key that the token does not hold, by the error's `why`. */
@@ -230,13 +236,14 @@ static int take_call(struct query *query, const struct args *args, const char *m
     return code;
 }
 
+static int take_unlock(struct query *query, const struct args *args, const char *token)
+{
+    return take_call(query, args, "unlock", request_pack_keys(args), token);
+}
+
 int take_give_back(struct query *query, const struct args *args)
 {
-    struct take_input input;
-    if (!take_read_token(args, &input)) {
-        return query_fail(query, EX_USAGE);
-    }
-    return take_call(query, &input.args, "unlock", request_pack_keys(&input.args), input.token);
+    return take_apply(query, args, take_unlock);
 }
 
 static int take_refresh(struct query *query, const struct args *args, const char *key,
@@ -276,27 +283,28 @@ static int take_extend_several(struct query *query, const struct args *args, con
     return query_say_failure(query, code, what);
 }
 
-int take_extend(struct query *query, const struct args *args)
+static int take_change(struct query *query, const struct args *args, const char *token)
 {
-    struct take_input input;
-    if (args->for_ms == 0 && args->note == NULL) {
-        text_warn("extend needs --for TIME, the time left from now on, or --note TEXT");
-        return query_fail(query, EX_USAGE);
-    }
-    if (!take_read_token(args, &input)) {
-        return query_fail(query, EX_USAGE);
-    }
     int code = args->note != NULL ? daemon_info_check_note_change(query, "extend --note") : 0;
     if (code != 0) {
         return code;
     }
-    if (input.args.n_more_keys == 0) {
-        code = take_refresh(query, &input.args, input.args.operand, input.token);
+    if (args->n_more_keys == 0) {
+        code = take_refresh(query, args, args->operand, token);
     } else {
-        code = take_extend_several(query, &input.args, input.token);
+        code = take_extend_several(query, args, token);
     }
     if (code == 0) {
         take_warn_of_note(&query->link, args);
     }
     return code;
+}
+
+int take_extend(struct query *query, const struct args *args)
+{
+    if (args->for_ms == 0 && args->note == NULL) {
+        text_warn("extend needs --for TIME, the time left from now on, or --note TEXT");
+        return query_fail(query, EX_USAGE);
+    }
+    return take_apply(query, args, take_change);
 }

@@ -40,7 +40,7 @@ static void link_on_event(struct rlock_client *client, const struct rlock_event 
         break;
     case RLOCK_EVENT_BACK:
         link->state = LINK_UP;
-        link->due_at_ms = clock_now_ms() + LINK_HANG_MS;
+        link->due_at_ms = clock_later(link->due_at_ms, clock_now_ms() + LINK_HANG_MS);
         break;
     case RLOCK_EVENT_ENDED:
         link->state = LINK_ENDED;

@@ -46,7 +46,7 @@ bool link_is_absence(int code);
 /* Sends a request whose reply arrives as an event, and frees `params`, which can be NULL. Returns
  * the request's id, or 0 after an error. */
 int64_t link_send(struct link *link, const char *method, json_t *params);
-/* The same for a ping. */
+/* The same for a ping, whose reply link_watch() expects within LINK_HANG_MS. */
 int64_t link_ping(struct link *link);
 /* Records a request that was sent through librlock directly. */
 void link_expect_reply(struct link *link);

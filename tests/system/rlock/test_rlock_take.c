@@ -277,6 +277,8 @@ static const struct nest {
     {"k", "--shared k", false},
     {"--limit 2 k", "--limit 2 --permits 2 k", false},
     {"k", "-K k a", false},
+    {"k", "-K k z", false},
+    {"k", "--shared -K k z", false},
 };
 
 static void check_nest(const struct nest *nest, const char *wrapper)
@@ -321,6 +323,13 @@ START_TEST(test_nested_semaphore_waits_for_another_holder)
     expect_token(outer, token);
     give("k", token);
     contest_expect_nothing_left();
+}
+END_TEST
+
+START_TEST(test_nested_semaphore_is_refused_by_another_holder)
+{
+    (void)client_call(contest_rival(), "lock", "{'key':'k','limit':2}");
+    contest_expect_exit(contest_start("rlock run --limit 2 k " TAKE "-w 0 -E 9 --limit 2 k"), 9);
 }
 END_TEST
 
@@ -395,6 +404,7 @@ Suite *test_rlock_take_suite(void)
     tcase_add_loop_test(tcase, test_nesting, 0, COUNT(nests));
     tcase_add_loop_test(tcase, test_nesting_without_the_variable, 0, COUNT(nests));
     tcase_add_test(tcase, test_nested_semaphore_waits_for_another_holder);
+    tcase_add_test(tcase, test_nested_semaphore_is_refused_by_another_holder);
     tcase_add_loop_test(tcase, test_give_reads_members, 0, COUNT(inputs));
     tcase_add_loop_test(tcase, test_extend_reads_members, 0, COUNT(inputs));
     tcase_add_loop_test(tcase, test_give_of_an_unrelated_key_releases_nothing, 0,

@@ -294,9 +294,7 @@ static void conn_take_lines(struct conn *conn)
     }
 }
 
-/* Whether the client has closed its socket. To recv() that looks the same as a client that has only
- * shut down its sending side. */
-static bool conn_is_hung_up(const struct conn *conn)
+bool conn_is_hung_up(const struct conn *conn)
 {
     struct pollfd pollfd = {.fd = conn->fd}; /* POLLHUP is always reported */
     return poll(&pollfd, 1, /* timeout= */ 0) == 1 && (pollfd.revents & POLLHUP) != 0;

@@ -155,6 +155,10 @@ struct conn *conn_open(struct conn_set *set, int fd, struct user *user, struct b
  * an incomplete line; `out` already has the unsent output. */
 void conn_restore(struct conn *conn, const char *begun, size_t begun_len);
 
+/* Whether the client has closed its socket. To recv() that looks the same as a client that has only
+ * shut down its sending side. */
+bool conn_is_hung_up(const struct conn *conn);
+
 /* Reads from the connection again. */
 void conn_unpause(struct conn *conn);
 

@@ -33,7 +33,7 @@ limit_s=600 # only ends checks that hang: all of them take two minutes
 # one.
 list_packages() {
     {
-        echo systemd, systemd-sysv, cron, dbus, passwd, redis-server, jq, rpm
+        echo systemd, systemd-sysv, cron, dbus, passwd, redis-server, jq, rpm, make, sudo
         dpkg-deb -f "$build"/rlockd_*.deb Depends
         dpkg-deb -f "$build"/librlock0_*.deb Depends
     } | tr ',' '\n' | sed -E 's/^ *([^ ]+).*/\1/' | grep -v rlock | sort -u | paste -sd,

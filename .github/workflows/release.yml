@@ -27,7 +27,7 @@ jobs:
           apt-get upgrade -y
           apt-get install -y --no-install-recommends ca-certificates git make
           git config --system --add safe.directory "$PWD"
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the version counts commits
           persist-credentials: false
@@ -52,7 +52,7 @@ jobs:
           rm SHA256SUMS
           sums=$(sha256sum -- *)
           echo "$sums" >SHA256SUMS
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: build/dist

@@ -8,6 +8,12 @@
 # from conda-forge unless it is installed. Without micromamba, the check is left out.
 set -eu
 
+# actionlint accepts some versions that run on Node.js 20, which GitHub has retired.
+if grep -E 'uses: actions/(checkout@v[1-4]|upload-artifact@v[1-5])\b' .github/workflows/*.yml; then
+    echo "workflows: these actions need a retired version of Node.js" >&2
+    exit 1
+fi
+
 conda=$(realpath -m "$1/actionlint")
 PATH=$PATH:$conda/bin
 if ! command -v actionlint >/dev/null; then

@@ -17,6 +17,7 @@ libraries="libc6-dev libuv1-dev libhiredis-dev libjansson-dev uuid-dev libxxhash
     libmicrohttpd-dev libssl-dev libncurses-dev zlib1g-dev libzstd-dev check liblua5.1-0-dev"
 packages="gcc make pkg-config uthash-dev $libraries"
 foreign=
+pkg_config=pkg-config
 server=${RLOCK_TEST_SERVER:-redis-server}
 name_only=
 if [ "${1-}" = --name ]; then
@@ -47,6 +48,7 @@ if [ "${1-}" = --cross ]; then
         exit 1
         ;;
     esac
+    pkg_config=$2-linux-gnu-pkg-config
     shift 2
     for library in $libraries pkgconf; do
         packages="$packages $library:$foreign"
@@ -70,6 +72,14 @@ has_libraries() {
         pkg-config --exists libuv hiredis jansson uuid libxxhash libmicrohttpd \
             openssl ncursesw check lua5.1 &&
         echo '#include <uthash.h>' | ${CC:-cc} -E - >/dev/null 2>&1
+}
+
+# Prints the package that a static OpenSSL needs on Ubuntu 26.04, where libssl-dev does not depend
+# on it. Older systems have no such package.
+list_openssl_extras() {
+    if "$pkg_config" --static --libs libcrypto 2>/dev/null | grep -q jitterentropy; then
+        echo "libjitterentropy3-dev${foreign:+:$foreign}"
+    fi
 }
 
 has_programs() {
@@ -101,7 +111,8 @@ fi
 
 missing=
 installed=$(list_installed)
-for package in $packages "$@"; do
+extras=$(list_openssl_extras)
+for package in $packages $extras "$@"; do
     echo "$installed" | grep -xF "$package" >/dev/null || missing="$missing $package"
 done
 [ -n "$missing" ] || exit 0
@@ -137,13 +148,22 @@ case " $missing " in
 esac
 services_before=$(list_services)
 
+install_packages() {
+    $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y -o DPkg::Lock::Timeout=120 \
+        --no-install-recommends "$@"
+}
+
 # These are lists, so word splitting is right.
 # shellcheck disable=SC2086
 {
     [ -z "$foreign" ] || $as_root dpkg --add-architecture "$foreign"
     $as_root apt-get update -qq
-    $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y -o DPkg::Lock::Timeout=120 \
-        --no-install-recommends $missing
+    install_packages $missing
+    # On a new machine, pkg-config did not know OpenSSL until now.
+    if [ -z "$extras" ]; then
+        extras=$(list_openssl_extras)
+        [ -z "$extras" ] || install_packages $extras
+    fi
 }
 
 for service in $(list_services | grep -vxF "$services_before"); do

@@ -59,6 +59,12 @@ START_TEST(test_install_script)
 }
 END_TEST
 
+START_TEST(test_deps)
+{
+    dist_check("exec python3 -B tests/release/dist/test_deps.py");
+}
+END_TEST
+
 START_TEST(test_make)
 {
     dist_check("exec python3 -B tests/release/dist/test_make.py");
@@ -89,6 +95,7 @@ Suite *test_dist_suite(void)
     Suite *suite = suite_create("dist");
     dist_add_case(suite, test_static_daemon);
     dist_add_case(suite, test_install_script);
+    dist_add_case(suite, test_deps);
     dist_add_case(suite, test_make);
     dist_add_case(suite, test_rpm);
     return suite;

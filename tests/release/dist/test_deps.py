@@ -1,0 +1,51 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Tests that deps.sh installs what a static OpenSSL needs. Scripts play apt and dpkg."""
+
+import unittest
+
+from roots import TOP, RootStage
+
+# The file `installed` lists the packages. pkg-config knows libcrypto once its package is there.
+PROGRAMS = {
+    "id": "echo 0",
+    "dpkg": "echo amd64",
+    "dpkg-query": "sed 's/^/installed /' installed",
+    "apt-get": 'printf "%s\\n" "$@" >>installed',
+    "pkg-config": 'grep -qx libssl-dev installed && echo "$LIBS"',
+    "aarch64-linux-gnu-pkg-config": 'grep -qx libssl-dev:arm64 installed && echo "$LIBS"',
+}
+DEBIAN_13 = "-lcrypto -lz -lzstd -ldl -pthread"
+UBUNTU_26_04 = "-lcrypto -l:libjitterentropy.a -lz -lzstd -ldl -pthread"
+
+
+class Deps(RootStage):
+    def setUp(self) -> None:
+        super().setUp()
+        for name, script in PROGRAMS.items():
+            self.write(f"bin/{name}", f"#!/bin/sh\n{script}\n").chmod(0o755)
+        # If Redis were missing, deps.sh would write this machine's policy-rc.d.
+        self.installed = self.write("installed", "redis-server\n")
+
+    def install(self, libs: str, options: str = "") -> list[str]:
+        self.shell(f"cd root; LIBS='{libs}' PATH=bin:$PATH '{TOP}/daemon/tools/deps.sh' {options}")
+        return list(self.installed.read_text().split())
+
+    def test_new_machine(self) -> None:
+        installed = self.install(UBUNTU_26_04)
+        self.assertLess({"libjitterentropy3-dev", "zlib1g-dev", "libzstd-dev"}, set(installed))
+        self.assertEqual(self.install(UBUNTU_26_04), installed)
+
+    def test_upgraded_machine(self) -> None:
+        self.assertNotIn("libjitterentropy3-dev", self.install(DEBIAN_13))
+        self.assertIn("libjitterentropy3-dev", self.install(UBUNTU_26_04))
+
+    def test_cross_build(self) -> None:
+        self.assertIn("libjitterentropy3-dev:arm64", self.install(UBUNTU_26_04, "--cross aarch64"))
+
+    def test_notices(self) -> None:
+        self.shell(f"cd '{TOP}'; tests/lint/notices.sh /libjitterentropy.a /libz.a /libzstd.a")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -13,6 +13,9 @@
  * Each round lists systemd's jobs. If no other unit is stopping, the round also lists the daemon's
  * clients and signals them. The command never releases a lock: the daemon does that, as always,
  * when the holder has ended. A stopping daemon waits for the releases that are still in flight.
+ *
+ * The command also lasts while a unit runs that systemd has started for the shutdown. That unit
+ * gets no signal. Other clients are signalled meanwhile, because the unit might need their keys.
  */
 
 #include "proto/cli/admin/systemctl.h"
@@ -43,6 +46,9 @@ enum {
     SHUTDOWN_KILL_MS = 30000,    /* from the first SIGTERM to SIGKILL */
     SHUTDOWN_GIVE_UP_MS = 35000, /* from the first SIGTERM to the end of the command */
     SHUTDOWN_PAUSE_MS = 100,     /* between two rounds */
+    /* How long a starting unit is awaited while it holds no lock. Such a unit usually has no
+     * timeout, and might itself wait for the daemon to stop, as in `systemctl stop redis`. */
+    SHUTDOWN_IDLE_MS = 300000,
     /* No job runs between the end of one job and the start of the next. So the units count as
      * stopped only when this many rounds in a row have seen the same jobs, and none running. */
     SHUTDOWN_QUIET_ROUNDS = 3,
@@ -62,29 +68,68 @@ enum { SHUTDOWN_PID_CAP = 16 };
 
 struct shutdown {
     struct query *query;
-    json_t *jobs;       /* the last result of systemctl_list_stop_jobs() */
+    json_t *jobs;       /* the last result of systemctl_list_jobs() */
     int n_quiet_rounds; /* rounds in a row with these jobs, while no other unit was stopping */
     int n_failures;     /* rounds in a row in which systemctl has failed */
-    int64_t begin_ms;   /* when the clients were first listed; CLOCK_NEVER_MS until then */
+    int64_t begin_ms;   /* when the signals began; CLOCK_NEVER_MS while no client needs one */
+    int64_t active_ms;  /* when the jobs last changed, or a starting unit last held a lock */
     json_t *signals;    /* maps a pid to the last signal that was sent to that process */
     bool has_clients;   /* this round has found a process that is worth another round */
 };
 
+/* --- units ------------------------------------------------------------------------------------ */
+
+/* The units of rlockd do not count: each of them runs this command, and would wait for the rest. */
+static bool shutdown_has_other_unit(json_t *jobs, enum systemctl_job job)
+{
+    for (void *at = json_object_iter(jobs); at != NULL; at = json_object_iter_next(jobs, at)) {
+        const char *unit = json_object_iter_key(at);
+        if (systemctl_find_job(jobs, unit) == job && strcmp(unit, "rlockd.service") != 0 &&
+            fnmatch("rlockd@*.service", unit, 0) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void shutdown_check_units(struct shutdown *shutdown)
+{
+    json_t *jobs = systemctl_list_jobs();
+    shutdown->n_failures = jobs == NULL ? shutdown->n_failures + 1 : 0;
+    if (jobs == NULL || shutdown_has_other_unit(jobs, SYSTEMCTL_STOPPING)) {
+        shutdown->n_quiet_rounds = 0;
+    } else if (json_equal(jobs, shutdown->jobs)) {
+        shutdown->n_quiet_rounds++;
+    } else {
+        shutdown->n_quiet_rounds = 1;
+        shutdown->active_ms = clock_now_ms();
+    }
+    json_decref(shutdown->jobs);
+    shutdown->jobs = jobs;
+}
+
+static bool shutdown_awaits_starting_unit(const struct shutdown *shutdown)
+{
+    return shutdown_has_other_unit(shutdown->jobs, SYSTEMCTL_STARTING) &&
+           clock_now_ms() < shutdown->active_ms + SHUTDOWN_IDLE_MS;
+}
+
 /* --- processes -------------------------------------------------------------------------------- */
 
-/* Whether the process belongs to a unit that systemd will stop after the daemon. A slice does not
- * count, because stopping it signals no process. */
-static bool shutdown_has_stop_job(const struct shutdown *shutdown, pid_t pid)
+/* The job of the unit that the process belongs to. A slice does not count, because stopping it
+ * signals no process. */
+static enum systemctl_job shutdown_find_job(const struct shutdown *shutdown, pid_t pid)
 {
     char cgroups[4 * PATH_MAX];
     (void)proc_read(pid, "cgroup", cgroups, sizeof(cgroups));
     for (char *rest = cgroups; rest != NULL;) {
         const char *name = strsep(&rest, "/\n");
-        if (json_object_get(shutdown->jobs, name) != NULL && fnmatch("*.slice", name, 0) != 0) {
-            return true;
+        enum systemctl_job job = systemctl_find_job(shutdown->jobs, name);
+        if (job != SYSTEMCTL_NO_JOB && fnmatch("*.slice", name, 0) != 0) {
+            return job;
         }
     }
-    return false;
+    return SYSTEMCTL_NO_JOB;
 }
 
 /* This includes the keeper of `rlock run`. */
@@ -211,14 +256,11 @@ static bool shutdown_has_passed(const struct shutdown *shutdown, int64_t ms)
     return clock_now_ms() >= shutdown->begin_ms + ms;
 }
 
-/* The pid of a holder or waiter; 0: this command must not signal that process. */
-static pid_t shutdown_find_pid(const struct shutdown *shutdown, const json_t *client)
+/* The pid of a holder or waiter; 0: it has none that this command is allowed to signal. */
+static pid_t shutdown_find_pid(const json_t *client)
 {
     int64_t pid = reply_int(client, "pid", 0);
-    if (pid <= 1 || pid > INT_MAX || shutdown_has_stop_job(shutdown, (pid_t)pid)) {
-        return 0;
-    }
-    return (pid_t)pid;
+    return pid > 1 && pid <= INT_MAX ? (pid_t)pid : 0;
 }
 
 static void shutdown_end_client(struct shutdown *shutdown, const json_t *lock, pid_t client)
@@ -239,9 +281,20 @@ static void shutdown_end_holder(struct shutdown *shutdown, const json_t *lock, c
     if (json_is_true(json_object_get(holder, "detached"))) {
         return;
     }
-    pid_t pid = shutdown_find_pid(shutdown, holder);
+    pid_t pid = shutdown_find_pid(holder);
+    if (pid == 0) {
+        return;
+    }
+    enum systemctl_job job = shutdown_find_job(shutdown, pid);
+    if (job == SYSTEMCTL_STARTING) {
+        shutdown->active_ms = clock_now_ms();
+    }
+    /* systemd has started the unit for the shutdown, or will stop it after the daemon. */
+    if (job != SYSTEMCTL_NO_JOB) {
+        return;
+    }
     /* `rlock hold` would release the lock at once, while the script that it serves works on. */
-    if (pid == 0 || shutdown_is_rlock_hold(pid)) {
+    if (shutdown_is_rlock_hold(pid)) {
         return;
     }
     shutdown->has_clients = true;
@@ -253,8 +306,8 @@ static void shutdown_end_clients_of(struct shutdown *shutdown, const json_t *loc
 {
     const json_t *waiters = json_object_get(lock, "waiting");
     for (size_t i = 0; i < json_array_size(waiters); i++) {
-        pid_t pid = shutdown_find_pid(shutdown, json_array_get(waiters, i));
-        if (pid != 0) {
+        pid_t pid = shutdown_find_pid(json_array_get(waiters, i));
+        if (pid != 0 && shutdown_find_job(shutdown, pid) == SYSTEMCTL_NO_JOB) {
             shutdown_end_client(shutdown, lock, pid);
         }
     }
@@ -305,7 +358,8 @@ static int shutdown_call(struct shutdown *shutdown, const char *method, json_t *
  * or the code of an error. */
 static int shutdown_handle_key(struct shutdown *shutdown, const json_t *lock)
 {
-    if (shutdown_has_passed(shutdown, SHUTDOWN_GIVE_UP_MS)) {
+    if (shutdown_has_passed(shutdown, SHUTDOWN_GIVE_UP_MS) &&
+        !shutdown_awaits_starting_unit(shutdown)) {
         text_warn("giving up after %d seconds; the remaining locks are left to expire",
                   SHUTDOWN_GIVE_UP_MS / 1000);
         return query_fail(shutdown->query, EXIT_FAILURE);
@@ -344,37 +398,6 @@ static int shutdown_end_clients(struct shutdown *shutdown)
     return code;
 }
 
-/* --- units ------------------------------------------------------------------------------------ */
-
-/* The units of rlockd do not count: each of them runs this command, and would wait for the rest. */
-static bool shutdown_is_other_unit_stopping(json_t *jobs)
-{
-    const char *unit;
-    const json_t *is_running;
-    json_object_foreach (jobs, unit, is_running) {
-        if (json_is_true(is_running) && strcmp(unit, "rlockd.service") != 0 &&
-            fnmatch("rlockd@*.service", unit, 0) != 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static void shutdown_check_units(struct shutdown *shutdown)
-{
-    json_t *jobs = systemctl_list_stop_jobs();
-    shutdown->n_failures = jobs == NULL ? shutdown->n_failures + 1 : 0;
-    if (jobs == NULL || shutdown_is_other_unit_stopping(jobs)) {
-        shutdown->n_quiet_rounds = 0;
-    } else if (json_equal(jobs, shutdown->jobs)) {
-        shutdown->n_quiet_rounds++;
-    } else {
-        shutdown->n_quiet_rounds = 1;
-    }
-    json_decref(shutdown->jobs);
-    shutdown->jobs = jobs;
-}
-
 /* --- the command ------------------------------------------------------------------------------ */
 
 static int shutdown_await_clients(struct shutdown *shutdown)
@@ -390,8 +413,14 @@ static int shutdown_await_clients(struct shutdown *shutdown)
         if (shutdown->n_quiet_rounds >= SHUTDOWN_QUIET_ROUNDS) {
             shutdown->begin_ms = clock_earlier(shutdown->begin_ms, clock_now_ms());
             int code = shutdown_end_clients(shutdown);
-            if (code != 0 || !shutdown->has_clients) {
+            if (code != 0) {
                 return code;
+            }
+            if (!shutdown->has_clients) {
+                if (!shutdown_awaits_starting_unit(shutdown)) {
+                    return 0;
+                }
+                shutdown->begin_ms = CLOCK_NEVER_MS; /* a new client gets its full time */
             }
         }
         (void)usleep(SHUTDOWN_PAUSE_MS * 1000);

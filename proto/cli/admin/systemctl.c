@@ -57,30 +57,108 @@ static bool systemctl_run(const char *verb, char **ret_output)
     return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0 && file != NULL;
 }
 
-bool systemctl_is_stopping(void)
+/* A line of `systemctl list-jobs`, such as "184 cron.service stop running". */
+struct systemctl_line {
+    uint32_t id;
+    char unit[256], type[32], state[32];
+};
+
+/* Parses the next job in the output, and advances `rest`. False: there is none. */
+static bool systemctl_parse_next(const char **rest, struct systemctl_line *ret_line)
 {
-    char *state;
-    (void)systemctl_run("is-system-running", &state); /* fails in every state but "running" */
-    bool is_stopping = state != NULL && strcmp(state, "stopping\n") == 0;
-    free(state);
-    return is_stopping;
+    while (*rest != NULL) {
+        const char *text = *rest;
+        const char *end = strchr(text, '\n');
+        *rest = end != NULL ? end + 1 : NULL;
+        if (sscanf(text, "%" SCNu32 " %255s %31s %31s", &ret_line->id, ret_line->unit,
+                   ret_line->type, ret_line->state) == 4) {
+            return true;
+        }
+    }
+    return false;
 }
 
-json_t *systemctl_list_stop_jobs(void)
+static bool systemctl_is_shutdown_target(const char *unit)
+{
+    static const char *const targets[] = {
+        "poweroff.target", "reboot.target",      "halt.target",     "kexec.target",
+        "exit.target",     "soft-reboot.target", "shutdown.target",
+    };
+    for (size_t i = 0; i < sizeof(targets) / sizeof(targets[0]); i++) {
+        if (strcmp(unit, targets[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the ID of the shutdown's first job; UINT32_MAX: there is no shutdown. systemd numbers its
+ * jobs in ascending order, and creates the job of a target before those of its dependencies. */
+static uint32_t systemctl_find_shutdown_id(const char *output)
+{
+    uint32_t id = UINT32_MAX;
+    struct systemctl_line line;
+    while (systemctl_parse_next(&output, &line)) {
+        if (line.id < id && strcmp(line.type, "start") == 0 &&
+            systemctl_is_shutdown_target(line.unit)) {
+            id = line.id;
+        }
+    }
+    return id;
+}
+
+static enum systemctl_job systemctl_classify(const struct systemctl_line *line,
+                                             uint32_t shutdown_id)
+{
+    bool is_running = strcmp(line->state, "running") == 0;
+    if (strcmp(line->type, "stop") == 0) {
+        return is_running ? SYSTEMCTL_STOPPING : SYSTEMCTL_WILL_STOP;
+    }
+    /* An older start job, such as one that is left from the boot, might never end. */
+    if (strcmp(line->type, "start") == 0 && line->id >= shutdown_id) {
+        return is_running ? SYSTEMCTL_STARTING : SYSTEMCTL_WILL_START;
+    }
+    return SYSTEMCTL_NO_JOB;
+}
+
+json_t *systemctl_list_jobs(void)
 {
     char *output;
     json_t *jobs = systemctl_run("list-jobs", &output) ? json_object() : NULL;
-    char *rest = output;
-    while (jobs != NULL && rest != NULL) {
-        /* A line is like "184 cron.service stop running". */
-        char unit[256], type[32], state[32];
-        if (sscanf(strsep(&rest, "\n"), "%*s %255s %31s %31s", unit, type, state) == 3 &&
-            strcmp(type, "stop") == 0) {
-            json_object_set_new(jobs, unit, json_boolean(strcmp(state, "running") == 0));
+    uint32_t shutdown_id = systemctl_find_shutdown_id(output);
+    struct systemctl_line line;
+    for (const char *rest = output; jobs != NULL && systemctl_parse_next(&rest, &line);) {
+        enum systemctl_job job = systemctl_classify(&line, shutdown_id);
+        if (job != SYSTEMCTL_NO_JOB) {
+            json_object_set_new(jobs, line.unit, json_integer(job));
         }
     }
     free(output);
     return jobs;
+}
+
+enum systemctl_job systemctl_find_job(const json_t *jobs, const char *unit)
+{
+    const json_t *job = json_object_get(jobs, unit);
+    return job != NULL ? (enum systemctl_job)json_integer_value(job) : SYSTEMCTL_NO_JOB;
+}
+
+bool systemctl_is_stopping(void)
+{
+    char *state;
+    (void)systemctl_run("is-system-running", &state); /* fails in every state but "running" */
+    if (state == NULL) {
+        return false;
+    }
+    bool is_stopping = strcmp(state, "stopping\n") == 0;
+    /* If the boot has not finished, systemd 239 reports these states even during a shutdown. */
+    if (strcmp(state, "initializing\n") == 0 || strcmp(state, "starting\n") == 0) {
+        json_t *jobs = systemctl_list_jobs();
+        is_stopping = systemctl_find_job(jobs, "shutdown.target") == SYSTEMCTL_WILL_START;
+        json_decref(jobs);
+    }
+    free(state);
+    return is_stopping;
 }
 
 void systemctl_extend_timeout(int64_t ms)

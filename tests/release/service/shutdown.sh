@@ -11,7 +11,7 @@ other='' other_pids=()
 
 # The name of each holder, and its key.
 declare -A keys=([leader]=scheduler/leader [take]=disk [slow]=slow [next]=next [cron]=cron
-    [stubborn]=stubborn [program]=program [jobs]=jobs)
+    [stubborn]=stubborn [program]=program [jobs]=jobs [leftover]=leftover)
 
 # verify DESCRIPTION COMMAND...: prints the line of a check. A failure does not end the run.
 n_failed=0
@@ -92,6 +92,10 @@ finishes() {
     is_handed_over "$1" && [ -e "$other/mnt/$1.finished" ]
 }
 
+servers_stop_last() {
+    ! grep -Lx inactive "$other"/mnt/servers/* | sed 's|.*/|          too early: |' | grep .
+}
+
 has_halted() {
     ! kill -0 "$nspawn_pid"
 }
@@ -124,12 +128,17 @@ check_hand_overs() {
     verify "so is a client of rlockd@jobs" finishes jobs
     verify "a cron job that ignores SIGTERM is killed, and hands over" is_handed_over stubborn
     verify "a unit that stops after the daemon is left alone" test -e "$other/mnt/last.spared"
+    verify "a unit that starts for the shutdown finishes" test -e "$other/mnt/sync.finished"
+    verify "so does the next one, which locks late" test -e "$other/mnt/late.finished"
+    verify "so does one that waits for the daemon's stop" test -e "$other/mnt/final.finished"
+    verify "a start job from before the shutdown is terminated" finishes leftover
+    verify "a local Redis, Valkey or Sentinel stops after the daemon" servers_stop_last
 }
 
 # Boots the same system again. The watchdog does not act on a unit that is stopping.
 check_hung_daemon() {
     local begin
-    rm "$root/etc/cron.d/check"
+    rm "$root/etc/cron.d/check" "$root"/etc/systemd/system/{sync,late}.service
     boot
     inside systemctl kill --signal=STOP rlockd
     begin=$SECONDS

@@ -61,6 +61,18 @@ systemctl daemon-reload
 systemctl restart rlockd
 rm $units/rlockd.service
 
+# Stand-ins for the servers of each distribution. Each records the daemon's state when it stops.
+mkdir /mnt/servers
+for server in {redis,valkey}{,-server,-sentinel,@default} redis6{,-sentinel}; do
+    printf '%s\n' '[Service]' Type=oneshot RemainAfterExit=yes \
+        'ExecStop=-systemctl is-active rlockd' "StandardOutput=append:/mnt/servers/$server" \
+        >"$units/$server.service"
+    : >"/mnt/servers/$server"
+    servers+=("$server")
+done
+systemctl daemon-reload
+systemctl start "${servers[@]}"
+
 # --- the holders ----------------------------------------------------------------------------------
 
 cp examples/leader-service $units/scheduler.service
@@ -100,6 +112,25 @@ ExecStart=rlock run --ttl 31m last -- work last 0
 ExecStop=sh -c 'test -e /mnt/last.finished || touch /mnt/last.spared'
 END
 
+# add_oneshot NAME ORDER COMMAND: a unit that the shutdown does not stop.
+add_oneshot() {
+    printf '%s\n' '[Unit]' DefaultDependencies=no "$2" '[Service]' Type=oneshot "ExecStart=$3" \
+        >"$units/$1.service"
+}
+
+# systemd starts these units for the shutdown. The first one holds its lock until the last cron job
+# has been killed. The second one asks for its lock when the daemon has had no client for a while.
+add_oneshot sync Before=shutdown.target \
+    'rlock run sync -- rlock run -w forever stubborn -- touch /mnt/sync.finished'
+add_oneshot late $'After=sync.service\nBefore=poweroff.target' \
+    'sh -c "sleep 2; rlock run late -- sleep 1 && touch /mnt/late.finished"'
+add_oneshot final $'After=rlockd.service\nBefore=shutdown.target' 'touch /mnt/final.finished'
+systemctl add-wants shutdown.target sync.service final.service
+systemctl add-wants poweroff.target late.service
+
+# A start job from before the shutdown, which never ends.
+add_oneshot leftover '' 'rlock run leftover -- work leftover 1'
+
 useradd -m -G rlockd alice
 cat >/etc/cron.d/check <<'END'
 PATH=/usr/local/bin:/usr/bin:/bin
@@ -110,6 +141,6 @@ PATH=/usr/local/bin:/usr/bin:/bin
 END
 
 systemctl daemon-reload
-systemctl start --no-block scheduler backup slow next last
+systemctl start --no-block scheduler backup slow next last leftover
 rm -f /run/crond.reboot # cron then runs the @reboot lines again
 systemctl restart cron

@@ -32,12 +32,14 @@ static const char systemctl[] = "#!/bin/sh\n"
                                 "[ \"$jobs\" != fail ] && printf \"$jobs\"\n";
 
 #define OWN_JOBS "1 rlockd.service stop running\\n2 rlockd@jobs.service stop running\\n"
+#define POWEROFF_JOBS \
+    OWN_JOBS "150 shutdown.target start waiting\\n100 poweroff.target start waiting\\n"
 /* A job that reports SIGTERM, and ends when its input does. */
 #define PATIENT_JOB                                                                       \
     "trap 'echo terminated' TERM; exec 3<&0; (trap '' TERM; echo ready; exec cat <&3) & " \
     "until wait; do :; done"
 
-enum { QUIET_ROUNDS = 3, KILL_MS = 30000, GIVE_UP_MS = 35000 };
+enum { QUIET_ROUNDS = 3, KILL_MS = 30000, GIVE_UP_MS = 35000, IDLE_MS = 300000 };
 
 static void open_stopping(void)
 {
@@ -83,6 +85,16 @@ static int finish(struct command *shutdown)
     command_close_input(shutdown);
     command_expect_end(shutdown);
     return command_wait(shutdown);
+}
+
+/* Plays the rounds after which the command must end by itself, without an error. */
+static void play_last_rounds(struct command *shutdown, int n, const char *jobs)
+{
+    char input[PATH_MAX];
+    play_rounds(shutdown, n - 1, jobs);
+    snprintf(input, sizeof(input), "%s\nfail\nfail\nfail\n", jobs);
+    command_type(shutdown, input);
+    ck_assert_int_eq(finish(shutdown), 0);
 }
 
 static struct command *start_job(const char *key, const char *script)
@@ -146,6 +158,29 @@ START_TEST(test_nothing_happens_without_a_shutdown)
 }
 END_TEST
 
+/* systemd 239 reports these states until the boot has finished, even during a shutdown. */
+START_TEST(test_shutdown_during_the_boot)
+{
+    static const struct {
+        const char *state, *jobs;
+        bool is_shutdown;
+    } rows[] = {
+        {"starting", POWEROFF_JOBS "\n", true},
+        {"initializing", POWEROFF_JOBS "\n", true},
+        {"starting", OWN_JOBS "3 multi-user.target start waiting\n", false},
+        {"starting", OWN_JOBS "3 shutdown.target stop waiting\n", false},
+        {"starting", "fail\n", false},
+    };
+    setenv("STATE", rows[_i].state, 1);
+    struct command *job = start_job("k", "echo ready; exec cat");
+    struct command *shutdown = start_shutdown(NULL);
+    command_type(shutdown, rows[_i].jobs);
+    ck_assert_int_eq(finish(shutdown), 0);
+    command_close_input(job);
+    ck_assert_int_eq(command_wait(job) != 0, rows[_i].is_shutdown);
+}
+END_TEST
+
 START_TEST(test_units_stop_first)
 {
     struct still *still;
@@ -184,6 +219,92 @@ START_TEST(test_nobody_is_signalled_if_systemctl_fails)
     ck_assert_int_eq(finish(shutdown), 1);
     ck_assert_int_eq(still->n_signals, 0);
     end_client(job);
+}
+END_TEST
+
+/* The unit has no lock yet. It might need the key of a cron job, so that job is not spared. */
+START_TEST(test_starting_unit_is_awaited)
+{
+    static const char *const goals[] = {"poweroff", "reboot",      "halt",
+                                        "kexec",    "soft-reboot", "exit"};
+    char jobs[PATH_MAX];
+    snprintf(jobs, sizeof(jobs),
+             "101 sync.service start running\\n150 shutdown.target start waiting\\n"
+             "100 %s.target start waiting",
+             goals[_i]);
+    struct command *job = start_job("k", "echo ready; exec cat");
+    struct command *shutdown = start_shutdown(NULL);
+    play_rounds(shutdown, QUIET_ROUNDS, jobs);
+    command_expect_end(job);
+    end_client(job);
+    play_rounds(shutdown, QUIET_ROUNDS, jobs);
+    ck_assert_int_eq(finish(shutdown), 0);
+}
+END_TEST
+
+START_TEST(test_other_start_jobs_are_not_awaited)
+{
+    play_last_rounds(start_shutdown(NULL), QUIET_ROUNDS,
+                     POWEROFF_JOBS "99 boot.service start running\\n"
+                                   "101 after-rlockd.service start waiting");
+}
+END_TEST
+
+/* The second unit might be blocked in `systemctl stop rlockd`. */
+START_TEST(test_each_starting_unit_has_limited_time_to_lock)
+{
+    static const char second[] = POWEROFF_JOBS "102 b.service start running";
+    struct still *still;
+    struct command *shutdown = start_shutdown(&still);
+    play_rounds(shutdown, QUIET_ROUNDS, POWEROFF_JOBS "101 a.service start running");
+    still->now_ms += IDLE_MS - 1;
+    play_rounds(shutdown, QUIET_ROUNDS - 1, POWEROFF_JOBS "102 b.service start waiting");
+    play_rounds(shutdown, QUIET_ROUNDS, second);
+    still->now_ms += IDLE_MS - 1;
+    play_rounds(shutdown, 1, second);
+    still->now_ms += 1;
+    play_last_rounds(shutdown, 1, second);
+}
+END_TEST
+
+/* The unit is named after the first word of /proc/self/cgroup, so all clients belong to it. */
+START_TEST(test_starting_unit_keeps_its_lock)
+{
+    char unit[256], jobs[PATH_MAX];
+    struct still *still;
+    FILE *file = fopen("/proc/self/cgroup", "re");
+    ck_assert_ptr_nonnull(file);
+    ck_assert_int_eq(fscanf(file, "%255[^/]", unit), 1);
+    fclose(file);
+    snprintf(jobs, sizeof(jobs), POWEROFF_JOBS "101 %s start running", unit);
+
+    /* This key outlasts the unit, and is no reason for an error. */
+    ck_assert_int_eq(rlock_status("take", "--for", "1h", "taken", NULL), 0);
+    struct command *job = start_job("k", "echo ready; exec cat");
+    struct command *shutdown = start_shutdown(&still);
+    play_rounds(shutdown, QUIET_ROUNDS, jobs);
+    still->now_ms += IDLE_MS;
+    play_rounds(shutdown, QUIET_ROUNDS, jobs);
+    command_close_input(job);
+    ck_assert_int_eq(command_wait(job), 0);
+    ck_assert_int_eq(finish(shutdown), 0);
+    ck_assert_int_eq(still->n_signals, 0);
+}
+END_TEST
+
+START_TEST(test_stubborn_holder_does_not_cut_a_starting_unit_short)
+{
+    static const char jobs[] = POWEROFF_JOBS "101 sync.service start running";
+    struct still *still;
+    pid_t pid = start_program("{'key':'k'}", ignore_sigterm);
+    struct command *shutdown = start_shutdown(&still);
+    play_rounds(shutdown, QUIET_ROUNDS, jobs);
+    still->now_ms += GIVE_UP_MS;
+    play_rounds(shutdown, 1, jobs);
+    expect_killed_by(pid, SIGKILL);
+    AWAIT(!probe_has(scene.probe, "k"));
+    play_rounds(shutdown, 1, jobs);
+    ck_assert_int_eq(finish(shutdown), 0);
 }
 END_TEST
 
@@ -395,5 +516,13 @@ Suite *test_rlock_shutdown_suite(void)
     tcase_add_test(tcase, test_holder_is_terminated_while_redis_hangs);
     tcase_add_test(tcase, test_hung_daemon_is_given_up);
     tcase_add_test(tcase, test_root_follows_no_link);
+
+    tcase = scene_case(suite, "start_jobs", open_stopping);
+    tcase_add_loop_test(tcase, test_shutdown_during_the_boot, 0, 5);
+    tcase_add_loop_test(tcase, test_starting_unit_is_awaited, 0, 6);
+    tcase_add_test(tcase, test_other_start_jobs_are_not_awaited);
+    tcase_add_test(tcase, test_each_starting_unit_has_limited_time_to_lock);
+    tcase_add_test(tcase, test_starting_unit_keeps_its_lock);
+    tcase_add_test(tcase, test_stubborn_holder_does_not_cut_a_starting_unit_short);
     return suite;
 }

@@ -117,6 +117,11 @@ bool job_table_is_in_doubt(const struct job_table *table)
     return !endpoint->has_called || endpoint->recovery.since_ms != 0;
 }
 
+bool job_table_is_first_contact(const struct job_table *table)
+{
+    return server_endpoint(table->server, JOB_TABLE_SLOT)->recovery.is_first_contact;
+}
+
 uint32_t job_table_route_id(const struct job_table *table)
 {
     return server_endpoint(table->server, JOB_TABLE_SLOT)->id;

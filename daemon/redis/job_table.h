@@ -28,5 +28,7 @@ void job_table_call(const struct job_table *table, const char *const *args, size
 
 /* Whether records might be missing, because a recovery is running or has not been ruled out. */
 bool job_table_is_in_doubt(const struct job_table *table);
+/* Whether that doubt is only the first contact with a Redis that might be new. */
+bool job_table_is_first_contact(const struct job_table *table);
 /* The route to the master that has the table. */
 uint32_t job_table_route_id(const struct job_table *table);

@@ -24,7 +24,7 @@ while read -r command; do
         echo "remedies: no test runs \"$command\"" >&2
         failed=1
     fi
-done < <(grep -oE ': sudo [a-z]+ [a-zA-Z-]+' proto/cli/query/no_daemon.c | cut -c 3-)
+done < <(grep -oE '"sudo [a-z]+ [a-zA-Z-]+' proto/cli/query/no_daemon.c | cut -c 2-)
 
 if grep -nE "\"([^\"]*[ :])?($programs)[ \"]" proto/cli/admin/doctor*.[ch] >&2; then
     echo "remedies: a command belongs in proto/cli/query/remedy.c, with a test that runs it" >&2

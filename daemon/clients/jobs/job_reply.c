@@ -143,6 +143,14 @@ static void job_reply_send_page(struct request *request, struct job_record_page 
     session_close_reply(request);
 }
 
+static const char *job_reply_explain_doubt(const struct request *request)
+{
+    if (job_table_is_first_contact(client_context_of(request->session)->jobs.table)) {
+        return "this daemon is new to Redis, and still waits for the jobs of other hosts";
+    }
+    return "Redis might have lost data, and not all hosts have restored their jobs yet";
+}
+
 static void job_reply_on_page(void *ctx, const struct resp_value *value, const char *text)
 {
     struct request *request = job_reply_end_call(ctx);
@@ -154,8 +162,7 @@ static void job_reply_on_page(void *ctx, const struct resp_value *value, const c
         job_reply_send_unavailable(request, job_record_failure(value, text));
     } else if (request->method == METHOD_JOBS &&
                job_table_is_in_doubt(client_context_of(request->session)->jobs.table)) {
-        job_reply_send_unavailable(
-            request, "Redis might have lost data, and not all hosts have restored their jobs yet");
+        job_reply_send_unavailable(request, job_reply_explain_doubt(request));
     } else {
         job_reply_send_page(request, &page);
     }

@@ -57,6 +57,7 @@ static struct stall stall_of_recovery(const struct client_context *context,
                                       const struct recovery_wait *wait)
 {
     struct stall stall = stall_between(STALL_HOST, wait->since_ms, wait->until_ms);
+    stall.is_first_contact = wait->is_first_contact;
     if (wait->awaited[0] == '\0') {
         stall.reason = STALL_RESTORING;
     } else if (strcmp(wait->awaited, "others") == 0) {
@@ -165,7 +166,8 @@ static const char *stall_cause(const struct stall *stall, char ret[STALL_CAUSE_C
 {
     char hosts[STALL_HOSTS_CAP];
     assert(stall->reason != STALL_NONE);
-    snprintf(ret, STALL_CAUSE_CAP, "%snew locks wait %s%s", stall_reasons[stall->reason].preface,
+    snprintf(ret, STALL_CAUSE_CAP, "%snew locks wait %s%s",
+             stall->is_first_contact ? ROUTE_FIRST_CONTACT : stall_reasons[stall->reason].preface,
              stall_reasons[stall->reason].awaited, stall_hosts(stall, hosts));
     return ret;
 }
@@ -215,8 +217,9 @@ static void stall_log_write(const struct stall *stall)
     char hosts[STALL_HOSTS_CAP];
     stall_duration(stall->remaining_ms, duration);
     if (stall->reason != STALL_HOST) {
-        log_warning("redis: new locks wait %s, for %s at most",
-                    stall_reasons[stall->reason].awaited, duration);
+        log_line(stall->is_first_contact ? LOG_LEVEL_NOTICE : LOG_LEVEL_WARNING,
+                 "redis: new locks wait %s, for %s at most", stall_reasons[stall->reason].awaited,
+                 duration);
         return;
     }
     if (stall->host[0] == '\0') {

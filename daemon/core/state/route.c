@@ -48,6 +48,9 @@ const char *route_why_silent(const struct route *route)
     if (route->recovery.state == RECOVERY_CONFIRMING) {
         return "no replica of Redis has confirmed this daemon yet";
     }
+    if (route->recovery.state == RECOVERY_JOINING && route->recovery.wait.is_first_contact) {
+        return ROUTE_FIRST_CONTACT "it waits for other daemons that might hold locks";
+    }
     return route->recovery.state == RECOVERY_OPEN || route->recovery.state == RECOVERY_UNSURE
                ? "no answer from Redis in time"
                : "Redis might have lost data: all hosts are restoring their locks";

@@ -33,6 +33,8 @@ enum { RECOVERY_CONFIRMING_MS_MAX = 60000 };
 /* What new locks wait for, according to the last roll call. */
 struct recovery_wait {
     bool is_recovery;
+    /* This daemon has no sign of a data loss, so Redis might just be new. Only messages differ. */
+    bool is_first_contact;
     int64_t since_ms;  /* when this daemon learnt of the recovery */
     int64_t until_ms;  /* when the recovery ends at the latest; 0: unknown */
     int64_t n_awaited; /* the daemons that have not reported */
@@ -112,6 +114,8 @@ struct route *route_of(struct broker *broker, const char *name, size_t name_len)
 
 /* Whether new leases may be asked for there. */
 bool route_is_open(const struct route *route);
+/* Begins the reason for a wait if `is_first_contact`. `rlock doctor` recognizes these words. */
+#define ROUTE_FIRST_CONTACT "this daemon is new to Redis: "
 /* Why a command to it gets no answer. */
 const char *route_why_silent(const struct route *route);
 

@@ -65,10 +65,14 @@ static int acquire_report_failure(struct acquire *acquire, const struct rlock_er
     }
     if (error->code == -ETIMEDOUT) {
         no_daemon_say_silent(refusal_begin(args->operand, what));
+        no_daemon_suggest_doctor();
         return EX_UNAVAILABLE;
     }
     if (!refusal_is_conflict(error)) {
         int status = refusal_say_failure(args, error, waited_ms);
+        if (error->code == -ECONNRESET) {
+            no_daemon_suggest_doctor();
+        }
         /* Scripts rely on the status 1 of a plain `take` for a denial or a limit. */
         bool is_plain_take =
             args_is_detached(args) && !acquire_has_pool(acquire) && acquire->state == ACQUIRE_WAIT;

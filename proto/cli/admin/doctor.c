@@ -24,6 +24,7 @@
 #include "proto/cli/query/reply.h"
 #include "proto/cli/query/stall.h"
 
+#include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -233,18 +234,23 @@ static int doctor_examine(struct query *query, struct doctor *doctor)
 static void doctor_give_up(struct doctor *doctor, const char *id,
                            const struct no_daemon_diagnosis *diagnosis)
 {
-    bool is_json = doctor->findings.json != NULL;
-    if (is_json) {
-        doctor_problem(doctor, id, "%s", diagnosis->problem);
+    const struct unit_log *log = &diagnosis->log;
+    if (doctor->findings.json != NULL) {
+        char errors[FINDINGS_TEXT_CAP] = "";
+        for (size_t i = 0; i < log->n_lines; i++) {
+            size_t len = strlen(errors);
+            snprintf(errors + len, sizeof(errors) - len, "; %s", log->lines[i]);
+        }
+        doctor_problem(doctor, id, "%s%s", diagnosis->problem, errors);
     } else {
         text_warn("%s", diagnosis->problem);
-    }
-    for (size_t i = 0; i < diagnosis->n_remedies; i++) {
-        if (is_json) {
-            doctor_remedy(doctor, "%s", diagnosis->remedies[i]);
-        } else {
-            text_warn("%s", diagnosis->remedies[i]);
+        for (size_t i = 0; i < log->n_lines; i++) {
+            text_warn("  %s", log->lines[i]);
         }
+    }
+    doctor->findings.is_error = true;
+    for (size_t i = 0; i < diagnosis->n_remedies; i++) {
+        doctor_remedy_literal(doctor, diagnosis->remedies[i].text, diagnosis->remedies[i].command);
     }
 }
 
@@ -256,12 +262,22 @@ static int doctor_report_failure(struct query *query, struct doctor *doctor, int
             .problem = "the daemon is too old for \"rlock doctor\"",
             .n_remedies = 1,
         };
-        snprintf(too_old.remedies[0], sizeof(too_old.remedies[0]),
+        snprintf(too_old.remedies[0].command, NO_DAEMON_TEXT_CAP,
                  "to start the installed version: %s", remedy_replace().text);
         doctor_give_up(doctor, "old_daemon", &too_old);
         return EXIT_FAILURE;
     }
-    (void)query_say_failure(query, code, "");
+    struct no_daemon_diagnosis diagnosis;
+    if ((code == -ETIMEDOUT || code == -ECONNRESET) && no_daemon_diagnose_silence(&diagnosis)) {
+        doctor_give_up(doctor, "daemon_failed", &diagnosis);
+        return EX_UNAVAILABLE;
+    }
+    if (code == -ETIMEDOUT) { /* query_say_failure() would refer to this very command */
+        no_daemon_say_silent("");
+        (void)query_fail(query, EX_UNAVAILABLE);
+    } else {
+        (void)query_say_failure(query, code, "");
+    }
     if (doctor->findings.json != NULL) {
         doctor_problem(doctor, "daemon_failed", "the daemon does not reply, or refuses the check");
         doctor_remedy(doctor, "look for the cause in the daemon's log");

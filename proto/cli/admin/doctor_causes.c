@@ -31,7 +31,7 @@ static const struct cause {
     struct causes_change change;         /* the alternative to `action`, if there are both */
 } causes[] = {
     /* states that end by themselves */
-    {{"might have lost data", "may have forgotten locks"}, DOCTOR_PATIENCE, {0}},
+    {{"might have lost data", "may have forgotten locks", "is new to Redis"}, DOCTOR_PATIENCE, {0}},
     {{"LOADING "}, "nothing: Redis is still loading its data", {0}},
     {{"is migrating", "TRYAGAIN"},
      "wait until the slot has moved; if the move was abandoned, see Cluster in "
@@ -196,26 +196,30 @@ static void causes_advise_change(struct doctor *doctor, struct causes_change cha
                                  const char *when)
 {
     const char *file = reply_text(doctor->setup, "config_file");
-    if (file[0] != '\0') { /* the present setting can be in an earlier file */
-        doctor_remedy(doctor, "%s (put the new setting in %s, where no other file overrides it)",
-                      change.text, file);
-    } else if (doctor->setup != NULL) {
-        doctor_remedy(doctor, "%s (use %s; a container must be recreated to get a new environment)",
-                      change.text, change.variables);
-        change.apply = DOCTOR_RESTART; /* the environment is read only at the start */
-    } else {
-        doctor_remedy(doctor, "%s (in the daemon's configuration)", change.text);
+    bool is_service = reply_text(doctor->setup, "service")[0] != '\0';
+    bool uses_variables = doctor->setup != NULL && file[0] == '\0';
+    doctor_remedy(doctor, "%s", change.text);
+    if (uses_variables) {
+        doctor_remedy(doctor, "use %s", change.variables);
+    } else if (file[0] != '\0') { /* the present setting can be in an earlier file */
+        doctor_remedy_literal(doctor, "put the new setting in", file);
     }
 
-    if (change.apply == DOCTOR_RELOAD) {
-        bool is_service = reply_text(doctor->setup, "service")[0] != '\0';
-        doctor_remedy(doctor, "%s: %s%s", when, remedy_reload(doctor->setup).text,
-                      is_service ? "" : " with SIGHUP");
+    /* The environment is read only at the start. */
+    if (change.apply == DOCTOR_RELOAD && !uses_variables) {
+        if (is_service) {
+            findings_add_remedy(&doctor->findings, remedy_reload(doctor->setup).text, "%s:", when);
+        } else {
+            doctor_remedy(doctor, "%s: %s with SIGHUP", when, remedy_reload(doctor->setup).text);
+        }
         return;
     }
     bool loses_locks = doctor->setup != NULL && !doctor_has(doctor->setup, "has_journal");
-    doctor_remedy(doctor, "%s%s: %s", when, loses_locks ? ", when no job here holds a lock" : "",
-                  remedy_restart(doctor->setup).text);
+    findings_add_remedy(&doctor->findings, remedy_restart(doctor->setup).text, "%s%s:", when,
+                        loses_locks ? ", when no job here holds a lock" : "");
+    if (uses_variables && !is_service) {
+        doctor_remedy(doctor, "recreate a container to give it the new environment");
+    }
 }
 
 void doctor_causes_advise_change(struct doctor *doctor, const char *text, const char *variables,
@@ -283,7 +287,7 @@ void doctor_causes_advise_policy(struct doctor *doctor, const json_t *master)
 {
     const struct shell_line line = remedy_policy(doctor->setup, reply_text(master, "address"));
     if (doctor_has(master, "has_only_locks") && !line.is_cut) {
-        doctor_remedy(doctor, "%s", line.text);
+        doctor_remedy_literal(doctor, "", line.text);
         doctor_remedy(doctor, "run it only if no program uses this Redis as a cache,");
         doctor_remedy(doctor, "as an administrator of Redis (--user NAME --askpass, if it needs a "
                               "login); also on the replicas, and in redis.conf");

@@ -127,20 +127,22 @@ static void doctor_hosts_judge_only_host(struct doctor *doctor, bool has_gone_ho
     const char *address = reply_text(doctor->redis, "address");
     bool is_own = address[0] == '/' || strncmp(address, "127.", 4) == 0 ||
                   strncmp(address, "localhost:", 10) == 0 || strncmp(address, "::1:", 4) == 0;
-    doctor_problem(doctor, "no_other_host",
-                   "no other host uses this Redis%s: locks exclude only processes on this host",
-                   is_own ? ", which is on this host" : "");
+    findings_add(&doctor->findings, has_gone_hosts ? FINDINGS_PROBLEM : FINDINGS_ALONE,
+                 "no_other_host",
+                 "no other host uses this Redis%s: locks exclude only processes on this host",
+                 is_own ? ", which is on this host" : "");
     if (has_gone_hosts) {
         doctor_remedy(doctor, "start the daemons of the hosts that are gone, or run rlock doctor "
                               "there; nothing, if you have removed them");
         return;
     }
-    doctor_remedy(doctor, "nothing, if this is the only host, or if the other daemons have yet to "
-                          "be started");
-    doctor_causes_offer_change(doctor,
-                               "otherwise stop the jobs here, and set [redis] "
-                               "url to the Redis that all hosts share",
-                               "RLOCKD_REDIS_URL", DOCTOR_RESTART);
+    doctor_remedy(doctor, "set up the second host with this Redis, and run rlock doctor there");
+    doctor_remedy(doctor, "nothing, if this is the only host");
+    doctor_causes_offer_change(
+        doctor,
+        "if the other hosts already share another Redis, stop the jobs here, "
+        "and set [redis] url to that Redis",
+        "RLOCKD_REDIS_URL", DOCTOR_RESTART);
 }
 
 void doctor_hosts_judge(struct doctor *doctor)

@@ -297,14 +297,14 @@ static enum permissions_advice permissions_advise_line(struct doctor *doctor, co
     if (is_repeated) {
         return PERMISSIONS_LINE_ABOVE;
     }
-    doctor_remedy(doctor, "%s", line.text);
+    doctor_remedy_literal(doctor, "", line.text);
     if (address[0] == '\0') {
         doctor_remedy(doctor, "with the HOST and PORT of each node in turn");
     }
     if (doctor->setup == NULL && doctor_has(master, "is_deaf")) {
         line = head;
         permissions_add_channels(&line);
-        doctor_remedy(doctor, "and, unless the user has all channels: %s", line.text);
+        doctor_remedy_literal(doctor, "and, unless the user has all channels:", line.text);
     }
     return PERMISSIONS_NEW_LINE;
 }
@@ -318,7 +318,7 @@ static void permissions_advise_care(struct doctor *doctor, const char *user)
                   "give the daemon its own user, as in rlockd-operations(7)",
                   user);
     if (doctor->setup == NULL) { /* it reports what was denied when it connected */
-        doctor_remedy(doctor, "then: %s", remedy_replace().text);
+        doctor_remedy_literal(doctor, "then:", remedy_replace().text);
     }
     doctor_remedy(doctor, "check again, because a denied command can hide a denied key or channel");
 }

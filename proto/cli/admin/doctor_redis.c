@@ -120,8 +120,8 @@ static void doctor_redis_judge_safety(struct doctor *doctor, const json_t *maste
                        name);
         doctor_causes_advise_change(
             doctor,
-            "stop all jobs; on all hosts, set [redis] url to a database with one "
-            "shard, or set mode = cluster if the service offers the cluster protocol",
+            "stop all jobs; then set [redis] url to a database with one shard on all hosts, or "
+            "set mode = cluster there if the service offers the cluster protocol",
             "RLOCKD_REDIS_URL, RLOCKD_REDIS_MODE", DOCTOR_RESTART);
     }
     if (doctor_has(master, "refuses_wait")) {
@@ -195,7 +195,7 @@ static void doctor_redis_advise_timeouts(struct doctor *doctor, const json_t *fa
                                      ? remedy_cluster_timeout(doctor->setup, address)
                                      : remedy_sentinel_timeout(doctor->setup, address, master);
         if (outage_ms > doctor_redis_survived_ms(failover) && !line.is_cut) {
-            doctor_remedy(doctor, "%s", line.text);
+            doctor_remedy_literal(doctor, "", line.text);
         }
     }
     doctor_remedy(doctor,

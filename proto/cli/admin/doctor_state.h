@@ -33,7 +33,10 @@ struct doctor {
 /* Begins a finding that makes the exit status 1. A remedy follows each. */
 #define doctor_problem(doctor, id, ...) \
     findings_add(&(doctor)->findings, FINDINGS_PROBLEM, id, __VA_ARGS__)
-#define doctor_remedy(doctor, ...) findings_add_remedy(&(doctor)->findings, __VA_ARGS__)
+#define doctor_remedy(doctor, ...) findings_add_remedy(&(doctor)->findings, "", __VA_ARGS__)
+/* A step that ends with a command or a path, which is never broken. `text` can be "". */
+#define doctor_remedy_literal(doctor, text, literal) \
+    findings_add_remedy(&(doctor)->findings, literal, "%s", text)
 
 static inline bool doctor_has(const json_t *object, const char *flag)
 {

@@ -9,17 +9,22 @@
 #include "proto/cli/base/text.h"
 
 #include <jansson.h>
+#include <stdbool.h>
 #include <stddef.h>
+
+enum { FINDINGS_TITLE_WIDTH = 6, FINDINGS_TEXT_CAP = 8192 };
 
 enum findings_severity {
     FINDINGS_PROBLEM = 1, /* makes the exit status 1 */
+    FINDINGS_ALONE,       /* a problem that every first host has, so its title is not "wrong" */
     FINDINGS_ADVICE,      /* the setup works, but could be better */
     FINDINGS_NOTE,        /* needs no action */
     FINDINGS_STALL,       /* a note whose line has the title "stall" */
 };
 
 struct findings {
-    json_t *json; /* the array that collects the findings; NULL: they are printed as text */
+    json_t *json;  /* the array that collects the findings; NULL: they are printed as text */
+    bool is_error; /* remedies are printed as error messages, on stderr */
     size_t n_problems;
     size_t n_remedy_lines; /* of the latest finding */
 };
@@ -27,9 +32,10 @@ struct findings {
 /* `id` names the kind of the finding for scripts. The manual lists the ids, which never change. */
 void findings_add(struct findings *findings, enum findings_severity severity, const char *id,
                   const char *fmt, ...) __attribute__((format(printf, 4, 5)));
-/* Adds a line to the remedy of the latest finding. */
-void findings_add_remedy(struct findings *findings, const char *fmt, ...)
-    __attribute__((format(printf, 2, 3)));
+/* Adds a step to the remedy of the latest finding. As text, it is wrapped at 80 columns. `literal`
+ * ends the step, and is never broken: a command or a path for the user to copy, or "". */
+void findings_add_remedy(struct findings *findings, const char *literal, const char *fmt, ...)
+    __attribute__((format(printf, 3, 4)));
 
 /* Prints a line of the text report, after a title such as "host". */
-#define findings_print_line(title, ...) text_line(6, title, __VA_ARGS__)
+#define findings_print_line(title, ...) text_line(FINDINGS_TITLE_WIDTH, title, __VA_ARGS__)

@@ -7,13 +7,23 @@
  * error of rlock_open().
  */
 
+#include "proto/cli/query/unit.h"
+
+#include <stdbool.h>
 #include <stddef.h>
 
 enum { NO_DAEMON_TEXT_CAP = 1536, NO_DAEMON_REMEDIES_MAX = 4 };
 
+struct no_daemon_remedy {
+    char text[NO_DAEMON_TEXT_CAP];
+    char
+        command[NO_DAEMON_TEXT_CAP]; /* follows the text, and is never wrapped; "": there is none */
+};
+
 struct no_daemon_diagnosis {
     char problem[NO_DAEMON_TEXT_CAP];
-    char remedies[NO_DAEMON_REMEDIES_MAX][NO_DAEMON_TEXT_CAP];
+    struct unit_log log; /* why the service has failed */
+    struct no_daemon_remedy remedies[NO_DAEMON_REMEDIES_MAX];
     size_t n_remedies;
 };
 
@@ -22,6 +32,13 @@ int no_daemon_say(const char *what, int code);
 
 /* For `rlock doctor`: also looks for other daemons, and asks systemd about the service. */
 void no_daemon_diagnose(int code, struct no_daemon_diagnosis *ret);
+
+/* For `rlock doctor`, if the connection has succeeded but no reply has come: systemd also accepts
+ * connections for a daemon that cannot start. Returns whether the service has failed. */
+bool no_daemon_diagnose_silence(struct no_daemon_diagnosis *ret);
+
+/* Refers to `rlock doctor` if the socket is that of a service, which might have failed. */
+void no_daemon_suggest_doctor(void);
 
 /* Reports a daemon that has accepted the connection but hangs. `what` begins the message. */
 void no_daemon_say_silent(const char *what);

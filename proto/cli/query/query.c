@@ -58,13 +58,18 @@ int query_say_failure(struct query *query, int code, const char *what)
     }
     if (code == -ETIMEDOUT) {
         no_daemon_say_silent(what);
+        no_daemon_suggest_doctor();
         return query_fail(query, EX_UNAVAILABLE);
     }
     struct rlock_error error = query->error;
     if (error.code != code && query->link.client != NULL) {
         error = text_error_without_keys(rlock_error(query->link.client));
     }
-    return query_fail(query, text_warn_failure(code, error.code == code ? &error : NULL, what));
+    int status = text_warn_failure(code, error.code == code ? &error : NULL, what);
+    if (code == -ECONNRESET) {
+        no_daemon_suggest_doctor();
+    }
+    return query_fail(query, status);
 }
 
 int query_run(int (*command)(struct query *query, const struct args *args), const struct args *args)

@@ -144,6 +144,15 @@ struct shell_line remedy_replace(void)
     return line;
 }
 
+struct shell_line remedy_doctor_as_root(void)
+{
+    struct shell_line line = {0};
+    remedy_add(&line, "sudo", "rlock");
+    shell_line_add(&line, "doctor");
+    remedy_add_socket(&line);
+    return line;
+}
+
 struct shell_line remedy_force_unlock(const char *key, bool is_now)
 {
     struct shell_line line = {0};

@@ -34,5 +34,7 @@ struct shell_line remedy_restart(const json_t *setup);
 struct shell_line remedy_reload(const json_t *setup);
 /* Replaces the daemon that rlock talks to by the installed program. */
 struct shell_line remedy_replace(void);
+/* Repeats the check as root, who can read systemd's journal. */
+struct shell_line remedy_doctor_as_root(void);
 /* Frees the key of a job, so that the job can run again in its period. */
 struct shell_line remedy_force_unlock(const char *key, bool is_now);

@@ -41,6 +41,8 @@ s/allowed \(RLIMIT_NOFILE\): 45 are served/RLIMIT_NOFILE allows 200, so only 45 
 s/limit of 1000 jobs/limit of 5000 jobs/
 s/"type   nothing/"remedy nothing/
 s/\^type \*/^remedy */g
+# The finding of a host that has never had company has the title "alone".
+s/\(strstr\(said, "wrong"\) != NULL\) ==/(strstr(said, "wrong") || strstr(said, "\\nalone  ")) ==/
 # A message of rlock can follow the command's reaction to the signal that it reports.
 s/command_expect\(run, "\\ntold\\n"\)/command_expect(run, "told\\n")/
 # The completion also offers the later commands, and the later actions of `rlock admin`.

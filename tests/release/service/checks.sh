@@ -433,6 +433,75 @@ cures_a_service_that_is_down() {
     systemctl start rlockd
 }
 
+# unavailable TEXT COMMAND...: expects the status 69, and this text. Leaves the output in ./report.
+unavailable() {
+    local text=$1 status=0
+    shift
+    "$@" >report 2>&1 || status=$?
+    cat report
+    [ "$status" = 69 ]
+    grep -qF -- "$text" report
+}
+
+# fails_to_start SERVICE: systemd's limit on starts does not prevent the attempt.
+fails_to_start() {
+    systemctl stop "$1.socket" "$1.service"
+    systemctl reset-failed 'rlockd*'
+    fails systemctl restart "$1"
+}
+
+# Runs remedy_doctor_as_root().
+names_a_bad_configuration() {
+    export RLOCK_SOCKET=/run/rlockd@bad/rlockd.sock
+    printf '[redis]\nearlier = 1\n' >/etc/rlockd/rlockd@bad.conf
+    fails_to_start rlockd@bad
+    unavailable '"rlock doctor"' rlock ping
+    unavailable '"rlock doctor"' rlock run -w 1 demo true
+
+    printf '[redis]\nlater = 1\n' >/etc/rlockd/rlockd@bad.conf
+    fails_to_start rlockd@bad
+    unavailable 'rlockd@bad.conf:2: [redis] later' rlock doctor
+    fails grep -E 'earlier|overloaded' report
+    fails_to_start rlockd@bad
+    systemctl stop rlockd@bad.socket
+    unavailable '"id":"no_daemon"' rlock doctor --json
+    jq -r '.findings[0].message' report | grep 'rlockd@bad.conf:2'
+    unset RLOCK_SOCKET
+    unavailable 'rlockd@bad.conf:2' \
+        obey 'sudo rlock doctor' as alice rlock doctor --socket /run/rlockd@bad/rlockd.sock
+    rm /etc/rlockd/rlockd@bad.conf
+}
+
+names_other_failures() {
+    # Another daemon has the journal, so systemd restarts the service for ever.
+    configure '[session]' 'journal = /run/rlockd/other.journal'
+    RLOCKD_LISTEN_SOCKET=/run/rlockd/other.sock \
+        setpriv --reuid rlockd --regid rlockd --clear-groups rlockd &
+    await rlock ping --socket /run/rlockd/other.sock
+    fails_to_start rlockd
+    unavailable 'another rlockd' rlock doctor
+    systemctl stop rlockd
+    kill $!
+    wait $!
+    rm /etc/rlockd/rlockd.conf.d/check.conf /run/rlockd/other.*
+
+    begin_override WorkingDirectory=/missing
+    fails_to_start rlockd
+    unavailable 'CHDIR' rlock doctor --json
+    fails grep 'another rlockd' report
+    end_override
+
+    mkdir /run/systemd/system/rlockd.socket.d
+    printf '[Socket]\nSocketGroup=missing\n' >/run/systemd/system/rlockd.socket.d/check.conf
+    systemctl daemon-reload
+    fails_to_start rlockd
+    unavailable 'group missing' rlock doctor
+    rm -r /run/systemd/system/rlockd.socket.d
+    systemctl daemon-reload
+    obey 'sudo systemctl restart' rlock doctor
+    rlock run demo true
+}
+
 # --- the manual, word for word --------------------------------------------------------------------
 
 follows_the_readme() {
@@ -445,9 +514,9 @@ follows_the_readme() {
     (umask 077 && echo s3cret >/etc/rlockd/rlockd.password)
     example install-conf >/etc/rlockd/rlockd.conf.d/local.conf
     # The doctor finds one problem: there is no second host.
-    report=$(example install-check | type_in) || [ "$(grep -c ^wrong <<<"$report")" = 1 ]
+    report=$(example install-check | type_in) || fails grep -E '^wrong|lost data' <<<"$report"
     grep 'no prefix' <<<"$report"
-    grep 'no other host' <<<"$report"
+    grep '^alone  no other host' <<<"$report"
     [ "$(as alice rlock run k redis-cli --no-auth-warning -a s3cret exists k)" = 1 ]
 }
 
@@ -545,6 +614,8 @@ check runs_another_one "rlockd@jobs: another daemon with a Redis of its own"
 check cures_a_missing_password "doctor's remedy for a password names the files of rlockd@jobs"
 check cures_a_missing_group "its remedy for a user without the group works"
 check cures_a_service_that_is_down "so do those for a service that is stopped, failed or masked"
+check names_a_bad_configuration "after a failed start, doctor prints the error of the last attempt"
+check names_other_failures "also in a loop of restarts, and if systemd fails before the daemon runs"
 check serves_containers "a container gets the socket, and not the journal beside it"
 check socket_follows_no_link "root follows no link of the daemon's user when it opens the socket"
 check upgrade_follows_no_link "nor when it upgrades the package"

@@ -163,7 +163,7 @@ START_TEST(test_later_file_overrides)
     rlockd_reload(scene.rlockd);
     const char *remedy = diagnosis_await("redis_unusable", "WRONGPASS");
     expect_text(remedy, path);
-    expect_text(remedy, "(put the new setting in "); /* the old one is in the main file */
+    expect_text(remedy, "\nput the new setting in "); /* the old one is in the main file */
 }
 END_TEST
 

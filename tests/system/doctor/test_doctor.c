@@ -68,9 +68,24 @@ static char *doctor_run(const char *socket, const char *option, int status)
     }
 }
 
+/* Only a line with nothing but a command or a path is allowed to be wider than a terminal. */
+static void doctor_expect_narrow_remedies(const char *said)
+{
+    const size_t title_len = strlen("remedy ");
+    for (const char *line = said; *line != '\0'; line = strchr(line, '\n') + 1) {
+        bool is_remedy = line[0] == ' ' || strncmp(line, "remedy ", title_len) == 0;
+        if (is_remedy && strcspn(line, "\n") > 80) {
+            const char *text = line + title_len + strspn(line + title_len, " ");
+            ck_assert_msg(text[0] == '/' || strstr(text, "redis-cli ") == text, "%s", line);
+        }
+    }
+}
+
 static char *doctor_says(const struct rlockd *rlockd, int status)
 {
-    return doctor_run(rlockd->socket_path, NULL, status);
+    char *said = doctor_run(rlockd->socket_path, NULL, status);
+    doctor_expect_narrow_remedies(said);
+    return said;
 }
 
 /* Runs it, and expects this text, or with NULL that all is well. */
@@ -108,6 +123,21 @@ static void doctor_expect_finding(const json_t *report, const char *id, const ch
     ck_assert_str_eq(member_text(finding, "severity"), severity);
     ck_assert_str_ne(member_text(finding, "message"), "");
     ck_assert(json_is_string(json_array_get(json_object_get(finding, "remedy"), 0)));
+}
+
+/* A first host is not called wrong, but scripts still see a problem. */
+static void doctor_expect_alone(void)
+{
+    char *said = doctor_says(scene.rlockd, 1);
+    ck_assert_msg(strstr(said, "\nalone  no other host uses this Redis, which is on this host") !=
+                      NULL,
+                  "%s", said);
+    ck_assert_msg(strstr(said, "\nremedy set up the second host") != NULL, "%s", said);
+    ck_assert_msg(strstr(said, "wrong") == NULL, "%s", said);
+    free(said);
+    json_t *report = doctor_report(scene.rlockd->socket_path, 1);
+    doctor_expect_finding(report, "no_other_host", "problem");
+    json_decref(report);
 }
 
 START_TEST(test_all_is_well)
@@ -227,7 +257,7 @@ START_TEST(test_a_redis_of_its_own)
 {
     struct redis_server *redis = redis_server_start(NULL);
     doctor_other = rlockd_start(redis_server_socket(redis), "");
-    doctor_expect("no other host uses this Redis, which is on this host");
+    doctor_expect_alone();
     rlockd_free(doctor_other);
     doctor_other = NULL;
     redis_server_stop(redis);
@@ -261,7 +291,7 @@ START_TEST(test_sandbox)
     free(doctor_says(scene.rlockd, 0));
     slash[-1] = '\0';
     setenv("RLOCK_SANDBOX", folder, 1);
-    doctor_expect("no other host");
+    doctor_expect_alone();
 }
 END_TEST
 
@@ -320,30 +350,85 @@ static const struct {
     {"", "rlockd -c /etc/rlockd/rlockd.conf"},
 };
 
-/* A directory of the test stands before all others, with a systemctl that says this. In a namespace
- * without another daemon's socket, nothing else can be found. */
-START_TEST(test_the_service)
+static void doctor_write_program(const char *dir, const char *name, const char *script)
 {
-    char dir[SCRATCH_PATH_CAP], path[2 * SCRATCH_PATH_CAP + 16], script[256];
+    char path[2 * SCRATCH_PATH_CAP];
+    snprintf(path, sizeof(path), "%s/%s", dir, name);
+    FILE *file = fopen(path, "we");
+    ck_assert_ptr_nonnull(file);
+    fprintf(file, "#!/bin/sh\n%s\n", script);
+    fclose(file);
+    ck_assert_int_eq(chmod(path, 0700), 0);
+}
+
+/* Runs doctor with these scripts in place of systemd's programs, and expects the text. In a
+ * namespace without another daemon's socket, nothing else can be found. */
+static void doctor_expect_of_service(const char *systemctl, const char *journalctl,
+                                     const char *want)
+{
+    char dir[SCRATCH_PATH_CAP], script[256];
     const char *argv[] = {"unshare", "-n", "true", NULL};
     skip_unless_root();
     if (command_wait(command_start(argv)) != 0) {
         skip_for_lack_of("a network namespace");
     }
     ck_assert_int_eq(mkdir(scratch_path(dir, "bin"), 0700), 0);
-    snprintf(path, sizeof(path), "%s/systemctl", dir);
-    FILE *file = fopen(path, "we");
-    ck_assert_ptr_nonnull(file);
-    fprintf(file, "#!/bin/sh\nprintf '%s\\n'\n", doctor_services[_i].state);
-    fclose(file);
-    ck_assert_int_eq(chmod(path, 0700), 0);
+    doctor_write_program(dir, "systemctl", systemctl);
+    doctor_write_program(dir, "journalctl", journalctl);
     snprintf(script, sizeof(script), "PATH=%.200s:$PATH exec \"$0\" doctor", dir);
     const char *run[] = {"unshare", "-n", "sh", "-c", script, rlock_program(), NULL};
     setenv("RLOCK_SOCKET", "/no/such/socket", 1);
     struct command *command = command_start(run);
     command_expect(command, "no daemon at /no/such/socket, which RLOCK_SOCKET names: ");
-    command_expect(command, doctor_services[_i].want);
+    command_expect(command, want);
     ck_assert_int_eq(command_wait(command), 69);
+}
+
+START_TEST(test_the_service)
+{
+    char systemctl[256];
+    snprintf(systemctl, sizeof(systemctl), "printf '%s\\n'", doctor_services[_i].state);
+    doctor_expect_of_service(systemctl, "", doctor_services[_i].want);
+}
+END_TEST
+
+#define FAILED "ActiveState=failed InvocationID=ab"
+#define ENTRY(second, pid, priority, message)                                 \
+    "echo '{\"__MONOTONIC_TIMESTAMP\":\"" #second "000000\",\"_PID\":\"" #pid \
+    "\",\"PRIORITY\":\"" #priority "\",\"MESSAGE\":" message "}';"
+#define CAUSE ENTRY(9, 7, 3, "\"cause\"")
+
+/* Cases that a booted systemd shows only by chance. Process 7 was started in second 9. */
+static const struct {
+    const char *state, *journalctl, *want;
+} doctor_failures[] = {
+    /* journald does not know the unit of the line */
+    {FAILED, "case $* in *'+ SYSLOG_IDENTIFIER=rlockd _PID=7 +'*) " CAUSE "; esac", "cause"},
+    /* journald is late */
+    {FAILED, "mkdir \"$0.asked\" || " CAUSE, "cause"},
+    /* the pid has been used before */
+    {FAILED, ENTRY(2, 7, 3, "\"stale\"") ENTRY(9, 7, 6, "\"info\"") CAUSE, "cause"},
+    /* control characters */
+    {FAILED, ENTRY(9, 7, 3, "[97,27,10,98]"), "a??b"},
+    /* only systemd has logged */
+    {FAILED, ENTRY(9, 1, 6, "\"start\"") ENTRY(9, 1, 4, "\"kill\"") ENTRY(9, 1, 3, "\"end\""),
+     "kill"},
+    /* the pause before a restart */
+    {"ActiveState=activating Result=exit-code InvocationID=ab", CAUSE, "cause"},
+    /* each look finds another attempt */
+    {"ActiveState=activating Result=success InvocationID=$$", CAUSE, "cause"},
+};
+
+START_TEST(test_error_of_the_last_start)
+{
+    char systemctl[256], want[128];
+    snprintf(systemctl, sizeof(systemctl),
+             "case $* in *.socket) exit; esac; "
+             "printf '%%s\\n' ExecMainPID=7 ExecMainStartTimestampMonotonic=9000000 %s",
+             doctor_failures[_i].state);
+    snprintf(want, sizeof(want), "directory\nrlock:   %s\nrlock: check that ",
+             doctor_failures[_i].want);
+    doctor_expect_of_service(systemctl, doctor_failures[_i].journalctl, want);
 }
 END_TEST
 
@@ -383,6 +468,8 @@ Suite *test_doctor_suite(void)
     tcase_add_test(tcase, test_another_time);
     tcase_add_loop_test(tcase, test_the_service, 0,
                         sizeof(doctor_services) / sizeof(doctor_services[0]));
+    tcase_add_loop_test(tcase, test_error_of_the_last_start, 0,
+                        sizeof(doctor_failures) / sizeof(doctor_failures[0]));
     tcase_add_test(tcase, test_another_socket);
     suite_add_tcase(suite, tcase);
     return suite;

@@ -228,7 +228,7 @@ START_TEST(test_each_command_of_the_manual)
     char *said = run_doctor();
     const char *line = strstr(said, "redis-cli ");
     ck_assert_msg(line != NULL && strstr(said, "no answer") == NULL, "%s: %s", name, said);
-    bool has_problem = count_text(said, "\nwrong ") > count_text(said, "no other host uses");
+    bool has_problem = count_text(said, "\nwrong ") > 0;
     ck_assert_msg(has_problem == (strstr(dispensable, name) == NULL), "%s: %s", name, said);
     diagnosis_type(line, "OK\n");
     free(said);

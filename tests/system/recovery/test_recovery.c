@@ -234,7 +234,8 @@ START_TEST(test_first_lock_on_a_fresh_server)
     struct redis_server *redis = redis_server_start("--port", port, "--bind", "127.0.0.1", NULL);
     struct rlockd *rlockd = rlockd_start(redis_server_socket(redis), "");
     (void)client_lock(client_open(rlockd->socket_path), "k");
-    ck_assert_int_eq(rlockd_log_has(rlockd, "possible data loss"), has_port);
+    ck_assert_int_eq(rlockd_log_has(rlockd, "this daemon is new to Redis"), has_port);
+    ck_assert(!rlockd_log_has(rlockd, "data loss"));
     client_close_all();
     rlockd_free(rlockd);
     redis_server_stop(redis);

@@ -329,15 +329,28 @@ START_TEST(test_unknown_daemons)
     shifted_clock_end();
     scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
     await_stall(scene.rlockd, "reason", "unknown_hosts");
+    expect_output(rlock_start("run", "-w", "0.1", "k", "true", NULL), "is new to Redis: ", 69);
+    expect_output(rlock_start("call", "jobs", NULL), "is new to Redis, ", 69);
+    AWAIT(scene_stat("keys") == 0);
     struct command *doctor = rlock_start("doctor", NULL);
     AWAIT(scene_stat("keys") > 0); /* it has seen the stall, and tests a lock */
     scene_pass_ms(3001);
     scene_start_clock();
     command_expect_end(doctor);
-    expect_text(doctor->said, "stall  Redis might have lost data: new locks wait for unknown ");
+    expect_text(doctor->said, "stall  this daemon is new to Redis: new locks wait for unknown ");
+    ck_assert_msg(strstr(doctor->said, "wrong") == NULL, "%s", doctor->said);
     ck_assert_msg(strstr(doctor->said, "no lock can be acquired") == NULL, "%s", doctor->said);
     (void)command_wait(doctor); /* it fails because this is the only host */
     AWAIT(rlockd_log_has(scene.rlockd, "new locks wait for unknown daemons"));
+    AWAIT(rlockd_log_has(scene.rlockd, "set up the second one"));
+    ck_assert(!rlockd_log_has(scene.rlockd, "data loss"));
+
+    /* The same empty Redis is a loss for a daemon that has seen its data. */
+    (void)client_lock(scene_client(), "before");
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    probe_do(scene.probe, "FLUSHALL");
+    (void)client_lock(scene_client(), "after");
+    AWAIT(rlockd_log_has(scene.rlockd, "possible data loss"));
 }
 END_TEST
 

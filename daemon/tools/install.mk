@@ -38,14 +38,26 @@ install_tree = for file in $(2:$(1)/%=%); do \
 
 # The path of an installed manual page. The end of its name is the section.
 man_path      = $(MANDIR)/man$(patsubst .%,%,$(suffix $(1)))/$(notdir $(1))
-INSTALLED_MAN = $(foreach page,$(MAN_PAGES),$(DESTDIR)$(call man_path,$(page)))
+INSTALLED_MAN = $(foreach page,$(MAN_PAGES),$(call man_path,$(page)))
+
+# What `make install` writes, besides the units and the files in /etc.
+INSTALLED = $(SBINDIR)/rlockd $(BINDIR)/rlock $(SYSUSERSDIR)/rlockd.conf $(COMPLETIONDIR)/rlock \
+    $(addprefix $(DATADIR)/,rlockd.rules.yml rlockd.dashboard.json protocol.md LICENSE NOTICES) \
+    $(addprefix $(LIBDIR)/,librlock.a librlock.so $(SONAME)) $(INCLUDEDIR)/rlock.h \
+    $(PKGCONFIGDIR)/rlock.pc $(PYTHONDIR)/rlock $(NODEDIR) $(PHPDIR) $(INSTALLED_MAN)
+
+# $(call host_step,STEP,PATHS): the script compares paths, so PREFIX=/usr/ must become /usr.
+normalize = $(foreach path,$(1),$(if $(filter /%,$(path)),$(abspath $(path)),$(path)))
+host_step = DESTDIR=$(DESTDIR) \
+    $(foreach name,PREFIX SBINDIR UNITDIR CONFDIR RESTARTDIR,$(name)=$(call normalize,$($(name)))) \
+    systemd/dist/source.sh $(1) $(call normalize,$(2))
 
 # $(call install_programs,FROM): installs the rlockd and rlock in FROM, with their units,
 # configuration and manual. The libraries are not included.
 define install_programs
 	rm -f $(BUILD)/gen/unit # `sudo make install` might have written it
 	install -d $(DESTDIR)$(SBINDIR) $(DESTDIR)$(UNITDIR) $(DESTDIR)$(SYSUSERSDIR) \
-	  $(DESTDIR)$(CONFDIR)/rlockd.conf.d $(DESTDIR)$(RESTARTDIR)
+	  $(DESTDIR)$(CONFDIR)/rlockd.conf.d
 	install -m 755 $(1)/rlockd $(DESTDIR)$(SBINDIR)/rlockd
 	test -e $(DESTDIR)$(CONFDIR)/rlockd.conf || \
 	  install -m 644 conf/rlockd.conf $(DESTDIR)$(CONFDIR)/rlockd.conf
@@ -55,10 +67,9 @@ define install_programs
 	    systemd/rlockd.$${unit##*.} > $(BUILD)/gen/unit && \
 	  install -m 644 $(BUILD)/gen/unit $(DESTDIR)$(UNITDIR)/$$unit || exit; done
 	install -m 644 systemd/rlockd.sysusers $(DESTDIR)$(SYSUSERSDIR)/rlockd.conf
-	install -m 644 systemd/rlockd.needrestart $(DESTDIR)$(RESTARTDIR)/rlockd.conf
 	$(foreach page,$(MAN_PAGES), \
 	  install -D -m 644 $(BUILD)/man/$(page) $(DESTDIR)$(call man_path,$(page)) &&) true
-	sed -i 's|/usr/local/share/|$(PREFIX)/share/|' $(INSTALLED_MAN)
+	sed -i 's|/usr/local/share/|$(PREFIX)/share/|' $(addprefix $(DESTDIR),$(INSTALLED_MAN))
 	install -d $(DESTDIR)$(DATADIR)
 	install -m 644 conf/rlockd.rules.yml conf/rlockd.dashboard.json proto/protocol.md \
 	  LICENSE conf/NOTICES $(DESTDIR)$(DATADIR)
@@ -68,7 +79,9 @@ define install_programs
 endef
 
 install: all man ## install below $(DESTDIR)$(PREFIX); an existing configuration file is left alone
+	$(Q)$(call host_step,prepare,$(INSTALLED))
 	$(call install_programs,$(BUILD))
+	$(Q)$(call host_step,finish)
 	rm -f $(BUILD)/gen/rlock.pc # `sudo make install` might have written it
 	install -d $(DESTDIR)$(PKGCONFIGDIR) $(DESTDIR)$(INCLUDEDIR)
 	install -m 644 $(BUILD)/librlock.a $(BUILD)/$(SONAME) $(DESTDIR)$(LIBDIR)
@@ -90,17 +103,5 @@ ifeq ($(DESTDIR),)
 	  echo "To run programs with librlock: export LD_LIBRARY_PATH=$(LIBDIR)"
 endif
 
-uninstall: ## remove what install has installed, except the configuration
-	rm -f $(DESTDIR)$(SBINDIR)/rlockd $(UNITS:%=$(DESTDIR)$(UNITDIR)/%) \
-	      $(DESTDIR)$(SYSUSERSDIR)/rlockd.conf $(DESTDIR)$(RESTARTDIR)/rlockd.conf \
-	      $(patsubst %,$(DESTDIR)$(DATADIR)/%,rlockd.rules.yml rlockd.dashboard.json protocol.md) \
-	      $(DESTDIR)$(DATADIR)/LICENSE $(DESTDIR)$(DATADIR)/NOTICES \
-	      $(DESTDIR)$(LIBDIR)/librlock.a $(DESTDIR)$(LIBDIR)/librlock.so \
-	      $(DESTDIR)$(LIBDIR)/$(SONAME) \
-	      $(DESTDIR)$(INCLUDEDIR)/rlock.h $(DESTDIR)$(PKGCONFIGDIR)/rlock.pc \
-	      $(INSTALLED_MAN) \
-	      $(DESTDIR)$(BINDIR)/rlock $(DESTDIR)$(COMPLETIONDIR)/rlock \
-	      $(DESTDIR)$(PYTHONDIR)/rlock.py
-	rm -rf $(DESTDIR)$(PYTHONDIR)/rlock $(DESTDIR)$(NODEDIR) $(DESTDIR)$(PHPDIR)
-	@echo "Left: $(DESTDIR)$(CONFDIR), the user rlockd, and the daemon if it runs:" \
-	  "systemctl disable --now rlockd.service rlockd.socket"
+uninstall: ## stop the service, and remove what install has installed, except the configuration
+	$(Q)$(call host_step,remove,$(INSTALLED) $(PYTHONDIR)/rlock.py)

@@ -58,6 +58,7 @@ rpm-built:
 	$(Q)top=$$(mktemp -d) && trap 'rm -rf "$$top"' EXIT && mv $(STAGE) "$$top/root" && \
 	  rpmbuild --quiet -bb --target $(MACHINE)-linux --buildroot "$$top/root" \
 	    --define 'rlockd_version $(RPM_VERSION)' --define "_topdir $$top" \
+	    --define "_sourcedir $$top/root/usr/share/rlockd" \
 	    --define "_dbpath $$top/database" systemd/dist/rlockd.spec >/dev/null && \
 	  cp "$$top"/RPMS/*.rpm $(DISTDIR)
 	$(Q)$(write_sums)
@@ -67,5 +68,7 @@ rpm-built:
 stage: $(BUILD)/static/rlockd $(BUILD)/static/rlock man
 	test '$(DESTDIR)' = '$(STAGE)' && rm -rf '$(STAGE)'
 	$(call install_programs,$(BUILD)/static)
+	install -D -m 644 systemd/rlockd.needrestart $(DESTDIR)$(RESTARTDIR)/rlockd.conf
 	install -m 755 systemd/dist/service.sh $(DESTDIR)$(DATADIR)
+	install -m 644 systemd/dist/ways.sh systemd/dist/units.sh $(DESTDIR)$(DATADIR)
 	daemon/tools/licences.sh $(DESTDIR)$(DATADIR)/licences $(BUILD)/static/rlock*.map

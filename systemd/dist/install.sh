@@ -31,9 +31,23 @@ archive=$(dirname -- "$0")
 # cron, and sudo on some systems, do not search /usr/local. So /usr gets links to these programs.
 programs='bin/rlock sbin/rlockd'
 
+# The installed copy of this script is in share/rlockd itself.
+scripts=$archive/share/rlockd
+[ -d "$scripts" ] || scripts=$archive
+# shellcheck source=systemd/dist/ways.sh
+. "$scripts/ways.sh"
+# shellcheck source=systemd/dist/units.sh
+. "$scripts/units.sh"
+
 fail() {
     printf 'install.sh: %s\n' "$*" >&2
     exit 1
+}
+
+# An earlier version might have been installed beside a package, or while /usr was writable.
+remove_file() {
+    echo "$packaged_files" | grep -qxF -- "$1" || rm -f -- "$root$1" ||
+        [ "${1%/*}" = "$vendor_units" ]
 }
 
 # --- installing -----------------------------------------------------------------------------------
@@ -56,9 +70,6 @@ source_of() {
 check_archive() {
     [ -f "$archive/sbin/rlockd" ] ||
         fail "there is no $archive/sbin/rlockd; run the install.sh of an unpacked archive"
-    if [ -f "$root/usr/sbin/rlockd" ] && [ ! -L "$root/usr/sbin/rlockd" ]; then
-        fail "a package has installed /usr/sbin/rlockd; upgrade that package, or remove it first"
-    fi
 }
 
 remove_copies() {
@@ -76,12 +87,13 @@ copy_files() {
         mkdir -p -- "$root${file%/*}"
         cat -- "$(source_of "$file")" >"$root$file.new"
         case $file in
-        */bin/* | */sbin/* | *.sh) chmod 755 -- "$root$file.new" ;;
+        */bin/* | */sbin/* | */install.sh | */service.sh) chmod 755 -- "$root$file.new" ;;
         esac
     done
     if [ -z "$root" ] && ! "$prefix/sbin/rlockd.new" --version >/dev/null 2>&1; then
         fail "the rlockd of this archive does not run here; use the archive for $(uname -m)"
     fi
+    keep_changed_units
     # Renaming leaves the old file to the programs that are running from it.
     for file in $files; do
         mv -f -- "$root$file.new" "$root$file"
@@ -93,7 +105,7 @@ copy_files() {
 update_manifest() {
     if [ -f "$manifest" ]; then
         while read -r file; do
-            echo "$files" | grep -qxF -- "$file" || rm -f -- "$root$file"
+            echo "$files" | grep -qxF -- "$file" || remove_file "$file"
         done <"$manifest"
     fi
     echo "$files" >"$manifest.new"
@@ -103,7 +115,7 @@ update_manifest() {
 link_programs() {
     for program in $programs; do
         link=$root/usr/$program
-        if [ ! -e "$link" ] && [ ! -L "$link" ]; then
+        if is_missing "$link"; then
             { mkdir -p -- "${link%/*}" && ln -s "$prefix/$program" "$link"; } 2>/dev/null ||
                 echo "Cannot create /usr/$program. In a crontab, write $prefix/$program."
         fi
@@ -113,7 +125,8 @@ link_programs() {
 add_configuration() {
     file=/etc/rlockd/rlockd.conf
     mkdir -p -- "$root$file.d"
-    if [ ! -e "$root$file" ] && [ ! -L "$root$file" ]; then
+    restore_configuration "$root/etc/rlockd"
+    if is_missing "$root$file"; then
         cat -- "$archive$file" >"$root$file.new"
         mv -f -- "$root$file.new" "$root$file"
     fi
@@ -121,8 +134,12 @@ add_configuration() {
 
 install_or_upgrade() {
     check_archive
+    check_host archive "$prefix"
     files=$(list_files)
     copy_files
+    unit_directory=$(choose_unit_directory)
+    move_units "$unit_directory"
+    files=$(echo "$files" | sed "s|^$local_units/|$unit_directory/|")
     update_manifest
     link_programs
     add_configuration
@@ -153,11 +170,11 @@ uninstall() {
         fi
     done
     while read -r file; do
-        rm -f -- "$root$file"
+        remove_file "$file"
     done <"$manifest"
     rm -f -- "$set_up_mark" "$manifest"
     rmdir -- "$data/licences" "$data" 2>/dev/null || true
-    if [ -z "$root" ] && [ -d /run/systemd/system ]; then
+    if is_systemd_running; then
         systemctl daemon-reload
     fi
     echo "rlockd is uninstalled. The configuration in /etc/rlockd and the user rlockd remain."
@@ -176,4 +193,5 @@ case $#:${1-} in
     ;;
 esac
 [ -n "$root" ] || [ "$(id -u)" = 0 ] || fail "this needs root: sudo $0${1+ $1}"
+packaged_files=$(list_packaged_files)
 "$task"

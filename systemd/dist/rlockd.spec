@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 #
-# `make rpm` passes the version, and a build root that already contains the files.
+# `make rpm` passes the version, the directory of ways.sh, and a build root that has the files.
 
 # The programs are stripped, and might be for another processor.
 %global __os_install_post %{nil}
@@ -31,13 +31,10 @@ when their holder ends.
 This package has the daemon and rlock, the command for scripts and cron. Both
 are linked statically.
 
-# The units and programs in /usr/local would hide those of the package.
 %pre
-if [ -e /usr/local/share/rlockd/installed-files ]; then
-    echo "rlockd is installed from an archive. First run:" \
-        "/usr/local/share/rlockd/install.sh --uninstall" >&2
-    exit 1
-fi
+root=
+%include %{_sourcedir}/ways.sh
+check_host rpm /usr
 
 # $1 is the number of versions that are installed after this step.
 %post
@@ -48,7 +45,8 @@ else
 fi
 
 %preun
-if [ "$1" = 0 ]; then
+# A unit in /usr/local hides that of the package, and belongs to another installation.
+if [ "$1" = 0 ] && [ ! -e /usr/local/lib/systemd/system/rlockd.service ]; then
     /usr/share/rlockd/service.sh remove || true
 fi
 

@@ -6,8 +6,9 @@
 #
 # Does what an installation needs besides its files. install.sh and the RPM run this script from
 # PREFIX/share/rlockd: after they have written the files, and before they remove them.
+# `make uninstall` runs it from the source.
 #
-# install: creates the user, and enables and starts the service.
+# install: creates the user and the password file, and enables and starts the service.
 # upgrade: replaces the program in each running daemon, which keeps its locks. A daemon that cannot
 #          be replaced continues with the old program, and the exit status is then 1.
 # remove:  stops and disables all daemons. The user stays, so that no other user gets its number.
@@ -15,13 +16,12 @@ set -eu
 
 PATH=$PATH:/usr/sbin:/sbin
 prefix=${0%/share/rlockd/*}
+root=
+# shellcheck source=systemd/dist/ways.sh
+. "$(dirname -- "$0")/ways.sh"
 
 has() {
     command -v "$1" >/dev/null
-}
-
-is_systemd_running() {
-    [ -d /run/systemd/system ]
 }
 
 add_user() {
@@ -50,8 +50,7 @@ rlock_as() {
 
 replace_services() {
     status=0
-    for unit in $(systemctl list-units --plain --no-legend --state=active \
-        rlockd.service 'rlockd@*.service' | cut -d ' ' -f 1); do
+    for unit in $(list_active_units rlockd.service 'rlockd@*.service'); do
         user=$(systemctl show --property=User "$unit")
         user=${user#User=}
         if ! rlock_as "${user:-root}" "/run/${unit%.service}/rlockd.sock" 'admin replace'; then
@@ -80,6 +79,7 @@ replace_daemon() {
 
 upgrade() {
     add_user
+    add_password_file /etc/rlockd
     if is_systemd_running; then
         systemctl daemon-reload
         replace_services

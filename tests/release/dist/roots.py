@@ -44,7 +44,7 @@ class RootStage(Stage):
     def unpack(self, directory, machine=platform.machine()):
         directory.mkdir(exist_ok=True)
         archive = find(f"rlockd-*-linux-{machine}.tar.gz")
-        self.shell(f"tar -xf {archive} --strip-components=1 -C {directory}")
+        self.shell(f"tar -xzf {archive} --strip-components=1 -C {directory}")
 
     def with_mounts(self, command):
         """Returns a line of shell that runs the command while the root has /dev/null and /proc.

@@ -12,6 +12,8 @@ from roots import SystemStage, example, wait_until
 
 INSTALL = "/opt/install.sh"
 CONFIGURATION = "etc/rlockd/rlockd.conf"
+PASSWORD = "etc/rlockd/rlockd.password"
+OLD_UNITS = "/usr/local/lib/systemd/system"
 
 
 class Install(SystemStage):
@@ -102,7 +104,7 @@ class Install(SystemStage):
         self.assertIn("Create the user", self.inside("cd /tmp; CDPATH=. sh 'a b/install.sh'"))
         self.inside("/usr/local/share/rlockd/install.sh", 1)
         self.inside("/usr/local/share/rlockd/install.sh --uninstall")
-        self.assertEqual(self.list_files(), before | {CONFIGURATION})
+        self.assertEqual(self.list_files(), before | {CONFIGURATION, PASSWORD})
         self.assertFalse((self.root / "usr/local/share/rlockd").exists())
         self.assertIn("Nothing to remove", self.inside("'/tmp/a b/install.sh' --uninstall"))
 
@@ -126,7 +128,10 @@ class Install(SystemStage):
         expect_refusal(f"su alice -c {INSTALL}", 1, "needs root")
         expect_refusal(f"{INSTALL} uninstal", 64, "unexpected argument: uninstal")
         package = self.write("usr/sbin/rlockd", "")
-        expect_refusal(INSTALL, 1, "a package has installed")
+        expect_refusal(INSTALL, 1, "make uninstall PREFIX=/usr\n")
+        script = self.write("usr/share/rlockd/service.sh", "")
+        expect_refusal(INSTALL, 1, "rpm -e rlockd")
+        script.unlink()
         package.unlink()
 
         self.inside(INSTALL)
@@ -135,6 +140,56 @@ class Install(SystemStage):
             program.write(b"\xfe\xfe")
         expect_refusal(INSTALL, 1, "does not run here; use the archive for")
         self.inside("rlockd --version")
+
+    def test_creates_a_missing_password_file_and_changes_no_other(self) -> None:
+        show = f"stat -c %U:%G:%a:%s /{PASSWORD}"
+        self.inside("mkdir /etc/rlockd; chgrp alice /etc/rlockd; chmod g+s /etc/rlockd")
+        for _ in ["installation", "upgrade"]:
+            self.inside(f"rm -f /{PASSWORD}; {INSTALL}")
+            self.assertEqual(self.inside(show), "root:root:600:0\n")
+        self.inside(f"echo x >/{PASSWORD}; chown alice /{PASSWORD}; chmod 440 /{PASSWORD}")
+        self.inside(f"{INSTALL}; {INSTALL} --uninstall")
+        self.assertEqual(self.inside(show), "alice:root:440:2\n")
+        self.inside(f"ln -sf /run/later /{PASSWORD}; {INSTALL}")
+        self.inside(f"test -L /{PASSWORD}; test ! -e /run/later")
+
+    def test_moving_the_units_keeps_the_administrators_files(self) -> None:
+        self.inside(
+            "mkdir -p /usr/local /etc/systemd/system/a.wants; cd /opt; "
+            "cp -r sbin lib share /usr/local; find /usr/local | xargs touch -t 202001010000; "
+            f"cd {OLD_UNITS}; echo edited >rlockd.service; echo hidden >rlockd.socket; "
+            "mkdir rlockd.service.d; echo drop-in >rlockd.service.d/a.conf; "
+            "cd /etc/systemd/system; echo copy >rlockd.socket; ln -s /dev/null rlockd@.socket; "
+            f"ln -s {OLD_UNITS}/rlockd.service; ln -s {OLD_UNITS}/rlockd.service a.wants; "
+            f"ln -s {OLD_UNITS}/rlockd@.service a.wants/rlockd@a.service; {INSTALL}"
+        )
+        self.assertEqual(self.inside(f"find {OLD_UNITS} -type f"), "")
+        units = self.root / "etc/systemd/system"
+        for command in [INSTALL, f"{INSTALL} --uninstall"]:
+            self.inside(command)
+            found = {
+                path.name: os.readlink(path) if path.is_symlink() else path.read_text()
+                for path in [*units.glob("*"), *units.glob("*.d/*"), *units.glob("*/*@*")]
+                if not path.is_dir()
+            }
+            self.assertEqual(
+                found,
+                {
+                    "rlockd.service": "edited\n",
+                    "rlockd.socket": "copy\n",
+                    "rlockd.socket.saved": "hidden\n",
+                    "rlockd@.socket": "/dev/null",
+                    "rlockd@a.service": "/usr/lib/systemd/system/rlockd@.service",
+                    "a.conf": "drop-in\n",
+                },
+            )
+
+    def test_usr_can_become_read_only(self) -> None:
+        self.inside(
+            f"{INSTALL}; mount --bind /usr/lib /usr/lib; mount -o remount,bind,ro /usr/lib; "
+            f"{INSTALL}; diff -r /opt/lib/systemd/system /etc/systemd/system.attached; "
+            f"{INSTALL} --uninstall; rmdir /etc/systemd/system.attached"
+        )
 
     def test_destdir_gets_only_files(self):
         self.add_useradd()

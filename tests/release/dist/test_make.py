@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Tests `make dist` and `make rpm` in a copy of the source, with the programs that are built."""
+"""Tests `make dist`, `rpm` and `install` in a copy of the source, with the built programs."""
 
 import shutil
 import unittest
@@ -35,11 +35,33 @@ class Make(RootStage):
         sums = self.make("022")
         self.assertEqual(len(sums.splitlines()), len(GOALS))
         self.shell(
-            "cd out/dist; tar -xf *.tar.gz; "
+            "cd out/dist; tar -xzf *.tar.gz; "
             "touch rlockd-notes.txt rlockd-0.9-linux-x86_64.tar.gz rlockd-0.9-1.x86_64.rpm"
         )
         self.assertEqual(self.make("077"), sums)
         self.shell("cd out/dist; ls rlockd-notes.txt */install.sh; ! ls rlockd-0.9*")
+
+    def stage(self, arguments: str, status: int = 0) -> str:
+        self.shell(f"cp '{DIST.parent}'/librlock.* out/static/rlock out/static/rlockd out")
+        command = f"make -s -C 'my source' -o all BUILD={self.build} DESTDIR={self.root}"
+        return str(self.shell(f"unset MAKEFLAGS; {command} {arguments}", status))
+
+    def test_a_staged_tree_stays_below_its_prefix_and_has_no_password_file(self) -> None:
+        self.stage("install")
+        self.shell("cd root; test $(ls usr) = local; ls usr/local/lib/systemd/system/rlockd.socket")
+        self.stage("uninstall PREFIX=/usr/local/")
+        self.assertEqual(self.shell("cd root; find etc usr ! -type d"), "etc/rlockd/rlockd.conf\n")
+
+    def test_a_packaged_library_is_neither_replaced_nor_removed(self) -> None:
+        self.write(
+            "var/lib/dpkg/status",
+            "Package: librlock-dev\nStatus: install ok installed\nVersion: 1\nArchitecture: all\n",
+        )
+        self.write("var/lib/dpkg/info/librlock-dev.list", "/usr/include/rlock.h\n")
+        header = self.write("usr/include/rlock.h", "packaged")
+        self.assertIn("rlock.h belongs to another", self.stage("install PREFIX=/usr/", 2))
+        self.stage("uninstall PREFIX=/usr/")
+        self.assertEqual(header.read_text(), "packaged")
 
     def test_licences_name_a_library_without_a_package(self):
         self.write("map", f"{self.build}/librlock.a(librlock.o)\n/opt/lib/libown.a(own.o)\n")

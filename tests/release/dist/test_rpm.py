@@ -28,7 +28,7 @@ class Rpm(SystemStage):
             "echo '; newer' >>new/etc/rlockd/rlockd.conf; "
             f"rpmbuild -bb --buildroot $PWD/new --define 'rlockd_version {version}.1' "
             '--define "_topdir $PWD/top" --define "_rpmdir $PWD" --define "_dbpath $PWD/top/db" '
-            f"{TOP}/systemd/dist/rlockd.spec"
+            f"--define '_sourcedir {TOP}/systemd/dist' {TOP}/systemd/dist/rlockd.spec"
         )
         return next(self.directory.glob("*.rpm"))
 
@@ -58,8 +58,15 @@ class Rpm(SystemStage):
                 "etc/rlockd/rlockd.conf.d/local.conf",
                 "etc/rlockd/rlockd.conf.rpmnew",
                 "etc/rlockd/rlockd.conf.rpmsave",
+                "etc/rlockd/rlockd.password",
             },
         )
+
+    def test_the_manuals_commands_work_with_the_default_of_rpm_6(self) -> None:
+        manual = (TOP / "daemon/docs/operations.md").read_text()
+        install, reinstall = re.findall(r"\brpm ((?:-U|--reinstall)(?: --\w+)*)", manual)
+        for options in [install, reinstall]:
+            self.rpm(f"{options} --nodeps --define '_pkgverify_level all' {self.package}")
 
     def test_has_the_files_of_the_archive(self):
         self.rpm(f"-i --nodeps --noscripts {self.package}")

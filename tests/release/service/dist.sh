@@ -120,13 +120,6 @@ uninstalls_the_archive() {
     grep -qx '; changed' /etc/rlockd/rlockd.conf
 }
 
-refuses_packages() {
-    fails dpkg -i rlockd_*.deb 2>said
-    fails rpm_here -U dist/rlockd-*."$(uname -m)".rpm 2>>said
-    [ "$(grep -c 'install.sh --uninstall' said)" = 2 ]
-    [ -L /usr/sbin/rlockd ]
-}
-
 completes_a_failed_installation() {
     systemctl mask rlockd.service
     fails rlockd-*/install.sh
@@ -138,7 +131,7 @@ completes_a_failed_installation() {
 uninstalls_without_a_unit() {
     systemctl stop rlockd.service rlockd.socket
     systemctl disable rlockd.socket
-    rm /usr/local/lib/systemd/system/rlockd.socket
+    rm /usr/lib/systemd/system/rlockd.socket
     systemctl daemon-reload
     uninstalls_the_archive
 }
@@ -166,7 +159,6 @@ check survives_an_old_filter "archive: the daemon works under the filter of an o
 check upgrades_the_archive "archive: upgraded while a job holds a lock, which it keeps"
 check reports_a_failed_upgrade "archive: an upgrade that fails is reported, and loses no lock"
 check upgrade_starts_no_daemon "archive: an upgrade leaves a disabled service alone"
-check refuses_packages "archive: a package, which it would hide, is refused"
 check uninstalls_the_archive "archive: uninstalled, and only the configuration is left"
 check completes_a_failed_installation "archive: a second run completes a failed installation"
 check uninstalls_without_a_unit "archive: uninstalled although a file is missing"

@@ -68,7 +68,7 @@ example() {
     cat "/root/examples/$1"
 }
 
-# Runs the commands on standard input. This system has no sudo, and its packages were made outside.
+# Runs the commands on standard input. The packages were made outside, and root needs no sudo.
 type_in() {
     bash -ec "sudo() { \"\$@\"; }; make() { test \"\$1\" = deb -o \"\$1\" = dist; }; $(cat)" \
         </dev/null

@@ -12,8 +12,8 @@
 #     this script -- systemd-nspawn -- systemd --+-- rlockd.socket, rlockd.service
 #           `--------- nsenter ----------------> +-- redis-server
 #
-# dist.sh and checks.sh run in the system. The checks of shutdown.sh run outside, because they shut
-# it down.
+# dist.sh and checks.sh run in the system. The checks of ways.sh and shutdown.sh run outside,
+# because they shut it down.
 set -eu
 
 build=$(realpath "$1")
@@ -26,6 +26,8 @@ limit_s=600 # only ends checks that hang: all of them take two minutes
 . "$here/../../lib/scripts/debian_root.sh"
 # shellcheck source=tests/release/service/shutdown.sh
 . "$here/shutdown.sh"
+# shellcheck source=tests/release/service/ways.sh
+. "$here/ways.sh"
 
 # --- the system -----------------------------------------------------------------------------------
 
@@ -104,5 +106,6 @@ trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 prepare
 run_inside dist.sh
+check_ways
 run_inside checks.sh
 check_shutdown

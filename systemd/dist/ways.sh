@@ -1,0 +1,201 @@
+# shellcheck shell=sh
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# Keeps the four ways to install apart: deb, rpm, archive and source (`make install`). They share
+# the names of the units and the files in /etc, so a host has only one of them. Each is recognized
+# by files that all of its versions have written.
+#
+# The scripts beside this file source it. The packages include its text in the script that runs
+# before they are unpacked, so it must not contain a percent sign, which rpm would expand.
+
+# The directory that stands for /, or nothing. The caller sets it.
+root=${root-}
+
+is_systemd_running() {
+    [ -z "$root" ] && [ -d /run/systemd/system ]
+}
+
+# list_active_units PATTERN...
+list_active_units() {
+    is_systemd_running || return 0
+    systemctl list-units --plain --no-legend --state=active "$@" | cut -d ' ' -f 1
+}
+
+# --- what is installed ----------------------------------------------------------------------------
+
+query_dpkg() {
+    dpkg-query ${root:+"--admindir=$root/var/lib/dpkg"} "$@" 2>/dev/null
+}
+
+has_deb() {
+    query_dpkg --listfiles rlockd | grep -qx /usr/sbin/rlockd
+}
+
+has_removed_deb() {
+    query_dpkg --status rlockd | grep -q '^Status: .* config-files$'
+}
+
+has_rpm() {
+    [ -e "$root/usr/share/rlockd/service.sh" ]
+}
+
+has_archive() {
+    [ -e "$root/usr/local/share/rlockd/installed-files" ]
+}
+
+is_plain_file() {
+    [ -f "$1" ] && [ ! -L "$1" ]
+}
+
+# Prints the way and the prefix of each installation. The one that hides the other comes first.
+list_installations() {
+    if has_archive; then
+        echo archive /usr/local
+    elif is_plain_file "$root/usr/local/sbin/rlockd"; then
+        echo source /usr/local
+    fi
+    if has_deb; then
+        echo deb /usr
+    elif has_rpm; then
+        echo rpm /usr
+    elif is_plain_file "$root/usr/sbin/rlockd"; then
+        echo source /usr
+    fi
+}
+
+# list_others WAY PREFIX: prints the installations besides this one.
+list_others() {
+    list_installations | grep -vxF "$1 $2" || true
+}
+
+list_packaged_files() {
+    # /lib can be a link to /usr/lib.
+    query_dpkg --listfiles rlockd librlock0 librlock-dev python3-rlock node-rlock php-rlock |
+        sed -n 'p; s|^/lib/|/usr/lib/|p'
+    if has_rpm; then
+        rpm ${root:+"--root=$root"} --query --list rlockd || true
+    fi
+}
+
+# --- refusals -------------------------------------------------------------------------------------
+
+# advise TEXT COMMAND
+advise() {
+    cat >&2 <<END
+$1
+    $2
+END
+}
+
+print_purge_command() {
+    if [ -e "$root/etc/rlockd" ]; then
+        echo 'sudo mv -T /etc/rlockd /etc/rlockd.saved &&'
+        echo '    { sudo apt purge rlockd; sudo mv -T /etc/rlockd.saved /etc/rlockd; }'
+    else
+        echo 'sudo apt purge rlockd'
+    fi
+}
+
+# check_other_ways WAY PREFIX
+check_other_ways() {
+    other=$(list_others "$1" "$2" | head -n 1)
+    # The archive replaces the programs of `make install` in place, so the daemon keeps its locks.
+    if [ "$1" = archive ] && [ "$other" = "source $2" ]; then
+        other=$(list_others source "$2")
+    fi
+    case $other in
+    '') return 0 ;;
+    deb*)
+        advise "rlockd is installed as a Debian package. Upgrade that package, or first run:" \
+            "$(print_purge_command)"
+        ;;
+    rpm*)
+        advise "rlockd is installed as an RPM. Upgrade that package, or first run:" \
+            "sudo rpm -e rlockd"
+        ;;
+    archive*)
+        advise "rlockd is installed from an archive. Install a newer archive, or first run:" \
+            "sudo /usr/local/share/rlockd/install.sh --uninstall"
+        ;;
+    source*)
+        advise "rlockd is installed by 'make install'. First run, in the new version's source:" \
+            "sudo make uninstall PREFIX=${other#source }"
+        ;;
+    esac
+    echo "Uninstalling terminates this host's running jobs, and keeps the configuration." >&2
+    return 1
+}
+
+# check_removed_deb WAY: no script can keep dpkg from deleting rlockd.conf at a later purge.
+check_removed_deb() {
+    if [ "$1" != deb ] && has_removed_deb; then
+        echo "The Debian package rlockd is removed, but still owns the files in /etc/rlockd." >&2
+        advise "A later purge would delete them. To purge it now and keep the files, run:" \
+            "$(print_purge_command)"
+        return 1
+    fi
+}
+
+# check_units WAY DAEMON: an administrator's copy of a unit outlasts the installation that it names.
+check_units() {
+    for file in "$root"/etc/systemd/system/rlockd*.service \
+        "$root"/etc/systemd/system/rlockd*.service.d/*.conf; do
+        [ -f "$file" ] || continue
+        started=$(sed -n 's|^ExecStart=\(/[^ ]*/rlockd\)\( .*\)*$|\1|p' "$file" | tail -n 1)
+        case $1:$started in
+        *: | *:"$2" | archive:/usr/sbin/rlockd) continue ;; # the archive has a link there
+        esac
+        advise "$file starts $started instead of $2. Correct its paths, or first run:" \
+            "sudo mv '$file' '$file.saved'"
+        return 1
+    done
+}
+
+check_no_daemon_runs() {
+    if [ -n "$(list_active_units rlockd.service rlockd.socket 'rlockd@*')" ]; then
+        advise "The service of an earlier installation of rlockd is still running. First run:" \
+            "sudo systemctl stop 'rlockd.s*' 'rlockd@*'"
+        return 1
+    fi
+}
+
+# check_host WAY PREFIX [DAEMON]: fails, and prints the remedy, unless the service would run the
+# daemon of this installation. It changes nothing.
+check_host() {
+    set -- "$1" "$2" "${3:-$2/sbin/rlockd}"
+    check_other_ways "$1" "$2" || return
+    if [ ! -e "$root$3" ]; then
+        check_removed_deb "$1" && check_units "$1" "$3" && check_no_daemon_runs
+    elif ! check_removed_deb "$1"; then
+        # The purge interrupts the service, so an upgrade does not insist on it.
+        advise "The upgrade continues. After the purge, repeat it, and restore the sockets with:" \
+            "sudo systemctl enable rlockd rlockd.socket && sudo systemctl restart 'rlockd*.socket'"
+    fi
+}
+
+# --- the configuration, which passes from one way to the next -------------------------------------
+
+is_missing() {
+    [ ! -e "$1" ] && [ ! -L "$1" ]
+}
+
+# restore_configuration DIRECTORY: `rpm -e` renames a changed rlockd.conf. With the default one, the
+# host would no longer share its locks.
+restore_configuration() {
+    if is_missing "$1/rlockd.conf" && [ -f "$1/rlockd.conf.rpmsave" ]; then
+        cp -p -- "$1/rlockd.conf.rpmsave" "$1/rlockd.conf"
+        echo "$1/rlockd.conf is restored from rlockd.conf.rpmsave."
+    fi
+}
+
+# add_password_file DIRECTORY: only for the host itself. In a package or a staged tree, the empty
+# file would replace the password of the host that receives it.
+add_password_file() {
+    if is_missing "$1/rlockd.password"; then
+        (umask 077 && set -C && : >"$1/rlockd.password")
+        # The directory can pass on its group, and its default ACL overrides the umask.
+        chgrp -- "$(id -g)" "$1/rlockd.password"
+        chmod 600 -- "$1/rlockd.password"
+    fi
+}

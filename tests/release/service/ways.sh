@@ -1,0 +1,96 @@
+# shellcheck shell=bash
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# The checks of run.sh that install each way over each other way. /usr/local is a mount of its own.
+#
+# A row names the installation that must run in the end, and its steps, which are functions of
+# ways_host.sh. After the steps, every other way is removed and purged, which must not disturb the
+# daemon. The system then reboots, and must run that daemon with the first configuration. At last,
+# its own removal must leave nothing but the configuration.
+#
+# "source" is `make install`, and "source_usr" adds PREFIX=/usr. "old_" marks the installers of
+# 0.5.0.
+#
+# shellcheck disable=SC2034,SC2154 # build, here, root, limit_s and the pids belong to run.sh
+
+ways_rows=(
+    'deb:        first deb;     upgrade deb'
+    'rpm:        first deb;     refused rpm'
+    'archive:    first deb;     refused archive'
+    'source:     first deb;     refused source'
+    'deb:        first rpm;     refused deb'
+    'rpm:        first rpm;     upgrade rpm'
+    'archive:    first rpm;     refused archive'
+    'source:     first rpm;     refused source'
+    'deb:        first archive; refused deb'
+    'rpm:        first archive; refused rpm'
+    'archive:    first archive; upgrade archive'
+    'source:     first archive; refused source'
+    'deb:        first source;  refused deb'
+    'rpm:        first source;  refused rpm'
+    'archive:    first source;  upgrade archive'
+    'source:     first source;  upgrade source'
+
+    'source_usr: first deb; refused source_usr'
+    'rpm:        first source_usr; refused rpm'
+    'deb:        first deb; add_libraries'
+    'archive:    first deb; remove deb; refused archive'
+    'deb:        first archive; copy_unit; remove archive; refused deb'
+
+    'archive:    first old_archive; add_instance; upgrade archive; can_mask'
+    'archive:    first old_archive; add_instance; protect_usr; upgrade archive; can_mask'
+    'source:     first old_source; add_instance; edit_unit; upgrade source'
+    'deb:        first old_source; remove old_source; refused deb'
+    'rpm:        first rpm; add old_source; systemctl restart rlockd; refused rpm'
+    'archive:    first old_deb; remove deb; add old_archive; warned archive'
+    'deb:        first old_deb; remove deb; add old_archive; add archive; refused deb'
+    'archive:    first deb; remove deb; add old_archive; purge_and_restore; upgrade archive'
+)
+ways_old_release=e8bb1074
+
+# `make deb` has left a built copy of the source.
+start_ways_system() {
+    copy_system
+    mkdir "$root"/root/{source,old_source}
+    tar -c -C "$build/deb" --exclude=./{debian,build/obj,build/pic} . |
+        tar -x -C "$root/root/source"
+    git -C "$here/../../.." archive "$ways_old_release" | tar -x -C "$root/root/old_source"
+    mv "$root/usr/local" "$root/local"
+    mkdir "$root/usr/local"
+    echo '/local /usr/local none bind' >>"$root/etc/fstab"
+    boot
+    on_ways_host prepare || { cat "$build/service/ways.log" && exit 1; }
+}
+
+on_ways_host() {
+    inside timeout --foreground "$limit_s" bash /root/ways_host.sh "$1" \
+        >"$build/service/ways.log" 2>&1 </dev/null
+}
+
+reboot_ways_system() {
+    kill -s RTMIN+4 "$init_pid" # power off
+    wait "$nspawn_pid" || true
+    init_pid=''
+    boot
+}
+
+check_ways() {
+    local row way steps failed=0
+    git -C "$here" cat-file -e "$ways_old_release" || cannot "the history lacks version 0.5.0"
+    for row in "${ways_rows[@]}"; do
+        way=${row%%:*} steps=$(tr -s ' ' <<<"${row#*:}")
+        [ -n "$root" ] || start_ways_system
+        if on_ways_host "$steps; remove_others $way" && reboot_ways_system &&
+            on_ways_host "expect_running $way; remove_last $way"; then
+            echo "  ok      ways:$steps"
+        else
+            echo "  FAILED  ways:$steps"
+            tail -20 "$build/service/ways.log" | sed 's/^/          /'
+            failed=1
+            remove_system
+        fi
+    done
+    remove_system
+    return "$failed"
+}

@@ -1,0 +1,242 @@
+#!/bin/bash
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+#
+# usage: ways_host.sh STEPS
+#
+# The steps of the table in ways.sh, which runs them in the booted system, as root.
+set -eEu
+trap 'echo "failed in ${FUNCNAME[*]-}: $BASH_COMMAND" >&2' ERR
+cd /root
+# shellcheck source=tests/release/service/helpers.sh
+. ./helpers.sh
+PATH=$PATH:/usr/local/bin
+set +h # rlock moves
+
+password=/etc/rlockd/rlockd.password
+admin_units=/etc/systemd/system
+
+# The old installers get today's programs, with a mark that tells the daemons apart.
+prepare() {
+    echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/yes
+    mkdir archive
+    tar -xzf dist/rlockd-*-linux-"$(uname -m)".tar.gz --strip-components=1 -C archive
+    dpkg-deb -R rlockd_*.deb deb
+    cp -r archive old_archive
+    cp old_source/systemd/dist/install.sh old_archive
+    cp old_source/systemd/dist/service.sh old_archive/share/rlockd
+    cp -r source/build old_source
+    cp -r deb old_deb
+    for script in preinst postinst prerm postrm; do
+        sed -n '/^# Automatically added/,/^# End automatically/p' deb/DEBIAN/$script >snippets
+        sed '/^#DEBHELPER#/r snippets' old_source/systemd/debian/rlockd.$script \
+            >old_deb/DEBIAN/$script
+    done
+    echo old | tee -a old_archive/sbin/rlockd old_source/build/rlockd old_deb/usr/sbin/rlockd
+    dpkg-deb -Znone -b old_deb old.deb
+}
+
+# --- the ways -------------------------------------------------------------------------------------
+
+# make_as WAY ARGUMENT...: this system has no compiler, so -o keeps make from building.
+make_as() {
+    local prefix=/usr/local
+    [ "$1" != source_usr ] || prefix=/usr
+    make -s -C "${1%_usr}" -o all -o man PREFIX=$prefix "${@:2}"
+}
+
+run_installer() {
+    case $1 in
+    deb) dpkg -i --force-confold rlockd_*.deb ;;
+    old_deb) dpkg -i old.deb ;;
+    # The RPM needs /bin/sh, which rpm does not know of on Debian. The macro is as in rpm 6.
+    rpm)
+        rpm -U --nosignature --replacepkgs --nodeps --define '_pkgverify_level all' \
+            dist/rlockd-*."$(uname -m)".rpm
+        ;;
+    *archive) "$1/install.sh" ;;
+    *source*) make_as "$1" install ;;
+    esac
+}
+
+add() {
+    run_installer "$1"
+    if [[ $1 = *source* ]]; then
+        systemd-sysusers
+        systemctl daemon-reload
+        systemctl enable --now rlockd
+    fi
+}
+
+remove() {
+    case $1 in
+    deb) dpkg -r rlockd ;;
+    rpm) ! rpm -q rlockd || rpm -e rlockd ;;
+    archive) archive/install.sh --uninstall ;;
+    *source*) make_as "$1" uninstall ;;
+    esac
+}
+
+# --- what must hold -------------------------------------------------------------------------------
+
+list_files() {
+    find /etc /usr /var/lib/systemd -path '*rlock*' ! -type d "$@" | sort
+}
+
+print_state() {
+    list_files "$@" -printf '%p %i %T@ %l\n'
+    main_pid
+}
+
+list_daemons() {
+    basename -s .conf /etc/rlockd/*.conf
+}
+
+expect_running() {
+    local built prefix name exe
+    case $1 in
+    deb) built=deb/usr/sbin prefix=/usr ;;
+    rpm) built=archive/sbin prefix=/usr ;;
+    archive) built=archive/sbin prefix=/usr/local ;;
+    source) built=source/build prefix=/usr/local ;;
+    source_usr) built=source/build prefix=/usr ;;
+    esac
+    for name in $(list_daemons); do
+        await systemctl is-active "$name"
+        exe=/proc/$(systemctl show -P MainPID "$name")/exe
+        [ "$(readlink "$exe")" = $prefix/sbin/rlockd ]
+        cmp "$exe" $built/rlockd
+    done
+    [ "$(rlock run -w 60 demo redis-cli -n 3 exists kept:demo)" = 1 ]
+    [ "$(cat $password)" = s3cret ]
+    [ -f /etc/needrestart/conf.d/rlockd.conf ]
+    [ ! -e has_edited_unit ] || [ "$(systemctl show -P LimitNOFILE rlockd)" = 4321 ]
+}
+
+# --- the steps ------------------------------------------------------------------------------------
+
+# Installs, and changes each kind of file in /etc/rlockd. Redis accepts any password of "default".
+first() {
+    add "$1"
+    [[ $1 = old_* ]] || [ "$(stat -c %U:%G:%a:%s $password)" = root:root:600:0 ]
+    (umask 077 && echo s3cret >$password)
+    printf '[lease]\nprefix = kept:\n' >>/etc/rlockd/rlockd.conf
+    configure '[redis]' 'url = redis://127.0.0.1/3' 'username = default' \
+        'password_file = /run/credentials/rlockd.service/redis-password'
+    systemctl restart rlockd
+}
+
+# The installer takes over, and a job keeps its lock.
+upgrade() {
+    local pid name
+    pid=$(main_pid)
+    rlock run job -- sh -c 'touch held; while test -e held; do sleep 0.1; done' &
+    await test -e held
+    run_installer "$1"
+    if [ "$1" = source ]; then
+        for name in $(list_daemons); do
+            rlock --socket "/run/$name/rlockd.sock" admin replace
+        done
+    fi
+    [ "$(main_pid)" = "$pid" ]
+    rm held
+    wait $!
+    [ -z "$(find $admin_units -name 'rlockd*' -xtype l)" ]
+}
+
+# Runs the commands that the installer has printed.
+follow_remedy() {
+    cat said
+    grep -E '^    (\{ )?sudo ' said >remedy
+    (cd source && sh -e ../remedy)
+}
+
+# The installer refuses and changes nothing. After its remedy, it succeeds.
+refused() {
+    print_state >before
+    fails run_installer "$1" 2>said
+    print_state | diff before -
+    follow_remedy
+    add "$1"
+}
+
+warned() {
+    run_installer "$1" 2>said
+    follow_remedy
+    run_installer "$1"
+}
+
+add_libraries() {
+    print_state >before
+    fails run_installer source 2>said
+    make_as source install "$(grep -o 'PREFIX=/opt/[a-z]*' said)"
+    [ -f /opt/rlock/lib/librlock.so ]
+    make_as source uninstall PREFIX=/opt/rlock
+    [ -z "$(find /opt ! -type d)" ]
+    print_state | diff before -
+}
+
+# dpkg itself deletes the package's rlockd.conf.
+purge_and_restore() {
+    cp /etc/rlockd/rlockd.conf .
+    dpkg -P rlockd 2>&1 | grep 'Restore it'
+    cp rlockd.conf /etc/rlockd
+}
+
+add_instance() {
+    touch /etc/rlockd/rlockd@jobs.conf
+    systemctl enable --now rlockd@jobs.{service,socket}
+}
+
+copy_unit() {
+    cp "$(systemctl show -P FragmentPath rlockd)" $admin_units
+}
+
+edit_unit() {
+    sed -i 's/^LimitNOFILE=.*/LimitNOFILE=4321/' /usr/local/lib/systemd/system/rlockd.service
+    touch has_edited_unit
+}
+
+can_mask() {
+    systemctl mask rlockd@.service
+    [ "$(systemctl show -P LoadState rlockd@other)" = masked ]
+    systemctl unmask rlockd@.service
+    systemctl reenable rlockd.socket
+}
+
+# Until the reboot.
+protect_usr() {
+    mount --rbind /usr /usr
+    mount -o remount,bind,ro /usr
+}
+
+# --- the end of each row --------------------------------------------------------------------------
+
+remove_others() {
+    local way
+    # The libraries remain from a `make install` that the archive has replaced.
+    local not_libraries=(-regextype egrep ! -regex '.*/(lib/(librlock|pkg|py)|include|nodejs).*')
+    expect_running "$1"
+    print_state "${not_libraries[@]}" >before
+    for way in deb rpm archive source source_usr; do
+        [ $way = "$1" ] || remove $way
+    done
+    [ "$1" = deb ] || dpkg -P rlockd
+    print_state "${not_libraries[@]}" | diff before -
+    expect_running "$1"
+}
+
+remove_last() {
+    remove "$1"
+    fails runs rlockd
+    [ "$(cat $password)" = s3cret ]
+    dpkg -P rlockd
+    [ ! -e has_edited_unit ] || rm has_edited_unit $admin_units/rlockd.service
+    rm -rf /etc/rlockd /run/rlockd* $admin_units/rlockd.service.saved
+    # A purge beside another installation leaves debhelper's records.
+    list_files ! -path '/var/lib/systemd/*' | fails grep .
+    systemctl daemon-reload
+    redis-cli flushall
+}
+
+eval "$1"

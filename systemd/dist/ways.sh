@@ -25,7 +25,7 @@ list_active_units() {
 # --- what is installed ----------------------------------------------------------------------------
 
 query_dpkg() {
-    dpkg-query ${root:+"--admindir=$root/var/lib/dpkg"} "$@" 2>/dev/null
+    dpkg-query ${root:+"--root=$root"} "$@" 2>/dev/null
 }
 
 has_deb() {

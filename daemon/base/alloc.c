@@ -8,6 +8,7 @@
 
 #include "daemon/base/alloc.h"
 
+#include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -66,4 +67,17 @@ char *alloc_copy(const char *bytes, size_t len)
     }
     copy[len] = '\0';
     return copy;
+}
+
+char *alloc_printf(const char *fmt, ...)
+{
+    char *text;
+    va_list args;
+    va_start(args, fmt);
+    int len = vasprintf(&text, fmt, args);
+    va_end(args);
+    if (len < 0) {
+        alloc_failed(strlen(fmt));
+    }
+    return text;
 }

@@ -20,6 +20,8 @@ void *alloc_zeroed(size_t count, size_t size) __attribute__((malloc, returns_non
 void *alloc_resize(void *old, size_t len) __attribute__((returns_nonnull));
 /* Copies `len` bytes and appends a NUL. */
 char *alloc_copy(const char *bytes, size_t len) __attribute__((malloc, returns_nonnull));
+char *alloc_printf(const char *fmt, ...)
+    __attribute__((malloc, returns_nonnull, format(printf, 1, 2)));
 
 /* Ends the process. For the hooks of the libraries. */
 _Noreturn void alloc_failed(size_t len);

@@ -17,6 +17,7 @@
 #include "daemon/clients/watch/watcher.h"
 
 struct daemon_messages;
+struct advice;
 struct refused_key;
 struct survey_config;
 
@@ -30,6 +31,8 @@ struct client_setup {
     const char *ca_file, *ca_path, *cert_file, *key_file, *server_name;
     const char *sentinel_master;
     int64_t reconnect_max_ms;
+    const struct advice *advice;
+    bool is_password_default;
     bool has_tls;
     bool is_cluster;
 };

@@ -29,10 +29,14 @@ enum { CERTS_MIN_MINOR = 2 }; /* the default */
 
 struct certs_fault {
     const char *key; /* the option; NULL: there is no fault */
-    char text[256];  /* what is wrong with it */
+    char text[320];  /* what is wrong with it */
 };
 
-/* Loads the files into the context, or sets `fault`. With `is_test`, credentials of the service
- * manager are not read. */
-void certs_load(struct certs *certs, bool is_test, struct certs_fault *fault);
+/* The files of struct certs that are to be read. `rlockd -t` omits those that only the service has. */
+struct certs_files {
+    const char *ca_file, *ca_path, *cert_file, *key_file;
+};
+
+/* Loads the files into the context, or sets `fault`. */
+void certs_load(struct certs *certs, const struct certs_files *files, struct certs_fault *fault);
 void certs_deinit(struct certs *certs); /* config_free() frees the strings */

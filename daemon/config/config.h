@@ -11,7 +11,8 @@
 
 #include <stdio.h>
 
-#define CONFIG_PATH "/etc/rlockd/rlockd.conf"
+#define CONFIG_DIR "/etc/rlockd"
+#define CONFIG_PATH CONFIG_DIR "/rlockd.conf"
 #define CONFIG_ERROR_CAP 4096
 
 /* Reads the file `path`, then the files PATH.d/NAME.conf in the order of their names, then the
@@ -21,8 +22,8 @@
  * error in ret_error: file and line or variable, section, key, and what is allowed. */
 enum { CONFIG_E_BAD = 1 };
 int config_load(struct config **ret, const char *path, char ret_error[CONFIG_ERROR_CAP]) MUST_CHECK;
-/* Only checks the configuration, and prints every option to `out`, unless that is NULL. This also
- * works while the service, whose credentials it names, is not running. */
+/* Only checks the configuration, and prints every option to `out`, unless that is NULL. If root
+ * checks the files of a service, the process becomes that service's user; see unit.h. */
 int config_test(const char *path, FILE *out, char ret_error[CONFIG_ERROR_CAP]) MUST_CHECK;
 /* Logs each error in a line of its own, after `prefix`. */
 void config_log_faults(const char *prefix, const char *error);

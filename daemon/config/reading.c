@@ -2,13 +2,16 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * The table of options, and lookups in it while the configuration is read.
+ * The table of options, and the lookups and reports that all steps of a reading share.
  */
 
 #include "daemon/config/reading.h"
 
+#include "daemon/base/alloc.h"
 #include "daemon/base/log.h"
+#include "daemon/config/secret.h"
 
+#include <ctype.h>
 #include <stdarg.h>
 #include <string.h>
 #include <strings.h>
@@ -38,18 +41,94 @@ void config_fault(struct config_reading *reading, struct config_place place, con
     va_end(args);
 }
 
-void config_warn(struct config_place place, const char *fmt, ...)
+/* Logs the warning, and returns its text, which the caller frees. */
+static char *PRINTF_LIKE(2, 0)
+    config_log_warning(struct config_place place, const char *fmt, va_list args)
 {
     char text[CONFIG_WARNING_CAP];
+    vsnprintf(text, sizeof(text), fmt, args);
+    char *warning = place.line > 0 ? alloc_printf("%s:%d: %s", place.path, place.line, text)
+                                   : alloc_printf("%s: %s", place.path, text);
+    log_warning("%s", warning);
+    return warning;
+}
+
+void config_warn(struct config_place place, const char *fmt, ...)
+{
     va_list args;
     va_start(args, fmt);
-    vsnprintf(text, sizeof(text), fmt, args);
+    free(config_log_warning(place, fmt, args));
     va_end(args);
-    if (place.line > 0) {
-        log_warning("%s:%d: %s", place.path, place.line, text);
+}
+
+void config_advise(struct config_reading *reading, struct config_place place, const char *fmt, ...)
+{
+    struct advice *advice = &reading->config->advice;
+    va_list args;
+    va_start(args, fmt);
+    char *warning = config_log_warning(place, fmt, args);
+    va_end(args);
+    if (advice->n_warnings < ADVICE_MAX) {
+        advice->warnings[advice->n_warnings++] = warning;
     } else {
-        log_warning("%s: %s", place.path, text);
+        free(warning);
     }
+}
+
+bool config_is_daemon_user(const struct config_reading *reading)
+{
+    return !reading->is_test || reading->unit != NULL;
+}
+
+struct unit_file config_locate(const struct config_reading *reading, const char *path)
+{
+    if (path == NULL || !reading->is_test) {
+        return (struct unit_file){.view = UNIT_SAME};
+    }
+    if (reading->unit != NULL) {
+        return unit_locate(reading->unit, path);
+    }
+    return (struct unit_file){.view = secret_is_credential(path) ? UNIT_UNKNOWN : UNIT_SAME};
+}
+
+struct unit_file config_locate_option(struct config_reading *reading, enum option_name option)
+{
+    const char *section = config_options[option].section, *key = config_options[option].key;
+    struct config_place place = reading->given[option];
+    struct unit_file file = config_locate(reading, config_text(reading, option));
+    if (file.view == UNIT_HIDDEN) {
+        config_fault(reading, place, "[%s] %s: " CONFIG_HIDDEN "; use a copy in /etc/rlockd",
+                     section, key, file.origin);
+    } else if (file.view == UNIT_NO_CREDENTIAL) {
+        config_fault(reading, place,
+                     "[%s] %s: %s.service gets no such credential; that needs LoadCredential= in "
+                     "the unit, and systemd 247 or later",
+                     section, key, reading->service);
+    } else if (file.view == UNIT_COPY && file.fd < 0) {
+        config_fault(reading, place, "[%s] %s: systemd copies it from %s, which does not exist",
+                     section, key, file.origin);
+    } else {
+        return file;
+    }
+    return (struct unit_file){.view = UNIT_UNKNOWN};
+}
+
+const char *config_text(const struct config_reading *reading, enum option_name option)
+{
+    return *(char **)((char *)reading->config + config_options[option].offset);
+}
+
+bool config_has_variable(const char *text)
+{
+    for (const char *at = strchr(text, '$'); at != NULL; at = strchr(at + 1, '$')) {
+        bool begins_word = at == text || !isalnum((unsigned char)at[-1]);
+        if ((at[1] == '{' && strchr(at, '}') != NULL) ||
+            (at[1] == '(' && strchr(at, ')') != NULL) ||
+            (begins_word && isupper((unsigned char)at[1]))) {
+            return true;
+        }
+    }
+    return false;
 }
 
 size_t config_find(const char *section, const char *key)

@@ -10,6 +10,7 @@
 #include "daemon/base/err.h"
 #include "daemon/config/fields.h"
 #include "daemon/config/option.h"
+#include "daemon/config/unit.h"
 
 #include <stdbool.h>
 #include <stdio.h>
@@ -30,6 +31,8 @@ struct config_place {
     bool is_variable;
 };
 
+enum { CONFIG_SERVICE_CAP = 256 };
+
 /* One reading of the files and of the environment. */
 struct config_reading {
     struct config *config;
@@ -43,6 +46,9 @@ struct config_reading {
     bool is_test;                         /* `rlockd -t`: the daemon will not start */
     FILE *faults;                         /* a line per error, with its place */
     size_t n_faults;
+    char service[CONFIG_SERVICE_CAP]; /* the service that reads these files; "": none */
+    char *default_password_file;      /* that of `service`; NULL: none */
+    struct unit *unit;                /* NULL unless this is a test that runs as the service */
 };
 
 /* Adds an error, in a line of its own. Text that does not fit is cut. */
@@ -50,6 +56,23 @@ void config_fault(struct config_reading *reading, struct config_place place, con
     PRINTF_LIKE(3, 4);
 /* Logs a warning that begins with the place. */
 void config_warn(struct config_place place, const char *fmt, ...) PRINTF_LIKE(2, 3);
+/* The same for a warning that `rlock doctor` repeats, to any client. */
+void config_advise(struct config_reading *reading, struct config_place place, const char *fmt, ...)
+    PRINTF_LIKE(3, 4);
+
+/* Whether this process has the daemon's permissions. Anybody can run a test. */
+bool config_is_daemon_user(const struct config_reading *reading);
+/* Returns what the daemon will find at the path. Only a test gets another view than UNIT_SAME. */
+struct unit_file config_locate(const struct config_reading *reading, const char *path);
+/* The same for the file that an option names. If the service will lack that file, adds an error
+ * and returns UNIT_UNKNOWN, so that the caller does not read it. */
+struct unit_file config_locate_option(struct config_reading *reading, enum option_name option);
+#define CONFIG_HIDDEN "systemd hides %s from the service"
+
+/* The value of an option whose kind is a text; NULL: none. */
+const char *config_text(const struct config_reading *reading, enum option_name option);
+/* Whether the text has ${NAME}, $(NAME), or a word that begins like $NAME. */
+bool config_has_variable(const char *text);
 
 /* The number of an option, or N_OPTIONS. If `key` is NULL, the first one of the section. */
 size_t config_find(const char *section, const char *key);

@@ -17,10 +17,19 @@
 enum { SECRET_MAX = 16384 };
 #define SECRET_MAX_TEXT "16384"
 
+#define SECRET_CREDENTIALS "/run/credentials/"
+/* The remedy for a file that the daemon cannot read, or that others can read. */
+#define SECRET_FOR_DAEMON "chown the file to the daemon's user, and chmod 600"
+
+/* What secret_read() returns for a file without a password. */
+extern const char secret_empty[];
+
 /* Returns NULL and the text, which the caller frees with secret_free(); or a constant string that
  * says what the file must be, or why it cannot be opened. One newline at the end is not part of the
  * password. */
 const char *secret_read(const char *path, char **ret) MUST_CHECK;
+/* The same for an open file, whatever its owner and mode are. */
+const char *secret_read_fd(int fd, char **ret) MUST_CHECK;
 
 /* Opens a file with another secret, after the same checks: NULL and a descriptor that the caller
  * closes. */
@@ -29,6 +38,10 @@ const char *secret_open(const char *path, int *ret_fd) MUST_CHECK;
 /* Whether the daemon's group can read the file: clients that may use the socket are in it. Such a
  * file is accepted, since it was in earlier versions, but worth a warning. */
 bool secret_is_open_to_clients(const char *path);
+
+/* Whether the file has content that others than root and the daemon's user can read. Its owner is
+ * judged only if this process runs as the daemon's user. */
+bool secret_is_exposed(const char *path, bool is_daemon_user);
 
 /* Whether the path is a credential of the service manager. Those exist only while the service runs,
  * and only for its user. */

@@ -21,6 +21,7 @@ __attribute__((constructor)) static void modules_disable(void)
     (void)__nss_configure_lookup("hosts", "files dns");
     (void)__nss_configure_lookup("passwd", "files");
     (void)__nss_configure_lookup("group", "files");
+    (void)__nss_configure_lookup("initgroups", "files");
     /* openssl.cnf can name providers and engines, and algorithms that this version lacks. */
     (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, NULL);
 }

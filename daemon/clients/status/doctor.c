@@ -14,6 +14,8 @@
 #include "daemon/clients/client_context.h"
 #include "daemon/clients/print_buf.h"
 #include "daemon/clients/remote/remote.h"
+#include "daemon/config/advice.h"
+#include "daemon/config/secret.h"
 #include "daemon/redis/survey.h"
 
 #include <inttypes.h>
@@ -64,11 +66,34 @@ static void doctor_print_path(struct buf *out, const char *name, const char *pat
     buf_deinit(&absolute);
 }
 
+static void doctor_print_advice(struct buf *out, const struct advice *advice)
+{
+    const char *opening = "{";
+    print_buf_text(out, "\"exposed_files\":[");
+    for (size_t i = 0; i < advice->n_secrets; i++) {
+        if (secret_is_exposed(advice->secrets[i].path, /* is_daemon_user= */ true)) {
+            print_buf_text(out, opening);
+            doctor_print_path(out, "path", advice->secrets[i].path);
+            doctor_print_text(out, "remedy", advice->secrets[i].remedy);
+            print_buf_text(out, "}");
+            opening = ",{";
+        }
+    }
+    print_buf_text(out, "],\"warnings\":[");
+    for (size_t i = 0; i < advice->n_warnings; i++) {
+        print_buf_text(out, i > 0 ? ",{" : "{");
+        doctor_print_text(out, "text", advice->warnings[i]);
+        print_buf_text(out, "}");
+    }
+    print_buf_text(out, "]");
+}
+
 /* Only this host's clients get these facts, and no other daemon. */
 static void doctor_print_setup(struct buf *out, const struct client_context *context)
 {
     const struct client_setup *setup = &context->config.setup;
     print_buf_text(out, ",\"setup\":{");
+    doctor_print_advice(out, setup->advice);
     doctor_print_text(out, "config_file", setup->config_file);
     doctor_print_text(out, "service", setup->service);
     doctor_print_path(out, "journal", setup->journal);
@@ -80,6 +105,7 @@ static void doctor_print_setup(struct buf *out, const struct client_context *con
     doctor_print_text(out, "server_name", setup->server_name);
     struct print print = print_buf_open(out, PRINT_ROOM);
     print_flag(&print, "has_journal", context->sessions.config.has_journal);
+    print_flag(&print, "is_password_default", setup->is_password_default);
     print_flag(&print, "has_tls", setup->has_tls);
     print_flag(&print, "is_cluster", setup->is_cluster);
     print_literal(&print, "}");

@@ -71,7 +71,7 @@ struct handshake_step {
     size_t part; /* HANDSHAKE_INFO: the section; HANDSHAKE_PROBE and _SCRIPT: the script */
 };
 
-enum { HANDSHAKE_RUN_ID_CAP = 64, HANDSHAKE_VERSION_CAP = 32 };
+enum { HANDSHAKE_RUN_ID_CAP = 64, HANDSHAKE_VERSION_CAP = 32, HANDSHAKE_AUTH_ERROR_CAP = 128 };
 
 /* A connection, as Redis identifies it. */
 struct handshake_self {
@@ -89,7 +89,8 @@ struct handshake {
     char policy[32];  /* see handshake_read_policy() */
     bool is_denied;   /* it failed for a reason that needs an administrator: password, rights */
     unsigned refused; /* optional stages that Redis did not allow: bits by their numbers */
-    char number[24];  /* room for an argument */
+    char auth_error[HANDSHAKE_AUTH_ERROR_CAP]; /* why an optional password was refused; or "" */
+    char number[24];                           /* room for an argument */
 };
 
 enum { HANDSHAKE_ARGC_MAX = 5 };

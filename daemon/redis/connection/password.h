@@ -13,9 +13,10 @@
 #include <stdbool.h>
 
 struct password {
-    char *text;   /* NULL: none */
-    char *path;   /* NULL: the password is not from a file */
-    bool is_kept; /* the file could not be read the last time */
+    char *text;       /* NULL: none */
+    char *path;       /* NULL: the password is not from a file */
+    bool is_kept;     /* the file could not be read the last time */
+    bool is_optional; /* a server that refuses the password, but requires none, is still used */
 };
 
 /* Copies both; `text` is the current content of the file at `path`. A struct of zeroes means no

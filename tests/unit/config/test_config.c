@@ -832,9 +832,10 @@ START_TEST(password_in_the_url)
     ck_assert_int_eq(config->redis.db, 2);
     ck_assert_str_eq(config->redis.url, "redis://db.example:7000/2");
     config_free(config);
-    load_bad(
-        text, strlen(text), 0644,
-        "2: [redis] url: must not contain a password in a file that others can read (chmod 640)");
+    load_bad(text, strlen(text), 0644,
+             "2: [redis] url: must not contain a password in a file that others can read (chown "
+             "the file "
+             "to the daemon's user, and chmod 600)");
 
     /* The options have priority over the URL. */
     char both[256];

@@ -82,7 +82,7 @@ START_TEST(saved_on_windows)
     write_secret("\ufeffs3cret\r\n", 11, 0600);
     read_ok(path, "s3cret");
     write_secret("\ufeff\r\n", 5, 0600);
-    read_bad(path, "must name a file with a password of 1 to 16384 bytes");
+    read_bad(path, "must name a file that is not empty");
 }
 END_TEST
 
@@ -92,7 +92,8 @@ START_TEST(others_must_not_read_or_write_it)
     write_secret("s3cret", 6, modes[_i]);
     read_bad(
         path,
-        "must name a file that others cannot read and only its owner can write (chmod 640)" REMEDY);
+        "must name a file that others cannot read and only its owner can write (chown the file "
+        "to the daemon's user, and chmod 600)" REMEDY);
 }
 END_TEST
 
@@ -152,11 +153,12 @@ START_TEST(the_content_must_be_a_password)
     static const char sentence[] = "must name a file with a password of 1 to 16384 bytes";
     char many[SECRET_MAX + 3];
     write_secret("", 0, 0600);
-    read_bad(path, sentence);
+    read_bad(path, "must name a file that is not empty");
     write_secret("\n", 1, 0600);
-    read_bad(path, sentence);
+    read_bad(path, "must name a file that is not empty");
     write_secret("a\0b", 3, 0600);
-    read_bad(path, sentence);
+    read_bad(path,
+             "must name a file without NUL bytes: save it as UTF-8, not as UTF-16 or Unicode");
     memset(many, 'x', sizeof(many));
     write_secret(many, SECRET_MAX + 1, 0600);
     read_bad(path, sentence);

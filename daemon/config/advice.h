@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * What `rlock doctor` reports about the files of a valid configuration.
+ */
+
+#include <stddef.h>
+
+enum { ADVICE_MAX = 8 }; /* further entries are only logged */
+
+/* A file that can contain a password. Its permissions are judged anew for each report. */
+struct advice_secret {
+    char *path;
+    char *remedy; /* what to do if other users can read it */
+};
+
+struct advice {
+    struct advice_secret secrets[ADVICE_MAX];
+    size_t n_secrets;
+    char *warnings[ADVICE_MAX]; /* about files that do not have their intended effect */
+    size_t n_warnings;
+};

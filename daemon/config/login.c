@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "daemon/config/login.h"
+
+#include "daemon/base/alloc.h"
+#include "daemon/config/reading.h"
+#include "daemon/config/secret.h"
+
+#include <ctype.h>
+#include <limits.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define LOGIN_CREDENTIAL "redis-password" /* see rlockd.service */
+#define LOGIN_FOR_ROOT "chown the file to root, and chmod 600"
+
+enum { LOGIN_REMEDY_CAP = 2 * CONFIG_SERVICE_CAP };
+
+/* --- warnings --------------------------------------------------------------------------------- */
+
+/* Warns if other users can read the file, and lets `rlock doctor` repeat that check. */
+static void login_check_readers(struct config_reading *reading, const char *path,
+                                const char *remedy)
+{
+    struct advice *advice = &reading->config->advice;
+    for (size_t i = 0; i < advice->n_secrets; i++) {
+        if (strcmp(advice->secrets[i].path, path) == 0) {
+            return;
+        }
+    }
+    if (secret_is_exposed(path, config_is_daemon_user(reading))) {
+        config_warn((struct config_place){.path = path},
+                    "other users can read the password in this file: %s", remedy);
+    }
+    if (advice->n_secrets < ADVICE_MAX) {
+        advice->secrets[advice->n_secrets++] = (struct advice_secret){
+            .path = alloc_copy(path, strlen(path)),
+            .remedy = alloc_copy(remedy, strlen(remedy)),
+        };
+    }
+}
+
+/* Returns what was probably typed into the file by mistake, or NULL. It is no error, because Redis
+ * allows any text as a password. */
+static const char *login_find_slip(const char *password)
+{
+    size_t len = strlen(password);
+    unsigned char first = (unsigned char)password[0], last = (unsigned char)password[len - 1];
+    if (last == '\n') {
+        return "is followed by a blank line, which counts as part of it";
+    }
+    if (strchr(password, '\n') != NULL) {
+        return "has several lines, which all count";
+    }
+    if (isspace(first) || isspace(last)) {
+        return "begins or ends with white space, which counts as part of it";
+    }
+    if (len > 1 && first == last && (first == '"' || first == '\'')) {
+        return "is in quotes, which count as part of it";
+    }
+    if (first == '$' && config_has_variable(password)) {
+        return "seems to be a variable, such as ${NAME}: rlockd does not expand variables, and "
+               "uses the text as it is";
+    }
+    return NULL;
+}
+
+/* --- the URL ---------------------------------------------------------------------------------- */
+
+/* Whether the URL's user or password is used instead of `option`, whose value is `own`. The option
+ * has priority, unless a file sets it and a variable sets the URL. */
+static bool login_is_url_preferred(const struct config_reading *reading, enum option_name option,
+                                   const char *own)
+{
+    return own == NULL ||
+           (reading->given[OPTION_IS_redis_url].is_variable && !reading->given[option].is_variable);
+}
+
+static void login_check_url_file(struct config_reading *reading, struct config_place place)
+{
+    char remedy[LOGIN_REMEDY_CAP] = SECRET_FOR_DAEMON;
+    struct stat st;
+    if (reading->default_password_file != NULL) {
+        snprintf(remedy, sizeof(remedy), "move the password to %s", reading->default_password_file);
+    }
+    if (stat(place.path, &st) == 0 && (st.st_mode & S_IRWXO) != 0) {
+        config_fault(reading, place,
+                     "[redis] url: must not contain a password in a file that others can read (%s)",
+                     remedy);
+    } else {
+        login_check_readers(reading, place.path, remedy);
+    }
+}
+
+void login_apply_url(struct config_reading *reading, struct url *url)
+{
+    struct config_redis *redis = &reading->config->redis;
+    struct config_place place = reading->given[OPTION_IS_redis_url];
+    if (url->password != NULL && !place.is_variable) {
+        login_check_url_file(reading, place);
+    }
+    if (url->username != NULL &&
+        login_is_url_preferred(reading, OPTION_IS_redis_username, redis->username)) {
+        free(redis->username);
+        redis->username = url->username;
+        url->username = NULL;
+        reading->given[OPTION_IS_redis_username] = place;
+    }
+    if (url->password != NULL &&
+        login_is_url_preferred(reading, OPTION_IS_redis_password_file, redis->password_file)) {
+        redis->password = url->password;
+        url->password = NULL;
+        if (redis->password_file != NULL) {
+            free(redis->password_file);
+            redis->password_file = NULL;
+            reading->given[OPTION_IS_redis_password_file] = place;
+        }
+    }
+}
+
+/* --- password_file ---------------------------------------------------------------------------- */
+
+/* Stands for a password that only the daemon can read, in a check. */
+static char *login_make_placeholder(void)
+{
+    return alloc_copy("?", 1);
+}
+
+static bool login_is_default_file(const struct config_reading *reading, const char *path)
+{
+    return reading->default_password_file != NULL &&
+           strcmp(path, reading->default_password_file) == 0;
+}
+
+/* Returns the password in the file that the option names, or NULL. */
+static char *login_load_option(struct config_reading *reading, enum option_name option)
+{
+    const char *path = config_text(reading, option), *section = config_options[option].section;
+    struct config_place place = reading->given[option];
+    if (path == NULL) {
+        return NULL;
+    }
+    struct unit_file file = config_locate_option(reading, option);
+    bool is_copy = file.view == UNIT_COPY;
+    if (!is_copy && file.view != UNIT_SAME) {
+        return login_make_placeholder();
+    }
+    char *password = NULL;
+    const char *fault = is_copy ? secret_read_fd(file.fd, &password) : secret_read(path, &password);
+    if (fault == NULL) {
+        login_check_readers(reading, is_copy ? file.origin : path,
+                            is_copy ? LOGIN_FOR_ROOT : SECRET_FOR_DAEMON);
+        const char *slip = login_find_slip(password);
+        if (slip != NULL) {
+            config_advise(reading, place, "[%s] password_file: the password %s", section, slip);
+        }
+    } else if (is_copy) {
+        config_fault(reading, place, "[%s] password_file: %s; systemd copies it from %s", section,
+                     fault, file.origin);
+    } else if (option == OPTION_IS_redis_password_file && login_is_default_file(reading, path)) {
+        config_fault(reading, place,
+                     "[redis] password_file: %s; or remove this option, because the service uses "
+                     "that file by default",
+                     fault);
+    } else {
+        config_fault(reading, place, "[%s] password_file: %s", section, fault);
+    }
+    return password;
+}
+
+/* --- the default password --------------------------------------------------------------------- */
+
+/* Writes the path at which the daemon gets the default password from systemd. Returns false if it
+ * gets none. */
+static bool login_find_credential(const struct config_reading *reading, char ret[PATH_MAX])
+{
+    if (reading->unit != NULL) {
+        snprintf(ret, PATH_MAX, SECRET_CREDENTIALS "%s.service/" LOGIN_CREDENTIAL,
+                 reading->service);
+        return unit_locate(reading->unit, ret).view != UNIT_NO_CREDENTIAL;
+    }
+    const char *directory = getenv("CREDENTIALS_DIRECTORY");
+    if (directory == NULL) {
+        return false;
+    }
+    snprintf(ret, PATH_MAX, "%s/" LOGIN_CREDENTIAL, directory);
+    return access(ret, F_OK) == 0;
+}
+
+/* Like secret_read(), but a missing or empty file is no fault, and leaves *ret as it is. */
+static const char *login_read_default(const struct config_reading *reading, const char *path,
+                                      char **ret)
+{
+    struct unit_file file = {.view = UNIT_SAME};
+    struct stat st;
+    const char *fault = NULL;
+    if (reading->unit != NULL) {
+        file = unit_locate(reading->unit, path);
+    }
+    if (file.view == UNIT_UNKNOWN) {
+        *ret = login_make_placeholder();
+    } else if (file.view == UNIT_COPY) {
+        fault = file.fd >= 0 ? secret_read_fd(file.fd, ret) : NULL;
+    } else if (stat(path, &st) == 0 && st.st_size > 0) {
+        fault = secret_read(path, ret);
+    }
+    return fault != secret_empty ? fault : NULL;
+}
+
+/* Returns the default password, or NULL. Nothing here is an error, because the file might be a
+ * leftover on a host that needs no password. */
+static char *login_load_default(struct config_reading *reading, const char *path)
+{
+    const char *source = reading->default_password_file;
+    struct config_place place = {.path = source != NULL ? source : path};
+    char *password = NULL;
+    const char *fault = login_read_default(reading, path, &password);
+    if (fault != NULL && !config_is_daemon_user(reading)) {
+        return login_make_placeholder();
+    }
+    if (fault != NULL) {
+        config_advise(reading, place, "is not used: this path %s", fault);
+        return NULL;
+    }
+    size_t len = password != NULL ? strlen(password) : 0;
+    while (len > 0 && (password[len - 1] == '\n' || password[len - 1] == '\r')) {
+        password[--len] = '\0';
+    }
+    if (len == 0) {
+        free(password);
+        return NULL;
+    }
+    const char *slip = login_find_slip(password);
+    if (slip != NULL) {
+        config_advise(reading, place, "the password %s", slip);
+    }
+    return password;
+}
+
+void login_load_passwords(struct config_reading *reading)
+{
+    struct config_redis *redis = &reading->config->redis;
+    const char *source = reading->default_password_file;
+    char credential[PATH_MAX];
+    bool has_credential = login_find_credential(reading, credential);
+    if (redis->password_file != NULL) {
+        redis->password = login_load_option(reading, OPTION_IS_redis_password_file);
+    } else if (redis->password == NULL && (has_credential || source != NULL)) {
+        redis->password = login_load_default(reading, has_credential ? credential : source);
+        redis->is_password_default = true;
+    }
+    reading->config->sentinel.password =
+        login_load_option(reading, OPTION_IS_sentinel_password_file);
+    if (source == NULL) {
+        return;
+    }
+    /* An unused file can still contain the right password. */
+    if (has_credential) {
+        login_check_readers(reading, source, LOGIN_FOR_ROOT);
+    } else {
+        login_check_readers(reading, source,
+                            config_is_daemon_user(reading) ? SECRET_FOR_DAEMON : "chmod 600");
+    }
+}
+
+void login_check_username(struct config_reading *reading)
+{
+    const struct config_redis *redis = &reading->config->redis;
+    struct config_place user = reading->given[OPTION_IS_redis_username];
+    struct config_place url = reading->given[OPTION_IS_redis_url];
+    const char *source = reading->default_password_file, *remedy = "";
+    if (redis->username == NULL || redis->password != NULL || reading->n_faults > 0) {
+        return;
+    }
+    /* Lettuce, redis-rb and Symfony read the text in redis://text@host as a password. */
+    if (user.path == url.path && user.line == url.line) {
+        remedy = "; a password without a user is written redis://:password@host";
+    }
+    config_fault(reading,
+                 config_conflict(reading, OPTION_IS_redis_username, OPTION_IS_redis_password_file),
+                 "[redis] username: requires a password (%s)%s",
+                 source != NULL ? source : "password_file", remedy);
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+#pragma once
+
+/*
+ * Finds the users and passwords for Redis and its Sentinels. The password of Redis is the first of:
+ *
+ *     1. [redis] password_file, unless a file sets it and a variable sets a URL with a password
+ *     2. the password in [redis] url
+ *     3. the default password, /etc/rlockd/SERVICE.password, unless it is empty. systemd passes a
+ *        copy of that file as a credential. Without credentials, the daemon reads the file itself.
+ */
+
+struct config_reading;
+struct url;
+
+/* Moves the user and the password out of the URL, if they are used. */
+void login_apply_url(struct config_reading *reading, struct url *url);
+/* Reads the files with passwords, after login_apply_url(). */
+void login_load_passwords(struct config_reading *reading);
+/* Checks that the user of Redis has a password. */
+void login_check_username(struct config_reading *reading);

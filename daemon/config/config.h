@@ -23,7 +23,7 @@
 enum { CONFIG_E_BAD = 1 };
 int config_load(struct config **ret, const char *path, char ret_error[CONFIG_ERROR_CAP]) MUST_CHECK;
 /* Only checks the configuration, and prints every option to `out`, unless that is NULL. If root
- * checks the files of a service, the process becomes that service's user; see unit.h. */
+ * checks the files of a service, the process becomes that service's user; see service.h. */
 int config_test(const char *path, FILE *out, char ret_error[CONFIG_ERROR_CAP]) MUST_CHECK;
 /* Logs each error in a line of its own, after `prefix`. */
 void config_log_faults(const char *prefix, const char *error);

@@ -83,7 +83,8 @@ static void login_check_url_file(struct config_reading *reading, struct config_p
     char remedy[LOGIN_REMEDY_CAP] = SECRET_FOR_DAEMON;
     struct stat st;
     if (reading->default_password_file != NULL) {
-        snprintf(remedy, sizeof(remedy), "move the password to %s", reading->default_password_file);
+        snprintf(remedy, sizeof(remedy), "move the password to %s, and restart the daemon",
+                 reading->default_password_file);
     }
     if (stat(place.path, &st) == 0 && (st.st_mode & S_IRWXO) != 0) {
         config_fault(reading, place,
@@ -142,9 +143,9 @@ static char *login_load_option(struct config_reading *reading, enum option_name 
     if (path == NULL) {
         return NULL;
     }
-    struct unit_file file = config_locate_option(reading, option);
-    bool is_copy = file.view == UNIT_COPY;
-    if (!is_copy && file.view != UNIT_SAME) {
+    struct service_file file = config_locate_option(reading, option);
+    bool is_copy = file.view == SERVICE_COPY;
+    if (!is_copy && file.view != SERVICE_SAME) {
         return login_make_placeholder();
     }
     char *password = NULL;
@@ -176,10 +177,10 @@ static char *login_load_option(struct config_reading *reading, enum option_name 
  * gets none. */
 static bool login_find_credential(const struct config_reading *reading, char ret[PATH_MAX])
 {
-    if (reading->unit != NULL) {
+    if (reading->service != NULL) {
         snprintf(ret, PATH_MAX, SECRET_CREDENTIALS "%s.service/" LOGIN_CREDENTIAL,
-                 reading->service);
-        return unit_locate(reading->unit, ret).view != UNIT_NO_CREDENTIAL;
+                 reading->service_name);
+        return service_locate(reading->service, ret).view != SERVICE_NO_CREDENTIAL;
     }
     const char *directory = getenv("CREDENTIALS_DIRECTORY");
     if (directory == NULL) {
@@ -193,15 +194,15 @@ static bool login_find_credential(const struct config_reading *reading, char ret
 static const char *login_read_default(const struct config_reading *reading, const char *path,
                                       char **ret)
 {
-    struct unit_file file = {.view = UNIT_SAME};
+    struct service_file file = {.view = SERVICE_SAME};
     struct stat st;
     const char *fault = NULL;
-    if (reading->unit != NULL) {
-        file = unit_locate(reading->unit, path);
+    if (reading->service != NULL) {
+        file = service_locate(reading->service, path);
     }
-    if (file.view == UNIT_UNKNOWN) {
+    if (file.view == SERVICE_UNKNOWN) {
         *ret = login_make_placeholder();
-    } else if (file.view == UNIT_COPY) {
+    } else if (file.view == SERVICE_COPY) {
         fault = file.fd >= 0 ? secret_read_fd(file.fd, ret) : NULL;
     } else if (stat(path, &st) == 0 && st.st_size > 0) {
         fault = secret_read(path, ret);

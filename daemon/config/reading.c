@@ -77,40 +77,41 @@ void config_advise(struct config_reading *reading, struct config_place place, co
 
 bool config_is_daemon_user(const struct config_reading *reading)
 {
-    return !reading->is_test || reading->unit != NULL;
+    return !reading->is_test || reading->service != NULL;
 }
 
-struct unit_file config_locate(const struct config_reading *reading, const char *path)
+struct service_file config_locate(const struct config_reading *reading, const char *path)
 {
     if (path == NULL || !reading->is_test) {
-        return (struct unit_file){.view = UNIT_SAME};
+        return (struct service_file){.view = SERVICE_SAME};
     }
-    if (reading->unit != NULL) {
-        return unit_locate(reading->unit, path);
+    if (reading->service != NULL) {
+        return service_locate(reading->service, path);
     }
-    return (struct unit_file){.view = secret_is_credential(path) ? UNIT_UNKNOWN : UNIT_SAME};
+    return (struct service_file){.view =
+                                     secret_is_credential(path) ? SERVICE_UNKNOWN : SERVICE_SAME};
 }
 
-struct unit_file config_locate_option(struct config_reading *reading, enum option_name option)
+struct service_file config_locate_option(struct config_reading *reading, enum option_name option)
 {
     const char *section = config_options[option].section, *key = config_options[option].key;
     struct config_place place = reading->given[option];
-    struct unit_file file = config_locate(reading, config_text(reading, option));
-    if (file.view == UNIT_HIDDEN) {
+    struct service_file file = config_locate(reading, config_text(reading, option));
+    if (file.view == SERVICE_HIDDEN) {
         config_fault(reading, place, "[%s] %s: " CONFIG_HIDDEN "; use a copy in /etc/rlockd",
                      section, key, file.origin);
-    } else if (file.view == UNIT_NO_CREDENTIAL) {
+    } else if (file.view == SERVICE_NO_CREDENTIAL) {
         config_fault(reading, place,
                      "[%s] %s: %s.service gets no such credential; that needs LoadCredential= in "
                      "the unit, and systemd 247 or later",
-                     section, key, reading->service);
-    } else if (file.view == UNIT_COPY && file.fd < 0) {
+                     section, key, reading->service_name);
+    } else if (file.view == SERVICE_COPY && file.fd < 0) {
         config_fault(reading, place, "[%s] %s: systemd copies it from %s, which does not exist",
                      section, key, file.origin);
     } else {
         return file;
     }
-    return (struct unit_file){.view = UNIT_UNKNOWN};
+    return (struct service_file){.view = SERVICE_UNKNOWN};
 }
 
 const char *config_text(const struct config_reading *reading, enum option_name option)

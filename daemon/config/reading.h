@@ -10,7 +10,7 @@
 #include "daemon/base/err.h"
 #include "daemon/config/fields.h"
 #include "daemon/config/option.h"
-#include "daemon/config/unit.h"
+#include "daemon/config/service.h"
 
 #include <stdbool.h>
 #include <stdio.h>
@@ -46,9 +46,9 @@ struct config_reading {
     bool is_test;                         /* `rlockd -t`: the daemon will not start */
     FILE *faults;                         /* a line per error, with its place */
     size_t n_faults;
-    char service[CONFIG_SERVICE_CAP]; /* the service that reads these files; "": none */
-    char *default_password_file;      /* that of `service`; NULL: none */
-    struct unit *unit;                /* NULL unless this is a test that runs as the service */
+    char service_name[CONFIG_SERVICE_CAP]; /* the service that reads these files; "": none */
+    char *default_password_file;           /* that of this service; NULL: none */
+    struct service *service;               /* NULL unless this is a test that runs as the service */
 };
 
 /* Adds an error, in a line of its own. Text that does not fit is cut. */
@@ -62,11 +62,11 @@ void config_advise(struct config_reading *reading, struct config_place place, co
 
 /* Whether this process has the daemon's permissions. Anybody can run a test. */
 bool config_is_daemon_user(const struct config_reading *reading);
-/* Returns what the daemon will find at the path. Only a test gets another view than UNIT_SAME. */
-struct unit_file config_locate(const struct config_reading *reading, const char *path);
+/* Returns what the daemon will find at the path. Only a test gets another view than SERVICE_SAME. */
+struct service_file config_locate(const struct config_reading *reading, const char *path);
 /* The same for the file that an option names. If the service will lack that file, adds an error
- * and returns UNIT_UNKNOWN, so that the caller does not read it. */
-struct unit_file config_locate_option(struct config_reading *reading, enum option_name option);
+ * and returns SERVICE_UNKNOWN, so that the caller does not read it. */
+struct service_file config_locate_option(struct config_reading *reading, enum option_name option);
 #define CONFIG_HIDDEN "systemd hides %s from the service"
 
 /* The value of an option whose kind is a text; NULL: none. */

@@ -65,6 +65,13 @@ START_TEST(test_deps)
 }
 END_TEST
 
+START_TEST(test_password)
+{
+    dist_need_system();
+    dist_check("exec python3 -B tests/release/dist/test_password.py");
+}
+END_TEST
+
 START_TEST(test_make)
 {
     dist_check("exec python3 -B tests/release/dist/test_make.py");
@@ -96,6 +103,7 @@ Suite *test_dist_suite(void)
     dist_add_case(suite, test_static_daemon);
     dist_add_case(suite, test_install_script);
     dist_add_case(suite, test_deps);
+    dist_add_case(suite, test_password);
     dist_add_case(suite, test_make);
     dist_add_case(suite, test_rpm);
     return suite;

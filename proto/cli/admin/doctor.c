@@ -64,6 +64,25 @@ static void doctor_judge_journal(struct doctor *doctor)
                                 "RLOCKD_SESSION_JOURNAL", DOCTOR_RESTART);
 }
 
+/* The daemon runs with these files, so they do not change the exit status either. */
+static void doctor_judge_files(struct doctor *doctor)
+{
+    const json_t *exposed = json_object_get(doctor->setup, "exposed_files");
+    for (size_t i = 0; i < json_array_size(exposed); i++) {
+        const json_t *file = json_array_get(exposed, i);
+        findings_add(&doctor->findings, FINDINGS_ADVICE, "exposed_password",
+                     "other users can read the password in %s", reply_text(file, "path"));
+        doctor_remedy(doctor, "%s", reply_text(file, "remedy"));
+    }
+    const json_t *warnings = json_object_get(doctor->setup, "warnings");
+    for (size_t i = 0; i < json_array_size(warnings); i++) {
+        findings_add(&doctor->findings, FINDINGS_ADVICE, "config_warning", "%s",
+                     reply_text(json_array_get(warnings, i), "text"));
+        doctor_remedy(doctor, "correct that, unless you intend it");
+        doctor_causes_advise_restart(doctor, "then");
+    }
+}
+
 /* --- new locks -------------------------------------------------------------------------------- */
 
 /* No lock is attempted while Redis rejects the roll call, so that request only times out. Not
@@ -215,6 +234,7 @@ static int doctor_examine(struct query *query, struct doctor *doctor)
         doctor_facts_print(doctor->facts);
     }
     doctor_redis_judge(doctor);
+    doctor_judge_files(doctor);
     doctor_judge_journal(doctor);
     if (doctor_is_in_sandbox()) {
         findings_add(&doctor->findings, FINDINGS_NOTE, "sandbox",

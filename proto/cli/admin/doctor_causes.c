@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { CAUSES_TEXT_CAP = 1536, CAUSES_WORDS_MAX = 4 };
+enum { CAUSES_WORDS_MAX = 4 };
 
 #define CAUSES_CREDENTIALS "/run/credentials/"
 #define CAUSES_USER "if [redis] username names no enabled user, correct it"
@@ -191,6 +191,13 @@ static const struct cause *causes_find(const char *error)
     return NULL;
 }
 
+void doctor_causes_advise_restart(struct doctor *doctor, const char *when)
+{
+    bool loses_locks = doctor->setup != NULL && !doctor_has(doctor->setup, "has_journal");
+    findings_add_remedy(&doctor->findings, remedy_restart(doctor->setup).text, "%s%s:", when,
+                        loses_locks ? ", when no job here holds a lock" : "");
+}
+
 /* `when` begins the line that says how to apply the change. */
 static void causes_advise_change(struct doctor *doctor, struct causes_change change,
                                  const char *when)
@@ -214,9 +221,7 @@ static void causes_advise_change(struct doctor *doctor, struct causes_change cha
         }
         return;
     }
-    bool loses_locks = doctor->setup != NULL && !doctor_has(doctor->setup, "has_journal");
-    findings_add_remedy(&doctor->findings, remedy_restart(doctor->setup).text, "%s%s:", when,
-                        loses_locks ? ", when no job here holds a lock" : "");
+    doctor_causes_advise_restart(doctor, when);
     if (uses_variables && !is_service) {
         doctor_remedy(doctor, "recreate a container to give it the new environment");
     }
@@ -237,21 +242,19 @@ void doctor_causes_offer_change(struct doctor *doctor, const char *text, const c
 
 /* A service gets its password as a credential, which systemd copies from a file in /etc when it
  * starts the service. */
-static void causes_advise_credential(struct doctor *doctor, const char *service, bool is_set)
+static void causes_advise_credential(struct doctor *doctor, const char *service, bool is_used)
 {
-    char text[CAUSES_TEXT_CAP];
     doctor_remedy(doctor,
                   "write the password of Redis into /etc/rlockd/%s.password, with the mode 600",
                   service);
-    if (is_set) {
-        doctor_causes_advise_change(doctor, CAUSES_USER, CAUSES_USERNAME, DOCTOR_RESTART);
+    if (!is_used) {
+        doctor_causes_advise_change(doctor,
+                                    "leave no password in [redis] url, and check [redis] username",
+                                    "RLOCKD_REDIS_URL, " CAUSES_USERNAME, DOCTOR_RESTART);
         return;
     }
-    snprintf(text, sizeof(text),
-             "set [redis] password_file = " CAUSES_CREDENTIALS
-             "%s.service/redis-password, and check [redis] username",
-             service);
-    doctor_causes_advise_change(doctor, text, CAUSES_LOGIN, DOCTOR_RESTART);
+    doctor_remedy(doctor, CAUSES_USER);
+    doctor_causes_advise_restart(doctor, "then");
 }
 
 static void causes_advise_password(struct doctor *doctor)
@@ -260,7 +263,8 @@ static void causes_advise_password(struct doctor *doctor)
     const char *file = reply_text(doctor->setup, "password_file");
     bool is_credential = strncmp(file, CAUSES_CREDENTIALS, strlen(CAUSES_CREDENTIALS)) == 0;
     if (service[0] != '\0' && (file[0] == '\0' || is_credential)) {
-        causes_advise_credential(doctor, service, is_credential);
+        causes_advise_credential(doctor, service,
+                                 is_credential || doctor_has(doctor->setup, "is_password_default"));
     } else if (is_credential) {
         doctor_remedy(doctor, "write the password of Redis into the source of the credential %s",
                       file);

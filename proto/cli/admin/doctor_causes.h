@@ -25,3 +25,5 @@ void doctor_causes_offer_change(struct doctor *doctor, const char *text, const c
                                 enum doctor_apply apply);
 /* For a Redis that evicts keys. */
 void doctor_causes_advise_policy(struct doctor *doctor, const json_t *master);
+/* Adds the step that restarts the daemon. `when` begins its line. */
+void doctor_causes_advise_restart(struct doctor *doctor, const char *when);

@@ -16,8 +16,7 @@ enum { NO_DAEMON_TEXT_CAP = 1536, NO_DAEMON_REMEDIES_MAX = 4 };
 
 struct no_daemon_remedy {
     char text[NO_DAEMON_TEXT_CAP];
-    char
-        command[NO_DAEMON_TEXT_CAP]; /* follows the text, and is never wrapped; "": there is none */
+    char command[NO_DAEMON_TEXT_CAP]; /* follows the text, and is never wrapped; or "" */
 };
 
 struct no_daemon_diagnosis {

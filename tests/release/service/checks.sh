@@ -169,8 +169,11 @@ reads_its_credential() {
     rlockd -t
     systemctl reload rlockd
     rlock run demo true
-    rm /etc/rlockd/rlockd.conf.d/check.conf /etc/rlockd/rlockd.password
+    rm /etc/rlockd/rlockd.conf.d/check.conf
     redis-cli -a s3cret config set requirepass ''
+    systemctl restart rlockd
+    rlock run demo true # although the file is left over
+    rm /etc/rlockd/rlockd.password
     systemctl restart rlockd
 }
 
@@ -391,13 +394,11 @@ cures_a_missing_password() {
     report=$(rlock doctor) || true
     echo "$report"
     (umask 077 && echo s3cret >"$(grep -o '/etc/[^ ]*\.password' <<<"$report")")
-    grep -o 'password_file = [^,]*' <<<"$report" >>"$(grep -o '/etc/[^ ]*\.conf' <<<"$report")"
     obey 'sudo systemctl restart' rlock doctor
     rlock run demo true
     [ "$(main_pid)" = "$pid" ]
     redis-cli -a s3cret config set requirepass ''
     rm /etc/rlockd/rlockd@jobs.password
-    sed -i /password_file/d /etc/rlockd/rlockd@jobs.conf
     systemctl restart rlockd@jobs
 }
 
@@ -511,7 +512,7 @@ follows_the_readme() {
     echo '127.0.0.1 redis.example.net' >>/etc/hosts
     redis-cli config set requirepass s3cret
     example install | type_in
-    (umask 077 && echo s3cret >/etc/rlockd/rlockd.password)
+    echo s3cret >/etc/rlockd/rlockd.password
     example install-conf >/etc/rlockd/rlockd.conf.d/local.conf
     # The doctor finds one problem: there is no second host.
     report=$(example install-check | type_in) || fails grep -E '^wrong|lost data' <<<"$report"

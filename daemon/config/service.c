@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* SPDX-FileCopyrightText: The rlockd authors */
 
-#include "daemon/config/unit.h"
+#include "daemon/config/service.h"
 
 #include "daemon/base/alloc.h"
 #include "daemon/base/log.h"
@@ -18,44 +18,44 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { UNIT_CREDENTIALS_SINCE = 247 }; /* the version of systemd */
+enum { SERVICE_CREDENTIALS_SINCE = 247 }; /* the version of systemd */
 
-struct unit_list {
+struct service_list {
     char **items;
     size_t n;
 };
 
-struct unit_credential {
-    struct unit_credential *earlier;
+struct service_credential {
+    struct service_credential *earlier;
     char *pattern;    /* matches the paths at which the service finds the credential */
     char *source;     /* the file that systemd copies; NULL: the content is unknown */
     int fd;           /* of `source`; -1: there is no such file */
     bool is_fallback; /* it counts only if LoadCredential= finds no file */
 };
 
-struct unit {
+struct service {
     const char *name;
     bool is_loaded;
     char *user, *group, *directory; /* NULL: the default */
-    struct unit_list more_groups;
-    struct unit_list variables;      /* NAME=VALUE; a later one overrides an earlier one */
-    struct unit_list variable_files; /* they override `variables` */
-    struct unit_list hidden, mounted;
-    struct unit_credential *last_credential;
+    struct service_list more_groups;
+    struct service_list variables;      /* NAME=VALUE; a later one overrides an earlier one */
+    struct service_list variable_files; /* they override `variables` */
+    struct service_list hidden, mounted;
+    struct service_credential *last_credential;
 };
 
-static bool unit_begins(const char *text, const char *begin)
+static bool service_begins(const char *text, const char *begin)
 {
     return strncmp(text, begin, strlen(begin)) == 0;
 }
 
-static void unit_list_add(struct unit_list *list, const char *text, size_t len)
+static void service_list_add(struct service_list *list, const char *text, size_t len)
 {
     list->items = alloc_resize(list->items, (list->n + 1) * sizeof(*list->items));
     list->items[list->n++] = alloc_copy(text, len);
 }
 
-static void unit_list_deinit(struct unit_list *list)
+static void service_list_deinit(struct service_list *list)
 {
     for (size_t i = 0; i < list->n; i++) {
         secret_free(list->items[i]); /* a variable can contain a password */
@@ -66,14 +66,14 @@ static void unit_list_deinit(struct unit_list *list)
 /* --- reading the settings --------------------------------------------------------------------- */
 
 /* Adds the words of a list as `systemctl show` prints it: a "b c\n\"d\"". */
-static void unit_list_add_words(struct unit_list *list, const char *text)
+static void service_list_add_words(struct service_list *list, const char *text)
 {
     char *word = alloc_zeroed(strlen(text) + 1, 1);
     while (*text != '\0') {
         bool is_quoted = *text == '"';
         size_t len = 0;
         for (text += is_quoted; *text != '\0' && *text != (is_quoted ? '"' : ' '); text++) {
-            if (is_quoted && unit_begins(text, "\\n")) {
+            if (is_quoted && service_begins(text, "\\n")) {
                 word[len++] = '\n';
                 text++;
             } else if (is_quoted && text[0] == '\\' && text[1] != '\0') {
@@ -82,7 +82,7 @@ static void unit_list_add_words(struct unit_list *list, const char *text)
                 word[len++] = *text;
             }
         }
-        unit_list_add(list, word, len);
+        service_list_add(list, word, len);
         text += *text == '"';
         text += strspn(text, " ");
     }
@@ -90,61 +90,61 @@ static void unit_list_add_words(struct unit_list *list, const char *text)
 }
 
 /* Adds the destination of each SOURCE:DESTINATION:OPTIONS. */
-static void unit_add_mounts(struct unit *unit, char *mounts)
+static void service_add_mounts(struct service *service, char *mounts)
 {
     while (mounts != NULL) {
         const char *colon = strchr(strsep(&mounts, " "), ':');
         if (colon != NULL) {
-            unit_list_add(&unit->mounted, colon + 1, strcspn(colon + 1, ":"));
+            service_list_add(&service->mounted, colon + 1, strcspn(colon + 1, ":"));
         }
     }
 }
 
-static void unit_on_property(struct unit *unit, const char *key, char *value)
+static void service_on_property(struct service *service, const char *key, char *value)
 {
     if (value[0] == '\0') {
         return;
     }
     if (strcmp(key, "LoadState") == 0) {
-        unit->is_loaded = strcmp(value, "loaded") == 0;
+        service->is_loaded = strcmp(value, "loaded") == 0;
     } else if (strcmp(key, "NeedDaemonReload") == 0 && strcmp(value, "yes") == 0) {
-        log_warning("%s.service has changed: first run `systemctl daemon-reload`", unit->name);
+        log_warning("%s.service has changed: first run `systemctl daemon-reload`", service->name);
     } else if (strcmp(key, "User") == 0) {
-        unit->user = alloc_copy(value, strlen(value));
+        service->user = alloc_copy(value, strlen(value));
     } else if (strcmp(key, "Group") == 0) {
-        unit->group = alloc_copy(value, strlen(value));
+        service->group = alloc_copy(value, strlen(value));
     } else if (strcmp(key, "SupplementaryGroups") == 0) {
-        unit_list_add_words(&unit->more_groups, value);
+        service_list_add_words(&service->more_groups, value);
     } else if (strcmp(key, "WorkingDirectory") == 0) {
-        unit->directory = alloc_printf("%s", value + strspn(value, "!"));
+        service->directory = alloc_printf("%s", value + strspn(value, "!"));
     } else if (strcmp(key, "Environment") == 0) {
-        unit_list_add_words(&unit->variables, value);
+        service_list_add_words(&service->variables, value);
     } else if (strcmp(key, "EnvironmentFiles") == 0) { /* PATH (ignore_errors=no) */
         const char *end = strrchr(value, ' ');
-        unit_list_add(&unit->variable_files, value, end != NULL ? (size_t)(end - value) : 0);
+        service_list_add(&service->variable_files, value, end != NULL ? (size_t)(end - value) : 0);
     } else if (strcmp(key, "ProtectHome") == 0) {
         bool hides = strcmp(value, "yes") == 0 || strcmp(value, "tmpfs") == 0;
-        unit_list_add_words(&unit->hidden, hides ? "/home /root /run/user" : "");
+        service_list_add_words(&service->hidden, hides ? "/home /root /run/user" : "");
     } else if (strcmp(key, "PrivateTmp") == 0) {
-        unit_list_add_words(&unit->hidden, strcmp(value, "no") != 0 ? "/tmp /var/tmp" : "");
+        service_list_add_words(&service->hidden, strcmp(value, "no") != 0 ? "/tmp /var/tmp" : "");
     } else if (strcmp(key, "InaccessiblePaths") == 0) {
-        unit_list_add_words(&unit->hidden, value);
+        service_list_add_words(&service->hidden, value);
     } else if (strcmp(key, "BindPaths") == 0 || strcmp(key, "BindReadOnlyPaths") == 0) {
-        unit_add_mounts(unit, value);
+        service_add_mounts(service, value);
     }
 }
 
-static void unit_on_variable(struct unit *unit, const char *key, char *value)
+static void service_on_variable(struct service *service, const char *key, char *value)
 {
     char *variable = alloc_printf("%s=%s", key, value);
-    unit_list_add(&unit->variables, variable, strlen(variable));
+    service_list_add(&service->variables, variable, strlen(variable));
     secret_free(variable);
 }
 
-static void unit_drop_credentials(struct unit *unit, bool is_fallback)
+static void service_drop_credentials(struct service *service, bool is_fallback)
 {
-    for (struct unit_credential **at = &unit->last_credential; *at != NULL;) {
-        struct unit_credential *credential = *at;
+    for (struct service_credential **at = &service->last_credential; *at != NULL;) {
+        struct service_credential *credential = *at;
         if (credential->is_fallback != is_fallback) {
             at = &credential->earlier;
             continue;
@@ -161,12 +161,12 @@ static void unit_drop_credentials(struct unit *unit, bool is_fallback)
 
 /* Returns the file that LoadCredential= names, or NULL if only systemd can find its content: in a
  * store, a socket or a directory, or with another specifier than that of the shipped unit. */
-static char *unit_find_source(const struct unit *unit, const char *path)
+static char *service_find_source(const struct service *service, const char *path)
 {
     struct stat st;
     const char *name = strstr(path, "%N");
     char *source = name != NULL
-                       ? alloc_printf("%.*s%s%s", (int)(name - path), path, unit->name, name + 2)
+                       ? alloc_printf("%.*s%s%s", (int)(name - path), path, service->name, name + 2)
                        : alloc_copy(path, strlen(path));
     if (source[0] != '/' || strchr(source, '%') != NULL ||
         (stat(source, &st) == 0 && !S_ISREG(st.st_mode))) {
@@ -177,35 +177,35 @@ static char *unit_find_source(const struct unit *unit, const char *path)
 }
 
 /* Handles a line of the unit's files, because `systemctl show` does not print credentials. */
-static void unit_on_setting(struct unit *unit, const char *key, char *value)
+static void service_on_setting(struct service *service, const char *key, char *value)
 {
-    bool is_fallback = unit_begins(key, "SetCredential") || strcmp(key, "ImportCredential") == 0;
-    if (!is_fallback && !unit_begins(key, "LoadCredential")) {
+    bool is_fallback = service_begins(key, "SetCredential") || strcmp(key, "ImportCredential") == 0;
+    if (!is_fallback && !service_begins(key, "LoadCredential")) {
         return;
     }
     if (value[0] == '\0') {
-        unit_drop_credentials(unit, is_fallback);
+        service_drop_credentials(service, is_fallback);
         return;
     }
     const char *id = strsep(&value, ":");
     if (value != NULL && strcmp(value, "\\n") == 0) {
         return; /* the shipped unit's placeholder for a missing file */
     }
-    struct unit_credential *credential = alloc_zeroed(1, sizeof(*credential));
+    struct service_credential *credential = alloc_zeroed(1, sizeof(*credential));
     if (value != NULL && strcmp(key, "LoadCredential") == 0) {
-        credential->source = unit_find_source(unit, value);
+        credential->source = service_find_source(service, value);
     }
     bool is_file = credential->source != NULL;
     /* The files of a directory become the credentials ID_NAME. */
-    credential->pattern = alloc_printf(SECRET_CREDENTIALS "%s.service/%s%s", unit->name, id,
+    credential->pattern = alloc_printf(SECRET_CREDENTIALS "%s.service/%s%s", service->name, id,
                                        is_file || is_fallback ? "" : "*");
     credential->fd = is_file ? open(credential->source, O_RDONLY | O_CLOEXEC | O_NONBLOCK) : -1;
     credential->is_fallback = is_fallback;
-    credential->earlier = unit->last_credential;
-    unit->last_credential = credential;
+    credential->earlier = service->last_credential;
+    service->last_credential = credential;
 }
 
-static char *unit_trim(char *text)
+static char *service_trim(char *text)
 {
     size_t len = strlen(text);
     while (len > 0 && strchr(" \t\r\n", text[len - 1]) != NULL) {
@@ -214,10 +214,10 @@ static char *unit_trim(char *text)
     return text + strspn(text, " \t");
 }
 
-typedef void unit_line_fn(struct unit *unit, const char *key, char *value);
+typedef void service_line_fn(struct service *service, const char *key, char *value);
 
 /* Passes each line KEY=VALUE to the function. */
-static void unit_parse(struct unit *unit, FILE *file, unit_line_fn *on_line)
+static void service_parse(struct service *service, FILE *file, service_line_fn *on_line)
 {
     char *line = NULL;
     size_t cap = 0;
@@ -225,25 +225,26 @@ static void unit_parse(struct unit *unit, FILE *file, unit_line_fn *on_line)
         char *value = line;
         char *key = strsep(&value, "=");
         if (value != NULL) {
-            on_line(unit, unit_trim(key), unit_trim(value));
+            on_line(service, service_trim(key), service_trim(value));
         }
     }
     free(line);
 }
 
-static void unit_run_systemctl(struct unit *unit, const char *verb, unit_line_fn *on_line)
+static void service_run_systemctl(struct service *service, const char *verb,
+                                  service_line_fn *on_line)
 {
     char *command =
-        alloc_printf("SYSTEMD_COLORS=0 systemctl %s %s.service 2>/dev/null", verb, unit->name);
+        alloc_printf("SYSTEMD_COLORS=0 systemctl %s %s.service 2>/dev/null", verb, service->name);
     FILE *output = popen(command, "re");
     if (output != NULL) {
-        unit_parse(unit, output, on_line);
+        service_parse(service, output, on_line);
         pclose(output);
     }
     free(command);
 }
 
-static bool unit_can_have_credentials(void)
+static bool service_can_have_credentials(void)
 {
     char version[16] = "";
     FILE *output = popen("SYSTEMD_COLORS=0 systemctl --version 2>/dev/null", "re");
@@ -251,25 +252,25 @@ static bool unit_can_have_credentials(void)
         (void)!fscanf(output, "systemd %15s", version);
         pclose(output);
     }
-    return strtol(version, NULL, 10) >= UNIT_CREDENTIALS_SINCE;
+    return strtol(version, NULL, 10) >= SERVICE_CREDENTIALS_SINCE;
 }
 
 /* --- applying the settings -------------------------------------------------------------------- */
 
 /* The caller's own variables have priority, so that a value can be tried on the command line. */
-static void unit_set_variables(struct unit *unit)
+static void service_set_variables(struct service *service)
 {
-    for (size_t i = 0; i < unit->variable_files.n; i++) {
-        FILE *file = fopen(unit->variable_files.items[i], "re");
+    for (size_t i = 0; i < service->variable_files.n; i++) {
+        FILE *file = fopen(service->variable_files.items[i], "re");
         if (file != NULL) {
-            unit_parse(unit, file, unit_on_variable);
+            service_parse(service, file, service_on_variable);
             fclose(file);
         }
     }
-    for (size_t i = unit->variables.n; i > 0; i--) {
-        char *name = unit->variables.items[i - 1];
+    for (size_t i = service->variables.n; i > 0; i--) {
+        char *name = service->variables.items[i - 1];
         char *equals = strchr(name, '=');
-        if (equals != NULL && unit_begins(name, "RLOCK")) {
+        if (equals != NULL && service_begins(name, "RLOCK")) {
             *equals = '\0';
             (void)setenv(name, equals + 1, /* overwrite= */ 0);
             *equals = '=';
@@ -277,24 +278,24 @@ static void unit_set_variables(struct unit *unit)
     }
 }
 
-static bool unit_is_number(const char *name)
+static bool service_is_number(const char *name)
 {
     return name[strspn(name, "0123456789")] == '\0';
 }
 
-static bool unit_find_group(const char *name, gid_t *ret)
+static bool service_find_group(const char *name, gid_t *ret)
 {
     const struct group *group = getgrnam(name);
     *ret = group != NULL ? group->gr_gid : (gid_t)strtoul(name, NULL, 10);
-    return group != NULL || unit_is_number(name);
+    return group != NULL || service_is_number(name);
 }
 
 /* Returns NULL or an error message. */
-static const char *unit_switch_user(const struct unit *unit)
+static const char *service_switch_user(const struct service *service)
 {
-    const char *name = unit_user(unit);
+    const char *name = service_user(service);
     const struct passwd *user =
-        unit_is_number(name) ? getpwuid((uid_t)strtoul(name, NULL, 10)) : getpwnam(name);
+        service_is_number(name) ? getpwuid((uid_t)strtoul(name, NULL, 10)) : getpwnam(name);
     if (user == NULL) {
         return "there is no such user";
     }
@@ -303,12 +304,12 @@ static const char *unit_switch_user(const struct unit *unit)
         return NULL; /* this might be ExecReload=, which is not allowed to set its groups */
     }
     gid_t gid = user->pw_gid;
-    bool has_groups = unit->group == NULL || unit_find_group(unit->group, &gid);
-    gid_t *groups = alloc_zeroed(NGROUPS_MAX + unit->more_groups.n, sizeof(*groups));
+    bool has_groups = service->group == NULL || service_find_group(service->group, &gid);
+    gid_t *groups = alloc_zeroed(NGROUPS_MAX + service->more_groups.n, sizeof(*groups));
     int n = NGROUPS_MAX;
     has_groups = has_groups && getgrouplist(user->pw_name, gid, groups, &n) >= 0;
-    for (size_t i = 0; has_groups && i < unit->more_groups.n; i++) {
-        has_groups = unit_find_group(unit->more_groups.items[i], &groups[n++]);
+    for (size_t i = 0; has_groups && i < service->more_groups.n; i++) {
+        has_groups = service_find_group(service->more_groups.items[i], &groups[n++]);
     }
     const char *error = NULL;
     if (!has_groups) {
@@ -320,61 +321,61 @@ static const char *unit_switch_user(const struct unit *unit)
     return error;
 }
 
-struct unit *unit_enter(const char *name)
+struct service *service_enter(const char *name)
 {
     if (geteuid() != 0 || access("/run/systemd/system", F_OK) != 0) {
         return NULL;
     }
-    struct unit *unit = alloc_zeroed(1, sizeof(*unit));
-    unit->name = name;
-    unit_run_systemctl(unit, "show", unit_on_property);
-    if (!unit->is_loaded) {
-        unit_free(unit);
+    struct service *service = alloc_zeroed(1, sizeof(*service));
+    service->name = name;
+    service_run_systemctl(service, "show", service_on_property);
+    if (!service->is_loaded) {
+        service_free(service);
         return NULL;
     }
-    if (unit_can_have_credentials()) {
-        unit_run_systemctl(unit, "cat", unit_on_setting);
+    if (service_can_have_credentials()) {
+        service_run_systemctl(service, "cat", service_on_setting);
     }
-    unit_set_variables(unit);
-    (void)!chdir(unit->directory != NULL ? unit->directory : "/");
-    const char *error = unit_switch_user(unit);
+    service_set_variables(service);
+    (void)!chdir(service->directory != NULL ? service->directory : "/");
+    const char *error = service_switch_user(service);
     /* No error, because systemd can know more users, such as those of DynamicUser=. */
     if (error != NULL) {
         log_warning("cannot check the permissions of the user %s of %s.service: %s",
-                    unit_user(unit), name, error);
+                    service_user(service), name, error);
     }
-    return unit;
+    return service;
 }
 
-void unit_free(struct unit *unit)
+void service_free(struct service *service)
 {
-    if (unit == NULL) {
+    if (service == NULL) {
         return;
     }
-    unit_drop_credentials(unit, /* is_fallback= */ false);
-    unit_drop_credentials(unit, /* is_fallback= */ true);
-    unit_list_deinit(&unit->more_groups);
-    unit_list_deinit(&unit->variables);
-    unit_list_deinit(&unit->variable_files);
-    unit_list_deinit(&unit->hidden);
-    unit_list_deinit(&unit->mounted);
-    free(unit->user);
-    free(unit->group);
-    free(unit->directory);
-    free(unit);
+    service_drop_credentials(service, /* is_fallback= */ false);
+    service_drop_credentials(service, /* is_fallback= */ true);
+    service_list_deinit(&service->more_groups);
+    service_list_deinit(&service->variables);
+    service_list_deinit(&service->variable_files);
+    service_list_deinit(&service->hidden);
+    service_list_deinit(&service->mounted);
+    free(service->user);
+    free(service->group);
+    free(service->directory);
+    free(service);
 }
 
-const char *unit_user(const struct unit *unit)
+const char *service_user(const struct service *service)
 {
-    return unit->user != NULL ? unit->user : "root";
+    return service->user != NULL ? service->user : "root";
 }
 
 /* --- paths ------------------------------------------------------------------------------------ */
 
-static const struct unit_credential *unit_find_credential(const struct unit *unit, const char *path,
-                                                          bool is_fallback)
+static const struct service_credential *service_find_credential(const struct service *service,
+                                                                const char *path, bool is_fallback)
 {
-    const struct unit_credential *credential = unit->last_credential;
+    const struct service_credential *credential = service->last_credential;
     while (credential != NULL &&
            (credential->is_fallback != is_fallback || fnmatch(credential->pattern, path, 0) != 0)) {
         credential = credential->earlier;
@@ -382,50 +383,53 @@ static const struct unit_credential *unit_find_credential(const struct unit *uni
     return credential;
 }
 
-static struct unit_file unit_locate_credential(const struct unit *unit, const char *path)
+static struct service_file service_locate_credential(const struct service *service,
+                                                     const char *path)
 {
-    const struct unit_credential *loaded = unit_find_credential(unit, path, false);
-    bool has_fallback = unit_find_credential(unit, path, true) != NULL;
+    const struct service_credential *loaded = service_find_credential(service, path, false);
+    bool has_fallback = service_find_credential(service, path, true) != NULL;
     if (loaded == NULL) {
-        return (struct unit_file){.view = has_fallback ? UNIT_UNKNOWN : UNIT_NO_CREDENTIAL};
+        return (struct service_file){.view =
+                                         has_fallback ? SERVICE_UNKNOWN : SERVICE_NO_CREDENTIAL};
     }
     if (loaded->source == NULL || (loaded->fd < 0 && has_fallback)) {
-        return (struct unit_file){.view = UNIT_UNKNOWN};
+        return (struct service_file){.view = SERVICE_UNKNOWN};
     }
-    return (struct unit_file){.view = UNIT_COPY, .origin = loaded->source, .fd = loaded->fd};
+    return (struct service_file){.view = SERVICE_COPY, .origin = loaded->source, .fd = loaded->fd};
 }
 
-static bool unit_is_below(const char *path, const char *directory)
+static bool service_is_below(const char *path, const char *directory)
 {
     size_t len = strlen(directory);
-    return unit_begins(path, directory) && (path[len] == '/' || path[len] == '\0');
+    return service_begins(path, directory) && (path[len] == '/' || path[len] == '\0');
 }
 
 /* Returns the directory in the list that contains the path or its target, or NULL. The directory
  * can be a symbolic link, too, as /home is on Fedora CoreOS. */
-static const char *unit_find_directory(const struct unit_list *list, const char *path)
+static const char *service_find_directory(const struct service_list *list, const char *path)
 {
     char real_path[PATH_MAX], real_directory[PATH_MAX];
     bool exists = realpath(path, real_path) != NULL;
     for (size_t i = 0; i < list->n; i++) {
         const char *directory = list->items[i] + strspn(list->items[i], "-+");
-        if (unit_is_below(path, directory) ||
+        if (service_is_below(path, directory) ||
             (exists && realpath(directory, real_directory) != NULL &&
-             unit_is_below(real_path, real_directory))) {
+             service_is_below(real_path, real_directory))) {
             return directory;
         }
     }
     return NULL;
 }
 
-struct unit_file unit_locate(const struct unit *unit, const char *path)
+struct service_file service_locate(const struct service *service, const char *path)
 {
     if (secret_is_credential(path)) {
-        return unit_locate_credential(unit, path);
+        return service_locate_credential(service, path);
     }
-    if (unit_find_directory(&unit->mounted, path) != NULL) {
-        return (struct unit_file){.view = UNIT_UNKNOWN};
+    if (service_find_directory(&service->mounted, path) != NULL) {
+        return (struct service_file){.view = SERVICE_UNKNOWN};
     }
-    const char *hidden = unit_find_directory(&unit->hidden, path);
-    return (struct unit_file){.view = hidden != NULL ? UNIT_HIDDEN : UNIT_SAME, .origin = hidden};
+    const char *hidden = service_find_directory(&service->hidden, path);
+    return (struct service_file){.view = hidden != NULL ? SERVICE_HIDDEN : SERVICE_SAME,
+                                 .origin = hidden};
 }

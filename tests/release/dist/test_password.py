@@ -1,0 +1,147 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Tests the default password, and the warnings about files in /etc/rlockd, on an installed system
+without systemd. precheck.sh and readme.sh in tests/release/service/ have systemd."""
+
+import json
+import os
+import unittest
+
+from roots import SystemStage, example, wait_until
+
+PASSWORD = "etc/rlockd/rlockd.password"
+LOCAL = "etc/rlockd/rlockd.conf.d/local.conf"
+URL = "[redis]\nurl = unix:///run/redis.sock"
+OK = "/etc/rlockd/rlockd.conf: ok\n"
+
+
+class Password(SystemStage):
+    def setUp(self):
+        super().setUp()
+        self.unpack(self.root / "opt")
+        self.add_useradd()
+        self.inside("/opt/install.sh")
+        self.start_redis(options="--port 0 --unixsocketperm 777")
+        os.link(self.directory / "redis.sock", self.root / "run/redis.sock")
+        self.write(LOCAL, URL)
+        self.daemon = None
+
+    def redis(self, command):
+        self.assertEqual(self.shell(f"redis-cli -s redis.sock {command}"), "OK\n")
+
+    def write_secret(self, name, text):
+        self.write(name, text)
+        self.inside(f"chown rlockd:root /{name}; chmod 600 /{name}")
+
+    def restart(self, prelude=""):
+        if self.daemon is not None:
+            self.daemon.terminate()
+            self.finish(self.daemon)
+        log = self.write("tmp/log", "")
+        script = example("without-systemd-busybox")
+        self.daemon = self.start_script(f"exec 2>/tmp/log\n{prelude}\n{script}")
+        wait_until(lambda: " serves " in log.read_text())
+
+    def expect_locks(self):
+        self.inside("rlock run -w 60 key true")
+
+    def check(self):
+        return self.inside("su -s /bin/sh -c '/usr/sbin/rlockd -t' rlockd")
+
+    def doctor(self, finding_id):
+        """Returns the messages and remedies of the findings with that id."""
+        findings = json.loads(self.inside("rlock doctor --json", 1))["findings"]
+        chosen = [finding for finding in findings if finding["id"] == finding_id]
+        return "\n".join(line for one in chosen for line in [one["message"], *one["remedy"]])
+
+    def await_refusal(self, error):
+        wait_until(lambda: error in self.doctor("redis_unusable"))
+
+    def test_file_is_used_as_people_save_it(self):
+        self.redis("config set requirepass s3cret")
+        for text in ["s3cret", "s3cret\n", "s3cret\n\n", "\ufeffs3cret\r\n\r\n"]:
+            self.write_secret(PASSWORD, text)
+            self.assertEqual(self.check(), OK)
+            self.restart()
+            self.expect_locks()
+
+        self.write_secret("run/copies/redis-password", "s3cret\n")
+        self.inside(f"chown root /{PASSWORD}")
+        self.restart("export CREDENTIALS_DIRECTORY=/run/copies")
+        self.expect_locks()
+
+    def test_leftover_file_does_no_harm(self):
+        for text in ["old\n", "o\0l\0d\0", "x" * 20000, "\n\n"]:
+            self.write_secret(PASSWORD, text)
+            self.assertIn(OK, self.check())
+            self.restart()
+            self.expect_locks()
+
+        self.write_secret(PASSWORD, "old\n")
+        self.write_secret("etc/secret", "s3cret\n")
+        self.redis("config set requirepass s3cret")
+        for setting in ["?password=s3cret", "\npassword_file = /etc/secret"]:
+            self.write_secret(LOCAL, URL + setting)
+            self.restart()
+            self.expect_locks()
+
+    def test_named_user_never_falls_back_to_the_default_user(self):
+        self.redis("acl setuser locks on '>s3cret' '~*' +@all")
+        self.write(LOCAL, f"{URL}\nusername = locks\n")
+        self.write_secret(PASSWORD, "old\n")
+        self.restart()
+        self.await_refusal("WRONGPASS")
+
+    def test_slips_are_named(self):
+        self.redis("config set requirepass s3cret")
+        for setting, text, cause in [
+            ("", "s3cret \n", "white space"),
+            ("", '"s3cret"\n', "in quotes"),
+            ("", "# Redis\ns3cret\n", "several lines"),
+            (f"password_file = /{PASSWORD}", "s3cret\n\n", "blank line"),
+        ]:
+            self.write(LOCAL, f"{URL}\n{setting}\n")
+            self.write_secret(PASSWORD, text)
+            self.assertIn(cause, self.check())
+            self.restart()
+            self.await_refusal("WRONGPASS")
+            self.assertIn(cause, self.doctor("config_warning"))
+            self.assertNotIn("s3cret", self.check() + self.inside("rlock doctor", 1))
+
+    def test_other_readers_are_reported(self):
+        self.redis("config set requirepass other")  # or doctor would wait for its test of a lock
+        self.write_secret(LOCAL, f"{URL}?password=s3cret\n[sentinel]\npassword_file = /etc/secret")
+        self.write_secret(PASSWORD, "s3cret\n")
+        self.write_secret("etc/secret", "s3cret\n")
+        self.restart()
+        for name, owner, mode in [
+            (PASSWORD, "root:root", 644),
+            (PASSWORD, "root:rlockd", 640),
+            (LOCAL, "root:rlockd", 640),
+            ("etc/secret", "rlockd:alice", 640),
+        ]:
+            self.inside(f"chown {owner} /{name}; chmod {mode} /{name}")
+            self.assertIn(f"/{name}: other users can read the password", self.check())
+            self.assertIn(f"/{name}", self.doctor("exposed_password"))
+            self.inside(f"chown rlockd /{name}; chmod 600 /{name}")
+            self.assertEqual(self.check(), OK)
+            self.assertEqual(self.doctor("exposed_password"), "")
+        self.inside(f"chown alice /{PASSWORD}")
+        self.assertIn(PASSWORD, self.doctor("exposed_password"))
+
+    def test_ignored_files_are_named(self):
+        self.redis("config set requirepass other")
+        for name in ["local.conf~", ".local.conf.swp", "a.conf.dpkg-old", "a.conf.rpmsave"]:
+            self.write(f"etc/rlockd/rlockd.conf.d/{name}", "")
+        self.assertEqual(self.check(), OK)
+        names = ["local.conf.txt", "local.CONF", "local", "local.conf ", "a\nb"]
+        for name in names:
+            self.write(f"etc/rlockd/rlockd.conf.d/{name}", "")
+        self.restart()
+        for said in [self.check(), self.doctor("config_warning")]:
+            for name in names:
+                self.assertIn(f'"{name}" is ignored'.replace("\n", r"\x0a"), said)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -126,6 +126,7 @@ add_configuration() {
     file=/etc/rlockd/rlockd.conf
     mkdir -p -- "$root$file.d"
     restore_configuration "$root/etc/rlockd"
+    add_password_file "$root/etc/rlockd"
     if is_missing "$root$file"; then
         cat -- "$archive$file" >"$root$file.new"
         mv -f -- "$root$file.new" "$root$file"

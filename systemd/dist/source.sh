@@ -79,7 +79,7 @@ prepare() {
 finish() {
     is_foreign "$needrestart" ||
         install -D -m 644 "$here/../rlockd.needrestart" "$root$needrestart"
-    [ -n "$root" ] || add_password_file "$CONFDIR"
+    add_password_file "$root$CONFDIR"
     if must_move_units; then
         move_units "$(choose_unit_directory)"
         ! is_systemd_running || systemctl daemon-reload

@@ -6,8 +6,8 @@
 # the names of the units and the files in /etc, so a host has only one of them. Each is recognized
 # by files that all of its versions have written.
 #
-# The scripts beside this file source it. The packages include its text in the script that runs
-# before they are unpacked, so it must not contain a percent sign, which rpm would expand.
+# The scripts beside this file source it. The packages include its text in their own scripts,
+# so it must not contain a percent sign, which rpm would expand.
 
 # The directory that stands for /, or nothing. The caller sets it.
 root=${root-}
@@ -189,9 +189,17 @@ restore_configuration() {
     fi
 }
 
-# add_password_file DIRECTORY: only for the host itself. In a package or a staged tree, the empty
-# file would replace the password of the host that receives it.
+# add_password_file DIRECTORY
 add_password_file() {
+    # A staged tree is no system. Its empty file would replace the password of the receiving host.
+    if [ -n "$root" ] && [ ! -e "$root/etc/passwd" ]; then
+        return
+    fi
+    # systemd prefers even an empty file to a password in a drop-in.
+    if grep -qs '^SetCredential[A-Za-z]* *= *redis-password:' \
+        "$root"/etc/systemd/system/rlockd.service.d/*.conf; then
+        return
+    fi
     if is_missing "$1/rlockd.password"; then
         (umask 077 && set -C && : >"$1/rlockd.password")
         # The directory can pass on its group, and its default ACL overrides the umask.

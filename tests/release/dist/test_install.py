@@ -153,6 +153,16 @@ class Install(SystemStage):
         self.inside(f"ln -sf /run/later /{PASSWORD}; {INSTALL}")
         self.inside(f"test -L /{PASSWORD}; test ! -e /run/later")
 
+    def test_an_image_gets_the_password_file_and_a_staged_tree_does_not(self):
+        self.write("image/etc/passwd", "")
+        self.inside(f"DESTDIR=/image {INSTALL}; test -f /image/{PASSWORD}")
+        self.inside(f"DESTDIR=/stage {INSTALL}; test ! -e /stage/{PASSWORD}")
+
+    def test_no_empty_file_hides_the_password_of_a_drop_in(self):
+        setting = "[Service]\nSetCredentialEncrypted=redis-password: k6iUCUh0\n"
+        self.write("etc/systemd/system/rlockd.service.d/password.conf", setting)
+        self.inside(f"{INSTALL}; test ! -e /{PASSWORD}")
+
     def test_moving_the_units_keeps_the_administrators_files(self) -> None:
         self.inside(
             "mkdir -p /usr/local /etc/systemd/system/a.wants; cd /opt; "

@@ -40,6 +40,7 @@ ways_rows=(
 
     'archive:    first old_archive; add_instance; upgrade archive; can_mask'
     'archive:    first old_archive; add_instance; protect_usr; upgrade archive; can_mask'
+    'archive:    first archive; mount_on_demand'
     'source:     first old_source; add_instance; edit_unit; upgrade source'
     'deb:        first old_source; remove old_source; refused deb'
     'rpm:        first rpm; add old_source; systemctl restart rlockd; refused rpm'

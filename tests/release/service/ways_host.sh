@@ -204,6 +204,11 @@ can_mask() {
     systemctl reenable rlockd.socket
 }
 
+# Stands for a mount that the boot does not wait for.
+mount_on_demand() {
+    sed -i 's/ bind$/ bind,noauto/' /etc/fstab
+}
+
 # Until the reboot.
 protect_usr() {
     mount --rbind /usr /usr
@@ -235,6 +240,7 @@ remove_last() {
     rm -rf /etc/rlockd /run/rlockd* $admin_units/rlockd.service.saved
     # A purge beside another installation leaves debhelper's records.
     list_files ! -path '/var/lib/systemd/*' | fails grep .
+    sed -i s/,noauto// /etc/fstab
     systemctl daemon-reload
     redis-cli flushall
 }

@@ -39,7 +39,7 @@ jobs:
           cp build/*.deb build/*.whl build/dist
       - name: Acquire a lock with the archive's programs
         run: |
-          tar -xf build/dist/rlockd-*-linux-x86_64.tar.gz -C "$RUNNER_TEMP"
+          tar -xzf build/dist/rlockd-*-linux-x86_64.tar.gz -C "$RUNNER_TEMP"
           cd "$RUNNER_TEMP"/rlockd-*
           bin/rlock sandbox -- rlock run demo -- sbin/rlockd --version
       - name: Add the sources that the LGPL requires, and the checksums

@@ -12,8 +12,8 @@
 #     this script -- systemd-nspawn -- systemd --+-- rlockd.socket, rlockd.service
 #           `--------- nsenter ----------------> +-- redis-server
 #
-# dist.sh and checks.sh run in the system. The checks of ways.sh and shutdown.sh run outside,
-# because they shut it down.
+# dist.sh, precheck.sh, readme.sh and checks.sh run in the system. The checks of ways.sh and
+# shutdown.sh run outside, because they shut it down.
 set -eu
 
 build=$(realpath "$1")
@@ -35,7 +35,7 @@ limit_s=600 # only ends checks that hang: all of them take two minutes
 # one.
 list_packages() {
     {
-        echo systemd, systemd-sysv, cron, dbus, passwd, redis-server, jq, rpm, make, sudo
+        echo systemd, systemd-sysv, cron, dbus, passwd, redis-server, jq, rpm, make, sudo, openssl
         dpkg-deb -f "$build"/rlockd_*.deb Depends
         dpkg-deb -f "$build"/librlock0_*.deb Depends
     } | tr ',' '\n' | sed -E 's/^ *([^ ]+).*/\1/' | grep -v rlock | sort -u | paste -sd,
@@ -60,13 +60,30 @@ copy_system() {
 
 nspawn_pid='' init_pid=''
 
+# Without a systemd outside, all containers would manage the same control groups, and stop each
+# other's services. Prints the system's own group in each hierarchy that systemd uses.
+list_cgroups() {
+    [ ! -d /run/systemd/system ] || return 0
+    awk -v name="rlockd-${root##*/}" \
+        '$3 == "cgroup2" || $4 ~ /name=systemd/ { print $2 "/" name }' /proc/mounts
+}
+
+exec_in_cgroups() {
+    local cgroup
+    for cgroup in $(list_cgroups); do
+        mkdir -p "$cgroup" && echo "$BASHPID" >"$cgroup/cgroup.procs"
+    done
+    exec "$@"
+}
+
 # boot OPTION...: these are options of systemd-nspawn. If there is a systemd outside, it must know
 # of the container's processes.
 boot() {
     local keep=--keep-unit
     [ ! -d /run/systemd/system ] || keep=
-    systemd-nspawn -D "$root" --boot --register=no ${keep:+"$keep"} --private-network "$@" \
-        --machine="rlockd-$$" --console=pipe </dev/null >"$build/service/console.log" 2>&1 &
+    exec_in_cgroups systemd-nspawn -D "$root" --boot --register=no ${keep:+"$keep"} \
+        --private-network "$@" --machine="rlockd-${root##*.}" --console=pipe \
+        </dev/null >"$build/service/console.log" 2>&1 &
     nspawn_pid=$!
     until inside test -S /run/systemd/private 2>/dev/null; do
         kill -0 "$nspawn_pid" 2>/dev/null ||
@@ -86,18 +103,45 @@ inside() {
 remove_system() {
     [ -z "$init_pid" ] || kill -KILL "$init_pid" 2>/dev/null || true
     [ -z "$nspawn_pid" ] || wait "$nspawn_pid" 2>/dev/null || true
+    [ -z "$root" ] || list_cgroups | xargs -I @ find @ -depth -type d -delete 2>/dev/null || true
     [ -z "$root" ] || rm -rf "$root"
     nspawn_pid='' init_pid='' root=''
 }
 
-# run_inside SCRIPT: runs its checks in a new system.
-run_inside() {
+# run_checks SCRIPT [ARGUMENT]
+run_checks() {
     local status=0
-    copy_system
-    boot
-    inside timeout --foreground "$limit_s" bash "/root/$1" || status=$?
+    inside timeout --foreground "$limit_s" bash "/root/$1" "${@:2}" || status=$?
     [ "$status" != 124 ] || echo "  FAILED  the next check has not ended within $limit_s seconds"
     [ "$status" = 0 ]
+}
+
+# run_inside SCRIPT: runs its checks in a new system.
+run_inside() {
+    copy_system
+    boot
+    run_checks "$1"
+    remove_system
+}
+
+# check_second_host MNT: run it in a subshell, which keeps the variables of the first host.
+check_second_host() {
+    nspawn_pid='' init_pid='' root=''
+    trap remove_system EXIT
+    copy_system
+    echo web2 >"$root/etc/hostname"
+    : >"$root/etc/machine-id"
+    boot --bind="$1:/mnt"
+    run_checks readme.sh second
+}
+
+check_readme() {
+    copy_system
+    echo web1 >"$root/etc/hostname"
+    chmod 777 "$root/mnt"
+    boot
+    run_checks readme.sh first
+    (check_second_host "$root/mnt")
     remove_system
 }
 
@@ -106,6 +150,8 @@ trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 prepare
 run_inside dist.sh
+run_inside precheck.sh
+check_readme
 check_ways
 run_inside checks.sh
 check_shutdown

@@ -32,7 +32,7 @@ struct certs_fault {
     char text[320];  /* what is wrong with it */
 };
 
-/* The files of struct certs that are to be read. `rlockd -t` omits those that only the service has. */
+/* The files of struct certs to read. `rlockd -t` omits those that only the service has. */
 struct certs_files {
     const char *ca_file, *ca_path, *cert_file, *key_file;
 };

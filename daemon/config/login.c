@@ -162,9 +162,8 @@ static char *login_load_option(struct config_reading *reading, enum option_name 
                      fault, file.origin);
     } else if (option == OPTION_IS_redis_password_file && login_is_default_file(reading, path)) {
         config_fault(reading, place,
-                     "[redis] password_file: %s; or remove this option, because the service uses "
-                     "that file by default",
-                     fault);
+                     "[redis] password_file: remove this option, because the service gets that "
+                     "file from systemd, and uses it by default");
     } else {
         config_fault(reading, place, "[%s] password_file: %s", section, fault);
     }
@@ -191,8 +190,7 @@ static bool login_find_credential(const struct config_reading *reading, char ret
 }
 
 /* Like secret_read(), but a missing or empty file is no fault, and leaves *ret as it is. */
-static const char *login_read_default(const struct config_reading *reading, const char *path,
-                                      char **ret)
+static const char *login_read_default(struct config_reading *reading, const char *path, char **ret)
 {
     struct service_file file = {.view = SERVICE_SAME};
     struct stat st;
@@ -204,6 +202,11 @@ static const char *login_read_default(const struct config_reading *reading, cons
         *ret = login_make_placeholder();
     } else if (file.view == SERVICE_COPY) {
         fault = file.fd >= 0 ? secret_read_fd(file.fd, ret) : NULL;
+        login_check_readers(reading, file.origin, LOGIN_FOR_ROOT);
+        if (fault == secret_empty && file.hides_fallback) {
+            config_warn((struct config_place){.path = file.origin},
+                        "remove this empty file, because it hides the password that the unit sets");
+        }
     } else if (stat(path, &st) == 0 && st.st_size > 0) {
         fault = secret_read(path, ret);
     }
@@ -222,7 +225,7 @@ static char *login_load_default(struct config_reading *reading, const char *path
         return login_make_placeholder();
     }
     if (fault != NULL) {
-        config_advise(reading, place, "is not used: this path %s", fault);
+        config_advise(reading, place, "is not used; the path of a password %s", fault);
         return NULL;
     }
     size_t len = password != NULL ? strlen(password) : 0;
@@ -251,10 +254,14 @@ void login_load_passwords(struct config_reading *reading)
     } else if (redis->password == NULL && (has_credential || source != NULL)) {
         redis->password = login_load_default(reading, has_credential ? credential : source);
         redis->is_password_default = true;
+        if (redis->password != NULL) {
+            reading->derived[OPTION_IS_redis_password_file] =
+                "default, so the service's password file is used";
+        }
     }
     reading->config->sentinel.password =
         login_load_option(reading, OPTION_IS_sentinel_password_file);
-    if (source == NULL) {
+    if (source == NULL || reading->n_faults > 0) { /* an error can have other advice */
         return;
     }
     /* An unused file can still contain the right password. */

@@ -62,7 +62,7 @@ void config_advise(struct config_reading *reading, struct config_place place, co
 
 /* Whether this process has the daemon's permissions. Anybody can run a test. */
 bool config_is_daemon_user(const struct config_reading *reading);
-/* Returns what the daemon will find at the path. Only a test gets another view than SERVICE_SAME. */
+/* Returns what the daemon will find at the path. Outside a test, that is SERVICE_SAME. */
 struct service_file config_locate(const struct config_reading *reading, const char *path);
 /* The same for the file that an option names. If the service will lack that file, adds an error
  * and returns SERVICE_UNKNOWN, so that the caller does not read it. */

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <glob.h>
 #include <grp.h>
 #include <limits.h>
 #include <pwd.h>
@@ -17,6 +18,8 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#define SERVICE_HOMES "/home /root /run/user"
 
 enum { SERVICE_CREDENTIALS_SINCE = 247 }; /* the version of systemd */
 
@@ -27,10 +30,11 @@ struct service_list {
 
 struct service_credential {
     struct service_credential *earlier;
-    char *pattern;    /* matches the paths at which the service finds the credential */
-    char *source;     /* the file that systemd copies; NULL: the content is unknown */
-    int fd;           /* of `source`; -1: there is no such file */
-    bool is_fallback; /* it counts only if LoadCredential= finds no file */
+    char *pattern;       /* matches the paths at which the service finds the credential */
+    char *source;        /* the file that systemd copies; NULL: the content is unknown */
+    int fd;              /* of `source`; -1: there is no such file */
+    bool is_fallback;    /* it counts only if LoadCredential= finds no file */
+    bool is_placeholder; /* the fallback of the shipped unit, which is an empty line */
 };
 
 struct service {
@@ -40,7 +44,10 @@ struct service {
     struct service_list more_groups;
     struct service_list variables;      /* NAME=VALUE; a later one overrides an earlier one */
     struct service_list variable_files; /* they override `variables` */
-    struct service_list hidden, mounted;
+    struct service_list missing_files;  /* required files with variables */
+    struct service_list closed;         /* directories that the service cannot enter */
+    struct service_list emptied;        /* directories in which it sees only what is `mounted` */
+    struct service_list mounted;
     struct service_credential *last_credential;
 };
 
@@ -100,6 +107,34 @@ static void service_add_mounts(struct service *service, char *mounts)
     }
 }
 
+/* The value is like "/etc/default/rlockd* (ignore_errors=no)". */
+static void service_add_variable_files(struct service *service, char *value)
+{
+    char *blank = strrchr(value, ' ');
+    if (blank == NULL) {
+        return;
+    }
+    *blank = '\0';
+    glob_t found = {0};
+    if (glob(value, 0, NULL, &found) != 0 && strcmp(blank + 1, "(ignore_errors=no)") == 0) {
+        service_list_add(&service->missing_files, value, strlen(value));
+    }
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        service_list_add(&service->variable_files, found.gl_pathv[i], strlen(found.gl_pathv[i]));
+    }
+    globfree(&found);
+}
+
+static void service_warn_of_other_file(const struct service *service, const char *command)
+{
+    char *file = alloc_printf("/etc/rlockd/%s.conf ", service->name);
+    if (strstr(command, file) == NULL) {
+        log_warning("the ExecStart= of %s.service does not name the file that is being checked",
+                    service->name);
+    }
+    free(file);
+}
+
 static void service_on_property(struct service *service, const char *key, char *value)
 {
     if (value[0] == '\0') {
@@ -119,16 +154,18 @@ static void service_on_property(struct service *service, const char *key, char *
         service->directory = alloc_printf("%s", value + strspn(value, "!"));
     } else if (strcmp(key, "Environment") == 0) {
         service_list_add_words(&service->variables, value);
-    } else if (strcmp(key, "EnvironmentFiles") == 0) { /* PATH (ignore_errors=no) */
-        const char *end = strrchr(value, ' ');
-        service_list_add(&service->variable_files, value, end != NULL ? (size_t)(end - value) : 0);
-    } else if (strcmp(key, "ProtectHome") == 0) {
-        bool hides = strcmp(value, "yes") == 0 || strcmp(value, "tmpfs") == 0;
-        service_list_add_words(&service->hidden, hides ? "/home /root /run/user" : "");
+    } else if (strcmp(key, "EnvironmentFiles") == 0) {
+        service_add_variable_files(service, value);
+    } else if (strcmp(key, "ExecStart") == 0) {
+        service_warn_of_other_file(service, value);
+    } else if (strcmp(key, "ProtectHome") == 0 && strcmp(value, "yes") == 0) {
+        service_list_add_words(&service->closed, SERVICE_HOMES);
+    } else if (strcmp(key, "ProtectHome") == 0 && strcmp(value, "tmpfs") == 0) {
+        service_list_add_words(&service->emptied, SERVICE_HOMES);
     } else if (strcmp(key, "PrivateTmp") == 0) {
-        service_list_add_words(&service->hidden, strcmp(value, "no") != 0 ? "/tmp /var/tmp" : "");
+        service_list_add_words(&service->emptied, strcmp(value, "no") != 0 ? "/tmp /var/tmp" : "");
     } else if (strcmp(key, "InaccessiblePaths") == 0) {
-        service_list_add_words(&service->hidden, value);
+        service_list_add_words(&service->closed, value);
     } else if (strcmp(key, "BindPaths") == 0 || strcmp(key, "BindReadOnlyPaths") == 0) {
         service_add_mounts(service, value);
     }
@@ -188,9 +225,6 @@ static void service_on_setting(struct service *service, const char *key, char *v
         return;
     }
     const char *id = strsep(&value, ":");
-    if (value != NULL && strcmp(value, "\\n") == 0) {
-        return; /* the shipped unit's placeholder for a missing file */
-    }
     struct service_credential *credential = alloc_zeroed(1, sizeof(*credential));
     if (value != NULL && strcmp(key, "LoadCredential") == 0) {
         credential->source = service_find_source(service, value);
@@ -201,6 +235,7 @@ static void service_on_setting(struct service *service, const char *key, char *v
                                        is_file || is_fallback ? "" : "*");
     credential->fd = is_file ? open(credential->source, O_RDONLY | O_CLOEXEC | O_NONBLOCK) : -1;
     credential->is_fallback = is_fallback;
+    credential->is_placeholder = value != NULL && strcmp(value, "\\n") == 0;
     credential->earlier = service->last_credential;
     service->last_credential = credential;
 }
@@ -216,19 +251,23 @@ static char *service_trim(char *text)
 
 typedef void service_line_fn(struct service *service, const char *key, char *value);
 
-/* Passes each line KEY=VALUE to the function. */
+/* Passes each line KEY=VALUE to the function. A backslash at its end continues a line. */
 static void service_parse(struct service *service, FILE *file, service_line_fn *on_line)
 {
-    char *line = NULL;
+    char *text = NULL;
     size_t cap = 0;
-    while (getline(&line, &cap, file) >= 0) {
-        char *value = line;
+    char *rest = getdelim(&text, &cap, '\0', file) >= 0 ? text : NULL;
+    for (char *at = rest; at != NULL && (at = strstr(at, "\\\n")) != NULL;) {
+        memmove(at, at + 2, strlen(at + 2) + 1);
+    }
+    while (rest != NULL) {
+        char *value = strsep(&rest, "\n");
         char *key = strsep(&value, "=");
         if (value != NULL) {
             on_line(service, service_trim(key), service_trim(value));
         }
     }
-    free(line);
+    free(text);
 }
 
 static void service_run_systemctl(struct service *service, const char *verb,
@@ -357,7 +396,9 @@ void service_free(struct service *service)
     service_list_deinit(&service->more_groups);
     service_list_deinit(&service->variables);
     service_list_deinit(&service->variable_files);
-    service_list_deinit(&service->hidden);
+    service_list_deinit(&service->missing_files);
+    service_list_deinit(&service->closed);
+    service_list_deinit(&service->emptied);
     service_list_deinit(&service->mounted);
     free(service->user);
     free(service->group);
@@ -387,7 +428,8 @@ static struct service_file service_locate_credential(const struct service *servi
                                                      const char *path)
 {
     const struct service_credential *loaded = service_find_credential(service, path, false);
-    bool has_fallback = service_find_credential(service, path, true) != NULL;
+    const struct service_credential *fallback = service_find_credential(service, path, true);
+    bool has_fallback = fallback != NULL && !fallback->is_placeholder;
     if (loaded == NULL) {
         return (struct service_file){.view =
                                          has_fallback ? SERVICE_UNKNOWN : SERVICE_NO_CREDENTIAL};
@@ -395,7 +437,23 @@ static struct service_file service_locate_credential(const struct service *servi
     if (loaded->source == NULL || (loaded->fd < 0 && has_fallback)) {
         return (struct service_file){.view = SERVICE_UNKNOWN};
     }
-    return (struct service_file){.view = SERVICE_COPY, .origin = loaded->source, .fd = loaded->fd};
+    return (struct service_file){.view = SERVICE_COPY,
+                                 .origin = loaded->source,
+                                 .fd = loaded->fd,
+                                 .hides_fallback = has_fallback};
+}
+
+const char *service_find_missing_file(const struct service *service)
+{
+    for (const struct service_credential *at = service->last_credential; at != NULL;
+         at = at->earlier) {
+        bool is_required = service_find_credential(service, at->pattern, false) == at &&
+                           service_find_credential(service, at->pattern, true) == NULL;
+        if (is_required && at->source != NULL && at->fd < 0) {
+            return at->source;
+        }
+    }
+    return service->missing_files.n > 0 ? service->missing_files.items[0] : NULL;
 }
 
 static bool service_is_below(const char *path, const char *directory)
@@ -426,10 +484,14 @@ struct service_file service_locate(const struct service *service, const char *pa
     if (secret_is_credential(path)) {
         return service_locate_credential(service, path);
     }
+    const char *hidden = service_find_directory(&service->closed, path);
+    if (hidden != NULL) {
+        return (struct service_file){.view = SERVICE_HIDDEN, .origin = hidden};
+    }
     if (service_find_directory(&service->mounted, path) != NULL) {
         return (struct service_file){.view = SERVICE_UNKNOWN};
     }
-    const char *hidden = service_find_directory(&service->hidden, path);
+    hidden = service_find_directory(&service->emptied, path);
     return (struct service_file){.view = hidden != NULL ? SERVICE_HIDDEN : SERVICE_SAME,
                                  .origin = hidden};
 }

@@ -22,6 +22,8 @@ struct service *service_enter(const char *name);
 void service_free(struct service *service); /* accepts NULL */
 
 const char *service_user(const struct service *service);
+/* Returns a missing file without which systemd does not start the service, or NULL. */
+const char *service_find_missing_file(const struct service *service);
 
 enum service_view {
     SERVICE_SAME,          /* the service sees the same file as this process */
@@ -35,7 +37,8 @@ enum service_view {
 struct service_file {
     enum service_view view;
     const char *origin;
-    int fd; /* SERVICE_COPY: `origin`, as root has opened it; -1: it does not exist */
+    int fd;              /* SERVICE_COPY: `origin`, as root has opened it; -1: it does not exist */
+    bool hides_fallback; /* SERVICE_COPY: the unit also sets the credential, in vain */
 };
 
 /* Returns what the service finds at the path. */

@@ -125,7 +125,6 @@ link_programs() {
 add_configuration() {
     file=/etc/rlockd/rlockd.conf
     mkdir -p -- "$root$file.d"
-    restore_configuration "$root/etc/rlockd"
     add_password_file "$root/etc/rlockd"
     if is_missing "$root$file"; then
         cat -- "$archive$file" >"$root$file.new"
@@ -136,6 +135,7 @@ add_configuration() {
 install_or_upgrade() {
     check_archive
     check_host archive "$prefix"
+    restore_configuration "$root/etc/rlockd"
     files=$(list_files)
     copy_files
     unit_directory=$(choose_unit_directory)

@@ -54,6 +54,7 @@ keep_changed_units() {
         fi
         if is_edited "$root$local_units/$unit"; then
             keep_file "$unit"
+            echo "A unit in $admin_units hides that of each upgrade, until you remove it."
         fi
     done
     for drop_in in "$root$local_units"/rlockd[.@]*.d/*.conf; do

@@ -183,10 +183,20 @@ is_missing() {
 # restore_configuration DIRECTORY: `rpm -e` renames a changed rlockd.conf. With the default one, the
 # host would no longer share its locks.
 restore_configuration() {
+    [ -z "$(list_installations)" ] || return 0 # an upgrade keeps what is in effect
     if is_missing "$1/rlockd.conf" && [ -f "$1/rlockd.conf.rpmsave" ]; then
         cp -p -- "$1/rlockd.conf.rpmsave" "$1/rlockd.conf"
         echo "$1/rlockd.conf is restored from rlockd.conf.rpmsave."
     fi
+}
+
+# The shipped unit sets an empty line, which does not count.
+has_password_in_unit() {
+    for directory in /etc /run /lib /usr/lib /usr/local/lib; do
+        grep -hs '^[[:space:]]*SetCredential[A-Za-z]* *= *redis-password:' \
+            "$root$directory"/systemd/system/rlockd.service \
+            "$root$directory"/systemd/system/rlockd.service.d/*.conf || true
+    done | grep -qv ':.n$'
 }
 
 # add_password_file DIRECTORY
@@ -195,9 +205,8 @@ add_password_file() {
     if [ -n "$root" ] && [ ! -e "$root/etc/passwd" ]; then
         return
     fi
-    # systemd prefers even an empty file to a password in a drop-in.
-    if grep -qs '^SetCredential[A-Za-z]* *= *redis-password:' \
-        "$root"/etc/systemd/system/rlockd.service.d/*.conf; then
+    # systemd prefers even an empty file to a password in the unit.
+    if has_password_in_unit; then
         return
     fi
     if is_missing "$1/rlockd.password"; then

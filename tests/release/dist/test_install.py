@@ -160,8 +160,18 @@ class Install(SystemStage):
 
     def test_no_empty_file_hides_the_password_of_a_drop_in(self):
         setting = "[Service]\nSetCredentialEncrypted=redis-password: k6iUCUh0\n"
-        self.write("etc/systemd/system/rlockd.service.d/password.conf", setting)
-        self.inside(f"{INSTALL}; test ! -e /{PASSWORD}")
+        for name in [
+            "etc/systemd/system/rlockd.service",
+            "etc/systemd/system/rlockd.service.d/password.conf",
+            "usr/lib/systemd/system/rlockd.service.d/password.conf",
+        ]:
+            self.write(name, setting)
+            self.inside(f"{INSTALL}; test ! -e /{PASSWORD}; rm /{name}")
+
+    def test_an_upgrade_revives_no_configuration_of_an_rpm(self):
+        self.inside(f"{INSTALL}; rm /{CONFIGURATION}")
+        self.write(f"{CONFIGURATION}.rpmsave", "[lease]\nprefix = stale:\n")
+        self.assertNotIn("stale:", self.inside(f"{INSTALL}; rlockd --show-config"))
 
     def test_moving_the_units_keeps_the_administrators_files(self) -> None:
         self.inside(

@@ -110,6 +110,7 @@ configuration_files() {
     refused "move the password to $etc/rlockd.password"
     chmod 640 $conf
     refused 'as the user rlockd'
+    grep 'chmod a+rX' said
     chgrp rlockd $conf
     accepted
     rlockd -t 2>&1 | grep "$conf: other users can read the password"
@@ -119,6 +120,10 @@ configuration_files() {
     chmod 755 $etc/rlockd.conf.d
     echo '[lease]' >/home/local.conf
     ln -sf /home/local.conf $conf
+    refused 'systemd hides /home'
+    rm -r $etc/rlockd.conf.d
+    mkdir /home/empty
+    ln -s /home/empty $etc/rlockd.conf.d
     refused 'systemd hides /home'
 }
 
@@ -135,6 +140,8 @@ hidden_directories() {
     override ProtectHome=read-only
     accepted
     tls 'ca_file = /root/ca'
+    override BindReadOnlyPaths=/root/ca
+    refused 'systemd hides /root'
     override ProtectHome=tmpfs BindReadOnlyPaths=/root/ca
     accepted
     configure '[redis]' 'url = unix:///tmp/redis.sock'
@@ -181,6 +188,17 @@ other_credentials() {
     accepted
     override LoadCredential= SetCredential=redis-password:s3cret
     accepted
+    configure
+    override LoadCredential=unused:/missing
+    refused '/missing: does not exist'
+    override SetCredential=redis-password:s3cret
+    rlockd -t 2>&1 | grep 'rlockd.password: remove this empty file'
+    override LoadCredential=redis-password:$etc/key
+    chmod 644 $etc/key
+    rlockd -t 2>&1 | grep "$etc/key: other users can read"
+    override
+    rm $etc/rlockd.password
+    accepted
 }
 
 variables() {
@@ -195,6 +213,17 @@ variables() {
     configure '[tls]' 'min_version = 1.3'
     override Environment=RLOCKD_REDIS_URL=nonsense EnvironmentFile=$etc/variables
     accepted
+    configure
+    override "EnvironmentFile=-$etc/*.env"
+    accepted
+    override "EnvironmentFile=$etc/*.env"
+    refused '*.env: does not exist'
+    echo RLOCKD_LEASE_TTL=7 >$etc/a.env
+    refused RLOCKD_LEASE_TTL
+    printf 'RLOCKD_LEASE_TTL=7\\\ns\n' >$etc/a.env
+    accepted
+    override ExecStart= 'ExecStart=/usr/sbin/rlockd -c /etc/other.conf'
+    rlockd -t 2>&1 | grep 'does not name the file'
 }
 
 an_instance() {
@@ -213,7 +242,7 @@ no_credentials() {
     override LoadCredential= SetCredential=
     echo s3cret >$etc/rlockd.password
     accepted
-    rlockd -t 2>&1 | grep "is not used: .*chown the file to the daemon's user"
+    rlockd -t 2>&1 | grep "is not used; .*chown the file to the daemon's user"
     chown rlockd $etc/rlockd.password
     [ "$(rlockd -t 2>&1)" = "$etc/rlockd.conf: ok" ]
     redis-cli config set requirepass s3cret
@@ -235,7 +264,7 @@ row the_shipped_credential "the credential is judged by the file that systemd wi
 row a_user_of_redis "a user of Redis needs a password, which can be the default one"
 row advice_for_secrets "the advice for a password or key leads to a service that starts"
 row configuration_files "the service must be able to read the configuration"
-row hidden_directories "so must it the files in directories that systemd hides"
+row hidden_directories "files in the directories that systemd hides are refused"
 row relative_paths "a relative path begins in the directory of the service"
 row users_and_groups "the user and the groups are those of the unit"
 row other_credentials "so are the credentials"

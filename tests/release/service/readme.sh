@@ -103,7 +103,7 @@ sed -i s/url/uri/ $conf                            |error  |uri: there is no suc
 sed -i s,redis://,, $conf                          |error  |local.conf:2: [redis] url
 sed -i s,//,//:secret@, $conf                      |error  |move the password to
 echo password_file = $etc/rlockd.password >>$conf  |error  |remove this option
-echo password = secret >>$conf                     |error  |password: there is no such option
+echo password = secret >>$conf                     |error  |belongs in $etc/rlockd.password
 chmod 600 $conf                                    |error  |local.conf: cannot be opened
 mv $conf $conf.txt                                 |warning|local.conf.txt
 mv $conf $etc                                      |warning|$etc/local.conf: is ignored

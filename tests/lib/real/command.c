@@ -321,12 +321,32 @@ void command_expect_status(struct command *shell, int status)
 
 /* --- its end ---------------------------------------------------------------------------------- */
 
+/* The command line of the process, for a message. */
+static const char *command_describe(const struct command *command)
+{
+    static char words[160];
+    char path[64];
+    snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)command->pid);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ck_assert_int_ge(fd, 0);
+    ssize_t len = read(fd, words, sizeof(words) - 1);
+    close(fd);
+    for (ssize_t i = 0; i < len - 1; i++) {
+        if (words[i] == '\0') {
+            words[i] = ' ';
+        }
+    }
+    return words;
+}
+
 static int command_reap(struct command *command)
 {
     struct pollfd end = {.fd = (int)syscall(SYS_pidfd_open, command->pid, 0), .events = POLLIN};
     int status;
     ck_assert_int_ge(end.fd, 0);
-    ck_assert_msg(poll(&end, 1, AWAIT_MS_MAX) == 1, "has not ended");
+    if (poll(&end, 1, AWAIT_MS_MAX) != 1) {
+        ck_abort_msg("has not ended: %s", command_describe(command));
+    }
     close(end.fd);
     ck_assert_int_eq(waitpid(command->pid, &status, 0), command->pid);
     if (command->in_fd >= 0 && command->in_fd != command->out_fd) {

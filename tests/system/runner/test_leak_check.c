@@ -7,6 +7,7 @@
  */
 
 #include "tests/lib/await.h"
+#include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 
 #include <check.h>
@@ -14,6 +15,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/wait.h>
 
 Suite *test_leak_check_suite(void);
@@ -37,11 +39,17 @@ static bool has_exited(const struct command *command)
 
 START_TEST(test_program_exits_in_spite_of_sigcont)
 {
-    char program[PATH_MAX]; /* rlock or rlockd */
-    snprintf(program, sizeof(program), "%s%s", rlock_program(), _i == 0 ? "" : "d");
+    char rlockd[PATH_MAX];
+    snprintf(rlockd, sizeof(rlockd), "%sd", rlock_program());
+    const char *const rows[][5] = {
+        {rlockd, "--version"},
+        {rlock_program(), "--version"},
+        {rlock_program(), "run", "k", "true"}, /* blocks SIGCONT */
+    };
+    setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
     use_one_processor();
     for (int i = 0; i < N_STARTS; i++) {
-        struct command *command = command_start((const char *[]){program, "--version", NULL});
+        struct command *command = command_start(rows[_i]);
         int64_t end_ms = await_now_ms() + AWAIT_MS_MAX;
         while (!has_exited(command) && await_now_ms() < end_ms) {
             (void)kill(command->pid, SIGCONT); /* no ck_assert, which writes to a file each time */
@@ -55,8 +63,7 @@ END_TEST
 Suite *test_leak_check_suite(void)
 {
     Suite *suite = suite_create("leak_check");
-    TCase *tcase = tcase_create("leak_check");
-    tcase_add_loop_test(tcase, test_program_exits_in_spite_of_sigcont, 0, 2);
-    suite_add_tcase(suite, tcase);
+    TCase *tcase = scene_case(suite, "leak_check", scene_open_default);
+    tcase_add_loop_test(tcase, test_program_exits_in_spite_of_sigcont, 0, 3);
     return suite;
 }

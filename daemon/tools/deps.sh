@@ -37,6 +37,7 @@ if [ "${1-}" = --optional ]; then
         python3-django python3-pytest-xdist
         dbus-x11 dbus-bin dbus-daemon less nano sudo time python3-pytest musl-tools runsc"
     packages="$packages esbuild node-express jq rpm busybox-static"
+    packages="$packages default-jdk-headless junit5 libquartz2-java"
     shift
 fi
 if [ "${1-}" = --cross ]; then

@@ -35,6 +35,7 @@ static const char *skip_package_of(const char *program)
         const char *program, *package;
     } others[] = {
         {"go", "golang-go"},
+        {"javac", "default-jdk-headless"},
         {"node", "nodejs"},
         {"php", "php-cli"},
         /* Without PHPUnit, its tests cannot report what else they need. */
@@ -55,6 +56,14 @@ void skip_unless_program(const char *program)
     const char *argv[] = {"sh", "-c", "command -v \"$0\"", program, NULL};
     if (command_wait(command_start(argv)) != 0) {
         skip_for_packages(skip_package_of(program));
+    }
+}
+
+void skip_unless_jdk(void)
+{
+    skip_unless_program("javac");
+    if (system("javac --release 17 --version >/dev/null 2>&1") != 0) {
+        skip_for_lack_of("JDK 17");
     }
 }
 

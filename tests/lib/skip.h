@@ -22,6 +22,9 @@ _Noreturn void skip_for_lack_of(const char *what);
 _Noreturn void skip_for_packages(const char *packages);
 
 void skip_unless_program(const char *program);
+
+/* With a JDK for Java 17, `make check` has built rlock.jar in the build directory. */
+void skip_unless_jdk(void);
 void skip_unless_root(void);
 /* A system without /etc/hosts might not resolve that name. */
 void skip_unless_localhost(void);

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+package rlock;
+
+import java.util.List;
+import java.util.stream.Collectors;
+
+/**
+ * An error in the terms of the protocol. It becomes an exception in the caller's thread, so that
+ * the stack trace shows the call.
+ */
+record Failure(String reason, String why, String message, JsonObject data) {
+    static final Failure CLOSED = ofOutage("the client was closed");
+    static final Failure NO_REPLY = ofOutage("rlockd has not replied");
+    static final Failure RELEASED =
+            new Failure("not_held", "released", "the lock was released before", JsonObject.EMPTY);
+    static final Failure INTERRUPTED_JOB =
+            new Failure("cancelled", "", "interrupted before the job began", JsonObject.EMPTY);
+
+    private static final int SHOWN_KEYS_MAX = 5;
+
+    static Failure ofReply(JsonObject reply) {
+        JsonObject error = reply.object("error");
+        JsonObject data = error.object("data");
+        String why = data.text("why");
+        Failure failure = new Failure(data.text("reason"), why, error.text("message"), data);
+        return failure.isLoss() ? ofLoss(why, data) : failure;
+    }
+
+    static Failure ofOutage(String message) {
+        return new Failure("unavailable", "", message, JsonObject.EMPTY);
+    }
+
+    static Failure ofLoss(String why) {
+        return ofLoss(why, JsonObject.EMPTY);
+    }
+
+    static Failure ofLoss(String why, JsonObject data) {
+        // The first use of + takes milliseconds, which would delay the notice of the loss.
+        return new Failure("not_held", why, "the lock was lost: ".concat(why), data);
+    }
+
+    static String formatKeys(List<String> keys) {
+        String shown = keys.stream()
+                .limit(SHOWN_KEYS_MAX).map(Json::format).collect(Collectors.joining(", "));
+        if (keys.size() > SHOWN_KEYS_MAX) {
+            shown += ", and " + (keys.size() - SHOWN_KEYS_MAX) + " more";
+        }
+        return (keys.size() == 1 ? "[key " : "[keys ") + shown + "]";
+    }
+
+    RlockException toException(List<String> keys) {
+        if (isLoss()) {
+            return new LostException(this, keys);
+        }
+        return switch (reason.equals("timeout") ? data.text("cause") : reason) {
+            case "held" -> new HeldException(this, keys);
+            case "unavailable", "shutting_down" -> new UnavailableException(this, keys);
+            default -> new RlockException(this, keys);
+        };
+    }
+
+    /** Returns the message, with the details that the daemon has sent beside it. */
+    String describe() {
+        // The daemon's message for a timeout names wait_ms, which the caller has not typed.
+        String text = reason.equals("timeout") ? "timed out waiting for the lock" : message;
+        for (String detail : List.of(data.text("limit"), data.text("last_error"))) {
+            if (!text.contains(detail)) {
+                text += ": " + detail;
+            }
+        }
+        return text + Holder.parse(data).map(holder -> " (held by " + holder + ")").orElse("");
+    }
+
+    private boolean isLoss() {
+        return reason.equals("not_held") && !why.equals("released");
+    }
+}

@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+package rlock;
+
+import java.time.Duration;
+import java.util.Collection;
+import java.util.Map;
+import java.util.Objects;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/**
+ * A lock that was granted. It belongs to no thread, so any thread can use or close it.
+ *
+ * <p>Each action for an event runs in a background thread, and is allowed to block or to use the
+ * client. If the event has already happened, the action starts at once. An interrupt has no effect
+ * on the methods of a lease, and stays pending.
+ */
+public final class Lease implements AutoCloseable {
+    private final Session session;
+    private final LockRequest request;
+    private final JsonObject fences;
+    private final AtomicBoolean isClosed = new AtomicBoolean();
+
+    /** Waits for the grant of a request that was submitted. */
+    private Lease(Session session, LockRequest request) {
+        this.session = session;
+        this.request = request;
+        fences = request.awaitResult().object("fences");
+    }
+
+    static Lease acquire(Session session, Collection<String> keys, Options options)
+            throws InterruptedException {
+        LockRequest request = new LockRequest(session, keys, options);
+        if (Thread.interrupted()) {
+            throw new InterruptedException();
+        }
+        session.runLocked(() -> session.submit(request));
+        try {
+            request.awaitInterruptibly();
+        } catch (InterruptedException e) {
+            if (session.getLocked(request::withdraw)) {
+                throw e;
+            }
+            // The reply came first. To drop a grant would leave its cooldown without any work.
+            Thread.currentThread().interrupt();
+        }
+        return new Lease(session, request);
+    }
+
+    static Lease acquireUninterruptibly(Session session, Collection<String> keys, Options options) {
+        LockRequest request = new LockRequest(session, keys, options);
+        session.runLocked(() -> session.submit(request));
+        return new Lease(session, request);
+    }
+
+    /**
+     * Returns the fencing token. Storage is safe if it rejects any write whose token is lower than
+     * the highest it has seen.
+     *
+     * @return the token of the key, or of the first key that was passed to {@code acquire}
+     */
+    public long fence() {
+        return fence(request.keys().get(0));
+    }
+
+    /**
+     * Returns the fencing token of one of several keys.
+     *
+     * @param key a key of this lease
+     * @return the token of that key
+     */
+    public long fence(String key) {
+        if (!fences.has(key)) {
+            throw new IllegalArgumentException(Json.format(key) + " is not a key of " + this);
+        }
+        return fences.number(key);
+    }
+
+    /**
+     * Checks the lock, normally without asking the daemon. If the lease seems to have expired
+     * during a pause of the program, the daemon gets about a second to confirm it.
+     *
+     * @return true if the lock is certainly held at this moment; false is final
+     */
+    public boolean isValid() {
+        return session.getLocked(request::confirm);
+    }
+
+    /**
+     * Checks whether the lock might soon be lost.
+     *
+     * @return true from the warning of {@link #onAtRisk} until the next renewal
+     */
+    public boolean isAtRisk() {
+        return session.getLocked(request.atRisk()::isSet);
+    }
+
+    /**
+     * Adds an action for the loss of the lock. A loss does not interrupt any thread by itself.
+     *
+     * @param action what stops the work
+     * @return this lease
+     */
+    public Lease onLost(Runnable action) {
+        return subscribe(request.lost(), action);
+    }
+
+    /**
+     * Adds an action for each time that renewals fail until only 40% of the ttl is left. A loss can
+     * also come without this warning.
+     *
+     * @param action what prepares the work for a loss
+     * @return this lease
+     */
+    public Lease onAtRisk(Runnable action) {
+        return subscribe(request.atRisk(), action);
+    }
+
+    /**
+     * Adds an action for the first time that others wait for the lock, on any host.
+     *
+     * @param action what lets the work end early
+     * @return this lease
+     * @throws IllegalStateException if the lock was acquired without {@link Options#wanted}
+     */
+    public Lease onWanted(Runnable action) {
+        if (!request.options().has("wanted")) {
+            throw new IllegalStateException("onWanted() needs a lock with Options.wanted()");
+        }
+        return subscribe(request.wanted(), action);
+    }
+
+    /**
+     * Renews the lease now, which proves that Redis still has it.
+     *
+     * @throws LostException if the lock was lost
+     */
+    public void refresh() {
+        refreshWith(Map.of());
+    }
+
+    /**
+     * Changes the text that others see in {@code rlock list}.
+     *
+     * @param note at most 256 bytes in UTF-8
+     * @throws LostException if the lock was lost
+     */
+    public void setNote(String note) {
+        refreshWith(Options.DEFAULT.note(note).params());
+    }
+
+    /**
+     * Changes the time limit of {@link Options#maxHold}.
+     *
+     * @param time how long the lock can still be held, from now on
+     * @throws LostException if the lock was lost
+     */
+    public void setMaxHold(Duration time) {
+        refreshWith(Options.DEFAULT.maxHold(time).params());
+    }
+
+    /**
+     * Sets a cooldown that takes effect at the release. Unlike {@link Options#atLeast}, it can
+     * depend on the success of the work.
+     *
+     * @param atLeast how long after the grant the key stays locked, up to 7 days
+     * @throws IllegalStateException if the lock is not exclusive, or the lease is closed
+     */
+    public void rest(Duration atLeast) {
+        // The daemon would refuse such a release as a whole, and so keep the lock.
+        long atLeastMs = Arguments.toMillis("rest", atLeast, Options.COOLDOWN_MAX);
+        if (request.options().has("mode") || request.options().has("limit")) {
+            throw new IllegalStateException("rest() needs an exclusive lock");
+        }
+        if (isClosed.get()) {
+            throw new IllegalStateException("rest() must precede close()");
+        }
+        session.runLocked(() -> request.setCooldown(atLeastMs));
+    }
+
+    /**
+     * Releases the lock, even if it throws. Further calls do nothing. If the daemon is away for
+     * more than 5 seconds, the release is delivered in the background.
+     *
+     * @throws LostException if the lock had been lost, so that the work was not protected
+     */
+    @Override
+    public void close() {
+        if (!isClosed.getAndSet(true)) {
+            session.getLocked(request::release).awaitOutcome();
+        }
+    }
+
+    @Override
+    public String toString() {
+        return "Lease " + Failure.formatKeys(request.keys()) + " with fencing token " + fence();
+    }
+
+    void requireValid() {
+        if (!isValid()) {
+            throw session.getLocked(request::whyNotHeld).toException(request.keys());
+        }
+    }
+
+    void recordSuccess() {
+        session.runLocked(request::recordSuccess);
+    }
+
+    private Lease subscribe(Event event, Runnable action) {
+        Objects.requireNonNull(action, "action");
+        session.runLocked(() -> event.subscribe(action));
+        return this;
+    }
+
+    private void refreshWith(Map<String, Object> changes) {
+        requireValid();
+        Request refresh = new RefreshRequest(session, request, changes);
+        session.runLocked(() -> session.submit(refresh));
+        refresh.awaitFailure();
+        requireValid(); // a loss during the call matters more than the reply
+        refresh.awaitResult();
+    }
+}

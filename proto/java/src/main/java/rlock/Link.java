@@ -1,0 +1,249 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+package rlock;
+
+import java.io.IOException;
+import java.net.BindException;
+import java.net.UnixDomainSocketAddress;
+import java.nio.channels.Selector;
+import java.nio.file.Path;
+import java.security.SecureRandom;
+import java.util.HexFormat;
+import java.util.LinkedHashMap;
+import java.util.Map;
+
+/**
+ * Connects a session to each daemon that comes, and knows that daemon's defaults and clock. A slow
+ * daemon is never disconnected, because that would end the session with all its locks.
+ */
+final class Link {
+    /** How long a daemon can take to start, or to send a reply that is due. */
+    static final long REPLY_MS = 5000;
+
+    private static final long RESTART_MS = 60_000; // how long requests wait for a daemon to return
+    private static final long RETRY_MIN_MS = 5;
+    private static final long RETRY_MAX_MS = 500;
+    private static final long USUAL_WAIT_MS = 30_000; // the daemon's default, until it has told it
+    private static final int NAME_BYTES = 16;
+    private static final String HELLO_ID = "hello";
+
+    interface Listener {
+        void onOpen();
+
+        void onMessage(JsonObject message);
+
+        /** The connection has ended, or an attempt to connect has failed. */
+        void onBreak(boolean keepsLocks);
+    }
+
+    //     DOWN --> GREETING --> OPEN
+    //      ^          |          |
+    //      +----------+----------+
+    private enum State { DOWN, GREETING, OPEN }
+
+    private final UnixDomainSocketAddress address;
+    private final Selector selector;
+    private final Listener listener;
+    private final String name = randomName();
+
+    private State state = State.DOWN;
+    private Connection connection; // null while the link is down
+    private Failure fault; // why the last attempt has failed; null once a daemon has replied
+    private long downSinceMs = Clock.nowMs();
+    private long retryAtMs = downSinceMs;
+    private long expectedUntilMs = downSinceMs; // requests wait for a missing daemon until then
+    private long helloSentMs;
+
+    // From the replies to hello.
+    private boolean keepsLocks; // the session outlives a connection
+    private long defaultWaitMs = USUAL_WAIT_MS;
+    private long attemptTimeoutMs;
+    private long clockAheadMs; // how far the daemon's clock is ahead of Clock, at most
+
+    Link(Path socket, Selector selector, Listener listener) {
+        address = UnixDomainSocketAddress.of(socket);
+        this.selector = selector;
+        this.listener = listener;
+    }
+
+    // --- the connection ---
+
+    boolean isOpen() {
+        return state == State.OPEN;
+    }
+
+    long connectAtMs() {
+        return state == State.DOWN ? retryAtMs : Clock.NEVER;
+    }
+
+    void connect() {
+        try {
+            connection = new Connection(address, selector);
+        } catch (IOException | UnsupportedOperationException e) {
+            handleBreak(describeAbsence(e.getMessage() + " (" + adviseOn(e) + ")"));
+            return;
+        }
+        sendHello(Map.of("name", name));
+        state = State.GREETING;
+    }
+
+    void send(Object id, String method, Map<String, Object> params) {
+        // The id precedes the parameters, so that the daemon finds it in a line that is too long.
+        Map<String, Object> message = new LinkedHashMap<>();
+        message.put("jsonrpc", "2.0");
+        message.put("id", id);
+        message.put("method", method);
+        message.put("params", params);
+        connection.send(Json.format(message));
+    }
+
+    /** Writes what is pending, and handles all messages that have arrived. */
+    void transfer() {
+        if (state == State.DOWN) {
+            return;
+        }
+        try {
+            connection.flush();
+            connection.receive(line -> handle(JsonParser.parse(line)));
+        } catch (IOException e) {
+            handleBreak(describeAbsence(e.getMessage()));
+        }
+    }
+
+    void close() {
+        if (connection != null) {
+            connection.close();
+        }
+        connection = null;
+        state = State.DOWN;
+    }
+
+    private void handleBreak(Failure cause) {
+        long nowMs = Clock.nowMs();
+        if (state == State.OPEN) {
+            downSinceMs = nowMs;
+            expectedUntilMs = nowMs + RESTART_MS;
+        }
+        retryAtMs = nowMs + Math.min(RETRY_MIN_MS + (nowMs - downSinceMs) / 4, RETRY_MAX_MS);
+        fault = cause;
+        close();
+        listener.onBreak(keepsLocks);
+    }
+
+    private void handle(JsonObject message) {
+        // An error without an id is about the whole connection.
+        if (message.has("method") || message.number("id") != 0) {
+            listener.onMessage(message);
+        } else if (!message.has("error")) {
+            handleHello(message.object("result"));
+        } else if (state == State.GREETING) {
+            handleBreak(describeRefusal(Failure.ofReply(message)));
+        }
+    }
+
+    // --- the greeting ---
+
+    private static String randomName() {
+        byte[] bytes = new byte[NAME_BYTES];
+        new SecureRandom().nextBytes(bytes);
+        return HexFormat.of().formatHex(bytes);
+    }
+
+    private void sendHello(Map<String, Object> params) {
+        helloSentMs = Clock.nowMs();
+        send(HELLO_ID, "hello", params);
+    }
+
+    private void handleHello(JsonObject result) {
+        JsonObject defaults = result.object("defaults");
+        compareClocks(defaults.number("now_ms"));
+        if (state == State.OPEN) {
+            return;
+        }
+        keepsLocks = result.object("session").number("grace_ms") > 0;
+        defaultWaitMs = defaults.number("wait_ms", Clock.NEVER);
+        attemptTimeoutMs = defaults.number("attempt_timeout_ms");
+        fault = null;
+        state = State.OPEN;
+        // With until_exit, a program keeps its locks if it is paused while the daemon restarts. The
+        // reply also compares the clocks more exactly, if the daemon was slow to accept.
+        sendHello(defaults.has("until_exit") ? Map.of("until_exit", true) : Map.of());
+        listener.onOpen();
+    }
+
+    /**
+     * The clocks differ in some containers. The daemon has read its clock since hello was sent, so
+     * a new offset errs on the side of ending locks early.
+     */
+    private void compareClocks(long daemonMs) {
+        long earliestMs = helloSentMs - Clock.ERROR_MS;
+        if (toLocalMs(daemonMs) < earliestMs || toLocalMs(daemonMs) > Clock.nowMs()) {
+            clockAheadMs = daemonMs - earliestMs;
+        }
+    }
+
+    // --- times ---
+
+    long toLocalMs(long daemonMs) {
+        return daemonMs - clockAheadMs;
+    }
+
+    long defaultWaitMs() {
+        return defaultWaitMs;
+    }
+
+    /** Returns how long a reply can take that needs one attempt in Redis for each key. */
+    long replyTimeMs(int keyCount) {
+        return Math.max(REPLY_MS, (keyCount + 1) * attemptTimeoutMs);
+    }
+
+    /** Returns when a request for a lock fails without a reply. */
+    long giveUpAtMs(long createdMs, long waitMs, int keyCount) {
+        long lateAtMs = Clock.NEVER;
+        if (waitMs != Clock.NEVER) {
+            lateAtMs = createdMs + waitMs + replyTimeMs(keyCount);
+        }
+        if (state != State.DOWN) {
+            return lateAtMs;
+        }
+        return Math.min(lateAtMs, Math.max(createdMs + REPLY_MS, expectedUntilMs));
+    }
+
+    // --- failures ---
+
+    /** Explains why a request has no reply. */
+    Failure describeSilence() {
+        boolean isSilent = state != State.DOWN && Clock.nowMs() - helloSentMs > RETRY_MAX_MS;
+        if (fault == null || isSilent) {
+            return Failure.ofOutage("rlockd at " + address + " does not respond");
+        }
+        return fault;
+    }
+
+    Failure describeTooOld(String need) {
+        return Failure.ofOutage("rlockd at " + address + " is too old: " + need);
+    }
+
+    private Failure describeRefusal(Failure refusal) {
+        if (refusal.reason().equals("invalid_params")) {
+            return describeTooOld("this library needs rlockd 0.3.0 or later");
+        }
+        return Failure.ofOutage(
+                "rlockd at " + address + " refuses the connection: " + refusal.describe());
+    }
+
+    private Failure describeAbsence(String cause) {
+        return Failure.ofOutage("no rlockd at " + address + ": " + cause);
+    }
+
+    private static String adviseOn(Exception cause) {
+        if (!System.getProperty("os.name").equals("Linux")) {
+            return "rlockd runs only on Linux: use a container";
+        }
+        if (cause instanceof BindException) { // the JDK's exception for EACCES
+            return "is the user in group rlockd?";
+        }
+        return "start rlockd, or set RLOCK_SOCKET to its socket; for tests, use `rlock sandbox`";
+    }
+}

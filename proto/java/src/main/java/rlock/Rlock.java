@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+package rlock;
+
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.Collection;
+import java.util.List;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.concurrent.locks.Lock;
+
+/**
+ * A client of the rlockd of this host. Create one for the whole program: all threads share its
+ * connection, and exclude each other as processes do.
+ *
+ * <pre>{@code
+ * try (Lease lease = rlock.acquire("order/42", Options.DEFAULT.maxHold(ofMinutes(1)))) {
+ *     ship(42, lease.fence());
+ * }
+ * }</pre>
+ *
+ * <p>A key has 1 to 512 bytes in UTF-8, and no control characters. Each request can fail with an
+ * {@link UnavailableException}, or with another {@link RlockException} if the daemon refuses it.
+ */
+public final class Rlock implements AutoCloseable {
+    private static final String DEFAULT_SOCKET = "/run/rlockd/rlockd.sock";
+
+    private final Session session;
+    private final ThreadLocks threadLocks;
+
+    /**
+     * Work that uses its lease.
+     *
+     * @param <E> the checked exception of the work, if it has one
+     */
+    @FunctionalInterface
+    public interface LeasedJob<E extends Exception> {
+        /**
+         * Does the work.
+         *
+         * @param lease the job's lock, which the work must not close
+         * @throws E if the work fails
+         */
+        void run(Lease lease) throws E;
+    }
+
+    /**
+     * Work without an argument.
+     *
+     * @param <E> the checked exception of the work, if it has one
+     */
+    @FunctionalInterface
+    public interface Job<E extends Exception> {
+        /**
+         * Does the work.
+         *
+         * @throws E if the work fails
+         */
+        void run() throws E;
+    }
+
+    /** Uses the socket in {@code RLOCK_SOCKET}, or else {@code /run/rlockd/rlockd.sock}. */
+    public Rlock() {
+        this(defaultSocket());
+    }
+
+    /**
+     * Uses the given daemon. The client connects at its first request.
+     *
+     * @param socket the daemon's Unix socket
+     */
+    public Rlock(Path socket) {
+        session = Session.start(socket);
+        threadLocks = new ThreadLocks(session);
+    }
+
+    /**
+     * Waits for a lock. The daemon renews it until the lease is closed or the program ends. The
+     * lock is not reentrant: a nested call for the same key waits for itself.
+     *
+     * @param key the name of the lock
+     * @param options the kind of the lock, and its times
+     * @return the lease, which the caller must close
+     * @throws HeldException if others held the key until the end of the wait
+     * @throws InterruptedException if the thread is interrupted, which withdraws the request
+     */
+    public Lease acquire(String key, Options options) throws InterruptedException {
+        return acquire(List.of(key), options);
+    }
+
+    /**
+     * Waits for several keys, which are acquired together or not at all.
+     *
+     * @param keys 1 to 32 different keys, in any order
+     * @param options the kind of the lock, and its times
+     * @return the lease, which the caller must close
+     * @throws HeldException if others held a key until the end of the wait
+     * @throws InterruptedException if the thread is interrupted, which withdraws the request
+     */
+    public Lease acquire(Collection<String> keys, Options options) throws InterruptedException {
+        return Lease.acquire(session, keys, options);
+    }
+
+    /**
+     * Acquires a lock if it is free. An interrupt has no effect on this call, and stays pending.
+     *
+     * @param key the name of the lock
+     * @param options the kind of the lock, and its times; the time to wait is ignored
+     * @return the lease, or nothing if the key is taken
+     */
+    public Optional<Lease> tryAcquire(String key, Options options) {
+        Options once = options.waitFor(Duration.ZERO);
+        try {
+            return Optional.of(Lease.acquireUninterruptibly(session, List.of(key), once));
+        } catch (HeldException e) {
+            return Optional.empty();
+        }
+    }
+
+    /**
+     * Returns an exclusive lock that belongs to a thread, and is reentrant. All results for one key
+     * are the same lock. It has no conditions.
+     *
+     * <p>If the lock was lost, each re-entry and the last {@code unlock} throw {@link
+     * LostException}. After that {@code unlock}, the thread can acquire the lock again. In an
+     * outage, {@code tryLock} throws {@link UnavailableException} instead of returning false.
+     *
+     * @param key the name of the lock. It must be a string, and has the type {@code Object} so that
+     *     this method fits Spring's {@code LockRegistry}.
+     * @return the lock, which this call does not acquire
+     */
+    public Lock obtain(Object key) {
+        // The text of another object can differ between hosts, which would then all get the lock.
+        if (!(key instanceof String name)) {
+            throw new IllegalArgumentException(
+                    "a key must be a String, not a " + key.getClass().getTypeName());
+        }
+        return threadLocks.forKey(Arguments.checkKey(name));
+    }
+
+    /**
+     * Runs the work on one replica in each period, and records the result for {@code rlock jobs}.
+     * Call this method from the scheduler of every replica. It needs rlockd 0.6.0 or later.
+     *
+     * <p>The work runs in the calling thread. It is a success if it returns while it still holds
+     * the lock, and without a pending interrupt. An interrupt before the work begins stays pending,
+     * and causes an {@link RlockException} with the reason {@code cancelled}.
+     *
+     * @param <E> the checked exception of the work, if it has one
+     * @param key the name of the job
+     * @param options the period, and the other terms of the job
+     * @param work the job
+     * @return false if the job was skipped, because it is running or has run in this period
+     * @throws E if the work has thrown it
+     * @throws LostException if the lock was lost during the work
+     */
+    public <E extends Exception> boolean runJob(String key, JobOptions options, LeasedJob<E> work)
+            throws E {
+        Objects.requireNonNull(work, "work");
+        Lease lease;
+        try {
+            lease = acquire(key, options.toLockOptions());
+        } catch (HeldException e) {
+            return false;
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            throw Failure.INTERRUPTED_JOB.toException(List.of(key));
+        }
+        try (lease) {
+            work.run(lease);
+            if (!Thread.currentThread().isInterrupted()) {
+                lease.recordSuccess();
+            }
+        }
+        return true;
+    }
+
+    /**
+     * Like {@link #runJob(String, JobOptions, LeasedJob)}, for work that does not use its lease.
+     *
+     * @param <E> the checked exception of the work, if it has one
+     * @param key the name of the job
+     * @param options the period, and the other terms of the job
+     * @param work the job
+     * @return false if the job was skipped
+     * @throws E if the work has thrown it
+     */
+    public <E extends Exception> boolean runJob(String key, JobOptions options, Job<E> work)
+            throws E {
+        Objects.requireNonNull(work, "work");
+        return runJob(key, options, lease -> work.run());
+    }
+
+    /**
+     * Releases all locks, fails the waiting and all later calls, and ends the client's thread. Open
+     * leases count as lost, so stop their work first. If the daemon is away for more than 5
+     * seconds, the releases are delivered in the background.
+     *
+     * <p>The end of the program also releases all locks. The client registers no shutdown hook,
+     * because other hooks might still be working under their locks.
+     */
+    @Override
+    public void close() {
+        session.close();
+    }
+
+    private static Path defaultSocket() {
+        String path = System.getenv("RLOCK_SOCKET");
+        return Path.of(path == null || path.isEmpty() ? DEFAULT_SOCKET : path);
+    }
+}

@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+package rlock;
+
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.channels.Selector;
+import java.nio.file.Path;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.LockSupport;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
+
+/**
+ * The client's side of a named session: the open requests, which outlive a connection, and the
+ * thread that reads, reconnects and watches the clock. That thread never runs the program's code.
+ *
+ * <p>One mutex guards the session, its link and its requests. Nothing blocks while it is held.
+ */
+final class Session implements Link.Listener {
+    /** A selector's timeout stands still while the machine sleeps, so it must not be long. */
+    private static final long SELECT_MAX_MS = 1000;
+
+    private static final long RETRY_MS = 10;
+
+    private final ReentrantLock mutex = new ReentrantLock();
+    private final Condition stepped = mutex.newCondition();
+    private final Map<Long, Request> requests = new LinkedHashMap<>(); // in the order of their ids
+    private final Selector selector;
+    private final Link link;
+
+    private long lastId;
+    private long timerMs = Clock.NEVER; // no request is due before this time
+    private boolean isClosed;
+
+    private Session(Path socket) throws IOException {
+        selector = Selector.open();
+        link = new Link(socket, selector, this);
+    }
+
+    static Session start(Path socket) {
+        try {
+            Session session = new Session(socket);
+            Threads.create("rlock-session", session::run).start();
+            return session;
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+    }
+
+    void runLocked(Runnable action) {
+        mutex.lock();
+        try {
+            action.run();
+        } finally {
+            mutex.unlock();
+        }
+    }
+
+    <T> T getLocked(Supplier<T> action) {
+        mutex.lock();
+        try {
+            return action.get();
+        } finally {
+            mutex.unlock();
+        }
+    }
+
+    /** The session's thread continues until a daemon has received all releases. */
+    void close() {
+        getLocked(this::endLocks).forEach(UnlockRequest::awaitDelivery);
+    }
+
+    // --- with the mutex ---
+
+    Link link() {
+        return link;
+    }
+
+    /** Opens a request. It is sent as soon as there is a connection. */
+    void submit(Request request) {
+        if (isClosed) {
+            request.fail(Failure.CLOSED);
+            return;
+        }
+        request.setId(++lastId);
+        requests.put(request.id(), request);
+        // The timer usually runs for an earlier request, so the thread need not wake up.
+        if (request.dueMs() < timerMs || !link.isOpen()) {
+            setTimerFor(request);
+            selector.wakeup();
+        }
+        request.send();
+    }
+
+    /** Closes a request. Later messages about it are ignored. */
+    void forget(Request request) {
+        requests.remove(request.id());
+    }
+
+    /** Lets the session's thread work until the condition is true. */
+    void waitUntil(BooleanSupplier condition) {
+        if (!condition.getAsBoolean()) {
+            selector.wakeup();
+        }
+        while (!condition.getAsBoolean()) {
+            stepped.awaitUninterruptibly();
+        }
+    }
+
+    @Override
+    public void onOpen() {
+        requests.values().forEach(this::setTimerFor); // the daemon's defaults might have changed
+        requests.values().forEach(Request::send);
+    }
+
+    @Override
+    public void onMessage(JsonObject message) {
+        boolean isReply = !message.has("method");
+        long id = isReply ? message.number("id") : message.object("params").number("lock");
+        Request request = requests.get(id);
+        if (request != null) {
+            request.handle(message);
+            setTimerFor(request);
+        }
+    }
+
+    @Override
+    public void onBreak(boolean keepsLocks) {
+        if (!keepsLocks) {
+            list(LockRequest.class).forEach(lock -> lock.lose(Failure.ofLoss("disconnected")));
+        }
+        requests.values().forEach(this::setTimerFor);
+    }
+
+    private void setTimerFor(Request request) {
+        timerMs = Math.min(timerMs, request.dueMs());
+    }
+
+    /** Returns a copy, because requests enter and leave the table while they are handled. */
+    private <T extends Request> List<T> list(Class<T> kind) {
+        return requests.values().stream().filter(kind::isInstance).map(kind::cast).toList();
+    }
+
+    /** Closes the session for the program, and returns the releases to wait for. */
+    private List<UnlockRequest> endLocks() {
+        // Waiting requests end first, or the releases would pass the locks on to them.
+        list(LockRequest.class).forEach(lock -> lock.refuse(Failure.CLOSED));
+        for (LockRequest lock : list(LockRequest.class)) {
+            lock.lose(Failure.ofLoss("closed"));
+            lock.release();
+        }
+        isClosed = true;
+        selector.wakeup();
+        return list(UnlockRequest.class).stream().filter(unlock -> !unlock.isSettled()).toList();
+    }
+
+    // --- the session's thread ---
+
+    private void run() {
+        try (selector) {
+            boolean isNeeded = true;
+            while (isNeeded) {
+                try {
+                    isNeeded = step();
+                } catch (OutOfMemoryError | InterruptedException e) {
+                    // The program might recover, and the end of this thread would free its locks.
+                    LockSupport.parkNanos(RETRY_MS * 1_000_000);
+                }
+            }
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        } finally {
+            runLocked(this::abandon);
+        }
+    }
+
+    /** Does what is due, and waits for more. Returns false when the session has ended. */
+    private boolean step() throws IOException, InterruptedException {
+        // Each attempt can overtake the mutex's queue, whose head might be a virtual thread that
+        // finds no free carrier.
+        if (!mutex.tryLock(RETRY_MS, TimeUnit.MILLISECONDS)) {
+            return true;
+        }
+        long wakeAtMs;
+        try {
+            // The clock is read first, so a timeout is decided with all input up to that time.
+            long nowMs = Clock.nowMs();
+            link.transfer();
+            if (!requests.isEmpty() && nowMs >= link.connectAtMs()) {
+                link.connect();
+            }
+            if (nowMs >= timerMs) {
+                handleTimeouts(nowMs);
+            }
+            stepped.signalAll();
+            if (isClosed && requests.isEmpty()) {
+                return false;
+            }
+            wakeAtMs = requests.isEmpty() ? timerMs : Math.min(timerMs, link.connectAtMs());
+        } finally {
+            mutex.unlock();
+        }
+        select(wakeAtMs);
+        return true;
+    }
+
+    private void handleTimeouts(long nowMs) {
+        for (Request request : List.copyOf(requests.values())) {
+            if (nowMs >= request.dueMs()) {
+                request.handleTimeout(nowMs);
+            }
+        }
+        timerMs = requests.values().stream().mapToLong(Request::dueMs).min().orElse(Clock.NEVER);
+    }
+
+    private void select(long wakeAtMs) throws IOException {
+        if (wakeAtMs == Clock.NEVER) {
+            selector.select(key -> { });
+        } else {
+            long timeoutMs = Math.max(1, Math.min(wakeAtMs - Clock.nowMs(), SELECT_MAX_MS));
+            selector.select(key -> { }, timeoutMs);
+        }
+    }
+
+    /** Leaves no holder unaware and no caller waiting, even if the thread has failed. */
+    private void abandon() {
+        link.close();
+        endLocks();
+        requests.values().forEach(request -> request.fail(Failure.CLOSED));
+        stepped.signalAll();
+    }
+}

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+package rlock;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.Lock;
+
+/** The reentrant locks of a client. Only the daemon queues threads; this class counts entries. */
+final class ThreadLocks {
+    private static final Options FOREVER = Options.DEFAULT.waitForever();
+    private static final Options ONCE = Options.DEFAULT.waitFor(Duration.ZERO);
+
+    private final Session session;
+
+    /** A key can have two entries: a thread that has lost the lock, and the next holder. */
+    private final Map<Owner, Hold> holds = new ConcurrentHashMap<>();
+
+    private record Owner(Thread thread, String key) { }
+
+    private record Hold(Lease lease, long depth) { }
+
+    ThreadLocks(Session session) {
+        this.session = session;
+    }
+
+    Lock forKey(String key) {
+        return new KeyLock(key);
+    }
+
+    private final class KeyLock implements Lock {
+        private final String key;
+
+        KeyLock(String key) {
+            this.key = key;
+        }
+
+        @Override
+        public void lock() {
+            enterUninterruptibly(FOREVER);
+        }
+
+        @Override
+        public void lockInterruptibly() throws InterruptedException {
+            enter(FOREVER);
+        }
+
+        @Override
+        public boolean tryLock() {
+            try {
+                enterUninterruptibly(ONCE);
+                return true;
+            } catch (HeldException e) {
+                return false;
+            }
+        }
+
+        @Override
+        public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
+            try {
+                enter(Options.DEFAULT.waitFor(Duration.ofNanos(unit.toNanos(time))));
+                return true;
+            } catch (HeldException e) {
+                return false;
+            }
+        }
+
+        @Override
+        public void unlock() {
+            Hold hold = holds.get(owner());
+            if (hold == null) {
+                throw new IllegalMonitorStateException(
+                        "this thread does not hold the lock " + Failure.formatKeys(List.of(key)));
+            }
+            if (hold.depth() > 1) {
+                holds.put(owner(), new Hold(hold.lease(), hold.depth() - 1));
+            } else {
+                holds.remove(owner());
+                hold.lease().close();
+            }
+        }
+
+        @Override
+        public Condition newCondition() {
+            throw new UnsupportedOperationException("a distributed lock has no conditions");
+        }
+
+        @Override
+        public String toString() {
+            return "Lock " + Failure.formatKeys(List.of(key));
+        }
+
+        private void enter(Options options) throws InterruptedException {
+            if (Thread.interrupted()) {
+                throw new InterruptedException();
+            }
+            if (!reenter()) {
+                Lease lease = Lease.acquire(session, List.of(key), options);
+                holds.put(owner(), new Hold(lease, 1));
+            }
+        }
+
+        private void enterUninterruptibly(Options options) {
+            if (!reenter()) {
+                Lease lease = Lease.acquireUninterruptibly(session, List.of(key), options);
+                holds.put(owner(), new Hold(lease, 1));
+            }
+        }
+
+        /** Returns false if this thread does not have the lock yet. */
+        private boolean reenter() {
+            Hold hold = holds.get(owner());
+            if (hold == null) {
+                return false;
+            }
+            // Spring's leader election detects a loss only by locking again. It unlocks after an
+            // exception, but not after a result of false.
+            hold.lease().requireValid();
+            holds.put(owner(), new Hold(hold.lease(), hold.depth() + 1));
+            return true;
+        }
+
+        private Owner owner() {
+            return new Owner(Thread.currentThread(), key);
+        }
+    }
+}

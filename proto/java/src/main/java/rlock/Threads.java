@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+package rlock;
+
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.Executor;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+
+/** The library's threads. They neither keep the JVM alive nor inherit thread-local values. */
+final class Threads {
+    private static final long IDLE_MAX_MS = 1000;
+
+    private Threads() { }
+
+    static Thread create(String name, Runnable work) {
+        Thread thread = new Thread(null, work, name, 0, false);
+        thread.setDaemon(true);
+        return thread;
+    }
+
+    /** Returns a pool that has no threads while it is idle, and drops tasks that find no room. */
+    static Executor createPool(String name, int threadsMax, BlockingQueue<Runnable> queue) {
+        return new ThreadPoolExecutor(0, threadsMax, IDLE_MAX_MS, TimeUnit.MILLISECONDS, queue,
+                work -> create(name, work), new ThreadPoolExecutor.DiscardPolicy());
+    }
+}

@@ -12,6 +12,7 @@ BENCH_LIB := $(call obj,$(sort $(wildcard tests/bench/lib/*.c)))
 # OLD=PATH: measures that rlockd in the same run.
 # ROWS="redis keys": only these groups of rows; run.sh lists the groups.
 bench: all $(BENCH_BIN) ## compare the speed with programs that lock directly: 20 minutes
+	@+! $(has_jdk) || $(MAKE) -s jar
 	@RLOCK_BUILD=$(BUILD) tests/bench/run.sh
 
 # ROWS="history readers": only the groups of rows whose quantity has one of these words.

@@ -59,6 +59,7 @@ describe() {
     python) echo 'rlockd, from Python' ;;
     node) echo 'rlockd, from Node.js' ;;
     go) echo 'rlockd, from Go' ;;
+    java) echo 'rlockd, from Java' ;;
     semaphore) echo 'rlock run --limit 4' ;;
     pool) echo 'rlock run --any 0-3' ;;
     one_waiter) echo 'one waiter' ;;

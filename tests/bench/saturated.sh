@@ -3,10 +3,10 @@
 # SPDX-FileCopyrightText: The rlockd authors
 #
 # A part of run.sh: the loads in which clients lock and unlock without a pause. The clients are
-# those of contend.c, and of peer.py, peer.cjs and peer.go for other languages.
+# those of contend.c, and of peer.py, peer.cjs, peer.go and Peer.java for other languages.
 
 peers='' # the installed Redis libraries that can run many clients
-pairs='' # each installed Redis library, a comma, and our module for the same language
+pairs='' # each installed Redis library, a comma, and our module for its language; and go,java
 
 find_peers() {
     if python3 -c 'import redis' 2>/dev/null; then
@@ -22,6 +22,10 @@ find_peers() {
         GO111MODULE=off GOPATH=$dir/go:$gocode GOCACHE=$dir/cache \
             go build -o "$dir/peer" "$here/peer.go"
         pairs="$pairs go-redis,go"
+    fi
+    if [ -e "$dir/peer" ] && [ -e "$build/rlock.jar" ]; then
+        javac -cp "$build/rlock.jar" -d "$dir" "$here/Peer.java"
+        pairs="$pairs go,java"
     fi
 }
 
@@ -48,6 +52,7 @@ measure_saturated() {
     redis-py | python) run_client python3 "$here/peer.py" "$who" "$2" "$sockets" "$3" "$ms" ;;
     node-redlock | node) run_client node "$here/peer.cjs" "$who" "$2" "$sockets" "$3" "$ms" ;;
     go-redis | go) run_client "$dir/peer" "$who" "$2" "$sockets" "$ms" ;;
+    java) run_client java -cp "$build/rlock.jar:$dir" Peer "$2" "$sockets" "$ms" ;;
     *) contend "$manner" "$2" "$sockets" "$3" "$ms" "$redis_pid" "$dir/redis.sock" ;;
     esac
 }
@@ -59,12 +64,17 @@ saturate() {
 }
 
 # languages LOAD local|remote KEYS PYTHON-MUST-BE OTHERS-MUST-BE: each module beside the library
-# that its programs would use otherwise
+# that its programs would use otherwise. Debian has no such library for Java, which is beside Go.
 languages() {
     for pair in $pairs; do
         saturate "$rounds" "${pair%,*} ${pair#*,}" "$2" "$3" 1
+        case $pair in
+        *,python) must_be=$4 ;;
+        *,java) must_be='<= 1.5' ;;
+        *) must_be=$5 ;;
+        esac
         # shellcheck disable=SC2016 # for awk
-        compare "$1" '(1e6 / $1)' python "$4" node "$5" go "$5"
+        compare "$1" '(1e6 / $1)' "${pair#*,}" "$must_be"
     done
 }
 

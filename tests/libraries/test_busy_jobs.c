@@ -42,6 +42,7 @@ static const struct busy_language {
     {"go", "cd tests/libraries/go; GOCACHE=$BUILD/go go build -o $PROGRAM case_client.go",
      "exec $PROGRAM", BUSY_STOPPED},
     {"php", NULL, "exec php -n tests/libraries/php/case_client.php", BUSY_READING},
+    {"javac", NULL, "exec tests/libraries/java/run.sh CaseClient", BUSY_STOPPED},
 };
 
 static struct command *busy_start_script(const char *script)
@@ -56,6 +57,8 @@ static void busy_prepare(const struct busy_language *language)
     skip_unless_program(language->program);
     if (strcmp(language->program, "cc") == 0) {
         skip_if_instrumented();
+    } else if (strcmp(language->program, "javac") == 0) {
+        skip_unless_jdk();
     }
     char *build = realpath(getenv("RLOCK_BUILD") != NULL ? getenv("RLOCK_BUILD") : "build", NULL);
     ck_assert_ptr_nonnull(build);

@@ -36,6 +36,7 @@ static const struct {
     {"node", "exec node tests/libraries/node/case_client.mjs"},
     {"go", CASES_IN_GO},
     {"php", "exec php -n tests/libraries/php/case_client.php"},
+    {"javac", "exec tests/libraries/java/run.sh CaseClient"},
 };
 
 static const char *cases_where; /* the line of the file, for failures */
@@ -163,6 +164,8 @@ START_TEST(test_cases)
     skip_unless_program(cases_clients[_i].program);
     if (strcmp(cases_clients[_i].program, "cc") == 0) {
         skip_if_instrumented();
+    } else if (strcmp(cases_clients[_i].program, "javac") == 0) {
+        skip_unless_jdk();
     }
     char *build = realpath(getenv("RLOCK_BUILD") != NULL ? getenv("RLOCK_BUILD") : "build", NULL);
     setenv("BUILD", build, 1);

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Checks that every argument of the five libraries, and every flag of rlock, has a test.
+"""Checks that every argument of the six libraries, and every flag of rlock, has a test.
 
 The arguments are read from the sources, as pairs of a function or struct and a name. A test names
 its arguments in a comment, "Effect of Lock.refresh(ttl, note)". The options of a lock need no
@@ -122,6 +122,16 @@ def php_arguments() -> Iterator[Argument]:
                 yield from ((function, name) for name in re.findall(r"\$(\w+)", params))
 
 
+def java_arguments() -> Iterator[Argument]:
+    """Those of the public classes. The interface Lock dictates its own."""
+    for path in Path("proto/java/src").rglob("*.java"):
+        source = without_comments(read(str(path)))
+        if re.search(r"^public ", source, re.M):
+            for method, params in re.findall(r"^    public [^(={]*?(\w+)\((.*?)\)", source, re.M):
+                function = method if method == path.stem else f"{path.stem}.{method}"
+                yield from ((function, name) for name in re.findall(r"(\w+)(?:,|$)", params))
+
+
 def tested_arguments(tests: str, options: str, row: Optional[str]) -> Set[Argument]:
     tested = {(options, name) for name in re.findall(row, tests, re.M)} if row else set()
     for function, names in re.findall(r"Effect of ([\w.]+)\(([\w, ]+)\)", tests):
@@ -141,6 +151,7 @@ LIBRARIES = [
     (node_arguments, "tests/libraries/node/test_arguments.mjs", "LockOptions", r"^  \[{ (\w+): "),
     (go_arguments, "proto/go/arguments_test.go", "Options", r"^\t{rlock\.Options{(\w+): "),
     (php_arguments, "tests/libraries/php/ArgumentsTest.php", "", None),  # has no table of options
+    (java_arguments, "tests/libraries/java/rlock/*Test.java", "", None),
 ]
 
 

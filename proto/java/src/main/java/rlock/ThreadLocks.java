@@ -4,6 +4,7 @@
 package rlock;
 
 import java.time.Duration;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
@@ -13,7 +14,10 @@ import java.util.concurrent.locks.Lock;
 
 /** The reentrant locks of a client. Only the daemon queues threads; this class counts entries. */
 final class ThreadLocks {
-    private static final Options FOREVER = Options.DEFAULT.waitForever();
+    /** The contract of Lock allows no limit on the attempts, whatever the daemon's default. */
+    private static final Options FOREVER =
+            Options.DEFAULT.waitForever().with("retry", Collections.singletonMap("max", null));
+
     private static final Options ONCE = Options.DEFAULT.waitFor(Duration.ZERO);
 
     private final Session session;
@@ -62,12 +66,18 @@ final class ThreadLocks {
 
         @Override
         public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
-            try {
-                enter(Options.DEFAULT.waitFor(Duration.ofNanos(unit.toNanos(time))));
-                return true;
-            } catch (HeldException e) {
-                return false;
-            }
+            long leftNanos = Math.max(0, unit.toNanos(time));
+            long endNanos = System.nanoTime() + leftNanos;
+            do {
+                try {
+                    enter(FOREVER.waitFor(Duration.ofNanos(leftNanos)));
+                    return true;
+                } catch (HeldException e) {
+                    // The daemon counts whole milliseconds, so it can give up a moment early.
+                    leftNanos = endNanos - System.nanoTime();
+                }
+            } while (leftNanos > 0);
+            return false;
         }
 
         @Override

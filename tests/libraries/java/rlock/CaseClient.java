@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+package rlock;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.time.Duration.ofMillis;
+import static rlock.Options.DEFAULT;
+
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import java.util.logging.Logger;
+
+/** Runs proto/cases.txt: one call and one outcome a line. It borrows the library's JSON classes. */
+final class CaseClient {
+    private static final Logger LOGGER = Logger.getLogger("rlock");
+
+    private final Rlock rlock = new Rlock();
+    private Lease lease;
+
+    public static void main(String[] args) throws Exception {
+        LOGGER.setUseParentHandlers(false); // the test would take a warning for an outcome
+        CaseClient client = new CaseClient();
+        BufferedReader input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
+        for (String line = input.readLine(); line != null; line = input.readLine()) {
+            try {
+                System.out.println(Json.format(client.call(JsonParser.parse(line))));
+            } catch (RlockException e) {
+                System.out.println(Json.format(Map.of("error", e.reason())));
+            }
+        }
+    }
+
+    private Map<String, Object> call(JsonObject call) throws InterruptedException {
+        String name = call.text("call");
+        Semaphore event = new Semaphore(0);
+        switch (name) {
+            case "lock" -> lease = acquire(call);
+            case "refresh" -> lease.refresh();
+            case "note" -> lease.setNote(call.text("note"));
+            case "unlock" -> lease.close();
+            case "lost" -> lease.onLost(event::release);
+            case "wanted" -> lease.onWanted(event::release);
+            default -> { }
+        }
+        return switch (name) {
+            case "lock" -> Map.of("fence", lease.fence());
+            case "valid" -> Map.of("valid", lease.isValid());
+            case "lost", "wanted" -> Map.of(name, event.tryAcquire(5, TimeUnit.MINUTES));
+            default -> Map.of();
+        };
+    }
+
+    private Lease acquire(JsonObject call) throws InterruptedException {
+        Options options = DEFAULT;
+        for (String name : call.members().keySet()) {
+            long number = call.number(name);
+            options = switch (name) {
+                case "wait_ms" -> options.waitFor(ofMillis(number));
+                case "ttl_ms" -> options.ttl(ofMillis(number));
+                case "max_hold_ms" -> options.maxHold(ofMillis(number));
+                case "at_least_ms" -> options.atLeast(ofMillis(number));
+                case "limit" -> options.limit((int) number);
+                case "permits" -> options.permits((int) number);
+                case "note" -> options.note(call.text(name));
+                case "shared" -> options.shared();
+                case "wanted" -> options.wanted();
+                default -> options;
+            };
+        }
+        if (call.members().get("keys") instanceof List<?> keys) {
+            return rlock.acquire(keys.stream().map(String.class::cast).toList(), options);
+        }
+        return rlock.acquire(call.text("key"), options);
+    }
+}

@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+package rlock;
+
+import static java.time.Duration.ofDays;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
+import static rlock.Options.DEFAULT;
+
+import java.nio.file.Path;
+import java.util.Queue;
+import java.util.concurrent.Callable;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import java.util.logging.Logger;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/** What all tests share: a directory, the library's warnings, and ways to wait. */
+@Timeout(value = 4 * Fixture.LONG_SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+abstract class Fixture {
+    /** A time that a good run never needs. */
+    static final long LONG_SECONDS = 60;
+
+    static final Logger LOGGER = Logger.getLogger("rlock");
+    static final Options FOREVER = DEFAULT.waitForever();
+    static final JobOptions DAILY = JobOptions.oncePer(ofDays(1));
+
+    final Queue<String> warnings = new ConcurrentLinkedQueue<>();
+
+    @TempDir
+    Path directory;
+
+    /** A call in a thread of its own. */
+    record Task<T>(Thread thread, FutureTask<T> future) {
+        T get() throws Exception {
+            return future.get(2 * LONG_SECONDS, TimeUnit.SECONDS);
+        }
+
+        <E extends Throwable> E failure(Class<E> type) {
+            Throwable cause = assertThrows(ExecutionException.class, this::get).getCause();
+            return assertInstanceOf(type, cause);
+        }
+    }
+
+    @BeforeEach
+    void captureWarnings() {
+        LOGGER.setUseParentHandlers(false);
+        LOGGER.setFilter(entry -> warnings.add(entry.getMessage()));
+    }
+
+    static <T> Task<T> spawn(Callable<T> call) {
+        FutureTask<T> future = new FutureTask<>(call);
+        Thread thread = Threads.create("task", future);
+        thread.start();
+        return new Task<>(thread, future);
+    }
+
+    static Task<Void> spawnAction(Runnable action) {
+        return spawn(() -> {
+            action.run();
+            return null;
+        });
+    }
+
+    static void await(Callable<Boolean> condition) throws Exception {
+        long endNanos = System.nanoTime() + TimeUnit.SECONDS.toNanos(LONG_SECONDS);
+        while (!condition.call()) {
+            assertTrue(System.nanoTime() < endNanos, "the condition never became true");
+            Thread.sleep(10);
+        }
+    }
+
+    static void await(Semaphore event) throws InterruptedException {
+        assertTrue(event.tryAcquire(LONG_SECONDS, TimeUnit.SECONDS), "the event never came");
+    }
+
+    static void awaitLoss(Lease lease) throws InterruptedException {
+        Semaphore lost = new Semaphore(0);
+        lease.onLost(lost::release);
+        await(lost);
+    }
+
+    static void assertContains(String part, String text) {
+        assertTrue(text.contains(part), () -> text + " lacks " + part);
+    }
+
+    /** tests/libraries/test_java.c reads from the message what is missing. */
+    static void need(String what, boolean isPresent) {
+        assumeTrue(isPresent, "needs <" + what + ">");
+    }
+}

@@ -1,0 +1,242 @@
+// SPDX-License-Identifier: MIT
+// SPDX-FileCopyrightText: The rlockd authors
+
+package rlock;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static rlock.Options.DEFAULT;
+
+import java.io.IOException;
+import java.net.StandardProtocolFamily;
+import java.net.UnixDomainSocketAddress;
+import java.nio.channels.ServerSocketChannel;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.Semaphore;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** The test plays the daemon, for the messages and races that a real one cannot be made to show. */
+class ProtocolTest extends Fixture {
+    private static final long HOUR_MS = 3_600_000;
+
+    private ServerSocketChannel server;
+    private Rlock client;
+    private Wire wire;
+    private long clockAheadMs;
+
+    @BeforeEach
+    void listen() throws IOException {
+        server = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
+        server.bind(UnixDomainSocketAddress.of(directory.resolve("sock")));
+        client = new Rlock(directory.resolve("sock"));
+    }
+
+    @AfterEach
+    void stopListening() throws IOException {
+        server.close();
+    }
+
+    @Test
+    void aGrantThatCrossesAnInterruptIsReleased() throws Exception {
+        Task<Lease> waiter = spawn(() -> client.acquire("k", FOREVER));
+        JsonObject lock = accept("lock");
+        waiter.thread().interrupt();
+        waiter.failure(InterruptedException.class);
+        grant(lock, HOUR_MS);
+        assertEquals(Map.of("lock", 1L), expect("unlock").object("params").members());
+
+        reply(accept("unlock"), Map.of()); // the next daemon gets it, too
+        client.close();
+        assertNull(wire.receive());
+    }
+
+    @Test
+    void aJobIsResentWithItsRemainingWaitAndThenWithoutJob() throws Exception {
+        Semaphore work = new Semaphore(0);
+        Task<Boolean> job = spawn(() -> client.runJob("k", DAILY, () -> work.acquire()));
+        JsonObject first = accept("lock");
+        refuse(first, "shutting_down", "");
+        JsonObject second = accept("lock");
+        assertTrue(first.object("params").number("wait_ms") > 60_000);
+        assertTrue(second.object("params").number("wait_ms")
+                < first.object("params").number("wait_ms"));
+
+        notifyOf("lost", Map.of("reason", "forced")); // about a grant that never arrived
+        grant(second, HOUR_MS);
+        await(work::hasQueuedThreads);
+        JsonObject params = accept("lock").object("params");
+        assertTrue(params.has("had") && !params.has("job"));
+        work.release();
+        JsonObject unlock = expect("unlock");
+        assertEquals(0, unlock.object("params").number("exit_status", -1));
+        reply(unlock, Map.of());
+        assertTrue(job.get());
+    }
+
+    @Test
+    void aLostJobIsNoSuccess() throws Exception {
+        Task<Boolean> job = spawn(() -> client.runJob("k", DAILY, Fixture::awaitLoss));
+        grant(accept("lock"), HOUR_MS);
+        notifyOf("lost", Map.of("reason", "deleted"));
+        JsonObject unlock = expect("unlock");
+        assertEquals(1, unlock.object("params").number("exit_status"));
+        reply(unlock, Map.of());
+        job.failure(LostException.class);
+    }
+
+    @Test
+    void aJobNeverFallsBackOnAnOldDaemon() throws Exception {
+        Task<Boolean> job = spawn(() -> client.runJob("k", DAILY, () -> { }));
+        refuse(accept("lock"), "invalid_params", "lock has no parameter \"job\"");
+        assertContains("scheduled jobs need rlockd 0.6.0 or later",
+                job.failure(UnavailableException.class).getMessage());
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {
+        "needs rlockd 0.3.0|{'id':'hello','error':{'data':{'reason':'invalid_params'}}}",
+        "refuses the connection: full|{'id':null,'error':{'message':'full'}}",
+        "not a JSON object|-ERR unknown command",
+    })
+    void aRefusedConnectionNamesItsCause(String row) {
+        String[] cells = row.replace('\'', '"').split("\\|");
+        spawn(() -> {
+            while (true) {
+                try (Wire refused = new Wire(server.accept())) {
+                    refused.write((cells[1] + "\n").getBytes(UTF_8));
+                }
+            }
+        });
+        assertContains(cells[0],
+                assertThrows(UnavailableException.class, client.obtain("k")::lock).getMessage());
+    }
+
+    @Test
+    void aRenewalWithdrawsAWarning() throws Exception {
+        Semaphore warned = new Semaphore(0);
+        Lease lease = hold(HOUR_MS).onAtRisk(warned::release);
+        notifyOf("of_a_later_version", Map.of("share", 0.5));
+        for (int hours = 2; hours <= 3; hours++) {
+            notifyOf("at_risk", Map.of());
+            await(warned);
+            assertTrue(lease.isAtRisk() && lease.isValid());
+            notifyOf("safe", Map.of("valid_until_ms", nowMs() + hours * HOUR_MS));
+            await(() -> !lease.isAtRisk());
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(longs = {-2 * HOUR_MS, 2 * HOUR_MS})
+    void aLockExpiresByTheClockOfItsDaemon(long aheadMs) throws Exception {
+        clockAheadMs = aheadMs;
+        Lease lease = hold(HOUR_MS);
+        assertTrue(lease.isValid());
+        notifyOf("renewed", Map.of("valid_until_ms", nowMs()));
+        awaitLoss(lease);
+        assertTrue(expect("lock").object("params").has("had"));
+    }
+
+    @Test
+    void aLostLeaseThatIsNeverClosedEndsWithItsValidity() throws Exception {
+        hold(4000);
+        notifyOf("lost", Map.of("reason", "max_hold"));
+        await(() -> wire.receive().text("method").equals("unlock"));
+    }
+
+    @Test
+    void anUnknownLockWasReleasedIfItWasValid() throws Exception {
+        Task<?> release = spawnAction(hold(HOUR_MS)::close);
+        expect("unlock");
+        refuse(accept("unlock"), "not_held", "unknown");
+        release.get();
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"unknown", "deleted"})
+    void aReleaseCanRevealALoss(String why) throws Exception {
+        Task<?> release = spawnAction(hold(why.equals("unknown") ? -HOUR_MS : HOUR_MS)::close);
+        JsonObject request = wire.receive();
+        while (!request.text("method").equals("unlock")) {
+            request = wire.receive();
+        }
+        refuse(request, "not_held", why);
+        release.failure(LostException.class);
+    }
+
+    @Test
+    void aFullSocketNeitherBlocksNorLosesRequests() throws Exception {
+        hold(HOUR_MS);
+        List<String> keys = IntStream.range(0, 32).mapToObj(i -> i + "ü".repeat(255)).toList();
+        for (int i = 0; i < 40; i++) {
+            Task<Lease> waiter = spawn(() -> client.acquire(keys, FOREVER));
+            await(() -> waiter.thread().getState() == Thread.State.WAITING);
+            waiter.thread().interrupt();
+            waiter.failure(InterruptedException.class);
+        }
+        for (int i = 0; i < 40; i++) {
+            assertEquals(keys, expect("lock").object("params").members().get("keys"));
+            expect("unlock");
+        }
+    }
+
+    private long nowMs() {
+        return Clock.nowMs() + clockAheadMs;
+    }
+
+    /** Ends the previous connection, greets the next one, and returns its first request. */
+    private JsonObject accept(String method) throws IOException {
+        if (wire != null) {
+            wire.close();
+        }
+        wire = new Wire(server.accept());
+        for (String param : List.of("name", "until_exit")) {
+            JsonObject hello = expect("hello");
+            assertTrue(hello.object("params").has(param));
+            reply(hello, Map.of("session", Map.of("grace_ms", 60_000),
+                    "defaults", Map.of("now_ms", nowMs(), "until_exit", false)));
+        }
+        return expect(method);
+    }
+
+    private JsonObject expect(String method) throws IOException {
+        JsonObject request = wire.receive();
+        assertEquals(method, request.text("method"));
+        return request;
+    }
+
+    private Lease hold(long validMs) throws Exception {
+        Task<Lease> task = spawn(() -> client.acquire("k", DEFAULT));
+        grant(accept("lock"), validMs);
+        return task.get();
+    }
+
+    private void grant(JsonObject request, long validMs) throws IOException {
+        reply(request, Map.of("fences", Map.of("k", 7), "ttl_ms", validMs,
+                "valid_until_ms", nowMs() + validMs, "valid_for_ms", validMs));
+    }
+
+    private void reply(JsonObject request, Map<String, Object> result) throws IOException {
+        wire.send(Map.of("id", request.members().get("id"), "result", result));
+    }
+
+    private void refuse(JsonObject request, String reason, String detail) throws IOException {
+        wire.send(Map.of("id", request.number("id"), "error",
+                Map.of("message", detail, "data", Map.of("reason", reason, "why", detail))));
+    }
+
+    private void notifyOf(String method, Map<String, Object> news) throws IOException {
+        Map<String, Object> params = new HashMap<>(news);
+        params.put("lock", 1);
+        wire.send(Map.of("method", method, "params", params));
+    }
+}

@@ -7,7 +7,7 @@ SCRIPTS    := .ci/run .ci/long conf/rlock.bash-completion \
     $(call below,daemon tests systemd,*.sh) $(sort $(wildcard systemd/debian/*.p*))
 ALL_C      := $(call below,daemon proto tests,*.[ch])
 LINTERS := clang-format clang-tidy shellcheck mandoc black mypy gofmt flake8 eslint tsc luacheck \
-    php phpcs
+    php phpcs javac javadoc checkstyle
 TIDY_FLAGS = -std=gnu11 $(ALL_CPPFLAGS) -Iproto $(PKG_CFLAGS)
 
 .PHONY: lint lint-new format node-module
@@ -42,6 +42,7 @@ lint: all man ## check the structure, the documents, and all code with its linte
 	tests/libraries/node/check_types.sh $(BUILD)
 	! gofmt -l proto tests | grep .
 	cd tests/libraries/go && GOCACHE=$(abspath $(BUILD))/go go vet . rlock
+	@+$(MAKE) --no-print-directory javadoc WERROR=1
 	@+$(MAKE) --no-print-directory lint-new FILES=
 	printf '%s\n' $(filter %.c,$(filter-out tests/%,$(ALL_C))) | grep -xFf tests/lint/old_files.txt | \
 	  xargs -P "$$(nproc)" -I FILE clang-tidy --quiet FILE -- $(TIDY_FLAGS) 2>/dev/null

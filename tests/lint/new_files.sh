@@ -11,6 +11,7 @@
 #     Python           black, flake8, and mypy outside tests/
 #     JavaScript       eslint
 #     PHP              phpcs, and native_types.php outside tests/
+#     Java             checkstyle, and all warnings of javac
 #     Lua              luacheck
 #     shell            shellcheck
 set -eu
@@ -31,7 +32,7 @@ run_linter() {
 # Leaves out what builds and package managers have made, and the inputs of the fuzzers.
 list_new_files() {
     find . \( -name .git -o -name node_modules -o -path './build*' -o -path "./${BUILD:-build}" \
-        -o -path ./proto/python/build -o -path ./proto/php/vendor \
+        -o -path ./proto/python/build -o -path ./proto/php/vendor -o -path ./proto/java/target \
         -o -path ./tests/stress/fuzz/corpus \) -prune -o -type f -printf '%P\n' |
         grep -vxFf "$here/old_files.txt" | sort
 }
@@ -42,6 +43,7 @@ language_of() {
     *.py | *.pyi) echo python ;;
     *.js | *.mjs | *.cjs) echo javascript ;;
     *.php) echo php ;;
+    *.java) echo java ;;
     *.lua) echo lua ;;
     *.sh | *.bash | *.bash-completion) echo shell ;;
     *)
@@ -85,6 +87,30 @@ lint_php() {
     run_linter phpcs -q -s --report=emacs --basepath=. "$@"
     mapfile -t sources < <(printf '%s\n' "$@" | grep -v '^tests/')
     run_linter php "$here/native_types.php" "${sources[@]}"
+}
+
+# The library is always compiled as a whole, because it is a module and all other files need it.
+# Each other directory is compiled by itself, and holds either one package or separate programs.
+lint_java() {
+    local classes class_path sources directory file
+    local javac=(javac --release 17 -encoding UTF-8 -proc:none -Xlint:all -Werror)
+    local -A sources_in
+    run_linter checkstyle -c .checkstyle.xml "$@"
+    classes=$(mktemp -d)
+    mapfile -t sources < <(find proto/java/src -name '*.java')
+    run_linter "${javac[@]}" -d "$classes/library" "${sources[@]}"
+
+    class_path=$classes/library$(printf ':/usr/share/java/%s.jar' junit-jupiter-{api,params} \
+        junit-platform-commons opentest4j apiguardian-api quartz2)
+    for file in "$@"; do
+        [[ $file == *proto/java/src/* ]] || sources_in[$(dirname "$file")]+=$file$'\n'
+    done
+    for directory in "${!sources_in[@]}"; do
+        mapfile -t sources < <(printf %s "${sources_in[$directory]}")
+        run_linter "${javac[@]}" -d "$classes/others" --class-path "$class_path" \
+            --source-path "$directory/.." "${sources[@]}"
+    done
+    rm -r "$classes"
 }
 
 # Prints the names that a Lua file defines at its top level.
@@ -142,6 +168,7 @@ for language in "${!files_in[@]}"; do
     python) lint_python "${files[@]}" ;;
     javascript) lint_javascript "${files[@]}" ;;
     php) lint_php "${files[@]}" ;;
+    java) lint_java "${files[@]}" ;;
     lua) lint_lua "${files[@]}" ;;
     shell) run_linter shellcheck --external-sources "${files[@]}" ;;
     esac

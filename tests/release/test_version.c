@@ -68,14 +68,17 @@ START_TEST(test_newer_commits_have_newer_versions)
 }
 END_TEST
 
-/* pip, npm and Composer install them from a checkout, without the Makefile. */
+/* pip, npm, Composer and Maven install them from a checkout, without the Makefile. */
 START_TEST(test_modules_have_the_version_of_the_release)
 {
     const char *argv[] = {"sh", "-euc",
                           "release=$(sed -n 's/^RELEASE := //p' Makefile); test \"$release\";"
                           "grep \"^__version__ = .$release.  \" proto/python/rlock/__init__.py;"
                           "grep \"^  .version.: .$release.,\" proto/node/package.json;"
-                          "grep \"^    .version.: .$release.,\" proto/php/composer.json",
+                          "grep \"^    .version.: .$release.,\" proto/php/composer.json;"
+                          "grep -F \"<version>$release</version>\" proto/java/pom.xml;"
+                          "grep -F \"<version>$release</version>\" proto/java/README.md;"
+                          "grep \"(.rlock:rlock:$release.)\" proto/java/README.md",
                           NULL};
     ck_assert_int_eq(command_wait(command_start(argv)), 0);
 }

@@ -138,10 +138,14 @@ static const struct snippet_row {
     {"node", SNIPPET_IN_NODE},
     {"go", SNIPPET_IN_GO},
     {"php", SNIPPET_IN_PHP},
+    {"java", "exec java -XX:TieredStopAtLevel=1 -cp $RLOCK_BUILD/rlock.jar " SNIPPETS "java k"},
 };
 
 START_TEST(test_in_other_languages)
 {
+    if (strcmp(snippet_rows[_i].program, "java") == 0) {
+        skip_unless_jdk();
+    }
     skip_unless_program(snippet_rows[_i].program);
     setenv("PYTHONPATH", "proto/python", 1);
     snippet_find_rlock();

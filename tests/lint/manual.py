@@ -136,7 +136,9 @@ def check_c_library():
 
 
 def check_examples(page, must_all_be_named):
-    tested = find(r"/examples/([\w-]+)\"", "tests/release/packages/image.sh")
+    tested = []
+    for test in Path("tests/release/packages").glob("*.sh"):
+        tested += find(r"/examples/([\w-]+)\"", test)
     for test in Path("tests/release/service").glob("*.sh"):
         tested += find(r"^[^#\n]*\bexample ([\w-]+)", test)
     for test in Path("tests").rglob("*.py"):

@@ -24,6 +24,9 @@ static glob_t manual_tests;
 START_TEST(test_manual)
 {
     const char *path = manual_tests.gl_pathv[_i];
+    if (strcmp(basename(path), "test_java.py") == 0) {
+        skip_unless_jdk();
+    }
     struct command *command = command_start((const char *[]){"python3", "-B", path, NULL});
     command->silence_ms_max = MANUAL_LIMIT_S * 1000;
     command_expect_end(command);

@@ -18,7 +18,7 @@ EXAMPLE = re.compile(r"^<!-- example: (\S+) -->\n```.*\n((?s:.*?))^```$", re.MUL
 
 
 def read_examples():
-    pages = [TOP / "README.md", *sorted(TOP.glob("daemon/docs/*.md"))]
+    pages = [TOP / "README.md", TOP / "proto/java/README.md", *sorted(TOP.glob("daemon/docs/*.md"))]
     return {name: text for page in pages for name, text in EXAMPLE.findall(page.read_text("utf-8"))}
 
 

@@ -36,6 +36,8 @@ works() {
 apt-get update -qq
 apt_install git make gcc libc6-dev pkg-config golang-go npm python3-pip python3-setuptools \
     python3-venv python3-wheel composer php-zip redis-server jest node-typescript \
+    default-jdk-headless maven libmaven-{compiler,install,jar,resources}-plugin-java \
+    libsurefire-java \
     "$build"/rlockd_*.deb "$build"/librlock0_*.deb "$build"/php-rlock_*.deb
 redis-server --port 0 --unixsocket /tmp/redis.sock --save '' >/tmp/redis.log &
 printf '[listen]\nsocket = %s\n[redis]\nurl = unix:///tmp/redis.sock\n' "$RLOCK_SOCKET" >/tmp/conf
@@ -79,7 +81,7 @@ works 'PHP, apt install php-rlock' php "$examples/client.php"
 
 mkdir installed
 ln -s "$(command -v rlockd)" "$(command -v rlock)" installed
-for language in python node go php; do
+for language in python node go php java; do
     (cd "$checkout" && "tests/release/packages/install_$language.sh" /tmp/installed)
 done
 

@@ -58,13 +58,14 @@ class JobsTest extends Stage {
     @Test
     void everyFailureIsRecordedAndReachesTheCaller() throws Exception {
         two.client.acquire("taken", DEFAULT);
+        Rlock.Job<Exception> interrupted = () -> {
+            throw new InterruptedException();
+        };
         Map<Class<? extends Throwable>, Rlock.Job<Exception>> failures = Map.of(
                 IOException.class, () -> Files.readString(directory.resolve("missing")),
                 AssertionError.class, () -> assertTrue(false),
                 HeldException.class, () -> one.client.acquire("taken", DEFAULT.waitFor(ofDays(0))),
-                InterruptedException.class, () -> {
-                    throw new InterruptedException();
-                });
+                InterruptedException.class, interrupted);
         for (var failure : failures.entrySet()) {
             String key = failure.getKey().getName();
             assertThrows(failure.getKey(), () -> one.client.runJob(key, DAILY, failure.getValue()));

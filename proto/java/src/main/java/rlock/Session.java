@@ -12,7 +12,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
-import java.util.concurrent.locks.LockSupport;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
@@ -165,19 +164,28 @@ final class Session implements Link.Listener {
 
     private void run() {
         try (selector) {
-            boolean isNeeded = true;
-            while (isNeeded) {
-                try {
-                    isNeeded = step();
-                } catch (OutOfMemoryError | InterruptedException e) {
-                    // The program might recover, and the end of this thread would free its locks.
-                    LockSupport.parkNanos(RETRY_MS * 1_000_000);
-                }
-            }
+            serve();
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         } finally {
             runLocked(this::abandon);
+        }
+    }
+
+    /** Outlasts a full heap, because the end of this thread would free the program's locks. */
+    private void serve() throws IOException {
+        boolean isNeeded = true;
+        boolean hasFailed = false;
+        while (isNeeded) {
+            try {
+                if (hasFailed) {
+                    Thread.sleep(RETRY_MS);
+                    hasFailed = false;
+                }
+                isNeeded = step();
+            } catch (OutOfMemoryError | InterruptedException e) {
+                hasFailed = true; // any call in this place could need memory
+            }
         }
     }
 
@@ -217,7 +225,11 @@ final class Session implements Link.Listener {
                 request.handleTimeout(nowMs);
             }
         }
-        timerMs = requests.values().stream().mapToLong(Request::dueMs).min().orElse(Clock.NEVER);
+        long nextMs = Clock.NEVER;
+        for (Request request : requests.values()) {
+            nextMs = Math.min(nextMs, request.dueMs());
+        }
+        timerMs = nextMs;
     }
 
     private void select(long wakeAtMs) throws IOException {

@@ -85,6 +85,7 @@ abstract class Application {
         try {
             return input.take();
         } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
             throw new CancellationException();
         }
     }

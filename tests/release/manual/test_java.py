@@ -148,6 +148,7 @@ class TestJava(Stage):
         self.begin("loss")
         self.one.run("rlock force-unlock catalogue")
         self.expect_line(self.program, "LostException")
+        self.begin("order")  # no interrupt is left
 
     def test_the_job_runs_on_one_replica(self):
         replica = self.start_module(self.two)

@@ -29,7 +29,8 @@ final class Holding {
                 case "refresh" -> lease.refresh();
                 case "watch" -> lease.onLost(() -> System.out.println("lost"));
                 case "hook" -> addHook(rlock, lease);
-                case "exhaust" -> exhaustHeap();
+                case "fill" -> whileHeapIsFull(() -> { });
+                case "fill and close" -> whileHeapIsFull(lease::close);
                 default -> { }
             }
             System.out.println(lease.isValid() ? "valid" : "invalid");
@@ -45,8 +46,9 @@ final class Holding {
     }
 
     /** Prints an empty line when no memory is left, and frees it after the next empty line. */
-    private static void exhaustHeap() throws IOException {
+    private static void whileHeapIsFull(Runnable action) throws IOException {
         System.in.available(); // linking needs memory
+        ((Runnable) System.out::flush).run();
         for (int size = 1 << 16; size > 0; size /= 2) {
             try {
                 while (true) {
@@ -57,6 +59,11 @@ final class Holding {
             } catch (OutOfMemoryError expected) {
                 // Smaller arrays fill the gaps.
             }
+        }
+        try {
+            action.run();
+        } catch (OutOfMemoryError expected) {
+            // A server fails one request, and continues.
         }
         System.out.write('\n');
         System.in.read();

@@ -17,6 +17,7 @@ import static rlock.Options.DEFAULT;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import java.util.List;
+import java.util.Map;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
@@ -62,7 +63,7 @@ class ArgumentsTest extends Stage {
         assertEquals(List.of("timeout", "b", "mine"), List.of(e.reason(), e.key(), holder.note()));
         String who = "pid %d of %s on %s"
                 .formatted(ProcessHandle.current().pid(), holder.user(), holder.host());
-        assertEquals("timed out waiting for the lock (held by " + who + ") [keys \"c\", \"b\"]",
+        assertEquals("timed out waiting for the lock (held by " + who + ") [keys \"b\", \"c\"]",
                 e.getMessage());
         assertEquals("held", assertThrows(HeldException.class,
                 () -> two.client.acquire("b", DEFAULT.waitFor(ofSeconds(-1)))).reason());
@@ -144,6 +145,19 @@ class ArgumentsTest extends Stage {
         RlockException e = assertThrows(RlockException.class, () -> one.isTaken("a\nb"));
         assertEquals("invalid_params", e.reason());
         assertFalse(e.getMessage().contains("\n"));
+    }
+
+    @Test
+    void aRefusalNamesTheMethodsThatTheCallerHasTyped() {
+        Map<String, Options> refused = Map.of(
+                "ttl()", DEFAULT.ttl(ofMillis(50)),
+                "maxHold()", DEFAULT.maxHold(Duration.ZERO),
+                "shared()", DEFAULT.shared().limit(2),
+                "atLeast()", DEFAULT.shared().atLeast(ofHours(1)));
+        for (String method : refused.keySet()) {
+            Executable call = () -> one.client.acquire("k", refused.get(method));
+            assertContains(method, assertThrows(RlockException.class, call).getMessage());
+        }
     }
 
     @Test

@@ -14,6 +14,7 @@ import static rlock.Options.DEFAULT;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -56,6 +57,19 @@ class EventsTest extends Stage {
         } finally {
             gate.complete(false);
         }
+    }
+
+    @Test
+    void anActionStaysDueUntilItGetsAThread() {
+        AtomicInteger runs = new AtomicInteger();
+        Actions actions = new Actions();
+        actions.addAll(List.of(runs::incrementAndGet, runs::incrementAndGet));
+        assertThrows(OutOfMemoryError.class, () -> actions.startAll(action -> {
+            throw new OutOfMemoryError("unable to create native thread");
+        }));
+        actions.startAll(Runnable::run);
+        actions.startAll(Runnable::run);
+        assertEquals(2, runs.get());
     }
 
     // Effect of Lease.onAtRisk(action)

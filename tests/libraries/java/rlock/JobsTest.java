@@ -97,6 +97,15 @@ class JobsTest extends Stage {
     }
 
     @Test
+    void aLossReachesTheCallerEvenIfTheWorkHasClosedTheLease() {
+        JobOptions brief = DAILY.maxHold(ofMillis(1));
+        assertThrows(LostException.class, () -> one.client.runJob("job", brief, lease -> {
+            awaitLoss(lease);
+            assertThrows(LostException.class, lease::close);
+        }));
+    }
+
+    @Test
     void closingTheClientFailsARun() throws Exception {
         assertThrows(LostException.class, () -> one.client.runJob("job", DAILY, one.client::close));
         two.awaitJob("job", "failed");

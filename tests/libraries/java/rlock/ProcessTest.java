@@ -15,6 +15,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Set;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -74,10 +75,29 @@ class ProcessTest extends Stage {
     @Test
     void aLockOutlastsAFullHeap() throws Exception {
         Child jvm = hold(ofSeconds(4));
-        assertEquals("", jvm.ask("exhaust"));
+        assertEquals("", jvm.ask("fill"));
         awaitRenewals(2);
         assertEquals("valid", jvm.ask(""));
         assertEquals("valid", jvm.ask("refresh"));
+    }
+
+    @Test
+    void aLossInAFullHeapIsReportedAfterIt() throws Exception {
+        Child jvm = hold(ofDays(1));
+        assertEquals("valid", jvm.ask("watch"));
+        assertEquals("", jvm.ask("fill"));
+        one.forceUnlock("k");
+        one.client.acquire("pace", DEFAULT.ttl(ofSeconds(4)));
+        awaitRenewals(1);
+        assertEquals(Set.of("lost", "invalid"), Set.of(jvm.ask(""), jvm.readLine()));
+    }
+
+    @Test
+    void aReleaseInAFullHeapIsDeliveredAfterIt() throws Exception {
+        Child jvm = hold(ofSeconds(4));
+        assertEquals("", jvm.ask("fill and close"));
+        jvm.ask("");
+        two.awaitState("k", "free");
     }
 
     /** In a sleep, /proc/uptime advances, but System.nanoTime() does not. */

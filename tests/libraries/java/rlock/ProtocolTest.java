@@ -5,6 +5,7 @@ package rlock;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -19,6 +20,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Semaphore;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -144,6 +146,42 @@ class ProtocolTest extends Fixture {
         notifyOf("renewed", Map.of("valid_until_ms", nowMs()));
         awaitLoss(lease);
         assertTrue(expect("lock").object("params").has("had"));
+    }
+
+    /** Without /proc/uptime, this is how a sleep of the machine looks. */
+    @Test
+    void aGrantRevealsThatTheDaemonsClockHasJumped() throws Exception {
+        Task<Lease> task = spawn(() -> client.acquire("k", DEFAULT));
+        JsonObject request = accept("lock");
+        clockAheadMs = HOUR_MS;
+        grant(request, 100);
+        awaitLoss(task.get());
+    }
+
+    @Test
+    void aCheckReadsALossThatIsInTheSocket() throws Exception {
+        for (int i = 0; i < 50; i++) {
+            Task<Lease> task = spawn(() -> client.acquire("k", DEFAULT));
+            JsonObject request = i == 0 ? accept("lock") : expect("lock");
+            grant(request, HOUR_MS);
+            Lease lease = task.get();
+            wire.send(Map.of("method", "lost", "params", Map.of("lock", request.number("id"))));
+            assertFalse(lease.isValid());
+        }
+    }
+
+    /** Otherwise, thousands of actions that close their leases would need thousands of threads. */
+    @Test
+    void closingAnExpiredLeaseDoesNotWaitForTheSilentDaemon() throws Exception {
+        Lease lease = hold(100);
+        awaitLoss(lease);
+        Task<?> release = spawnAction(lease::close);
+        while (!release.future().isDone()) {
+            assertTrue(Stream.of(release.thread().getStackTrace())
+                    .noneMatch(frame -> frame.getClassName().endsWith("CountDownLatch")
+                            && frame.getMethodName().equals("await")));
+        }
+        release.failure(LostException.class);
     }
 
     @Test

@@ -29,7 +29,7 @@ final class Connection {
     private final SocketChannel channel;
     private final SelectionKey key;
     private final Queue<ByteBuffer> output = new ArrayDeque<>();
-    private final ByteBuffer input = ByteBuffer.allocate(LINE_MAX).flip();
+    private final ByteBuffer input;
 
     interface LineHandler {
         void handle(String line) throws IOException;
@@ -43,7 +43,9 @@ final class Connection {
                 throw new ConnectException("the connection was not accepted");
             }
             key = channel.register(selector, SelectionKey.OP_READ);
-        } catch (IOException e) {
+            // For a buffer in the heap, the JDK would keep a direct one in each reading thread.
+            input = ByteBuffer.allocateDirect(LINE_MAX).flip();
+        } catch (IOException | OutOfMemoryError e) {
             close();
             throw e;
         }
@@ -73,8 +75,9 @@ final class Connection {
         while (hasMore && channel.isOpen()) {
             hasMore = read();
             for (int end = findLineEnd(); end >= 0 && channel.isOpen(); end = findLineEnd()) {
-                int start = input.position();
-                handler.handle(new String(input.array(), start, end - start, UTF_8));
+                byte[] line = new byte[end - input.position()];
+                input.get(input.position(), line);
+                handler.handle(new String(line, UTF_8));
                 input.position(end + 1); // only now, so that a lack of memory loses no line
             }
             if (input.remaining() == LINE_MAX) {
@@ -107,7 +110,7 @@ final class Connection {
         input.compact();
         try {
             if (channel.read(input) < 0) {
-                throw new EOFException("the daemon has closed the connection");
+                throw new EOFException("the daemon has closed it");
             }
             return !input.hasRemaining();
         } finally {

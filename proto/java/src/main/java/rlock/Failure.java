@@ -3,6 +3,7 @@
 
 package rlock;
 
+import java.util.Comparator;
 import java.util.List;
 import java.util.stream.Collectors;
 
@@ -50,7 +51,10 @@ record Failure(String reason, String why, String message, JsonObject data) {
         return (keys.size() == 1 ? "[key " : "[keys ") + shown + "]";
     }
 
-    RlockException toException(List<String> keys) {
+    RlockException toException(List<String> allKeys) {
+        // The key that the daemon has named comes first.
+        List<String> keys = allKeys.stream()
+                .sorted(Comparator.comparing(key -> !key.equals(data.text("key")))).toList();
         if (isLoss()) {
             return new LostException(this, keys);
         }
@@ -63,8 +67,17 @@ record Failure(String reason, String why, String message, JsonObject data) {
 
     /** Returns the message, with the details that the daemon has sent beside it. */
     String describe() {
-        // The daemon's message for a timeout names wait_ms, which the caller has not typed.
-        String text = reason.equals("timeout") ? "timed out waiting for the lock" : message;
+        // These messages name parameters of the protocol, which the caller has not typed.
+        String text = switch (reason) {
+            case "timeout" -> "timed out waiting for the lock";
+            case "invalid_params" -> message
+                    .replace("ttl_ms", "ttl(), in milliseconds,")
+                    .replace("max_hold_ms", "maxHold(), in milliseconds,")
+                    .replace("at_least_ms", "atLeast()")
+                    .replace("with mode", "with shared()")
+                    .replace(", or null", "");
+            default -> message;
+        };
         for (String detail : List.of(data.text("limit"), data.text("last_error"))) {
             if (!text.contains(detail)) {
                 text += ": " + detail;

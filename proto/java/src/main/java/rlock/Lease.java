@@ -187,8 +187,12 @@ public final class Lease implements AutoCloseable {
      */
     @Override
     public void close() {
-        if (!isClosed.getAndSet(true)) {
-            session.getLocked(request::release).awaitOutcome();
+        try {
+            if (!isClosed.getAndSet(true)) {
+                session.getLocked(request::release).awaitOutcome();
+            }
+        } finally {
+            request.abandon(); // in case a full heap or stack has prevented the release
         }
     }
 
@@ -203,13 +207,22 @@ public final class Lease implements AutoCloseable {
         }
     }
 
+    void requireNoLoss() {
+        Failure loss = session.getLocked(request::loss);
+        if (loss != null) {
+            throw loss.toException(request.keys());
+        }
+    }
+
     void recordSuccess() {
         session.runLocked(request::recordSuccess);
     }
 
     private Lease subscribe(Event event, Runnable action) {
-        Objects.requireNonNull(action, "action");
-        session.runLocked(() -> event.subscribe(action));
+        Runnable wrapped = Actions.ignoringLoss(Objects.requireNonNull(action, "action"));
+        if (session.getLocked(() -> event.subscribe(wrapped))) {
+            Actions.POOL.execute(wrapped);
+        }
         return this;
     }
 

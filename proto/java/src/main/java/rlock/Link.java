@@ -7,7 +7,6 @@ import java.io.IOException;
 import java.net.BindException;
 import java.net.UnixDomainSocketAddress;
 import java.nio.channels.Selector;
-import java.nio.file.Path;
 import java.security.SecureRandom;
 import java.util.HexFormat;
 import java.util.LinkedHashMap;
@@ -61,8 +60,8 @@ final class Link {
     private long attemptTimeoutMs;
     private long clockAheadMs; // how far the daemon's clock is ahead of Clock, at most
 
-    Link(Path socket, Selector selector, Listener listener) {
-        address = UnixDomainSocketAddress.of(socket);
+    Link(UnixDomainSocketAddress address, Selector selector, Listener listener) {
+        this.address = address;
         this.selector = selector;
         this.listener = listener;
     }
@@ -81,7 +80,8 @@ final class Link {
         try {
             connection = new Connection(address, selector);
         } catch (IOException | UnsupportedOperationException e) {
-            handleBreak(describeAbsence(e.getMessage() + " (" + adviseOn(e) + ")"));
+            handleBreak(Failure.ofOutage(
+                    "no rlockd at " + address + ": " + e.getMessage() + " (" + adviseOn(e) + ")"));
             return;
         }
         sendHello(Map.of("name", name));
@@ -107,7 +107,8 @@ final class Link {
             connection.flush();
             connection.receive(line -> handle(JsonParser.parse(line)));
         } catch (IOException e) {
-            handleBreak(describeAbsence(e.getMessage()));
+            handleBreak(Failure.ofOutage(
+                    "the connection to rlockd at " + address + " has ended: " + e.getMessage()));
         }
     }
 
@@ -185,6 +186,14 @@ final class Link {
 
     // --- times ---
 
+    /** Checks a past reading of the daemon's clock for a sleep that Clock has missed. */
+    void observeClock(long daemonMs) {
+        long nowMs = Clock.nowMs();
+        if (toLocalMs(daemonMs) > nowMs) {
+            clockAheadMs = daemonMs - nowMs + Clock.ERROR_MS;
+        }
+    }
+
     long toLocalMs(long daemonMs) {
         return daemonMs - clockAheadMs;
     }
@@ -231,10 +240,6 @@ final class Link {
         }
         return Failure.ofOutage(
                 "rlockd at " + address + " refuses the connection: " + refusal.describe());
-    }
-
-    private Failure describeAbsence(String cause) {
-        return Failure.ofOutage("no rlockd at " + address + ": " + cause);
     }
 
     private static String adviseOn(Exception cause) {

@@ -22,9 +22,9 @@ final class LockRequest extends Request {
     private enum State { WAITING, HELD, LOST, ENDED }
 
     private final Options options;
-    private final Event lost = new Event();
-    private final Event atRisk = new Event();
-    private final Event wanted = new Event();
+    private final Event lost = new Event(session());
+    private final Event atRisk = new Event(session());
+    private final Event wanted = new Event(session());
 
     private State state = State.WAITING;
     private Validity validity; // null before the grant
@@ -32,6 +32,7 @@ final class LockRequest extends Request {
     private UnlockRequest unlock; // null before the release
     private long cooldownMs;
     private int exitStatus = EXIT_FAILURE;
+    private volatile boolean isAbandoned;
 
     LockRequest(Session session, Collection<String> keys, Options options) {
         super(session, Arguments.checkKeys(keys));
@@ -99,9 +100,11 @@ final class LockRequest extends Request {
 
     @Override
     void handle(JsonObject message) {
-        // A notification during the wait is about an earlier grant, whose reply never arrived.
+        // A notification during the wait is ignored: it is about a grant that never arrived.
         boolean isReply = !message.has("method");
-        if (state == State.WAITING && isReply) {
+        if (isAbandoned) {
+            release();
+        } else if (state == State.WAITING && isReply) {
             handleFirstReply(message);
         } else if (state == State.HELD && isReply) {
             handleLaterReply(message);
@@ -155,7 +158,11 @@ final class LockRequest extends Request {
     }
 
     private void extend(JsonObject news) {
-        long untilMs = session().link().toLocalMs(news.number("valid_until_ms"));
+        long daemonUntilMs = news.number("valid_until_ms");
+        if (news.has("valid_for_ms")) {
+            session().link().observeClock(daemonUntilMs - news.number("valid_for_ms"));
+        }
+        long untilMs = session().link().toLocalMs(daemonUntilMs);
         if (untilMs > validity.untilMs()) {
             atRisk.clear();
         }
@@ -171,9 +178,9 @@ final class LockRequest extends Request {
 
     void lose(Failure cause) {
         if (state == State.HELD) {
+            lost.set(); // first, because it needs memory and so might have to be repeated
             state = State.LOST;
             loss = cause;
-            lost.set();
             Log.warnLater(cause.message(), keys());
         }
     }
@@ -207,7 +214,8 @@ final class LockRequest extends Request {
             case WARNED -> warn();
             default -> {
                 lose(Failure.ofLoss("expired"));
-                release(); // a daemon that comes back might renew the keys
+                // A daemon that comes back might renew the keys, but nobody needs to wait for it.
+                release().fail(Failure.NO_REPLY);
             }
         }
     }
@@ -220,6 +228,9 @@ final class LockRequest extends Request {
 
     /** Returns whether the lock is held. If that is uncertain, the session's thread decides. */
     boolean confirm() {
+        if (state == State.HELD) {
+            session().receiveNow();
+        }
         if (isCertainlyHeld()) {
             return true;
         }
@@ -239,6 +250,11 @@ final class LockRequest extends Request {
         if (state == State.HELD) {
             exitStatus = EXIT_SUCCESS;
         }
+    }
+
+    /** Releases the lock at its next message. This call needs neither the mutex nor memory. */
+    void abandon() {
+        isAbandoned = true;
     }
 
     /** Ends the wait. Returns false if the lock has already been granted or refused. */
@@ -274,14 +290,15 @@ final class LockRequest extends Request {
         if (options.has("job") && state != State.WAITING) {
             params.put("exit_status", exitStatus);
         }
-        unlock = new UnlockRequest(this, params);
+        UnlockRequest request = new UnlockRequest(this, params);
+        session().submit(request);
         end();
-        session().submit(unlock);
+        unlock = request;
         return unlock;
     }
 
     private void end() {
-        state = State.ENDED;
         session().forget(this);
+        state = State.ENDED;
     }
 }

@@ -23,6 +23,10 @@ final class Log {
 
     /** Logs in another thread, and never blocks. */
     static void warnLater(String message, List<String> keys) {
-        WRITER.execute(() -> warn(message, keys));
+        try {
+            WRITER.execute(() -> warn(message, keys));
+        } catch (OutOfMemoryError ignored) {
+            // A lack of memory or threads must not hold up the notices to the program.
+        }
     }
 }

@@ -174,6 +174,7 @@ public final class Rlock implements AutoCloseable {
                 lease.recordSuccess();
             }
         }
+        lease.requireNoLoss(); // an action might have closed the lease first
         return true;
     }
 

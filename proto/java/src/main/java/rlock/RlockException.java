@@ -22,7 +22,7 @@ public class RlockException extends RuntimeException {
         super(failure.describe() + " " + Failure.formatKeys(keys));
         reason = failure.reason();
         why = failure.why();
-        key = failure.data().has("key") ? failure.data().text("key") : keys.get(0);
+        key = keys.get(0);
     }
 
     /**

@@ -5,6 +5,8 @@ package rlock;
 
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.lang.invoke.MethodHandles;
+import java.net.UnixDomainSocketAddress;
 import java.nio.channels.Selector;
 import java.nio.file.Path;
 import java.util.LinkedHashMap;
@@ -26,11 +28,15 @@ final class Session implements Link.Listener {
     /** A selector's timeout stands still while the machine sleeps, so it must not be long. */
     private static final long SELECT_MAX_MS = 1000;
 
+    /** A timeout examines the whole table, so a large table has its timeouts in batches. */
+    private static final int REQUESTS_PER_MS = 1000;
+
     private static final long RETRY_MS = 10;
 
     private final ReentrantLock mutex = new ReentrantLock();
     private final Condition stepped = mutex.newCondition();
     private final Map<Long, Request> requests = new LinkedHashMap<>(); // in the order of their ids
+    private final Actions actions = new Actions();
     private final Selector selector;
     private final Link link;
 
@@ -38,18 +44,30 @@ final class Session implements Link.Listener {
     private long timerMs = Clock.NEVER; // no request is due before this time
     private boolean isClosed;
 
-    private Session(Path socket) throws IOException {
+    private Session(UnixDomainSocketAddress address) throws IOException {
         selector = Selector.open();
-        link = new Link(socket, selector, this);
+        link = new Link(address, selector, this);
     }
 
     static Session start(Path socket) {
+        initializeClassesForLoss();
         try {
-            Session session = new Session(socket);
+            Session session = new Session(UnixDomainSocketAddress.of(socket));
             Threads.create("rlock-session", session::run).start();
             return session;
         } catch (IOException e) {
             throw new UncheckedIOException(e);
+        }
+    }
+
+    /** A class whose initialization meets a full heap stays unusable. */
+    private static void initializeClassesForLoss() {
+        try {
+            for (Class<?> type : List.of(Failure.class, Log.class)) {
+                MethodHandles.lookup().ensureInitialized(type);
+            }
+        } catch (IllegalAccessException e) {
+            throw new AssertionError(e);
         }
     }
 
@@ -101,6 +119,25 @@ final class Session implements Link.Listener {
     /** Closes a request. Later messages about it are ignored. */
     void forget(Request request) {
         requests.remove(request.id());
+    }
+
+    /** Lets the session's thread start these actions, when it no longer holds the mutex. */
+    void schedule(List<Runnable> due) {
+        selector.wakeup();
+        actions.addAll(due);
+    }
+
+    /** Handles the messages that the session's thread has not read yet, as after a pause. */
+    void receiveNow() {
+        if (!link.isOpen()) {
+            return;
+        }
+        long oldTimerMs = timerMs;
+        link.transfer();
+        stepped.signalAll();
+        if (timerMs < oldTimerMs || !link.isOpen()) {
+            selector.wakeup();
+        }
     }
 
     /** Lets the session's thread work until the condition is true. */
@@ -169,10 +206,11 @@ final class Session implements Link.Listener {
             throw new UncheckedIOException(e);
         } finally {
             runLocked(this::abandon);
+            actions.startAll(Actions.POOL);
         }
     }
 
-    /** Outlasts a full heap, because the end of this thread would free the program's locks. */
+    /** Outlasts a lack of memory or threads, because this thread's end would free all locks. */
     private void serve() throws IOException {
         boolean isNeeded = true;
         boolean hasFailed = false;
@@ -215,6 +253,7 @@ final class Session implements Link.Listener {
         } finally {
             mutex.unlock();
         }
+        actions.startAll(Actions.POOL);
         select(wakeAtMs);
         return true;
     }
@@ -229,7 +268,7 @@ final class Session implements Link.Listener {
         for (Request request : requests.values()) {
             nextMs = Math.min(nextMs, request.dueMs());
         }
-        timerMs = nextMs;
+        timerMs = Math.max(nextMs, nowMs + requests.size() / REQUESTS_PER_MS);
     }
 
     private void select(long wakeAtMs) throws IOException {
@@ -241,7 +280,7 @@ final class Session implements Link.Listener {
         }
     }
 
-    /** Leaves no holder unaware and no caller waiting, even if the thread has failed. */
+    /** Closes the connection. If the thread has failed, also notifies the holders and callers. */
     private void abandon() {
         link.close();
         endLocks();

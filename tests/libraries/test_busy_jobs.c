@@ -42,7 +42,7 @@ static const struct busy_language {
     {"go", "cd tests/libraries/go; GOCACHE=$BUILD/go go build -o $PROGRAM case_client.go",
      "exec $PROGRAM", BUSY_STOPPED},
     {"php", NULL, "exec php -n tests/libraries/php/case_client.php", BUSY_READING},
-    {"javac", NULL, "exec tests/libraries/java/run.sh CaseClient", BUSY_STOPPED},
+    {"javac", NULL, "exec tests/libraries/java/run.sh rlock.CaseClient", BUSY_STOPPED},
 };
 
 static struct command *busy_start_script(const char *script)

@@ -36,7 +36,7 @@ static const struct {
     {"node", "exec node tests/libraries/node/case_client.mjs"},
     {"go", CASES_IN_GO},
     {"php", "exec php -n tests/libraries/php/case_client.php"},
-    {"javac", "exec tests/libraries/java/run.sh CaseClient"},
+    {"javac", "exec tests/libraries/java/run.sh rlock.CaseClient"},
 };
 
 static const char *cases_where; /* the line of the file, for failures */

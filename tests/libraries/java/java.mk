@@ -24,5 +24,8 @@ $(BUILD)/java/rlock/Stage.class: $(BUILD)/rlock.jar \
     $(filter-out $(CASE_CLIENT),$(wildcard $(JAVA_TESTS)/rlock/*.java))
 	$(Q)$(compile_java)
 
+$(BUILD)/java/Replica.class: tests/stress/schedulers/Replica.java $(BUILD)/rlock.jar
+	$(Q)$(compile_java)
+
 $(BUILD)/java/%.class: $(JAVA_TESTS)/programs/%.java $(BUILD)/rlock.jar
 	$(Q)$(compile_java)

@@ -4,13 +4,12 @@
 #
 # usage: run.sh CLASS | --class-path
 #
-# Runs a class of the folder rlock/ that `make java-tests` has compiled: CaseClient, or a test such
-# as LockTest. --class-path prints the path with Debian's JUnit and Quartz.
+# Runs a class that java.mk has compiled: a test such as LockTest, or a program by its full name.
+# --class-path prints the path with Debian's JUnit and Quartz.
 set -eu
 
 build=$(realpath "${RLOCK_BUILD:-build}")
-own=$build/rlock.jar:$build/java
-path=$own
+path=$build/rlock.jar:$build/java
 for name in junit-jupiter-api junit-jupiter-engine junit-jupiter-params junit-platform-commons \
     junit-platform-console junit-platform-engine junit-platform-launcher junit-platform-reporting \
     opentest4j opentest4j-reporting-events opentest4j-reporting-schema apiguardian-api picocli \
@@ -29,5 +28,5 @@ case $1 in
     run_java -cp "$path" org.junit.platform.console.ConsoleLauncher --disable-banner \
         --disable-ansi-colors --fail-if-no-tests --select-class "rlock.$1"
     ;;
-*) run_java -cp "$own" "rlock.$1" ;;
+*) run_java -cp "$path" "$1" ;;
 esac

@@ -54,4 +54,10 @@ EOF
 mvn compile
 timeout 60 "$build/rlock" sandbox -- java -cp "target/classes:$jar" Client k >said
 grep -qx 'done' said
+
+# The other examples of the README run with Maven's jar.
+mkdir "$work/build"
+ln -s "$build/rlockd" "$build/rlock" "$work/build"
+cp "$jar" "$work/build/rlock.jar"
+RLOCK_BUILD=$work/build python3 -B "$top/tests/release/manual/test_java.py" --quiet
 echo 'Java, mvn install: works'

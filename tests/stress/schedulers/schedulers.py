@@ -65,6 +65,7 @@ JOBS = {
     f"{TAG}asyncio": f"exec {PYTHON} -B {HERE}/replica.py asyncio",
     f"{TAG}node": f"NODE_PATH={BUILD}/schedulers/node_modules exec node {HERE}/replica.cjs",
     f"{TAG}go": f"exec {BUILD}/schedulers/replica_go",
+    f"{TAG}java": f"RLOCK_BUILD={BUILD} exec {TOP}/tests/libraries/java/run.sh Replica",
     f"{TAG}php": LARAVEL,
     f"{TAG}c": f"exec {BUILD}/schedulers/replica_c",
 }

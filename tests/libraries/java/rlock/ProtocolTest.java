@@ -19,6 +19,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
@@ -192,6 +193,32 @@ class ProtocolTest extends Fixture {
     }
 
     @Test
+    void theOtherKeysOfALostLeaseStayLocked() throws Exception {
+        spawn(() -> client.acquire(List.of("k", "other"), DEFAULT));
+        grant(accept("lock"), HOUR_MS);
+        String lines = "{'method':'renewed','params':{'lock':1,'valid_until_ms':1}}\n"
+                + "{'method':'lost','params':{'lock':1,'reason':'deleted'}}\n";
+        wire.write(lines.replace('\'', '"').getBytes(UTF_8));
+        expectSilenceWhileASecondLockExpires();
+    }
+
+    @Test
+    void aJobWhoseLongTtlShrinksIsNotAtRisk() throws Exception {
+        spawn(() -> client.runJob("k", DAILY, () -> new Semaphore(0).acquire()));
+        reply(accept("lock"), Map.of("ttl_ms", 30_000, "valid_until_ms", nowMs() + 10 * HOUR_MS));
+        notifyOf("renewed", Map.of("valid_until_ms", nowMs() + HOUR_MS));
+        expectSilenceWhileASecondLockExpires();
+    }
+
+    @Test
+    void aTimedAttemptContinuesAfterAnEarlyRefusal() throws Exception {
+        Task<Boolean> attempt = spawn(() -> client.obtain("k").tryLock(1, TimeUnit.HOURS));
+        refuse(accept("lock"), "held", "");
+        grant(expect("lock"), HOUR_MS);
+        assertTrue(attempt.get());
+    }
+
+    @Test
     void anUnknownLockWasReleasedIfItWasValid() throws Exception {
         Task<?> release = spawnAction(hold(HOUR_MS)::close);
         expect("unlock");
@@ -250,6 +277,17 @@ class ProtocolTest extends Fixture {
         JsonObject request = wire.receive();
         assertEquals(method, request.text("method"));
         return request;
+    }
+
+    private void expectSilenceWhileASecondLockExpires() throws IOException {
+        spawn(() -> client.acquire("k", DEFAULT));
+        JsonObject request = expect("lock");
+        grant(request, 100);
+        while (request.text("method").equals("lock")) {
+            assertEquals(2, request.number("id"));
+            request = wire.receive();
+        }
+        assertEquals(2, request.object("params").number("lock"));
     }
 
     private Lease hold(long validMs) throws Exception {

@@ -47,7 +47,9 @@ final class Holding {
 
     /** Prints an empty line when no memory is left, and frees it after the next empty line. */
     private static void whileHeapIsFull(Runnable action) throws IOException {
-        System.in.available(); // linking needs memory
+        // Linking needs memory, and so can a read into a small buffer.
+        byte[] buffer = new byte[1 << 16];
+        System.in.available();
         ((Runnable) System.out::flush).run();
         for (int size = 1 << 16; size > 0; size /= 2) {
             try {
@@ -66,7 +68,7 @@ final class Holding {
             // A server fails one request, and continues.
         }
         System.out.write('\n');
-        System.in.read();
+        System.in.read(buffer);
         ballast = null;
     }
 }

@@ -98,6 +98,7 @@ class ProcessTest extends Stage {
         assertEquals("", jvm.ask("fill and close"));
         jvm.ask("");
         two.awaitState("k", "free");
+        assertEquals("invalid", jvm.ask("check"), "the JVM must still be alive");
     }
 
     /** In a sleep, /proc/uptime advances, but System.nanoTime() does not. */

@@ -58,7 +58,7 @@ abstract class Stage extends Fixture {
 
     /** Returns the command for a class in tests/libraries/java/programs. */
     static List<String> java(String program) {
-        return List.of(System.getProperty("java.home") + "/bin/java", "-Xmx32m",
+        return List.of(System.getProperty("java.home") + "/bin/java", "-Xmx32m", "-Xlog:disable",
                 "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData",
                 "-cp", System.getProperty("java.class.path"), program);
     }

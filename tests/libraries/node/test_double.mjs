@@ -139,6 +139,19 @@ test("fake timers end waits and cooldowns, but no lock that is renewed", async (
   assert(await tryLock("k"));
 });
 
+test("real time does not shorten a wait under fake timers", async (t) => {
+  const pass = fakeTimers(t);
+  enableFor(t);
+  const held = await lock("k");
+  let realMs = performance.now();
+  const slowMachine = t.mock.method(performance, "now", () => (realMs += 5));
+  const waiting = lock("k", { waitMs: 60_000 });
+  slowMachine.mock.restore();
+  pass(59_999);
+  await held.release();
+  assert((await waiting).valid());
+});
+
 test("fake timers end a lock at its limits", async (t) => {
   const pass = fakeTimers(t);
   enableFor(t);

@@ -95,7 +95,7 @@ void named_reply_refreshed(struct request *request)
     }
     /* One key was lost after its renewal, while another key was still being renewed. */
     struct fx_reply refused = {.refusal = REFUSED_NOT_HELD, .why = lock.ending, .remaining_ms = -1};
-    session_count_error(session->set, WIRE_NOT_HELD);
+    refusal_count(request, &refused);
     refusal_print(session_open_reply(request), request, &refused, NULL);
     session_close_reply(request);
 }

@@ -105,6 +105,18 @@ const char *refusal_classify(const char *last_error)
     return "outage";
 }
 
+void refusal_count(const struct request *request, const struct fx_reply *refused)
+{
+    enum wire_error error = (enum wire_error)refused->refusal;
+    /* A healthy job can end while its renewal is in flight. That must not look like a lost lock. */
+    if (request->method == METHOD_REFRESH && error == WIRE_NOT_HELD &&
+        refused->why == ENDING_RELEASED) {
+        error = WIRE_CANCELLED;
+    }
+    session_count_error(request->session->set, error);
+    request->session->process.user->n_denied += refused->refusal == REFUSED_LIMIT;
+}
+
 void refusal_print(struct buf *out, const struct request *request, const struct fx_reply *refused,
                    const char *holder)
 {

@@ -16,6 +16,9 @@
 
 struct client_context;
 
+/* Counts the refusal for the metrics. Call it once for a request, even if that has several keys. */
+void refusal_count(const struct request *request, const struct fx_reply *refused);
+
 /* Replies to the claim, at once or when the holder is known. */
 void refusal_reply(struct request *request, const struct fx_reply *refused);
 /* Takes the core's reply to the question about the key of a refused claim. */

@@ -83,8 +83,7 @@ static void watch_refuse(struct request *request, const struct sighting *failed)
         .last_error = failed->text,
         .remaining_ms = -1,
     };
-    session_count_error(request->session->set, (enum wire_error)refused.refusal);
-    request->session->process.user->n_denied += refused.refusal == REFUSED_LIMIT;
+    refusal_count(request, &refused);
     refusal_reply(request, &refused);
 }
 

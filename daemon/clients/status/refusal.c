@@ -108,7 +108,8 @@ const char *refusal_classify(const char *last_error)
 void refusal_count(const struct request *request, const struct fx_reply *refused)
 {
     enum wire_error error = (enum wire_error)refused->refusal;
-    /* A healthy job can end while its renewal is in flight. That must not look like a lost lock. */
+    /* The holder has released the lock itself, as when a job ends while its renewal is in flight.
+     * That must not look like a lost lock. */
     if (request->method == METHOD_REFRESH && error == WIRE_NOT_HELD &&
         refused->why == ENDING_RELEASED) {
         error = WIRE_CANCELLED;

@@ -51,13 +51,18 @@ static json_t *counts_await_error(struct client *client, int id)
     return json_object_get(json_object_get(message, "error"), "data");
 }
 
-static void counts_expect_only(const char *reason)
+static void counts_expect_one(const char *reason)
 {
     char line[128];
     snprintf(line, sizeof(line), "\nrlockd_request_errors_total{reason=\"%s\"} 1\n", reason);
     char *metrics = rlock_says(0, "stats", "--prometheus", NULL);
     ck_assert_msg(strstr(metrics, line) != NULL, "the metrics lack %s", line + 1);
     free(metrics);
+}
+
+static void counts_expect_only(const char *reason)
+{
+    counts_expect_one(reason);
     ck_assert_int_eq(scene_stat("request_errors"), 1);
 }
 
@@ -95,6 +100,21 @@ START_TEST(test_release_finds_a_loss)
 }
 END_TEST
 
+START_TEST(test_overtaken_renewal_hides_no_loss)
+{
+    struct client *client = counts_acquire("{'key':'a','at_least_ms':3600000}");
+    probe_do(scene.probe, "DEL a");
+    proxy_hold_requests(scene.proxy, true);
+    int refresh_id = client_ask(client, "refresh", "{'key':'a'}");
+    int unlock_id = client_ask(client, "unlock", "{'key':'a'}");
+    counts_await_error(client, refresh_id);
+    proxy_hold_requests(scene.proxy, false);
+    counts_await_error(client, unlock_id);
+    counts_expect_one("cancelled");
+    counts_expect_one("not_held");
+}
+END_TEST
+
 START_TEST(test_second_release)
 {
     struct client *client = scene_client();
@@ -112,6 +132,7 @@ Suite *test_error_counts_suite(void)
     tcase_add_loop_test(tcase, test_release_overtakes_a_renewal, 0, COUNTS_N_LOCKS);
     tcase_add_loop_test(tcase, test_renewal_finds_a_loss, 0, COUNTS_N_LOCKS);
     tcase_add_test(tcase, test_release_finds_a_loss);
+    tcase_add_test(tcase, test_overtaken_renewal_hides_no_loss);
     tcase_add_test(tcase, test_second_release);
     return suite;
 }

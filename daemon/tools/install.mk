@@ -22,8 +22,8 @@ NODEDIR     := $(PREFIX)/share/nodejs/rlock
 PHPDIR      := $(PREFIX)/share/php/Rlock
 # The directory below $(PREFIX) in which the Python of this machine searches for modules.
 PYTHONDIR    = $(eval PYTHONDIR := $$(shell python3 -c 'import site; print(*[path for path in \
-    site.getsitepackages() if path.startswith("$(PREFIX)/lib/")][:1])' 2>/dev/null | grep . || \
-    echo $(PREFIX)/lib/python3/dist-packages))$(PYTHONDIR)
+    site.getsitepackages() if path.startswith("$(abspath $(PREFIX)/lib)/")][:1])' \
+    2>/dev/null | grep . || echo $(PREFIX)/lib/python3/dist-packages))$(PYTHONDIR)
 
 PYTHON_SRC  = $(sort $(shell find proto/python/rlock -name '*.py' -o -name py.typed))
 NODE_SRC    = $(sort $(shell find proto/node -type f ! -name '*.tgz' ! -path '*/node_modules/*'))

@@ -44,13 +44,21 @@ class Make(RootStage):
     def stage(self, arguments: str, status: int = 0) -> str:
         self.shell(f"cp '{DIST.parent}'/librlock.* out/static/rlock out/static/rlockd out")
         command = f"make -s -C 'my source' -o all BUILD={self.build} DESTDIR={self.root}"
-        return str(self.shell(f"unset MAKEFLAGS; {command} {arguments}", status))
+        # Only the system's Python searches for modules below /usr/local.
+        setup = 'unset MAKEFLAGS; PATH="/usr/bin:$PATH"'
+        return str(self.shell(f"{setup}; {command} {arguments}", status))
 
     def test_a_staged_tree_stays_below_its_prefix_and_has_no_password_file(self) -> None:
         self.stage("install")
         self.shell("cd root; test $(ls usr) = local; ls usr/local/lib/systemd/system/rlockd.socket")
         self.stage("uninstall PREFIX=/usr/local/")
         self.assertEqual(self.shell("cd root; find etc usr ! -type d"), "etc/rlockd/rlockd.conf\n")
+
+    def test_the_spelling_of_the_prefix_moves_no_file(self) -> None:
+        self.stage("install")
+        files = self.shell("find root | sort")
+        self.stage("install PREFIX=/usr//local/")
+        self.assertEqual(self.shell("find root | sort"), files)
 
     def test_a_packaged_library_is_neither_replaced_nor_removed(self) -> None:
         self.write(

@@ -299,7 +299,11 @@ static enum acquire_state acquire_ask(struct acquire *acquire)
         return acquire_retry(acquire, &link->error);
     }
     job_report_declare(acquire->job, link);
-    acquire->wait = refusal_begin_wait(acquire->retry.pid);
+    if (acquire_is_resuming(acquire)) {
+        refusal_resume_wait(&acquire->wait, acquire->retry.pid);
+    } else {
+        acquire->wait = refusal_begin_wait(acquire->retry.pid);
+    }
     request_send(&acquire->request, link, &acquire->retry);
     if (acquire_repeats(acquire) && acquire->request.lock != NULL) {
         rlock_keep_waiting(acquire->request.lock); /* acquire_poll() sets the limit */

@@ -214,12 +214,22 @@ struct refusal_wait refusal_begin_wait(pid_t pid)
                                  .print_at_ms = clock_now_ms() + REFUSAL_PRINT_MS};
 }
 
+void refusal_resume_wait(struct refusal_wait *wait, pid_t pid)
+{
+    wait->pid = pid;
+    if (wait->call_id != 0) { /* its reply was lost with the old connection */
+        wait->call_id = 0;
+        wait->inspect_at_ms = clock_now_ms();
+    }
+}
+
 int64_t refusal_inspect(struct refusal_wait *wait, const struct args *args, struct link *link)
 {
     if (clock_now_ms() >= wait->inspect_at_ms) {
         const char *key = args_key(args, wait->key_index);
         wait->call_id = link_send(link, "inspect", json_pack("{s:s}", "key", key));
-        wait->inspect_at_ms = CLOCK_NEVER_MS;
+        bool is_sent = wait->call_id != 0;
+        wait->inspect_at_ms = is_sent ? CLOCK_NEVER_MS : clock_now_ms() + REFUSAL_INSPECT_MS;
     }
     return wait->inspect_at_ms;
 }
@@ -255,6 +265,7 @@ void refusal_on_event(struct refusal_wait *wait, const struct args *args,
     if (event->type != RLOCK_EVENT_REPLY || event->call_id != wait->call_id) {
         return;
     }
+    wait->call_id = 0;
     json_t *lock = event->result != NULL ? json_loads(event->result, 0, NULL) : NULL;
     size_t n_keys = args->n_more_keys + 1;
     if (refusal_is_nested(args, lock)) {

@@ -68,6 +68,8 @@ struct refusal_wait {
 };
 
 struct refusal_wait refusal_begin_wait(pid_t pid);
+/* Continues the wait on a new connection, without printing the same holder again. */
+void refusal_resume_wait(struct refusal_wait *wait, pid_t pid);
 /* Sends `inspect` if that is due. Returns when to call this function again. */
 int64_t refusal_inspect(struct refusal_wait *wait, const struct args *args, struct link *link);
 void refusal_on_event(struct refusal_wait *wait, const struct args *args,

@@ -146,6 +146,35 @@ START_TEST(test_two_restarts)
 }
 END_TEST
 
+enum { REPORT_MS = 2000 }; /* until a waiter names the holder */
+
+START_TEST(test_restart_repeats_no_report)
+{
+    struct command *waiter = start_waiter(&ways[_i], "-w forever");
+    restart_daemon(waiter, SIGKILL, SLACK_MS);
+    contest_pass_ms(waiter, REPORT_MS + SLACK_MS);
+    contest_release("p/b");
+    expect_working_lock(&ways[_i], waiter);
+}
+END_TEST
+
+/* The daemon dies before it has answered the question about the holder. */
+START_TEST(test_crash_loses_no_report)
+{
+    lock_members();
+    struct command *waiter = start(&ways[_i], "-w forever");
+    await_request(waiter);
+    contest_stop_daemon(SIGSTOP);
+    contest_pass_ms(waiter, REPORT_MS + SLACK_MS);
+    rlockd_signal(scene.rlockd, SIGKILL);
+    (void)rlockd_wait(scene.rlockd);
+    contest_resume_daemon();
+    (void)contest_expect_line(waiter, "rlock: waiting for p*");
+    contest_release("p/b");
+    expect_working_lock(&ways[_i], waiter);
+}
+END_TEST
+
 enum { WAIT_MS = 6000 };
 
 /* The options or the daemon must limit the wait to WAIT_MS. */
@@ -369,6 +398,10 @@ Suite *test_rlock_acquire_suite(void)
     tcase_add_loop_test(tcase, test_restart, 0, N_WAYS);
     tcase_add_loop_test(tcase, test_crash, 0, N_WAYS);
     tcase_add_loop_test(tcase, test_two_restarts, 0, N_WAYS);
+
+    tcase = contest_case(suite, "reports");
+    tcase_add_loop_test(tcase, test_restart_repeats_no_report, 0, N_WAYS);
+    tcase_add_loop_test(tcase, test_crash_loses_no_report, 0, N_WAYS);
 
     tcase = contest_case(suite, "time_limits");
     tcase_add_loop_test(tcase, test_wait_counts_from_the_start, 0, N_WAYS);

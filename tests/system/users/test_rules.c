@@ -169,6 +169,8 @@ START_TEST(test_max_ttl)
     ck_assert_int_eq(member_int(grant, "ttl_ms"), 10000); /* and not the default */
     id = client_ask(client, "refresh", "{'key':'k','ttl_ms':10001}");
     ck_assert_str_eq(member_text(client_expect_error(client, id, 6, "denied"), "why"), "max_ttl");
+    AWAIT(rlockd_log_has(scene.rlockd, "refresh denied key=\"k\" reason=\"the ttl exceeds max_ttl; "
+                                       "a held lock continues with its old ttl\" uid="));
     client_call(client, "refresh", "{'key':'k','ttl_ms':10000}");
     client_call(client, "refresh", "{'key':'k'}");
     client_call(client, "unlock", "{'key':'k'}");

@@ -22,7 +22,7 @@ enum {
     DESCRIPTORS_OWN = 64,
 };
 
-int64_t descriptors_limit(int64_t connections)
+int64_t descriptors_limit(int64_t connections, int64_t reachable)
 {
     struct rlimit limit;
     int r = getrlimit(RLIMIT_NOFILE, &limit);
@@ -33,9 +33,12 @@ int64_t descriptors_limit(int64_t connections)
     }
     rlim_t spare = limit.rlim_cur > DESCRIPTORS_OWN ? limit.rlim_cur - DESCRIPTORS_OWN : 0;
     int64_t served = spare >= DESCRIPTORS_PER_PEER ? (int64_t)(spare / DESCRIPTORS_PER_PEER) : 1;
+    if (served > reachable) {
+        return served;
+    }
     log_warning("[limits] connections = %" PRId64 " needs %ju file descriptors, but RLIMIT_NOFILE "
                 "allows %ju, so only %" PRId64
-                " connections are served; raise LimitNOFILE of the service",
+                " connections are served; raise LimitNOFILE of the service, or ulimit -n",
                 connections, (uintmax_t)needed, (uintmax_t)limit.rlim_cur, served);
     return served;
 }

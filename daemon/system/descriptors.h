@@ -8,9 +8,10 @@
 
 #include <stdint.h>
 
-/* The number of connections to allow: as many as wanted, or fewer if descriptors are short, which
- * is logged. Some descriptors are kept free for connecting to Redis again. */
-int64_t descriptors_limit(int64_t connections);
+/* The number of connections to allow: as many as wanted, or fewer if descriptors are short. That is
+ * logged if clients could open more, which is `reachable` at most. Some descriptors are kept free
+ * for connecting to Redis again. */
+int64_t descriptors_limit(int64_t connections, int64_t reachable);
 
 /* Makes the kernel's table of descriptors large enough at the start. Otherwise it grows later,
  * which takes tens of milliseconds once there are threads. */

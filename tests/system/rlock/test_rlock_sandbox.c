@@ -142,6 +142,18 @@ START_TEST(test_output_and_status_are_the_commands)
 }
 END_TEST
 
+/* 200 descriptors serve 45 connections: too few for the user at the start, and enough later. */
+START_TEST(test_descriptors_need_only_suffice_for_one_user)
+{
+    provide("job", "cd $RLOCK_SANDBOX; mkdir rlockd.conf.d;"
+                   "printf '[limits]\\nconnections_per_user = 40\\n' >rlockd.conf.d/few.conf;"
+                   "kill -HUP $(cat rlockd.pid);"
+                   "until grep -q reloaded rlockd.log; do rlock ping >/dev/null; done;"
+                   "rlock ping; grep -c RLIMIT_NOFILE rlockd.log");
+    ck_assert_str_eq(script_says(0, "ulimit -n 200; $RLOCK sandbox -- job"), "pong\n1\n");
+}
+END_TEST
+
 START_TEST(test_first_lock_is_granted_at_once)
 {
     ck_assert_str_eq(script_says(0, "$RLOCK sandbox -- rlock run -n k printenv RLOCK_KEY"), "k\n");
@@ -448,6 +460,7 @@ Suite *test_rlock_sandbox_suite(void)
     TCase *tcase = tcase_create("sandbox");
     tcase_add_checked_fixture(tcase, sandbox_setup, sandbox_teardown);
     tcase_add_test(tcase, test_output_and_status_are_the_commands);
+    tcase_add_test(tcase, test_descriptors_need_only_suffice_for_one_user);
     tcase_add_test(tcase, test_first_lock_is_granted_at_once);
     tcase_add_test(tcase, test_folder_and_redis_are_private);
     tcase_add_test(tcase, test_closed_standard_descriptors);

@@ -37,6 +37,7 @@ static const struct record_field job_fields[] = {
     JOB(run.exit_status.is_known),
     JOB(run.exit_status.code),
     JOB(run.has_period),
+    JOB(period_end_ms),
 };
 
 struct job *job_new(uint64_t id, const char *key, size_t key_len)

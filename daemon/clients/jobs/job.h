@@ -47,6 +47,7 @@ struct job {
     int64_t forgotten_at_ms;
     bool is_announced; /* the metrics can name the forgotten key */
     struct job_run run;
+    int64_t period_end_ms; /* as a client has last declared it with left_ms; 0: none has */
 
     int64_t skips_ignored_until_ms; /* see skip_log.h; not saved */
 

@@ -40,6 +40,16 @@ void job_report_declare(struct job_report *report, struct link *link)
     }
 }
 
+/* This is a second call, whose reply is ignored, because a daemon before 0.6.0 refuses it. */
+void job_report_declare_period(const struct job_report *report, struct link *link, int64_t left_ms)
+{
+    if (report->key != NULL && left_ms > RLOCK_AT_LEAST_MS_MAX) {
+        (void)link_send(
+            link, "job",
+            json_pack("{s:s, s:I}", "key", report->key, "left_ms", (json_int_t)left_ms));
+    }
+}
+
 void job_report_killed(struct job_report *report, struct link *link, int64_t fence)
 {
     if (report->key != NULL) {

@@ -31,6 +31,9 @@ void job_report_skip_nested(struct job_report *report, const struct args *args);
 
 /* Declares the job, unless that has been done. This must precede the request for the lock. */
 void job_report_declare(struct job_report *report, struct link *link);
+/* Declares the rest of the job's period, if it exceeds the longest cooldown that a request can
+ * name. This must precede the request, too. */
+void job_report_declare_period(const struct job_report *report, struct link *link, int64_t left_ms);
 /* Declares a job that this host cannot run, so that it becomes overdue unless another host can. */
 void job_report_declare_without_run(const struct args *args);
 /* Marks the run as unfinished, because rlock has been killed. */

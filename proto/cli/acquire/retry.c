@@ -75,19 +75,24 @@ bool retry_is_period_over(const struct retry *retry)
     return clock_now_ms() >= retry->period.end_ms;
 }
 
-int64_t retry_plan_cooldown(struct retry *retry, int64_t from_ms)
+int64_t retry_period_left_ms(struct retry *retry, int64_t from_ms)
 {
     const struct args *args = retry->args;
     if (args->once_per_ms == 0) {
-        return args->at_least_ms;
+        return 0;
     }
     if (retry_is_period_over(retry)) {
         int64_t now_ms = clock_now_ms();
         retry->period = period_at(args->once_per_ms, now_ms, now_ms);
     }
-    /* The week in which the clocks are set back is longer than the longest cooldown. */
-    int64_t left_ms = clock_earlier(retry->period.end_ms - from_ms, RLOCK_AT_LEAST_MS_MAX);
-    return clock_later(left_ms, args->at_least_ms);
+    return retry->period.end_ms - from_ms;
+}
+
+int64_t retry_plan_cooldown(struct retry *retry, int64_t from_ms)
+{
+    /* job_report_declare_period() covers the rest of a week in which the clocks are set back. */
+    int64_t left_ms = clock_earlier(retry_period_left_ms(retry, from_ms), RLOCK_AT_LEAST_MS_MAX);
+    return clock_later(left_ms, retry->args->at_least_ms);
 }
 
 int64_t retry_wait_until_ms(const struct retry *retry)
@@ -268,7 +273,7 @@ static bool retry_outwaits_holder(const struct retry *retry, const json_t *lock)
         return false;
     }
     /* The job is done. The cooldown can end early by this host's clock if the winner's clock is
-     * ahead, or if the week is longer than the longest cooldown. */
+     * ahead, or if the winner has a version before 0.6.0, whose cooldowns end after 7 days. */
     int64_t end_ms = clock_earlier(period->end_ms, period->begin_ms + RLOCK_AT_LEAST_MS_MAX);
     if (cooldown_ms > 0 && free_at_ms >= end_ms - period_lead_ms(args->once_per_ms)) {
         return false;

@@ -23,6 +23,7 @@ from traces import job_tables
 from use_sessions import UseSessions
 from world import World
 
+WEEK_MS = 7 * DAY  # the maximum of at_least_ms
 TTL_MIN_MS = 20 * SECOND  # the lease survives the time that a daemon needs to stop
 OVERDUE_MAX_MS = 399 * DAY  # so a job expires before one that is forgotten later
 UNUSED_MAX_MS = 60 * DAY  # less than KEPT_MS by more than a period can last
@@ -168,6 +169,8 @@ class UseJobs(Steps):
         record = self._records[key.name]
         if daemon not in self._operate.spared and dice.chance(0.25):
             self._run_until_crash(client, record)
+        elif dice.chance(0.25):
+            self._run_in_long_week(client, record)
         else:
             self._run(client, record)
         if client.connection is not None:
@@ -277,6 +280,31 @@ class UseJobs(Steps):
             held_ms, exit_status = self.dice.randint(1, hold.ttl // 2), self._any_exit_status()
             self._report_end(hold, held_ms=held_ms, exit_status=exit_status)
             record.set_result(hold.granted_at + held_ms, exit_status)
+
+    def _run_in_long_week(self, client: Client, record: Record) -> None:
+        """The longest cooldown lasts until the declared end of the period; a shorter one stays."""
+        world, dice = self.world, self.dice
+        self._name_session(client)
+        left_ms = WEEK_MS + dice.randint(HOUR, 3 * HOUR)
+        if not self._call(client, "job", record, left_ms=left_ms):
+            return
+        period_end = record.requested_at + left_ms
+        hold = self._begin(client, record, max_hold_ms=None)
+        if hold is None:
+            return
+        self._disturb(hold, record)
+        if hold.kind.mode != "exclusive":
+            self._end(hold, record)  # such a lock has no cooldown
+            return
+        at_least_ms = dice.choice([WEEK_MS, WEEK_MS, WEEK_MS - 1])
+        record.set_result(world.clock.now, exit_status=0)
+        world.call(client, "unlock", **hold.target, exit_status=0, at_least_ms=at_least_ms)
+        if at_least_ms == WEEK_MS:
+            world.ledger.rest(hold, period_end - hold.granted_at)
+        self._check_cooldown(hold, lease_ms=0)
+        administrator = world.new_administrator(hold.daemon)
+        world.ask(administrator, "force_unlock", key=record.key)
+        world.hang_up(administrator)
 
     # Runs with the parameter `job`.
 

@@ -36,11 +36,13 @@ enum {
 
 static struct host *first, *second;
 static int64_t start_ms; /* 03:00, by fleet_now_ms() */
+static time_t start_day; /* an instant of that day, by the wall clock */
 
 static void open_hosts(void)
 {
     setenv("TZ", "UTC", 1);
-    fleet_skip_ms(DAY_MS - time(NULL) * SECOND_MS % DAY_MS + 3 * HOUR_MS);
+    start_day = time(NULL) + DAY_MS / SECOND_MS;
+    fleet_skip_ms(DAY_MS - start_day * SECOND_MS % DAY_MS + 3 * HOUR_MS);
     start_ms = fleet_now_ms();
     first = fleet_add_host("");
     second = fleet_add_host("");
@@ -228,6 +230,24 @@ START_TEST(test_day_is_that_of_the_daemon)
     expect_skip(ask(host, DAILY));
     expect_cooldown_until(zones[_i].left_ms);
     ck_assert_int_eq(rlockd_log_count(host->rlockd, "is not installed"), zones[_i].n_warnings);
+}
+END_TEST
+
+/* A week begins at 03:00 UTC on Monday, and its clocks are set back by two hours on Thursday. */
+START_TEST(test_cooldown_covers_a_long_week)
+{
+    char zone[64];
+    struct tm day;
+    int64_t monday_ms = (8 - gmtime_r(&start_day, &day)->tm_wday) * (int64_t)DAY_MS;
+    time_t thursday = start_day + (monday_ms + 3 * DAY_MS) / SECOND_MS;
+    int change = gmtime_r(&thursday, &day)->tm_yday;
+    snprintf(zone, sizeof(zone), "STD5DST3,%d,%d/12", (change + 180) % 365, change);
+    setenv("TZ", zone, 1);
+    jump_to(monday_ms);
+    const char *terms = _i == 0 ? "'job':{'once_per_ms':604800000}"
+                                : "'job':{'once_per_ms':604800000,'on_success':true}";
+    finish(expect_grant(ask(fleet_add_host(""), terms)), 0);
+    expect_cooldown_until(monday_ms + 170 * HOUR_MS);
 }
 END_TEST
 
@@ -531,6 +551,7 @@ Suite *test_job_locks_suite(void)
     tcase_add_test(tcase, test_unlock_by_key_sets_the_cooldown);
     tcase_add_test(tcase, test_command_shares_the_job);
     tcase_add_loop_test(tcase, test_day_is_that_of_the_daemon, 0, COUNT(zones));
+    tcase_add_loop_test(tcase, test_cooldown_covers_a_long_week, 0, 2);
     tcase_add_test(tcase, test_job_needs_a_named_session);
 
     tcase = fleet_case(suite, "outages", open_plain);

@@ -22,6 +22,7 @@ Suite *test_rlock_once_per_suite(void);
 /* Jobs. The second one runs until the test types its exit status. */
 #define JOB " job echo ran"
 #define LONG_JOB " job sh -c 'echo up; read status; exit $status'"
+#define WEEKLY "--once-per 7d --on-success"
 #define STANDBY "--once-per 1d --on-success -w forever"
 
 enum { SECOND_MS = 1000, MINUTE_MS = 60 * SECOND_MS, LINE_CAP = 256 };
@@ -215,9 +216,12 @@ static const struct {
     {"--once-per 1h --at-least 2h --on-success" JOB, "19 02:00:00"},
     {"--once-per 1d -K job other echo ran", "19 23:59:30"},
     {"--once-per 1d --on-success -K job other echo ran", "19 23:59:30"},
-    /* This week is an hour longer than the longest cooldown. */
-    {"--once-per 7d -w forever" JOB, "25 23:00:00"},
-    {"--once-per 7d -w forever --on-success" JOB, "25 23:00:00"},
+    /* This week has 169 hours. */
+    {"--once-per 7d -w forever" JOB, "25 23:59:30"},
+    {"--once-per 7d -w forever --on-success" JOB, "25 23:59:30"},
+    {"--once-per 7d -K job other echo ran", "25 23:59:30"},
+    {"--once-per 7d --on-success -K job other echo ran", "25 23:59:30"},
+    {"-n -E 0 --at-least 7d --overdue 8d" JOB, "25 23:00:00"},
 };
 
 START_TEST(test_key_stays_locked_for_the_period)
@@ -244,6 +248,23 @@ START_TEST(test_each_day_has_one_run)
         expect_end(start_line(i % 2 == 0 ? first : second, "--once-per 1d" JOB), 0,
                    starts[i].runs ? "ran\n" : "");
     }
+}
+END_TEST
+
+/* A failed run is repeated in the first hour of 169, and succeeds while the daemon is down. */
+START_TEST(test_long_week_has_one_success)
+{
+    end_long_job(start_long_job(first, WEEKLY LONG_JOB), 3);
+    struct command *line = start_long_job(first, WEEKLY LONG_JOB);
+    kill_daemon(first);
+    command_type(line, "0\n");
+    scene_start_clock();
+    restart_daemon(first);
+    ck_assert_int_eq(command_wait(line), 0);
+    go_to("25 23:30:00");
+    expect_skip(start_line(second, WEEKLY JOB));
+    go_to("26 00:00:00");
+    expect_run(start_line(second, WEEKLY JOB));
 }
 END_TEST
 
@@ -554,6 +575,7 @@ Suite *test_rlock_once_per_suite(void)
     tcase_add_checked_fixture(tcase, once_open, once_close);
     tcase_add_loop_test(tcase, test_key_stays_locked_for_the_period, 0, COUNT(cooldowns));
     tcase_add_test(tcase, test_each_day_has_one_run);
+    tcase_add_test(tcase, test_long_week_has_one_success);
     tcase_add_loop_test(tcase, test_clocks_differ, 0, 2);
     tcase_add_test(tcase, test_failure_counts_unless_on_success);
     tcase_add_loop_test(tcase, test_force_unlock_allows_another_run, 0, 2);

@@ -59,6 +59,7 @@ static const struct integer {
     {"hello", "{'leftover_pid':", "}", "leftover_pid", 1, INT32_MAX, false, AT(leftover_pid)},
     {"hello", "{'session':{'grace_ms':", "}}", "session.grace_ms", 0, INT64_C(315360000000), false,
      AT(grace_ms)},
+    {"job", "{'key':'a','left_ms':", "}", "left_ms", 1, 615600000, false, AT(left_ms)},
     {"job", "{'key':'a','overdue_ms':", "}", "overdue_ms", 1000, INT64_C(34560000000), false,
      AT(overdue_ms)},
     {"lock", "{'key':'a','job':{'once_per_ms':", "}}", "job.once_per_ms", 1000, 604800000, false,

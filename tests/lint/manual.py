@@ -3,11 +3,12 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """Checks the Markdown files against each other and against the source. Run it at the top.
 
-- Every link leads to a file and a heading that exist.
+- Every link leads to a file and a heading that exist. An anchor in HTML does not count, because it
+  only serves links from outside to a heading that was renamed or moved.
 - The manual has an entry for each option, command, agent and C function, and for no others.
 - The index of the manual links every page.
-- Every code block of README.md, the tutorial, the recipes, jobs.md and pools.md has a name, by
-  which a test runs it.
+- Every code block of README.md, the tutorial and the pages with recipes has a name, by which a test
+  runs it.
 - No example of an installation sets lease.prefix.
 
 metrics.sh checks the metrics and alerts.
@@ -171,8 +172,8 @@ def check_all():
     readme = Path("README.md")
     folders = [Path(name) for name in [".github", "daemon", "proto", "tests"]]
     pages = [readme] + [page for folder in folders for page in sorted(folder.rglob("*.md"))]
-    fully_tested = [readme]
-    fully_tested += [DOCS / f"{name}.md" for name in ["tutorial", "recipes", "jobs", "pools"]]
+    fully_tested = [readme, DOCS / "tutorial.md"]
+    fully_tested += [DOCS / f"{name}.md" for name in ["recipes", "applications", "jobs", "pools"]]
     for page in pages:
         if "node_modules" not in page.parts:
             yield from check_links(page)

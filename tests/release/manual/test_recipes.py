@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Runs the examples of daemon/docs/recipes.md on two hosts, and checks what the text says about
-them. Django and Celery are in test_frameworks.py, pools are in test_pools.py, PHP is in
+"""Runs the examples of recipes.md and applications.md on two hosts, and checks what the text says
+about them. Django and Celery are in test_frameworks.py, pools are in test_pools.py, PHP is in
 tests/libraries/php/SessionTest.php, and the systemd units are in
 tests/release/service/checks.sh."""
 

@@ -100,7 +100,7 @@ abstract class Stage extends TestCase
     protected static function example(string $name): string
     {
         $manual = file_get_contents(self::TOP . '/proto/php/README.md');
-        $manual .= file_get_contents(self::TOP . '/daemon/docs/recipes.md');
+        $manual .= file_get_contents(self::TOP . '/daemon/docs/applications.md');
         $count = preg_match("/^<!-- example: $name -->\n```\w+\n(.*?)^```$/ms", $manual, $found);
         self::assertSame(1, $count, "the manual has no example $name");
         return $found[1];

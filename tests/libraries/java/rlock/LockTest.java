@@ -12,6 +12,7 @@ import static rlock.Options.DEFAULT;
 
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Lock;
 import org.junit.jupiter.api.BeforeEach;
@@ -25,6 +26,15 @@ class LockTest extends Stage {
     @BeforeEach
     void obtainLock() {
         lock = one.client.obtain("k");
+    }
+
+    @Test
+    void idStandsForItsText() {
+        for (Object id : List.of(UUID.randomUUID(), 7, Long.MAX_VALUE)) {
+            one.client.obtain(id).lock();
+            assertFalse(two.client.obtain(id.toString()).tryLock());
+            one.client.obtain(id.toString()).unlock();
+        }
     }
 
     // Effect of Rlock.obtain(key)

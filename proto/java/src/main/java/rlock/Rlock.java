@@ -9,6 +9,8 @@ import java.util.Collection;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.locks.Lock;
 
 /**
@@ -25,6 +27,8 @@ import java.util.concurrent.locks.Lock;
  * {@link UnavailableException}, or with another {@link RlockException} if the daemon refuses it.
  */
 public final class Rlock implements AutoCloseable {
+    private static final Set<Class<?>> KEY_TYPES =
+            Set.of(String.class, UUID.class, Integer.class, Long.class);
     private static final String DEFAULT_SOCKET = "/run/rlockd/rlockd.sock";
 
     private final Session session;
@@ -127,17 +131,18 @@ public final class Rlock implements AutoCloseable {
      * LostException}. After that {@code unlock}, the thread can acquire the lock again. In an
      * outage, {@code tryLock} throws {@link UnavailableException} instead of returning false.
      *
-     * @param key the name of the lock. It must be a string, and has the type {@code Object} so that
-     *     this method fits Spring's {@code LockRegistry}.
+     * @param key the name of the lock. It is a string, or a {@code UUID}, {@code Integer} or {@code
+     *     Long} that stands for its text, as Spring passes them to a {@code LockRegistry}.
      * @return the lock, which this call does not acquire
      */
     public Lock obtain(Object key) {
         // The text of another object can differ between hosts, which would then all get the lock.
-        if (!(key instanceof String name)) {
+        if (!KEY_TYPES.contains(key.getClass())) {
             throw new IllegalArgumentException(
-                    "a key must be a String, not a " + key.getClass().getTypeName());
+                    "a key must be a String, UUID, Integer or Long, not a "
+                            + key.getClass().getTypeName());
         }
-        return threadLocks.forKey(Arguments.checkKey(name));
+        return threadLocks.forKey(Arguments.checkKey(key.toString()));
     }
 
     /**

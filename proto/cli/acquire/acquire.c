@@ -299,8 +299,7 @@ static enum acquire_state acquire_ask(struct acquire *acquire)
         return acquire_retry(acquire, &link->error);
     }
     job_report_declare(acquire->job, link);
-    job_report_declare_period(acquire->job, link,
-                              retry_period_left_ms(&acquire->retry, clock_now_ms()));
+    (void)job_report_declare_period(acquire->job, link, acquire->retry.period.end_ms);
     if (acquire_is_resuming(acquire)) {
         refusal_resume_wait(&acquire->wait, acquire->retry.pid);
     } else {

@@ -41,13 +41,14 @@ void job_report_declare(struct job_report *report, struct link *link)
 }
 
 /* This is a second call, whose reply is ignored, because a daemon before 0.6.0 refuses it. */
-void job_report_declare_period(const struct job_report *report, struct link *link, int64_t left_ms)
+bool job_report_declare_period(const struct job_report *report, struct link *link, int64_t end_ms)
 {
-    if (report->key != NULL && left_ms > RLOCK_AT_LEAST_MS_MAX) {
-        (void)link_send(
-            link, "job",
-            json_pack("{s:s, s:I}", "key", report->key, "left_ms", (json_int_t)left_ms));
+    json_int_t left_ms = end_ms - clock_now_ms();
+    if (report->key == NULL || end_ms == CLOCK_NEVER_MS || left_ms <= RLOCK_AT_LEAST_MS_MAX) {
+        return false;
     }
+    (void)link_send(link, "job", json_pack("{s:s, s:I}", "key", report->key, "left_ms", left_ms));
+    return true;
 }
 
 void job_report_killed(struct job_report *report, struct link *link, int64_t fence)

@@ -31,9 +31,10 @@ void job_report_skip_nested(struct job_report *report, const struct args *args);
 
 /* Declares the job, unless that has been done. This must precede the request for the lock. */
 void job_report_declare(struct job_report *report, struct link *link);
-/* Declares the rest of the job's period, if it exceeds the longest cooldown that a request can
- * name. This must precede the request, too. */
-void job_report_declare_period(const struct job_report *report, struct link *link, int64_t left_ms);
+/* Declares the end of the job's period, if the longest cooldown that a request can name does not
+ * reach it, and returns whether it has. The daemon then extends that cooldown in the next lock or
+ * unlock. `end_ms` is CLOCK_NEVER_MS without a period. */
+bool job_report_declare_period(const struct job_report *report, struct link *link, int64_t end_ms);
 /* Declares a job that this host cannot run, so that it becomes overdue unless another host can. */
 void job_report_declare_without_run(const struct args *args);
 /* Marks the run as unfinished, because rlock has been killed. */

@@ -75,24 +75,19 @@ bool retry_is_period_over(const struct retry *retry)
     return clock_now_ms() >= retry->period.end_ms;
 }
 
-int64_t retry_period_left_ms(struct retry *retry, int64_t from_ms)
+int64_t retry_plan_cooldown(struct retry *retry, int64_t from_ms)
 {
     const struct args *args = retry->args;
     if (args->once_per_ms == 0) {
-        return 0;
+        return args->at_least_ms;
     }
     if (retry_is_period_over(retry)) {
         int64_t now_ms = clock_now_ms();
         retry->period = period_at(args->once_per_ms, now_ms, now_ms);
     }
-    return retry->period.end_ms - from_ms;
-}
-
-int64_t retry_plan_cooldown(struct retry *retry, int64_t from_ms)
-{
     /* job_report_declare_period() covers the rest of a week in which the clocks are set back. */
-    int64_t left_ms = clock_earlier(retry_period_left_ms(retry, from_ms), RLOCK_AT_LEAST_MS_MAX);
-    return clock_later(left_ms, retry->args->at_least_ms);
+    int64_t left_ms = clock_earlier(retry->period.end_ms - from_ms, RLOCK_AT_LEAST_MS_MAX);
+    return clock_later(left_ms, args->at_least_ms);
 }
 
 int64_t retry_wait_until_ms(const struct retry *retry)

@@ -56,11 +56,8 @@ bool retry_is_temporary(const struct rlock_error *error);
 
 /* Whether the period of --once-per has ended, so that no further attempt is allowed. */
 bool retry_is_period_over(const struct retry *retry);
-/* The time from `from_ms` to the end of the period; 0 without --once-per. A run belongs to the
- * period in which it begins, so this moves on to the present period. */
-int64_t retry_period_left_ms(struct retry *retry, int64_t from_ms);
-/* The cooldown that the options ask for, if the daemon grants the lock at `from_ms`. This moves on
- * to the present period, too. */
+/* The cooldown that the options ask for, if the daemon grants the lock at `from_ms`. A run belongs
+ * to the period in which it begins, so this moves on to the present period. */
 int64_t retry_plan_cooldown(struct retry *retry, int64_t from_ms);
 
 /* The rest of the key's cooldown, according to `inspect`; 0: it has none, or that is unknown. */

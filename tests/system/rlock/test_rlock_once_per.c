@@ -357,6 +357,22 @@ START_TEST(test_grant_arrives_in_the_next_period)
 }
 END_TEST
 
+/* The next daemon receives the request again before it receives the job's declaration. */
+START_TEST(test_request_for_a_long_week_survives_a_restart)
+{
+    scene_stop_redis();
+    struct command *line = start_line(first, "--once-per 7d" JOB);
+    AWAIT(stat_of(first, "claims_waiting") > 0);
+    kill_daemon(first);
+    scene_continue_redis();
+    scene_start_clock();
+    restart_daemon(first);
+    expect_run(line);
+    go_to("25 23:30:00");
+    expect_skip(start_line(second, "--once-per 7d" JOB));
+}
+END_TEST
+
 /* The cooldown of a late grant reaches into the next period. Only a line at the beginning of the
  * period waits for such a rest. */
 START_TEST(test_cooldown_of_the_last_period_is_waited_out)
@@ -576,6 +592,7 @@ Suite *test_rlock_once_per_suite(void)
     tcase_add_loop_test(tcase, test_key_stays_locked_for_the_period, 0, COUNT(cooldowns));
     tcase_add_test(tcase, test_each_day_has_one_run);
     tcase_add_test(tcase, test_long_week_has_one_success);
+    tcase_add_test(tcase, test_request_for_a_long_week_survives_a_restart);
     tcase_add_loop_test(tcase, test_clocks_differ, 0, 2);
     tcase_add_test(tcase, test_failure_counts_unless_on_success);
     tcase_add_loop_test(tcase, test_force_unlock_allows_another_run, 0, 2);

@@ -42,7 +42,7 @@ static void admin_say(const json_t *before, bool is_now)
         json_is_true(json_object_get(before, "foreign"))) {
         printf("%s: deleted in Redis\n", key);
     } else if (reply_is_resting(before)) {
-        printf("%s: free now; it was " REPLY_RESTING "\n", key);
+        printf("%s: free now; ended its cooldown\n", key);
     } else if (holder == NULL && !has_others && reply_is_of_former_daemon(before)) {
         snprintf(text, sizeof(text), REPLY_FORMER, reply_text(before, "silent_host"));
         text_clean(text);

@@ -20,6 +20,7 @@ s/no lock can be taken/no lock can be acquired/
 s/held by nobody, but kept taken by --at-least or after a loss/released, but still locked because of --at-least or lock.rest_after_loss/
 /still locked because of (--at-least or )?"$/{N;s/"\n *"//}
 s/still locked because of --at-least or lock\.rest_after_loss/still locked until its cooldown ends/
+s/free now; it was released, but still locked until its cooldown ends/free now; ended its cooldown/
 s/; free when no holder is left \(--now: at once\)/; the key is free when the last holder has ended, or at once with --now/
 s/its share uid=/its share of the daemon uid=/
 s/Prometheus is told nothing/metrics are not served/

@@ -475,8 +475,7 @@ START_TEST(test_force_unlock_says_from_whom)
     client_call(first, "lock", "{'key':'resting','at_least_ms':60000}");
     client_call(first, "unlock", "{'key':'resting'}");
     said = rlock_says(0, "force-unlock", "resting", NULL);
-    ck_assert_str_eq(
-        said, "resting: free now; it was released, but still locked until its cooldown ends\n");
+    ck_assert_str_eq(said, "resting: free now; ended its cooldown\n");
     ck_assert(!probe_has(scene.probe, "resting"));
     free(said);
 

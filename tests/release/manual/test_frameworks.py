@@ -86,6 +86,15 @@ class TestOrder(Shop):
         self.assertEqual(self.finish(second), "200\n")
         self.assertEqual(self.calls(), ["charge order-7"] * 2)
 
+    def test_a_retry_after_a_lost_lock_charges_nothing(self) -> None:
+        request = self.post(self.one, "/orders/7/pay /orders/7/pay")
+        wait_until(self.calls)
+        self.one.run("rlock force-unlock order/7")
+        (self.directory / "ended").touch()  # no other request is there to race with the commit
+        self.let_the_provider_answer()
+        self.assertEqual(self.finish(request), "503\n200\n")
+        self.assertEqual(self.calls(), ["charge order-7"])
+
     def test_an_order_that_cannot_be_saved_is_not_charged(self) -> None:
         self.let_the_provider_answer()
         self.assertEqual(self.finish(self.post(self.one, "/orders/9/pay")), "IntegrityError\n")

@@ -65,6 +65,9 @@ def check_links(page):
             yield f"{page}: the link to {target} leads to no file"
         elif anchor and anchor not in anchors_of(path):
             yield f"{page}: the link to {target} leads to no heading"
+    for bold in re.findall(r"\*\*(.+?)\*\*", prose, re.DOTALL):
+        if ".md" in bold and page.parent == DOCS:
+            yield f"{page}: a man page cannot show the link in the bold text {bold!r}"
     for label in re.findall(r"^(\[.+\]): ", prose, re.MULTILINE):
         if prose.count(label) < 2:
             yield f"{page}: nothing uses the link {label}"

@@ -213,16 +213,17 @@ final class Session implements Link.Listener {
     /** Outlasts a lack of memory or threads, because this thread's end would free all locks. */
     private void serve() throws IOException {
         boolean isNeeded = true;
-        boolean hasFailed = false;
+        long pauseMs = 0;
         while (isNeeded) {
             try {
-                if (hasFailed) {
-                    Thread.sleep(RETRY_MS);
-                    hasFailed = false;
+                // In Java 21, the first sleep initializes a class, which stays unusable if the
+                // heap is full at that moment. So the empty pause at the start is not skipped.
+                Thread.sleep(pauseMs);
+                while (isNeeded) {
+                    isNeeded = step();
                 }
-                isNeeded = step();
             } catch (OutOfMemoryError | InterruptedException e) {
-                hasFailed = true; // any call in this place could need memory
+                pauseMs = RETRY_MS; // any call in this place could need memory
             }
         }
     }

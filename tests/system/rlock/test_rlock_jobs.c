@@ -178,8 +178,10 @@ END_TEST
 
 START_TEST(test_a_terminated_job_has_failed_although_it_exits_with_0)
 {
-    struct command *job = rlock_start("run", "--overdue", "1h", "--max-hold", "5s", "k", "sh", "-c",
-                                      "trap 'exit 0' TERM; echo running; sleep 1000 & wait", NULL);
+    /* The child prints the line, because a child that starts after it could miss the signal. */
+    const char *script = "trap 'exit 0' TERM; sh -c 'echo running; exec sleep 1000' & wait";
+    struct command *job =
+        rlock_start("run", "--overdue", "1h", "--max-hold", "5s", "k", "sh", "-c", script, NULL);
     command_expect(job, "running");
     pass_s(5);
     ck_assert_int_eq(command_wait(job), 75);

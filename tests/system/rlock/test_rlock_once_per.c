@@ -251,6 +251,15 @@ START_TEST(test_each_day_has_one_run)
 }
 END_TEST
 
+/* A host that dies during the run sends no unlock that could add the last hour. */
+START_TEST(test_long_week_is_covered_from_the_grant)
+{
+    struct command *line = start_long_job(first, "--once-per 7d" LONG_JOB);
+    expect_locked_until("job", "25 23:59:30");
+    end_long_job(line, 0);
+}
+END_TEST
+
 /* A failed run is repeated in the first hour of 169, and succeeds while the daemon is down. */
 START_TEST(test_long_week_has_one_success)
 {
@@ -591,6 +600,7 @@ Suite *test_rlock_once_per_suite(void)
     tcase_add_checked_fixture(tcase, once_open, once_close);
     tcase_add_loop_test(tcase, test_key_stays_locked_for_the_period, 0, COUNT(cooldowns));
     tcase_add_test(tcase, test_each_day_has_one_run);
+    tcase_add_test(tcase, test_long_week_is_covered_from_the_grant);
     tcase_add_test(tcase, test_long_week_has_one_success);
     tcase_add_test(tcase, test_request_for_a_long_week_survives_a_restart);
     tcase_add_loop_test(tcase, test_clocks_differ, 0, 2);

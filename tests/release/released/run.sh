@@ -80,6 +80,9 @@ build_released() {
     # shellcheck disable=SC2086 # a list
     make -s -j"$(nproc)" CFLAGS=-O0 ${sources:+"SUITE_SRC=$sources"} -o build/librlock.a \
         all runner $preloads
+    if [ -d proto/java ] && [ -e "$build/rlock.jar" ]; then
+        make -s java-tests
+    fi
 }
 
 # The build directory for the released tests: today's products, and their own tools.
@@ -90,7 +93,7 @@ mix() {
     for file in rlockd rlock librlock.a librlock.so librlock.so.0 rlock-uninstalled.pc gen go; do
         ln -s "$build/$file" "$work/mixed/$file"
     done
-    ln -s "$tree/build/preload" "$work/mixed/preload"
+    ln -s "$tree/build/"{preload,java,rlock.jar} "$work/mixed"
 }
 
 # The directory for the released tests. Tests that clear their environment look in ./build.
@@ -244,6 +247,7 @@ check_suites "the released tests, programs and modules" "$work/programs" "$progr
 # The last two checks have few suites, which mostly wait, so they run side by side.
 check_released_daemon &
 daemon_check=$!
+ln -sf "$build/rlock.jar" "$work/mixed" # the released classes are not compiled again
 check_suites "the released tests of the modules, with those of today" "$work/modules" \
     "$module_suites"
 wait "$daemon_check" || failed=1

@@ -32,6 +32,13 @@
 /* A Redis with more keys might be a cache, and the script other_data examines only a sample. */
 enum { SURVEY_FEW_KEYS = 20 };
 
+/* Returns whether CONFIG GET is worth a try. Restricted users lack it, and from Redis 7 on, this
+ * check keeps a denial out of the ACL log. */
+static const char survey_config_script[] =
+    "if not redis.acl_check_cmd then return true end "
+    "local exists, is_allowed = pcall(redis.acl_check_cmd, 'config', 'get', '') "
+    "return exists and is_allowed";
+
 /* A survey under way. */
 struct surveyor {
     struct survey survey;
@@ -164,16 +171,39 @@ static void survey_take_keyspace(const struct survey_call *call, const struct re
     survey_ask(call->surveyor, call->master, call->endpoint, &no_other_data);
 }
 
-/* Whether the policy can be changed without harm depends on what else Redis stores. */
+static void survey_take_policy(const struct survey_call *call, const struct resp_value *value)
+{
+    call->master->denies_config = value->kind == RESP_ERROR;
+}
+
+static void survey_take_policy_access(const struct survey_call *call,
+                                      const struct resp_value *value)
+{
+    static const struct survey_question policy = {.words = {"CONFIG", "GET", "maxmemory-policy"},
+                                                  .takes_errors = true,
+                                                  .take = survey_take_policy};
+    if (value->kind == RESP_NIL) {
+        call->master->denies_config = true;
+    } else {
+        survey_ask(call->surveyor, call->master, call->endpoint, &policy);
+    }
+}
+
+/* The remedy for a policy depends on what else Redis stores, and on whether it offers CONFIG. */
 static void survey_take_memory(const struct survey_call *call, const struct resp_value *value)
 {
     static const struct survey_question keyspace = {
         .words = {"INFO", "keyspace"}, .takes_errors = true, .take = survey_take_keyspace};
+    static const struct survey_question policy_access = {
+        .words = {"EVAL", survey_config_script, "0"},
+        .takes_errors = true,
+        .take = survey_take_policy_access};
     if (value->kind == RESP_TEXT) {
         handshake_read_policy(value, call->master->policy);
     }
     if (call->master->policy[0] != '\0') {
         survey_ask(call->surveyor, call->master, call->endpoint, &keyspace);
+        survey_ask(call->surveyor, call->master, call->endpoint, &policy_access);
     }
 }
 
@@ -360,13 +390,10 @@ static void survey_take_config_access(const struct survey_call *call,
 static void survey_ask_cluster_timeouts(struct surveyor *surveyor,
                                         const struct endpoint **endpoints)
 {
-    /* Restricted users lack CONFIG. From Redis 7 on, this keeps a denial out of the ACL log. */
-    static const char script[] =
-        "if not redis.acl_check_cmd then return true end "
-        "local exists, is_allowed = pcall(redis.acl_check_cmd, 'config', 'get', '') "
-        "return exists and is_allowed";
     static const struct survey_question config_access = {
-        .words = {"EVAL", script, "0"}, .takes_errors = true, .take = survey_take_config_access};
+        .words = {"EVAL", survey_config_script, "0"},
+        .takes_errors = true,
+        .take = survey_take_config_access};
     struct survey *survey = &surveyor->survey;
     bool has_replica = false;
     for (size_t i = 0; i < survey->n_masters; i++) {

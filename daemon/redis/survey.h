@@ -40,6 +40,7 @@ struct survey_master {
     bool hides_replicas; /* all replicas must confirm, but neither ROLE nor INFO reports them */
     bool has_other_data; /* no prefix is set, and the database has keys that are not rlockd's */
     bool has_only_locks; /* it evicts keys, and a check of every key found no other data */
+    bool denies_config;  /* it evicts keys, and does not allow CONFIG GET */
     /* The missing permissions, as lua/permissions.lua names them, if it could check them. */
     bool knows_permissions;
     char lacks[SURVEY_LACKS_CAP];

@@ -203,6 +203,7 @@ static void doctor_print_master(struct buf *out, const struct survey_master *mas
     print_flag(&print, "hides_replicas", master->hides_replicas);
     print_flag(&print, "has_other_data", master->has_other_data);
     print_flag(&print, "has_only_locks", master->has_only_locks);
+    print_flag(&print, "denies_config", master->denies_config);
     if (master->knows_permissions) {
         print_member(&print, "lacks", master->lacks, strlen(master->lacks));
     }

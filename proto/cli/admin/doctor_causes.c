@@ -290,7 +290,8 @@ static void causes_advise_password(struct doctor *doctor)
 void doctor_causes_advise_policy(struct doctor *doctor, const json_t *master)
 {
     const struct shell_line line = remedy_policy(doctor->setup, reply_text(master, "address"));
-    if (doctor_has(master, "has_only_locks") && !line.is_cut) {
+    if (doctor_has(master, "has_only_locks") && !doctor_has(master, "denies_config") &&
+        !line.is_cut) {
         doctor_remedy_literal(doctor, "", line.text);
         doctor_remedy(doctor, "run it only if no program uses this Redis as a cache,");
         doctor_remedy(doctor, "as an administrator of Redis (--user NAME --askpass, if it needs a "
@@ -299,6 +300,8 @@ void doctor_causes_advise_policy(struct doctor *doctor, const json_t *master)
         doctor_remedy(doctor, "if this Redis stores only locks, set its maxmemory-policy to "
                               "noeviction, also on the replicas and in redis.conf");
     }
+    doctor_remedy(doctor, "at a managed service, the policy is in the provider's settings, such as "
+                          "a parameter group");
     doctor_remedy(doctor, "if it is also a cache, keep the policy, or the cache's writes fail when "
                           "it is full; see Moving to another Redis in rlockd-operations(7)");
 }

@@ -547,13 +547,32 @@ START_TEST(test_ttl_for_slow_sentinels)
 }
 END_TEST
 
+/* The statistics of commands do not show this, because Valkey 9.1 runs CONFIG GET itself. */
 static void expect_no_denial_of_config(struct redisContext *probe)
 {
-    redisReply *stats = redisCommand(probe, "INFO commandstats");
-    ck_assert_msg(probe_version(probe) < 700 || strstr(stats->str, "config|get") == NULL, "%s",
-                  stats->str);
-    freeReplyObject(stats);
+    redisReply *denials = redisCommand(probe, "ACL LOG");
+    ck_assert_int_eq(denials->type, REDIS_REPLY_ARRAY);
+    ck_assert(probe_version(probe) < 700 || denials->elements == 0);
+    freeReplyObject(denials);
 }
+
+/* A service removes CONFIG, or denies it to every user. */
+START_TEST(test_policy_of_a_managed_service)
+{
+    skip_unless_all_rights();
+    scene.redis = redis_server_start("--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru",
+                                     _i == 0 ? "--rename-command" : NULL, "CONFIG", "", NULL);
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    if (_i == 1) {
+        probe_do(scene.probe, "ACL SETUSER default -config");
+    }
+    start_daemon(NULL, REDIS_PATIENT);
+    const char *remedy = diagnosis_await("eviction", "");
+    expect_no_command(remedy);
+    expect_text(remedy, "provider's settings");
+    expect_no_denial_of_config(scene.probe);
+}
+END_TEST
 
 /* Runs remedy_cluster_timeout(). Only the first master has a replica, but all of them vote. */
 START_TEST(test_slow_cluster)
@@ -605,6 +624,7 @@ Suite *test_remedies_suite(void)
     tcase_add_test(tcase, test_renamed_command);
     tcase_add_test(tcase, test_wait);
     tcase_add_test(tcase, test_policy_over_tls);
+    tcase_add_loop_test(tcase, test_policy_of_a_managed_service, 0, 2);
 
     tcase = tcase_create("cluster");
     tcase_add_checked_fixture(tcase, NULL, close_nodes);

@@ -211,6 +211,23 @@ START_TEST(test_eviction)
 }
 END_TEST
 
+static const char *const policies[][2] = {
+    {"maxmemory_policy:volatile-lru\r\n", "volatile-lru"},
+    {"maxmemory:\r\nmaxmemory_policy:volatile-lru\r\n", "volatile-lru"},
+    {"maxmemory:unknown\r\nmaxmemory_policy:allkeys-lfu\r\n", "allkeys-lfu"},
+    {"maxmemory:0\r\nmaxmemory_policy:volatile-lru\r\n", ""},
+    {"maxmemory_policy:noeviction\r\n", ""},
+    {"maxmemory:100\r\n", ""},
+};
+
+START_TEST(test_policy_counts_unless_memory_is_unlimited)
+{
+    char policy[HANDSHAKE_POLICY_CAP] = "";
+    handshake_read_policy(&(struct resp_value){.kind = RESP_TEXT, .text = policies[_i][0]}, policy);
+    ck_assert_str_eq(policy, policies[_i][1]);
+}
+END_TEST
+
 /* A wrong password is not tried again and again, however short the configured pauses are. */
 START_TEST(test_wrong_password_is_slow)
 {
@@ -306,6 +323,8 @@ Suite *test_handshake_suite(void)
     tcase_add_loop_test(tcase, test_handshake_with_few_rights, 0,
                         sizeof(mild_rows) / sizeof(mild_rows[0]));
     tcase_add_loop_test(tcase, test_eviction, 0, 2);
+    tcase_add_loop_test(tcase, test_policy_counts_unless_memory_is_unlimited, 0,
+                        sizeof(policies) / sizeof(policies[0]));
     tcase_add_test(tcase, test_wrong_password_is_slow);
     tcase_add_test(tcase, test_full_is_not_denied);
     tcase_add_test(tcase, test_kill_former);

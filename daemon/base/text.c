@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-enum { TEXT_SAFE_MAX = 64, TEXT_REASON_MAX = 256 };
+enum { TEXT_SAFE_MAX = 64, TEXT_REASON_MAX = 512 };
 
 /* Bytes that are escaped: those outside printable ASCII ... */
 static const bool text_is_special[256] = {[0x00 ... 0x1f] = true, [0x7f ... 0xff] = true};

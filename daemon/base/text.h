@@ -19,8 +19,8 @@ const char *text_safe(const char *bytes, size_t len, char ret[TEXT_SAFE_CAP]);
  * end early. */
 const char *text_quotable(const char *bytes, size_t len, char ret[TEXT_SAFE_CAP]);
 
-/* The same for errors of a server: cut to 256 bytes, because the cause is at the end. */
-#define TEXT_REASON_CAP (256 * 4 + 1)
+/* The same for errors of a server: cut to 512 bytes, because the cause can follow a host name. */
+#define TEXT_REASON_CAP (512 * 4 + 1)
 const char *text_reason(const char *text, char ret[TEXT_REASON_CAP]);
 
 /* Writes the decimal digits of a number, without NUL; returns how many. Each command to Redis has

@@ -23,7 +23,7 @@
 #include <string.h>
 #include <strings.h>
 
-enum { URL_NAME_MAX = 253 /* as DNS has it */ };
+enum { URL_NAME_MAX = 253 /* the limit of DNS, without a final dot */ };
 
 enum url_transport { URL_TCP = 1, URL_TLS, URL_UNIX };
 
@@ -117,7 +117,8 @@ static int url_take_name(const char **text, struct host_port *ret)
     bool is_bracketed = *name == '[';
     name += is_bracketed;
     size_t len = is_bracketed ? strspn(name, "0123456789abcdefABCDEF:.") : strcspn(name, ":/,");
-    if (len == 0 || len > URL_NAME_MAX || (is_bracketed && name[len] != ']')) {
+    if (len == 0 || len - (name[len - 1] == '.') > URL_NAME_MAX ||
+        (is_bracketed && name[len] != ']')) {
         return URL_E_BAD;
     }
     for (size_t i = 0; i < len; i++) {

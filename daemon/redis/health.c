@@ -37,7 +37,6 @@ enum {
     HEALTH_REPEAT_MS = 1000,
     HEALTH_PAUSE_MS = 5000, /* frequent roll calls, as in a recovery, cause no frequent checks */
     HEALTH_LOG_BURST = 10,  /* refusals that are logged in a minute, for each master */
-    HEALTH_PLACE_MAX = 128,
     HEALTH_ERROR_MAX = 320,
 };
 
@@ -155,8 +154,8 @@ static void health_report(struct health_master *master, const char *error)
     struct link_facts link;
     link_describe(master->endpoint->link, &link);
     master->refusal = health_classify(error);
-    snprintf(master->sentence, sizeof(master->sentence), "Redis at %.*s refuses new locks (%.*s)",
-             HEALTH_PLACE_MAX, link.place, HEALTH_ERROR_MAX, error);
+    snprintf(master->sentence, sizeof(master->sentence), "Redis at %s refuses new locks (%.*s)",
+             link.place, HEALTH_ERROR_MAX, error);
     health_log(master, link.place);
     health_summarize(master->health);
 }

@@ -27,7 +27,7 @@ struct health_master;
 struct server;
 struct stats;
 
-enum { HEALTH_SENTENCE_CAP = 512 };
+enum { HEALTH_SENTENCE_CAP = 640 };
 
 /* Embedded in its owner. */
 struct health {

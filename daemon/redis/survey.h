@@ -52,7 +52,7 @@ struct survey_master {
 
 /* The time after which one Sentinel, or one master of a cluster, regards a master as failed. */
 struct survey_timeout {
-    char address[TEXT_SAFE_CAP];
+    char address[HOST_PORT_TEXT_CAP];
     int64_t timeout_ms;
 };
 

@@ -27,7 +27,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { SYSTEMD_MESSAGE_CAP = 256, SYSTEMD_FIRST_FD = 3 };
+enum { SYSTEMD_MESSAGE_CAP = 512, SYSTEMD_FIRST_FD = 3 };
 
 static void systemd_send(const char *fmt, ...) PRINTF_LIKE(1, 2);
 static void systemd_send(const char *fmt, ...)

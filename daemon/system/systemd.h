@@ -37,7 +37,7 @@ int systemd_take_socket(void) MUST_CHECK;
 struct systemd {
     uv_timer_t watchdog, status;
     const struct stats *stats;
-    char redis[176];            /* the state of Redis, the last part of the status */
+    char redis[320];            /* the state of Redis, the last part of the status */
     uint64_t n_held, n_waiting; /* as sent last */
     bool is_watched;            /* NOTIFY_SOCKET is set */
     bool is_stopping;           /* nothing more is sent */

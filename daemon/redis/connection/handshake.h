@@ -114,7 +114,7 @@ bool handshake_next(struct handshake *handshake, const struct link_config *confi
 /* Handles the reply to the oldest command without one. Returns 0, or HANDSHAKE_E_REFUSED with a
  * reason (not escaped, may be long); then pass no further reply. Fills in the digests of the
  * scripts in `config`. */
-enum { HANDSHAKE_E_REFUSED = 1, HANDSHAKE_REASON_CAP = 256 };
+enum { HANDSHAKE_E_REFUSED = 1, HANDSHAKE_REASON_CAP = 512 };
 int handshake_take(struct handshake *handshake, const struct link_config *config,
                    const struct resp_value *value,
                    char ret_reason[HANDSHAKE_REASON_CAP]) MUST_CHECK;

@@ -20,6 +20,7 @@
  * connection broke. A reply that fits no command, or is not valid RESP, breaks the connection.
  */
 
+#include "daemon/base/host_port.h"
 #include "daemon/base/text.h"
 #include "daemon/redis/connection/handshake.h"
 #include "daemon/redis/connection/resp.h"
@@ -98,12 +99,16 @@ void link_flush(struct link *link);
 const char *link_failure(const struct link *link);
 /* Only the reason of that failure, for a report that already names the server. */
 const char *link_reason(const struct link *link);
+/* Prints such a message about a reply that the caller cannot use. `reason` must be printable. */
+void link_print_rejection(const struct link *link, const char *reason, char ret[TEXT_REASON_CAP]);
+/* Whether the server has answered the last attempt to connect, although the handshake failed. */
+bool link_is_rejected(const struct link *link);
 /* The server's run_id; "" if the link is not up, or Redis does not allow INFO. */
 const char *link_run_id(const struct link *link);
 
 /* Facts about the server, for `rlock doctor`. */
 struct link_facts {
-    char place[TEXT_SAFE_CAP]; /* its address; "": it is not known */
+    char place[HOST_PORT_TEXT_CAP]; /* its address; "": it is not known */
     char version[HANDSHAKE_VERSION_CAP];
     char refused[HANDSHAKE_REFUSED_CAP]; /* see handshake_print_refused() */
     char username[TEXT_SAFE_CAP];        /* "": the default user */

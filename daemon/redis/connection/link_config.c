@@ -59,15 +59,15 @@ struct tls *link_config_tls(const struct link_config *config)
     return config->tls != NULL ? tls_new(config->tls, name) : NULL;
 }
 
-const char *link_config_place(const struct link_config *config, char ret[TEXT_SAFE_CAP])
+const char *link_config_place(const struct link_config *config, char ret[HOST_PORT_TEXT_CAP])
 {
-    char place[TEXT_SAFE_CAP], safe[TEXT_REASON_CAP];
+    char place[HOST_PORT_TEXT_CAP], safe[TEXT_REASON_CAP];
     if (config->unix_path != NULL) {
         snprintf(place, sizeof(place), "%s", config->unix_path);
     } else {
         snprintf(place, sizeof(place), "%s:%d", config->host, config->port);
     }
     /* text_safe() would cut a long host name or path. */
-    snprintf(ret, TEXT_SAFE_CAP, "%.*s", TEXT_SAFE_CAP - 1, text_reason(place, safe));
+    snprintf(ret, HOST_PORT_TEXT_CAP, "%.*s", HOST_PORT_TEXT_CAP - 1, text_reason(place, safe));
     return ret;
 }

@@ -6,6 +6,7 @@
  * The settings of one connection to Redis: its address, login, purpose and timeouts.
  */
 
+#include "daemon/base/host_port.h"
 #include "daemon/base/text.h"
 
 #include <stdbool.h>
@@ -54,4 +55,4 @@ void link_config_drop(struct link_config *config);
 struct tls *link_config_tls(const struct link_config *config);
 
 /* The address for messages: printable, and without a user name or password. */
-const char *link_config_place(const struct link_config *config, char ret[TEXT_SAFE_CAP]);
+const char *link_config_place(const struct link_config *config, char ret[HOST_PORT_TEXT_CAP]);

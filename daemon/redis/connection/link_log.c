@@ -15,20 +15,20 @@
 
 #define LINK_LOG_HINT "; run `rlock doctor` for the remedy"
 
-void link_log_failure(struct link_log *log, const struct link_config *config, bool was_up,
+void link_log_failure(struct log_limit *limit, const struct link_config *config, bool was_up,
                       bool is_denied, const char *failure)
 {
     enum log_level level = !config->is_second      ? LOG_LEVEL_WARNING
                            : config->guide != NULL ? LOG_LEVEL_DEBUG
                                                    : LOG_LEVEL_INFO;
     if (config->channel == NULL) {
-        log_limited(&log->failure, LOG_SELDOM_MS, level, "%s: %s%s",
+        log_limited(limit, LOG_SELDOM_MS, level, "%s: %s%s",
                     config->guide != NULL ? config->guide : "redis", failure,
                     was_up || config->guide != NULL ? "" : LINK_LOG_HINT);
     } else if (config->guide == NULL) {
         /* The link for commands warns if it fails too. Without the subscription everything works,
          * but slower. */
-        log_limited(&log->failure, LOG_SELDOM_MS, is_denied ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO,
+        log_limited(limit, LOG_SELDOM_MS, is_denied ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO,
                     "redis: not listening to other hosts: %s%s", failure,
                     is_denied ? LINK_LOG_HINT : "");
     }
@@ -37,7 +37,7 @@ void link_log_failure(struct link_log *log, const struct link_config *config, bo
 void link_log_up(struct link_log *log, const struct link_config *config,
                  const struct handshake *handshake)
 {
-    char place[TEXT_SAFE_CAP], version[TEXT_SAFE_CAP], policy[TEXT_SAFE_CAP];
+    char place[HOST_PORT_TEXT_CAP], version[TEXT_SAFE_CAP], policy[TEXT_SAFE_CAP];
     char refused[HANDSHAKE_REFUSED_CAP];
     text_safe(handshake->version, strlen(handshake->version), version);
     log_notice("redis: connected to %s, version %s", link_config_place(config, place),

@@ -21,7 +21,7 @@ struct link_log {
 
 /* The connection broke (`was_up`), or could not be made. `is_denied`: this needs an administrator.
  * `failure` is a printable sentence with the address and the reason. */
-void link_log_failure(struct link_log *log, const struct link_config *config, bool was_up,
+void link_log_failure(struct log_limit *limit, const struct link_config *config, bool was_up,
                       bool is_denied, const char *failure);
 /* Connected to a server that accepts commands. */
 void link_log_up(struct link_log *log, const struct link_config *config,

@@ -14,6 +14,7 @@
 #include "daemon/redis/connection/tls.h"
 
 #include "daemon/base/alloc.h"
+#include "daemon/base/host_port.h"
 
 #include <assert.h>
 #include <openssl/err.h>
@@ -23,7 +24,7 @@
 #include <string.h>
 
 enum {
-    TLS_FAULT_CAP = 256,
+    TLS_FAULT_CAP = 512,
     TLS_WRITE_MAX = 1 << 20, /* at once; OpenSSL uses int */
     TLS_RECORD_ALERT = 21,   /* the possible first bytes of a server with TLS */
     TLS_RECORD_HANDSHAKE = 22,
@@ -41,7 +42,7 @@ struct tls {
     bool is_foreign; /* the first input was not TLS */
     bool is_asked;   /* the server has asked for a client certificate */
     bool is_due;     /* TLS itself may have something to write */
-    char name[256];
+    char name[HOST_PORT_HOST_CAP];
     char fault[TLS_FAULT_CAP];
 };
 
@@ -74,18 +75,38 @@ static int tls_on_asked(SSL *ssl, void *ctx)
     return 1; /* go on */
 }
 
+#if OPENSSL_VERSION_NUMBER >= 0x40000000L
+/* OpenSSL 4 refuses to expect an unusual name. Such a name must fail only if the certificate lacks
+ * it, as in earlier versions. */
+static int tls_accept_name(const char *name, size_t len)
+{
+    (void)name, (void)len;
+    return 1;
+}
+#endif
+
 /* Sets the name that the certificate must be for. Names are also sent to the server, which may have
  * several. */
 static bool tls_expect(SSL *ssl, const char *name)
 {
     assert(name[0] != '\0'); /* OpenSSL would accept any certificate */
-    if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1) {
+    X509_VERIFY_PARAM *expected = SSL_get0_param(ssl);
+    if (X509_VERIFY_PARAM_set1_ip_asc(expected, name) == 1) {
         return true;
     }
+#if OPENSSL_VERSION_NUMBER >= 0x40000000L
+    X509_VERIFY_PARAM_set1_host_input_validation(expected, tls_accept_name);
+#endif
     /* a name that is too long cannot be in a certificate */
     (void)SSL_set_tlsext_host_name(ssl, name);
     SSL_set_hostflags(ssl, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
-    return SSL_set1_host(ssl, name) == 1;
+    size_t len = strlen(name);
+    if (X509_VERIFY_PARAM_set1_host(expected, name, len) != 1) {
+        return false;
+    }
+    /* A final dot only keeps the resolver from using its search list, so certificates omit it. */
+    bool has_final_dot = len > 1 && name[len - 1] == '.';
+    return !has_final_dot || X509_VERIFY_PARAM_add1_host(expected, name, len - 1) == 1;
 }
 
 struct tls *tls_new(struct ssl_ctx_st *context, const char *name)
@@ -142,7 +163,7 @@ static void tls_explain_certificate(struct tls *tls, long verdict)
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
         snprintf(tls->fault, TLS_FAULT_CAP,
-                 "the server's certificate is not for %.64s; see [tls] server_name", tls->name);
+                 "the server's certificate is not for %s; see [tls] server_name", tls->name);
         break;
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:

@@ -16,6 +16,7 @@ enum { CAUSES_WORDS_MAX = 4 };
 #define CAUSES_USER "if [redis] username names no enabled user, correct it"
 #define CAUSES_USERNAME "RLOCKD_REDIS_USERNAME"
 #define CAUSES_LOGIN "RLOCKD_REDIS_PASSWORD_FILE, " CAUSES_USERNAME
+#define CAUSES_SENTINEL_LOGIN "RLOCKD_SENTINEL_USERNAME, RLOCKD_SENTINEL_PASSWORD_FILE"
 
 /* The arguments of doctor_causes_advise_change(). */
 struct causes_change {
@@ -111,7 +112,10 @@ static const struct cause {
     {{"no Sentinel answers", "Sentinels answer"},
      "start the Sentinels that are down; the daemon's log has the error of each",
      {"or, if they run, correct [redis] url or the login in [sentinel]",
-      "RLOCKD_REDIS_URL, RLOCKD_SENTINEL_USERNAME, RLOCKD_SENTINEL_PASSWORD_FILE", DOCTOR_RESTART}},
+      "RLOCKD_REDIS_URL, " CAUSES_SENTINEL_LOGIN, DOCTOR_RESTART}},
+    {{" is rejected: "},
+     "check the addresses and ports that the servers announce, and any proxy in front of them",
+     {0}},
     {{"CLUSTERDOWN ", "cluster is down", "no slots are assigned"},
      "bring back the failed masters of the cluster, or assign its missing slots",
      {0}},
@@ -179,12 +183,25 @@ static const struct cause {
       "RLOCKD_REDIS_TIMEOUT, RLOCKD_REDIS_CONNECT_TIMEOUT", DOCTOR_RELOAD}},
 };
 
-static const struct cause *causes_find(const char *error)
+/* These errors have other remedies if they come from a Sentinel. */
+static const struct cause causes_of_sentinels[] = {
+    {{"NOAUTH ", "WRONGPASS ", "NOPERM ", "without any password configured"},
+     NULL,
+     {"set [sentinel] password_file and username to a login that the Sentinels accept, or remove "
+      "both if they need none; rlockd-operations(7) lists the permissions",
+      CAUSES_SENTINEL_LOGIN, DOCTOR_RESTART}},
+    {{"unknown command"},
+     NULL,
+     {"this is not a Sentinel: correct the ports in [redis] url, usually 26379", "RLOCKD_REDIS_URL",
+      DOCTOR_RESTART}},
+};
+
+static const struct cause *causes_find(const struct cause *rows, size_t n_rows, const char *error)
 {
-    for (size_t i = 0; i < sizeof(causes) / sizeof(causes[0]); i++) {
-        for (size_t k = 0; k < CAUSES_WORDS_MAX && causes[i].words[k] != NULL; k++) {
-            if (strstr(error, causes[i].words[k]) != NULL) {
-                return &causes[i];
+    for (size_t i = 0; i < n_rows; i++) {
+        for (size_t k = 0; k < CAUSES_WORDS_MAX && rows[i].words[k] != NULL; k++) {
+            if (strstr(error, rows[i].words[k]) != NULL) {
+                return &rows[i];
             }
         }
     }
@@ -321,8 +338,12 @@ static void causes_advise_row(struct doctor *doctor, const struct cause *cause)
 
 void doctor_causes_advise(struct doctor *doctor, const json_t *master, const char *error)
 {
-    const struct cause *cause = causes_find(error);
-    if (doctor_permissions_is_denial(error)) {
+    const struct cause *cause = causes_find(causes, sizeof(causes) / sizeof(causes[0]), error);
+    const struct cause *of_sentinel = causes_find(
+        causes_of_sentinels, sizeof(causes_of_sentinels) / sizeof(causes_of_sentinels[0]), error);
+    if (of_sentinel != NULL && strstr(error, "the Sentinel at ") != NULL) {
+        causes_advise_row(doctor, of_sentinel);
+    } else if (doctor_permissions_is_denial(error)) {
         doctor_permissions_advise(doctor, master, error);
     } else if (strstr(error, "maxmemory-policy") != NULL) {
         doctor_causes_advise_policy(doctor, master);

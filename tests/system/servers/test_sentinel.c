@@ -6,6 +6,7 @@
  * believes in. tests/unit/store/test_votes.c tests how votes are counted.
  */
 
+#include "tests/lib/fixtures/diagnosis.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/job.h"
 #include "tests/lib/real/sentinels.h"
@@ -178,11 +179,32 @@ START_TEST(test_replicas_after_failover)
 }
 END_TEST
 
+#define UNKNOWN_NAME "production-eu-central-1-shop-locks-and-sessions"
+
 START_TEST(test_unknown_name)
 {
-    start_daemon("nobody", "");
-    AWAIT(rlockd_log_has(scene.rlockd, "the Sentinels know no master named nobody"));
-    expect_unavailable(scene_client(), "the Sentinels know no master named nobody");
+    start_daemon(UNKNOWN_NAME, "");
+    AWAIT(rlockd_log_has(scene.rlockd, "the Sentinels know no master named "));
+    expect_unavailable(scene_client(), "the Sentinels know no master named " UNKNOWN_NAME);
+}
+END_TEST
+
+static const char *const refusals[][2] = {
+    {"default >secret", "NOAUTH"},
+    {"default -sentinel", "NOPERM"},
+};
+
+/* The remedy must not be that for the login at Redis. */
+START_TEST(test_sentinels_refuse_the_daemon)
+{
+    skip_unless_redis(sentinels.asked[0], 602);
+    for (int i = 0; i < SENTINELS; i++) {
+        probe_set_user(sentinels.asked[i], refusals[_i][0]);
+    }
+    start_daemon("main", "");
+    const char *remedy = diagnosis_await("redis_unusable", refusals[_i][1]);
+    ck_assert_msg(strstr(remedy, "[sentinel] password_file") != NULL, "%s", remedy);
+    ck_assert_msg(strstr(remedy, "[redis]") == NULL, "%s", remedy);
 }
 END_TEST
 
@@ -213,6 +235,8 @@ Suite *test_sentinel_suite(void)
     tcase_add_test(tcase, test_master_is_killed);
     tcase_add_test(tcase, test_replicas_after_failover);
     tcase_add_test(tcase, test_unknown_name);
+    tcase_add_loop_test(tcase, test_sentinels_refuse_the_daemon, 0,
+                        sizeof(refusals) / sizeof(refusals[0]));
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("over TLS");
     tcase_add_checked_fixture(tcase, sentinels_start_tls, close_all);

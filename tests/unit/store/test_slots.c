@@ -105,7 +105,7 @@ static bool on_command(void *ctx, struct fake_client *client, int argc, char **a
     } else {
         ck_assert_str_eq(argv[1], "SLOTS");
         fake->n_slots_asked++;
-        if (fake->slots[0] == '-') {
+        if (fake->slots[0] == '-' || fake->slots[0] == '*') {
             fake_reply(client, fake->slots);
         } else {
             reply_slots(client, fake->slots);
@@ -290,6 +290,31 @@ START_TEST(test_no_node)
 }
 END_TEST
 
+#define ONLY_NODE(node) "*1\r\n*3\r\n:0\r\n:16383\r\n" node
+#define BYTES_64 "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+
+static const char *const rejected_maps[][2] = {
+    {"*1\r\n:1\r\n", "an entry is not a range of slots with a node"},
+    {"9-8 x", "a range of slots is not within 0 to 16383"},
+    {ONLY_NODE("*3\r\n$1\r\na\r\n:1\r\n$0\r\n\r\n"), "a node has no id of 1 to 63 bytes"},
+    {ONLY_NODE("*3\r\n$1\r\na\r\n:0\r\n$1\r\na\r\n"), "the port is not from 1 to 65535"},
+    {ONLY_NODE("*3\r\n$256\r\n" BYTES_64 BYTES_64 BYTES_64 BYTES_64 "\r\n:6379\r\n$1\r\na\r\n"),
+     "the host is longer than 255 bytes"},
+};
+
+START_TEST(test_rejected_map)
+{
+    char told[160];
+    snprintf(told, sizeof(told), "0=-the reply to CLUSTER SLOTS is rejected: %s",
+             rejected_maps[_i][1]);
+    world.fakes[0].slots = world.fakes[1].slots = rejected_maps[_i][0];
+    open_cluster();
+    UNTIL(world.told.len > 0);
+    buf_append(&world.told, "", 1);
+    ck_assert_str_eq(buf_bytes(&world.told), told);
+}
+END_TEST
+
 /* The epoch grows before all nodes know the slots. */
 START_TEST(test_new_epoch)
 {
@@ -342,6 +367,8 @@ Suite *test_slots_suite(void)
     tcase_add_loop_test(tcase, test_next_node, 0, sizeof(bad_rows) / sizeof(bad_rows[0]));
     tcase_add_test(tcase, test_node_that_is_not_named);
     tcase_add_test(tcase, test_no_node);
+    tcase_add_loop_test(tcase, test_rejected_map, 0,
+                        sizeof(rejected_maps) / sizeof(rejected_maps[0]));
     tcase_add_test(tcase, test_new_epoch);
     tcase_add_test(tcase, test_redirects);
     suite_add_tcase(suite, tcase);

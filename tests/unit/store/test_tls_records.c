@@ -102,6 +102,26 @@ static void records_expect_at_server(const char *text)
     ck_assert_str_eq(got, text);
 }
 
+#define LONG_NAME "my-release-redis-node-0.my-release-redis-headless.default.svc.cluster.local"
+
+/* OpenSSL 4 refuses to check some of these names. */
+static const char *const names[][2] = {
+    {"redis.example.net.", ""},
+    {LONG_NAME, "the server's certificate is not for " LONG_NAME "; see [tls] server_name"},
+    {"a..b/c", "the server's certificate is not for a..b/c; see [tls] server_name"},
+    {".", "the server's certificate is not for .; see [tls] server_name"},
+};
+
+START_TEST(test_name_of_the_server)
+{
+    tls_free(tls);
+    tls = tls_new(client_context, names[_i][0]);
+    (void)records_exchange();
+    ck_assert_str_eq(tls_fault(tls), names[_i][1]);
+    ck_assert_int_eq(tls_is_up(tls), names[_i][1][0] == '\0');
+}
+END_TEST
+
 /* Data that is written before the end of the handshake is sent after it. */
 START_TEST(test_byte_by_byte)
 {
@@ -199,6 +219,7 @@ Suite *test_tls_records_suite(void)
     Suite *suite = suite_create("tls_records");
     TCase *tcase = tcase_create("records");
     tcase_add_checked_fixture(tcase, records_open, records_close);
+    tcase_add_loop_test(tcase, test_name_of_the_server, 0, sizeof(names) / sizeof(names[0]));
     tcase_add_loop_test(tcase, test_byte_by_byte, 0, 2);
     tcase_add_test(tcase, test_large);
     tcase_add_test(tcase, test_key_update);

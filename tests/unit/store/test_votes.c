@@ -30,7 +30,7 @@ static struct world {
         int n_asked_for_count;
     } fakes[N_FAKES];
     struct sentinel *sentinel;
-    char told[128]; /* the master, or why there is none */
+    char told[512]; /* the master, or why there is none */
     int n_told;
 } world;
 
@@ -139,8 +139,6 @@ static const struct row {
     {{NO_SUCH_NAME, NO_SUCH_NAME, MASTER_A}, "the Sentinels know no master named main"},
     {{MASTER_A, NULL, NULL}, "only 1 of 3 Sentinels answer"},
     {{NULL, NULL, NULL}, "no Sentinel answers"},
-    {{"-ERR no\r\n", "*2\r\n$0\r\n\r\n$1\r\n1\r\n", "*2\r\n$1\r\na\r\n$1\r\n0\r\n"},
-     "no Sentinel answers"},
 };
 
 START_TEST(a_majority_is_believed)
@@ -149,6 +147,40 @@ START_TEST(a_majority_is_believed)
     open_all(row->replies[0], row->replies[1], row->replies[2]);
     UNTIL(world.n_told > 0);
     ck_assert_str_eq(world.told, row->told);
+}
+END_TEST
+
+static const char *const rejected_replies[][2] = {
+    {"-ERR no\r\n", "(ERR no)"},
+    {":1\r\n", "is rejected: it is not a host and a port)"},
+    {"*2\r\n$0\r\n\r\n$1\r\n1\r\n", "is rejected: the host is empty)"},
+    {"*2\r\n$2\r\na\n\r\n$1\r\n1\r\n", "is rejected: the host has a byte that is not printable"},
+    {"*2\r\n$1\r\na\r\n$1\r\n0\r\n", "is rejected: the port is not from 1 to 65535)"},
+};
+
+static void expect_told(const char *text)
+{
+    UNTIL(world.n_told > 0);
+    ck_assert_msg(strstr(world.told, text) != NULL, "%s", world.told);
+}
+
+START_TEST(a_rejected_reply_is_reported_with_the_reason)
+{
+    open_all(NULL, MASTER_A, rejected_replies[_i][0]);
+    expect_told("1 of 3 Sentinels are usable: cannot use the Sentinel at 127.0.0.1:");
+    expect_told(rejected_replies[_i][1]);
+}
+END_TEST
+
+/* Redis itself allows 255 bytes. `_i` is the length. */
+START_TEST(a_long_name_is_used_whole_or_rejected)
+{
+    static char reply[512];
+    char place[512];
+    snprintf(reply, sizeof(reply), "*2\r\n$%d\r\nh%0*d\r\n$1\r\n7\r\n", _i, _i - 1, 0);
+    snprintf(place, sizeof(place), "h%0*d:7", _i - 1, 0);
+    open_all(reply, reply, reply);
+    expect_told(_i <= 255 ? place : "is rejected: the host is longer than 255 bytes");
 }
 END_TEST
 
@@ -210,6 +242,9 @@ Suite *test_votes_suite(void)
     TCase *tcase = tcase_create("votes");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_loop_test(tcase, a_majority_is_believed, 0, sizeof(rows) / sizeof(rows[0]));
+    tcase_add_loop_test(tcase, a_rejected_reply_is_reported_with_the_reason, 0,
+                        sizeof(rejected_replies) / sizeof(rejected_replies[0]));
+    tcase_add_loop_test(tcase, a_long_name_is_used_whole_or_rejected, 255, 257);
     tcase_add_test(tcase, another_master_needs_a_majority_too);
     tcase_add_test(tcase, without_a_majority_the_master_is_left_after_a_while);
     tcase_add_test(tcase, the_largest_count_of_sentinels_is_believed);

@@ -71,7 +71,7 @@ struct handshake_step {
     size_t part; /* HANDSHAKE_INFO: the section; HANDSHAKE_PROBE and _SCRIPT: the script */
 };
 
-enum { HANDSHAKE_RUN_ID_CAP = 64, HANDSHAKE_VERSION_CAP = 32, HANDSHAKE_AUTH_ERROR_CAP = 128 };
+enum { HANDSHAKE_RUN_ID_CAP = 64, HANDSHAKE_VERSION_CAP = 32, HANDSHAKE_ERROR_CAP = 256 };
 
 /* A connection, as Redis identifies it. */
 struct handshake_self {
@@ -89,8 +89,9 @@ struct handshake {
     char policy[32];  /* see handshake_read_policy() */
     bool is_denied;   /* it failed for a reason that needs an administrator: password, rights */
     unsigned refused; /* optional stages that Redis did not allow: bits by their numbers */
-    char auth_error[HANDSHAKE_AUTH_ERROR_CAP]; /* why an optional password was refused; or "" */
-    char number[24];                           /* room for an argument */
+    char refusal[HANDSHAKE_ERROR_CAP];    /* the last error behind handshake_print_refused() */
+    char auth_error[HANDSHAKE_ERROR_CAP]; /* why an optional password was refused; or "" */
+    char number[24];                      /* room for an argument */
 };
 
 enum { HANDSHAKE_ARGC_MAX = 5 };

@@ -38,13 +38,14 @@ void link_log_up(struct link_log *log, const struct link_config *config,
                  const struct handshake *handshake)
 {
     char place[HOST_PORT_TEXT_CAP], version[TEXT_SAFE_CAP], policy[TEXT_SAFE_CAP];
-    char refused[HANDSHAKE_REFUSED_CAP];
+    char refused[HANDSHAKE_REFUSED_CAP], error[TEXT_REASON_CAP];
     text_safe(handshake->version, strlen(handshake->version), version);
     log_notice("redis: connected to %s, version %s", link_config_place(config, place),
                version[0] != '\0' ? version : "unknown");
     if (handshake_print_refused(handshake, refused)[0] != '\0') {
         log_limited(&log->refused, LOG_SELDOM_MS, LOG_LEVEL_NOTICE,
-                    "redis: the server does not allow %s" LINK_LOG_HINT, refused);
+                    "redis: the server does not allow %s: %s" LINK_LOG_HINT, refused,
+                    text_reason(handshake->refusal, error));
     }
     if (handshake->policy[0] != '\0') {
         log_limited(&log->policy, LOG_SELDOM_MS, LOG_LEVEL_WARNING,

@@ -71,6 +71,10 @@ static const struct cause {
      "another program has written a key that begins with \"rlockd:\": stop all jobs, and move that "
      "program's data to other keys",
      {0}},
+    {{"not allowed from script", "Unknown Redis command called from", "undeclared key"},
+     "this server restricts scripts, which every lock needs: lift that restriction, or use "
+     "another Redis; see Managed services and other servers in rlockd-operations(7)",
+     {0}},
     {{"unknown command", "unknown subcommand", "Unknown subcommand"},
      "this server does not offer the command: remove its rename-command from redis.conf, or use a "
      "Redis or proxy that offers it",
@@ -336,6 +340,21 @@ static void causes_advise_row(struct doctor *doctor, const struct cause *cause)
     }
 }
 
+/* The daemon's log refers to doctor, and knows no more than these errors, one on each line. */
+static void causes_advise_unknown(struct doctor *doctor, const char *errors)
+{
+    if (errors[0] == '\0') {
+        doctor_remedy(doctor, "look for the cause in the logs of the daemon and of Redis");
+        return;
+    }
+    doctor_remedy(doctor, "search the log of Redis, or its provider's documentation, for:");
+    while (*errors != '\0') {
+        size_t len = strcspn(errors, "\n");
+        doctor_remedy(doctor, "%.*s", (int)len, errors);
+        errors += len + (errors[len] == '\n');
+    }
+}
+
 void doctor_causes_advise(struct doctor *doctor, const json_t *master, const char *error)
 {
     const struct cause *cause = causes_find(causes, sizeof(causes) / sizeof(causes[0]), error);
@@ -355,7 +374,7 @@ void doctor_causes_advise(struct doctor *doctor, const json_t *master, const cha
     } else if (strstr(error, "NOAUTH ") != NULL || strstr(error, "WRONGPASS ") != NULL) {
         causes_advise_password(doctor);
     } else if (cause == NULL) {
-        doctor_remedy(doctor, "look for the cause in the logs of the daemon and of Redis");
+        causes_advise_unknown(doctor, error);
     } else {
         causes_advise_row(doctor, cause);
     }

@@ -6,6 +6,7 @@
  * names the right file, and that the finding goes when the cause is removed.
  */
 
+#include "tests/lib/fake/evil_redis.h"
 #include "tests/lib/fake/names_page.h"
 #include "tests/lib/fixtures/diagnosis.h"
 #include "tests/lib/fixtures/scene.h"
@@ -123,6 +124,24 @@ START_TEST(test_redis_is_down)
     free(said);
     redis_server_restart(scene.redis);
     diagnosis_await_cure();
+}
+END_TEST
+
+/* Services that restrict scripts have errors of their own. */
+START_TEST(test_scripts_are_refused)
+{
+    char url[64];
+    struct evil_redis *redis = evil_redis_start(NULL);
+    evil_redis_answer(redis, "SCRIPT", EVIL_ALWAYS, "-ERR not in your plan\r\n");
+    evil_redis_answer(redis, "lock", EVIL_ALWAYS,
+                      "-ERR This Redis command is not allowed from script script: 9f\r\n");
+    (void)snprintf(url, sizeof(url), "redis://127.0.0.1:%d", evil_redis_port(redis));
+    diagnosis_start_daemon(url, REDIS_PATIENT);
+    const char *remedy = diagnosis_await("redis_denies", "SCRIPT");
+    expect_remedy(remedy, "ERR not in your plan");
+    ck_assert(rlockd_log_has(scene.rlockd, "ERR not in your plan"));
+    expect_remedy(diagnosis_await("lock_failed", "not allowed from script"), "restricts scripts");
+    evil_redis_stop(redis);
 }
 END_TEST
 
@@ -305,6 +324,7 @@ Suite *test_causes_suite(void)
     tcase_add_test(tcase, test_room_for_one_connection);
     tcase_add_test(tcase, test_redis_cannot_save);
     tcase_add_test(tcase, test_redis_is_down);
+    tcase_add_test(tcase, test_scripts_are_refused);
     tcase_add_loop_test(tcase, test_url, 0, sizeof(urls) / sizeof(urls[0]));
     tcase_add_loop_test(tcase, test_later_file_overrides, 0, 2);
     tcase_add_test(tcase, test_new_password_needs_no_reload);

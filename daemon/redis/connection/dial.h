@@ -16,10 +16,13 @@
 #include <uv.h>
 
 struct resolve;
+struct resolve_addresses;
 
 struct dial_sinks {
     void (*on_done)(void *ctx, const char *reason); /* NULL: connected; otherwise the reason */
     void (*on_closed)(void *ctx);
+    /* The lookup of the name has outlasted the timeout. The attempt continues. */
+    void (*on_slow_lookup)(void *ctx);
     void *ctx;
 };
 
@@ -35,17 +38,21 @@ struct dial {
     uv_timer_t timer;
     struct resolve *resolve; /* NULL: no name is being looked up */
     uv_connect_t connect;
-    struct addrinfo *addresses, *next;
+    struct resolve_addresses *addresses; /* NULL: none yet, or a Unix socket */
+    size_t n_tried;                      /* of the addresses */
     int64_t timeout_ms;
+    const char *timeout_name;
     char reason[96];
     int n_open; /* handles */
     bool has_conn, is_done, is_ending;
 };
 
-void dial_init(struct dial *dial, uv_loop_t *loop, const struct dial_sinks *sinks);
+/* Messages call the timeout by `timeout_name`, which is borrowed. */
+void dial_init(struct dial *dial, uv_loop_t *loop, const char *timeout_name,
+               const struct dial_sinks *sinks);
 
-/* `unix_path`, or NULL with a host and port. They are not kept. `timeout_ms` applies to the
- * lookup, and then to each address. */
+/* `unix_path`, or NULL with a host and port. They are not kept. `timeout_ms` applies to each
+ * address. The lookup has only the limits of the system's resolver. */
 void dial_start(struct dial *dial, const char *unix_path, const char *host, int port,
                 int64_t timeout_ms);
 

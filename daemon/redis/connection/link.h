@@ -9,9 +9,10 @@
  * good; a replica is refused. It keeps its own deadlines. After a break it reconnects by itself,
  * with the pauses of backoff.h.
  *
- * connect_timeout_ms applies to each step, so that a distant or busy server can be reached: to the
- * lookup, to each address, and to each wait for input during the handshakes of TLS and Redis. Both
- * handshakes together end after LINK_HANDSHAKE_STEPS_MAX times that timeout.
+ * connect_timeout_ms applies to each step, so that a distant or busy server can be reached: to
+ * each address, and to each wait for input during the handshakes of TLS and Redis. Both handshakes
+ * together end after LINK_HANDSHAKE_STEPS_MAX times that timeout. If the lookup of the host name
+ * outlasts the timeout, the link is down with that reason, but its attempt continues.
  *
  * A link with a channel subscribes to it instead of loading scripts. It takes no commands, and
  * passes on the messages of the channel.
@@ -103,6 +104,8 @@ const char *link_reason(const struct link *link);
 void link_print_rejection(const struct link *link, const char *reason, char ret[TEXT_REASON_CAP]);
 /* Whether the server has answered the last attempt to connect, although the handshake failed. */
 bool link_is_rejected(const struct link *link);
+/* Whether the attempt to connect waits for the lookup of the host name. */
+bool link_is_resolving(const struct link *link);
 /* The server's run_id; "" if the link is not up, or Redis does not allow INFO. */
 const char *link_run_id(const struct link *link);
 

@@ -16,7 +16,7 @@ struct link_config;
 /* All zeroes: nothing was logged yet. */
 struct link_log {
     struct log_limit failure; /* zero this for a new connection */
-    struct log_limit refused, policy;
+    struct log_limit slow_lookup, refused, policy;
 };
 
 /* The connection broke (`was_up`), or could not be made. `is_denied`: this needs an administrator.

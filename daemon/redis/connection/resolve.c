@@ -2,152 +2,253 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Looks up a host's addresses in a thread.
+ * Keeps a list of the requests that wait, and one of the lookups that run.
  *
- *      loop                             thread
- *      resolve_start() ---------------> getaddrinfo()
- *                                          |
- *      on_done  <------ async <------------+      or, if resolve_end() was called before, nothing
+ *      loop                                    thread
+ *      resolve_start(), timer --- lookup ----> getaddrinfo()
+ *                                                 |
+ *      on_done <------------------ async ---------+   for each request that the lookup serves
  *
- * Both threads hold the lookup, and the last one to let go frees it. The mutex protects what both
- * use: the result, and whether the async handle is still open.
+ * The loop owns the requests, and each thread owns its lookup. Neither points to the other, so
+ * either can end first. One mutex protects both lists, and the results in the requests.
  */
 
 #include "daemon/redis/connection/resolve.h"
 
 #include "daemon/base/alloc.h"
+#include "daemon/base/host_port.h"
+#include "daemon/base/table.h"
 #include "daemon/base/thread.h"
 
-#include <assert.h>
 #include <errno.h>
+#include <netdb.h>
 #include <pthread.h>
-#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
-enum { RESOLVE_THREADS_MAX = 16, RESOLVE_SERVICE_CAP = 16 };
-
-/* For the whole process, like the threads. */
-static atomic_int resolve_n_threads;
-
-struct resolve {
-    uv_async_t async;
-    resolve_fn on_done;
-    void *ctx;
-    char *host;
-    char service[RESOLVE_SERVICE_CAP];
-    pthread_mutex_t lock;
-    int n_holders;
-    bool is_ended; /* no caller waits for it any more */
-    int status;    /* of getaddrinfo() */
-    int error;     /* errno, for EAI_SYSTEM */
-    struct addrinfo *addresses;
+enum {
+    RESOLVE_REPEAT_MS = 1000, /* the least time between the starts of lookups that overlap */
+    RESOLVE_CHECK_MS = 100,   /* how often a request checks whether a lookup is due */
+    RESOLVE_PER_HOST_MAX = 4,
+    RESOLVE_REPEATS_MAX = 16, /* with this many lookups, the rest is for requests without one */
+    RESOLVE_LOOKUPS_MAX = 64,
 };
 
-static int resolve_look_up(const char *host, const char *service, int flags, struct addrinfo **ret)
+struct resolve_lookup {
+    struct resolve_lookup *prev, *next;
+    struct host_port place;
+    uint64_t began_at_ms;
+};
+
+struct resolve {
+    struct resolve *prev, *next;
+    struct host_port place;
+    uint64_t began_at_ms;
+    uint64_t next_lookup_ms; /* this request starts no lookup before that time */
+    uv_async_t async;
+    uv_timer_t timer;
+    int n_handles; /* that are not closed yet */
+    resolve_fn on_done;
+    void *ctx;
+    bool has_result;
+    int status; /* of getaddrinfo() */
+    int error;  /* errno, for EAI_SYSTEM */
+    struct resolve_addresses *addresses;
+};
+
+/* For the whole process, like the threads. Both lists have their oldest item first. */
+static pthread_mutex_t resolve_mutex = PTHREAD_MUTEX_INITIALIZER;
+static struct resolve_lookup *resolve_lookups;
+static struct resolve *resolve_requests;
+
+/* --- addresses -------------------------------------------------------------------------------- */
+
+static int resolve_look_up(const char *host, int port, int flags, struct addrinfo **ret)
 {
     const struct addrinfo hints = {
         .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = flags | AI_NUMERICSERV};
+    char service[sizeof("-2147483648")];
+    snprintf(service, sizeof(service), "%d", port);
     return getaddrinfo(host, service, &hints, ret);
 }
 
-static void resolve_release(struct resolve *resolve)
+static struct resolve_addresses *resolve_copy(const struct addrinfo *found)
 {
-    pthread_mutex_lock(&resolve->lock);
-    bool is_last = --resolve->n_holders == 0;
-    pthread_mutex_unlock(&resolve->lock);
-    if (!is_last) {
-        return;
+    size_t n = 0;
+    for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {
+        n++;
     }
-    pthread_mutex_destroy(&resolve->lock);
-    if (resolve->addresses != NULL) {
-        freeaddrinfo(resolve->addresses);
+    struct resolve_addresses *copy = alloc_zeroed(1, sizeof(*copy) + n * sizeof(copy->list[0]));
+    for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {
+        memcpy(&copy->list[copy->n++], at->ai_addr, at->ai_addrlen);
     }
-    free(resolve->host);
-    free(resolve);
+    return copy;
+}
+
+struct resolve_addresses *resolve_literal(const char *host, int port)
+{
+    struct addrinfo *found;
+    if (resolve_look_up(host, port, AI_NUMERICHOST, &found) != 0) {
+        return NULL;
+    }
+    struct resolve_addresses *addresses = resolve_copy(found);
+    freeaddrinfo(found);
+    return addresses;
+}
+
+/* --- lookups ---------------------------------------------------------------------------------- */
+
+/* A lookup that began long before the request might return the address of a former master. */
+static bool resolve_serves(const struct resolve_lookup *lookup, const struct resolve *request)
+{
+    return !request->has_result && host_port_is_same(&lookup->place, &request->place) &&
+           lookup->began_at_ms + RESOLVE_REPEAT_MS > request->began_at_ms;
+}
+
+/* The oldest lookup that serves the request, or NULL. The caller holds the mutex. */
+static const struct resolve_lookup *resolve_find_oldest(const struct resolve *request)
+{
+    const struct resolve_lookup *lookup = resolve_lookups;
+    while (lookup != NULL && !resolve_serves(lookup, request)) {
+        lookup = lookup->next;
+    }
+    return lookup;
 }
 
 static void *resolve_run(void *ctx)
 {
-    struct resolve *resolve = ctx;
-    struct addrinfo *addresses = NULL;
-    int status = resolve_look_up(resolve->host, resolve->service, 0, &addresses);
+    struct resolve_lookup *lookup = ctx;
+    struct addrinfo *found = NULL;
+    int status = resolve_look_up(lookup->place.host, lookup->place.port, 0, &found);
     int error = errno;
-    pthread_mutex_lock(&resolve->lock);
-    resolve->status = status;
-    resolve->error = error;
-    resolve->addresses = status == 0 ? addresses : NULL;
-    if (!resolve->is_ended) {
-        uv_async_send(&resolve->async);
+
+    pthread_mutex_lock(&resolve_mutex);
+    for (struct resolve *request = resolve_requests; request != NULL; request = request->next) {
+        /* A repetition that fails must not cost the late answer of an earlier lookup. */
+        bool is_result =
+            status == 0 ? resolve_serves(lookup, request) : resolve_find_oldest(request) == lookup;
+        if (is_result) {
+            request->has_result = true;
+            request->status = status;
+            request->error = error;
+            request->addresses = status == 0 ? resolve_copy(found) : NULL;
+            uv_async_send(&request->async);
+        }
     }
-    pthread_mutex_unlock(&resolve->lock);
-    resolve_n_threads--;
-    resolve_release(resolve);
+    DL_DELETE(resolve_lookups, lookup);
+    pthread_mutex_unlock(&resolve_mutex);
+
+    if (status == 0) {
+        freeaddrinfo(found);
+    }
+    free(lookup);
     return NULL;
+}
+
+/* Whether the request needs another lookup, and the limits allow one. The caller holds the mutex. */
+static bool resolve_is_due(const struct resolve *request, uint64_t now_ms)
+{
+    size_t n_all = 0, n_of_host = 0;
+    if (request->has_result || now_ms < request->next_lookup_ms) {
+        return false;
+    }
+    for (const struct resolve_lookup *at = resolve_lookups; at != NULL; at = at->next) {
+        bool is_of_host = host_port_is_same(&at->place, &request->place);
+        if (is_of_host && now_ms < at->began_at_ms + RESOLVE_REPEAT_MS) {
+            return false;
+        }
+        n_of_host += is_of_host;
+        n_all++;
+    }
+    bool is_repetition = resolve_find_oldest(request) != NULL;
+    return n_of_host < RESOLVE_PER_HOST_MAX &&
+           n_all < (is_repetition ? RESOLVE_REPEATS_MAX : RESOLVE_LOOKUPS_MAX);
+}
+
+/* Starts a lookup if one is due. Returns 0 or -errno. */
+static int resolve_pursue(struct resolve *request)
+{
+    uint64_t now_ms = uv_now(request->timer.loop);
+    int r = 0;
+    pthread_mutex_lock(&resolve_mutex);
+    if (resolve_is_due(request, now_ms)) {
+        struct resolve_lookup *lookup = alloc_bytes(sizeof(*lookup));
+        *lookup = (struct resolve_lookup){.place = request->place, .began_at_ms = now_ms};
+        request->next_lookup_ms = now_ms + RESOLVE_REPEAT_MS;
+        r = thread_start(resolve_run, lookup);
+        if (r == 0) {
+            DL_APPEND(resolve_lookups, lookup);
+        } else {
+            free(lookup);
+        }
+    }
+    pthread_mutex_unlock(&resolve_mutex);
+    return r;
+}
+
+/* --- requests --------------------------------------------------------------------------------- */
+
+static void resolve_on_timer(uv_timer_t *timer)
+{
+    (void)resolve_pursue(timer->data); /* after a failure, a later check tries again */
 }
 
 static void resolve_on_async(uv_async_t *async)
 {
-    struct resolve *resolve = async->data;
-    pthread_mutex_lock(&resolve->lock);
-    struct addrinfo *addresses = resolve->addresses;
-    resolve->addresses = NULL;
+    struct resolve *request = async->data;
+    pthread_mutex_lock(&resolve_mutex);
+    struct resolve_addresses *addresses = request->addresses;
+    request->addresses = NULL;
     const char *reason =
-        resolve->status == EAI_SYSTEM ? strerror(resolve->error) : gai_strerror(resolve->status);
-    pthread_mutex_unlock(&resolve->lock);
-    resolve->on_done(resolve->ctx, addresses, addresses != NULL ? NULL : reason);
+        request->status == EAI_SYSTEM ? strerror(request->error) : gai_strerror(request->status);
+    pthread_mutex_unlock(&resolve_mutex);
+    request->on_done(request->ctx, addresses, addresses != NULL ? NULL : reason);
 }
 
 static void resolve_on_closed(uv_handle_t *handle)
 {
-    resolve_release(handle->data);
+    struct resolve *request = handle->data;
+    if (--request->n_handles == 0) {
+        free(request->addresses);
+        free(request);
+    }
 }
 
-void resolve_end(struct resolve *resolve)
+void resolve_end(struct resolve *request)
 {
-    pthread_mutex_lock(&resolve->lock);
-    assert(!resolve->is_ended);
-    resolve->is_ended = true;
-    pthread_mutex_unlock(&resolve->lock);
-    uv_close((uv_handle_t *)&resolve->async, resolve_on_closed);
+    pthread_mutex_lock(&resolve_mutex);
+    DL_DELETE(resolve_requests, request);
+    pthread_mutex_unlock(&resolve_mutex);
+    uv_close((uv_handle_t *)&request->timer, resolve_on_closed);
+    uv_close((uv_handle_t *)&request->async, resolve_on_closed);
 }
 
 int resolve_start(struct resolve **ret, uv_loop_t *loop, const char *host, int port,
                   resolve_fn on_done, void *ctx)
 {
-    if (resolve_n_threads >= RESOLVE_THREADS_MAX) {
-        return -EBUSY;
-    }
-    struct resolve *resolve = alloc_zeroed(1, sizeof(*resolve));
-    int r = uv_async_init(loop, &resolve->async, resolve_on_async);
+    struct resolve *request = alloc_bytes(sizeof(*request));
+    *request = (struct resolve){
+        .place.port = port, .began_at_ms = uv_now(loop), .on_done = on_done, .ctx = ctx};
+    snprintf(request->place.host, sizeof(request->place.host), "%s", host);
+    int r = uv_async_init(loop, &request->async, resolve_on_async);
     if (r < 0) {
-        free(resolve);
+        free(request);
         return r;
     }
-    resolve->async.data = resolve;
-    resolve->on_done = on_done;
-    resolve->ctx = ctx;
-    resolve->host = alloc_copy(host, strlen(host));
-    snprintf(resolve->service, sizeof(resolve->service), "%d", port);
-    pthread_mutex_init(&resolve->lock, NULL);
-    resolve->n_holders = 2;
-    resolve_n_threads++;
-    r = thread_start(resolve_run, resolve);
-    if (r < 0) {
-        resolve_n_threads--;
-        resolve->n_holders = 1;
-        resolve_end(resolve);
-        return r;
-    }
-    *ret = resolve;
-    return 0;
-}
+    uv_timer_init(loop, &request->timer); /* it cannot fail */
+    request->async.data = request->timer.data = request;
+    request->n_handles = 2;
+    uv_timer_start(&request->timer, resolve_on_timer, RESOLVE_CHECK_MS, RESOLVE_CHECK_MS);
 
-struct addrinfo *resolve_literal(const char *host, int port)
-{
-    struct addrinfo *addresses = NULL;
-    char service[RESOLVE_SERVICE_CAP];
-    snprintf(service, sizeof(service), "%d", port);
-    return resolve_look_up(host, service, AI_NUMERICHOST, &addresses) == 0 ? addresses : NULL;
+    pthread_mutex_lock(&resolve_mutex);
+    DL_APPEND(resolve_requests, request);
+    pthread_mutex_unlock(&resolve_mutex);
+    r = resolve_pursue(request);
+    if (r < 0) {
+        resolve_end(request);
+        return r;
+    }
+    *ret = request;
+    return 0;
 }

@@ -3,16 +3,17 @@
 """Tests the archive's daemon in a root that has no libraries and no shell. The file must run in a
 network namespace of its own, as tests/release/test_dist.c starts it."""
 
-import fcntl
 import re
 import shutil
-import socket
-import struct
-import threading
+import sys
 import unittest
 import urllib.request
 
 from roots import DIST, LONG, TOP, RootStage, wait_until
+
+sys.path.insert(0, str(TOP / "tests/system/names"))
+
+from network import NameServer, start_loopback  # noqa: E402
 
 HOST = "redis.example.net"
 URL = f"rediss://{HOST}:6380"
@@ -27,25 +28,9 @@ BUNDLES = [
 UNKNOWN_AUTHORITY = "is from an unknown authority"
 
 
-def answer_names(server):
-    """Gives every name the IPv4 address of loopback, and no other records."""
-    while True:
-        query, client = server.recvfrom(512)
-        question = query[12 : query.index(0, 12) + 5]
-        is_ipv4 = question.endswith(b"\0\1\0\1")
-        head = query[:2] + struct.pack("!5H", 0x8180, 1, is_ipv4, 0, 0)
-        record = struct.pack("!3HIH4B", 0xC00C, 1, 1, 60, 4, 127, 0, 0, 1)
-        server.sendto(head + question + record * is_ipv4, client)
-
-
 def setUpModule():
-    get_flags, set_flags, up = 0x8913, 0x8914, 1
-    server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-    loopback = fcntl.ioctl(server, get_flags, struct.pack("16s24x", b"lo"))
-    assert not struct.unpack("16xH22x", loopback)[0] & up, "this is no new network namespace"
-    fcntl.ioctl(server, set_flags, struct.pack("16sH22x", b"lo", up))
-    server.bind(("127.0.0.53", 53))
-    threading.Thread(target=answer_names, args=[server], daemon=True).start()
+    start_loopback()
+    NameServer("127.0.0.53")
 
 
 class Archive(RootStage):

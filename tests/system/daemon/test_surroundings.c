@@ -144,24 +144,18 @@ START_TEST(test_stop_while_a_name_is_looked_up)
 }
 END_TEST
 
-/* A lookup that takes too long is given up and repeated, but not without bound. When the name
- * service works again, so does the daemon. */
+/* All connections share a few lookups. When the name service works again, so does the daemon. */
 START_TEST(test_names_hang)
 {
     struct evil_redis *redis = evil_redis_start(NULL);
     struct names_page *names;
-    struct rlockd *rlockd = surroundings_start_with_names(
-        redis, "connect_timeout = 50ms\nreconnect_min = 1ms\nreconnect_max = 10ms\n", &names);
+    struct rlockd *rlockd = surroundings_start_with_names(redis, "", &names);
     struct client *client = client_open(rlockd->socket_path);
-    AWAIT(client_stat(client, "redis_failures") >= 3);
-    AWAIT(names->n_lookups > 1);
-    ck_assert(rlockd_log_has(
-        rlockd, "the lookup of the host name took longer than [redis] connect_timeout"));
-    AWAIT(client_stat(client, "redis_failures") >= 40);
-    ck_assert_int_le(names->n_lookups, 16);
-    ck_assert(rlockd_log_has(rlockd, "too many lookups of the host name are pending"));
-    surroundings_configure(rlockd, redis, "reconnect_min = 1ms\nreconnect_max = 10ms\n");
-    rlockd_reload(rlockd); /* a busy machine cannot connect within 50 ms */
+    AWAIT(names->n_lookups >= 4);
+    int id = client_ask(client, "lock", "{'key':'k','wait_ms':3000}");
+    const json_t *data = client_expect_error(client, id, 3, "timeout");
+    ck_assert_ptr_nonnull(strstr(member_text(data, "last_error"), "lookup of the host name"));
+    ck_assert_int_eq(names->n_lookups, 4);
     names->is_hanging = 0;
     AWAIT(client_stat(client, "redis_up") == 1);
     (void)client_lock(client, "k");

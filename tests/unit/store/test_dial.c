@@ -39,12 +39,19 @@ static void on_closed(void *ctx)
     world.n_closed++;
 }
 
+static void on_slow_lookup(void *ctx)
+{
+    (void)ctx;
+    ck_abort_msg("the lookup of localhost hangs");
+}
+
 static void setup(void)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t len = sizeof(address);
     ck_assert_int_eq(uv_loop_init(&world.loop), 0);
-    dial_init(&world.dial, &world.loop, &(struct dial_sinks){on_done, on_closed, &world});
+    dial_init(&world.dial, &world.loop, "[redis] connect_timeout",
+              &(struct dial_sinks){on_done, on_closed, on_slow_lookup, &world});
     world.listen_fd = socket(AF_INET, SOCK_STREAM, 0);
     ck_assert_int_eq(bind(world.listen_fd, (struct sockaddr *)&address, sizeof(address)), 0);
     ck_assert_int_eq(listen(world.listen_fd, 0), 0);

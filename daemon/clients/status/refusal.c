@@ -97,6 +97,10 @@ const char *refusal_classify(const char *last_error)
     if (refusal_describe_data(last_error, message) != NULL) {
         return "not_a_lock";
     }
+    /* One Sentinel's denial is not final, because the others can still form a majority. */
+    if (strstr(last_error, " Sentinels are usable: ") != NULL) {
+        return "outage";
+    }
     for (const char *error = last_error; error != NULL; error = refusal_unwrap(error)) {
         if (refusal_begins_with_denial(error)) {
             return "redis_denied";

@@ -194,7 +194,7 @@ static const char *const refusals[][2] = {
     {"default -sentinel", "NOPERM"},
 };
 
-/* The remedy must not be that for the login at Redis. */
+/* The remedy must not be that for the login at Redis, and scheduled jobs must keep trying. */
 START_TEST(test_sentinels_refuse_the_daemon)
 {
     skip_unless_redis(sentinels.asked[0], 602);
@@ -205,6 +205,11 @@ START_TEST(test_sentinels_refuse_the_daemon)
     const char *remedy = diagnosis_await("redis_unusable", refusals[_i][1]);
     ck_assert_msg(strstr(remedy, "[sentinel] password_file") != NULL, "%s", remedy);
     ck_assert_msg(strstr(remedy, "[redis]") == NULL, "%s", remedy);
+
+    struct client *client = scene_client();
+    int id = client_ask(client, "try_lock", "{'key':'k'}");
+    ck_assert_str_eq(member_text(client_expect_error(client, id, 4, "unavailable"), "why"),
+                     "outage");
 }
 END_TEST
 

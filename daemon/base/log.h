@@ -24,6 +24,7 @@ enum log_level {
 };
 
 void log_setup(enum log_level level, bool with_priority);
+enum log_level log_set_level(enum log_level level); /* returns the previous level */
 bool log_is_to_systemd(void); /* stderr is a stream to the journal, which needs priorities */
 /* Sends lines with a priority to the journal's socket at `path`, where they have fields
  * (log_systemd.h). They go to stderr only if that fails. Do not use this in a process that may end

@@ -18,6 +18,7 @@
 
 struct daemon_messages;
 struct advice;
+struct config;
 struct refused_key;
 struct survey_config;
 
@@ -32,6 +33,7 @@ struct client_setup {
     const char *sentinel_master;
     int64_t reconnect_max_ms;
     const struct advice *advice;
+    const struct config *running; /* for the comparison with the files */
     bool is_password_default;
     bool has_tls;
     bool is_cluster;

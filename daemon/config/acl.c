@@ -55,7 +55,8 @@ static int64_t acl_find_id(const char *name, bool is_group)
     return user != NULL ? (int64_t)user->pw_uid : -1;
 }
 
-static int acl_read_who(const char *word, struct acl_who *ret, char ret_fault[ACL_FAULT_CAP])
+static int acl_read_who(const struct acl *acl, const char *word, struct acl_who *ret,
+                        char ret_fault[ACL_FAULT_CAP])
 {
     char safe[TEXT_SAFE_CAP];
     if (strcmp(word, "*") == 0) {
@@ -64,7 +65,7 @@ static int acl_read_who(const char *word, struct acl_who *ret, char ret_fault[AC
     }
     bool is_group = word[0] == '@';
     const char *name = word + is_group;
-    int64_t id = acl_find_id(name, is_group);
+    int64_t id = acl->skips_names ? UINT32_MAX : acl_find_id(name, is_group);
     if (id < 0) {
         snprintf(ret_fault, ACL_FAULT_CAP,
                  "there is no %s \"%s\": must be a user, a uid, @group, @gid or *%s",
@@ -85,7 +86,7 @@ int acl_set_admins(struct acl *acl, const char *text, char ret_fault[ACL_FAULT_C
     for (const char *word = strtok_r(copy, ACL_BLANKS, &at); word != NULL && r == 0;
          word = strtok_r(NULL, ACL_BLANKS, &at)) {
         admins = alloc_resize(admins, (n_admins + 1) * sizeof(*admins));
-        r = acl_read_who(word, &admins[n_admins++], ret_fault);
+        r = acl_read_who(acl, word, &admins[n_admins++], ret_fault);
     }
     free(copy);
     if (r != 0) {
@@ -188,12 +189,13 @@ bool acl_is_odd_key(const char *word)
 }
 
 /* Parses rule->text, and cuts it into words in place. */
-static int acl_read_rule(struct acl_rule *rule, char ret_fault[ACL_FAULT_CAP])
+static int acl_read_rule(const struct acl *acl, struct acl_rule *rule,
+                         char ret_fault[ACL_FAULT_CAP])
 {
     char *at;
     const char *word = strtok_r(rule->text, ACL_BLANKS, &at);
     bool has_limits = false, is_in_order = true;
-    int r = acl_read_who(word, &rule->who, ret_fault);
+    int r = acl_read_who(acl, word, &rule->who, ret_fault);
     rule->id = (uint32_t)acl_mark(word, 0);
     while (r == 0 && is_in_order && (word = strtok_r(NULL, ACL_BLANKS, &at)) != NULL) {
         if (acl_is_limit(word, at != NULL ? at : "")) {
@@ -219,7 +221,7 @@ int acl_allow(struct acl *acl, const char *text, char ret_fault[ACL_FAULT_CAP])
     }
     struct acl_rule rule = {.max_ttl_ms = FOREVER, .max_locks = FOREVER};
     rule.text = alloc_copy(text, strlen(text));
-    int r = acl_read_rule(&rule, ret_fault);
+    int r = acl_read_rule(acl, &rule, ret_fault);
     if (r != 0) {
         acl_free_rule(&rule);
         return r;

@@ -49,6 +49,7 @@ struct acl {
     size_t n_admins;
     /* hashes of the lines, by which a reload sees changes; 0: there are no lines */
     int64_t rules_mark, admins_mark;
+    bool skips_names; /* users and groups are not looked up, so only the hashes are of use */
 };
 
 /* Both functions take the value of a line. They return 0; or ACL_E_BAD with a message in ret_fault,

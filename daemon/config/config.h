@@ -22,6 +22,11 @@
  * error in ret_error: file and line or variable, section, key, and what is allowed. */
 enum { CONFIG_E_BAD = 1 };
 int config_load(struct config **ret, const char *path, char ret_error[CONFIG_ERROR_CAP]) MUST_CHECK;
+/* Loads the files of the running configuration again, only for a comparison with it. This is quick
+ * enough for a client's request: it looks up no users or groups, loads no certificates, opens no
+ * pipes, and logs nothing. */
+int config_preview(struct config **ret, const struct config *running,
+                   char ret_error[CONFIG_ERROR_CAP]) MUST_CHECK;
 /* Only checks the configuration, and prints every option to `out`, unless that is NULL. If root
  * checks the files of a service, the process becomes that service's user; see service.h. */
 int config_test(const char *path, FILE *out, char ret_error[CONFIG_ERROR_CAP]) MUST_CHECK;

@@ -163,7 +163,8 @@ static char *login_load_option(struct config_reading *reading, enum option_name 
     } else if (option == OPTION_IS_redis_password_file && login_is_default_file(reading, path)) {
         config_fault(reading, place,
                      "[redis] password_file: remove this option, because the service gets that "
-                     "file from systemd, and uses it by default");
+                     "file from systemd, and uses it by default; for a token that rotates, name "
+                     "another file");
     } else {
         config_fault(reading, place, "[%s] password_file: %s", section, fault);
     }
@@ -243,6 +244,42 @@ static char *login_load_default(struct config_reading *reading, const char *path
     return password;
 }
 
+/* Remembers systemd's copy of the default password, if a login uses it. */
+static void login_note_credential(struct config_reading *reading, const char *credential)
+{
+    struct config *config = reading->config;
+    const char *of_redis = config->redis.password_file,
+               *of_sentinels = config->sentinel.password_file;
+    if (config->redis.is_password_default ||
+        (of_redis != NULL && strcmp(of_redis, credential) == 0) ||
+        (of_sentinels != NULL && strcmp(of_sentinels, credential) == 0)) {
+        config->password_source.copy = alloc_copy(credential, strlen(credential));
+        config->password_source.has_existed = access(reading->default_password_file, F_OK) == 0;
+    }
+}
+
+/* The time of the last status change counts, because `mv` and `cp -p` keep an old mtime. */
+static bool login_is_newer(const struct stat *file, const struct stat *copy)
+{
+    if (file->st_ctim.tv_sec != copy->st_mtim.tv_sec) {
+        return file->st_ctim.tv_sec > copy->st_mtim.tv_sec;
+    }
+    return file->st_ctim.tv_nsec > copy->st_mtim.tv_nsec;
+}
+
+bool login_is_source_modified(const struct config_password_source *source)
+{
+    struct stat copy, link, target;
+    if (source->copy == NULL || stat(source->copy, &copy) != 0) {
+        return false;
+    }
+    if (lstat(source->path, &link) != 0) {
+        return source->has_existed;
+    }
+    return login_is_newer(&link, &copy) ||
+           (stat(source->path, &target) == 0 && login_is_newer(&target, &copy));
+}
+
 void login_load_passwords(struct config_reading *reading)
 {
     struct config_redis *redis = &reading->config->redis;
@@ -263,6 +300,9 @@ void login_load_passwords(struct config_reading *reading)
         login_load_option(reading, OPTION_IS_sentinel_password_file);
     if (source == NULL || reading->n_faults > 0) { /* an error can have other advice */
         return;
+    }
+    if (has_credential) {
+        login_note_credential(reading, credential);
     }
     /* An unused file can still contain the right password. */
     if (has_credential) {
@@ -286,8 +326,9 @@ void login_check_username(struct config_reading *reading)
     if (user.path == url.path && user.line == url.line) {
         remedy = "; a password without a user is written redis://:password@host";
     }
+    const char *for_tokens = source != NULL ? ", or password_file for a token that rotates" : "";
     config_fault(reading,
                  config_conflict(reading, OPTION_IS_redis_username, OPTION_IS_redis_password_file),
-                 "[redis] username: requires a password (%s)%s",
-                 source != NULL ? source : "password_file", remedy);
+                 "[redis] username: requires a password (%s)%s%s",
+                 source != NULL ? source : "password_file", for_tokens, remedy);
 }

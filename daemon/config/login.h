@@ -11,6 +11,9 @@
  *        copy of that file as a credential. Without credentials, the daemon reads the file itself.
  */
 
+#include <stdbool.h>
+
+struct config_password_source;
 struct config_reading;
 struct url;
 
@@ -18,5 +21,8 @@ struct url;
 void login_apply_url(struct config_reading *reading, struct url *url);
 /* Reads the files with passwords, after login_apply_url(). */
 void login_load_passwords(struct config_reading *reading);
+/* Whether the default password's file has been modified or removed since systemd copied it. The
+ * daemon cannot read that file, so its content might be the same. */
+bool login_is_source_modified(const struct config_password_source *source);
 /* Checks that the user of Redis has a password. */
 void login_check_username(struct config_reading *reading);

@@ -15,6 +15,7 @@
 #include <stdarg.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
 
 #define MINUTE INT64_C(60000)
 #define HOUR (60 * MINUTE)
@@ -112,6 +113,12 @@ struct service_file config_locate_option(struct config_reading *reading, enum op
         return file;
     }
     return (struct service_file){.view = SERVICE_UNKNOWN};
+}
+
+bool config_is_stream(const char *path)
+{
+    struct stat st;
+    return stat(path, &st) == 0 && !S_ISREG(st.st_mode) && !S_ISDIR(st.st_mode);
 }
 
 const char *config_text(const struct config_reading *reading, enum option_name option)

@@ -44,6 +44,7 @@ struct config_reading {
     struct config_place *rules_given;     /* for each rule of [acl] */
     struct config_place empty_rule;       /* the last `allow =` without a value */
     bool is_test;                         /* `rlockd -t`: the daemon will not start */
+    const struct config *running;         /* NULL unless this is config_preview() */
     FILE *faults;                         /* a line per error, with its place */
     size_t n_faults;
     char service_name[CONFIG_SERVICE_CAP]; /* the service that reads these files; "": none */
@@ -68,6 +69,9 @@ struct service_file config_locate(const struct config_reading *reading, const ch
  * and returns SERVICE_UNKNOWN, so that the caller does not read it. */
 struct service_file config_locate_option(struct config_reading *reading, enum option_name option);
 #define CONFIG_HIDDEN "systemd hides %s from the service"
+
+/* Whether the path is a pipe or a device, whose content cannot be read a second time. */
+bool config_is_stream(const char *path);
 
 /* The value of an option whose kind is a text; NULL: none. */
 const char *config_text(const struct config_reading *reading, enum option_name option);

@@ -12,6 +12,7 @@
 #include "proto/cli/admin/doctor_causes.h"
 #include "proto/cli/admin/doctor_facts.h"
 #include "proto/cli/admin/doctor_hosts.h"
+#include "proto/cli/admin/doctor_pending.h"
 #include "proto/cli/admin/doctor_permissions.h"
 #include "proto/cli/admin/doctor_redis.h"
 #include "proto/cli/base/args.h"
@@ -234,6 +235,7 @@ static int doctor_examine(struct query *query, struct doctor *doctor)
         doctor_facts_print(doctor->facts);
     }
     doctor_redis_judge(doctor);
+    doctor_pending_judge(doctor);
     doctor_judge_files(doctor);
     doctor_judge_journal(doctor);
     if (doctor_is_in_sandbox()) {

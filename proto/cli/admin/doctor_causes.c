@@ -219,6 +219,15 @@ void doctor_causes_advise_restart(struct doctor *doctor, const char *when)
                         loses_locks ? ", when no job here holds a lock" : "");
 }
 
+void doctor_causes_advise_reload(struct doctor *doctor, const char *when)
+{
+    if (reply_text(doctor->setup, "service")[0] != '\0') {
+        findings_add_remedy(&doctor->findings, remedy_reload(doctor->setup).text, "%s:", when);
+    } else {
+        doctor_remedy(doctor, "%s: %s with SIGHUP", when, remedy_reload(doctor->setup).text);
+    }
+}
+
 /* `when` begins the line that says how to apply the change. */
 static void causes_advise_change(struct doctor *doctor, struct causes_change change,
                                  const char *when)
@@ -235,11 +244,7 @@ static void causes_advise_change(struct doctor *doctor, struct causes_change cha
 
     /* The environment is read only at the start. */
     if (change.apply == DOCTOR_RELOAD && !uses_variables) {
-        if (is_service) {
-            findings_add_remedy(&doctor->findings, remedy_reload(doctor->setup).text, "%s:", when);
-        } else {
-            doctor_remedy(doctor, "%s: %s with SIGHUP", when, remedy_reload(doctor->setup).text);
-        }
+        doctor_causes_advise_reload(doctor, when);
         return;
     }
     doctor_causes_advise_restart(doctor, when);
@@ -268,6 +273,7 @@ static void causes_advise_credential(struct doctor *doctor, const char *service,
     doctor_remedy(doctor,
                   "write the password of Redis into /etc/rlockd/%s.password, with the mode 600",
                   service);
+    doctor_remedy(doctor, DOCTOR_ROTATION);
     if (!is_used) {
         doctor_causes_advise_change(doctor,
                                     "leave no password in [redis] url, and check [redis] username",
@@ -289,6 +295,7 @@ static void causes_advise_password(struct doctor *doctor)
     } else if (is_credential) {
         doctor_remedy(doctor, "write the password of Redis into the source of the credential %s",
                       file);
+        doctor_remedy(doctor, DOCTOR_ROTATION);
         doctor_causes_advise_change(doctor, CAUSES_USER, CAUSES_USERNAME, DOCTOR_RESTART);
     } else if (file[0] != '\0') {
         doctor_remedy(doctor,

@@ -27,3 +27,5 @@ void doctor_causes_offer_change(struct doctor *doctor, const char *text, const c
 void doctor_causes_advise_policy(struct doctor *doctor, const json_t *master);
 /* Adds the step that restarts the daemon. `when` begins its line. */
 void doctor_causes_advise_restart(struct doctor *doctor, const char *when);
+/* The same for a reload. */
+void doctor_causes_advise_reload(struct doctor *doctor, const char *when);

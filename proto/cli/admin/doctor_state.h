@@ -8,6 +8,7 @@
  *     doctor.c              asks the daemon, tests a lock, and judges the daemon itself
  *     doctor_redis.c        judges each master, and the Sentinels
  *     doctor_hosts.c        judges the other hosts
+ *     doctor_pending.c      reports what a restart of the daemon would change
  *     doctor_causes.c       finds the remedy for an error
  *     doctor_permissions.c  finds the permissions that the daemon's Redis user lacks
  */
@@ -29,6 +30,10 @@ struct doctor {
 #define DOCTOR_PATIENCE                                                                        \
     "nothing: new locks are granted when the hosts that do not answer are back, or when that " \
     "time has passed"
+
+#define DOCTOR_ROTATION                                                                            \
+    "for a token that rotates, use another file instead: name it in [redis] password_file, which " \
+    "the daemon reads for each new connection"
 
 /* Begins a finding that makes the exit status 1. A remedy follows each. */
 #define doctor_problem(doctor, id, ...) \

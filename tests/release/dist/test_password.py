@@ -48,9 +48,10 @@ class Password(SystemStage):
     def check(self):
         return self.inside("su -s /bin/sh -c '/usr/sbin/rlockd -t' rlockd")
 
-    def doctor(self, finding_id):
+    def doctor(self, finding_id, user="root"):
         """Returns the messages and remedies of the findings with that id."""
-        findings = json.loads(self.inside("rlock doctor --json", 1))["findings"]
+        report = self.inside(f"su -s /bin/sh -c 'rlock doctor --json' {user}", 1)
+        findings = json.loads(report)["findings"]
         chosen = [finding for finding in findings if finding["id"] == finding_id]
         return "\n".join(line for one in chosen for line in [one["message"], *one["remedy"]])
 
@@ -69,6 +70,33 @@ class Password(SystemStage):
         self.inside(f"chown root /{PASSWORD}")
         self.restart("export CREDENTIALS_DIRECTORY=/run/copies")
         self.expect_locks()
+
+    def test_new_password_awaits_a_reload(self):
+        self.write_secret(PASSWORD, "old\n")
+        self.restart()
+        self.write_secret(PASSWORD, "s3cret\n")
+        self.assertIn(PASSWORD, self.doctor("pending_reload"))
+        self.assertNotIn("s3cret", self.inside("rlock doctor", 1))
+        self.inside(f"kill -HUP {self.daemon.pid}")
+        wait_until(lambda: self.doctor("pending_reload") == "")
+
+    def test_new_source_of_the_credential_awaits_a_restart(self):
+        """Most versions of systemd copy the file only at the start. Only root can read it."""
+        self.write(PASSWORD, "old\n")
+        self.write_secret("run/copies/redis-password", "old\n")
+        self.restart("export CREDENTIALS_DIRECTORY=/run/copies")
+        self.assertEqual(self.doctor("pending_password", "rlockd"), "")
+        self.write(PASSWORD, "old\r\n")
+        self.assertEqual(self.doctor("pending_password"), "")
+
+        self.inside(f"echo new >/{PASSWORD}; touch -t 200101010000 /{PASSWORD}")
+        self.assertIn(PASSWORD, self.doctor("pending_password"))
+        self.inside(f"kill -HUP {self.daemon.pid}")
+        wait_until(lambda: f"reloaded: /{PASSWORD}" in (self.root / "tmp/log").read_text())
+        self.inside("rlock admin replace")
+        self.assertIn(PASSWORD, self.doctor("pending_password", "rlockd"))
+        self.inside(f"rm /{PASSWORD}; kill -HUP {self.daemon.pid}")
+        self.assertIn(PASSWORD, self.doctor("pending_password"))
 
     def test_leftover_file_does_no_harm(self):
         for text in ["old\n", "o\0l\0d\0", "x" * 20000, "\n\n"]:

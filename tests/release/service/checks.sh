@@ -177,6 +177,26 @@ reads_its_credential() {
     systemctl restart rlockd
 }
 
+has_pending_change() {
+    { "$@" rlock doctor --json || true; } | grep pending_
+}
+
+# systemd 252 also copies the password at a reload. A plain SIGHUP is the other versions' reload.
+reports_a_new_password() {
+    fails has_pending_change
+    (umask 077 && echo s3cret >/etc/rlockd/rlockd.password)
+    has_pending_change as alice
+    systemctl kill -s HUP rlockd
+    has_pending_change
+    systemctl restart rlockd
+    fails has_pending_change as alice
+    touch /etc/rlockd/rlockd.password
+    fails has_pending_change
+    rm /etc/rlockd/rlockd.password
+    has_pending_change
+    systemctl restart rlockd
+}
+
 # The administrator sets the group of the socket, which stays when the daemon starts.
 keeps_another_group() {
     mkdir -p /etc/systemd/system/rlockd.socket.d
@@ -393,6 +413,7 @@ cures_a_missing_password() {
     systemctl restart rlockd@jobs
     report=$(rlock doctor) || true
     echo "$report"
+    grep 'token that rotates' <<<"$report"
     (umask 077 && echo s3cret >"$(grep -o '/etc/[^ ]*\.password' <<<"$report")")
     obey 'sudo systemctl restart' rlock doctor
     rlock run demo true
@@ -610,6 +631,7 @@ check refuses_a_bad_reload "a bad configuration makes it fail, and the log names
 check gives_up_a_bad_start "a daemon that cannot start is not tried for ever; clients hear of it"
 check opens_its_socket_often "its socket can be opened again and again"
 check reads_its_credential "the password comes as a credential; rlockd -t accepts it at any time"
+check reports_a_new_password "doctor names a password that the daemon does not have yet"
 check keeps_another_group "the socket keeps the group that an administrator gave it"
 check runs_another_one "rlockd@jobs: another daemon with a Redis of its own"
 check cures_a_missing_password "doctor's remedy for a password names the files of rlockd@jobs"

@@ -104,8 +104,10 @@ const char *link_reason(const struct link *link);
 void link_print_rejection(const struct link *link, const char *reason, char ret[TEXT_REASON_CAP]);
 /* Whether the server has answered the last attempt to connect, although the handshake failed. */
 bool link_is_rejected(const struct link *link);
-/* Whether the attempt to connect waits for the lookup of the host name. */
-bool link_is_resolving(const struct link *link);
+/* Whether the link is down, and its attempt still waits for the lookup of the host name. */
+bool link_has_slow_lookup(const struct link *link);
+/* The numeric address of the server; "" if the link is not up, or uses a Unix socket. */
+const char *link_peer_address(struct link *link, char ret[HOST_PORT_HOST_CAP]);
 /* The server's run_id; "" if the link is not up, or Redis does not allow INFO. */
 const char *link_run_id(const struct link *link);
 

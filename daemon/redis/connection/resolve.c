@@ -28,23 +28,23 @@
 #include <string.h>
 
 enum {
-    RESOLVE_REPEAT_MS = 1000, /* the least time between the starts of lookups that overlap */
+    RESOLVE_REPEAT_MS = 1000, /* the pause before another lookup, for each one that runs */
     RESOLVE_CHECK_MS = 100,   /* how often a request checks whether a lookup is due */
-    RESOLVE_PER_HOST_MAX = 4,
+    RESOLVE_PER_HOST_MAX = 8,
     RESOLVE_REPEATS_MAX = 16, /* with this many lookups, the rest is for requests without one */
     RESOLVE_LOOKUPS_MAX = 64,
 };
 
 struct resolve_lookup {
-    struct resolve_lookup *prev, *next;
+    struct resolve_lookup *next;
     struct host_port place;
     uint64_t began_at_ms;
+    bool is_overtaken; /* another lookup of this host has answered the requests */
 };
 
 struct resolve {
-    struct resolve *prev, *next;
+    struct resolve *next;
     struct host_port place;
-    uint64_t began_at_ms;
     uint64_t next_lookup_ms; /* this request starts no lookup before that time */
     uv_async_t async;
     uv_timer_t timer;
@@ -99,11 +99,11 @@ struct resolve_addresses *resolve_literal(const char *host, int port)
 
 /* --- lookups ---------------------------------------------------------------------------------- */
 
-/* A lookup that began long before the request might return the address of a former master. */
+/* An overtaken lookup is older than the last connection, so it might name a former master. */
 static bool resolve_serves(const struct resolve_lookup *lookup, const struct resolve *request)
 {
     return !request->has_result && host_port_is_same(&lookup->place, &request->place) &&
-           lookup->began_at_ms + RESOLVE_REPEAT_MS > request->began_at_ms;
+           !lookup->is_overtaken;
 }
 
 /* The oldest lookup that serves the request, or NULL. The caller holds the mutex. */
@@ -116,14 +116,11 @@ static const struct resolve_lookup *resolve_find_oldest(const struct resolve *re
     return lookup;
 }
 
-static void *resolve_run(void *ctx)
+/* Gives the result to the requests that wait for it. The caller holds the mutex. */
+static void resolve_deliver(const struct resolve_lookup *lookup, int status, int error,
+                            const struct addrinfo *found)
 {
-    struct resolve_lookup *lookup = ctx;
-    struct addrinfo *found = NULL;
-    int status = resolve_look_up(lookup->place.host, lookup->place.port, 0, &found);
-    int error = errno;
-
-    pthread_mutex_lock(&resolve_mutex);
+    bool has_answered = false;
     for (struct resolve *request = resolve_requests; request != NULL; request = request->next) {
         /* A repetition that fails must not cost the late answer of an earlier lookup. */
         bool is_result =
@@ -134,9 +131,24 @@ static void *resolve_run(void *ctx)
             request->error = error;
             request->addresses = status == 0 ? resolve_copy(found) : NULL;
             uv_async_send(&request->async);
+            has_answered = status == 0;
         }
     }
-    DL_DELETE(resolve_lookups, lookup);
+    for (struct resolve_lookup *at = resolve_lookups; at != NULL && has_answered; at = at->next) {
+        at->is_overtaken |= host_port_is_same(&at->place, &lookup->place);
+    }
+}
+
+static void *resolve_run(void *ctx)
+{
+    struct resolve_lookup *lookup = ctx;
+    struct addrinfo *found = NULL;
+    int status = resolve_look_up(lookup->place.host, lookup->place.port, 0, &found);
+    int error = errno;
+
+    pthread_mutex_lock(&resolve_mutex);
+    resolve_deliver(lookup, status, error, found);
+    LL_DELETE(resolve_lookups, lookup);
     pthread_mutex_unlock(&resolve_mutex);
 
     if (status == 0) {
@@ -146,24 +158,28 @@ static void *resolve_run(void *ctx)
     return NULL;
 }
 
-/* Whether the request needs another lookup, and the limits allow one. The caller holds the mutex. */
+/* Whether the request needs a lookup, and the limits allow one. The caller holds the mutex. */
 static bool resolve_is_due(const struct resolve *request, uint64_t now_ms)
 {
-    size_t n_all = 0, n_of_host = 0;
+    size_t n_all = 0, n_of_host = 0, n_serving = 0;
+    uint64_t latest_ms = 0;
     if (request->has_result || now_ms < request->next_lookup_ms) {
         return false;
     }
     for (const struct resolve_lookup *at = resolve_lookups; at != NULL; at = at->next) {
-        bool is_of_host = host_port_is_same(&at->place, &request->place);
-        if (is_of_host && now_ms < at->began_at_ms + RESOLVE_REPEAT_MS) {
-            return false;
-        }
-        n_of_host += is_of_host;
         n_all++;
+        n_of_host += host_port_is_same(&at->place, &request->place);
+        if (resolve_serves(at, request)) {
+            n_serving++;
+            latest_ms = at->began_at_ms;
+        }
     }
-    bool is_repetition = resolve_find_oldest(request) != NULL;
-    return n_of_host < RESOLVE_PER_HOST_MAX &&
-           n_all < (is_repetition ? RESOLVE_REPEATS_MAX : RESOLVE_LOOKUPS_MAX);
+    size_t all_max = n_serving > 0 ? RESOLVE_REPEATS_MAX : RESOLVE_LOOKUPS_MAX;
+    if (n_of_host >= RESOLVE_PER_HOST_MAX || n_all >= all_max) {
+        return false;
+    }
+    /* The pauses grow, so that a short outage of DNS does not use up the limit. */
+    return now_ms >= latest_ms + n_serving * RESOLVE_REPEAT_MS;
 }
 
 /* Starts a lookup if one is due. Returns 0 or -errno. */
@@ -178,7 +194,7 @@ static int resolve_pursue(struct resolve *request)
         request->next_lookup_ms = now_ms + RESOLVE_REPEAT_MS;
         r = thread_start(resolve_run, lookup);
         if (r == 0) {
-            DL_APPEND(resolve_lookups, lookup);
+            LL_APPEND(resolve_lookups, lookup);
         } else {
             free(lookup);
         }
@@ -218,7 +234,7 @@ static void resolve_on_closed(uv_handle_t *handle)
 void resolve_end(struct resolve *request)
 {
     pthread_mutex_lock(&resolve_mutex);
-    DL_DELETE(resolve_requests, request);
+    LL_DELETE(resolve_requests, request);
     pthread_mutex_unlock(&resolve_mutex);
     uv_close((uv_handle_t *)&request->timer, resolve_on_closed);
     uv_close((uv_handle_t *)&request->async, resolve_on_closed);
@@ -228,8 +244,7 @@ int resolve_start(struct resolve **ret, uv_loop_t *loop, const char *host, int p
                   resolve_fn on_done, void *ctx)
 {
     struct resolve *request = alloc_bytes(sizeof(*request));
-    *request = (struct resolve){
-        .place.port = port, .began_at_ms = uv_now(loop), .on_done = on_done, .ctx = ctx};
+    *request = (struct resolve){.place.port = port, .on_done = on_done, .ctx = ctx};
     snprintf(request->place.host, sizeof(request->place.host), "%s", host);
     int r = uv_async_init(loop, &request->async, resolve_on_async);
     if (r < 0) {
@@ -242,7 +257,7 @@ int resolve_start(struct resolve **ret, uv_loop_t *loop, const char *host, int p
     uv_timer_start(&request->timer, resolve_on_timer, RESOLVE_CHECK_MS, RESOLVE_CHECK_MS);
 
     pthread_mutex_lock(&resolve_mutex);
-    DL_APPEND(resolve_requests, request);
+    LL_APPEND(resolve_requests, request);
     pthread_mutex_unlock(&resolve_mutex);
     r = resolve_pursue(request);
     if (r < 0) {

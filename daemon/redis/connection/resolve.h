@@ -8,8 +8,9 @@
  * for that thread, as it would for libuv's threads.
  *
  * A request waits for as long as the C library does, because each name server that is down costs
- * several seconds. A query can also be lost, so another lookup begins each second, up to a limit,
- * and the first answer counts. Requests for one host share their lookups.
+ * several seconds. A query can also be lost, so further lookups begin after 1, 3, 6 ... seconds,
+ * and the first answer counts. Requests for one host share the lookups that still run, also those
+ * of a request that has ended.
  *
  * No answer is kept for a later request, because the name might lead to another master by then.
  */

@@ -7,7 +7,8 @@
  *
  * One node is asked at a time. Each second it is asked whether the cluster is well and unchanged;
  * it is asked for the slots after a change, or when a caller doubts them. If the node does not
- * answer, or says that it is cut off from the others, the next one is asked.
+ * answer, or says that it is cut off from the others, the next one is asked. A master that is
+ * connected is asked at the address of that connection, so that slow DNS hides no failover.
  *
  * Masters are numbered from 0. A replica that takes over from its master gets the master's number,
  * so the route of its keys and all that is known about it stay.
@@ -19,6 +20,7 @@
 #include <uv.h>
 
 struct cluster;
+struct link;
 struct link_config;
 
 /* These callbacks are called from the loop. */
@@ -45,8 +47,9 @@ void cluster_free(struct cluster *cluster); /* call this after the loop has clos
 void cluster_ask(struct cluster *cluster);
 /* Asks a node within 100 ms instead of a second. So the loop has a turn by then, too. */
 void cluster_hurry(struct cluster *cluster);
-/* While a master cannot be reached, the slots are read each second. */
-void cluster_set_away(struct cluster *cluster, unsigned number, bool is_away);
+/* Reports the state of a master's link. While it is not up, the slots are read each second. */
+void cluster_on_master_link(struct cluster *cluster, unsigned number, struct link *link,
+                            bool is_up);
 
 /* The number of the master with the slot; 0 if there is no cluster, or nothing is known yet. */
 unsigned cluster_master(const struct cluster *cluster, unsigned slot);

@@ -149,13 +149,14 @@ START_TEST(test_names_hang)
 {
     struct evil_redis *redis = evil_redis_start(NULL);
     struct names_page *names;
+    int64_t began_at_ms = await_now_ms();
     struct rlockd *rlockd = surroundings_start_with_names(redis, "", &names);
     struct client *client = client_open(rlockd->socket_path);
     AWAIT(names->n_lookups >= 4);
-    int id = client_ask(client, "lock", "{'key':'k','wait_ms':3000}");
+    ck_assert_int_ge(await_now_ms() - began_at_ms, 5900); /* pauses of 1, 2 and 3 seconds */
+    int id = client_ask(client, "lock", "{'key':'k','wait_ms':100}");
     const json_t *data = client_expect_error(client, id, 3, "timeout");
     ck_assert_ptr_nonnull(strstr(member_text(data, "last_error"), "lookup of the host name"));
-    ck_assert_int_eq(names->n_lookups, 4);
     names->is_hanging = 0;
     AWAIT(client_stat(client, "redis_up") == 1);
     (void)client_lock(client, "k");

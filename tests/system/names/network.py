@@ -23,6 +23,7 @@ class NameServer:
     def __init__(self, address):
         self.address = address
         self.answer = "127.0.0.1"
+        self.ignored_names = []  # these get no reply either
         self.n_ignored = 0
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self._socket.bind((address, 53))
@@ -32,16 +33,20 @@ class NameServer:
         while True:
             query, client = self._socket.recvfrom(512)
             answer = self.answer
-            if answer is None:
+            if answer is None or any(encode(name) in query for name in self.ignored_names):
                 self.n_ignored += 1
             else:
                 self._socket.sendto(make_reply(query, answer), client)
 
 
+def encode(name):
+    return b"".join(bytes([len(label)]) + label.encode() for label in name.split(".")) + b"\0"
+
+
 def make_reply(query, address):
     no_error, no_such_name = 0x8180, 0x8183
     question = query[12 : query.index(0, 12) + 5]
-    exists = b"\7invalid\0" not in question
+    exists = encode("invalid") not in question
     has_record = exists and question.endswith(b"\0\1\0\1")
     head = struct.pack("!5H", no_error if exists else no_such_name, 1, has_record, 0, 0)
     record = struct.pack("!3HIH", 0xC00C, 1, 1, 60, 4) + socket.inet_aton(address)

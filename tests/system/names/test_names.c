@@ -25,6 +25,7 @@ static const struct {
     {"single", "Names.test_single", false},
     {"single, static", "Names.test_single", true},
     {"addresses", "Names.test_cluster_of_addresses_needs_no_name_server", false},
+    {"one name", "Names.test_cluster_failover_needs_only_the_new_masters_name", false},
     {"search list", "Names.test_search_list", false},
     {"lost query", "Names.test_lost_query", false},
     {"old address", "Names.test_old_address_is_not_used", false},

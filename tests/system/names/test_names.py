@@ -181,8 +181,18 @@ class Names(Stage):
     def test_cluster_of_addresses_needs_no_name_server(self):
         self.configure_resolver("rlockd", [self.first, self.second], LONGEST_TIMEOUTS)
         masters = self.start_cluster("ip")
-        self.start_job("redis://redis.test:7000", "mode = cluster")
         self.first.answer = self.second.answer = None
+        self.start_job("redis://redis.test:7000,127.0.0.1:7000", "mode = cluster")
+        masters[0].process.kill()
+        masters[0].process.wait()
+        self.expect_job_holds()
+        self.finish(self.job)
+
+    def test_cluster_failover_needs_only_the_new_masters_name(self):
+        self.configure_resolver("rlockd", [self.first, self.second], LONGEST_TIMEOUTS)
+        masters = self.start_cluster("hostname")
+        self.start_job(f"redis://{long_name(0)}:7000", "mode = cluster")
+        self.first.ignored_names = self.second.ignored_names = [long_name(n) for n in range(3)]
         masters[0].process.kill()
         masters[0].process.wait()
         self.expect_job_holds()
@@ -239,7 +249,8 @@ class Names(Stage):
 
         self.password_file.write_text("wrong")
         wait_until(lambda: f"{long_name(0)}:6379 (WRONGPASS" in self.read_log())
-        self.assertIn("0.test:6379 (WRONGPASS", host.run("rlock run -n job true", 69))
+        # That line can come from the connection for messages, which fails independently.
+        wait_until(lambda: "0.test:6379 (WRONGPASS" in host.run("rlock run -n job true", 69))
 
 
 if __name__ == "__main__":

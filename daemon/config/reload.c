@@ -9,7 +9,6 @@
 
 #include "daemon/config/reload.h"
 
-#include "daemon/config/config.h"
 #include "daemon/config/login.h"
 #include "daemon/config/reading.h"
 
@@ -30,7 +29,7 @@ static bool reload_is_same(const char *a, const char *b)
     return strcmp(a != NULL ? a : "", b != NULL ? b : "") == 0;
 }
 
-static bool reload_is_same_server(const struct config_redis *a, const struct config_redis *b)
+bool reload_is_same_server(const struct config_redis *a, const struct config_redis *b)
 {
     bool is_same = a->mode == b->mode && a->db == b->db && a->hosts.n == b->hosts.n &&
                    reload_is_same(a->unix_path, b->unix_path);
@@ -61,28 +60,22 @@ static enum option_when reload_judge(const struct option *option, bool is_same_s
                                                                  : option->when;
 }
 
-static const struct option reload_password = {
-    .section = "redis", .key = "password", .when = OPTION_NEXT_REDIS};
-
 /* Finds the first option from number *i on that differs, and sets *i to the number after it. The
  * password counts as one option, wherever it comes from. NULL if there is none. */
 static const struct option *reload_next_change(const struct config *one, const struct config *other,
                                                size_t *i)
 {
+    static const struct option password = {
+        .section = "redis", .key = "password", .when = OPTION_NEXT_REDIS};
     while (*i < N_OPTIONS) {
         const struct option *option = &config_options[(*i)++];
         if (!option_is_same(option, (const char *)one + option->offset,
                             (const char *)other + option->offset)) {
             return option;
         }
-        /* config_preview() knows only the name of the group. */
-        if (option->kind == OPTION_GROUP &&
-            !reload_is_same(one->listen.group_name, other->listen.group_name)) {
-            return option;
-        }
     }
     bool is_other = !reload_is_same(one->redis.password, other->redis.password);
-    return (*i)++ == N_OPTIONS && is_other ? &reload_password : NULL;
+    return (*i)++ == N_OPTIONS && is_other ? &password : NULL;
 }
 
 /* Prints the caption of `when` and its changed options, if any. Returns the length. */
@@ -132,70 +125,15 @@ static void reload_tell_all(const struct config *next, const struct config *curr
     }
 }
 
-/* --- pending changes -------------------------------------------------------------------------- */
-
-static void reload_list_changes(const struct config *next, const struct config *current,
-                                struct reload_pending *ret)
+void reload_each_change(const struct config *next, const struct config *current,
+                        reload_change_fn on_change, void *ctx)
 {
     bool is_same_server = reload_is_same_server(&next->redis, &current->redis);
-    const char *default_file = next->redis.is_password_default ? next->password_source.path : NULL;
     const struct option *option;
     size_t i = 0;
     while ((option = reload_next_change(next, current, &i)) != NULL) {
-        enum option_when when = reload_judge(option, is_same_server, current->listen.is_unused);
-        bool is_password = option == &reload_password;
-        /* A password_file is read for each connection, so its new content is in effect already. */
-        if (when == OPTION_NEVER || (is_password && next->redis.password_file != NULL)) {
-            continue;
-        }
-        char *list = when == OPTION_NEXT_START ? ret->by_restart : ret->by_reload;
-        size_t len = strlen(list);
-        const char *comma = len > 0 ? ", " : "";
-        if (is_password && default_file != NULL) {
-            snprintf(list + len, RELOAD_WORDS_CAP - len, "%s%s", comma, default_file);
-        } else {
-            snprintf(list + len, RELOAD_WORDS_CAP - len, "%s%s.%s", comma, option->section,
-                     option->key);
-        }
+        on_change(ctx, option, reload_judge(option, is_same_server, current->listen.is_unused));
     }
-}
-
-/* Another server is last, because it might be the same Redis under another name. */
-static const char *reload_find_move(const struct config *next, const struct config *current)
-{
-    if (!reload_is_same(next->lease_prefix, current->lease_prefix)) {
-        return "prefix";
-    }
-    if (next->redis.db != current->redis.db) {
-        return "database";
-    }
-    bool is_same_master = next->redis.mode != TOPOLOGY_SENTINEL ||
-                          reload_is_same(next->sentinel.master, current->sentinel.master);
-    return is_same_master && reload_is_same_server(&next->redis, &current->redis) ? NULL : "server";
-}
-
-void reload_find_pending(const struct config *current, struct reload_pending *ret)
-{
-    struct config *next;
-    char error[CONFIG_ERROR_CAP];
-    *ret = (struct reload_pending){0};
-    if (login_is_source_modified(&current->password_source)) {
-        ret->password_source = current->password_source.path;
-        ret->password_copy = current->password_source.copy;
-    }
-    if (current->path != NULL && config_is_stream(current->path)) {
-        return;
-    }
-    if (config_preview(&next, current, error) != 0) {
-        /* The message after the place could quote a password that was pasted into the file. */
-        const char *end = strstr(error, ": ");
-        snprintf(ret->error_place, sizeof(ret->error_place), "%.*s",
-                 end != NULL ? (int)(end - error) : 0, error);
-        return;
-    }
-    reload_list_changes(next, current, ret);
-    ret->moves = reload_find_move(next, current);
-    config_free(next);
 }
 
 /* --- applying the changes --------------------------------------------------------------------- */

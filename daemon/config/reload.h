@@ -3,16 +3,17 @@
 #pragma once
 
 /*
- * Decides what a reload of the configuration may change, and what needs a restart, and reports
- * the changes that still await either.
+ * Decides what a reload of the configuration may change, and what needs a restart.
  *
  * `current` is the configuration in effect, `next` the one that was just read.
  */
 
+#include "daemon/config/option.h"
+
 #include <stdbool.h>
 
 struct config;
-struct option;
+struct config_redis;
 
 /*
  * Copies options that cannot change while the daemon runs from `current` to `next`, and gives
@@ -32,21 +33,13 @@ const char *reload_keep_fixed(struct config *next, struct config *current,
 bool reload_needs_start(const struct config *next, const struct config *current,
                         char ret[RELOAD_WORDS_CAP]);
 
-/* How the files differ from the configuration in effect. No member quotes a value. */
-struct reload_pending {
-    char by_restart[RELOAD_WORDS_CAP]; /* the options that need a restart, separated by ", " */
-    char by_reload[RELOAD_WORDS_CAP];  /* the other options, and the file of the default password */
-    /* What a restart would change about the place of the locks: "server", "database", "prefix", or NULL. */
-    const char *moves;
-    char
-        error_place[RELOAD_WORDS_CAP]; /* the file and line of the first error; "": there is none */
-    /* The default password's file and systemd's copy of it, if login_is_source_modified(); or NULL.
-     * They are borrowed from the configuration. */
-    const char *password_source, *password_copy;
-};
+/* Calls on_change for each option that differs. The password counts as the option `password`. */
+typedef void (*reload_change_fn)(void *ctx, const struct option *option, enum option_when when);
+void reload_each_change(const struct config *next, const struct config *current,
+                        reload_change_fn on_change, void *ctx);
 
-/* Reads the files as they are now, and changes nothing. */
-void reload_find_pending(const struct config *current, struct reload_pending *ret);
+/* Whether both name the same mode, hosts and database. */
+bool reload_is_same_server(const struct config_redis *a, const struct config_redis *b);
 
 /* How a change of that option takes effect: "reload", perhaps with for whom, or "restart". */
 const char *reload_describe(const struct option *option);

@@ -270,11 +270,22 @@ static void survey_take_other_data(const struct survey_call *call, const struct 
     call->master->has_other_data = value->kind == RESP_INTEGER && value->integer == 1;
 }
 
+/* This is the last step, because a reload frees the paths. */
+static void survey_find_new_passwords(struct survey *survey, const struct server *server)
+{
+    const struct sentinel *sentinel = server_sentinel(server);
+    survey->new_password_file = link_find_new_password(server_any_link(server));
+    if (sentinel != NULL) {
+        survey->new_sentinel_password_file = link_find_new_password(sentinel_at(sentinel, 0)->link);
+    }
+}
+
 static void survey_end_call(struct surveyor *surveyor)
 {
     if (--surveyor->n_pending > 0) {
         return;
     }
+    survey_find_new_passwords(&surveyor->survey, surveyor->config->server);
     surveyor->on_done(surveyor->ctx, surveyor->request_id, &surveyor->survey);
     free(surveyor->survey.masters);
     free(surveyor->survey.timeouts);

@@ -66,6 +66,8 @@ struct survey {
      * database of the same Redis with the same prefix. It changes when Redis may have forgotten
      * locks. "": Redis does not say. */
     char data[SURVEY_DATA_CAP];
+    /* See link_find_new_password(). */
+    const char *new_password_file, *new_sentinel_password_file;
     bool is_deaf; /* no message of other daemons arrives here */
     /* The other daemons that use this Redis, with whatever database and prefix. */
     char others[SURVEY_OTHERS_MAX][SURVEY_INSTANCE_CAP];

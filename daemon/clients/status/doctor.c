@@ -15,7 +15,7 @@
 #include "daemon/clients/print_buf.h"
 #include "daemon/clients/remote/remote.h"
 #include "daemon/config/advice.h"
-#include "daemon/config/reload.h"
+#include "daemon/config/pending.h"
 #include "daemon/config/secret.h"
 #include "daemon/redis/survey.h"
 
@@ -89,17 +89,21 @@ static void doctor_print_advice(struct buf *out, const struct advice *advice)
     print_buf_text(out, "]");
 }
 
-static void doctor_print_pending(struct buf *out, const struct config *running)
+static void doctor_print_pending(struct buf *out, const struct config *running,
+                                 const struct survey *survey)
 {
-    struct reload_pending pending;
-    reload_find_pending(running, &pending);
+    struct pending pending;
+    pending_find(running, &pending);
     print_buf_text(out, ",\"pending\":{");
+    doctor_print_path(out, "config_path", pending.config_path);
     doctor_print_text(out, "by_restart", pending.by_restart);
     doctor_print_text(out, "by_reload", pending.by_reload);
     doctor_print_text(out, "moves", pending.moves);
     doctor_print_text(out, "error_place", pending.error_place);
     doctor_print_text(out, "password_source", pending.password_source);
     doctor_print_text(out, "password_copy", pending.password_copy);
+    doctor_print_path(out, "password_file", survey->new_password_file);
+    doctor_print_path(out, "sentinel_password_file", survey->new_sentinel_password_file);
     print_buf_text(out, "}");
 }
 
@@ -367,7 +371,7 @@ static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey
     print_literal(&print, "}");
     print_buf_close(&request->doctor.json, &print);
     doctor_print_setup(&request->doctor.json, context);
-    doctor_print_pending(&request->doctor.json, context->config.setup.running);
+    doctor_print_pending(&request->doctor.json, context->config.setup.running, survey);
     doctor_print_redis(&request->doctor.json, survey);
     doctor_print_more_masters(&request->doctor.json, survey);
     doctor_print_failover(&request->doctor.json, &context->config, survey);

@@ -111,6 +111,9 @@ const char *link_peer_address(struct link *link, char ret[HOST_PORT_HOST_CAP]);
 /* The server's run_id; "" if the link is not up, or Redis does not allow INFO. */
 const char *link_run_id(const struct link *link);
 
+/* The password's file, if the next connection will find a new password in it; otherwise NULL. */
+const char *link_find_new_password(const struct link *link);
+
 /* Facts about the server, for `rlock doctor`. */
 struct link_facts {
     char place[HOST_PORT_TEXT_CAP]; /* its address; "": it is not known */

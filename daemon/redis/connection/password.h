@@ -26,3 +26,5 @@ void password_deinit(struct password *password);
 
 /* Reads the file again, if there is one. This blocks, so it should be a small file on this host. */
 void password_read(struct password *password);
+/* Whether the file now has another password than the one that was read last. */
+bool password_has_changed(const struct password *password);

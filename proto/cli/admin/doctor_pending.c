@@ -4,6 +4,7 @@
 #include "proto/cli/admin/doctor_pending.h"
 
 #include "proto/cli/admin/doctor_causes.h"
+#include "proto/cli/query/remedy.h"
 #include "proto/cli/query/reply.h"
 
 #include <errno.h>
@@ -15,7 +16,7 @@ enum { PENDING_PASSWORD_CAP = 17 * 1024 }; /* more than the daemon accepts */
 
 #define PENDING_DIFFERENCE "the configuration differs from what the daemon runs with: %s"
 
-/* --- the default password --------------------------------------------------------------------- */
+/* --- passwords -------------------------------------------------------------------------------- */
 
 /* Reads a password without its line ends. Returns 0 or -errno. */
 static int pending_read_password(const char *path, char ret[PENDING_PASSWORD_CAP])
@@ -59,14 +60,32 @@ static void pending_judge_password(struct doctor *doctor, const char *source, co
     doctor_remedy(doctor, DOCTOR_ROTATION);
 }
 
+static void pending_note_password_file(struct doctor *doctor, const char *path, const char *server)
+{
+    if (path[0] != '\0') {
+        findings_add(
+            &doctor->findings, FINDINGS_NOTE, "new_password",
+            "%s has a new password, which the daemon will use for its next connection to %s", path,
+            server);
+    }
+}
+
 /* --- options ---------------------------------------------------------------------------------- */
+
+/* The daemon's comparison does not find every error. */
+static void pending_advise_check(struct doctor *doctor, const char *text)
+{
+    const char *path = reply_text(json_object_get(doctor->facts, "pending"), "config_path");
+    doctor_remedy_literal(doctor, text, remedy_check(doctor->setup, path).text);
+}
 
 static void pending_report_restart(struct doctor *doctor, const char *names, const char *moves)
 {
     if (moves[0] == '\0') {
         findings_add(&doctor->findings, FINDINGS_ADVICE, "pending_restart", PENDING_DIFFERENCE,
                      names);
-        doctor_causes_advise_restart(doctor, "undo the change, or apply it");
+        pending_advise_check(doctor, "undo the change, or check it:");
+        doctor_causes_advise_restart(doctor, "then");
         return;
     }
     findings_add(&doctor->findings, FINDINGS_ADVICE, "pending_restart",
@@ -75,6 +94,7 @@ static void pending_report_restart(struct doctor *doctor, const char *names, con
                  names, moves);
     doctor_remedy(doctor, "undo the change, or make it on all hosts together; see Moving to "
                           "another Redis in rlockd-operations(7)");
+    pending_advise_check(doctor, "check the change:");
     if (strcmp(moves, "server") == 0) {
         doctor_causes_advise_restart(doctor, "only if the new setting leads to the same Redis");
     } else {
@@ -93,17 +113,20 @@ void doctor_pending_judge(struct doctor *doctor)
         findings_add(&doctor->findings, FINDINGS_ADVICE, "pending_error",
                      "a restart would fail, because the configuration now has an error at %s",
                      error_place);
-        doctor_remedy(doctor, "correct it; rlockd -t prints the error if it gets the daemon's -c");
+        pending_advise_check(doctor, "correct the error that this command prints:");
     }
     if (by_restart[0] != '\0') {
         pending_report_restart(doctor, by_restart, reply_text(pending, "moves"));
     }
     if (by_reload[0] != '\0') {
         findings_add(&doctor->findings, FINDINGS_ADVICE, "pending_reload",
-                     PENDING_DIFFERENCE "; the next reload or restart applies that", by_reload);
-        doctor_causes_advise_reload(doctor, "undo the change, or apply it");
+                     PENDING_DIFFERENCE "; a reload is enough to apply that", by_reload);
+        pending_advise_check(doctor, "undo the change, or check it:");
+        doctor_causes_advise_reload(doctor, "then");
     }
     if (password_source[0] != '\0') {
         pending_judge_password(doctor, password_source, reply_text(pending, "password_copy"));
     }
+    pending_note_password_file(doctor, reply_text(pending, "password_file"), "Redis");
+    pending_note_password_file(doctor, reply_text(pending, "sentinel_password_file"), "a Sentinel");
 }

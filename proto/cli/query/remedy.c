@@ -127,6 +127,19 @@ struct shell_line remedy_reload(const json_t *setup)
     return remedy_control(setup, "reload");
 }
 
+struct shell_line remedy_check(const json_t *setup, const char *config_path)
+{
+    struct shell_line line = {0};
+    if (reply_text(setup, "service")[0] != '\0') {
+        shell_line_add(&line, "sudo");
+    }
+    remedy_add(&line, "rlockd", "-t");
+    if (config_path[0] != '\0') {
+        remedy_add(&line, "-c", config_path);
+    }
+    return line;
+}
+
 /* sudo drops RLOCK_SOCKET, so the line names the socket. */
 static void remedy_add_socket(struct shell_line *line)
 {

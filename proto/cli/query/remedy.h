@@ -32,6 +32,8 @@ struct shell_line remedy_cluster_timeout(const json_t *setup, const char *addres
 struct shell_line remedy_restart(const json_t *setup);
 /* The same for a reload. */
 struct shell_line remedy_reload(const json_t *setup);
+/* Checks the daemon's configuration. `config_path` is "" for the default one. */
+struct shell_line remedy_check(const json_t *setup, const char *config_path);
 /* Replaces the daemon that rlock talks to by the installed program. */
 struct shell_line remedy_replace(void);
 /* Repeats the check as root, who can read systemd's journal. */

@@ -130,6 +130,8 @@ START_TEST(test_invalid_file)
     configure("[redis]\n" SECRET "==\n", "");
     expect_report("pending_error", true);
     expect_report("local.conf:2", true);
+    configure("[redis]\nurl = rediss://127.0.0.1:1\n[tls]\nca_file = /no/such/file\n", "");
+    expect_report("local.conf:4", true);
 }
 END_TEST
 
@@ -143,6 +145,9 @@ START_TEST(test_token_rotates)
     rlockd_reload(scene.rlockd);
     write_private(path, SECRET);
     expect_report("pending_", false);
+    expect_report("new_password", true);
+    write_private(path, "old");
+    expect_report("new_password", false);
     ck_assert_int_eq(unlink(path), 0);
     expect_report("pending_error", true);
 }

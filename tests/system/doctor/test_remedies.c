@@ -529,6 +529,22 @@ static void reload_with_ttl(const char *ttl)
     rlockd_reload(scene.rlockd);
 }
 
+/* Runs remedy_check(). Listing the omitted Sentinels is no move to another Redis. */
+START_TEST(test_longer_list_of_sentinels)
+{
+    char text[TEXT_CAP], output[TEXT_CAP];
+    (void)snprintf(text, sizeof(text), "redis://127.0.0.1:%d", sentinels.ports[1]);
+    diagnosis_start_daemon(text, REDIS_PATIENT "mode = sentinel\n[sentinel]\nmaster = main\n");
+    reload_with_ttl("30s");
+    const char *check = strstr(diagnosis_await("pending_restart", "redis.url"), "rlockd -t");
+    ck_assert_ptr_nonnull(check);
+    (void)snprintf(text, sizeof(text), "PATH=${0%%/*} %s", check);
+    (void)snprintf(output, sizeof(output), "%s: ok\n", scene.rlockd->conf_path);
+    diagnosis_type(text, output);
+    expect_report("would leave", false);
+}
+END_TEST
+
 /* These Sentinels have a timeout of one minute. */
 START_TEST(test_ttl_for_slow_sentinels)
 {
@@ -637,6 +653,7 @@ Suite *test_remedies_suite(void)
     tcase_add_checked_fixture(tcase, open_sentinels, close_sentinels);
     tcase_add_test(tcase, test_slow_sentinels);
     tcase_add_test(tcase, test_ttl_for_slow_sentinels);
+    tcase_add_test(tcase, test_longer_list_of_sentinels);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -17,6 +17,7 @@
  */
 
 #include "tests/lib/fake/clock_page.h"
+#include "tests/lib/preload/no_processor_clock.h"
 
 #include <errno.h>
 #include <fcntl.h>

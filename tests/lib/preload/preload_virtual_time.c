@@ -13,6 +13,8 @@
  * has worked since its previous answer, and with 'i' otherwise.
  */
 
+#include "tests/lib/preload/no_processor_clock.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>

@@ -51,12 +51,14 @@ static X509 *authority_make_cert(struct authority *authority, EVP_PKEY *key, con
                                  long ends_in_s)
 {
     X509 *cert = X509_new();
-    X509_NAME *name = X509_get_subject_name(cert);
+    X509_NAME *name = X509_NAME_new();
     ck_assert_int_eq(X509_set_version(cert, 2), 1); /* 3, counted from 0 */
     ASN1_INTEGER_set(X509_get_serialNumber(cert), ++authority->serial);
     X509_gmtime_adj(X509_getm_notBefore(cert), -2 * AUTHORITY_DAY_S);
     X509_gmtime_adj(X509_getm_notAfter(cert), ends_in_s);
     X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, (const unsigned char *)subject, -1, -1, 0);
+    ck_assert_int_eq(X509_set_subject_name(cert, name), 1);
+    X509_NAME_free(name);
     ck_assert_int_eq(X509_set_pubkey(cert, key), 1);
     return cert;
 }

@@ -269,6 +269,11 @@ START_TEST(test_reshard_and_rebalance)
 
     rebalance_under_load(100, 100);
     ck_assert_int_gt(probe_do(nodes.probes[NODES_SPARE], "DBSIZE"), 0);
+    /* Valkey confirms each move with a replica. If the replica follows the master's last slot too
+     * early, redis-cli fails with NOREPLICAS. */
+    if (probe_version(nodes.probes[NODES_REPLICA]) >= 602) {
+        probe_do(nodes.probes[NODES_REPLICA], "CONFIG SET cluster-allow-replica-migration no");
+    }
     rebalance_under_load(0, 200);
     ck_assert_int_gt(probe_do(nodes.probes[NODES_SPARE], "CLUSTER COUNTKEYSINSLOT 150"), 0);
 }

@@ -248,8 +248,8 @@ static char *login_load_default(struct config_reading *reading, const char *path
 static void login_note_credential(struct config_reading *reading, const char *credential)
 {
     struct config *config = reading->config;
-    const char *of_redis = config->redis.password_file,
-               *of_sentinels = config->sentinel.password_file;
+    const char *of_redis = config->redis.password_file;
+    const char *of_sentinels = config->sentinel.password_file;
     if (config->redis.is_password_default ||
         (of_redis != NULL && strcmp(of_redis, credential) == 0) ||
         (of_sentinels != NULL && strcmp(of_sentinels, credential) == 0)) {
@@ -301,12 +301,10 @@ void login_load_passwords(struct config_reading *reading)
     if (source == NULL || reading->n_faults > 0) { /* an error can have other advice */
         return;
     }
-    if (has_credential) {
-        login_note_credential(reading, credential);
-    }
     /* An unused file can still contain the right password. */
     if (has_credential) {
         login_check_readers(reading, source, LOGIN_FOR_ROOT);
+        login_note_credential(reading, credential);
     } else {
         login_check_readers(reading, source,
                             config_is_daemon_user(reading) ? SECRET_FOR_DAEMON : "chmod 600");

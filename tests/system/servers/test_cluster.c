@@ -470,6 +470,12 @@ START_TEST(test_tls)
     open_scene(more);
     client_lock(scene_client(), "k");
     ck_assert(probe_has(nodes.probes[0], "k"));
+
+    /* After the url's host, the master is asked at its address, which its certificate lacks. */
+    probe_do(nodes.probes[0], "ACL SETUSER default -cluster");
+    probe_do(nodes.probes[0], "CLIENT KILL TYPE normal");
+    AWAIT(rlockd_log_has(scene.rlockd, "from any node: NOPERM"));
+    ck_assert(!rlockd_log_has(scene.rlockd, "certificate"));
     authority_free(authority);
 }
 END_TEST

@@ -117,6 +117,8 @@ static void evil_answer_script(struct evil_redis *evil, struct fake_client *clie
         snprintf(reply, sizeof(reply),
                  "*9\r\n:0\r\n:1\r\n:0\r\n:1\r\n:0\r\n$%zu\r\n%s\r\n:0\r\n:0\r\n:1\r\n",
                  strlen(argv[6]), argv[6]);
+    } else if (script == N_SCRIPTS) { /* one of doctor's, which finds nothing */
+        snprintf(reply, sizeof(reply), "$-1\r\n");
     } else if (script == SCRIPT_INSPECT) { /* there is nothing */
         snprintf(reply, sizeof(reply), "*4\r\n$4\r\nnone\r\n:-2\r\n:0\r\n:0\r\n");
     } else {

@@ -7,6 +7,7 @@
  * tests show that it happens without them as well.
  */
 
+#include "daemon/redis/connection/script.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/skip.h"
 
@@ -345,20 +346,27 @@ START_TEST(test_nobody_may_publish)
 }
 END_TEST
 
-/* How many keys the next renewal names, according to Redis's MONITOR. */
-static int hosts_renewal_n_keys(struct redisContext *monitor)
+enum renewal { RENEWAL_NONE, RENEWAL_WITHOUT_QUEUE, RENEWAL_WITH_QUEUE };
+
+/* Reads up to the next call of a script from Redis's MONITOR. Only the digest identifies a renewal:
+ * a roll call has as many keys as a renewal that names the queue. */
+static enum renewal hosts_next_renewal(struct redisContext *monitor)
 {
-    redisReply *reply;
-    int n_keys = 0;
-    while (n_keys == 0) {
-        ck_assert_int_eq(redisGetReply(monitor, (void **)&reply), REDIS_OK);
-        const char *call = strstr(reply->str, "\"EVALSHA\" ");
-        if (call != NULL) {
-            ck_assert_int_eq(sscanf(call, "\"EVALSHA\" \"%*40s\" \"%d\"", &n_keys), 1);
-        }
-        freeReplyObject(reply);
+    struct script scripts[N_SCRIPTS];
+    redisReply *line = NULL;
+    script_table(scripts);
+    do {
+        freeReplyObject(line);
+        ck_assert_int_eq(redisGetReply(monitor, (void **)&line), REDIS_OK);
+    } while (strstr(line->str, "\"EVALSHA\" ") == NULL);
+
+    enum renewal renewal = RENEWAL_NONE;
+    if (strstr(line->str, scripts[SCRIPT_REFRESH].sha1) != NULL) {
+        bool has_queue = strstr(line->str, "\"rlockd:queue:") != NULL;
+        renewal = has_queue ? RENEWAL_WITH_QUEUE : RENEWAL_WITHOUT_QUEUE;
     }
-    return n_keys;
+    freeReplyObject(line);
+    return renewal;
 }
 
 /* As long as no message can have been missed, each renewal needs one command less. */
@@ -367,13 +375,10 @@ START_TEST(test_renewals_look_at_the_queue_after_a_break_only)
     struct redisContext *monitor = probe_open(redis_server_socket(scene.redis));
     client_call(hosts_client(0), "lock", "{'key':'k','ttl_ms':600}");
     probe_do(monitor, "MONITOR");
-    while (hosts_renewal_n_keys(monitor) != 2) {
-    }
+    AWAIT(hosts_next_renewal(monitor) == RENEWAL_WITHOUT_QUEUE);
     probe_do(scene.probe, "CLIENT KILL TYPE pubsub");
-    while (hosts_renewal_n_keys(monitor) != 3) {
-    }
-    while (hosts_renewal_n_keys(monitor) != 2) {
-    }
+    AWAIT(hosts_next_renewal(monitor) == RENEWAL_WITH_QUEUE);
+    AWAIT(hosts_next_renewal(monitor) == RENEWAL_WITHOUT_QUEUE);
     probe_close(monitor);
 }
 END_TEST

@@ -191,6 +191,7 @@ START_TEST(test_a_renewal_in_a_moving_slot_keeps_its_permits)
     const struct store_stage_command *alone = &store_stage.commands[2];
     ck_assert_int_eq(store_stage.n_commands, 3);
     ck_assert_str_eq(whole->argv[whole->argc - 2], "3");
+    ck_assert_int_eq(alone->script, SCRIPT_REFRESH_SHARED);
     ck_assert_str_eq(alone->argv[2], "1");
     ck_assert_str_eq(alone->argv[alone->argc - 2], "0");
 }

@@ -159,6 +159,7 @@ START_TEST(a_call_has_a_limited_size)
     }
     store_stage_until_seen(SCRIPT_CALL_OPS_MAX + 1);
     ck_assert_int_eq(store_stage.n_commands, 2);
+    ck_assert_int_eq(store_stage.commands[1].script, SCRIPT_LOCK);
     ck_assert_str_eq(store_stage.commands[1].argv[2], "3");
     expect_outcome(SCRIPT_CALL_OPS_MAX, 10 + SCRIPT_CALL_OPS_MAX, ANSWER_OURS);
 }

@@ -36,9 +36,9 @@ static const struct {
     {"echo new >tests/system/test_run.c; commit; echo new >proto/run.c; commit", ALWAYS " run"},
     {"mv tests/system/test_run.c tests; commit", ALWAYS " run"},
     {"rm tests/system/test_run.c", ALWAYS " run"},
-    {"echo new >tests/lib/job.c", ALWAYS " jobs"},
-    {"echo new >>tests/lib/job.c", ALWAYS},
-    {"echo new >proto/examples/lock.jsonl", ALWAYS " examples"},
+    {"echo new | tee tests/lib/job.h >tests/lib/job.c", ALWAYS},
+    {"echo new >proto/examples/lock.jsonl", ALWAYS},
+    {"echo new >tests/lib/news.h", ALWAYS},
 };
 
 START_TEST(test_selection)

@@ -7,9 +7,10 @@
 # Prints those suites of a release that are more than a repetition of `make check`:
 #
 # - a suite that uses a library, because the replay combines released and present code;
-# - a suite whose file has been changed, moved or removed;
-# - a suite that names a fixture or an example in which a line has been changed or removed. A
-#   fixture that the suite reaches only through another fixture does not count.
+# - a suite whose own file has been changed, moved or removed.
+#
+# A changed fixture or example selects nothing, because a few fixtures serve most suites. Only the
+# whole replay, in `make check-long`, finds a break that such a change hides.
 set -euo pipefail
 
 commit=$1
@@ -26,9 +27,7 @@ needs_replay() {
     mapfile -t inputs < <(list_inputs "$file")
     [[ $file == tests/libraries/* ]] ||
         git grep -q '#include "proto/rlock.h"' "$commit" -- "$file" "${inputs[@]}" ||
-        ! git diff --quiet "$commit" -- "$file" ||
-        git diff --numstat --no-renames "$commit" -- "$file" "${inputs[@]}" |
-        awk '$2 != 0 { has_removed_line = 1 } END { exit !has_removed_line }'
+        ! git diff --quiet "$commit" -- "$file"
 }
 
 files=$(git ls-tree -r --name-only "$commit" tests)

@@ -5,21 +5,35 @@
 
 SCRIPTS    := .ci/run .ci/long conf/rlock.bash-completion \
     $(call below,daemon tests systemd,*.sh) $(sort $(wildcard systemd/debian/*.p*))
-ALL_C      := $(call below,daemon proto tests,*.[ch])
-LINTERS := clang-format clang-tidy shellcheck mandoc black mypy gofmt flake8 eslint tsc luacheck \
-    php phpcs javac javadoc checkstyle
-TIDY_FLAGS = -std=gnu11 $(ALL_CPPFLAGS) -Iproto $(PKG_CFLAGS)
+ALL_C      := $(call below,conf daemon proto systemd tests,*.[ch])
+LINTERS := clang-format shellcheck mandoc black mypy gofmt flake8 eslint tsc luacheck php phpcs \
+    javac javadoc checkstyle
 
-.PHONY: lint lint-new format node-module
+# clang-tidy checks all new files. Of the old files, it checks the product's sources, and those of
+# its headers that define functions.
+old_files  = $(shell grep -v '^#' tests/lint/old_files.txt)
+TIDY_FILES = $(sort $(filter-out $(old_files),$(ALL_C)) \
+    $(filter daemon/%.c proto/%.c,$(ALL_C)) \
+    $(shell grep -l '^static inline' $(filter daemon/%.h proto/%.h,$(ALL_C))))
+TIDY_FLAGS = -std=gnu11 $(ALL_CPPFLAGS) -Iproto $(PKG_CFLAGS) $(TEST_CFLAGS)
 
-# clang-tidy's analyzer is faster with large pages.
-lint lint-new: export GLIBC_TUNABLES = glibc.malloc.hugetlb=1
+.PHONY: lint lint-new lint-quick lint-tidy format node-module
 
-# FILES="tests/unit/test_a.c lua/b.lua": only these.
-lint-new: $(LUA_H) $(BUILD)/gen/version.h $(BUILD)/gen/suites.h ## lint the files added since 0.2.0
-	@BUILD=$(BUILD) TIDY_FLAGS='$(TIDY_FLAGS) $(TEST_CFLAGS)' tests/lint/new_files.sh $(FILES)
+lint: lint-quick ## check the structure, the documents, and all code with its linters
+	@+$(MAKE) --no-print-directory lint-tidy FILES=
 
-lint: all man ## check the structure, the documents, and all code with its linters
+# FILES="tests/unit/test_a.c lua/b.lua": only the linters of these files.
+lint-new: ## the same as in CI: clang's analyzer checks only what changed since the last release
+	@+$(if $(FILES),BUILD=$(BUILD) tests/lint/new_files.sh $(FILES),$(SUBMAKE) lint-quick)
+	@+$(MAKE) --no-print-directory lint-tidy CHANGED=$(if $(FILES),,1)
+
+# CHANGED=1: only the files that have changed since the last release get the analyzer.
+lint-tidy: $(LUA_H) $(BUILD)/gen/version.h $(BUILD)/gen/suites.h ## run only clang-tidy
+	@TIDY_FLAGS='$(TIDY_FLAGS)' tests/lint/tidy.sh \
+	  $(if $(CHANGED),--since $(lastword $(RELEASED))) \
+	  $(filter %.c %.h,$(or $(FILES),$(TIDY_FILES)))
+
+lint-quick: all man ## run the formatters and all linters except clang-tidy
 	@missing=$$(for tool in $(LINTERS); do command -v $$tool >/dev/null || echo $$tool; done) && \
 	  test -z "$$missing" || { echo "lint: please install" $$missing >&2; exit 1; }
 	@tests/lint/layers.sh $(BUILD)/obj
@@ -43,9 +57,7 @@ lint: all man ## check the structure, the documents, and all code with its linte
 	! gofmt -l proto tests | grep .
 	cd tests/libraries/go && GOCACHE=$(abspath $(BUILD))/go go vet . rlock
 	@+$(MAKE) --no-print-directory javadoc WERROR=1
-	@+$(MAKE) --no-print-directory lint-new FILES=
-	printf '%s\n' $(filter %.c,$(filter-out tests/%,$(ALL_C))) | grep -xFf tests/lint/old_files.txt | \
-	  xargs -P "$$(nproc)" -I FILE clang-tidy --quiet FILE -- $(TIDY_FLAGS) 2>/dev/null
+	@BUILD=$(BUILD) tests/lint/new_files.sh
 
 format: ## format all C files
 	@clang-format -i $(ALL_C)

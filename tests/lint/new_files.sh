@@ -7,7 +7,7 @@
 # Lints the given files, or all code below the current directory that old_files.txt does not list.
 # It needs no history of git. The language is known by the file's name, or else by its #! line.
 #
-#     C, headers too   clang-format, clang-tidy (with the compiler's flags in $TIDY_FLAGS)
+#     C, headers too   clang-format; clang-tidy takes much longer, and has its own script, tidy.sh
 #     Python           black, flake8, and mypy outside tests/
 #     JavaScript       eslint
 #     PHP              phpcs, and native_types.php outside tests/
@@ -51,14 +51,6 @@ language_of() {
             -e '1s/^#!.*\bnode.*/javascript/p' -e 1q "$1"
         ;;
     esac
-}
-
-# A header is compiled by itself, so that it is checked whichever file includes it.
-lint_c() {
-    run_linter clang-format --dry-run -Werror "$@"
-    # shellcheck disable=SC2086 # a list
-    run_linter xargs -a <(printf '%s\n' "$@") -d '\n' -P "$(nproc)" -I FILE \
-        clang-tidy --quiet FILE -- -x c -fno-caret-diagnostics ${TIDY_FLAGS-}
 }
 
 # The files share a cache, so that mypy checks the modules that they import only once.
@@ -164,7 +156,7 @@ done
 for language in "${!files_in[@]}"; do
     mapfile -t files < <(printf %s "${files_in[$language]}")
     case $language in
-    c) lint_c "${files[@]}" ;;
+    c) run_linter clang-format --dry-run -Werror "${files[@]}" ;;
     python) lint_python "${files[@]}" ;;
     javascript) lint_javascript "${files[@]}" ;;
     php) lint_php "${files[@]}" ;;

@@ -204,6 +204,7 @@ START_TEST(test_a_renewal_says_how_many_permits_are_new)
     renewal.command.n_more = 3;
     store_carry_out(store_stage.store, &renewal);
     store_stage_until_seen(2);
+    ck_assert_int_eq(store_stage.commands[1].script, SCRIPT_REFRESH_SHARED);
     ck_assert_int_eq(store_stage.commands[1].argc, VALUE + 11);
     ck_assert_str_eq(store_stage.commands[1].argv[VALUE + 10], "3");
 }
@@ -613,6 +614,7 @@ START_TEST(test_queries)
     store_stage.reply = row->reply;
     store_stage_order(row->kind, 0, 11);
     STORE_STAGE_UNTIL(store_stage.n_seen == 1);
+    ck_assert_int_eq(store_stage.commands[0].script, SCRIPT_INSPECT);
     ck_assert_int_eq(store_stage.commands[0].argc, row->kind == FX_FORCE ? 7 : 4);
     ck_assert_str_eq(store_stage.commands[0].argv[0], "EVALSHA");
     ck_assert_str_eq(store_stage.commands[0].argv[3], "pre:key");

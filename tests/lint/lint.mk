@@ -6,12 +6,12 @@
 SCRIPTS    := .ci/run .ci/long conf/rlock.bash-completion \
     $(call below,daemon tests systemd,*.sh) $(sort $(wildcard systemd/debian/*.p*))
 ALL_C      := $(call below,conf daemon proto systemd tests,*.[ch])
-LINTERS := clang-format shellcheck mandoc black mypy gofmt flake8 eslint tsc luacheck php phpcs \
-    javac javadoc checkstyle
+LINTERS := clang-format clang-tidy shellcheck mandoc black mypy gofmt flake8 eslint tsc luacheck \
+    php phpcs javac javadoc checkstyle
 
 # clang-tidy checks all new files. Of the old files, it checks the product's sources, and those of
 # its headers that define functions.
-old_files  = $(shell grep -v '^#' tests/lint/old_files.txt)
+old_files  = $(shell grep '^[.a-z]' tests/lint/old_files.txt)
 TIDY_FILES = $(sort $(filter-out $(old_files),$(ALL_C)) \
     $(filter daemon/%.c proto/%.c,$(ALL_C)) \
     $(shell grep -l '^static inline' $(filter daemon/%.h proto/%.h,$(ALL_C))))
@@ -23,7 +23,7 @@ lint: lint-quick ## check the structure, the documents, and all code with its li
 	@+$(MAKE) --no-print-directory lint-tidy FILES=
 
 # FILES="tests/unit/test_a.c lua/b.lua": only the linters of these files.
-lint-new: ## the same as in CI: clang's analyzer checks only what changed since the last release
+lint-new: ## lint, but analyze only the C files that have changed since the last release
 	@+$(if $(FILES),BUILD=$(BUILD) tests/lint/new_files.sh $(FILES),$(SUBMAKE) lint-quick)
 	@+$(MAKE) --no-print-directory lint-tidy CHANGED=$(if $(FILES),,1)
 

@@ -33,11 +33,6 @@ run_tidy() {
         -x c -fno-caret-diagnostics -isystem "$here/include" ${TIDY_FLAGS-}
 }
 
-if ! command -v clang-tidy >/dev/null; then
-    echo "lint: please install clang-tidy" >&2
-    exit 1
-fi
-
 changed=()
 unchanged=()
 for file; do

@@ -4,7 +4,7 @@
 #
 # usage: select_suites.sh COMMIT SUITE...
 #
-# Prints those suites of a release that are more than a repetition of `make check`:
+# Prints the suites of a release that are most likely to find a break that `make check` misses:
 #
 # - a suite that uses a library, because the replay combines released and present code;
 # - a suite whose own file has been changed, moved or removed.
@@ -16,10 +16,9 @@ set -euo pipefail
 commit=$1
 shift
 
-# list_inputs FILE: the file's fixtures, scripts and examples. A header stands for its source, too.
+# list_inputs FILE: the file's fixtures and programs. A header stands for its source, too.
 list_inputs() {
-    git show "$commit:$1" | grep -oP '"[^"]*?\K(tests/|conf/|proto/examples)[\w./-]*' |
-        sed 's/\.h$/.[ch]/'
+    git show "$commit:$1" | grep -oP '"[^"]*?\Ktests/[\w./-]*' | sed 's/\.h$/.[ch]/'
 }
 
 needs_replay() {

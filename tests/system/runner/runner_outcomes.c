@@ -40,6 +40,18 @@ START_TEST(crashes_once)
 }
 END_TEST
 
+START_TEST(crashes_after_a_loop)
+{
+    for (int i = 0; i < 1000; i++) {
+        ck_assert_int_ge(i, 0);
+    }
+    /* The file gets the line of the last assertion, which the runner must report. */
+    FILE *file = fopen("line", "we");
+    ck_assert(fprintf(file, "%d", __LINE__) > 0 && fclose(file) == 0);
+    abort();
+}
+END_TEST
+
 /* Check's timer sends SIGALRM to the suite's process when the time limit is reached. */
 static void reach_time_limit(void)
 {
@@ -116,6 +128,7 @@ static Suite *suite_of(const TTest *first, const TTest *second)
 OUTCOME(steady, passes, passes)
 OUTCOME(failing, passes, fails_once)
 OUTCOME(crashing, passes, crashes_once)
+OUTCOME(looping, passes, crashes_after_a_loop)
 OUTCOME(slow, passes, hangs_once)
 OUTCOME(hanging, passes, hangs_always)
 OUTCOME(slow_and_crashing, hangs_once, crashes_once)

@@ -22,7 +22,8 @@ static const char runner_script[] =
     "sed -n 's|^[A-Z_]*OUTCOME(\\([a-z_]*\\),.*|SUITE(of_\\1/inner, \\1)|p' $outcomes"
     "    >\"$1/gen/suites.h\";"
     "gcc -D_GNU_SOURCE -I. -I\"$1\" -o \"$1/runner\" tests/runner.c tests/schedule.c $outcomes"
-    "    -Wl,--wrap=tcase_create $(pkg-config --cflags --libs check);"
+    "    tests/marks.c -Wl,--wrap=tcase_create,--wrap=_mark_point"
+    "    $(pkg-config --cflags --libs check);"
     "cd \"$1\"; eval \"$2\"";
 
 #define WITH_PROGRAM(body)                                                                     \
@@ -38,6 +39,8 @@ static const struct {
     {"./runner steady", 0, "Skipped: 0, Repeated: 0\n100%: Checks: 2, Failures: 0, Errors: 0\n"},
     {"./runner steady failing", 1, "Repeated: 0\n75%: Checks: 4, Failures: 1, Errors: 0\n"},
     {"./runner steady crashing", 1, "Repeated: 0\n75%: Checks: 4, Failures: 0, Errors: 1\n"},
+    {"./runner looping >output || grep \"^failed: .*outcomes.c:$(cat line): \" output", 0,
+     "signal 6"},
     {"./runner steady slow", 0, "Repeated: 1\n100%: Checks: 4, Failures: 0, Errors: 0\n"},
     /* A folder includes its subfolders, but not of_slow_and_crashing. */
     {"./runner of_steady/inner of_slow", 0, "100%: Checks: 4, Failures: 0, Errors: 0\n"},

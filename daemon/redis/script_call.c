@@ -276,6 +276,9 @@ int script_call_send(struct op *first, reply_fn on_done)
     for (struct op *op = first; op != NULL; op = op->next) {
         op->sent_at_ms = now_ms;
         op->n_uploads = *n_uploads;
+        if (op->kind == FX_ACQUIRE || op->kind == FX_RENEW) {
+            link_note_lease(link, op->command.ttl_ms);
+        }
     }
     if (first->is_asking && link_ask(link, asking, reply_ignore, NULL) != 0) {
         return LINK_E_DOWN;

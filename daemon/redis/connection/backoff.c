@@ -13,8 +13,7 @@
 
 enum { BACKOFF_SHORT_MS = 200 };
 
-/* A random number from 0 to max, inclusive. */
-static int64_t backoff_random(int64_t max)
+int64_t backoff_random(int64_t max)
 {
     uint64_t number = 0;
     /* if this fails, the pause is only less random */

@@ -28,3 +28,6 @@ bool backoff_is_short(const struct backoff *backoff);
 
 /* The pause to be made now. */
 int64_t backoff_next(struct backoff *backoff);
+
+/* A random number from 0 to max, inclusive. */
+int64_t backoff_random(int64_t max);

@@ -14,6 +14,11 @@
  * together end after LINK_HANDSHAKE_STEPS_MAX times that timeout. If the lookup of the host name
  * outlasts the timeout, the link is down with that reason, but its attempt continues.
  *
+ * A busy server gets more time instead of more connections. A handshake that has timed out can
+ * still complete during the pause before the next attempt. And after a reply that took more than
+ * half of its timeout, both timeouts are up to three times as long for a while. A server that does
+ * not answer at all gets no extra time.
+ *
  * A link with a channel subscribes to it instead of loading scripts. It takes no commands, and
  * passes on the messages of the channel.
  *
@@ -91,6 +96,9 @@ static inline int link_ask(struct link *link, const char **words, reply_fn on_do
     }
     return link_send(link, n, words, lens, on_done, ctx);
 }
+/* Call this with each command that sets a lease. While a short lease lasts, a late server gets no
+ * extra time, because a dead connection must be noticed before the lease is at risk. */
+void link_note_lease(struct link *link, int64_t ttl_ms);
 /* Writes the commands since the last call, in one write if the socket takes it. Call this once in
  * each turn of the loop. */
 void link_flush(struct link *link);
@@ -110,6 +118,8 @@ bool link_has_slow_lookup(const struct link *link);
 const char *link_peer_address(struct link *link, char ret[HOST_PORT_HOST_CAP]);
 /* The server's run_id; "" if the link is not up, or Redis does not allow INFO. */
 const char *link_run_id(const struct link *link);
+/* How long the last reply has taken. */
+int64_t link_round_trip_ms(const struct link *link);
 
 /* The password's file, if the next connection will find a new password in it; otherwise NULL. */
 const char *link_find_new_password(const struct link *link);

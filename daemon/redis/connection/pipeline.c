@@ -160,10 +160,10 @@ static void pipeline_on_read(uv_stream_t *stream, ssize_t n_read, const uv_buf_t
                                                             : uv_strerror((int)n_read));
         return;
     }
-    pipeline->heard_at_ms = clock_now_ms();
     if (pipeline->on_input != NULL) {
         pipeline->on_input(pipeline->ctx);
     }
+    pipeline->heard_at_ms = clock_now_ms();
     if (pipeline->tls == NULL) {
         resp_feed(pipeline->resp, room->base, (size_t)n_read);
     } else {

@@ -36,7 +36,8 @@ struct pipeline {
     struct stats *stats;
     void (*on_broken)(void *ctx, const char *reason);
     void (*on_message)(void *ctx, const char *text, size_t len);
-    /* Set by the owner, or NULL: bytes have arrived, and their replies are passed on next. */
+    /* Set by the owner, or NULL: bytes have arrived, and their replies are passed on next.
+     * heard_at_ms is still the time of the previous input. */
     void (*on_input)(void *ctx);
     void *ctx;
     uv_stream_t *stream; /* NULL: stopped */

@@ -252,6 +252,13 @@ static void link_copy_args(struct link *link, struct sim_call *call, int argc, c
     }
 }
 
+/* The simulated link has a fixed timeout. */
+void link_note_lease(struct link *link, int64_t ttl_ms)
+{
+    (void)link;
+    (void)ttl_ms;
+}
+
 int link_send(struct link *link, int argc, const char **argv, const size_t *argv_len,
               reply_fn on_done, void *ctx)
 {

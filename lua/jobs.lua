@@ -3,7 +3,7 @@
 --
 -- jobs: writes and reads the records of scheduled jobs. No lock depends on them.
 --
---     write REPORT...      merges the reports into the records; returns the keys without room
+--     write REPORT...      merges the reports into the records; returns a verdict for each
 --     find KEY             returns a page with the key's record, or an empty page
 --     list POSITION COUNT  returns a page of the records from that position on
 --
@@ -16,6 +16,7 @@
 --     first, requested    the first and the last request
 --     overdue, overdue_at the duration of --overdue, and the last request that had it
 --     success             the end of the last successful run; success_fence names that run
+--     prior_fence         names the latest other successful run that a report has had
 --     run                 the last run: fence, is_shared, host, started; while it runs, alive (the
 --                         time until which its daemon vouches for it); then ended, ending, status
 --     forgotten           the last --forget, which cancels all earlier events
@@ -41,6 +42,9 @@ local OVERDUE_MS_MAX = 400 * DAY_MS
 local NUMBER_MAX = 1e14           -- the JSON library prints 14 digits
 local RECORD_TIMES = {'first', 'requested', 'overdue_at', 'success', 'forgotten'}
 local RUN_TIMES = {'started', 'alive', 'ended'}
+-- The verdicts. SUPERSEDED: the report has neither the last run nor one of the last two successes.
+-- The second success keeps the job healthy if the host of the last one is lost with Redis's data.
+local NO_ROOM, STORED, SUPERSEDED = 0, 1, 2
 
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -162,6 +166,17 @@ local function choose_success(old, new)
     return old.success > new.success and old or new
 end
 
+local function choose_prior_fence(old, new, last_fence)
+    local prior
+    for _, fence in pairs({old.prior_fence, old.success and old.success_fence,
+                           new.success and new.success_fence}) do
+        if fence ~= last_fence and (tonumber(fence) or 0) > (tonumber(prior) or 0) then
+            prior = fence
+        end
+    end
+    return prior
+end
+
 -- A forgotten job is kept until every daemon has dropped its own record of the job.
 local function expiry_of(record)
     if not record.requested then
@@ -190,6 +205,7 @@ local function merge(old, new)
         forgotten = last_forgotten.forgotten,
         is_announced = last_forgotten.is_announced,
     }
+    record.prior_fence = record.success and choose_prior_fence(old, new, record.success_fence)
     record.expires = expiry_of(record)
     return record
 end
@@ -199,8 +215,12 @@ end
 -- A census visits every record, so the following calls reuse it. Between calls, it is the last
 -- member of the set. It has no `expires`, so readers skip it like an expired record, and the script
 -- of 0.5.0 deletes it before adding a record.
-local census            -- {jobs_of, has_forgotten, valid_until}; nil until a limit might be reached
-local forgotten_members -- nil unless this call has taken the census
+--
+-- It is {jobs_of, has_forgotten, all_monitored, valid_until}, or nil until a limit is near.
+-- all_monitored has the owners that were found to have no job without `overdue`.
+local census
+local forgotten_members   -- nil unless this call has taken the census
+local unmonitored_jobs_of -- a list of {member, expires} for each owner; set with forgotten_members
 
 -- Removes the saved census from the set, which then has only records.
 local function load_census()
@@ -238,10 +258,11 @@ local function match_after(member, label, pattern)
     return last and string.match(member, pattern, last + 1)
 end
 
--- Counts the jobs of each owner, lists the forgotten jobs, and deletes the expired records.
+-- Counts the jobs of each owner, lists those that can yield their room, and deletes the expired
+-- records.
 local function take_census()
     census = {jobs_of = {}, valid_until = now + CENSUS_KEPT_MS}
-    forgotten_members = {}
+    forgotten_members, unmonitored_jobs_of = {}, {}
     for _, member in ipairs(redis.call('ZRANGE', JOBS, 0, -1)) do
         local expires = tonumber(match_after(member, 'expires":', '^%d+')) or 0
         local owner = match_after(member, 'owner":"', '^[^"]*')
@@ -252,6 +273,9 @@ local function take_census()
             count_jobs(owner, 1)
             if not owner then
                 table.insert(forgotten_members, member)
+            elseif not string.find(member, 'overdue":', 1, true) then
+                unmonitored_jobs_of[owner] = unmonitored_jobs_of[owner] or {}
+                table.insert(unmonitored_jobs_of[owner], {member = member, expires = expires})
             end
         end
     end
@@ -278,6 +302,35 @@ local function make_room(owner)
     return true
 end
 
+local function remove_oldest(jobs)
+    local oldest = 1
+    for i, job in ipairs(jobs) do
+        oldest = job.expires < jobs[oldest].expires and i or oldest
+    end
+    return table.remove(jobs, oldest)
+end
+
+-- Deletes the owner's least recently used job without `overdue`. Returns whether there was one.
+local function displace_unmonitored(owner)
+    if type(census.all_monitored) == 'table' and census.all_monitored[owner] then
+        return false
+    end
+    if not unmonitored_jobs_of then
+        take_census()
+    end
+    local jobs = unmonitored_jobs_of[owner] or {}
+    while #jobs > 0 do
+        -- An earlier report of this call might have replaced the member.
+        if redis.call('ZREM', JOBS, remove_oldest(jobs).member) == 1 then
+            count_jobs(owner, -1)
+            return true
+        end
+    end
+    census.all_monitored = type(census.all_monitored) == 'table' and census.all_monitored or {}
+    census.all_monitored[owner] = true
+    return false
+end
+
 -- --- operations ---------------------------------------------------------------------------------
 
 -- Returns the merged record, or nil if there is no room for it.
@@ -290,7 +343,8 @@ local function write_report(report)
     local had_owner = old and old.owner
     local record = merge(old and can_merge(old) and old or {}, report)
     local needs_room = not old or (record.owner and not had_owner)
-    if needs_room and not make_room(record.owner) then
+    if needs_room and not make_room(record.owner) and
+        not (record.overdue and displace_unmonitored(record.owner)) then
         return nil
     end
     if member then
@@ -304,8 +358,15 @@ local function write_report(report)
     return record
 end
 
+local function is_superseded(report, record)
+    local has_last_run = report.run and report.run.fence == record.run.fence
+    local has_recent_success = report.success and
+        (report.success_fence == record.success_fence or report.success_fence == record.prior_fence)
+    return not has_last_run and not has_recent_success
+end
+
 local function write()
-    local refused_keys = {}
+    local verdicts = {}
     local ttl_ms = redis.call('PTTL', JOBS)
     -- After one write, Redis also accepts the following ones when its memory is full. A job that
     -- gets no lock for that reason must still become overdue.
@@ -316,13 +377,14 @@ local function write()
         local record = write_report(report)
         if record then
             ttl_ms = math.max(ttl_ms, record.expires - now)
+            table.insert(verdicts, is_superseded(report, record) and SUPERSEDED or STORED)
         else
-            table.insert(refused_keys, report.key)
+            table.insert(verdicts, NO_ROOM)
         end
     end
     save_census()
     redis.call('PEXPIRE', JOBS, integer(math.max(ttl_ms, 1)))
-    return refused_keys
+    return verdicts
 end
 
 local function find(key)

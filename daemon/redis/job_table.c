@@ -2,7 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Each call carries the script's text, so that a daemon without jobs never loads the script.
+ * The first call on a connection carries the script's text, and the others its digest. So a daemon
+ * without jobs never loads the script, and the calls keep their order after a restart of Redis.
  */
 
 #include "daemon/redis/job_table.h"
@@ -22,7 +23,7 @@
 enum {
     JOB_TABLE_SLOT = 0,
     JOB_TABLE_REDIRECTS_MAX = 2,
-    JOB_TABLE_HEAD_WORDS = 4, /* EVAL, the script, the number of keys, the key */
+    JOB_TABLE_HEAD_WORDS = 4, /* the command, the script, the number of keys, the key */
 };
 
 /* A call in flight. */
@@ -30,6 +31,7 @@ struct job_table_call {
     struct server *server;
     struct endpoint *endpoint;
     int n_redirects;
+    bool needs_text;  /* Redis has lost the script, or might never have had it */
     struct buf words; /* the key and the arguments, each followed by a NUL */
     reply_fn on_done;
     void *ctx;
@@ -57,6 +59,7 @@ static void job_table_redirect(struct job_table_call *call, const char *place, b
         (void)link_ask(target->link, (const char *[]){"ASKING", NULL}, reply_ignore, NULL);
     }
     call->endpoint = target;
+    call->needs_text = true; /* ASKING counts for one command only */
     job_table_send(call);
 }
 
@@ -68,6 +71,9 @@ static void job_table_on_reply(void *ctx, const struct resp_value *value, const 
         job_table_finish(call, value, text);
     } else if (value->kind != RESP_ERROR) {
         job_table_finish(call, NULL, "a reply of Redis does not fit its command");
+    } else if (!call->needs_text && resp_begins(value->text, "NOSCRIPT")) {
+        call->needs_text = true;
+        job_table_send(call);
     } else if (resp_begins(value->text, "MOVED ")) {
         job_table_redirect(call, value->text + strlen("MOVED "), /* is_moved= */ true);
     } else if (resp_begins(value->text, "ASK ")) {
@@ -83,14 +89,23 @@ static void job_table_send(struct job_table_call *call)
     size_t lens[JOB_TABLE_HEAD_WORDS + JOB_TABLE_ARGS_MAX];
     const char *end = buf_bytes(&call->words) + call->words.len;
     int argc = JOB_TABLE_HEAD_WORDS - 1;
+    struct endpoint *endpoint = call->endpoint;
+    /* A server that does not allow SCRIPT gets every script as text. */
+    bool allows_digests = endpoint->scripts[SCRIPT_HOSTS].digest[0] != '\0';
+    if (endpoint->jobs_digest[0] == '\0') {
+        script_digest(script_jobs, endpoint->jobs_digest);
+    } else if (allows_digests && !call->needs_text) {
+        argv[0] = "EVALSHA";
+        argv[1] = endpoint->jobs_digest;
+    }
     for (const char *word = buf_bytes(&call->words); word < end; word += strlen(word) + 1) {
         argv[argc++] = word;
     }
     for (int i = 0; i < argc; i++) {
         lens[i] = strlen(argv[i]);
     }
-    if (link_send(call->endpoint->link, argc, argv, lens, job_table_on_reply, call) != 0) {
-        job_table_finish(call, NULL, link_failure(call->endpoint->link));
+    if (link_send(endpoint->link, argc, argv, lens, job_table_on_reply, call) != 0) {
+        job_table_finish(call, NULL, link_failure(endpoint->link));
     }
 }
 
@@ -111,6 +126,13 @@ void job_table_call(const struct job_table *table, const char *const *args, size
     job_table_send(call);
 }
 
+bool job_table_is_connected(const struct job_table *table)
+{
+    const struct endpoint *endpoint = server_endpoint(table->server, JOB_TABLE_SLOT);
+    return endpoint->link_state == LINK_STATE_UP &&
+           (endpoint->has_called || endpoint->roll_call_error[0] != '\0');
+}
+
 bool job_table_is_in_doubt(const struct job_table *table)
 {
     const struct endpoint *endpoint = server_endpoint(table->server, JOB_TABLE_SLOT);
@@ -120,6 +142,11 @@ bool job_table_is_in_doubt(const struct job_table *table)
 bool job_table_is_first_contact(const struct job_table *table)
 {
     return server_endpoint(table->server, JOB_TABLE_SLOT)->recovery.is_first_contact;
+}
+
+int64_t job_table_round_trip_ms(const struct job_table *table)
+{
+    return link_round_trip_ms(server_endpoint(table->server, JOB_TABLE_SLOT)->link);
 }
 
 uint32_t job_table_route_id(const struct job_table *table)

@@ -26,9 +26,13 @@ enum { JOB_TABLE_ARGS_MAX = 24 };
 void job_table_call(const struct job_table *table, const char *const *args, size_t n_args,
                     reply_fn on_done, void *ctx);
 
+/* Whether the table's master is connected, and has answered a roll call, if only with an error. */
+bool job_table_is_connected(const struct job_table *table);
 /* Whether records might be missing, because a recovery is running or has not been ruled out. */
 bool job_table_is_in_doubt(const struct job_table *table);
 /* Whether that doubt is only the first contact with a Redis that might be new. */
 bool job_table_is_first_contact(const struct job_table *table);
+/* How long the last reply of the table's master has taken, to whichever command. */
+int64_t job_table_round_trip_ms(const struct job_table *table);
 /* The route to the master that has the table. */
 uint32_t job_table_route_id(const struct job_table *table);

@@ -46,8 +46,10 @@ static redisReply *expect_list(redisReply *reply)
     return reply;
 }
 
-/* Writes one report, with ' for ". Returns whether there was room for it. */
-static bool __attribute__((format(printf, 1, 2))) write_report(const char *fmt, ...)
+enum verdict { NO_ROOM = 0, STORED, SUPERSEDED };
+
+/* Writes one report, with ' for ". */
+static enum verdict __attribute__((format(printf, 1, 2))) write_report(const char *fmt, ...)
 {
     char report[2048];
     va_list args;
@@ -59,15 +61,22 @@ static bool __attribute__((format(printf, 1, 2))) write_report(const char *fmt, 
     }
     redisReply *reply =
         expect_list(redisCommand(probe, "EVAL %s 1 jobs write %s", script_jobs, report));
-    bool has_room = reply->elements == 0;
+    ck_assert_int_eq(reply->elements, 1);
+    enum verdict verdict = (enum verdict)reply->element[0]->integer;
     freeReplyObject(reply);
-    return has_room;
+    return verdict;
 }
 
 static bool request(const char *owner, int number)
 {
     return write_report("{'key':'%s%d','owner':'%s','first':0,'requested':0}", owner, number,
-                        owner);
+                        owner) != NO_ROOM;
+}
+
+static bool request_monitored(const char *owner, int number)
+{
+    return write_report("{'key':'%s%d','owner':'%s','requested':0,'overdue':9000,'overdue_at':0}",
+                        owner, number, owner) != NO_ROOM;
 }
 
 static const json_t *find(const char *key)
@@ -179,6 +188,27 @@ START_TEST(test_reports_merge_in_any_order_and_any_number_of_times)
 }
 END_TEST
 
+#define SUCCESS(fence, at)                                             \
+    REPORT("'requested':-9,'success':" #at ",'success_fence':'" #fence \
+           "'," RUN(fence, "'started':-9,'ended':" #at ",'ending':'released','status':0"))
+#define FAILURE(fence) \
+    REPORT("'requested':-9," RUN(fence, "'started':-9,'ending':'released','status':1"))
+
+START_TEST(test_a_report_is_superseded_by_a_later_run_and_two_later_successes)
+{
+    ck_assert_int_eq(write_report(SUCCESS(1, -8)), STORED);
+    ck_assert_int_eq(write_report(FAILURE(2)), STORED);
+    ck_assert_int_eq(write_report(FAILURE(3)), STORED);
+    ck_assert_int_eq(write_report(SUCCESS(1, -8)), STORED);
+    ck_assert_int_eq(write_report(FAILURE(2)), SUPERSEDED);
+    ck_assert_int_eq(write_report(SUCCESS(4, -7)), STORED);
+    ck_assert_int_eq(write_report(SUCCESS(1, -8)), STORED);
+    ck_assert_int_eq(write_report(SUCCESS(5, -6)), STORED);
+    ck_assert_int_eq(write_report(SUCCESS(1, -8)), SUPERSEDED);
+    ck_assert_int_eq(write_report(SUCCESS(4, -7)), STORED);
+}
+END_TEST
+
 START_TEST(test_a_damaged_record_is_replaced)
 {
     static const char *const damaged[] = {"no json",
@@ -217,9 +247,8 @@ static void fill_table(void)
                  1 + i / RECORDS_PER_OWNER_MAX, "aaaaaa");
         argv[N_HEAD + i] = reports[i];
     }
-    redisReply *refused = expect_list(redisCommandArgv(probe, N_HEAD + RECORDS_MAX, argv, NULL));
-    ck_assert_int_eq(refused->elements, 0);
-    freeReplyObject(refused);
+    freeReplyObject(expect_list(redisCommandArgv(probe, N_HEAD + RECORDS_MAX, argv, NULL)));
+    ck_assert_ptr_nonnull(find("a4999"));
 }
 
 START_TEST(test_one_user_cannot_take_all_records)
@@ -242,6 +271,41 @@ START_TEST(test_forgetting_makes_room_in_a_full_table)
     ck_assert(request("c", 0));
     ck_assert(!request("c", 1));
     ck_assert_int_eq(probe_do(probe, "ZCARD jobs"), RECORDS_MAX + 1); /* with the census */
+}
+END_TEST
+
+/* The user "a" is at its own limit, and "aaaaaa" only at that of the table. */
+START_TEST(test_a_monitored_job_displaces_its_users_oldest_unmonitored_job)
+{
+    const char *owner = _i == 0 ? "a" : "aaaaaa";
+    int first = _i == 0 ? 0 : 5 * RECORDS_PER_OWNER_MAX;
+    char oldest[16];
+    snprintf(oldest, sizeof(oldest), "a%d", first + 7);
+    fill_table();
+    script_stage_pass_ms(1);
+    for (int i = first; i < first + RECORDS_PER_OWNER_MAX && i < RECORDS_MAX; i++) {
+        if (i != first + 7) {
+            ck_assert(write_report("{'key':'a%d','owner':'%s','requested':0}", i, owner));
+        }
+    }
+    ck_assert(!request(owner, 9000));
+    ck_assert(!request_monitored("c", 0));
+    ck_assert_ptr_nonnull(find(oldest));
+    ck_assert(request_monitored(owner, 9000));
+    ck_assert_ptr_null(find(oldest));
+    ck_assert_int_eq(probe_do(probe, "ZCARD jobs"), RECORDS_MAX + 1); /* with the census */
+}
+END_TEST
+
+/* The refusals do not take a census each; only a census would delete the damaged member. */
+START_TEST(test_a_monitored_job_displaces_no_other_monitored_job)
+{
+    for (int i = 0; i <= RECORDS_PER_OWNER_MAX; i++) {
+        ck_assert(request_monitored("a", i) == (i < RECORDS_PER_OWNER_MAX));
+    }
+    ck_assert_int_eq(probe_do(probe, "ZADD jobs 1 damaged"), 1);
+    ck_assert(!request_monitored("a", 901));
+    ck_assert_int_eq(probe_do(probe, "ZCOUNT jobs 1 1"), 1);
 }
 END_TEST
 
@@ -332,6 +396,10 @@ Suite *test_job_script_suite(void)
     tcase_add_loop_test(tcase, test_a_damaged_record_is_replaced, 0, 9);
     tcase_add_test(tcase, test_one_user_cannot_take_all_records);
     tcase_add_test(tcase, test_forgetting_makes_room_in_a_full_table);
+    tcase_add_test(tcase, test_a_report_is_superseded_by_a_later_run_and_two_later_successes);
+    tcase_add_loop_test(tcase, test_a_monitored_job_displaces_its_users_oldest_unmonitored_job, 0,
+                        2);
+    tcase_add_test(tcase, test_a_monitored_job_displaces_no_other_monitored_job);
     tcase_add_test(tcase, test_a_census_is_reused_for_ten_seconds);
     tcase_add_test(tcase, test_a_forgotten_key_gets_no_room_beyond_its_users_share);
     tcase_add_test(tcase, test_expired_records_make_room_and_the_key_expires);

@@ -38,6 +38,7 @@ static const struct record_field job_fields[] = {
     JOB(run.exit_status.code),
     JOB(run.has_period),
     JOB(period_end_ms),
+    JOB(is_superseded),
 };
 
 struct job *job_new(uint64_t id, const char *key, size_t key_len)
@@ -76,6 +77,15 @@ int64_t job_expires_at_ms(const struct job *job)
     bool is_forgotten = job->requested_at_ms == JOB_NEVER;
     int64_t overdue_ms = is_forgotten ? MESSAGE_OVERDUE_MS_MAX : job->overdue_ms;
     return job_used_at_ms(job) + overdue_ms + JOB_KEPT_MS;
+}
+
+bool job_is_essential(const struct job *job)
+{
+    /* Otherwise the other hosts would bring the forgotten events back. */
+    if (job->forgotten_at_ms != JOB_NEVER) {
+        return true;
+    }
+    return job->run.state != JOB_RUN_NONE && !job->is_superseded;
 }
 
 /* --- reports ---------------------------------------------------------------------------------- */

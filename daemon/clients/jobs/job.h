@@ -37,6 +37,9 @@ struct job_run {
     struct exit_status exit_status; /* ENDED */
 };
 
+/* Where a job waits to be written to Redis; see job_writer.h. */
+enum job_queue { JOB_QUEUE_NONE = 0, JOB_QUEUE_DEFERRED, JOB_QUEUE_URGENT, N_JOB_QUEUES };
+
 struct job {
     uint64_t id;    /* names the job in sessions and in the journal */
     uint32_t uid;   /* of the user who has created this record */
@@ -48,12 +51,14 @@ struct job {
     bool is_announced; /* the metrics can name the forgotten key */
     struct job_run run;
     int64_t period_end_ms; /* as a client has last declared it with left_ms; 0: none has */
+    bool is_superseded;    /* at the last write, Redis had enough later results of other hosts */
 
     int64_t skips_ignored_until_ms; /* see skip_log.h; not saved */
+    int64_t written_at_ms;          /* when the job was last sent to Redis; not saved */
 
-    bool is_unsent;          /* Redis might lack the last change */
+    enum job_queue queue;
     bool is_refused;         /* Redis had no room for the last report */
-    struct job *prev, *next; /* in the list of unsent jobs */
+    struct job *prev, *next; /* in the queue */
     UT_hash_handle hh;       /* by key */
     char key[];              /* NUL-terminated */
 };
@@ -67,6 +72,9 @@ void job_forget(struct job *job, int64_t now_ms, bool is_announced);
 int64_t job_used_at_ms(const struct job *job);
 /* When the job's record expires, unless it is used again. */
 int64_t job_expires_at_ms(const struct job *job);
+
+/* Whether the job's state could be wrong if Redis had only the records of the other hosts. */
+bool job_is_essential(const struct job *job);
 
 /* Appends the job as a report for lua/jobs.lua, and a NUL. `host` can be "". */
 void job_print_report(struct buf *out, const struct job *job, const char *host, int64_t now_ms);

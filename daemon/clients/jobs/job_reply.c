@@ -9,6 +9,7 @@
 
 #include "daemon/clients/jobs/job_reply.h"
 
+#include "daemon/base/clock.h"
 #include "daemon/base/text.h"
 #include "daemon/clients/client_context.h"
 #include "daemon/clients/jobs/job.h"
@@ -18,6 +19,7 @@
 #include "daemon/clients/print_buf.h"
 #include "daemon/clients/status/refusal.h"
 #include "daemon/clients/status/status.h"
+#include "daemon/core/state/timing.h"
 #include "daemon/redis/job_table.h"
 
 #include <inttypes.h>
@@ -25,7 +27,7 @@
 
 #define JOB_REPLY_PAGE_LEN "100"
 
-enum { JOB_REPLY_READS_MAX = 4 };
+enum { JOB_REPLY_READS_MAX = 4, JOB_REPLY_UNRECORDED_MAX = 10 };
 
 struct job_reply_call {
     struct client_context *context;
@@ -63,6 +65,63 @@ static void job_reply_send_unavailable(struct request *request, const char *reas
     error.last_error = reason;
     error.why = refusal_classify(reason);
     job_reply_send_error(request, &error);
+}
+
+/* --- jobs without room ----------------------------------------------------------------------- */
+
+static bool job_reply_is_unrecorded(const struct request *request, const struct job *job)
+{
+    return job->is_refused && job->overdue_ms != 0 &&
+           rights_may_see(&request->session->rights, job->key, strlen(job->key));
+}
+
+/* Finds this host's first jobs that are to be monitored, but for which Redis had no room. */
+static size_t job_reply_find_unrecorded(const struct request *request,
+                                        struct job *ret[JOB_REPLY_UNRECORDED_MAX])
+{
+    const struct job_set *jobs = &client_context_of(request->session)->jobs;
+    const struct request_text *key = &request->key;
+    size_t n_found = 0;
+    if (request->method != METHOD_JOBS || request->jobs.from != 0 || request->jobs.for_prometheus) {
+        return 0;
+    }
+    if (key->len > 0) {
+        ret[0] = job_set_find(jobs, key->bytes, key->len);
+        return ret[0] != NULL && job_reply_is_unrecorded(request, ret[0]) ? 1 : 0;
+    }
+    for (struct job *job = jobs->all; job != NULL && n_found < JOB_REPLY_UNRECORDED_MAX;
+         job = job->hh.next) {
+        if (job_reply_is_unrecorded(request, job)) {
+            ret[n_found++] = job;
+        }
+    }
+    return n_found;
+}
+
+/* An administrator might have made room since. */
+static void job_reply_retry_unrecorded(const struct request *request)
+{
+    struct job *unrecorded[JOB_REPLY_UNRECORDED_MAX];
+    size_t n_jobs = job_reply_find_unrecorded(request, unrecorded);
+    for (size_t i = 0; i < n_jobs; i++) {
+        job_set_queue_first(&client_context_of(request->session)->jobs, unrecorded[i]);
+    }
+}
+
+static void job_reply_print_unrecorded(struct buf *out, const struct request *request)
+{
+    struct job *unrecorded[JOB_REPLY_UNRECORDED_MAX];
+    size_t n_jobs = job_reply_find_unrecorded(request, unrecorded);
+    for (size_t i = 0; i < n_jobs; i++) {
+        size_t len = strlen(unrecorded[i]->key);
+        print_buf_text(out, i == 0 ? ",\"unrecorded\":[" : ",");
+        struct print print = print_buf_open(out, print_buf_room(len));
+        print_string(&print, unrecorded[i]->key, len);
+        print_buf_close(out, &print);
+    }
+    if (n_jobs > 0) {
+        print_buf_text(out, "]");
+    }
 }
 
 /* --- pages ------------------------------------------------------------------------------------ */
@@ -112,12 +171,23 @@ static void job_reply_print_job(struct buf *out, const struct job_record *record
     print_buf_close(out, &print);
 }
 
+/* Redis can lack this host's last request for a while. */
+static void job_reply_add_own_request(const struct job_set *jobs, struct job_record *record,
+                                      int64_t now_ms)
+{
+    const struct job *own = job_set_find(jobs, record->key, strlen(record->key));
+    if (own != NULL && own->queue == JOB_QUEUE_DEFERRED) {
+        int64_t requested_at_ms = now_ms - (clock_now_ms() - own->requested_at_ms);
+        record->requested_at_ms = timing_max(record->requested_at_ms, requested_at_ms);
+    }
+}
+
 static void job_reply_send_page(struct request *request, struct job_record_page *page)
 {
     struct session *session = request->session;
     struct buf *out = session_open_reply(request);
-    const struct job *own =
-        job_set_find(&client_context_of(session)->jobs, request->key.bytes, request->key.len);
+    const struct job_set *jobs = &client_context_of(session)->jobs;
+    const struct job *own = job_set_find(jobs, request->key.bytes, request->key.len);
     struct job_record record;
     size_t start_len = out->len;
     status_open_result(out, request);
@@ -129,11 +199,13 @@ static void job_reply_send_page(struct request *request, struct job_record_page 
         }
         if (record.requested_at_ms != 0 &&
             rights_may_see(&session->rights, record.key, strlen(record.key))) {
+            job_reply_add_own_request(jobs, &record, page->now_ms);
             job_reply_print_job(out, &record, page->now_ms);
         }
     }
+    print_buf_text(out, "]");
+    job_reply_print_unrecorded(out, request);
     struct print print = print_buf_open(out, PRINT_ROOM);
-    print_literal(&print, "]");
     print_positive(&print, "next", page->next);
     print_flag(&print, "limit_reached",
                request->method == METHOD_JOB && own != NULL && own->is_refused);
@@ -211,15 +283,17 @@ static void job_reply_begin(struct request *request)
     char operand[MESSAGE_KEY_MAX + 1];
     *call = (struct job_reply_call){.context = context, .request_id = request->id};
     context->jobs.n_reads++;
-    job_writer_flush_for_read(context, key->len > 0 ? key->bytes : NULL, key->len);
+    job_reply_retry_unrecorded(request);
+    if (key->len > 0) {
+        snprintf(operand, sizeof(operand), "%.*s", (int)key->len, key->bytes);
+        job_writer_find(context, operand, job_reply_on_page, call);
+        return;
+    }
+    job_writer_flush_for_list(context);
     if (request->jobs.for_prometheus) {
         job_metrics_read(context, &(struct job_metrics_reader){.may_see = job_reply_may_see,
                                                                .on_done = job_reply_on_metrics,
                                                                .ctx = call});
-    } else if (key->len > 0) {
-        snprintf(operand, sizeof(operand), "%.*s", (int)key->len, key->bytes);
-        job_table_call(context->jobs.table, (const char *[]){"find", operand}, 2, job_reply_on_page,
-                       call);
     } else {
         snprintf(operand, sizeof(operand), "%" PRId64, request->jobs.from);
         job_table_call(context->jobs.table, (const char *[]){"list", operand, JOB_REPLY_PAGE_LEN},

@@ -3,13 +3,12 @@
 
 #include "daemon/clients/jobs/job_set.h"
 
-#include "daemon/clients/jobs/job.h"
-
 #include <assert.h>
 #include <string.h>
 
 /* About twice as many as Redis keeps. */
 enum { JOB_SET_MAX = 10000, JOB_SET_PER_USER_MAX = 2000 };
+enum { JOB_SET_DEFERRING_HOSTS_MIN = 10 }; /* fewer hosts cannot overload Redis with records */
 
 struct job *job_set_find(const struct job_set *jobs, const char *key, size_t key_len)
 {
@@ -25,30 +24,39 @@ void job_set_wake_at(struct job_set *jobs, int64_t at_ms)
     }
 }
 
-static void job_set_queue(struct job_set *jobs, struct job *job)
-{
-    if (!job->is_unsent) {
-        job->is_unsent = true;
-        DL_APPEND(jobs->unsent, job);
-    }
-}
-
 void job_set_dequeue(struct job_set *jobs, struct job *job)
 {
-    if (job->is_unsent) {
-        job->is_unsent = false;
-        DL_DELETE(jobs->unsent, job);
+    if (job->queue != JOB_QUEUE_NONE) {
+        DL_DELETE(jobs->queues[job->queue], job);
+        job->queue = JOB_QUEUE_NONE;
     }
 }
 
-void job_set_queue_all(struct job_set *jobs)
+bool job_set_defers(const struct job_set *jobs)
 {
-    for (struct job *job = jobs->all; job != NULL; job = job->hh.next) {
-        job_set_queue(jobs, job);
+    return jobs->n_hosts >= JOB_SET_DEFERRING_HOSTS_MIN;
+}
+
+void job_set_queue(struct job_set *jobs, struct job *job, enum job_queue queue)
+{
+    if (!job_set_defers(jobs)) {
+        queue = JOB_QUEUE_URGENT;
+    }
+    if (job->queue != queue && job->queue != JOB_QUEUE_URGENT) {
+        job_set_dequeue(jobs, job);
+        job->queue = queue;
+        DL_APPEND(jobs->queues[queue], job);
     }
 }
 
-static void job_set_save(const struct job *job, job_set_save_fn save, void *ctx)
+void job_set_queue_first(struct job_set *jobs, struct job *job)
+{
+    job_set_dequeue(jobs, job);
+    job->queue = JOB_QUEUE_URGENT;
+    DL_PREPEND(jobs->queues[JOB_QUEUE_URGENT], job);
+}
+
+static void job_set_save_with(const struct job *job, job_set_save_fn save, void *ctx)
 {
     struct buf bytes;
     buf_init(&bytes);
@@ -57,11 +65,23 @@ static void job_set_save(const struct job *job, job_set_save_fn save, void *ctx)
     buf_deinit(&bytes);
 }
 
+void job_set_save(const struct job_set *jobs, const struct job *job)
+{
+    job_set_save_with(job, jobs->save, jobs->save_ctx);
+}
+
+void job_set_note_request(struct job_set *jobs, struct job *job)
+{
+    job_set_save(jobs, job);
+    job_set_queue(jobs, job, JOB_QUEUE_DEFERRED);
+    job_set_wake_at(jobs, job_expires_at_ms(job));
+}
+
 void job_set_note_change(struct job_set *jobs, struct job *job)
 {
-    job_set_save(job, jobs->save, jobs->save_ctx);
-    job_set_queue(jobs, job);
-    job_set_wake_at(jobs, job_expires_at_ms(job));
+    job->is_superseded = false;
+    job_set_note_request(jobs, job);
+    job_set_queue(jobs, job, JOB_QUEUE_URGENT);
 }
 
 void job_set_drop(struct job_set *jobs, struct job *job)
@@ -70,6 +90,14 @@ void job_set_drop(struct job_set *jobs, struct job *job)
     job_set_dequeue(jobs, job);
     HASH_DEL(jobs->all, job);
     free(job);
+}
+
+static bool job_set_drops_before(const struct job *job, const struct job *other)
+{
+    if ((job->overdue_ms == 0) != (other->overdue_ms == 0)) {
+        return job->overdue_ms == 0;
+    }
+    return job_used_at_ms(job) < job_used_at_ms(other);
 }
 
 /* A user at its limit replaces its own records, and so cannot push out all others. */
@@ -86,7 +114,7 @@ static void job_set_make_room(struct job_set *jobs, uint32_t uid)
     struct job *oldest = NULL;
     for (struct job *job = jobs->all; job != NULL; job = job->hh.next) {
         if ((job->uid == uid) == replaces_own &&
-            (oldest == NULL || job_used_at_ms(job) < job_used_at_ms(oldest))) {
+            (oldest == NULL || job_set_drops_before(job, oldest))) {
             oldest = job;
         }
     }
@@ -114,7 +142,7 @@ struct job *job_set_add(struct job_set *jobs, const char *key, size_t key_len, u
 void job_set_save_all(const struct job_set *jobs, job_set_save_fn save, void *ctx)
 {
     for (const struct job *job = jobs->all; job != NULL; job = job->hh.next) {
-        job_set_save(job, save, ctx);
+        job_set_save_with(job, save, ctx);
     }
 }
 

@@ -3,16 +3,18 @@
 #pragma once
 
 /*
- * This host's records of jobs (job.h), and the queue of those that Redis might lack.
+ * This host's records of jobs (job.h), and the queues of those that Redis might lack.
  *
  * Redis alone decides which jobs have room. These records are only the source for writing to it, so
- * a new job always gets one, at the expense of the least recently used.
+ * a new job always gets one, at the expense of the least recently used. Jobs with `overdue_ms` are
+ * dropped last.
  */
 
 #include "daemon/base/heap.h"
 #include "daemon/base/log.h"
+#include "daemon/clients/jobs/job.h"
+#include "daemon/redis/connection/backoff.h"
 
-struct job;
 struct job_table;
 struct record_input;
 struct skip;
@@ -28,8 +30,8 @@ struct job_set {
     job_set_save_fn save;
     void *save_ctx;
 
-    struct job *all;    /* by key */
-    struct job *unsent; /* the next one to be written comes first */
+    struct job *all;                  /* by key */
+    struct job *queues[N_JOB_QUEUES]; /* the next job to be written comes first */
     uint64_t last_id;
 
     size_t n_reads; /* requests for which Redis is being asked; see job_reply.h */
@@ -43,8 +45,12 @@ struct job_set {
 
     /* See job_writer.h. */
     size_t n_writes;          /* calls in flight */
-    int64_t retry_at_ms;      /* after a failure, the next write waits until this time */
+    size_t n_hosts;           /* that share the table's master, including this one */
+    int64_t retry_at_ms;      /* when the pause after a failure ends; 0: the last write succeeded */
+    struct backoff backoff;   /* for these pauses */
+    int64_t deferred_at_ms;   /* when the next deferred jobs are written; 0: not planned yet */
     int64_t recovery_version; /* of the table's master, at the last roll call */
+    int64_t reported_version; /* of the last recovery in which this daemon has reported */
     struct log_limit full_limit, error_limit;
 };
 
@@ -54,11 +60,18 @@ void job_set_deinit(struct job_set *jobs);
 struct job *job_set_find(const struct job_set *jobs, const char *key, size_t key_len);
 /* Adds a record for a key that has none, and can drop another. job_set_note_change() follows. */
 struct job *job_set_add(struct job_set *jobs, const char *key, size_t key_len, uint32_t uid);
-/* Saves the job, and queues it for Redis. */
+void job_set_save(const struct job_set *jobs, const struct job *job);
+/* Saves the job, and queues it for Redis: as urgent, or as deferred after a mere request. */
 void job_set_note_change(struct job_set *jobs, struct job *job);
+void job_set_note_request(struct job_set *jobs, struct job *job);
 void job_set_drop(struct job_set *jobs, struct job *job);
 
-void job_set_queue_all(struct job_set *jobs);
+/* Whether there are enough hosts to defer records. Otherwise all records are urgent. */
+bool job_set_defers(const struct job_set *jobs);
+/* Appends the job to the queue, unless it is already there or is urgent. */
+void job_set_queue(struct job_set *jobs, struct job *job, enum job_queue queue);
+/* Moves the job to the head of the urgent queue. */
+void job_set_queue_first(struct job_set *jobs, struct job *job);
 void job_set_dequeue(struct job_set *jobs, struct job *job);
 /* Lets `due` expire at that time at the latest. */
 void job_set_wake_at(struct job_set *jobs, int64_t at_ms);

@@ -3,19 +3,38 @@
 #pragma once
 
 /*
- * Writes this host's records of jobs to Redis: after each change, and again after a failure or a
- * possible data loss. No lock waits for these writes.
+ * Writes this host's records of jobs to Redis. Every host has a record of every job, so a record is
+ * urgent only if no other host can supply it:
+ *
+ *     after                                     the record is
+ *
+ *     a run's start, confirmation or end        urgent
+ *     a request                                 deferred, until a read finds that Redis needs it
+ *     a possible data loss, or a restart        urgent if job_is_essential(), otherwise deferred
+ *     twice the time since an essential run     deferred; Redis says whether it is superseded
+ *     a write that has failed                   what it was, after a growing, random pause
+ *
+ * A host has one write in flight, except before a read and in a recovery. The more hosts there are,
+ * the longer each waits between its writes of deferred records, so Redis gets about 270 a second in
+ * all. A small fleet defers nothing.
  */
 
-#include <stddef.h>
+#include "daemon/redis/connection/resp.h"
 
 struct client_context;
 struct ev_roll_call;
+struct fx_roll_call;
 
-/* Begins the next write, unless one is in flight. Call this once in each turn of the loop. */
+/* Begins the next write if it is due. Call this once in each turn of the loop. */
 void job_writer_flush(struct client_context *context);
-/* Begins a write at once, so that a read which follows finds the changes. `key` NULL: no job has
- * priority. */
-void job_writer_flush_for_read(struct client_context *context, const char *key, size_t key_len);
-/* Writes all records again if Redis might have lost data. */
+/* Begins a write at once, so that a read of all records which follows finds the urgent changes. */
+void job_writer_flush_for_list(struct client_context *context);
+/* Reads a key's record like job_table_call(), after writing this host's changes that it lacks. */
+void job_writer_find(struct client_context *context, const char *key, reply_fn on_done, void *ctx);
+
+/* Queues all records again if Redis might have lost data. */
 void job_writer_on_roll_call(struct client_context *context, const struct ev_roll_call *answer);
+/* Call this before sending a roll call that reports the leases as restored. It sends the essential
+ * records first, so that no healthy job is missing or overdue when the recovery ends, unless the
+ * connection breaks meanwhile. */
+void job_writer_before_report(struct client_context *context, const struct fx_roll_call *report);

@@ -8,6 +8,7 @@
 #include "daemon/clients/client_context.h"
 #include "daemon/clients/jobs/job.h"
 #include "daemon/clients/jobs/job_record.h"
+#include "daemon/clients/jobs/job_writer.h"
 #include "daemon/redis/job_table.h"
 #include "proto/wire/period.h"
 
@@ -178,8 +179,7 @@ void skip_log_flush(struct client_context *context)
         DL_DELETE(jobs->skips, skip);
         jobs->n_skips--;
         jobs->is_checking_skip = true;
-        job_table_call(jobs->table, (const char *[]){"find", skip->key}, 2, skip_log_on_record,
-                       skip);
+        job_writer_find(context, skip->key, skip_log_on_record, skip);
     }
 }
 

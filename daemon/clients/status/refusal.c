@@ -22,6 +22,7 @@
 #include "daemon/core/broker.h"
 #include "daemon/core/state/key.h"
 #include "daemon/core/trace.h"
+#include "daemon/redis/job_table.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -248,13 +249,25 @@ static struct refused_key *refusal_ask(struct request *request, const struct fx_
     return key;
 }
 
+static bool refusal_can_ask(const struct request *request)
+{
+    const struct client_context *context = client_context_of(request->session);
+    /* All hosts skip their jobs at once. The questions would slow Redis down further, and their
+     * answers would come too late. */
+    if (request->lock.once_per_ms != 0 &&
+        job_table_round_trip_ms(context->jobs.table) > REFUSAL_WAIT_MS) {
+        return false;
+    }
+    return HASH_COUNT(context->refused_keys) < REFUSAL_KEYS_MAX;
+}
+
 /* Delays the refusal until the holder is known. False: the caller must reply now. */
 static bool refusal_waits(struct request *request, const struct fx_reply *refused,
                           struct refused_key *key)
 {
     const struct session *session = request->session;
     if ((key != NULL && key->is_answered) || session->state == SESSION_LEAVING ||
-        (key == NULL && HASH_COUNT(client_context_of(session)->refused_keys) >= REFUSAL_KEYS_MAX)) {
+        (key == NULL && !refusal_can_ask(request))) {
         return false;
     }
     key = key != NULL ? key : refusal_ask(request, refused);

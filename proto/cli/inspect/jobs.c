@@ -54,10 +54,12 @@ static int jobs_ask_first_page(struct query *query, const char *key)
     return code;
 }
 
-/* Adds the job of the key, or all jobs if `key` is NULL. Returns the code of the last call. */
-static int jobs_ask(struct query *query, const char *key, json_t *jobs)
+/* Adds the job of the key, or all jobs if `key` is NULL, and this host's keys for which Redis has
+ * no room. Returns the code of the last call. */
+static int jobs_ask(struct query *query, const char *key, json_t *jobs, json_t *unrecorded)
 {
     int code = jobs_ask_first_page(query, key);
+    (void)json_array_extend(unrecorded, json_object_get(query->result, "unrecorded"));
     for (int64_t from = 0; code == 0;) {
         json_t *job;
         size_t i;
@@ -176,8 +178,21 @@ static bool jobs_are_healthy(const json_t *jobs)
     return true;
 }
 
+static void jobs_report_unrecorded(struct query *query, json_t *keys)
+{
+    (void)fflush(stdout); /* the table stays whole if both streams go to one file */
+    for (size_t i = 0; i < json_array_size(keys); i++) {
+        text_warn("the job \"%s\" is not monitored, because the limit of 5000 jobs, or 900 of one "
+                  "user, is reached; \"rlock jobs --forget KEY\" makes room",
+                  json_string_value(json_array_get(keys, i)));
+    }
+    json_object_set(query->result, "unrecorded", keys);
+    query->status = EXIT_FAILURE;
+}
+
 /* Prints the jobs, or leaves them to query_run() as JSON. */
-static void jobs_report(struct query *query, const struct args *args, json_t *jobs)
+static void jobs_report(struct query *query, const struct args *args, json_t *jobs,
+                        json_t *unrecorded)
 {
     bool is_empty = json_array_size(jobs) == 0;
     json_decref(query->result);
@@ -186,7 +201,9 @@ static void jobs_report(struct query *query, const struct args *args, json_t *jo
     if (!args->is_json) {
         jobs_print(jobs);
     }
-    if (is_empty && args->operand != NULL) {
+    if (json_array_size(unrecorded) > 0) {
+        jobs_report_unrecorded(query, unrecorded);
+    } else if (is_empty && args->operand != NULL) {
         text_warn("\"%s\" has no record; only runs with --once-per or --overdue are recorded",
                   args->operand);
         query->status = EXIT_FAILURE;
@@ -222,15 +239,17 @@ static int jobs_forget(struct query *query, const char *key, const json_t *job)
 int jobs_command(struct query *query, const struct args *args)
 {
     json_t *jobs = json_array();
-    int code = jobs_ask(query, args->operand, jobs);
+    json_t *unrecorded = json_array();
+    int code = jobs_ask(query, args->operand, jobs, unrecorded);
     if (code == 0 && args->forgets) {
         code = jobs_forget(query, args->operand, json_array_get(jobs, 0));
     } else if (code == 0) {
-        jobs_report(query, args, jobs);
+        jobs_report(query, args, jobs, unrecorded);
     } else if (code == RLOCK_E_METHOD_NOT_FOUND) {
         text_warn("jobs needs a daemon of version 0.5.0; run: %s", remedy_replace().text);
         code = query_fail(query, EX_UNAVAILABLE);
     }
+    json_decref(unrecorded);
     json_decref(jobs);
     return code;
 }

@@ -324,3 +324,16 @@ size_t proxy_held_requests(struct proxy *proxy)
     pthread_mutex_unlock(&proxy->lock);
     return held;
 }
+
+bool proxy_holds_request(struct proxy *proxy, const char *text)
+{
+    bool is_found = false;
+    pthread_mutex_lock(&proxy->lock);
+    for (int i = 0; i < PROXY_CONNECTIONS && !is_found; i++) {
+        const struct stream *held = &proxy->connections[i].requests;
+        is_found = held->len > 0 &&
+                   memmem(held->bytes + held->start, held->len, text, strlen(text)) != NULL;
+    }
+    pthread_mutex_unlock(&proxy->lock);
+    return is_found;
+}

@@ -31,3 +31,4 @@ void proxy_orphan(struct proxy *proxy);
 void proxy_deliver_orphans(struct proxy *proxy);
 
 size_t proxy_held_requests(struct proxy *proxy); /* how many bytes it holds back now */
+bool proxy_holds_request(struct proxy *proxy, const char *text); /* these bytes have the text */

@@ -498,7 +498,7 @@ START_TEST(test_a_job_beyond_the_limit_runs_with_a_warning)
     enum { N_JOBS = 900 };
     struct client *client = client_open(web1->socket_path);
     for (int i = 0; i < N_JOBS; i++) {
-        client_call(client, "job", "{'key':'job%03d'}", i * 7 % N_JOBS);
+        client_call(client, "job", "{'key':'job%03d','overdue_ms':3600000}", i * 7 % N_JOBS);
     }
     struct command *job = job_start(web2, "--overdue 1h", "more");
     AWAIT(rlockd_log_has(web2, "jobs: \"more\" is not recorded, because the limit of 5000 jobs"));
@@ -515,8 +515,8 @@ START_TEST(test_a_job_beyond_the_limit_runs_with_a_warning)
     for (int i = 0; i < N_JOBS; i++) {
         ck_assert_int_eq(strtol(command_line(jobs) + strlen("job"), NULL, 10), i);
     }
-    ck_assert_ptr_null(command_line(jobs));
-    ck_assert_int_eq(command_wait(jobs), 0);
+    command_expect(jobs, "the job \"more\" is not monitored");
+    ck_assert_int_eq(command_wait(jobs), 1);
 
     ck_assert_int_eq(rlock_status("jobs", "--forget", "job000", NULL), 0);
     ck_assert_int_eq(job_run(web2, "more", "true"), 0);

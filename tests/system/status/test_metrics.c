@@ -25,7 +25,6 @@ Suite *test_metrics_suite(void);
 enum {
     METRICS_SLOW_ONES = 20, /* more than are served at a time */
     METRICS_ANSWER_CAP = 64 * 1024,
-    METRICS_SCRIPT_BYTES_MIN = 4000, /* only a command with the text of a script is longer */
 };
 
 static char metrics_path[SCRATCH_PATH_CAP];
@@ -418,7 +417,7 @@ static int metrics_begin_suspended_scrape(void)
     proxy_hold_requests(scene.proxy, true);
     int fd = metrics_connect();
     metrics_send(fd, "GET /metrics");
-    AWAIT(proxy_held_requests(scene.proxy) > METRICS_SCRIPT_BYTES_MIN);
+    AWAIT(proxy_holds_request(scene.proxy, "rlockd:jobs"));
     return fd;
 }
 

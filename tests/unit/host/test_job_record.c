@@ -206,9 +206,9 @@ static const struct job saved_values = {
     /* success_fence */ 12, 6, true,
     {JOB_RUN_ENDED, 7, MESSAGE_FENCE_MAX, true, true, 8, 9,
      /* confirm_at_ms */ 0, 10, 11, {true, 255}},
-    /* period_end_ms */ 13,
-    /* skips_ignored_until_ms */ 0,
-    /* is_unsent */ false, false, NULL, NULL, {0},
+    /* period_end_ms */ 13, true,
+    /* skips_ignored_until_ms */ 0, 0,
+    /* queue */ JOB_QUEUE_NONE, false, NULL, NULL, {0},
 };
 /* clang-format on */
 

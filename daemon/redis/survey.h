@@ -27,7 +27,7 @@ struct survey_config {
     bool is_cluster;
 };
 
-enum { SURVEY_DATA_CAP = 10, SURVEY_INSTANCE_CAP = 37, SURVEY_OTHERS_MAX = 200 };
+enum { SURVEY_DATA_CAP = 10, SURVEY_INSTANCE_CAP = 37, SURVEY_OTHERS_MAX = 2000 };
 enum { SURVEY_LACKS_CAP = 384 };
 
 struct survey_master {

@@ -268,6 +268,9 @@ bool rights_allow(struct rights *rights, struct message *message, struct rights_
     case METHOD_END_JOB:
         return rights_may_see(rights, message->key, message->key_len) ||
                rights_refuse(rights, ret_fault);
+    case METHOD_DOCTOR:
+        return message->key_len == 0 || rights_may_see(rights, message->key, message->key_len) ||
+               rights_refuse(rights, ret_fault);
     case METHOD_FORCE_UNLOCK:
         snprintf(ret_fault, RIGHTS_FAULT_CAP,
                  "only root, the daemon's own user and [acl] admin in rlockd.conf can force a lock "

@@ -30,9 +30,8 @@ enum {
 
 static void remote_holder_on_answer(struct request *request, const struct daemon_answer *answer);
 
-/* The first daemon in Redis's answer that is not this one; NULL: there is none. */
-static const char *remote_holder_find_other(const struct session_set *sessions,
-                                            const struct fx_reply *reply)
+const char *remote_holder_find_other(const struct session_set *sessions,
+                                     const struct fx_reply *reply)
 {
     const char *instance = reply->instance != NULL ? reply->instance : "";
     while (strcspn(instance, " ") == DAEMON_INSTANCE_LEN) {

@@ -24,6 +24,9 @@
 struct client_context;
 struct key;
 
+/* The first daemon in Redis's answer that is not this one, without a NUL; NULL: there is none. */
+const char *remote_holder_find_other(const struct session_set *sessions,
+                                     const struct fx_reply *reply);
 /* Asks another daemon if that makes sense, and returns whether it did. If so, this file replies to
  * the request, with the answer and what Redis has said. */
 bool remote_holder_ask(struct request *request, const struct fx_reply *reply);

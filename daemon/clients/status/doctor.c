@@ -14,6 +14,7 @@
 #include "daemon/clients/client_context.h"
 #include "daemon/clients/print_buf.h"
 #include "daemon/clients/remote/remote.h"
+#include "daemon/clients/remote/remote_holder.h"
 #include "daemon/config/advice.h"
 #include "daemon/config/pending.h"
 #include "daemon/config/secret.h"
@@ -25,7 +26,7 @@
 #include <unistd.h>
 
 enum {
-    DOCTOR_MS = 500,      /* until the other daemons must have answered */
+    DOCTOR_MS = 500,      /* for the answers of the other daemons, plus a millisecond for each */
     DOCTOR_GONE_MAX = 20, /* names of hosts */
     DOCTOR_VERSION_MAX = 64,
     DOCTOR_DATABASE_MAX = INT_MAX,
@@ -356,6 +357,22 @@ static void doctor_print_gone(struct buf *out, const struct client_context *cont
     print_buf_close(out, &print);
 }
 
+static void doctor_open_result(struct request *request)
+{
+    struct print print = print_buf_open(&request->doctor.json, PRINT_ROOM);
+    print_literal(&print, "{\"server\":{");
+    doctor_print_self(&print, &client_context_of(request->session)->config);
+    print_literal(&print, "}");
+    print_buf_close(&request->doctor.json, &print);
+}
+
+static void doctor_ask(struct request *request, const char *instance, int64_t wait_ms)
+{
+    request->doctor.n_awaited++;
+    remote_ask(request->session, request, instance, "doctor", json_object(), wait_ms,
+               doctor_on_answer);
+}
+
 /* The request waits for one answer more than there are other daemons, so that it does not end
  * before all are asked. */
 static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey *survey)
@@ -365,26 +382,21 @@ static void doctor_on_survey(void *ctx, uint64_t request_id, const struct survey
     if (request == NULL) {
         return; /* its client has gone */
     }
-    struct print print = print_buf_open(&request->doctor.json, PRINT_ROOM);
-    print_literal(&print, "{\"server\":{");
-    doctor_print_self(&print, &context->config);
-    print_literal(&print, "}");
-    print_buf_close(&request->doctor.json, &print);
+    doctor_open_result(request);
     doctor_print_setup(&request->doctor.json, context);
     doctor_print_pending(&request->doctor.json, context->config.setup.running, survey);
     doctor_print_redis(&request->doctor.json, survey);
     doctor_print_more_masters(&request->doctor.json, survey);
     doctor_print_failover(&request->doctor.json, &context->config, survey);
     doctor_print_gone(&request->doctor.json, context, survey);
-    print = print_buf_open(&request->doctor.json, PRINT_ROOM);
+    struct print print = print_buf_open(&request->doctor.json, PRINT_ROOM);
     doctor_print_sentinels(&print, &survey->sentinels);
     print_flag(&print, "has_more", survey->has_more);
     print_literal(&print, ",\"others\":[");
     print_buf_close(&request->doctor.json, &print);
-    request->doctor.n_awaited = survey->n_others + 1;
+    request->doctor.n_awaited = 1;
     for (size_t i = 0; i < survey->n_others; i++) {
-        remote_ask(request->session, request, survey->others[i], "doctor", json_object(), DOCTOR_MS,
-                   doctor_on_answer);
+        doctor_ask(request, survey->others[i], DOCTOR_MS + (int64_t)survey->n_others);
     }
     doctor_end_part(request);
 }
@@ -393,6 +405,18 @@ void doctor_begin(struct request *request)
 {
     struct client_context *context = client_context_of(request->session);
     survey_begin(context->survey, request->id, doctor_on_survey, context);
+}
+
+void doctor_ask_holder(struct request *request, const struct fx_reply *inspected)
+{
+    const char *other = remote_holder_find_other(request->session->set, inspected);
+    doctor_open_result(request);
+    print_buf_text(&request->doctor.json, ",\"others\":[");
+    request->doctor.n_awaited = 1;
+    if (other != NULL) {
+        doctor_ask(request, other, DOCTOR_MS);
+    }
+    doctor_end_part(request);
 }
 
 /* --- being asked ------------------------------------------------------------------------------ */

@@ -12,9 +12,13 @@
 #include "daemon/clients/session/session.h"
 
 struct client_context;
+struct fx_reply;
 
-/* Answers the request when all others have replied, or after half a second. */
+/* Answers the request when all others have replied, or after half a second and a millisecond for
+ * each of them. */
 void doctor_begin(struct request *request);
+/* The same for a request with a key. It asks only the daemon that `inspected` names, if any. */
+void doctor_ask_holder(struct request *request, const struct fx_reply *inspected);
 
 /* Another daemon asks about this one. With the parameter `names`, the answer also has the host
  * names that this daemon knows (introductions.h). */

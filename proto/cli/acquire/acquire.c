@@ -11,6 +11,8 @@
 #include <errno.h>
 #include <sysexits.h>
 
+enum { ACQUIRE_ASK_MS = 1000 }; /* for the holder's name in a message */
+
 static bool acquire_has_pool(const struct acquire *acquire)
 {
     return acquire->args->any != NULL;
@@ -43,6 +45,7 @@ void acquire_on_event(struct rlock_client *client, const struct rlock_event *eve
 {
     struct acquire *acquire = ctx;
     retry_on_event(&acquire->retry, event);
+    standby_on_event(&acquire->standby, event);
     if (client == acquire->pool.link.client) {
         pool_on_event(&acquire->pool, event);
     } else if (acquire->request.state == REQUEST_PENDING) {
@@ -81,10 +84,15 @@ static int acquire_report_failure(struct acquire *acquire, const struct rlock_er
     if (acquire_has_pool(acquire)) {
         return refusal_say_taken(args, error, waited_ms, acquire->pool.reason);
     }
-    int status = refusal_say_conflict(client, args, error, waited_ms);
+    const char *key = refusal_key(args, error);
+    json_t *lock = acquire->retry.lock != NULL
+                       ? json_incref(acquire->retry.lock)
+                       : link_lookup(client, "inspect", key, ACQUIRE_ASK_MS);
+    int status = refusal_say_conflict(args, error, waited_ms, lock);
     if (args->once_per_ms != 0 && status == args->conflict_status) {
-        job_skip_explain(&acquire->retry, client, refusal_key(args, error));
+        job_skip_explain(&acquire->retry, client, key, lock);
     }
+    json_decref(lock);
     return status;
 }
 
@@ -94,14 +102,9 @@ static enum acquire_state acquire_fail(struct acquire *acquire, const struct rlo
     return ACQUIRE_FAILED;
 }
 
-/* Plans the next attempt after an error, or else reports the error. */
-static enum acquire_state acquire_retry(struct acquire *acquire, const struct rlock_error *error)
+static enum acquire_state acquire_begin_pause(struct acquire *acquire)
 {
-    acquire->failure = *error;
-    acquire->pause_until_ms = retry_plan(&acquire->retry, acquire_link(acquire), &acquire->failure);
-    if (acquire->pause_until_ms == CLOCK_NEVER_MS) {
-        return acquire_fail(acquire, &acquire->failure);
-    }
+    standby_begin(&acquire->standby, &acquire->retry, acquire->link, &acquire->failure);
     if (acquire_has_pool(acquire)) {
         pool_lose_daemon(&acquire->pool);
     }
@@ -111,6 +114,19 @@ static enum acquire_state acquire_retry(struct acquire *acquire, const struct rl
         link_close(acquire->link);
     }
     return ACQUIRE_PAUSE;
+}
+
+/* Plans the next attempt after an error, or else reports the error. */
+static enum acquire_state acquire_retry(struct acquire *acquire, const struct rlock_error *error)
+{
+    acquire->failure = *error;
+    acquire->pause_until_ms = retry_plan(&acquire->retry, acquire_link(acquire), &acquire->failure);
+    enum acquire_state next = acquire->pause_until_ms != CLOCK_NEVER_MS
+                                  ? acquire_begin_pause(acquire)
+                                  : acquire_fail(acquire, &acquire->failure);
+    json_decref(acquire->retry.lock);
+    acquire->retry.lock = NULL;
+    return next;
 }
 
 /* --- waiting ---------------------------------------------------------------------------------- */
@@ -363,8 +379,9 @@ static enum acquire_state acquire_wait(struct acquire *acquire)
 
 static enum acquire_state acquire_pause(struct acquire *acquire)
 {
-    enum acquire_state next = acquire_poll(acquire, acquire->pause_until_ms);
-    if (next == ACQUIRE_FAILED || clock_now_ms() < acquire->pause_until_ms) {
+    struct standby *standby = &acquire->standby;
+    enum acquire_state next = acquire_poll(acquire, standby_plan(standby, acquire->pause_until_ms));
+    if (next == ACQUIRE_FAILED || clock_now_ms() < standby_plan(standby, acquire->pause_until_ms)) {
         return next;
     }
     if (retry_is_period_over(&acquire->retry)) {

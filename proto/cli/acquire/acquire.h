@@ -17,13 +17,14 @@
 #include "proto/cli/acquire/pool.h"
 #include "proto/cli/acquire/refusal.h"
 #include "proto/cli/acquire/request.h"
+#include "proto/cli/acquire/standby.h"
 
 enum acquire_state {
     ACQUIRE_CONNECT = 0, /* connects, unless there is a connection */
     ACQUIRE_CHOOSE,      /* waits until it knows which keys to ask for: pool.h */
     ACQUIRE_ASK,         /* sends the request: request.h */
     ACQUIRE_WAIT,        /* waits for the daemon's decision */
-    ACQUIRE_PAUSE,       /* waits for the next attempt: retry.h */
+    ACQUIRE_PAUSE,       /* waits for the next attempt: retry.h, standby.h */
     ACQUIRE_GRANTED,     /* with REQUEST_NONE, --nested has found all keys under outer locks */
     ACQUIRE_FAILED,      /* the reason has been printed: refusal.h */
 };
@@ -39,6 +40,7 @@ struct acquire {
     int status;       /* the exit status in the state FAILED */
     bool is_prepared; /* the daemon's version and outer locks have been checked */
     struct retry retry;
+    struct standby standby;
     struct pool pool;
     struct request request;
     struct refusal_wait wait;

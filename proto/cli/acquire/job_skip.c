@@ -136,13 +136,15 @@ static enum job_skip_reason job_skip_decide(const struct job_skip *skip)
     return reply_is_resting(skip->lock) ? JOB_SKIP_COOLDOWN : JOB_SKIP_HOLDER;
 }
 
-static void job_skip_load(struct job_skip *skip)
+/* `lock` is a recent reply to `inspect` for the job's key, or NULL. */
+static void job_skip_load(struct job_skip *skip, json_t *lock)
 {
     const char *key = skip->retry->args->operand;
     json_decref(skip->lock);
     json_decref(skip->job);
     skip->key = key;
-    skip->lock = link_lookup(skip->client, "inspect", key, LINK_HANG_MS);
+    skip->lock =
+        lock != NULL ? json_incref(lock) : link_lookup(skip->client, "inspect", key, LINK_HANG_MS);
     if (job_skip_is_free(skip) && strcmp(skip->refused_key, key) != 0) {
         json_decref(skip->lock);
         skip->key = skip->refused_key;
@@ -153,7 +155,6 @@ static void job_skip_load(struct job_skip *skip)
 
 static enum job_skip_reason job_skip_find_reason(struct job_skip *skip)
 {
-    job_skip_load(skip);
     enum job_skip_reason reason = job_skip_decide(skip);
     /* Another program's key is certain. Any other fault can turn out to be a run that begins. */
     for (int pause_ms = JOB_SKIP_PAUSE_MS_MIN;
@@ -161,11 +162,11 @@ static enum job_skip_reason job_skip_find_reason(struct job_skip *skip)
          pause_ms <= JOB_SKIP_PAUSE_MS_MAX;
          pause_ms *= 2) {
         (void)poll(NULL, 0, pause_ms);
-        job_skip_load(skip);
+        job_skip_load(skip, /* lock= */ NULL);
         reason = job_skip_decide(skip);
     }
     if ((reason == JOB_SKIP_COOLDOWN || reason == JOB_SKIP_HOLDER) &&
-        daemon_info_has_older_peer(skip->client, "0.5.0")) {
+        daemon_info_has_older_holder(skip->client, skip->key, "0.5.0")) {
         return JOB_SKIP_UNKNOWN; /* such a daemon records no run */
     }
     return reason;
@@ -251,7 +252,7 @@ static void job_skip_say_next_period(const struct retry *retry)
 }
 
 void job_skip_explain(const struct retry *retry, struct rlock_client *client,
-                      const char *refused_key)
+                      const char *refused_key, json_t *lock)
 {
     const struct args *args = retry->args;
     struct job_skip skip = {.retry = retry, .client = client, .refused_key = refused_key};
@@ -259,6 +260,7 @@ void job_skip_explain(const struct retry *retry, struct rlock_client *client,
     if (args->is_verbose) {
         job_skip_say_next_period(retry);
     }
+    job_skip_load(&skip, strcmp(refused_key, args->operand) == 0 ? lock : NULL);
     enum job_skip_reason reason = job_skip_find_reason(&skip);
     if (job_skip_is_fault(reason) || args->is_verbose ||
         (!args->is_quiet && text_warns_to_terminal_or_journal())) {

@@ -12,7 +12,8 @@
 
 #include "proto/cli/acquire/retry.h"
 
-/* `refused_key` is the job's key, or a key of -K. This function asks the daemon, and can take some
- * seconds. Not to be called from an event function. */
+/* `refused_key` is the job's key, or a key of -K, and `lock` is the reply to `inspect` for it, or
+ * NULL. This function asks the daemon, and can take some seconds. Not to be called from an event
+ * function. */
 void job_skip_explain(const struct retry *retry, struct rlock_client *client,
-                      const char *refused_key);
+                      const char *refused_key, json_t *lock);

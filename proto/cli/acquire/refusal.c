@@ -21,7 +21,6 @@
 #include <unistd.h>
 
 enum {
-    REFUSAL_ASK_MS = 1000,
     REFUSAL_NESTED_MS = 50,    /* until a request checks whether it waits for itself */
     REFUSAL_PRINT_MS = 2000,   /* until the holder is printed */
     REFUSAL_INSPECT_MS = 1000, /* between two checks for a new holder */
@@ -169,16 +168,15 @@ int refusal_say_taken(const struct args *args, const struct rlock_error *error, 
     return args->conflict_status;
 }
 
-int refusal_say_conflict(struct rlock_client *client, const struct args *args,
-                         const struct rlock_error *error, int64_t waited_ms)
+int refusal_say_conflict(const struct args *args, const struct rlock_error *error,
+                         int64_t waited_ms, const json_t *lock)
 {
-    const char *key = refusal_key(args, error);
     char who[TEXT_HOLDER_CAP];
-    json_t *lock = link_lookup(client, "inspect", key, REFUSAL_ASK_MS);
-    bool is_nested = refusal_is_nested(args, lock);
+    if (refusal_is_nested(args, lock)) {
+        return nested_refuse(args, refusal_key(args, error));
+    }
     refusal_describe(lock, who);
-    json_decref(lock);
-    return is_nested ? nested_refuse(args, key) : refusal_say_taken(args, error, waited_ms, who);
+    return refusal_say_taken(args, error, waited_ms, who);
 }
 
 /* --- while rlock waits ------------------------------------------------------------------------ */

@@ -38,13 +38,10 @@ void refusal_describe(const json_t *lock, char ret[TEXT_HOLDER_CAP]);
 int refusal_say_taken(const struct args *args, const struct rlock_error *error, int64_t waited_ms,
                       const char *reason);
 
-/*
- * Asks the daemon who has the lock, and prints it in the same way. Returns the exit
- * status: that of -E, unless the holder is an rlock around this process. Not to be called from an
- * event function.
- */
-int refusal_say_conflict(struct rlock_client *client, const struct args *args,
-                         const struct rlock_error *error, int64_t waited_ms);
+/* Prints the holder in the same way. `lock` is the reply to `inspect`, or NULL. Returns the exit
+ * status: that of -E, unless the holder is an rlock around this process. */
+int refusal_say_conflict(const struct args *args, const struct rlock_error *error,
+                         int64_t waited_ms, const json_t *lock);
 
 /* Whether a signal has ended the wait. If so, this prints a message and sets *ret_status. Closing
  * the connection then withdraws the request, or releases the lock. */

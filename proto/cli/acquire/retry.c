@@ -295,22 +295,26 @@ static void retry_say_standby(struct retry *retry, const char *key, const json_t
 
 /* --- the next attempt ------------------------------------------------------------------------- */
 
-/* Up to half of each pause is left out at random, because cron starts all hosts at once. */
+int64_t retry_shorten_ms(int64_t pause_ms)
+{
+    struct timespec noise;
+    (void)clock_gettime(CLOCK_MONOTONIC, &noise);
+    return pause_ms - noise.tv_nsec / 1000 % (pause_ms / 2 + 1);
+}
+
 static int64_t retry_pause(struct retry *retry, int64_t until_ms)
 {
     int64_t now_ms = clock_now_ms();
-    struct timespec noise;
     if (now_ms >= until_ms) {
         return CLOCK_NEVER_MS;
     }
-    (void)clock_gettime(CLOCK_MONOTONIC, &noise);
     int64_t doublings = clock_earlier(retry->n_pauses, RETRY_DOUBLINGS_MAX);
-    int64_t half_ms = ((int64_t)RETRY_PAUSE_MS_MIN << doublings) / 2;
+    int64_t pause_ms = (int64_t)RETRY_PAUSE_MS_MIN << doublings;
     if (retry->args->standby_ms != 0) {
-        half_ms = RETRY_STANDBY_PAUSE_MS_MAX / 2;
+        pause_ms = RETRY_STANDBY_PAUSE_MS_MAX;
     }
     retry->n_pauses++;
-    return clock_earlier(now_ms + half_ms + noise.tv_nsec / 1000 % (half_ms + 1), until_ms);
+    return clock_earlier(now_ms + retry_shorten_ms(pause_ms), until_ms);
 }
 
 /* Whether another attempt is to follow a refusal because of a holder. */
@@ -330,7 +334,7 @@ static bool retry_follows_refusal(struct retry *retry, struct rlock_client *clie
             retry->has_lost_daemon = false;
         }
     }
-    json_decref(lock);
+    retry->lock = lock;
     return is_wanted;
 }
 

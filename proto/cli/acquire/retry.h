@@ -20,7 +20,7 @@
  *
  * With --once-per, the limit is 90 seconds, and the retries end with the period at the latest. A
  * standby (-w) retries for its whole time, and also after a refusal, unless the key stays locked
- * until the period ends.
+ * until the period ends. standby.h prolongs its pauses.
  */
 
 #include "proto/cli/base/args.h"
@@ -41,6 +41,9 @@ struct retry {
     int64_t refused_since_ms;   /* the first refusal of several keys since `failure`; 0: none */
     bool has_lost_daemon;       /* a connection has broken */
     struct rlock_error failure; /* the last temporary error of a request; code 0: none */
+    /* The reply to `inspect` with which retry_plan() has checked a refusal, or NULL. Its caller
+     * frees it. */
+    json_t *lock;
 };
 
 /* Whether the options are those of a scheduled job. */
@@ -62,6 +65,9 @@ int64_t retry_plan_cooldown(struct retry *retry, int64_t from_ms);
 
 /* The rest of the key's cooldown, according to `inspect`; 0: it has none, or that is unknown. */
 int64_t retry_find_cooldown_ms(const struct retry *retry, const json_t *lock);
+
+/* Leaves out up to half of a pause at random, because cron starts all hosts at once. */
+int64_t retry_shorten_ms(int64_t pause_ms);
 
 /* When the wait for a holder ends; CLOCK_NEVER_MS also if only the daemon knows that. */
 int64_t retry_wait_until_ms(const struct retry *retry);

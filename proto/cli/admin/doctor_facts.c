@@ -9,7 +9,11 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { DOCTOR_FACTS_LINE_CAP = 2048, DOCTOR_FACTS_INSTANCE_LEN = 8 };
+enum {
+    DOCTOR_FACTS_LINE_CAP = 2048,
+    DOCTOR_FACTS_HOSTS_LEN = 1600, /* of the named hosts; further ones are only counted */
+    DOCTOR_FACTS_INSTANCE_LEN = 8,
+};
 
 const json_t *doctor_facts_daemon(const json_t *facts, size_t index)
 {
@@ -78,15 +82,26 @@ static void doctor_facts_print_others(const json_t *facts)
     char line[DOCTOR_FACTS_LINE_CAP] = "";
     char name[DOCTOR_FACTS_NAME_CAP];
     const json_t *daemon;
-    size_t len = 0;
+    size_t len = 0, n_more = 0, n_more_silent = 0;
     for (size_t i = 1; (daemon = doctor_facts_daemon(facts, i)) != NULL; i++) {
-        if (doctor_facts_shares_locks(facts, daemon) && len < sizeof(line)) {
+        if (!doctor_facts_shares_locks(facts, daemon)) {
+            continue;
+        }
+        if (len < DOCTOR_FACTS_HOSTS_LEN) {
             len += (size_t)snprintf(line + len, sizeof(line) - len, "%s%s (%s)",
                                     len > 0 ? ", " : "", doctor_facts_name(facts, daemon, name),
                                     doctor_facts_version_text(daemon));
+        } else {
+            n_more++;
+            n_more_silent += !doctor_facts_has_answered(daemon);
         }
     }
-    if (len > 0) {
+    if (n_more_silent > 0) {
+        findings_print_line("shared", "with %s, and %zu more, of which %zu have not answered", line,
+                            n_more, n_more_silent);
+    } else if (n_more > 0) {
+        findings_print_line("shared", "with %s, and %zu more", line, n_more);
+    } else if (len > 0) {
         findings_print_line("shared", "with %s", line);
     }
 }

@@ -152,6 +152,12 @@ void doctor_hosts_judge(struct doctor *doctor)
         doctor_hosts_judge_other(doctor, daemon);
     }
     doctor_hosts_judge_names(doctor);
+    if (json_is_true(json_object_get(doctor->facts, "has_more"))) {
+        findings_add(&doctor->findings, FINDINGS_NOTE, "hosts_unchecked",
+                     "only the first %zu other hosts were asked, so another host might have a "
+                     "different prefix, database or clock",
+                     json_array_size(json_object_get(doctor->facts, "others")));
+    }
     struct peers peers = {0};
     peers_take(&peers, doctor->facts);
     doctor_hosts_note_gone(doctor, peers.gone);

@@ -57,9 +57,13 @@ int daemon_info_check_note_change(struct query *query, const char *name)
     return status != 0 ? query_fail(query, status) : 0;
 }
 
-bool daemon_info_has_older_peer(struct rlock_client *client, const char *version)
+bool daemon_info_has_older_holder(struct rlock_client *client, const char *key, const char *version)
 {
-    json_t *doctor = link_lookup(client, "doctor", /* key= */ NULL, LINK_HANG_MS);
+    json_t *doctor;
+    if (link_call(client, "doctor", json_pack("{s:s}", "key", key), LINK_HANG_MS, &doctor) ==
+        RLOCK_E_INVALID_PARAMS) {
+        doctor = link_lookup(client, "doctor", /* key= */ NULL, LINK_HANG_MS);
+    }
     if (doctor == NULL) {
         return false;
     }

@@ -23,7 +23,9 @@ int daemon_info_check_note_change(struct query *query, const char *name);
 bool daemon_info_hides_note(struct rlock_client *client, const struct args *args, const char *note);
 void daemon_info_warn_of_note(void);
 
-/* Whether a daemon that shares this host's locks is known to have an earlier version. */
-bool daemon_info_has_older_peer(struct rlock_client *client, const char *version);
+/* Whether another host's daemon that has locked the key is known to have an earlier version. A
+ * daemon before 0.7.0 cannot ask only that host, so any other daemon counts then. */
+bool daemon_info_has_older_holder(struct rlock_client *client, const char *key,
+                                  const char *version);
 /* The record of the job with that key, which the caller frees. NULL: none, or an error. */
 json_t *daemon_info_find_job(struct rlock_client *client, const char *key, int timeout_ms);

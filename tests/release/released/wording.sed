@@ -61,3 +61,7 @@ s/(completion_of\("admin", "", NULL\), )"<replace>"/\1"<replace><shutdown>"/
 
 # A fake daemon answers every request with "pong", which is no valid reply to `refresh`.
 /^static void reconnect_take_back/,/^}/s/fake_daemon_reply.*pong.*/if (!strstr(fake.request, "refresh")) &/
+# rlock reuses the reply to `inspect` for its message, so a fake daemon is not asked twice.
+/fake_daemon_reply\(&fake, hear\("inspect"\), (holders|abandoned|STATE\("elsewhere", ""\))/{N;s/\n *fake_daemon_reply\(&fake, hear\("inspect"\).*//}
+# A scrape sends the digest of its script instead of the text.
+s/METRICS_SCRIPT_BYTES_MIN = 4000/METRICS_SCRIPT_BYTES_MIN = 0/

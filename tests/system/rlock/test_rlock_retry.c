@@ -277,7 +277,6 @@ START_TEST(test_holder_ends_the_wait)
     go(PAUSE_MS_MAX);
     fake_daemon_reply(&fake, hear_next_request(), HELD);
     fake_daemon_reply(&fake, hear("inspect"), holders[_i / COUNT(commands)]);
-    fake_daemon_reply(&fake, hear("inspect"), holders[_i / COUNT(commands)]); /* for the message */
     expect_end("rlock: cannot acquire \"k\": ", CONFLICT);
 }
 END_TEST
@@ -316,7 +315,6 @@ START_TEST(test_holder_of_one_key_counts_if_it_stays)
     fake_daemon_reply(&fake, hear("inspect"), STATE("elsewhere", ""));
     go(PAUSE_MS_MAX + 3000);
     fake_daemon_reply(&fake, hear_next_request(), HELD);
-    fake_daemon_reply(&fake, hear("inspect"), STATE("elsewhere", ""));
     fake_daemon_reply(&fake, hear("inspect"), STATE("elsewhere", ""));
     expect_end("rlock: cannot acquire \"k\": ", CONFLICT);
 }
@@ -358,7 +356,6 @@ START_TEST(test_abandoned_key_counts_at_the_second_refusal)
     fake_daemon_reply(&fake, hear("inspect"), abandoned);
     go(PAUSE_MS_MAX);
     fake_daemon_reply(&fake, hear_next_request(), HELD);
-    fake_daemon_reply(&fake, hear("inspect"), abandoned);
     fake_daemon_reply(&fake, hear("inspect"), abandoned);
     expect_end("rlock: cannot acquire \"k\": ", CONFLICT);
 }

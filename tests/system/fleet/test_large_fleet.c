@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+/* Runs each class of test_large_fleet.py as a test case. */
+
+#include "tests/lib/await.h"
+#include "tests/lib/real/command.h"
+
+#include <check.h>
+#include <stdlib.h>
+#include <string.h>
+
+Suite *test_large_fleet_suite(void);
+
+static const char *const large_fleet_classes[] = {"Records", "Limits", "Commands", "Others",
+                                                  "LateRedis"};
+
+START_TEST(test_in_virtual_time)
+{
+    struct command *python = command_start(
+        (const char *[]){"env", "PYTHONPATH=tests/system/slow_redis:tests/stress/longlife",
+                         "python3", "-B", "-Wignore::ResourceWarning",
+                         "tests/system/fleet/test_large_fleet.py", large_fleet_classes[_i], NULL});
+    python->silence_ms_max = 5 * AWAIT_MS_MAX;
+    command_expect_end(python);
+    char *said = strdup(python->said != NULL ? python->said : "");
+    ck_assert_msg(command_wait(python) == 0, "%.3000s", said);
+    free(said);
+}
+END_TEST
+
+Suite *test_large_fleet_suite(void)
+{
+    Suite *suite = suite_create("large_fleet");
+    for (int i = 0; i < (int)(sizeof(large_fleet_classes) / sizeof(large_fleet_classes[0])); i++) {
+        TCase *tcase = tcase_create(large_fleet_classes[i]);
+        tcase_add_loop_test(tcase, test_in_virtual_time, i, i + 1);
+        suite_add_tcase(suite, tcase);
+    }
+    return suite;
+}

@@ -1,0 +1,373 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""The loads of `make crowd` in small. The tests count what Redis gets, in virtual time."""
+
+import re
+import socket
+import tempfile
+import unittest
+import uuid
+from pathlib import Path
+
+from clock import DAY, HOUR, MINUTE, SECOND
+from hosts import Command, Fleet, Monitor, n_written, script_calls
+from world import STEP_MS
+
+N_HOSTS = 12  # enough to defer records
+KEYS = [f"job{i}" for i in range(60)]
+DAILY = {"once_per_ms": DAY, "overdue_ms": 26 * HOUR}
+JOB = "run --once-per 1d --overdue 26h"
+ALL_OK = dict.fromkeys(KEYS, "ok")
+RETURN_MS = N_HOSTS * len(KEYS) * SECOND // 200  # the manual's time for all records
+
+
+class FleetTest(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory(prefix="rlock-")
+        self.addCleanup(directory.cleanup)
+        self.fleet = Fleet(Path(directory.name))
+        self.addCleanup(self.fleet.close)
+        self.redis = self.fleet.redis
+
+    def count(self, pattern):
+        return sum(map(int, re.findall(pattern + r"(\d+)", self.redis.call("INFO all"))))
+
+
+class Records(FleetTest):
+    def tick(self, winner, keys=KEYS, job=DAILY):
+        self.assertEqual(winner.tick(keys, **job), len(keys))
+        for host in self.fleet.hosts:
+            if host is not winner:
+                self.assertEqual(host.tick(keys, **job), 0)
+
+    def take_turns(self):
+        """Each host runs all jobs once, and the last host runs them last."""
+        for winner in self.fleet.add_hosts(N_HOSTS):
+            self.tick(winner, job={"once_per_ms": 20 * SECOND, "overdue_ms": HOUR})
+            self.fleet.pass_ms(20 * SECOND)
+
+    def lose_data(self):
+        """Returns what Redis executes until the recovery has ended."""
+        monitor = Monitor(self.redis)
+        self.redis.call("FLUSHALL")
+        self.fleet.until(lambda: self.redis.call("KEYS rlockd:history"), "recovery")
+        self.fleet.until(lambda: "clear" in self.redis.call("GET rlockd:history"), "its end")
+        lines = monitor.stop()
+        return lines[: max(i for i, line in enumerate(lines) if '"clear ' in line)]
+
+    def test_a_recovery_has_each_job_once(self):
+        """The winner has no lease to restore, and more jobs than one write takes."""
+        hosts = self.fleet.add_hosts(N_HOSTS)
+        self.tick(hosts[0], job={"once_per_ms": 20 * SECOND, "overdue_ms": HOUR})
+        self.fleet.pass_ms(20 * SECOND)
+        self.assertEqual(n_written(self.lose_data()), len(KEYS))
+        self.assertEqual(hosts[1].states(), ALL_OK)
+
+    def test_a_recovery_leaves_out_superseded_runs_also_after_a_restart(self):
+        self.take_turns()
+        for host in self.fleet.hosts[:6]:
+            host.process.kill()
+            host.start()
+        self.fleet.pass_ms(SECOND)
+        self.assertLessEqual(n_written(self.lose_data()), 3 * len(KEYS))
+        self.assertEqual(self.fleet.hosts[0].states(), ALL_OK)
+
+    def test_a_job_stays_healthy_if_its_last_host_is_lost_with_the_data(self):
+        """Further skips in the same period do not make the previous run look older."""
+        self.take_turns()
+        self.tick(self.fleet.hosts[0], job=DAILY)
+        for _ in range(3):
+            self.fleet.hosts[-1].tick(KEYS, **DAILY)
+            self.fleet.pass_ms(RETURN_MS)
+        self.fleet.hosts[0].process.kill()
+        for host in self.fleet.hosts[1:-1]:  # their older runs would return within the stall
+            host.process.kill()
+        self.assertEqual(n_written(self.lose_data()), len(KEYS))
+        self.assertEqual(self.fleet.hosts[-1].states(), ALL_OK)
+
+    def test_a_recovery_leaves_out_superseded_runs_of_hosts_that_never_skip(self):
+        for host in self.fleet.add_hosts(N_HOSTS):
+            self.assertEqual(host.tick(KEYS, once_per_ms=2 * SECOND, overdue_ms=DAY), len(KEYS))
+            self.fleet.pass_ms(10 * SECOND)
+        self.fleet.pass_ms(MINUTE)
+        self.assertEqual(n_written(self.lose_data()), 2 * len(KEYS))
+
+    def test_every_record_is_back_in_time(self):
+        self.tick(self.fleet.add_hosts(N_HOSTS)[0])
+        self.fleet.pass_ms(2 * RETURN_MS)
+        monitor = Monitor(self.redis)
+        self.lose_data()
+        self.fleet.pass_ms(RETURN_MS + 3 * STEP_MS)  # the clock's steps delay each of three writes
+        self.assertGreaterEqual(n_written(monitor.stop()), N_HOSTS * len(KEYS))
+
+    def test_a_skip_writes_nothing_at_once(self):
+        hosts = self.fleet.add_hosts(N_HOSTS)
+        hosts[0].tick(KEYS, **DAILY)
+        monitor = Monitor(self.redis)
+        for host in hosts[1:]:
+            host.tick(KEYS, **DAILY)
+        self.assertLess(n_written(monitor.stop()), len(KEYS) * 3)
+
+    def test_a_job_that_never_runs_becomes_overdue_and_is_logged(self):
+        hosts = self.fleet.add_hosts(N_HOSTS)
+        keys = [f"blocked{i}" for i in range(200)]  # more than the pace allows in that time
+        for key in keys:
+            self.redis.call(f"SET {key} foreign PX {DAY}")
+        hosts[0].tick(keys, once_per_ms=DAY, overdue_ms=SECOND)
+        self.fleet.pass_ms(2 * SECOND)
+        self.assertEqual(hosts[1].states(), dict.fromkeys(keys, "overdue"))
+        self.assertIn('skipped key="blocked0"', hosts[0].log.read_text())
+
+    def test_a_declaration_shows_in_its_reply(self):
+        hosts = self.fleet.add_hosts(N_HOSTS)
+        for host, overdue_ms in zip(hosts, (HOUR, HOUR, DAY)):
+            (job,) = host.call("job", key="backup", overdue_ms=overdue_ms)["jobs"]
+            self.assertEqual((job["overdue_ms"], job["last_request_ms_ago"]), (overdue_ms, 0))
+            self.fleet.pass_ms(SECOND)
+
+    def test_a_timeout_repeats_only_the_unconfirmed_record(self):
+        host, line = self.fleet.add_host_with_line()
+        host.tick(KEYS, **DAILY)
+        monitor = Monitor(self.redis)
+        line.set_delay(None)
+        host.send("job", key="lost")
+        self.fleet.pass_ms(5 * SECOND)
+        line.set_delay(0)
+        self.fleet.pass_ms(5 * SECOND)
+        self.assertEqual(n_written(monitor.stop()), 1)
+        self.assertEqual(host.states(), {**ALL_OK, "lost": "new"})
+
+    def test_the_pauses_after_failed_writes_grow(self):
+        (host,) = self.fleet.add_hosts(1)
+        host.tick(["first"], **DAILY)
+        (table,) = self.redis.call("KEYS rlockd:jobs*")
+        self.redis.call(f"SET {table} damaged")
+        host.tick(["second"], **DAILY)
+        monitor = Monitor(self.redis)
+        self.fleet.pass_ms(MINUTE)
+        self.assertIn(len(script_calls(monitor.stop())), range(8, 14))
+        self.redis.call(f"DEL {table}")
+        self.fleet.pass_ms(8 * SECOND)
+        self.assertEqual(self.redis.call(f"ZCARD {table}"), 1)
+
+    def test_a_lost_script_is_sent_again(self):
+        (host,) = self.fleet.add_hosts(1)
+        host.tick(KEYS[:1], **DAILY)
+        self.redis.call("SCRIPT FLUSH")
+        host.tick(KEYS[1:], **DAILY)
+        self.assertEqual(host.states(), ALL_OK)
+        self.assertEqual(host.call("stats")["jobs_unrecorded"], 0)
+
+
+class Limits(FleetTest):
+    def test_tenants_do_not_crowd_out_a_monitored_job(self):
+        """The later tenants exceed the daemon's own limit, too."""
+        (host,) = self.fleet.add_hosts(1)
+        host.tick([f"tenant{i}" for i in range(1000)], once_per_ms=DAY)
+        self.assertEqual(self.fleet.run(host, f"{JOB} backup false"), (1, ""))
+        self.assertEqual(host.states().get("backup"), "failed")
+        self.fleet.pass_ms(SECOND)
+        host.tick([f"tenant{i}" for i in range(1000, 3100)], once_per_ms=DAY)
+        self.redis.call("FLUSHALL")
+        self.fleet.pass_ms(5 * SECOND)
+        self.assertEqual(host.states().get("backup"), "failed")
+
+    def test_rlock_jobs_fails_while_a_monitored_job_has_no_room(self):
+        (host,) = self.fleet.add_hosts(1)
+        host.tick([f"tenant{i}" for i in range(900)] + ["backup"], **DAILY)
+        for line in "jobs", "jobs backup":
+            status, output = self.fleet.run(host, line)
+            self.assertEqual(status, 1)
+            self.assertIn('the job "backup" is not monitored', output)
+        self.assertIn('"unrecorded":["backup"]', self.fleet.run(host, "jobs --json")[1])
+        self.assertEqual(self.fleet.run(host, "jobs tenant0")[0], 0)
+        self.assertEqual(self.fleet.run(host, "jobs --forget tenant0")[0], 0)
+        self.assertEqual(self.fleet.run(host, "jobs")[0], 0)
+        self.assertEqual(host.states().get("backup"), "ok")
+
+
+class Commands(FleetTest):
+    def test_a_skip_sends_little(self):
+        first, second = self.fleet.add_hosts(2)
+        for key in KEYS[:2]:
+            self.assertEqual(self.fleet.run(first, f"{JOB} {key} true"), (0, ""))
+        self.fleet.run(second, f"{JOB} {KEYS[0]} true")  # its daemon sends the script once
+        monitor = Monitor(self.redis)
+        self.assertEqual(self.fleet.run(second, f"{JOB} {KEYS[1]} false"), (0, ""))
+        calls = script_calls(monitor.stop())
+        self.assertLessEqual(len(calls), 6)
+        self.assertLessEqual(len("".join(calls)), 4000)
+
+    def test_an_explained_skip_asks_only_the_holder(self):
+        hosts = self.fleet.add_hosts(N_HOSTS)
+        self.fleet.run(hosts[0], "run -n --at-least 1d report true")
+        self.redis.call("CONFIG RESETSTAT")
+        _, output = self.fleet.run(hosts[1], "run --once-per 1h --overdue 2h report true")
+        self.assertIn("although it is due", output)
+        self.assertEqual(self.count("cmdstat_publish:calls="), 2)
+
+    def stand_by(self, hosts):
+        """The job runs on the first host until its input has a line with its exit status."""
+        words = f"{JOB} --on-success -w 6h backup -c".split() + ["echo runs; read s; exit $s"]
+        winner = Command(self.fleet, hosts[0], words)
+        self.fleet.await_still(winner.output)
+        standbys = [Command(self.fleet, host, words) for host in hosts[1:]]
+        self.fleet.pass_with_commands(30 * SECOND)
+        return winner, standbys
+
+    def end(self, winner, status):
+        winner.process.stdin.write(b"%d\n" % status)
+        winner.process.stdin.flush()
+        self.fleet.await_still(winner.has_ended)
+
+    def test_standbys_sleep_until_the_job_fails(self):
+        winner, standbys = self.stand_by(self.fleet.add_hosts(4))
+        monitor = Monitor(self.redis)
+        self.fleet.pass_with_commands(40 * SECOND, SECOND)
+        self.assertLess(len(script_calls(monitor.stop())), 40 * len(standbys))
+        self.end(winner, 1)
+        self.fleet.pass_with_commands(SECOND, STEP_MS)
+        self.assertEqual(len(self.redis.call("KEYS backup")), 1)
+        self.fleet.await_still(lambda: any(standby.output() for standby in standbys))
+
+    def test_standbys_end_when_the_job_has_succeeded(self):
+        winner, standbys = self.stand_by(self.fleet.add_hosts(3))
+        self.end(winner, 0)
+        self.fleet.pass_with_commands(SECOND, STEP_MS)
+        self.fleet.await_still(lambda: all(standby.has_ended() for standby in standbys))
+        self.assertEqual([(s.process.returncode, s.output()) for s in standbys], [(0, "")] * 2)
+
+    def test_a_standby_takes_over_from_a_dead_host_after_the_ttl(self):
+        hosts = self.fleet.add_hosts(2)
+        winner, (standby,) = self.stand_by(hosts)
+        hosts[0].process.kill()
+        winner.kill()
+        self.fleet.pass_with_commands(32 * SECOND)
+        self.assertEqual(hosts[1].call("inspect", key="backup")["state"], "held")
+
+    def test_a_standby_waits_out_a_cooldown_with_few_attempts(self):
+        hosts = self.fleet.add_hosts(2)
+        self.fleet.run(hosts[0], "run -n --at-least 100s backup true")
+        monitor = Monitor(self.redis)
+        standby = Command(self.fleet, hosts[1], f"{JOB} -w 6h backup echo runs".split())
+        self.fleet.pass_with_commands(101 * SECOND)
+        self.assertLess(len(script_calls(monitor.stop())), 101)
+        self.fleet.await_still(standby.output)
+
+
+class Others(FleetTest):
+    def test_idle_daemons_rarely_list_the_channels(self):
+        self.fleet.add_hosts(N_HOSTS)
+        self.redis.call("CONFIG RESETSTAT")
+        self.fleet.pass_ms(2 * MINUTE)
+        self.assertIn(self.count(r"cmdstat_pubsub(?:\|channels)?:calls="), (2, 3))
+
+    def test_a_daemon_of_0_1_0_is_listed_within_a_minute_and_stays(self):
+        self.fleet.add_hosts(1, "[lease]\nttl = 2m\n")
+        self.fleet.add_hosts(2)
+        member = f"{uuid.uuid4()} 30000 old"
+        with socket.socket(socket.AF_UNIX) as legacy:
+            legacy.connect(str(self.redis.path))
+            legacy.sendall(f"SUBSCRIBE rlockd:{member[:36]}\r\n".encode())
+            self.fleet.pass_ms(MINUTE + 10 * SECOND)
+            for _ in range(24):
+                self.assertIn(member, self.redis.call("ZRANGE rlockd:hosts 0 -1"))
+                self.fleet.pass_ms(5 * SECOND)
+
+    def doctor_among(self, n_absent):
+        """The absent daemons precede the real ones on Redis's list."""
+        (host,) = self.fleet.add_hosts(1)
+        self.fleet.add_hosts(1, "[lease]\nprefix = wrong:\n")
+        expiry_ms = self.fleet.clock.booted_at + self.fleet.clock.now + 30 * SECOND
+        for _ in range(n_absent):
+            member = f"{uuid.uuid1()} 30000"
+            self.redis.call(f'ZADD rlockd:hosts {expiry_ms} "{member}"')
+        return self.fleet.run(host, "doctor")
+
+    def test_doctor_finds_a_wrong_prefix_among_a_thousand_hosts(self):
+        status, output = self.doctor_among(1000)
+        self.assertEqual(status, 1)
+        self.assertIn('uses the prefix "wrong:"', output)
+        self.assertRegex(output, r"and (\d+) more, of which \1 have not answered")
+        self.assertNotIn("only the first", output)
+
+    def test_doctor_says_if_it_has_left_hosts_out(self):
+        self.assertIn("only the first 2000 other hosts were asked", self.doctor_among(2000)[1])
+
+
+class LateRedis(FleetTest):
+    def setUp(self):
+        super().setUp()
+        self.host, self.line = self.fleet.add_host_with_line()
+        self.host.call("lock", key="held")
+
+    def fall_silent(self):
+        """Returns the pauses between a command and the next attempts to connect."""
+        self.line.set_delay(None)
+        self.host.send("inspect", key="other")
+        self.line.attempts = [self.fleet.clock.now]
+        self.fleet.pass_ms(16 * SECOND)
+        self.line.set_delay(0)
+        times = self.line.attempts
+        return [after - before for before, after in zip(times, times[1:])]
+
+    def expect_held(self):
+        self.fleet.pass_ms(30 * SECOND)
+        self.assertNotIn("lost", self.host.notices)
+        self.assertEqual(self.host.call("inspect", key="held")["state"], "held")
+
+    def test_a_late_server_keeps_its_connection_and_the_lock(self):
+        self.line.set_delay(1500)
+        self.fleet.pass_ms(30 * SECOND)
+        self.line.attempts.clear()
+        self.fleet.pass_ms(MINUTE)
+        self.expect_held()
+        self.assertEqual(self.line.attempts, [])
+
+    def test_a_silent_server_gets_no_more_time(self):
+        longest = [SECOND + min(50 * 2 ** max(i - 1, 0), 2 * SECOND) for i in range(20)]
+        pauses = self.fall_silent()
+        self.assertGreaterEqual(len(pauses), 8)
+        for pause_ms, longest_ms in zip(pauses, longest):
+            self.assertLessEqual(pause_ms, longest_ms + 3 * STEP_MS)
+        self.expect_held()
+
+    def test_a_late_server_that_falls_silent_is_left_as_soon_as_after_a_failed_attempt(self):
+        self.line.set_delay(800)
+        self.host.call("inspect", key="other")
+        pauses = self.fall_silent()
+        self.assertGreater(pauses[0], 2 * SECOND)
+        self.assertLessEqual(max(pauses), 3 * SECOND + 3 * STEP_MS)
+        self.expect_held()
+
+    def test_a_request_keeps_its_time_limit(self):
+        self.line.set_delay(800)
+        self.host.call("inspect", key="other")
+        self.line.set_delay(2500)
+        began_ms = self.fleet.clock.now
+        self.assertIn("error", self.host.reply(self.host.send("lock", key="new", wait_ms=0)))
+        self.assertLessEqual(self.fleet.clock.now - began_ms, SECOND + STEP_MS)
+
+    def test_a_short_lease_prevents_the_extra_time(self):
+        self.host.call("lock", key="short", ttl_ms=9 * SECOND)
+        self.line.set_delay(800)
+        self.host.call("inspect", key="other")
+        self.assertLessEqual(self.fall_silent()[0], SECOND + 3 * STEP_MS)
+
+    def test_the_extra_time_ends(self):
+        self.line.set_delay(800)
+        self.host.call("inspect", key="other")
+        self.line.set_delay(0)
+        self.fleet.pass_ms(30 * SECOND)
+        self.assertLessEqual(self.fall_silent()[0], SECOND + 3 * STEP_MS)
+
+    def test_a_job_that_is_skipped_late_asks_for_no_holder(self):
+        self.fleet.add_hosts(1)[0].tick(KEYS, **DAILY)
+        self.line.set_delay(300)
+        monitor = Monitor(self.redis)
+        self.assertEqual(self.host.tick(KEYS, **DAILY), 0)
+        self.assertLess(len(script_calls(monitor.stop())), len(KEYS) // 2)
+
+
+if __name__ == "__main__":
+    unittest.main()

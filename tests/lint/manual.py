@@ -143,6 +143,7 @@ def check_examples(page, must_all_be_named):
     tested = []
     for test in Path("tests/release/packages").glob("*.sh"):
         tested += find(r"/examples/([\w-]+)\"", test)
+    tested += find(r"/examples/([\w-]+)\"", Path("tests/system/status/test_prometheus.c"))
     for test in Path("tests/release/service").glob("*.sh"):
         tested += find(r"^[^#\n]*\bexample ([\w-]+)", test)
     for test in Path("tests").rglob("*.py"):

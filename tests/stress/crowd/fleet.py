@@ -54,9 +54,9 @@ class Server:
     def start(self):
         program = os.environ.get("RLOCK_TEST_SERVER") or "redis-server"
         self.process = self._fleet.spawn([program, self._config, *self._flags], "redis.log")
-        expect(until(self._connect, 60, 0.01), "a server does not start")
+        expect(until(self.connect, 60, 0.01), "a server does not start")
 
-    def _connect(self):
+    def connect(self):
         with contextlib.suppress(ConnectionRefusedError):
             self._stream = socket.create_connection(("127.0.0.1", self.port), 120).makefile("rwb")
             return True

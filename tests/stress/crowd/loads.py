@@ -72,6 +72,7 @@ def survive(fleet, title, fault, server, share, n_jobs):
         fault(fleet)
         fleet.master = server
         seconds = await_grant(fleet)
+        server.connect()  # a Sentinel disconnects all clients of the server that it promotes
         n_records = fleet.n_records()
         time.sleep(max(began + COMMAND_ENDS_SECONDS - time.monotonic(), 0))
     yield f"{title}: commands ended", sum(c.poll() is not None for c in commands), 0

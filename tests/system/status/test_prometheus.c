@@ -14,6 +14,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 Suite *test_prometheus_suite(void);
@@ -33,9 +34,9 @@ static void prometheus_open(void)
     shifted_clock_end(); /* Prometheus has the machine's clock */
 }
 
-/* Starts Prometheus with the shipped alerts. It reads the metrics ten times a second, and ends with
- * the test. */
-static void prometheus_start(void)
+/* Starts Prometheus with the shipped alerts, and this end of its configuration. It reads the
+ * metrics ten times a second, and ends with the test. */
+static void prometheus_start_with(const char *scrape_configs)
 {
     char conf_path[SCRATCH_PATH_CAP], data_path[SCRATCH_PATH_CAP], log_path[SCRATCH_PATH_CAP];
     char conf_option[128], data_option[128], listen_option[128], directory[256];
@@ -44,10 +45,8 @@ static void prometheus_start(void)
     ck_assert_ptr_nonnull(getcwd(directory, sizeof(directory)));
     fprintf(conf,
             "global: {scrape_interval: 100ms, scrape_timeout: 100ms, evaluation_interval: 100ms}\n"
-            "rule_files: [%s/conf/rlockd.rules.yml]\n"
-            "scrape_configs:\n"
-            "  - {job_name: rlockd, static_configs: [{targets: ['127.0.0.1:%d']}]}\n",
-            directory, prometheus_target_port);
+            "rule_files: [%s/conf/rlockd.rules.yml]\n%s",
+            directory, scrape_configs);
     fclose(conf);
     snprintf(conf_option, sizeof(conf_option), "--config.file=%s", conf_path);
     snprintf(data_option, sizeof(data_option), "--storage.tsdb.path=%s",
@@ -62,6 +61,16 @@ static void prometheus_start(void)
         execlp("prometheus", "prometheus", conf_option, data_option, listen_option, (char *)NULL);
         _exit(127);
     }
+}
+
+static void prometheus_start(void)
+{
+    char configs[128];
+    snprintf(
+        configs, sizeof(configs),
+        "scrape_configs: [{job_name: rlockd, static_configs: [{targets: ['127.0.0.1:%d']}]}]\n",
+        prometheus_target_port);
+    prometheus_start_with(configs);
 }
 
 /* Whether the result of the query contains this text. */
@@ -118,11 +127,35 @@ START_TEST(test_redis_is_full)
 }
 END_TEST
 
+/* The daemon is both web1 and web4. The other hosts are left out. */
+START_TEST(test_jobs_are_stored_for_a_few_hosts)
+{
+    char directory[SCRATCH_PATH_CAP], command[1024], configs[1024] = "";
+    skip_unless_program("promtool");
+    ck_assert_int_eq(mkdir(scratch_path(directory, "manual"), 0700), 0);
+    snprintf(command, sizeof(command),
+             "python3 -B tests/release/manual/examples.py %s/examples && sed -E '"
+             "s/web1:9477/127.0.0.1:%d/; s/web4:9477/localhost:%d/; s/, .web.:9477.//g' "
+             "%s/examples/prometheus-fleet",
+             directory, prometheus_target_port, prometheus_target_port, directory);
+    FILE *example = popen(command, "re");
+    ck_assert_ptr_nonnull(example);
+    ck_assert_uint_gt(fread(configs, 1, sizeof(configs) - 1, example), 0);
+    ck_assert_int_eq(pclose(example), 0);
+    client_call(scene_client(), "job", "{'key':'backup','overdue_ms':1000}");
+    prometheus_start_with(configs);
+    prometheus_expect("count(rlockd_jobs_failed_total)", "=> 2 ");
+    prometheus_expect("count(key:rlockd_job_overdue_after_seconds:kept)", "=> 1 ");
+    ck_assert(prometheus_says("count(rlockd_job_overdue_after_seconds)", "=> 1 "));
+}
+END_TEST
+
 Suite *test_prometheus_suite(void)
 {
     Suite *suite = suite_create("system: prometheus");
     TCase *tcase = scene_case(suite, "prometheus", prometheus_open);
     tcase_add_test(tcase, test_prometheus);
     tcase_add_test(tcase, test_redis_is_full);
+    tcase_add_test(tcase, test_jobs_are_stored_for_a_few_hosts);
     return suite;
 }

@@ -26,6 +26,7 @@
 
 struct broker;
 struct client_context;
+struct fx_roll_call;
 struct journal;
 struct main_loop;
 struct store;
@@ -40,6 +41,8 @@ struct main_loop_parts {
     void (*flush)(void *ctx); /* writes all output; may call main_loop_stop() */
     /* Called after the broker has handled the answer to a roll call. */
     void (*on_roll_call)(void *ctx, const struct ev_roll_call *answer);
+    /* Called before a roll call is sent that reports the leases as restored. */
+    void (*before_report)(void *ctx, const struct fx_roll_call *report);
     void *ctx;
 };
 

@@ -3,6 +3,8 @@
 
 #include "daemon/clients/jobs/job_set.h"
 
+#include "daemon/redis/job_table.h"
+
 #include <assert.h>
 #include <string.h>
 
@@ -30,6 +32,11 @@ void job_set_dequeue(struct job_set *jobs, struct job *job)
         DL_DELETE(jobs->queues[job->queue], job);
         job->queue = JOB_QUEUE_NONE;
     }
+}
+
+int64_t job_set_round_trip_ms(const struct job_set *jobs)
+{
+    return job_table_round_trip_ms(jobs->table);
 }
 
 bool job_set_defers(const struct job_set *jobs)

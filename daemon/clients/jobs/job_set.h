@@ -66,6 +66,8 @@ void job_set_note_change(struct job_set *jobs, struct job *job);
 void job_set_note_request(struct job_set *jobs, struct job *job);
 void job_set_drop(struct job_set *jobs, struct job *job);
 
+/* How long the last reply of Redis has taken. */
+int64_t job_set_round_trip_ms(const struct job_set *jobs);
 /* Whether there are enough hosts to defer records. Otherwise all records are urgent. */
 bool job_set_defers(const struct job_set *jobs);
 /* Appends the job to the queue, unless it is already there or is urgent. */

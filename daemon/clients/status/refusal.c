@@ -22,7 +22,6 @@
 #include "daemon/core/broker.h"
 #include "daemon/core/state/key.h"
 #include "daemon/core/trace.h"
-#include "daemon/redis/job_table.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -254,8 +253,7 @@ static bool refusal_can_ask(const struct request *request)
     const struct client_context *context = client_context_of(request->session);
     /* All hosts skip their jobs at once. The questions would slow Redis down further, and their
      * answers would come too late. */
-    if (request->lock.once_per_ms != 0 &&
-        job_table_round_trip_ms(context->jobs.table) > REFUSAL_WAIT_MS) {
+    if (request->lock.once_per_ms != 0 && job_set_round_trip_ms(&context->jobs) > REFUSAL_WAIT_MS) {
         return false;
     }
     return HASH_COUNT(context->refused_keys) < REFUSAL_KEYS_MAX;

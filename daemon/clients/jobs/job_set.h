@@ -46,7 +46,8 @@ struct job_set {
     /* See job_writer.h. */
     size_t n_writes;          /* calls in flight */
     size_t n_hosts;           /* that share the table's master, including this one */
-    int64_t retry_at_ms;      /* when the pause after a failure ends; 0: the last write succeeded */
+    unsigned n_failures;      /* since the last successful write */
+    int64_t retry_at_ms;      /* when the pause after a failure ends */
     struct backoff backoff;   /* for these pauses */
     int64_t deferred_at_ms;   /* when the next deferred jobs are written; 0: not planned yet */
     int64_t recovery_version; /* of the table's master, at the last roll call */

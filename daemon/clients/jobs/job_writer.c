@@ -73,10 +73,11 @@ static void job_writer_pause_after_failure(struct client_context *context, const
                     "jobs: Redis refuses the records of jobs, so they will be written later: %s",
                     error);
     }
-    if (jobs->retry_at_ms == 0) {
+    if (jobs->n_failures == 0) {
         backoff_init(&jobs->backoff, JOB_WRITER_RETRY_MS_MIN, JOB_WRITER_RETRY_MS_MAX);
     }
     if (jobs->retry_at_ms <= now_ms) { /* writes that fail together count once */
+        jobs->n_failures++;
         jobs->retry_at_ms = now_ms + backoff_next(&jobs->backoff);
     }
 }
@@ -96,6 +97,7 @@ static void job_writer_on_written(void *ctx, const struct resp_value *value, con
         }
     }
     if (is_written) {
+        jobs->n_failures = 0;
         jobs->retry_at_ms = 0;
     } else {
         job_writer_pause_after_failure(batch->context,
@@ -305,6 +307,10 @@ void job_writer_on_roll_call(struct client_context *context, const struct ev_rol
     struct job_set *jobs = &context->jobs;
     if (answer->answer != ANSWER_OURS || answer->route_id != job_table_route_id(jobs->table)) {
         return;
+    }
+    /* A single failure is usually a broken connection, and the link has already paused for it. */
+    if (jobs->n_failures == 1) {
+        jobs->retry_at_ms = 0;
     }
     job_writer_note_version(context, answer->version);
     if (job_set_defers(jobs)) {

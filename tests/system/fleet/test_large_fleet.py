@@ -137,6 +137,18 @@ class Records(FleetTest):
         self.assertEqual(n_written(monitor.stop()), 1)
         self.assertEqual(host.states(), {**ALL_OK, "lost": "new"})
 
+    def test_a_write_is_repeated_as_soon_as_a_broken_connection_is_back(self):
+        host, line = self.fleet.add_host_with_line()
+        host.tick(["first"], **DAILY)
+        line.set_delay(None)
+        host.send("job", key="lost")
+        self.fleet.pass_ms(2 * SECOND // 5)
+        line.set_delay(0)
+        line.cut()
+        monitor = Monitor(self.redis)
+        self.fleet.pass_ms(SECOND // 2)
+        self.assertEqual(n_written(monitor.stop()), 1)
+
     def test_the_pauses_after_failed_writes_grow(self):
         (host,) = self.fleet.add_hosts(1)
         host.tick(["first"], **DAILY)

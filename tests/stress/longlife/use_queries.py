@@ -13,6 +13,7 @@ class UseQueries(Steps):
             self.inspect: 1,
             self.list: 1,
             self.ask_other_host: 0.5,
+            self.ask_holder: 0.5,
             self.history: 1,
             self.watch: 3,
             self.stats: 0.5,
@@ -55,6 +56,12 @@ class UseQueries(Steps):
             expect(
                 request.error == ("denied" if is_silent else None), f"{request}: {request.error}"
             )
+
+    def ask_holder(self) -> None:
+        result = self.world.ask(self.any_client(), "doctor", key=self.any_key().name)
+        asked = [entry["instance"] for entry in result["others"]]
+        is_right = len(asked) <= 1 and result["server"]["instance"] not in asked
+        expect(is_right, f"doctor with a key asks {asked}")
 
     def history(self) -> None:
         client = self.any_client()

@@ -7,6 +7,8 @@ import functools
 import inspect
 import pickle
 import queue
+import sys
+import types
 import unittest
 from datetime import datetime, timezone
 from typing import Any, List
@@ -59,6 +61,24 @@ class Schedulers(Case):
         self.assertEqual(self.await_results(), [None] * 3)
         copy_database.assert_called_once()
         wait_until(lambda: job_record("backup").get("state") == "ok")
+
+    def test_example_for_tenants_with_a_persistent_store(self) -> None:
+        sent, module = [], types.ModuleType("reports")
+        with mock.patch.dict(sys.modules, reports=module):
+            for _ in REPLICAS:
+                scheduler = self.make(BackgroundScheduler)
+                names = {"scheduler": scheduler, "tenants": "abc", "send_report": sent.append}
+                vars(module).update(names, rlock=rlock)
+                exec(example("python-job-key"), vars(module))
+                scheduler.start(paused=True)
+                self.addCleanup(scheduler.shutdown)
+                for job in scheduler.get_jobs():
+                    stored = pickle.loads(pickle.dumps(job))  # as every persistent store does
+                    job.modify(func=stored.func, next_run_time=datetime.now(timezone.utc))
+                scheduler.resume()
+                self.assertEqual(self.await_results(), [None] * 3)
+        self.assertCountEqual(sent, "abc")
+        wait_until(lambda: job_record("report/c").get("state") == "ok")
 
     def test_async_method(self) -> None:
         async def main() -> List[Any]:

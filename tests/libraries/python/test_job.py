@@ -7,7 +7,8 @@ import asyncio
 import contextlib
 import sys
 import unittest
-from typing import Any, Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, Callable, Dict, List
 from unittest import mock
 
 from stage import DAY, LONG, Case, FakeDaemon, ask, job_record, restart, rlock, run_program
@@ -84,6 +85,40 @@ class Results(JobCase):
         self.assert_ends_as("ok")
 
 
+class KeyFunctions(JobCase):
+    def test_each_key_is_a_job(self) -> None:
+        report = rlock.job(lambda tenant: f"{self.key}/{tenant}", once_per=DAY)(lambda tenant: 1)
+        results = [report("a"), report(tenant="b"), report(tenant="a"), report("b")]
+        self.assertEqual(results, [1, 1, None, None])
+        self.key += "/b"
+        self.assert_ends_as("ok")
+
+    def test_fixed_key_is_one_job_whatever_the_arguments(self) -> None:
+        self.assertEqual(list(map(self.job(str.upper), "ab")), ["A", None])
+
+    def test_async_method(self) -> None:
+        class Shop:
+            name = self.key
+
+            @rlock.job(lambda shop, item: f"{shop.name}/{item}", once_per=DAY)
+            async def count(self, item: str) -> str:
+                return item
+
+        async def main() -> List[str]:
+            return await asyncio.gather(*map(Shop().count, "aba"))
+
+        self.assertEqual(asyncio.run(main()), ["a", "b", None])
+
+    def test_invalid_key_is_refused_at_the_call(self) -> None:
+        job = rlock.job(lambda key: key, once_per=DAY)(self.fail)
+        for key in (None, 7, "", "rlockd:k", ["a", "b"], list):
+            self.assertRaisesRegex(rlock.ArgumentError, r"\bkey\b", job, key)
+
+    def test_error_of_the_function_is_no_skip(self) -> None:
+        job = rlock.job(mock.Mock(side_effect=rlock.HeldError), once_per=DAY)(self.fail)
+        self.assertRaises(rlock.HeldError, job)
+
+
 class Outages(JobCase):
     def test_restart_during_the_work(self) -> None:
         self.job(restart, on_success=True, ttl=3600)()
@@ -109,6 +144,70 @@ class Outages(JobCase):
         finally:
             ask("continue Redis")
         self.assert_ends_as("ok")
+
+
+class Ticks(JobCase):
+    """The test plays a daemon that leaves each `lock` pending."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        stack = contextlib.ExitStack()
+        self.addCleanup(stack.close)
+        pool = stack.enter_context(ThreadPoolExecutor())
+        replies = {"hello": ("result", FakeDaemon.HELLO), "bye": ("result", "bye")}
+        self.daemon = stack.enter_context(FakeDaemon(replies.get))
+        self.tick = lambda: pool.submit(job)
+        job = self.job(self.fail, client=self.daemon.client)
+
+    def requests(self) -> List[Dict[str, Any]]:
+        return [each for each in self.daemon.requests if each["method"] == "lock"]
+
+    def await_rules(self, number: int) -> Dict[str, Any]:
+        wait_until(lambda: len(self.requests()) >= number)
+        return self.requests()[number - 1]["params"]["job"]
+
+    def refuse(self, reason: str, message: str) -> None:
+        error = {"code": -32000, "message": message, "data": {"reason": reason}}
+        self.daemon.reply(self.requests()[-1]["id"], "error", error)
+
+    def test_repetition_has_the_same_tick(self) -> None:
+        self.tick()
+        tick = self.await_rules(1)["tick"]
+        with mock.patch("time.time_ns", return_value=(tick["at_ms"] + 1000) * 1_000_000):
+            self.daemon.cut()
+            self.assertEqual(self.await_rules(2)["tick"], tick)
+
+    def test_ended_period_is_an_error(self) -> None:
+        call = self.tick()
+        self.await_rules(1)
+        self.refuse("unavailable", "the period has ended")
+        self.assertRaisesRegex(rlock.UnavailableError, "period has ended", call.result, LONG)
+        self.assertEqual(len(self.requests()), 1)
+
+    def test_daemon_of_0_6_0_gets_the_call_without_its_tick(self) -> None:
+        call = self.tick()
+        rules = self.await_rules(1)
+        del rules["tick"]
+        self.refuse("invalid_params", 'job has no parameter "tick"')
+        self.assertEqual(self.await_rules(2), rules)
+        self.daemon.cut()
+        self.assertEqual(self.await_rules(3), rules)
+        self.refuse("held", "somebody else holds the lock")
+        self.assertIsNone(call.result(LONG))
+
+        self.tick()  # the daemon might have been upgraded
+        self.assertIn("tick", self.await_rules(4))
+
+    def test_skip_by_daemon_of_0_6_0_needs_no_unlock(self) -> None:
+        call = self.tick()
+        self.await_rules(1)
+        self.refuse("invalid_params", 'job has no parameter "tick"')
+        self.await_rules(2)
+        self.refuse("held", "somebody else holds the lock")
+        self.assertIsNone(call.result(LONG))
+        self.daemon.client.close()
+        self.daemon.wait_for("bye")
+        self.assertNotIn("unlock", [each["method"] for each in self.daemon.requests])
 
 
 class OlderDaemon(JobCase, TappedCase):

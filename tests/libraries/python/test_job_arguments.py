@@ -3,9 +3,12 @@
 """Tests that each argument of rlock.job() is checked, and reaches the daemon."""
 
 import math
+import os
+import time
 import unittest
 from datetime import timedelta
 from typing import AsyncIterator, Iterator
+from unittest import mock
 
 from stage import DAY, rlock
 from tap import TappedCase
@@ -26,9 +29,9 @@ class Arguments(TappedCase):
     # Effect of job(key, once_per)
     def test_defaults(self) -> None:
         rlock.job("plain", once_per=DAY)(list)()
-        sent = self.tap.last("lock")
+        sent = self.tap.sent("lock")[0]
         self.assert_nearly(sent.pop("wait_ms"), 90)
-        rules = {"once_per_ms": DAY * 1000, "on_success": False}
+        rules = {"once_per_ms": DAY * 1000, "on_success": False, "tick": mock.ANY}
         self.assertEqual(sent, {"key": "plain", "job": rules})
 
     # Effect of job(overdue, on_success, ttl, max_hold, note, client)
@@ -44,10 +47,29 @@ class Arguments(TappedCase):
             note="n",
             client=rlock.Client(tap.path),
         )(list)()
-        sent = tap.last("lock")
+        sent = tap.sent("lock")[0]
+        del sent["job"]["tick"]
         rules = {"once_per_ms": 7000 * DAY, "overdue_ms": 400_000 * DAY, "on_success": True}
         names = ("job", "ttl_ms", "max_hold_ms", "note")
         self.assertEqual([sent[name] for name in names], [rules, 100_000, 200_000, "n"])
+
+    def test_tick_has_the_time_and_the_zone_of_the_call(self) -> None:
+        self.addCleanup(time.tzset)
+        for zone, offset_s in (("WEST3:30", -12600), ("EAST-14", 50400)):
+            tap = self.open_tap()
+            job = rlock.job("tick", once_per=DAY, client=rlock.Client(tap.path))(list)
+            with mock.patch.dict(os.environ, TZ=zone):
+                time.tzset()
+                before_ms = time.time_ns() // 1_000_000
+                job()
+            tick = tap.sent("lock")[0]["job"]["tick"]
+            self.assertTrue(before_ms <= tick["at_ms"] <= time.time_ns() // 1_000_000)
+            self.assertEqual(tick["utc_offset_ms"], offset_s * 1000)
+
+    def test_advice_for_a_monthly_job(self) -> None:
+        for period in (30 * DAY, timedelta(days=31), 2 * DAY):
+            with self.assertRaisesRegex(rlock.ArgumentError, "for a monthly job, use 86400"):
+                rlock.job("k", once_per=period)
 
     def test_limits_are_valid(self) -> None:
         rlock.job("k", once_per=1, overdue=1, ttl=0.1, max_hold=rlock.FOREVER)(list)

@@ -14,6 +14,11 @@ def report(name: str) -> int:
     return len(name)
 
 
+@rlock.job(lambda tenant: f"bill/{tenant}", once_per=86400)
+def bill(tenant: str) -> None:
+    print(tenant)
+
+
 class Shop:
     @rlock.job("count", once_per=3600)
     async def count(self, name: str) -> int:
@@ -25,6 +30,8 @@ async def use() -> Optional[int]:
 
 
 async def mistakes() -> None:
+    rlock.job(lambda: 7, once_per=60)  # type: ignore[arg-type, return-value]
+    bill(7)  # type: ignore[arg-type]
     report(7)  # type: ignore[arg-type]
     await Shop().count()  # type: ignore[call-arg]
     report("sales").bit_length()  # type: ignore[union-attr]

@@ -7,6 +7,7 @@ import gc
 import threading
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 from stage import DAY, LONG, Case, ask, example, rlock, state, wait_until
@@ -79,6 +80,48 @@ class VirtualTime(Case):
 
         client = self.open_client()
         self.assertEqual(rlock.job("job", once_per=DAY, client=client)(work)(), "done")
+
+    def call_without_daemon(self, client, *calls):
+        """Hides the client's daemon, and returns a future for each call once it waits."""
+        session, pool = client._open(), ThreadPoolExecutor()
+        self.addCleanup(pool.shutdown, wait=False)
+        session.path += ".missing"
+        session._change(session._disconnect)
+        futures = [pool.submit(call) for call in calls]
+        wait_until(lambda: session.fault and len(session.waiting) == len(calls))
+        return futures
+
+    def call_job_beyond_the_grace(self, client):
+        """Returns the future of a call that has waited for its daemon for 89 seconds."""
+        client.call("ping")
+        job = rlock.job(self.id(), once_per=DAY, client=client)(lambda: "done")
+        lock = rlock.lock("k", wait=rlock.FOREVER, client=client)
+        tick, other = self.call_without_daemon(client, job, lock.acquire)
+        self.pass_here(61)
+        self.assertRaises(rlock.UnavailableError, other.result, LONG)
+        self.pass_here(28)
+        client._open().check_deadlines()
+        return tick
+
+    def test_job_waits_90_seconds_for_its_daemon(self):
+        client = self.open_client()
+        tick = self.call_job_beyond_the_grace(client)
+        client._open().path = client.path
+        self.assertEqual(tick.result(LONG), "done")
+
+    def test_job_fails_after_its_wait_for_the_daemon(self):
+        tick = self.call_job_beyond_the_grace(self.open_client())
+        self.pass_here(1.1 + rlock._request.PATIENCE)
+        self.assertRaisesRegex(rlock.UnavailableError, "no rlockd at", tick.result, LONG)
+
+    def test_job_waits_5_seconds_if_it_was_never_connected(self):
+        client = rlock.Client("/nowhere")
+        self.addCleanup(client.close)
+        (tick,) = self.call_without_daemon(
+            client, rlock.job("k", once_per=DAY, client=client)(list)
+        )
+        self.pass_here(5.1)
+        self.assertRaisesRegex(rlock.UnavailableError, "no rlockd at", tick.result, LONG)
 
     def test_short_lock_of_the_readme(self):
         def hang():

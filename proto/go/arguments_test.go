@@ -204,6 +204,7 @@ func TestArgumentsOfRunJob(t *testing.T) {
 		sent := tap.take("lock")[0]
 		sentWait := time.Duration(sent["wait_ms"].(float64)) * time.Millisecond
 		delete(sent, "wait_ms")
+		delete(sent["job"].(map[string]any), "tick") // see job_test.go
 		text, err := json.Marshal(sent)
 		must(t, err)
 		if string(text) != wanted || sentWait > wait || sentWait < wait-time.Since(began) {

@@ -12,9 +12,31 @@ func (c *Client) SetGraceTime(d time.Duration) {
 	c.session.graceTime = d
 }
 
+// PassIfWaiting shortens all waits for a missing daemon by d, if this many requests are waiting.
+func (c *Client) PassIfWaiting(requests int, d time.Duration) bool {
+	s := c.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failure == nil || len(s.requests) != requests {
+		return false
+	}
+	s.giveUpAt = s.giveUpAt.Add(-d)
+	for _, r := range s.requests {
+		if !r.giveUpAt.IsZero() {
+			r.giveUpAt = r.giveUpAt.Add(-d)
+		}
+	}
+	return true
+}
+
 // TimeUntilWarning spares a test the wait for a warning of AtRisk that must not come.
 func (l *Lock) TimeUntilWarning() time.Duration {
 	l.session.mu.Lock()
 	defer l.session.mu.Unlock()
 	return l.lease.warnAt() - bootTime()
+}
+
+// UTCOffsetOfTick spares a test a change of time.Local, which other goroutines read.
+func UTCOffsetOfTick(t time.Time) int64 {
+	return tickAt(t).UTCOffsetMS
 }

@@ -76,13 +76,17 @@ func (c *Client) RunJob(ctx context.Context, key string, options JobOptions,
 
 func (o JobOptions) check() error {
 	const day = 24 * time.Hour
-	invalid := func(name, rule string, value time.Duration) error {
+	invalid := func(name, rule string, value time.Duration) *Error {
 		message := fmt.Sprintf("JobOptions.%s must be %s, not %v", name, rule, value)
 		return &Error{Reason: "invalid_params", Message: message}
 	}
 	dividesDay := o.OncePer > 0 && o.OncePer%time.Second == 0 && day%o.OncePer == 0
 	if !dividesDay && o.OncePer != 7*day {
-		return invalid("OncePer", "whole seconds that divide a day, or 7 days", o.OncePer)
+		err := invalid("OncePer", "whole seconds that divide a day, or 7 days", o.OncePer)
+		if o.OncePer > day {
+			err.Message += "; for a monthly job, use 24 * time.Hour"
+		}
+		return err
 	}
 	if o.Overdue != 0 && (o.Overdue < time.Second || o.Overdue > 400*day) {
 		return invalid("Overdue", "from 1 second to 400 days", o.Overdue)
@@ -91,13 +95,15 @@ func (o JobOptions) check() error {
 }
 
 func (c *Client) acquireJob(ctx context.Context, key string, o JobOptions) (*Lock, error) {
+	now := time.Now()
 	params := lockParamsOf(key, &Options{TTL: o.TTL, MaxHold: o.MaxHold, Note: o.Note})
 	params.Job = &jobParams{
 		OncePerMS: millis(o.OncePer),
 		OverdueMS: millis(o.Overdue),
 		OnSuccess: o.OnSuccess,
+		Tick:      tickAt(now),
 	}
-	params.Wait.deadline = time.Now().Add(jobWaitTime)
+	params.Wait.deadline = now.Add(jobWaitTime)
 	if deadline, ok := ctx.Deadline(); ok && deadline.Before(params.Wait.deadline) {
 		params.Wait.deadline = deadline
 	}

@@ -7,7 +7,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
+	"reflect"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -154,6 +157,7 @@ func TestInvalidJobOptions(t *testing.T) {
 	for _, limit := range []time.Duration{-1, time.Second - 1, 401 * day} {
 		refuses(rlock.JobOptions{OncePer: day, Overdue: limit}, "Overdue must be from 1 second")
 	}
+	refuses(rlock.JobOptions{OncePer: 30 * day}, "; for a monthly job, use 24 * time.Hour")
 	refuses(rlock.JobOptions{OncePer: day, TTL: 1}, "ttl_ms must be")
 }
 
@@ -166,6 +170,131 @@ func TestRefusedJobIsNoSkip(t *testing.T) {
 		c := openMock(t, answering(map[string]string{"hello": mockHello, "lock": reply}))
 		mustSay(t, expectJob(t, c, "k", daily, succeed, false, rlock.ErrUnavailable), text)
 	}
+}
+
+const noTick = `"error":{` +
+	`"message":"job has no parameter \"tick\"","data":{"reason":"invalid_params"}}`
+
+func runInBackground(c *rlock.Client, key string) <-chan error {
+	return inBackground(func() error {
+		ran, err := c.RunJob(ctx, key, daily, succeed)
+		if !ran && err == nil {
+			return errors.New("the job was skipped")
+		}
+		return err
+	})
+}
+
+// tickOf returns nil if the request has no tick.
+func tickOf(request puppetRequest) map[string]any {
+	tick, _ := request.Params["job"].(map[string]any)["tick"].(map[string]any)
+	return tick
+}
+
+func TestJobRepeatsTheTimeAndZoneOfItsCall(t *testing.T) {
+	p, start := startPuppet(t), time.Now()
+	result := runInBackground(rlock.NewClient(rlock.Socket(p.path)), "k")
+	hello := p.accept()
+	end := time.Now().UnixMilli()
+	eventually(t, "the clock advances", func() bool { return time.Now().UnixMilli() > end })
+	p.reply(hello, mockHello)
+	tick := tickOf(p.expect("lock"))
+	atMS, _ := tick["at_ms"].(float64)
+	_, offset := start.Zone()
+	if int64(atMS) < start.UnixMilli() || int64(atMS) > end ||
+		tick["utc_offset_ms"] != float64(offset*1000) {
+		t.Fatalf("a call at %v has the tick %v", start, tick)
+	}
+
+	p.conn.Close()
+	p.greet()
+	resent := p.expect("lock")
+	if !reflect.DeepEqual(tickOf(resent), tick) {
+		t.Fatalf("the tick %v has become %v", tick, tickOf(resent))
+	}
+	p.reply(resent, mockError("unavailable", ""))
+	mustBe(t, receive(t, result), rlock.ErrUnavailable)
+}
+
+func TestTickIsBehindUTCInTheWest(t *testing.T) {
+	if ms := rlock.UTCOffsetOfTick(time.Now().In(time.FixedZone("", -34200))); ms != -34200_000 {
+		t.Fatalf("the offset is %d ms", ms)
+	}
+}
+
+func TestJobOmitsItsTickForVersion060(t *testing.T) {
+	p := startPuppet(t)
+	result := runInBackground(rlock.NewClient(rlock.Socket(p.path)), "k")
+	p.greet()
+	p.reply(p.expect("lock"), noTick)
+	repeated := p.expect("lock")
+	p.conn.Close()
+	p.greet()
+	resent := p.expect("lock")
+	if tickOf(repeated) != nil || tickOf(resent) != nil {
+		t.Fatalf("the client has sent %v and %v", repeated, resent)
+	}
+	p.reply(resent, mockGrant)
+	p.reply(p.skipTo("unlock"), `"result":{}`)
+	must(t, receive(t, result))
+}
+
+func TestJobIsRepeatedOnlyOnceAfterARefusal(t *testing.T) {
+	c := openMock(t, answering(map[string]string{"hello": mockHello, "lock": noTick}))
+	mustSay(t, receive(t, runInBackground(c, "k")), `no parameter "tick"`)
+}
+
+func TestJobWaits90SecondsForItsDaemon(t *testing.T) {
+	withoutGrace := strings.Replace(mockHello, "60000", "0", 1)
+	for _, hello := range []string{mockHello, withoutGrace} {
+		p := startPuppet(t)
+		c := rlock.NewClient(rlock.Socket(p.path))
+		ping := func() error { return c.Call(ctx, "ping", nil, nil) }
+		pinged := inBackground(ping)
+		p.reply(p.accept(), hello)
+		p.reply(p.expect("ping"), `"result":"pong"`)
+		must(t, receive(t, pinged))
+		p.stop()
+		passWithoutDaemon(t, c, 0)
+
+		early, plain := runInBackground(c, "early"), inBackground(ping)
+		passWithoutDaemon(t, c, 61*time.Second, early, plain)
+		mustBe(t, receive(t, plain), rlock.ErrUnavailable)
+		late := runInBackground(c, "k")
+		passWithoutDaemon(t, c, 0, early, late)
+		if len(early) > 0 {
+			t.Fatalf("the job has ended after a minute: %v", <-early)
+		}
+		passWithoutDaemon(t, c, 29*time.Second, early, late)
+		mustBe(t, receive(t, early), rlock.ErrUnavailable)
+
+		p.start()
+		p.greet()
+		p.reply(p.expect("lock"), mockGrant)
+		p.reply(p.skipTo("unlock"), `"result":{}`)
+		must(t, receive(t, late))
+	}
+}
+
+func TestJobOfANewClientWaits5Seconds(t *testing.T) {
+	c := rlock.NewClient(rlock.Socket(filepath.Join(t.TempDir(), "none")))
+	result := runInBackground(c, "k")
+	passWithoutDaemon(t, c, 5*time.Second, result)
+	mustBe(t, receive(t, result), rlock.ErrUnavailable)
+}
+
+// passWithoutDaemon lets time pass as soon as each call has ended or waits for a missing daemon.
+func passWithoutDaemon(t *testing.T, c *rlock.Client, d time.Duration, calls ...<-chan error) {
+	t.Helper()
+	eventually(t, "the calls wait", func() bool {
+		pending := 0
+		for _, result := range calls {
+			if len(result) == 0 {
+				pending++
+			}
+		}
+		return c.PassIfWaiting(pending, d)
+	})
 }
 
 // openPuppetJob returns a puppet and the lock of a running job, whose ttl is ten minutes. The

@@ -39,6 +39,9 @@ func newLock(s *session, params *lockParams) *Lock {
 		lease:   lease{atRisk: make(chan struct{})},
 	}
 	l.request = &request{method: "lock", params: params, isRepeatable: true, lock: l}
+	if params.Job != nil {
+		l.request.giveUpAt = time.Now().Add(jobWaitTime)
+	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }

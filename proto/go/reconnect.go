@@ -33,10 +33,7 @@ func (s *session) run() {
 			}
 		}
 		s.onBreak(err)
-		if !s.hasGivenUp && time.Now().After(s.giveUpAt) {
-			s.failCallers(unreachableError(s.path, err))
-			s.hasGivenUp = true
-		}
+		s.failLateCallers(unreachableError(s.path, err))
 		away := time.Since(lastOpen)
 		if !s.shouldReconnect(away) {
 			s.abandon(unreachableError(s.path, err))
@@ -57,6 +54,39 @@ func (s *session) run() {
 	}
 }
 
+// failLateCallers fails the calls that have waited long enough for a missing daemon.
+func (s *session) failLateCallers(err *Error) {
+	now := time.Now()
+	givesUp := !s.hasGivenUp && now.After(s.giveUpAt)
+	for _, r := range s.sortedRequests() {
+		isLate := givesUp
+		if s.isPatientJob(r) {
+			isLate = now.After(r.giveUpAt)
+		}
+		if isLate {
+			s.failCaller(r, err)
+		}
+	}
+	if givesUp {
+		s.hasGivenUp = true
+	}
+}
+
+// isPatientJob reports whether the request is a waiting job that has its own giveUpAt. A job waits
+// for a missing daemon as long as for Redis, unless there has never been a daemon.
+func (s *session) isPatientJob(r *request) bool {
+	return s.hasConnected && !r.giveUpAt.IsZero() && r.lock.state == lockWaiting
+}
+
+func (s *session) hasPatientJob() bool {
+	for _, r := range s.requests {
+		if s.isPatientJob(r) {
+			return true
+		}
+	}
+	return false
+}
+
 // shouldReconnect decides whether to try another connection after the daemon was away for a time.
 func (s *session) shouldReconnect(away time.Duration) bool {
 	switch {
@@ -65,7 +95,7 @@ func (s *session) shouldReconnect(away time.Duration) bool {
 	case s.isClosed && !s.isDurable:
 		// `bye` has been answered, or the session has ended with its connection.
 		return false
-	case !s.hasGivenUp:
+	case !s.hasGivenUp || s.hasPatientJob():
 		return true
 	default:
 		// The next daemon keeps the session's locks for as long as this process lives, so it must

@@ -142,6 +142,8 @@ class ArgumentsTest extends Stage {
         for (Duration period : List.of(ofHours(7), ofDays(2), ofMillis(1500), Duration.ZERO)) {
             assertInvalid("oncePer()", () -> JobOptions.oncePer(period));
         }
+        assertInvalid("; for a monthly job, use Duration.ofDays(1)",
+                () -> JobOptions.oncePer(ofDays(30)));
         RlockException e = assertThrows(RlockException.class, () -> one.isTaken("a\nb"));
         assertEquals("invalid_params", e.reason());
         assertFalse(e.getMessage().contains("\n"));

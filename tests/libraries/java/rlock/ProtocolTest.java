@@ -12,14 +12,18 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import static rlock.Options.DEFAULT;
 
 import java.io.IOException;
+import java.lang.reflect.Field;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
 import java.nio.channels.ServerSocketChannel;
+import java.nio.file.Files;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.TimeZone;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
@@ -31,6 +35,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 /** The test plays the daemon, for the messages and races that a real one cannot be made to show. */
 class ProtocolTest extends Fixture {
     private static final long HOUR_MS = 3_600_000;
+    private static final String NO_TICK = "job has no parameter \"tick\"";
 
     private ServerSocketChannel server;
     private Rlock client;
@@ -39,8 +44,7 @@ class ProtocolTest extends Fixture {
 
     @BeforeEach
     void listen() throws IOException {
-        server = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
-        server.bind(UnixDomainSocketAddress.of(directory.resolve("sock")));
+        bind();
         client = new Rlock(directory.resolve("sock"));
     }
 
@@ -84,6 +88,80 @@ class ProtocolTest extends Fixture {
         assertEquals(0, unlock.object("params").number("exit_status", -1));
         reply(unlock, Map.of());
         assertTrue(job.get());
+    }
+
+    @Test
+    void aJobRepeatsTheTimeAndZoneOfItsCall() throws Exception {
+        TimeZone.setDefault(TimeZone.getTimeZone("GMT-09:30"));
+        long startMs = System.currentTimeMillis();
+        Task<Boolean> job = spawnJob();
+        awaitWaiting(job);
+        long endMs = System.currentTimeMillis();
+        TimeZone.setDefault(null);
+        await(() -> System.currentTimeMillis() > endMs);
+        JsonObject tick = termsOf(accept("lock")).object("tick");
+        assertTrue(startMs <= tick.number("at_ms") && tick.number("at_ms") <= endMs);
+        assertEquals(-19 * HOUR_MS / 2, tick.number("utc_offset_ms"));
+
+        JsonObject resent = accept("lock");
+        assertEquals(tick.members(), termsOf(resent).object("tick").members());
+        refuse(resent, "unavailable", "the period has ended");
+        assertContains("period has ended", job.failure(UnavailableException.class).getMessage());
+    }
+
+    @Test
+    void aJobOmitsItsTickForVersion060() throws Exception {
+        Task<Boolean> job = spawnJob();
+        refuse(accept("lock"), "invalid_params", NO_TICK);
+        assertEquals(Map.of("once_per_ms", 24 * HOUR_MS), termsOf(expect("lock")).members());
+        JsonObject resent = accept("lock");
+        assertFalse(termsOf(resent).has("tick"));
+        grant(resent, HOUR_MS);
+        reply(expect("unlock"), Map.of());
+        assertTrue(job.get());
+    }
+
+    @Test
+    void aJobIsRepeatedOnlyOnceAfterARefusal() throws Exception {
+        Task<Boolean> job = spawnJob();
+        refuse(accept("lock"), "invalid_params", NO_TICK);
+        refuse(expect("lock"), "invalid_params", NO_TICK);
+        assertEquals("invalid_params", job.failure(RlockException.class).reason());
+    }
+
+    @Test
+    void aJobWaits90SecondsForItsDaemon() throws Exception {
+        Task<Lease> plain = spawn(() -> client.acquire("k", FOREVER));
+        accept("lock");
+        Task<Boolean> early = spawnJob();
+        expect("lock");
+        vanish();
+        await(() -> !isConnected());
+        pass(61_000);
+        plain.failure(UnavailableException.class);
+        assertFalse(early.future().isDone());
+
+        Task<Boolean> late = spawnJob();
+        awaitWaiting(late);
+        pass(29_000);
+        early.failure(UnavailableException.class);
+        bind();
+        reply(accept("unlock"), Map.of()); // the failed requests are withdrawn
+        JsonObject request = expect("lock");
+        reply(expect("unlock"), Map.of());
+        grant(request, HOUR_MS);
+        reply(expect("unlock"), Map.of());
+        assertTrue(late.get());
+    }
+
+    @Test
+    void aJobOfANewClientWaits5Seconds() throws Exception {
+        vanish();
+        Task<Boolean> job = spawnJob();
+        awaitWaiting(job);
+        pass(5000);
+        await(job.future()::isDone); // gives up long before 90 s
+        job.failure(UnavailableException.class);
     }
 
     @Test
@@ -251,6 +329,46 @@ class ProtocolTest extends Fixture {
         for (int i = 0; i < 40; i++) {
             assertEquals(keys, expect("lock").object("params").members().get("keys"));
             expect("unlock");
+        }
+    }
+
+    private Task<Boolean> spawnJob() {
+        return spawn(() -> client.runJob("k", DAILY, () -> { }));
+    }
+
+    private static JsonObject termsOf(JsonObject request) {
+        return request.object("params").object("job");
+    }
+
+    private static void awaitWaiting(Task<?> task) throws Exception {
+        await(() -> task.thread().getState() == Thread.State.WAITING);
+    }
+
+    /** Advances the library's clock, as a sleep of the machine does. */
+    private static void pass(long ms) throws ReflectiveOperationException {
+        Field lead = Clock.class.getDeclaredField("LEAD_MS");
+        lead.setAccessible(true);
+        ((AtomicLong) lead.get(null)).addAndGet(ms);
+    }
+
+    private boolean isConnected() throws ReflectiveOperationException {
+        Field field = Rlock.class.getDeclaredField("session");
+        field.setAccessible(true);
+        Session session = (Session) field.get(client);
+        return session.getLocked(session.link()::isOpen);
+    }
+
+    private void bind() throws IOException {
+        server = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
+        server.bind(UnixDomainSocketAddress.of(directory.resolve("sock")));
+    }
+
+    /** Ends the connection, and accepts no other. */
+    private void vanish() throws IOException {
+        server.close();
+        Files.delete(directory.resolve("sock"));
+        if (wire != null) {
+            wire.close();
         }
     }
 

@@ -35,8 +35,10 @@ public final class JobOptions {
         long seconds = period.getSeconds();
         boolean dividesDay = seconds > 0 && period.getNano() == 0 && DAY.toSeconds() % seconds == 0;
         if (!dividesDay && !period.equals(WEEK)) {
-            throw new IllegalArgumentException(
-                    "oncePer() needs whole seconds that divide a day, or 7 days, not " + period);
+            String need = "oncePer() needs whole seconds that divide a day, or 7 days, not ";
+            boolean isLong = period.compareTo(DAY) > 0;
+            String advice = isLong ? "; for a monthly job, use Duration.ofDays(1)" : "";
+            throw new IllegalArgumentException(need + period + advice);
         }
         return new JobOptions(DEFAULT_LOCK, Options.DEFAULT.with("once_per_ms", period.toMillis()));
     }

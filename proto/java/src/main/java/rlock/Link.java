@@ -53,6 +53,7 @@ final class Link {
     private long retryAtMs = downSinceMs;
     private long expectedUntilMs = downSinceMs; // requests wait for a missing daemon until then
     private long helloSentMs;
+    private boolean hasConnected; // a daemon has answered hello at some time
 
     // From the replies to hello.
     private boolean keepsLocks; // the session outlives a connection
@@ -166,6 +167,7 @@ final class Link {
         defaultWaitMs = defaults.number("wait_ms", Clock.NEVER);
         attemptTimeoutMs = defaults.number("attempt_timeout_ms");
         fault = null;
+        hasConnected = true;
         state = State.OPEN;
         // With until_exit, a program keeps its locks if it is paused while the daemon restarts. The
         // reply also compares the clocks more exactly, if the daemon was slow to accept.
@@ -208,13 +210,17 @@ final class Link {
     }
 
     /** Returns when a request for a lock fails without a reply. */
-    long giveUpAtMs(long createdMs, long waitMs, int keyCount) {
+    long giveUpAtMs(long createdMs, long waitMs, int keyCount, boolean isJob) {
         long lateAtMs = Clock.NEVER;
         if (waitMs != Clock.NEVER) {
             lateAtMs = createdMs + waitMs + replyTimeMs(keyCount);
         }
         if (state != State.DOWN) {
             return lateAtMs;
+        }
+        // A job waits for a missing daemon as long as for Redis, unless there has never been one.
+        if (isJob && hasConnected) {
+            return createdMs + waitMs;
         }
         return Math.min(lateAtMs, Math.max(createdMs + REPLY_MS, expectedUntilMs));
     }

@@ -7,6 +7,7 @@ import java.util.Collection;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.Objects;
+import java.util.TimeZone;
 
 /** A lock from its request to its release. The id of the request identifies the lock. */
 final class LockRequest extends Request {
@@ -27,6 +28,7 @@ final class LockRequest extends Request {
     private final Event wanted = new Event(session());
 
     private State state = State.WAITING;
+    private Map<String, Object> tick; // null for a plain lock, and after a daemon has refused it
     private Validity validity; // null before the grant
     private Failure loss; // null unless the lock was lost
     private UnlockRequest unlock; // null before the release
@@ -37,6 +39,13 @@ final class LockRequest extends Request {
     LockRequest(Session session, Collection<String> keys, Options options) {
         super(session, Arguments.checkKeys(keys));
         this.options = Objects.requireNonNull(options, "options");
+        tick = options.has("job") ? makeTick() : null;
+    }
+
+    /** The time of a job's call decides its period, however long the call waits. */
+    private static Map<String, Object> makeTick() {
+        long nowMs = System.currentTimeMillis();
+        return Map.of("at_ms", nowMs, "utc_offset_ms", TimeZone.getDefault().getOffset(nowMs));
     }
 
     Options options() {
@@ -78,6 +87,11 @@ final class LockRequest extends Request {
             params.put("had", true);
             params.remove("job"); // the daemon might have been downgraded
             return params;
+        }
+        if (tick != null && params.get("job") instanceof Map<?, ?> terms) {
+            Map<Object, Object> job = new LinkedHashMap<>(terms);
+            job.put("tick", tick);
+            params.put("job", job);
         }
         // A new daemon counts the wait anew, so it gets only the time that is left.
         long waitMs = waitMs();
@@ -127,13 +141,21 @@ final class LockRequest extends Request {
         if (refusal.reason().equals("shutting_down")) {
             return; // the next daemon gets the request again
         }
-        boolean isTooOld = refusal.reason().equals("invalid_params")
-                && refusal.message().contains("no parameter \"job\"");
-        if (isTooOld) {
+        if (tick != null && lacksParameter(refusal, "tick")) {
+            tick = null; // rlockd 0.6.0 runs the job without it
+            send();
+            return;
+        }
+        if (lacksParameter(refusal, "job")) {
             refusal = session().link().describeTooOld("scheduled jobs need rlockd 0.6.0 or later");
         }
         fail(refusal);
         end();
+    }
+
+    private static boolean lacksParameter(Failure refusal, String name) {
+        return refusal.reason().equals("invalid_params")
+                && refusal.message().contains("no parameter \"" + name + "\"");
     }
 
     private void handleLaterReply(JsonObject reply) {
@@ -190,7 +212,8 @@ final class LockRequest extends Request {
     @Override
     long dueMs() {
         return switch (state) {
-            case WAITING -> session().link().giveUpAtMs(createdMs(), waitMs(), keys().size());
+            case WAITING -> session().link()
+                    .giveUpAtMs(createdMs(), waitMs(), keys().size(), options.has("job"));
             case HELD -> validity.dueMs();
             // The holder can use the rest of the lease to stop. Of several keys, those that were
             // not lost stay locked until the program releases them.

@@ -38,6 +38,12 @@ START_TEST(test_virtual_time)
 }
 END_TEST
 
+START_TEST(test_orderly_exit)
+{
+    python_run("tests/libraries/python/orderly_exit.py");
+}
+END_TEST
+
 /* The first Python in PATH might not be the one for which Debian installs its packages. */
 static const char *python_with(const char *statement, const char *packages)
 {
@@ -101,6 +107,11 @@ static void python_open_with_clock(void)
     guest_open_with_clock();
 }
 
+static void python_open_resting(void)
+{
+    scene_open("[lock]\nrest_after_loss = 1h\n");
+}
+
 Suite *test_python_suite(void)
 {
     Suite *suite = suite_create("python");
@@ -121,5 +132,7 @@ Suite *test_python_suite(void)
     tcase_add_test(tcase, test_with_apscheduler);
     tcase = scene_case(suite, "virtual_time", python_open_with_clock);
     tcase_add_test(tcase, test_virtual_time);
+    tcase = scene_case(suite, "orderly_exit", python_open_resting);
+    tcase_add_test(tcase, test_orderly_exit);
     return suite;
 }

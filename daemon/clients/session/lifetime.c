@@ -50,6 +50,7 @@ static void lifetime_change(struct session *session, enum session_state state)
 static void lifetime_post_gone(struct session *session, struct ev_gone gone)
 {
     gone.session_id = session->id;
+    gone.has_said_bye |= session->is_exiting;
     if (session->has_spoken) {
         session_post(session, &(struct event){.kind = EV_SESSION_GONE, .gone = gone});
     }
@@ -291,6 +292,7 @@ static void lifetime_exchange_process(struct session *session, struct session *v
     session->process = visitor->process;
     session->watch = visitor->watch;
     session->has_process_ended = visitor->has_process_ended;
+    session->is_exiting = visitor->is_exiting;
     session->is_shared = visitor->is_shared;
     session->closes_for_good = visitor->closes_for_good;
     visitor->process = process;

@@ -103,6 +103,7 @@ struct session {
     struct process process;      /* the one that connected last */
     struct process_watch *watch; /* of that process; NULL: it cannot be watched */
     bool has_process_ended;      /* nobody is left who could come back */
+    bool is_exiting;             /* that process has announced its exit, so its end is no crash */
     bool is_shared;              /* the connection outlives that process: others have the socket */
     /* If the client closes the connection, its program has gone, though its process may go on with
      * another program: nobody can come back to the session. */

@@ -4,7 +4,7 @@
 
 A daemon that restarts keeps those locks for as long as this process lives. So `bye` is sent again
 until it has a reply, or until no daemon can have the locks any more. If the locks are to end only
-with the process, `ping` takes the place of `bye`.
+with the process, announce_exit() and `ping` take the place of `bye`.
 """
 
 import contextlib
@@ -15,6 +15,11 @@ from rlock._event import Event
 from rlock._request import RETRY_MAX, Request, now
 
 Wait = Callable[[float, Optional[Connection], int], None]  # seconds, connection, events
+
+
+def announce_exit(connection: Connection) -> None:
+    """Keeps lock.rest_after_loss from applying. Daemons before 0.7.0 ignore this."""
+    connection.send(None, "hello", {"exiting": True})
 
 
 class Farewell:
@@ -40,6 +45,8 @@ class Farewell:
         if self._last.method != "bye":
             connection.keep_open()
         connection.send(0, "hello", {"name": name})
+        if self._last.method != "bye":
+            announce_exit(connection)
         for request in (*self.unlocks, self._last):
             connection.send(request.id, request.method, request.params)
         return connection

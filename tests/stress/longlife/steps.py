@@ -60,6 +60,7 @@ class Steps:
             return client
         params = dice.some(0.7, session={"grace_ms": dice.duration()})
         params |= dice.some(0.15, until_closed=True, closes_for_good=True, until_exit=True)
+        params |= dice.some(0.15, exiting=True)
         params |= dice.some(0.15, leftover_pid=4711, leftover_command="sleep 600")
         if params:
             self.world.ask(client, "hello", **params)

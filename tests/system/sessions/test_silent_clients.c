@@ -245,6 +245,42 @@ START_TEST(test_another_process_with_the_pid_keeps_nothing)
 }
 END_TEST
 
+/* --- an orderly exit -------------------------------------------------------------------------- */
+
+static void silent_open_resting(void)
+{
+    scene_open_still(scene_open, "[lock]\nrest_after_loss = 1h\n");
+}
+
+static struct client *silent_lock_and_begin_exit(void)
+{
+    struct client *client = scene_client();
+    (void)silent_lock(client, /* until_exit= */ true);
+    client_tell(client, "hello", "{'exiting':true}");
+    client_expect_nothing(client);
+    return client;
+}
+
+START_TEST(test_an_orderly_exit_keeps_the_lock_and_is_no_crash)
+{
+    struct client *client = silent_lock_and_begin_exit();
+    silent_replace();
+    silent_expect_held();
+    client_close(client);
+    silent_expect_free();
+}
+END_TEST
+
+START_TEST(test_an_orderly_exit_does_not_excuse_the_next_connection)
+{
+    (void)silent_lock_and_begin_exit();
+    struct client *next = scene_client(), *other = scene_client();
+    (void)client_call(next, "hello", "{'name':'" NAMED_NAME "'}");
+    client_close(next);
+    AWAIT(member_is(client_call(other, "inspect", "{'key':'k'}"), "state", "resting"));
+}
+END_TEST
+
 Suite *test_silent_clients_suite(void)
 {
     Suite *suite = suite_create("silent_clients");
@@ -256,5 +292,8 @@ Suite *test_silent_clients_suite(void)
     tcase_add_test(tcase, test_the_process_ends_while_no_daemon_runs);
     tcase_add_test(tcase, test_closing_still_ends_the_session);
     tcase_add_test(tcase, test_another_process_with_the_pid_keeps_nothing);
+    tcase = scene_case(suite, "exiting", silent_open_resting);
+    tcase_add_test(tcase, test_an_orderly_exit_keeps_the_lock_and_is_no_crash);
+    tcase_add_test(tcase, test_an_orderly_exit_does_not_excuse_the_next_connection);
     return suite;
 }

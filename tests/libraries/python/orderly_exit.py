@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: MIT
+# SPDX-FileCopyrightText: The rlockd authors
+"""Tests which ends of a program count as a crash, for a daemon with lock.rest_after_loss."""
+
+import contextlib
+import unittest
+
+from stage import LONG, Case, ask, rlock, run_program, start_program, state, wait_until
+from test_exit import SLOW_EXIT, free
+
+LOCK = "import os, rlock; lock = rlock.try_lock('k') or sys.exit('held'); print('works')\n"
+
+
+class Exits(Case):
+    def setUp(self) -> None:
+        super().setUp()
+        self.addCleanup(free, "k")
+
+    def await_end(self) -> str:
+        wait_until(lambda: state() != "held")
+        return state()
+
+    def assert_next_run_gets_the_key(self) -> None:
+        rlock.lock("k", wait=LONG).acquire().release()
+
+    def test_orderly_exits(self) -> None:
+        for ending in ("pass", "sys.exit(1)", "raise OSError", "raise KeyboardInterrupt"):
+            self.assertEqual(run_program(LOCK + ending).stdout, b"works\n")
+            self.assertNotEqual(self.await_end(), "resting", ending)
+            self.assert_next_run_gets_the_key()
+
+    def test_crashes(self) -> None:
+        for ending in ("os.kill(os.getpid(), 9)", "os.kill(os.getpid(), 15)", "os._exit(0)"):
+            self.assertEqual(run_program(LOCK + ending, "-u").stdout, b"works\n")
+            self.assertEqual(self.await_end(), "resting", ending)
+            free("k")
+            self.assert_next_run_gets_the_key()
+
+    def test_exit_of_a_child_does_not_excuse_its_parent(self) -> None:
+        run_program(LOCK + "os.fork() or sys.exit(); os.wait(); os._exit(0)")
+        self.assertEqual(self.await_end(), "resting")
+
+    def test_exit_while_the_daemon_is_away(self) -> None:
+        program = start_program(
+            f"{SLOW_EXIT}rlock._request.PATIENCE = {LONG}\n"
+            'rlock.lock("k", ttl=3600).acquire()\n'
+            "wait = rlock._client._await_farewell\n"
+            "rlock._client._await_farewell = lambda *args: (pause(), wait(*args))\n"
+            "pause_in_finalizer()"
+        )
+
+        def go_on() -> None:
+            program.stdin.write(b"\n")
+            program.stdin.flush()
+            self.assertEqual(program.stdout.readline(), b"paused\n")
+
+        with program, contextlib.ExitStack() as stack:
+            stack.callback(program.kill)
+            self.assertEqual(program.stdout.readline(), b"paused\n")
+            ask("kill")
+            try:
+                go_on()
+            finally:
+                ask("start")
+            go_on()
+            self.assertEqual(state(), "held")
+            program.communicate(timeout=LONG)
+        self.assertNotEqual(self.await_end(), "resting")
+        self.assert_next_run_gets_the_key()
+
+
+if __name__ == "__main__":
+    unittest.main()

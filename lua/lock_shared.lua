@@ -17,7 +17,7 @@ local ARGUMENTS = {
     'ttl_ms',
     'n_fences',   -- how many fencing tokens to reserve
     'offer_ms',   -- how long free permits are kept for another host that has waited longer
-    'if_taken',   -- "queue", an age, "notify" or "quiet", see parts/taken.lua
+    'if_taken',   -- "queue", an age, "notify", "quiet" or "examine", see parts/taken.lua
     'inquiry_id', -- the inquiry for the holders if too few permits are free; 0: none
     'limit',      -- how many permits there are on all hosts; 0: any number
     'sent_ms',    -- the send time, by the caller's clock

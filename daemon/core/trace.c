@@ -250,6 +250,9 @@ static void trace_command(struct buf *out, enum effect_kind kind, const struct f
     if (command->is_quiet) {
         buf_printf(out, " quiet");
     }
+    if (command->examines) {
+        buf_printf(out, " examine");
+    }
     if (command->recovery_version != 0) {
         buf_printf(out, " restore");
     }

@@ -61,7 +61,9 @@ static void words_add_number(struct words *words, int64_t number)
 /* The age replaces "queue", so that the usual lock, of a free key, has no further argument. */
 static void script_call_add_if_taken(struct words *words, const struct fx_command *command)
 {
-    if (!command->may_queue) {
+    if (command->examines) {
+        words_add_text(words, "examine");
+    } else if (!command->may_queue) {
         words_add_text(words, command->is_quiet ? "quiet" : "notify");
     } else if (command->age_ms > 0) {
         words_add_number(words, command->age_ms);

@@ -8,12 +8,15 @@
 --     front   like queue, but at the front: the caller needs several permits to finish its turn
 --     notify  the caller only tries, and a holder should release a lease that lingers
 --     quiet   the caller only tries, and has notified the holders before
+--     examine the caller tries, but would wait for a key that no holder uses. So every holder gets
+--             its inquiry, and the reply has the field `resting`
 --
 -- In addition, a try can have an inquiry_id. The daemons whose leases can linger then respond when
 -- they have released what no client uses (daemon/core/turns/tries.h).
 
 local function may_queue(request)
-    return request.if_taken ~= 'notify' and request.if_taken ~= 'quiet'
+    local if_taken = request.if_taken
+    return if_taken ~= 'notify' and if_taken ~= 'quiet' and if_taken ~= 'examine'
 end
 
 -- Returns the fields `notified` and `inquired`.
@@ -33,7 +36,7 @@ local function notify_holders(request, text)
     local inquiry = 'inquiry ' .. request.inquiry_id .. ' ' .. own_instance
     local is_notified, n_inquired, was_inquired = false, 0, {}
     for _, value in ipairs(holders) do
-        if not (has_inquiry and can_linger(value)) then
+        if not (has_inquiry and (can_linger(value) or request.if_taken == 'examine')) then
             if not is_recall and notify(value, 'try', request.key) then
                 is_notified = true
             end
@@ -54,6 +57,8 @@ end
 local function answer_taken(request, text, remaining_ms)
     local is_foreign = not is_value(text) and not begins(text, OWN_PREFIX)
     local n_queued = may_queue(request) and queue_length(request)
+    local is_resting = request.if_taken == 'examine' and begins(text, RESTING)
     return TAKEN .. field('remaining_ms', remaining_ms) .. field('queued', n_queued)
-        .. field('foreign', is_foreign) .. notify_holders(request, text)
+        .. field('foreign', is_foreign) .. field('resting', is_resting)
+        .. notify_holders(request, text)
 end

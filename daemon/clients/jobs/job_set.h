@@ -36,7 +36,8 @@ struct job_set {
 
     size_t n_reads; /* requests for which Redis is being asked; see job_reply.h */
 
-    bool has_warned_of_zone; /* the log says that the zone of TZ is not installed */
+    bool has_warned_of_zone;        /* the log says that the zone of TZ is not installed */
+    bool has_warned_of_client_zone; /* the log says that a client has another zone */
 
     /* See skip_log.h. */
     struct skip *skips; /* the oldest comes first */

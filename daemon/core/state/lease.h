@@ -135,6 +135,7 @@ struct lease_command {
         uint64_t inquiry_id; /* the inquiry for the key's holders, see tries.h; 0: none */
         int64_t age_ms;      /* acquires: sets the place in the queue of hosts, see arrival.h */
         bool is_quiet;       /* the key's holders have had an inquiry, and get no other message */
+        bool examines;       /* every holder gets the inquiry, see tries.h */
         bool may_queue;      /* if the request fails, the lease joins the queue of hosts in Redis */
         bool is_prompted;    /* the request is made before the claims' retry intervals are over */
         bool is_offered;     /* another host has passed the key on to this host */

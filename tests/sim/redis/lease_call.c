@@ -83,7 +83,8 @@ bool lease_call_read(const struct world *world, const struct sim_call *call, int
     };
     if (script->kind == CALL_LOCK) {
         ret->may_queue = !lease_call_has_word(call, at + ARG_LOCK_IF_TAKEN, "notify") &&
-                         !lease_call_has_word(call, at + ARG_LOCK_IF_TAKEN, "quiet");
+                         !lease_call_has_word(call, at + ARG_LOCK_IF_TAKEN, "quiet") &&
+                         !lease_call_has_word(call, at + ARG_LOCK_IF_TAKEN, "examine");
     }
     if (strcmp(script->name, "refresh") == 0) {
         ret->may_shorten = call->argv[at + ARG_REFRESH_EXPIRY][0] == 's';

@@ -12,6 +12,7 @@
 #include "tests/lib/real/job.h"
 #include "tests/lib/skip.h"
 
+#include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
 
@@ -334,6 +335,163 @@ START_TEST(test_permanent_error_ends_the_wait)
 }
 END_TEST
 
+/* --- the period of a tick --------------------------------------------------------------------- */
+
+static int64_t wall_ms(const struct host *host)
+{
+    return member_int(json_object_get(client_query(host->pacer, "doctor"), "server"), "time_ms");
+}
+
+/* Requests the hourly job for a call that was made `age_ms` ago. */
+static struct run ask_for_tick(const struct host *host, int64_t age_ms)
+{
+    char terms[256];
+    snprintf(terms, sizeof(terms),
+             "'job':{'once_per_ms':3600000,'tick':{'at_ms':%" PRId64 ",'utc_offset_ms':0}}",
+             wall_ms(host) - age_ms);
+    return ask(host, terms);
+}
+
+/* The request arrives at 04:00, when its period is 30 seconds old. */
+static const struct {
+    int64_t age_ms;
+    bool runs;
+} ticks[] = {{20 * SECOND_MS, true}, {MINUTE_MS, false}, {DAY_MS, true}, {-DAY_MS, true}};
+
+START_TEST(test_tick_counts_for_its_own_period)
+{
+    jump_to(HOUR_MS);
+    struct run run = ask_for_tick(first, ticks[_i].age_ms);
+    if (!ticks[_i].runs) {
+        client_expect_error(run.client, run.id, 4, "unavailable");
+        run = ask_for_tick(second, 0);
+    }
+    expect_grant(run);
+    expect_cooldown_until(2 * HOUR_MS);
+}
+END_TEST
+
+START_TEST(test_late_repetition_gets_its_grant)
+{
+    jump_to(HOUR_MS - MINUTE_MS);
+    struct run run = expect_grant(ask_for_tick(first, 0));
+    int64_t at_ms = wall_ms(first);
+    pass_until(HOUR_MS);
+    connect_run(&run, first);
+    client_send(run.client,
+                "{'jsonrpc':'2.0','id':%d,'method':'lock','params':{'key':'job','job':"
+                "{'once_per_ms':3600000,'tick':{'at_ms':%" PRId64 ",'utc_offset_ms':0}}}}",
+                run.id, at_ms);
+    finish(expect_grant(run), 0);
+    expect_grant(ask(second, HOURLY));
+}
+END_TEST
+
+START_TEST(test_attempt_does_not_end_in_the_next_period)
+{
+    jump_to(HOUR_MS - MINUTE_MS);
+    proxy_hold_requests(first->proxy, true);
+    struct run run = ask(first, HOURLY ",'attempt_timeout_ms':60000");
+    client_expect_nothing(run.client);
+    fleet_skip_ms(start_ms + HOUR_MS - LEAD_MS + SECOND_MS - fleet_now_ms());
+    proxy_hold_requests(first->proxy, false);
+    client_expect_error(run.client, run.id, 4, "unavailable");
+}
+END_TEST
+
+static const struct {
+    const char *terms;
+    int n_warnings;
+} client_zones[] = {
+    {"'once_per_ms':86400000,'on_success':true,'tick':{'at_ms':1,'utc_offset_ms':-18000000}", 1},
+    {"'once_per_ms':86400000,'on_success':true,'tick':{'at_ms':1,'utc_offset_ms':0}", 0},
+    {"'once_per_ms':7200000,'on_success':true,'tick':{'at_ms':1,'utc_offset_ms':14400000}", 0},
+    {"'once_per_ms':3600000,'on_success':true,'tick':{'at_ms':1,'utc_offset_ms':19800000}", 0},
+    {"'once_per_ms':86400000,'tick':{'at_ms':1,'utc_offset_ms':-18000000}", 0},
+};
+
+START_TEST(test_other_zone_of_a_program_is_logged_once)
+{
+    char terms[256];
+    snprintf(terms, sizeof(terms), "'job':{%s}", client_zones[_i].terms);
+    expect_grant(ask(first, terms));
+    expect_skip(ask(first, terms));
+    ck_assert_int_eq(rlockd_log_count(first->rlockd, "another time zone"),
+                     client_zones[_i].n_warnings);
+}
+END_TEST
+
+/* --- what is left of an earlier period -------------------------------------------------------- */
+
+static void kill_host(struct host *host)
+{
+    host_stop(host, SIGKILL);
+}
+
+/* Redis notices that a daemon was killed, but not that its machine has stopped. */
+static const struct {
+    void (*end)(struct host *host); /* NULL: the run continues */
+    const char *terms;
+} overruns[] = {
+    {kill_host, HOURLY},       {kill_host, ON_SUCCESS}, {host_freeze, HOURLY},
+    {host_freeze, ON_SUCCESS}, {NULL, HOURLY},          {NULL, ON_SUCCESS},
+};
+
+START_TEST(test_earlier_run_is_an_obstacle_only_while_it_works)
+{
+    const char *terms = overruns[_i].terms;
+    jump_to(HOUR_MS - 2 * MINUTE_MS);
+    expect_grant(ask(first, terms));
+    pass_until(HOUR_MS);
+    if (overruns[_i].end == NULL) {
+        expect_skip(ask(second, terms));
+        ck_assert_int_gt(client_stat(first->pacer, "leases_held"), 0);
+        return;
+    }
+    overruns[_i].end(first);
+    struct run run = ask(second, terms);
+    client_expect_nothing(run.client);
+    fleet_await_message(run.client, TTL_MS + FLEET_SLACK_MS);
+    finish(expect_grant(run), 0);
+    expect_cooldown_until(2 * HOUR_MS);
+}
+END_TEST
+
+START_TEST(test_wait_ends_when_the_holder_proves_alive)
+{
+    struct run held = expect_grant(ask(first, ON_SUCCESS));
+    host_freeze(first);
+    struct run run = ask(second, ON_SUCCESS);
+    client_expect_nothing(run.client);
+    fleet_pass_ms(CHECK_MS);
+    client_expect_nothing(run.client);
+    host_thaw(first);
+    fleet_await_message(run.client, TTL_MS / 2);
+    expect_skip(run);
+    finish(held, 0);
+}
+END_TEST
+
+/* The host of the first run has a clock that is 20 seconds behind, or ahead. */
+START_TEST(test_cooldown_is_waited_out_only_if_it_is_an_earlier_one)
+{
+    bool is_earlier = _i == 0;
+    finish(expect_grant(ask(first, HOURLY)), 0);
+    probe_do(fleet.probe, "PEXPIRE job %d", 2 * HOUR_MS);
+    jump_to(is_earlier ? HOUR_MS - LEAD_MS : HOUR_MS - LEAD_MS - MINUTE_MS);
+    probe_do(fleet.probe, "PEXPIRE job %d", (is_earlier ? 20 : 40) * SECOND_MS);
+    struct run run = ask(second, HOURLY);
+    if (!is_earlier) {
+        expect_skip(run);
+        return;
+    }
+    client_expect_nothing(run.client);
+    fleet_await_message(run.client, 20 * SECOND_MS + FLEET_SLACK_MS);
+    expect_grant(run);
+    expect_cooldown_until(2 * HOUR_MS);
+}
+END_TEST
+
 /* --- outages during the run ------------------------------------------------------------------- */
 
 static const struct {
@@ -505,10 +663,10 @@ START_TEST(test_skip_without_a_run_is_logged)
 }
 END_TEST
 
-START_TEST(test_lease_of_a_dead_host_is_logged)
+START_TEST(test_long_lease_of_a_dead_host_is_logged)
 {
     jump_to(HOUR_MS - 2 * MINUTE_MS);
-    expect_grant(ask(first, HOURLY));
+    expect_grant(ask(first, HOURLY ",'ttl_ms':300000"));
     pass_until(HOUR_MS);
     host_stop(first, SIGKILL);
     expect_skip(ask(second, HOURLY));
@@ -554,6 +712,18 @@ Suite *test_job_locks_suite(void)
     tcase_add_loop_test(tcase, test_cooldown_covers_a_long_week, 0, 2);
     tcase_add_test(tcase, test_job_needs_a_named_session);
 
+    tcase = fleet_case(suite, "ticks", open_plain);
+    tcase_add_loop_test(tcase, test_tick_counts_for_its_own_period, 0, COUNT(ticks));
+    tcase_add_test(tcase, test_late_repetition_gets_its_grant);
+    tcase_add_test(tcase, test_attempt_does_not_end_in_the_next_period);
+    tcase_add_loop_test(tcase, test_other_zone_of_a_program_is_logged_once, 0, COUNT(client_zones));
+
+    tcase = fleet_case(suite, "leftovers", open_plain);
+    tcase_add_loop_test(tcase, test_earlier_run_is_an_obstacle_only_while_it_works, 0,
+                        COUNT(overruns));
+    tcase_add_test(tcase, test_wait_ends_when_the_holder_proves_alive);
+    tcase_add_loop_test(tcase, test_cooldown_is_waited_out_only_if_it_is_an_earlier_one, 0, 2);
+
     tcase = fleet_case(suite, "outages", open_plain);
     tcase_add_test(tcase, test_late_grant_does_not_move_the_cooldown);
     tcase_add_test(tcase, test_unanswered_attempt_runs_the_job);
@@ -570,7 +740,7 @@ Suite *test_job_locks_suite(void)
 
     tcase = fleet_case(suite, "skips", open_plain);
     tcase_add_loop_test(tcase, test_skip_without_a_run_is_logged, 0, COUNT(obstacles));
-    tcase_add_test(tcase, test_lease_of_a_dead_host_is_logged);
+    tcase_add_test(tcase, test_long_lease_of_a_dead_host_is_logged);
     tcase_add_test(tcase, test_skip_after_a_replacement_is_logged);
     tcase_add_loop_test(tcase, test_daemon_stops_before_or_during_a_check, 0, 2);
     return suite;

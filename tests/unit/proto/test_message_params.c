@@ -94,8 +94,11 @@ static void assert_integer_taken(const struct integer *row, const char *number, 
 static void assert_integer_refused(const struct integer *row, const char *number)
 {
     char fault[256];
-    snprintf(fault, sizeof(fault), "%s must be an integer from %lld to %lld%s", row->name,
-             (long long)row->min, (long long)row->max, row->is_nullable ? ", or null" : "");
+    bool has_advice =
+        strcmp(row->name, "job.once_per_ms") == 0 && strtod(number, NULL) > (double)row->max;
+    snprintf(fault, sizeof(fault), "%s must be an integer from %lld to %lld%s%s", row->name,
+             (long long)row->min, (long long)row->max, row->is_nullable ? ", or null" : "",
+             has_advice ? "; for a monthly job, use one day: 86400000" : "");
     parse_integer(row, number);
     draft_assert_refused(fault);
 }
@@ -523,6 +526,8 @@ static const struct {
 } invalid_jobs[] = {
     {"lock", "{'key':'a','job':{}}",
      "job.once_per_ms is missing; it must be an integer from 1000 to 604800000"},
+    {"lock", "{'key':'a','job':{'once_per_ms':1000,'tick':{'at_ms':1}}}",
+     "tick.utc_offset_ms is missing; it must be an integer from -93600000 to 93600000"},
     {"lock", "{'key':'a','job':{'once_per_ms':7000}}",
      "job.once_per_ms must be whole seconds that divide a day, or 7 days"},
     {"lock", "{'keys':['a']," JOB "}", "job needs an exclusive lock on one key"},

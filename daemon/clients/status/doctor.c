@@ -19,6 +19,7 @@
 #include "daemon/config/pending.h"
 #include "daemon/config/secret.h"
 #include "daemon/redis/survey.h"
+#include "proto/wire/period.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -42,6 +43,7 @@ static void doctor_print_self(struct print *print, const struct client_config *c
     print_member(print, "prefix", config->prefix, strlen(config->prefix));
     print_number(print, "database", config->database);
     print_number(print, "time_ms", clock_wall_ms());
+    print_number(print, "utc_offset_ms", period_utc_offset_ms(clock_wall_ms()));
 }
 
 /* Prints a member of any length, unless its text is NULL or empty. */
@@ -162,6 +164,7 @@ static void doctor_copy_answer(struct print *print, const json_t *result, int64_
     int64_t database = json_integer_value(json_object_get(result, "database"));
     int64_t time_ms = json_integer_value(json_object_get(result, "time_ms"));
     const json_t *prefix = json_object_get(result, "prefix");
+    const json_t *offset = json_object_get(result, "utc_offset_ms");
     size_t prefix_len = json_string_length(prefix);
     doctor_copy_text(print, result, "host", HOST_NAME_MAX);
     doctor_copy_text(print, result, "version", DOCTOR_VERSION_MAX);
@@ -169,6 +172,10 @@ static void doctor_copy_answer(struct print *print, const json_t *result, int64_
                  prefix_len <= MESSAGE_KEY_MAX ? prefix_len : 0);
     print_number(print, "database",
                  database >= 0 && database <= DOCTOR_DATABASE_MAX ? database : 0);
+    if (json_is_integer(offset) && json_integer_value(offset) >= -MESSAGE_UTC_OFFSET_MS_MAX &&
+        json_integer_value(offset) <= MESSAGE_UTC_OFFSET_MS_MAX) {
+        print_number(print, "utc_offset_ms", json_integer_value(offset));
+    }
     if (time_ms > 0 && time_ms < MESSAGE_FENCE_MAX) {
         int64_t now_ms = clock_wall_ms(), ahead_ms = 0;
         if (time_ms > now_ms) {

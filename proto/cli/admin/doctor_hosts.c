@@ -102,6 +102,30 @@ static void doctor_hosts_judge_names(struct doctor *doctor)
     }
 }
 
+/* One host is enough as an example. Daemons up to version 0.6.0 do not report their zone. */
+static void doctor_hosts_judge_zones(struct doctor *doctor)
+{
+    int64_t own_ms = reply_int(doctor->self, "utc_offset_ms", 0);
+    const json_t *daemon;
+    for (size_t i = 1; (daemon = doctor_facts_daemon(doctor->facts, i)) != NULL; i++) {
+        int64_t ahead_ms = reply_int(daemon, "utc_offset_ms", own_ms) - own_ms;
+        char name[DOCTOR_FACTS_NAME_CAP], age[TEXT_AGE_CAP];
+        if (ahead_ms == 0) {
+            continue;
+        }
+        findings_add(&doctor->findings, FINDINGS_ADVICE, "zone_differs",
+                     "the time zone of the daemon on %s is %s %s that of this daemon: a job with a "
+                     "period of more than an hour can run twice, or be skipped",
+                     doctor_facts_name(doctor->facts, daemon, name),
+                     text_age(ahead_ms > 0 ? ahead_ms : -ahead_ms, age),
+                     ahead_ms > 0 ? "ahead of" : "behind");
+        doctor_remedy(doctor, "give all hosts and their daemons one time zone, and restart the "
+                              "daemons whose zone has changed");
+        doctor_remedy(doctor, "nothing, if these hosts share no scheduled job");
+        return;
+    }
+}
+
 /* Hosts are also removed on purpose, and pods all the time, so this is one short note. */
 static void doctor_hosts_note_gone(struct doctor *doctor, const json_t *gone)
 {
@@ -152,6 +176,7 @@ void doctor_hosts_judge(struct doctor *doctor)
         doctor_hosts_judge_other(doctor, daemon);
     }
     doctor_hosts_judge_names(doctor);
+    doctor_hosts_judge_zones(doctor);
     if (json_is_true(json_object_get(doctor->facts, "has_more"))) {
         findings_add(&doctor->findings, FINDINGS_NOTE, "hosts_unchecked",
                      "only the first %zu other hosts were asked, so another host might have a "

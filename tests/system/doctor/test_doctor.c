@@ -339,6 +339,28 @@ START_TEST(test_another_time)
 }
 END_TEST
 
+START_TEST(test_another_zone)
+{
+    char zone[32];
+    struct tm local;
+    time_t now = time(NULL);
+    long behind_min = 5 * 60 - localtime_r(&now, &local)->tm_gmtoff / 60;
+    snprintf(zone, sizeof(zone), "ZZZ%c%ld:%02ld", behind_min < 0 ? '-' : '+',
+             labs(behind_min) / 60, labs(behind_min) % 60);
+    setenv("TZ", zone, 1);
+    (void)preload_begin("host", "RLOCK_TEST_HOST", 1);
+    setenv("RLOCK_TEST_HOST", "other-host", 1);
+    doctor_start_other("", "");
+    preload_end("RLOCK_TEST_HOST");
+    json_t *report = doctor_report(scene.rlockd->socket_path, 0);
+    doctor_expect_finding(report, "zone_differs", "advice");
+    char *said = doctor_says(scene.rlockd, 0);
+    ck_assert_msg(strstr(said, " is 5h0m behind that of this daemon") != NULL, "%s", said);
+    free(said);
+    json_decref(report);
+}
+END_TEST
+
 /* --- no daemon -------------------------------------------------------------------------------- */
 
 static const struct {
@@ -466,6 +488,7 @@ Suite *test_doctor_suite(void)
     tcase_add_test(tcase, test_sandbox);
     tcase_add_loop_test(tcase, test_stopped_daemon, 0, 2);
     tcase_add_test(tcase, test_another_time);
+    tcase_add_test(tcase, test_another_zone);
     tcase_add_loop_test(tcase, test_the_service, 0,
                         sizeof(doctor_services) / sizeof(doctor_services[0]));
     tcase_add_loop_test(tcase, test_error_of_the_last_start, 0,

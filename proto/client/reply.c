@@ -380,11 +380,26 @@ static int reply_pass_on(struct rlock_client *client, struct reply *reply)
     return r;
 }
 
+/* Whether a daemon of version 0.6.0 has refused a job only because of its tick. */
+static bool reply_refuses_tick(const struct reply *reply)
+{
+    return reply->flight.kind == FLIGHT_LOCK && reply->lock != NULL &&
+           !reply->lock->tick.is_refused && reply->error.code == RLOCK_E_INVALID_PARAMS &&
+           strstr(reply->error.message, "has no parameter \"tick\"") != NULL;
+}
+
 int reply_take(struct rlock_client *client, struct flight *flight, json_t *result,
                const struct rlock_error *error)
 {
     struct reply reply;
     reply_init(client, flight, result, error, &reply);
+    if (reply_refuses_tick(&reply)) {
+        if (!reply.lock->is_cancelled) {
+            reply.lock->tick.is_refused = true;
+            return send_again(client, flight, reply.lock);
+        }
+        error_set(&reply.error, RLOCK_E_CANCELLED, NULL);
+    }
     flight_remove(&client->flights, flight);
     return reply_pass_on(client, &reply);
 }

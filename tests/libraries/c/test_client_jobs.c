@@ -13,6 +13,8 @@
 #include "tests/lib/real/job.h"
 
 #include <errno.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 Suite *test_client_jobs_suite(void);
 
@@ -193,13 +195,44 @@ START_TEST(test_a_result_outlasts_minutes_without_its_daemon)
 }
 END_TEST
 
+/* The client has been connected, but has not noticed the daemon's end before the call. */
+START_TEST(test_a_call_waits_90_seconds_for_its_daemon)
+{
+    int64_t ahead_ms = 0;
+    rlockd_signal(scene.rlockd, SIGKILL);
+    (void)rlockd_wait(scene.rlockd);
+    own_clock_stop(0);
+    int64_t called_at_ms = await_now_ms();
+    ck_assert_int_eq(rlock_lock_start(client, "k", &daily, &lock), 0);
+    while (rlock_dispatch(client) == 0 && rlock_state(lock) == RLOCK_WAITING) {
+        ck_assert_int_lt(await_now_ms() - called_at_ms, 90000);
+        ahead_ms += 500;
+        own_clock_stop(ahead_ms);
+    }
+    ck_assert_int_ge(await_now_ms() - called_at_ms, 90000);
+    ck_assert_str_eq(rlock_reason(lock), "disconnected");
+    start_daemon();
+}
+END_TEST
+
 /* --- a fake daemon ---------------------------------------------------------------------------- */
 
 static struct fake_daemon fake;
 static int64_t request_id;
+static int64_t before_call_ms;
+
+static int64_t wall_ms(void)
+{
+    struct timespec now;
+    ck_assert_int_eq(clock_gettime(CLOCK_REALTIME, &now), 0);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
 
 static void request_from_fake(void)
 {
+    ck_assert_int_eq(setenv("TZ", "WEST+3:30", 1), 0);
+    tzset();
+    before_call_ms = wall_ms();
     fake_daemon_open(&fake);
     ck_assert_int_eq(rlock_open(fake.path, LONG_MS, &client), 0);
     fake_daemon_accept(&fake);
@@ -257,6 +290,93 @@ START_TEST(test_only_a_waiting_request_is_resent_as_a_job)
 }
 END_TEST
 
+/* Returns a member of the last request, which must have it. */
+static int64_t sent_number(const char *name)
+{
+    const char *member = strstr(fake.request, name);
+    ck_assert_msg(member != NULL, "%s", fake.request);
+    return strtoll(member + strlen(name), NULL, 10);
+}
+
+START_TEST(test_each_repetition_has_the_time_of_the_call)
+{
+    int64_t at_ms = sent_number("\"tick\":{\"at_ms\":");
+    ck_assert_int_ge(at_ms, before_call_ms);
+    ck_assert_int_le(at_ms, wall_ms());
+    AWAIT(wall_ms() > at_ms);
+    ck_assert_int_eq(setenv("TZ", "UTC0", 1), 0);
+    tzset();
+    restart_fake();
+    (void)fake_daemon_expect(&fake, "\"job\"");
+    ck_assert_int_eq(sent_number("\"at_ms\":"), at_ms);
+    ck_assert_int_eq(sent_number("\"utc_offset_ms\":"), -210 * MINUTE_MS);
+}
+END_TEST
+
+/* Replies like the daemon of version 0.6.0. */
+static void refuse_tick(int64_t id)
+{
+    fake_daemon_reply(&fake, id,
+                      "\"error\":{\"code\":-32602,\"data\":{\"reason\":\"invalid_params\"},"
+                      "\"message\":\"job has no parameter \\\"tick\\\"\"}");
+}
+
+static int64_t expect_job_without_tick(void)
+{
+    int64_t id = fake_daemon_expect(&fake, "\"once_per_ms\"");
+    ck_assert_ptr_null(strstr(fake.request, "tick"));
+    return id;
+}
+
+START_TEST(test_a_refused_tick_causes_no_event)
+{
+    struct news *news = news_of(client);
+    own_clock_stop(MINUTE_MS);
+    refuse_tick(request_id);
+    ck_assert_int_eq(rlock_dispatch(client), 0);
+    ck_assert_int_eq(rlock_state(lock), RLOCK_WAITING);
+    fake_daemon_grant(&fake, expect_job_without_tick(), 30000, await_now_ms() + DAY_MS);
+    ck_assert_int_le(sent_number("\"wait_ms\":"), 30000);
+    (void)news_expect(client, news, RLOCK_EVENT_GRANTED);
+    rlock_on_event(client, NULL, NULL);
+    free(news);
+}
+END_TEST
+
+START_TEST(test_a_blocking_call_outlasts_a_refused_tick)
+{
+    pid_t daemon = scratch_fork();
+    if (daemon == 0) {
+        refuse_tick(fake_daemon_expect(&fake, "\"tick\""));
+        fake_daemon_grant(&fake, expect_job_without_tick(), 30000, await_now_ms() + DAY_MS);
+        _exit(0);
+    }
+    ck_assert_int_eq(request_run(&daily), 0);
+    ck_assert(rlock_sure(lock));
+    ck_assert_int_eq(waitpid(daemon, NULL, 0), daemon);
+}
+END_TEST
+
+/* A repetition could use up the period without a run. */
+START_TEST(test_a_withdrawn_call_is_not_repeated_without_its_tick)
+{
+    int64_t id;
+    if (_i == 0) {
+        ck_assert_int_eq(rlock_cancel(lock), 0);
+    } else {
+        rlock_free(lock);
+    }
+    (void)fake_daemon_expect(&fake, _i == 0 ? "\"cancel\"" : "\"unlock\"");
+    refuse_tick(request_id);
+    ck_assert_int_eq(rlock_dispatch(client), 0);
+    ck_assert_int_eq(rlock_call_start(client, "ping", NULL, &id), 0);
+    (void)fake_daemon_expect(&fake, "\"ping\"");
+    if (_i == 0) {
+        ck_assert_str_eq(rlock_reason(lock), "cancelled");
+    }
+}
+END_TEST
+
 /* The validity of the grant has passed, so the unlock must find the report in the socket. */
 START_TEST(test_an_unlock_waits_for_the_renewed_lease)
 {
@@ -287,12 +407,17 @@ Suite *test_client_jobs_suite(void)
     tcase_add_test(tcase, test_a_success_needs_no_redis);
     tcase_add_test(tcase, test_a_run_outlasts_minutes_without_its_daemon);
     tcase_add_test(tcase, test_a_result_outlasts_minutes_without_its_daemon);
+    tcase_add_test(tcase, test_a_call_waits_90_seconds_for_its_daemon);
     suite_add_tcase(suite, tcase);
 
     tcase = tcase_create("fake daemon");
     tcase_add_checked_fixture(tcase, request_from_fake, close_fake);
     tcase_add_test(tcase, test_an_old_daemon_is_named);
     tcase_add_test(tcase, test_only_a_waiting_request_is_resent_as_a_job);
+    tcase_add_test(tcase, test_each_repetition_has_the_time_of_the_call);
+    tcase_add_test(tcase, test_a_refused_tick_causes_no_event);
+    tcase_add_test(tcase, test_a_blocking_call_outlasts_a_refused_tick);
+    tcase_add_loop_test(tcase, test_a_withdrawn_call_is_not_repeated_without_its_tick, 0, 2);
     tcase_add_test(tcase, test_an_unlock_waits_for_the_renewed_lease);
     suite_add_tcase(suite, tcase);
     return suite;

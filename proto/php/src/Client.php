@@ -23,6 +23,8 @@ final class Client
     /** Outlasts a default failover together with its stall. */
     private const JOB_WAIT_SECONDS = 90.0;
 
+    private const DAY_MS = 86_400_000.0;
+
     private readonly string $socket;
 
     /**
@@ -123,7 +125,8 @@ final class Client
      * @param bool $onSuccess count only a successful run for the period
      * @param ?float $ttl as for lock(). By default, the daemon chooses up to 10 minutes.
      * @throws LostException if the lock was lost. An exception of $work takes precedence.
-     * @throws UnavailableException if an outage outlasts the wait, or as for Lock::run()
+     * @throws UnavailableException if an outage outlasts the wait or the period, or as for
+     *     Lock::run()
      * @throws RlockException if the daemon refuses the request, or is older than 0.6.0
      */
     public function runJob(
@@ -139,6 +142,8 @@ final class Client
         $wait = self::JOB_WAIT_SECONDS;
         try {
             $job = Seconds::toParams(compact('oncePer', 'overdue')) + ['on_success' => $onSuccess];
+            self::checkLongPeriod($job['once_per_ms'] ?? INF);
+            $job['tick'] = self::readTick();
             $params = compact('key', 'job') + Seconds::toParams(compact('wait', 'ttl', 'maxHold'));
             $params += array_filter(compact('note'), is_string(...));
             // Only a renewal reveals the long ttl. The report stays readable if the daemon ends.
@@ -179,5 +184,26 @@ final class Client
         } catch (RlockException $failure) {
             throw $failure->addKeys($key);
         }
+    }
+
+    /** The daemon refuses such a period, too, but cannot give advice in seconds. */
+    private static function checkLongPeriod(float $periodMs): void
+    {
+        if ($periodMs > self::DAY_MS && $periodMs !== 7 * self::DAY_MS) {
+            $problem = 'oncePer must be whole seconds that divide a day, or 7 days;'
+                . ' for a monthly job, use 86400 (one day)';
+            throw new RlockException('invalid_params', $problem);
+        }
+    }
+
+    /**
+     * Returns the time of a job's call. The daemon counts the run for the period of that time.
+     *
+     * @return array{at_ms: int, utc_offset_ms: int}
+     */
+    private static function readTick(): array
+    {
+        $now = new \DateTimeImmutable();
+        return ['at_ms' => (int) $now->format('Uv'), 'utc_offset_ms' => $now->getOffset() * 1000];
     }
 }

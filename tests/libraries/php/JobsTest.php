@@ -90,6 +90,15 @@ final class JobsTest extends Stage
         }
     }
 
+    public function testAMonthlyJobIsAdvisedToUseADay(): void
+    {
+        $run = fn () => $this->one->client->runJob('a', fn () => null, 30 * self::DAY);
+        $failure = self::failure(RlockException::class, $run);
+        self::assertSame('invalid_params', $failure->reason);
+        self::assertStringContainsString('for a monthly job, use 86400', $failure->getMessage());
+        self::assertTrue($this->one->client->runJob('a', fn () => null, 7 * self::DAY));
+    }
+
     public function testAnOutageOfRedisIsNeitherAFailureNorASkip(): void
     {
         self::assertTrue($this->one->client->runJob('a', fn () => $this->redis->kill(), self::DAY));
@@ -140,6 +149,70 @@ final class JobsTest extends Stage
         $script->expect('works');
         $this->one->daemon->kill();
         self::assertEqualsWithDelta(700, (int) $script->finish(), 100);
+    }
+
+    public static function waitsForTheDaemon(): array
+    {
+        $job = '$client->runJob("a", fn () => null, 86400);';
+        return [
+            'a job' => ['$client->inspect("a");', $job, 90],
+            'a job that was never connected' => ['', $job, 5],
+            'a lock' => ['$client->inspect("a");', '$client->lock("a", wait: 90);', 60],
+        ];
+    }
+
+    /**
+     * Only the pauses of the script advance its clock.
+     *
+     * @dataProvider waitsForTheDaemon
+     */
+    public function testTheWaitForTheDaemon(string $before, string $call, int $seconds): void
+    {
+        $script = $this->one->php('$now = 0;
+            eval(\'namespace Rlock\Internal;
+                function hrtime() { return $GLOBALS["now"] * 1e3; }
+                function usleep($time) { $GLOBALS["now"] += $time; }\');'
+            . $before . 'echo "ready\n"; fgets(STDIN);
+            try { ' . $call . ' } catch (Rlock\UnavailableException) { echo round($now / 1e6); }');
+        $script->expect('ready');
+        $this->one->daemon->kill();
+        self::assertSame("$seconds", $script->finish());
+    }
+
+    public function testEachRepetitionHasTheTimeOfTheCall(): void
+    {
+        $server = $this->one->replaceDaemon();
+        $before = floor(microtime(true) * 1000);
+        $this->one->php('date_default_timezone_set("Asia/Kolkata");
+            (new Rlock\Client(timeout: 60))->runJob("a", fn () => null, 60);');
+        $readTick = fn () => self::firstRequest(stream_socket_accept($server, self::LONG))
+            ['params']['job']['tick'];
+        $tick = $readTick();
+        self::assertGreaterThanOrEqual($before, $tick['at_ms']);
+        self::assertLessThanOrEqual(microtime(true) * 1000, $tick['at_ms']);
+        self::assertSame(330 * 60_000, $tick['utc_offset_ms']);
+        self::assertSame($tick, $readTick());
+    }
+
+    /** The daemon of version 0.6.0 does not know the parameter. */
+    public function testARefusedTickIsLeftOut(): void
+    {
+        $script = $this->one->php('fgets(STDIN);
+            (new Rlock\Client(timeout: 60))->runJob("a", fn () => print("ran"), 86400);');
+        $server = $this->one->replaceDaemon();
+        $script->proceed();
+        $connection = stream_socket_accept($server, self::LONG);
+        $request = self::firstRequest($connection);
+        $error = ['message' => 'job has no parameter "tick"'];
+        $error['data'] = ['reason' => 'invalid_params'];
+        fwrite($connection, json_encode(['id' => $request['id'], 'error' => $error]) . "\n");
+        fgets($connection); // until_exit
+        $job = json_decode(fgets($connection), true)['params']['job'];
+        self::assertSame(['once_per_ms' => self::DAY * 1000, 'on_success' => false], $job);
+        fclose($server);
+        fclose($connection);
+        $this->one->startDaemon();
+        self::assertSame('ran', $script->finish());
     }
 
     public function testAnOldDaemonIsNamed(): void

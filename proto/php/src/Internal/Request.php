@@ -175,6 +175,18 @@ final class Request
         return json_encode($message + ['params' => $params], JSON_THROW_ON_ERROR) . "\n";
     }
 
+    /**
+     * Returns whether a daemon of version 0.6.0 has refused a job only because of its tick.
+     *
+     * @param Message $reply
+     */
+    public function isTickRefused(array $reply): bool
+    {
+        return isset($this->params['job']['tick'], $reply['error'])
+            && $reply['error']['data']['reason'] === 'invalid_params'
+            && str_contains($reply['error']['message'], 'has no parameter "tick"');
+    }
+
     /** @param Message $reply */
     public function answer(array $reply): void
     {

@@ -416,7 +416,7 @@ final class Session
             // The clock is read first, so that a process that was paused still reads its reply.
             $isLate = Seconds::now() >= $deadline;
             if (!$this->isConnected()) {
-                $this->awaitDaemon($deadline, $request->timeout);
+                $this->awaitDaemon($request, $deadline);
             }
             // A signal handler can have read the reply in the meantime.
             $receive = fn (): bool => $request->reply !== null || $this->receive();
@@ -457,10 +457,14 @@ final class Session
     }
 
     /** Tries to connect until the deadline, but not for long if no daemon has ever replied. */
-    private function awaitDaemon(float $deadline, float $timeout): void
+    private function awaitDaemon(Request $request, float $deadline): void
     {
-        $patience = $this->defaultWait === null ? $timeout : self::MAX_RESTART_SECONDS;
-        $deadline = min($deadline, Seconds::now() + max($patience, $timeout));
+        $patience = match (true) {
+            $this->defaultWait === null => $request->timeout,
+            $request->isJob() => $request->wait($this->defaultWait),
+            default => self::MAX_RESTART_SECONDS,
+        };
+        $deadline = min($deadline, Seconds::now() + max($patience, $request->timeout));
         if ($this->connection !== null) {
             Platform::pause(self::RECONNECT_MICROSECONDS);
         }
@@ -580,6 +584,9 @@ final class Session
             $request?->notify($message);
         } elseif ($id === self::HELLO_ID) {
             $this->handleHello($message);
+        } elseif (isset($this->table[$id]) && $this->table[$id]->isTickRefused($message)) {
+            unset($this->table[$id]->params['job']['tick']);
+            $this->send($this->table[$id]);
         } else {
             $request?->answer($message);
             if ($request?->method !== 'lock') {

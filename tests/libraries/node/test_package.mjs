@@ -129,6 +129,15 @@ test("the files of version 0.4.0 can be loaded by their paths", () => {
     }`);
 });
 
+test("a lock works if `onread` gets another buffer than its own, as in Bun", () => {
+  run(`
+    const net = require("node:net");
+    const { connect } = net;
+    net.connect = ({ path, onread }) =>
+      connect({ path, onread: { ...onread, buffer: Buffer.alloc(onread.buffer.length) } });
+    await require("rlock").withLock("k", () => {});`);
+});
+
 test("a copy of rlock.mjs works alone, and obeys the double", () => {
   cpSync("proto/node/rlock.mjs", `${project}/copy.mjs`);
   run(`

@@ -169,6 +169,7 @@ testBoth("a job", async (api, tap) => {
     const beganMs = performance.now();
     assert(await api.runJob(key, { ...DAILY, ...options }, (held) => assert(held.valid())));
     const { wait_ms: waitMs, ...sent } = tap.sent("lock").at(-1);
+    delete sent.job.tick; // see test_jobs.mjs
     assert.deepEqual(sent, { key, job, ...params });
     assert(waitMs >= 90_000 - (performance.now() - beganMs) && waitMs <= 90_001, `${waitMs}`);
   }

@@ -26,6 +26,7 @@ const GRANT = { result: FakeDaemon.grant(60 * LONG_MS) };
 const mustNotRun = () => assert.fail("the job has run");
 /** @param {string} reason @param {string} message */
 const refusal = (reason, message) => ({ error: { message, data: { reason } } });
+const NO_TICK = refusal("invalid_params", 'job has no parameter "tick"');
 
 /** @param {import("node:test").TestContext} t @param {Record<string, object>} replies By method. */
 async function openFake(t, replies) {
@@ -92,6 +93,8 @@ test("an invalid argument is named, and locks nothing", async (t) => {
   for (const overdueMs of [0, 999, 401 * DAILY.oncePerMs, Infinity]) {
     await refuses({ ...DAILY, overdueMs }, /^overdueMs must be from 1 second to 400 days/);
   }
+  await refuses({ oncePerMs: 30 * DAILY.oncePerMs }, /; for a monthly job, use 86400000 \(1 day\)$/);
+  await refuses({ oncePerMs: 7000 }, /, not 7000$/);
   await refuses(undefined, /^oncePerMs must be/);
   await refuses({ ...DAILY, onSuccess: "no" }, /^onSuccess must be/);
   await refuses({ ...DAILY, waitMs: 1 }, /has no option waitMs/);
@@ -106,6 +109,54 @@ test("an older daemon causes an error that names the version", async (t) => {
   const error = await failureOf(() => client.runJob("k", DAILY, mustNotRun));
   assert.match(error.message, /scheduled jobs need rlockd 0\.6\.0 or later \[key "k"\]$/);
   await assert.rejects(runJob("k", { ...DAILY, ttlMs: 1 }, mustNotRun), /ttl_ms must be/);
+});
+
+/** Waits for a daemon's nth request for a lock. @param {FakeDaemon} daemon @param {number} n */
+async function nthLock(daemon, n) {
+  const find = () => daemon.requests.filter(({ method }) => method === "lock")[n - 1];
+  await waitUntil(find);
+  return find();
+}
+
+test("a job repeats the time and zone of its call, whatever a test has faked", async (t) => {
+  const zone = process.env.TZ;
+  t.after(() => (process.env.TZ = zone));
+  process.env.TZ = "Pacific/Marquesas";
+  const daemon = await openFake(t, { lock: false });
+  const startMs = Date.now();
+  t.mock.method(Date, "now", () => startMs - 5000);
+  t.mock.method(Date.prototype, "getTimezoneOffset", () => 0);
+  const job = daemon.client.runJob("k", DAILY, mustNotRun);
+  t.mock.restoreAll();
+  const endMs = Date.now();
+  const { tick } = (await nthLock(daemon, 1)).params.job;
+  assert(startMs <= tick.at_ms && tick.at_ms <= endMs);
+  assert.equal(tick.utc_offset_ms, -9.5 * 3_600_000);
+
+  await waitUntil(() => Date.now() > endMs);
+  daemon.socket.destroy();
+  const { id, params } = await nthLock(daemon, 2);
+  assert.deepEqual(params.job.tick, tick);
+  daemon.say({ id, ...refusal("unavailable", "the period has ended") });
+  await assert.rejects(job, { code: "unavailable", message: /the period has ended/ });
+});
+
+test("a job omits its tick for the daemon of 0.6.0", async (t) => {
+  const daemon = await openFake(t, { lock: false });
+  const job = daemon.client.runJob("k", DAILY, () => {});
+  daemon.say({ id: (await nthLock(daemon, 1)).id, ...NO_TICK });
+  assert.deepEqual((await nthLock(daemon, 2)).params.job, { once_per_ms: DAILY.oncePerMs });
+  daemon.socket.destroy();
+  const { id, params } = await nthLock(daemon, 3);
+  assert.deepEqual(params.job, { once_per_ms: DAILY.oncePerMs });
+  daemon.say({ id, ...GRANT });
+  assert.equal(await job, true);
+});
+
+test("a job repeats a refused request only once", async (t) => {
+  const { client, requests } = await openFake(t, { lock: NO_TICK });
+  await assert.rejects(client.runJob("k", DAILY, mustNotRun), { code: "invalid_params" });
+  assert.equal(requests.filter(({ method }) => method === "lock").length, 2);
 });
 
 test("a running job sends nothing that an older daemon would refuse", async (t) => {

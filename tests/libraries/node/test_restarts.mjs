@@ -337,6 +337,46 @@ test("an unlock that an earlier daemon might have carried out succeeds", async (
 
 // --- long outages, and scheduled jobs ------------------------------------------------------------
 
+for (const awayMs of [0, 50_000, 2 * MINUTE_MS]) {
+  test(`a job waits 90 s for a daemon that has been away for ${awayMs} ms`, async (t) => {
+    const client = openClient(t);
+    await client.call("ping");
+    askSync("kill");
+    await idle(awayMs);
+    const early = client.runJob(`early after ${awayMs}`, DAILY, () => {});
+    const plain = client.lock("k", { waitMs: Infinity });
+    const [hasEarlyEnded, hasPlainEnded] = [early, plain].map(observe);
+    await idle(5000);
+    const late = client.runJob(`late after ${awayMs}`, DAILY, () => {});
+    observe(late);
+    await idle(57_000);
+    const endsAt62 = [hasPlainEnded(), hasEarlyEnded()];
+    await idle(27_000);
+    const endsAt89 = hasEarlyEnded();
+    await idle(3000);
+    const endsAt92 = hasEarlyEnded();
+    askSync("start");
+    assert.deepEqual([endsAt62, endsAt89, endsAt92], [[true, false], false, true]);
+    await assert.rejects(early, { code: "unavailable", message: /^no rlockd at/ });
+    assert.equal(await finish(late), true);
+  });
+}
+
+test("a job waits only 5 s if its client has never been connected", async (t) => {
+  const [fresh, reopened] = [openClient(t), openClient(t)];
+  await reopened.call("ping");
+  await reopened.close(); // as the module does itself if many clients are idle
+  askSync("kill");
+  const jobs = [fresh, reopened].map((client) => client.runJob("reopened", DAILY, () => {}));
+  const observers = jobs.map(observe);
+  await idle(7000);
+  const haveEnded = observers.map((hasEnded) => hasEnded());
+  askSync("start");
+  assert.deepEqual(haveEnded, [true, false]);
+  await assert.rejects(jobs[0], { code: "unavailable" });
+  assert.equal(await finish(jobs[1]), true);
+});
+
 test("a job keeps its lock through minutes without a daemon", async (t) => {
   const job = openClient(t).runJob("long", DAILY, async (held) => {
     await waitUntil(async () => Number((await redis("PTTL", "long")).slice(1)) > 5 * MINUTE_MS);

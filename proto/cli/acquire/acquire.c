@@ -4,6 +4,7 @@
 #include "proto/cli/acquire/acquire.h"
 
 #include "proto/cli/acquire/job_skip.h"
+#include "proto/cli/base/value.h"
 #include "proto/cli/process/nested.h"
 #include "proto/cli/query/daemon_info.h"
 #include "proto/cli/query/no_daemon.h"
@@ -21,7 +22,12 @@ static bool acquire_has_pool(const struct acquire *acquire)
 /* Whether the loop repeats requests that do not wait, instead of waiting in the daemon's queue. */
 static bool acquire_repeats(const struct acquire *acquire)
 {
-    return acquire_has_pool(acquire) || retry_is_scheduled(acquire->args);
+    return acquire_has_pool(acquire) || schedule_is_job(acquire->args);
+}
+
+static bool acquire_is_past_deadline(const struct acquire *acquire)
+{
+    return clock_now_ms() >= schedule_deadline_ms(&acquire->retry.schedule);
 }
 
 /* Between two attempts, a pool has a connection of its own, and messages name the pool's key. */
@@ -102,6 +108,29 @@ static enum acquire_state acquire_fail(struct acquire *acquire, const struct rlo
     return ACQUIRE_FAILED;
 }
 
+/* Gives up because the period of --once-per has ended during an attempt. A grant would now repeat
+ * the job, and its cooldown would reach into the next period. */
+static enum acquire_state acquire_miss_period(struct acquire *acquire)
+{
+    const struct args *args = acquire->args;
+    struct request *request = &acquire->request;
+    char what[REFUSAL_BEGIN_CAP], length[VALUE_TIME_CAP];
+    if (request->state == REQUEST_GRANTED) {
+        rlock_set_exit_status(request->lock, EX_UNAVAILABLE);
+        (void)!rlock_unlock_start(request->lock); /* otherwise the end of rlock releases it */
+    } else if (request->state == REQUEST_PENDING) {
+        rlock_free(request->lock);
+        request->state = REQUEST_REFUSED;
+    }
+    if (args->standby_ms != 0 && acquire->failure.code == RLOCK_E_HELD) {
+        return acquire_fail(acquire, &acquire->failure);
+    }
+    text_warn("%sthe period of --once-per %s has ended before the daemon granted the lock",
+              refusal_begin(args->operand, what), value_print_time(args->once_per_ms, length));
+    acquire->status = EX_UNAVAILABLE;
+    return ACQUIRE_FAILED;
+}
+
 static enum acquire_state acquire_begin_pause(struct acquire *acquire)
 {
     standby_begin(&acquire->standby, &acquire->retry, acquire->link, &acquire->failure);
@@ -155,6 +184,7 @@ static enum acquire_state acquire_poll(struct acquire *acquire, int64_t until_ms
 {
     struct link *link = acquire_link(acquire);
     struct pollfd signals = {.fd = acquire->signals->fd, .events = POLLIN};
+    int64_t deadline_ms = schedule_deadline_ms(&acquire->retry.schedule);
     bool is_alive = true;
     if (acquire->state == ACQUIRE_PAUSE) {
         link_wait(link, until_ms, &signals, 1);
@@ -163,7 +193,7 @@ static enum acquire_state acquire_poll(struct acquire *acquire, int64_t until_ms
         link_wait(link, limit_ms, &signals, 1);
         is_alive = link->state != LINK_AWAY || clock_now_ms() < limit_ms;
     } else {
-        is_alive = link_watch(link, until_ms, &signals, 1);
+        is_alive = link_watch(link, clock_earlier(until_ms, deadline_ms), &signals, 1);
     }
     if (refusal_is_interrupted(acquire->signals, acquire_args(acquire)->operand,
                                &acquire->status)) {
@@ -180,7 +210,7 @@ static enum acquire_state acquire_poll(struct acquire *acquire, int64_t until_ms
 static int acquire_open(struct acquire *acquire)
 {
     struct link *link = acquire_link(acquire);
-    link->hang_not_before_ms = acquire->retry.until_ms;
+    link->hang_not_before_ms = acquire->retry.schedule.until_ms;
     acquire->job->call_id = 0;
     int code = link_open(link, LINK_HANG_MS);
     if (code == 0 && acquire->args->rest[0] != NULL) {
@@ -203,7 +233,7 @@ static bool acquire_needs_hello(const struct acquire *acquire)
         return acquire_is_resuming(acquire);
     }
     /* This waits out a hang, from which nested_find() would conclude that no outer lock exists. */
-    if (args->is_nested && retry_is_scheduled(args)) {
+    if (args->is_nested && schedule_is_job(args)) {
         return true;
     }
     return daemon_info_find_new_option(args) != NULL ||
@@ -290,7 +320,8 @@ static enum acquire_state acquire_choose(struct acquire *acquire)
         text_queue_warnings(); /* a blocked message must not delay the supervision of a lock */
     }
     if (!acquire_has_pool(acquire)) {
-        bool awaits_ping = acquire->args->once_per_ms != 0 && acquire->link->ping_id != 0;
+        bool awaits_ping = acquire->args->once_per_ms != 0 && acquire->link->ping_id != 0 &&
+                           !acquire_is_past_deadline(acquire);
         return awaits_ping ? acquire_poll(acquire, CLOCK_NEVER_MS) : ACQUIRE_ASK;
     }
     if (pool->link.state == LINK_ENDED) {
@@ -310,12 +341,15 @@ static enum acquire_state acquire_choose(struct acquire *acquire)
 static enum acquire_state acquire_ask(struct acquire *acquire)
 {
     struct link *link = acquire->link;
+    if (!schedule_confirm_period(&acquire->retry.schedule)) {
+        return acquire_miss_period(acquire);
+    }
     acquire_handle_signals(acquire);
     if (link->state == LINK_CLOSED && acquire_open(acquire) != 0) {
         return acquire_retry(acquire, &link->error);
     }
     job_report_declare(acquire->job, link);
-    (void)job_report_declare_period(acquire->job, link, acquire->retry.period.end_ms);
+    (void)job_report_declare_period(acquire->job, link, acquire->retry.schedule.period.end_ms);
     if (acquire_is_resuming(acquire)) {
         refusal_resume_wait(&acquire->wait, acquire->retry.pid);
     } else {
@@ -359,7 +393,8 @@ static enum acquire_state acquire_wait(struct acquire *acquire)
     const struct request *request = &acquire->request;
     struct link *link = acquire->link;
     if (request->state == REQUEST_GRANTED && (request->lock == NULL || link_is_open(link))) {
-        return ACQUIRE_GRANTED;
+        return schedule_confirm_period(&acquire->retry.schedule) ? ACQUIRE_GRANTED
+                                                                 : acquire_miss_period(acquire);
     }
     if (request->state == REQUEST_REFUSED) {
         return acquire_on_refusal(acquire, &request->error);
@@ -370,6 +405,9 @@ static enum acquire_state acquire_wait(struct acquire *acquire)
     if (acquire->wait.outer_key != NULL) {
         acquire->status = nested_refuse(acquire->args, acquire->wait.outer_key);
         return ACQUIRE_FAILED;
+    }
+    if (acquire_is_past_deadline(acquire)) {
+        return acquire_miss_period(acquire);
     }
     if (acquire_repeats(acquire)) {
         return acquire_poll(acquire, CLOCK_NEVER_MS);
@@ -384,7 +422,7 @@ static enum acquire_state acquire_pause(struct acquire *acquire)
     if (next == ACQUIRE_FAILED || clock_now_ms() < standby_plan(standby, acquire->pause_until_ms)) {
         return next;
     }
-    if (retry_is_period_over(&acquire->retry)) {
+    if (schedule_is_period_over(&acquire->retry.schedule)) {
         return acquire_fail(acquire, &acquire->failure);
     }
     return ACQUIRE_CONNECT;

@@ -3,14 +3,21 @@
 #pragma once
 
 /*
- * The loop in which `run`, `hold` and `take` acquire a lock. A plain key is a pool with one choice,
- * and a plain wait is a retry with one attempt.
+ * The loop in which `run`, `hold` and `take` acquire a lock.
  *
  *     CONNECT --> CHOOSE --> ASK --> WAIT --> GRANTED | FAILED
  *        ^                            |
  *        '---------- PAUSE <----------'
  *
- * The other states also lead to PAUSE if the daemon is absent, and to FAILED.
+ * The other states also lead to PAUSE if the daemon is absent, and to FAILED. There are three ways
+ * through the loop:
+ *
+ *   - A plain request waits in the daemon's queue, so it is sent once. librlock resumes it after a
+ *     restart of the daemon; only `take`, which has no session, sends it again.
+ *   - A scheduled job (schedule.h) repeats a request that does not wait, during an outage, or while
+ *     it outwaits a holder. With --once-per, CHOOSE waits for the reply to a ping.
+ *   - A pool (--any) also repeats requests that do not wait. In CHOOSE, it waits for free members,
+ *     on a connection of its own.
  */
 
 #include "proto/cli/acquire/job_report.h"
@@ -21,7 +28,7 @@
 
 enum acquire_state {
     ACQUIRE_CONNECT = 0, /* connects, unless there is a connection */
-    ACQUIRE_CHOOSE,      /* waits until it knows which keys to ask for: pool.h */
+    ACQUIRE_CHOOSE,      /* waits until the request can be made: pool.h */
     ACQUIRE_ASK,         /* sends the request: request.h */
     ACQUIRE_WAIT,        /* waits for the daemon's decision */
     ACQUIRE_PAUSE,       /* waits for the next attempt: retry.h, standby.h */

@@ -7,7 +7,10 @@
 #include "proto/cli/base/text.h"
 #include "proto/cli/query/remedy.h"
 
-enum { JOB_REPORT_PAUSE_MS = 100 };
+enum {
+    JOB_REPORT_DELIVER_MS_MIN = 60000, /* how long a result waits for a daemon */
+    JOB_REPORT_PAUSE_MS = 100,
+};
 
 struct job_report job_report_begin(const struct args *args)
 {
@@ -51,12 +54,12 @@ bool job_report_declare_period(const struct job_report *report, struct link *lin
     return true;
 }
 
-void job_report_killed(struct job_report *report, struct link *link, int64_t fence)
+void job_report_killed(struct job_report *report, struct link *link, const struct rlock *lock)
 {
     if (report->key != NULL) {
+        json_int_t fence = rlock_fence_of(lock, report->key);
         report->call_id =
-            link_send(link, "end_job",
-                      json_pack("{s:s, s:I}", "key", report->key, "fence", (json_int_t)fence));
+            link_send(link, "end_job", json_pack("{s:s, s:I}", "key", report->key, "fence", fence));
         report->key = NULL;
     }
 }
@@ -98,8 +101,31 @@ void job_report_declare_without_run(const struct args *args)
     (void)job_report_try_delivery("job", job_report_pack_declaration(&report));
 }
 
-void job_report_deliver(const struct job_report *report, int64_t until_ms)
+void job_report_keep_result(struct job_report *report, const struct rlock *lock,
+                            int64_t granted_at_ms, int exit_status)
 {
+    if (report->key != NULL) {
+        report->undelivered = (struct job_report_result){
+            .fence = rlock_fence_of(lock, report->key),
+            .held_ms = clock_later(clock_now_ms() - granted_at_ms, 1),
+            .exit_status = exit_status,
+        };
+    }
+}
+
+bool job_report_has_result(const struct job_report *report)
+{
+    return report->undelivered.fence != 0;
+}
+
+/* A job can outlive its daemon for as long as its lock is valid, and so can its result. A cancelled
+ * job does not wait that long, because it might delay a shutdown. */
+void job_report_deliver(const struct job_report *report, int64_t valid_until_ms, bool is_cancelled)
+{
+    int64_t until_ms = clock_now_ms() + JOB_REPORT_DELIVER_MS_MIN;
+    if (!is_cancelled) {
+        until_ms = clock_later(until_ms, valid_until_ms);
+    }
     const struct job_report_result *result = &report->undelivered;
     json_t *params =
         json_pack("{s:s, s:I, s:I, s:i}", "key", report->key, "fence", (json_int_t)result->fence,

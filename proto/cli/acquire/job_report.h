@@ -38,8 +38,14 @@ bool job_report_declare_period(const struct job_report *report, struct link *lin
 /* Declares a job that this host cannot run, so that it becomes overdue unless another host can. */
 void job_report_declare_without_run(const struct args *args);
 /* Marks the run as unfinished, because rlock has been killed. */
-void job_report_killed(struct job_report *report, struct link *link, int64_t fence);
+void job_report_killed(struct job_report *report, struct link *link, const struct rlock *lock);
 /* Handles the reply to `call_id`. */
 void job_report_on_reply(struct job_report *report, const struct rlock_event *event);
-/* Reports `undelivered` over a new connection, and waits for the daemon until that instant. */
-void job_report_deliver(const struct job_report *report, int64_t until_ms);
+
+/* Keeps the result of a recorded run that has just ended, in case the unlock cannot deliver it. */
+void job_report_keep_result(struct job_report *report, const struct rlock *lock,
+                            int64_t granted_at_ms, int exit_status);
+bool job_report_has_result(const struct job_report *report);
+/* Reports that result over a new connection, and waits for the daemon if necessary.
+ * `valid_until_ms` is the end of the lock's validity. */
+void job_report_deliver(const struct job_report *report, int64_t valid_until_ms, bool is_cancelled);

@@ -19,8 +19,7 @@ enum {
      * rlock waits for that record with pauses that double, for about three seconds in all. */
     JOB_SKIP_PAUSE_MS_MIN = 25,
     JOB_SKIP_PAUSE_MS_MAX = 1600,
-    JOB_SKIP_SLACK_MS_MAX = 2000, /* the error of an instant that another host has measured */
-    JOB_SKIP_ROUNDING_MS = 500,   /* for a time that is printed in whole seconds */
+    JOB_SKIP_ROUNDING_MS = 500, /* for a time that is printed in whole seconds */
 };
 
 enum job_skip_reason {
@@ -49,11 +48,6 @@ static bool job_skip_is_fault(enum job_skip_reason reason)
     return reason != JOB_SKIP_RUNNING && reason != JOB_SKIP_HAS_RUN && reason != JOB_SKIP_UNKNOWN;
 }
 
-static int64_t job_skip_slack_ms(const struct job_skip *skip)
-{
-    return clock_earlier(period_lead_ms(skip->retry->args->once_per_ms) / 2, JOB_SKIP_SLACK_MS_MAX);
-}
-
 static bool job_skip_is_free(const struct job_skip *skip)
 {
     return strcmp(reply_text(skip->lock, "state"), "free") == 0;
@@ -69,9 +63,9 @@ static bool job_skip_has_run(const struct job_skip *skip, const json_t *run)
 {
     const struct retry *retry = skip->retry;
     int64_t started_at_ms = clock_now_ms() - reply_int(run, "started_ms_ago", 0);
-    int64_t since_ms =
-        clock_earlier(retry->period.begin_ms, retry->begun_at_ms - retry->args->at_least_ms) -
-        job_skip_slack_ms(skip);
+    int64_t since_ms = clock_earlier(retry->schedule.period.begin_ms,
+                                     retry->begun_at_ms - retry->args->at_least_ms) -
+                       schedule_slack_ms(&retry->schedule);
     /* The run might have begun in an earlier period, and have released its keys just now. */
     if (job_skip_is_free(skip)) {
         return started_at_ms + reply_int(run, "held_ms", 0) >= since_ms;
@@ -92,8 +86,8 @@ static bool job_skip_has_run(const struct job_skip *skip, const json_t *run)
 static bool job_skip_might_be_unrecorded(const struct job_skip *skip)
 {
     const struct retry *retry = skip->retry;
-    const struct period *period = &retry->period;
-    int64_t cooldown_ms = retry_find_cooldown_ms(retry, skip->lock);
+    const struct period *period = &retry->schedule.period;
+    int64_t cooldown_ms = schedule_find_cooldown_ms(&retry->schedule, skip->lock);
     int64_t longest_ms = clock_later(period->end_ms - period->begin_ms, retry->args->at_least_ms);
     /* No run with this schedule leaves such a long cooldown. */
     if (cooldown_ms > longest_ms + period_lead_ms(retry->args->once_per_ms)) {
@@ -111,8 +105,8 @@ static bool job_skip_might_be_unrecorded(const struct job_skip *skip)
         return true;
     }
     /* Another host can have the job's line with --at-least, whose cooldown ignores the periods. */
-    return cooldown_ms > 0 &&
-           llabs(clock_now_ms() + cooldown_ms - period->end_ms) > job_skip_slack_ms(skip);
+    return cooldown_ms > 0 && llabs(clock_now_ms() + cooldown_ms - period->end_ms) >
+                                  schedule_slack_ms(&retry->schedule);
 }
 
 static enum job_skip_reason job_skip_decide(const struct job_skip *skip)
@@ -246,9 +240,10 @@ static void job_skip_say_next_step(const struct job_skip *skip, enum job_skip_re
 static void job_skip_say_next_period(const struct retry *retry)
 {
     char length[VALUE_TIME_CAP], end[TEXT_TIME_CAP];
-    text_warn("skipping the command; the next period of --once-per %s begins at %s",
-              value_print_time(retry->args->once_per_ms, length),
-              text_time(retry->period.end_ms - clock_now_ms() + JOB_SKIP_ROUNDING_MS, end));
+    text_warn(
+        "skipping the command; the next period of --once-per %s begins at %s",
+        value_print_time(retry->args->once_per_ms, length),
+        text_time(retry->schedule.period.end_ms - clock_now_ms() + JOB_SKIP_ROUNDING_MS, end));
 }
 
 void job_skip_explain(const struct retry *retry, struct rlock_client *client,

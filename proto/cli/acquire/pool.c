@@ -118,7 +118,7 @@ static void pool_end_in_error(struct pool *pool, const struct rlock_error *error
             pool->failure.code = RLOCK_E_TIMEOUT;
         }
     }
-    pool_pause(pool, retry_is_temporary(error) ? pool->retry->until_ms : 0);
+    pool_pause(pool, retry_is_temporary(error) ? pool->retry->schedule.until_ms : 0);
 }
 
 /* Ends a pass that has found too few members, or has left them to an earlier request. */

@@ -18,10 +18,10 @@ static int64_t request_wait_ms(const struct retry *retry)
     return retry->wait_ms;
 }
 
-static struct rlock_options request_build_options(struct retry *retry)
+static struct rlock_options request_build_options(const struct retry *retry)
 {
     const struct args *args = retry->args;
-    int64_t cooldown_ms = retry_plan_cooldown(retry, clock_now_ms());
+    int64_t cooldown_ms = schedule_plan_cooldown_ms(&retry->schedule, clock_now_ms());
     return (struct rlock_options){
         .ttl_ms = args->ttl_ms,
         .wait_ms = request_wait_ms(retry),
@@ -83,12 +83,13 @@ static void request_refuse(struct request *request, const struct rlock_error *er
     request->error = text_error_without_keys(error);
 }
 
-void request_send(struct request *request, struct link *link, struct retry *retry)
+void request_send(struct request *request, struct link *link, const struct retry *retry)
 {
     const struct args *args = retry->args;
     *request = (struct request){.state = REQUEST_PENDING,
                                 .options = request_build_options(retry),
-                                .sent_at_ms = clock_now_ms()};
+                                .sent_at_ms = clock_now_ms(),
+                                .period_end_ms = retry->schedule.period.end_ms};
     link_expect_reply(link);
     if (args_is_detached(args)) {
         request->call_id = link_send(link, "lock", request_pack_detached(args, &request->options));

@@ -14,6 +14,7 @@ struct request {
     enum request_state state;
     struct rlock_options options;
     int64_t sent_at_ms;
+    int64_t period_end_ms;    /* of the period whose cooldown is in `options` */
     struct rlock_error error; /* why the request was refused */
     struct rlock *lock;       /* run, hold: the lock, which belongs to the client */
     int64_t call_id;          /* take: the id of the call */
@@ -21,7 +22,7 @@ struct request {
 };
 
 /* Requests the keys of retry->args. */
-void request_send(struct request *request, struct link *link, struct retry *retry);
+void request_send(struct request *request, struct link *link, const struct retry *retry);
 /* For a pending request. Ignores events that do not decide it. */
 void request_on_event(struct request *request, const struct rlock_event *event);
 

@@ -13,10 +13,6 @@
 #include <unistd.h>
 
 enum {
-    RETRY_AT_LEAST_MS_MAX = 60000,
-    /* Default Sentinels fail over in 32 s, and a dead host then stalls new locks for 36 s. */
-    RETRY_ONCE_PER_MS_MAX = 90000,
-    RETRY_EARLY_MS = 60000,   /* a start this early in a period can meet the last period's lock */
     RETRY_PAUSE_MS_MIN = 125, /* doubles after each attempt, up to a second */
     RETRY_DOUBLINGS_MAX = 3,
     RETRY_OFFER_MS_MAX = 1000, /* how long Redis keeps a free key for a host that has queued */
@@ -28,36 +24,14 @@ enum {
     RETRY_RECONNECT_MS = 100, /* the same after a restart, which all waiters notice together */
 };
 
-bool retry_is_scheduled(const struct args *args)
-{
-    return args->wait_ms == 0 && (args->at_least_ms > 0 || args->once_per_ms > 0);
-}
-
-static int64_t retry_duration_ms(const struct args *args)
-{
-    if (!retry_is_scheduled(args)) {
-        return 0;
-    }
-    if (args->standby_ms != 0) {
-        return args->standby_ms == RLOCK_FOREVER ? CLOCK_NEVER_MS : args->standby_ms;
-    }
-    int64_t max_ms = args->once_per_ms != 0 ? RETRY_ONCE_PER_MS_MAX : RETRY_AT_LEAST_MS_MAX;
-    return clock_earlier(clock_later(args->at_least_ms, args->once_per_ms) / 2, max_ms);
-}
-
 struct retry retry_begin(const struct args *args)
 {
-    struct retry retry = {.args = args,
+    int64_t now_ms = clock_now_ms();
+    return (struct retry){.args = args,
                           .pid = getpid(),
                           .wait_ms = args->wait_ms,
-                          .begun_at_ms = clock_now_ms(),
-                          .period.end_ms = CLOCK_NEVER_MS};
-    if (args->once_per_ms != 0) {
-        retry.period = period_at(args->once_per_ms, retry.begun_at_ms, clock_now_ms());
-    }
-    retry.until_ms =
-        clock_earlier(retry.begun_at_ms + retry_duration_ms(args), retry.period.end_ms);
-    return retry;
+                          .begun_at_ms = now_ms,
+                          .schedule = schedule_begin(args, now_ms)};
 }
 
 void retry_on_event(struct retry *retry, const struct rlock_event *event)
@@ -68,26 +42,6 @@ void retry_on_event(struct retry *retry, const struct rlock_event *event)
                event->error->code == RLOCK_E_UNAVAILABLE) {
         retry->absent_since_ms = 0;
     }
-}
-
-bool retry_is_period_over(const struct retry *retry)
-{
-    return clock_now_ms() >= retry->period.end_ms;
-}
-
-int64_t retry_plan_cooldown(struct retry *retry, int64_t from_ms)
-{
-    const struct args *args = retry->args;
-    if (args->once_per_ms == 0) {
-        return args->at_least_ms;
-    }
-    if (retry_is_period_over(retry)) {
-        int64_t now_ms = clock_now_ms();
-        retry->period = period_at(args->once_per_ms, now_ms, now_ms);
-    }
-    /* job_report_declare_period() covers the rest of a week in which the clocks are set back. */
-    int64_t left_ms = clock_earlier(retry->period.end_ms - from_ms, RLOCK_AT_LEAST_MS_MAX);
-    return clock_later(left_ms, args->at_least_ms);
 }
 
 int64_t retry_wait_until_ms(const struct retry *retry)
@@ -101,13 +55,13 @@ int64_t retry_daemon_until_ms(struct retry *retry)
     if (retry->absent_since_ms == 0) {
         retry->absent_since_ms = clock_now_ms();
     }
-    if (!retry_is_scheduled(args)) {
+    if (!schedule_is_job(args)) {
         return retry->absent_since_ms + args_patience_ms(args);
     }
     if (!args_has_connect_wait(args)) {
-        return retry->until_ms;
+        return retry->schedule.until_ms;
     }
-    return clock_earlier(retry->absent_since_ms + args->connect_wait_ms, retry->until_ms);
+    return clock_earlier(retry->absent_since_ms + args->connect_wait_ms, retry->schedule.until_ms);
 }
 
 static int64_t retry_reconnect_until_ms(struct retry *retry)
@@ -118,9 +72,9 @@ static int64_t retry_reconnect_until_ms(struct retry *retry)
 json_t *retry_greet(struct retry *retry, struct rlock_client *client)
 {
     /* systemd accepts connections while the daemon is still absent. */
-    int64_t until_ms = retry->absent_since_ms != 0 && !retry_is_scheduled(retry->args)
+    int64_t until_ms = retry->absent_since_ms != 0 && !schedule_is_job(retry->args)
                            ? retry_reconnect_until_ms(retry)
-                           : retry->until_ms;
+                           : retry->schedule.until_ms;
     int64_t timeout_ms = clock_later(until_ms - clock_now_ms(), LINK_HANG_MS);
     json_t *hello = link_lookup(client, "hello", NULL, (int)clock_earlier(timeout_ms, INT32_MAX));
     const json_t *defaults = json_object_get(hello, "defaults");
@@ -244,56 +198,18 @@ static bool retry_suspects_rival(struct retry *retry)
     return clock_now_ms() < retry->refused_since_ms + RETRY_SOME_KEYS_MS;
 }
 
-/* --- --once-per ------------------------------------------------------------------------------- */
-
-int64_t retry_find_cooldown_ms(const struct retry *retry, const json_t *lock)
-{
-    /* If the holder's daemon is dead or tells nothing, only the expiry in Redis is known. With
-     * --on-success, that expiry includes no cooldown before the release. */
-    bool is_unknown = reply_first_holder(lock) == NULL;
-    if (reply_is_resting(lock) || (is_unknown && !retry->args->on_success)) {
-        return reply_int(json_object_get(lock, "lease"), "remaining_ms", 0);
-    }
-    return reply_int(reply_only_holder(lock), "at_least_ms", reply_int(lock, "at_least_ms", 0));
-}
-
-/* Whether to try again although the key is locked, because it might be free within the period. */
-static bool retry_outwaits_holder(const struct retry *retry, const json_t *lock)
-{
-    const struct args *args = retry->args;
-    const struct period *period = &retry->period;
-    int64_t cooldown_ms = retry_find_cooldown_ms(retry, lock);
-    int64_t free_at_ms = clock_now_ms() + cooldown_ms;
-    if (args->once_per_ms == 0 || refusal_is_nested(args, lock)) {
-        return false;
-    }
-    /* The job is done. The cooldown can end early by this host's clock if the winner's clock is
-     * ahead, or if the winner has a version before 0.6.0, whose cooldowns end after 7 days. */
-    int64_t end_ms = clock_earlier(period->end_ms, period->begin_ms + RLOCK_AT_LEAST_MS_MAX);
-    if (cooldown_ms > 0 && free_at_ms >= end_ms - period_lead_ms(args->once_per_ms)) {
-        return false;
-    }
-    if (args->standby_ms != 0) {
-        return true;
-    }
-    /* A cooldown counts from the grant, so after a late grant it reaches into the next period. So
-     * does the lease of a host that has just died. Neither must make all hosts skip the job. */
-    bool is_expiring = reply_is_resting(lock) || (cooldown_ms > 0 && reply_is_silent(lock));
-    return is_expiring && retry->begun_at_ms < period->begin_ms + RETRY_EARLY_MS &&
-           free_at_ms < retry->until_ms;
-}
+/* --- the next attempt ------------------------------------------------------------------------- */
 
 static void retry_say_standby(struct retry *retry, const char *key, const json_t *lock)
 {
     char until[TEXT_TIME_CAP], who[TEXT_HOLDER_CAP];
     if (retry->args->is_verbose && !retry->has_said_standby) {
         text_warn("standing by until %s at the latest: \"%s\" is %s",
-                  text_time(retry->until_ms - clock_now_ms(), until), key, reply_who(lock, who));
+                  text_time(retry->schedule.until_ms - clock_now_ms(), until), key,
+                  reply_who(lock, who));
         retry->has_said_standby = true;
     }
 }
-
-/* --- the next attempt ------------------------------------------------------------------------- */
 
 int64_t retry_shorten_ms(int64_t pause_ms)
 {
@@ -326,7 +242,7 @@ static bool retry_follows_refusal(struct retry *retry, struct rlock_client *clie
     json_t *lock = link_lookup(client, "inspect", key, LINK_HANG_MS);
     bool is_wanted = retry_doubts_holder(retry, client, key, lock, error) ||
                      (error->code == RLOCK_E_HELD && retry_suspects_rival(retry));
-    if (!is_wanted && retry_outwaits_holder(retry, lock)) {
+    if (!is_wanted && schedule_outwaits_holder(&retry->schedule, client, lock)) {
         is_wanted = true;
         retry_say_standby(retry, key, lock);
         if (error->code == RLOCK_E_HELD) { /* the holder is certain, so no failure is left open */
@@ -341,7 +257,7 @@ static bool retry_follows_refusal(struct retry *retry, struct rlock_client *clie
 static int64_t retry_plan_reconnect(struct retry *retry, const struct link *link)
 {
     retry->has_lost_daemon |= link->state != LINK_CLOSED;
-    if (retry_is_scheduled(retry->args)) {
+    if (schedule_is_job(retry->args)) {
         return retry_pause(retry, retry_daemon_until_ms(retry));
     }
     int64_t until_ms = retry_reconnect_until_ms(retry);
@@ -353,7 +269,7 @@ static int64_t retry_plan_reconnect(struct retry *retry, const struct link *link
 int64_t retry_plan(struct retry *retry, const struct link *link, struct rlock_error *error)
 {
     /* A pool waits out other errors by itself. */
-    if (retry->args->any != NULL || !retry_is_scheduled(retry->args)) {
+    if (retry->args->any != NULL || !schedule_is_job(retry->args)) {
         /* Many waiters connect at once after a restart, and in a pool. */
         bool is_rejected = !link_is_open(link) &&
                            (error->code == RLOCK_E_LIMIT || error->code == -ETIMEDOUT) &&
@@ -363,7 +279,7 @@ int64_t retry_plan(struct retry *retry, const struct link *link, struct rlock_er
     }
     if (error->code == RLOCK_E_HELD) {
         return retry_follows_refusal(retry, link->client, error)
-                   ? retry_pause(retry, retry->until_ms)
+                   ? retry_pause(retry, retry->schedule.until_ms)
                    : CLOCK_NEVER_MS;
     }
     if (!retry_is_temporary(error)) {
@@ -375,5 +291,5 @@ int64_t retry_plan(struct retry *retry, const struct link *link, struct rlock_er
     retry->refused_since_ms = 0;
     retry->has_lost_daemon |= error->code != RLOCK_E_UNAVAILABLE;
     retry->failure = *error;
-    return retry_pause(retry, retry->until_ms);
+    return retry_pause(retry, retry->schedule.until_ms);
 }

@@ -5,9 +5,8 @@
 /*
  * Decides when to ask again. Every request waits for an absent daemon, within --connect-wait.
  *
- * A scheduled job also waits out a short outage. With --at-least, -n means "do not wait for a
- * holder": while Redis or the daemon is unavailable, `run`, `hold` and `take` retry silently, for
- * up to a minute and for at most half of the --at-least time.
+ * A scheduled job (schedule.h) also waits out a short outage. For such a job, -n means "do not wait
+ * for a holder": while Redis or the daemon is unavailable, `run`, `hold` and `take` retry silently.
  *
  * An attempt without a reply might have locked the key in Redis. All other hosts are then refused
  * and skip the job, so this host must be the one that runs it. Two rules ensure that:
@@ -18,23 +17,18 @@
  *   - A request without a reply is not withdrawn before the time is over. The daemon might have
  *     granted it, and releasing that lock would begin the cooldown.
  *
- * With --once-per, the limit is 90 seconds, and the retries end with the period at the latest. A
- * standby (-w) retries for its whole time, and also after a refusal, unless the key stays locked
- * until the period ends. standby.h prolongs its pauses.
+ * A standby (-w) also retries after a refusal, unless the key stays locked until the period ends.
+ * standby.h prolongs its pauses.
  */
 
-#include "proto/cli/base/args.h"
-#include "proto/cli/base/clock.h"
-#include "proto/cli/query/link.h"
-#include "proto/wire/period.h"
+#include "proto/cli/acquire/schedule.h"
 
 struct retry {
     const struct args *args;
     pid_t pid; /* under which the daemon knows this process */
     int64_t begun_at_ms;
-    int64_t wait_ms;      /* -w; retry_greet() replaces RLOCK_DEFAULT */
-    int64_t until_ms;     /* when the last attempt of a scheduled job begins */
-    struct period period; /* of --once-per, by clock_now_ms(); without that option, it never ends */
+    int64_t wait_ms; /* -w; retry_greet() replaces RLOCK_DEFAULT */
+    struct schedule schedule;
     bool has_said_standby; /* --verbose has reported the standby */
     unsigned n_pauses;
     int64_t absent_since_ms;    /* when the daemon was first missed; 0: it has replied since */
@@ -46,8 +40,6 @@ struct retry {
     json_t *lock;
 };
 
-/* Whether the options are those of a scheduled job. */
-bool retry_is_scheduled(const struct args *args);
 struct retry retry_begin(const struct args *args);
 void retry_on_event(struct retry *retry, const struct rlock_event *event);
 /* Asks the daemon for `pid` and `wait_ms`. Returns the result of `hello`, which the caller frees,
@@ -56,15 +48,6 @@ json_t *retry_greet(struct retry *retry, struct rlock_client *client);
 
 /* Whether the error is that of an outage, which can end without an administrator. */
 bool retry_is_temporary(const struct rlock_error *error);
-
-/* Whether the period of --once-per has ended, so that no further attempt is allowed. */
-bool retry_is_period_over(const struct retry *retry);
-/* The cooldown that the options ask for, if the daemon grants the lock at `from_ms`. A run belongs
- * to the period in which it begins, so this moves on to the present period. */
-int64_t retry_plan_cooldown(struct retry *retry, int64_t from_ms);
-
-/* The rest of the key's cooldown, according to `inspect`; 0: it has none, or that is unknown. */
-int64_t retry_find_cooldown_ms(const struct retry *retry, const json_t *lock);
 
 /* Leaves out up to half of a pause at random, because cron starts all hosts at once. */
 int64_t retry_shorten_ms(int64_t pause_ms);

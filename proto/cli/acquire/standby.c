@@ -28,7 +28,7 @@ static int64_t standby_longest_pause_ms(const struct standby *standby, const str
         pause_ms *= 2;
     }
     if (standby->is_cooldown) {
-        int64_t cooldown_ms = retry_find_cooldown_ms(retry, retry->lock);
+        int64_t cooldown_ms = schedule_find_cooldown_ms(&retry->schedule, retry->lock);
         return clock_earlier(pause_ms, clock_earlier(cooldown_ms, STANDBY_COOLDOWN_PAUSE_MS_MAX));
     }
     return clock_earlier(pause_ms, STANDBY_PAUSE_MS_MAX);
@@ -52,7 +52,8 @@ void standby_begin(struct standby *standby, const struct retry *retry, struct li
     standby->n_refusals++;
     standby->is_cooldown = reply_is_resting(retry->lock);
     int64_t pause_ms = retry_shorten_ms(standby_longest_pause_ms(standby, retry));
-    standby->until_ms = clock_earlier(clock_now_ms() + pause_ms, retry->until_ms - STANDBY_LAST_MS);
+    standby->until_ms =
+        clock_earlier(clock_now_ms() + pause_ms, retry->schedule.until_ms - STANDBY_LAST_MS);
     bool is_watched = standby->state != STANDBY_AWAKE && strcmp(key, standby->key) == 0;
     if (pause_ms > 0 && !standby->is_cooldown && !is_watched) {
         snprintf(standby->key, sizeof(standby->key), "%s", key);

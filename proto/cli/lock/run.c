@@ -45,8 +45,6 @@ enum { RUN_RESTART_MS = 3000 };
 enum { RUN_LOOK_MS_MAX = 5000 };
 /* How long the keeper waits for RUN_PIPE_ALL_TYPED, which a stopped parent does not send. */
 enum { RUN_TYPED_MS_MAX = 2000 };
-/* How long the keeper waits for a daemon, to deliver the result of a recorded job. */
-enum { RUN_DELIVER_MS_MIN = 60000 };
 
 struct run {
     struct lock_holder holder;
@@ -137,13 +135,6 @@ static void run_continue(struct run *run)
     run->must_continue = false;
 }
 
-/* The fencing token of the recorded run; 0: the run is not recorded. */
-static int64_t run_job_fence(const struct run *run)
-{
-    const struct lock_holder *holder = &run->holder;
-    return holder->job.key != NULL ? rlock_fence_of(holder->lock, holder->job.key) : 0;
-}
-
 /* The parent has ended, as it was told to, or because it was killed. A daemon that starts releases
  * the locks of processes that have ended, so the keeper becomes the holder. */
 static void run_lose_parent(struct run *run)
@@ -156,7 +147,7 @@ static void run_lose_parent(struct run *run)
         (void)!rlock_inherit(run->holder.link.client); /* if this fails, the old connection stays */
     }
     if (link_is_open(&run->holder.link) && !run->is_released && !run->child.has_ended) {
-        job_report_killed(&run->holder.job, &run->holder.link, run_job_fence(run));
+        job_report_killed(&run->holder.job, &run->holder.link, run->holder.lock);
     }
 }
 
@@ -488,11 +479,10 @@ static int run_keep(struct run *run)
     run_pipe_entrust(&run->parent.pipe, -1); /* the guard ends while the lock is given back */
     if (run->child.has_ended) {
         rlock_set_exit_status(holder->lock, run_recorded_status(run));
-        holder->job.undelivered = (struct job_report_result){
-            .fence = holder->state == HOLDER_HELD ? run_job_fence(run) : 0,
-            .held_ms = clock_later(clock_now_ms() - holder->granted_at_ms, 1),
-            .exit_status = run_recorded_status(run),
-        };
+    }
+    if (run->child.has_ended && holder->state == HOLDER_HELD) {
+        job_report_keep_result(&holder->job, holder->lock, holder->granted_at_ms,
+                               run_recorded_status(run));
     }
     /* A lock that could not be renewed in time cannot be released in time either, so rlock does not
      * wait for the reply. */
@@ -528,24 +518,13 @@ static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_
     return true;
 }
 
-/* A job can outlive its daemon for as long as its lock is valid, and so can its result. The keeper
- * of a cancelled job does not wait that long, because it might delay a shutdown. */
-static int64_t run_deliver_until_ms(const struct run *run)
-{
-    int64_t until_ms = clock_now_ms() + RUN_DELIVER_MS_MIN;
-    if (cancellation_find_signal(&run->cancellation) != 0) {
-        return until_ms;
-    }
-    return clock_later(until_ms, run->holder.valid_until_ms);
-}
-
 /* Ends the keeper after the release, and lets the parent exit with the status. The keeper stays
  * behind to write its warnings if standard error is blocked, and to deliver the result of a
  * recorded job if the daemon is down, so that the caller need not wait for either. */
 static int run_end_keeper(struct run *run, int status)
 {
     bool is_written = text_flush_warnings(INT64_MAX);
-    bool has_result = run->holder.job.undelivered.fence != 0 && !run->holder.is_released &&
+    bool has_result = job_report_has_result(&run->holder.job) && !run->holder.is_released &&
                       run->holder.state != HOLDER_LOST;
     run_pipe_say(&run->parent.pipe, is_written && !has_result ? RUN_PIPE_ENDS : RUN_PIPE_LEAVES,
                  status);
@@ -557,7 +536,8 @@ static int run_end_keeper(struct run *run, int status)
     if (has_result) {
         child_leave_standard_fds(/* last_fd= */ STDERR_FILENO);
         signals_restore(&run->holder.signals);
-        job_report_deliver(&run->holder.job, run_deliver_until_ms(run));
+        job_report_deliver(&run->holder.job, run->holder.valid_until_ms,
+                           /* is_cancelled= */ cancellation_find_signal(&run->cancellation) != 0);
     }
     return status;
 }

@@ -3,6 +3,7 @@
 
 #include "proto/cli/query/daemon_info.h"
 
+#include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/query/peers.h"
 #include "proto/cli/query/reply.h"
@@ -57,13 +58,53 @@ int daemon_info_check_note_change(struct query *query, const char *name)
     return status != 0 ? query_fail(query, status) : 0;
 }
 
-bool daemon_info_has_older_holder(struct rlock_client *client, const char *key, const char *version)
+/* The reply to `doctor`, whose `others` include the daemons that have the key; NULL: an error. */
+static json_t *daemon_info_ask_holders(struct rlock_client *client, const char *key)
 {
     json_t *doctor;
     if (link_call(client, "doctor", json_pack("{s:s}", "key", key), LINK_HANG_MS, &doctor) ==
         RLOCK_E_INVALID_PARAMS) {
-        doctor = link_lookup(client, "doctor", /* key= */ NULL, LINK_HANG_MS);
+        return link_lookup(client, "doctor", /* key= */ NULL, LINK_HANG_MS);
     }
+    return doctor;
+}
+
+/* `instance` is NULL for this host's daemon. */
+static bool daemon_info_remembers_grant(struct rlock_client *client, const char *instance,
+                                        const char *key, int64_t since_ms)
+{
+    json_t *history,
+        *params = json_pack("{s:s, s:i, s:s*}", "key", key, "limit", 1, "instance", instance);
+    (void)link_call(client, "history", params, LINK_HANG_MS, &history);
+    const json_t *last = json_array_get(json_object_get(history, "grants"), 0);
+    int64_t age_ms = reply_int(last, "ended_ms_ago", 0) + reply_int(last, "held_ms", 0);
+    bool is_recent = last != NULL && clock_now_ms() - age_ms >= since_ms;
+    json_decref(history);
+    return is_recent;
+}
+
+bool daemon_info_has_grant_since(struct rlock_client *client, const char *key, const char *host,
+                                 int64_t since_ms)
+{
+    if (daemon_info_remembers_grant(client, /* instance= */ NULL, key, since_ms)) {
+        return true;
+    }
+    json_t *doctor = daemon_info_ask_holders(client, key);
+    const json_t *others = json_object_get(doctor, "others");
+    bool has_grant = false;
+    for (size_t i = 0; i < json_array_size(others) && !has_grant; i++) {
+        const json_t *other = json_array_get(others, i);
+        has_grant =
+            strcmp(reply_text(other, "host"), host) == 0 &&
+            daemon_info_remembers_grant(client, reply_text(other, "instance"), key, since_ms);
+    }
+    json_decref(doctor);
+    return has_grant;
+}
+
+bool daemon_info_has_older_holder(struct rlock_client *client, const char *key, const char *version)
+{
+    json_t *doctor = daemon_info_ask_holders(client, key);
     if (doctor == NULL) {
         return false;
     }

@@ -8,6 +8,7 @@
 
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
+#include "tests/lib/real/job.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -24,6 +25,7 @@ Suite *test_rlock_once_per_suite(void);
 #define LONG_JOB " job sh -c 'echo up; read status; exit $status'"
 #define WEEKLY "--once-per 7d --on-success"
 #define STANDBY "--once-per 1d --on-success -w forever"
+#define PERIOD_OVER "rlock: cannot acquire \"job\": the period of --once-per 1h has ended *\n"
 
 enum { SECOND_MS = 1000, MINUTE_MS = 60 * SECOND_MS, LINE_CAP = 256 };
 
@@ -382,8 +384,143 @@ START_TEST(test_request_for_a_long_week_survives_a_restart)
 }
 END_TEST
 
-/* The cooldown of a late grant reaches into the next period. Only a line at the beginning of the
- * period waits for such a rest. */
+/* --- a start counts for its own period -------------------------------------------------------- */
+
+static void expect_next_period_runs(void)
+{
+    struct command *line = start_line(second, "--once-per 1h" JOB);
+    await_output(line);
+    expect_run(line);
+    expect_locked_until("job", "19 01:59:30");
+}
+
+/* The daemon continues before the start would count it as hanging. */
+START_TEST(test_daemon_hangs_until_the_next_period)
+{
+    expect_run(start_line(second, "--once-per 1h" JOB));
+    go_to("19 00:59:28");
+    rlockd_signal(first, SIGSTOP);
+    struct command *line = start_line(first, late_lines[_i]);
+    command_await_idle(line->pid);
+    jump_to(parse_time("19 00:59:31"));
+    rlockd_signal(first, SIGCONT);
+    job_expect_end(line, 69, PERIOD_OVER);
+    expect_next_period_runs();
+}
+END_TEST
+
+/* The request is withdrawn at the period's end, or its grant is there when rlock continues. */
+START_TEST(test_redis_hangs_until_the_next_period)
+{
+    bool is_granted = _i >= COUNT(late_lines);
+    go_to("19 00:59:20");
+    jump_to(parse_time("19 00:59:30") - 300);
+    scene_stop_redis();
+    struct command *line = start_line(first, late_lines[_i % COUNT(late_lines)]);
+    AWAIT(stat_of(first, "claims_waiting") > 0);
+    if (is_granted) {
+        command_signal(line, SIGSTOP);
+    }
+    scene_pass_ms(310);
+    AWAIT(is_granted || command_is_readable(line));
+    scene_continue_redis();
+    AWAIT(stat_of(first, "claims_waiting") == 0);
+    command_signal(line, SIGCONT);
+    job_expect_end(line, 69, PERIOD_OVER);
+    job_await_state(second, "job", is_granted ? "failed" : "new");
+    expect_next_period_runs();
+}
+END_TEST
+
+START_TEST(test_young_start_counts_for_the_next_period)
+{
+    expect_run(start_line(second, "--once-per 1h" JOB));
+    go_to("19 00:59:20");
+    jump_to(parse_time("19 00:59:30") - 200);
+    rlockd_signal(first, SIGSTOP);
+    struct command *line = start_line(first, late_lines[_i]);
+    command_await_idle(line->pid);
+    scene_pass_ms(SECOND_MS);
+    rlockd_signal(first, SIGCONT);
+    expect_run(line);
+    expect_locked_until("job", "19 01:59:30");
+}
+END_TEST
+
+/* --- what is left of an earlier period -------------------------------------------------------- */
+
+#define HOURLY "--once-per 1h"
+
+static const struct {
+    const char *earlier, *words, *start;
+} old_cooldowns[] = {
+    {HOURLY " --at-least 4205s" JOB, HOURLY JOB, "19 01:10:00"},
+    {HOURLY " --at-least 4205s" JOB, HOURLY " --on-success" JOB, "19 01:10:00"},
+    /* This period's cooldown would end at the same time if its host's clock were ahead. */
+    {"--once-per 1m --at-least 65s" JOB, "--once-per 1m" JOB, "19 00:01:00"},
+    {"--once-per 1m --at-least 65s" JOB, "--once-per 1m -w 1m" JOB, "19 00:01:00"},
+};
+
+/* Expects a line to wait for a lease that has 5 seconds left, and then to run. */
+static void expect_run_after_expiry(const char *words)
+{
+    int64_t n_refused = stat_of(second, "request_errors");
+    struct command *line = start_line(second, words);
+    scene_start_clock();
+    AWAIT(stat_of(second, "request_errors") >= n_refused + 2 || command_is_readable(line));
+    scene_pass_ms(4 * SECOND_MS);
+    expect_run(line);
+}
+
+START_TEST(test_old_cooldown_does_not_cost_a_late_start)
+{
+    expect_run(start_line(first, old_cooldowns[_i].earlier));
+    job_await_state(second, "job", "ok");
+    go_to(old_cooldowns[_i].start);
+    expect_run_after_expiry(old_cooldowns[_i].words);
+}
+END_TEST
+
+static const struct {
+    const char *words, *start;
+} old_leases[] = {
+    {HOURLY JOB, "19 01:00:00"},
+    {HOURLY JOB, "19 01:10:00"},
+    {HOURLY " --on-success" JOB, "19 01:00:00"},
+    {HOURLY " --on-success" JOB, "19 01:10:00"},
+    {"--once-per 1m" JOB, "19 01:00:00"},
+    {"--once-per 1m --on-success" JOB, "19 01:00:00"},
+};
+
+/* The job overruns its period, and its host dies. The lease expires 5 seconds after the start. */
+START_TEST(test_lease_of_a_dead_host_does_not_cost_a_start)
+{
+    struct command *earlier = start_long_job(first, "--once-per 1m -t 1d" LONG_JOB);
+    job_await_state(second, "job", "running");
+    go_to(old_leases[_i].start);
+    scene_start_clock();
+    expect_skip(start_line(second, old_leases[_i].words)); /* the job still works */
+    kill_daemon(first);
+    probe_do(scene.probe, "PEXPIRE job 5000");
+    expect_run_after_expiry(old_leases[_i].words);
+    command_signal(earlier, SIGKILL);
+    (void)command_wait_signal(earlier);
+}
+END_TEST
+
+/* The winner's clock is 20 seconds ahead, so its cooldown ends within the other host's retries. */
+START_TEST(test_early_end_of_this_periods_cooldown_is_not_waited_out)
+{
+    go_to("19 00:00:40");
+    expect_run(start_line_ahead(first, "--once-per 1m" JOB, 20 * SECOND_MS));
+    job_await_state(second, "job", "ok");
+    go_to("19 00:01:00");
+    expect_skip(start_line(second, "--once-per 1m" JOB));
+}
+END_TEST
+
+/* Only a start at the beginning of the period waits for a cooldown that has begun in that period.
+ * Later, the cooldown is that of a host which has run the job with --at-least. */
 START_TEST(test_cooldown_of_the_last_period_is_waited_out)
 {
     expect_run(start_line(first, "-n --at-least 2s" JOB));
@@ -395,6 +532,7 @@ START_TEST(test_cooldown_of_the_last_period_is_waited_out)
     go_to("19 01:10:00");
     expect_run(start_line(first, "-n --at-least 50s" JOB));
     expect_skip(start_line(second, "--once-per 1h" JOB));
+    expect_skip(start_line(first, "--once-per 1h" JOB));
 }
 END_TEST
 
@@ -550,6 +688,27 @@ START_TEST(test_standby_ends_with_the_period)
 }
 END_TEST
 
+/* The standby's last attempt has no reply when the period ends. */
+START_TEST(test_standby_skips_if_the_period_ends_during_an_attempt)
+{
+    go_to("19 23:59:20");
+    struct command *winner = start_long_job(first, STANDBY LONG_JOB);
+    jump_to(parse_time("19 23:59:27"));
+    struct command *standby = start_line(second, STANDBY " --verbose" JOB);
+    command_expect(standby, "standing by");
+    command_await_idle(standby->pid);
+    rlockd_signal(second, SIGSTOP);
+    end_long_job(winner, 3);
+    scene_pass_ms(SECOND_MS);
+    command_await_idle(standby->pid);
+    jump_to(parse_time("19 23:59:31"));
+    rlockd_signal(second, SIGCONT);
+    command_expect(standby, "skipping the command");
+    ck_assert_int_eq(command_wait(standby), 0);
+    expect_run(start_line(second, STANDBY JOB));
+}
+END_TEST
+
 /* --- other options ---------------------------------------------------------------------------- */
 
 static const struct {
@@ -621,6 +780,19 @@ Suite *test_rlock_once_per_suite(void)
     tcase_add_loop_test(tcase, test_skip_is_reported_on_request, 0, COUNT(skips));
     tcase_add_test(tcase, test_background_process_does_not_keep_the_lock);
     tcase_add_test(tcase, test_nested);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("boundaries");
+    tcase_add_checked_fixture(tcase, once_open, once_close);
+    tcase_add_loop_test(tcase, test_daemon_hangs_until_the_next_period, 0, COUNT(late_lines));
+    tcase_add_loop_test(tcase, test_redis_hangs_until_the_next_period, 0, 2 * COUNT(late_lines));
+    tcase_add_loop_test(tcase, test_young_start_counts_for_the_next_period, 0, COUNT(late_lines));
+    tcase_add_loop_test(tcase, test_old_cooldown_does_not_cost_a_late_start, 0,
+                        COUNT(old_cooldowns));
+    tcase_add_loop_test(tcase, test_lease_of_a_dead_host_does_not_cost_a_start, 0,
+                        COUNT(old_leases));
+    tcase_add_test(tcase, test_early_end_of_this_periods_cooldown_is_not_waited_out);
+    tcase_add_test(tcase, test_standby_skips_if_the_period_ends_during_an_attempt);
     suite_add_tcase(suite, tcase);
     return suite;
 }

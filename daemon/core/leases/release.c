@@ -100,10 +100,15 @@ static void release_done(struct broker *broker, struct lease *lease)
     key_touch(broker, lease->key);
 }
 
-void release_leftover(struct broker *broker, struct lease *lease, int64_t believed_until_ms)
+void release_later(struct broker *broker, struct lease *lease, int64_t believed_until_ms)
 {
     release_begin(broker, lease);
     lease->release->believed_until_ms = believed_until_ms;
+}
+
+void release_leftover(struct broker *broker, struct lease *lease, int64_t believed_until_ms)
+{
+    release_later(broker, lease, believed_until_ms);
     if (!lease_may_be_known(lease)) {
         release_done(broker, lease);
     }

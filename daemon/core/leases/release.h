@@ -14,10 +14,12 @@ enum { RELEASE_AT_ONCE = 0 }; /* for believed_until_ms: no former holder relies 
 /* Gives back a lease without grants. Its value is not used again. Its pending replies wait for the
  * release. */
 void release_begin(struct broker *broker, struct lease *lease);
-/* The same for a lease that has ended or was never acquired. No release is sent if Redis has
- * nothing unconfirmed of the lease; the lease is then freed at once, unless its key rests.
- * Otherwise the release is sent at `believed_until_ms`, until which a former holder might rely on
- * the lease. */
+/* Like release_begin(), but the release is sent at `believed_until_ms`, until which a former holder
+ * might rely on the lease. */
+void release_later(struct broker *broker, struct lease *lease, int64_t believed_until_ms);
+/* Like release_later(), for a lease that has ended or was never acquired. No release is sent if
+ * Redis has nothing unconfirmed of the lease; the lease is then freed at once, unless its key
+ * rests. */
 void release_leftover(struct broker *broker, struct lease *lease, int64_t believed_until_ms);
 /* Ends a RELEASING lease without pending replies at once. Later answers about it are ignored. */
 void release_forget(struct broker *broker, struct lease *lease);

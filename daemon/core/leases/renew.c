@@ -526,6 +526,7 @@ static void renew_expire(struct broker *broker, struct key *key)
 {
     struct lease *lease = key->lease;
     bool is_believed_in = key_n_reported(key) > 0; /* a client was told that it holds the key */
+    bool is_scheduled = lease->at_least_ms != 0 || (is_believed_in && claim_is_job(key->grants));
     grant_end_all(broker, key, ENDING_EXPIRED);
     key_prompt(broker, key);
     /* No client relies on the lease. It is released, because a renewal in flight might keep the key
@@ -535,11 +536,16 @@ static void renew_expire(struct broker *broker, struct key *key)
         return;
     }
     /* A holder might still be working, so the key is left to expire in Redis. A release is sent
-     * only to undo an unanswered acquire or a place in the queue of hosts, and not before
-     * valid_until. */
+     * only to undo something in Redis, and not before valid_until. */
     pending_reply_refuse_unlocks(broker, lease, REFUSED_NOT_HELD, ENDING_EXPIRED, NULL);
     struct key_attempts *attempts = key_attempts(key);
     attempts->own_gone_at_ms = attempts->other_until_ms = lease->times.gone_at_ms;
+    /* A renewal that Redis executes late prolongs a cooldown or a job's lease, and the next period
+     * would be skipped. Only a release corrects that expiry. */
+    if (is_scheduled) {
+        release_later(broker, lease, lease->times.valid_until_ms);
+        return;
+    }
     release_leftover(broker, lease, lease->times.valid_until_ms);
 }
 

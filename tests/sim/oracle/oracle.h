@@ -29,7 +29,7 @@
  *     limits       those of the configuration, as it is now
  *     release      keys that no client of the host wants are deleted in Redis, unless they linger
  *     rest         a key stays locked for at_least_ms, and for rest_after_loss
- *     jobs         a job waits out an outage; its cooldown and its long ttl end with its period
+ *     jobs         a job waits out an outage or a leftover; its key expires with its period
  *     stall        a probe gets an unused key within the longest stall that the manual states
  *     window       a window narrows when it is unused, but never below the validity of a lock
  *     needless     no lock expires whose daemon could reach its master in the last third of the ttl

@@ -295,11 +295,6 @@ static void oracle_judge_kept_out(struct oracle *oracle, const struct sim_call *
         plan_has_kinds(&world->plan)) { /* there a key may rest for a client that was never told */
         return;
     }
-    /* The lease of a job that has lost its lock is left to expire, which takes the cooldown. */
-    const struct rest *rest = &oracle->rests[call->key];
-    if (rest->is_requested && rest->at_most_us > world->now_us) {
-        return;
-    }
     const char *name = client_key_name(call->key);
     const struct model_entry *entry = redis_model_find(world->server->model, name, strlen(name));
     if (entry != NULL && oracle_is_same_instance(call, entry)) {
@@ -331,6 +326,7 @@ void oracle_judge_executed(struct oracle *oracle, const struct sim_call *execute
         }
         oracle_judge_type(oracle, &call, &executed->reply);
         oracle_judge_end(oracle, &call, executed->is_orphan);
+        oracle_note_job_call(oracle, executed, &call);
         if (call.kind == CALL_LOCK &&
             lease_call_verdict(&call, &executed->reply) == VERDICT_TAKEN) {
             oracle_judge_kept_out(oracle, executed, &call);
@@ -415,9 +411,6 @@ static void oracle_judge_cost(struct oracle *oracle, const struct tenure *tenure
     since_us =
         oracle_later(since_us, oracle_unconfirmed_until_us(oracle, tenure->host, tenure->key));
     since_us = oracle_later(since_us, oracle->misrouted_until_us[tenure->host->idx]);
-    if (tenure->cooldown_end_ms != 0) {
-        return; /* oracle_job.c checks how long the others would wait */
-    }
     if (tenure->is_unrenewed) {
         due_ms = 0;
     }
@@ -430,11 +423,19 @@ static void oracle_judge_cost(struct oracle *oracle, const struct tenure *tenure
     const struct model_entry *entry = oracle_has_in_redis(oracle, tenure->host, tenure->key);
     int64_t left_ms =
         entry != NULL ? entry->expire_at_ms - sim_server_wall_us(world->server) / 1000 : 0;
-    if (left_ms > tenure->ttl_ms + world->plan.rest_after_loss_ms + SLACK_MS) {
+    int64_t allowed_ms = tenure->ttl_ms + world->plan.rest_after_loss_ms;
+    /* A job has also asked for its cooldown. Only its release corrects a late renewal. */
+    if (tenure->cooldown_end_ms != 0) {
+        int64_t cooldown_ms = tenure->cooldown_end_ms - host_now_ms(tenure->host);
+        allowed_ms = oracle_later(allowed_ms, cooldown_ms + world->plan.once_per_ms / 100 +
+                                                  oracle->job_leases[tenure->key].late_ms +
+                                                  oracle->set_back_us / 1000);
+    }
+    if (left_ms > allowed_ms + SLACK_MS) {
         world_judge(oracle->world,
                     "cost: if host %d died now, %s would be taken for %" PRId64
                     " ms, and its holder asked for %" PRId64,
-                    tenure->host->idx, client_key_name(tenure->key), left_ms, tenure->ttl_ms);
+                    tenure->host->idx, client_key_name(tenure->key), left_ms, allowed_ms);
     }
 }
 

@@ -63,6 +63,8 @@ struct peer_note {
     size_t n_endings;
 };
 
+struct lease_call;
+
 struct ask {
     uint64_t request_id, session_id, seq;
     uint64_t lock_id; /* in a named session; 0: none */
@@ -76,13 +78,14 @@ struct ask {
     int64_t patience_ms; /* how long Redis may take, by the settings of that moment */
     int64_t fence;       /* an unlock, a refresh: of the grant that it is about; 0: of none */
     int64_t ttl_ms,
-        ttl_ms_max;      /* a refresh: the least and the most asked for until it is answered */
-    bool is_one_of_two;  /* a claim: its request wants another key, too */
-    bool was_waited_for; /* an unlock: others on the host waited */
-    bool was_wanted;     /* a claim: others had the key, or waited for it */
-    bool was_taken_here; /* a try: its host had a lease for a holder or for an earlier claim */
-    bool is_over_limit;  /* a claim beyond what its connection may wait for */
-    int64_t quiet_us;    /* a claim: for how long nothing had happened to the key */
+        ttl_ms_max;          /* a refresh: the least and the most asked for until it is answered */
+    bool is_one_of_two;      /* a claim: its request wants another key, too */
+    bool was_waited_for;     /* an unlock: others on the host waited */
+    bool was_wanted;         /* a claim: others had the key, or waited for it */
+    bool was_taken_here;     /* a try: its host had a lease for a holder or for an earlier claim */
+    bool has_found_leftover; /* a job: an attempt found a key that the job is allowed to wait for */
+    bool is_over_limit;      /* a claim beyond what its connection may wait for */
+    int64_t quiet_us;        /* a claim: for how long nothing had happened to the key */
     /* an unlock: the protocol allows an early reply for its lock and its parameters */
     bool accepts_early_reply;
     /* a claim: how many that were made later, on other hosts, were granted before it */
@@ -180,6 +183,18 @@ struct cooldown_note {
     int64_t at_least_ms; /* of the other requests */
 };
 
+/* The lease of the key's last grant, if that grant was a job with a cooldown. */
+struct job_lease {
+    const struct host *host; /* NULL: the last grant was no such job */
+    uint64_t instance;
+    int64_t fence;
+    char value[MODEL_VALUE_CAP];
+    int64_t relied_until_us; /* the end of the run, or of the validity of a lock that was lost */
+    /* Redis counts a duration from the arrival of its command. These are the longest delay of any
+     * command for the lease, and the delay of the last release whose reply the daemon awaited. */
+    int64_t late_ms, release_late_ms;
+};
+
 enum loss {
     LOSS_NONE,
     LOSS_OF_UNCONFIRMED, /* a replica took over that has all the writes which it confirmed */
@@ -275,6 +290,7 @@ struct oracle {
     int64_t deleted_until_us[CLIENT_KEYS_MAX];
     struct surplus surpluses[CLIENT_KEYS_MAX];
     struct rest rests[CLIENT_KEYS_MAX];
+    struct job_lease job_leases[CLIENT_KEYS_MAX];
     struct cooldown_note cooldowns[HOSTS_MAX][CLIENT_KEYS_MAX];
     int64_t fence_max[CLIENT_KEYS_MAX], fence_max_at_us[CLIENT_KEYS_MAX];
     bool is_fence_max_unknown[CLIENT_KEYS_MAX]; /* its daemon was an unknown holder */
@@ -434,6 +450,11 @@ int64_t ask_cooldown_end_ms(const struct ask *ask);
 void oracle_note_cooldown(struct oracle *oracle, const struct ask *ask);
 /* A claim with outage_wait_ms is answered; `refusal` is 0 for a grant. */
 void oracle_judge_job_answer(struct oracle *oracle, const struct ask *ask, enum refusal refusal);
+void oracle_note_job_grant(struct oracle *oracle, const struct ask *granted,
+                           const struct fx_reply *reply);
+void oracle_note_job_call(struct oracle *oracle, const struct sim_call *executed,
+                          const struct lease_call *call);
+void oracle_judge_job_expiries(struct oracle *oracle); /* from time to time */
 void oracle_judge_job_renewal(struct oracle *oracle, const struct host *host,
                               const struct fx_command *renewal);
 void oracle_job_renewed(struct oracle *oracle, struct tenure *tenure, int64_t until_ms);

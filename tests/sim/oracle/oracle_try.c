@@ -127,6 +127,10 @@ void oracle_judge_try_time(struct oracle *oracle, const struct ask *refused)
     if (refused->terms.outage_wait_ms != 0 && oracle_is_hasty(oracle, refused)) {
         return;
     }
+    /* Guarantees: a job waits for what is left of an earlier period. */
+    if (refused->has_found_leftover) {
+        return;
+    }
     int64_t unstalled_ms =
         (oracle->world->now_us - oracle_stalled_until_us(oracle, refused)) / 1000;
     if (oracle_earlier(waited_ms, unstalled_ms) > TRY_PROMPT_MS &&

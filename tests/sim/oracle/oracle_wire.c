@@ -118,6 +118,7 @@ static void oracle_granted(struct oracle *oracle, const struct ask *ask,
     int64_t now_ms = host_now_ms(host);
     oracle_judge_order(oracle, ask);
     oracle_judge_resting(oracle, ask);
+    oracle_note_job_grant(oracle, ask, reply);
     oracle_judge_arrival(oracle, ask);
     oracle_judge_turns(oracle, ask);
     oracle_judge_recall(oracle, ask);

@@ -492,6 +492,35 @@ START_TEST(test_cooldown_is_waited_out_only_if_it_is_an_earlier_one)
 }
 END_TEST
 
+START_TEST(test_late_renewal_does_not_prolong_the_cooldown)
+{
+    pid_t redis = redis_server_pid(fleet.master);
+    struct run run = expect_grant(ask(first, HOURLY ",'ttl_ms':30000"));
+    job_await_state(second->rlockd, "job", "running");
+    ck_assert_int_eq(kill(redis, SIGSTOP), 0);
+    command_await_stop(redis);
+    (void)client_ask(run.client, "refresh", "{'lock':%d}", run.id);
+    client_expect_nothing(run.client);
+    fleet_skip_ms(5 * MINUTE_MS);
+    AWAIT(client_stat(first->pacer, "leases_held") == 0);
+    ck_assert_int_eq(kill(redis, SIGCONT), 0);
+    fleet_pass_ms(CHECK_MS);
+    expect_cooldown_until(HOUR_MS);
+}
+END_TEST
+
+START_TEST(test_lost_lease_does_not_keep_the_key)
+{
+    expect_grant(ask(first, ON_SUCCESS));
+    host_cut_off(first);
+    probe_do(fleet.probe, "PEXPIRE job %d", 2 * TTL_MS); /* a late renewal, without a reply */
+    fleet_pass_ms(TTL_MS + SECOND_MS);
+    host_reconnect(first);
+    fleet_pass_ms(CHECK_MS);
+    expect_grant(ask(second, ON_SUCCESS));
+}
+END_TEST
+
 /* --- outages during the run ------------------------------------------------------------------- */
 
 static const struct {
@@ -722,6 +751,8 @@ Suite *test_job_locks_suite(void)
     tcase_add_loop_test(tcase, test_earlier_run_is_an_obstacle_only_while_it_works, 0,
                         COUNT(overruns));
     tcase_add_test(tcase, test_wait_ends_when_the_holder_proves_alive);
+    tcase_add_test(tcase, test_late_renewal_does_not_prolong_the_cooldown);
+    tcase_add_test(tcase, test_lost_lease_does_not_keep_the_key);
     tcase_add_loop_test(tcase, test_cooldown_is_waited_out_only_if_it_is_an_earlier_one, 0, 2);
 
     tcase = fleet_case(suite, "outages", open_plain);

@@ -3,13 +3,16 @@
 """Runs the recipes for Django and Celery in these frameworks, with two requests at once, and checks
 what each recipe promises. The rest of the application is in shop/."""
 
+import os
 import shutil
 import sqlite3
+import time
 import unittest
 from contextlib import closing
 from pathlib import Path
 from subprocess import Popen
 from typing import List
+from unittest import mock
 
 from examples import example
 from hosts import LONG, Host, Stage, rlock, wait_until
@@ -136,6 +139,19 @@ class TestCelery(Shop):
         self.assertEqual(self.calls(), ["fetch 7"])
         self.finish(client)
         self.assertEqual(self.select("SELECT account_id FROM shop_payment ORDER BY 1"), [7, 8])
+
+    def test_a_periodic_task_bills_each_account_once_although_an_attempt_fails(self) -> None:
+        """`make schedulers` tests this recipe in real workers, also with redeliveries."""
+        zone = f"NOON{time.gmtime().tm_hour - 12:+}"  # no day ends during the test
+        with mock.patch.dict(os.environ, TZ=zone):
+            self.open_shop("celery, django")
+        (self.directory / "billing.py").write_text(example("celery-job"))
+        (self.directory / "replies").write_text("refuse\n" + "accept\n" * 4)
+        code = "from billing import *; print(*(bill_account.apply([n]).state for n in (7, 8)))"
+        for host in [self.one, self.two]:
+            output = host.run(f"TZ={zone} {self.python} -c '{code}'")
+            self.assertEqual(output, "SUCCESS SUCCESS\n")
+        self.assertEqual((self.directory / "sent").read_text(), "7\n8\n")
 
 
 unittest.main()

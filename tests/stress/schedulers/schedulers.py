@@ -6,6 +6,7 @@
 fault. Time is real, and all servers have their default settings. In each period, exactly one
 replica must run the job, `rlock jobs` must report that run on every host, and a later
 `rlock run --once-per` must skip it. All cases run at the same time, each with all libraries.
+Only the cases of celery_cases.py and early_ticks.py use Python alone.
 
 A replica starts the job $KEY, whose period is $PERIOD seconds, every $TICK_MINUTES minutes. It
 prints these lines, and anything else is a failure:
@@ -29,6 +30,8 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / "outages"), str(HERE.parents[1] / "release/manual")]
 
+import celery_cases  # noqa: E402
+import early_ticks  # noqa: E402
 from examples import TOP  # noqa: E402
 from hosts import BUILD, Host, find_python  # noqa: E402
 from outages import TAG, Outage  # noqa: E402
@@ -298,7 +301,7 @@ def redis_down_at_end(app: Application) -> None:
 
 # The arguments of Application.check(). A request waits for at most half a period, which must
 # outlast a failover. Only a job with a long period has the ttl to survive one.
-CASES: dict[str, tuple[Step, int, Step]] = {
+REPLICA_CASES: dict[str, tuple[Step, int, Step]] = {
     "command-first": (Outage.start_single, MINUTE, command_first),
     "replica-killed": (Outage.start_single, MINUTE, workers_killed),
     "redis-at-tick": (Outage.start_single, MINUTE, redis_down_at_tick),
@@ -312,6 +315,24 @@ CASES: dict[str, tuple[Step, int, Step]] = {
     "cluster-at-tick": (Outage.start_cluster, 2 * MINUTE, failover_at_tick),
     "cluster-in-job": (Outage.start_cluster, DAY, in_job(failover)),
 }
+# The arguments of celery_cases.check().
+CELERY_CASES: dict[str, tuple[Callable[[Outage], None], celery_cases.Fault, int]] = {
+    "celery-retry": (Outage.start_single, celery_cases.attempt_fails, 2),
+    "celery-process": (Outage.start_single, celery_cases.process_killed, 2),
+    "celery-worker": (Outage.start_single, celery_cases.worker_killed, 2),
+    "celery-host": (Outage.start_single, celery_cases.host_dies, 2),
+    "celery-sentinel": (Outage.start_sentinels, celery_cases.failover, 1),
+}
+CASES = [*REPLICA_CASES, *CELERY_CASES, "early-ticks"]
+
+
+def check_case(app: Application, name: str) -> None:
+    if name in REPLICA_CASES:
+        app.check(*REPLICA_CASES[name])
+    elif name in CELERY_CASES:
+        celery_cases.check(app, *CELERY_CASES[name])
+    else:
+        early_ticks.check(app)
 
 
 def run_case(name: str) -> None:
@@ -323,7 +344,7 @@ def run_case(name: str) -> None:
     app.setUp()
     failure = ""
     try:
-        app.check(*CASES[name])
+        check_case(app, name)
     except Exception:
         failure = traceback.format_exc() + app.read_logs()
     finally:
@@ -348,4 +369,4 @@ def main(names: list[str]) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:] or list(CASES)))
+    sys.exit(main(sys.argv[1:] or CASES))

@@ -7,6 +7,7 @@ import functools
 import inspect
 import pickle
 import queue
+import subprocess
 import sys
 import types
 import unittest
@@ -19,9 +20,24 @@ from apscheduler.executors.pool import ProcessPoolExecutor
 from apscheduler.schedulers.asyncio import AsyncIOScheduler
 from apscheduler.schedulers.background import BackgroundScheduler
 
-from stage import DAY, LONG, Case, example, job_record, rlock, wait_until
+from stage import DAY, LONG, Case, example, job_record, rlock, start_program, wait_until
 
 REPLICAS = range(3)
+
+# A replica whose job is due at once, and works until it has read a line.
+REPLICA = """
+import signal, threading, rlock
+from apscheduler.schedulers.background import BackgroundScheduler
+
+class Scheduler(BackgroundScheduler):
+    def shutdown(self, wait):
+        print("stopping", flush=True)
+        super().shutdown(wait)
+
+scheduler = Scheduler(timezone="UTC")
+work = rlock.job({key!r}, once_per=86400)(lambda: input("working\\n"))
+scheduler.add_job(work, misfire_grace_time=None)
+"""
 
 
 @rlock.job("report", once_per=DAY)
@@ -79,6 +95,27 @@ class Schedulers(Case):
                 self.assertEqual(self.await_results(), [None] * 3)
         self.assertCountEqual(sent, "abc")
         wait_until(lambda: job_record("report/c").get("state") == "ok")
+
+    def deploy(self, key: str, code: str) -> "subprocess.Popen[bytes]":
+        """Returns a replica that has got SIGTERM during its job."""
+        replica = start_program(REPLICA.format(key=key) + code)
+        self.addCleanup(replica.__exit__, None, None, None)
+        self.addCleanup(replica.kill)
+        self.assertEqual(replica.stdout.readline(), b"working\n")
+        replica.terminate()
+        return replica
+
+    def test_example_lets_a_deploy_wait_for_the_job(self) -> None:
+        replica = self.deploy("awaited", example("python-deploy"))
+        self.assertEqual(replica.stdout.readline(), b"stopping\n")
+        wait_until(lambda: job_record("awaited").get("state") == "running")
+        replica.communicate(b"\n", LONG)
+        self.assertEqual(replica.returncode, 0)
+        wait_until(lambda: job_record("awaited").get("state") == "ok")
+
+    def test_deploy_ends_the_job_by_default(self) -> None:
+        self.deploy("ended", "scheduler.start(); threading.Event().wait()")
+        wait_until(lambda: job_record("ended").get("state") == "unfinished")
 
     def test_async_method(self) -> None:
         async def main() -> List[Any]:

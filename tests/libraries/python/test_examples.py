@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Runs the named examples of the package's README. Its job is in in_apscheduler.py, and its short
-lock in virtual_time.py."""
+"""Runs the named examples of the package's README. Those with a scheduler are in in_apscheduler.py,
+and its short lock is in virtual_time.py."""
 
 import ast
 import asyncio
@@ -11,6 +11,8 @@ import unittest
 from typing import Any
 
 from stage import LONG, Case, example, rlock, skip_for_lack_of, state
+
+import rlock.testing
 
 
 def as_coroutine(code: str, **names: Any) -> Any:
@@ -28,6 +30,12 @@ class Examples(Case):
         states, code = [], example("python-order")
         asyncio.run(as_coroutine(code, order_id=7, ship=ship, ship_async=ship_async))
         self.assertEqual(states, ["held", "held"])
+
+    def test_next_period_in_the_double(self) -> None:
+        names = {"rlock": rlock}
+        exec(example("python-next-period"), names)
+        with rlock.testing.enable() as locks:
+            names["test_one_digest_a_day"](locks)
 
     def test_thread_keeps_its_lock_when_the_task_is_cancelled(self) -> None:
         if sys.version_info < (3, 9):

@@ -208,6 +208,45 @@ class TestScheduledJob(Stage):
         self.assertEqual(self.one.run(replica), "")
         self.assertEqual(self.one.run(command_of(example("cron"))), "")
 
+    def application_with_button(self, prelude=""):
+        """Returns the commands for a tick and for a press of the button."""
+        python = f"exec {self.need_python('apscheduler')} -B -W ignore -c "
+        code = prelude + example("application-button")
+        press = "scheduler.remove_all_jobs(); on_button()"
+        return [python + shlex.quote(REPLICA.format(code + end)) for end in ["", press]]
+
+    def test_a_button_works_before_the_tick_and_after_a_failure_as_without_rlockd(self):
+        control = "rlock.job = rlock.lock = lambda *_, **__: lambda function: function\n"
+        for prelude in [control, ""]:
+            tick, button = self.application_with_button(prelude)
+            self.provide_job("backup")
+            self.assertEqual(self.two.run(button), "backup --all\n")
+            self.provide("backup", "exit 3")
+            self.assertIn("CalledProcessError", self.one.run(tick))
+            self.assertIn("CalledProcessError", self.two.run(button))
+            self.provide_job("backup")
+            self.assertEqual(self.two.run(button), "backup --all\n")
+        self.await_state("backup", "failed")
+        self.assertEqual(self.two.run(tick), "")
+        history = "rlock history backup/work --all-hosts"
+        wait_until(lambda: self.one.run(history).count("backup/work") == 4)
+
+    def test_a_tick_waits_for_a_run_by_hand_which_can_die(self):
+        tick, button = self.application_with_button()
+        self.provide_job("backup")
+        by_hand = self.two.start(button)
+        self.expect_line(by_hand, "backup --all")
+        scheduled = self.one.start(tick)
+        self.one.await_waiters("backup/work", 1)
+        self.await_state("backup", "running")
+        os.killpg(by_hand.pid, signal.SIGKILL)
+        self.expect_line(scheduled, "backup --all")
+        by_hand = self.two.start(button)
+        self.two.await_waiters("backup/work", 1)
+        self.finish(scheduled)
+        self.assertEqual(self.finish(by_hand), "backup --all\n")
+        self.await_state("backup", "ok")
+
 
 if __name__ == "__main__":
     unittest.main()

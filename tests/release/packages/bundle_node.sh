@@ -7,9 +7,10 @@
 # Installs the tarball of the module for Node.js outside the checkout, and builds programs with
 # Nitro, esbuild and Rollup. Each build is moved away from its project, and must then lock with this
 # machine's Node.js and with Node.js 18. install_node.sh runs with both, too, for Jest and tsc.
+# Bun runs a program without a build, if micromamba can install it.
 #
-# The tools come from the npm registry, and Node.js 18 from conda-forge unless it is this machine's.
-# They are kept in BUILD/bundlers. Exit status 77: it cannot run here.
+# The tools come from the npm registry. Bun comes from conda-forge, as does Node.js 18 unless it is
+# this machine's. They are kept in BUILD/bundlers. Exit status 77: it cannot run here.
 set -euo pipefail
 
 here=$(realpath "$(dirname "$0")")
@@ -103,7 +104,24 @@ check_programs() {
     NODE_TYPES=$tools/node_modules/@types/node "$here/install_node.sh" "$build"
 }
 
+check_bun() {
+    local bun=$tools/bun/bin/bun
+    if ! command -v micromamba >/dev/null; then
+        echo "Bun: skipped, because it needs micromamba"
+        return
+    fi
+    [ -x "$bun" ] ||
+        quietly micromamba create -y -p "$tools/bun" --override-channels -c conda-forge bun
+    mkdir -p "$work/bun/node_modules"
+    cp -r "$top/proto/node" "$work/bun/node_modules/rlock"
+    cp "$programs/job.ts" "$work/bun"
+    expect passed "$bun" --no-install "$work/bun/job.ts" double
+    expect passed rlock sandbox -- "$bun" --no-install "$work/bun/job.ts" daemon
+    echo "Bun $("$bun" --version): works"
+}
+
 install_tools
+check_bun
 build_programs
 for runtime in "${runtimes[@]}"; do
     PATH=$build:$tools/node_modules/.bin:$runtime:$PATH check_programs

@@ -6,7 +6,7 @@
 // Tests a locked function in TypeScript. See tests/release/packages/install_node.sh.
 
 import { strict as assert } from "node:assert";
-import { Lock, RlockError, withLock } from "rlock";
+import { Lock, RlockError, runJob, withLock } from "rlock";
 import { Controller, enable } from "rlock/testing";
 
 function job<T>(work: (lock: Lock) => T): Promise<T> {
@@ -19,6 +19,7 @@ async function main(double: Controller | undefined) {
   const first: number = await job((lock) => lock.fence);
   assert.ok((await job((lock) => lock.fence)) > first);
   await job(() => assert.rejects(job(() => {}), isHeld));
+  assert.equal(await runJob("weekly", { oncePerMs: 604_800_000 }, () => {}), true);
   if (double) {
     double.makeBusy("job");
     await assert.rejects(job(() => {}), isHeld);

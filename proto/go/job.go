@@ -46,9 +46,10 @@ type jobRun struct {
 // RunJob calls work on one replica in each period, and records the result for `rlock jobs`. Call it
 // from the scheduler of every replica. It needs rlockd 0.6.0 or later.
 //
-// The result ran reports whether work was called. If the key is held or has a cooldown, RunJob
-// skips the job, and returns false and nil at once. It waits out a short outage; after a longer
-// one, the error matches ErrUnavailable.
+// All calls with one key are one job, and each counts for the period in which it was made. The
+// result ran reports whether work was called. If the job is running or has run in this period,
+// RunJob returns false and nil at once. It waits out a short outage. If the outage outlasts that
+// wait or the period, the error matches ErrUnavailable.
 //
 // The context of work and the other errors are those of Do. A run is a success only if work returns
 // nil while it still holds the lock, and before ctx ends. If work returns nil after ctx has ended,

@@ -1,17 +1,19 @@
 // SPDX-License-Identifier: MIT
 // SPDX-FileCopyrightText: The rlockd authors
 
-// Runs the text of the README's first examples, and of its web handler in Express.
+// Runs the text of the README's first examples, of its web handler in Express, and of its shutdown.
 
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { request } from "node:http";
 import { createRequire } from "node:module";
+import { createInterface } from "node:readline";
 import { test } from "node:test";
 
 import { call, runJob, withLock } from "../../../proto/node/rlock.mjs";
-import { ask, lastRunOf, somebodyWaits, waitUntil } from "./stage.mjs";
+import { DAILY, ask, lastRunOf, somebodyWaits, waitUntil } from "./stage.mjs";
 
 const DEBIAN_MODULES = "/usr/share/nodejs";
 const EXAMPLE = /^\/\/ orders\.mjs\nimport .*?\n(.*?)^```/ms;
@@ -126,4 +128,57 @@ test("the second example runs a job once, and its failure reaches no scheduler",
   await Promise.all([tick(), tick(), tick()]);
   assert.deepEqual(logged, [failure]);
   assert.equal((await lastRunOf("backup")).exit_status, 1);
+});
+
+/**
+ * Starts the example for a deploy, with a scheduler that ticks twice at once. A line of input is
+ * the result of the work.
+ * @param {import("node:test").TestContext} t @param {string} key
+ * @param {(code: string) => string} edit
+ */
+function startScheduler(t, key, edit = (code) => code) {
+  const readme = readFileSync("proto/node/README.md", "utf8");
+  const [, code] = readme.match(/^\/\/ scheduler\.mjs\n(?:import [^\n]*\n)*(.*?)^```/ms);
+  const program = `
+    import { once } from "node:events";
+    import { runJob } from "./proto/node/rlock.mjs";
+    const cron = {
+      schedule(_times, tick) {
+        setImmediate(() => [tick(), tick()]);
+        return { stop: () => console.log("stopped") };
+      },
+    };
+    async function backUp() {
+      console.log("working");
+      if (String(await once(process.stdin, "data")) === "failure") throw new Error("disk full");
+    }
+    ${edit(code).replace('"backup"', JSON.stringify(key))}`;
+  const child = spawn(process.execPath, ["--input-type=module", "-e", program]);
+  t.after(() => child.kill("SIGKILL"));
+  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  return { child, exited: once(child, "exit"), readLine: async () => (await lines.next()).value };
+}
+
+for (const [signal, result, status] of [["SIGTERM", "success", 0], ["SIGINT", "failure", 1]]) {
+  test(`after ${signal}, the example for a deploy waits for a job's ${result}`, async (t) => {
+    const { child, exited, readLine } = startScheduler(t, result);
+    assert.equal(await readLine(), "working");
+    for (const _ of ["first", "repeated"]) {
+      child.kill(signal);
+      assert.equal(await readLine(), "stopped");
+    }
+    child.stdin.write(result);
+    assert.deepEqual(await exited, [0, null]);
+    assert.equal((await lastRunOf(result)).exit_status, status);
+  });
+}
+
+test("without that handler, a deploy costs the period's run", async (t) => {
+  const withoutHandler = (code) => code.replace(/^process\.on.*/m, "");
+  const { child, exited, readLine } = startScheduler(t, "cut short", withoutHandler);
+  assert.equal(await readLine(), "working");
+  child.kill("SIGTERM");
+  assert.deepEqual(await exited, [null, "SIGTERM"]);
+  assert.equal((await lastRunOf("cut short")).exit_status, undefined);
+  assert.equal(await runJob("cut short", DAILY, () => {}), false);
 });

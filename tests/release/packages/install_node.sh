@@ -48,8 +48,9 @@ check_example() {
 check_jest() {
     extract_example report.js
     extract_example report.test.js
+    extract_example backup.test.js
     cp "$top/tests/libraries/node/project/"*.test.js .
-    quietly jest --cacheDirectory "$work/jest" report.test.js timers.test.js
+    quietly jest --cacheDirectory "$work/jest" report.test.js backup.test.js timers.test.js
     quietly rlock sandbox -- jest --runInBand --cacheDirectory "$work/jest" daemon.test.js
 }
 

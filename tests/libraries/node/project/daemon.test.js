@@ -6,7 +6,7 @@
 
 /* eslint-env jest */
 
-const { RlockError, call, withLock } = require("rlock");
+const { RlockError, call, runJob, withLock } = require("rlock");
 const { sendReport } = require("./report");
 
 jest.setTimeout(60_000);
@@ -26,4 +26,12 @@ test("fake timers do not affect a real lock", async () => {
     jest.runAllTimers();
     expect(lock.valid() && !lock.isAtRisk).toBe(true);
   });
+});
+
+test("a fake date does not put a real job into a period that has ended", async () => {
+  // The daemon would ignore a time that is more than two minutes old.
+  jest.useFakeTimers({ now: Date.now() - 61_000 });
+  const tick = () => runJob("fake date", { oncePerMs: 60_000 }, () => {});
+  // On a slow machine, the first call can outlast its real period.
+  expect(await tick().catch(tick)).toBe(true);
 });

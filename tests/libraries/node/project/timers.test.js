@@ -5,7 +5,7 @@
 
 /* eslint-env jest */
 
-const { lock, tryLock } = require("rlock");
+const { lock, runJob, tryLock } = require("rlock");
 const { enable } = require("rlock/testing");
 
 let locks;
@@ -24,6 +24,16 @@ test("fake timers end a wait and a cooldown", async () => {
   expect(await tryLock("k")).toBeNull();
   jest.advanceTimersByTime(60_000);
   expect(await tryLock("k")).not.toBeNull();
+});
+
+test("fake timers begin a job's next period, but a new date does not", async () => {
+  const oncePerMs = 86_400_000;
+  const tick = () => runJob("job", { oncePerMs }, () => {});
+  expect(await tick()).toBe(true);
+  jest.setSystemTime(Date.now() + oncePerMs);
+  expect(await tick()).toBe(false);
+  jest.advanceTimersByTime(oncePerMs);
+  expect(await tick()).toBe(true);
 });
 
 test("the default wait for a busy key ends by itself, also in a reloaded module", async () => {

@@ -154,12 +154,13 @@ public final class Rlock implements AutoCloseable {
      * and causes an {@link RlockException} with the reason {@code cancelled}.
      *
      * @param <E> the checked exception of the work, if it has one
-     * @param key the name of the job
+     * @param key the name of the job; all calls with one key are one job
      * @param options the period, and the other terms of the job
      * @param work the job
      * @return false if the job was skipped, because it is running or has run in this period
      * @throws E if the work has thrown it
      * @throws LostException if the lock was lost during the work
+     * @throws UnavailableException if an outage outlasts the call's wait or its period
      */
     public <E extends Exception> boolean runJob(String key, JobOptions options, LeasedJob<E> work)
             throws E {

@@ -13,7 +13,9 @@
  *
  * It must not keep a program from exiting either. SIGTERM normally ends it together with the
  * process. But a program that handles the signal releases its locks afterwards, and nothing
- * distinguishes that release from any other. So such a program waits only briefly.
+ * distinguishes that release from any other. So such a program waits only briefly, and a courier
+ * does the rest of the waiting. Other programs do not rely on a courier, because their exit would
+ * end it, and lose a job's result or a cooldown.
  */
 
 #include "proto/client/client.h"
@@ -71,11 +73,19 @@ static bool leave_pause(struct rlock_client *client, int64_t deadline_ms)
     return left_ms > 0 && fds[1].revents == 0;
 }
 
-/* The same for the calls that have no timeout, which must not delay an exit for long. */
-static bool leave_pause_unless_stopping(struct rlock_client *client, int64_t deadline_ms)
+/* Whether the calls without a timeout must return, so that they do not delay an exit for long. */
+static bool leave_must_stop_closing(const struct rlock_client *client)
 {
-    return leave_pause(client, deadline_ms) &&
-           (client->link.paused_ms < LEAVE_STOPPING_MS || !leave_might_be_stopping());
+    return client->link.paused_ms >= LEAVE_STOPPING_MS && leave_might_be_stopping();
+}
+
+/* The same for rlock_free(). It waits as long only for an unlock that an exit cannot replace. */
+static bool leave_must_stop_freeing(const struct rlock_client *client)
+{
+    if (flight_any_has_outcome(&client->flights)) {
+        return leave_must_stop_closing(client);
+    }
+    return client->link.paused_ms >= LEAVE_PATIENCE_MS && leave_might_be_stopping();
 }
 
 /* How long to wait for a daemon, if a lock can be valid for `lease_ms`. */
@@ -95,6 +105,21 @@ static int64_t leave_patience_ms(const struct rlock_client *client, int64_t leas
 static bool leave_can_run(const struct rlock_client *client)
 {
     return client->end_error.code == 0 && !client_is_foreign(client);
+}
+
+/* Leaves the end of the session to a courier. The client has no connection. If no thread can be
+ * started, the unlocks wait for the program's next call. */
+static void leave_start_courier(struct rlock_client *client, int64_t deadline_ms)
+{
+    /* Another process might go on with a shared client. */
+    if (client->is_shared || (client->courier != NULL && courier_is_running(client->courier))) {
+        return;
+    }
+    if (send_queue_end(client) == 0) {
+        courier_free(client->courier);
+        client->courier = courier_start(&client->stream, deadline_ms);
+    }
+    stream_hang_up(&client->stream); /* discards the queued lines */
 }
 
 /* ---- locks ---- */
@@ -147,7 +172,7 @@ int64_t leave_await_reading(struct rlock_client *client)
     int64_t expiry_ms = deadline_add(deadline_now_ms(), patience_ms);
     while (leave_can_run(client) && !client_is_cut_off(client) &&
            leave_has_pending_unlock(client) && stream_has_unread_output(&client->stream) &&
-           leave_pause_unless_stopping(client, expiry_ms)) {
+           leave_pause(client, expiry_ms) && !leave_must_stop_freeing(client)) {
         (void)io_run(client); /* an error ends the loop, too */
     }
     if (deadline_now_ms() >= expiry_ms) {
@@ -173,9 +198,7 @@ static void leave_await_unlocks(struct rlock_client *client, int64_t limit_ms, b
             leave_has_held_lock(client)) {
             return;
         }
-        bool continues = has_timeout ? leave_pause(client, limit_ms)
-                                     : leave_pause_unless_stopping(client, limit_ms);
-        if (!continues) {
+        if (!leave_pause(client, limit_ms) || (!has_timeout && leave_must_stop_freeing(client))) {
             return;
         }
     }
@@ -198,6 +221,31 @@ void leave_send_unlocks(struct rlock_client *client, int64_t limit_ms, bool has_
     }
 }
 
+/* A courier ends the whole session, so the session must have nothing but unlocks. */
+static bool leave_can_hand_over(const struct rlock_client *client)
+{
+    return leave_can_run(client) && client->claimed == NULL && !client->has_raw_locks &&
+           !client->is_shared && client->session.until_exit != UNTIL_EXIT_NO;
+}
+
+void leave_hand_over_unlocks(struct rlock_client *client)
+{
+    if (client->link.paused_ms == 0 || !leave_can_hand_over(client)) {
+        return;
+    }
+    int64_t lease_ms = flight_longest_lease_ms(&client->flights);
+    if (lease_ms == 0 || !leave_must_stop_freeing(client)) {
+        return;
+    }
+    if (client->link.state != LINK_DOWN) {
+        session_break(client); /* the daemon hangs; the client has no event function */
+    }
+    int64_t patience_ms = leave_patience_ms(client, lease_ms);
+    leave_start_courier(client, deadline_add(client->link.away_since_ms, patience_ms));
+    client->due_at_ms = 0;
+    (void)due_arm(client);
+}
+
 /* ---- the session ---- */
 
 static int64_t leave_longest_lease_ms(const struct rlock_client *client)
@@ -209,14 +257,16 @@ static int64_t leave_longest_lease_ms(const struct rlock_client *client)
     return lease_ms;
 }
 
-/* Waits until the daemon has read `bye`. False: the connection broke before that. */
+/* Waits until the daemon has read `bye`. False: the connection broke before that, or the rest of
+ * the wait is left to a courier. */
 static bool leave_await_close(struct rlock_client *client, int64_t deadline_ms)
 {
     int r = stream_drain(&client->stream);
-    while (r == STREAM_E_MORE && leave_pause_unless_stopping(client, deadline_ms)) {
+    while (r == STREAM_E_MORE && leave_pause(client, deadline_ms) &&
+           !leave_must_stop_closing(client)) {
         r = stream_drain(&client->stream);
     }
-    return r >= 0;
+    return r == STREAM_E_MORE ? !leave_must_stop_closing(client) : r == 0;
 }
 
 /* `bye` alone would not report their results. */
@@ -253,5 +303,8 @@ void leave_session(struct rlock_client *client)
             return;
         }
         stream_hang_up(&client->stream);
-    } while (leave_pause_unless_stopping(client, deadline_ms));
+    } while (leave_pause(client, deadline_ms) && !leave_must_stop_closing(client));
+    if (needs_proof && leave_must_stop_closing(client)) {
+        leave_start_courier(client, deadline_ms);
+    }
 }

@@ -29,13 +29,9 @@ enum {
 
 /* ---- the beginning and the end ---- */
 
-int session_begin(struct rlock_client *client)
+static int session_choose_name(struct client_session *session)
 {
-    struct client_session *session = &client->session;
     unsigned char bytes[(sizeof(session->name) - 1) / 2];
-    if (session->state != SESSION_NONE) {
-        return 0;
-    }
     while (getrandom(bytes, sizeof(bytes), 0) < 0) {
         if (errno != EINTR) {
             return -errno;
@@ -44,7 +40,19 @@ int session_begin(struct rlock_client *client)
     for (size_t i = 0; i < sizeof(bytes); i++) {
         (void)snprintf(&session->name[2 * i], 3, "%02x", bytes[i]);
     }
-    int r = send_hello(client);
+    return 0;
+}
+
+int session_begin(struct rlock_client *client)
+{
+    struct client_session *session = &client->session;
+    if (session->state != SESSION_NONE) {
+        return 0;
+    }
+    int r = session_choose_name(session);
+    if (r == 0) {
+        r = send_hello(client);
+    }
     if (r != 0) {
         return r;
     }
@@ -68,9 +76,31 @@ static int session_send_unlocks(struct rlock_client *client)
     return r;
 }
 
+/* A courier ends the session, so the client can use its name again only afterwards. False: the
+ * courier is still waiting for the daemon. */
+static bool session_take_back(struct rlock_client *client)
+{
+    if (client->courier == NULL) {
+        return true;
+    }
+    if (courier_is_running(client->courier)) {
+        return false;
+    }
+    /* A child cannot see when its parent's courier ends, so it begins another session. */
+    if (courier_is_inherited(client->courier) && session_choose_name(&client->session) != 0) {
+        return false;
+    }
+    courier_free(client->courier);
+    client->courier = NULL;
+    return true;
+}
+
 /* Opens a new connection, and sends `hello` and the unlocks. False: there is no connection. */
 static bool session_connect(struct rlock_client *client)
 {
+    if (!session_take_back(client)) {
+        return false;
+    }
     int r = stream_reconnect(&client->stream);
     if (r == -EACCES) {
         (void)snprintf(client->link.refusal, sizeof(client->link.refusal),

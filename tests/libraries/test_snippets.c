@@ -198,6 +198,8 @@ START_TEST(test_with_the_library)
     snippet_shell(
         "test -z \"$(nm -g --defined-only $INSTALLED/usr/lib/librlock.a | grep ' [A-TV-Z] ' | "
         "grep -v rlock_)\"");
+    /* The library's thread must survive dlclose(). */
+    snippet_shell("readelf -dW $INSTALLED/usr/lib/librlock.so | grep -q NODELETE");
     /* The program needs this version of the interface, so a later librlock with another one can be
      * installed beside it. */
     snippet_shell("readelf -dW $PROGRAM | grep -q 'NEEDED.*\\[librlock\\.so\\.0\\]'");

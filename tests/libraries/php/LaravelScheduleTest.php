@@ -276,6 +276,27 @@ final class LaravelScheduleTest extends LaravelStage
         self::assertSame('', $this->log());
     }
 
+    /** On host one, a slow task delays the example's task into the next minute. */
+    public function testTheFrequentTaskOfTheManualRunsOnceInEachMinute(): void
+    {
+        self::needRedisExtension();
+        $this->reconfigure('cache', 'default', 'redis');
+        $this->classes .= 'function poll() { echo "ran"; }
+            function setMinute($minute) {
+                Illuminate\Support\Carbon::setTestNow("2030-01-01 03:0$minute");
+            }
+            setMinute(getenv("START"));';
+        $this->schedule('$schedule->call(fn () => setMinute(getenv("END")))->everyMinute();'
+            . self::example('php-one-server'));
+        $command = [PHP_BINARY, 'artisan', 'schedule:run', '-q'];
+        $run = fn (Host $host, int $start, int $end)
+            => $host->start('env', "START=$start", "END=$end", ...$command)->finish();
+        self::assertSame('ran', $run($this->two, 0, 0));
+        self::assertSame('', $run($this->one, 0, 1));
+        self::assertSame('ran', $run($this->two, 1, 1));
+        self::assertSame('', $this->log());
+    }
+
     public function testTheOptionsAndAMutexOfAnUnchangedHost(): void
     {
         self::needRedisExtension();

@@ -74,6 +74,7 @@ static void slot_draw_job(struct slot *slot, struct terms *terms)
     terms->tells_renewals = true;
     terms->once_per_ms = (int32_t)plan->once_per_ms;
     terms->outage_wait_ms = terms->fail_fast ? 0 : (int32_t)wait_ms;
+    terms->period_past_ms = (int32_t)(plan->once_per_ms - cooldown_ms);
     terms->period_left_ms = (int32_t)cooldown_ms;
     terms->at_least_ms = is_on_success ? 0 : cooldown_ms;
     if (!has_ttl) {

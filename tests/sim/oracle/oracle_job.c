@@ -131,6 +131,7 @@ static void oracle_note_reliance(const struct oracle *oracle, struct job_lease *
             continue;
         }
         int64_t until_us = clock_when_us(&lease->host->clock, tenure->written_until_ms);
+        until_us = oracle_later(until_us, oracle->world->now_us + tenure->ttl_ms * 1010);
         lease->relied_until_us = tenure->is_unlocked ? oracle->world->now_us : until_us;
     }
 }
@@ -185,7 +186,9 @@ static bool oracle_is_own_attempt(const struct oracle *oracle, const struct ask 
     }
     uint64_t id = lease_values_find_uuid(store_values(host->store), entry->value, entry->value_len);
     const struct lease *lease = id != 0 ? id_map_find(&host->broker->leases, id) : NULL;
-    return lease != NULL && lease->cooldown_end_ms != 0 && !lease_has_rest(lease);
+    /* force_unlock clears the rest of a lease that has had a grant. */
+    return lease != NULL && lease->cooldown_end_ms != 0 && !lease_has_rest(lease) &&
+           lease->use != USE_REVOKED;
 }
 
 /* A request for two keys can get the key and give it up within one step. */

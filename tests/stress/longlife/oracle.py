@@ -13,6 +13,7 @@ from model import Client, Hold, Json, Key, Request, State
 from sessions import Sessions
 
 VALID_PART = 0.9  # a renewal is valid for the ttl less the drift margin, so at least for this part
+PROMPT_TICK_MS = 250  # a younger tick can count for the next period
 JOB_METHODS = ("job", "end_job", "jobs", "forget_job")
 
 
@@ -242,6 +243,15 @@ class Oracle:
             and self._clock.now >= request.attempt_ends_at
         )
 
+    def has_outlived_period(self, request: Request) -> bool:
+        """Whether the request is for a job whose tick was made in a period that has ended."""
+        job, clock = request.params.get("job"), self._clock
+        if job is None:
+            return False
+        tick_at = job["tick"]["at_ms"] - clock.booted_at if "tick" in job else request.sent_at
+        ends_at = max(clock.period_end(job["once_per_ms"], tick_at), tick_at + PROMPT_TICK_MS)
+        return clock.now >= ends_at
+
     def _judge_refusal(self, request: Request) -> None:
         client = request.client
         has_cause = {
@@ -252,7 +262,9 @@ class Oracle:
             "already_held": not client.is_named and any(client.wants(key) for key in request.keys),
             "not_held": request.is_repeated and self.sessions.may_have_dropped(request),
             # One of the first keys has expired or was taken away while the request waited.
-            "unavailable": len(request.keys) > 1 or self._has_outwaited_rejoin(request),
+            "unavailable": len(request.keys) > 1
+            or self._has_outwaited_rejoin(request)
+            or self.has_outlived_period(request),
         }
         expect(has_cause.get(request.error), f"{request} fails without a cause: {request.error}")
         if request.error == "unavailable":

@@ -311,10 +311,15 @@ class UseJobs(Steps):
     def _lock_job(self, client: Client, record: Record, job: Json, **terms: object) -> Request:
         world = self.world
         world.advance(1)
+        if self.dice.chance(0.7):
+            age_ms = self.dice.choice([0, 0, self.dice.randint(1, 90 * SECOND)])
+            at_ms = world.clock.booted_at + world.clock.now - age_ms
+            job = job | {"tick": {"at_ms": at_ms, "utc_offset_ms": 0}}
         request = world.call(client, "lock", key=record.key, job=job, wait_ms=90 * SECOND, **terms)
         record.request(request.sent_at, job.get("overdue_ms"))
         self._used_at[record.key, client.daemon] = request.sent_at
         if request.result:
+            expect(not world.oracle.has_outlived_period(request), f"{request} is granted too late")
             hold = client.holds[record.key]
             record.run = Run(hold.fence, hold.granted_at)
         return request
@@ -360,7 +365,7 @@ class UseJobs(Steps):
         world.hang_up(client)
 
     def _try_failing_run(self, client: Client, record: Record, job: Json) -> Request:
-        job = job | {"on_success": True}
+        job = {name: job[name] for name in job if name != "tick"} | {"on_success": True}
         request = self._lock_job(client, record, job, ttl_ms=TTL_MIN_MS, max_hold_ms=None)
         if request.result:
             record.set_result(self.world.clock.now, exit_status=1)

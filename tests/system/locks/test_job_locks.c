@@ -492,6 +492,15 @@ START_TEST(test_cooldown_is_waited_out_only_if_it_is_an_earlier_one)
 }
 END_TEST
 
+START_TEST(test_plain_run_of_this_period_is_not_repeated)
+{
+    pass_until(MINUTE_MS);
+    client_call(first->client, "try_lock", "{'key':'job','at_least_ms':60000}");
+    client_call(first->client, "unlock", "{'key':'job'}");
+    expect_skip(ask(second, HOURLY));
+}
+END_TEST
+
 START_TEST(test_late_renewal_does_not_prolong_the_cooldown)
 {
     pid_t redis = redis_server_pid(fleet.master);
@@ -654,6 +663,7 @@ static void block_by_local_holder(void)
 static void block_by_longer_period(void)
 {
     finish(expect_grant(ask(first, DAILY)), 0);
+    job_await_state(second->rlockd, "job", "ok"); /* a write in flight would get the later time */
     jump_to(HOUR_MS);
 }
 
@@ -751,6 +761,7 @@ Suite *test_job_locks_suite(void)
     tcase_add_loop_test(tcase, test_earlier_run_is_an_obstacle_only_while_it_works, 0,
                         COUNT(overruns));
     tcase_add_test(tcase, test_wait_ends_when_the_holder_proves_alive);
+    tcase_add_test(tcase, test_plain_run_of_this_period_is_not_repeated);
     tcase_add_test(tcase, test_late_renewal_does_not_prolong_the_cooldown);
     tcase_add_test(tcase, test_lost_lease_does_not_keep_the_key);
     tcase_add_loop_test(tcase, test_cooldown_is_waited_out_only_if_it_is_an_earlier_one, 0, 2);

@@ -501,6 +501,18 @@ START_TEST(test_plain_run_of_this_period_is_not_repeated)
 }
 END_TEST
 
+START_TEST(test_crashed_run_is_repeated_after_its_rest)
+{
+    struct host *host = fleet_add_host("[lock]\nrest_after_loss = 20s\n");
+    pass_until(MINUTE_MS);
+    client_close(expect_grant(ask(host, ON_SUCCESS)).client);
+    AWAIT(probe_ttl_ms(fleet.probe, "job") <= 20 * SECOND_MS);
+    struct run run = ask(second, ON_SUCCESS);
+    fleet_await_message(run.client, 20 * SECOND_MS + FLEET_SLACK_MS);
+    expect_grant(run);
+}
+END_TEST
+
 START_TEST(test_late_renewal_does_not_prolong_the_cooldown)
 {
     pid_t redis = redis_server_pid(fleet.master);
@@ -762,6 +774,7 @@ Suite *test_job_locks_suite(void)
                         COUNT(overruns));
     tcase_add_test(tcase, test_wait_ends_when_the_holder_proves_alive);
     tcase_add_test(tcase, test_plain_run_of_this_period_is_not_repeated);
+    tcase_add_test(tcase, test_crashed_run_is_repeated_after_its_rest);
     tcase_add_test(tcase, test_late_renewal_does_not_prolong_the_cooldown);
     tcase_add_test(tcase, test_lost_lease_does_not_keep_the_key);
     tcase_add_loop_test(tcase, test_cooldown_is_waited_out_only_if_it_is_an_earlier_one, 0, 2);

@@ -14,7 +14,9 @@
 #include <glob.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -155,22 +157,41 @@ START_TEST(test_an_idle_worker_keeps_no_key)
 }
 END_TEST
 
-/* The thread ends the session, which must not end a lock that the worker has acquired since. */
+/* Holds the daemon's socket open, as systemd does. */
+static struct pollfd listen_for_daemon(void)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", scene.rlockd->socket_path);
+    (void)unlink(address.sun_path);
+    ck_assert_int_eq(bind(fd, (struct sockaddr *)&address, sizeof(address)), 0);
+    ck_assert_int_eq(listen(fd, SOMAXCONN), 0);
+    scene.rlockd->passed_fd = fd;
+    return (struct pollfd){.fd = fd, .events = POLLIN};
+}
+
+/* The thread ends the session, so the client must not resume it before the thread has finished. */
 START_TEST(test_the_next_lock_follows_the_release)
 {
     struct worker *worker = &workers[FREES];
+    struct rlock_options options = {.wait_ms = LONG_MS};
     acquire(worker);
     kill_daemon();
     (void)release(worker);
-    struct rlock_options options = {.wait_ms = LONG_MS};
-    ck_assert_int_eq(rlock_lock_start(worker->client, "next", &options, &worker->lock), 0);
-    rlockd_spawn(scene.rlockd, NULL);
+    struct pollfd listener = listen_for_daemon();
+    ck_assert_int_eq(poll(&listener, 1, LONG_MS), 1);
+    int thread_fd = accept4(listener.fd, NULL, NULL, SOCK_CLOEXEC);
+    ck_assert_int_eq(poll(&(struct pollfd){.fd = thread_fd, .events = POLLIN}, 1, LONG_MS), 1);
+    ck_assert_int_eq(rlock_lock_start(worker->client, worker->key, &options, &worker->lock), 0);
+    for (int i = 0; i < 2; i++) { /* each wait ends when an attempt to connect is due */
+        ck_assert_int_eq(rlock_wait(worker->client, LONG_MS), 0);
+        ck_assert_int_eq(poll(&listener, 1, 0), 0);
+    }
+    ck_assert_int_eq(close(thread_fd), 0);
+    start_daemon();
     while (rlock_state(worker->lock) == RLOCK_WAITING) {
         ck_assert_int_eq(rlock_wait(worker->client, LONG_MS), 0);
     }
-    ck_assert(rlockd_await_ready(scene.rlockd));
-    struct client *observer = scene_client();
-    AWAIT(!probe_has(scene.probe, "freed") && client_stat(observer, "connections") == 2);
     ck_assert_int_eq(rlock_unlock(worker->lock, LONG_MS), 0);
     rlock_close(worker->client);
 }

@@ -140,12 +140,13 @@ START_TEST(test_an_idle_worker_keeps_no_key)
         kill_daemon();
     }
     expect_no_other_thread_takes_signals();
+    size_t n_threads = count_threads();
     start_daemon();
     AWAIT(!probe_has(scene.probe, "freed") && !probe_has(scene.probe, "closed") &&
           !probe_has(scene.probe, "both"));
     AWAIT(probe_ttl_ms(scene.probe, "cooldown") > DAY_MS - HOUR_MS);
     job_await_state(scene.rlockd, "job", "ok");
-    AWAIT(count_threads() <= 2); /* the sanitizer for threads has one */
+    AWAIT(count_threads() + N_WORKERS <= n_threads);
     /* The others wait longer, because an exit would lose what they deliver. */
     ck_assert_int_eq(workers[FREES].rank, 0);
 

@@ -11,6 +11,8 @@ import (
 	"errors"
 	"log"
 	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"rlock"
@@ -29,7 +31,17 @@ type call struct {
 	Wanted  bool
 	Limit   int
 	Permits int
+
+	OncePer   int64 `json:"once_per_ms"`
+	Overdue   int64 `json:"overdue_ms"`
+	OnSuccess bool  `json:"on_success"`
+	Work      string
 }
+
+var (
+	calls, answers = json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+	errWork        = errors.New("the work has failed")
+)
 
 type seen map[string]any
 
@@ -53,6 +65,26 @@ func take(ctx context.Context, client *rlock.Client, c *call) (*rlock.Lock, erro
 	return client.Acquire(ctx, c.Key, &options)
 }
 
+func runJob(ctx context.Context, client *rlock.Client, c *call) (bool, error) {
+	options := rlock.JobOptions{OncePer: ms(c.OncePer), Overdue: ms(c.Overdue),
+		OnSuccess: c.OnSuccess}
+	return client.RunJob(ctx, c.Key, options, func(context.Context, *rlock.Lock) error {
+		switch c.Work {
+		case "fails":
+			return errWork
+		case "exits":
+			os.Exit(0)
+		case "waits":
+			signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM)
+			if err := answers.Encode(seen{"working": true}); err != nil {
+				return err
+			}
+			return calls.Decode(&call{})
+		}
+		return nil
+	})
+}
+
 func main() {
 	ctx, client := context.Background(), rlock.NewClient("")
 	var lock *rlock.Lock
@@ -63,6 +95,8 @@ func main() {
 			if lock, err = take(ctx, client, c); err == nil {
 				sees["fence"] = lock.Fence()
 			}
+		case "job":
+			sees["ran"], err = runJob(ctx, client, c)
 		case "valid":
 			sees["valid"] = lock.Valid()
 		case "wanted":
@@ -80,7 +114,6 @@ func main() {
 		}
 		return
 	}
-	calls, answers := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for calls.More() {
 		c := &call{}
 		if err := calls.Decode(c); err != nil {
@@ -89,7 +122,9 @@ func main() {
 		sees, err := do(c)
 		var refusal *rlock.Error
 		if errors.As(err, &refusal) {
-			sees = seen{"error": refusal.Reason}
+			sees = seen{"error": refusal.Reason, "message": err.Error()}
+		} else if errors.Is(err, errWork) {
+			sees = seen{"error": "work"}
 		} else if errors.Is(err, context.DeadlineExceeded) {
 			sees = seen{"error": "timeout"}
 		} else if err != nil {

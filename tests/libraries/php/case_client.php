@@ -12,12 +12,14 @@ require __DIR__ . '/../../../proto/php/src/autoload.php';
 $toArguments = function (array $params): array {
     $times = ['wait_ms' => 'wait', 'ttl_ms' => 'ttl'];
     $times += ['at_least_ms' => 'atLeast', 'max_hold_ms' => 'maxHold'];
+    $times += ['once_per_ms' => 'oncePer', 'overdue_ms' => 'overdue'];
+    $names = ['keys' => 'key', 'on_success' => 'onSuccess'];
     $arguments = [];
     foreach ($params as $name => $value) {
         if (isset($times[$name])) {
             $arguments[$times[$name]] = $value / 1000;
         } else {
-            $arguments[$name === 'keys' ? 'key' : $name] = $value;
+            $arguments[$names[$name] ?? $name] = $value;
         }
     }
     return $arguments;
@@ -31,12 +33,29 @@ $until = function (callable $hasHappened): bool {
     return true;
 };
 
+$perform = function (string $work): void {
+    if ($work === 'fails') {
+        throw new DomainException();
+    }
+    if ($work === 'exits') {
+        exit(0);
+    }
+    if ($work === 'waits') {
+        pcntl_async_signals(true);
+        pcntl_signal(SIGTERM, fn () => null);
+        echo json_encode(['working' => true]), "\n";
+        fgets(STDIN);
+    }
+};
+
 $client = new Rlock\Client();
 while (($line = fgets(STDIN)) !== false) {
     $arguments = $toArguments(json_decode($line, true));
+    $work = fn () => $perform($arguments['work'] ?? 'returns');
     try {
         $seen = match (array_shift($arguments)) {
             'lock' => ['fence' => ($lock = $client->lock(...$arguments))->fence],
+            'job' => ['ran' => $client->runJob(...['work' => $work] + $arguments)],
             'valid' => ['valid' => $lock->isValid()],
             'wanted' => ['wanted' => $until($lock->isWanted(...))],
             'lost' => ['lost' => $until(fn () => !$lock->isValid())],
@@ -44,7 +63,9 @@ while (($line = fgets(STDIN)) !== false) {
             'unlock' => $lock->release(),
         };
     } catch (Rlock\RlockException $failure) {
-        $seen = ['error' => $failure->reason];
+        $seen = ['error' => $failure->reason, 'message' => $failure->getMessage()];
+    } catch (DomainException) {
+        $seen = ['error' => 'work'];
     }
     echo json_encode((object) $seen), "\n";
 }

@@ -7,9 +7,11 @@
  * Does what proto/cases.txt says: reads a call from each line, and prints what it gives.
  */
 
+#include <errno.h>
 #include <jansson.h>
 #include <poll.h>
 #include <rlock.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,6 +44,52 @@ static int take(struct rlock_client *client, const json_t *call, struct rlock **
     return rlock_lock(client, key, &options, RLOCK_FOREVER, ret_lock);
 }
 
+static void on_signal(int signo)
+{
+    (void)signo;
+}
+
+/* Returns the exit status of the work. */
+static int perform(const char *work)
+{
+    char line[64];
+    if (strcmp(work, "exits") == 0) {
+        exit(0);
+    }
+    if (strcmp(work, "waits") == 0) {
+        (void)signal(SIGTERM, on_signal);
+        (void)puts("{\"working\":true}");
+        (void)fflush(stdout);
+        return fgets(line, sizeof(line), stdin) == NULL;
+    }
+    return strcmp(work, "fails") == 0;
+}
+
+static int run_job(struct rlock_client *client, const json_t *call, json_t *seen)
+{
+    const char *key = json_string_value(json_object_get(call, "key"));
+    const char *work = json_string_value(json_object_get(call, "work"));
+    struct rlock_options options = {.once_per_ms = number(call, "once_per_ms", 0),
+                                    .overdue_ms = number(call, "overdue_ms", 0),
+                                    .on_success = json_object_get(call, "on_success") != NULL};
+    struct rlock *lock;
+    int r = rlock_lock(client, key, &options, RLOCK_FOREVER, &lock);
+    if (r != 0) {
+        json_object_set_new(seen, "ran", json_false());
+        return r == RLOCK_E_HELD ? 0 : r;
+    }
+    int status = perform(work != NULL ? work : "returns");
+    if (status == 0) {
+        json_object_set_new(seen, "ran", json_true());
+    } else {
+        json_object_set_new(seen, "error", json_string("work"));
+    }
+    rlock_set_exit_status(lock, status);
+    r = rlock_unlock(lock, RLOCK_FOREVER);
+    rlock_free(lock);
+    return r;
+}
+
 static int await(struct rlock *lock, bool (*has_happened)(struct rlock *lock))
 {
     int r = 0;
@@ -56,24 +104,33 @@ static bool is_lost(struct rlock *lock)
     return rlock_state(lock) == RLOCK_LOST;
 }
 
+static const char *name_error(int r)
+{
+    if (r == -ECONNRESET || r == -ETIMEDOUT) {
+        return "unavailable"; /* the daemon is absent, or hangs */
+    }
+    return rlock_code_name(r) != NULL ? rlock_code_name(r) : rlock_strerror(r);
+}
+
 int main(void)
 {
     char line[4096];
-    struct rlock_client *client;
+    struct rlock_client *client = NULL;
     struct rlock *lock = NULL;
-    if (rlock_open(NULL, RLOCK_FOREVER, &client) != 0) {
-        return 1;
-    }
     while (fgets(line, sizeof(line), stdin) != NULL) {
         json_t *call = json_loads(line, 0, NULL), *seen = json_object();
         const char *name = json_string_value(json_object_get(call, "call"));
         int r = 0;
-        if (strcmp(name, "lock") == 0) {
+        if (client == NULL && rlock_open(NULL, RLOCK_FOREVER, &client) != 0) {
+            json_object_set_new(seen, "error", json_string("unavailable"));
+        } else if (strcmp(name, "lock") == 0) {
             lock = NULL; /* an earlier lock stays until the client is closed */
             r = take(client, call, &lock);
             if (r == 0) {
                 json_object_set_new(seen, "fence", json_integer(rlock_fence(lock)));
             }
+        } else if (strcmp(name, "job") == 0) {
+            r = run_job(client, call, seen);
         } else if (strcmp(name, "valid") == 0) {
             json_object_set_new(seen, "valid", json_boolean(rlock_valid(lock)));
         } else if (strcmp(name, "wanted") == 0) {
@@ -92,8 +149,8 @@ int main(void)
         }
         if (r != 0) {
             json_decref(seen);
-            seen = json_pack("{s:s}", "error",
-                             rlock_code_name(r) != NULL ? rlock_code_name(r) : rlock_strerror(r));
+            seen = json_pack("{s:s, s:s}", "error", name_error(r), "message",
+                             rlock_error_text(client));
         }
         (void)json_dumpf(seen, stdout, JSON_COMPACT);
         (void)puts("");

@@ -8,6 +8,7 @@ import static java.time.Duration.ofMillis;
 import static rlock.Options.DEFAULT;
 
 import java.io.BufferedReader;
+import java.io.IOException;
 import java.io.InputStreamReader;
 import java.util.List;
 import java.util.Map;
@@ -18,6 +19,8 @@ import java.util.logging.Logger;
 /** Runs proto/cases.txt: one call and one outcome a line. It borrows the library's JSON classes. */
 final class CaseClient {
     private static final Logger LOGGER = Logger.getLogger("rlock");
+    private static final BufferedReader INPUT =
+            new BufferedReader(new InputStreamReader(System.in, UTF_8));
 
     private final Rlock rlock = new Rlock();
     private Lease lease;
@@ -25,17 +28,24 @@ final class CaseClient {
     public static void main(String[] args) throws Exception {
         LOGGER.setUseParentHandlers(false); // the test would take a warning for an outcome
         CaseClient client = new CaseClient();
-        BufferedReader input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
-        for (String line = input.readLine(); line != null; line = input.readLine()) {
+        for (String line = INPUT.readLine(); line != null; line = INPUT.readLine()) {
             try {
-                System.out.println(Json.format(client.call(JsonParser.parse(line))));
+                print(client.call(JsonParser.parse(line)));
             } catch (RlockException e) {
-                System.out.println(Json.format(Map.of("error", e.reason())));
+                print(Map.of("error", e.reason(), "message", e.getMessage()));
+            } catch (IllegalArgumentException e) {
+                print(Map.of("error", "invalid_params", "message", e.getMessage()));
+            } catch (IOException e) {
+                print(Map.of("error", "work"));
             }
         }
     }
 
-    private Map<String, Object> call(JsonObject call) throws InterruptedException {
+    private static void print(Map<String, Object> outcome) {
+        System.out.println(Json.format(outcome));
+    }
+
+    private Map<String, Object> call(JsonObject call) throws InterruptedException, IOException {
         String name = call.text("call");
         Semaphore event = new Semaphore(0);
         switch (name) {
@@ -49,10 +59,35 @@ final class CaseClient {
         }
         return switch (name) {
             case "lock" -> Map.of("fence", lease.fence());
+            case "job" -> Map.of("ran", runJob(call));
             case "valid" -> Map.of("valid", lease.isValid());
             case "lost", "wanted" -> Map.of(name, event.tryAcquire(5, TimeUnit.MINUTES));
             default -> Map.of();
         };
+    }
+
+    private boolean runJob(JsonObject call) throws IOException {
+        JobOptions options = JobOptions.oncePer(ofMillis(call.number("once_per_ms")));
+        if (call.has("overdue_ms")) {
+            options = options.overdue(ofMillis(call.number("overdue_ms")));
+        }
+        if (call.has("on_success")) {
+            options = options.onSuccess();
+        }
+        String work = call.has("work") ? call.text("work") : "returns";
+        return rlock.runJob(call.text("key"), options, () -> perform(work));
+    }
+
+    private static void perform(String work) throws IOException {
+        switch (work) {
+            case "fails" -> throw new IOException("the work has failed");
+            case "exits" -> System.exit(0);
+            case "waits" -> {
+                print(Map.of("working", true));
+                INPUT.readLine();
+            }
+            default -> { }
+        }
     }
 
     private Lease acquire(JsonObject call) throws InterruptedException {

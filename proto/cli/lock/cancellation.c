@@ -7,6 +7,7 @@
 #include "proto/cli/base/text.h"
 
 #include <stdlib.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 enum { CANCELLATION_QUIET_MS = 2000 }; /* a shorter wait for the steps is not reported */
@@ -78,6 +79,8 @@ static struct descendants_steps cancellation_select_steps(const struct cancellat
         /* `pkill rlock` also reaches the keeper, but the parent forwards that signal. */
         .has_reached_all = sigismember(&cancellation->broadcast, signo) == 1 &&
                            sigismember(&cancellation->forwarded, signo) != 1,
+        .is_presumed = WIFEXITED(cancellation->child->status) &&
+                       sigismember(&cancellation->received, signo) != 1,
     };
 }
 

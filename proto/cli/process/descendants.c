@@ -161,6 +161,11 @@ static bool descendants_is_shielded(pid_t pid, int signo)
 static bool descendants_is_step(const struct relative *one, const struct descendants_steps *steps)
 {
     bool is_in_session = steps->has_reached_all || getsid(one->pid) == steps->session;
+    /* If rlock itself runs under nohup(1), all steps ignore HUP. */
+    if (steps->is_presumed && descendants_is_shielded(one->pid, SIGHUP) &&
+        !proc_ignores(getpid(), SIGHUP)) {
+        return false;
+    }
     return !one->is_spared && is_in_session && !descendants_is_shielded(one->pid, steps->signo);
 }
 

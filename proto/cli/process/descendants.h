@@ -56,6 +56,8 @@ struct descendants_steps {
     int signo;              /* the signal that has cancelled the job */
     bool has_reached_group; /* the whole group is known to have received the signal */
     bool has_reached_all;   /* all descendants are known to have received the signal */
+    /* Only the command's exit status suggests the signal, so nohup(1) also marks a server. */
+    bool is_presumed;
 };
 
 /* The pid of a step; 0: none is left. */

@@ -10,14 +10,14 @@ enum { RENEWAL_SURE_PERCENT = 75 }; /* of a time in Redis, with the largest leas
 
 /* With --on-success, the request has no cooldown: a standby is to take over from a dead host. */
 struct renewal renewal_begin(const struct rlock_options *options, int64_t sent_at_ms,
-                             const struct rlock_grant *grant)
+                             const struct rlock_grant *grant, bool is_job)
 {
     struct renewal renewal = {.usual_ttl_ms = grant->ttl_ms,
                               .asked_ttl_ms = grant->ttl_ms,
                               .cooldown_end_ms =
                                   sent_at_ms + grant->waited_ms + options->at_least_ms,
                               .sure_until_ms = CLOCK_NEVER_MS};
-    if (options->ttl_ms <= 0) {
+    if (is_job && options->ttl_ms <= 0) {
         renewal.long_ttl_ms = job_ttl_for_cooldown(options->at_least_ms);
     }
     return renewal;

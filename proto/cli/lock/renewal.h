@@ -7,7 +7,9 @@
  * after a third of its ttl. rlock requests a renewal with each ping (lock_holder.h), because the
  * later the last renewal, the longer the outage that the command survives.
  *
- * Without --ttl, a lock with a cooldown gets the long ttl of proto/wire/job_ttl.h.
+ * Without --ttl, a scheduled job gets the long ttl of proto/wire/job_ttl.h. A command that waits for
+ * its lock does not, even with a cooldown: other hosts then wait, too, and one of them would get the
+ * key after a data loss in Redis, while the command still works without its daemon.
  */
 
 #include "proto/rlock.h"
@@ -24,7 +26,7 @@ struct renewal {
 
 /* Prepares the renewals of a lock that was requested with these options, at that time. */
 struct renewal renewal_begin(const struct rlock_options *options, int64_t sent_at_ms,
-                             const struct rlock_grant *grant);
+                             const struct rlock_grant *grant, bool is_job);
 
 /* Whether the lock is to get another ttl than the one that the daemon has confirmed. */
 bool renewal_changes_ttl(const struct renewal *renewal, const struct rlock *lock);

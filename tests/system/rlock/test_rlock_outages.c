@@ -30,6 +30,7 @@ enum {
 
 static struct rlockd *home, *other; /* the job's host, and another one */
 static int64_t begin_ms;
+static const char *lease_key = "job";
 
 static void open_at_three(const char *extra)
 {
@@ -59,7 +60,8 @@ static void close_hosts(void)
 static int64_t read_lease(const char *name)
 {
     struct client *client = client_open(home->socket_path);
-    json_t *lease = json_object_get(client_call(client, "inspect", "{'key':'job'}"), "lease");
+    json_t *lease =
+        json_object_get(client_call(client, "inspect", "{'key':'%s'}", lease_key), "lease");
     int64_t value = json_integer_value(json_object_get(lease, name));
     client_close(client);
     return value;
@@ -112,6 +114,9 @@ static const struct {
     {DAILY " -w 1h -K second", LONG_TTL_MS},
     {"-n --at-least 9m", 9 * MINUTE_MS / 4},
     {"-n --at-least 8m", USUAL_TTL_MS}, /* two minutes would widen the window */
+    /* Another waiter would get the key after a data loss, while this command still works. */
+    {"-w 1h --at-least 1h", USUAL_TTL_MS},
+    {"--at-least 1h", USUAL_TTL_MS},
     {"--once-per 5m", USUAL_TTL_MS},
     {DAILY " --on-success", USUAL_TTL_MS},
     {DAILY " --ttl 20s", 20 * SECOND_MS},
@@ -128,6 +133,31 @@ START_TEST(test_each_ping_renews_with_the_ttl_for_the_cooldown)
     }
     command_expect_silence(job);
     job_finish(job, 0);
+}
+END_TEST
+
+#define POOL " --at-least 1h --any a job -c 'echo up; cat'"
+
+static const struct {
+    const char *line, *key;
+    int64_t ttl_ms;
+} other_ways[] = {
+    {"exec rlock hold --stdin -n --at-least 1h job", "job", LONG_TTL_MS},
+    {"exec rlock hold --stdin -w 1h --at-least 1h job", "job", USUAL_TTL_MS},
+    {"exec rlock run -n" POOL, "job/a", LONG_TTL_MS},
+    {"exec rlock run -w 1h" POOL, "job/a", USUAL_TTL_MS},
+};
+
+START_TEST(test_hold_and_pools_get_the_long_ttl_unless_they_wait)
+{
+    struct command *holder = job_start_line(home, other_ways[_i].line);
+    lease_key = other_ways[_i].key;
+    AWAIT(command_is_readable(holder) || (scene_pass_ms(1), false));
+    for (int i = 0; i < 3; i++) {
+        pass_and_renew(PING_MS, other_ways[_i].ttl_ms);
+    }
+    command_close_input(holder);
+    job_expect_end(holder, 0, "*");
 }
 END_TEST
 
@@ -362,6 +392,8 @@ Suite *test_rlock_outages_suite(void)
     TCase *tcase = tcase_create("survival");
     tcase_add_checked_fixture(tcase, open_hosts, close_hosts);
     tcase_add_loop_test(tcase, test_each_ping_renews_with_the_ttl_for_the_cooldown, 0, COUNT(ttls));
+    tcase_add_loop_test(tcase, test_hold_and_pools_get_the_long_ttl_unless_they_wait, 0,
+                        COUNT(other_ways));
     tcase_add_loop_test(tcase, test_longer_ttl_ends_with_its_holder, 0, 2);
     tcase_add_loop_test(tcase, test_job_survives_an_outage, 0, COUNT(outages));
     tcase_add_test(tcase, test_job_succeeds_while_redis_is_down);

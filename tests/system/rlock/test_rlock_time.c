@@ -128,7 +128,8 @@ static void time_expect_no_signal(int signo)
 /* Starts a command that only SIGKILL can end, under a lock that is valid until then. */
 static void time_run(const char *option, int64_t ttl_ms, int64_t valid_until_ms)
 {
-    const char *argv[] = {rlock_program(), "run", option, "k", "sh", "-c", TIME_IGNORE_TERM, NULL};
+    const char *argv[] = {rlock_program(),  "run", "-n", option, "k", "sh", "-c",
+                          TIME_IGNORE_TERM, NULL};
     time_start(argv);
     time_valid_until_ms = time_told_until_ms = TIME_BEGIN_MS + valid_until_ms;
     fake_daemon_grant(&fake, fake_daemon_hear(&fake), ttl_ms, time_valid_until_ms);

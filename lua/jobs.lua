@@ -18,7 +18,8 @@
 --     success             the end of the last successful run; success_fence names that run
 --     prior_fence         names the latest other successful run that a report has had
 --     run                 the last run: fence, is_shared, host, started; while it runs, alive (the
---                         time until which its daemon vouches for it); then ended, ending, status
+--                         time until which its daemon vouches for it); then ended, ending, status.
+--                         With is_failed_start, it had no lock, and started is its period's start
 --     forgotten           the last --forget, which cancels all earlier events
 --     is_announced        the metrics can name the forgotten key
 --     expires             when the record is deleted
@@ -122,7 +123,8 @@ local function drop_forgotten(record, forgotten)
             record[name] = nil
         end
     end
-    if record.run and record.run.started <= forgotten then
+    local run = record.run
+    if run and (run.is_failed_start and run.ended or run.started) <= forgotten then
         record.run = nil
     end
     record.first = record.first or record.requested

@@ -39,6 +39,7 @@ static const struct record_field job_fields[] = {
     JOB(run.has_period),
     JOB(period_end_ms),
     JOB(is_superseded),
+    JOB(run.is_failed_start),
 };
 
 struct job *job_new(uint64_t id, const char *key, size_t key_len)
@@ -57,6 +58,27 @@ void job_forget(struct job *job, int64_t now_ms, bool is_announced)
     job->run = (struct job_run){.state = JOB_RUN_NONE};
     job->forgotten_at_ms = now_ms;
     job->is_announced = is_announced;
+}
+
+/* A failed start is stored as a run that began with its period. Every version of lua/jobs.lua orders
+ * shared runs by their beginning, so a real run of that period wins, whichever is written first. */
+void job_fail_start(struct job *job, uint8_t exit_status, int64_t since_ms, int64_t now_ms)
+{
+    const struct job_run *last = &job->run;
+    if (last->state == JOB_RUN_RUNNING ||
+        (last->state != JOB_RUN_NONE && last->started_at_ms >= since_ms)) {
+        return;
+    }
+    job->run = (struct job_run){
+        .state = JOB_RUN_ENDED,
+        .fence = MESSAGE_FENCE_MAX + now_ms, /* tells failed starts apart, but is no valid token */
+        .is_shared = true,
+        .started_at_ms = since_ms,
+        .ended_at_ms = now_ms,
+        .ending = ENDING_RELEASED,
+        .exit_status = {.is_known = true, .code = exit_status},
+        .is_failed_start = true,
+    };
 }
 
 int64_t job_used_at_ms(const struct job *job)
@@ -112,6 +134,7 @@ static void job_print_run(struct print *print, const struct job_run *run, const 
     print_literal(print, "{");
     job_print_digits(print, "fence", (uint64_t)run->fence);
     print_flag(print, "is_shared", run->is_shared);
+    print_flag(print, "is_failed_start", run->is_failed_start);
     print_optional(print, "host", host);
     job_print_time(print, "started", run->started_at_ms, now_ms);
     job_print_time(print, "ended", run->ended_at_ms, now_ms);

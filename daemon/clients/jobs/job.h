@@ -35,6 +35,7 @@ struct job_run {
     int64_t ended_at_ms;            /* ENDED, GONE */
     int64_t ending;                 /* ENDED: enum ending */
     struct exit_status exit_status; /* ENDED */
+    bool is_failed_start;           /* ENDED: there was no lock; see job_fail_start() */
 };
 
 /* Where a job waits to be written to Redis; see job_writer.h. */
@@ -67,6 +68,9 @@ struct job {
 struct job *job_new(uint64_t id, const char *key, size_t key_len);
 /* Cancels all events so far. */
 void job_forget(struct job *job, int64_t now_ms, bool is_announced);
+/* Records that the job could not be started in the period that began at `since_ms`. This does
+ * nothing if this host's run is still running, or has begun in that period. */
+void job_fail_start(struct job *job, uint8_t exit_status, int64_t since_ms, int64_t now_ms);
 
 /* When the job was last requested, run or forgotten. */
 int64_t job_used_at_ms(const struct job *job);

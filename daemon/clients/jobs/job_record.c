@@ -57,6 +57,10 @@ static void job_record_parse_run(const json_t *run, int64_t now_ms, struct job_r
     record->fence = number > 0 && number <= MESSAGE_FENCE_MAX ? number : 0;
     record->started_at_ms = job_record_number(run, "started", 0);
     record->ended_at_ms = job_record_number(run, "ended", 0);
+    record->is_failed_start = json_is_true(json_object_get(run, "is_failed_start"));
+    if (record->is_failed_start) { /* `started` is the beginning of its period */
+        record->started_at_ms = record->ended_at_ms;
+    }
     int64_t status = job_record_number(run, "status", -1);
     record->exit_status = status <= UINT8_MAX ? status : -1;
     record->outcome = job_record_outcome(record, job_record_number(run, "alive", 0), now_ms);

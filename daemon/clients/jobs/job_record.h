@@ -33,6 +33,7 @@ struct job_record {
 
     /* The last run. */
     enum job_outcome outcome;
+    bool is_failed_start; /* it had no lock, so it has not used up its period */
     int64_t fence;
     char host[HOST_NAMES_HOST_MAX + 1]; /* "": not disclosed */
     int64_t started_at_ms, ended_at_ms;

@@ -50,7 +50,7 @@ static bool skip_log_is_explained(const struct skip *skip, const struct job_reco
     int64_t refused_at_ms = skip->at_ms - SKIP_LOG_SLACK_MS;
     struct period period = period_at(skip->once_per_ms, refused_at_ms, clock_now_ms());
     bool is_of_period = record->started_at_ms - ahead_ms >= period.begin_ms - SKIP_LOG_SLACK_MS;
-    if (record->outcome == JOB_NEW) {
+    if (record->outcome == JOB_NEW || record->is_failed_start) {
         return false;
     }
     /* An earlier period's run also looks like this for a while after its host has died. */

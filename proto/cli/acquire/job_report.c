@@ -3,6 +3,7 @@
 
 #include "proto/cli/acquire/job_report.h"
 
+#include "proto/cli/acquire/schedule.h"
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/query/remedy.h"
@@ -95,10 +96,27 @@ static bool job_report_try_delivery(const char *method, json_t *params)
     return code == 0 || code == RLOCK_E_UNAVAILABLE || code == RLOCK_E_METHOD_NOT_FOUND;
 }
 
-void job_report_declare_without_run(const struct args *args)
+void job_report_failed_start(const struct args *args, int exit_status)
 {
     struct job_report report = job_report_begin(args);
-    (void)job_report_try_delivery("job", job_report_pack_declaration(&report));
+    struct schedule schedule = schedule_begin(args, clock_now_ms());
+    json_t *page;
+    int code =
+        link_call_once(NULL, "job", job_report_pack_declaration(&report), LINK_HANG_MS, &page);
+    const json_t *run =
+        json_object_get(json_array_get(json_object_get(page, "jobs"), 0), "last_run");
+    bool is_running = run != NULL && json_object_get(run, "ended") == NULL;
+    json_decref(page);
+    /* The job would have been skipped anyway if an earlier period's run still works. */
+    if (is_running || (code != 0 && code != RLOCK_E_UNAVAILABLE)) {
+        return;
+    }
+    /* This is a second call, because a daemon before 0.7.0 refuses it. */
+    json_int_t elapsed_ms =
+        clock_now_ms() - schedule.period.begin_ms + schedule_slack_ms(&schedule);
+    (void)job_report_try_delivery("job",
+                                  json_pack("{s:s, s:i, s:I}", "key", report.key, "exit_status",
+                                            exit_status, "elapsed_ms", elapsed_ms));
 }
 
 void job_report_keep_result(struct job_report *report, const struct rlock *lock,

@@ -111,7 +111,7 @@ static bool job_skip_might_be_unrecorded(const struct job_skip *skip)
 
 static enum job_skip_reason job_skip_decide(const struct job_skip *skip)
 {
-    const json_t *run = json_object_get(skip->job, "last_run");
+    const json_t *run = reply_find_run(skip->job);
     if (json_is_true(json_object_get(skip->lock, "foreign"))) {
         return JOB_SKIP_FOREIGN;
     }

@@ -553,7 +553,7 @@ static int run_check_host(const struct args *args)
     }
     int status = child_check_program(args->rest, /* is_shell= */ args->rest == args->rest_room);
     if (status != 0) {
-        job_report_declare_without_run(args);
+        job_report_failed_start(args, status);
     }
     return status;
 }

@@ -298,6 +298,14 @@ const char *reply_left_text(const json_t *lock, const json_t *holder, char ret[T
     return ret;
 }
 
+const json_t *reply_find_run(const json_t *job)
+{
+    const json_t *run = json_object_get(job, "last_run");
+    bool is_failed_start =
+        json_object_get(run, "fence") == NULL && json_object_get(run, "exit_status") != NULL;
+    return is_failed_start ? NULL : run;
+}
+
 const char *reply_last_run(const json_t *job, char ret[TEXT_HOLDER_CAP])
 {
     const json_t *run = json_object_get(job, "last_run");

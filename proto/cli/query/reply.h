@@ -91,6 +91,8 @@ const char *reply_left_text(const json_t *lock, const json_t *holder, char ret[T
 
 /* The last run in a job's record: "failed (exit=3), started 9h12m ago on web2". Returns ret. */
 const char *reply_last_run(const json_t *job, char ret[TEXT_HOLDER_CAP]);
+/* The job's last run; NULL: none is recorded, or it was a failed start, which had no lock. */
+const json_t *reply_find_run(const json_t *job);
 
 /* How long a stall of new locks can last: ", for 27s at most". Returns ret. */
 enum { REPLY_BOUND_CAP = TEXT_AGE_CAP + 16 };

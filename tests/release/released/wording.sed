@@ -63,5 +63,9 @@ s/(completion_of\("admin", "", NULL\), )"<replace>"/\1"<replace><shutdown>"/
 /^static void reconnect_take_back/,/^}/s/fake_daemon_reply.*pong.*/if (!strstr(fake.request, "refresh")) &/
 # rlock reuses the reply to `inspect` for its message, so a fake daemon is not asked twice.
 /fake_daemon_reply\(&fake, hear\("inspect"\), (holders|abandoned|STATE\("elsewhere", ""\))/{N;s/\n *fake_daemon_reply\(&fake, hear\("inspect"\).*//}
+# A program that is missing on all hosts makes its job fail, as it did in 0.5.0.
+s/(NEVER_STARTED, 127, )"new", "-"/\1"failed", "exit=127"/
+# Only a scheduled job gets the long ttl, so these tests of that ttl need -n beside --at-least.
+s/"run", (option, "k", "sh", "-c", TIME_IGNORE_TERM)/"run", "-n", \1/
 # A scrape sends the digest of its script instead of the text.
 s/METRICS_SCRIPT_BYTES_MIN = 4000/METRICS_SCRIPT_BYTES_MIN = 0/

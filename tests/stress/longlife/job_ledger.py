@@ -19,7 +19,7 @@ def _without_none(members: Json) -> Json:
 
 @dataclass
 class Run:
-    fence: int
+    fence: int | None  # None: a failed start
     started_at: int
     ended: str | None = None
     ended_at: int | None = None  # also None if the run has ended with its daemon
@@ -66,6 +66,10 @@ class Record:
         self.run.ended, self.run.ended_at, self.run.exit_status = "released", ended_at, exit_status
         if exit_status == 0:
             self.success_at = ended_at
+
+    def fail_start(self, now: int, exit_status: int, elapsed_ms: int) -> None:
+        if self.run is None or self.run.started_at < now - elapsed_ms:
+            self.run = Run(None, now, "released", now, exit_status)
 
     def forget(self, now: int, is_quiet: bool) -> None:
         self.first_at = self.overdue_ms = self.success_at = self.run = None

@@ -41,7 +41,13 @@ class UseJobs(Steps):
         self._used_at: dict[tuple[str, Daemon], int] = {}  # each daemon has its own copy
 
     def weights(self) -> dict[Step, float]:
-        return {self.run_job: 2, self.list_jobs: 1, self.forget_job: 0.3, self.lose_jobs: 0.2}
+        return {
+            self.run_job: 2,
+            self.list_jobs: 1,
+            self.fail_start: 0.5,
+            self.forget_job: 0.3,
+            self.lose_jobs: 0.2,
+        }
 
     @property
     def n_records(self) -> int:
@@ -105,6 +111,8 @@ class UseJobs(Steps):
             record.request(now, params.get("overdue_ms"))
         else:
             record.forget(now, is_quiet="quiet" in params)
+        if "exit_status" in params:
+            record.fail_start(now, params["exit_status"], params["elapsed_ms"])
         self._used_at[record.key, client.daemon] = now
         self._compare(client, request.result["jobs"], [record.key])
         return True
@@ -112,6 +120,19 @@ class UseJobs(Steps):
     def _declare(self, client: Client, record: Record) -> bool:
         overdue_ms = self.dice.spread(SECOND + 1, OVERDUE_MAX_MS)
         return self._call(client, "job", record, **self.dice.some(0.4, overdue_ms=overdue_ms))
+
+    def fail_start(self) -> None:
+        """The period of the failed start begins after the last run, or just before it."""
+        world, dice = self.world, self.dice
+        client = world.new_client(self.any_daemon(), self.any_uid())
+        record = self._records[dice.choice(JOB_KEYS)]
+        elapsed_ms = 0
+        if record.run is not None:
+            age_ms = world.clock.now - record.run.started_at  # _call() adds a millisecond
+            has_run = record.run.fence is not None and dice.chance(0.5)
+            elapsed_ms = age_ms + 2 if has_run else dice.randint(0, age_ms)
+        self._call(client, "job", record, exit_status=dice.randint(1, 255), elapsed_ms=elapsed_ms)
+        world.hang_up(client)
 
     def _forget(self, client: Client, record: Record) -> None:
         self._call(client, "forget_job", record, **self.dice.some(0.4, quiet=True))

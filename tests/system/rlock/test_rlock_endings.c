@@ -26,7 +26,7 @@ Suite *test_rlock_endings_suite(void);
     "rlock: the job \"job\" was cancelled by " name ", so it has failed despite its exit status " \
     "0\n"
 
-enum { LINE_CAP = 512, PROCESSES_MAX = 32, MAX_HOLD_MS = 10 * 60 * 1000 };
+enum { LINE_CAP = 512, PROCESSES_MAX = 32, MAX_HOLD_MS = 10 * 60 * 1000, HOUR_MS = 3600 * 1000 };
 
 static struct rlockd *first, *second;
 
@@ -172,7 +172,8 @@ static const struct ending {
     {signal_rlock, SIGHUP, SUCCEEDED, 0, "ok", "exit=0", ""},
     {pass_time, MAX_HOLD_MS, FAILED, 75, "failed", "*", "*--max-hold 10m has expired\n*"},
     {signal_rlock, SIGKILL, FAILED, KILLED, "unfinished", "gone", "*because rlock was killed\n"},
-    {NULL, 0, NEVER_STARTED, 127, "new", "-", "rlock: cannot run \"missing\": *-c 'LINE'\n"},
+    {NULL, 0, NEVER_STARTED, 127, "failed", "exit=127",
+     "rlock: cannot run \"missing\": *-c 'LINE'\n"},
 };
 
 static void expect_ending(struct command *run, const struct ending *ending)
@@ -353,6 +354,20 @@ START_TEST(test_server_of_a_cancelled_job_is_left_alone)
 }
 END_TEST
 
+/* The job exits when its server has started. */
+START_TEST(test_exit_status_alone_does_not_terminate_a_server)
+{
+    struct command *run = job_start_line(
+        first, "mkfifo up; " SHORT_GRACE
+               "-c 'exec 3<&0; nohup sh -c \"echo >up; exec cat\" <&3 & cat up; exit 143'");
+    command_expect(run, "\n");
+    AWAIT(scene_stat("unlocks") == 1);
+    command_type(run, "alive\n");
+    command_close_input(run);
+    job_expect_end(run, 128 + SIGTERM, "*alive\n");
+}
+END_TEST
+
 /* --- programs that cannot be executed --------------------------------------------------------- */
 
 #define RUN "rlock run --once-per 1d job -- "
@@ -380,9 +395,84 @@ START_TEST(test_bad_program_does_not_use_up_the_period)
 {
     job_expect_end(job_start_line(first, programs[_i].line), programs[_i].status,
                    programs[_i].output);
+    expect_record("failed", programs[_i].status == 127 ? "exit=127" : "exit=126");
     job_expect_end(job_start_line(second, RUN "echo worked"), 0, "worked\n");
     job_expect_end(job_start_line(first, programs[_i].line), programs[_i].status,
                    programs[_i].output);
+    expect_record("ok", "exit=0");
+}
+END_TEST
+
+#define MONITORED "--once-per 1d --overdue 7d -t 1d"
+#define FAILURE_METRIC "rlock stats --prometheus | grep '^rlockd_job_failure'"
+
+static void fail_to_start(const struct rlockd *host)
+{
+    job_expect_end(job_start_line(host, "rlock run " MONITORED " job ./missing"), 127, "*");
+}
+
+/* A jump of the clock ends the daemons' registrations, so this waits for the new ones. */
+static void pass_hours(int n_hours)
+{
+    static const char line[] = "rlock run -q -w forever \"$RLOCK_SOCKET\" true";
+    (void)job_state(first, "job"); /* no write of a record is in flight during the jump */
+    (void)job_state(second, "job");
+    scene_pass_ms((int64_t)n_hours * HOUR_MS);
+    AWAIT(command_wait(job_start_line(first, line)) == 0);
+    AWAIT(command_wait(job_start_line(second, line)) == 0);
+}
+
+/* The program is missing on the host of the last success, or on another one. */
+START_TEST(test_failed_start_counts_until_the_next_run)
+{
+    const struct rlockd *host = _i == 0 ? first : second;
+    job_finish(job_start(first, MONITORED, "job"), 0);
+    for (int day = 0; day < 2; day++) {
+        pass_hours(24);
+        fail_to_start(host);
+        job_await_state(first, "job", "failed");
+        job_expect_end(job_start_line(first, "rlock jobs job"), 1,
+                       "JOB *\njob  failed  *[0-9]s ago *  0*s  *exit=127  *");
+        job_expect_end(job_start_line(first, "rlock jobs --json job | grep -E "
+                                             "'\"started_ms_ago\": ?[0-9]{1,5}\\b'"),
+                       0, "*");
+        job_expect_end(job_start_line(first, FAILURE_METRIC), 0, "*} [1-9]*\n");
+    }
+    job_finish(job_start(first, MONITORED, "job"), 0);
+    expect_record("ok", "exit=0");
+    job_expect_end(job_start_line(first, FAILURE_METRIC), 0, "*} 0.000\n");
+}
+END_TEST
+
+/* The run has begun on the same host or another one, in this period or in the last one. */
+START_TEST(test_failed_start_does_not_hide_a_running_job)
+{
+    struct command *run = job_start(first, MONITORED, "job");
+    pass_hours(_i < 2 ? 1 : 13);
+    job_await_state(second, "job", "running");
+    fail_to_start(_i % 2 == 0 ? first : second);
+    job_await_state(second, "job", "running");
+    job_finish(run, 0);
+    expect_record("ok", "exit=0");
+}
+END_TEST
+
+START_TEST(test_failed_start_explains_no_skip)
+{
+    struct client *holder = scene_client();
+    fail_to_start(first);
+    (void)client_lock(holder, "job");
+    job_expect_end(job_start_line(second, RUN "echo worked"), 0, "*, although it is due: *");
+}
+END_TEST
+
+START_TEST(test_failed_start_counts_after_the_job_was_forgotten)
+{
+    fail_to_start(first);
+    job_expect_end(job_start_line(first, "rlock jobs --forget job"), 0, "*");
+    ck_assert_str_eq(job_state(second, "job"), "none");
+    fail_to_start(second);
+    expect_record("failed", "exit=127");
 }
 END_TEST
 
@@ -417,6 +507,15 @@ Suite *test_rlock_endings_suite(void)
                         COUNT(missed_steps));
     tcase_add_test(tcase, test_second_signal_terminates_the_steps);
     tcase_add_loop_test(tcase, test_server_of_a_cancelled_job_is_left_alone, 0, COUNT(servers));
+    tcase_add_test(tcase, test_exit_status_alone_does_not_terminate_a_server);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("programs");
+    tcase_add_checked_fixture(tcase, endings_open, endings_close);
+    tcase_add_loop_test(tcase, test_failed_start_counts_until_the_next_run, 0, 2);
+    tcase_add_loop_test(tcase, test_failed_start_does_not_hide_a_running_job, 0, 4);
+    tcase_add_test(tcase, test_failed_start_explains_no_skip);
+    tcase_add_test(tcase, test_failed_start_counts_after_the_job_was_forgotten);
     tcase_add_loop_test(tcase, test_bad_program_does_not_use_up_the_period, 0, COUNT(programs));
     tcase_add_loop_test(tcase, test_program_is_found_as_by_execvp, 0, COUNT(good_programs));
     suite_add_tcase(suite, tcase);

@@ -108,6 +108,7 @@ void oracle_note_job_grant(struct oracle *oracle, const struct ask *granted,
 void oracle_note_job_call(struct oracle *oracle, const struct sim_call *executed,
                           const struct lease_call *call)
 {
+    const struct plan *plan = &oracle->world->plan;
     const struct host *host = &oracle->world->hosts[executed->conn->host];
     struct job_lease *lease = &oracle->job_leases[call->key];
     if (call->kind == CALL_LOCK) {
@@ -117,6 +118,10 @@ void oracle_note_job_call(struct oracle *oracle, const struct sim_call *executed
         return;
     }
     int64_t late_ms = host_now_ms(host) - executed->sent_at_ms;
+    /* After NOSCRIPT or a redirection, the command is sent again with the same durations. */
+    if (plan_has_fault(plan, FAULT_SCRIPTS_FLUSHED) || plan->n_masters > 1) {
+        late_ms += plan->redis_timeout_ms;
+    }
     lease->late_ms = oracle_later(lease->late_ms, late_ms);
     if (call->kind == CALL_UNLOCK && !executed->is_orphan) {
         lease->release_late_ms = late_ms;

@@ -321,12 +321,14 @@ void oracle_judge_executed(struct oracle *oracle, const struct sim_call *execute
         if (call.is_restore && call.kind == CALL_UNLOCK && !call.is_probe) {
             oracle_note_restored_rest(oracle, call.key);
         }
+        if (!call.is_probe) {
+            oracle_note_job_call(oracle, executed, &call);
+        }
         if (!oracle_is_about_lease(&call)) {
             continue;
         }
         oracle_judge_type(oracle, &call, &executed->reply);
         oracle_judge_end(oracle, &call, executed->is_orphan);
-        oracle_note_job_call(oracle, executed, &call);
         if (call.kind == CALL_LOCK &&
             lease_call_verdict(&call, &executed->reply) == VERDICT_TAKEN) {
             oracle_judge_kept_out(oracle, executed, &call);

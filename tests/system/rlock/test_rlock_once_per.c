@@ -503,8 +503,9 @@ START_TEST(test_lease_of_a_dead_host_does_not_cost_a_start)
     kill_daemon(first);
     probe_do(scene.probe, "PEXPIRE job 5000");
     expect_run_after_expiry(old_leases[_i].words);
-    command_signal(earlier, SIGKILL);
-    (void)command_wait_signal(earlier);
+    restart_daemon(first);
+    command_close_input(earlier);
+    (void)command_wait(earlier);
 }
 END_TEST
 

@@ -11,7 +11,6 @@ enum {
     SCHEDULE_AT_LEAST_RETRY_MS_MAX = 60000,
     /* Default Sentinels fail over in 32 s, and a dead host then stalls new locks for 36 s. */
     SCHEDULE_ONCE_PER_RETRY_MS_MAX = 90000,
-    SCHEDULE_EARLY_MS = 60000, /* a start this early in a period precedes that period's runs */
     SCHEDULE_SLACK_MS_MAX = 2000,
     SCHEDULE_REPLY_MS = 250, /* a duration in a reply is usually not older than this */
 };
@@ -57,7 +56,7 @@ struct schedule schedule_begin(const struct args *args, int64_t started_at_ms)
 
 static bool schedule_is_young(const struct schedule *schedule)
 {
-    return schedule->period.end_ms - schedule->started_at_ms < SCHEDULE_YOUNG_MS;
+    return schedule->period.end_ms - schedule->started_at_ms < PERIOD_PROMPT_MS;
 }
 
 bool schedule_is_period_over(const struct schedule *schedule)
@@ -74,7 +73,7 @@ bool schedule_confirm_period(struct schedule *schedule)
 {
     if (schedule_is_period_over(schedule) && schedule_is_young(schedule)) {
         /* The boundary itself could be rounded into the old period. */
-        schedule_enter_period(schedule, schedule->period.end_ms + SCHEDULE_YOUNG_MS);
+        schedule_enter_period(schedule, schedule->period.end_ms + PERIOD_PROMPT_MS);
     }
     return !schedule_is_period_over(schedule);
 }
@@ -174,7 +173,7 @@ static bool schedule_is_leftover(const struct schedule *schedule, struct rlock_c
         return schedule_has_only_run_before(schedule, client, lock, begin_ms);
     }
     /* A cooldown counts from the grant, so after a late grant it reaches into the next period. */
-    if (schedule->started_at_ms < begin_ms + SCHEDULE_EARLY_MS) {
+    if (schedule->started_at_ms < begin_ms + PERIOD_EARLY_MS) {
         return true;
     }
     /* Another host can have run the job in this period with --at-least, which leaves no record. */

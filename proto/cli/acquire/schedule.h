@@ -8,7 +8,7 @@
  * with older daemons.
  *
  *   - A start counts for the period in which it was made. If that period ends before the grant, the
- *     job does not run. Only a start in the last SCHEDULE_YOUNG_MS can count for the next period,
+ *     job does not run. Only a start in the last PERIOD_PROMPT_MS can count for the next period,
  *     so that a healthy host does not fail at the boundary.
  *   - What is left of an earlier period does not cost this period's run, unless that run still
  *     works. rlock retries until such a cooldown or lease has expired.
@@ -18,8 +18,6 @@
 #include "proto/cli/base/clock.h"
 #include "proto/cli/query/link.h"
 #include "proto/wire/period.h"
-
-enum { SCHEDULE_YOUNG_MS = 250 };
 
 /* All times are those of clock_now_ms(). */
 struct schedule {

@@ -37,6 +37,24 @@ struct courier {
     char lines[];
 };
 
+/* The couriers of this process, for its exit. A forked child has none of its parent's. */
+static struct {
+    _Atomic pid_t pid;
+    atomic_int n_running;
+    atomic_int exit_wait_ms; /* of the latest courier */
+} couriers;
+
+/* An exit ends the threads, and the daemon would take a lock without its release for a crash. The
+ * pauses are counted, because a stopped process gives its couriers no time. */
+__attribute__((destructor)) static void courier_await_all(void)
+{
+    for (int waited_ms = 0;
+         couriers.n_running > 0 && couriers.pid == getpid() && waited_ms < couriers.exit_wait_ms;
+         waited_ms += COURIER_PAUSE_MS) {
+        (void)poll(NULL, 0, COURIER_PAUSE_MS);
+    }
+}
+
 /* Returns whether a daemon has read all lines. A daemon that hangs can read them at any later time,
  * and `bye` would then end a session that the client has resumed. So that wait has no deadline. */
 static bool courier_deliver(const struct courier *courier)
@@ -64,6 +82,7 @@ static void *courier_run(void *ctx)
         (void)poll(NULL, 0, COURIER_PAUSE_MS);
     }
     courier_free(courier);
+    couriers.n_running--;
     return NULL;
 }
 
@@ -86,7 +105,7 @@ static bool courier_start_thread(struct courier *courier)
     return true;
 }
 
-struct courier *courier_start(const struct stream *stream, int64_t deadline_ms)
+struct courier *courier_start(const struct stream *stream, int64_t deadline_ms, int exit_wait_ms)
 {
     struct courier *courier = malloc(sizeof(*courier) + stream->out_len);
     if (courier == NULL) {
@@ -98,7 +117,11 @@ struct courier *courier_start(const struct stream *stream, int64_t deadline_ms)
     courier->deadline_ms = deadline_ms;
     courier->len = stream->out_len;
     memcpy(courier->lines, stream->out, stream->out_len);
+    couriers.pid = courier->pid;
+    couriers.exit_wait_ms = exit_wait_ms;
+    couriers.n_running++;
     if (!courier_start_thread(courier)) {
+        couriers.n_running--;
         free(courier);
         return NULL;
     }

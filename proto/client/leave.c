@@ -117,7 +117,8 @@ static void leave_start_courier(struct rlock_client *client, int64_t deadline_ms
     }
     if (send_queue_end(client) == 0) {
         courier_free(client->courier);
-        client->courier = courier_start(&client->stream, deadline_ms);
+        int exit_wait_ms = (int)deadline_later(LEAVE_STOPPING_MS - client->link.paused_ms, 0);
+        client->courier = courier_start(&client->stream, deadline_ms, exit_wait_ms);
     }
     stream_hang_up(&client->stream); /* discards the queued lines */
 }

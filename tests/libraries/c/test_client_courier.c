@@ -257,6 +257,42 @@ START_TEST(test_a_child_goes_on_with_the_client)
 }
 END_TEST
 
+static void stop_self(void)
+{
+    (void)raise(SIGSTOP);
+}
+
+static void open_scene_with_rest(void)
+{
+    scene_open("[lock]\nrest_after_loss = 1h\n");
+    (void)signal(SIGTERM, ignore_signal);
+}
+
+/* Without its release, the worker would look as if it had crashed. */
+START_TEST(test_an_exit_waits_for_the_release)
+{
+    int fds[2];
+    char byte;
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds), 0);
+    pid_t child = scratch_fork();
+    if (child == 0) {
+        acquire(&workers[FREES]);
+        exchange_byte(fds[1]);
+        (void)release(&workers[FREES]);
+        ck_assert_int_eq(atexit(stop_self), 0);
+        exit(0);
+    }
+    ck_assert_int_eq(read(fds[0], &byte, 1), 1);
+    kill_daemon();
+    ck_assert_int_eq(write(fds[0], &byte, 1), 1);
+    ck_assert_int_eq(waitpid(child, NULL, WUNTRACED), child);
+    start_daemon();
+    ck_assert_int_eq(kill(child, SIGCONT), 0);
+    ck_assert_int_eq(waitpid(child, NULL, 0), child);
+    AWAIT(!probe_has(scene.probe, "freed"));
+}
+END_TEST
+
 Suite *test_client_courier_suite(void)
 {
     Suite *suite = suite_create("client_courier");
@@ -267,5 +303,7 @@ Suite *test_client_courier_suite(void)
     TCase *tcase = scene_case(suite, "later calls", open_scene);
     tcase_add_test(tcase, test_the_next_lock_follows_the_release);
     tcase_add_test(tcase, test_a_child_goes_on_with_the_client);
+    tcase_add_test(scene_case(suite, "exit", open_scene_with_rest),
+                   test_an_exit_waits_for_the_release);
     return suite;
 }

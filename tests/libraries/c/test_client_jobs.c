@@ -303,12 +303,13 @@ START_TEST(test_each_repetition_has_the_time_of_the_call)
     int64_t at_ms = sent_number("\"tick\":{\"at_ms\":");
     ck_assert_int_ge(at_ms, before_call_ms);
     ck_assert_int_le(at_ms, wall_ms());
-    AWAIT(wall_ms() > at_ms);
+    AWAIT(wall_ms() > at_ms + 1);
     ck_assert_int_eq(setenv("TZ", "UTC0", 1), 0);
     tzset();
     restart_fake();
     (void)fake_daemon_expect(&fake, "\"job\"");
     ck_assert_int_eq(sent_number("\"at_ms\":"), at_ms);
+    ck_assert_int_gt(sent_number("\"waited_ms\":"), 0);
     ck_assert_int_eq(sent_number("\"utc_offset_ms\":"), -210 * MINUTE_MS);
 }
 END_TEST

@@ -343,28 +343,33 @@ static int64_t wall_ms(const struct host *host)
 }
 
 /* Requests the hourly job for a call that was made `age_ms` ago. */
-static struct run ask_for_tick(const struct host *host, int64_t age_ms)
+static struct run ask_for_tick(const struct host *host, int64_t age_ms, int64_t waited_ms)
 {
     char terms[256];
     snprintf(terms, sizeof(terms),
-             "'job':{'once_per_ms':3600000,'tick':{'at_ms':%" PRId64 ",'utc_offset_ms':0}}",
-             wall_ms(host) - age_ms);
+             "'job':{'once_per_ms':3600000,'tick':{'at_ms':%" PRId64
+             ",'utc_offset_ms':0,'waited_ms':%" PRId64 "}}",
+             wall_ms(host) - age_ms, waited_ms);
     return ask(host, terms);
 }
 
 /* The request arrives at 04:00, when its period is 30 seconds old. */
 static const struct {
-    int64_t age_ms;
+    int64_t age_ms, waited_ms;
     bool runs;
-} ticks[] = {{20 * SECOND_MS, true}, {MINUTE_MS, false}, {DAY_MS, true}, {-DAY_MS, true}};
+} ticks[] = {
+    {20 * SECOND_MS, 0, true}, {MINUTE_MS, 0, false},
+    {HOUR_MS, HOUR_MS, false}, {DAY_MS, 0, true}, /* by the fake clock of a user's test */
+    {-DAY_MS, 0, true},
+};
 
 START_TEST(test_tick_counts_for_its_own_period)
 {
     jump_to(HOUR_MS);
-    struct run run = ask_for_tick(first, ticks[_i].age_ms);
+    struct run run = ask_for_tick(first, ticks[_i].age_ms, ticks[_i].waited_ms);
     if (!ticks[_i].runs) {
         client_expect_error(run.client, run.id, 4, "unavailable");
-        run = ask_for_tick(second, 0);
+        run = ask_for_tick(second, 0, 0);
     }
     expect_grant(run);
     expect_cooldown_until(2 * HOUR_MS);
@@ -374,7 +379,7 @@ END_TEST
 START_TEST(test_late_repetition_gets_its_grant)
 {
     jump_to(HOUR_MS - MINUTE_MS);
-    struct run run = expect_grant(ask_for_tick(first, 0));
+    struct run run = expect_grant(ask_for_tick(first, 0, 0));
     int64_t at_ms = wall_ms(first);
     pass_until(HOUR_MS);
     connect_run(&run, first);

@@ -31,6 +31,8 @@ Suite *test_cases_suite(void);
 #define JAVA "tests/libraries/java/run.sh rlock.CaseClient"
 #define NO_DAEMON "env RLOCK_SOCKET=$PROGRAM.missing "
 
+enum { DAY_MS = 86400000, WEEK_MS = 7 * DAY_MS };
+
 struct case_client {
     const char *names; /* for the lines `for` of the file */
     const char *needs; /* a program that must be installed */
@@ -101,12 +103,18 @@ START_TEST(test_locks)
 }
 END_TEST
 
-static void open_for_strangers(const char *extra)
+/* The daemon takes the clients for other users, because [acl] does not apply to its own. */
+static void open_at_start(const char *extra)
 {
     char libraries[2 * PATH_MAX];
     (void)snprintf(libraries, sizeof(libraries), "%s/preload/strangers.so:%s", getenv("BUILD"),
                    getenv("LD_PRELOAD"));
     setenv("LD_PRELOAD", libraries, 1);
+    /* The cases always begin at the same time of the week. The clocks stay ahead of the machine's,
+     * or Go would go back in time at its start, and a thread of Redis would never sleep. */
+    int64_t now_ms = scene.clock->stopped_realtime_ns / 1000000;
+    scene.clock->realtime_ms += WEEK_MS - now_ms % WEEK_MS + DAY_MS;
+    scene.clock->boottime_ms += DAY_MS;
     scene_open(extra);
 }
 
@@ -114,7 +122,7 @@ static void open_for_jobs(void)
 {
     export_build();
     setenv("TZ", "UTC", 1);
-    scene_open_still(open_for_strangers, "");
+    scene_open_still(open_at_start, "");
 }
 
 START_TEST(test_jobs)

@@ -33,4 +33,5 @@ struct clock_page {
 
     _Atomic int64_t n_reads;  /* of CLOCK_BOOTTIME */
     _Atomic int64_t n_timers; /* how often a timer was set */
+    _Atomic int64_t n_events; /* how often poll(2) or epoll has reported events */
 };

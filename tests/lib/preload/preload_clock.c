@@ -229,13 +229,22 @@ static int wait_slice(int timeout_ms)
     return page == NULL || (timeout_ms >= 0 && timeout_ms <= SLICE_MS) ? timeout_ms : SLICE_MS;
 }
 
+/* Returns the result of a wait. */
+static int wait_count_events(int n_events)
+{
+    if (page != NULL && n_events > 0) {
+        page->n_events++;
+    }
+    return n_events;
+}
+
 int epoll_pwait(int fd, struct epoll_event *events, int max, int timeout_ms, const sigset_t *mask)
 {
     for (;;) {
         int slice_ms = wait_slice(timeout_ms);
         int n = (int)syscall(SYS_epoll_pwait, fd, events, max, slice_ms, mask, MASK_LEN);
         if (n != 0 || slice_ms == timeout_ms) {
-            return n;
+            return wait_count_events(n);
         }
         timeout_ms -= timeout_ms > 0 ? slice_ms : 0;
     }
@@ -253,7 +262,7 @@ int poll(struct pollfd *fds, nfds_t n_fds, int timeout_ms)
         struct timespec slice = {.tv_sec = slice_ms / 1000, .tv_nsec = slice_ms % 1000 * 1000000};
         int n = (int)syscall(SYS_ppoll, fds, n_fds, slice_ms < 0 ? NULL : &slice, NULL, MASK_LEN);
         if (n != 0 || slice_ms == timeout_ms) {
-            return n;
+            return wait_count_events(n);
         }
         timeout_ms -= timeout_ms > 0 ? slice_ms : 0;
     }

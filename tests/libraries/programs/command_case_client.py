@@ -13,8 +13,8 @@ WORKS = {
     "returns": "true",
     "fails": "exit 1",
     "exits": "exit 0",
-    # It shares this program's input and output. The signal interrupts `read`.
-    "waits": """trap : TERM; echo '{"working":true}'; until read -r line; do :; done""",
+    # It shares this program's input and output. A signal interrupts the first `read`.
+    "waits": """trap : TERM; echo '{"working":true}'; read -r line || read -r line""",
 }
 ERRORS = {os.EX_USAGE: "invalid_params", os.EX_UNAVAILABLE: "unavailable"}
 

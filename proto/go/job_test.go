@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"reflect"
 	"runtime"
 	"strings"
@@ -51,27 +50,10 @@ func awaitJobState(t *testing.T, key, state string) {
 	})
 }
 
-func TestJobRunsOncePerPeriod(t *testing.T) {
-	c, replica := open(t), open(t)
-	expectJob(t, c, "once", daily, func(context.Context, *rlock.Lock) error {
-		return expectJob(t, replica, "once", daily, succeed, false, nil)
-	}, true, nil)
-	must(t, c.Close())
-	expectJob(t, replica, "once", daily, succeed, false, nil)
-	awaitJobState(t, "once", "ok")
-}
-
-func TestFailedJobIsRepeatedOnlyWithOnSuccess(t *testing.T) {
-	c := open(t)
+func TestRefusalInsideTheWorkIsNoSkip(t *testing.T) {
 	fail := func(context.Context, *rlock.Lock) error { return rlock.ErrFailedToPreemptLock }
-	for _, onSuccess := range []bool{false, true} {
-		key := fmt.Sprint("repeated-", onSuccess)
-		options := rlock.JobOptions{OncePer: day, OnSuccess: onSuccess}
-		expectJob(t, c, key, options, fail, true, rlock.ErrHeld) // of another lock, so no skip
-		awaitJobState(t, key, "failed")
-		expectJob(t, c, key, options, succeed, onSuccess, nil)
-		expectJob(t, c, key, options, succeed, false, nil)
-	}
+	expectJob(t, open(t), "refused", daily, fail, true, rlock.ErrHeld)
+	awaitJobState(t, "refused", "failed")
 }
 
 func TestInterruptedJobIsNoSuccess(t *testing.T) {
@@ -157,7 +139,6 @@ func TestInvalidJobOptions(t *testing.T) {
 	for _, limit := range []time.Duration{-1, time.Second - 1, 401 * day} {
 		refuses(rlock.JobOptions{OncePer: day, Overdue: limit}, "Overdue must be from 1 second")
 	}
-	refuses(rlock.JobOptions{OncePer: 30 * day}, "; for a monthly job, use 24 * time.Hour")
 	refuses(rlock.JobOptions{OncePer: day, TTL: 1}, "ttl_ms must be")
 }
 
@@ -274,13 +255,6 @@ func TestJobWaits90SecondsForItsDaemon(t *testing.T) {
 		p.reply(p.skipTo("unlock"), `"result":{}`)
 		must(t, receive(t, late))
 	}
-}
-
-func TestJobOfANewClientWaits5Seconds(t *testing.T) {
-	c := rlock.NewClient(rlock.Socket(filepath.Join(t.TempDir(), "none")))
-	result := runInBackground(c, "k")
-	passWithoutDaemon(t, c, 5*time.Second, result)
-	mustBe(t, receive(t, result), rlock.ErrUnavailable)
 }
 
 // passWithoutDaemon lets time pass as soon as each call has ended or waits for a missing daemon.

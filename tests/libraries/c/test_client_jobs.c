@@ -68,7 +68,6 @@ static const struct {
     const char *state;
     int next_result;
 } endings[] = {
-    {end_by_unlock, 0, false, "ok", RLOCK_E_HELD},
     {end_by_unlock, 3, false, "failed", RLOCK_E_HELD},
     {end_by_unlock, NO_STATUS, true, "failed", 0},
     {end_by_free, 0, true, "ok", RLOCK_E_HELD},

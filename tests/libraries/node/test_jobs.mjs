@@ -2,7 +2,7 @@
 // SPDX-FileCopyrightText: The rlockd authors
 
 // Tests what runJob() reports to its caller and to the job's record. Its periods are tested in
-// test_double_and_daemon.mjs, and restarts of the daemon in test_restarts.mjs.
+// proto/cases.txt, and restarts of the daemon in test_restarts.mjs.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -93,7 +93,6 @@ test("an invalid argument is named, and locks nothing", async (t) => {
   for (const overdueMs of [0, 999, 401 * DAILY.oncePerMs, Infinity]) {
     await refuses({ ...DAILY, overdueMs }, /^overdueMs must be from 1 second to 400 days/);
   }
-  await refuses({ oncePerMs: 30 * DAILY.oncePerMs }, /; for a monthly job, use 86400000 \(1 day\)$/);
   await refuses({ oncePerMs: 7000 }, /, not 7000$/);
   await refuses(undefined, /^oncePerMs must be/);
   await refuses({ ...DAILY, onSuccess: "no" }, /^onSuccess must be/);

@@ -43,7 +43,6 @@ final class JobsTest extends Stage
     public function testWorkThatDoesNotEndByItselfHasFailed(): void
     {
         $endings = [
-            'exit' => ['$run(fn () => exit(0));', 0],
             'fatal' => ['$run(fn () => str_repeat("x", 1 << 30));', 255],
             'fiber' => ['(new Fiber($run))->start(fn () => Fiber::suspend());', 0],
             'generator' => ['$run(fn () => yield);', 255],
@@ -90,32 +89,11 @@ final class JobsTest extends Stage
         }
     }
 
-    public function testAMonthlyJobIsAdvisedToUseADay(): void
-    {
-        $run = fn () => $this->one->client->runJob('a', fn () => null, 30 * self::DAY);
-        $failure = self::failure(RlockException::class, $run);
-        self::assertSame('invalid_params', $failure->reason);
-        self::assertStringContainsString('for a monthly job, use 86400', $failure->getMessage());
-        self::assertTrue($this->one->client->runJob('a', fn () => null, 7 * self::DAY));
-    }
-
     public function testAnOutageOfRedisIsNeitherAFailureNorASkip(): void
     {
         self::assertTrue($this->one->client->runJob('a', fn () => $this->redis->kill(), self::DAY));
         $run = fn () => $this->one->client->runJob('b', fn () => null, oncePer: 1);
         self::failure(UnavailableException::class, $run);
-    }
-
-    public function testTheResultOutlastsARestartOfTheDaemon(): void
-    {
-        $script = $this->one->php('$work = function () { echo "works\n"; fgets(STDIN); };
-            $client->runJob("a", $work, 86400, onSuccess: true);');
-        $script->expect('works');
-        $this->one->killDaemonDuring($script->proceed(...));
-        $this->one->startDaemon();
-        self::assertSame('', $script->finish());
-        $this->two->awaitJob('a', 'ok');
-        $this->assertSkipped('a');
     }
 
     public function testARunCanRelyOnTheLongTtlWithoutItsDaemon(): void
@@ -151,32 +129,19 @@ final class JobsTest extends Stage
         self::assertEqualsWithDelta(700, (int) $script->finish(), 100);
     }
 
-    public static function waitsForTheDaemon(): array
-    {
-        $job = '$client->runJob("a", fn () => null, 86400);';
-        return [
-            'a job' => ['$client->inspect("a");', $job, 90],
-            'a job that was never connected' => ['', $job, 5],
-            'a lock' => ['$client->inspect("a");', '$client->lock("a", wait: 90);', 60],
-        ];
-    }
-
-    /**
-     * Only the pauses of the script advance its clock.
-     *
-     * @dataProvider waitsForTheDaemon
-     */
-    public function testTheWaitForTheDaemon(string $before, string $call, int $seconds): void
+    /** Only the pauses of the script advance its clock. */
+    public function testOnlyAJobWaits90SecondsForTheDaemon(): void
     {
         $script = $this->one->php('$now = 0;
             eval(\'namespace Rlock\Internal;
                 function hrtime() { return $GLOBALS["now"] * 1e3; }
-                function usleep($time) { $GLOBALS["now"] += $time; }\');'
-            . $before . 'echo "ready\n"; fgets(STDIN);
-            try { ' . $call . ' } catch (Rlock\UnavailableException) { echo round($now / 1e6); }');
+                function usleep($time) { $GLOBALS["now"] += $time; }\');
+            $client->inspect("a"); echo "ready\n"; fgets(STDIN);
+            try { $client->lock("a", wait: 90); }
+            catch (Rlock\UnavailableException) { echo round($now / 1e6); }');
         $script->expect('ready');
         $this->one->daemon->kill();
-        self::assertSame("$seconds", $script->finish());
+        self::assertSame('60', $script->finish());
     }
 
     public function testEachRepetitionHasTheTimeOfTheCall(): void

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Tests how a run of rlock.job() ends, and what the daemon records. test_double_and_daemon.py
-tests which calls run."""
+"""Tests how a run of rlock.job() ends, and what the daemon records. proto/cases.txt tests
+which calls run."""
 
 import asyncio
 import contextlib
@@ -11,8 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable, Dict, List
 from unittest import mock
 
-from stage import DAY, LONG, Case, FakeDaemon, ask, job_record, restart, rlock, run_program
-from stage import state, wait_until
+from stage import DAY, LONG, Case, FakeDaemon, ask, job_record, rlock, run_program
+from stage import wait_until
 from tap import TappedCase
 
 
@@ -120,11 +120,6 @@ class KeyFunctions(JobCase):
 
 
 class Outages(JobCase):
-    def test_restart_during_the_work(self) -> None:
-        self.job(restart, on_success=True, ttl=3600)()
-        self.assert_ends_as("ok")
-        self.assertEqual(state(self.key), "resting")
-
     def test_result_outlasts_close_while_the_daemon_is_away(self) -> None:
         def work() -> str:
             ask("kill")
@@ -169,20 +164,6 @@ class Ticks(JobCase):
     def refuse(self, reason: str, message: str) -> None:
         error = {"code": -32000, "message": message, "data": {"reason": reason}}
         self.daemon.reply(self.requests()[-1]["id"], "error", error)
-
-    def test_repetition_has_the_same_tick(self) -> None:
-        self.tick()
-        tick = self.await_rules(1)["tick"]
-        with mock.patch("time.time_ns", return_value=(tick["at_ms"] + 1000) * 1_000_000):
-            self.daemon.cut()
-            self.assertEqual(self.await_rules(2)["tick"], tick)
-
-    def test_ended_period_is_an_error(self) -> None:
-        call = self.tick()
-        self.await_rules(1)
-        self.refuse("unavailable", "the period has ended")
-        self.assertRaisesRegex(rlock.UnavailableError, "period has ended", call.result, LONG)
-        self.assertEqual(len(self.requests()), 1)
 
     def test_daemon_of_0_6_0_gets_the_call_without_its_tick(self) -> None:
         call = self.tick()

@@ -294,14 +294,6 @@ START_TEST(test_clocks_differ)
 }
 END_TEST
 
-START_TEST(test_failure_counts_unless_on_success)
-{
-    expect_end(start_line(first, "--once-per 1d --on-success job false"), 1, "");
-    expect_end(start_line(second, "--once-per 1d job false"), 1, "");
-    expect_skip(start_line(first, "--once-per 1d" JOB));
-}
-END_TEST
-
 START_TEST(test_force_unlock_allows_another_run)
 {
     expect_run(start_line(first, "--once-per 1d" JOB));
@@ -393,21 +385,6 @@ static void expect_next_period_runs(void)
     expect_run(line);
     expect_locked_until("job", "19 01:59:30");
 }
-
-/* The daemon continues before the start would count it as hanging. */
-START_TEST(test_daemon_hangs_until_the_next_period)
-{
-    expect_run(start_line(second, "--once-per 1h" JOB));
-    go_to("19 00:59:28");
-    rlockd_signal(first, SIGSTOP);
-    struct command *line = start_line(first, late_lines[_i]);
-    command_await_idle(line->pid);
-    jump_to(parse_time("19 00:59:31"));
-    rlockd_signal(first, SIGCONT);
-    job_expect_end(line, 69, PERIOD_OVER);
-    expect_next_period_runs();
-}
-END_TEST
 
 /* The request is withdrawn at the period's end, or its grant is there when rlock continues. */
 START_TEST(test_redis_hangs_until_the_next_period)
@@ -764,7 +741,6 @@ Suite *test_rlock_once_per_suite(void)
     tcase_add_test(tcase, test_long_week_has_one_success);
     tcase_add_test(tcase, test_request_for_a_long_week_survives_a_restart);
     tcase_add_loop_test(tcase, test_clocks_differ, 0, 2);
-    tcase_add_test(tcase, test_failure_counts_unless_on_success);
     tcase_add_loop_test(tcase, test_force_unlock_allows_another_run, 0, 2);
     tcase_add_loop_test(tcase, test_run_belongs_to_the_period_in_which_it_began, 0, 2);
     tcase_add_loop_test(tcase, test_daemon_hangs_before_the_request, 0, COUNT(late_lines));
@@ -785,7 +761,6 @@ Suite *test_rlock_once_per_suite(void)
 
     tcase = tcase_create("boundaries");
     tcase_add_checked_fixture(tcase, once_open, once_close);
-    tcase_add_loop_test(tcase, test_daemon_hangs_until_the_next_period, 0, COUNT(late_lines));
     tcase_add_loop_test(tcase, test_redis_hangs_until_the_next_period, 0, 2 * COUNT(late_lines));
     tcase_add_loop_test(tcase, test_young_start_counts_for_the_next_period, 0, COUNT(late_lines));
     tcase_add_loop_test(tcase, test_old_cooldown_does_not_cost_a_late_start, 0,

@@ -18,7 +18,7 @@ import java.nio.file.Files;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
 
-/** Scheduled jobs. */
+/** Scheduled jobs, beyond proto/cases.txt. */
 class JobsTest extends Stage {
     private int runs;
 
@@ -29,14 +29,8 @@ class JobsTest extends Stage {
     // Effect of Rlock.runJob(key, options, work), Effect of JobOptions.oncePer(period),
     // Effect of JobOptions.overdue(time)
     @Test
-    void runsOncePerPeriod() throws Exception {
-        assertTrue(one.client.runJob("job", DAILY.overdue(ofHours(26)), () -> {
-            assertFalse(two.client.runJob("job", DAILY, this::work));
-            work();
-        }));
-        assertFalse(one.client.runJob("job", DAILY, this::work));
-        assertFalse(two.client.runJob("job", DAILY, this::work));
-        assertEquals(1, runs);
+    void theScheduleReachesTheDaemon() throws Exception {
+        assertTrue(one.client.runJob("job", DAILY.overdue(ofHours(26)), this::work));
         assertEquals(ofHours(26).toMillis(), two.awaitJob("job", "ok").number("overdue_ms"));
         assertTrue(one.inspect("job").number("at_least_ms") > ofHours(10).toMillis());
     }
@@ -109,17 +103,5 @@ class JobsTest extends Stage {
     void closingTheClientFailsARun() throws Exception {
         assertThrows(LostException.class, () -> one.client.runJob("job", DAILY, one.client::close));
         two.awaitJob("job", "failed");
-    }
-
-    @Test
-    void waitsOutAShortOutageAndReportsALongOne() throws Exception {
-        redis.stop();
-        Task<Boolean> daily = spawn(() -> one.client.runJob("daily", DAILY, this::work));
-        one.awaitWaiters(1);
-        assertThrows(UnavailableException.class,
-                () -> one.client.runJob("often", JobOptions.oncePer(ofSeconds(1)), this::work));
-        redis.signal("CONT");
-        assertTrue(daily.get());
-        assertEquals(1, runs);
     }
 }

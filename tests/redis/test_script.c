@@ -814,11 +814,12 @@ START_TEST(test_alone)
     }
     ck_assert_int_le(run_integer("PTTL %s", KEY), 5000);
     /* A repetition corrects a late release, but a late repetition prolongs nothing. */
-    ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 3000", "mine"), "ours");
-    ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 4000", "mine"), "ours");
-    ck_assert_int_le(run_integer("PTTL %s", KEY), 3000);
-    ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 0", "mine"), "ours");
-    ck_assert_int_eq(run_integer("EXISTS %s", KEY), 0);
+    DO("PEXPIRE %s 900000", KEY);
+    ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 300000", "mine"), "ours");
+    ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 400000", "mine"), "ours");
+    ck_assert_int_le(run_integer("PTTL %s", KEY), 300000);
+    /* A daemon with an outdated journal does not know of the rest. */
+    ck_assert_str_eq(CALL_ALONE(SCRIPT_UNLOCK, "%s 0 0", "mine"), "taken");
 }
 END_TEST
 

@@ -65,8 +65,8 @@ void job_forget(struct job *job, int64_t now_ms, bool is_announced)
 void job_fail_start(struct job *job, uint8_t exit_status, int64_t since_ms, int64_t now_ms)
 {
     const struct job_run *last = &job->run;
-    if (last->state == JOB_RUN_RUNNING ||
-        (last->state != JOB_RUN_NONE && last->started_at_ms >= since_ms)) {
+    bool has_run = last->state != JOB_RUN_NONE && !last->is_failed_start;
+    if (last->state == JOB_RUN_RUNNING || (has_run && last->started_at_ms >= since_ms)) {
         return;
     }
     job->run = (struct job_run){

@@ -11,6 +11,7 @@ enum {
     SCHEDULE_AT_LEAST_RETRY_MS_MAX = 60000,
     /* Default Sentinels fail over in 32 s, and a dead host then stalls new locks for 36 s. */
     SCHEDULE_ONCE_PER_RETRY_MS_MAX = 90000,
+    SCHEDULE_EARLY_MS = 60000, /* a start this early in a period precedes that period's runs */
     SCHEDULE_SLACK_MS_MAX = 2000,
     SCHEDULE_REPLY_MS = 250, /* a duration in a reply is usually not older than this */
 };
@@ -147,6 +148,18 @@ static bool schedule_has_only_run_before(const struct schedule *schedule,
     return is_over && is_before;
 }
 
+/* Whether the job's last run has ended without an exit status. */
+static bool schedule_has_unfinished_run(const struct schedule *schedule,
+                                        struct rlock_client *client)
+{
+    json_t *job = daemon_info_find_job(client, schedule->args->operand, LINK_HANG_MS);
+    const json_t *run = json_object_get(job, "last_run");
+    bool is_unfinished =
+        json_object_get(run, "ended") != NULL && json_object_get(run, "exit_status") == NULL;
+    json_decref(job);
+    return is_unfinished;
+}
+
 /* Whether a key without a known holder, which expires at `free_at_ms`, is locked by something else
  * than a run that counts for this period or still works. */
 static bool schedule_is_leftover(const struct schedule *schedule, struct rlock_client *client,
@@ -173,12 +186,16 @@ static bool schedule_is_leftover(const struct schedule *schedule, struct rlock_c
         return schedule_has_only_run_before(schedule, client, lock, begin_ms);
     }
     /* A cooldown counts from the grant, so after a late grant it reaches into the next period. */
-    if (schedule->started_at_ms < begin_ms + PERIOD_EARLY_MS) {
+    if (schedule->started_at_ms < begin_ms + SCHEDULE_EARLY_MS) {
+        return true;
+    }
+    /* A crashed run leaves a rest (lock.rest_after_loss), and is to be repeated. */
+    if (schedule->args->on_success && schedule_has_unfinished_run(schedule, client)) {
         return true;
     }
     /* Another host can have run the job in this period with --at-least, which leaves no record. */
-    return !daemon_info_has_grant_since(client, reply_text(lock, "key"),
-                                        reply_text(lock, "last_host"), begin_ms);
+    return daemon_info_was_granted_before(client, reply_text(lock, "key"),
+                                          reply_text(lock, "last_host"), begin_ms);
 }
 
 bool schedule_outwaits_holder(struct schedule *schedule, struct rlock_client *client,

@@ -69,37 +69,34 @@ static json_t *daemon_info_ask_holders(struct rlock_client *client, const char *
     return doctor;
 }
 
-/* `instance` is NULL for this host's daemon. */
-static bool daemon_info_remembers_grant(struct rlock_client *client, const char *instance,
-                                        const char *key, int64_t since_ms)
+/* When that daemon last granted the key; INT64_MIN: its history does not say. */
+static int64_t daemon_info_find_grant_ms(struct rlock_client *client, const json_t *daemon,
+                                         const char *key)
 {
-    json_t *history,
-        *params = json_pack("{s:s, s:i, s:s*}", "key", key, "limit", 1, "instance", instance);
+    json_t *history, *params = json_pack("{s:s, s:i, s:s}", "key", key, "limit", 1, "instance",
+                                         reply_text(daemon, "instance"));
     (void)link_call(client, "history", params, LINK_HANG_MS, &history);
     const json_t *last = json_array_get(json_object_get(history, "grants"), 0);
     int64_t age_ms = reply_int(last, "ended_ms_ago", 0) + reply_int(last, "held_ms", 0);
-    bool is_recent = last != NULL && clock_now_ms() - age_ms >= since_ms;
+    int64_t granted_at_ms = last != NULL ? clock_now_ms() - age_ms : INT64_MIN;
     json_decref(history);
-    return is_recent;
+    return granted_at_ms;
 }
 
-bool daemon_info_has_grant_since(struct rlock_client *client, const char *key, const char *host,
-                                 int64_t since_ms)
+bool daemon_info_was_granted_before(struct rlock_client *client, const char *key, const char *host,
+                                    int64_t before_ms)
 {
-    if (daemon_info_remembers_grant(client, /* instance= */ NULL, key, since_ms)) {
-        return true;
-    }
     json_t *doctor = daemon_info_ask_holders(client, key);
     const json_t *others = json_object_get(doctor, "others");
-    bool has_grant = false;
-    for (size_t i = 0; i < json_array_size(others) && !has_grant; i++) {
-        const json_t *other = json_array_get(others, i);
-        has_grant =
-            strcmp(reply_text(other, "host"), host) == 0 &&
-            daemon_info_remembers_grant(client, reply_text(other, "instance"), key, since_ms);
+    const json_t *daemon = json_object_get(doctor, "server");
+    int64_t latest_ms = INT64_MIN;
+    for (size_t i = 0; daemon != NULL; daemon = json_array_get(others, i++)) {
+        if (host[0] != '\0' && strcmp(reply_text(daemon, "host"), host) == 0) {
+            latest_ms = clock_later(latest_ms, daemon_info_find_grant_ms(client, daemon, key));
+        }
     }
     json_decref(doctor);
-    return has_grant;
+    return latest_ms != INT64_MIN && latest_ms < before_ms;
 }
 
 bool daemon_info_has_older_holder(struct rlock_client *client, const char *key, const char *version)

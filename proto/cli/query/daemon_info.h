@@ -29,7 +29,7 @@ bool daemon_info_has_older_holder(struct rlock_client *client, const char *key,
                                   const char *version);
 /* The record of the job with that key, which the caller frees. NULL: none, or an error. */
 json_t *daemon_info_find_job(struct rlock_client *client, const char *key, int timeout_ms);
-/* Whether the history of this host, or of `host`, which has locked the key, has an ended lock that
- * was granted at that instant or later. */
-bool daemon_info_has_grant_since(struct rlock_client *client, const char *key, const char *host,
-                                 int64_t since_ms);
+/* Whether the history of `host`, which has locked the key, shows that its last lock was granted
+ * before that instant. False also if the history is unavailable. */
+bool daemon_info_was_granted_before(struct rlock_client *client, const char *key, const char *host,
+                                    int64_t before_ms);

@@ -499,10 +499,10 @@ END_TEST
 
 START_TEST(test_plain_run_of_this_period_is_not_repeated)
 {
-    pass_until(MINUTE_MS);
+    pass_until(_i < 2 ? 0 : 5 * MINUTE_MS);
     client_call(first->client, "try_lock", "{'key':'job','at_least_ms':60000}");
     client_call(first->client, "unlock", "{'key':'job'}");
-    expect_skip(ask(second, HOURLY));
+    expect_skip(ask(second, _i % 2 == 0 ? HOURLY : ON_SUCCESS));
 }
 END_TEST
 
@@ -512,7 +512,7 @@ START_TEST(test_crashed_run_is_repeated_after_its_rest)
     pass_until(MINUTE_MS);
     client_close(expect_grant(ask(host, ON_SUCCESS)).client);
     AWAIT(probe_ttl_ms(fleet.probe, "job") <= 20 * SECOND_MS);
-    struct run run = ask(second, ON_SUCCESS);
+    struct run run = ask(host, ON_SUCCESS);
     fleet_await_message(run.client, 20 * SECOND_MS + FLEET_SLACK_MS);
     expect_grant(run);
 }
@@ -778,7 +778,7 @@ Suite *test_job_locks_suite(void)
     tcase_add_loop_test(tcase, test_earlier_run_is_an_obstacle_only_while_it_works, 0,
                         COUNT(overruns));
     tcase_add_test(tcase, test_wait_ends_when_the_holder_proves_alive);
-    tcase_add_test(tcase, test_plain_run_of_this_period_is_not_repeated);
+    tcase_add_loop_test(tcase, test_plain_run_of_this_period_is_not_repeated, 0, 4);
     tcase_add_test(tcase, test_crashed_run_is_repeated_after_its_rest);
     tcase_add_test(tcase, test_late_renewal_does_not_prolong_the_cooldown);
     tcase_add_test(tcase, test_lost_lease_does_not_keep_the_key);

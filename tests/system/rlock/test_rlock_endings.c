@@ -469,9 +469,10 @@ END_TEST
 START_TEST(test_failed_start_counts_after_the_job_was_forgotten)
 {
     fail_to_start(first);
-    job_expect_end(job_start_line(first, "rlock jobs --forget job"), 0, "*");
+    job_await_state(second, "job", "failed");
+    job_expect_end(job_start_line(_i == 0 ? first : second, "rlock jobs --forget job"), 0, "*");
     ck_assert_str_eq(job_state(second, "job"), "none");
-    fail_to_start(second);
+    fail_to_start(_i == 0 ? second : first);
     expect_record("failed", "exit=127");
 }
 END_TEST
@@ -515,7 +516,7 @@ Suite *test_rlock_endings_suite(void)
     tcase_add_loop_test(tcase, test_failed_start_counts_until_the_next_run, 0, 2);
     tcase_add_loop_test(tcase, test_failed_start_does_not_hide_a_running_job, 0, 4);
     tcase_add_test(tcase, test_failed_start_explains_no_skip);
-    tcase_add_test(tcase, test_failed_start_counts_after_the_job_was_forgotten);
+    tcase_add_loop_test(tcase, test_failed_start_counts_after_the_job_was_forgotten, 0, 2);
     tcase_add_loop_test(tcase, test_bad_program_does_not_use_up_the_period, 0, COUNT(programs));
     tcase_add_loop_test(tcase, test_program_is_found_as_by_execvp, 0, COUNT(good_programs));
     suite_add_tcase(suite, tcase);

@@ -486,6 +486,34 @@ START_TEST(test_lease_of_a_dead_host_does_not_cost_a_start)
 }
 END_TEST
 
+/* Without a history, the cooldown might be that of this period's run. */
+START_TEST(test_cooldown_of_unknown_age_is_not_waited_out)
+{
+    struct rlockd *host =
+        scene_add_host(_i == 0 ? "[log]\nhistory = 0\n" : "[lease]\ndescribe = no\n");
+    go_to("19 01:10:00");
+    expect_run(start_line(host, "-n --at-least 50s" JOB));
+    expect_skip(start_line(second, HOURLY JOB));
+    scene_start_clock();
+    rlockd_free(host);
+}
+END_TEST
+
+START_TEST(test_crashed_run_is_repeated_after_its_rest)
+{
+    struct rlockd *host = scene_add_host("[lock]\nrest_after_loss = 5s\n");
+    go_to("19 01:10:00");
+    struct client *client = client_open(host->socket_path);
+    client_call(client, "hello", "{'name':'the replica that crashes'}");
+    client_call(client, "lock", "{'key':'job','job':{'once_per_ms':3600000,'on_success':true}}");
+    client_close(client);
+    job_await_state(second, "job", "unfinished");
+    AWAIT(probe_ttl_ms(scene.probe, "job") <= 5 * SECOND_MS);
+    expect_run_after_expiry(HOURLY " --on-success" JOB);
+    rlockd_free(host);
+}
+END_TEST
+
 /* The winner's clock is 20 seconds ahead, so its cooldown ends within the other host's retries. */
 START_TEST(test_early_end_of_this_periods_cooldown_is_not_waited_out)
 {
@@ -767,6 +795,8 @@ Suite *test_rlock_once_per_suite(void)
                         COUNT(old_cooldowns));
     tcase_add_loop_test(tcase, test_lease_of_a_dead_host_does_not_cost_a_start, 0,
                         COUNT(old_leases));
+    tcase_add_loop_test(tcase, test_cooldown_of_unknown_age_is_not_waited_out, 0, 2);
+    tcase_add_test(tcase, test_crashed_run_is_repeated_after_its_rest);
     tcase_add_test(tcase, test_early_end_of_this_periods_cooldown_is_not_waited_out);
     tcase_add_test(tcase, test_standby_skips_if_the_period_ends_during_an_attempt);
     suite_add_tcase(suite, tcase);

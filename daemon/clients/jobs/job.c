@@ -60,8 +60,9 @@ void job_forget(struct job *job, int64_t now_ms, bool is_announced)
     job->is_announced = is_announced;
 }
 
-/* A failed start is stored as a run that began with its period. Every version of lua/jobs.lua orders
- * shared runs by their beginning, so a real run of that period wins, whichever is written first. */
+/* A failed start is stored as a run that began with its period. Every version of lua/jobs.lua
+ * orders shared runs by their beginning, so a real run of that period wins, whichever is written
+ * first. */
 void job_fail_start(struct job *job, uint8_t exit_status, int64_t since_ms, int64_t now_ms)
 {
     const struct job_run *last = &job->run;

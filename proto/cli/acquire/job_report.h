@@ -35,8 +35,8 @@ void job_report_declare(struct job_report *report, struct link *link);
  * reach it, and returns whether it has. The daemon then extends that cooldown in the next lock or
  * unlock. `end_ms` is CLOCK_NEVER_MS without a period. */
 bool job_report_declare_period(const struct job_report *report, struct link *link, int64_t end_ms);
-/* For --once-per: records that this host cannot start the job. The job then counts as failed, unless
- * this period has a run. This function uses its own connections, and waits for the replies. */
+/* For --once-per: records that this host cannot start the job. The job then counts as failed,
+ * unless this period has a run. This function opens connections, and waits for the replies. */
 void job_report_failed_start(const struct args *args, int exit_status);
 /* Marks the run as unfinished, because rlock has been killed. */
 void job_report_killed(struct job_report *report, struct link *link, const struct rlock *lock);

@@ -7,9 +7,9 @@
  * after a third of its ttl. rlock requests a renewal with each ping (lock_holder.h), because the
  * later the last renewal, the longer the outage that the command survives.
  *
- * Without --ttl, a scheduled job gets the long ttl of proto/wire/job_ttl.h. A command that waits for
- * its lock does not, even with a cooldown: other hosts then wait, too, and one of them would get the
- * key after a data loss in Redis, while the command still works without its daemon.
+ * Without --ttl, a scheduled job gets the long ttl of proto/wire/job_ttl.h. A command that waits
+ * for its lock does not, even with a cooldown: other hosts then wait, too, and one of them would
+ * get the key after a data loss in Redis, while the command still works without its daemon.
  */
 
 #include "proto/rlock.h"

@@ -378,7 +378,9 @@ class LateRedis(FleetTest):
         self.line.set_delay(300)
         monitor = Monitor(self.redis)
         self.assertEqual(self.host.tick(KEYS, **DAILY), 0)
-        self.assertLess(len(script_calls(monitor.stop())), len(KEYS) // 2)
+        # The search for a holder begins with the script inspect, whose call ends with the key.
+        last_words = {call.split()[-1].strip('"') for call in script_calls(monitor.stop())}
+        self.assertEqual(last_words & set(KEYS), set())
 
 
 if __name__ == "__main__":

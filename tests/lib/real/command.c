@@ -291,6 +291,13 @@ void command_await_idle(pid_t pid)
     AWAIT(command_status_has(pid, "\nState:\tS"));
 }
 
+void command_suspend(const struct command *command)
+{
+    command_await_idle(command->pid);
+    command_signal(command, SIGSTOP);
+    command_await_stop(command->pid);
+}
+
 /* --- an interactive shell --------------------------------------------------------------------- */
 
 struct command *command_start_shell(void)

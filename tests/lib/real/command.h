@@ -50,6 +50,8 @@ void command_close_input(struct command *command);
 void command_signal(const struct command *command, int signo);
 void command_await_stop(pid_t pid); /* waits until that process is stopped */
 void command_await_idle(pid_t pid); /* waits until it has read its signals, and sleeps again */
+/* Stops a command in its wait for events, so that it next reads what has arrived meanwhile. */
+void command_suspend(const struct command *command);
 
 /* Starts an interactive Bash on a terminal, with rlock in its $PATH and the prompt "ready> ". */
 struct command *command_start_shell(void);

@@ -396,12 +396,13 @@ START_TEST(test_redis_hangs_until_the_next_period)
     struct command *line = start_line(first, late_lines[_i % COUNT(late_lines)]);
     AWAIT(stat_of(first, "claims_waiting") > 0);
     if (is_granted) {
-        command_signal(line, SIGSTOP);
+        command_suspend(line);
     }
     scene_pass_ms(310);
     AWAIT(is_granted || command_is_readable(line));
     scene_continue_redis();
     AWAIT(stat_of(first, "claims_waiting") == 0);
+    job_await_state(second, "job", is_granted ? "running" : "new");
     command_signal(line, SIGCONT);
     job_expect_end(line, 69, PERIOD_OVER);
     job_await_state(second, "job", is_granted ? "failed" : "new");
@@ -683,8 +684,7 @@ START_TEST(test_standby_ends_with_the_period)
     struct command *winner = start_long_job(first, STANDBY " -t 1d" LONG_JOB);
     struct command *standby = start_line(second, STANDBY " --verbose" JOB);
     command_expect(standby, "standing by until 2026-10-19 23:59:");
-    command_await_idle(standby->pid);
-    command_signal(standby, SIGSTOP);
+    command_suspend(standby);
     end_long_job(winner, 3);
     go_to("20 01:00:00");
     command_signal(standby, SIGCONT);

@@ -290,6 +290,9 @@ void oracle_host_gone(struct oracle *oracle, const struct host *host)
             !oracle->peers[tenure->session_id].is_durable) { /* it is left to run out */
             tenure->is_abandoned = true;
             oracle_note_left(oracle, host, tenure->key);
+            if (oracle_is_in_doubt(oracle, tenure->key)) {
+                oracle_expose_abandoned(oracle, tenure);
+            }
             if (!tenure->is_lost) {
                 oracle_note_abandoned(oracle, tenure);
             }

@@ -18,6 +18,7 @@ const char *exception_name(enum exception exception)
         [EXCEPTION_LONG_LEASE] = "long lease of an absent daemon",
         [EXCEPTION_LOST_REST] = "rest of an absent daemon",
         [EXCEPTION_PLAIN_SET] = "plain SET NX",
+        [EXCEPTION_NO_SESSION] = "restart without a session",
         [EXCEPTION_FORCED] = "forced unlock",
         [EXCEPTION_CLOCK_STEP] = "clock steps forward",
         [EXCEPTION_FAST_CLOCK] = "clock runs fast",
@@ -62,6 +63,14 @@ void oracle_expose(struct oracle *oracle, struct daemon_note *daemon, int key,
     daemon->leases[key].is_exposed_to[exception] = true;
     if (oracle->rests[key].daemon == daemon && exception != EXCEPTION_LONG_LEASE) {
         oracle->rests[key].exception = exception;
+    }
+}
+
+/* Without a journal, the next daemon is a new one, and the recovery waits for the dead one. */
+void oracle_expose_abandoned(const struct oracle *oracle, struct tenure *tenure)
+{
+    if (oracle->world->plan.is_durable && tenure->exception == EXCEPTION_NONE) {
+        tenure->exception = EXCEPTION_NO_SESSION;
     }
 }
 

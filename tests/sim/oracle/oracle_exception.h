@@ -32,6 +32,9 @@ enum exception {
     EXCEPTION_LOST_REST,      /* Redis lost a rest, and the daemon missed its window */
     EXCEPTION_PLAIN_SET,      /* a program without rlockd took part in no recovery */
 
+    /* This applies to one holder: it has no session, and its daemon restarts during a data loss. */
+    EXCEPTION_NO_SESSION,
+
     /* These apply to the leases of a key that existed at the time. */
     EXCEPTION_FORCED,     /* force_unlock */
     EXCEPTION_CLOCK_STEP, /* Redis's clock stepped forward */
@@ -63,6 +66,9 @@ void oracle_except(struct oracle *oracle, int key, enum exception exception);
 /* Begins an exception for the daemon's lease or rest of the key. */
 void oracle_expose(struct oracle *oracle, struct daemon_note *daemon, int key,
                    enum exception exception);
+/* Begins the exception for a holder that has no record in the journal, when its daemon has ended and
+ * Redis has lost data. */
+void oracle_expose_abandoned(const struct oracle *oracle, struct tenure *tenure);
 
 /* These return the exception that applies now, or EXCEPTION_NONE. */
 enum exception oracle_lease_exception(const struct oracle *oracle, const struct daemon_note *daemon,

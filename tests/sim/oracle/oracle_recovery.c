@@ -84,8 +84,11 @@ static void oracle_note_data_loss(struct oracle *oracle, enum loss loss)
         }
     }
     for (size_t i = 0; i < oracle->n_tenures; i++) {
-        if (oracle->tenures[i].host == NULL) {
-            oracle->tenures[i].exception = EXCEPTION_PLAIN_SET;
+        struct tenure *tenure = &oracle->tenures[i];
+        if (tenure->host == NULL) {
+            tenure->exception = EXCEPTION_PLAIN_SET;
+        } else if (tenure->is_abandoned) {
+            oracle_expose_abandoned(oracle, tenure);
         }
     }
     for (int i = 0; i < plan->n_masters; i++) {

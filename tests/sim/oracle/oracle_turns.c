@@ -305,6 +305,11 @@ static bool oracle_must_tell(const struct oracle *oracle, const struct tenure *t
         ask->is_one_of_two || ask->is_over_limit) {
         return false;
     }
+    /* The claim waits behind its own host's lease, which has ended early and unnoticed. */
+    if (!is_here && oracle->standings[ask->host->idx][ask->key].value[0] != '\0' &&
+        oracle_is_excepted(oracle, ask->key)) {
+        return false;
+    }
     if (!is_here) { /* the message takes a moment, and a claim may wait for others of its host */
         int64_t fair_since_us = oracle_fair_since_us(oracle);
         if (fair_since_us == INT64_MAX || plan_has_kinds(&world->plan) ||

@@ -132,6 +132,17 @@ static void oracle_judge_wide_window(struct oracle *oracle, const struct daemon_
     }
 }
 
+/* The daemon has just widened its window. A request can need that long after it was made, when its
+ * turn comes, and its command is sent only afterwards. */
+static void oracle_note_widening(struct oracle *oracle, struct host *host)
+{
+    for (size_t i = 0; i < oracle->n_asks; i++) {
+        if (oracle->asks[i].host == host && oracle->asks[i].kind == EV_CLAIM) {
+            oracle_note_window_use(oracle, host, oracle->asks[i].terms.ttl_ms);
+        }
+    }
+}
+
 void oracle_follow_window(struct oracle *oracle, struct host *host, const struct effect *effect)
 {
     if (effect->kind == FX_ACQUIRE || effect->kind == FX_RENEW) {
@@ -143,6 +154,9 @@ void oracle_follow_window(struct oracle *oracle, struct host *host, const struct
     const struct plan *plan = &oracle->world->plan;
     struct daemon_note *daemon = oracle_daemon_of(oracle, host);
     int64_t window_ms = effect->roll_call.window_ms;
+    if (window_ms > daemon->sent_window_ms) {
+        oracle_note_widening(oracle, host);
+    }
     if (window_ms > plan->lease_ttl_ms + plan->split_ms) {
         oracle_judge_wide_window(oracle, daemon);
     }

@@ -399,9 +399,8 @@ START_TEST(test_redis_hangs_until_the_next_period)
         command_suspend(line);
     }
     scene_pass_ms(310);
-    AWAIT(is_granted || command_is_readable(line));
+    AWAIT(is_granted || stat_of(first, "claims_waiting") == 0);
     scene_continue_redis();
-    AWAIT(stat_of(first, "claims_waiting") == 0);
     job_await_state(second, "job", is_granted ? "running" : "new");
     command_signal(line, SIGCONT);
     job_expect_end(line, 69, PERIOD_OVER);

@@ -84,6 +84,15 @@ static void go_to(const char *time)
     AWAIT(grants_locks(first) && grants_locks(second));
 }
 
+/* Like go_to(), with a third host. */
+static struct rlockd *go_to_with_host(const char *time, const char *extra)
+{
+    struct rlockd *host = scene_add_host(extra);
+    go_to(time);
+    AWAIT(grants_locks(host));
+    return host;
+}
+
 static void open_hosts(const char *extra)
 {
     scene.clock->realtime_ms += parse_time(START) - SECOND_MS - wall_ms();
@@ -489,9 +498,8 @@ END_TEST
 /* Without a history, the cooldown might be that of this period's run. */
 START_TEST(test_cooldown_of_unknown_age_is_not_waited_out)
 {
-    struct rlockd *host =
-        scene_add_host(_i == 0 ? "[log]\nhistory = 0\n" : "[lease]\ndescribe = no\n");
-    go_to("19 01:10:00");
+    const char *extra = _i == 0 ? "[log]\nhistory = 0\n" : "[lease]\ndescribe = no\n";
+    struct rlockd *host = go_to_with_host("19 01:10:00", extra);
     expect_run(start_line(host, "-n --at-least 50s" JOB));
     expect_skip(start_line(second, HOURLY JOB));
     scene_start_clock();
@@ -501,8 +509,7 @@ END_TEST
 
 START_TEST(test_crashed_run_is_repeated_after_its_rest)
 {
-    struct rlockd *host = scene_add_host("[lock]\nrest_after_loss = 5s\n");
-    go_to("19 01:10:00");
+    struct rlockd *host = go_to_with_host("19 01:10:00", "[lock]\nrest_after_loss = 5s\n");
     struct client *client = client_open(host->socket_path);
     client_call(client, "hello", "{'name':'the replica that crashes'}");
     client_call(client, "lock", "{'key':'job','job':{'once_per_ms':3600000,'on_success':true}}");

@@ -132,8 +132,8 @@ static void oracle_judge_wide_window(struct oracle *oracle, const struct daemon_
     }
 }
 
-/* The daemon has just widened its window. A request can need that long after it was made, when its
- * turn comes, and its command is sent only afterwards. */
+/* A waiting request widens the window when its turn comes, before its command is sent. So that
+ * counts as a use. */
 static void oracle_note_widening(struct oracle *oracle, struct host *host)
 {
     for (size_t i = 0; i < oracle->n_asks; i++) {

@@ -66,7 +66,8 @@ void oracle_expose(struct oracle *oracle, struct daemon_note *daemon, int key,
     }
 }
 
-/* Without a journal, the next daemon is a new one, and the recovery waits for the dead one. */
+/* The exception needs a journal. Without one, the next daemon is a new one, and the recovery waits
+ * for the dead one. */
 void oracle_expose_abandoned(const struct oracle *oracle, struct tenure *tenure)
 {
     if (oracle->world->plan.is_durable && tenure->exception == EXCEPTION_NONE) {

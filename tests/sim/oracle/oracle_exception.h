@@ -32,7 +32,8 @@ enum exception {
     EXCEPTION_LOST_REST,      /* Redis lost a rest, and the daemon missed its window */
     EXCEPTION_PLAIN_SET,      /* a program without rlockd took part in no recovery */
 
-    /* This applies to one holder: it has no session, and its daemon restarts during a data loss. */
+    /* This applies to a holder without a session whose daemon restarts before or during a data
+     * loss. */
     EXCEPTION_NO_SESSION,
 
     /* These apply to the leases of a key that existed at the time. */

@@ -293,6 +293,16 @@ int64_t oracle_stalled_until_us(const struct oracle *oracle, const struct ask *a
     return daemon->at[oracle_master_of(oracle, ask->key)].stalled_until_us;
 }
 
+/* Whether the last lease of the claim's host is so near its end that a fast clock in Redis might
+ * have ended it. The claim then still waits behind that lease, and Redis does not know of it. */
+static bool oracle_might_have_ended_early(const struct oracle *oracle, const struct ask *ask)
+{
+    const struct standing *standing = &oracle->standings[ask->host->idx][ask->key];
+    int64_t left_ms = standing->sent_at_ms + standing->ttl_ms - host_now_ms(ask->host);
+    return oracle->world->plan.trouble == TROUBLE_FAST_CLOCK && left_ms > -IDLE_GRACE_MS &&
+           left_ms * 1000 < oracle_bound_us(oracle);
+}
+
 /* Whether the holder should have been told by now that this claim waits. */
 static bool oracle_must_tell(const struct oracle *oracle, const struct tenure *tenure,
                              const struct ask *ask)
@@ -305,15 +315,10 @@ static bool oracle_must_tell(const struct oracle *oracle, const struct tenure *t
         ask->is_one_of_two || ask->is_over_limit) {
         return false;
     }
-    /* The claim waits behind its own host's lease, which has ended early and unnoticed. */
-    if (!is_here && oracle->standings[ask->host->idx][ask->key].value[0] != '\0' &&
-        oracle_is_excepted(oracle, ask->key)) {
-        return false;
-    }
     if (!is_here) { /* the message takes a moment, and a claim may wait for others of its host */
         int64_t fair_since_us = oracle_fair_since_us(oracle);
         if (fair_since_us == INT64_MAX || plan_has_kinds(&world->plan) ||
-            oracle_is_in_doubt(oracle, ask->key)) {
+            oracle_is_in_doubt(oracle, ask->key) || oracle_might_have_ended_early(oracle, ask)) {
             return false;
         }
         since_us = oracle_later(since_us, fair_since_us);

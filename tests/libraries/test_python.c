@@ -109,7 +109,7 @@ static void python_open_with_clock(void)
 
 static void python_open_resting(void)
 {
-    scene_open("[lock]\nrest_after_loss = 1h\n");
+    scene_open(REDIS_PATIENT "[lock]\nrest_after_loss = 1h\n");
 }
 
 Suite *test_python_suite(void)

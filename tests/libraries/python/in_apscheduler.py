@@ -12,6 +12,7 @@ import sys
 import types
 import unittest
 from datetime import datetime, timezone
+from pathlib import Path
 from typing import Any, List
 from unittest import mock
 
@@ -102,6 +103,8 @@ class Schedulers(Case):
         self.addCleanup(replica.__exit__, None, None, None)
         self.addCleanup(replica.kill)
         self.assertEqual(replica.stdout.readline(), b"working\n")
+        # Python misses a signal that comes right before its main thread blocks.
+        wait_until(lambda: "State:\tS" in Path(f"/proc/{replica.pid}/status").read_text())
         replica.terminate()
         return replica
 

@@ -33,10 +33,10 @@ static struct rlockd *first, *second;
 static void endings_open(void)
 {
     job_set_noon();
-    scene_open_still_default();
+    scene_open_still(scene_open, REDIS_PATIENT);
     scene_start_clock();
     first = scene.rlockd;
-    second = scene_add_host("");
+    second = scene_add_host(REDIS_PATIENT);
 }
 
 static void endings_close(void)

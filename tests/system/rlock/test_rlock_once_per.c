@@ -6,6 +6,7 @@
  * still unless a test lets it run. test_period.c tests the calendar itself.
  */
 
+#include "tests/lib/fixtures/lockstep.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 #include "tests/lib/real/job.h"
@@ -452,7 +453,7 @@ static void expect_run_after_expiry(const char *words)
 {
     int64_t n_refused = stat_of(second, "request_errors");
     struct command *line = start_line(second, words);
-    scene_start_clock();
+    scene_pace_clock();
     AWAIT(stat_of(second, "request_errors") >= n_refused + 2 || command_is_readable(line));
     scene_pass_ms(4 * SECOND_MS);
     expect_run(line);
@@ -711,8 +712,8 @@ START_TEST(test_standby_skips_if_the_period_ends_during_an_attempt)
     command_await_idle(standby->pid);
     rlockd_signal(second, SIGSTOP);
     end_long_job(winner, 3);
-    scene_pass_ms(SECOND_MS);
-    command_await_idle(standby->pid);
+    lockstep_settle();
+    lockstep_step_ms(SECOND_MS);
     jump_to(parse_time("19 23:59:31"));
     rlockd_signal(second, SIGCONT);
     command_expect(standby, "skipping the command");

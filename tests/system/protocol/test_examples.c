@@ -11,7 +11,8 @@
  *     <                            the daemon closes the connection
  *     @2                           from here on connection 2 (the first is 1)
  *
- * tests/lib/match.h says what may stand in an expected message.
+ * tests/lib/match.h says what may stand in an expected message. The dialogues leave out `renewed`,
+ * which can come at any time while a lock is held.
  */
 
 #include "tests/lib/fixtures/scene.h"
@@ -29,13 +30,21 @@ enum { EXAMPLES_CONNECTIONS = 9 };
 #define EXAMPLES_DIR "proto/examples"
 #endif
 
+static bool example_is_renewal(const json_t *message)
+{
+    const char *method = json_string_value(json_object_get(message, "method"));
+    return method != NULL && strcmp(method, "renewed") == 0;
+}
+
 static void example_expect(struct client *client, const char *text, const char *where)
 {
     json_error_t error;
     json_t *expected = json_loads(text, JSON_DECODE_ANY, &error);
     json_t *got;
     ck_assert_msg(expected != NULL, "%s is not JSON: %s", where, error.text);
-    got = client_message(client);
+    do {
+        got = client_message(client);
+    } while (example_is_renewal(got));
     ck_assert_msg(match_json(expected, got, MATCH_ALL), "%s: expected %s, got %s", where, text,
                   json_dumps(got, JSON_COMPACT | JSON_ENCODE_ANY));
     json_decref(expected);

@@ -126,6 +126,10 @@ void oracle_note_job_call(struct oracle *oracle, const struct sim_call *executed
     if (call->kind == CALL_UNLOCK && !executed->is_orphan) {
         lease->release_late_ms = late_ms;
     }
+    /* An acquire on a closed connection can arrive after the release, and create the key again. */
+    if (call->kind == CALL_LOCK && executed->is_orphan) {
+        lease->release_late_ms = oracle_later(lease->release_late_ms, late_ms);
+    }
 }
 
 static void oracle_note_reliance(const struct oracle *oracle, struct job_lease *lease, int key)

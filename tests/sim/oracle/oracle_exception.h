@@ -67,8 +67,8 @@ void oracle_except(struct oracle *oracle, int key, enum exception exception);
 /* Begins an exception for the daemon's lease or rest of the key. */
 void oracle_expose(struct oracle *oracle, struct daemon_note *daemon, int key,
                    enum exception exception);
-/* Begins the exception for a holder that has no record in the journal, when its daemon has ended and
- * Redis has lost data. */
+/* Begins the exception for a holder that has no record in the journal, when its daemon has ended
+ * and Redis has lost data. */
 void oracle_expose_abandoned(const struct oracle *oracle, struct tenure *tenure);
 
 /* These return the exception that applies now, or EXCEPTION_NONE. */

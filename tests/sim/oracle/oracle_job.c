@@ -127,7 +127,8 @@ void oracle_note_job_call(struct oracle *oracle, const struct sim_call *executed
         lease->release_late_ms = late_ms;
     }
     /* An acquire on a closed connection can arrive after the release, and create the key again. */
-    if (call->kind == CALL_LOCK && executed->is_orphan) {
+    if (call->kind == CALL_LOCK && executed->is_orphan &&
+        lease_call_verdict(call, &executed->reply) != VERDICT_TAKEN) {
         lease->release_late_ms = oracle_later(lease->release_late_ms, late_ms);
     }
 }

@@ -55,7 +55,8 @@ struct shell_job_process {
     char state;
     char wchan[128]; /* the function of the kernel in which it sleeps; empty or "0": unknown */
     bool blocks_sigint;
-    unsigned long ticks; /* the processor time that it has used */
+    unsigned long ticks;        /* the processor time that it has used */
+    unsigned long child_faults; /* page faults of its past children; grows when it reaps one */
 };
 
 /* What is known about the job as a whole. */
@@ -66,6 +67,8 @@ struct shell_job {
     bool is_typed;              /* an interactive shell waits for rlock itself */
     struct shell_job_process busy_caller; /* an ancestor as it was when first found running */
     int n_wchan_tries;                    /* how often the wchan of a caller was "0" */
+    /* Of the peers that the latest scan found waiting for a child. It changes when one reaps. */
+    unsigned long waiters_checksum;
 };
 
 /* --- one process ------------------------------------------------------------------------------ */
@@ -74,7 +77,7 @@ struct shell_job {
 static bool shell_job_look(pid_t pid, struct shell_job_process *ret)
 {
     /* the fields of proc_pid_stat(5) */
-    enum { PPID = 4, PGRP = 5, SESSION = 6, UTIME = 14, STIME = 15, BLOCKED = 32 };
+    enum { PPID = 4, PGRP = 5, SESSION = 6, CMINFLT = 11, UTIME = 14, STIME = 15, BLOCKED = 32 };
     unsigned long fields[BLOCKED + 1];
     char text[1024];
     (void)proc_read(pid, "stat", text, sizeof(text));
@@ -92,7 +95,8 @@ static bool shell_job_look(pid_t pid, struct shell_job_process *ret)
                                       .session = (pid_t)fields[SESSION],
                                       .state = name_end[strlen(") ")],
                                       .blocks_sigint = (fields[BLOCKED] >> (SIGINT - 1) & 1) != 0,
-                                      .ticks = fields[UTIME] + fields[STIME]};
+                                      .ticks = fields[UTIME] + fields[STIME],
+                                      .child_faults = fields[CMINFLT]};
     snprintf(ret->name, sizeof(ret->name), "%.*s", (int)(name_end - name - 1), name + 1);
     (void)proc_read(pid, "wchan", ret->wchan, sizeof(ret->wchan));
     return true;
@@ -200,8 +204,7 @@ static bool shell_job_is_harmless_caller(const struct shell_job *job,
 }
 
 /* Judges a process of this group that is no ancestor of rlock. */
-static bool shell_job_is_harmless_peer(const struct shell_job *job,
-                                       const struct shell_job_process *peer)
+static bool shell_job_is_harmless_peer(struct shell_job *job, const struct shell_job_process *peer)
 {
     if (peer->state == 'Z' || strcmp(peer->name, TERMINAL_RELAY_NAME) == 0) {
         return true;
@@ -217,8 +220,12 @@ static bool shell_job_is_harmless_peer(const struct shell_job *job,
     case SHELL_JOB_DATA:
         break;
     }
+    if (shell_job_is_filter(peer)) {
+        return true;
+    }
     /* The children of a subshell are judged by themselves. */
-    if (shell_job_is_filter(peer) || shell_job_waits_for_child(peer)) {
+    if (shell_job_waits_for_child(peer)) {
+        job->waiters_checksum += (unsigned long)peer->pid + peer->child_faults;
         return true;
     }
     /* Any other program that reads its pipe and has not set up the terminal looks like a filter. A
@@ -265,7 +272,7 @@ static enum shell_job_verdict shell_job_judge_callers(struct shell_job *job)
     return SHELL_JOB_HARMLESS;
 }
 
-static enum shell_job_verdict shell_job_judge_peer(const struct shell_job *job, pid_t pid)
+static enum shell_job_verdict shell_job_judge_peer(struct shell_job *job, pid_t pid)
 {
     struct shell_job_process peer;
     if (!shell_job_look(pid, &peer)) {
@@ -283,6 +290,8 @@ static enum shell_job_verdict shell_job_judge(struct shell_job *job, int termina
     (void)tcgetattr(terminal_fd, &modes); /* a terminal that has gone counts as raw */
     job->is_raw = (modes.c_lflag & ICANON) == 0;
     job->stops_writers = (modes.c_lflag & TOSTOP) != 0;
+    const unsigned long checksum_before = job->waiters_checksum;
+    job->waiters_checksum = 0;
     enum shell_job_verdict verdict = shell_job_judge_callers(job);
     DIR *dir = opendir("/proc");
     if (dir == NULL) {
@@ -294,6 +303,11 @@ static enum shell_job_verdict shell_job_judge(struct shell_job *job, int termina
         }
     }
     closedir(dir);
+    /* A scan misses a child that starts or ends during it. It was complete only if the scans before
+     * and after it find the subshells waiting for the same children. */
+    if (verdict == SHELL_JOB_HARMLESS && job->waiters_checksum != checksum_before) {
+        return SHELL_JOB_STARTING;
+    }
     return verdict;
 }
 

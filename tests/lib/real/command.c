@@ -209,7 +209,8 @@ void command_expect(struct command *command, const char *text)
     /* A program such as `rlock top` is never silent. */
     int64_t end_ms = await_now_ms() + 6 * (int64_t)command->silence_ms_max;
     while (command->said == NULL || (found = strstr(command->said, text)) == NULL) {
-        ck_assert_msg(await_now_ms() < end_ms, "keeps talking, but never said \"%s\"", text);
+        ck_assert_msg(await_now_ms() < end_ms, "never said \"%s\", but keeps talking: %.500s", text,
+                      command->said ? command->said : "");
         bool is_open = command_read(command, text);
         ck_assert_msg(is_open, "ended before it said \"%s\": %s", text,
                       command->said ? command->said : "");

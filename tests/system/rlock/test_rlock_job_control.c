@@ -10,6 +10,7 @@
  * tests/system/rlock/terminal/.
  */
 
+#include "tests/lib/fake/preload.h"
 #include "tests/lib/fake/still.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
@@ -32,7 +33,8 @@ Suite *test_rlock_job_control_suite(void);
 #define RESIZE "resize"
 #define HANG_UP "hang up"
 
-#define ANSWER "<question? ", ">yes\n", "<answer: yes."
+/* The shell reads the answer if the job is stopped, so the answer must not be a command. */
+#define ANSWER "<question? ", ">fine\n", "<answer: fine."
 #define SUSPEND CTRL_Z, "<Stopped", "<ready> "
 
 /* Whole dialogues. The pager ends while the command still runs. */
@@ -219,6 +221,12 @@ static const struct job_row job_own_rows[] = {
      {ASKS}},
 };
 
+/* Another step of the job prompts after a series of short programs. */
+static const struct job_row job_polling_rows[] = {
+    {"make -s -j2 -f <(printf 'a: b c\\nb:; $L work\\nc:; await started; prompt; >go')", {ASKS}},
+    {"sh -c '$L work | { await started; prompt; >go; }'", {ASKS}},
+};
+
 enum job_wrapper { JOB_FLOCK, JOB_RLOCK, JOB_N_WRAPPERS };
 
 /* --- dialogues -------------------------------------------------------------------------------- */
@@ -302,6 +310,13 @@ START_TEST(test_beyond_flock)
 }
 END_TEST
 
+START_TEST(test_step_whose_programs_end_before_they_are_examined)
+{
+    (void)preload_begin("late_look", "RLOCK_TEST_UNUSED", 1);
+    job_play(&job_polling_rows[_i], JOB_RLOCK);
+}
+END_TEST
+
 /* Advances rlock's clock by a millisecond. Returns whether the file exists. */
 static bool job_ticks_until(struct still *still, const char *name)
 {
@@ -327,7 +342,7 @@ START_TEST(test_key_at_a_prompt_that_returns)
     ck_assert_int_eq(ioctl(shell->out_fd, TIOCSWINSZ, &size), 0);
     AWAIT(job_ticks_until(still, "done"));
     command_expect(shell, "question? ");
-    command_type(shell, "yes\n");
+    command_type(shell, "fine\n");
     command_expect_status(shell, 0);
     command_type(shell, "exit 0\n");
     ck_assert_int_eq(command_wait(shell), 0);
@@ -387,6 +402,8 @@ Suite *test_rlock_job_control_suite(void)
     tcase_add_loop_test(tcase, test_sudo_like_flock, 0, JOB_N(job_sudo_rows) * 2 * JOB_N_WRAPPERS);
     tcase = scene_case(suite, "own", scene_open_default);
     tcase_add_loop_test(tcase, test_beyond_flock, 0, JOB_N(job_own_rows));
+    tcase_add_loop_test(tcase, test_step_whose_programs_end_before_they_are_examined, 0,
+                        JOB_N(job_polling_rows));
     tcase_add_test(tcase, test_key_at_a_prompt_that_returns);
     return suite;
 }

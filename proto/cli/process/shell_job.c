@@ -56,7 +56,7 @@ struct shell_job_process {
     char wchan[128]; /* the function of the kernel in which it sleeps; empty or "0": unknown */
     bool blocks_sigint;
     unsigned long ticks;        /* the processor time that it has used */
-    unsigned long child_faults; /* page faults of its past children; grows when it reaps one */
+    unsigned long child_faults; /* page faults of its reaped children; increases with each child */
 };
 
 /* What is known about the job as a whole. */
@@ -67,7 +67,7 @@ struct shell_job {
     bool is_typed;              /* an interactive shell waits for rlock itself */
     struct shell_job_process busy_caller; /* an ancestor as it was when first found running */
     int n_wchan_tries;                    /* how often the wchan of a caller was "0" */
-    /* Of the peers that the latest scan found waiting for a child. It changes when one reaps. */
+    /* Sum of pid and child_faults over the callers and the waiting subshells of the latest scan. */
     unsigned long waiters_checksum;
 };
 
@@ -176,6 +176,12 @@ static pid_t shell_job_next(DIR *dir, pid_t group)
 
 /* --- who needs the terminal ------------------------------------------------------------------- */
 
+/* Notes a process that is harmless only as long as its children are. See shell_job_judge(). */
+static void shell_job_add_waiter(struct shell_job *job, const struct shell_job_process *waiter)
+{
+    job->waiters_checksum += (unsigned long)waiter->pid + waiter->child_faults;
+}
+
 /* Judges a sleeping ancestor of rlock in this group. */
 static bool shell_job_is_harmless_caller(const struct shell_job *job,
                                          const struct shell_job_process *caller)
@@ -204,7 +210,8 @@ static bool shell_job_is_harmless_caller(const struct shell_job *job,
 }
 
 /* Judges a process of this group that is no ancestor of rlock. */
-static bool shell_job_is_harmless_peer(struct shell_job *job, const struct shell_job_process *peer)
+static bool shell_job_is_harmless_peer(const struct shell_job *job,
+                                       const struct shell_job_process *peer)
 {
     if (peer->state == 'Z' || strcmp(peer->name, TERMINAL_RELAY_NAME) == 0) {
         return true;
@@ -220,12 +227,8 @@ static bool shell_job_is_harmless_peer(struct shell_job *job, const struct shell
     case SHELL_JOB_DATA:
         break;
     }
-    if (shell_job_is_filter(peer)) {
-        return true;
-    }
     /* The children of a subshell are judged by themselves. */
-    if (shell_job_waits_for_child(peer)) {
-        job->waiters_checksum += (unsigned long)peer->pid + peer->child_faults;
+    if (shell_job_is_filter(peer) || shell_job_waits_for_child(peer)) {
         return true;
     }
     /* Any other program that reads its pipe and has not set up the terminal looks like a filter. A
@@ -262,6 +265,7 @@ static enum shell_job_verdict shell_job_judge_callers(struct shell_job *job)
             continue;
         }
         job->is_typed = false;
+        shell_job_add_waiter(job, &caller);
         if (!shell_job_is_harmless_caller(job, &caller)) {
             return SHELL_JOB_NEEDS_TERMINAL;
         }
@@ -280,6 +284,13 @@ static enum shell_job_verdict shell_job_judge_peer(struct shell_job *job, pid_t 
     }
     if (shell_job_is_running(&peer) && peer.ticks < SHELL_JOB_START_TICKS_MAX) {
         return SHELL_JOB_STARTING;
+    }
+    /* The children of a script's background process are harmless whenever the process is. */
+    if (shell_job_waits_for_child(&peer) && shell_job_input_of(pid) != SHELL_JOB_NULL) {
+        if (shell_job_is_running(&peer)) {
+            return SHELL_JOB_STARTING; /* it has reaped a child between the two reads of /proc */
+        }
+        shell_job_add_waiter(job, &peer);
     }
     return shell_job_is_harmless_peer(job, &peer) ? SHELL_JOB_HARMLESS : SHELL_JOB_NEEDS_TERMINAL;
 }
@@ -303,8 +314,9 @@ static enum shell_job_verdict shell_job_judge(struct shell_job *job, int termina
         }
     }
     closedir(dir);
-    /* A scan misses a child that starts or ends during it. It was complete only if the scans before
-     * and after it find the subshells waiting for the same children. */
+    /* A scan can miss a child that starts or ends while it runs, so it counts only if no waiter
+     * has reaped a child since the previous scan. shell_job_needs_terminal() requires the verdict
+     * twice, which also covers the time after this scan. */
     if (verdict == SHELL_JOB_HARMLESS && job->waiters_checksum != checksum_before) {
         return SHELL_JOB_STARTING;
     }

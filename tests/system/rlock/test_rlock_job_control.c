@@ -223,8 +223,12 @@ static const struct job_row job_own_rows[] = {
 
 /* Another step of the job prompts after a series of short programs. */
 static const struct job_row job_polling_rows[] = {
-    {"make -s -j2 -f <(printf 'a: b c\\nb:; $L work\\nc:; await started; prompt; >go')", {ASKS}},
-    {"sh -c '$L work | { await started; prompt; >go; }'", {ASKS}},
+    {"make -s -j2 -f <(printf 'a: b c\\nb:; $L work\\nc:; await started; ask; >go')", {ASKS}},
+    {"sh -c '$L work | { await started; ask; >go; }'", {ASKS}},
+    {"make -s -j2 -f <(printf 'a: b c\\nb:; $L work\\nc:\\n'; printf '\\tsleep 0.01\\n%.0s' "
+     "{1..50}; "
+     "printf '\\tawait started; ask; >go')",
+     {ASKS}},
 };
 
 enum job_wrapper { JOB_FLOCK, JOB_RLOCK, JOB_N_WRAPPERS };
@@ -312,7 +316,7 @@ END_TEST
 
 START_TEST(test_step_whose_programs_end_before_they_are_examined)
 {
-    (void)preload_begin("late_look", "RLOCK_TEST_UNUSED", 1);
+    (void)preload_begin("late_scan", "RLOCK_TEST_UNUSED", 1);
     job_play(&job_polling_rows[_i], JOB_RLOCK);
 }
 END_TEST

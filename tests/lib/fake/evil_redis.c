@@ -13,7 +13,6 @@
 #include "tests/lib/fake/fake_redis.h"
 #include "tests/lib/fake/script_reply.h"
 #include "tests/lib/fake/verb.h"
-#include "tests/lib/fork_safe.h"
 
 #include <check.h>
 #include <pthread.h>
@@ -212,7 +211,7 @@ struct evil_redis *evil_redis_start(const char *unix_path)
     evil->stop.data = evil;
     evil->fake = fake_redis_open(&evil->loop, unix_path, evil_on_command, evil);
     fake_redis_on_client(evil->fake, evil_on_client);
-    evil->thread = fork_safe_thread(evil_run, evil);
+    ck_assert_int_eq(pthread_create(&evil->thread, NULL, evil_run, evil), 0);
     return evil;
 }
 

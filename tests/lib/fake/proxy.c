@@ -15,7 +15,6 @@
 #include "tests/lib/fake/proxy.h"
 
 #include "tests/lib/await.h"
-#include "tests/lib/fork_safe.h"
 
 #include <check.h>
 #include <errno.h>
@@ -238,7 +237,7 @@ struct proxy *proxy_start(const char *listen_path, const char *redis_path)
     proxy_listen(proxy);
     pthread_mutex_init(&proxy->lock, NULL);
     pthread_cond_init(&proxy->turned, NULL);
-    proxy->thread = fork_safe_thread(proxy_run, proxy);
+    ck_assert_int_eq(pthread_create(&proxy->thread, NULL, proxy_run, proxy), 0);
     return proxy;
 }
 

@@ -61,7 +61,7 @@ static void command_prune_path(void)
             end = stpcpy(stpcpy(end, end > kept ? ":" : ""), directory);
         }
     }
-    setenv("PATH", kept, 1);
+    scratch_setenv("PATH", kept);
 }
 
 static _Noreturn void command_exec(const char *const *argv)
@@ -127,7 +127,8 @@ struct command *command_start_on_terminal(const char *const *argv)
     command->pid = forkpty(&command->out_fd, NULL, NULL, &size);
     if (command->pid == 0) {
         (void)prctl(PR_SET_PDEATHSIG, SIGHUP);
-        setenv("HISTFILE", "", 1); /* an interactive shell must not change the user's history */
+        /* An interactive shell must not change the user's history. */
+        scratch_setenv("HISTFILE", "");
         command_exec(argv);
     }
     ck_assert_int_ge(command->pid, 0);

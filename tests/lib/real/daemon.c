@@ -120,8 +120,8 @@ static void rlockd_pass(int fd)
 {
     char pid[16];
     snprintf(pid, sizeof(pid), "%d", (int)getpid());
-    setenv("LISTEN_PID", pid, 1);
-    setenv("LISTEN_FDS", "1", 1);
+    scratch_setenv("LISTEN_PID", pid);
+    scratch_setenv("LISTEN_FDS", "1");
     if (dup2(fd, 3) < 0 || fcntl(3, F_SETFD, 0) < 0) {
         _exit(126);
     }
@@ -134,7 +134,7 @@ static void rlockd_limit_quarantine(void)
     char options[PATH_MAX];
     snprintf(options, sizeof(options), "quarantine_size_mb=1:thread_local_quarantine_size_kb=64:%s",
              given != NULL ? given : "");
-    setenv("ASAN_OPTIONS", options, 1);
+    scratch_setenv("ASAN_OPTIONS", options);
 }
 
 void rlockd_spawn(struct rlockd *rlockd, const char *option)
@@ -147,12 +147,12 @@ void rlockd_spawn(struct rlockd *rlockd, const char *option)
             _exit(126);
         }
         close(log_fd);
-        setenv("NOTIFY_SOCKET", rlockd->notify_path, 1);
+        scratch_setenv("NOTIFY_SOCKET", rlockd->notify_path);
         if (rlockd->passed_fd > 0) {
             rlockd_pass(rlockd->passed_fd);
         }
         if (rlockd->can_crash) { /* reports go to its log, not to the runner */
-            setenv("ASAN_OPTIONS", "verify_asan_link_order=0", 1);
+            scratch_setenv("ASAN_OPTIONS", "verify_asan_link_order=0");
             unsetenv("UBSAN_OPTIONS");
         }
         rlockd_limit_quarantine();

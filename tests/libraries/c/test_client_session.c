@@ -293,8 +293,7 @@ struct contender {
     unsigned seed;
 };
 
-/* The assertions of Check lock a mutex even if they hold. The child that becomes the next daemon
- * would wait for ever if another thread had that mutex during fork(). */
+/* The assertions of Check lock a mutex even if they hold, which would serialize the threads. */
 static void require(bool is_true, const char *what)
 {
     if (!is_true) {

@@ -49,10 +49,12 @@ static void preload_lost_token(void)
 {
     char libraries[2 * PATH_MAX];
     const char *clock = getenv("LD_PRELOAD");
-    ck_assert_ptr_nonnull(clock);
+    if (clock == NULL) {
+        _exit(126);
+    }
     snprintf(libraries, sizeof(libraries), "%s %.*s/lost_token.so", clock,
              (int)(strrchr(clock, '/') - clock), clock);
-    setenv("LD_PRELOAD", libraries, 1);
+    scratch_setenv("LD_PRELOAD", libraries);
 }
 
 /* Starts `take`, and returns when the daemon has died with the token on its way. */

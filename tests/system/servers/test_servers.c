@@ -227,6 +227,17 @@ static void close_nodes(void)
 
 /* --- the tests -------------------------------------------------------------------------------- */
 
+/* A lease of the previous test can linger. The next test would inherit it with its longer ttl, and
+ * would then wait in vain for `at_risk`. */
+static void await_no_lease(void)
+{
+    for (int i = 0; i < SERVERS_HOSTS; i++) {
+        struct client *client = client_of(i);
+        AWAIT(client_stat(client, "leases_held") == 0);
+        client_close(client);
+    }
+}
+
 /* Asks for a lock on a host that must wait: it knows that the lock is taken, and the other host
  * knows that it waits. */
 static int wait_for_lock(struct client *client, struct client *holder)
@@ -319,6 +330,7 @@ Suite *test_servers_suite(void)
             tcase_add_unchecked_fixture(tcase, begin_clock, NULL);
             tcase_add_unchecked_fixture(tcase, rows[i].open, rows[i].close);
             tcase_add_unchecked_fixture(tcase, shifted_clock_end, NULL);
+            tcase_add_checked_fixture(tcase, await_no_lease, NULL);
         }
         tcase_add_test(tcase, test_lock);
         tcase_add_test(tcase, test_hand_off);

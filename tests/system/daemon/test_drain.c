@@ -94,14 +94,17 @@ START_TEST(test_locks_work_as_usual)
 }
 END_TEST
 
-/* As under php-fpm: there is no connection at the signal, nor between the requests. */
+/* As under php-fpm: there is no connection at the signal, nor between the requests. Each request
+ * has its own key, because the daemon can release a lock after the clock has moved on. The key
+ * would then stay free for other programs (handoff.h), until the stopped clock moves again. */
 START_TEST(test_connection_for_each_request)
 {
+    static const char *const keys[] = {"a", "b", "c"};
     begin_drain(SIGTERM);
     for (int i = 0; i < 3; i++) {
         scene_pass_ms(DRAIN_QUIET_MS - 1);
         struct client *client = scene_client();
-        (void)client_lock(client, "k");
+        (void)client_lock(client, keys[i]);
         session_cut(client);
     }
     await_quiet_end();

@@ -143,11 +143,13 @@ static void run_lose_parent(struct run *run)
         run->end.parent_killed_at_ms = clock_now_ms();
         run->end.has_no_holder = lock_holder_is_away(&run->holder);
     }
-    if (link_is_open(&run->holder.link)) {
-        (void)!rlock_inherit(run->holder.link.client); /* if this fails, the old connection stays */
-    }
+    /* This call uses the old connection. On a new one, it would wait for the reply to `hello`, and
+     * the unlock could overtake it. */
     if (link_is_open(&run->holder.link) && !run->is_released && !run->child.has_ended) {
         job_report_killed(&run->holder.job, &run->holder.link, run->holder.lock);
+    }
+    if (link_is_open(&run->holder.link)) {
+        (void)!rlock_inherit(run->holder.link.client); /* if this fails, the old connection stays */
     }
 }
 

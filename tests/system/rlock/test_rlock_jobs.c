@@ -202,6 +202,29 @@ START_TEST(test_a_job_whose_rlock_is_killed_is_unfinished)
 }
 END_TEST
 
+/* The job ends, and the keeper sends its unlock, before the daemon has read anything. */
+START_TEST(test_a_slow_daemon_also_records_a_killed_rlock_as_unfinished)
+{
+    struct command *job =
+        job_start_line(web1, "exec rlock run --overdue 1h k -c 'echo $$ $PPID; read line'");
+    char *rest;
+    pid_t shell = (pid_t)strtol(command_line(job), &rest, 10);
+    pid_t keeper = (pid_t)strtol(rest, NULL, 10);
+    job_await_state(web2, "k", "running");
+    scene_stop_clock();
+    rlockd_signal(web1, SIGSTOP);
+    command_signal(job, SIGKILL);
+    AWAIT(kill(shell, 0) != 0);
+    command_await_idle(keeper);
+    rlockd_signal(web1, SIGCONT);
+    scene_start_clock();
+    command_expect_end(job);
+    ck_assert_int_eq(command_wait_signal(job), SIGKILL);
+    settle(web1);
+    ck_assert_str_eq(job_state(web2, "k"), "unfinished");
+}
+END_TEST
+
 START_TEST(test_a_job_whose_client_disconnects_is_unfinished)
 {
     struct client *client = client_open(web1->socket_path);
@@ -638,6 +661,7 @@ Suite *test_rlock_jobs_suite(void)
     tcase_add_test(tcase, test_a_job_that_hangs_is_running_until_it_is_overdue);
     tcase_add_test(tcase, test_a_terminated_job_has_failed_although_it_exits_with_0);
     tcase_add_test(tcase, test_a_job_whose_rlock_is_killed_is_unfinished);
+    tcase_add_test(tcase, test_a_slow_daemon_also_records_a_killed_rlock_as_unfinished);
     tcase_add_test(tcase, test_a_job_whose_client_disconnects_is_unfinished);
     tcase_add_test(tcase, test_a_job_whose_host_dies_is_unfinished_after_the_ttl);
     tcase_add_test(tcase, test_each_success_of_a_semaphore_counts);

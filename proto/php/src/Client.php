@@ -176,11 +176,11 @@ final class Client
     }
 
     /** @internal Waits for a lock without a time limit, unless an outage of Redis lasts. */
-    public function lockUnlessOutage(string $key, bool $shared): Lock
+    public function lockUnlessOutage(string $key, bool $shared, ?float $ttl = null): Lock
     {
         try {
             $watch = new OutageWatch(Session::of($this->socket), $key, $this->timeout);
-            return $watch->acquire($shared);
+            return $watch->acquire($shared, $ttl);
         } catch (RlockException $failure) {
             throw $failure->addKeys($key);
         }

@@ -142,11 +142,12 @@ final class ArgumentsTest extends Stage
         self::assertSame('unavailable', $lock(wait: self::LONG, failFast: true)->reason);
     }
 
-    /** Effect of Client.lockUnlessOutage(key, shared) */
+    /** Effect of Client.lockUnlessOutage(key, shared, ttl) */
     public function testTheLockOfTheAdapters(): void
     {
         $this->one->client->lockUnlessOutage('a', shared: true);
-        $this->one->client->lockUnlessOutage('b', shared: false);
+        $this->one->client->lockUnlessOutage('b', shared: false, ttl: 70.5);
+        self::assertSame(70_500, $this->one->client->inspect('b')['lease']['ttl_ms']);
         self::assertSame('shared', $this->two->client->inspect('a')['mode']);
         self::assertSame('exclusive', $this->two->client->inspect('b')['mode']);
     }

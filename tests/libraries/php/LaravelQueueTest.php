@@ -80,6 +80,27 @@ final class LaravelQueueTest extends LaravelStage
         }
     }
 
+    public static function middlewares(): array
+    {
+        return ['rlockd' => ['Rlock\Laravel'], "Laravel's own" => ['Illuminate\Queue\Middleware']];
+    }
+
+    /** @dataProvider middlewares */
+    public function testAJobDoesNotOverlapAfterALongOutage(string $namespace): void
+    {
+        $this->reconfigure('cache', 'default', 'redis');
+        $this->replaceStatement('use Rlock\Laravel\Without', "use $namespace\WithoutOverlapping;");
+        $this->dispatch('new ShipOrder(7)', 'new ShipOrder(7)');
+        $this->holdThroughOutage(function (): void {
+            $this->work($this->one);
+            $this->awaitRun(1);
+        });
+        $this->replaceStatement('ship($this->order)', 'exit("overlap");');
+        $this->schedule('');
+        self::assertStringNotContainsString('overlap', $this->work($this->two)->finish());
+        self::assertSame('', $this->log());
+    }
+
     public function testAnOutageOfRedisFailsTheAttempt(): void
     {
         $this->schedule('$schedule->call(fn () => (new Rlock\Laravel\WithoutOverlapping(7))

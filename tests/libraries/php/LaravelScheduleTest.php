@@ -178,6 +178,53 @@ final class LaravelScheduleTest extends LaravelStage
         $this->two->awaitRelease($key);
     }
 
+    public static function mutexes(): array
+    {
+        $own = '->preventOverlapsUsing(
+            app(Illuminate\Console\Scheduling\CacheEventMutex::class)->useStore("redis"))';
+        return ['rlockd' => [''], "Laravel's own" => [$own]];
+    }
+
+    /** @dataProvider mutexes */
+    public function testATaskDoesNotOverlapAfterALongOutage(string $mutex): void
+    {
+        self::needRedisExtension();
+        $this->schedule(self::BACKGROUND . "$mutex;");
+        $this->holdThroughOutage(function (): void {
+            $this->artisan($this->one, 'schedule:run')->finish();
+            $this->awaitRun(1);
+        });
+        $this->assertSkipped($this->two);
+        self::assertSame('', $this->log());
+    }
+
+    public static function ttls(): array
+    {
+        return ['a string from env()' => ['70.5', 70_500], "the daemon's" => [null, 3_600_000]];
+    }
+
+    /** @dataProvider ttls */
+    public function testTheOptionTtl(?string $ttl, int $expectedMs): void
+    {
+        $this->configure('rlock', compact('ttl'));
+        $this->classes = str_replace('?? 900', '?? null', $this->classes);
+        $this->schedule(self::FOREGROUND . ';');
+        $this->artisan($this->one, 'schedule:run');
+        $this->awaitRun(1);
+        $lease = $this->one->client->inspect($this->heldKey($this->one))['lease'];
+        self::assertSame($expectedMs, $lease['ttl_ms']);
+    }
+
+    public function testAnInvalidTtlIsNamed(): void
+    {
+        $problem = 'the option rlock.ttl must be a number of seconds from 0.1 to 86400, not';
+        foreach (["'15m'" => '15m', 'true' => true, '0' => 0, '86401' => 86_401] as $text => $ttl) {
+            $this->configure('rlock', compact('ttl'));
+            $this->artisan($this->one, 'schedule:run')->finish(1);
+            self::assertStringContainsString("$problem $text", $this->log());
+        }
+    }
+
     public function testTheLockReturnsToARestartedDaemon(): void
     {
         $this->schedule(self::BACKGROUND . '->description("caf\xe9 " . str_repeat("é", 200));');
@@ -247,6 +294,29 @@ final class LaravelScheduleTest extends LaravelStage
         $this->one->daemon->kill();
         $this->artisan($this->one, 'schedule:run')->finish();
         self::assertStringContainsString('cannot connect to rlockd', $this->log());
+
+        $this->artisan($this->two, 'schedule:run')->finish();
+        self::assertCount(1, $this->lines('runs'));
+    }
+
+    /** The test plays the daemon, because [acl] does not apply to the daemon's own user. */
+    public function testAHostThatIsDeniedTheTtlLeavesATaskForOneServerToTheOthers(): void
+    {
+        self::needRedisExtension();
+        $this->reconfigure('cache', 'default', 'redis');
+        $this->classes .= 'Illuminate\Support\Carbon::setTestNow("2030-01-01 03:00");';
+        $this->schedule('$schedule->exec("echo | tee -a runs")->onOneServer()
+            ->withoutOverlapping();');
+        $server = $this->one->replaceDaemon();
+        $scheduler = $this->artisan($this->one, 'schedule:run');
+        $connection = stream_socket_accept($server, self::LONG);
+        fgets($connection); // hello
+        $probe = json_decode(fgets($connection));
+        self::assertSame(900_000, $probe->params->ttl_ms ?? null);
+        $error = ['message' => 'too long', 'data' => ['reason' => 'denied', 'why' => 'max_ttl']];
+        fwrite($connection, json_encode(['id' => $probe->id, 'error' => $error]) . "\n");
+        $scheduler->finish();
+        self::assertStringContainsString('too long', $this->log());
 
         $this->artisan($this->two, 'schedule:run')->finish();
         self::assertCount(1, $this->lines('runs'));

@@ -286,6 +286,34 @@ final class SymfonyTest extends Stage
         $this->two->awaitRelease('shop:production:invoice-7');
     }
 
+    /** Effect of RlockStore(ttl) */
+    public function testTheExamplesSurviveALongOutageLikeRedisStore(): void
+    {
+        self::needRedisExtension();
+        $this->writeApplication();
+        $redis = new \Redis();
+        $redis->connect("$this->directory/redis.sock");
+        $own = (new LockFactory(new RedisStore($redis)))->createLock('own');
+        $this->holdThroughOutage(function () use ($own): void {
+            $own->acquire();
+            $this->application('prod')->expect('invoice 7');
+            $this->script($this->one, self::example('php-symfony') . 'function createInvoice() {
+                $lock = $GLOBALS["factory"]->createLock("not-blocking");
+                echo $lock->acquire(), "\n"; fgets(STDIN); }')->expect('1');
+        });
+        $keys = ['own', 'shop:prod:invoice-7', 'shop:production:invoice-7', 'not-blocking'];
+        self::assertSame($keys, array_filter($keys, $this->two->isTaken(...)));
+    }
+
+    public function testAStoreWithoutATtlUsesThatOfTheDaemon(): void
+    {
+        foreach (['a' => false, 'b' => true] as $key => $blocking) {
+            $lock = $this->here->createLock($key);
+            $lock->acquire($blocking);
+            self::assertSame(3_600_000, $this->one->client->inspect($key)['lease']['ttl_ms']);
+        }
+    }
+
     public function testAServiceOfAnApplicationLocksForItsEnvironment(): void
     {
         $this->writeApplication();

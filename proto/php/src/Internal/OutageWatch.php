@@ -36,9 +36,10 @@ final class OutageWatch
     ) {
     }
 
-    public function acquire(bool $shared): Lock
+    public function acquire(bool $shared, ?float $ttl): Lock
     {
         $params = ['key' => $this->key, 'wait_ms' => null, 'fail_fast' => true, 'renewed' => false];
+        $params += Seconds::toParams(compact('ttl'));
         if ($shared) {
             $params['mode'] = 'shared';
         }

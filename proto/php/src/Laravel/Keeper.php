@@ -58,7 +58,7 @@ final class Keeper
     }
 
     /** Starts a keeper that tries to acquire the key. Returns null if the key is taken. */
-    public static function start(?string $daemonSocket, string $key, string $note): ?self
+    public static function start(Settings $settings, string $key, string $note): ?self
     {
         Platform::requireFunctions(...self::FUNCTIONS);
         if (!@scandir('/proc/self/fd')) {
@@ -68,8 +68,11 @@ final class Keeper
         }
         $php = (new PhpExecutableFinder())->find(false) ?: 'php';
         // The keeper does not inherit $_ENV, from which the path might come.
-        $daemonSocket = Platform::socket($daemonSocket);
+        $daemonSocket = Platform::socket($settings->socket);
         $program = [$php, '-n', __DIR__ . '/keeper_main.php', $daemonSocket, $key, $note];
+        if ($settings->ttl !== null) {
+            $program[] = (string) $settings->ttl;
+        }
         $descriptors = [['socket'], ['null'], ['null']];
         $process = proc_open([...self::SHELL, ...$program], $descriptors, $ends);
         if ($process === false) {

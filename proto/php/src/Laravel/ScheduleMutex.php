@@ -62,7 +62,7 @@ final class ScheduleMutex implements EventMutex
         $key = $this->keyOf($event);
         $note = mb_strcut(mb_scrub($summary, 'UTF-8'), 0, self::MAX_NOTE_BYTES, 'UTF-8');
         try {
-            $keeper = Keeper::start($this->settings->socket, $key, $note);
+            $keeper = Keeper::start($this->settings, $key, $note);
         } catch (RlockException $failure) {
             throw $failure->addKeys($key);
         }
@@ -127,8 +127,12 @@ final class ScheduleMutex implements EventMutex
     private function probe(string $key): void
     {
         try {
-            Keeper::start($this->settings->socket, "$key:probe", 'onOneServer() probe')?->stop();
+            Keeper::start($this->settings, "$key:probe", 'onOneServer() probe')?->stop();
         } catch (RlockException $failure) {
+            // The real key has the same ttl, so the daemon would deny that key, too.
+            if (($failure->data['why'] ?? null) === 'max_ttl') {
+                throw $failure;
+            }
             // The keeper has reached the daemon, which might still accept the real key.
             if (!in_array($failure->reason, ['denied', 'invalid_params'], true)) {
                 throw $failure;

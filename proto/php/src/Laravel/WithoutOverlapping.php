@@ -41,7 +41,7 @@ class WithoutOverlapping extends CacheMiddleware
         $settings = $container->make(Settings::class);
         // A long release could let the job time out before the queue has deleted it.
         $client = new Client($settings->socket, Request::DEFAULT_TIMEOUT);
-        $lock = $client->tryLock($settings->prefix . $this->getLockKey($job));
+        $lock = $client->tryLock($settings->prefix . $this->getLockKey($job), ttl: $settings->ttl);
         if ($lock === null) {
             if ($this->releaseAfter !== null) {
                 $job->release($this->releaseAfter);

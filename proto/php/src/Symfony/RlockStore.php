@@ -20,9 +20,9 @@ use Symfony\Component\Lock\Exception\LockStorageException;
 use Symfony\Component\Lock\Key;
 
 /**
- * A store for Symfony Lock. Like those of FlockStore, its locks have no ttl and end with the
- * request. The resource is used as the key unchanged, as in RedisStore, so the two stores exclude
- * each other.
+ * A store for Symfony Lock. Like those of FlockStore, its locks ignore Symfony's ttl and end with
+ * the request. The resource is used as the key unchanged, as in RedisStore, so the two stores
+ * exclude each other.
  */
 final class RlockStore implements BlockingStoreInterface, BlockingSharedLockStoreInterface
 {
@@ -30,8 +30,14 @@ final class RlockStore implements BlockingStoreInterface, BlockingSharedLockStor
     private const READ = self::class . '.read';
     private const WRITE = self::class . '.write';
 
-    public function __construct(private readonly Client $client = new Client())
-    {
+    /**
+     * @param ?float $ttl the expiry of each lease in seconds; by default the daemon's lease.ttl. It
+     *     limits the outage that a lock survives, and is how long others wait if this host dies.
+     */
+    public function __construct(
+        private readonly Client $client = new Client(),
+        private readonly ?float $ttl = null,
+    ) {
     }
 
     public function save(Key $key): void
@@ -106,8 +112,8 @@ final class RlockStore implements BlockingStoreInterface, BlockingSharedLockStor
         $shared = $mode === self::READ;
         try {
             $lock = $blocking
-                ? $this->client->lockUnlessOutage((string) $key, $shared)
-                : $this->client->lock((string) $key, wait: 0, shared: $shared);
+                ? $this->client->lockUnlessOutage((string) $key, $shared, $this->ttl)
+                : $this->client->lock((string) $key, wait: 0, ttl: $this->ttl, shared: $shared);
         } catch (TimeoutException $failure) {
             throw new LockConflictedException($failure->getMessage(), previous: $failure);
         } catch (RlockException $failure) {

@@ -34,11 +34,11 @@ final class Host
     }
 
     /** Changes options of the running daemon. */
-    public function reload(string $options): void
+    public function reload(string $options, string $ttl = '1h'): void
     {
         $log = fn () => file_get_contents("{$this->stage->directory}/$this->name.log");
         $before = substr_count($log(), 'reloaded');
-        $this->configure($options);
+        $this->configure($options, ttl: $ttl);
         $this->daemon->signal(SIGHUP);
         Stage::await(fn () => substr_count($log(), 'reloaded') > $before);
     }

@@ -89,6 +89,19 @@ abstract class Stage extends TestCase
         }
     }
 
+    /** Calls $acquire, which locks on host one, and stops Redis for longer than the default ttl. */
+    protected function holdThroughOutage(callable $acquire): void
+    {
+        $this->one->reload('', ttl: '300ms');
+        $acquire();
+        // The witness outlasts every lease with the default ttl, whenever the two were renewed.
+        $witness = $this->one->client->lock('witness', wait: self::LONG, ttl: 0.6);
+        $this->redis->signal(SIGSTOP);
+        self::await(fn () => !$witness->isValid());
+        $this->redis->signal(SIGCONT);
+        $this->two->awaitRelease('witness');
+    }
+
     /** Returns the complete lines of a file that another process appends to. */
     protected function lines(string $name): array
     {

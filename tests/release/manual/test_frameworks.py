@@ -16,6 +16,7 @@ from unittest import mock
 
 from examples import example
 from hosts import LONG, Host, Stage, rlock, wait_until
+from outage import followed_by_outage
 
 DATABASE = """
 CREATE TABLE shop_order (id INTEGER PRIMARY KEY, is_paid BOOL CHECK (id != 9 OR NOT is_paid));
@@ -139,6 +140,32 @@ class TestCelery(Shop):
         self.assertEqual(self.calls(), ["fetch 7"])
         self.finish(client)
         self.assertEqual(self.select("SELECT account_id FROM shop_payment ORDER BY 1"), [7, 8])
+
+    def sync_account(self, host: Host) -> Popen:
+        """Runs the task without a queue, and prints the delay of each retry instead of waiting."""
+        (self.directory / "sync.py").write_text(
+            "import celery.signals, django, random\n"
+            "django.setup()\n"
+            "from shop.tasks import sync_account\n"
+            "@celery.signals.task_retry.connect\n"
+            "def print_delay(reason, **others): print(reason.when)\n"
+            "random.seed(1)\n"
+            "sync_account.apply([7])\n"
+        )
+        return host.start(f"exec {self.python} sync.py 2>>sync.log")
+
+    def test_a_task_keeps_its_account_through_a_long_outage(self) -> None:
+        self.open_shop("celery, django")
+        with followed_by_outage(self):
+            self.sync_account(self.one)
+            wait_until(self.calls)
+        second = self.sync_account(self.two)
+        wait_until(lambda: second.poll() is not None or len(self.calls()) > 1)
+        self.assertEqual(self.calls(), ["fetch 7"])
+        retries_ms = 1000 * sum(map(int, self.finish(second).split()))
+        key = self.one.inspect("account/7")
+        blocked_ms = key["holder"]["max_hold_ms"] + key["lease"]["ttl_ms"]
+        self.assertGreater(retries_ms, blocked_ms, "a task that hangs outlasts the retries")
 
     def test_a_periodic_task_bills_each_account_once_although_an_attempt_fails(self) -> None:
         """`make schedulers` tests this recipe in real workers, also with redeliveries."""

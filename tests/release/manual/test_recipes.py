@@ -14,6 +14,7 @@ import unittest
 
 from examples import example
 from hosts import LONG, Stage, wait_until
+from outage import followed_by_outage
 
 SAVE_VARIABLES = "declare -p RLOCK_KEY RLOCK_FENCE RLOCK_HELD >saved; echo ran"
 OUTLAST_SIGTERM = """trap '' TERM; exec 3<&0; cat <&3 &
@@ -270,8 +271,7 @@ class TestMigration(Stage):
         self.provide("redis-cli", f'shift 2; exec {client} -s {self.redis_socket} "$@"')
         self.assertEqual(self.one.run(example("migrate-check")), "1\n")
 
-    def test_old_and_new_programs_exclude_each_other(self):
-        python = self.need_python("redis")
+    def write_programs(self) -> None:
         preamble = (
             "import redis, rlock, sys\n"
             f"redis_client = redis.Redis(unix_socket_path='{self.redis_socket}')\n"
@@ -279,24 +279,43 @@ class TestMigration(Stage):
         )
         (self.directory / "old.py").write_text(preamble + example("migrate-before"))
         (self.directory / "new.py").write_text(preamble + example("migrate-after"))
+        try_lock = "print(redis_client.lock('shop:order/7').acquire(blocking=False))"
+        (self.directory / "try.py").write_text(preamble + try_lock)
+
+    def test_old_and_new_programs_exclude_each_other(self):
+        python = self.need_python("redis")
+        self.write_programs()
         old = self.one.start(f"{python} -B old.py")
         self.expect_line(old, "ship 7")
         new = self.two.start(f"{python} -B new.py")
         self.two.await_waiters("order/7", 1)
         self.finish(old)
         self.expect_line(new, "ship 7")
-        try_lock = "print(redis_client.lock('shop:order/7').acquire(blocking=False))"
-        (self.directory / "try.py").write_text(preamble + try_lock)
         self.assertEqual(self.one.run(f"{python} -B try.py"), "False\n")
         self.finish(new)
+
+    def expect_lock_after_outage(self, program: str) -> None:
+        python = self.need_python("redis")
+        self.write_programs()
+        with followed_by_outage(self):
+            holder = self.one.start(f"{python} -B {program}")
+            self.expect_line(holder, "ship 7")
+        self.assertEqual(self.two.run(f"{python} -B try.py"), "False\n")
+        self.finish(holder)
+
+    def test_the_old_lock_survives_a_long_outage(self) -> None:
+        self.expect_lock_after_outage("old.py")
+
+    def test_the_new_lock_survives_a_long_outage(self) -> None:
+        self.expect_lock_after_outage("new.py")
 
     def test_a_missed_release_ends_after_the_old_timeout(self) -> None:
         (timeout,) = re.findall(r"\btimeout=(\d+)", example("migrate-before"))
         lock = re.findall(r"with (.*):", example("migrate-after"))[0]
-        # The test does not wait for a minute and a half. The short ttl alone would end nothing.
-        lock = lock.replace(f"max_hold={timeout})", "max_hold=0.1)")
+        # The test does not wait for two minutes. The short ttl alone would end nothing.
+        lock = lock.replace(f"max_hold={timeout}, ttl={timeout})", "max_hold=0.1, ttl=1)")
         (self.directory / "server.py").write_text(
-            f"import rlock, sys\n{lock[:-1]}, ttl=1).acquire()\n"
+            f"import rlock, sys\n{lock}.acquire()\n"
             "print('acquired', flush=True); sys.stdin.read()"
         )
         server = self.one.start("exec python3 server.py 2>server.log")

@@ -2,13 +2,14 @@
 // SPDX-FileCopyrightText: The rlockd authors
 
 import java.nio.file.Path;
+import java.util.concurrent.FutureTask;
 import rlock.Options;
 import rlock.Rlock;
 
 /**
  * One client in Java that locks and unlocks as fast as it can. It prints grants per second.
  *
- * <p>usage: Peer own|new SOCKET MS
+ * <p>usage: Peer own|new SOCKET MS [virtual]
  */
 final class Peer {
     /** The JVM has compiled the library after this many locks. */
@@ -21,7 +22,17 @@ final class Peer {
 
     private Peer() { }
 
-    public static void main(String[] args) throws InterruptedException {
+    public static void main(String[] args) throws Exception {
+        FutureTask<Long> task = new FutureTask<>(() -> measure(args));
+        if (args.length > 3) {
+            Thread.class.getMethod("startVirtualThread", Runnable.class).invoke(null, task);
+        } else {
+            task.run();
+        }
+        System.out.println(task.get());
+    }
+
+    private static long measure(String[] args) throws InterruptedException {
         boolean isNew = args[0].equals("new");
         long ms = Long.parseLong(args[2]);
         try (Rlock rlock = new Rlock(Path.of(args[1]))) {
@@ -29,7 +40,7 @@ final class Peer {
                 cycle(rlock, isNew && i % 100 == 0); // a new key waits for Redis
             }
             count(rlock, isNew, WARM_UP_MS);
-            System.out.println(count(rlock, isNew, ms) * 1000 / ms);
+            return count(rlock, isNew, ms) * 1000 / ms;
         }
     }
 

@@ -60,6 +60,7 @@ describe() {
     node) echo 'rlockd, from Node.js' ;;
     go) echo 'rlockd, from Go' ;;
     java) echo 'rlockd, from Java' ;;
+    virtual) echo 'rlockd, Java, virtual' ;;
     semaphore) echo 'rlock run --limit 4' ;;
     pool) echo 'rlock run --any 0-3' ;;
     one_waiter) echo 'one waiter' ;;

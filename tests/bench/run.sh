@@ -14,7 +14,8 @@
 #     paced      20 and 500 locks a second, held for 5 ms and for 200 ms
 #     redis      what a lock costs Redis: alone, at 500 locks a second, and with 64 clients
 #     keys       one client, a repeated key, hand-overs, and a few hot keys among many
-#     languages  the modules, each beside a Redis library; with a JDK, Java beside Go
+#     languages  the modules, each beside a Redis library; with a JDK, Java beside Go, and from
+#                JDK 21 on also in a virtual thread
 #     local      the other loads with Redis on the same host
 #     pool       --any: how long a freed member is idle, and what waiters cost Redis
 #     running    1,000 running commands, and 900 scheduled jobs; needs an rlock beside OLD

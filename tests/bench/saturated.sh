@@ -26,6 +26,7 @@ find_peers() {
     if [ -e "$dir/peer" ] && [ -e "$build/rlock.jar" ]; then
         javac -cp "$build/rlock.jar" -d "$dir" "$here/Peer.java"
         pairs="$pairs go,java"
+        if javac --release 21 --version >/dev/null 2>&1; then pairs="$pairs go,virtual"; fi
     fi
 }
 
@@ -53,6 +54,7 @@ measure_saturated() {
     node-redlock | node) run_client node "$here/peer.cjs" "$who" "$2" "$sockets" "$3" "$ms" ;;
     go-redis | go) run_client "$dir/peer" "$who" "$2" "$sockets" "$ms" ;;
     java) run_client java -cp "$build/rlock.jar:$dir" Peer "$2" "$sockets" "$ms" ;;
+    virtual) run_client java -cp "$build/rlock.jar:$dir" Peer "$2" "$sockets" "$ms" virtual ;;
     *) contend "$manner" "$2" "$sockets" "$3" "$ms" "$redis_pid" "$dir/redis.sock" ;;
     esac
 }
@@ -70,7 +72,7 @@ languages() {
         saturate "$rounds" "${pair%,*} ${pair#*,}" "$2" "$3" 1
         case $pair in
         *,python) must_be=$4 ;;
-        *,java) must_be='<= 1.5' ;;
+        *,java | *,virtual) must_be='<= 1.5' ;;
         *) must_be=$5 ;;
         esac
         # shellcheck disable=SC2016 # for awk

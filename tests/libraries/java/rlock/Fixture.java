@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 import static rlock.Options.DEFAULT;
 
+import java.lang.reflect.Field;
 import java.nio.file.Path;
 import java.util.Queue;
 import java.util.concurrent.Callable;
@@ -17,7 +18,9 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.logging.Logger;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Timeout;
@@ -68,6 +71,29 @@ abstract class Fixture {
             action.run();
             return null;
         });
+    }
+
+    /** The threads are virtual from Java 21 on. */
+    static ThreadFactory chooseThreadFactory() throws ReflectiveOperationException {
+        if (Runtime.version().feature() < 21) {
+            return work -> Threads.create("worker", work);
+        }
+        Object builder = Thread.class.getMethod("ofVirtual").invoke(null);
+        return (ThreadFactory) Class.forName("java.lang.Thread$Builder")
+                .getMethod("factory").invoke(builder);
+    }
+
+    /** Advances the library's clock, as a sleep of the machine does. */
+    static void pass(long ms) throws ReflectiveOperationException {
+        Field lead = Clock.class.getDeclaredField("LEAD_MS");
+        lead.setAccessible(true);
+        ((AtomicLong) lead.get(null)).addAndGet(ms);
+    }
+
+    static Session sessionOf(Rlock client) throws ReflectiveOperationException {
+        Field field = Rlock.class.getDeclaredField("session");
+        field.setAccessible(true);
+        return (Session) field.get(client);
     }
 
     static void await(Callable<Boolean> condition) throws Exception {

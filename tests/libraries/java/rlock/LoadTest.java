@@ -114,13 +114,4 @@ class LoadTest extends Stage {
         Thread.yield();
         resource.holders().decrementAndGet();
     }
-
-    private static ThreadFactory chooseThreadFactory() throws ReflectiveOperationException {
-        if (Runtime.version().feature() < 21) {
-            return work -> Threads.create("worker", work);
-        }
-        Object builder = Thread.class.getMethod("ofVirtual").invoke(null);
-        return (ThreadFactory) Class.forName("java.lang.Thread$Builder")
-                .getMethod("factory").invoke(builder);
-    }
 }

@@ -12,7 +12,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import static rlock.Options.DEFAULT;
 
 import java.io.IOException;
-import java.lang.reflect.Field;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
 import java.nio.channels.ServerSocketChannel;
@@ -23,7 +22,6 @@ import java.util.Map;
 import java.util.TimeZone;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
@@ -257,7 +255,7 @@ class ProtocolTest extends Fixture {
         Task<?> release = spawnAction(lease::close);
         while (!release.future().isDone()) {
             assertTrue(Stream.of(release.thread().getStackTrace())
-                    .noneMatch(frame -> frame.getClassName().endsWith("CountDownLatch")
+                    .noneMatch(frame -> frame.getClassName().equals("rlock.Latch")
                             && frame.getMethodName().equals("await")));
         }
         release.failure(LostException.class);
@@ -344,17 +342,8 @@ class ProtocolTest extends Fixture {
         await(() -> task.thread().getState() == Thread.State.WAITING);
     }
 
-    /** Advances the library's clock, as a sleep of the machine does. */
-    private static void pass(long ms) throws ReflectiveOperationException {
-        Field lead = Clock.class.getDeclaredField("LEAD_MS");
-        lead.setAccessible(true);
-        ((AtomicLong) lead.get(null)).addAndGet(ms);
-    }
-
     private boolean isConnected() throws ReflectiveOperationException {
-        Field field = Rlock.class.getDeclaredField("session");
-        field.setAccessible(true);
-        Session session = (Session) field.get(client);
+        Session session = sessionOf(client);
         return session.getLocked(session.link()::isOpen);
     }
 

@@ -84,7 +84,7 @@ public final class Lease implements AutoCloseable {
      * @return true if the lock is certainly held at this moment; false is final
      */
     public boolean isValid() {
-        return session.getLocked(request::confirm);
+        return request.awaitConfirmation();
     }
 
     /**
@@ -221,7 +221,7 @@ public final class Lease implements AutoCloseable {
     private Lease subscribe(Event event, Runnable action) {
         Runnable wrapped = Actions.ignoringLoss(Objects.requireNonNull(action, "action"));
         if (session.getLocked(() -> event.subscribe(wrapped))) {
-            Actions.POOL.execute(wrapped);
+            Deputy.run(() -> Actions.POOL.execute(wrapped));
         }
         return this;
     }

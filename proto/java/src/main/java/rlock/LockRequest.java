@@ -250,15 +250,21 @@ final class LockRequest extends Request {
     }
 
     /** Returns whether the lock is held. If that is uncertain, the session's thread decides. */
-    boolean confirm() {
+    boolean awaitConfirmation() {
+        while (!session().getLocked(this::confirmNow)) {
+            session().await(() -> state != State.HELD || isCertainlyHeld());
+            if (session().getLocked(() -> state != State.HELD)) {
+                return false;
+            }
+        }
+        return true;
+    }
+
+    private boolean confirmNow() {
         if (state == State.HELD) {
             session().receiveNow();
         }
-        if (isCertainlyHeld()) {
-            return true;
-        }
-        session().waitUntil(() -> state != State.HELD || isCertainlyHeld());
-        return state == State.HELD;
+        return isCertainlyHeld();
     }
 
     Failure whyNotHeld() {

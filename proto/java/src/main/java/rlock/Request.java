@@ -6,7 +6,6 @@ package rlock;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.concurrent.CountDownLatch;
 
 /**
  * An open request, which the session sends again on each new connection. Methods whose names begin
@@ -20,10 +19,7 @@ abstract class Request {
     private final Session session;
     private final List<String> keys;
     private final long createdMs = Clock.nowMs();
-
-    // Not a CompletableFuture: a worker of a ForkJoinPool that waits for one runs other tasks
-    // meanwhile, and these could re-enter the locks of its thread.
-    private final CountDownLatch settled = new CountDownLatch(1);
+    private final Latch settled = new Latch();
 
     private long id;
     private boolean isSent;
@@ -82,7 +78,7 @@ abstract class Request {
     }
 
     final boolean isSettled() {
-        return settled.getCount() == 0;
+        return settled.isOpen();
     }
 
     /** Ends the caller's wait with the daemon's reply. Only the first outcome counts. */
@@ -91,14 +87,14 @@ abstract class Request {
             fail(Failure.ofReply(reply));
         } else if (!isSettled()) {
             result = reply.object("result");
-            settled.countDown();
+            settled.open();
         }
     }
 
     final void fail(Failure cause) {
         if (!isSettled()) {
             failure = cause;
-            settled.countDown();
+            settled.open();
         }
     }
 
@@ -108,17 +104,7 @@ abstract class Request {
 
     /** Waits for the outcome, and leaves an interrupt pending. Returns nothing for a success. */
     final Optional<Failure> awaitFailure() {
-        boolean isInterrupted = false;
-        while (!isSettled()) {
-            try {
-                settled.await();
-            } catch (InterruptedException e) {
-                isInterrupted = true;
-            }
-        }
-        if (isInterrupted) {
-            Thread.currentThread().interrupt();
-        }
+        settled.awaitUninterruptibly();
         return Optional.ofNullable(failure);
     }
 

@@ -9,11 +9,10 @@ import java.lang.invoke.MethodHandles;
 import java.net.UnixDomainSocketAddress;
 import java.nio.channels.Selector;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
@@ -22,7 +21,8 @@ import java.util.function.Supplier;
  * The client's side of a named session: the open requests, which outlive a connection, and the
  * thread that reads, reconnects and watches the clock. That thread never runs the program's code.
  *
- * <p>One mutex guards the session, its link and its requests. Nothing blocks while it is held.
+ * <p>One mutex guards the session, its link and its requests. Nothing blocks while it is held,
+ * and only platform threads use it; see {@link Deputy}.
  */
 final class Session implements Link.Listener {
     /** A selector's timeout stands still while the machine sleeps, so it must not be long. */
@@ -34,7 +34,7 @@ final class Session implements Link.Listener {
     private static final long RETRY_MS = 10;
 
     private final ReentrantLock mutex = new ReentrantLock();
-    private final Condition stepped = mutex.newCondition();
+    private final List<Watch> watches = new ArrayList<>();
     private final Map<Long, Request> requests = new LinkedHashMap<>(); // in the order of their ids
     private final Actions actions = new Actions();
     private final Selector selector;
@@ -43,6 +43,16 @@ final class Session implements Link.Listener {
     private long lastId;
     private long timerMs = Clock.NEVER; // no request is due before this time
     private boolean isClosed;
+
+    /** A caller that waits in {@link #await}. */
+    private record Watch(BooleanSupplier condition, Latch latch) {
+        boolean openIfMet() {
+            if (condition.getAsBoolean()) {
+                latch.open();
+            }
+            return latch.isOpen();
+        }
+    }
 
     private Session(UnixDomainSocketAddress address) throws IOException {
         selector = Selector.open();
@@ -72,21 +82,33 @@ final class Session implements Link.Listener {
     }
 
     void runLocked(Runnable action) {
-        mutex.lock();
-        try {
+        getLocked(() -> {
             action.run();
-        } finally {
-            mutex.unlock();
-        }
+            return null;
+        });
     }
 
     <T> T getLocked(Supplier<T> action) {
-        mutex.lock();
-        try {
-            return action.get();
-        } finally {
-            mutex.unlock();
-        }
+        return Deputy.get(() -> {
+            mutex.lock();
+            try {
+                return action.get();
+            } finally {
+                mutex.unlock();
+            }
+        });
+    }
+
+    /** Lets the session's thread work until the condition, which gets the mutex, has been true. */
+    void await(BooleanSupplier condition) {
+        Watch watch = new Watch(condition, new Latch());
+        runLocked(() -> {
+            if (!watch.openIfMet()) {
+                watches.add(watch);
+                selector.wakeup();
+            }
+        });
+        watch.latch().awaitUninterruptibly();
     }
 
     /** The session's thread continues until a daemon has received all releases. */
@@ -134,19 +156,8 @@ final class Session implements Link.Listener {
         }
         long oldTimerMs = timerMs;
         link.transfer();
-        stepped.signalAll();
-        if (timerMs < oldTimerMs || !link.isOpen()) {
+        if (timerMs < oldTimerMs || !link.isOpen() || !watches.isEmpty()) {
             selector.wakeup();
-        }
-    }
-
-    /** Lets the session's thread work until the condition is true. */
-    void waitUntil(BooleanSupplier condition) {
-        if (!condition.getAsBoolean()) {
-            selector.wakeup();
-        }
-        while (!condition.getAsBoolean()) {
-            stepped.awaitUninterruptibly();
         }
     }
 
@@ -229,13 +240,9 @@ final class Session implements Link.Listener {
     }
 
     /** Does what is due, and waits for more. Returns false when the session has ended. */
-    private boolean step() throws IOException, InterruptedException {
-        // Each attempt can overtake the mutex's queue, whose head might be a virtual thread that
-        // finds no free carrier.
-        if (!mutex.tryLock(RETRY_MS, TimeUnit.MILLISECONDS)) {
-            return true;
-        }
+    private boolean step() throws IOException {
         long wakeAtMs;
+        mutex.lock();
         try {
             // The clock is read first, so a timeout is decided with all input up to that time.
             long nowMs = Clock.nowMs();
@@ -246,7 +253,7 @@ final class Session implements Link.Listener {
             if (nowMs >= timerMs) {
                 handleTimeouts(nowMs);
             }
-            stepped.signalAll();
+            watches.removeIf(Watch::openIfMet);
             if (isClosed && requests.isEmpty()) {
                 return false;
             }
@@ -286,6 +293,6 @@ final class Session implements Link.Listener {
         link.close();
         endLocks();
         requests.values().forEach(request -> request.fail(Failure.CLOSED));
-        stepped.signalAll();
+        watches.removeIf(Watch::openIfMet);
     }
 }

@@ -82,7 +82,7 @@ final class UnlockRequest extends Request {
         return failure == Failure.NO_REPLY || failure.why().equals("unknown");
     }
 
-    /** Logs in the caller's thread, because the program might be about to exit. */
+    /** Waits for the logger, because the program might be about to exit. */
     private void warnOfUnconfirmedTerms() {
         if (params.containsKey("exit_status")) {
             Log.warn("rlockd has not confirmed the job's result: the run might count as unfinished",

@@ -99,6 +99,27 @@ class JobsTest extends Stage {
         }));
     }
 
+    /** A ScheduledExecutorService swallows the exception, and ends the schedule. */
+    @Test
+    void aJobThatCannotStartIsLoggedButASkipIsNot() throws Exception {
+        assertTrue(one.client.runJob("job", DAILY, this::work));
+        assertFalse(two.client.runJob("job", DAILY, this::work));
+        Thread.currentThread().interrupt();
+        expectLoggedFailure("interrupted", DAILY);
+        expectLoggedFailure("refused", DAILY.ttl(ofMillis(1)));
+        expectLoggedFailure("too long".repeat(100), DAILY);
+        redis.kill();
+        expectLoggedFailure("outage", JobOptions.oncePer(ofSeconds(1)));
+    }
+
+    private void expectLoggedFailure(String key, JobOptions options) throws Exception {
+        RuntimeException e = assertThrows(RuntimeException.class,
+                () -> one.client.runJob(key, options, this::work));
+        Thread.interrupted();
+        await(() -> !warnings.isEmpty());
+        assertEquals("the job could not start: " + e.getMessage(), warnings.remove());
+    }
+
     @Test
     void closingTheClientFailsARun() throws Exception {
         assertThrows(LostException.class, () -> one.client.runJob("job", DAILY, one.client::close));

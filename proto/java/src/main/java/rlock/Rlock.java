@@ -151,7 +151,11 @@ public final class Rlock implements AutoCloseable {
      *
      * <p>The work runs in the calling thread. It is a success if it returns while it still holds
      * the lock, and without a pending interrupt. An interrupt before the work begins stays pending,
-     * and causes an {@link RlockException} with the reason {@code cancelled}.
+     * and causes an {@link RlockException} with the reason {@code cancelled}. A value that the work
+     * returns is ignored, so the work must wait for its futures itself.
+     *
+     * <p>A job that cannot start is also logged, because a {@code ScheduledExecutorService} hides
+     * the exception. Catch all exceptions there, or the first one ends the schedule.
      *
      * @param <E> the checked exception of the work, if it has one
      * @param key the name of the job; all calls with one key are one job
@@ -167,12 +171,12 @@ public final class Rlock implements AutoCloseable {
         Objects.requireNonNull(work, "work");
         Lease lease;
         try {
-            lease = acquire(key, options.toLockOptions());
+            lease = acquireForJob(key, options);
         } catch (HeldException e) {
             return false;
-        } catch (InterruptedException e) {
-            Thread.currentThread().interrupt();
-            throw Failure.INTERRUPTED_JOB.toException(List.of(key));
+        } catch (RlockException | IllegalArgumentException e) {
+            Log.warn("the job could not start: " + e.getMessage());
+            throw e;
         }
         try (lease) {
             work.run(lease);
@@ -211,6 +215,15 @@ public final class Rlock implements AutoCloseable {
     @Override
     public void close() {
         session.close();
+    }
+
+    private Lease acquireForJob(String key, JobOptions options) {
+        try {
+            return acquire(key, options.toLockOptions());
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            throw Failure.INTERRUPTED_JOB.toException(List.of(key));
+        }
     }
 
     private static Path defaultSocket() {

@@ -12,6 +12,27 @@ public final class HeldException extends RlockException {
 
     private final transient Holder holder;
 
+    /**
+     * Creates an exception for a mock, with an empty key and no holder.
+     *
+     * @param message the text of the exception
+     */
+    public HeldException(String message) {
+        this(message, "", null);
+    }
+
+    /**
+     * Creates an exception for a mock.
+     *
+     * @param message the text of the exception
+     * @param key the result of {@link #key()}
+     * @param holder the result of {@link #holder()}, or null if the holder is unknown
+     */
+    public HeldException(String message, String key, Holder holder) {
+        super(message, key, "held", "");
+        this.holder = holder;
+    }
+
     HeldException(Failure failure, List<String> keys) {
         super(failure, keys);
         holder = Holder.parse(failure.data()).orElse(null);

@@ -4,6 +4,7 @@
 package rlock;
 
 import java.time.Duration;
+import java.util.Objects;
 
 /**
  * The terms of a scheduled job; see rlockd-jobs(7). They are immutable: start with {@link
@@ -94,6 +95,18 @@ public final class JobOptions {
      */
     public JobOptions note(String note) {
         return new JobOptions(lock.note(note), job);
+    }
+
+    /** Options are equal if they set the same terms, in any order. */
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof JobOptions options
+                && lock.equals(options.lock) && job.equals(options.job);
+    }
+
+    @Override
+    public int hashCode() {
+        return Objects.hash(lock, job);
     }
 
     @Override

@@ -140,6 +140,17 @@ public final class Options {
         return with("fail_fast", true);
     }
 
+    /** Options are equal if they set the same terms, in any order. */
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof Options options && params.equals(options.params);
+    }
+
+    @Override
+    public int hashCode() {
+        return params.hashCode();
+    }
+
     @Override
     public String toString() {
         return "Options " + Json.format(params);

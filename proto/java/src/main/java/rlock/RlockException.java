@@ -18,11 +18,33 @@ public class RlockException extends RuntimeException {
     /** See {@link #key()}. */
     private final String key;
 
+    /**
+     * Creates an exception for a mock, with an empty key and the reason {@code internal}.
+     *
+     * @param message the text of the exception
+     */
+    public RlockException(String message) {
+        this(message, "", "internal", "");
+    }
+
+    /**
+     * Creates an exception for a mock.
+     *
+     * @param message the text of the exception
+     * @param key the result of {@link #key()}
+     * @param reason the result of {@link #reason()}
+     * @param why the result of {@link #why()}
+     */
+    public RlockException(String message, String key, String reason, String why) {
+        super(message);
+        this.key = key;
+        this.reason = reason;
+        this.why = why;
+    }
+
     RlockException(Failure failure, List<String> keys) {
-        super(failure.describe() + " " + Failure.formatKeys(keys));
-        reason = failure.reason();
-        why = failure.why();
-        key = keys.get(0);
+        this(failure.describe() + " " + Failure.formatKeys(keys), keys.get(0), failure.reason(),
+                failure.why());
     }
 
     /**

@@ -9,6 +9,25 @@ import java.util.List;
 public final class UnavailableException extends RlockException {
     private static final long serialVersionUID = 1;
 
+    /**
+     * Creates an exception for a mock, with an empty key.
+     *
+     * @param message the text of the exception
+     */
+    public UnavailableException(String message) {
+        this(message, "");
+    }
+
+    /**
+     * Creates an exception for a mock.
+     *
+     * @param message the text of the exception
+     * @param key the result of {@link #key()}
+     */
+    public UnavailableException(String message, String key) {
+        super(message, key, "unavailable", "");
+    }
+
     UnavailableException(Failure failure, List<String> keys) {
         super(failure, keys);
     }

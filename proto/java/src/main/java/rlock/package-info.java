@@ -13,6 +13,7 @@
  * Distributed locks and scheduled jobs, from the rlockd of this host. Start with {@link
  * rlock.Rlock}.
  *
- * <p>All classes are safe for concurrent use. No argument is allowed to be null.
+ * <p>All classes are safe for concurrent use. No argument is allowed to be null, unless its
+ * description says so.
  */
 package rlock;

@@ -61,6 +61,7 @@ static const struct case_client job_clients[] = {
     {"java libraries", "javac", JAVA, NULL},
     {"doubles", "python3", NO_DAEMON PYTHON " --double", NULL},
     {"doubles", "node", NO_DAEMON NODE " --double", NULL},
+    {"doubles", "javac", NO_DAEMON JAVA " --double", NULL},
     {"other go libraries", "sh", "$RLOCK_JOB_CASES", NULL}, /* must be the last one */
 };
 

@@ -20,7 +20,7 @@ compile_java = javac -J-XX:TieredStopAtLevel=1 --release 17 -encoding UTF-8 -pro
 $(BUILD)/java/rlock/CaseClient.class: $(CASE_CLIENT) $(BUILD)/rlock.jar
 	$(Q)$(compile_java)
 
-$(BUILD)/java/rlock/Stage.class: $(BUILD)/rlock.jar \
+$(BUILD)/java/rlock/Stage.class: $(BUILD)/java/rlock/CaseClient.class \
     $(filter-out $(CASE_CLIENT),$(wildcard $(JAVA_TESTS)/rlock/*.java))
 	$(Q)$(compile_java)
 

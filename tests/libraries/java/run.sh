@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 #
-# usage: run.sh CLASS | --class-path
+# usage: run.sh CLASS [ARGUMENT...] | --class-path
 #
 # Runs a class that java.mk has compiled: a test such as LockTest, or a program by its full name.
 # --class-path prints the path with Debian's JUnit and Quartz.
@@ -28,5 +28,5 @@ case $1 in
     run_java -cp "$path" org.junit.platform.console.ConsoleLauncher --disable-banner \
         --disable-ansi-colors --fail-if-no-tests --select-class "rlock.$1"
     ;;
-*) run_java -cp "$path" "$1" ;;
+*) run_java -cp "$path" "$@" ;;
 esac

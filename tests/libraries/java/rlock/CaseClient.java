@@ -22,22 +22,31 @@ final class CaseClient {
     private static final BufferedReader INPUT =
             new BufferedReader(new InputStreamReader(System.in, UTF_8));
 
-    private final Rlock rlock = new Rlock();
+    private final Rlock rlock;
     private Lease lease;
+
+    CaseClient(Rlock rlock) {
+        this.rlock = rlock;
+    }
 
     public static void main(String[] args) throws Exception {
         LOGGER.setUseParentHandlers(false); // the test would take a warning for an outcome
-        CaseClient client = new CaseClient();
+        boolean isDouble = List.of(args).contains("--double");
+        CaseClient client = new CaseClient(isDouble ? new TestDaemon().client() : new Rlock());
         for (String line = INPUT.readLine(); line != null; line = INPUT.readLine()) {
-            try {
-                print(client.call(JsonParser.parse(line)));
-            } catch (RlockException e) {
-                print(Map.of("error", e.reason(), "message", e.getMessage()));
-            } catch (IllegalArgumentException e) {
-                print(Map.of("error", "invalid_params", "message", e.getMessage()));
-            } catch (IOException e) {
-                print(Map.of("error", "work"));
-            }
+            print(client.outcomeOf(JsonParser.parse(line)));
+        }
+    }
+
+    Map<String, Object> outcomeOf(JsonObject call) throws InterruptedException {
+        try {
+            return call(call);
+        } catch (RlockException e) {
+            return Map.of("error", e.reason(), "message", e.getMessage());
+        } catch (IllegalArgumentException e) {
+            return Map.of("error", "invalid_params", "message", e.getMessage());
+        } catch (IOException e) {
+            return Map.of("error", "work");
         }
     }
 
@@ -90,7 +99,7 @@ final class CaseClient {
         }
     }
 
-    private Lease acquire(JsonObject call) throws InterruptedException {
+    Lease acquire(JsonObject call) throws InterruptedException {
         Options options = DEFAULT;
         for (String name : call.members().keySet()) {
             long number = call.number(name);
@@ -102,7 +111,7 @@ final class CaseClient {
                 case "limit" -> options.limit((int) number);
                 case "permits" -> options.permits((int) number);
                 case "note" -> options.note(call.text(name));
-                case "shared" -> options.shared();
+                case "shared", "mode" -> options.shared();
                 case "wanted" -> options.wanted();
                 default -> options;
             };

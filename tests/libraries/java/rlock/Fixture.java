@@ -108,6 +108,12 @@ abstract class Fixture {
         assertTrue(event.tryAcquire(LONG_SECONDS, TimeUnit.SECONDS), "the event never came");
     }
 
+    /** Waits until the task's request is open, if nothing else can make its thread wait. */
+    static <T> Task<T> awaitWaiting(Task<T> task) throws Exception {
+        await(() -> task.thread().getState() == Thread.State.WAITING);
+        return task;
+    }
+
     static void awaitLoss(Lease lease) throws InterruptedException {
         Semaphore lost = new Semaphore(0);
         lease.onLost(lost::release);

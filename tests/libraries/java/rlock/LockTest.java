@@ -128,9 +128,11 @@ class LockTest extends Stage {
     @Test
     void interruptsLeaveTheConnectionOpen() throws Exception {
         Lease bystander = one.client.acquire("other", DEFAULT);
-        Thread.getAllStackTraces().keySet().stream()
-                .filter(thread -> thread.getName().equals("rlock-session"))
-                .forEach(Thread::interrupt);
+        List<Thread> sessions = Thread.getAllStackTraces().keySet().stream()
+                .filter(thread -> thread.getName().equals("rlock-session")).toList();
+        sessions.forEach(Thread::interrupt);
+        // With a pending interrupt, a selector would not wait, and the thread would spin.
+        await(() -> sessions.stream().filter(Thread::isAlive).noneMatch(Thread::isInterrupted));
         Thread.currentThread().interrupt();
         lock.lock();
         lock.unlock();

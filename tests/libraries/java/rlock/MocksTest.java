@@ -31,7 +31,7 @@ class MocksTest {
     // Effect of UnavailableException(message, key)
     @Test
     void anExceptionHasItsArguments() {
-        assertEquals("m//internal/", describe(new RlockException("m")));
+        assertEquals("m//denied/", describe(new RlockException("m")));
         assertEquals("m/k/denied/w", describe(new RlockException("m", "k", "denied", "w")));
         assertEquals("m//not_held/expired", describe(new LostException("m")));
         assertEquals("m/k/not_held/forced", describe(new LostException("m", "k", "forced")));

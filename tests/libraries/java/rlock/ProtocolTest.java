@@ -338,10 +338,6 @@ class ProtocolTest extends Fixture {
         return request.object("params").object("job");
     }
 
-    private static void awaitWaiting(Task<?> task) throws Exception {
-        await(() -> task.thread().getState() == Thread.State.WAITING);
-    }
-
     private boolean isConnected() throws ReflectiveOperationException {
         Session session = sessionOf(client);
         return session.getLocked(session.link()::isOpen);

@@ -31,10 +31,6 @@ final class Connection {
     private final Queue<ByteBuffer> output = new ArrayDeque<>();
     private final ByteBuffer input;
 
-    interface LineHandler {
-        void handle(String line) throws IOException;
-    }
-
     Connection(UnixDomainSocketAddress address, Selector selector) throws IOException {
         channel = SocketChannel.open(StandardProtocolFamily.UNIX);
         try {
@@ -70,7 +66,7 @@ final class Connection {
     }
 
     /** Passes on all lines that have arrived. The handler is allowed to close the connection. */
-    void receive(LineHandler handler) throws IOException {
+    void receive(Transport.LineHandler handler) throws IOException {
         boolean hasMore = true;
         while (hasMore && channel.isOpen()) {
             hasMore = read();

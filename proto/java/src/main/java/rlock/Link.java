@@ -5,8 +5,6 @@ package rlock;
 
 import java.io.IOException;
 import java.net.BindException;
-import java.net.UnixDomainSocketAddress;
-import java.nio.channels.Selector;
 import java.security.SecureRandom;
 import java.util.HexFormat;
 import java.util.LinkedHashMap;
@@ -41,13 +39,11 @@ final class Link {
     //      +----------+----------+
     private enum State { DOWN, GREETING, OPEN }
 
-    private final UnixDomainSocketAddress address;
-    private final Selector selector;
+    private final Transport transport;
     private final Listener listener;
     private final String name = randomName();
 
     private State state = State.DOWN;
-    private Connection connection; // null while the link is down
     private Failure fault; // why the last attempt has failed; null once a daemon has replied
     private long downSinceMs = Clock.nowMs();
     private long retryAtMs = downSinceMs;
@@ -61,9 +57,8 @@ final class Link {
     private long attemptTimeoutMs;
     private long clockAheadMs; // how far the daemon's clock is ahead of Clock, at most
 
-    Link(UnixDomainSocketAddress address, Selector selector, Listener listener) {
-        this.address = address;
-        this.selector = selector;
+    Link(Transport transport, Listener listener) {
+        this.transport = transport;
         this.listener = listener;
     }
 
@@ -79,10 +74,10 @@ final class Link {
 
     void connect() {
         try {
-            connection = new Connection(address, selector);
+            transport.connect();
         } catch (IOException | UnsupportedOperationException e) {
-            handleBreak(Failure.ofOutage(
-                    "no rlockd at " + address + ": " + e.getMessage() + " (" + adviseOn(e) + ")"));
+            handleBreak(Failure.ofOutage("no rlockd at " + transport + ": " + e.getMessage()
+                    + " (" + adviseOn(e) + ")"));
             return;
         }
         sendHello(Map.of("name", name));
@@ -96,7 +91,7 @@ final class Link {
         message.put("id", id);
         message.put("method", method);
         message.put("params", params);
-        connection.send(Json.format(message));
+        transport.send(Json.format(message));
     }
 
     /** Writes what is pending, and handles all messages that have arrived. */
@@ -105,19 +100,15 @@ final class Link {
             return;
         }
         try {
-            connection.flush();
-            connection.receive(line -> handle(JsonParser.parse(line)));
+            transport.transfer(line -> handle(JsonParser.parse(line)));
         } catch (IOException e) {
             handleBreak(Failure.ofOutage(
-                    "the connection to rlockd at " + address + " has ended: " + e.getMessage()));
+                    "the connection to rlockd at " + transport + " has ended: " + e.getMessage()));
         }
     }
 
     void close() {
-        if (connection != null) {
-            connection.close();
-        }
-        connection = null;
+        transport.disconnect();
         state = State.DOWN;
     }
 
@@ -231,13 +222,13 @@ final class Link {
     Failure describeSilence() {
         boolean isSilent = state != State.DOWN && Clock.nowMs() - helloSentMs > RETRY_MAX_MS;
         if (fault == null || isSilent) {
-            return Failure.ofOutage("rlockd at " + address + " does not respond");
+            return Failure.ofOutage("rlockd at " + transport + " does not respond");
         }
         return fault;
     }
 
     Failure describeTooOld(String need) {
-        return Failure.ofOutage("rlockd at " + address + " is too old: " + need);
+        return Failure.ofOutage("rlockd at " + transport + " is too old: " + need);
     }
 
     private Failure describeRefusal(Failure refusal) {
@@ -245,16 +236,17 @@ final class Link {
             return describeTooOld("this library needs rlockd 0.3.0 or later");
         }
         return Failure.ofOutage(
-                "rlockd at " + address + " refuses the connection: " + refusal.describe());
+                "rlockd at " + transport + " refuses the connection: " + refusal.describe());
     }
 
     private static String adviseOn(Exception cause) {
         if (!System.getProperty("os.name").equals("Linux")) {
-            return "rlockd runs only on Linux: use a container";
+            return "rlockd runs only on Linux: use a container, or TestDaemon for tests";
         }
         if (cause instanceof BindException) { // the JDK's exception for EACCES
             return "is the user in group rlockd?";
         }
-        return "start rlockd, or set RLOCK_SOCKET to its socket; for tests, use `rlock sandbox`";
+        return "start rlockd, or set RLOCK_SOCKET to its socket;"
+                + " for tests, use TestDaemon or `rlock sandbox`";
     }
 }

@@ -17,9 +17,9 @@ public final class Options {
     public static final Options DEFAULT = new Options(Map.of());
 
     static final Duration COOLDOWN_MAX = Duration.ofDays(7);
+    static final Duration TIME_MAX = Duration.ofDays(3650);
+    static final Duration TTL_MAX = Duration.ofDays(1);
 
-    private static final Duration TIME_MAX = Duration.ofDays(3650);
-    private static final Duration TTL_MAX = Duration.ofDays(1);
     private static final int NOTE_BYTES_MAX = 256;
 
     private final Map<String, Object> params; // those of the method "lock"

@@ -76,7 +76,11 @@ public final class Rlock implements AutoCloseable {
      * @param socket the daemon's Unix socket
      */
     public Rlock(Path socket) {
-        session = Session.start(socket);
+        this(new SocketTransport(socket));
+    }
+
+    Rlock(Transport transport) {
+        session = Session.start(transport);
         threadLocks = new ThreadLocks(session);
     }
 

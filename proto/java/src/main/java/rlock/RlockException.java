@@ -19,12 +19,12 @@ public class RlockException extends RuntimeException {
     private final String key;
 
     /**
-     * Creates an exception for a mock, with an empty key and the reason {@code internal}.
+     * Creates an exception for a mock, with an empty key and the reason {@code denied}.
      *
      * @param message the text of the exception
      */
     public RlockException(String message) {
-        this(message, "", "internal", "");
+        this(message, "", "denied", "");
     }
 
     /**

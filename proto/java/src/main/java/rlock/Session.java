@@ -6,14 +6,10 @@ package rlock;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.lang.invoke.MethodHandles;
-import java.net.UnixDomainSocketAddress;
-import java.nio.channels.Selector;
-import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
@@ -21,23 +17,22 @@ import java.util.function.Supplier;
  * The client's side of a named session: the open requests, which outlive a connection, and the
  * thread that reads, reconnects and watches the clock. That thread never runs the program's code.
  *
- * <p>One mutex guards the session, its link and its requests. Nothing blocks while it is held,
- * and only platform threads use it; see {@link Deputy}.
+ * <p>One mutex guards the session, its link and its requests. Nothing blocks while it is held.
  */
 final class Session implements Link.Listener {
-    /** A selector's timeout stands still while the machine sleeps, so it must not be long. */
-    private static final long SELECT_MAX_MS = 1000;
+    /** A timeout stands still while the machine sleeps, so it must not be long. */
+    private static final long TIMEOUT_MAX_MS = 1000;
 
     /** A timeout examines the whole table, so a large table has its timeouts in batches. */
     private static final int REQUESTS_PER_MS = 1000;
 
     private static final long RETRY_MS = 10;
 
-    private final ReentrantLock mutex = new ReentrantLock();
+    private final Mutex mutex = new Mutex();
     private final List<Watch> watches = new ArrayList<>();
     private final Map<Long, Request> requests = new LinkedHashMap<>(); // in the order of their ids
     private final Actions actions = new Actions();
-    private final Selector selector;
+    private final Transport transport;
     private final Link link;
 
     private long lastId;
@@ -54,20 +49,16 @@ final class Session implements Link.Listener {
         }
     }
 
-    private Session(UnixDomainSocketAddress address) throws IOException {
-        selector = Selector.open();
-        link = new Link(address, selector, this);
+    private Session(Transport transport) {
+        this.transport = transport;
+        link = new Link(transport, this);
     }
 
-    static Session start(Path socket) {
+    static Session start(Transport transport) {
         initializeClassesForLoss();
-        try {
-            Session session = new Session(UnixDomainSocketAddress.of(socket));
-            Threads.create("rlock-session", session::run).start();
-            return session;
-        } catch (IOException e) {
-            throw new UncheckedIOException(e);
-        }
+        Session session = new Session(transport);
+        Threads.create("rlock-session", session::run).start();
+        return session;
     }
 
     /** A class whose initialization meets a full heap stays unusable. */
@@ -82,21 +73,11 @@ final class Session implements Link.Listener {
     }
 
     void runLocked(Runnable action) {
-        getLocked(() -> {
-            action.run();
-            return null;
-        });
+        mutex.run(action);
     }
 
     <T> T getLocked(Supplier<T> action) {
-        return Deputy.get(() -> {
-            mutex.lock();
-            try {
-                return action.get();
-            } finally {
-                mutex.unlock();
-            }
-        });
+        return mutex.get(action);
     }
 
     /** Lets the session's thread work until the condition, which gets the mutex, has been true. */
@@ -105,7 +86,7 @@ final class Session implements Link.Listener {
         runLocked(() -> {
             if (!watch.openIfMet()) {
                 watches.add(watch);
-                selector.wakeup();
+                transport.wakeUp();
             }
         });
         watch.latch().awaitUninterruptibly();
@@ -133,7 +114,7 @@ final class Session implements Link.Listener {
         // The timer usually runs for an earlier request, so the thread need not wake up.
         if (request.dueMs() < timerMs || !link.isOpen()) {
             setTimerFor(request);
-            selector.wakeup();
+            transport.wakeUp();
         }
         request.send();
     }
@@ -145,7 +126,7 @@ final class Session implements Link.Listener {
 
     /** Lets the session's thread start these actions, when it no longer holds the mutex. */
     void schedule(List<Runnable> due) {
-        selector.wakeup();
+        transport.wakeUp();
         actions.addAll(due);
     }
 
@@ -157,7 +138,7 @@ final class Session implements Link.Listener {
         long oldTimerMs = timerMs;
         link.transfer();
         if (timerMs < oldTimerMs || !link.isOpen() || !watches.isEmpty()) {
-            selector.wakeup();
+            transport.wakeUp();
         }
     }
 
@@ -204,14 +185,14 @@ final class Session implements Link.Listener {
             lock.release();
         }
         isClosed = true;
-        selector.wakeup();
+        transport.wakeUp();
         return list(UnlockRequest.class).stream().filter(unlock -> !unlock.isSettled()).toList();
     }
 
     // --- the session's thread ---
 
     private void run() {
-        try (selector) {
+        try (transport) {
             serve();
         } catch (IOException e) {
             throw new UncheckedIOException(e);
@@ -240,10 +221,9 @@ final class Session implements Link.Listener {
     }
 
     /** Does what is due, and waits for more. Returns false when the session has ended. */
-    private boolean step() throws IOException {
+    private boolean step() throws IOException, InterruptedException {
         long wakeAtMs;
-        mutex.lock();
-        try {
+        synchronized (mutex) {
             // The clock is read first, so a timeout is decided with all input up to that time.
             long nowMs = Clock.nowMs();
             link.transfer();
@@ -258,11 +238,9 @@ final class Session implements Link.Listener {
                 return false;
             }
             wakeAtMs = requests.isEmpty() ? timerMs : Math.min(timerMs, link.connectAtMs());
-        } finally {
-            mutex.unlock();
         }
         actions.startAll(Actions.POOL);
-        select(wakeAtMs);
+        transport.await(timeoutUntil(wakeAtMs));
         return true;
     }
 
@@ -279,13 +257,11 @@ final class Session implements Link.Listener {
         timerMs = Math.max(nextMs, nowMs + requests.size() / REQUESTS_PER_MS);
     }
 
-    private void select(long wakeAtMs) throws IOException {
+    private static long timeoutUntil(long wakeAtMs) {
         if (wakeAtMs == Clock.NEVER) {
-            selector.select(key -> { });
-        } else {
-            long timeoutMs = Math.max(1, Math.min(wakeAtMs - Clock.nowMs(), SELECT_MAX_MS));
-            selector.select(key -> { }, timeoutMs);
+            return Clock.NEVER;
         }
+        return Math.max(1, Math.min(wakeAtMs - Clock.nowMs(), TIMEOUT_MAX_MS));
     }
 
     /** Closes the connection. If the thread has failed, also notifies the holders and callers. */

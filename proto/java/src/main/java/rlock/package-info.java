@@ -7,7 +7,10 @@
 //     Request        a LockRequest with its Validity, an UnlockRequest or a RefreshRequest
 //     Session        the table of open requests, its mutex, and the session's thread
 //     Link           reconnects, and greets each new daemon
-//     Connection     lines on a socket that never blocks
+//     Transport      a SocketTransport, whose Connection has lines on a socket that never blocks
+//
+// The classes whose names begin with Test are the test double. TestDaemon controls a TestBroker,
+// which its clients reach through a TestTransport.
 
 /**
  * Distributed locks and scheduled jobs, from the rlockd of this host. Start with {@link

@@ -37,7 +37,7 @@ if [ "${1-}" = --optional ]; then
         python3-django python3-pytest-xdist
         dbus-x11 dbus-bin dbus-daemon less nano sudo time python3-pytest musl-tools runsc"
     packages="$packages esbuild node-express jq rpm busybox-static clang-tidy"
-    packages="$packages default-jdk-headless junit5 libquartz2-java"
+    packages="$packages default-jdk-headless junit5 libquartz2-java libspring-context-java"
     shift
 fi
 if [ "${1-}" = --cross ]; then

@@ -24,7 +24,8 @@ static glob_t manual_tests;
 START_TEST(test_manual)
 {
     const char *path = manual_tests.gl_pathv[_i];
-    if (strcmp(basename(path), "test_java.py") == 0) {
+    bool is_java = strstr(basename(path), "java") != NULL;
+    if (is_java) {
         skip_unless_jdk();
     }
     struct command *command = command_start((const char *[]){"python3", "-B", path, NULL});
@@ -38,8 +39,10 @@ START_TEST(test_manual)
     bool has_skipped = strstr(said, "skipped=") != NULL;
     free(said);
     ck_assert_msg(status == 0, "%s: status %d, see above", path, status);
-    if (has_skipped) {
-        /* The optional dependencies of these files. */
+    if (has_skipped && is_java) {
+        skip_for_packages("junit5 libspring-context-java");
+    } else if (has_skipped) {
+        /* The optional dependencies of the other files. */
         skip_for_packages("celery python3-redis python3-django python3-pytest-xdist jq");
     }
 }

@@ -1,148 +1,99 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Runs the examples of proto/java/README.md with a copy of the jar, inside Application.java.
+"""Runs the examples of proto/java/README.md that need no Spring.
 tests/release/packages/install_java.sh runs those for Maven."""
 
 import re
-import shutil
-import subprocess
-import tempfile
-import time
+import signal
 import unittest
-from pathlib import Path
 
+import test_java_spring
 from examples import TOP, example
-from hosts import BUILD, Stage, end_process_group, wait_until
+from hosts import Stage, wait_until
+from java_stage import IMPORTS, JAVA, JAVAC, PAGE, JavaStage, need_jars, replace, send
 
-PAGE = (TOP / "proto/java/README.md").read_text("utf-8")
-IMPORTS = ";".join(re.findall(r"`(import .+?)`", PAGE))
 SOURCE = f"""
 package application;
 
 {IMPORTS};
-import java.util.concurrent.FutureTask;
+import java.util.concurrent.*;
 import java.util.concurrent.locks.Lock;
 
 class Page extends Application {{
+    interface Mono {{ Object block(); }} // Debian has no Reactor 3
+
+    final Rlock rlock = new Rlock();
+    final System.Logger logger = System.getLogger("application");
+    final ScheduledExecutorService scheduler = Executors.newScheduledThreadPool(1);
+
     public static void main(String[] args) {{ new Page().serve(); }}
 
-    void runOrder() throws InterruptedException {{ {example("java-order")} }}
-    void runTry() {{ {example("java-try")} }}
-    void runLock() {{ {example("java-lock")} }}
-    void runLoss() throws Exception {{ {example("java-loss")} }}
-    {example("java-job")}
-    {example("java-spring")}
-    {example("java-shedlock")}
+    void run(String[] words) throws Exception {{
+        switch (words[0]) {{
+            case "order" -> {{ {example("java-order")} }}
+            case "try" -> {{ {example("java-try")} }}
+            case "lock" -> {{ {example("java-lock")} }}
+            case "loss" -> {{ {example("java-loss")} }}
+            case "async" -> {{ {example("java-async")} }}
+            case "executor" -> {{ {example("java-executor")} new Semaphore(0).acquire(); }}
+            default -> throw new IllegalArgumentException(words[0]);
+        }}
+    }}
 
     void ship(int order, long fence) {{ work("with token " + fence); }}
-    void copy() {{ work("backup"); }}
     void rebuildIndex() {{ work("index"); }}
     void writeReport() {{ work("report"); }}
     void importCatalogue() {{ work("catalogue"); }}
+    void sync() {{ work("sync"); }}
+    CompletableFuture<Void> export() {{ return CompletableFuture.runAsync(() -> work("export")); }}
+    Mono publish() {{ return () -> {{ work("publish"); return null; }}; }}
 }}
 """
 
-SHEDLOCK = "shedlock PT1H PT0S"  # lockAtMostFor and lockAtLeastFor
-KEYS = {
-    "order": "order/42",
-    "try": "search-index",
-    "lock": "report",
-    "loss": "catalogue",
-    "spring": "invoice",
-    SHEDLOCK: "task",
-}
+KEYS = {"order": "order/42", "try": "search-index", "lock": "report", "loss": "catalogue"}
 
 
-def send(program, line):
-    print(line, file=program.stdin, flush=True)
-
-
-class TestJava(Stage):
+class TestJava(JavaStage):
     @classmethod
     def setUpClass(cls):
-        project = Path(tempfile.mkdtemp(prefix="rlockd-java."))
-        cls.addClassCleanup(shutil.rmtree, project)
-        shutil.copy(BUILD / "rlock.jar", project)
-        shutil.copy(Path(__file__).with_name("Application.java"), project)
-        (project / "Page.java").write_text(SOURCE)
-        (project / "module-info.java").write_text("module application { requires rlock; }")
-        javac = "javac --release 17 -Xlint:all -Werror --module-path rlock.jar -d classes *.java"
-        subprocess.run(javac, shell=True, cwd=project, check=True)
-        cls.path = f"{project}/rlock.jar:{project}/classes"
+        source = replace(SOURCE, "oncePer(ofMinutes(1))", "oncePer(ofSeconds(1))")
+        source = replace(source, "10, TimeUnit.SECONDS", "100, TimeUnit.MILLISECONDS")
+        module = "module application { requires rlock; }"
+        sources = {"Page.java": source, "module-info.java": module}
+        cls.compile(f"{JAVAC} --module-path rlock.jar *.java", sources)
 
     def setUp(self):
         super().setUp()
-        self.zone = f"NOON{time.gmtime().tm_hour - 12:+}"  # no day ends during a test
-        self.start_hosts("[lease]\nttl = 1h\n")  # only a release frees a key
         self.program = self.start_program(self.one, f"--class-path {self.path} application.Page")
 
-    def environment(self, **variables):
-        return super().environment(TZ=self.zone, **variables)
-
-    def start_program(self, host, arguments):
-        return host.start(
-            f"exec java -XX:TieredStopAtLevel=1 -XX:-UsePerfData {arguments} 2>>java.log"
-        )
-
-    def start_module(self, host):
-        return self.start_program(host, f"-p {self.path} --module application/application.Page")
-
-    def begin(self, command):
-        send(self.program, command)
-        return self.expect_work(command)
-
-    def expect_work(self, command):
-        line = self.program.stdout.readline()
-        self.assertRegex(line, "^working ", command + (self.directory / "java.log").read_text())
-        return line
-
-    def expect_reply(self, line, reply):
-        send(self.program, line)
-        self.expect_line(self.program, reply)
-
-    def expect_locked(self, key):
-        self.two.run(f"rlock run -n {key} true", status=1)
-
-    def await_job_result(self, pattern):
-        wait_until(lambda: re.search(pattern, self.two.run("rlock jobs backup || true")))
-
-    def test_the_program_has_every_example(self):
+    def test_the_programs_have_every_example(self):
+        sources = SOURCE + test_java_spring.SOURCE + example("java-junit")
         blocks = re.findall(r"(?s)```java\n(.*?)```", PAGE)
         self.assertTrue(blocks)
-        self.assertEqual([block for block in blocks if block not in SOURCE], [])
+        self.assertEqual([block for block in blocks if block not in sources], [])
 
     def test_the_key_is_locked_until_the_work_returns_or_fails(self):
         for command, key in KEYS.items():
             failure = "ExecutionException" if command == "loss" else "ArithmeticException"
-            for ending, outcome in [("return", "returned"), ("throw", failure)]:
-                self.begin(command)
-                self.expect_locked(key)
-                self.expect_reply(ending, outcome)
-                self.two.await_free(key)
+            self.check_both_endings(command, key, failure)
 
-    def test_the_order_gets_the_fencing_token(self):
+    def test_the_order_gets_the_fencing_token_also_in_a_module(self):
+        module = f"-p {self.path} --module application/application.Page"
+        self.program = self.start_program(self.one, module)
         line = self.begin("order")
         self.assertEqual(line, f"working with token {self.one.inspect('order/42')['fence']}\n")
 
     def test_work_waits_for_another_host(self):
-        for command in ["order", "lock", "loss", "spring"]:
-            with self.two.lock(KEYS[command]):
-                send(self.program, command)
-                self.one.await_waiters(KEYS[command], 1)
-            self.expect_work(command)
-            self.expect_reply("return", "returned")
+        for command in ["order", "lock", "loss"]:
+            self.check_wait(command, KEYS[command])
 
     def test_an_attempt_skips_the_work_of_another_host(self):
-        for command in ["try", SHEDLOCK]:
-            with self.two.lock(KEYS[command]):
-                self.expect_reply(command, "returned")
+        with self.two.lock(KEYS["try"]):
+            self.expect_reply("try", "returned")
 
     def test_the_caller_learns_of_a_loss(self):
-        keys = {**KEYS, "job": "backup"}
-        for command in ["order", "try", "lock", "spring", "job"]:
-            self.begin(command)
-            self.one.run(f"rlock force-unlock {keys[command]}")
-            self.expect_reply("return", "LostException")
+        for command in ["order", "try", "lock"]:
+            self.check_loss(command, KEYS[command])
 
     def test_a_loss_cancels_the_import(self):
         self.begin("loss")
@@ -150,40 +101,35 @@ class TestJava(Stage):
         self.expect_line(self.program, "LostException")
         self.begin("order")  # no interrupt is left
 
-    def test_the_job_runs_on_one_replica(self):
-        replica = self.start_module(self.two)
-        self.begin("job")
-        send(replica, "job")
-        self.expect_line(replica, "returned")
+    def test_a_job_has_the_outcome_of_its_asynchronous_work(self):
+        self.begin("async")
+        self.await_job("export", "running")
+        self.expect_reply("throw", "CompletionException")
+        self.await_job("export", "failed")
+        self.expect_reply("async", "working publish")
         self.expect_reply("return", "returned")
-        self.await_job_result(r"backup +ok .* exit=0")
-        send(replica, "job")
-        self.expect_line(replica, "returned")
+        self.await_job("publish", "ok")
 
-    def test_a_failed_job_is_recorded(self):
-        self.begin("job")
-        self.expect_reply("throw", "ArithmeticException")
-        self.await_job_result(r"backup +failed .* exit=1")
+    def test_the_schedule_survives_a_failed_run_and_an_outage(self):
+        self.begin("executor")
+        self.redis.send_signal(signal.SIGSTOP)
+        send(self.program, "throw")
+        for text in ["ArithmeticException", "the job could not start", "UnavailableException"]:
+            wait_until(lambda: text in self.read_log())
+        self.redis.send_signal(signal.SIGCONT)
+        self.expect_work("executor")
 
-    def test_shedlock_frees_the_key_at_lock_at_most_for(self):
-        began = time.monotonic()
-        self.begin("shedlock PT1S PT0S")
-        self.two.await_free("task")
-        self.assertGreaterEqual(time.monotonic() - began, 1)
-        with self.two.lock("task") as successor:
-            self.expect_reply("return", "returned")
-            successor.refresh()
 
-    def test_shedlock_keeps_the_key_for_lock_at_least_for(self):
-        self.begin("shedlock PT1H PT1H")
-        self.expect_reply("return", "returned")
-        self.expect_reply(SHEDLOCK, "returned")
-        self.expect_locked("task")
-
-    def test_a_crash_frees_the_key_before_lock_at_most_for(self):
-        self.begin(SHEDLOCK)
-        end_process_group(self.program)
-        self.two.await_free("task")
+class TestJunit(Stage):
+    def test_the_example_passes_without_a_daemon(self):
+        need_jars("junit-jupiter-api")
+        (self.directory / "ShopTest.java").write_text(example("java-junit"))
+        script = f"""
+            export CLASSPATH=.:$(cd {TOP}; tests/libraries/java/run.sh --class-path)
+            {JAVAC} ShopTest.java
+            exec {JAVA} org.junit.platform.console.ConsoleLauncher --select-class ShopTest"""
+        output = self.finish(self.start(script, RLOCK_SOCKET="missing"))
+        self.assertIn(" 3 tests successful", output)
 
 
 if __name__ == "__main__":

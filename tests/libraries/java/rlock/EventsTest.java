@@ -88,6 +88,21 @@ class EventsTest extends Stage {
         two.awaitState("k", "free");
     }
 
+    /** To open a file, the session's thread would have to queue with virtual threads in the JDK. */
+    @Test
+    void theClocksFileStaysOpenWhileAClientLives() throws Exception {
+        one.client.acquire("k", DEFAULT).close();
+        await(() -> Clock.nowMs() > 0 && hasUptimeOpen());
+        one.client.close();
+        two.client.close();
+        await(() -> Clock.nowMs() > 0 && !hasUptimeOpen());
+    }
+
+    private boolean hasUptimeOpen() throws Exception {
+        String descriptors = "/proc/" + ProcessHandle.current().pid() + "/fd";
+        return one.start(List.of("ls", "-l", descriptors)).finish().contains("/proc/uptime");
+    }
+
     @Test
     void closingTheClientEndsEverything() throws Exception {
         Lease lease = one.client.acquire("k", DEFAULT.ttl(ofHours(1)));

@@ -193,12 +193,14 @@ final class Session implements Link.Listener {
 
     private void run() {
         try (transport) {
+            Clock.addSession();
             serve();
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         } finally {
             runLocked(this::abandon);
             actions.startAll(Actions.POOL);
+            Clock.removeSession();
         }
     }
 

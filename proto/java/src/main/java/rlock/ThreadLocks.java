@@ -5,9 +5,9 @@ package rlock;
 
 import java.time.Duration;
 import java.util.Collections;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.Lock;
@@ -22,10 +22,8 @@ final class ThreadLocks {
 
     private final Session session;
 
-    /** A key can have two entries: a thread that has lost the lock, and the next holder. */
-    private final Map<Owner, Hold> holds = new ConcurrentHashMap<>();
-
-    private record Owner(Thread thread, String key) { }
+    /** Each thread's locks by their keys, or null if it has none. A shared map has mutexes. */
+    private final ThreadLocal<Map<String, Hold>> holds = new ThreadLocal<>();
 
     private record Hold(Lease lease, long depth) { }
 
@@ -82,15 +80,15 @@ final class ThreadLocks {
 
         @Override
         public void unlock() {
-            Hold hold = holds.get(owner());
+            Hold hold = findHold();
             if (hold == null) {
                 throw new IllegalMonitorStateException(
                         "this thread does not hold the lock " + Failure.formatKeys(List.of(key)));
             }
             if (hold.depth() > 1) {
-                holds.put(owner(), new Hold(hold.lease(), hold.depth() - 1));
+                putHold(new Hold(hold.lease(), hold.depth() - 1));
             } else {
-                holds.remove(owner());
+                removeHold();
                 hold.lease().close();
             }
         }
@@ -111,32 +109,48 @@ final class ThreadLocks {
             }
             if (!reenter()) {
                 Lease lease = Lease.acquire(session, List.of(key), options);
-                holds.put(owner(), new Hold(lease, 1));
+                putHold(new Hold(lease, 1));
             }
         }
 
         private void enterUninterruptibly(Options options) {
             if (!reenter()) {
                 Lease lease = Lease.acquireUninterruptibly(session, List.of(key), options);
-                holds.put(owner(), new Hold(lease, 1));
+                putHold(new Hold(lease, 1));
             }
         }
 
         /** Returns false if this thread does not have the lock yet. */
         private boolean reenter() {
-            Hold hold = holds.get(owner());
+            Hold hold = findHold();
             if (hold == null) {
                 return false;
             }
             // Spring's leader election detects a loss only by locking again. It unlocks after an
             // exception, but not after a result of false.
             hold.lease().requireValid();
-            holds.put(owner(), new Hold(hold.lease(), hold.depth() + 1));
+            putHold(new Hold(hold.lease(), hold.depth() + 1));
             return true;
         }
 
-        private Owner owner() {
-            return new Owner(Thread.currentThread(), key);
+        /** Returns null if this thread does not have the lock. */
+        private Hold findHold() {
+            return holds.get() == null ? null : holds.get().get(key);
+        }
+
+        private void putHold(Hold hold) {
+            if (holds.get() == null) {
+                holds.set(new HashMap<>());
+            }
+            holds.get().put(key, hold);
+        }
+
+        /** Leaves nothing in a thread without locks, which can outlive the application. */
+        private void removeHold() {
+            holds.get().remove(key);
+            if (holds.get().isEmpty()) {
+                holds.remove();
+            }
         }
     }
 }

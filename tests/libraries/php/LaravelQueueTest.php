@@ -97,7 +97,9 @@ final class LaravelQueueTest extends LaravelStage
         });
         $this->replaceStatement('ship($this->order)', 'exit("overlap");');
         $this->schedule('');
-        self::assertStringNotContainsString('overlap', $this->work($this->two)->finish());
+        $output = $this->work($this->two)->finish();
+        self::assertStringContainsString('ShipOrder', $output, 'the worker has tried the job');
+        self::assertStringNotContainsString('overlap', $output);
         self::assertSame('', $this->log());
     }
 

@@ -112,8 +112,8 @@ final class TestBroker {
     void makeBusy(String name) {
         Key key = key(name);
         if (!key.holders.isEmpty()) {
-            throw new IllegalStateException(
-                    "cannot make " + Json.format(name) + " busy: a client holds it");
+            throw new IllegalStateException("cannot make " + Json.format(name)
+                    + " busy: a client holds it, or waits for it together with other keys");
         }
         key.cooldown.cancel();
         key.blockedUntilMs = Clock.NEVER;

@@ -20,7 +20,7 @@ import java.util.function.Consumer;
  * }</pre>
  *
  * <p>It imitates all options in real time, with the daemon's default settings. But a limited wait
- * of {@code acquire} fails within a second if only a method of this class could let it succeed.
+ * of {@code acquire} fails after a second if only a method of this class could let it succeed.
  */
 public final class TestDaemon implements AutoCloseable {
     private final TestBroker broker = new TestBroker();
@@ -60,8 +60,9 @@ public final class TestDaemon implements AutoCloseable {
     }
 
     /**
-     * Ends {@link #makeBusy} and any cooldown of the key, and so begins the next period of a job.
-     * Otherwise, a job is skipped for half a period from the start of its run, whatever the date.
+     * Ends {@link #makeBusy} and any cooldown of the key, and so begins the next period of a job
+     * whose run has ended. Otherwise, a job is skipped for half a period from the start of its run,
+     * whatever the date.
      *
      * @param key the name of a lock or job; its holders keep it
      */

@@ -17,6 +17,8 @@ final class TestTimers {
     TestTimers(Mutex mutex) {
         this.mutex = mutex;
         executor.setRemoveOnCancelPolicy(true);
+        executor.setKeepAliveTime(Threads.IDLE_MAX_MS, TimeUnit.MILLISECONDS);
+        executor.allowCoreThreadTimeOut(true);
     }
 
     Timer create() {

@@ -86,6 +86,7 @@ class EventsTest extends Stage {
         server.signal("CONT");
         assertEquals("expired", assertThrows(LostException.class, lease::close).why());
         two.awaitState("k", "free");
+        closeClientsAndAwaitThreads(); // the release is still being delivered in the background
     }
 
     /** To open a file, the session's thread would have to queue with virtual threads in the JDK. */
@@ -115,6 +116,11 @@ class EventsTest extends Stage {
         assertEquals("closed", assertThrows(LostException.class, lease::close).why());
         assertThrows(UnavailableException.class, () -> one.isTaken("k"));
         two.awaitState("k", "free");
+        closeClientsAndAwaitThreads();
+    }
+
+    private void closeClientsAndAwaitThreads() throws Exception {
+        one.client.close();
         two.client.close();
         await(() -> Thread.getAllStackTraces().keySet().stream()
                 .noneMatch(thread -> thread.getName().startsWith("rlock-")));

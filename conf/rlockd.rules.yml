@@ -9,6 +9,11 @@
 groups:
   - name: rlockd
     rules:
+      # The dashboard's first row is green only with this series. It exists if these rules are loaded and a
+      # daemon reports, and is 1 if a daemon can read the records of the jobs.
+      - record: job:rlockd_redis_up:max
+        expr: max by (job) (rlockd_redis_up)
+
       # Two hosts at a time have ten minutes for a reboot, provided that another host is up.
       - alert: RlockdDown
         expr: |

@@ -3,8 +3,8 @@
 """usage: dashboard.py PORT TITLE
 
 Runs all queries of the dashboard in the Prometheus on that port, and prints the legends of the
-series in the panel with that title, sorted, in one line. The title "first row" stands for all
-panels at the top, and each of their legends follows its panel's title.
+series in the panel with that title, sorted, in one line. The title "first row" stands for all that
+is not green in the panels at the top, and each of their legends follows its panel's title.
 """
 
 import json
@@ -12,21 +12,19 @@ import re
 import sys
 from contextlib import closing
 from http.client import HTTPConnection
-from pathlib import Path
 from urllib.parse import urlencode
 
-DASHBOARD = Path(__file__).resolve().parents[3] / "conf" / "rlockd.dashboard.json"
+import grafana
 
 
-def query(port: int, expression: str) -> list[dict[str, str]]:
-    """Returns the labels of each series."""
-    expression = expression.replace("$instance", ".*").replace("$__rate_interval", "1h")
+def query(port: int, expression: str) -> list[tuple[dict[str, str], float]]:
+    """Returns the labels and the value of each series."""
     with closing(HTTPConnection("127.0.0.1", port)) as connection:
         connection.request("GET", "/api/v1/query?" + urlencode({"query": expression}))
         reply = json.load(connection.getresponse())
     if reply["status"] != "success":
         sys.exit(f"{expression}: {reply['error']}")
-    return [series["metric"] for series in reply["data"]["result"]]
+    return [(series["metric"], float(series["value"][1])) for series in reply["data"]["result"]]
 
 
 def format_legend(template: str, labels: dict[str, str]) -> str:
@@ -34,16 +32,21 @@ def format_legend(template: str, labels: dict[str, str]) -> str:
 
 
 def main(port: int, title: str) -> None:
+    instances = [labels["instance"] for labels, _ in query(port, 'up{job="rlockd"}')]
     shown: dict[str, list[str]] = {"first row": []}
-    for panel in json.loads(DASHBOARD.read_text("utf-8"))["panels"]:
-        legends = sorted(
-            format_legend(target["legendFormat"], labels)
+    for panel in grafana.PANELS:
+        series = sorted(
+            (format_legend(target["legendFormat"], labels), value)
             for target in panel["targets"]
-            for labels in query(port, target["expr"])
+            for labels, value in query(port, grafana.expand(target, instances))
         )
-        shown[panel["title"]] = legends
-        if panel["gridPos"]["y"] == 0:
-            shown["first row"] += [f"{panel['title']}: {legend}" for legend in legends]
+        shown[panel["title"]] = [legend for legend, _ in series]
+        if panel in grafana.FIRST_ROW:
+            shown["first row"] += [
+                f"{panel['title']}: {legend}"
+                for legend, value in series or [("no data", None)]
+                if grafana.color(panel, value) != "green"
+            ]
     print("; ".join(shown[title]))
 
 

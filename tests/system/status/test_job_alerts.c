@@ -24,7 +24,7 @@
 
 Suite *test_job_alerts_suite(void);
 
-enum { ALERTS_PAST_MS = 2 * 3600 * 1000, ALERTS_TEXT_CAP = 1024 };
+enum { ALERTS_PAST_MS = 2 * 3600 * 1000, ALERTS_PROMTOOL_MS = 300 * 1000, ALERTS_TEXT_CAP = 1024 };
 
 static struct {
     pid_t pid;
@@ -318,7 +318,8 @@ static void __attribute__((format(printf, 2, 3)))
 dashboard_await(const char *title, const char *fmt, ...)
 {
     char port[16], expected[ALERTS_TEXT_CAP], shown[ALERTS_TEXT_CAP];
-    const char *const argv[] = {"python3", "tests/system/status/dashboard.py", port, title, NULL};
+    const char *const argv[] = {"python3", "-B",  "tests/system/status/dashboard.py",
+                                port,      title, NULL};
     int64_t end_ms = await_now_ms() + AWAIT_MS_MAX;
     va_list args;
     va_start(args, fmt);
@@ -376,11 +377,30 @@ START_TEST(test_dashboard)
 }
 END_TEST
 
+/* The Prometheus above scrapes far more often than a user's does, so promtool plays that one. */
+START_TEST(test_dashboard_at_usual_intervals)
+{
+    char port[16];
+    skip_unless_program("python3");
+    job_run(survivor, "good", "30m", 0);
+    client_lock(scene_client(), "held");
+    snprintf(port, sizeof(port), "%d", ports[0]);
+    struct command *tests = command_start((const char *[]){
+        "python3", "-B", "tests/system/status/dashboard_intervals.py", port, NULL});
+    tests->silence_ms_max = ALERTS_PROMTOOL_MS;
+    command_expect_end(tests);
+    fputs(strstr(tests->said, "\nOK\n") == NULL ? tests->said : "", stderr);
+    ck_assert_int_eq(command_wait(tests), 0);
+    rlockd_free(doomed);
+}
+END_TEST
+
 Suite *test_job_alerts_suite(void)
 {
     Suite *suite = suite_create("system: job alerts");
     tcase_add_test(scene_case(suite, "job alerts", alerts_open), test_alerts);
     tcase_add_test(scene_case(suite, "application", alerts_open), test_application);
     tcase_add_test(scene_case(suite, "dashboard", alerts_open), test_dashboard);
+    tcase_add_test(scene_case(suite, "intervals", alerts_open), test_dashboard_at_usual_intervals);
     return suite;
 }

@@ -7,6 +7,7 @@
  */
 
 #include <stddef.h>
+#include <sys/types.h>
 
 enum { ADVICE_MAX = 8 }; /* further entries are only logged */
 
@@ -19,6 +20,7 @@ struct advice_secret {
 struct advice {
     struct advice_secret secrets[ADVICE_MAX];
     size_t n_secrets;
+    gid_t socket_group;         /* for secret_is_exposed() */
     char *warnings[ADVICE_MAX]; /* about files that do not have their intended effect */
     size_t n_warnings;
 };

@@ -4,6 +4,7 @@
 #include "daemon/config/login.h"
 
 #include "daemon/base/alloc.h"
+#include "daemon/config/container.h"
 #include "daemon/config/reading.h"
 #include "daemon/config/secret.h"
 
@@ -14,6 +15,8 @@
 #include <unistd.h>
 
 #define LOGIN_CREDENTIAL "redis-password" /* see rlockd.service */
+#define LOGIN_MOUNT "/run/secrets/rlockd" /* see kubernetes.yaml */
+#define LOGIN_MOUNTED_FILE LOGIN_MOUNT "/password"
 #define LOGIN_FOR_ROOT "chown the file to root, and chmod 600"
 
 enum { LOGIN_REMEDY_CAP = 2 * CONFIG_SERVICE_CAP };
@@ -30,7 +33,7 @@ static void login_check_readers(struct config_reading *reading, const char *path
             return;
         }
     }
-    if (secret_is_exposed(path, config_is_daemon_user(reading))) {
+    if (secret_is_exposed(path, config_is_daemon_user(reading), advice->socket_group)) {
         config_warn((struct config_place){.path = path},
                     "other users can read the password in this file: %s", remedy);
     }
@@ -135,6 +138,11 @@ static bool login_is_default_file(const struct config_reading *reading, const ch
            strcmp(path, reading->default_password_file) == 0;
 }
 
+static bool login_is_default_mounted(const struct config_reading *reading)
+{
+    return login_is_default_file(reading, LOGIN_MOUNTED_FILE);
+}
+
 /* Returns the password in the file that the option names, or NULL. */
 static char *login_load_option(struct config_reading *reading, enum option_name option)
 {
@@ -152,7 +160,7 @@ static char *login_load_option(struct config_reading *reading, enum option_name 
     const char *fault = is_copy ? secret_read_fd(file.fd, &password) : secret_read(path, &password);
     if (fault == NULL) {
         login_check_readers(reading, is_copy ? file.origin : path,
-                            is_copy ? LOGIN_FOR_ROOT : SECRET_FOR_DAEMON);
+                            is_copy ? LOGIN_FOR_ROOT : secret_find_remedy());
         const char *slip = login_find_slip(password);
         if (slip != NULL) {
             config_advise(reading, place, "[%s] password_file: the password %s", section, slip);
@@ -160,7 +168,8 @@ static char *login_load_option(struct config_reading *reading, enum option_name 
     } else if (is_copy) {
         config_fault(reading, place, "[%s] password_file: %s; systemd copies it from %s", section,
                      fault, file.origin);
-    } else if (option == OPTION_IS_redis_password_file && login_is_default_file(reading, path)) {
+    } else if (option == OPTION_IS_redis_password_file && login_is_default_file(reading, path) &&
+               !login_is_default_mounted(reading)) {
         config_fault(reading, place,
                      "[redis] password_file: remove this option, because the service gets that "
                      "file from systemd, and uses it by default; for a token that rotates, name "
@@ -172,6 +181,16 @@ static char *login_load_option(struct config_reading *reading, enum option_name 
 }
 
 /* --- the default password --------------------------------------------------------------------- */
+
+char *login_find_default_file(const char *directory, const char *service_name)
+{
+    char *path = alloc_printf("%s/%s.password", directory, service_name);
+    if (container_is_detected() && access(path, F_OK) != 0 && access(LOGIN_MOUNT, F_OK) == 0) {
+        free(path);
+        return alloc_copy(LOGIN_MOUNTED_FILE, strlen(LOGIN_MOUNTED_FILE));
+    }
+    return path;
+}
 
 /* Writes the path at which the daemon gets the default password from systemd. Returns false if it
  * gets none. */
@@ -230,7 +249,9 @@ static char *login_load_default(struct config_reading *reading, const char *path
         return NULL;
     }
     size_t len = password != NULL ? strlen(password) : 0;
-    while (len > 0 && (password[len - 1] == '\n' || password[len - 1] == '\r')) {
+    /* A mounted file is read again for each connection, and must then give the same password. */
+    bool is_mounted = strcmp(path, LOGIN_MOUNTED_FILE) == 0;
+    while (!is_mounted && len > 0 && (password[len - 1] == '\n' || password[len - 1] == '\r')) {
         password[--len] = '\0';
     }
     if (len == 0) {
@@ -242,6 +263,16 @@ static char *login_load_default(struct config_reading *reading, const char *path
         config_advise(reading, place, "the password %s", slip);
     }
     return password;
+}
+
+static void login_use_mounted_file(struct config_reading *reading)
+{
+    struct config_redis *redis = &reading->config->redis;
+    redis->password_file = alloc_copy(LOGIN_MOUNTED_FILE, strlen(LOGIN_MOUNTED_FILE));
+    redis->password = login_load_default(reading, LOGIN_MOUNTED_FILE);
+    redis->is_password_default = true;
+    reading->derived[OPTION_IS_redis_password_file] = "default in a container with that directory";
+    login_check_readers(reading, LOGIN_MOUNTED_FILE, secret_find_remedy());
 }
 
 /* Remembers systemd's copy of the default password, if a login uses it. */
@@ -288,6 +319,8 @@ void login_load_passwords(struct config_reading *reading)
     bool has_credential = login_find_credential(reading, credential);
     if (redis->password_file != NULL) {
         redis->password = login_load_option(reading, OPTION_IS_redis_password_file);
+    } else if (redis->password == NULL && !has_credential && login_is_default_mounted(reading)) {
+        login_use_mounted_file(reading);
     } else if (redis->password == NULL && (has_credential || source != NULL)) {
         redis->password = login_load_default(reading, has_credential ? credential : source);
         redis->is_password_default = true;
@@ -305,7 +338,7 @@ void login_load_passwords(struct config_reading *reading)
     if (has_credential) {
         login_check_readers(reading, source, LOGIN_FOR_ROOT);
         login_note_credential(reading, credential);
-    } else {
+    } else if (!login_is_default_mounted(reading)) { /* which might be the source of a copy */
         login_check_readers(reading, source,
                             config_is_daemon_user(reading) ? SECRET_FOR_DAEMON : "chmod 600");
     }
@@ -324,7 +357,8 @@ void login_check_username(struct config_reading *reading)
     if (user.path == url.path && user.line == url.line) {
         remedy = "; a password without a user is written redis://:password@host";
     }
-    const char *for_tokens = source != NULL ? ", or password_file for a token that rotates" : "";
+    bool is_read_once = source != NULL && !login_is_default_mounted(reading);
+    const char *for_tokens = is_read_once ? ", or password_file for a token that rotates" : "";
     config_fault(reading,
                  config_conflict(reading, OPTION_IS_redis_username, OPTION_IS_redis_password_file),
                  "[redis] username: requires a password (%s)%s%s",

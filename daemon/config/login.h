@@ -9,6 +9,10 @@
  *     2. the password in [redis] url
  *     3. the default password, /etc/rlockd/SERVICE.password, unless it is empty. systemd passes a
  *        copy of that file as a credential. Without credentials, the daemon reads the file itself.
+ *
+ * In a container that lacks that file, the default password is /run/secrets/rlockd/password, if its
+ * directory is mounted. Kubernetes can create and replace this file at any time, so the daemon
+ * treats it as a password_file that is allowed to be missing.
  */
 
 #include <stdbool.h>
@@ -17,6 +21,9 @@ struct config_password_source;
 struct config_reading;
 struct url;
 
+/* Returns the path of the default password for the service whose configuration is in `directory`.
+ * The caller frees it. */
+char *login_find_default_file(const char *directory, const char *service_name);
 /* Moves the user and the password out of the URL, if they are used. */
 void login_apply_url(struct config_reading *reading, struct url *url);
 /* Reads the files with passwords, after login_apply_url(). */

@@ -12,6 +12,7 @@
 #include "daemon/base/err.h"
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 /* The longest password. Redis accepts no longer argument from a client that has not logged in. */
 enum { SECRET_MAX = 16384 };
@@ -40,8 +41,12 @@ const char *secret_open(const char *path, int *ret_fd) MUST_CHECK;
 bool secret_is_open_to_clients(const char *path);
 
 /* Whether the file has content that others than root and the daemon's user can read. Its owner is
- * judged only if this process runs as the daemon's user. */
-bool secret_is_exposed(const char *path, bool is_daemon_user);
+ * judged only if this process runs as the daemon's user. `socket_group` is the group that a client
+ * needs to connect, or (gid_t)-1. */
+bool secret_is_exposed(const char *path, bool is_daemon_user, gid_t socket_group);
+
+/* The remedy for a file that the daemon reads itself, and that others can read too. */
+const char *secret_find_remedy(void);
 
 /* Whether the path is a credential of the service manager. Those exist only while the service runs,
  * and only for its user. */

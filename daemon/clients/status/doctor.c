@@ -75,7 +75,8 @@ static void doctor_print_advice(struct buf *out, const struct advice *advice)
     const char *opening = "{";
     print_buf_text(out, "\"exposed_files\":[");
     for (size_t i = 0; i < advice->n_secrets; i++) {
-        if (secret_is_exposed(advice->secrets[i].path, /* is_daemon_user= */ true)) {
+        if (secret_is_exposed(advice->secrets[i].path, /* is_daemon_user= */ true,
+                              advice->socket_group)) {
             print_buf_text(out, opening);
             doctor_print_path(out, "path", advice->secrets[i].path);
             doctor_print_text(out, "remedy", advice->secrets[i].remedy);

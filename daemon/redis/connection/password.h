@@ -19,8 +19,8 @@ struct password {
     bool is_optional; /* a server that refuses the password, but requires none, is still used */
 };
 
-/* Copies both; `text` is the current content of the file at `path`. A struct of zeroes means no
- * password. */
+/* Copies both; `text` is the current content of the file at `path`, or NULL if that file does not
+ * exist yet. A struct of zeroes means no password. */
 void password_set(struct password *password, const char *text, const char *path);
 void password_deinit(struct password *password);
 

@@ -10,8 +10,10 @@ import unittest
 from roots import SystemStage, example, wait_until
 
 PASSWORD = "etc/rlockd/rlockd.password"
+MOUNTED = "run/secrets/rlockd/password"
 LOCAL = "etc/rlockd/rlockd.conf.d/local.conf"
 URL = "[redis]\nurl = unix:///run/redis.sock"
+IN_CONTAINER = "export container=oci"
 OK = "/etc/rlockd/rlockd.conf: ok\n"
 
 
@@ -45,8 +47,8 @@ class Password(SystemStage):
     def expect_locks(self):
         self.inside("rlock run -w 60 key true")
 
-    def check(self):
-        return self.inside("su -s /bin/sh -c '/usr/sbin/rlockd -t' rlockd")
+    def check(self, prelude="", status=0):
+        return self.inside(f"{prelude}\nsu -s /bin/sh -c '/usr/sbin/rlockd -t' rlockd", status)
 
     def doctor(self, finding_id, user="root"):
         """Returns the messages and remedies of the findings with that id."""
@@ -92,7 +94,7 @@ class Password(SystemStage):
         self.inside(f"echo new >/{PASSWORD}; touch -t 200101010000 /{PASSWORD}")
         self.assertIn(PASSWORD, self.doctor("pending_password"))
         self.inside(f"kill -HUP {self.daemon.pid}")
-        wait_until(lambda: f"reloaded: /{PASSWORD}" in (self.root / "tmp/log").read_text())
+        wait_until(lambda: f"reloaded: /{PASSWORD}" in self.log())
         self.inside("rlock admin replace")
         self.assertIn(PASSWORD, self.doctor("pending_password", "rlockd"))
         self.inside(f"rm /{PASSWORD}; kill -HUP {self.daemon.pid}")
@@ -156,6 +158,95 @@ class Password(SystemStage):
             self.assertEqual(self.doctor("exposed_password"), "")
         self.inside(f"chown alice /{PASSWORD}")
         self.assertIn(PASSWORD, self.doctor("exposed_password"))
+
+    def prepare_pod(self):
+        """Gives the daemon a further group, as fsGroup does, and mounts a missing Secret."""
+        self.inside("echo pod:x:10541:rlockd >>/etc/group; mkdir -p /run/secrets/rlockd")
+        self.inside(f"rm /{PASSWORD}")  # the image has none
+
+    def write_mounted(self, text, group="pod", mode=440):
+        self.write("tmp/new", text)
+        self.inside(f"chown root:{group} /tmp/new; chmod {mode} /tmp/new; mv /tmp/new /{MOUNTED}")
+
+    def log(self):
+        return (self.root / "tmp/log").read_text()
+
+    def test_mounted_password_is_used_as_soon_as_it_exists(self):
+        self.prepare_pod()
+        self.assertEqual(self.check(IN_CONTAINER), OK)
+        self.restart(IN_CONTAINER)
+        self.expect_locks()
+        for login, password in [("", "first"), ("-a first", "second")]:
+            self.shell(f"redis-cli -s redis.sock {login} config set requirepass {password}")
+            self.shell(f"redis-cli -s redis.sock -a {password} client kill type normal")
+            self.await_refusal(f"write the password of Redis into /{MOUNTED}")
+            self.write_mounted(f"{password}\r\n")
+            self.inside("until rlock ping --redis; do sleep .05; done")
+            self.expect_locks()
+        self.assertNotIn("password_file", self.log())
+        self.assertEqual(self.doctor("pending_reload"), "")
+
+    def test_mounted_password_can_precede_that_of_redis(self):
+        self.prepare_pod()
+        self.write_mounted("s3cret")
+        self.restart(IN_CONTAINER)
+        self.expect_locks()
+
+    def test_mounted_password_overrides_no_other(self):
+        self.prepare_pod()
+        self.redis("config set requirepass s3cret")
+        self.write_mounted("old")
+        self.write_secret("etc/secret", "s3cret\n")
+        for setting in ["?password=s3cret", "\npassword_file = /etc/secret"]:
+            self.write_secret(LOCAL, URL + setting)
+            self.restart(IN_CONTAINER)
+            self.expect_locks()
+        self.write(LOCAL, URL)
+        self.write_secret(PASSWORD, "s3cret\n")
+        self.restart(IN_CONTAINER)
+        self.expect_locks()
+
+    def test_mistakes_with_a_mounted_password_are_named(self):
+        self.prepare_pod()
+        for setting, cause in [
+            ("?password=s3cret", f"move the password to /{MOUNTED}"),
+            ("\npassword = s3cret", f"belongs in /{MOUNTED}"),
+            (f"\npassword_file = /{MOUNTED}", "must name a file that exists"),
+        ]:
+            self.write(LOCAL, URL + setting)
+            self.assertIn(cause, self.check(IN_CONTAINER, status=1))
+        self.write(LOCAL, URL)
+        for text, mode, cause in [
+            ("s3cret\n\n", 440, "blank line"),
+            ("s3cret", 644, "defaultMode"),
+        ]:
+            self.write_mounted(text, mode=mode)
+            self.assertIn(cause, self.check(IN_CONTAINER))
+            self.assertEqual(self.check(), OK, "a machine has no such default")
+
+    def test_group_of_a_pod_is_private_unless_clients_have_it(self):
+        self.prepare_pod()
+        self.redis("config set requirepass other")
+        self.inside("mkdir /run/rlockd")
+        for prelude, group, listen, directory_mode, is_exposed in [
+            (IN_CONTAINER, "pod", "", 755, False),
+            ("", "pod", "", 755, True),
+            (IN_CONTAINER, "rlockd", "", 755, True),
+            (IN_CONTAINER, "pod", "group = pod", 755, True),
+            (IN_CONTAINER, "pod", "", 2777, True),  # the socket inherits the directory's group
+            (IN_CONTAINER, "pod", "mode = 0666", 2777, False),  # as for the manual's sidecar
+        ]:
+            with self.subTest((prelude, group, listen, directory_mode)):
+                self.write_mounted("s3cret", group)
+                self.inside("mkdir -p /run/pod; chown rlockd:pod /run/pod")
+                self.inside(f"chmod g-s /run/pod; chmod {directory_mode} /run/pod")
+                self.inside("ln -sf /run/pod/socket /run/rlockd/rlockd.sock")
+                listen = f"[listen]\nsocket = /run/pod/socket\n{listen}"
+                self.write(LOCAL, f"{URL}\npassword_file = /{MOUNTED}\n{listen}\n")
+                self.restart(prelude)
+                for said in [self.check(prelude), self.log(), self.doctor("exposed_password")]:
+                    self.assertEqual("other users can read" in said, is_exposed, said)
+                    self.assertEqual("fsGroup" in said, is_exposed and prelude != "", said)
 
     def test_ignored_files_are_named(self):
         self.redis("config set requirepass other")

@@ -42,7 +42,8 @@ def scheduled_commands():
     """The command of each way to schedule the job."""
     lines = [command_of(example(name)) for name in ["cron", "cron-standby", "cron-retry"]]
     timer = example("timer-service").partition("ExecStart=")[2]
-    return [*lines, timer, example("cronjob").partition("[")[2].rstrip("]\n").replace(",", "")]
+    cronjob = example("cronjob").partition("[")[2].rstrip("]\n").replace(",", "")
+    return [*lines, timer, cronjob.replace(" --verbose", "")]
 
 
 class TestScheduledJob(Stage):
@@ -112,6 +113,25 @@ class TestScheduledJob(Stage):
         self.assertIn("started", self.finish(standby))
         self.await_state("backup", "ok")
         self.assertEqual(self.one.run(command), "")
+
+    def test_the_new_pod_of_a_cronjob_waits_for_the_old_one_and_a_skip_says_why(self):
+        """`make kubernetes` has the real drain."""
+        line = example("cronjob").strip()
+        self.assertIn(line, " ".join(example("node-cronjob").split()))
+        command = "exec " + line.partition("[")[2].rstrip("]").replace(",", "")
+        work = "trap '' TERM; exec 3<&0; cat <&3 &"
+        self.provide("backup", f"{work} trap 'echo stopping' TERM; echo started; wait; wait")
+        old = self.one.start(command)
+        self.assertIn("acquired", old.stdout.readline())
+        self.expect_line(old, "started")
+        old.terminate()
+        self.expect_line(old, "stopping")
+        new = self.two.start(command)
+        self.assertIn("standing by", new.stdout.readline())
+        self.finish(old)
+        self.assertIn("started", self.finish(new))
+        self.await_state("backup", "ok")
+        self.assertIn("it has already run", self.one.run(command))
 
     def test_only_a_failed_job_is_retried(self):
         command = command_of(example("cron-retry"))

@@ -147,7 +147,7 @@ def check_examples(page, must_all_be_named):
     for test in Path("tests/release/service").glob("*.sh"):
         tested += find(r"^[^#\n]*\bexample ([\w-]+)", test)
     for test in Path("tests").rglob("*.py"):
-        tested += find(r'^[^#\n]*\bexample\("([\w-]+)', test)
+        tested += find(r'^[^#\n]*\b(?:load_|run_)?example\("([\w-]+)', test)
     for test in Path("tests/libraries/php").rglob("*.php"):
         tested += find(r"::example\('([\w-]+)", test)
     for name in find(r"^<!-- example: (\S+) -->$", page):

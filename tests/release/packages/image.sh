@@ -12,6 +12,8 @@ set -eu
 build=$1
 root=$2
 here=$(dirname "$0")
+# shellcheck source=tests/lib/scripts/podman.sh
+. "$here/../../lib/scripts/podman.sh"
 "$here/../../../daemon/tools/deps.sh" podman runc python3-yaml docker-compose iproute2
 # Debian 12 has only Compose 1, which starts containers in another order than later versions.
 if command -v micromamba >/dev/null; then
@@ -23,42 +25,7 @@ else
     echo "containers: Compose 2 and later are left out: they need micromamba"
 fi
 
-dir=$(mktemp -d /tmp/rlockd-image.XXXXXX)
-finish() {
-    status=$?
-    trap - EXIT INT TERM
-    docker rm --all --force --time 0 >/dev/null 2>&1 || :
-    docker rmi --all --force >/dev/null 2>&1 || :
-    umount "$dir/storage/overlay" 2>/dev/null || :
-    [ "$status" -eq 0 ] || tail -n 10 "$dir"/*.log
-    rm -rf "$dir"
-    exit "$status"
-}
-
-cat >"$dir/docker" <<END
-#!/bin/sh
-exec podman --root "$dir/storage" --runroot "$dir/run" --tmpdir "$dir/tmp" "\$@"
-END
-# The containers share the network of their caller, in which the examples' names mean loopback.
-cat >"$dir/containers.conf" <<END
-[containers]
-netns = "host"
-base_hosts_file = "$dir/hosts"
-default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
-[engine]
-runtime = "runc"
-pull_policy = "never"
-END
-echo '127.0.0.1 redis redis.example.net redis.example.org' | cat /etc/hosts - >"$dir/hosts"
-chmod 755 "$dir" "$dir/docker"
-export PATH=$dir:$PATH CONTAINERS_CONF=$dir/containers.conf
-export BUILDAH_FORMAT=docker BUILDAH_ISOLATION=chroot
-export DISABLE_HC_SYSTEMD=true # the tests run the health check themselves
-trap finish EXIT
-trap 'exit 1' INT TERM
-
-base=$(sed -n 's/^ARG BASE=//p' conf/Containerfile)
-tar -C "$root" -c . | docker import - "$base" >"$dir/import.log" 2>&1
+podman_open "$root"
 if ! docker run --rm "$base" true >"$dir/first.log" 2>&1; then
     echo "containers: left out: none can run here: $(tail -n 1 "$dir/first.log")"
     exit 0

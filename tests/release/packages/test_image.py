@@ -3,10 +3,9 @@
 """Runs the image as daemon/docs/deployment.md and the files in conf/ do.
 
 image.sh provides `docker`, the images, and a network namespace in which Redis can have its usual
-port. There is no cluster, so the tests translate pods into `docker run`.
+port. The examples for Kubernetes are tested in tests/release/kubernetes.
 """
 
-import json
 import os
 import re
 import shutil
@@ -14,14 +13,12 @@ import signal
 import subprocess
 import tempfile
 import unittest
-import urllib.request
 from pathlib import Path
 
 import yaml
 from examples import TOP, example
 from hosts import LONG, wait_until
 
-RELEASE_0_3 = "044f5c6e"
 RELEASE_0_4 = "fa3cc3ea"
 IMAGE = example("image-run").split()[-1]
 # Unlike Docker and Kubernetes, podman would give a read-only container a writable /run.
@@ -50,27 +47,6 @@ def docker(*arguments):
 
 def repeat(option, values):
     return [word for value in values for word in (option, value)]
-
-
-def redis_has(key):
-    return output("redis-cli", "exists", key) == "1\n"
-
-
-def security_context(pod, container):
-    return {**pod.get("securityContext", {}), **container.get("securityContext", {})}
-
-
-def pod_options(pod, container):
-    """Returns the options of `docker run` for the container's user and privileges."""
-    context = security_context(pod, container)
-    options = ["--user", str(context["runAsUser"])] if "runAsUser" in context else []
-    options += repeat("--cap-drop", context.get("capabilities", {}).get("drop", []))
-    options += repeat("--cap-add", context.get("capabilities", {}).get("add", []))
-    if context.get("allowPrivilegeEscalation") is False:
-        options += ["--security-opt", "no-new-privileges"]
-    if context.get("readOnlyRootFilesystem"):
-        options += ["--read-only", "--read-only-tmpfs=false"]
-    return options
 
 
 class Stage(unittest.TestCase):
@@ -119,26 +95,6 @@ class Stage(unittest.TestCase):
         job.stdin.flush()
         self.assertEqual(job.stdout.readline(), "ends\n")
         self.assertEqual(job.wait(LONG), 0)
-
-    def expect_restricted(self, pod, container):
-        """Checks what the Pod Security level `restricted` requires of each container."""
-        context = security_context(pod, container)
-        self.assertIs(context.get("runAsNonRoot"), True)
-        self.assertNotEqual(context.get("runAsUser"), 0)
-        self.assertEqual(context.get("seccompProfile"), {"type": "RuntimeDefault"})
-        own = container.get("securityContext", {})
-        self.assertIs(own.get("allowPrivilegeEscalation"), False)
-        self.assertEqual(own.get("capabilities"), {"drop": ["ALL"]})
-
-    def expect_resources(self, container):
-        """Without requests, a pod is evicted first. A CPU limit would delay renewals."""
-        resources = container.get("resources", {})
-        self.assertEqual(set(resources.get("requests", {})), {"cpu", "memory"})
-        self.assertEqual(set(resources["limits"]), {"memory"})
-        # One user must reach the daemon's own limit, which it can exceed by a factor of two, first.
-        options = docker("run", IMAGE, "--show-config")
-        per_user = int(re.search(r"^memory_per_user = (\d+)m", options, re.MULTILINE)[1])
-        self.assertGreater(int(resources["limits"]["memory"].removesuffix("Mi")), 2 * per_user)
 
 
 class TestOneLine(Stage):
@@ -246,189 +202,6 @@ class TestOneLine(Stage):
         self.assertEqual(IMAGE, "rlockd:" + docker("run", IMAGE, "--version").split()[1])
         for name in ["Containerfile", "kubernetes.yaml", "compose.yaml"]:
             self.assertIn(IMAGE, (TOP / "conf" / name).read_text())
-
-
-class TestNode(Stage):
-    def read_manifest(self, text):
-        return {document["kind"]: document for document in yaml.safe_load_all(text) if document}
-
-    def test_admission(self):
-        """A cluster with Pod Security, or with a limit on priority classes, must accept the pod."""
-        objects = self.read_manifest((TOP / "conf/kubernetes.yaml").read_text())
-        pod = objects["DaemonSet"]["spec"]["template"]["spec"]
-        labels = objects["Namespace"]["metadata"]["labels"]
-        self.assertEqual(labels["pod-security.kubernetes.io/enforce"], "privileged")
-        quota = objects["ResourceQuota"]
-        namespace = objects["DaemonSet"]["metadata"]["namespace"]
-        self.assertEqual(quota["metadata"]["namespace"], namespace)
-        (scope,) = quota["spec"]["scopeSelector"]["matchExpressions"]
-        self.assertEqual(scope["scopeName"], "PriorityClass")
-        self.assertIn(pod["priorityClassName"], scope["values"])
-        for container in pod["initContainers"] + pod["containers"]:
-            self.assertEqual(container["image"], f"localhost/{IMAGE}")
-
-    def test_privileges_and_resources(self):
-        objects = self.read_manifest((TOP / "conf/kubernetes.yaml").read_text())
-        pod = objects["DaemonSet"]["spec"]["template"]["spec"]
-        as_root, *others = pod["initContainers"] + pod["containers"]
-        capabilities = as_root["securityContext"].get("capabilities")
-        self.assertEqual(capabilities, {"drop": ["ALL"], "add": ["CHOWN"]})
-        for container in others:
-            self.expect_restricted(pod, container)
-        for container in [as_root, *others]:
-            self.expect_resources(container)
-
-    def test_client_has_the_security_settings_of_restricted(self):
-        pod = yaml.safe_load(example("node-client"))["spec"]
-        self.expect_restricted(pod, *pod["containers"])
-
-    def make_volumes(self, objects, pod):
-        for name in ["run", "conf", "password"]:
-            (self.directory / name).mkdir()
-        text = objects["ConfigMap"]["data"]["local.conf"].replace(";password_", "password_")
-        (self.directory / "conf/local.conf").write_text(text)
-        # The file of a Secret belongs to root and to the pod's fsGroup.
-        (secret,) = (volume["secret"] for volume in pod["volumes"] if "secret" in volume)
-        password = self.directory / "password/password"
-        password.write_text("s3cret\n")
-        os.chown(password, 0, pod["securityContext"]["fsGroup"])
-        password.chmod(secret.get("defaultMode", 0o644))
-
-    def mounts(self, container):
-        mounts = container["volumeMounts"]
-        return repeat("-v", (f"{self.directory / m['name']}:{m['mountPath']}" for m in mounts))
-
-    def arguments(self, pod, container):
-        options = self.mounts(container) + pod_options(pod, container)
-        if "command" not in container:
-            return [*options, IMAGE]
-        program, *arguments = container["command"]
-        return [*options, "--entrypoint", program, IMAGE, *arguments]
-
-    def initialize(self, pod):
-        """Root must not follow a link that the daemon's user has left."""
-        as_root, as_daemon = pod["initContainers"]
-        private, link = self.directory / "run/private", self.directory / "run/socket"
-        private.mkdir()
-        link.symlink_to("private")
-        docker("run", *self.arguments(pod, as_root))
-        self.assertEqual(private.stat().st_uid, 0)
-        link.unlink()
-        docker("run", *self.arguments(pod, as_daemon))
-
-    def start_pod(self, text, node_ip="127.0.0.2"):
-        """Returns the daemon's container."""
-        objects = self.read_manifest(text)
-        pod = objects["DaemonSet"]["spec"]["template"]["spec"]
-        (daemon,) = pod["containers"]
-        self.make_volumes(objects, pod)
-        self.initialize(pod)
-        options = ["--pid", "host", "--group-add", str(pod["securityContext"]["fsGroup"])]
-        for variable in daemon.get("env", []):
-            self.assertEqual(variable["valueFrom"], {"fieldRef": {"fieldPath": "status.hostIP"}})
-            options += ["-e", f"{variable['name']}={node_ip}"]
-        docker("run", "-d", "--name", "rlockd", *options, *self.arguments(pod, daemon))
-        self.await_probe(*daemon["livenessProbe"]["exec"]["command"])
-        return daemon
-
-    def check_manifest(self, text):
-        daemon = self.start_pod(text)
-
-        # Without Redis the daemon is alive, but not ready.
-        readiness = daemon["readinessProbe"]["exec"]["command"]
-        self.assertFalse(succeeds("docker", "exec", "rlockd", *readiness))
-        self.start_redis("--requirepass", "s3cret")
-        self.await_probe(*readiness)
-
-        mount = ["-v", f"{self.directory}/run/socket:/run/rlockd:ro"]
-        docker("run", *mount, "--group-add", "10540", "my-app")
-        self.assertIn("not allowed", run("docker", "run", *mount, "my-app").stdout)
-        self.assertTrue((self.directory / "run/journal").exists())
-        self.assertNotIn("password_file", docker("logs", "rlockd"))  # "clients can read it"
-
-    def test_manifest(self):
-        self.check_manifest((TOP / "conf/kubernetes.yaml").read_text())
-
-    def check_metrics(self, node_ip, host):
-        daemon = self.start_pod((TOP / "conf/kubernetes.yaml").read_text(), node_ip)
-        (port,) = (port["containerPort"] for port in daemon["ports"] if port["name"] == "metrics")
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(f"http://{host}:{port}/metrics", timeout=LONG) as reply:
-            self.assertIn(b"\nrlockd_keys 0\n", reply.read())
-        with self.assertRaisesRegex(OSError, "refused"):  # another address of the node
-            opener.open(f"http://127.0.0.1:{port}/metrics", timeout=LONG)
-
-    def test_metrics_at_the_address_of_the_node(self):
-        self.check_metrics("127.0.0.2", "127.0.0.2")
-
-    def test_metrics_in_an_ipv6_cluster(self):
-        self.check_metrics("::1", "[::1]")
-
-    def test_manifest_of_0_3(self):
-        self.check_manifest(output("git", "show", f"{RELEASE_0_3}:conf/kubernetes.yaml"))
-
-
-class TestSidecar(Stage):
-    def setUp(self):
-        super().setUp()
-        self.pod = yaml.safe_load(example("sidecar"))["spec"]
-        (self.daemon,), (self.app,) = self.pod["initContainers"], self.pod["containers"]
-
-    def options(self, container):
-        """An emptyDir belongs to root, and everybody can write to it."""
-        options = repeat("-e", (f"{e['name']}={e['value']}" for e in container.get("env", [])))
-        for mount in container["volumeMounts"]:
-            path = self.directory / mount["name"]
-            path.mkdir(exist_ok=True)
-            path.chmod(0o777)
-            mode = "ro" if mount.get("readOnly") else "rw"
-            options += ["-v", f"{path}:{mount['mountPath']}:{mode}"]
-        if self.pod.get("shareProcessNamespace"):
-            options += ["--pid", "container:pause"]
-        return options + pod_options(self.pod, container)
-
-    def start_pod(self):
-        self.start_redis()
-        self.start_pause()
-        invented = ["-e", "RLOCKD_PORT=tcp://127.0.0.1:80"]  # for a Service with the name rlockd
-        options = [*invented, *self.options(self.daemon)]
-        docker("run", "-d", "--name", "rlockd", *options, self.daemon["image"])
-        self.await_probe(*self.daemon["startupProbe"]["exec"]["command"])
-
-    def test_is_admitted_as_restricted(self):
-        for container in [self.daemon, self.app]:
-            self.expect_restricted(self.pod, container)
-        self.assertFalse({"hostPID", "hostIPC", "hostNetwork"} & set(self.pod))
-        for volume in self.pod["volumes"]:
-            self.assertEqual(set(volume), {"name", "emptyDir"})
-        self.expect_resources(self.daemon)
-
-    def test_holder_has_a_name(self):
-        self.start_pod()
-        job = self.start_job(*self.options(self.app))
-        holder = json.loads(docker("exec", "rlockd", "rlock", "show", "--json", "job"))["holder"]
-        self.assertIn("rlock run job", holder.get("command", ""))
-        self.finish_job(job)
-
-    def test_only_the_user_of_the_daemon_reaches_the_journal(self):
-        self.start_pod()
-        script = "test -r /proc/$(pidof rlockd)/root/var/lib/rlockd/journal"
-        start = ["docker", "run", *self.options(self.app)]
-        command = ["--entrypoint", "sh", IMAGE, "-c", script]
-        self.assertEqual(run(*start, *command).returncode, 1)
-        user = str(security_context(self.pod, self.daemon)["runAsUser"])
-        output(*start, "--user", user, *command)
-
-    def test_serves_until_the_application_has_drained(self):
-        self.start_pod()
-        docker("run", *self.options(self.app), self.app["image"])
-
-        job = self.start_job(*self.options(self.app))
-        docker("kill", "--signal", "TERM", "rlockd")
-        wait_until(lambda: "draining" in docker("logs", "rlockd"))
-        self.finish_job(job)
-        self.assertEqual(docker("wait", "rlockd"), "0\n")
-        self.assertFalse(redis_has("job") or redis_has("last"))
 
 
 class TestCompose(Stage):

@@ -14,9 +14,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define LOGIN_CREDENTIAL "redis-password" /* see rlockd.service */
-#define LOGIN_MOUNT "/run/secrets/rlockd" /* see kubernetes.yaml */
-#define LOGIN_MOUNTED_FILE LOGIN_MOUNT "/password"
+#define LOGIN_CREDENTIAL "redis-password"  /* see rlockd.service */
+#define LOGIN_MOUNT "/run/secrets/rlockd/" /* see kubernetes.yaml */
+#define LOGIN_MOUNTED_FILE LOGIN_MOUNT "password"
 #define LOGIN_FOR_ROOT "chown the file to root, and chmod 600"
 
 enum { LOGIN_REMEDY_CAP = 2 * CONFIG_SERVICE_CAP };
@@ -241,7 +241,9 @@ static char *login_load_default(struct config_reading *reading, const char *path
     struct config_place place = {.path = source != NULL ? source : path};
     char *password = NULL;
     const char *fault = login_read_default(reading, path, &password);
-    if (fault != NULL && !config_is_daemon_user(reading)) {
+    bool is_mounted = strcmp(path, LOGIN_MOUNTED_FILE) == 0;
+    /* In a container, a check usually runs as the daemon's user. */
+    if (fault != NULL && !config_is_daemon_user(reading) && !is_mounted) {
         return login_make_placeholder();
     }
     if (fault != NULL) {
@@ -250,7 +252,6 @@ static char *login_load_default(struct config_reading *reading, const char *path
     }
     size_t len = password != NULL ? strlen(password) : 0;
     /* A mounted file is read again for each connection, and must then give the same password. */
-    bool is_mounted = strcmp(path, LOGIN_MOUNTED_FILE) == 0;
     while (!is_mounted && len > 0 && (password[len - 1] == '\n' || password[len - 1] == '\r')) {
         password[--len] = '\0';
     }
@@ -334,11 +335,12 @@ void login_load_passwords(struct config_reading *reading)
     if (source == NULL || reading->n_faults > 0) { /* an error can have other advice */
         return;
     }
-    /* An unused file can still contain the right password. */
+    /* An unused file can still contain the right password. A mounted file is left out, because the
+     * manual advises a private copy if its mode cannot be chosen. */
     if (has_credential) {
         login_check_readers(reading, source, LOGIN_FOR_ROOT);
         login_note_credential(reading, credential);
-    } else if (!login_is_default_mounted(reading)) { /* which might be the source of a copy */
+    } else if (!login_is_default_mounted(reading)) {
         login_check_readers(reading, source,
                             config_is_daemon_user(reading) ? SECRET_FOR_DAEMON : "chmod 600");
     }

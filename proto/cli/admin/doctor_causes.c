@@ -13,6 +13,7 @@
 enum { CAUSES_WORDS_MAX = 4 };
 
 #define CAUSES_CREDENTIALS "/run/credentials/"
+#define CAUSES_SECRETS "/run/secrets/"
 #define CAUSES_USER "if [redis] username names no enabled user, correct it"
 #define CAUSES_USERNAME "RLOCKD_REDIS_USERNAME"
 #define CAUSES_LOGIN "RLOCKD_REDIS_PASSWORD_FILE, " CAUSES_USERNAME
@@ -302,6 +303,10 @@ static void causes_advise_password(struct doctor *doctor)
                       "write the password of Redis into %s, which the daemon reads for each new "
                       "connection",
                       file);
+        if (strncmp(file, CAUSES_SECRETS, strlen(CAUSES_SECRETS)) == 0) {
+            doctor_remedy(doctor, "in Kubernetes, create or change the Secret that is mounted "
+                                  "there; see rlockd-deployment(7)");
+        }
         doctor_causes_offer_change(doctor, CAUSES_USER, CAUSES_USERNAME, DOCTOR_RELOAD);
     } else {
         doctor_remedy(doctor, "write the password of Redis into a file of the daemon's user, with "

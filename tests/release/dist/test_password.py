@@ -180,6 +180,7 @@ class Password(SystemStage):
             self.shell(f"redis-cli -s redis.sock {login} config set requirepass {password}")
             self.shell(f"redis-cli -s redis.sock -a {password} client kill type normal")
             self.await_refusal(f"write the password of Redis into /{MOUNTED}")
+            self.assertIn("Secret", self.doctor("redis_unusable"))
             self.write_mounted(f"{password}\r\n")
             self.inside("until rlock ping --redis; do sleep .05; done")
             self.expect_locks()
@@ -215,14 +216,17 @@ class Password(SystemStage):
         ]:
             self.write(LOCAL, URL + setting)
             self.assertIn(cause, self.check(IN_CONTAINER, status=1))
-        self.write(LOCAL, URL)
-        for text, mode, cause in [
-            ("s3cret\n\n", 440, "blank line"),
-            ("s3cret", 644, "defaultMode"),
+        for text, group, mode, cause in [
+            ("s3cret\n\n", "pod", 440, "blank line"),
+            ("s3cret", "pod", 644, "defaultMode"),
+            ("s3cret", "root", 440, "fsGroup"),
         ]:
-            self.write_mounted(text, mode=mode)
+            self.write_mounted(text, group, mode)
+            self.write(LOCAL, URL)
             self.assertIn(cause, self.check(IN_CONTAINER))
             self.assertEqual(self.check(), OK, "a machine has no such default")
+            self.write(LOCAL, f"{URL}\npassword_file = /{MOUNTED}")
+            self.assertIn(cause, self.check(IN_CONTAINER, status=int(cause != "blank line")))
 
     def test_group_of_a_pod_is_private_unless_clients_have_it(self):
         self.prepare_pod()

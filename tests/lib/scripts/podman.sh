@@ -10,7 +10,7 @@ podman_close() {
     docker rm --all --force --time 0 >/dev/null 2>&1 || :
     docker rmi --all --force >/dev/null 2>&1 || :
     umount "$dir/storage/overlay" 2>/dev/null || :
-    [ "$status" -eq 0 ] || tail -n 10 "$dir"/*.log
+    [ "$status" -eq 0 ] || tail -n 10 "$dir"/*.log 2>/dev/null || :
     rm -rf "$dir"
     exit "$status"
 }

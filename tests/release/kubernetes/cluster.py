@@ -27,6 +27,19 @@ LONG = 300  # seconds, which a good run never needs
 LOGS = Path(os.environ["CLUSTER_LOGS"])
 HERE = Path(__file__).resolve().parent
 
+# As in a strict cluster, each namespace except `default` needs a label for privileged pods.
+ADMISSION = """
+apiVersion: apiserver.config.k8s.io/v1
+kind: AdmissionConfiguration
+plugins:
+  - name: PodSecurity
+    configuration:
+      apiVersion: pod-security.admission.config.k8s.io/v1
+      kind: PodSecurityConfiguration
+      defaults: {enforce: baseline}
+      exemptions: {namespaces: [default]}
+"""
+
 
 def attempt(script, stdin=""):
     return subprocess.run(
@@ -97,12 +110,14 @@ def start_control_plane(directory):
         return start(program, f"{program} {options}", cwd=directory)
 
     write_credentials(directory)
+    (directory / "admission").write_text(ADMISSION)
     etcd = run("etcd", "--data-dir etcd --unsafe-no-fsync")
     server = run(
         "kube-apiserver",
         f"--etcd-servers http://127.0.0.1:2379 --advertise-address {ADDRESS} "
         "--tls-cert-file certificate --tls-private-key-file key --token-auth-file tokens "
         "--authorization-mode RBAC --service-cluster-ip-range 10.77.1.0/24 "
+        "--admission-control-config-file admission "
         "--service-account-issuer test --service-account-key-file key "
         "--service-account-signing-key-file key --kubelet-preferred-address-types InternalIP",
     )

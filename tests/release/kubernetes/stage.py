@@ -19,6 +19,13 @@ def load_example(name):
     return yaml.safe_load(example(name))
 
 
+def load_cronjob():
+    """The CronJob is suspended, so that it adds no Job to a test that runs at 03:00."""
+    cronjob = load_example("node-cronjob")
+    cronjob["spec"]["suspend"] = True
+    return cronjob
+
+
 def apply(manifest):
     shell("kubectl apply -f -", json.dumps(manifest))
 
@@ -132,7 +139,7 @@ class Stage(unittest.TestCase):
 
     def start_cronjob(self):
         """Starts the manual's CronJob by hand, and returns the run."""
-        apply(load_example("node-cronjob"))
+        apply(load_cronjob())
         self.run_example("node-manual")
         return self.storage.next_run()
 

@@ -3,7 +3,7 @@
 """Runs the CronJob of daemon/docs/deployment.md, and checks the backups that it makes."""
 
 from cluster import get, shell, wait_until
-from stage import Stage, apply, await_completion, await_other_pod, load_example, log_of, node_of
+from stage import Stage, apply, await_completion, await_other_pod, load_cronjob, log_of, node_of
 
 
 def pod_of(cronjob):
@@ -30,7 +30,7 @@ class CronJob(Stage):
         return old, await_other_pod(old.pod)
 
     def check_slow_stop(self, status):
-        old, new_pod = self.drain_until_replaced(load_example("node-cronjob"))
+        old, new_pod = self.drain_until_replaced(load_cronjob())
         self.assertIn("standing by", wait_until(lambda: log_of(new_pod)))
         old.exit(status)
         self.storage.next_run().finish()
@@ -43,12 +43,12 @@ class CronJob(Stage):
         self.check_slow_stop(status=0)
 
     def test_drain_during_a_job_that_has_to_be_killed(self):
-        self.start_and_drain(load_example("node-cronjob")).await_kill()
+        self.start_and_drain(load_cronjob()).await_kill()
         self.storage.next_run().finish()
         self.expect_one_backup(unfinished_runs=1)
 
     def test_drain_without_rlock_also_makes_one_backup_but_beside_the_old_run(self):
-        cronjob = load_example("node-cronjob")
+        cronjob = load_cronjob()
         pod_of(cronjob)["containers"][0]["command"] = ["backup", "--all"]
         old, _ = self.drain_until_replaced(cronjob)
         new = self.storage.next_run()
@@ -60,11 +60,11 @@ class CronJob(Stage):
 
     def test_job_started_twice(self):
         """The CronJob's controller makes the first start, at the next full minute."""
-        cronjob = load_example("node-cronjob")
-        cronjob["spec"]["schedule"] = "* * * * *"
+        cronjob = load_cronjob()
+        cronjob["spec"].update(schedule="* * * * *", suspend=False)
         apply(cronjob)
         run = self.storage.next_run()
-        apply(load_example("node-cronjob"))
+        apply(load_cronjob())
         shell(f"kubectl cordon {node_of(run.pod)}")
         self.run_example("node-manual")
         wait_until(lambda: "standing by" in log_of("job/backup-by-hand"))
@@ -80,18 +80,14 @@ class CronJob(Stage):
         self.expect_one_backup(unfinished_runs=1)
 
     def test_manual_job_after_a_success_says_why_it_skips_until_the_key_is_unlocked(self):
-        def start_again():
-            shell("kubectl delete job backup-by-hand --cascade=foreground")
-            self.run_example("node-manual")
-
         self.start_cronjob().finish()
         self.expect_one_backup()
-        start_again()
+        self.run_example("node-manual")
         self.expect_one_backup()
-        self.assertIn("it has already run", log_of("job/backup-by-hand"))
+        wait_until(lambda: "it has already run" in log_of("job/backup-by-hand"))
 
         self.run_example("node-unlock")
-        start_again()
+        self.run_example("node-manual")
         self.storage.next_run().finish()
         await_completion("backup-by-hand")
         self.expect_work(True, True)

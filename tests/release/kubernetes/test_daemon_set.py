@@ -30,6 +30,12 @@ def doctors_say(text):
     return all(text in attempt(f"{in_daemon(p)} rlock doctor").stdout for p in daemons().values())
 
 
+def passes(probe):
+    pod = daemons()["one"]
+    command = pod["spec"]["containers"][0][probe]["exec"]["command"]
+    return attempt(f"{in_daemon(pod)} {' '.join(command)}").returncode == 0
+
+
 class Installation(Stage):
     def test_metrics_are_served_only_at_the_primary_address_of_each_node(self):
         self.install()
@@ -64,7 +70,7 @@ class Installation(Stage):
         self.expect_restricted(pod)
 
     def test_resources_and_quota(self):
-        """This cluster enforces neither, so the test reads them."""
+        """Some clusters admit the pods only if a quota covers their priority class."""
         self.install()
         pod = daemons()["one"]
         for container in pod["spec"]["initContainers"] + pod["spec"]["containers"]:
@@ -142,7 +148,7 @@ class Changes(Stage):
         shell("redis-cli config set requirepass first")
         self.run_example("node-install")
         wait_until(lambda: len(daemons()) == 2 and doctors_say("/run/secrets/rlockd/password"))
-        self.assertEqual(count_ready_daemons(), 0)
+        self.assertEqual([passes("livenessProbe"), passes("readinessProbe")], [True, False])
         old = ids_of_daemons()
         self.set_secret("first")
         self.expect_no_warning()
@@ -156,7 +162,8 @@ class Changes(Stage):
         run.finish()
         self.expect_one_backup()
         self.assertEqual(ids_of_daemons(), old)
-        self.assertNotIn('restartCount": 1', json.dumps(daemons()))
+        for pod in daemons().values():
+            self.assertEqual(pod["status"]["containerStatuses"][0]["restartCount"], 0)
 
     def test_manifests_of_releases_work_with_this_image_and_are_upgraded_during_a_job(self):
         shell("redis-cli config set requirepass s3cret")

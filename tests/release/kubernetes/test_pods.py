@@ -13,6 +13,7 @@ from stage import (
     as_job,
     await_completion,
     await_other_pod,
+    load_cronjob,
     load_example,
     log_of,
     node_of,
@@ -22,6 +23,8 @@ BACKUP = "rlock run -w forever backup -- backup --all"
 
 
 def await_waiter(key, pod):
+    """The pod must be the only waiter of its daemon."""
+
     def is_waiting():
         reply = attempt(f"kubectl exec {pod} -- rlock show --json {key}")
         return reply.returncode == 0 and json.loads(reply.stdout).get("waiting_count")
@@ -50,9 +53,8 @@ class Clients(Stage):
         await_waiter("scheduler/leader", standby)
 
         # The standby takes over when the leader has stopped, and not when it is told to stop.
-        shell(
-            f"kubectl uncordon one two; kubectl delete pod {first.pod} --wait=0 --grace-period 3600"
-        )
+        shell(f"kubectl cordon {node_of(standby)}; kubectl uncordon {node_of(first.pod)}")
+        shell(f"kubectl delete pod {first.pod} --wait=0 --grace-period 3600")
         first.await_sigterm()
         third = await_other_pod(first.pod, standby)
         await_waiter("scheduler/leader", third)
@@ -83,7 +85,7 @@ class Clients(Stage):
             kubectl label namespace shop pod-security.kubernetes.io/enforce=restricted"""
         )
         shell("kubectl apply -f -", example("node-volume"))
-        cronjob = load_example("node-cronjob")
+        cronjob = load_cronjob()
         pods = [cronjob["spec"]["jobTemplate"]["spec"]["template"], load_example("node-client")]
         for number, (node, pod) in enumerate(zip(self.nodes, pods)):
             volume = {"name": "rlockd", "persistentVolumeClaim": {"claimName": "rlockd"}}
@@ -126,6 +128,23 @@ class Sidecar(Stage):
         old.exit(1)
         self.storage.next_run().finish()
         await_completion("backup")
+        self.expect_work(False, True)
+
+    def test_sidecar_of_an_older_cluster_serves_its_application_after_sigterm(self):
+        pod = load_example("sidecar")["spec"]
+        (daemon,) = pod.pop("initContainers")
+        del daemon["restartPolicy"]
+        (drain,) = (entry for entry in daemon["env"] if entry["name"] == "RLOCKD_SESSION_DRAIN")
+        drain["value"] = "1h"  # like the grace period below, it must not race with the test
+        pod["containers"].append(daemon)
+        apply(as_job("backup", pod, BACKUP.replace(" -w ", " --connect-wait 1h -w ")))
+        old = self.storage.next_run()
+        shell(f"kubectl delete pod {old.pod} --wait=0 --grace-period 3600")
+        old.await_sigterm()
+        wait_until(lambda: "draining" in log_of(f"{old.pod} -c rlockd"))
+        shell(f"kubectl exec {old.pod} -- rlock run cleanup true")
+        old.exit(1)
+        self.storage.next_run().finish()
         self.expect_work(False, True)
 
     def test_sidecar_is_restricted_and_keeps_its_secrets_from_the_application(self):

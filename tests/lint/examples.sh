@@ -2,19 +2,30 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 #
-# Checks that proto/protocol.md quotes every dialogue in proto/examples word for word, because the
-# tests run these files. The index of the manual must link every example client, and those that need
-# no library must be short.
+# Checks that the pages about the protocol quote or link every dialogue in proto/examples. The tests
+# run these files, so every dialogue on a page must be one of them, word for word. The index of the
+# manual must link every example client, and those that need no library must be short.
 set -eu
 
+pages=(proto/protocol.md daemon/docs/old-protocol.md)
+fence='```'
 failed=0
+
+text=$(cat "${pages[@]}")
 for file in proto/examples/*.jsonl; do
-    [ -e "$file" ] || continue
-    if [ ! -e proto/protocol.md ] || ! [[ $(<proto/protocol.md) == *"$(<"$file")"* ]]; then
-        echo "examples: proto/protocol.md does not quote $file" >&2
+    quotation=$fence$'\n'$(<"$file")$'\n'$fence
+    if [[ $text == *"$quotation"* ]]; then
+        text=${text/"$quotation"/}
+    elif [[ $text != *"](examples/${file##*/})"* && $text != *"](../../$file)"* ]]; then
+        echo "examples: ${pages[*]}: $file is neither quoted word for word nor linked" >&2
         failed=1
     fi
 done
+# The exact quotations have been removed, so any message that is left belongs to a differing one.
+if line=$(grep -m 1 '^ *[<>] [[{]' <<<"$text"); then
+    echo "examples: ${pages[*]}: the dialogue with this line differs from its file: $line" >&2
+    failed=1
+fi
 for file in proto/examples/client.*; do
     if ! grep -qF "(../../$file)" daemon/docs/README.md; then
         echo "examples: daemon/docs/README.md does not link $file" >&2

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 """Runs the examples of README.md. Those that install the service are in
-tests/release/service/checks.sh."""
+tests/release/service/readme.sh."""
 
 import shutil
 import signal
@@ -23,6 +23,8 @@ class TestReadme(Stage):
         self.start_hosts()
         self.provide_job("backup")
         cron_command = example("first-cron").split(maxsplit=5)[5]
+        self.assertIn("'/usr/local/bin/backup ", cron_command, "cron's PATH is short")
+        cron_command = cron_command.replace("/usr/local/bin/", f"{self.directory}/")
         self.assertEqual(self.one.run(cron_command), "backup --all\n")
         prompt, printed = example("first-jobs").split("\n", 1)
         command = prompt.removeprefix("$ ")

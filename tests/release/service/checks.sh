@@ -526,7 +526,7 @@ names_other_failures() {
 
 # --- the manual, word for word --------------------------------------------------------------------
 
-follows_the_readme() {
+follows_the_manual() {
     local report
     mkdir build
     cp librlock0_*.deb rlockd_*.deb build
@@ -651,7 +651,7 @@ check is_watched "a daemon that hangs is found by the watchdog and started again
 check upgrades "upgraded: a new program, the same process, the same locks, the configuration kept"
 check stops "stopped and started: the holder goes on, and leaves no lock behind"
 check is_purged "purged: nothing is left"
-check follows_the_readme "installed and configured with the commands of README.md"
+check follows_the_manual "installed and configured with the commands of the manual"
 check runs_the_timer_recipe "the recipe with a timer runs its job once"
 check records_a_stopped_job_as_failed "a job that exits with 0 when its unit is stopped has failed"
 check logs_why_a_cron_job_has_failed "the journal has the error of a cron job, and a rerun works"

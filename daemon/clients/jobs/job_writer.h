@@ -16,7 +16,8 @@
  *
  * A host has one write in flight, except before a read and in a recovery. The more hosts there are,
  * the longer each waits between its writes of deferred records, so Redis gets about 270 a second in
- * all. A small fleet defers nothing.
+ * all. A fleet of fewer than ten hosts defers nothing. In a larger one, the deferred records are
+ * back within hosts * jobs / 200 seconds after a data loss, counting the jobs in whole twenties.
  */
 
 #include "daemon/redis/connection/resp.h"

@@ -14,6 +14,10 @@
  *      HISTOGRAM(wait)              rlockd_wait_seconds_bucket, _sum and _count
  *      OF_USER(locks)               rlockd_user_locks{uid="1000"}; those of many users: uid="other"
  *      USER_INFO(info)              rlockd_user_info{uid="1000",user="alice"}
+ *
+ * The reason `not_held` of `request_errors` does not prove that a lock was lost. It also counts
+ * each `rlock run --any` with --ttl that has to wait, and the withdrawal of a request that has just
+ * been refused.
  */
 
 #include "daemon/base/buf.h"

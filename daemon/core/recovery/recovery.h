@@ -28,6 +28,12 @@
  * In RESTORING, a renewal must end within a window of the last roll call. CONFIRMING is skipped if
  * the master has no replica.
  *
+ * The daemons know each other from their copies of the list. A daemon's copy is incomplete if the
+ * daemon has just started, or has had no contact with Redis since another daemon registered. Such a
+ * daemon therefore waits three seconds for unknown daemons, unless it has read the list within the
+ * last 50 seconds. A new daemon cannot tell a new Redis from one that has lost all its data, so it
+ * waits at its very first start, too.
+ *
  * A key that rests (at_least_ms) has no holder. The daemon that began the rest restores it like a
  * lease.
  *

@@ -28,7 +28,8 @@
  * least one window. At the end of a period, the window narrows to what the ttls of the last two
  * periods need. Every validity from before them has expired, whatever became of its lease. With the
  * defaults, a ttl that is used every ten minutes keeps its window, which matters because all
- * daemons read the list after each change.
+ * daemons read the list after each change. The time until the window narrows begins again when the
+ * daemon is restarted or replaced, and an outage or a recovery can prolong it.
  *
  * Narrowing stalls nothing. The narrower entry needs neither a sponsor nor the replica, because a
  * recovery that knows only the wider entry waits long enough.

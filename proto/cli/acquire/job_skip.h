@@ -8,6 +8,15 @@
  * cron mails any output, so a skip is silent if the job has run in this period or is running. It is
  * also silent if that cannot be ruled out, because not every run has a record. Any other reason is
  * printed. A terminal and systemd's journal get an explanation of every skip.
+ *
+ * A run cannot be ruled out in these cases:
+ *
+ *   - The job's record cannot be read, or the host that has locked the key runs a version before
+ *     0.5.0, which records no runs.
+ *   - The job is not yet overdue, and the holder's daemon does not answer, or has
+ *     lease.describe = no.
+ *   - The job is not yet overdue, and the cooldown looks like that of a line with --at-least: it is
+ *     no longer than a period, but does not end with this period.
  */
 
 #include "proto/cli/acquire/retry.h"

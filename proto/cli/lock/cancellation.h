@@ -9,6 +9,11 @@
  * With -o, the lock ends with the command. But a shell dies of a signal at once, while its steps
  * still clean up, and another host can be waiting to repeat the job. So with --once-per or
  * --on-success, the steps of a cancelled job take the command's place until they have ended.
+ *
+ * A process is no step if it has escaped the signal by starting its own session, as a server does.
+ * Nor is a process that ignores the signal but not TERM, as a shell's background processes do with
+ * INT. If only the command's exit status (130, 131 or 143) suggests the signal, a process that the
+ * command has started with nohup(1) is no step either.
  */
 
 #include "proto/cli/base/args.h"

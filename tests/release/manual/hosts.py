@@ -122,6 +122,12 @@ class Stage(unittest.TestCase):
         """The job prints its name and arguments, and works until the test closes its input."""
         self.provide(name, f'echo {name} "$@"; cat')
 
+    def as_in_cron(self, script):
+        """Gives the script the $PATH of cron, with the build in place of an installed rlock. The
+        programs of provide() are then found only by their full paths, in /usr/local/bin."""
+        script = script.replace("/usr/local/bin/", f"{self.directory}/")
+        return f"PATH={BUILD}:/usr/bin:/bin; {script}"
+
     def provide_make(self, options):
         """make uses the programs under test, and neither installs nor builds anything."""
         build = self.directory / "build"

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Runs the examples of daemon/docs/jobs.md on two hosts, and checks what the text says about them.
-The journal and the timer are in tests/release/service/checks.sh."""
+"""Runs the examples of scheduled jobs in jobs.md, recipes.md and libraries.md on two hosts, and
+checks what the text says about them. The journal and the timer are in
+tests/release/service/checks.sh."""
 
 import json
 import os
@@ -33,19 +34,6 @@ events.get()
 """
 
 
-def command_of(crontab_line):
-    """Without logger, which would hide the output and the exit status."""
-    return crontab_line.split(maxsplit=5)[5].partition(" 2>&1 | logger ")[0]
-
-
-def scheduled_commands():
-    """The command of each way to schedule the job."""
-    lines = [command_of(example(name)) for name in ["cron", "cron-standby", "cron-retry"]]
-    timer = example("timer-service").partition("ExecStart=")[2]
-    cronjob = example("cronjob").partition("[")[2].rstrip("]\n").replace(",", "")
-    return [*lines, timer, cronjob.replace(" --verbose", "")]
-
-
 class TestScheduledJob(Stage):
     def setUp(self):
         super().setUp()
@@ -54,6 +42,17 @@ class TestScheduledJob(Stage):
         zone.start()
         self.addCleanup(zone.stop)
         self.start_hosts()
+
+    def command_of(self, crontab_line):
+        """Without logger, which would hide the output and the exit status."""
+        return self.as_in_cron(crontab_line.split(maxsplit=5)[5].partition(" 2>&1 | logger ")[0])
+
+    def scheduled_commands(self):
+        """The command of each way to schedule the job."""
+        lines = [self.command_of(example(name)) for name in ["cron", "cron-standby", "cron-retry"]]
+        timer = example("timer-service").partition("ExecStart=")[2]
+        cronjob = example("cronjob").partition("[")[2].rstrip("]\n").replace(",", "")
+        return [*lines, timer, cronjob.replace(" --verbose", "")]
 
     def await_state(self, key, state):
         def has_state():
@@ -64,8 +63,8 @@ class TestScheduledJob(Stage):
 
     def test_one_host_runs_it_and_another_reports_it(self):
         self.provide_job("backup")
-        command = command_of(example("cron"))
-        first = self.one.start(command_of(example("first-cron")))
+        command = self.command_of(example("cron"))
+        first = self.one.start(self.command_of(example("first-cron")))
         self.expect_line(first, "backup --all")
         self.assertEqual(self.two.run(command), "")
         self.finish(first)
@@ -76,9 +75,16 @@ class TestScheduledJob(Stage):
         shown = self.two.run(prompt.removeprefix("$ "))
         self.assertEqual(particulars.sub("", shown).split(), particulars.sub("", printed).split())
 
+    def test_cron_does_not_find_the_program_without_its_full_path(self):
+        self.provide_job("backup")
+        command = self.command_of(example("cron").replace("/usr/local/bin/", ""))
+        self.one.run(command, status=127)
+        self.await_state("backup", "failed")
+        self.assertIn("exit=127", self.two.run(self.command_of(example("cron-alert"))))
+
     def test_cron_has_an_alert_to_mail_unless_the_job_has_succeeded(self):
-        job = command_of(example("cron"))
-        alert = command_of(example("cron-alert"))
+        job = self.command_of(example("cron"))
+        alert = self.command_of(example("cron-alert"))
         self.assertIn("no record", self.two.run(alert))
         self.provide("backup", "exit 3")
         self.one.run(job, status=3)
@@ -98,11 +104,11 @@ class TestScheduledJob(Stage):
         self.redis.kill()
         self.redis.wait()
         # The retries last for half of the period, up to a minute.
-        command = command_of(example("cron")).replace("--once-per 1d", "--once-per 10s")
+        command = self.command_of(example("cron")).replace("--once-per 1d", "--once-per 10s")
         self.assertIn("backup", self.one.run(command, status=69))
 
     def test_a_standby_takes_over_a_failed_run(self):
-        command = command_of(example("cron-standby"))
+        command = self.command_of(example("cron-standby"))
         self.provide("backup", "echo started; read -r status; exit ${status:-0}")
         first = self.one.start(command)
         self.expect_line(first, "started")
@@ -134,7 +140,7 @@ class TestScheduledJob(Stage):
         self.assertIn("it has already run", self.one.run(command))
 
     def test_only_a_failed_job_is_retried(self):
-        command = command_of(example("cron-retry"))
+        command = self.command_of(example("cron-retry"))
         self.provide("backup", "exit 3")
         self.one.run(command, status=3)
         self.await_state("backup", "failed")
@@ -145,12 +151,12 @@ class TestScheduledJob(Stage):
 
     def test_a_failed_dump_is_no_success(self):
         self.provide("dump", "exit 3")
-        self.one.run(command_of(example("cron-pipe")), status=3)
+        self.one.run(self.command_of(example("cron-pipe")), status=3)
         self.await_state("dump", "failed")
 
     def test_each_schedule_runs_once_and_is_not_blocked_by_a_helper_of_the_job(self):
         self.provide("backup", "echo ran; exec 3<&0; cat <&3 &")
-        for line in scheduled_commands():
+        for line in self.scheduled_commands():
             job = self.one.start(line)
             self.assertEqual(job.wait(), 0)
             self.assertEqual(self.one.inspect("backup")["state"], "resting")
@@ -161,13 +167,13 @@ class TestScheduledJob(Stage):
 
     def test_the_test_by_hand_does_not_use_up_the_day(self):
         self.provide_job("backup")
-        self.assertEqual(self.one.run(example("cron-test")), "backup --all\n")
+        self.assertEqual(self.one.run(self.as_in_cron(example("cron-test"))), "backup --all\n")
         self.await_state("backup", "ok")
         self.two.await_free("backup")
-        self.assertEqual(self.two.run(command_of(example("cron"))), "backup --all\n")
+        self.assertEqual(self.two.run(self.command_of(example("cron"))), "backup --all\n")
 
     def test_a_failure_is_logged_and_can_be_repeated_by_hand(self):
-        line = example("cron").split(maxsplit=5)[5].rstrip()
+        line = self.as_in_cron(example("cron").split(maxsplit=5)[5].rstrip())
         self.provide("backup", "echo the disk is full >&2; exit 3")
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:
             log.bind(str(self.directory / "log"))
@@ -176,9 +182,10 @@ class TestScheduledJob(Stage):
         self.await_state("backup", "failed")
         self.provide_job("backup")
         self.provide("sudo", 'exec "$@"')
-        self.assertRegex(self.two.run(example("cron-rerun")), "free now.*\nbackup --all\n$")
+        rerun = example("cron-rerun").replace("/usr/local/bin/", f"{self.directory}/")
+        self.assertRegex(self.two.run(rerun), "free now.*\nbackup --all\n$")
         self.await_state("backup", "ok")
-        self.assertEqual(self.one.run(command_of(example("cron"))), "")
+        self.assertEqual(self.one.run(self.command_of(example("cron"))), "")
 
     def test_the_protected_logger_outlives_a_cleanup(self):
         self.provide(
@@ -188,7 +195,7 @@ class TestScheduledJob(Stage):
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:
             log.bind(str(self.directory / "log"))
             log.settimeout(LONG)
-            line = self.one.start(f"{command_of(example('cron'))} {logger}")
+            line = self.one.start(f"{self.command_of(example('cron'))} {logger}")
             self.assertIn(b"began", log.recv(1024))
             os.killpg(line.pid, signal.SIGTERM)
             self.assertIn(b"cleaned", log.recv(1024))
@@ -196,14 +203,14 @@ class TestScheduledJob(Stage):
 
     def test_steps_inside_the_quotes_run_once_under_the_lock(self):
         steps = "cd / && echo $PWD $RLOCK_KEY && echo pruned"
-        command = command_of(example("cron")).replace("backup --all", steps)
+        command = self.command_of(example("cron").replace("/usr/local/bin/backup --all", steps))
         self.assertEqual(self.one.run(command), "/ backup\npruned\n")
         self.assertEqual(self.two.run(command), "")
 
     def test_two_jobs_take_turns_on_a_database(self):
         self.provide_job("vacuum")
         self.provide_job("dump")
-        command = command_of(example("cron-shared"))
+        command = self.command_of(example("cron-shared"))
         vacuum = self.one.start(command)
         self.expect_line(vacuum, "vacuum")
         dump = self.two.start(command.replace("vacuum", "dump"))
@@ -226,7 +233,7 @@ class TestScheduledJob(Stage):
         self.assertEqual(self.two.run(replica), "backup --all\n")
         self.await_state("backup", "ok")
         self.assertEqual(self.one.run(replica), "")
-        self.assertEqual(self.one.run(command_of(example("cron"))), "")
+        self.assertEqual(self.one.run(self.command_of(example("cron"))), "")
 
     def application_with_button(self, prelude=""):
         """Returns the commands for a tick and for a press of the button."""

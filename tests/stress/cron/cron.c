@@ -41,8 +41,10 @@ enum {
 };
 
 #define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
-#define AT_LEAST_LINE "rlock run -o -n -E 0 --at-least 1h backup -c 'backup --all'"
-#define STANDBY_LINE "rlock run --once-per 1d --on-success -w 6h backup -c 'backup --all'"
+#define JOB_FOLDER "/usr/local/bin/" /* start_line() replaces it with the scratch folder */
+#define JOB " -c '" JOB_FOLDER "backup --all'"
+#define AT_LEAST_LINE "rlock run -o -n -E 0 --at-least 1h backup" JOB
+#define STANDBY_LINE "rlock run --once-per 1d --on-success -w 6h backup" JOB
 
 static struct cron {
     int n_nights;
@@ -93,7 +95,7 @@ static void read_recipe(void)
     (void)fclose(page);
 }
 
-/* Puts rlock and the recipe's program `backup` into $PATH. */
+/* $PATH is that of cron, plus rlock. The recipe's program `backup` is found only by its path. */
 static void install_programs(void)
 {
     char path[PATH_MAX], rlock[PATH_MAX];
@@ -107,10 +109,12 @@ static void install_programs(void)
                 script);
     ck_assert_int_eq(fclose(script), 0);
     ck_assert_int_eq(chmod(path, 0700), 0);
-    snprintf(path, sizeof(path), "%s/rlock", scratch_dir());
+    snprintf(path, sizeof(path), "%s/bin", scratch_dir());
+    ck_assert_int_eq(mkdir(path, 0700), 0);
+    snprintf(path, sizeof(path), "%s/bin/rlock", scratch_dir());
     ck_assert_ptr_nonnull(realpath(rlock_program(), rlock));
     ck_assert_int_eq(symlink(rlock, path), 0);
-    snprintf(path, sizeof(path), "%s:/usr/bin:/bin", scratch_dir());
+    snprintf(path, sizeof(path), "%s/bin:/usr/bin:/bin", scratch_dir());
     setenv("PATH", path, 1);
 }
 
@@ -125,11 +129,13 @@ static void set_time_zone(void)
 /* Each night has its own key, because the last night's key is still locked. */
 static struct command *start_line(int host)
 {
-    char line[2 * LINE_CAP], number[16];
+    char line[2 * LINE_CAP + SCRATCH_PATH_CAP], number[16];
     const char *job = strstr(night.line, " -c ");
     const char *key = memrchr(night.line, ' ', (size_t)(job - night.line));
-    snprintf(line, sizeof(line), "exec %.*s %s%s", (int)(key - night.line), night.line, night.key,
-             job);
+    const char *folder = strstr(job, JOB_FOLDER);
+    ck_assert_ptr_nonnull(folder);
+    snprintf(line, sizeof(line), "exec %.*s %s%.*s%s/%s", (int)(key - night.line), night.line,
+             night.key, (int)(folder - job), job, scratch_dir(), folder + strlen(JOB_FOLDER));
     snprintf(number, sizeof(number), "%d", host);
     setenv("HOST", number, 1);
     setenv("RLOCK_SOCKET", cron.hosts[host]->socket_path, 1);

@@ -139,7 +139,7 @@ class Outage(Stage):
             self.locks[key].acquire()
 
     def start_lines(self):
-        line = example("first-cron").split(maxsplit=5)[-1]
+        line = self.as_in_cron(example("first-cron").split(maxsplit=5)[-1])
         return {host: host.start(f"export TZ={self.zone}; {line}") for host in self.hosts}
 
     def await_winner(self, lines):

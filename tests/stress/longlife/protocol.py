@@ -10,10 +10,11 @@ PROTO = Path(__file__).parents[3] / "proto"
 
 def methods_and_parameters() -> set[str]:
     """Returns "method" for all methods of the daemon, and "method.parameter" for all parameters
-    that protocol.md describes."""
+    that the protocol's pages describe."""
     table = (PROTO / "wire" / "params.def").read_text()
     methods = re.findall(r'\[METHOD_\w+\] = \{\s*\.name = "(\w+)"', table)
-    manual = (PROTO / "protocol.md").read_text()
+    pages = [PROTO / "protocol.md", PROTO.parent / "daemon/docs/old-protocol.md"]
+    manual = "".join(page.read_text() for page in pages)
     names = set(methods)
     for method in methods:
         section = manual.split(f"\n### {method}\n")[1].split("\n#")[0]

@@ -21,7 +21,7 @@ const (
 	exitFailure = 1
 )
 
-// JobOptions describe a scheduled job; see rlockd-jobs(7). Only OncePer is required.
+// JobOptions describe a scheduled job; see rlockd-libraries(7). Only OncePer is required.
 type JobOptions struct {
 	// OncePer is the period, in the daemon's time zone: whole seconds that divide a day, or 7 days.
 	OncePer time.Duration

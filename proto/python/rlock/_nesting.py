@@ -5,7 +5,8 @@
 That is certain only if a `with` statement on the caller's stack holds the lock, so only this case
 fails at once. Any other lock might be released during the wait: a thread of a pool can enter a
 block in a generator, and serve other requests until another thread leaves the block. Such a lock is
-named as the cause when the wait has timed out.
+named as the cause when the wait has timed out. So is a lock with a time limit such as max_hold,
+which can end by itself during the wait.
 """
 
 import contextvars

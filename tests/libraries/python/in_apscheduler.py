@@ -5,13 +5,14 @@
 import asyncio
 import functools
 import inspect
+import os
 import pickle
 import queue
 import subprocess
 import sys
 import types
 import unittest
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any, List
 from unittest import mock
@@ -24,6 +25,7 @@ from apscheduler.schedulers.background import BackgroundScheduler
 from stage import DAY, LONG, Case, example, job_record, rlock, start_program, wait_until
 
 REPLICAS = range(3)
+ENDS = events.EVENT_JOB_EXECUTED | events.EVENT_JOB_ERROR
 
 # A replica whose job is due at once, and works until it has read a line.
 REPLICA = """
@@ -59,7 +61,7 @@ class Schedulers(Case):
 
     def make(self, kind: type, **options: Any) -> Any:
         scheduler = kind(timezone="UTC", job_defaults={"misfire_grace_time": None}, **options)
-        scheduler.add_listener(self.ends.put, events.EVENT_JOB_EXECUTED | events.EVENT_JOB_ERROR)
+        scheduler.add_listener(self.ends.put, ENDS)
         return scheduler
 
     def await_results(self) -> List[Any]:
@@ -79,23 +81,45 @@ class Schedulers(Case):
         copy_database.assert_called_once()
         wait_until(lambda: job_record("backup").get("state") == "ok")
 
+    def import_reports(self, code: str) -> Any:
+        module = types.ModuleType("reports")
+        patcher = mock.patch.dict(sys.modules, reports=module)
+        patcher.start()
+        self.addCleanup(patcher.stop)
+        exec(code, vars(module))
+        return module
+
     def test_example_for_tenants_with_a_persistent_store(self) -> None:
-        sent, module = [], types.ModuleType("reports")
-        with mock.patch.dict(sys.modules, reports=module):
-            for _ in REPLICAS:
-                scheduler = self.make(BackgroundScheduler)
-                names = {"scheduler": scheduler, "tenants": "abc", "send_report": sent.append}
-                vars(module).update(names, rlock=rlock)
-                exec(example("python-job-key"), vars(module))
-                scheduler.start(paused=True)
-                self.addCleanup(scheduler.shutdown)
-                for job in scheduler.get_jobs():
-                    stored = pickle.loads(pickle.dumps(job))  # as every persistent store does
-                    job.modify(func=stored.func, next_run_time=datetime.now(timezone.utc))
-                scheduler.resume()
-                self.assertEqual(self.await_results(), [None] * 3)
+        sent, reports = [], self.import_reports(example("python-job-key"))
+        reports.send_report = sent.append
+        for _ in REPLICAS:
+            scheduler = reports.make_scheduler("abc")
+            scheduler.start(paused=True)
+            self.addCleanup(scheduler.shutdown)
+            scheduler.add_listener(self.ends.put, ENDS | events.EVENT_JOB_MISSED)
+            # The ticks are late, as when they have waited for a thread.
+            due_at = datetime.now(timezone.utc) - timedelta(minutes=1)
+            for job in scheduler.get_jobs():
+                stored = pickle.loads(pickle.dumps(job))  # as every persistent store does
+                job.modify(func=stored.func, next_run_time=due_at)
+            scheduler.resume()
+            self.assertEqual(self.await_results(), [None] * 3)
         self.assertCountEqual(sent, "abc")
         wait_until(lambda: job_record("report/c").get("state") == "ok")
+
+    def run_unit_test_of(self, code: str) -> None:
+        self.import_reports(code)
+        names: Any = {}
+        exec(example("python-job-test"), names)
+        names["test_each_tenant_gets_one_report_a_day"]()
+
+    def test_unit_test_for_tenants_needs_no_daemon(self) -> None:
+        with mock.patch.dict(os.environ, RLOCK_SOCKET="/nonexistent"):
+            self.run_unit_test_of(example("python-job-key"))
+
+    def test_unit_test_for_tenants_finds_a_fixed_key(self) -> None:
+        code = example("python-job-key").replace("report/{tenant}", "report/a")
+        self.assertRaises(AssertionError, self.run_unit_test_of, code)
 
     def deploy(self, key: str, code: str) -> "subprocess.Popen[bytes]":
         """Returns a replica that has got SIGTERM during its job."""

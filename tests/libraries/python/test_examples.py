@@ -12,8 +12,6 @@ from typing import Any
 
 from stage import LONG, Case, example, rlock, skip_for_lack_of, state
 
-import rlock.testing
-
 
 def as_coroutine(code: str, **names: Any) -> Any:
     return eval(compile(code, "README.md", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names)
@@ -30,12 +28,6 @@ class Examples(Case):
         states, code = [], example("python-order")
         asyncio.run(as_coroutine(code, order_id=7, ship=ship, ship_async=ship_async))
         self.assertEqual(states, ["held", "held"])
-
-    def test_next_period_in_the_double(self) -> None:
-        names = {"rlock": rlock}
-        exec(example("python-next-period"), names)
-        with rlock.testing.enable() as locks:
-            names["test_one_digest_a_day"](locks)
 
     def test_thread_keeps_its_lock_when_the_task_is_cancelled(self) -> None:
         if sys.version_info < (3, 9):

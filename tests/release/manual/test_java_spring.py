@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Runs the beans of proto/java/README.md in Debian's Spring Framework."""
+"""Runs the beans of proto/java/README.md in Debian's Spring Framework: @Scheduled, and a
+shutdown during a job with the beans in either order. The tests register the beans and the
+scheduling without @Configuration and @EnableScheduling."""
 
 import signal
 import time

@@ -7,7 +7,7 @@ import java.time.Duration;
 import java.util.Objects;
 
 /**
- * The terms of a scheduled job; see rlockd-jobs(7). They are immutable: start with {@link
+ * The terms of a scheduled job; see rlockd-libraries(7). They are immutable: start with {@link
  * #oncePer}, and use the copy that each method returns.
  */
 public final class JobOptions {

@@ -28,6 +28,15 @@ void help_print_overview(FILE *out)
           out);
 }
 
+static void help_print_lines(const char *margin, const char *lines)
+{
+    while (*lines != '\0') {
+        size_t len = strcspn(lines, "\n");
+        printf("%s%.*s\n", margin, (int)len, lines);
+        lines += len + strspn(lines + len, "\n");
+    }
+}
+
 static void help_print_usage(const struct syntax_command *command)
 {
     for (size_t i = 0; command->usage[i] != NULL; i++) {
@@ -66,14 +75,44 @@ static void help_print_aliases(const struct syntax_command *command)
     }
 }
 
+static bool help_is_in_group(const struct syntax_command *command,
+                             const struct syntax_option *option)
+{
+    for (size_t i = 0; command->groups != NULL && command->groups[i].title != NULL; i++) {
+        for (size_t j = 0; command->groups[i].options[j] != NULL; j++) {
+            if (command->groups[i].options[j] == option) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static void help_print_group(const struct syntax_group *group)
+{
+    printf("\n%s:\n", group->title);
+    for (size_t i = 0; group->options[i] != NULL; i++) {
+        help_print_option(group->options[i]);
+    }
+    if (group->note != NULL) {
+        puts("");
+        help_print_lines("  ", group->note);
+    }
+}
+
 static void help_print_options(const struct syntax_command *command)
 {
     bool has_time = false;
     puts("\nOptions:");
     for (size_t i = 0; command->options[i] != NULL; i++) {
         const struct syntax_option *option = command->options[i];
-        help_print_option(option);
+        if (!help_is_in_group(command, option)) {
+            help_print_option(option);
+        }
         has_time |= option->type == SYNTAX_TIME || option->type == SYNTAX_TIME_OR_FOREVER;
+    }
+    for (size_t i = 0; command->groups != NULL && command->groups[i].title != NULL; i++) {
+        help_print_group(&command->groups[i]);
     }
     if (has_time) {
         puts("\n" VALUE_TIME_HELP);
@@ -86,15 +125,6 @@ static void help_print_statuses(const struct syntax_command *command)
     puts("\nExit status:");
     for (const struct syntax_status *row = command->statuses; row->status != NULL; row++) {
         printf("  %-*s %s\n", HELP_STATUS_WIDTH, row->status, row->meaning);
-    }
-}
-
-static void help_print_lines(const char *margin, const char *lines)
-{
-    while (*lines != '\0') {
-        size_t len = strcspn(lines, "\n");
-        printf("%s%.*s\n", margin, (int)len, lines);
-        lines += len + strspn(lines + len, "\n");
     }
 }
 
@@ -112,7 +142,7 @@ void help_print_command(const struct syntax_command *command)
 {
     help_print_usage(command);
     printf("\n%s", command->description);
+    help_print_examples(command);
     help_print_options(command);
     help_print_statuses(command);
-    help_print_examples(command);
 }

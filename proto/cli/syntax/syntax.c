@@ -446,6 +446,7 @@ static const struct syntax_option option_version = {
 };
 
 #define OPTIONS(...) ((const struct syntax_option *const[]){__VA_ARGS__, &option_help, NULL})
+#define GROUP(...) ((const struct syntax_option *const[]){__VA_ARGS__, NULL})
 #define LOCK_OPTIONS                                                                               \
     &option_nonblock, &option_wait, &option_conflict_exit_code, &option_shared, &option_exclusive, \
         &option_limit, &option_any, &option_permits, &option_key, &option_at_least, &option_ttl,   \
@@ -468,6 +469,25 @@ static const struct syntax_option option_version = {
 
 /* --- commands that hold a lock ---------------------------------------------------------------- */
 
+static const struct syntax_group run_groups[] = {
+    {.title = "Scheduled jobs",
+     .options = GROUP(&option_on_success, &option_at_least),
+     .note = "--once-per keeps the key locked until the present PERIOD ends, and implies\n"
+             "-n -E 0 -o. PERIOD divides a day, or is 7d. With -w, rlock stands by, and with\n"
+             "--on-success it then takes over if the job fails on another host.\n"
+             "Without --on-success, its ttl defaults to up to 10m, to outlast a failover.\n"},
+    {.title = "Kinds of lock",
+     .options = GROUP(&option_shared, &option_exclusive, &option_limit, &option_any,
+                      &option_permits, &option_key, &option_nested),
+     .note = "--any makes KEY a pool, such as of GPUs. $RLOCK_SLOT has the member's NAME.\n"},
+    {.title = "Expiry and signals",
+     .options = GROUP(&option_ttl, &option_signal, &option_kill_after, &option_yield)},
+    {.title = "Reporting",
+     .options = GROUP(&option_conflict_exit_code, &option_quiet, &option_verbose, &option_note)},
+    {.title = "Connection to the daemon", .options = GROUP(&option_socket, &option_connect_wait)},
+    {0},
+};
+
 static const struct syntax_command command_run = {
     .name = "run",
     .summary = "Run a command while holding a lock.",
@@ -476,17 +496,11 @@ static const struct syntax_command command_run = {
         "Acquire the lock KEY, run COMMAND, and release the lock when the command and its\n"
         "background processes have ended. KEY is any name: all hosts that use the same\n"
         "name share the lock. The lock is renewed for as long as the command runs, and\n"
-        "the command is terminated if the lock is lost. Options come before KEY.\n"
-        "\n"
-        "--once-per keeps the key locked until the present PERIOD ends, and implies\n"
-        "-n -E 0 -o. PERIOD divides a day, or is 7d. With -w, rlock stands by, and with\n"
-        "--on-success it then takes over if the job fails on another host.\n"
-        "Without --on-success, its ttl defaults to up to 10m, to outlast a failover.\n"
-        "\n"
-        "--any makes KEY a pool, such as of GPUs. $RLOCK_SLOT has the member's NAME.\n",
+        "the command is terminated if the lock is lost. Options come before KEY.\n",
     .options = OPTIONS(LOCK_OPTIONS, &option_command, &option_once_per, &option_overdue,
                        &option_on_success, &option_max_hold, &option_signal, &option_kill_after,
                        &option_yield, &option_close, &option_nested, &option_socket),
+    .groups = run_groups,
     .options_come_first = true,
     .operands = {{.name = "KEY", .kind = SYNTAX_OPERAND_KEY},
                  {.name = "COMMAND", .kind = SYNTAX_OPERAND_PROGRAM}},
@@ -497,9 +511,9 @@ static const struct syntax_command command_run = {
     .examples =
         {{"In the crontab of every host: one host runs the job, the others skip it.\n"
           "\"rlock jobs\" shows the result, and fails after 26 hours without a success.\n"
-          "--max-hold ends a job that hangs, which would block all later runs.\n"
+          "Add --max-hold if the job can hang, because it would block all later runs.\n"
           "Put cd, && and pipes inside the quotes; see \"man rlockd-jobs\".",
-          "0 3 * * *  rlock run --once-per 1d --overdue 26h --max-hold 6h db -c 'backup'\n"},
+          "0 3 * * *  rlock run --once-per 1d --overdue 26h db -c '/usr/local/bin/backup'\n"},
          {"One deploy at a time. -o releases the lock when ./deploy exits, so that a\n"
           "server that it has started neither keeps the lock nor is terminated with it.",
           "rlock run -o -w 10m deploy/web -- ./deploy production\n"}},

@@ -84,12 +84,20 @@ struct syntax_example {
     const char *lines;   /* for a shell or a crontab */
 };
 
+/* Options that the help lists under their own title, after the common ones. */
+struct syntax_group {
+    const char *title;
+    const struct syntax_option *const *options; /* a part of the command's options */
+    const char *note;                           /* lines after the options; NULL: none */
+};
+
 struct syntax_command {
     const char *name;
     const char *summary;     /* one sentence for `rlock --help` */
     const char *usage[3];    /* the forms of the command, without "rlock NAME" */
     const char *description; /* lines of at most 80 columns */
     const struct syntax_option *const *options;
+    const struct syntax_group *groups; /* NULL: the help has one list of options */
     /* An option that is accepted for compatibility, but has no effect and is not shown. */
     const struct syntax_option *ignored_option;
     bool options_come_first; /* the first operand ends the options */

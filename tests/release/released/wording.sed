@@ -69,3 +69,5 @@ s/(NEVER_STARTED, 127, )"new", "-"/\1"failed", "exit=127"/
 s/"run", (option, "k", "sh", "-c", TIME_IGNORE_TERM)/"run", "-n", \1/
 # A scrape sends the digest of its script instead of the text.
 s/METRICS_SCRIPT_BYTES_MIN = 4000/METRICS_SCRIPT_BYTES_MIN = 0/
+# A help page has its examples before its options, and no longer at its end.
+s/setenv\("EXAMPLES", examples, 1\);/*strstr(examples, "\\nOptions:\\n") = 0; &/

@@ -113,10 +113,10 @@ static void check_page(const char *name, char *help)
     expect_output(0, text, help);
     snprintf(text, sizeof(text), "usage: rlock %s ", name);
     ck_assert_msg(strncmp(help, text, strlen(text)) == 0, "%s", help);
-    ck_assert_ptr_nonnull(strstr(help, "\nOptions:\n"));
     ck_assert_ptr_nonnull(strstr(help, "\nExit status:\n"));
     const char *examples = strstr(help, "\nExamples:\n  # ");
     ck_assert_ptr_nonnull(examples);
+    ck_assert_ptr_nonnull(strstr(examples, "\nOptions:\n"));
     ck_assert_uint_eq(count(examples, "\n\n  # "), 1);
     for (char *line; (line = strsep(&help, "\n")) != NULL;) {
         ck_assert_msg(strlen(line) <= 80, "too long: %s", line);
@@ -130,6 +130,24 @@ START_TEST(test_every_command_has_a_page)
     expect_output(64, "", overview);
     free(overview);
     for_each_help(check_page);
+}
+END_TEST
+
+START_TEST(test_run_begins_with_the_common_options)
+{
+    static const char *const common[] = {"--nonblock ", "--wait ",     "--command ", "--once-per ",
+                                         "--overdue ",  "--max-hold ", "--close ",   "--help "};
+    enum { N_COMMON = sizeof(common) / sizeof(common[0]) };
+    char *help = run_rlock(0, "run --help");
+    char *first_list = strstr(help, "\nOptions:\n");
+    char *groups = strstr(first_list, "\n\n");
+    *groups++ = '\0';
+    ck_assert_uint_eq(count(first_list, "\n  "), N_COMMON);
+    for (size_t i = 0; i < N_COMMON; i++) {
+        ck_assert_msg(strstr(first_list, common[i]) != NULL, "%s", first_list);
+    }
+    ck_assert_uint_eq(count(groups, "      --limit N "), 1);
+    free(help);
 }
 END_TEST
 
@@ -156,6 +174,7 @@ static const char example_runner[] =
 static void check_examples(const char *name, char *help)
 {
     char *examples = strstr(help, "\nExamples:\n") + strlen("\nExamples:");
+    *strstr(examples, "\nOptions:\n") = '\0';
     setenv("EXAMPLES", examples, 1);
     struct command *bash = command_start((const char *[]){"bash", "-c", example_runner, NULL});
     command_expect_end(bash);
@@ -385,6 +404,7 @@ Suite *test_rlock_usage_suite(void)
     TCase *tcase = tcase_create("without a daemon");
     tcase_add_checked_fixture(tcase, open_without_daemon, NULL);
     tcase_add_test(tcase, test_every_command_has_a_page);
+    tcase_add_test(tcase, test_run_begins_with_the_common_options);
     tcase_add_test(tcase, test_every_example_parses);
     tcase_add_test(tcase, test_mistakes_get_their_remedy);
     tcase_add_test(tcase, test_suggestions_are_quoted);

@@ -3,7 +3,6 @@
 
 #include "proto/cli/admin/doctor_hosts.h"
 
-#include "proto/cli/admin/doctor_causes.h"
 #include "proto/cli/admin/doctor_facts.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/query/peers.h"
@@ -160,13 +159,10 @@ static void doctor_hosts_judge_only_host(struct doctor *doctor, bool has_gone_ho
                               "there; nothing, if you have removed them");
         return;
     }
-    doctor_remedy(doctor, "set up the second host with this Redis, and run rlock doctor there");
-    doctor_remedy(doctor, "nothing, if this is the only host");
-    doctor_causes_offer_change(
-        doctor,
-        "if the other hosts already share another Redis, stop the jobs here, "
-        "and set [redis] url to that Redis",
-        "RLOCKD_REDIS_URL", DOCTOR_RESTART);
+    doctor_remedy(doctor,
+                  "set up the second host, if any, with this Redis; run rlock doctor there");
+    doctor_remedy(doctor,
+                  "if other hosts use another Redis, stop jobs here and correct [redis] url");
 }
 
 void doctor_hosts_judge(struct doctor *doctor)

@@ -125,14 +125,17 @@ static void doctor_expect_finding(const json_t *report, const char *id, const ch
     ck_assert(json_is_string(json_array_get(json_object_get(finding, "remedy"), 0)));
 }
 
-/* A first host is not called wrong, but scripts still see a problem. */
+/* A first host is not called wrong, and gets a short remedy, but scripts still see a problem. */
 static void doctor_expect_alone(void)
 {
     char *said = doctor_says(scene.rlockd, 1);
     ck_assert_msg(strstr(said, "\nalone  no other host uses this Redis, which is on this host") !=
                       NULL,
                   "%s", said);
-    ck_assert_msg(strstr(said, "\nremedy set up the second host") != NULL, "%s", said);
+    const char *remedy = strstr(said, "\nremedy set up the second host");
+    ck_assert_msg(remedy != NULL, "%s", said);
+    const char *second_line = strchr(remedy + 1, '\n') + 1;
+    ck_assert_msg(strcspn(second_line, "\n") + 1 == strlen(second_line), "too long: %s", said);
     ck_assert_msg(strstr(said, "wrong") == NULL, "%s", said);
     free(said);
     json_t *report = doctor_report(scene.rlockd->socket_path, 1);

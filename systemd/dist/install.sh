@@ -174,7 +174,7 @@ uninstall() {
         remove_file "$file"
     done <"$manifest"
     rm -f -- "$set_up_mark" "$manifest"
-    rmdir -- "$data/licences" "$data" 2>/dev/null || true
+    rmdir -- "$data/examples" "$data/licences" "$data" 2>/dev/null || true
     if is_systemd_running; then
         systemctl daemon-reload
     fi

@@ -5,6 +5,7 @@
 
 - Every link leads to a file and a heading that exist. An anchor in HTML does not count, because it
   only serves links from outside to a heading that was renamed or moved.
+- Each anchor of the last release still exists on its page, as a heading or in HTML.
 - The manual has an entry for each option, command, agent and C function, and for no others.
 - The index of the manual links every page.
 - Every code block of README.md, the tutorial and the pages with recipes has a name, by which a test
@@ -16,6 +17,7 @@ metrics.sh checks the metrics and alerts.
 
 import os
 import re
+import subprocess
 import sys
 from pathlib import Path
 
@@ -48,9 +50,9 @@ def prose_of(page):
     return CODE_BLOCK.sub("", read(page))
 
 
-def anchors_of(page):
+def heading_anchors(text):
     """The anchors that code-hosting sites give to the headings."""
-    headings = re.findall(r"^#+ (.+)$", prose_of(page), re.MULTILINE)
+    headings = re.findall(r"^#+ (.+)$", CODE_BLOCK.sub("", text), re.MULTILINE)
     return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
@@ -63,7 +65,7 @@ def check_links(page):
         path = Path(os.path.normpath(page.parent / name)) if name else page
         if not path.exists():
             yield f"{page}: the link to {target} leads to no file"
-        elif anchor and anchor not in anchors_of(path):
+        elif anchor and anchor not in heading_anchors(read(path)):
             yield f"{page}: the link to {target} leads to no heading"
     for bold in re.findall(r"\*\*(.+?)\*\*", prose, re.DOTALL):
         if ".md" in bold and page.parent == DOCS:
@@ -71,6 +73,20 @@ def check_links(page):
     for label in re.findall(r"^(\[.+\]): ", prose, re.MULTILINE):
         if prose.count(label) < 2:
             yield f"{page}: nothing uses the link {label}"
+
+
+def all_anchors(text):
+    return heading_anchors(text) | set(re.findall(r'<a id="(.+?)">', text))
+
+
+def check_released_anchors(page):
+    """Nothing is checked if the page is new, or if the clone lacks the history."""
+    (commit,) = find(r"^RELEASED := .* (\w+)$", "tests/tests.mk")
+    released = subprocess.run(
+        ["git", "show", f"{commit}:{page}"], capture_output=True, encoding="utf-8", check=False
+    )
+    for anchor in sorted(all_anchors(released.stdout) - all_anchors(read(page))):
+        yield f'{page}: links to #{anchor} would break; keep <a id="{anchor}"></a>'
 
 
 def check_index():
@@ -176,11 +192,12 @@ def check_all():
     readme = Path("README.md")
     folders = [Path(name) for name in [".github", "daemon", "proto", "tests"]]
     pages = [readme] + [page for folder in folders for page in sorted(folder.rglob("*.md"))]
-    fully_tested = [readme, DOCS / "tutorial.md"]
-    fully_tested += [DOCS / f"{name}.md" for name in ["recipes", "applications", "jobs", "pools"]]
+    task_pages = ["tutorial", "jobs", "recipes", "pools", "libraries", "applications"]
+    fully_tested = [readme] + [DOCS / f"{name}.md" for name in task_pages]
     for page in pages:
         if "node_modules" not in page.parts:
             yield from check_links(page)
+            yield from check_released_anchors(page)
             yield from check_examples(page, page in fully_tested)
     yield from check_index()
     yield from check_no_prefix()

@@ -43,7 +43,7 @@ START_TEST(test_manual)
         skip_for_packages("junit5 libspring-context-java");
     } else if (has_skipped) {
         /* The optional dependencies of the other files. */
-        skip_for_packages("celery python3-redis python3-django python3-pytest-xdist jq");
+        skip_for_packages("celery python3-redis python3-django python3-pytest-xdist jq prometheus");
     }
 }
 END_TEST

@@ -17,7 +17,7 @@ bench: all $(BENCH_BIN) ## compare the speed with programs that lock directly: 2
 
 # ROWS="history readers": only the groups of rows whose quantity has one of these words.
 # OLD=PATH: measures that rlockd instead.
-costs: all ## measure each method at its usual size and at ten times that size: 2 minutes
+costs: all ## measure each method at its usual size and at ten times that size: 8 minutes
 	@python3 -B tests/bench/costs.py $(or $(OLD),$(BUILD)/rlockd) $(ROWS)
 
 $(BUILD)/bench/%: $(BUILD)/obj/tests/bench/%.o $(BENCH_LIB) $(INNER_OBJ)

@@ -25,7 +25,9 @@
  * Messages from other hosts come through Redis and are hints: they only make a host ask Redis. If
  * one is lost, the hand-over takes longer, and later claims can be served first. A hand-over
  * therefore takes two round trips, a release and an acquire. One would suffice only if a host
- * trusted the message of another host, or kept another connection blocked in Redis.
+ * trusted the message of another host, or kept another connection blocked in Redis. Nor does the
+ * release grant the key to the next host: a dead waiter would then have it for a whole ttl, whereas
+ * an offer expires after a second.
  */
 
 #include "daemon/core/state/state.h"

@@ -481,8 +481,10 @@ START_TEST(test_taken_away)
     int id = hosts_wait(next, 1);
     (void)client_call(admin, "force_unlock", "{'key':'k'%s}", is_now ? ",'now':true" : "");
     ck_assert_str_eq(member_text(client_expect_notice(holder, "lost"), "reason"), "forced");
+    /* This also lets the waiting daemon read Redis's refusal before the clock jumps. Otherwise it
+     * would count the ttl until its next attempt from the later time. */
+    client_expect_nothing(next);
     if (!is_now) {
-        client_expect_nothing(next);
         client_expect_error(holder, client_ask(holder, "unlock", "{'key':'k'}"), 2, "not_held");
     } else {
         ck_assert(!probe_has(scene.probe, "k"));

@@ -82,6 +82,15 @@ class TestScheduledJob(Stage):
         self.await_state("backup", "failed")
         self.assertIn("exit=127", self.two.run(self.command_of(example("cron-alert"))))
 
+    def test_the_alert_sees_a_missed_night_whenever_the_last_success_was(self):
+        start = int(example("cron").split()[1])
+        overdue = int(re.search(r"--overdue (\d+)h", example("cron"))[1])
+        hours = [int(hour) for hour in example("cron-alert").split()[1].split(",")]
+        checks = [24 * day + hour for day in range(3) for hour in hours]
+        for success in range(start, 24):
+            next_success = start + 48
+            self.assertTrue(any(success + overdue < at < next_success for at in checks), success)
+
     def test_cron_has_an_alert_to_mail_unless_the_job_has_succeeded(self):
         job = self.command_of(example("cron"))
         alert = self.command_of(example("cron-alert"))

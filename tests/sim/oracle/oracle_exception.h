@@ -27,7 +27,7 @@ enum exception {
     EXCEPTION_NONE,
 
     /* These apply to the leases of one daemon, until that daemon returns (oracle_recovery.c). */
-    EXCEPTION_UNKNOWN_HOLDER, /* no daemon that reached an empty Redis had heard of the daemon */
+    EXCEPTION_UNKNOWN_HOLDER, /* neither Redis nor a daemon that reached it knew the daemon */
     EXCEPTION_LONG_LEASE,     /* Redis lost a long lease, and the daemon missed its window */
     EXCEPTION_LOST_REST,      /* Redis lost a rest, and the daemon missed its window */
     EXCEPTION_PLAIN_SET,      /* a program without rlockd took part in no recovery */

@@ -9,7 +9,8 @@
  *     all daemons    the wait begins      the reporters     an absent daemon is exposed to an
  *     are absent                          are back          exception, or its leases are protected
  *
- * A recovery that ends too early exposes nobody. It is found by the overlap that it causes.
+ * A recovery that ends too early exposes nobody. It is found by the overlap that it causes. A roll
+ * call at a former master can expose a daemon too, whatever the state of the current master.
  */
 
 #include "tests/sim/oracle/oracle_state.h"
@@ -368,27 +369,53 @@ static void oracle_end_recovery(struct oracle *oracle, const struct roll_call_no
 
 /* A former master can still end the recovery from an earlier data loss, and then gives up on the
  * daemons that have been away for their whole window. */
-void oracle_executed_by_former(struct oracle *oracle, const struct sim_call *executed)
+static void oracle_end_former_recovery(struct oracle *oracle, int number)
 {
-    struct roll_call_note roll_call;
-    if (!oracle_read_roll_call(oracle, executed, &roll_call) || roll_call.is_recovery) {
-        return;
-    }
-    struct master_note *master = &oracle->masters[roll_call.master];
+    struct master_note *master = &oracle->masters[number];
     enum loss loss = master->former_loss;
     if (loss == LOSS_NONE) {
         return;
     }
     master->former_loss = LOSS_NONE;
     for (struct daemon_note *daemon = oracle->daemons; daemon != NULL; daemon = daemon->next) {
-        const struct membership *membership = &daemon->at[roll_call.master];
+        const struct membership *membership = &daemon->at[number];
         if (membership->is_absent &&
             oracle_has_passed(oracle, master->former_noticed_at_us, membership->window_ms)) {
-            oracle_expose_at(oracle, daemon, roll_call.master, EXCEPTION_LOST_REST);
+            oracle_expose_at(oracle, daemon, number, EXCEPTION_LOST_REST);
             if (loss == LOSS_OF_ANYTHING) {
-                oracle_expose_at(oracle, daemon, roll_call.master, EXCEPTION_LONG_LEASE);
+                oracle_expose_at(oracle, daemon, number, EXCEPTION_LONG_LEASE);
             }
         }
+    }
+}
+
+/*
+ * A daemon has registered at a former master. If scripts cannot call INFO, it does not know of the
+ * replica, and relies on an entry that the replica never had. Guarantees names this unsafe setup:
+ *
+ *     "A server that can fail over and forbids `INFO` in scripts"
+ */
+static void oracle_note_former_entry(struct oracle *oracle, const struct roll_call_note *roll_call)
+{
+    struct membership *membership = &roll_call->caller->at[roll_call->master];
+    if (oracle->world->plan.variant == VARIANT_NO_INFO && membership->window_ms == 0) {
+        membership->is_absent = true;
+        oracle_expose_at(oracle, roll_call->caller, roll_call->master, EXCEPTION_UNKNOWN_HOLDER);
+    }
+}
+
+void oracle_executed_by_former(struct oracle *oracle, const struct sim_call *executed)
+{
+    struct roll_call_note roll_call;
+    if (!oracle_read_roll_call(oracle, executed, &roll_call) || roll_call.is_recovery) {
+        return;
+    }
+    oracle_end_former_recovery(oracle, roll_call.master);
+    if (roll_call.is_listed) {
+        /* The caller cannot tell this list from the current one. So its report ends a later
+         * recovery's wait for unknown daemons. */
+        roll_call.caller->at[roll_call.master].is_up_to_date = true;
+        oracle_note_former_entry(oracle, &roll_call);
     }
 }
 

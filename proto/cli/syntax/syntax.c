@@ -469,6 +469,7 @@ static const struct syntax_option option_version = {
 
 /* --- commands that hold a lock ---------------------------------------------------------------- */
 
+/* GCC 8 warns of a missing field if an initializer ends with GROUP(), so each names its note. */
 static const struct syntax_group run_groups[] = {
     {.title = "Scheduled jobs",
      .options = GROUP(&option_on_success, &option_at_least),
@@ -481,10 +482,14 @@ static const struct syntax_group run_groups[] = {
                       &option_permits, &option_key, &option_nested),
      .note = "--any makes KEY a pool, such as of GPUs. $RLOCK_SLOT has the member's NAME.\n"},
     {.title = "Expiry and signals",
-     .options = GROUP(&option_ttl, &option_signal, &option_kill_after, &option_yield)},
+     .options = GROUP(&option_ttl, &option_signal, &option_kill_after, &option_yield),
+     .note = NULL},
     {.title = "Reporting",
-     .options = GROUP(&option_conflict_exit_code, &option_quiet, &option_verbose, &option_note)},
-    {.title = "Connection to the daemon", .options = GROUP(&option_socket, &option_connect_wait)},
+     .options = GROUP(&option_conflict_exit_code, &option_quiet, &option_verbose, &option_note),
+     .note = NULL},
+    {.title = "Connection to the daemon",
+     .options = GROUP(&option_socket, &option_connect_wait),
+     .note = NULL},
     {0},
 };
 

@@ -2,7 +2,6 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """Daemons with default settings and commands on one Redis, in virtual time, and what Redis gets."""
 
-import contextlib
 import ctypes
 import json
 import mmap
@@ -142,7 +141,6 @@ class Command:
         self._now_ms = ctypes.c_int64.from_buffer(shared, 0)
         self._n_idles = ctypes.c_int64.from_buffer(shared, 8)
         self._now_ms.value = fleet.clock.now
-        self._page = page
         self._output = page.with_suffix(".out")
         environment = {
             "LD_PRELOAD": str(fleet.build / "preload" / "still.so"),
@@ -180,15 +178,9 @@ class Command:
         return self.process.returncode
 
     def kill(self):
-        """Also kills the keeper, which would wait for its daemon while the clock stands still."""
         if not self.has_ended():
             os.killpg(self.process.pid, signal.SIGKILL)
         self.process.communicate()
-        variable = b"RLOCK_TEST_STILL=" + bytes(self._page)
-        for pid in filter(str.isdigit, os.listdir("/proc")):
-            with contextlib.suppress(OSError):  # it has ended, or belongs to another user
-                if variable in Path(f"/proc/{pid}/environ").read_bytes().split(b"\0"):
-                    os.kill(int(pid), signal.SIGKILL)
 
 
 class Monitor:

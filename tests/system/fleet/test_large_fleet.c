@@ -17,9 +17,10 @@ static const char *const large_fleet_classes[] = {"Records", "Limits", "Commands
 
 START_TEST(test_in_virtual_time)
 {
+    static const char path[] =
+        "PYTHONPATH=tests/system/slow_redis:tests/stress/longlife:tests/system/real_programs";
     struct command *python = command_start(
-        (const char *[]){"env", "PYTHONPATH=tests/system/slow_redis:tests/stress/longlife",
-                         "python3", "-B", "-Wignore::ResourceWarning",
+        (const char *[]){"env", path, "python3", "-B", "-Wignore::ResourceWarning",
                          "tests/system/fleet/test_large_fleet.py", large_fleet_classes[_i], NULL});
     python->silence_ms_max = 5 * AWAIT_MS_MAX;
     command_expect_end(python);

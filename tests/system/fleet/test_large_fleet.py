@@ -11,6 +11,7 @@ from pathlib import Path
 
 from clock import DAY, HOUR, MINUTE, SECOND
 from hosts import Command, Fleet, Monitor, n_written, script_calls
+from processes import ending_descendants
 from world import STEP_MS
 
 N_HOSTS = 12  # enough to defer records
@@ -384,4 +385,5 @@ class LateRedis(FleetTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    with ending_descendants():  # a killed rlock leaves its keeper, whose clock stands still
+        unittest.main()

@@ -399,7 +399,7 @@ static void oracle_note_former_entry(struct oracle *oracle, const struct roll_ca
 {
     struct membership *membership = &roll_call->caller->at[roll_call->master];
     if (oracle->world->plan.variant == VARIANT_NO_INFO && membership->window_ms == 0) {
-        membership->is_absent = true;
+        membership->is_absent = true; /* until the current master has heard of it */
         oracle_expose_at(oracle, roll_call->caller, roll_call->master, EXCEPTION_UNKNOWN_HOLDER);
     }
 }

@@ -278,14 +278,17 @@ int script_call_send(struct op *first, reply_fn on_done)
     for (struct op *op = first; op != NULL; op = op->next) {
         op->sent_at_ms = now_ms;
         op->n_uploads = *n_uploads;
-        if (op->kind == FX_ACQUIRE || op->kind == FX_RENEW) {
-            link_note_lease(link, op->command.ttl_ms);
-        }
     }
     if (first->is_asking && link_ask(link, asking, reply_ignore, NULL) != 0) {
         return LINK_E_DOWN;
     }
-    return link_send(link, words.argc, words.argv, words.argv_len, on_done, first);
+    int r = link_send(link, words.argc, words.argv, words.argv_len, on_done, first);
+    for (const struct op *op = first; op != NULL; op = op->next) {
+        if (op->kind == FX_ACQUIRE || op->kind == FX_RENEW) {
+            link_note_lease(link, op->command.ttl_ms);
+        }
+    }
+    return r;
 }
 
 bool script_call_is_uploaded(const struct op *op)

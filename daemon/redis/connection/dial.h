@@ -59,5 +59,9 @@ void dial_start(struct dial *dial, const char *unix_path, const char *host, int 
 /* The connected stream; the caller sets its data pointer. */
 uv_stream_t *dial_stream(struct dial *dial);
 
+/* Whether closing the connected stream discards the bytes that the peer has not acknowledged. By
+ * default, the kernel keeps sending them. This has no effect on a Unix socket. */
+void dial_reset_at_close(struct dial *dial, bool resets);
+
 /* Cancels the attempt, and closes the stream. */
 void dial_end(struct dial *dial);

@@ -24,6 +24,10 @@
  *
  * Commands are answered in their order, each exactly once: by its reply, or by NULL if the
  * connection broke. A reply that fits no command, or is not valid RESP, breaks the connection.
+ *
+ * A closed connection sends nothing more, also after a crash of the daemon. Otherwise the kernel
+ * would retransmit a command for minutes, and Redis could execute it after the daemon has undone
+ * it. A command that Redis or a proxy has already received can still be executed.
  */
 
 #include "daemon/base/host_port.h"
@@ -69,6 +73,9 @@ enum { LINK_HANDSHAKE_STEPS_MAX = 15 };
  * are borrowed. Connecting begins in the first turn of the loop. */
 struct link *link_open(uv_loop_t *loop, const struct link_config *config,
                        const struct link_sinks *sinks, struct stats *stats);
+/* The daemon stops. From now on, a connection that is closed still delivers its commands, unless
+ * one of them sets a lease. */
+void link_begin_stop(struct link *link);
 /* Answers all open commands with NULL, then closes. After this, on_state is not called. The memory
  * is freed when the loop has closed the handles. Accepts NULL. */
 void link_close(struct link *link);
@@ -96,8 +103,8 @@ static inline int link_ask(struct link *link, const char **words, reply_fn on_do
     }
     return link_send(link, n, words, lens, on_done, ctx);
 }
-/* Call this with each command that sets a lease. While a short lease lasts, a late server gets no
- * extra time, because a dead connection must be noticed before the lease is at risk. */
+/* Call this after queueing a command that sets a lease. While a short lease lasts, a late server
+ * gets no extra time, because a dead connection must be noticed before the lease is at risk. */
 void link_note_lease(struct link *link, int64_t ttl_ms);
 /* Writes the commands since the last call, in one write if the socket takes it. Call this once in
  * each turn of the loop. */

@@ -380,3 +380,13 @@ int command_wait_signal(struct command *command)
     ck_assert(WIFSIGNALED(status));
     return WTERMSIG(status);
 }
+
+void command_expect_success(const char *const *argv)
+{
+    struct command *program = command_start(argv);
+    program->silence_ms_max = 5 * AWAIT_MS_MAX;
+    command_expect_end(program);
+    char *said = strdup(program->said != NULL ? program->said : "");
+    ck_assert_msg(command_wait(program) == 0, "%.3000s", said);
+    free(said);
+}

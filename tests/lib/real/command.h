@@ -62,3 +62,6 @@ void command_expect_status(struct command *shell, int status);
 int command_wait(struct command *command);
 /* The same for a program that a signal must end. Returns the signal. */
 int command_wait_signal(struct command *command);
+/* Runs a program with tests of its own, which can be silent for long. If it does not exit with 0,
+ * the test fails with its output. */
+void command_expect_success(const char *const *argv);

@@ -54,6 +54,7 @@ def find_python(modules: str) -> Optional[str]:
 class Host:
     def __init__(self, stage, name, redis_url, configuration=""):
         self._stage = stage
+        self._killed = None
         self._conf = stage.directory / f"{name}.conf"
         self.socket = str(stage.directory / f"{name}.sock")
         self.configure(redis_url, configuration)
@@ -70,7 +71,13 @@ class Host:
         self._stage.addCleanup(self._expect_no_crash, self.daemon)
 
     def _expect_no_crash(self, daemon):
-        self._stage.assertIn(daemon.poll(), [None, 0], Path(f"{self._conf}.log").read_text())
+        if daemon is not self._killed:
+            self._stage.assertIn(daemon.poll(), [None, 0], Path(f"{self._conf}.log").read_text())
+
+    def kill_daemon(self):
+        self._killed = self.daemon
+        self.daemon.kill()
+        self.daemon.wait()
 
     def await_locks(self):
         self.run("rlock run -q -w 60 --connect-wait 60 ready true")

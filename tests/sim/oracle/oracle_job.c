@@ -126,8 +126,9 @@ void oracle_note_job_call(struct oracle *oracle, const struct sim_call *executed
     if (call->kind == CALL_UNLOCK && !executed->is_orphan) {
         lease->release_late_ms = late_ms;
     }
-    /* An acquire on a closed connection can arrive after the release, and create the key again. */
-    if (call->kind == CALL_LOCK && executed->is_orphan &&
+    /* A proxy can deliver an acquire of a closed connection after the release, and so create the
+     * key again. */
+    if (plan->has_proxy && call->kind == CALL_LOCK && executed->is_orphan &&
         lease_call_verdict(call, &executed->reply) != VERDICT_TAKEN) {
         lease->release_late_ms = oracle_later(lease->release_late_ms, late_ms);
     }

@@ -361,14 +361,16 @@ static void sim_server_on_call(void *ctx)
     struct sim_conn *conn = call->conn;
     struct sim_server *server = conn->server;
     bool is_reset = conn->is_process_dead || conn->epoch != sim_server_epoch_of(server, conn->host);
-    bool is_lost = call->is_back ? conn->link == NULL : is_reset;
+    bool is_discarded = call->is_dropped && call->is_orphan && !server->world->plan.has_proxy;
+    bool is_lost = call->is_back ? conn->link == NULL : is_reset || is_discarded;
     if (is_lost) {
         if (call->is_orphan) {
             sim_server_free_call(server, call);
         }
         return; /* the end of the connection tells the host */
     }
-    if (server->paths[conn->host].cut_off_until_us > server->world->now_us) {
+    call->is_dropped = server->paths[conn->host].cut_off_until_us > server->world->now_us;
+    if (call->is_dropped) {
         world_at(server->world, &call->task, server->paths[conn->host].cut_off_until_us);
         return;
     }
@@ -404,6 +406,7 @@ void sim_server_take(struct sim_server *server, struct sim_call *call)
     int64_t at_us = server->world->now_us + sim_server_delay_us(server, conn->host);
     call->task.run = sim_server_on_call;
     call->task.ctx = call;
+    call->is_dropped = conn->in_blocked_until_us > server->world->now_us;
     conn->in_us = sim_server_later(at_us, conn->in_us, conn->in_blocked_until_us);
     world_at(server->world, &call->task, conn->in_us);
 }

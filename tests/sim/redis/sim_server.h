@@ -5,7 +5,8 @@
 /*
  * The network between the hosts and the simulated Redis: connections, calls on their way there and
  * back, and their faults. A call that was sent arrives, even if its sender has died, unless its
- * connection was killed or Redis went down before.
+ * connection was killed or Redis went down before. But without a proxy, a call whose packets are
+ * dropped ends with its connection.
  */
 
 #include "daemon/redis/connection/resp.h"
@@ -45,6 +46,7 @@ struct sim_call {
     struct task task;
     struct sim_conn *conn;
     bool is_back, is_orphan; /* the reply is on its way; nobody may wait for it */
+    bool is_dropped;         /* only a retransmission can deliver it */
     int64_t sent_at_ms;
     int64_t deadline_us; /* of a WAIT that has arrived; otherwise 0 */
     reply_fn on_reply;

@@ -3,12 +3,9 @@
 
 /* Runs each class of test_large_fleet.py as a test case. */
 
-#include "tests/lib/await.h"
 #include "tests/lib/real/command.h"
 
 #include <check.h>
-#include <stdlib.h>
-#include <string.h>
 
 Suite *test_large_fleet_suite(void);
 
@@ -19,14 +16,9 @@ START_TEST(test_in_virtual_time)
 {
     static const char path[] =
         "PYTHONPATH=tests/system/slow_redis:tests/stress/longlife:tests/system/real_programs";
-    struct command *python = command_start(
+    command_expect_success(
         (const char *[]){"env", path, "python3", "-B", "-Wignore::ResourceWarning",
                          "tests/system/fleet/test_large_fleet.py", large_fleet_classes[_i], NULL});
-    python->silence_ms_max = 5 * AWAIT_MS_MAX;
-    command_expect_end(python);
-    char *said = strdup(python->said != NULL ? python->said : "");
-    ck_assert_msg(command_wait(python) == 0, "%.3000s", said);
-    free(said);
 }
 END_TEST
 

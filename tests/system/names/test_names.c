@@ -3,14 +3,13 @@
 
 /* Runs each test of test_names.py in a network of its own, because name servers need port 53. */
 
-#include "tests/lib/await.h"
 #include "tests/lib/real/command.h"
 #include "tests/lib/real/probe.h"
 #include "tests/lib/real/redis.h"
 #include "tests/lib/skip.h"
 
+#include <check.h>
 #include <stdlib.h>
-#include <string.h>
 
 Suite *test_names_suite(void);
 
@@ -57,14 +56,9 @@ START_TEST(test_with_name_servers)
 {
     names_check_needs(names_rows[_i].is_static);
     setenv("DAEMON", names_rows[_i].is_static ? "static/rlockd" : "rlockd", 1);
-    struct command *python = command_start(
-        (const char *[]){"unshare", "--map-root-user", "--net", "python3", "-B",
-                         "tests/system/names/test_names.py", names_rows[_i].test, NULL});
-    python->silence_ms_max = 5 * AWAIT_MS_MAX;
-    command_expect_end(python);
-    char *said = strdup(python->said != NULL ? python->said : "");
-    ck_assert_msg(command_wait(python) == 0, "%.3000s", said);
-    free(said);
+    command_expect_success((const char *[]){"unshare", "--map-root-user", "--net", "python3", "-B",
+                                            "tests/system/names/test_names.py", names_rows[_i].test,
+                                            NULL});
 }
 END_TEST
 

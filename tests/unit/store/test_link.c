@@ -13,6 +13,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 /* With UV_RUN_ONCE, a stall of the test could fire the timer twice without a read in between. */
 #define STAY_UP_UNTIL(condition)                           \
@@ -309,6 +310,65 @@ START_TEST(test_up_for_a_moment)
 }
 END_TEST
 
+/* The link's socket; -1: it has none. The fake's sockets have the fake's port as their own. */
+static void find_socket(uv_handle_t *handle, void *ret_fd)
+{
+    struct sockaddr_in own = {0};
+    int len = sizeof(own);
+    if (handle->type == UV_TCP &&
+        uv_tcp_getsockname((uv_tcp_t *)handle, (struct sockaddr *)&own, &len) == 0 &&
+        ntohs(own.sin_port) != link_stage.config.port) {
+        (void)uv_fileno(handle, ret_fd);
+    }
+}
+
+static int socket_of_link(void)
+{
+    int fd = -1;
+    uv_walk(&link_stage.loop, find_socket, &fd);
+    return fd;
+}
+
+static const struct {
+    bool is_stopping, has_attempt, resets;
+} timeout_rows[] = {
+    {.is_stopping = false, .has_attempt = false, .resets = true},
+    {.is_stopping = true, .has_attempt = true, .resets = true},
+    {.is_stopping = true, .has_attempt = false, .resets = false},
+};
+
+/* tests/system/servers/test_dropped_packets.py tests what the kernel then delivers. */
+START_TEST(test_only_the_last_releases_outlast_a_timeout)
+{
+    link_stage_open_tcp();
+    link_stage_open_up();
+    int fd = dup(socket_of_link());
+    ck_assert_int_eq(link_stage_ask("PING"), 0);
+    link_note_lease(link_stage.link, 30000);
+    link_flush(link_stage.link);
+    LINK_STAGE_UNTIL(link_stage.n_replies == 1);
+    link_stage.hook = (struct link_stage_hook){.command = "RELEASE"};
+    if (timeout_rows[_i].has_attempt) {
+        link_stage.hook.command = "ATTEMPT";
+        ck_assert_int_eq(link_stage_ask("ATTEMPT"), 0);
+        link_note_lease(link_stage.link, 30000);
+    }
+    ck_assert_int_eq(link_stage_ask("RELEASE"), 0);
+    link_flush(link_stage.link);
+    if (timeout_rows[_i].is_stopping) {
+        link_begin_stop(link_stage.link);
+    }
+    link_stage.config.timeout_ms = 1;
+    link_reconfigure(link_stage.link, &link_stage.config);
+    LINK_STAGE_UNTIL(link_stage.n_nulls > 0);
+    struct linger linger = {0};
+    socklen_t len = sizeof(linger);
+    ck_assert_int_eq(getsockopt(fd, SOL_SOCKET, SO_LINGER, &linger, &len), 0);
+    ck_assert_int_eq(linger.l_onoff != 0, timeout_rows[_i].resets);
+    close(fd);
+}
+END_TEST
+
 START_TEST(test_close_answers_all)
 {
     link_stage_open_fake();
@@ -412,6 +472,8 @@ Suite *test_link_suite(void)
     tcase_add_test(tcase, test_name_is_resolved);
     tcase_add_test(tcase, test_pauses_grow);
     tcase_add_test(tcase, test_up_for_a_moment);
+    tcase_add_loop_test(tcase, test_only_the_last_releases_outlast_a_timeout, 0,
+                        sizeof(timeout_rows) / sizeof(timeout_rows[0]));
     tcase_add_test(tcase, test_close_answers_all);
     tcase_add_loop_test(tcase, test_break_inside, 0, 2);
     tcase_add_test(tcase, test_reconfigure);

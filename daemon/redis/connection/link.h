@@ -7,7 +7,8 @@
  *
  * It connects, goes through the handshake (handshake.h), and is up when all of its replies were
  * good; a replica is refused. It keeps its own deadlines. After a break it reconnects by itself,
- * with the pauses of backoff.h.
+ * with the pauses of backoff.h. If an attempt does not reach the server, the pause counts from the
+ * start of that attempt.
  *
  * connect_timeout_ms applies to each step, so that a distant or busy server can be reached: to
  * each address, and to each wait for input during the handshakes of TLS and Redis. Both handshakes
@@ -86,6 +87,10 @@ void link_reconfigure(struct link *link, const struct link_config *config);
 /* The same, but also leaves the current server at once, because of `text`, for the address in the
  * configuration. Do not call this from a callback of this link. */
 void link_move(struct link *link, const struct link_config *config, const char *text);
+
+/* The server has become reachable. If the link is down, it begins a new attempt at once, unless its
+ * present attempt has reached the server. Do not call this from a callback of this link. */
+void link_retry_now(struct link *link);
 
 /* Queues one command, which the next link_flush() sends. 0 or LINK_E_DOWN. The caller limits how
  * much is queued. on_done is called from the loop and from link_close(), never from inside

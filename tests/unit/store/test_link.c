@@ -7,7 +7,9 @@
  */
 
 #include "daemon/base/clock.h"
+#include "tests/lib/await.h"
 #include "tests/lib/fixtures/link_stage.h"
+#include "tests/lib/port.h"
 #include "tests/lib/skip.h"
 
 #include <poll.h>
@@ -329,6 +331,56 @@ static int socket_of_link(void)
     return fd;
 }
 
+/* Points the link to a port that drops packets, because its queue of connections is full. */
+static void use_silent_port(void)
+{
+    link_stage.config.unix_path = NULL;
+    link_stage.config.host = "127.0.0.1";
+    link_stage.config.port = port_reserve();
+    struct sockaddr_in address = {.sin_family = AF_INET,
+                                  .sin_addr.s_addr = htonl(INADDR_LOOPBACK),
+                                  .sin_port = htons((uint16_t)link_stage.config.port)};
+    int listener = socket(AF_INET, SOCK_STREAM, 0), filler = socket(AF_INET, SOCK_STREAM, 0);
+    ck_assert_int_eq(setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
+    ck_assert_int_eq(bind(listener, (struct sockaddr *)&address, sizeof(address)), 0);
+    ck_assert_int_eq(listen(listener, 0), 0);
+    ck_assert_int_eq(connect(filler, (struct sockaddr *)&address, sizeof(address)), 0);
+}
+
+/* Otherwise the daemon would need longer than reconnect_max to find that the network is back. */
+START_TEST(test_a_silent_attempt_counts_as_pause)
+{
+    use_silent_port();
+    link_stage.config.connect_timeout_ms = 300;
+    link_stage.config.reconnect_min_ms = link_stage.config.reconnect_max_ms = 200;
+    link_stage_open_link();
+    LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_DOWN);
+    link_stage.config.connect_timeout_ms = 2 * AWAIT_MS_MAX;
+    link_reconfigure(link_stage.link, &link_stage.config);
+    for (int turn = 0; turn < 3; turn++) { /* the old socket closes, and the timer fires */
+        (void)uv_run(&link_stage.loop, UV_RUN_NOWAIT);
+    }
+    ck_assert_int_ge(socket_of_link(), 0);
+}
+END_TEST
+
+START_TEST(test_retry_now_ends_a_silent_attempt)
+{
+    const struct link_config of_fake = link_stage.config;
+    link_stage_open_link();
+    LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_DOWN);
+    use_silent_port();
+    link_reconfigure(link_stage.link, &link_stage.config);
+    while (socket_of_link() < 0) {
+        (void)uv_run(&link_stage.loop, UV_RUN_NOWAIT);
+    }
+    link_stage_open_fake();
+    link_reconfigure(link_stage.link, &of_fake);
+    link_retry_now(link_stage.link);
+    LINK_STAGE_UNTIL(link_stage.state == LINK_STATE_UP);
+}
+END_TEST
+
 static const struct {
     bool is_stopping, has_attempt, resets;
 } timeout_rows[] = {
@@ -472,6 +524,8 @@ Suite *test_link_suite(void)
     tcase_add_test(tcase, test_name_is_resolved);
     tcase_add_test(tcase, test_pauses_grow);
     tcase_add_test(tcase, test_up_for_a_moment);
+    tcase_add_test(tcase, test_a_silent_attempt_counts_as_pause);
+    tcase_add_test(tcase, test_retry_now_ends_a_silent_attempt);
     tcase_add_loop_test(tcase, test_only_the_last_releases_outlast_a_timeout, 0,
                         sizeof(timeout_rows) / sizeof(timeout_rows[0]));
     tcase_add_test(tcase, test_close_answers_all);

@@ -131,6 +131,22 @@ START_TEST(test_one_breaks)
 }
 END_TEST
 
+/* Renewals wait a moment for the subscription (daemon/survive/twin.h). */
+START_TEST(test_the_subscription_follows_at_once)
+{
+    const struct link_config with_short_pauses = link_stage.config;
+    fake_redis_close(link_stage.fake);
+    link_stage.fake = NULL;
+    world.config.link.reconnect_min_ms = world.config.link.reconnect_max_ms = 3600000;
+    open_server();
+    const struct endpoint *endpoint = server_endpoint(world.server, 0);
+    LINK_STAGE_UNTIL(world.state == LINK_STATE_DOWN && endpoint->deaf_reason[0] != '\0');
+    link_stage_open_fake();
+    link_reconfigure(endpoint->link, &with_short_pauses);
+    LINK_STAGE_UNTIL(world.n_subscribed == 1);
+}
+END_TEST
+
 /* Either connection hangs without being closed: this is noticed. */
 START_TEST(test_one_is_dead)
 {
@@ -219,6 +235,7 @@ Suite *test_server_suite(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, test_both);
     tcase_add_loop_test(tcase, test_one_breaks, 0, 2);
+    tcase_add_test(tcase, test_the_subscription_follows_at_once);
     tcase_add_loop_test(tcase, test_one_is_dead, 0, 2);
     tcase_add_test(tcase, test_reconfigure);
     tcase_add_test(tcase, test_other_server);

@@ -31,6 +31,7 @@
  *     rest         a key stays locked for at_least_ms, and for rest_after_loss
  *     jobs         a job waits out an outage or a leftover; its key expires with its period
  *     stall        a probe gets an unused key within the longest stall that the manual states
+ *     roll call    no replica answers one, even if it accepts writes
  *     window       a window narrows when it is unused, but never below the validity of a lock
  *     needless     no lock expires whose daemon could reach its master in the last third of the ttl
  *     progress     when faults have ended, all waiting clients are served, soon

@@ -70,6 +70,9 @@ void oracle_executed(struct oracle *oracle, const struct sim_call *executed)
         oracle->host_gone_at_us = oracle->world->now_us;
     }
     if (oracle_read_roll_call(oracle, executed, &roll_call)) {
+        if (oracle->world->server->readonly_until_us > oracle->world->now_us) {
+            world_judge(oracle->world, "roll call: a replica has answered host %d", sender->idx);
+        }
         oracle_note_roll_call(oracle, executed, &roll_call);
         oracle_follow_recovery(oracle, &roll_call);
         return;

@@ -512,8 +512,10 @@ static void model_info_replication(struct redis_model *model)
         replicas = "connected_slaves:1\r\n"
                    "slave0:ip=127.0.0.1,port=6380,state=online,offset=0,lag=0\r\n";
     }
-    snprintf(text, sizeof(text), "%smaster_replid:%040" PRIx64 "\r\nmaster_replid2:%040d\r\n",
-             replicas, replid, identity->was_replica);
+    snprintf(text, sizeof(text),
+             "# Replication\r\nrole:%s\r\n%smaster_replid:%040" PRIx64
+             "\r\nmaster_replid2:%040d\r\n",
+             model->is_replica ? "slave" : "master", replicas, replid, identity->was_replica);
     model_say(model, RESP_TEXT, text);
 }
 
@@ -624,7 +626,8 @@ void model_run(struct redis_model *model, const struct model_call *call, bool is
                !model->is_local(model->is_local_ctx, call->argv[1], call->argv_len[1])) {
         model_say(model, RESP_ERROR,
                   "ERR Script attempted to access a non local key in a cluster node");
-    } else if ((command->flags & MODEL_WRITES) != 0 && model->is_replica) {
+    } else if ((command->flags & MODEL_WRITES) != 0 && model->is_replica &&
+               !model->quirks.is_replica_writable) {
         model_say(model, RESP_ERROR, "READONLY You can't write against a read only replica.");
     } else {
         command->run(model, call);

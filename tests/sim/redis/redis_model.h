@@ -86,6 +86,7 @@ struct model_quirks {
     bool needs_declared_keys; /* a script fails if it accesses a key that is not in KEYS */
     bool hides_info;          /* scripts cannot call INFO */
     bool has_constant_replid;
+    bool is_replica_writable; /* replica-read-only no */
     /* The keys of a script must share a slot, and the script finds no key of another slot. */
     bool is_sharded;
     bool has_pattern_subscriber; /* PUBLISH counts it for every channel; PUBSUB does not */
@@ -93,7 +94,7 @@ struct model_quirks {
 struct model_quirks *redis_model_quirks(struct redis_model *model);
 
 void redis_model_set_clock(struct redis_model *model, int64_t wall_us);
-/* refuses writes, and shows all keys */
+/* A replica shows all keys, and usually refuses writes. */
 void redis_model_set_replica(struct redis_model *model, bool is_replica);
 /* Commands do not see this key until the next call; NULL: no key is hidden. Borrowed. */
 void redis_model_hide(struct redis_model *model, const char *key, size_t len);

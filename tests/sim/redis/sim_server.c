@@ -80,6 +80,7 @@ static void sim_server_reset_model(struct redis_model *model, struct audience *a
         .needs_declared_keys = variant == VARIANT_DECLARED_KEYS,
         .hides_info = variant == VARIANT_NO_INFO,
         .has_constant_replid = variant == VARIANT_CONSTANT_REPLID,
+        .is_replica_writable = world->plan.is_replica_writable,
         .is_sharded = variant == VARIANT_SHARDED,
         .has_pattern_subscriber = world->plan.has_pattern_subscriber,
     };

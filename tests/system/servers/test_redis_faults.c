@@ -407,6 +407,21 @@ START_TEST(test_replica_is_refused)
 }
 END_TEST
 
+/* Such a replica accepts every write, so only the next roll call reveals it. */
+START_TEST(test_writable_replica_is_refused)
+{
+    probe_do(scene.probe, "CONFIG SET replica-read-only no");
+    probe_do(scene.probe, "REPLICAOF 127.0.0.1 %d", port_reserve());
+    scene_pace_clock();
+    scene_pass_ms(10000);
+    AWAIT(rlockd_log_has(scene.rlockd, "Redis has become a replica"));
+    faults_expect_unavailable("k", "replica");
+    ck_assert(!probe_has(scene.probe, "k"));
+    probe_do(scene.probe, "REPLICAOF NO ONE");
+    client_lock(scene_client(), "k");
+}
+END_TEST
+
 static bool faults_is_busy(void)
 {
     redisReply *reply = redisCommand(scene.probe, "EXISTS k");
@@ -479,6 +494,7 @@ Suite *test_redis_faults_suite(void)
     tcase_add_test(tcase, test_password_file_is_replaced);
     tcase_add_test(tcase, test_password_is_reloaded);
     tcase_add_test(tcase, test_replica_is_refused);
+    tcase_add_test(tcase, test_writable_replica_is_refused);
     tcase_add_test(tcase, test_busy);
     tcase_add_test(tcase, test_evicting_redis_when_strict);
     return suite;

@@ -50,6 +50,7 @@ struct job_set {
     unsigned n_failures;      /* since the last successful write */
     int64_t retry_at_ms;      /* when the pause after a failure ends */
     struct backoff backoff;   /* for these pauses */
+    int64_t awaited_until_ms; /* other hosts might wait for the record of a run until then */
     int64_t deferred_at_ms;   /* when the next deferred jobs are written; 0: not planned yet */
     int64_t recovery_version; /* of the table's master, at the last roll call */
     int64_t reported_version; /* of the last recovery in which this daemon has reported */

@@ -27,6 +27,7 @@ enum {
     JOB_WRITER_CHECK_MS_MIN = 30000, /* between two writes of an unchanged, essential job */
     JOB_WRITER_RETRY_MS_MIN = 1000,
     JOB_WRITER_RETRY_MS_MAX = 8000,
+    JOB_WRITER_AWAITED_MS = 90000, /* how long other hosts can retry a job before they skip it */
     JOB_WRITER_PAUSE_MS_PER_HOST = 100, /* the longest pause between two deferred batches */
 };
 
@@ -73,7 +74,8 @@ static void job_writer_pause_after_failure(struct client_context *context, const
                     "jobs: Redis refuses the records of jobs, so they will be written later: %s",
                     error);
     }
-    if (jobs->n_failures == 0) {
+    /* A refusal costs Redis little, unlike a write that it does not answer in time. */
+    if (jobs->n_failures == 0 || (error != NULL && now_ms < jobs->awaited_until_ms)) {
         backoff_init(&jobs->backoff, JOB_WRITER_RETRY_MS_MIN, JOB_WRITER_RETRY_MS_MAX);
     }
     if (jobs->retry_at_ms <= now_ms) { /* writes that fail together count once */
@@ -161,6 +163,12 @@ static void job_writer_flush_deferred(struct client_context *context)
     if (jobs->queues[JOB_QUEUE_DEFERRED] != NULL) {
         jobs->deferred_at_ms = now_ms + longest_ms - backoff_random(longest_ms / 2);
     }
+}
+
+void job_writer_on_run(struct job_set *jobs)
+{
+    jobs->retry_at_ms = 0;
+    jobs->awaited_until_ms = clock_now_ms() + JOB_WRITER_AWAITED_MS;
 }
 
 void job_writer_flush(struct client_context *context)

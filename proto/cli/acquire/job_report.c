@@ -111,9 +111,11 @@ void job_report_failed_start(const struct args *args, int exit_status)
     if (is_running || (code != 0 && code != RLOCK_E_UNAVAILABLE)) {
         return;
     }
-    /* This is a second call, because a daemon before 0.7.0 refuses it. */
+    /* The job is not due if a run has begun in this period, or within its --at-least. */
     json_int_t elapsed_ms =
-        clock_now_ms() - schedule.period.begin_ms + schedule_slack_ms(&schedule);
+        clock_later(clock_now_ms() - schedule.period.begin_ms, args->at_least_ms) +
+        schedule_slack_ms(&schedule);
+    /* This is a second call, because a daemon before 0.7.0 refuses it. */
     (void)job_report_try_delivery("job",
                                   json_pack("{s:s, s:i, s:I}", "key", report.key, "exit_status",
                                             exit_status, "elapsed_ms", elapsed_ms));

@@ -457,6 +457,21 @@ START_TEST(test_failed_start_does_not_hide_a_running_job)
 }
 END_TEST
 
+/* The cooldown outlasts the period, so the job is due only every other day. */
+START_TEST(test_failed_start_counts_only_if_the_job_is_due)
+{
+    static const char missing[] = "rlock run " MONITORED " --at-least 47h job ./missing";
+    const struct rlockd *host = _i == 0 ? first : second;
+    job_finish(job_start(first, MONITORED " --at-least 47h", "job"), 0);
+    pass_hours(24);
+    job_expect_end(job_start_line(host, missing), 127, "*");
+    ck_assert_str_eq(job_state(host, "job"), "ok");
+    pass_hours(24);
+    job_expect_end(job_start_line(host, missing), 127, "*");
+    job_await_state(first, "job", "failed");
+}
+END_TEST
+
 START_TEST(test_failed_start_explains_no_skip)
 {
     struct client *holder = scene_client();
@@ -515,6 +530,7 @@ Suite *test_rlock_endings_suite(void)
     tcase_add_checked_fixture(tcase, endings_open, endings_close);
     tcase_add_loop_test(tcase, test_failed_start_counts_until_the_next_run, 0, 2);
     tcase_add_loop_test(tcase, test_failed_start_does_not_hide_a_running_job, 0, 4);
+    tcase_add_loop_test(tcase, test_failed_start_counts_only_if_the_job_is_due, 0, 2);
     tcase_add_test(tcase, test_failed_start_explains_no_skip);
     tcase_add_loop_test(tcase, test_failed_start_counts_after_the_job_was_forgotten, 0, 2);
     tcase_add_loop_test(tcase, test_bad_program_does_not_use_up_the_period, 0, COUNT(programs));

@@ -423,6 +423,9 @@ START_TEST(test_other_zone_of_a_program_is_logged_once)
     expect_skip(ask(first, terms));
     ck_assert_int_eq(rlockd_log_count(first->rlockd, "another time zone"),
                      client_zones[_i].n_warnings);
+    /* The daemon does not know the zone of the program's scheduler. */
+    ck_assert_int_eq(rlockd_log_count(first->rlockd, "harmless if its scheduler has the daemon's"),
+                     client_zones[_i].n_warnings);
 }
 END_TEST
 

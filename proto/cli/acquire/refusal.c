@@ -232,11 +232,12 @@ int64_t refusal_inspect(struct refusal_wait *wait, const struct args *args, stru
     return wait->inspect_at_ms;
 }
 
-/* Prints the holder if that is due, and plans the next `inspect`. `lock` is NULL after an error. */
+/* Prints the holder if that is due, and plans the next `inspect`. The reply to the last one is
+ * either `lock` or `error`. */
 static void refusal_print_holder(struct refusal_wait *wait, const struct args *args,
-                                 const json_t *lock)
+                                 const json_t *lock, const struct rlock_error *error)
 {
-    char who[TEXT_HOLDER_CAP] = "whose holder is unknown because Redis cannot be asked";
+    char who[TEXT_HOLDER_CAP] = "whose holder is unknown";
     char time[REPLY_BOUND_CAP] = "";
     const json_t *stall = json_object_get(lock, "stall");
     if (stall != NULL && reply_count_holders(lock) == 0) {
@@ -246,6 +247,9 @@ static void refusal_print_holder(struct refusal_wait *wait, const struct args *a
     } else if (lock != NULL) {
         (void)reply_who(lock, who);
         (void)reply_for_how_long(lock, time);
+    } else if (error != NULL) {
+        snprintf(who, sizeof(who), "whose holder is unknown: %.*s", TEXT_HOLDER_CAP - 32,
+                 error->last_error[0] != '\0' ? error->last_error : error->message);
     }
     int64_t now_ms = clock_now_ms();
     if (strcmp(wait->printed, who) != 0 || now_ms >= wait->print_at_ms) {
@@ -278,7 +282,7 @@ void refusal_on_event(struct refusal_wait *wait, const struct args *args,
         wait->key_index = (wait->key_index + 1) % n_keys;
         wait->inspect_at_ms = clock_now_ms() + REFUSAL_INSPECT_MS;
     } else {
-        refusal_print_holder(wait, args, lock);
+        refusal_print_holder(wait, args, lock, event->error);
     }
     json_decref(lock);
 }

@@ -367,6 +367,21 @@ START_TEST(test_denied_key)
 }
 END_TEST
 
+START_TEST(test_waiter_names_why_redis_is_unusable)
+{
+    (void)client_lock(contest_rival(), "p/a");
+    contest_stop_daemon(SIGTERM);
+    probe_do(scene.probe, "CONFIG SET requirepass secret");
+    rlockd_spawn(scene.rlockd, NULL);
+    AWAIT(rlockd_log_has(scene.rlockd, "redis: cannot use Redis"));
+    struct command *waiter = start(&ways[_i], "-w 30m");
+    (void)contest_expect_line(waiter, "rlock: waiting for p*cannot use Redis at *(NOAUTH *");
+    probe_do(scene.probe, "CONFIG SET requirepass %s", "");
+    contest_resume_daemon();
+    expect_working_lock(&ways[_i], waiter);
+}
+END_TEST
+
 START_TEST(test_long_ttl_is_refused_without_a_wait)
 {
     contest_configure("[acl]\nallow = * p/* max_ttl=10s\n");
@@ -402,6 +417,7 @@ Suite *test_rlock_acquire_suite(void)
     tcase = contest_case(suite, "reports");
     tcase_add_loop_test(tcase, test_restart_repeats_no_report, 0, N_WAYS);
     tcase_add_loop_test(tcase, test_crash_loses_no_report, 0, N_WAYS);
+    tcase_add_loop_test(tcase, test_waiter_names_why_redis_is_unusable, 0, N_WAYS);
 
     tcase = contest_case(suite, "time_limits");
     tcase_add_loop_test(tcase, test_wait_counts_from_the_start, 0, N_WAYS);

@@ -269,6 +269,10 @@ END_TEST
 #define WHO "must be a user, a uid, @group, @gid or *"
 #define RULE "must be WHO KEYS [max_ttl=60s] [max_locks=100], in this order"
 
+#define TO_PASSWORD                                                                            \
+    "; write the password of Redis into a file, and name that file in [redis] password_file; " \
+    "the service uses /etc/rlockd/rlockd.password by default"
+
 #define NINES "99999999999999999999999999999999999999999999999999"
 static const struct fault {
     const char *text, *sentence;
@@ -298,6 +302,14 @@ static const struct fault {
     {"[acl]\nallow = root a max_locks =\n",
      "2: [acl] allow: max_locks must be a whole number from 1 to 10000000"},
     {"[redis]\ntimeuot = 1s\n", "2: [redis] timeuot: there is no such option"},
+    {"[redis]\npassword = s3cret\n", "2: [redis] password: there is no such option" TO_PASSWORD},
+    {"[redis]\nrequirepass = s3cret\n",
+     "2: [redis] requirepass: there is no such option" TO_PASSWORD},
+    {"[redis]\nAuth = s3cret\n", "2: [redis] Auth: there is no such option" TO_PASSWORD},
+    {"password = s3cret\n", "1: password: must come after a [section]" TO_PASSWORD},
+    {"[sentinel]\npassword = s3cret\n",
+     "2: [sentinel] password: there is no such option; write the password of the Sentinels into a "
+     "file, and name that file in [sentinel] password_file"},
     {"[redis]\nttl = 1s\n", "2: [redis] ttl: there is no such option here: it belongs in [lease]"},
     {"[redis]\na\033[31m\u00e9 = 1s\n", "2: [redis] a\\x1b[31m\\xc3\\xa9: there is no such option"},
     {"timeout = 1s\n", "1: timeout: must come after a [section]: it belongs in [redis]"},

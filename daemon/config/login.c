@@ -209,11 +209,10 @@ static bool login_find_credential(const struct config_reading *reading, char ret
     return access(ret, F_OK) == 0;
 }
 
-/* Like secret_read(), but a missing or empty file is no fault, and leaves *ret as it is. */
+/* Like secret_read_default(), but a missing or empty file is no fault, and leaves *ret NULL. */
 static const char *login_read_default(struct config_reading *reading, const char *path, char **ret)
 {
     struct service_file file = {.view = SERVICE_SAME};
-    struct stat st;
     const char *fault = NULL;
     if (reading->service != NULL) {
         file = service_locate(reading->service, path);
@@ -221,14 +220,14 @@ static const char *login_read_default(struct config_reading *reading, const char
     if (file.view == SERVICE_UNKNOWN) {
         *ret = login_make_placeholder();
     } else if (file.view == SERVICE_COPY) {
-        fault = file.fd >= 0 ? secret_read_fd(file.fd, ret) : NULL;
+        fault = file.fd >= 0 ? secret_read_default_fd(file.fd, ret) : NULL;
         login_check_readers(reading, file.origin, LOGIN_FOR_ROOT);
         if (fault == secret_empty && file.hides_fallback) {
             config_warn((struct config_place){.path = file.origin},
                         "remove this empty file, because it hides the password that the unit sets");
         }
-    } else if (stat(path, &st) == 0 && st.st_size > 0) {
-        fault = secret_read(path, ret);
+    } else {
+        fault = secret_read_default(path, ret);
     }
     return fault != secret_empty ? fault : NULL;
 }
@@ -250,16 +249,7 @@ static char *login_load_default(struct config_reading *reading, const char *path
         config_advise(reading, place, "is not used; the path of a password %s", fault);
         return NULL;
     }
-    size_t len = password != NULL ? strlen(password) : 0;
-    /* A mounted file is read again for each connection, and must then give the same password. */
-    while (!is_mounted && len > 0 && (password[len - 1] == '\n' || password[len - 1] == '\r')) {
-        password[--len] = '\0';
-    }
-    if (len == 0) {
-        free(password);
-        return NULL;
-    }
-    const char *slip = login_find_slip(password);
+    const char *slip = password != NULL ? login_find_slip(password) : NULL;
     if (slip != NULL) {
         config_advise(reading, place, "the password %s", slip);
     }

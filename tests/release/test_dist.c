@@ -37,12 +37,7 @@ static void dist_need_system(void)
 
 static void dist_check(const char *line)
 {
-    struct command *command = command_start((const char *[]){"sh", "-euc", line, NULL});
-    command->silence_ms_max = 5 * AWAIT_MS_MAX;
-    command_expect_end(command);
-    char *said = strdup(command->said != NULL ? command->said : "");
-    ck_assert_msg(command_wait(command) == 0, "%.3000s", said);
-    free(said);
+    command_expect_success((const char *[]){"sh", "-euc", line, NULL});
 }
 
 /* The test's name server needs port 53, so it gets a network of its own. */

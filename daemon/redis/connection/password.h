@@ -16,6 +16,7 @@ struct password {
     char *text;       /* NULL: none */
     char *path;       /* NULL: the password is not from a file */
     bool is_kept;     /* the file could not be read the last time */
+    bool is_default;  /* no option names the file; see secret_read_default() */
     bool is_optional; /* a server that refuses the password, but requires none, is still used */
 };
 

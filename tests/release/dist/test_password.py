@@ -187,6 +187,22 @@ class Password(SystemStage):
         self.assertNotIn("password_file", self.log())
         self.assertEqual(self.doctor("pending_reload"), "")
 
+    def test_mounted_password_is_read_like_the_default_file(self):
+        self.prepare_pod()
+        for text, mode in [("", 440), ("", 644), ("\n", 440), ("\r\n\r\n", 440)]:
+            self.write_mounted(text, mode=mode)
+            self.assertEqual(self.check(IN_CONTAINER), OK)
+            self.restart(IN_CONTAINER)
+            self.expect_locks()
+            self.assertNotIn("password", self.log())
+        self.redis("config set requirepass s3cret")
+        for text in ["s3cret\n\n", "\ufeffs3cret\r\n\r\n"]:
+            self.write_mounted(text)
+            self.assertEqual(self.check(IN_CONTAINER), OK)
+            self.restart(IN_CONTAINER)
+            self.expect_locks()
+            self.assertEqual(self.doctor("new_password"), "")
+
     def test_mounted_password_can_precede_that_of_redis(self):
         self.prepare_pod()
         self.write_mounted("s3cret")
@@ -217,7 +233,7 @@ class Password(SystemStage):
             self.write(LOCAL, URL + setting)
             self.assertIn(cause, self.check(IN_CONTAINER, status=1))
         for text, group, mode, cause in [
-            ("s3cret\n\n", "pod", 440, "blank line"),
+            ("s3cret \n", "pod", 440, "white space"),
             ("s3cret", "pod", 644, "defaultMode"),
             ("s3cret", "root", 440, "fsGroup"),
         ]:
@@ -226,7 +242,7 @@ class Password(SystemStage):
             self.assertIn(cause, self.check(IN_CONTAINER))
             self.assertEqual(self.check(), OK, "a machine has no such default")
             self.write(LOCAL, f"{URL}\npassword_file = /{MOUNTED}")
-            self.assertIn(cause, self.check(IN_CONTAINER, status=int(cause != "blank line")))
+            self.assertIn(cause, self.check(IN_CONTAINER, status=int(cause != "white space")))
 
     def test_group_of_a_pod_is_private_unless_clients_have_it(self):
         self.prepare_pod()

@@ -59,7 +59,7 @@ struct survey_call {
 
 struct survey_question {
     const char *words[5]; /* of the command, and NULL */
-    bool has_key;         /* the second word is the name of a key */
+    size_t key_at;        /* the index of the word that is the name of a key; 0: none */
     bool has_database;    /* the fourth word is the number of the database */
     bool has_prefix;      /* the fourth word is the prefix of the locks */
     bool takes_errors;    /* take() also gets an error reply */
@@ -254,6 +254,17 @@ static void survey_take_permissions(const struct survey_call *call, const struct
     }
 }
 
+/* An error of the whole call says nothing about its commands. Other questions need EVAL, too. */
+static void survey_take_trial(const struct survey_call *call, const struct resp_value *value)
+{
+    struct survey_master *master = call->master;
+    if (value->kind == RESP_LIST && value->n_items == 2 && value->items[0].kind == RESP_TEXT &&
+        value->items[1].kind == RESP_TEXT) {
+        (void)text_reason(value->items[0].text, master->failed_commands);
+        (void)text_reason(value->items[1].text, master->trial_error);
+    }
+}
+
 /* A command that the handshake could not use is reported only if Redis still refuses it. */
 static void survey_take_repetition(const struct survey_call *call, const struct resp_value *value)
 {
@@ -418,9 +429,9 @@ static void survey_ask_cluster_timeouts(struct surveyor *surveyor,
 /* --- commands --------------------------------------------------------------------------------- */
 
 static const struct survey_question survey_recovery = {
-    .words = {"GET", KEY_NAMES_RECOVERY}, .has_key = true, .take = survey_take_recovery};
+    .words = {"GET", KEY_NAMES_RECOVERY}, .key_at = 1, .take = survey_take_recovery};
 static const struct survey_question survey_hosts = {
-    .words = {"ZRANGE", KEY_NAMES_HOSTS, "0", "-1"}, .has_key = true, .take = survey_take_hosts};
+    .words = {"ZRANGE", KEY_NAMES_HOSTS, "0", "-1"}, .key_at = 1, .take = survey_take_hosts};
 static const struct survey_question survey_channels = {
     .words = {"PUBSUB", "CHANNELS", KEY_NAMES_CHANNEL "*"}, .take = survey_take_channels};
 static const struct survey_question survey_memory = {.words = {"INFO", "memory"},
@@ -440,6 +451,11 @@ static const struct survey_question survey_permissions = {
     .has_prefix = true,
     .takes_errors = true,
     .take = survey_take_permissions};
+static const struct survey_question survey_trial = {
+    .words = {"EVAL", script_trial, "1", KEY_NAMES_CHECK},
+    .key_at = 3,
+    .takes_errors = true,
+    .take = survey_take_trial};
 /* What the last roll call has found can be out of date. */
 static const struct survey_question survey_script_info = {
     .words = {"EVAL", "return (string.find(redis.call('INFO', 'replication'), 'master_replid:'))",
@@ -466,9 +482,9 @@ static void survey_ask(struct surveyor *surveyor, struct survey_master *master,
     if (asked.has_prefix) {
         asked.words[3] = surveyor->config->prefix;
     }
-    if (asked.has_key) {
-        roll_call_name(endpoint, asked.words[1], key);
-        asked.words[1] = key;
+    if (asked.key_at != 0) {
+        roll_call_name(endpoint, asked.words[asked.key_at], key);
+        asked.words[asked.key_at] = key;
     }
     struct survey_call *call = alloc_bytes(sizeof(*call));
     *call = (struct survey_call){
@@ -509,6 +525,7 @@ static void survey_ask_master(struct surveyor *surveyor, struct survey_master *m
     }
     survey_ask(surveyor, master, endpoint, &survey_memory);
     survey_ask(surveyor, master, endpoint, &survey_permissions);
+    survey_ask(surveyor, master, endpoint, &survey_trial);
     if (endpoint->hides_info) {
         survey_ask(surveyor, master, endpoint, &survey_script_info);
     }

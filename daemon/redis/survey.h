@@ -44,8 +44,10 @@ struct survey_master {
     /* The missing permissions, as lua/permissions.lua names them, if it could check them. */
     bool knows_permissions;
     char lacks[SURVEY_LACKS_CAP];
+    char failed_commands[TEXT_REASON_CAP]; /* of lua/trial.lua, printable; "": none */
     /* Printable errors; "": there is none. */
     char refusals[TEXT_REASON_CAP];        /* the replies to the survey, separated by newlines */
+    char trial_error[TEXT_REASON_CAP];     /* of the first of `failed_commands` */
     char roll_call_error[TEXT_REASON_CAP]; /* of the last roll call */
     char deaf_reason[TEXT_REASON_CAP];     /* of the connection for messages */
 };

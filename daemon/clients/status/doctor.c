@@ -237,6 +237,8 @@ static void doctor_print_master(struct buf *out, const struct survey_master *mas
     }
     print_buf_close(out, &print);
     doctor_print_text(out, "refusals", master->refusals);
+    doctor_print_text(out, "failed_commands", master->failed_commands);
+    doctor_print_text(out, "trial_error", master->trial_error);
     doctor_print_text(out, "roll_call_error", master->roll_call_error);
     doctor_print_text(out, "deaf_reason", master->deaf_reason);
 }

@@ -25,7 +25,7 @@
 /* The records of scheduled jobs. A tag and the prefix of the locks follow. */
 #define KEY_NAMES_JOBS KEY_NAMES_OWN "jobs"
 
-/* A key that never exists, with which health.h checks whether Redis accepts writes. */
+/* A key that never exists, with which health.h and lua/trial.lua try commands. */
 #define KEY_NAMES_CHECK KEY_NAMES_OWN "check"
 
 enum { KEY_NAMES_UUID_LEN = 36, KEY_NAMES_FENCES_CAP = 32 };

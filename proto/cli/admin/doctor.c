@@ -5,8 +5,7 @@
  * `rlock doctor`: prints which hosts share this host's locks, and the remedy for each problem.
  *
  * The daemon reports the facts (daemon/clients/status/doctor.h), and the command judges them
- * (doctor_state.h). It also acquires a lock as a test, because Redis might allow only some
- * commands.
+ * (doctor_state.h).
  */
 
 #include "proto/cli/admin/doctor_causes.h"
@@ -15,6 +14,7 @@
 #include "proto/cli/admin/doctor_pending.h"
 #include "proto/cli/admin/doctor_permissions.h"
 #include "proto/cli/admin/doctor_redis.h"
+#include "proto/cli/admin/doctor_trial.h"
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
@@ -23,7 +23,6 @@
 #include "proto/cli/query/query.h"
 #include "proto/cli/query/remedy.h"
 #include "proto/cli/query/reply.h"
-#include "proto/cli/query/stall.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -36,9 +35,6 @@ enum {
     DOCTOR_CONNECT_MS = 5000,
     DOCTOR_REDIS_MS = 3000, /* until the daemon must have connected to Redis */
     DOCTOR_PAUSE_MS = 50,
-    DOCTOR_STALL_MS = 1500,    /* a shorter stall is not reported */
-    DOCTOR_HARMLESS_MS = 3000, /* a stall that ends within this time is no finding */
-    DOCTOR_LOCK_MS = DOCTOR_HARMLESS_MS + 1000,
 };
 
 /* --- the daemon ------------------------------------------------------------------------------- */
@@ -82,88 +78,6 @@ static void doctor_judge_files(struct doctor *doctor)
         doctor_remedy(doctor, "correct that, unless you intend it");
         doctor_causes_advise_restart(doctor, "then");
     }
-}
-
-/* --- new locks -------------------------------------------------------------------------------- */
-
-/* No lock is attempted while Redis rejects the roll call, so that request only times out. Not
- * every roll call uses every command, so the latest one might have succeeded. */
-static void doctor_report_lock_failure(struct doctor *doctor, const char *error)
-{
-    const json_t *master;
-    for (size_t i = 0; (master = doctor_facts_master(doctor->facts, i)) != NULL; i++) {
-        if (reply_text(master, "roll_call_error")[0] != '\0') {
-            error = reply_text(master, "roll_call_error");
-            break;
-        }
-    }
-    if (strstr(error, "no answer from Redis in time") != NULL &&
-        doctor_permissions_lacks_essential(doctor)) {
-        doctor_problem(doctor, "lock_failed", "no lock can be acquired: Redis denies a command");
-        doctor_permissions_advise(doctor, NULL, "");
-        return;
-    }
-    doctor_problem(doctor, "lock_failed", "no lock can be acquired: %s", error);
-    doctor_causes_advise(doctor, master, error);
-}
-
-/* An error of Redis is no failure of the daemon. */
-static int doctor_try_unlock(struct query *query, struct doctor *doctor)
-{
-    int code = query_ask(query, "unlock", "rlock-doctor");
-    const char *error = query->error.last_error;
-    if (code <= 0 || error[0] == '\0') {
-        return code;
-    }
-    doctor_problem(doctor, "lock_failed", "a lock cannot be released: %s", error);
-    doctor_causes_advise(doctor, NULL, error);
-    return 0;
-}
-
-/* Acquires and releases a lock. If the rules of [acl] deny this user the key, the test has no
- * result. */
-static int doctor_try_lock(struct query *query, struct doctor *doctor)
-{
-    int code = query_call(
-        query, "lock", json_pack("{s:s, s:i}", "key", "rlock-doctor", "wait_ms", DOCTOR_LOCK_MS));
-    const struct rlock_error error = query->error;
-    if (code == 0) {
-        return doctor_try_unlock(query, doctor);
-    }
-    if (error.last_error[0] != '\0') {
-        doctor_report_lock_failure(doctor, error.last_error);
-    } else if (code == RLOCK_E_LIMIT) {
-        findings_add(&doctor->findings, FINDINGS_NOTE, "lock_untested", "cannot test a lock: %s",
-                     error.message);
-    }
-    return code > 0 ? 0 : code;
-}
-
-/* Reports a stall, and tests a lock unless the stall can outlast the test. */
-static int doctor_judge_new_locks(struct query *query, struct doctor *doctor)
-{
-    const json_t *stall = NULL;
-    char text[TEXT_HOLDER_CAP];
-    int code = stall_ask(query, DOCTOR_STALL_MS, &stall);
-    if (code != 0) {
-        return code;
-    }
-    if (stall == NULL) {
-        return doctor_try_lock(query, doctor);
-    }
-    if (reply_int(stall, "remaining_ms", 0) <= DOCTOR_HARMLESS_MS) {
-        findings_add(&doctor->findings, FINDINGS_STALL, "short_stall", "%s",
-                     reply_stall(stall, text));
-        return doctor_try_lock(query, doctor);
-    }
-    doctor_problem(doctor, "long_stall", "%s", reply_stall(stall, text));
-    if (strcmp(reply_text(stall, "reason"), "replica") == 0) {
-        doctor_remedy(doctor, "repair or stop the replica that lags; its master lists it in the "
-                              "section replication of INFO");
-    } else {
-        doctor_remedy(doctor, DOCTOR_PATIENCE);
-    }
-    return 0;
 }
 
 /* --- the command ------------------------------------------------------------------------------ */
@@ -246,9 +160,10 @@ static int doctor_examine(struct query *query, struct doctor *doctor)
         doctor_redis_judge_prefix(doctor);
     }
     if (reply_text(doctor->redis, "error")[0] == '\0') {
-        code = doctor_judge_new_locks(query, doctor);
+        code = doctor_trial_run(query, doctor);
     }
     doctor_permissions_judge_rest(doctor);
+    doctor_trial_judge_commands(doctor);
     return code;
 }
 

@@ -72,11 +72,11 @@ static const struct cause {
      "another program has written a key that begins with \"rlockd:\": stop all jobs, and move that "
      "program's data to other keys",
      {0}},
-    {{"not allowed from script", "Unknown Redis command called from", "undeclared key"},
+    {{"not allowed from script", "undeclared key"},
      "this server restricts scripts, which every lock needs: lift that restriction, or use "
      "another Redis; see Managed services and other servers in rlockd-operations(7)",
      {0}},
-    {{"unknown command", "unknown subcommand", "Unknown subcommand"},
+    {{"unknown command", "unknown subcommand", "Unknown subcommand", " command called from"},
      "this server does not offer the command: remove its rename-command from redis.conf, or use a "
      "Redis or proxy that offers it",
      {0}},

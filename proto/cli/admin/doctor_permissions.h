@@ -22,5 +22,5 @@ void doctor_permissions_advise(struct doctor *doctor, const json_t *master, cons
 /* Whether a master reports a missing command without which locks or messages fail. */
 bool doctor_permissions_lacks_essential(const struct doctor *doctor);
 /* Adds a finding for each master that reports missing permissions, unless an earlier finding has
- * advised on them. So it is called last. */
+ * advised on them. */
 void doctor_permissions_judge_rest(struct doctor *doctor);

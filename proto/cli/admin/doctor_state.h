@@ -5,7 +5,8 @@
 /*
  * The state that the parts of `rlock doctor` share:
  *
- *     doctor.c              asks the daemon, tests a lock, and judges the daemon itself
+ *     doctor.c              asks the daemon, and judges the daemon itself
+ *     doctor_trial.c        tries a lock and the records of jobs
  *     doctor_redis.c        judges each master, and the Sentinels
  *     doctor_hosts.c        judges the other hosts
  *     doctor_pending.c      reports what a restart of the daemon would change

@@ -205,10 +205,10 @@ static size_t count_text(const char *said, const char *text)
 
 enum { N_MANUAL_COMMANDS = 29 };
 
-/* The first run has the remedy. It is advice exactly if locks and messages work safely. */
+/* The first run has the remedy. It is advice exactly if locks, jobs and messages work safely. */
 START_TEST(test_each_command_of_the_manual)
 {
-    static const char dispensable[] = "+eval +mget +exists +type +ping +role +wait "
+    static const char dispensable[] = "+mget +exists +type +ping +role +wait "
                                       "+client|setname +client|kill +client|tracking ";
     char url[TEXT_CAP];
     char name[64];

@@ -69,6 +69,16 @@ class Installation(Stage):
         pod["volumes"][0] = {"name": "run", "emptyDir": {}}
         self.expect_restricted(pod)
 
+    def test_nodes_that_cannot_run_the_daemon_do_not_stall_the_rollout(self):
+        self.addCleanup(shell, "kubectl delete node windows fargate")
+        for name, labels in [
+            ("windows", {"kubernetes.io/os": "windows"}),
+            ("fargate", {"kubernetes.io/os": "linux", "eks.amazonaws.com/compute-type": "fargate"}),
+        ]:
+            apply({"apiVersion": "v1", "kind": "Node", "metadata": dict(name=name, labels=labels)})
+        self.install()
+        self.assertEqual(get("-n rlockd daemonset rlockd")["status"]["desiredNumberScheduled"], 2)
+
     def test_resources_and_quota(self):
         """Some clusters admit the pods only if a quota covers their priority class."""
         self.install()

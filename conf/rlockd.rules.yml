@@ -42,6 +42,28 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: Redis is connected, but refuses new locks ({{ $labels.reason }}); `rlock ping --redis` prints its error"
 
+      - alert: RlockdRedisUnsafe
+        expr: rlockd_redis_unsafe > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: the setup of Redis can give a lock to two hosts ({{ $labels.reason }}); `rlock doctor` prints the remedy"
+
+      # A host counts fewer daemons than Prometheus does. The hosts are scraped at different times, so in a
+      # rolling restart some host always misses a daemon that is already back. Therefore only daemons that
+      # have run for two minutes count, and each with its highest number in that time.
+      - alert: RlockdHostsSplit
+        expr: |
+          min by (job, fleet) (
+            max_over_time(rlockd_sharing_daemons[2m])
+            and rlockd_sharing_daemons > 0 and rlockd_uptime_seconds > 120
+          )
+          < count by (job, fleet) (rlockd_sharing_daemons > 0 and rlockd_uptime_seconds > 120)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "the hosts of the job {{ $labels.job }} do not all share their locks, so work can run twice; run `rlock doctor` on the hosts whose rlockd_sharing_daemons is {{ $value }}"
+
       - alert: RlockdStalled
         expr: rlockd_stalled == 1 unless rlockd_recovering == 1
         for: 30s

@@ -25,6 +25,16 @@ enum stats_refusal {
     STATS_REFUSAL_OTHER,
 };
 
+/* The parts of `redis_unsafe`: why a lock can be granted twice. */
+enum stats_hazard {
+    STATS_HAZARD_EVICTION,
+    STATS_HAZARD_NO_INFO,
+    STATS_HAZARD_SHARDED_ADDRESS,
+    STATS_HAZARD_NO_WAIT,
+    STATS_HAZARD_REPLICAS_UNCOUNTED,
+    STATS_HAZARD_SENTINELS_MISSING,
+};
+
 struct stats {
 #define STAT(name, kind, sentence) uint64_t name;
 #define PARTS(name, label, sentence) uint64_t name[STATS_PARTS_MAX]; /* indexed by the label */

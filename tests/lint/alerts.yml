@@ -54,6 +54,50 @@ tests:
         eval_time: 45s
         exp_samples: [{labels: '{alertname="RlockdRedisRefuses", instance="bad", reason="memory"}', value: 1}]
 
+  - interval: 15s
+    input_series:
+      - {series: 'rlockd_redis_unsafe{instance="bad", reason="eviction"}', values: 0 1x4}
+      - {series: 'rlockd_redis_unsafe{instance="good", reason="eviction"}', values: 0 0 1x3}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m15s
+        exp_samples: [{labels: '{alertname="RlockdRedisUnsafe", instance="bad"}', value: 1}]
+
+  # Only the job "split" does not share its locks. In "rolling", each scrape of the host a misses a daemon that is
+  # back for its own scrape. In "dead", a host dies and Redis recovers. In "fleets", the label says that they differ.
+  - interval: 1m
+    input_series:
+      - {series: 'rlockd_sharing_daemons{job="split", instance="a"}', values: 1x12}
+      - {series: 'rlockd_sharing_daemons{job="split", instance="b"}', values: 1x12}
+      - {series: 'rlockd_uptime_seconds{job="split", instance="a"}', values: 1+60x12}
+      - {series: 'rlockd_uptime_seconds{job="split", instance="b"}', values: 1+60x12}
+      - {series: 'rlockd_sharing_daemons{job="rolling", instance="a"}', values: 2x12}
+      - {series: 'rlockd_sharing_daemons{job="rolling", instance="b"}', values: 3x12}
+      - {series: 'rlockd_sharing_daemons{job="rolling", instance="c"}', values: 3x12}
+      - {series: 'rlockd_uptime_seconds{job="rolling", instance="a"}', values: 900+60x12}
+      - {series: 'rlockd_uptime_seconds{job="rolling", instance="b"}', values: 10+60x2 10+60x2 10+60x2 10+60x2 10}
+      - {series: 'rlockd_uptime_seconds{job="rolling", instance="c"}', values: 70 130 10+60x2 10+60x2 10+60x2 10 70}
+      - {series: 'rlockd_sharing_daemons{job="dead", instance="a"}', values: 3 3 0 0 0 0 2x6}
+      - {series: 'rlockd_sharing_daemons{job="dead", instance="b"}', values: 3 3 0 2x9}
+      - {series: 'rlockd_sharing_daemons{job="dead", instance="c"}', values: 3 stale}
+      - {series: 'rlockd_uptime_seconds{job="dead", instance="a"}', values: 900+60x12}
+      - {series: 'rlockd_uptime_seconds{job="dead", instance="b"}', values: 900+60x12}
+      - {series: 'rlockd_uptime_seconds{job="dead", instance="c"}', values: 900 stale}
+      - {series: 'rlockd_sharing_daemons{job="fleets", fleet="production", instance="a"}', values: 1x12}
+      - {series: 'rlockd_sharing_daemons{job="fleets", fleet="staging", instance="b"}', values: 1x12}
+      - {series: 'rlockd_uptime_seconds{job="fleets", fleet="production", instance="a"}', values: 900+60x12}
+      - {series: 'rlockd_uptime_seconds{job="fleets", fleet="staging", instance="b"}', values: 900+60x12}
+    promql_expr_test:
+      - expr: &ever_firing group by (alertname, job) (last_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 3m45s
+        exp_samples: []
+      - expr: *ever_firing
+        eval_time: 4m
+        exp_samples: &split [{labels: '{alertname="RlockdHostsSplit", job="split"}', value: 1}]
+      - expr: *ever_firing
+        eval_time: 12m
+        exp_samples: *split
+
   # A recovery is a stall too, but has its own alert.
   - interval: 15s
     input_series:

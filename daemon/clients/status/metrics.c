@@ -16,6 +16,8 @@
 #include "daemon/clients/status/stall.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/trace.h"
+#include "daemon/redis/safety.h"
+#include "daemon/redis/survey.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -50,6 +52,7 @@ struct stats metrics_now(const struct client_context *context)
     stats.log_dropped = log_dropped();
     stats.recovering = stall_has_recovery(&context->sessions);
     stats.stalled = stall_longest(context).reason != STALL_NONE;
+    safety_count(context->survey->server, stats.redis_unsafe);
     return stats;
 }
 
@@ -163,6 +166,20 @@ static const char *metrics_part_of_redis_refusing(int part)
         [STATS_REFUSAL_MEMORY] = "memory",     [STATS_REFUSAL_DISK] = "disk",
         [STATS_REFUSAL_REPLICAS] = "replicas", [STATS_REFUSAL_PERMISSION] = "permission",
         [STATS_REFUSAL_BUSY] = "busy",         [STATS_REFUSAL_OTHER] = "other",
+    };
+    return names[part];
+}
+
+/* These are the ids of the findings of `rlock doctor`. */
+static const char *metrics_part_of_redis_unsafe(int part)
+{
+    static const char *const names[STATS_PARTS_MAX] = {
+        [STATS_HAZARD_EVICTION] = "eviction",
+        [STATS_HAZARD_NO_INFO] = "no_info",
+        [STATS_HAZARD_SHARDED_ADDRESS] = "sharded_address",
+        [STATS_HAZARD_NO_WAIT] = "no_wait",
+        [STATS_HAZARD_REPLICAS_UNCOUNTED] = "replicas_uncounted",
+        [STATS_HAZARD_SENTINELS_MISSING] = "sentinels_missing",
     };
     return names[part];
 }

@@ -32,7 +32,8 @@
  * and in a second write
  *
  *     CLIENT TRACKING so that Redis tells it of FLUSHALL. No key is tracked
- *     SUBSCRIBE       its own channel, that of the list of hosts, and the one for FLUSHALL
+ *     SUBSCRIBE       its own channel, that of the list of hosts, those by which daemons are
+ *                     counted, and the one for FLUSHALL
  *
  * A guide is a server that is only asked where the master is. It gets AUTH and CLIENT SETNAME only,
  * and perhaps SUBSCRIBE.
@@ -60,6 +61,7 @@ enum handshake_stage {
     HANDSHAKE_TRACKING,
     HANDSHAKE_SUBSCRIBE,
     HANDSHAKE_SUBSCRIBE_HOSTS,
+    HANDSHAKE_SUBSCRIBE_GROUP,
     HANDSHAKE_SUBSCRIBE_FLUSHED,
     HANDSHAKE_KILL,
     HANDSHAKE_DONE,
@@ -68,7 +70,7 @@ enum handshake_stage {
 /* A position in the order above. */
 struct handshake_step {
     enum handshake_stage stage;
-    size_t part; /* HANDSHAKE_INFO: the section; HANDSHAKE_PROBE and _SCRIPT: the script */
+    size_t part; /* the section of INFO, the script, or the group of SUBSCRIBE */
 };
 
 enum { HANDSHAKE_RUN_ID_CAP = 64, HANDSHAKE_VERSION_CAP = 32, HANDSHAKE_ERROR_CAP = 256 };

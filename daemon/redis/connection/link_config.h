@@ -18,6 +18,8 @@ struct script;
 struct ssl_ctx_st;
 struct tls;
 
+enum { LINK_CONFIG_GROUPS_MAX = 2 };
+
 struct link_config {
     const char *unix_path; /* NULL: TCP, to host and port */
     const char *host;
@@ -42,7 +44,8 @@ struct link_config {
     bool strict;          /* refuse a server that evicts keys */
     const char *channel;  /* the channel to subscribe to; NULL: the connection is for commands */
     const char *hosts_channel; /* a second channel, for changes of the list of hosts */
-    struct script *scripts;    /* a handshake loads missing ones, and fills in the digests */
+    const char *group_channels[LINK_CONFIG_GROUPS_MAX]; /* more channels, or NULL; borrowed */
+    struct script *scripts; /* a handshake loads missing ones, and fills in the digests */
     size_t n_scripts;
 };
 

@@ -34,10 +34,19 @@ void link_log_failure(struct log_limit *limit, const struct link_config *config,
     }
 }
 
+void link_log_policy(struct log_limit *limit, const char *policy)
+{
+    char safe[TEXT_SAFE_CAP];
+    log_limited(limit, LOG_SELDOM_MS, LOG_LEVEL_WARNING,
+                "redis: the server can evict locks when its memory is full: maxmemory-policy is "
+                "%s, should be noeviction" LINK_LOG_HINT,
+                text_safe(policy, strlen(policy), safe));
+}
+
 void link_log_up(struct link_log *log, const struct link_config *config,
                  const struct handshake *handshake)
 {
-    char place[HOST_PORT_TEXT_CAP], version[TEXT_SAFE_CAP], policy[TEXT_SAFE_CAP];
+    char place[HOST_PORT_TEXT_CAP], version[TEXT_SAFE_CAP];
     char refused[HANDSHAKE_REFUSED_CAP], error[TEXT_REASON_CAP];
     text_safe(handshake->version, strlen(handshake->version), version);
     log_notice("redis: connected to %s, version %s", link_config_place(config, place),
@@ -48,9 +57,6 @@ void link_log_up(struct link_log *log, const struct link_config *config,
                     text_reason(handshake->refusal, error));
     }
     if (handshake->policy[0] != '\0') {
-        log_limited(&log->policy, LOG_SELDOM_MS, LOG_LEVEL_WARNING,
-                    "redis: the server can evict locks when its memory is full: maxmemory-policy "
-                    "is %s, should be noeviction" LINK_LOG_HINT,
-                    text_safe(handshake->policy, strlen(handshake->policy), policy));
+        link_log_policy(&log->policy, handshake->policy);
     }
 }

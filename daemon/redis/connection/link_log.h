@@ -26,3 +26,5 @@ void link_log_failure(struct log_limit *limit, const struct link_config *config,
 /* Connected to a server that accepts commands. */
 void link_log_up(struct link_log *log, const struct link_config *config,
                  const struct handshake *handshake);
+/* Warns of an eviction policy; see handshake_read_policy(). */
+void link_log_policy(struct log_limit *limit, const char *policy);

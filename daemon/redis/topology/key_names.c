@@ -13,6 +13,7 @@
 #include "daemon/redis/topology/key_names.h"
 
 #include "daemon/base/alloc.h"
+#include "daemon/base/table.h"
 #include "daemon/base/text.h"
 #include "daemon/redis/topology/slot.h"
 
@@ -22,6 +23,18 @@
 #include <string.h>
 
 enum { KEY_NAMES_QUEUE_HEAD_CAP = 32 };
+
+/* The prefix itself could make the name look like a daemon's channel to lua/hosts.lua. */
+struct key_names_groups key_names_find_groups(int64_t database, const char *prefix)
+{
+    struct key_names_groups groups;
+    snprintf(groups.channels[KEY_NAMES_DATABASE_GROUP], sizeof(groups.channels[0]),
+             KEY_NAMES_OWN "database:%" PRId64, database);
+    snprintf(groups.channels[KEY_NAMES_PREFIX_GROUP], sizeof(groups.channels[0]),
+             KEY_NAMES_OWN "database:%" PRId64 ":%016" PRIx64, database,
+             (uint64_t)XXH3_64bits(prefix, strlen(prefix)));
+    return groups;
+}
 
 void key_names_deinit(struct key_names *name)
 {

@@ -8,6 +8,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 /* The beginning of all names that belong to the daemon, whatever the prefix of the locks is. */
 #define KEY_NAMES_OWN "rlockd:"
@@ -29,6 +30,14 @@
 #define KEY_NAMES_CHECK KEY_NAMES_OWN "check"
 
 enum { KEY_NAMES_UUID_LEN = 36, KEY_NAMES_FENCES_CAP = 32 };
+
+/* Channels without messages, whose subscribers are counted (hosts/headcount.h): one for the daemons
+ * of a database, and one for those that also have the same prefix. */
+enum key_names_group { KEY_NAMES_DATABASE_GROUP, KEY_NAMES_PREFIX_GROUP, N_KEY_NAMES_GROUPS };
+struct key_names_groups {
+    char channels[N_KEY_NAMES_GROUPS][64];
+};
+struct key_names_groups key_names_find_groups(int64_t database, const char *prefix);
 
 /* The names that belong to one lock. They share one piece of memory, which is used again: the
  * pointers are valid until the next key_names_set(). */

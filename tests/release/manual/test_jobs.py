@@ -15,7 +15,7 @@ import unittest
 from unittest import mock
 
 from examples import example
-from hosts import LONG, Stage, wait_until
+from hosts import LONG, Host, Stage, wait_until
 
 # A replica for the application's job. It makes the tick due at once, and ends after it.
 REPLICA = """
@@ -108,6 +108,22 @@ class TestScheduledJob(Stage):
         self.redis.kill()
         self.redis.wait()
         self.assertIn("Redis", self.two.run(alert))
+
+    def test_cron_has_an_alert_to_mail_on_a_host_that_is_alone(self):
+        alert = self.command_of(example("cron-alert"))
+        url, other_url = f"unix://{self.directory}/redis.sock", self.start_redis("other")[1]
+        self.provide("backup", "exit 0")
+        self.one.run(self.command_of(example("cron")))
+        for name, redis_url, configuration, cause in [
+            ("prefix", url, "[lease]\nprefix = locks:\n", "uses the prefix"),
+            ("database", f"{url}?db=1", "", "uses database"),
+            ("server", other_url, "", "no other host uses this Redis"),
+        ]:
+            host = Host(self, name, redis_url, configuration)
+            host.run(self.command_of(example("cron")))
+            wait_until(lambda: cause in host.start(alert).communicate()[0])
+        self.await_state("backup", "ok")
+        self.assertEqual(self.two.run(alert), "", "these hosts might be staging")
 
     def test_a_failure_of_redis_is_reported(self):
         self.redis.kill()

@@ -1,13 +1,16 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Follows "Setup" and "Alerts for jobs" in daemon/docs/metrics.md with two hosts and a real
-Prometheus. tests/lint/*alerts*.yml test how long each alert waits before it fires."""
+"""Follows daemon/docs/metrics.md with real hosts and a real Prometheus. Its alerts fire without
+their delays, unless $RLOCK_TEST_REAL_TIME is set. tests/lint/*alerts*.yml test these delays."""
 
+import itertools
 import json
+import os
 import re
 import shutil
 import socket
 import threading
+import time
 import unittest
 from datetime import datetime, timezone
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -16,6 +19,7 @@ from examples import TOP, example
 from hosts import Host, Stage, wait_until
 
 FAST = "global: {scrape_interval: 500ms, evaluation_interval: 200ms}\n"
+IS_REAL_TIME = "RLOCK_TEST_REAL_TIME" in os.environ
 
 
 class Alertmanager(BaseHTTPRequestHandler):
@@ -36,7 +40,7 @@ def has_ended(alert):
 
 
 @unittest.skipUnless(shutil.which("prometheus") and shutil.which("promtool"), "no Prometheus")
-class TestAlertsForJobs(Stage):
+class PrometheusStage(Stage):
     def reserve_address(self):
         """See tests/lib/port.h."""
         reservation = socket.socket()
@@ -45,20 +49,16 @@ class TestAlertsForJobs(Stage):
         reservation.bind(("127.0.0.1", 0))
         return f"127.0.0.1:{reservation.getsockname()[1]}"
 
-    def start_alertmanager(self):
-        server = HTTPServer(("127.0.0.1", 0), Alertmanager)
-        server.alerts = self.alerts = []
-        threading.Thread(target=server.serve_forever).start()
-        self.addCleanup(server.server_close)
-        self.addCleanup(server.shutdown)
-        return f"127.0.0.1:{server.server_port}"
-
     def start_prometheus(self, configuration):
-        """Its alerts fire without their delay. It drops an alert while it has not yet discovered
-        the Alertmanager, so it must soon send the alert again."""
+        """It drops an alert while it has not yet discovered the Alertmanager, so it must soon send
+        the alert again."""
         rules = (TOP / "conf/rlockd.rules.yml").read_text("utf-8")
-        (self.directory / "rlockd.rules.yml").write_text(re.sub(r"(?m)^ +for: .*\n", "", rules))
-        (self.directory / "prometheus.yml").write_text(FAST + configuration)
+        if not IS_REAL_TIME:
+            rules = re.sub(r"(?m)^ +for: .*\n", "", rules)
+            rules = rules.replace("daemons[2m]", "daemons[3s]").replace("> 120", "> 0")
+            configuration = FAST + configuration
+        (self.directory / "rlockd.rules.yml").write_text(rules)
+        (self.directory / "prometheus.yml").write_text(configuration)
         self.prometheus = self.reserve_address()
         self.start(
             "TZ=UTC exec prometheus --config.file=prometheus.yml --storage.tsdb.path=data "
@@ -69,6 +69,16 @@ class TestAlertsForJobs(Stage):
     def await_result(self, query, text):
         command = f"promtool query instant http://{self.prometheus} '{query}' || true"
         wait_until(lambda: text in self.finish(self.start(command)))
+
+
+class TestAlertsForJobs(PrometheusStage):
+    def start_alertmanager(self):
+        server = HTTPServer(("127.0.0.1", 0), Alertmanager)
+        server.alerts = self.alerts = []
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        return f"127.0.0.1:{server.server_port}"
 
     def notifications(self, name):
         return [alert for alert in self.alerts if alert["labels"]["alertname"] == name]
@@ -94,6 +104,73 @@ class TestAlertsForJobs(Stage):
 
         hosts[1].run(example("metrics-forget"))
         wait_until(lambda: has_ended(self.notifications("RlockdJobFailed")[-1]))
+
+
+class TestAlertsForExclusion(PrometheusStage):
+    """Each case is a job of the same Prometheus."""
+
+    NEW_ALERTS = 'ALERTS{alertname=~"RlockdHostsSplit|RlockdRedisUnsafe", alertstate="firing"}'
+
+    def add_hosts(self, job, n_hosts, url, configuration=""):
+        hosts = []
+        for _ in range(n_hosts):
+            address = self.reserve_address()
+            self.targets.setdefault(job, []).append(address)
+            name = f"host{address.partition(':')[2]}"
+            hosts.append(Host(self, name, url, f"{configuration}[metrics]\nlisten = {address}\n"))
+        return hosts
+
+    def add_split_hosts(self, cause, n_apart):
+        job = f"{cause}-{n_apart}"
+        _, url = self.start_redis(job)
+        self.add_hosts(job, 4 - n_apart, url)
+        if cause == "prefix":
+            self.add_hosts(job, n_apart, url, "[lease]\nprefix = locks:\n")
+        elif cause == "database":
+            self.add_hosts(job, n_apart, f"{url}?db=1")
+        else:
+            self.add_hosts(job, n_apart, self.start_redis(f"{job}-other")[1])
+        return f"RlockdHostsSplit {job}"
+
+    def alerts(self, query):
+        command = f"promtool query instant -o json http://{self.prometheus} '{query}' || echo []"
+        result = json.loads(self.finish(self.start(command)).splitlines()[-1])
+        return {"{alertname} {job}".format(**series["metric"]) for series in result}
+
+    def test_only_split_hosts_and_an_unsafe_redis_raise_an_alert(self):
+        self.targets = {}
+        splits = itertools.product(["prefix", "database", "server"], [1, 2])
+        expected = {self.add_split_hosts(*split) for split in splits}
+        _, url = self.start_redis("cache", "--port 0 --maxmemory 1g --maxmemory-policy allkeys-lru")
+        self.add_hosts("cache", 1, url)
+        expected.add("RlockdRedisUnsafe cache")
+
+        _, url = self.start_redis("shared")
+        rolling = self.add_hosts("rolling", 8, url)
+        self.add_hosts("staging", 2, url, "[lease]\nprefix = staging:\n")
+        _, url = self.start_redis("recovery")
+        dead, *_ = self.add_hosts("recovery", 4, url)
+        jobs = [
+            {"job_name": job, "static_configs": [{"targets": targets}]}
+            for job, targets in self.targets.items()
+        ]
+        self.start_prometheus(f"rule_files: [rlockd.rules.yml]\nscrape_configs: {json.dumps(jobs)}")
+
+        if not IS_REAL_TIME:
+            self.await_result("count(rlockd_sharing_daemons > 0)", "=> 39 ")
+            wait_until(lambda: self.alerts(self.NEW_ALERTS) == expected)
+            return
+        # For ten minutes, one host is always down. Another dies, and then Redis loses its data.
+        for step, host in zip(range(24), itertools.cycle(rolling)):
+            host.daemon.terminate()
+            host.daemon.wait()
+            if step == 8:
+                dead.kill_daemon()
+            if step >= 8 and step % 4 == 0:
+                self.finish(self.start("redis-cli -s recovery.sock flushall"))
+            time.sleep(25)
+            host.start_daemon()
+        self.assertEqual(self.alerts(f"last_over_time({self.NEW_ALERTS}[1h])"), expected)
 
 
 unittest.main()

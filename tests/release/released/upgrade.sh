@@ -403,6 +403,21 @@ warns_about_old_hosts() {
     until_logged 'another database: .* uses database 2'
 }
 
+counts_two_daemons() {
+    at counting "$new/rlock" stats | grep '^sharing_daemons  *2$'
+}
+
+# The daemons of other checks stay on the list for a while, so these two use another database.
+counts_an_old_host() {
+    mkdir -p counted.conf.d counting.conf.d
+    printf '[redis]\nurl = unix:///proc/self/cwd/redis.sock?db=3\n' |
+        tee counted.conf.d/database.conf >counting.conf.d/database.conf
+    start counted "$old/rlockd"
+    at counted "$new/rlock" run -w 60 ready -- true
+    start counting "$new/rlockd"
+    until_true counts_two_daemons
+}
+
 shows_old_waiter() {
     at new "$new/rlock" show deploy | grep "^waiting    1 on $(uname -n)"
 }
@@ -603,6 +618,7 @@ if is_release 0.2.0; then
 fi
 if ! is_release 0.1.0; then
     check warns_about_old_hosts "an old host with another prefix or database is reported"
+    check counts_an_old_host "an old host counts as sharing the locks"
 fi
 check configuration_is_understood "the configuration is understood, with every option"
 check released_program_runs "a program in C runs with today's librlock.so"

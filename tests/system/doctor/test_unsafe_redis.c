@@ -2,8 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests that the log and `rlock doctor` name each setup of Redis in which a lock can be granted
- * twice. There is one daemon, so `rlock doctor` always has another finding: the tests compare its
+ * Tests that the log, the metrics and `rlock doctor` name each setup of Redis in which a lock can
+ * be granted twice. There is one daemon, so `rlock doctor` always has another finding: the tests compare its
  * text. test_doctor.c tests that any finding makes it fail.
  */
 
@@ -60,6 +60,16 @@ static void expect_no_word(const char *word)
     free(said);
 }
 
+static bool is_unsafe(const char *reason)
+{
+    char series[64];
+    snprintf(series, sizeof(series), "\nrlockd_redis_unsafe{reason=\"%s\"} 1\n", reason);
+    char *metrics = rlock_says(0, "stats", "--prometheus", NULL);
+    bool has_series = strstr(metrics, series) != NULL;
+    free(metrics);
+    return has_series;
+}
+
 /* --- Sentinels -------------------------------------------------------------------------------- */
 
 static void close_sentinels(void)
@@ -95,11 +105,13 @@ START_TEST(test_a_url_that_omits_sentinels)
         start_with_sentinels(n_named);
         AWAIT(rlockd_log_has(scene.rlockd, cause));
         expect_finding(cause, "all Sentinels in [redis] url");
+        AWAIT(is_unsafe("sentinels_missing"));
         ck_assert_int_eq(rlockd_log_count(scene.rlockd, cause), 1);
         stop_daemon();
     }
     start_with_sentinels(SENTINELS);
     expect_no_word("Sentinels");
+    ck_assert_int_eq(scene_stat("redis_unsafe"), 0);
     ck_assert(!rlockd_log_has(scene.rlockd, "url names only"));
 }
 END_TEST
@@ -133,12 +145,31 @@ START_TEST(test_scripts_without_info)
     probe_do(scene.probe, "PUBLISH rlockd:hosts hosts");
     AWAIT(rlockd_log_has(scene.rlockd, "redis: scripts cannot call INFO"));
     expect_finding("scripts cannot call INFO in Redis", " ACL SETUSER default +info");
+    ck_assert(is_unsafe("no_info"));
 
     probe_do(scene.probe, "ACL SETUSER default +info");
     int64_t n_calls = probe_script_calls(scene.probe);
     probe_do(scene.probe, "PUBLISH rlockd:hosts hosts");
     AWAIT(probe_script_calls(scene.probe) > n_calls);
     expect_no_word("INFO");
+    AWAIT(scene_stat("redis_unsafe") == 0);
+}
+END_TEST
+
+/* The clock jumps to the next roll call. */
+START_TEST(test_a_policy_that_changes_later)
+{
+    scene_open_with_clock(scene_open, REDIS_PATIENT);
+    (void)client_lock(scene_client(), "k");
+    ck_assert_int_eq(scene_stat("redis_unsafe"), 0);
+    probe_do(scene.probe, "CONFIG SET maxmemory 100mb");
+    probe_do(scene.probe, "CONFIG SET maxmemory-policy allkeys-lru");
+    scene_pass_ms(10000);
+    AWAIT(is_unsafe("eviction"));
+    AWAIT(rlockd_log_has(scene.rlockd, "maxmemory-policy is allkeys-lru"));
+    probe_do(scene.probe, "CONFIG SET maxmemory-policy noeviction");
+    scene_pass_ms(10000);
+    AWAIT(scene_stat("redis_unsafe") == 0);
 }
 END_TEST
 
@@ -152,9 +183,11 @@ START_TEST(test_a_replica_without_wait)
     (void)client_call(scene_client(), "lock", "{'key':'long','ttl_ms':600000}");
     ck_assert(rlockd_log_has(scene.rlockd, "add +wait"));
     expect_finding("Redis has a replica, but does not allow WAIT", " ACL SETUSER default +wait");
+    AWAIT(is_unsafe("no_wait"));
 
     probe_do(scene.probe, "ACL SETUSER default +wait");
     expect_no_word("WAIT");
+    AWAIT(scene_stat("redis_unsafe") == 0);
     redis_server_stop(sentinels.servers[1]);
 }
 END_TEST
@@ -171,11 +204,13 @@ START_TEST(test_replicas_that_cannot_be_counted)
     start_daemon("single", url, REDIS_PATIENT "replicas = all\nreplica_timeout = 60s\n");
     ck_assert(rlockd_log_has(scene.rlockd, "redis: [redis] replicas = all does not hold"));
     expect_finding("[redis] replicas = all does not hold", " ACL SETUSER default +info");
+    AWAIT(is_unsafe("replicas_uncounted"));
 
     probe_do(scene.probe, "ACL SETUSER default +role");
     expect_no_word("replicas = all");
     probe_do(scene.probe, "ACL SETUSER default -role +info");
     expect_no_word("replicas = all");
+    AWAIT(scene_stat("redis_unsafe") == 0);
     redis_server_stop(sentinels.servers[1]);
 }
 END_TEST
@@ -188,6 +223,7 @@ START_TEST(test_wait_is_not_needed_without_a_replica)
     start_single(scene.redis);
     expect_no_word("WAIT");
     expect_no_word("does not allow");
+    ck_assert_int_eq(scene_stat("redis_unsafe"), 0);
 }
 END_TEST
 
@@ -205,6 +241,7 @@ START_TEST(test_shards_behind_one_address)
     start_single(nodes.servers[0]);
     ck_assert_int_eq(rlockd_log_count(scene.rlockd, "redis: several shards share"), 1);
     expect_finding("several shards share the address of Redis", "a database with one shard");
+    ck_assert(is_unsafe("sharded_address"));
 }
 END_TEST
 
@@ -221,6 +258,7 @@ START_TEST(test_every_master_of_a_cluster)
     snprintf(cause, sizeof(cause), "Redis at 127.0.0.1:%d can evict locks", nodes.ports[2]);
     snprintf(remedy, sizeof(remedy), "-p %d CONFIG SET maxmemory-policy", nodes.ports[2]);
     expect_finding(cause, remedy);
+    AWAIT(is_unsafe("eviction"));
 
     probe_do(nodes.probes[2], "CONFIG SET maxmemory-policy noeviction");
     expect_no_word("Redis at");
@@ -238,6 +276,7 @@ Suite *test_unsafe_redis_suite(void)
     TCase *tcase = tcase_create("one server");
     tcase_add_checked_fixture(tcase, NULL, scene_close);
     tcase_add_test(tcase, test_scripts_without_info);
+    tcase_add_test(tcase, test_a_policy_that_changes_later);
     tcase_add_test(tcase, test_wait_is_not_needed_without_a_replica);
     suite_add_tcase(suite, tcase);
 

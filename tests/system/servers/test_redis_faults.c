@@ -407,9 +407,12 @@ START_TEST(test_replica_is_refused)
 }
 END_TEST
 
-/* Such a replica accepts every write, so only the next roll call reveals it. */
+/* Such a replica accepts every write, so only the next roll call reveals it, or ROLE after it. */
 START_TEST(test_writable_replica_is_refused)
 {
+    if (_i == 1) {
+        probe_do(scene.probe, "ACL SETUSER default -info");
+    }
     probe_do(scene.probe, "CONFIG SET replica-read-only no");
     probe_do(scene.probe, "REPLICAOF 127.0.0.1 %d", port_reserve());
     scene_pace_clock();
@@ -494,7 +497,7 @@ Suite *test_redis_faults_suite(void)
     tcase_add_test(tcase, test_password_file_is_replaced);
     tcase_add_test(tcase, test_password_is_reloaded);
     tcase_add_test(tcase, test_replica_is_refused);
-    tcase_add_test(tcase, test_writable_replica_is_refused);
+    tcase_add_loop_test(tcase, test_writable_replica_is_refused, 0, 2);
     tcase_add_test(tcase, test_busy);
     tcase_add_test(tcase, test_evicting_redis_when_strict);
     return suite;

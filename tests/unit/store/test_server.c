@@ -51,7 +51,8 @@ static void setup(void)
     link_stage_open();
     link_stage_open_fake();
     fake_redis_show_subscriptions(link_stage.fake);
-    world = (struct world){.config = {.link = link_stage.config, .instance = INSTANCE}};
+    world =
+        (struct world){.config = {.link = link_stage.config, .instance = INSTANCE, .prefix = ""}};
 }
 
 static void open_server(void)

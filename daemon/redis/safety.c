@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: MIT */
+/* SPDX-FileCopyrightText: The rlockd authors */
+
+#include "daemon/redis/safety.h"
+
+#include "daemon/base/clock.h"
+#include "daemon/core/event.h"
+#include "daemon/redis/connection/link.h"
+#include "daemon/redis/connection/link_log.h"
+#include "daemon/redis/topology/endpoint.h"
+#include "daemon/redis/topology/replica_ack.h"
+#include "daemon/redis/topology/server.h"
+
+#include <string.h>
+
+enum { SAFETY_PAUSE_MS = 5000 }; /* frequent roll calls cause no frequent questions */
+
+/* --- replies ---------------------------------------------------------------------------------- */
+
+static void safety_on_memory(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct endpoint *endpoint = ctx;
+    char policy[HANDSHAKE_POLICY_CAP] = "";
+    (void)text;
+    if (value == NULL || value->kind != RESP_TEXT) {
+        return;
+    }
+    handshake_read_policy(value, policy);
+    /* The handshake has logged the policy that it found. */
+    bool was_safe = endpoint->safety.has_read_policy && !endpoint->safety.evicts;
+    if (was_safe && policy[0] != '\0') {
+        link_log_policy(&endpoint->safety.log_limit, policy);
+    }
+    endpoint->safety.has_read_policy = true;
+    endpoint->safety.evicts = policy[0] != '\0';
+}
+
+static void safety_on_wait(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct endpoint *endpoint = ctx;
+    (void)text;
+    if (value != NULL) {
+        endpoint->safety.refuses_wait = value->kind == RESP_ERROR;
+    }
+}
+
+static void safety_on_replication(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct endpoint *endpoint = ctx;
+    (void)text;
+    if (value != NULL) {
+        endpoint->safety.hides_replicas = replica_ack_count_info(value) == REPLICAS_UNKNOWN;
+    }
+}
+
+static bool safety_needs_all_replicas(const struct endpoint *endpoint)
+{
+    return endpoint->replica_ack != NULL && endpoint->replica_ack->n_replicas == REPLICAS_ALL;
+}
+
+static void safety_on_role(void *ctx, const struct resp_value *value, const char *text)
+{
+    struct endpoint *endpoint = ctx;
+    const char *replication[] = {"INFO", "replication", NULL};
+    (void)text;
+    if (value == NULL) {
+        return;
+    }
+    bool has_role =
+        value->kind == RESP_LIST && value->n_items > 0 && value->items[0].kind == RESP_TEXT;
+    if (has_role && strcmp(value->items[0].text, "master") != 0) {
+        link_break(endpoint->link, "Redis has become a replica");
+    } else if (replica_ack_count_role(value) != REPLICAS_UNKNOWN) {
+        endpoint->safety.hides_replicas = false;
+    } else if (safety_needs_all_replicas(endpoint)) {
+        (void)link_ask(endpoint->link, replication, safety_on_replication, endpoint);
+    }
+}
+
+/* --- questions -------------------------------------------------------------------------------- */
+
+void safety_on_roll_call(struct server *server, const struct ev_roll_call *answer)
+{
+    struct endpoint *endpoint = server_route(server, answer->route_id);
+    const char *memory[] = {"INFO", "memory", NULL};
+    const char *wait[] = {"WAIT", "0", "1", NULL}; /* for no replica, so it delays no command */
+    const char *role[] = {"ROLE", NULL};
+    int64_t now_ms = clock_now_ms();
+    /* A recovery has Redis to itself. */
+    if (answer->answer != ANSWER_OURS || answer->is_recovering ||
+        now_ms < endpoint->safety.next_check_ms) {
+        return;
+    }
+    endpoint->safety.next_check_ms = now_ms + SAFETY_PAUSE_MS;
+    (void)link_ask(endpoint->link, memory, safety_on_memory, endpoint);
+    if (endpoint->has_replica) {
+        (void)link_ask(endpoint->link, wait, safety_on_wait, endpoint);
+    }
+    /* Without INFO, the roll call cannot recognize a replica that accepts writes. */
+    if (endpoint->hides_info || safety_needs_all_replicas(endpoint)) {
+        (void)link_ask(endpoint->link, role, safety_on_role, endpoint);
+    }
+}
+
+void safety_count(const struct server *server, uint64_t ret[STATS_PARTS_MAX])
+{
+    const struct endpoint *endpoint;
+    memset(ret, 0, STATS_PARTS_MAX * sizeof(*ret));
+    for (size_t i = 0; (endpoint = server_endpoint_at(server, i)) != NULL; i++) {
+        if (!endpoint->has_called) {
+            continue;
+        }
+        ret[STATS_HAZARD_EVICTION] += endpoint->safety.evicts;
+        ret[STATS_HAZARD_NO_INFO] += endpoint->hides_info;
+        ret[STATS_HAZARD_SHARDED_ADDRESS] += endpoint->is_sharded;
+        ret[STATS_HAZARD_NO_WAIT] += endpoint->has_replica && endpoint->safety.refuses_wait;
+        ret[STATS_HAZARD_REPLICAS_UNCOUNTED] +=
+            safety_needs_all_replicas(endpoint) && endpoint->safety.hides_replicas;
+    }
+    if (server_sentinel(server) != NULL) {
+        struct sentinel_census census = sentinel_count(server_sentinel(server));
+        ret[STATS_HAZARD_SENTINELS_MISSING] = census.n_watching > census.n_named;
+    }
+}

@@ -9,7 +9,7 @@ import urllib.request
 import yaml
 from cluster import LONG, attempt, get, shell, wait_until
 from examples import TOP, example
-from stage import Stage, count_ready_daemons, daemons, in_daemon, node_of
+from stage import Stage, apply, count_ready_daemons, daemons, in_daemon, node_of
 
 IMAGE = "localhost/" + example("image-run").split()[-1]
 URL = "url = redis://redis.example.org:6379/0"

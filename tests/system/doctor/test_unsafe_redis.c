@@ -3,8 +3,8 @@
 
 /*
  * Tests that the log, the metrics and `rlock doctor` name each setup of Redis in which a lock can
- * be granted twice. There is one daemon, so `rlock doctor` always has another finding: the tests compare its
- * text. test_doctor.c tests that any finding makes it fail.
+ * be granted twice. There is one daemon, so `rlock doctor` always has another finding: the tests
+ * compare its text. test_doctor.c tests that any finding makes it fail.
  */
 
 #include "tests/lib/fixtures/scene.h"

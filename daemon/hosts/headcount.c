@@ -89,7 +89,7 @@ void headcount_on_roll_call(struct headcount *headcount, const struct ev_roll_ca
     const struct key_names_groups *groups = server_groups(headcount->server);
     const char *words[] = {"PUBSUB", "NUMSUB", groups->channels[KEY_NAMES_DATABASE_GROUP],
                            groups->channels[KEY_NAMES_PREFIX_GROUP], NULL};
-    (void)link_ask(endpoint->link, words, headcount_on_counted, headcount);
+    (void)link_probe(endpoint->link, words, headcount_on_counted, headcount);
 }
 
 void headcount_on_link(struct headcount *headcount, uint32_t route_id)

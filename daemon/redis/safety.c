@@ -73,7 +73,7 @@ static void safety_on_role(void *ctx, const struct resp_value *value, const char
     } else if (replica_ack_count_role(value) != REPLICAS_UNKNOWN) {
         endpoint->safety.hides_replicas = false;
     } else if (safety_needs_all_replicas(endpoint)) {
-        (void)link_ask(endpoint->link, replication, safety_on_replication, endpoint);
+        (void)link_probe(endpoint->link, replication, safety_on_replication, endpoint);
     }
 }
 
@@ -86,19 +86,22 @@ void safety_on_roll_call(struct server *server, const struct ev_roll_call *answe
     const char *wait[] = {"WAIT", "0", "1", NULL}; /* for no replica, so it delays no command */
     const char *role[] = {"ROLE", NULL};
     int64_t now_ms = clock_now_ms();
+    if (answer->answer != ANSWER_OURS) {
+        return;
+    }
     /* A recovery has Redis to itself. */
-    if (answer->answer != ANSWER_OURS || answer->is_recovering ||
-        now_ms < endpoint->safety.next_check_ms) {
+    bool is_due = !answer->is_recovering && now_ms >= endpoint->safety.next_check_ms;
+    /* Without INFO, no roll call can recognize a replica that accepts writes. */
+    if (endpoint->hides_info || (is_due && safety_needs_all_replicas(endpoint))) {
+        (void)link_probe(endpoint->link, role, safety_on_role, endpoint);
+    }
+    if (!is_due) {
         return;
     }
     endpoint->safety.next_check_ms = now_ms + SAFETY_PAUSE_MS;
-    (void)link_ask(endpoint->link, memory, safety_on_memory, endpoint);
+    (void)link_probe(endpoint->link, memory, safety_on_memory, endpoint);
     if (endpoint->has_replica) {
-        (void)link_ask(endpoint->link, wait, safety_on_wait, endpoint);
-    }
-    /* Without INFO, the roll call cannot recognize a replica that accepts writes. */
-    if (endpoint->hides_info || safety_needs_all_replicas(endpoint)) {
-        (void)link_ask(endpoint->link, role, safety_on_role, endpoint);
+        (void)link_probe(endpoint->link, wait, safety_on_wait, endpoint);
     }
 }
 

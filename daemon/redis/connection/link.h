@@ -108,6 +108,8 @@ static inline int link_ask(struct link *link, const char **words, reply_fn on_do
     }
     return link_send(link, n, words, lens, on_done, ctx);
 }
+/* Like link_ask(), for a question that Redis need not allow: its error counts in no statistics. */
+int link_probe(struct link *link, const char **words, reply_fn on_done, void *ctx);
 /* Call this after queueing a command that sets a lease. While a short lease lasts, a late server
  * gets no extra time, because a dead connection must be noticed before the lease is at risk. */
 void link_note_lease(struct link *link, int64_t ttl_ms);

@@ -87,6 +87,12 @@ const struct pipeline_command *pipeline_oldest(const struct pipeline *pipeline)
     return pipeline->len > 0 ? &pipeline->slots[pipeline->head] : NULL;
 }
 
+struct pipeline_command *pipeline_newest(struct pipeline *pipeline)
+{
+    assert(pipeline->len > 0);
+    return &pipeline->slots[(pipeline->head + pipeline->len - 1) & (pipeline->cap - 1)];
+}
+
 static bool pipeline_pop(struct pipeline *pipeline, struct pipeline_command *ret)
 {
     if (pipeline->len == 0) {

@@ -77,3 +77,5 @@ int pipeline_flush(struct pipeline *pipeline) MUST_CHECK;
 
 /* The oldest command without a reply; NULL: there is none. */
 const struct pipeline_command *pipeline_oldest(const struct pipeline *pipeline);
+/* The command that has just been queued. */
+struct pipeline_command *pipeline_newest(struct pipeline *pipeline);

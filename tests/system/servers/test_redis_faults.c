@@ -410,14 +410,15 @@ END_TEST
 /* Such a replica accepts every write, so only the next roll call reveals it, or ROLE after it. */
 START_TEST(test_writable_replica_is_refused)
 {
+    scene_stop_clock();
     if (_i == 1) {
         probe_do(scene.probe, "ACL SETUSER default -info");
     }
     probe_do(scene.probe, "CONFIG SET replica-read-only no");
     probe_do(scene.probe, "REPLICAOF 127.0.0.1 %d", port_reserve());
-    scene_pace_clock();
-    scene_pass_ms(10000);
+    probe_do(scene.probe, "PUBLISH rlockd:hosts hosts"); /* causes a roll call */
     AWAIT(rlockd_log_has(scene.rlockd, "Redis has become a replica"));
+    scene_start_clock();
     faults_expect_unavailable("k", "replica");
     ck_assert(!probe_has(scene.probe, "k"));
     probe_do(scene.probe, "REPLICAOF NO ONE");

@@ -49,16 +49,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the setup of Redis can give a lock to two hosts ({{ $labels.reason }}); `rlock doctor` prints the remedy"
 
-      # A host counts fewer daemons than Prometheus does. The hosts are scraped at different times, so in a
-      # rolling restart some host always misses a daemon that is already back. Therefore only daemons that
-      # have run for two minutes count, and each with its highest number in that time.
+      # The hosts are scraped at different times, so in a rolling restart some host always misses a daemon
+      # that is already back. Therefore only daemons that have run for two minutes count, each with its
+      # highest number in that time.
+      - record: instance:rlockd_sharing_daemons:max
+        expr: max_over_time(rlockd_sharing_daemons[2m]) and rlockd_sharing_daemons > 0 and rlockd_uptime_seconds > 120
+
+      # A host counts fewer daemons than Prometheus does.
       - alert: RlockdHostsSplit
         expr: |
-          min by (job, fleet) (
-            max_over_time(rlockd_sharing_daemons[2m])
-            and rlockd_sharing_daemons > 0 and rlockd_uptime_seconds > 120
-          )
-          < count by (job, fleet) (rlockd_sharing_daemons > 0 and rlockd_uptime_seconds > 120)
+          min by (job, fleet) (instance:rlockd_sharing_daemons:max)
+          < count by (job, fleet) (instance:rlockd_sharing_daemons:max)
         for: 2m
         labels: {severity: critical}
         annotations:

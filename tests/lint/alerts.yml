@@ -64,7 +64,8 @@ tests:
         exp_samples: [{labels: '{alertname="RlockdRedisUnsafe", instance="bad"}', value: 1}]
 
   # Only the job "split" does not share its locks. In "rolling", each scrape of the host a misses a daemon that is
-  # back for its own scrape. In "dead", a host dies and Redis recovers. In "fleets", the label says that they differ.
+  # back for its own scrape. In "dead", a host dies and Redis recovers. In "pushed", a host leaves, and nothing
+  # marks its series as stale, as with remote write. In "fleets", the label says that the hosts differ.
   - interval: 1m
     input_series:
       - {series: 'rlockd_sharing_daemons{job="split", instance="a"}', values: 1x12}
@@ -83,6 +84,10 @@ tests:
       - {series: 'rlockd_uptime_seconds{job="dead", instance="a"}', values: 900+60x12}
       - {series: 'rlockd_uptime_seconds{job="dead", instance="b"}', values: 900+60x12}
       - {series: 'rlockd_uptime_seconds{job="dead", instance="c"}', values: 900 stale}
+      - {series: 'rlockd_sharing_daemons{job="pushed", instance="a"}', values: 2 2 2 1x9}
+      - {series: 'rlockd_sharing_daemons{job="pushed", instance="b"}', values: 2 2 2}
+      - {series: 'rlockd_uptime_seconds{job="pushed", instance="a"}', values: 900+60x12}
+      - {series: 'rlockd_uptime_seconds{job="pushed", instance="b"}', values: 900+60x2}
       - {series: 'rlockd_sharing_daemons{job="fleets", fleet="production", instance="a"}', values: 1x12}
       - {series: 'rlockd_sharing_daemons{job="fleets", fleet="staging", instance="b"}', values: 1x12}
       - {series: 'rlockd_uptime_seconds{job="fleets", fleet="production", instance="a"}', values: 900+60x12}

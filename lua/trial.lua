@@ -9,7 +9,7 @@
 -- because its key never exists, and no daemon subscribes to its channel.
 
 local KEY = KEYS[1]
-local CHANNEL = 'rlockd:0'
+local CHANNEL = 'rlockd:00000000-0000-0000-0000-000000000000' -- has the form of a daemon's
 
 -- SET is first, because a full Redis accepts all writes after one that it has accepted.
 local COMMANDS = {

@@ -416,6 +416,9 @@ counts_an_old_host() {
     at counted "$new/rlock" run -w 60 ready -- true
     start counting "$new/rlockd"
     until_true counts_two_daemons
+    at counted "$new/rlock" doctor --json >said || true # it reports the other databases
+    grep '"other_database"' said
+    exits 1 grep -E '"(old_daemon|daemon_failed|lock_failed|records_failed)"' said
 }
 
 shows_old_waiter() {
@@ -618,7 +621,7 @@ if is_release 0.2.0; then
 fi
 if ! is_release 0.1.0; then
     check warns_about_old_hosts "an old host with another prefix or database is reported"
-    check counts_an_old_host "an old host counts as sharing the locks"
+    check counts_an_old_host "an old host counts as sharing the locks, and passes doctor's trial"
 fi
 check configuration_is_understood "the configuration is understood, with every option"
 check released_program_runs "a program in C runs with today's librlock.so"

@@ -6,10 +6,12 @@
  * locks and jobs work, or `rlock doctor` fails and names the command.
  */
 
+#include "tests/lib/fixtures/diagnosis.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/port.h"
 #include "tests/lib/real/job.h"
+#include "tests/lib/real/nodes.h"
 #include "tests/lib/skip.h"
 
 #include <ctype.h>
@@ -209,6 +211,35 @@ START_TEST(test_command_is_denied)
 }
 END_TEST
 
+static const struct row cluster_rows[] = {
+    {.command = "CLUSTER"},
+    {.command = "ASKING", .is_harmless = true}, /* as long as no slot moves */
+};
+
+static void close_cluster(void)
+{
+    scene_close();
+    nodes_stop();
+}
+
+/* The clock cannot jump here, because the nodes would take each other for dead. */
+START_TEST(test_command_of_a_cluster_is_denied)
+{
+    skip_unless_all_rights();
+    for (int i = 0; i < NODES; i++) {
+        probe_do(nodes.probes[i], "ACL SETUSER default -%s", cluster_rows[_i].command);
+    }
+    diagnosis_start_daemon(nodes.url, "mode = cluster\n" REDIS_PATIENT);
+    if (!cluster_rows[_i].is_harmless) {
+        AWAIT(doctor_names(cluster_rows[_i].command));
+        return;
+    }
+    diagnosis_await_cure();
+    AWAIT(job_run(scene.rlockd, "backup", "true") == 0);
+    job_await_state(scene.rlockd, "backup", "ok");
+}
+END_TEST
+
 /* The documented permissions are enough for all suites, so they name every command. */
 START_TEST(test_each_permitted_command_has_a_row)
 {
@@ -253,6 +284,16 @@ START_TEST(test_records_are_denied)
     ck_assert_msg(strstr(said, "\nwrong  jobs cannot be recorded: NOPERM ") != NULL, "%s", said);
     ck_assert_msg(strstr(said, " ACL SETUSER rlockd '~rlockd:*'") != NULL, "%s", said);
     free(said);
+}
+END_TEST
+
+START_TEST(test_only_the_channels_of_daemons_are_permitted)
+{
+    start_redis("MONITOR", false);
+    skip_unless_redis(scene.probe, 602);
+    probe_do(scene.probe, "ACL SETUSER rlockd resetchannels &rlockd:hosts &rlockd:*-*");
+    scene.rlockd = start_daemon("");
+    diagnosis_await_cure();
 }
 END_TEST
 
@@ -308,7 +349,14 @@ Suite *test_disabled_commands_suite(void)
     tcase_add_checked_fixture(tcase, NULL, close_scene);
     tcase_add_loop_test(tcase, test_log_quotes_a_refusal, 0, 2);
     tcase_add_test(tcase, test_records_are_denied);
+    tcase_add_test(tcase, test_only_the_channels_of_daemons_are_permitted);
     tcase_add_test(tcase, test_user_with_few_rights);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("cluster");
+    tcase_add_checked_fixture(tcase, nodes_start, close_cluster);
+    tcase_add_loop_test(tcase, test_command_of_a_cluster_is_denied, 0,
+                        sizeof(cluster_rows) / sizeof(cluster_rows[0]));
     suite_add_tcase(suite, tcase);
     return suite;
 }

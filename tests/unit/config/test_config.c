@@ -306,6 +306,7 @@ static const struct fault {
     {"[redis]\nrequirepass = s3cret\n",
      "2: [redis] requirepass: there is no such option" TO_PASSWORD},
     {"[redis]\nAuth = s3cret\n", "2: [redis] Auth: there is no such option" TO_PASSWORD},
+    {"[tls]\npassword = s3cret\n", "2: [tls] password: there is no such option"},
     {"password = s3cret\n", "1: password: must come after a [section]" TO_PASSWORD},
     {"[sentinel]\npassword = s3cret\n",
      "2: [sentinel] password: there is no such option; write the password of the Sentinels into a "

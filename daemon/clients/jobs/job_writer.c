@@ -13,6 +13,7 @@
 #include "daemon/clients/client_context.h"
 #include "daemon/clients/jobs/job.h"
 #include "daemon/clients/jobs/job_record.h"
+#include "daemon/clients/status/refusal.h"
 #include "daemon/core/effect.h"
 #include "daemon/core/state/route.h"
 #include "daemon/core/state/timing.h"
@@ -74,8 +75,11 @@ static void job_writer_pause_after_failure(struct client_context *context, const
                     "jobs: Redis refuses the records of jobs, so they will be written later: %s",
                     error);
     }
-    /* A refusal costs Redis little, unlike a write that it does not answer in time. */
-    if (jobs->n_failures == 0 || (error != NULL && now_ms < jobs->awaited_until_ms)) {
+    /* Other hosts skip a job as soon as Redis accepts writes again. The pause still grows after a
+     * denial, which does not end by itself, and while Redis is too slow to answer. */
+    bool is_awaited = now_ms < jobs->awaited_until_ms && error != NULL &&
+                      strcmp(refusal_classify(error), "outage") == 0;
+    if (jobs->n_failures == 0 || is_awaited) {
         backoff_init(&jobs->backoff, JOB_WRITER_RETRY_MS_MIN, JOB_WRITER_RETRY_MS_MAX);
     }
     if (jobs->retry_at_ms <= now_ms) { /* writes that fail together count once */

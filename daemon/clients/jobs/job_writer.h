@@ -28,7 +28,7 @@ struct fx_roll_call;
 struct job_set;
 
 /* A run has begun. The hosts that skip the job wait only a few seconds for its record, so this ends
- * the pause after a failure, and keeps the pauses after the next refusals at a second. */
+ * the pause after a failure, and keeps the pauses at a second if Redis then refuses writes. */
 void job_writer_on_run(struct job_set *jobs);
 /* Begins the next write if it is due. Call this once in each turn of the loop. */
 void job_writer_flush(struct client_context *context);

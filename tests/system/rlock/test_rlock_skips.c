@@ -8,6 +8,7 @@
 
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/job.h"
+#include "tests/lib/skip.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -144,38 +145,59 @@ static void pass_until_refused_again(struct client *client, int64_t ms)
     AWAIT(client_stat(client, "jobs_unrecorded") > n_refused);
 }
 
-/* Redis refuses the winner's records until their pause is longer than a skip waits. The refusal
- * ends before the grant, or some seconds after it. */
-START_TEST(test_skip_is_silent_after_refused_records)
+/* Returns a client of a third host, on the day after the job's last run. The clock then stands. */
+static struct client *open_winner(struct rlockd **ret_host)
 {
-    struct rlockd *host = scene_add_host(REDIS_PATIENT);
-    struct client *winner = client_open(host->socket_path);
+    *ret_host = scene_add_host(REDIS_PATIENT);
     ck_assert_int_eq(job_run(first, "job", "true"), 0);
     pass_hours(24);
-    AWAIT(job_run(host, "ready", "true") == 0);
+    AWAIT(job_run(*ret_host, "ready", "true") == 0);
     job_await_state(second, "ready", "ok");
     scene_stop_clock();
+    return client_open((*ret_host)->socket_path);
+}
+
+static void declare_in_vain(struct client *winner)
+{
+    client_tell(winner, "job", "{'key':'job','overdue_ms':%d}", 7 * DAY_MS);
+    AWAIT(client_stat(winner, "jobs_unrecorded") > 0);
+}
+
+/* The pause between the winner's writes has become longer than a skip waits for the record. */
+START_TEST(test_skip_is_silent_after_records_were_refused)
+{
+    struct rlockd *host;
+    struct client *winner = open_winner(&host);
     probe_do(scene.probe, "RENAME " RECORDS " saved");
     probe_do(scene.probe, "SET " RECORDS " refused");
-    int id = client_ask(winner, "job", "{'key':'job','overdue_ms':%d}", 7 * DAY_MS);
-    client_expect_error(winner, id, 4, "unavailable");
+    declare_in_vain(winner);
     for (int i = 0; i < 4; i++) {
         pass_until_refused_again(winner, 8000);
     }
-    if (_i == 0) {
-        probe_do(scene.probe, "RENAME saved " RECORDS);
-    }
-    int64_t n_refused = client_stat(winner, "jobs_unrecorded");
+    probe_do(scene.probe, "RENAME saved " RECORDS);
     client_call(winner, "lock", "{'key':'job','ttl_ms':600000}");
-    if (_i == 1) {
-        AWAIT(client_stat(winner, "jobs_unrecorded") > n_refused);
-        for (int i = 0; i < 4; i++) {
-            pass_until_refused_again(winner, 1000);
-        }
-        probe_do(scene.probe, "RENAME saved " RECORDS);
-        scene_pass_ms(1000);
-    }
     job_await_state(second, "job", "running");
+    job_expect_end(job_start_line(second, DAILY WORK), 0, "");
+    rlockd_free(host);
+}
+END_TEST
+
+/* Redis begins to refuse writes between the grant and its record. */
+START_TEST(test_skip_is_silent_after_the_record_of_a_run_was_refused)
+{
+    struct rlockd *host;
+    skip_unless_redis(scene.probe, 700); /* earlier scripts ignore min-replicas-to-write */
+    struct client *winner = open_winner(&host);
+    client_call(winner, "lock", "{'key':'job','ttl_ms':600000}");
+    probe_do(scene.probe, "CONFIG SET min-replicas-to-write 1");
+    declare_in_vain(winner);
+    for (int i = 0; i < 5; i++) {
+        pass_until_refused_again(winner, 1000);
+    }
+    probe_do(scene.probe, "CONFIG SET min-replicas-to-write 0");
+    scene_pass_ms(1000);
+    job_await_state(second, "job", "running");
+    scene_start_clock();
     job_expect_end(job_start_line(second, DAILY WORK), 0, "");
     rlockd_free(host);
 }
@@ -308,7 +330,8 @@ Suite *test_rlock_skips_suite(void)
     tcase_add_loop_test(tcase, test_skip, 0, COUNT(skips));
     tcase_add_loop_test(tcase, test_key_of_an_application, 0, 3);
     tcase_add_test(tcase, test_record_arrives_after_the_refusal);
-    tcase_add_loop_test(tcase, test_skip_is_silent_after_refused_records, 0, 2);
+    tcase_add_test(tcase, test_skip_is_silent_after_records_were_refused);
+    tcase_add_test(tcase, test_skip_is_silent_after_the_record_of_a_run_was_refused);
     tcase_add_test(tcase, test_winner_whose_daemon_hangs_might_still_run);
     tcase_add_test(tcase, test_skip_without_records_is_silent);
     tcase_add_test(tcase, test_terminal_and_journal_get_every_reason);

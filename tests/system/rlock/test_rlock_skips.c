@@ -157,9 +157,11 @@ static struct client *open_winner(struct rlockd **ret_host)
     return client_open((*ret_host)->socket_path);
 }
 
+/* The reply depends on whether Redis also refuses to read the record. */
 static void declare_in_vain(struct client *winner)
 {
-    client_tell(winner, "job", "{'key':'job','overdue_ms':%d}", 7 * DAY_MS);
+    client_ask(winner, "job", "{'key':'job','overdue_ms':%d}", 7 * DAY_MS);
+    client_message(winner);
     AWAIT(client_stat(winner, "jobs_unrecorded") > 0);
 }
 

@@ -22,7 +22,7 @@ end
 local FOREIGN_TEXT = 'foreign'
 
 -- A key that is not a string and never expires is data, so the caller does not wait for it.
--- daemon/clients/status/refusal.c reads the type from the error.
+-- daemon/clients/status/last_error.c reads the type from the error.
 local function reject_data(request)
     if request.queue then -- the key might have had an expiry when the caller began to wait
         redis.pcall('ZREM', request.queue, request.value)

@@ -17,7 +17,7 @@
 #include "daemon/clients/jobs/job_record.h"
 #include "daemon/clients/jobs/job_writer.h"
 #include "daemon/clients/print_buf.h"
-#include "daemon/clients/status/refusal.h"
+#include "daemon/clients/status/last_error.h"
 #include "daemon/clients/status/status.h"
 #include "daemon/core/state/timing.h"
 #include "daemon/redis/job_table.h"
@@ -63,7 +63,7 @@ static void job_reply_send_unavailable(struct request *request, const char *reas
 {
     struct message_error error = MESSAGE_ERROR(WIRE_UNAVAILABLE);
     error.last_error = reason;
-    error.why = refusal_classify(reason);
+    error.why = last_error_classify(reason);
     job_reply_send_error(request, &error);
 }
 

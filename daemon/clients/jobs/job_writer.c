@@ -13,7 +13,7 @@
 #include "daemon/clients/client_context.h"
 #include "daemon/clients/jobs/job.h"
 #include "daemon/clients/jobs/job_record.h"
-#include "daemon/clients/status/refusal.h"
+#include "daemon/clients/status/last_error.h"
 #include "daemon/core/effect.h"
 #include "daemon/core/state/route.h"
 #include "daemon/core/state/timing.h"
@@ -78,7 +78,7 @@ static void job_writer_pause_after_failure(struct client_context *context, const
     /* Other hosts skip a job as soon as Redis accepts writes again. The pause still grows after a
      * denial, which does not end by itself, and while Redis is too slow to answer. */
     bool is_awaited = now_ms < jobs->awaited_until_ms && error != NULL &&
-                      strcmp(refusal_classify(error), "outage") == 0;
+                      strcmp(last_error_classify(error), "outage") == 0;
     if (jobs->n_failures == 0 || is_awaited) {
         backoff_init(&jobs->backoff, JOB_WRITER_RETRY_MS_MIN, JOB_WRITER_RETRY_MS_MAX);
     }

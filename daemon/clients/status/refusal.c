@@ -18,12 +18,12 @@
 #include "daemon/clients/print_buf.h"
 #include "daemon/clients/remote/remote_holder.h"
 #include "daemon/clients/status/holder.h"
+#include "daemon/clients/status/last_error.h"
 #include "daemon/clients/status/stall.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/state/key.h"
 #include "daemon/core/trace.h"
 
-#include <stdio.h>
 #include <string.h>
 
 enum {
@@ -31,7 +31,6 @@ enum {
     REFUSAL_WAIT_MS = 200,  /* how long an error may wait for the holder's name */
     REFUSAL_KEPT_MS = 1000, /* how long the name is used again */
     REFUSAL_KEYS_MAX = 1000,
-    REFUSAL_MESSAGE_CAP = 80,
 };
 
 /* A key that another host has, and the holder as its daemon has described it. */
@@ -55,60 +54,6 @@ static const char *refusal_why(const struct request *request, enum ending why)
     return request->lock_id != 0 && why == ENDING_NEVER ? "unknown" : trace_ending(why);
 }
 
-/* The message for a key that is neither a string nor expires, from the error that
- * lua/parts/request.lua raises for such a key. NULL: `last_error` is another error. */
-static const char *refusal_describe_data(const char *last_error, char ret[REFUSAL_MESSAGE_CAP])
-{
-    char type[32];
-    if (last_error == NULL ||
-        sscanf(last_error, "WRONGTYPE the key holds a %31[-_ a-zA-Z0-9]", type) != 1) {
-        return NULL;
-    }
-    (void)snprintf(ret, REFUSAL_MESSAGE_CAP, "the key in Redis is a %s without an expiry", type);
-    return ret;
-}
-
-static bool refusal_begins_with_denial(const char *text)
-{
-    static const char *const codes[] = {"NOPERM ", "NOAUTH ", "WRONGPASS ", "WRONGTYPE "};
-    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
-        if (strncmp(text, codes[i], strlen(codes[i])) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Returns the error that `text` wraps, or NULL. The daemon writes "... (ERROR)" or "...: ERROR",
- * and Redis 6 also "...: -ERROR". The search ends at a quotation, which can be a user's key. */
-static const char *refusal_unwrap(const char *text)
-{
-    for (const char *at = text; *at != '\0' && strncmp(at, " '", 2) != 0; at++) {
-        if (strncmp(at, " (", 2) == 0 || strncmp(at, ": ", 2) == 0) {
-            return at[2] == '-' ? at + 3 : at + 2;
-        }
-    }
-    return NULL;
-}
-
-const char *refusal_classify(const char *last_error)
-{
-    char message[REFUSAL_MESSAGE_CAP];
-    if (refusal_describe_data(last_error, message) != NULL) {
-        return "not_a_lock";
-    }
-    /* One Sentinel's denial is not final, because the others can still form a majority. */
-    if (strstr(last_error, " Sentinels are usable: ") != NULL) {
-        return "outage";
-    }
-    for (const char *error = last_error; error != NULL; error = refusal_unwrap(error)) {
-        if (refusal_begins_with_denial(error)) {
-            return "redis_denied";
-        }
-    }
-    return "outage";
-}
-
 void refusal_count(const struct request *request, const struct fx_reply *refused)
 {
     enum wire_error error = (enum wire_error)refused->refusal;
@@ -129,8 +74,8 @@ void refusal_print(struct buf *out, const struct request *request, const struct 
     size_t room = REFUSAL_ROOM + 6 * refused->key_len + request->wire_id.len +
                   (holder != NULL ? strlen(holder) : 0);
     struct stall_texts texts;
-    char message[REFUSAL_MESSAGE_CAP];
-    error.message = refusal_describe_data(refused->last_error, message);
+    char message[LAST_ERROR_MESSAGE_CAP];
+    error.message = last_error_describe_data(refused->last_error, message);
     if (refused->last_error != NULL) {
         room += 6 * strlen(refused->last_error);
     }
@@ -150,7 +95,7 @@ void refusal_print(struct buf *out, const struct request *request, const struct 
     }
     /* The libraries for Python and Node.js read any `why` of an unlock as the reason of a loss. */
     if (refused->last_error != NULL && request->method != METHOD_UNLOCK) {
-        error.why = error.stall != NULL ? "outage" : refusal_classify(refused->last_error);
+        error.why = error.stall != NULL ? "outage" : last_error_classify(refused->last_error);
     }
     error.has_cause = refused->refusal == REFUSED_TIMEOUT && request->lock_id != 0;
     error.limit = refused->limit;

@@ -25,9 +25,6 @@ void refusal_reply(struct request *request, const struct fx_reply *refused);
 void refusal_take_inspected(struct request *request, enum effect_kind kind,
                             const struct fx_reply *reply);
 
-/* Returns `why` for an error with this `last_error`: "not_a_lock", "redis_denied" or "outage". */
-const char *refusal_classify(const char *last_error);
-
 /* Appends the error, with the stall that caused it, if any. `holder`: a JSON object, or NULL. */
 void refusal_print(struct buf *out, const struct request *request, const struct fx_reply *refused,
                    const char *holder);

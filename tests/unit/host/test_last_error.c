@@ -3,11 +3,11 @@
 
 /* The `why` of an error, for each form in which a failure of Redis reaches a client. */
 
-#include "daemon/clients/status/refusal.h"
+#include "daemon/clients/status/last_error.h"
 
 #include <check.h>
 
-Suite *test_refusal_suite(void);
+Suite *test_last_error_suite(void);
 
 static const struct {
     const char *why, *last_error;
@@ -31,14 +31,14 @@ static const struct {
 
 START_TEST(test_classify)
 {
-    ck_assert_str_eq(refusal_classify(rows[_i].last_error), rows[_i].why);
+    ck_assert_str_eq(last_error_classify(rows[_i].last_error), rows[_i].why);
 }
 END_TEST
 
-Suite *test_refusal_suite(void)
+Suite *test_last_error_suite(void)
 {
-    Suite *suite = suite_create("refusal");
-    TCase *tcase = tcase_create("refusal");
+    Suite *suite = suite_create("last_error");
+    TCase *tcase = tcase_create("last_error");
     tcase_add_loop_test(tcase, test_classify, 0, sizeof(rows) / sizeof(rows[0]));
     suite_add_tcase(suite, tcase);
     return suite;

@@ -92,7 +92,7 @@ START_TEST(test_count_is_unknown_in_an_outage_and_a_recovery)
 }
 END_TEST
 
-static struct client *start_cluster_host(const char *extra)
+static struct rlockd *start_cluster_host(const char *extra)
 {
     char text[512];
     struct rlockd *rlockd = rlockd_prepare_text("");
@@ -102,18 +102,23 @@ static struct client *start_cluster_host(const char *extra)
     rlockd_configure_text(rlockd, text);
     rlockd_spawn(rlockd, NULL);
     ck_assert(rlockd_await_ready(rlockd));
-    return client_open(rlockd->socket_path);
+    return rlockd;
 }
 
 /* A node counts only its own subscribers. */
 START_TEST(test_in_a_cluster)
 {
-    struct client *first = start_cluster_host("");
-    struct client *apart = start_cluster_host(OTHER_PREFIX);
-    struct client *second = start_cluster_host("");
+    struct rlockd *hosts[] = {start_cluster_host(""), start_cluster_host(OTHER_PREFIX),
+                              start_cluster_host("")};
+    struct client *first = client_open(hosts[0]->socket_path);
+    struct client *apart = client_open(hosts[1]->socket_path);
+    struct client *second = client_open(hosts[2]->socket_path);
     AWAIT(client_stat(first, "sharing_daemons") == 2 &&
           client_stat(second, "sharing_daemons") == 2 &&
           client_stat(apart, "sharing_daemons") == 1);
+    for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++) {
+        rlockd_free(hosts[i]);
+    }
 }
 END_TEST
 

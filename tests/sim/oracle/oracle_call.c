@@ -24,6 +24,7 @@ static void oracle_note_force(struct oracle *oracle, const struct sim_call *call
     oracle_except(oracle, key, EXCEPTION_FORCED);
     if (call->reply.kind == RESP_LIST && call->reply.items[ITEM_IS_DELETED].integer == 1) {
         oracle->deleted_until_us[key] = oracle->world->now_us + oracle_bound_us(oracle);
+        oracle->ends[key].at_ms = 0; /* if a recovery restores the key, it shortens nothing */
     }
 }
 

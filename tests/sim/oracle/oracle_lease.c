@@ -74,11 +74,11 @@ void oracle_sent(struct oracle *oracle, const struct host *host, const struct si
     }
 }
 
-/* After a failed shortening, the end from the last renewal applies again. If that renewal did not
- * count in full, the shorter end stays. */
-static void standing_fail_shortening(struct standing *standing, int64_t ttl_ms)
+/* After a failed shortening, the end from the last renewal applies again. The shorter end stays if
+ * that renewal did not count in full, or if the command still waits for another master. */
+static void standing_fail_shortening(struct standing *standing, int64_t ttl_ms, bool is_redirected)
 {
-    if (standing->sent_at_ms > standing->counted_at_ms) {
+    if (standing->sent_at_ms > standing->counted_at_ms || is_redirected) {
         standing->counted_ttl_ms = oracle_earlier(standing->counted_ttl_ms, ttl_ms);
     }
 }
@@ -94,7 +94,7 @@ void oracle_renews(struct oracle *oracle, const struct host *host, const struct 
     int key = oracle_key(renewal->key);
     struct standing *standing = &oracle->standings[host->idx][key];
     if (!sim_link_is_up(&host->links[oracle_master_of(oracle, key)])) {
-        standing_fail_shortening(standing, renewal->ttl_ms);
+        standing_fail_shortening(standing, renewal->ttl_ms, /* is_redirected= */ false);
     } else if (renewal->rest_ms > renewal->ttl_ms) {
         /* The call has only the length of the key's rest, and not the holder's shorter ttl. */
         standing->short_ttl_ms = oracle_earlier(standing->short_ttl_ms, renewal->ttl_ms);
@@ -181,7 +181,8 @@ static void oracle_heard_of(struct oracle *oracle, const struct host *host,
     enum lease_call_verdict verdict = lease_call_verdict(call, &answered->reply);
     bool is_ours = verdict == VERDICT_OURS || verdict == VERDICT_FOUND;
     if (standing != NULL && call->may_shorten && !is_ours) {
-        standing_fail_shortening(standing, call->ttl_ms);
+        standing_fail_shortening(standing, call->ttl_ms,
+                                 lease_call_is_redirected(&answered->reply));
     }
     if (call->kind == CALL_LOCK && standing == NULL && verdict == VERDICT_OURS) {
         /* If the replica does not confirm a long lease, the failed attempt ends the recall. */

@@ -127,3 +127,9 @@ bool lease_call_has_error(const struct resp_value *reply)
     }
     return reply->kind == RESP_ERROR;
 }
+
+bool lease_call_is_redirected(const struct resp_value *reply)
+{
+    return reply->kind == RESP_ERROR &&
+           (resp_begins(reply->text, "MOVED ") || resp_begins(reply->text, "ASK "));
+}

@@ -40,3 +40,5 @@ enum lease_call_verdict lease_call_verdict(const struct lease_call *request,
 
 /* Whether the call or any of its requests has failed. */
 bool lease_call_has_error(const struct resp_value *reply);
+/* Whether a master of a cluster has sent the call to another master. */
+bool lease_call_is_redirected(const struct resp_value *reply);

@@ -14,8 +14,8 @@
 #     today's tests ------ today's libraries ----------- the released rlockd
 #
 # upgrade.sh tests the state that a released daemon leaves, and hosts that still run one.
-# wide_windows.sh tests that an upgrade ends the long stalls of version 0.2.0. Each release has two
-# lists, in the folder that is named after its commit:
+# wide_windows.sh tests that an upgrade ends the long stalls of version 0.2.0. Each release has
+# these lists, in the folder that is named after its commit:
 #
 # suites.txt    The suites to run. Those after "programs" use the released modules and programs in
 #               C, and those after "modules" use today's modules. Single tests in them that
@@ -26,6 +26,8 @@
 #               name, a blank, and what has changed. A test of the Python module has its file and
 #               a colon before the name; it is not run, because what it leaves can stop others.
 #               A test in C needs its file only if another suite has a test of that name.
+# flags.txt     The flags of rlock, as `flags.py --print` prints them in that release. Only the last
+#               release needs this list.
 #
 # wording.sed puts today's wording of messages into the released tests, so that those tests still
 # check statuses and behaviour, and need no line in changed.txt. It also corrects a fake daemon.

@@ -10,6 +10,7 @@
 #include "tests/lib/real/guest.h"
 #include "tests/lib/real/job.h"
 #include "tests/lib/skip.h"
+#include "tests/parts.h"
 
 #include <glob.h>
 #include <string.h>
@@ -18,17 +19,21 @@ Suite *test_python_suite(void);
 
 static glob_t python_tests;
 
+static const struct parts_split python_splits[] = {{"test_restart.py", 2}, {NULL, 0}};
+
 #define PYTHON_OPTIONS "-B", "-Wdefault", "-Xfaulthandler"
 
 /* -S hides the installed packages, so that the tests do the same on every machine. */
 static void python_run(const char *path)
 {
-    guest_run((const char *[]){"python3", "-S", PYTHON_OPTIONS, path, NULL});
+    const char *whole[] = {"python3", "-S", PYTHON_OPTIONS, path, NULL};
+    const char *part[] = {"python3", "-S", PYTHON_OPTIONS, "tests/run_part.py", path, NULL};
+    guest_run(getenv(PARTS_VARIABLE) != NULL ? part : whole);
 }
 
 START_TEST(test_python)
 {
-    python_run(python_tests.gl_pathv[_i]);
+    python_run(python_tests.gl_pathv[parts_begin(_i)]);
 }
 END_TEST
 
@@ -118,8 +123,12 @@ Suite *test_python_suite(void)
     /* Without a match, the pattern itself is run, and fails. */
     (void)glob("tests/libraries/python/test_*.py", GLOB_NOCHECK, NULL, &python_tests);
     for (int i = 0; i < (int)python_tests.gl_pathc; i++) {
-        TCase *file = scene_case(suite, basename(python_tests.gl_pathv[i]), python_open_at_noon);
-        tcase_add_loop_test(file, test_python, i, i + 1);
+        const char *name = basename(python_tests.gl_pathv[i]);
+        int n_parts = parts_count(python_splits, name);
+        for (int number = 1; number <= n_parts; number++) {
+            TCase *part = parts_add_one(suite, test_python, i, name, number, n_parts);
+            tcase_add_checked_fixture(part, python_open_at_noon, scene_close);
+        }
     }
     TCase *tcase = scene_case(suite, "redis_py", scene_open_default);
     tcase_add_loop_test(tcase, test_with_redis_py, 0,

@@ -6,12 +6,15 @@
 #include "tests/lib/await.h"
 #include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
+#include "tests/parts.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 Suite *test_dist_suite(void);
+
+enum { DIST_INSTALL_PARTS = 3 };
 
 static void dist_open(void)
 {
@@ -50,7 +53,8 @@ END_TEST
 START_TEST(test_install_script)
 {
     dist_need_system();
-    dist_check("exec python3 -B tests/release/dist/test_install.py");
+    (void)parts_begin(_i);
+    dist_check("exec python3 -B tests/run_part.py tests/release/dist/test_install.py");
 }
 END_TEST
 
@@ -83,23 +87,24 @@ START_TEST(test_rpm)
 }
 END_TEST
 
-static void dist_add_case(Suite *suite, const TTest *test)
+/* A test with several parts must call parts_begin(). */
+static void dist_add_cases(Suite *suite, const TTest *test, int n_parts)
 {
-    TCase *tcase = tcase_create(test->name);
-    tcase_set_timeout(tcase, 600);
-    tcase_add_checked_fixture(tcase, dist_open, NULL);
-    tcase_add_test(tcase, test);
-    suite_add_tcase(suite, tcase);
+    for (int number = 1; number <= n_parts; number++) {
+        TCase *tcase = parts_add_one(suite, test, 0, test->name, number, n_parts);
+        tcase_set_timeout(tcase, 600);
+        tcase_add_checked_fixture(tcase, dist_open, NULL);
+    }
 }
 
 Suite *test_dist_suite(void)
 {
     Suite *suite = suite_create("dist");
-    dist_add_case(suite, test_static_daemon);
-    dist_add_case(suite, test_install_script);
-    dist_add_case(suite, test_deps);
-    dist_add_case(suite, test_password);
-    dist_add_case(suite, test_make);
-    dist_add_case(suite, test_rpm);
+    dist_add_cases(suite, test_static_daemon, 1);
+    dist_add_cases(suite, test_install_script, DIST_INSTALL_PARTS);
+    dist_add_cases(suite, test_deps, 1);
+    dist_add_cases(suite, test_password, 1);
+    dist_add_cases(suite, test_make, 1);
+    dist_add_cases(suite, test_rpm, 1);
     return suite;
 }

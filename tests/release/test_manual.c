@@ -8,6 +8,7 @@
 
 #include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
+#include "tests/parts.h"
 
 #include <check.h>
 #include <glob.h>
@@ -21,14 +22,23 @@ enum { MANUAL_LIMIT_S = 300 };
 
 static glob_t manual_tests;
 
+static const struct parts_split manual_splits[] = {
+    {"test_java_spring.py", 4},
+    {"test_jobs.py", 4},
+    {"test_metrics.py", 2},
+    {NULL, 0},
+};
+
 START_TEST(test_manual)
 {
-    const char *path = manual_tests.gl_pathv[_i];
+    const char *path = manual_tests.gl_pathv[parts_begin(_i)];
     bool is_java = strstr(basename(path), "java") != NULL;
     if (is_java) {
         skip_unless_jdk();
     }
-    struct command *command = command_start((const char *[]){"python3", "-B", path, NULL});
+    const char *whole[] = {"python3", "-B", path, NULL};
+    const char *part[] = {"python3", "-B", "tests/run_part.py", path, NULL};
+    struct command *command = command_start(getenv(PARTS_VARIABLE) != NULL ? part : whole);
     command->silence_ms_max = MANUAL_LIMIT_S * 1000;
     command_expect_end(command);
     char *said = strdup(command->said != NULL ? command->said : "");
@@ -54,9 +64,7 @@ Suite *test_manual_suite(void)
     /* Without a match, the pattern itself is run, and fails. */
     (void)glob("tests/release/manual/test_*.py", GLOB_NOCHECK, NULL, &manual_tests);
     for (int i = 0; i < (int)manual_tests.gl_pathc; i++) {
-        TCase *file = tcase_create(basename(manual_tests.gl_pathv[i]));
-        tcase_add_loop_test(file, test_manual, i, i + 1);
-        suite_add_tcase(suite, file);
+        parts_add(suite, test_manual, i, basename(manual_tests.gl_pathv[i]), manual_splits);
     }
     return suite;
 }

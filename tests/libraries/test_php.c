@@ -6,6 +6,7 @@
  */
 
 #include "tests/lib/real/phpunit.h"
+#include "tests/parts.h"
 
 #include <check.h>
 #include <glob.h>
@@ -15,9 +16,17 @@ Suite *test_php_suite(void);
 
 static glob_t php_tests;
 
+static const struct parts_split php_splits[] = {
+    {"LaravelQueueTest.php", 2},
+    {"LaravelScheduleTest.php", 4},
+    {"RestartTest.php", 5},
+    {"SymfonyTest.php", 3},
+    {NULL, 0},
+};
+
 START_TEST(test_php)
 {
-    phpunit_run(php_tests.gl_pathv[_i]);
+    phpunit_run(php_tests.gl_pathv[parts_begin(_i)]);
 }
 END_TEST
 
@@ -27,9 +36,7 @@ Suite *test_php_suite(void)
     /* Without a match, the pattern itself is run, and fails. */
     (void)glob("tests/libraries/php/*Test.php", GLOB_NOCHECK, NULL, &php_tests);
     for (int i = 0; i < (int)php_tests.gl_pathc; i++) {
-        TCase *file = tcase_create(basename(php_tests.gl_pathv[i]));
-        tcase_add_loop_test(file, test_php, i, i + 1);
-        suite_add_tcase(suite, file);
+        parts_add(suite, test_php, i, basename(php_tests.gl_pathv[i]), php_splits);
     }
     return suite;
 }

@@ -9,6 +9,7 @@
 
 #include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
+#include "tests/parts.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -17,6 +18,7 @@
 
 enum { PHPUNIT_SILENCE_MS_MAX = 300 * 1000 };
 
+#define PHPUNIT_BOOTSTRAP "tests/libraries/php/bootstrap.php"
 #define PHPUNIT_NEEDS "needs the package " /* see Stage::needPackage() */
 
 /* Skips the test for all packages that the output names. */
@@ -44,18 +46,54 @@ static const char *phpunit_skip_option(void)
     return is_new ? "--display-skipped" : "--verbose";
 }
 
+/* Returns the option that selects the methods of a part, to be freed. */
+static char *phpunit_filter_option(const char *path, const char *part)
+{
+    const char *argv[] = {"phpunit", "--bootstrap", PHPUNIT_BOOTSTRAP, "--list-tests", path, NULL};
+    char *option = NULL, previous[256] = "";
+    size_t len = 0;
+    int number, n_parts, n_methods = 0, n_selected = 0;
+    ck_assert_int_eq(sscanf(part, "%d/%d", &number, &n_parts), 2);
+    FILE *file = open_memstream(&option, &len);
+    ck_assert_ptr_nonnull(file);
+
+    fputs("--filter=/::(", file);
+    struct command *list = command_start(argv);
+    list->silence_ms_max = PHPUNIT_SILENCE_MS_MAX;
+    for (const char *line; (line = command_line(list)) != NULL;) {
+        /* Each data set has a line, such as: - Class::method"name", or: - Class::method#0 */
+        char method[sizeof(previous)];
+        if (sscanf(line, " - %*[^:]::%255[^\"# ]", method) != 1 || strcmp(method, previous) == 0) {
+            continue;
+        }
+        memcpy(previous, method, sizeof(previous));
+        if (n_methods++ % n_parts + 1 == number) {
+            fprintf(file, "%s%s", n_selected++ > 0 ? "|" : "", method);
+        }
+    }
+    fputs(")\\b/", file);
+    (void)fclose(file);
+    ck_assert_msg(command_wait(list) == 0, "%s: phpunit --list-tests has failed", path);
+    ck_assert_msg(n_selected > 0, "%s has no test in part %s", path, part);
+    return option;
+}
+
 void phpunit_run(const char *path)
 {
+    skip_unless_program("phpunit");
+    const char *part = getenv(PARTS_VARIABLE);
+    char *filter = part != NULL ? phpunit_filter_option(path, part) : NULL;
     const char *argv[] = {"phpunit",
                           "--do-not-cache-result",
                           "--stop-on-failure",
                           phpunit_skip_option(),
                           "--bootstrap",
-                          "tests/libraries/php/bootstrap.php",
+                          PHPUNIT_BOOTSTRAP,
                           path,
+                          filter, /* ends the arguments if it is NULL */
                           NULL};
-    skip_unless_program("phpunit");
     struct command *command = command_start(argv);
+    free(filter);
     command->silence_ms_max = PHPUNIT_SILENCE_MS_MAX;
     command_expect_end(command);
     char *said = strdup(command->said != NULL ? command->said : "");

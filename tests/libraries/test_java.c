@@ -8,6 +8,7 @@
 
 #include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
+#include "tests/parts.h"
 
 #include <check.h>
 #include <glob.h>
@@ -24,10 +25,17 @@ enum { JAVA_SILENCE_MS_MAX = 500 * 1000 };
 
 static glob_t java_tests;
 
+/* Only a subclass of Fixture can be split. */
+static const struct parts_split java_splits[] = {
+    {"ProcessTest.java", 3},
+    {"ProtocolTest.java", 2},
+    {NULL, 0},
+};
+
 START_TEST(test_java)
 {
     char name[64], missing[64] = "";
-    const char *file = basename(java_tests.gl_pathv[_i]);
+    const char *file = basename(java_tests.gl_pathv[parts_begin(_i)]);
     const char *argv[] = {"tests/libraries/java/run.sh", name, NULL};
     if (access("/usr/share/java/junit-jupiter-api.jar", R_OK) != 0) {
         skip_for_packages("default-jdk-headless junit5 libquartz2-java");
@@ -59,9 +67,7 @@ Suite *test_java_suite(void)
     /* Without a match, the pattern itself is run, and fails. */
     (void)glob("tests/libraries/java/rlock/*Test.java", GLOB_NOCHECK, NULL, &java_tests);
     for (int i = 0; i < (int)java_tests.gl_pathc; i++) {
-        TCase *file = tcase_create(basename(java_tests.gl_pathv[i]));
-        tcase_add_loop_test(file, test_java, i, i + 1);
-        suite_add_tcase(suite, file);
+        parts_add(suite, test_java, i, basename(java_tests.gl_pathv[i]), java_splits);
     }
     return suite;
 }

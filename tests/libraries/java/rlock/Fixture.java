@@ -24,9 +24,11 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.logging.Logger;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.io.TempDir;
 
 /** What all tests share: a directory, the library's warnings, and ways to wait. */
+@ExtendWith(PartCondition.class)
 @Timeout(value = 4 * Fixture.LONG_SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 abstract class Fixture {
     /** A time that a good run never needs. */

@@ -10,6 +10,7 @@
 #include "tests/lib/real/guest.h"
 #include "tests/lib/real/job.h"
 #include "tests/lib/skip.h"
+#include "tests/parts.h"
 
 Suite *test_go_suite(void);
 
@@ -19,16 +20,26 @@ Suite *test_go_suite(void);
 #define GO_FLAGS ""
 #endif
 
-/* Compiled files are kept in the folder of the build, since a test may have no home. */
+enum { GO_PARTS = 3 };
+
+/* Compiled files are kept in the folder of the build, since a test may have no home. The argument
+ * is the path for the program of tests. */
 static const char go_script[] =
     "build=$(realpath \"${RLOCK_BUILD:-build}\") && cd proto/go && "
-    "GOCACHE=$build/go go test " GO_FLAGS " -c -o \"$build/test_go\" . && "
-    "exec \"$build/test_go\" -test.v -test.parallel 32"; /* the parallel tests mostly wait */
+    "GOCACHE=$build/go go test " GO_FLAGS " -c -o \"$1\" . && "
+    "part=$" PARTS_VARIABLE " && "
+    "names=$(\"$1\" -test.list . | sed -n \"${part%/*}~${part#*/}p\") && "
+    "test -n \"$names\" && "
+    "exec \"$1\" -test.run \"^($(echo $names | tr ' ' '|'))\\$\" -test.v "
+    "-test.parallel 32"; /* the parallel tests mostly wait */
 
 START_TEST(test_go)
 {
+    char program[SCRATCH_PATH_CAP];
     skip_unless_program("go");
-    guest_run((const char *[]){"sh", "-c", go_script, NULL});
+    (void)parts_begin(_i);
+    guest_run(
+        (const char *[]){"sh", "-c", go_script, "sh", scratch_path(program, "test_go"), NULL});
 }
 END_TEST
 
@@ -41,7 +52,9 @@ static void open_at_noon(void)
 Suite *test_go_suite(void)
 {
     Suite *suite = suite_create("go");
-    TCase *tcase = scene_case(suite, "go", open_at_noon);
-    tcase_add_test(tcase, test_go);
+    for (int number = 1; number <= GO_PARTS; number++) {
+        TCase *tcase = parts_add_one(suite, test_go, 0, "go", number, GO_PARTS);
+        tcase_add_checked_fixture(tcase, open_at_noon, scene_close);
+    }
     return suite;
 }

@@ -129,16 +129,18 @@ static void snippet_expect_both_ends(const char *script)
     "exec php -n -d include_path=$PROGRAM " SNIPPETS "php k"
 
 static const struct snippet_row {
+    const char *title;
     const char *program;
     const char *script;
 } snippet_rows[] = {
-    {"bash", "exec bash " SNIPPETS "bash k"},
-    {"python3", "exec python3 -B " SNIPPETS "py k"},
-    {"python3", "exec python3 -B $EXAMPLES/bare_client.py k"},
-    {"node", SNIPPET_IN_NODE},
-    {"go", SNIPPET_IN_GO},
-    {"php", SNIPPET_IN_PHP},
-    {"java", "exec java -XX:TieredStopAtLevel=1 -cp $RLOCK_BUILD/rlock.jar " SNIPPETS "java k"},
+    {"bash", "bash", "exec bash " SNIPPETS "bash k"},
+    {"python", "python3", "exec python3 -B " SNIPPETS "py k"},
+    {"python, bare", "python3", "exec python3 -B $EXAMPLES/bare_client.py k"},
+    {"node", "node", SNIPPET_IN_NODE},
+    {"go", "go", SNIPPET_IN_GO},
+    {"php", "php", SNIPPET_IN_PHP},
+    {"java", "java",
+     "exec java -XX:TieredStopAtLevel=1 -cp $RLOCK_BUILD/rlock.jar " SNIPPETS "java k"},
 };
 
 START_TEST(test_in_other_languages)
@@ -300,11 +302,12 @@ END_TEST
 Suite *test_snippets_suite(void)
 {
     Suite *suite = suite_create("snippets");
-    TCase *tcase = scene_case(suite, "languages", snippet_open);
-    tcase_add_loop_test(tcase, test_in_other_languages, 0,
-                        sizeof(snippet_rows) / sizeof(snippet_rows[0]));
+    for (int i = 0; i < (int)(sizeof(snippet_rows) / sizeof(snippet_rows[0])); i++) {
+        TCase *language = scene_case(suite, snippet_rows[i].title, snippet_open);
+        tcase_add_loop_test(language, test_in_other_languages, i, i + 1);
+    }
     /* These two write the same files in the build directory, so they must share a test case. */
-    tcase = scene_case(suite, "installed", snippet_open);
+    TCase *tcase = scene_case(suite, "installed", snippet_open);
     tcase_add_test(tcase, test_with_the_library);
     tcase_add_test(tcase, test_install_after_root);
     tcase = scene_case(suite, "uninstalled", snippet_open);

@@ -62,7 +62,7 @@ void skip_unless_program(const char *program)
 void skip_unless_jdk(void)
 {
     skip_unless_program("javac");
-    if (system("javac --release 17 --version >/dev/null 2>&1") != 0) {
+    if (system("LD_PRELOAD= javac --release 17 --version >/dev/null 2>&1") != 0) {
         skip_for_lack_of("JDK 17");
     }
 }

@@ -17,7 +17,7 @@ Suite *test_busy_jobs_suite(void);
 
 enum {
     BUSY_MS = 3 * 60 * 1000,
-    BUSY_STRIDE_MS = 500, /* shorter than redis.timeout, so no pending command times out */
+    BUSY_STRIDE_MS = 500,
 };
 
 /* How a job is kept from using its connection. */
@@ -105,7 +105,6 @@ static struct client *busy_restart_daemon(int signo)
     return client;
 }
 
-/* Redis replies to this query after the renewals that the daemon has sent. */
 static bool busy_key_is(struct client *client, const char *key, const char *state)
 {
     return member_is(client_call(client, "inspect", "{'key':'%s'}", key), "state", state);

@@ -34,21 +34,21 @@ Suite *test_cases_suite(void);
 enum { DAY_MS = 86400000, WEEK_MS = 7 * DAY_MS };
 
 struct case_client {
-    const char *names; /* for the lines `for` of the file */
+    const char *names; /* for the lines `for` of the file; for the locks, the test case */
     const char *needs; /* a program that must be installed */
     const char *start; /* the shell's command that runs the client */
     const char *build; /* a script that writes $PROGRAM first; NULL: none */
 };
 
 static const struct case_client lock_clients[] = {
-    {"locks", "cc", "$PROGRAM", BUILD_C},
-    {"locks", "python3", PYTHON, NULL},
+    {"locks c", "cc", "$PROGRAM", BUILD_C},
+    {"locks python", "python3", PYTHON, NULL},
     {"locks", "python3", "${RLOCK_CASES:-python3 -B tests/libraries/programs/bare_case_client.py}",
      NULL},
-    {"locks", "node", NODE, NULL},
-    {"locks", "go", "$PROGRAM", BUILD_GO},
-    {"locks", "php", PHP, NULL},
-    {"locks", "javac", JAVA, NULL},
+    {"locks node", "node", NODE, NULL},
+    {"locks go", "go", "$PROGRAM", BUILD_GO},
+    {"locks php", "php", PHP, NULL},
+    {"locks java", "javac", JAVA, NULL},
 };
 
 static const struct case_client job_clients[] = {
@@ -100,7 +100,7 @@ START_TEST(test_locks)
     wiretap_start_at(scene.rlockd->socket_path, tapped);
     setenv("RLOCK_SOCKET", tapped, 1);
     (void)snprintf(script, sizeof(script), "exec %s", lock_clients[_i].start);
-    cases_run(lock_clients[_i].names, script);
+    cases_run("locks", script);
 }
 END_TEST
 
@@ -112,10 +112,8 @@ static void open_at_start(const char *extra)
                    getenv("LD_PRELOAD"));
     setenv("LD_PRELOAD", libraries, 1);
     /* The cases always begin at the same time of the week. The clocks stay ahead of the machine's,
-     * or Go would go back in time at its start, and a thread of Redis would never sleep. */
-    int64_t now_ms = scene.clock->stopped_realtime_ns / 1000000;
-    scene.clock->realtime_ms += WEEK_MS - now_ms % WEEK_MS + DAY_MS;
-    scene.clock->boottime_ms += DAY_MS;
+     * or Go would go back in time at its start. */
+    scene_pass_ms(WEEK_MS - shifted_clock_wall_ms(scene.clock) % WEEK_MS + DAY_MS);
     scene_open(extra);
 }
 
@@ -131,10 +129,7 @@ START_TEST(test_jobs)
     char script[256];
     build_program(&job_clients[_i]);
     setenv("RLOCK_SOCKET", scene.rlockd->socket_path, 1);
-    (void)snprintf(script, sizeof(script),
-                   "export TZ=$PROGRAM_TZ LD_PRELOAD=$BUILD/preload/timeouts.so:$LD_PRELOAD;"
-                   "exec %s",
-                   job_clients[_i].start);
+    (void)snprintf(script, sizeof(script), "export TZ=$PROGRAM_TZ; exec %s", job_clients[_i].start);
     cases_run(job_clients[_i].names, script);
 }
 END_TEST
@@ -143,8 +138,11 @@ Suite *test_cases_suite(void)
 {
     static char titles[COUNT(job_clients)][32];
     Suite *suite = suite_create("cases");
-    TCase *tcase = scene_case(suite, "locks", scene_open_default);
-    tcase_add_loop_test(tcase, test_locks, 0, COUNT(lock_clients));
+    TCase *tcase;
+    for (int i = 0; i < COUNT(lock_clients); i++) {
+        tcase = scene_case(suite, lock_clients[i].names, scene_open_default);
+        tcase_add_loop_test(tcase, test_locks, i, i + 1);
+    }
 
     int n_job_clients = COUNT(job_clients) - (getenv("RLOCK_JOB_CASES") == NULL);
     for (int i = 0; i < n_job_clients; i++) {

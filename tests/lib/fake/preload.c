@@ -16,10 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
-#include <time.h>
 #include <unistd.h>
-
-enum { PRELOAD_NS_PER_MS = 1000000 };
 
 void *preload_begin(const char *name, const char *variable, size_t len)
 {
@@ -43,61 +40,4 @@ void preload_end(const char *variable)
 {
     unsetenv("LD_PRELOAD");
     unsetenv(variable);
-}
-
-struct clock_page *shifted_clock_begin(void)
-{
-    return preload_begin("clock", CLOCK_PAGE_VARIABLE, sizeof(struct clock_page));
-}
-
-void shifted_clock_end(void)
-{
-    preload_end(CLOCK_PAGE_VARIABLE);
-}
-
-static int64_t preload_machine_ns(clockid_t id)
-{
-    struct timespec now;
-    (void)clock_gettime(id, &now);
-    return now.tv_sec * INT64_C(1000000000) + now.tv_nsec;
-}
-
-void shifted_clock_stop(struct clock_page *clock)
-{
-    if (clock->stopped_boottime_ns != 0) {
-        return;
-    }
-    clock->sequence++;
-    clock->stopped_boottime_ns = preload_machine_ns(CLOCK_BOOTTIME);
-    clock->stopped_realtime_ns = preload_machine_ns(CLOCK_REALTIME);
-    clock->sequence++;
-}
-
-void shifted_clock_start(struct clock_page *clock)
-{
-    if (clock->stopped_boottime_ns == 0) {
-        return;
-    }
-    clock->sequence++;
-    clock->boottime_ms -=
-        (preload_machine_ns(CLOCK_BOOTTIME) - clock->stopped_boottime_ns) / PRELOAD_NS_PER_MS;
-    clock->realtime_ms -=
-        (preload_machine_ns(CLOCK_REALTIME) - clock->stopped_realtime_ns) / PRELOAD_NS_PER_MS;
-    clock->stopped_boottime_ns = 0;
-    clock->stopped_realtime_ns = 0;
-    clock->sequence++;
-}
-
-void shifted_clock_stop_monotonic(struct clock_page *clock)
-{
-    clock->sequence++;
-    clock->stopped_monotonic_ns = preload_machine_ns(CLOCK_MONOTONIC);
-    clock->sequence++;
-}
-
-int64_t shifted_clock_now_ms(const struct clock_page *clock)
-{
-    int64_t ns = clock->stopped_boottime_ns != 0 ? clock->stopped_boottime_ns
-                                                 : preload_machine_ns(CLOCK_BOOTTIME);
-    return ns / PRELOAD_NS_PER_MS + clock->boottime_ms;
 }

@@ -2,65 +2,39 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * A clock for a process under test, loaded before the C library with LD_PRELOAD. CLOCK_BOOTTIME and
- * CLOCK_REALTIME return the times in a page that the test has mapped as well
- * (tests/lib/fake/clock_page.h). CLOCK_MONOTONIC is not shifted, since it stands still while a
- * machine sleeps.
- *
- * The kernel wakes a process with a timer on CLOCK_BOOTTIME when the machine has slept past it.
- * Here the machine has not slept, so the poll is cut into slices, and the timer is set anew when
- * the clock has moved. While the test has stopped the clock, the timer is either due or off.
+ * The tests' clock in a process under test, loaded before the C library with LD_PRELOAD. The
+ * process reads the times of a page that the test has mapped as well (tests/lib/fake/clock_page.h).
+ * clock_waits.c makes its timeouts and timers follow that clock.
  *
  * Without a page it changes nothing. It allocates nothing and looks up no name before the first
  * call for the time, because redis-server's allocator makes that call before anything else has
  * begun.
  */
 
-#include "tests/lib/fake/clock_page.h"
-#include "tests/lib/preload/no_processor_clock.h"
+#include "tests/lib/preload/clock.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
-#include <pthread.h>
 #include <sched.h>
+#include <stdarg.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
-#include <sys/timerfd.h>
-#include <time.h>
 #include <unistd.h>
 
-enum { SLICE_MS = 5, TIMERS_MAX = 8, MASK_LEN = 8 /* of the kernel's signals */ };
+struct clock_page *page;
 
-static struct clock_page *page;
-
-/* The timers that are set to an instant of CLOCK_BOOTTIME. rlock and each of its connections have
- * one. If a process has more, they share the last entry. */
-static struct timer {
-    bool is_set;
-    int fd;
-    struct itimerspec at; /* what it was set to, in the shifted clock */
-    int64_t boottime_ms;  /* the shift at that time */
-    int64_t sequence;     /* the page's sequence number at that time */
-    int64_t early_ms;     /* by how much it fires early */
-} timers[TIMERS_MAX];
-
-/* The child of `rlock run` goes on with the timers, so the parent must not set them anew. */
-static void clock_forget_timers(void)
-{
-    memset(timers, 0, sizeof(timers));
-}
+/* The programs change their names later. */
+static bool is_rlock, is_rlockd;
 
 __attribute__((constructor)) static void clock_map(void)
 {
-    if (strcmp(program_invocation_short_name, "rlock") == 0) {
-        (void)pthread_atfork(NULL, clock_forget_timers, NULL);
-    }
+    is_rlock = strcmp(program_invocation_short_name, "rlock") == 0;
+    is_rlockd = strcmp(program_invocation_short_name, "rlockd") == 0;
     const char *path = getenv(CLOCK_PAGE_VARIABLE);
     int fd = path != NULL ? open(path, O_RDWR | O_CLOEXEC) : -1;
     if (fd >= 0) {
@@ -70,71 +44,81 @@ __attribute__((constructor)) static void clock_map(void)
     }
 }
 
-static void clock_add(struct timespec *time, int64_t ms)
-{
-    int64_t nsec = time->tv_nsec + ms % 1000 * 1000000;
-    time->tv_sec += ms / 1000 + (nsec >= 1000000000) - (nsec < 0);
-    time->tv_nsec =
-        nsec + (nsec < 0) * INT64_C(1000000000) - (nsec >= 1000000000) * INT64_C(1000000000);
-}
+/* --- readings --------------------------------------------------------------------------------- */
 
-/* The countdown is over: this reading finds that time has passed. */
-static void clock_happen(void)
+/* A reading that overlaps a stop or a start is repeated, so that time never goes backwards. */
+static int64_t clock_monotonic_ns(void)
 {
-    page->realtime_ms += page->stall_ms;
-    page->boottime_ms += page->jump_ms + page->stall_ms;
-}
-
-/* Reads one of the machine's clocks, unless it was stopped at `stopped_ns`, and shifts it. */
-static int clock_read_shifted(clockid_t clock, int64_t stopped_ns, int64_t shift_ms,
-                              struct timespec *ret)
-{
-    if (stopped_ns != 0) {
-        *ret = (struct timespec){.tv_sec = stopped_ns / 1000000000,
-                                 .tv_nsec = stopped_ns % 1000000000};
-    } else if (syscall(SYS_clock_gettime, clock, ret) != 0) {
-        return -1;
+    for (;;) {
+        int64_t sequence = page->sequence;
+        int64_t ns = page->stopped_ns;
+        if (ns == 0) {
+            struct timespec machine;
+            (void)syscall(SYS_clock_gettime, CLOCK_BOOTTIME, &machine);
+            ns = to_ns(&machine);
+        }
+        ns += page->passed_ms * NS_PER_MS;
+        if (sequence % 2 == 0 && sequence == page->sequence) {
+            return ns;
+        }
+        (void)sched_yield();
     }
-    clock_add(ret, shift_ms);
-    return 0;
 }
 
-static int clock_read(clockid_t clock, struct timespec *ret)
+int64_t clock_now_ns(clockid_t clock)
 {
     switch (clock) {
     case CLOCK_BOOTTIME:
-        return clock_read_shifted(clock, page->stopped_boottime_ns, page->boottime_ms, ret);
+        return clock_monotonic_ns() + page->slept_ms * NS_PER_MS;
     case CLOCK_REALTIME:
     case CLOCK_REALTIME_COARSE:
-        return clock_read_shifted(clock, page->stopped_realtime_ns, page->realtime_ms, ret);
-    case CLOCK_MONOTONIC:
-    case CLOCK_MONOTONIC_COARSE:
-        return clock_read_shifted(clock, page->stopped_monotonic_ns, 0, ret);
+        return clock_monotonic_ns() + page->epoch_ns + page->realtime_ms * NS_PER_MS;
     default:
-        return (int)syscall(SYS_clock_gettime, clock, ret);
+        return clock_monotonic_ns();
     }
+}
+
+static bool clock_is_replaced(clockid_t clock)
+{
+    switch (clock) {
+    case CLOCK_MONOTONIC:
+        /* The daemon limits its busy polling by this clock, so it would never become idle. Its
+         * timers use the coarse clock; see clock_getres(). */
+        return page != NULL && !is_rlockd;
+    case CLOCK_MONOTONIC_COARSE:
+    case CLOCK_BOOTTIME:
+    case CLOCK_REALTIME:
+    case CLOCK_REALTIME_COARSE:
+        return page != NULL;
+    default:
+        return false;
+    }
+}
+
+/* libuv reads CLOCK_MONOTONIC_COARSE for its timers if that clock has a resolution of 1 ms. */
+int clock_getres(clockid_t clock, struct timespec *ret)
+{
+    int r = (int)syscall(SYS_clock_getres, clock, ret);
+    if (page != NULL && clock == CLOCK_MONOTONIC_COARSE && ret != NULL) {
+        *ret = from_ns(NS_PER_MS);
+    }
+    return r;
 }
 
 int clock_gettime(clockid_t clock, struct timespec *ret)
 {
-    if (page == NULL) {
+    if (!clock_is_replaced(clock)) {
         return (int)syscall(SYS_clock_gettime, clock, ret);
     }
     if (clock == CLOCK_BOOTTIME) {
         page->n_reads++;
         if (page->countdown > 0 && --page->countdown == 0) {
-            clock_happen();
+            page->slept_ms += page->jump_ms;
+            page->passed_ms += page->stall_ms;
         }
     }
-    /* A reading that overlaps a stop or a start is repeated, so that time never goes backwards. */
-    for (;;) {
-        int64_t sequence = page->sequence;
-        int r = clock_read(clock, ret);
-        if (sequence % 2 == 0 && sequence == page->sequence) {
-            return r;
-        }
-        (void)sched_yield();
-    }
+    *ret = from_ns(clock_now_ns(clock));
+    return 0;
 }
 
 int gettimeofday(struct timeval *restrict ret, void *restrict zone)
@@ -156,114 +140,43 @@ time_t time(time_t *ret)
     return now.tv_sec;
 }
 
-static int timer_set(struct timer *timer)
+/* --- other sources of time -------------------------------------------------------------------- */
+
+/* Without /proc/uptime, the libraries for Java and Node.js read CLOCK_MONOTONIC. */
+int open64(const char *path, int flags, ...)
 {
-    struct itimerspec real = timer->at;
-    timer->sequence = page->sequence;
-    timer->boottime_ms = page->boottime_ms;
-    clock_add(&real.it_value, -(timer->boottime_ms + timer->early_ms));
-    if (real.it_value.tv_sec < 0) {
-        /* it has expired; 0 would mean that it is not set */
-        real.it_value = (struct timespec){.tv_nsec = 1};
-    } else if (page->stopped_boottime_ns != 0) {
-        int64_t at_ns = real.it_value.tv_sec * INT64_C(1000000000) + real.it_value.tv_nsec;
-        real.it_value = (struct timespec){.tv_nsec = at_ns <= page->stopped_boottime_ns ? 1 : 0};
+    mode_t mode = 0;
+    if (page != NULL && strcmp(path, "/proc/uptime") == 0) {
+        errno = ENOENT;
+        return -1;
     }
-    return (int)syscall(SYS_timerfd_settime, timer->fd, TFD_TIMER_ABSTIME, &real, NULL);
-}
-
-static void timer_forget(int fd)
-{
-    for (struct timer *timer = timers; timer < timers + TIMERS_MAX; timer++) {
-        if (timer->fd == fd) {
-            timer->is_set = false;
-        }
+    if ((flags & O_CREAT) != 0 || (flags & O_TMPFILE) == O_TMPFILE) {
+        va_list args;
+        va_start(args, flags);
+        mode = va_arg(args, mode_t);
+        va_end(args);
     }
+    return openat(AT_FDCWD, path, flags, mode);
 }
 
-static struct timer *timer_find_unused(void)
+/* Valkey 9.1 reads the processor's counter if /proc/cpuinfo says that its rate is constant. So a
+ * server finds that file empty. */
+FILE *fopen64(const char *restrict path, const char *restrict mode)
 {
-    struct timer *timer = timers;
-    while (timer->is_set && timer < timers + TIMERS_MAX - 1) {
-        timer++;
+    bool is_server = strstr(program_invocation_short_name, "-server") != NULL;
+    bool is_hidden = is_server && strcmp(path, "/proc/cpuinfo") == 0;
+    return NEXT(fopen64)(is_hidden ? "/dev/null" : path, mode);
+}
+
+/* --- the times of rlock's signals ------------------------------------------------------------- */
+
+int kill(pid_t pid, int signo)
+{
+    if (page != NULL && is_rlock && signo != 0 && page->n_signals < CLOCK_PAGE_SIGNALS_MAX) {
+        int i = page->n_signals;
+        page->signals[i].signo = signo;
+        page->signals[i].at_ms = clock_now_ns(CLOCK_BOOTTIME) / NS_PER_MS;
+        page->n_signals = i + 1;
     }
-    return timer;
-}
-
-/* A new timer can have the descriptor of one that was closed while it was set. */
-int timerfd_create(int clock, int flags)
-{
-    int fd = (int)syscall(SYS_timerfd_create, clock, flags);
-    timer_forget(fd);
-    return fd;
-}
-
-int timerfd_settime(int fd, int flags, const struct itimerspec *new, struct itimerspec *old)
-{
-    bool is_off = new->it_value.tv_sec == 0 && new->it_value.tv_nsec == 0;
-    timer_forget(fd);
-    if (page == NULL || is_off || (flags & TFD_TIMER_ABSTIME) == 0) {
-        return (int)syscall(SYS_timerfd_settime, fd, flags, new, old);
-    }
-    page->n_timers++;
-    struct timer *timer = timer_find_unused();
-    /* If it is set to the same instant again, it fires in time. */
-    bool is_restore = new->it_value.tv_sec == timer->at.it_value.tv_sec &&new->it_value.tv_nsec ==
-                      timer->at.it_value.tv_nsec;
-    timer->early_ms = is_restore ? 0 : (int64_t)page->early_ms;
-    timer->fd = fd;
-    timer->at = *new;
-    timer->is_set = true;
-    return timer_set(timer);
-}
-
-/* How long to sleep at a time, after a look at whether the clock has moved. */
-static int wait_slice(int timeout_ms)
-{
-    for (struct timer *timer = timers; page != NULL && timer < timers + TIMERS_MAX; timer++) {
-        if (timer->is_set &&
-            (timer->boottime_ms != page->boottime_ms || timer->sequence != page->sequence)) {
-            timer->is_set = timer_set(timer) == 0; /* it fails after close(2) */
-        }
-    }
-    return page == NULL || (timeout_ms >= 0 && timeout_ms <= SLICE_MS) ? timeout_ms : SLICE_MS;
-}
-
-/* Returns the result of a wait. */
-static int wait_count_events(int n_events)
-{
-    if (page != NULL && n_events > 0) {
-        page->n_events++;
-    }
-    return n_events;
-}
-
-int epoll_pwait(int fd, struct epoll_event *events, int max, int timeout_ms, const sigset_t *mask)
-{
-    for (;;) {
-        int slice_ms = wait_slice(timeout_ms);
-        int n = (int)syscall(SYS_epoll_pwait, fd, events, max, slice_ms, mask, MASK_LEN);
-        if (n != 0 || slice_ms == timeout_ms) {
-            return wait_count_events(n);
-        }
-        timeout_ms -= timeout_ms > 0 ? slice_ms : 0;
-    }
-}
-
-int epoll_wait(int fd, struct epoll_event *events, int max, int timeout_ms)
-{
-    return epoll_pwait(fd, events, max, timeout_ms, NULL);
-}
-
-int poll(struct pollfd *fds, nfds_t n_fds, int timeout_ms)
-{
-    for (;;) {
-        int slice_ms = wait_slice(timeout_ms);
-        struct timespec slice = {.tv_sec = slice_ms / 1000, .tv_nsec = slice_ms % 1000 * 1000000};
-        int n = (int)syscall(SYS_ppoll, fds, n_fds, slice_ms < 0 ? NULL : &slice, NULL, MASK_LEN);
-        if (n != 0 || slice_ms == timeout_ms) {
-            return wait_count_events(n);
-        }
-        timeout_ms -= timeout_ms > 0 ? slice_ms : 0;
-    }
+    return (int)syscall(SYS_kill, pid, signo);
 }

@@ -147,7 +147,7 @@ static bool client_fill(struct client *client)
         client->bytes = realloc(client->bytes, client->cap);
         ck_assert_ptr_nonnull(client->bytes);
     }
-    ck_assert_msg(poll(&pollfd, 1, AWAIT_MS_MAX) == 1, "no answer from the daemon");
+    ck_assert_msg(await_poll(&pollfd, 1, AWAIT_MS_MAX) == 1, "no answer from the daemon");
     got = recv(client->fd, client->bytes + client->len, client->cap - client->len, 0);
     if (got <= 0) {
         ck_assert(got == 0 || errno == ECONNRESET);

@@ -182,7 +182,7 @@ static bool command_read(struct command *command, const char *what)
     ssize_t len;
     int r;
     do {
-        r = poll(&readable, 1, command->silence_ms_max);
+        r = await_poll(&readable, 1, command->silence_ms_max);
     } while (r < 0 && errno == EINTR);
     ck_assert_msg(r == 1, "never said \"%s\" but: %s", what, command->said ? command->said : "");
     len = read(command->out_fd, bytes, sizeof(bytes));
@@ -268,7 +268,7 @@ void command_close_input(struct command *command)
 
 void command_signal(const struct command *command, int signo)
 {
-    ck_assert_int_eq(kill(command->pid, signo), 0);
+    idle_kill(command->pid, signo);
 }
 
 static bool command_status_has(pid_t pid, const char *text)
@@ -287,15 +287,8 @@ void command_await_stop(pid_t pid)
     AWAIT(command_status_has(pid, "\nState:\tT"));
 }
 
-void command_await_idle(pid_t pid)
-{
-    AWAIT(command_status_has(pid, "\nShdPnd:\t0000000000000000\n"));
-    AWAIT(command_status_has(pid, "\nState:\tS"));
-}
-
 void command_suspend(const struct command *command)
 {
-    command_await_idle(command->pid);
     command_signal(command, SIGSTOP);
     command_await_stop(command->pid);
 }
@@ -353,7 +346,7 @@ static int command_reap(struct command *command)
     struct pollfd end = {.fd = (int)syscall(SYS_pidfd_open, command->pid, 0), .events = POLLIN};
     int status;
     ck_assert_int_ge(end.fd, 0);
-    if (poll(&end, 1, AWAIT_MS_MAX) != 1) {
+    if (await_poll(&end, 1, AWAIT_MS_MAX) != 1) {
         ck_abort_msg("has not ended: %s", command_describe(command));
     }
     close(end.fd);

@@ -47,9 +47,9 @@ void command_expect_silence(struct command *command);
 
 void command_type(struct command *command, const char *text);
 void command_close_input(struct command *command);
+/* Sends the signal when all processes are idle (idle.h). */
 void command_signal(const struct command *command, int signo);
 void command_await_stop(pid_t pid); /* waits until that process is stopped */
-void command_await_idle(pid_t pid); /* waits until it has read its signals, and sleeps again */
 /* Stops a command in its wait for events, so that it next reads what has arrived meanwhile. */
 void command_suspend(const struct command *command);
 

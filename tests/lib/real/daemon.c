@@ -9,6 +9,7 @@
 
 #include "tests/lib/real/daemon.h"
 #include "tests/lib/await.h"
+#include "tests/lib/idle.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -181,7 +182,7 @@ bool rlockd_await_ready(struct rlockd *rlockd)
     while (!is_ready) {
         char text[4096];
         ssize_t len;
-        ck_assert_int_ge(poll(fds, 2, 100), 0);
+        ck_assert_int_ge(await_poll(fds, 2, 100), 0);
         if (await_now_ms() >= end_ms) {
             fputs(rlockd_log(rlockd), stderr);
             ck_abort_msg("the daemon has not become ready");
@@ -210,7 +211,39 @@ struct rlockd *rlockd_start(const char *redis_socket, const char *extra)
     return rlockd;
 }
 
+/* The text after `name` and a colon in its status. */
+static void rlockd_read_status(const struct rlockd *rlockd, const char *name, char ret[64])
+{
+    char path[64], line[256];
+    size_t len = strlen(name);
+    FILE *file;
+    snprintf(path, sizeof(path), "/proc/%d/status", (int)rlockd->pid);
+    file = fopen(path, "re");
+    ck_assert_ptr_nonnull(file);
+    while (fgets(line, sizeof(line), file)) {
+        if (strncmp(line, name, len) == 0 && line[len] == ':') {
+            snprintf(ret, 64, "%s", line + len + 1 + strspn(line + len + 1, " \t"));
+            fclose(file);
+            return;
+        }
+    }
+    ck_abort_msg("%s has no %s", path, name);
+}
+
+static bool rlockd_is_asleep(const struct rlockd *rlockd)
+{
+    char text[64];
+    rlockd_read_status(rlockd, "State", text);
+    return text[0] == 'S';
+}
+
 void rlockd_signal(struct rlockd *rlockd, int signo)
+{
+    idle_await();
+    rlockd_signal_busy(rlockd, signo);
+}
+
+void rlockd_signal_busy(struct rlockd *rlockd, int signo)
 {
     int status;
     ck_assert_int_gt(rlockd->pid, 0);
@@ -236,7 +269,7 @@ int rlockd_wait(struct rlockd *rlockd)
 {
     struct pollfd end = {.fd = rlockd_pid_fd(rlockd), .events = POLLIN};
     int status;
-    ck_assert_msg(poll(&end, 1, AWAIT_MS_MAX) == 1, "the daemon has not ended");
+    ck_assert_msg(await_poll(&end, 1, AWAIT_MS_MAX) == 1, "the daemon has not ended");
     close(end.fd);
     ck_assert_int_eq(waitpid(rlockd->pid, &status, 0), rlockd->pid);
     rlockd->pid = 0;
@@ -250,7 +283,7 @@ int rlockd_wait(struct rlockd *rlockd)
 void rlockd_free(struct rlockd *rlockd)
 {
     if (rlockd->pid) {
-        rlockd_signal(rlockd, SIGKILL);
+        rlockd_signal_busy(rlockd, SIGKILL);
         (void)rlockd_wait(rlockd);
     }
     close(rlockd->notify_fd);
@@ -312,25 +345,6 @@ long rlockd_rss_kib(const struct rlockd *rlockd)
     return pages * (sysconf(_SC_PAGESIZE) / 1024);
 }
 
-/* The text behind `name` and a colon in its status. */
-static void rlockd_read_status(const struct rlockd *rlockd, const char *name, char ret[64])
-{
-    char path[64], line[256];
-    size_t len = strlen(name);
-    FILE *file;
-    snprintf(path, sizeof(path), "/proc/%d/status", (int)rlockd->pid);
-    file = fopen(path, "re");
-    ck_assert_ptr_nonnull(file);
-    while (fgets(line, sizeof(line), file)) {
-        if (strncmp(line, name, len) == 0 && line[len] == ':') {
-            snprintf(ret, 64, "%s", line + len + 1 + strspn(line + len + 1, " \t"));
-            fclose(file);
-            return;
-        }
-    }
-    ck_abort_msg("%s has no %s", path, name);
-}
-
 long rlockd_peak_rss_kib(const struct rlockd *rlockd)
 {
     char text[64];
@@ -347,13 +361,6 @@ void rlockd_forget_peak(const struct rlockd *rlockd)
     ck_assert_ptr_nonnull(file);
     ck_assert_int_ge(fputs("5", file), 0);
     ck_assert_int_eq(fclose(file), 0);
-}
-
-bool rlockd_is_asleep(const struct rlockd *rlockd)
-{
-    char text[64];
-    rlockd_read_status(rlockd, "State", text);
-    return text[0] == 'S';
 }
 
 int rlockd_n_fds(const struct rlockd *rlockd)

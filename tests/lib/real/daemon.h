@@ -42,8 +42,11 @@ bool rlockd_await_ready(struct rlockd *rlockd);               /* false: it has e
 /* From now on, notify_fd also receives the STATUS= messages, and the test must read them. */
 void rlockd_receive_status(struct rlockd *rlockd);
 
-/* After SIGSTOP it returns when the process has stopped. */
+/* Sends the signal when all processes are idle (idle.h). After SIGSTOP it returns when the process
+ * has stopped. */
 void rlockd_signal(struct rlockd *rlockd, int signo);
+/* The same at once, for a test in which a process is busy. */
+void rlockd_signal_busy(struct rlockd *rlockd, int signo);
 
 /* Waits for its end. Returns the exit status, or 128 + signal. A crash fails the test. */
 int rlockd_wait(struct rlockd *rlockd);
@@ -60,5 +63,4 @@ long rlockd_rss_kib(const struct rlockd *rlockd);
 /* Its largest use of memory since the last call of the other function. */
 long rlockd_peak_rss_kib(const struct rlockd *rlockd);
 void rlockd_forget_peak(const struct rlockd *rlockd);
-bool rlockd_is_asleep(const struct rlockd *rlockd); /* it waits for something, and does not spin */
 int rlockd_n_fds(const struct rlockd *rlockd);

@@ -23,7 +23,7 @@ enum { GUEST_STRIDE_MS = 2000 };
 
 static char guest_lack[256]; /* the reason for a skip; empty if there was none */
 
-/* A stride must not count as a timeout of the commands that are in flight. */
+/* The clock runs, as the client's does. So the timeout must allow for a slow machine. */
 void guest_open_with_clock(void)
 {
     scene_open_with_clock(scene_open, "timeout = 1m\n");
@@ -31,19 +31,16 @@ void guest_open_with_clock(void)
 
 void guest_pass_ms(int64_t ms)
 {
-    struct client *client = scene_client();
     for (; ms > 0; ms -= GUEST_STRIDE_MS) {
         scene_pass_ms(ms < GUEST_STRIDE_MS ? ms : GUEST_STRIDE_MS);
-        /* Redis replies to this query after the renewals that were due. */
-        (void)client_call(client, "inspect", "{'key':'unused'}");
     }
-    client_close(client);
 }
 
+/* A guest can ask for a fault while its other threads work. */
 static void guest_serve(const char *wish)
 {
     if (strcmp(wish, "kill") == 0 || strcmp(wish, "end") == 0) {
-        rlockd_signal(scene.rlockd, wish[0] == 'k' ? SIGKILL : SIGTERM);
+        rlockd_signal_busy(scene.rlockd, wish[0] == 'k' ? SIGKILL : SIGTERM);
         ck_assert_int_eq(rlockd_wait(scene.rlockd), wish[0] == 'k' ? 128 + SIGKILL : 0);
     } else if (strcmp(wish, "start") == 0) {
         rlockd_spawn(scene.rlockd, NULL);
@@ -52,9 +49,9 @@ static void guest_serve(const char *wish)
         AWAIT(client_stat(client, "redis_up") == 1); /* before that, `inspect` may fail */
         client_close(client);
     } else if (strcmp(wish, "pause") == 0) {
-        rlockd_signal(scene.rlockd, SIGSTOP);
+        rlockd_signal_busy(scene.rlockd, SIGSTOP);
     } else if (strcmp(wish, "continue") == 0) {
-        rlockd_signal(scene.rlockd, SIGCONT);
+        rlockd_signal_busy(scene.rlockd, SIGCONT);
     } else if (strcmp(wish, "pause Redis") == 0) {
         scene_stop_redis();
     } else if (strcmp(wish, "continue Redis") == 0) {
@@ -79,7 +76,7 @@ static void guest_give_up(int signo)
 {
     (void)signo;
     guest_hangs = true;
-    command_signal(guest, SIGABRT);
+    (void)kill(guest->pid, SIGABRT);
 }
 
 /* Runs the tests to their end. Returns the rest of their output, to be freed. */

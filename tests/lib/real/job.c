@@ -58,11 +58,10 @@ const char *job_state(const struct rlockd *host, const char *key)
 
 void job_await_state(const struct rlockd *host, const char *key, const char *state)
 {
-    int64_t end_ms = await_now_ms() + AWAIT_MS_MAX;
-    const char *found;
-    while (strcmp(found = job_state(host, key), state) != 0) {
-        ck_assert_msg(await_now_ms() < end_ms, "%s stays %s instead of %s", key, found, state);
-        (void)poll(NULL, 0, 5);
+    struct await_wait wait = await_begin(AWAIT_MS_MAX);
+    for (const char *found; strcmp(found = job_state(host, key), state) != 0;) {
+        bool goes_on = await_pause(&wait);
+        ck_assert_msg(goes_on, "%s stays %s instead of %s", key, found, state);
     }
 }
 

@@ -9,6 +9,7 @@
 #include "tests/lib/real/nodes.h"
 
 #include "tests/lib/await.h"
+#include "tests/lib/idle.h"
 #include "tests/lib/port.h"
 #include "tests/lib/real/authority.h"
 #include "tests/lib/real/probe.h"
@@ -232,14 +233,14 @@ void nodes_stop_process(int node)
 {
     pid_t pid = redis_server_pid(nodes.servers[node]);
     int status;
-    ck_assert_int_eq(kill(pid, SIGSTOP), 0);
+    idle_kill(pid, SIGSTOP);
     ck_assert_int_eq(waitpid(pid, &status, WUNTRACED), pid);
     ck_assert(WIFSTOPPED(status));
 }
 
 void nodes_continue_process(int node)
 {
-    ck_assert_int_eq(kill(redis_server_pid(nodes.servers[node]), SIGCONT), 0);
+    idle_kill(redis_server_pid(nodes.servers[node]), SIGCONT);
 }
 
 void nodes_take_over(void)

@@ -272,7 +272,7 @@ START_TEST(test_valid_for_as_long_as_it_is_held)
     struct rlock *lock = client_hold(client, "k", (struct rlock_options){.ttl_ms = MINUTE_MS});
     for (int i = 0; i < 3; i++) {
         guest_pass_ms(MINUTE_MS);
-        own_clock_stop(scene.clock->boottime_ms);
+        own_clock_stop(scene.clock->passed_ms);
         ck_assert(!rlock_sure(lock));
         ck_assert(rlock_valid(lock));
     }
@@ -281,7 +281,7 @@ START_TEST(test_valid_for_as_long_as_it_is_held)
     /* The lock is not valid for longer: the last confirmation before Redis stopped counts. */
     scene_stop_redis();
     scene_pass_ms(MINUTE_MS);
-    own_clock_stop(scene.clock->boottime_ms);
+    own_clock_stop(scene.clock->passed_ms);
     ck_assert(!rlock_sure(lock));
     ck_assert(!rlock_valid(lock));
     scene_continue_redis();

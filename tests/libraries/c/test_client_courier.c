@@ -244,15 +244,15 @@ START_TEST(test_a_child_goes_on_with_the_client)
     ck_assert_int_eq(read(fds[0], &byte, 1), 1);
     kill_daemon();
     exchange_byte(fds[0]);
-    ck_assert_int_eq(kill(parent, SIGSTOP), 0);
+    idle_kill(parent, SIGSTOP);
     ck_assert_int_eq(waitpid(parent, NULL, WUNTRACED), parent);
     start_daemon();
     exchange_byte(fds[0]);
     ck_assert(probe_has(scene.probe, "freed"));
-    ck_assert_int_eq(kill(parent, SIGCONT), 0);
+    idle_kill(parent, SIGCONT);
     AWAIT(!probe_has(scene.probe, "freed"));
     exchange_byte(fds[0]);
-    ck_assert_int_eq(kill(parent, SIGKILL), 0);
+    idle_kill(parent, SIGKILL);
     ck_assert_int_eq(waitpid(parent, NULL, 0), parent);
 }
 END_TEST
@@ -287,7 +287,7 @@ START_TEST(test_an_exit_waits_for_the_release)
     ck_assert_int_eq(write(fds[0], &byte, 1), 1);
     ck_assert_int_eq(waitpid(child, NULL, WUNTRACED), child);
     start_daemon();
-    ck_assert_int_eq(kill(child, SIGCONT), 0);
+    idle_kill(child, SIGCONT);
     ck_assert_int_eq(waitpid(child, NULL, 0), child);
     AWAIT(!probe_has(scene.probe, "freed"));
 }

@@ -8,7 +8,7 @@
 
 #include "proto/rlock.h"
 #include "tests/lib/fake/own_clock.h"
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/fixtures/news.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
@@ -166,14 +166,14 @@ static void start_program(const struct ending *ending)
 static void end_in_program(void)
 {
     exchange_byte(program.fd);
-    command_await_idle(program.pid);
+    idle_await();
 }
 
 static void expect_program_has_released(const struct ending *ending)
 {
     expect_released(ending->rest_ms);
     ck_assert_int_eq(waitpid(program.pid, NULL, WNOHANG), 0);
-    ck_assert_int_eq(kill(program.pid, SIGKILL), 0);
+    idle_kill(program.pid, SIGKILL);
     ck_assert_int_eq(waitpid(program.pid, NULL, 0), program.pid);
 }
 
@@ -283,7 +283,7 @@ START_TEST(test_withdrawing_a_request_in_a_long_outage)
     ck_assert_int_eq(waitpid(program.pid, NULL, WUNTRACED), program.pid);
     AWAIT(scene_stat("grants") == 2);
     stop_daemon(SIGKILL);
-    ck_assert_int_eq(kill(program.pid, SIGCONT), 0);
+    idle_kill(program.pid, SIGCONT);
     drop_connections();
     start_daemon();
     expect_program_has_released(&ending);
@@ -319,8 +319,7 @@ START_TEST(test_freeing_while_the_daemon_hangs)
     rlockd_signal(scene.rlockd, SIGSTOP);
     exchange_byte(program.fd);
     ck_assert_int_eq(waitpid(program.pid, NULL, WUNTRACED), program.pid);
-    ck_assert_int_eq(kill(program.pid, SIGCONT), 0);
-    command_await_idle(program.pid);
+    idle_kill(program.pid, SIGCONT);
     stop_daemon(SIGKILL);
     start_daemon();
     expect_program_has_released(&ending);
@@ -414,7 +413,7 @@ START_TEST(test_a_worker_ends_after_sigterm)
     stop_daemon(SIGKILL);
     end_in_program();
     for (int i = 0; i < 2; i++) {
-        ck_assert_int_eq(kill(workers[i], SIGCONT), 0);
+        idle_kill(workers[i], SIGCONT);
     }
     for (int i = 0; i < 2; i++) {
         int status;
@@ -424,7 +423,7 @@ START_TEST(test_a_worker_ends_after_sigterm)
     start_daemon();
     AWAIT(!probe_has(scene.probe, keys[0]) && !probe_has(scene.probe, keys[1]));
     AWAIT(!probe_has(scene.probe, "k"));
-    ck_assert_int_eq(kill(program.pid, SIGKILL), 0);
+    idle_kill(program.pid, SIGKILL);
     ck_assert_int_eq(waitpid(program.pid, NULL, 0), program.pid);
 }
 END_TEST
@@ -605,24 +604,23 @@ END_TEST
 START_TEST(test_background_process_keeps_the_lock_over_a_restart)
 {
     static const char script[] = "sleep 600 >/dev/null 2>&1 & echo $$; read line";
-    struct still *still = still_begin(await_now_ms());
+    struct clock_page *rlock_clock = shifted_clock_begin_at(await_now_ms());
     struct command *run = rlock_start("run", "-q", "-t", "1h", "k", "sh", "-c", script, NULL);
-    still_end();
+    shifted_clock_end();
     pid_t shell = (pid_t)strtol(command_line(run), NULL, 10);
     stop_daemon(SIGKILL);
     command_type(run, "\n");
     AWAIT(kill(shell, 0) != 0);
-    still_pass_ms(still, 1000);
-    still_settle(still);
+    shifted_clock_pass_ms(rlock_clock, 1000);
     start_daemon();
-    still_pass_ms(still, 1000);
+    shifted_clock_pass_ms(rlock_clock, 1000);
     ck_assert_int_eq(command_wait(run), 0);
 
     struct client *observer = scene_client();
     const json_t *key = client_call(observer, "inspect", "{'key':'k'}");
     ck_assert_str_eq(member_text(key, "state"), "held");
     pid_t keeper = (pid_t)member_int(json_object_get(key, "holder"), "pid");
-    ck_assert_int_eq(kill(keeper, SIGTERM), 0);
+    idle_kill(keeper, SIGTERM);
     AWAIT(!probe_has(scene.probe, "k"));
 }
 END_TEST
@@ -677,6 +675,7 @@ Suite *test_client_restart_suite(void)
     tcase_add_loop_test(tcase, test_ending_while_the_socket_waits_for_the_daemon, 0, N_ENDINGS);
     tcase_add_loop_test(tcase, test_ending_while_nobody_listens, 0, N_ENDINGS);
     tcase_add_loop_test(tcase, test_closing_when_the_daemon_dies_before_it_reads, 0, N_CLOSINGS);
+    tcase = scene_case(suite, "long outages", scene_open_default);
     tcase_add_loop_test(tcase, test_ending_in_a_long_outage, 0, N_ENDINGS);
     tcase_add_test(tcase, test_withdrawing_a_request_in_a_long_outage);
     tcase_add_test(tcase, test_freeing_after_an_unlock_that_was_not_read);

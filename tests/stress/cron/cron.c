@@ -256,7 +256,7 @@ static void restart_daemon(int signo)
         let_first_host_win();
         break;
     }
-    rlockd_signal(host, signo);
+    rlockd_signal_busy(host, signo);
     start_lines_up_to(N_HOSTS);
     (void)rlockd_wait(host);
     pass_up_to_ms(DOWN_MS_MAX);

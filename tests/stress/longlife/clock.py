@@ -2,7 +2,7 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """Virtual time, and processes that run in it.
 
-tests/lib/preload/preload_virtual_time.c is the other end. The clocks of all servers stand still
+tests/lib/preload/preload_clock.c is the other end. The clocks of all servers stand still
 until the test moves them, and the test moves them only while all servers are idle.
 """
 
@@ -30,18 +30,23 @@ REJOIN_MS = 3 * SECOND  # the longest wait of a daemon for its entry on Redis's 
 # The only limit in real time: a server that needs longer for one step hangs.
 PATIENCE_SECONDS = 120
 
+PAGE_BYTES = 65536  # at least the size of struct clock_page
+NS_PER_MS = 1_000_000
+
 
 class Clock:
     """`now` is CLOCK_BOOTTIME of all servers, in milliseconds."""
 
     def __init__(self, directory: Path, preload: Path) -> None:
         path = directory / "time"
-        path.write_bytes(bytes(16))
+        path.write_bytes(bytes(PAGE_BYTES))
         with path.open("r+b") as file:
-            self._shared = (ctypes.c_int64 * 2).from_buffer(mmap.mmap(file.fileno(), 16))
+            # The first members of tests/lib/fake/clock_page.h.
+            self._page = (ctypes.c_int64 * 3).from_buffer(mmap.mmap(file.fileno(), PAGE_BYTES))
         # The next midnight, so that the periods of jobs do not depend on when the test runs.
         self.booted_at = (int(time.time()) * SECOND // DAY + 1) * DAY
-        self.environment = {"LD_PRELOAD": str(preload), "RLOCK_TEST_TIME": str(path)}
+        self._page[1:] = [self.booted_at * NS_PER_MS, os.stat("/proc/self/ns/pid").st_ino]
+        self.environment = {"LD_PRELOAD": str(preload), "RLOCK_TEST_CLOCK": str(path)}
         self.now = 0
         self.woke_at = 0  # the end of the last stride in which a daemon can drop off Redis's list
         self.advance(MINUTE)
@@ -50,7 +55,7 @@ class Clock:
         self.now += ms
         if ms >= 20 * SECOND:
             self.woke_at = self.now
-        self._shared[:] = [self.booted_at + self.now, self.now]
+        self._page[0] = self.now * NS_PER_MS
 
     def might_be_rejoining(self, at: int) -> bool:
         """Whether a daemon that has slept might still be missing from Redis's list at that time."""

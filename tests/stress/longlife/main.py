@@ -39,7 +39,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--minutes", type=float, default=1, help="how long to run, in real time")
     parser.add_argument("--seed", type=int, default=random.randrange(1, 10**6))
-    parser.add_argument("build", type=Path, help="has rlockd and preload/virtual_time.so")
+    parser.add_argument("build", type=Path, help="has rlockd and preload/clock.so")
     return parser.parse_args()
 
 

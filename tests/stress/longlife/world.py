@@ -28,7 +28,7 @@ STRIDE_MAX_MS = 250  # while a reply is awaited
 
 class World:
     def __init__(self, build: Path, directory: Path, keys: list[Key]) -> None:
-        self.clock = Clock(directory, build / "preload" / "virtual_time.so")
+        self.clock = Clock(directory, build / "preload" / "clock.so")
         self.redis = Redis(self.clock, directory)
         self.daemons = [Daemon(name, build / "rlockd", self.redis) for name in "AB"]
         self.oracle = Oracle(self.clock, keys)

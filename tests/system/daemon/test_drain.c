@@ -49,7 +49,7 @@ static void interrupt_drain(void)
 
 static void await_quiet_end(void)
 {
-    scene_start_clock();
+    scene_follow_waits();
     AWAIT(rlockd_log_has(scene.rlockd, "stopping"));
     expect_exit();
 }
@@ -83,10 +83,9 @@ START_TEST(test_locks_work_as_usual)
     for (int i = 0; i < 3; i++) {
         int64_t n_calls = scene_lock_calls();
         scene_pass_ms(4000);
-        AWAIT(scene_lock_calls() > n_calls);
-        (void)client_call(holder, "inspect", "{'key':'other'}"); /* follows the renewal */
+        ck_assert_int_gt(scene_lock_calls(), n_calls);
     }
-    scene_start_clock();
+    scene_follow_waits();
     (void)client_call(holder, "unlock", "{'key':'k'}");
     (void)client_expect_result(waiter, id);
     (void)client_call(waiter, "unlock", "{'key':'k'}");
@@ -141,7 +140,6 @@ START_TEST(test_client_that_stays)
         ck_assert_int_eq(rlock_status("ping", NULL), 0);
     }
     scene_pass_ms(2 * DRAIN_QUIET_MS);
-    (void)client_can_connect(scene.rlockd->socket_path); /* wakes the daemon */
     expect_exit();
     ck_assert(rlockd_log_has(scene.rlockd, "not all clients have gone"));
 }

@@ -19,41 +19,6 @@
 
 Suite *test_life_suite(void);
 
-/* The daemon's clocks, and the test's end of the probe: see lib/preload/preload_virtual_time.c. */
-static struct {
-    _Atomic int64_t realtime_ms, boottime_ms;
-} * life_time;
-static int life_probe_fd;
-
-/* Unlike the scene's clock, virtual time also stops the timer that limits a shutdown. */
-static void life_open_in_virtual_time(void)
-{
-    int fds[2];
-    char number[16];
-    scene.redis = redis_server_start(NULL);
-    scene.probe = probe_open(redis_server_socket(scene.redis));
-    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
-    life_probe_fd = fds[0];
-    ck_assert_int_eq(fcntl(life_probe_fd, F_SETFD, FD_CLOEXEC), 0);
-    snprintf(number, sizeof(number), "%d", fds[1]);
-    setenv("RLOCK_TEST_PROBE", number, 1);
-    life_time = preload_begin("virtual_time", "RLOCK_TEST_TIME", sizeof(*life_time));
-    life_time->realtime_ms = (int64_t)time(NULL) * 1000;
-    life_time->boottime_ms = await_now_ms();
-    scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
-    preload_end("RLOCK_TEST_TIME");
-    close(fds[1]);
-    AWAIT(scene_stat("redis_up") == 1);
-}
-
-/* Lets virtual time pass, and waits until the daemon is idle. False: it has ended instead. */
-static bool life_runs_after_ms(int64_t ms)
-{
-    char byte = 0;
-    life_time->boottime_ms += ms;
-    return send(life_probe_fd, &byte, 1, MSG_NOSIGNAL) == 1 && read(life_probe_fd, &byte, 1) == 1;
-}
-
 static void life_expect_lost_shutdown(struct client *client)
 {
     ck_assert_str_eq(member_text(client_expect_notice(client, "lost"), "reason"), "shutdown");
@@ -73,9 +38,9 @@ START_TEST(test_stop_gives_holders_time_to_unlock)
     client_expect_error(waiter, client_ask(waiter, "lock", "{'key':'other'}"), 9, "shutting_down");
     client_call(tidy, "unlock", "{'key':'tidy'}");
     ck_assert(!probe_has(scene.probe, "tidy"));
-    ck_assert(life_runs_after_ms(0));
-    ck_assert(life_runs_after_ms(1900)); /* the other holder has 2 s */
-    (void)life_runs_after_ms(200);
+    scene_pass_ms(1999); /* the other holder has 2 s */
+    client_expect_nothing(idle);
+    scene_pass_ms(1);
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
     /* A client may still believe in this lock, so it is left to expire. */
     ck_assert(probe_has(scene.probe, "idle"));
@@ -557,7 +522,7 @@ Suite *test_life_suite(void)
                         (int)(sizeof(life_keys) / sizeof(life_keys[0])));
     tcase_add_test(tcase, test_config_must_be_there);
     tcase_add_test(tcase, test_secrets_stay_secret);
-    tcase = scene_case(suite, "stop", life_open_in_virtual_time);
+    tcase = scene_case(suite, "stop", scene_open_still_default);
     tcase_add_test(tcase, test_stop_gives_holders_time_to_unlock);
     tcase_add_test(tcase, test_stop_when_idle_is_at_once);
     tcase_add_test(tcase, test_stop_sends_the_last_reply);

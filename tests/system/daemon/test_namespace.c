@@ -52,6 +52,7 @@ START_TEST(test_processes_are_not_shown)
 
     client_call(scene_client(), "force_unlock", "{'key':'k'}");
     client_expect_notice(holder, "lost");
+    client_close(holder); /* or the waiter would wait for the ttl */
     client_expect_result(waiter, id);
     snprintf(line, sizeof(line), "\" uid=%d\n", (int)geteuid());
     ck_assert(rlockd_log_has(scene.rlockd, " reason=forced "));

@@ -204,16 +204,16 @@ static bool misses_replicas(void)
     return strcmp(effect_read_reason(client), "unavailable") == 0;
 }
 
+/* The daemon can repeat the previous step's WAIT until the reload, so that WAIT is ended here. */
 static bool stops_waiting_for_replicas(void)
 {
     struct client *client = scene_client();
+    idle_await();
+    (void)probe_do(scene.probe, "CLIENT KILL TYPE normal");
+    idle_await();
     AWAIT(client_stat(client, "redis_up") == 1);
     (void)client_ask(client, "try_lock", "{'key':'%s'}", effect_key());
-    bool has_stopped = effect_gets_reply(client);
-    if (!has_stopped) {
-        (void)probe_do(scene.probe, "CLIENT KILL TYPE normal"); /* ends the WAIT */
-    }
-    return has_stopped;
+    return effect_gets_reply(client);
 }
 
 static const struct effect_row rows[] = {

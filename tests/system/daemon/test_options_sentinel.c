@@ -93,7 +93,7 @@ static void stop_sentinel(void)
 {
     if (sentinel_pid != 0) {
         probe_close(sentinel_probe);
-        ck_assert_int_eq(kill(sentinel_pid, SIGKILL), 0);
+        idle_kill(sentinel_pid, SIGKILL);
         int status;
         ck_assert_int_eq(waitpid(sentinel_pid, &status, 0), sentinel_pid);
         ck_assert(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);

@@ -21,7 +21,7 @@
 
 Suite *test_disabled_commands_suite(void);
 
-enum { TEXT_CAP = 1024, TTL_MS = 30000, STEP_MS = 1000, LONGEST_STALL_MS = 40000 };
+enum { TEXT_CAP = 1024, TTL_MS = 30000, LONGEST_STALL_MS = 40000 };
 
 /* The daemons use a login and database 1, and Redis has a replica where that matters. */
 static const struct row {
@@ -91,6 +91,7 @@ static void start_redis(const char *renamed, bool has_replica)
     char port[16];
     skip_unless_all_rights();
     scene.clock = shifted_clock_begin();
+    scene_follow_waits();
     (void)snprintf(port, sizeof(port), "%d", port_reserve());
     scene.redis = redis_server_start("--rename-command", renamed, "RENAMED", "--bind", "127.0.0.1",
                                      "--port", port, "--repl-diskless-sync-delay", "0", NULL);
@@ -115,13 +116,11 @@ static void close_scene(void)
 
 /* --- the two outcomes ------------------------------------------------------------------------- */
 
-/* Waits for the reply, and lets time pass meanwhile. */
 static void await_result(struct client *client, int id)
 {
-    for (int ms = 0; ms < LONGEST_STALL_MS && !client_has_input(client, 20); ms += STEP_MS) {
-        scene_pass_ms(STEP_MS);
-    }
+    int64_t end_ms = scene_now_ms() + LONGEST_STALL_MS;
     (void)client_expect_result(client, id);
+    ck_assert_int_le(scene_now_ms(), end_ms);
 }
 
 static void expect_locks_and_jobs(void)

@@ -2,24 +2,21 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """Daemons with default settings and commands on one Redis, in virtual time, and what Redis gets."""
 
-import ctypes
 import json
-import mmap
 import os
 import secrets
 import select
-import signal
 import socket
-import subprocess
 import time
 from pathlib import Path
 
 from clock import MINUTE, PATIENCE_SECONDS, SECOND, Process
+from command import Command as WorldCommand
+from command import await_still, settle
 from finding import expect
 from relay import Relay
 from world import STEP_MS, World
 
-STILL_BYTES = 4096  # at least the size of struct still
 PRELOADED = {"ASAN_OPTIONS": "verify_asan_link_order=0"}
 
 
@@ -129,58 +126,21 @@ class Host:
             params = {"from": page["next"]}
 
 
-class Command:
-    """rlock with the clock of lib/fake/still.h, which follows that of the fleet."""
-
+class Command(WorldCommand):
     def __init__(self, fleet, host, words):
+        environment = {"RLOCK_SOCKET": str(host.socket), "TZ": fleet.noon_zone}
+        super().__init__(fleet, fleet.build / "rlock", words, **environment)
         self._fleet = fleet
-        page = fleet.directory / f"{len(fleet.commands)}.still"
-        page.write_bytes(bytes(STILL_BYTES))
-        with page.open("r+b") as file:
-            shared = mmap.mmap(file.fileno(), STILL_BYTES)
-        self._now_ms = ctypes.c_int64.from_buffer(shared, 0)
-        self._n_idles = ctypes.c_int64.from_buffer(shared, 8)
-        self._now_ms.value = fleet.clock.now
-        self._output = page.with_suffix(".out")
-        environment = {
-            "LD_PRELOAD": str(fleet.build / "preload" / "still.so"),
-            "RLOCK_TEST_STILL": str(page),
-            "RLOCK_SOCKET": str(host.socket),
-            "TZ": fleet.noon_zone,
-        }
-        with self._output.open("wb") as output:
-            self.process = subprocess.Popen(
-                [fleet.build / "rlock", *words],
-                env={**os.environ, **environment, **PRELOADED},
-                stdin=subprocess.PIPE,
-                stdout=output,
-                stderr=output,
-                start_new_session=True,
-            )
         fleet.commands.append(self)
 
-    def output(self):
-        return self._output.read_text()
-
-    def has_ended(self):
-        return self.process.poll() is not None
-
     def settle(self):
-        """See still_settle() in tests/lib/fake/still.c."""
-        self._now_ms.value = self._fleet.clock.now
-        goal = self._n_idles.value + 2
-        self._fleet.await_still(lambda: self._n_idles.value >= goal or self.has_ended())
+        settle(self._fleet, [self])
 
     def finish(self):
         """Returns the exit status."""
         while self.settle() or not self.has_ended():
             self._fleet.pass_ms(STEP_MS)
         return self.process.returncode
-
-    def kill(self):
-        if not self.has_ended():
-            os.killpg(self.process.pid, signal.SIGKILL)
-        self.process.communicate()
 
 
 class Monitor:
@@ -244,18 +204,12 @@ class Fleet(World):
         return command.finish(), command.output()
 
     def await_still(self, condition):
-        """Lets everybody work while the clock stands still."""
-        hangs_at = time.monotonic() + PATIENCE_SECONDS
-        while not condition():
-            expect(time.monotonic() < hangs_at, "a command hangs")
-            self.until(lambda: True, "idle servers")
-            time.sleep(0.001)
+        await_still(self, condition, "progress of a command")
 
     def pass_with_commands(self, ms, step_ms=250):
         for _ in range(ms // step_ms):
             self.pass_ms(step_ms)
-            for command in self.commands:
-                command.settle()
+            settle(self, self.commands)
 
     def _processes(self):
         return super()._processes() + [h.process for h in self.hosts if h.process.status is None]

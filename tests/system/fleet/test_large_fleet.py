@@ -45,7 +45,7 @@ class Records(FleetTest):
         """Each host runs all jobs once, and the last host runs them last."""
         for winner in self.fleet.add_hosts(N_HOSTS):
             self.tick(winner, job={"once_per_ms": 20 * SECOND, "overdue_ms": HOUR})
-            self.fleet.pass_ms(20 * SECOND)
+            self.fleet.pass_ms(20 * SECOND, step_ms=250)
 
     def lose_data(self):
         """Returns what Redis executes until the recovery has ended."""

@@ -49,7 +49,7 @@ static void hosts_open_patient(void)
 static void hosts_open_usual(void)
 {
     hosts_open_with("", 3);
-    scene_pace_clock();
+    scene_follow_waits();
 }
 
 static void hosts_open_lingering(void)
@@ -243,12 +243,11 @@ START_TEST(test_the_next_in_the_queue_is_stopped)
     int64_t first = client_lock(a, "k"), second, third;
     int b_id = hosts_wait(b, 1), c_id = hosts_wait(c, 2);
     rlockd_signal(hosts[1], SIGSTOP);
-    scene_pace_clock_without(hosts[1]);
+    scene_follow_waits();
     client_call(a, "unlock", "{'key':'k'}");
     second = hosts_expect_grant(c, c_id);
     ck_assert_int_gt(second, first);
     rlockd_signal(hosts[1], SIGCONT);
-    scene_pace_clock();
     AWAIT(hosts_queued() == 1);
     client_expect_nothing(b);
     client_call(c, "unlock", "{'key':'k'}");
@@ -265,7 +264,7 @@ START_TEST(test_the_holders_daemon_dies)
     int id = hosts_wait(b, 1);
     rlockd_signal(hosts[0], SIGKILL);
     rlockd_wait(hosts[0]);
-    scene_pace_clock();
+    scene_follow_waits();
     ck_assert_int_gt(hosts_expect_grant(b, id), first);
     client_call(b, "unlock", "{'key':'k'}");
     hosts_expect_clean();
@@ -284,7 +283,10 @@ START_TEST(test_the_subscriptions_are_cut)
     probe_do(scene.probe, "CLIENT KILL TYPE pubsub");
     probe_do(scene.probe, "DEL k");
     probe_do(scene.probe, "EXEC");
+    scene_follow_waits(); /* the daemon pauses before it subscribes again */
+    int64_t cut_at_ms = scene_now_ms();
     hosts_expect_grant(b, id);
+    ck_assert_int_lt(scene_now_ms() - cut_at_ms, 3000); /* its next attempt would come much later */
 }
 END_TEST
 
@@ -373,6 +375,7 @@ static enum renewal hosts_next_renewal(struct redisContext *monitor)
 START_TEST(test_renewals_look_at_the_queue_after_a_break_only)
 {
     struct redisContext *monitor = probe_open(redis_server_socket(scene.redis));
+    scene_pace_clock(); /* the test blocks while it reads the monitor */
     client_call(hosts_client(0), "lock", "{'key':'k','ttl_ms':600}");
     probe_do(monitor, "MONITOR");
     AWAIT(hosts_next_renewal(monitor) == RENEWAL_WITHOUT_QUEUE);
@@ -390,7 +393,7 @@ START_TEST(test_nobody_recalls_himself)
     int id;
     client_call(a, "lock", "{'key':'k','ttl_ms':300,'auto_refresh':false}");
     id = hosts_wait(b, 0);
-    scene_pace_clock();
+    scene_follow_waits();
     hosts_expect_grant(b, id);
     client_call(b, "unlock", "{'key':'k'}");
     ck_assert_int_eq(hosts_stat(0, "recalls"), 0);
@@ -419,6 +422,7 @@ START_TEST(test_the_subscription_follows_to_another_redis)
     AWAIT(rlockd_log_has(rlockd, "NOPERM"));
     AWAIT(hosts_n_listening() == n_hosts + 1);
     hosts_point(path, other);
+    scene_follow_waits();
     AWAIT(probe_n_listening(other_probe) == 1);
     AWAIT(hosts_n_listening() == n_hosts);
     rlockd_free(rlockd);
@@ -481,15 +485,13 @@ START_TEST(test_taken_away)
     int id = hosts_wait(next, 1);
     (void)client_call(admin, "force_unlock", "{'key':'k'%s}", is_now ? ",'now':true" : "");
     ck_assert_str_eq(member_text(client_expect_notice(holder, "lost"), "reason"), "forced");
-    /* This also lets the waiting daemon read Redis's refusal before the clock jumps. Otherwise it
-     * would count the ttl until its next attempt from the later time. */
     client_expect_nothing(next);
     if (!is_now) {
         client_expect_error(holder, client_ask(holder, "unlock", "{'key':'k'}"), 2, "not_held");
     } else {
         ck_assert(!probe_has(scene.probe, "k"));
         scene_pass_ms(30001); /* no message announces the deletion, so the next attempt finds it */
-        scene_pace_clock();
+        scene_follow_waits();
     }
     (void)hosts_expect_grant(next, id);
     (void)client_call(next, "unlock", "{'key':'k'}");
@@ -601,6 +603,7 @@ START_TEST(test_a_poller_takes_its_turns)
     struct client *clients[POLLERS_CLIENTS];
     int n_clients = _i == 0 ? POLLERS_CLIENTS : 2;
     ck_assert_ptr_ne(board, MAP_FAILED);
+    scene_pace_clock(); /* the poller keeps real time */
     if (scratch_fork() == 0) {
         poller_run(board);
     }

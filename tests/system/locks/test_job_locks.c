@@ -526,13 +526,13 @@ START_TEST(test_late_renewal_does_not_prolong_the_cooldown)
     pid_t redis = redis_server_pid(fleet.master);
     struct run run = expect_grant(ask(first, HOURLY ",'ttl_ms':30000"));
     job_await_state(second->rlockd, "job", "running");
-    ck_assert_int_eq(kill(redis, SIGSTOP), 0);
+    idle_kill(redis, SIGSTOP);
     command_await_stop(redis);
     (void)client_ask(run.client, "refresh", "{'lock':%d}", run.id);
     client_expect_nothing(run.client);
     fleet_skip_ms(5 * MINUTE_MS);
     AWAIT(client_stat(first->pacer, "leases_held") == 0);
-    ck_assert_int_eq(kill(redis, SIGCONT), 0);
+    idle_kill(redis, SIGCONT);
     fleet_pass_ms(CHECK_MS);
     expect_cooldown_until(HOUR_MS);
 }
@@ -683,7 +683,6 @@ static void block_by_local_holder(void)
 static void block_by_longer_period(void)
 {
     finish(expect_grant(ask(first, DAILY)), 0);
-    job_await_state(second->rlockd, "job", "ok"); /* a write in flight would get the later time */
     jump_to(HOUR_MS);
 }
 

@@ -213,7 +213,7 @@ START_TEST(test_lost_shutdown)
 {
     struct client *client = scene_client();
     int64_t fence = client_lock(client, "k");
-    shifted_clock_stop_monotonic(scene.clock); /* the shutdown waits for the holder */
+    scene_stop_clock(); /* the shutdown waits for the holder */
     rlockd_signal(scene.rlockd, SIGTERM);
     lease_expect_lost(client, "shutdown", fence);
     client_call(client, "unlock", "{'key':'k'}");

@@ -3,7 +3,7 @@
 
 /*
  * Tests that exclusive requests on three hosts are granted in the order of their arrival. The clock
- * advances only while Redis and the daemons respond, so a slow machine cannot swap requests.
+ * advances only while all processes are idle, so a slow machine cannot swap requests.
  */
 
 #include "tests/lib/fixtures/scene.h"
@@ -44,7 +44,7 @@ static void order_open(void)
         hosts[i] = scene_add_host("");
     }
     scene_await_subscriptions(N_HOSTS);
-    scene_pace_clock();
+    scene_follow_waits();
 }
 
 static void order_close(void)
@@ -54,12 +54,6 @@ static void order_close(void)
         rlockd_free(hosts[i]);
     }
     scene_close();
-}
-
-static void pass_ms(int64_t ms)
-{
-    int64_t until_ms = scene_now_ms() + ms;
-    AWAIT(scene_now_ms() >= until_ms);
 }
 
 static struct rlockd *host_of(char letter)
@@ -92,7 +86,7 @@ static void send_request(int key, char host, const char *terms)
 static void arrive(char host, const char *terms)
 {
     send_request(0, host, terms);
-    pass_ms(APART_MS);
+    scene_wait_ms(APART_MS);
 }
 
 static void arrive_on(const char *placement)
@@ -162,7 +156,7 @@ START_TEST(test_each_placement)
         for (int key = 0; key < N_KEYS; key++) {
             send_request(key, placements[key][i], "");
         }
-        pass_ms(APART_MS);
+        scene_wait_ms(APART_MS);
     }
     (void)serve_all(holds_ms[_i]);
     for (int key = 0; key < N_KEYS; key++) {
@@ -199,12 +193,10 @@ START_TEST(test_the_order_survives_a_replacement)
 {
     char host = (char)('a' + _i);
     arrive_on("aabcab");
-    scene_stop_clock();
     (void)client_call(client_open(host_of(host)->socket_path), "replace", "{}");
-    scene_pace_clock();
     AWAIT(host_stat(host, "redis_up") == 1);
     scene_await_subscriptions(N_HOSTS);
-    pass_ms(APART_MS);
+    scene_wait_ms(APART_MS);
     ck_assert_str_eq(serve_all(SHORT_HOLD_MS), "012345");
 }
 END_TEST
@@ -225,7 +217,7 @@ START_TEST(test_the_order_survives_a_data_loss_while_the_lock_is_held)
     arrive('c', ",'retry':{'interval_ms':3600000}");
     (void)probe_do(scene.probe, "FLUSHALL");
     AWAIT(count_queued_hosts() == 2);
-    pass_ms(APART_MS); /* the holder's host learns that the recovery has ended */
+    scene_wait_ms(APART_MS); /* the holder's host learns that the recovery has ended */
     ck_assert_str_eq(serve_all(SHORT_HOLD_MS), "0123");
 }
 END_TEST
@@ -235,11 +227,9 @@ START_TEST(test_a_host_that_misses_its_offer_queues_at_the_end)
 {
     arrive_on("abca");
     rlockd_signal(host_of('b'), SIGSTOP);
-    scene_pace_clock_without(host_of('b'));
     leave(&queues[0].requests[0]);
     AWAIT(client_has_input(queues[0].requests[2].client, 0));
     rlockd_signal(host_of('b'), SIGCONT);
-    scene_pace_clock();
     AWAIT(count_queued_hosts() == 2);
     ck_assert_str_eq(serve_all(SHORT_HOLD_MS), "231");
 }

@@ -33,7 +33,7 @@ START_TEST(test_woken_after_sleep)
     (void)client_lock(holder, "k");
     id = client_ask(waiter, "lock", "{'key':'k','wait_ms':null}");
     client_expect_nothing(waiter);
-    scene.clock->boottime_ms += TIME_SLEEP_MS;
+    shifted_clock_sleep_ms(scene.clock, TIME_SLEEP_MS);
     time_expect_lost(holder, "expired");
     /* Redis is on another machine and has not slept. The key is still there, but must not be passed
      * on as if the lock were valid. */
@@ -56,7 +56,7 @@ START_TEST(test_lost_comes_first_after_sleep)
     rlockd_signal(scene.rlockd, SIGSTOP);
     ping = client_ask(holder, "ping", "{}");
     unlock = client_ask(holder, "unlock", "{'key':'k'}");
-    scene.clock->boottime_ms += TIME_SLEEP_MS;
+    shifted_clock_sleep_ms(scene.clock, TIME_SLEEP_MS);
     rlockd_signal(scene.rlockd, SIGCONT);
     time_expect_lost(holder, "expired");
     client_expect_result(holder, ping);
@@ -80,7 +80,7 @@ START_TEST(test_wall_clock_does_not_matter)
         int64_t renewals = client_stat(holder, "renewals");
         clock->realtime_ms += steps_ms[i];
         for (int j = 1; j <= 4; j++) { /* more than a ttl */
-            clock->boottime_ms += 10000;
+            shifted_clock_pass_ms(clock, 10000);
             AWAIT(client_stat(holder, "renewals") >= renewals + j);
             client_call(holder, "inspect", "{'key':'another'}"); /* behind the answer */
         }
@@ -229,7 +229,7 @@ START_TEST(test_long_uptime)
     int64_t limit_ms = limits_ms[_i];
     struct client *holder;
     holder = scene_client();
-    scene.clock->boottime_ms += limit_ms - 500 - scene_now_ms();
+    shifted_clock_sleep_ms(scene.clock, limit_ms - 500 - scene_now_ms());
     json_t *grant = client_call(holder, "lock", "{'key':'k','ttl_ms':3000}");
     ck_assert_int_gt(member_int(grant, "valid_until_ms"), limit_ms + 2000);
     ck_assert_int_lt(member_int(grant, "valid_until_ms"), limit_ms + 2500);

@@ -244,7 +244,7 @@ START_TEST(test_byte_out_of_band)
         ck_assert_int_eq(errno, EOPNOTSUPP); /* this kernel does not support it for Unix sockets */
     }
     client_expect_nothing(client);
-    AWAIT(rlockd_is_asleep(scene.rlockd));
+    idle_await();
     (void)client_lock(client, "k");
 }
 END_TEST

@@ -265,7 +265,7 @@ START_TEST(test_flushall_is_heard)
     shifted_clock_end();
     (void)client_lock(scene_client(), "k");
     shifted_clock_stop(host_clock);
-    host_clock->boottime_ms += 1000;
+    shifted_clock_pass_ms(host_clock, 1000);
     AWAIT(probe_n_listening(scene.probe) == 1);
     for (int i = 0; i < 2; i++) { /* the second roll call shows that the first was answered */
         int64_t n_calls = probe_script_calls(scene.probe);

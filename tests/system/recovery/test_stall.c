@@ -377,7 +377,7 @@ START_TEST(test_a_replica_that_does_not_confirm)
     sentinels_start_pair();
     scene.redis = sentinels.servers[0];
     pid_t replica = redis_server_pid(sentinels.servers[1]);
-    ck_assert_int_eq(kill(replica, SIGSTOP), 0);
+    idle_kill(replica, SIGSTOP);
     command_await_stop(replica);
     scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
     await_stall(scene.rlockd, "reason", "replica");
@@ -389,7 +389,7 @@ START_TEST(test_a_replica_that_does_not_confirm)
     expect_output(doctor, "repair or stop the replica", 1);
     AWAIT(rlockd_log_has(scene.rlockd, text));
 
-    ck_assert_int_eq(kill(replica, SIGCONT), 0);
+    idle_kill(replica, SIGCONT);
     await_registration(scene.rlockd, "k");
     redis_server_stop(sentinels.servers[1]);
 }

@@ -79,14 +79,14 @@ static struct command *start_quiet_waiter(const struct way *way)
     lock_members();
     struct command *waiter = start(way, "-q -w forever");
     await_request(waiter);
-    contest_pass_ms(waiter, SLACK_MS);
+    scene_wait_ms(SLACK_MS);
     return waiter;
 }
 
 static void restart_daemon(struct command *waiter, int signo, int64_t outage_ms)
 {
     contest_stop_daemon(signo);
-    contest_pass_ms(waiter, outage_ms);
+    scene_wait_ms(outage_ms);
     contest_resume_daemon();
     await_request(waiter);
 }
@@ -139,7 +139,7 @@ START_TEST(test_two_restarts)
 {
     struct command *waiter = start_quiet_waiter(&ways[_i]);
     restart_daemon(waiter, SIGKILL, SLACK_MS);
-    contest_pass_ms(waiter, CONNECT_WAIT_MS + SLACK_MS);
+    scene_wait_ms(CONNECT_WAIT_MS + SLACK_MS);
     restart_daemon(waiter, SIGTERM, SLACK_MS);
     contest_release("p/b");
     expect_working_lock(&ways[_i], waiter);
@@ -152,7 +152,7 @@ START_TEST(test_restart_repeats_no_report)
 {
     struct command *waiter = start_waiter(&ways[_i], "-w forever");
     restart_daemon(waiter, SIGKILL, SLACK_MS);
-    contest_pass_ms(waiter, REPORT_MS + SLACK_MS);
+    scene_wait_ms(REPORT_MS + SLACK_MS);
     contest_release("p/b");
     expect_working_lock(&ways[_i], waiter);
 }
@@ -165,7 +165,7 @@ START_TEST(test_crash_loses_no_report)
     struct command *waiter = start(&ways[_i], "-w forever");
     await_request(waiter);
     contest_stop_daemon(SIGSTOP);
-    contest_pass_ms(waiter, REPORT_MS + SLACK_MS);
+    scene_wait_ms(REPORT_MS + SLACK_MS);
     rlockd_signal(scene.rlockd, SIGKILL);
     (void)rlockd_wait(scene.rlockd);
     contest_resume_daemon();
@@ -184,7 +184,7 @@ static void check_wait_keeps_counting(const struct way *way, const char *options
     int64_t end_ms = scene_now_ms() + WAIT_MS;
     struct command *waiter = start(way, options);
     (void)contest_expect_line(waiter, "rlock: waiting for p*");
-    contest_pass_ms(waiter, SLACK_MS);
+    scene_wait_ms(SLACK_MS);
     restart_daemon(waiter, SIGKILL, SLACK_MS);
     (void)contest_expect_line(waiter, "rlock: timed out after 6*s waiting for \"p*");
     ck_assert_int_ge(scene_now_ms(), end_ms);
@@ -262,7 +262,7 @@ START_TEST(test_signal_while_the_daemon_is_away)
 {
     struct command *waiter = start_quiet_waiter(&ways[_i]);
     contest_stop_daemon(SIGKILL);
-    contest_pass_ms(waiter, SLACK_MS);
+    scene_wait_ms(SLACK_MS);
     terminate(&ways[_i], waiter);
     contest_resume_daemon();
     contest_expect_nothing_left();

@@ -6,7 +6,7 @@
  * runs with a full pipe, a terminal after Ctrl-S, and a full socket. The job's host reaches Redis
  * through the proxy, and a client on a second host waits for the key.
  *
- * The test advances the clock, and the ttl is so long that no real delay lets a lease expire.
+ * The clock follows the test's waits, and the ttl is so long that only a jump lets a lease expire.
  */
 
 #include "tests/lib/fixtures/scene.h"
@@ -46,6 +46,7 @@ static int rival_id;
 static void open_hosts(void)
 {
     scene.clock = shifted_clock_begin();
+    scene_follow_waits();
     scene_open_with_proxy("timeout = 1m\n[lease]\nttl = 5h\n");
     other_host = scene_add_host("timeout = 1m\n[lease]\nttl = 5h\n");
     rival = client_open(other_host->socket_path);
@@ -211,16 +212,13 @@ START_TEST(test_job_ends_before_another_host_gets_the_key)
     const struct reason *reason = &reasons[_i / N_OUTPUTS];
     char arguments[128];
     output_open_blocked(_i % N_OUTPUTS);
-    snprintf(arguments, sizeof(arguments), "run %s k sh -c 'echo $PPID; echo $$; '\"$1\"",
-             reason->options);
+    snprintf(arguments, sizeof(arguments), "run %s k sh -c 'echo $$; '\"$1\"", reason->options);
     struct command *run = start(arguments);
-    pid_t keeper = read_pid(run);
     pid_t command = read_pid(run);
     pid_t worker = read_pid(run);
     rival_asks();
     reason->cause(run);
     if (reason->lets_lease_expire) {
-        command_await_idle(keeper); /* a late warning would tell it of a shorter ttl */
         scene_pass_ms(AFTER_TERM_MS - AT_RISK_MS);
         AWAIT(has_ended(command));
         ck_assert(!has_ended(worker));
@@ -376,12 +374,20 @@ Suite *test_rlock_blocked_output_suite(void)
     tcase_add_checked_fixture(tcase, open_hosts, close_hosts);
     tcase_add_loop_test(tcase, test_job_ends_before_another_host_gets_the_key, 0,
                         COUNT(reasons) * N_OUTPUTS);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("messages");
+    tcase_add_checked_fixture(tcase, open_hosts, close_hosts);
     tcase_add_loop_test(tcase, test_job_starts_after_a_message, 0, N_OUTPUTS);
     tcase_add_loop_test(tcase, test_missing_command_releases_the_lock, 0, N_OUTPUTS);
     tcase_add_loop_test(tcase, test_background_process_is_supervised, 0, N_OUTPUTS);
     tcase_add_loop_test(tcase, test_nested_time_limit, 0, N_OUTPUTS);
     tcase_add_loop_test(tcase, test_refusal_is_not_lost, 0, N_OUTPUTS);
     tcase_add_loop_test(tcase, test_signal_ends_the_wait, 0, N_OUTPUTS);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("hold");
+    tcase_add_checked_fixture(tcase, open_hosts, close_hosts);
     tcase_add_loop_test(tcase, test_hold_ends_before_its_lease, 0, 2 * N_OUTPUTS);
     tcase_add_loop_test(tcase, test_hold_releases_at_once, 0, 2 * N_OUTPUTS);
     tcase_add_loop_test(tcase, test_hold_prints_its_grant_late, 0, N_OUTPUTS);

@@ -34,7 +34,7 @@ static void endings_open(void)
 {
     job_set_noon();
     scene_open_still(scene_open, REDIS_PATIENT);
-    scene_start_clock();
+    scene_follow_waits();
     first = scene.rlockd;
     second = scene_add_host(REDIS_PATIENT);
 }
@@ -118,29 +118,26 @@ static int list_processes(const struct command *run, pid_t pids[PROCESSES_MAX])
     return n;
 }
 
-/* As systemd stops a unit. The clock stops meanwhile, so rlock sees a single event. */
+/* As systemd stops a unit. No time passes meanwhile, so rlock sees a single event. */
 static void signal_all(struct command *run, int signo)
 {
     pid_t pids[PROCESSES_MAX];
     int n = list_processes(run, pids);
     ck_assert_int_ge(n, 4);
-    scene_stop_clock();
-    command_await_idle(pids[2]); /* the keeper has reported the start */
+    idle_await(); /* the keeper has reported the start */
     for (int i = 0; i < n; i++) {
         (void)kill(pids[i], signo);
         if (i == 1) { /* the guard reports the signal to rlock */
-            command_await_idle(pids[1]);
-            command_await_idle(pids[0]);
+            idle_await();
         }
     }
-    scene_start_clock();
 }
 
 static void signal_command_group(struct command *run, int signo)
 {
     pid_t pids[PROCESSES_MAX] = {0};
     ck_assert_int_ge(list_processes(run, pids), 4);
-    ck_assert_int_eq(kill(-pids[3], signo), 0);
+    idle_kill(-pids[3], signo);
 }
 
 static void pass_time(struct command *run, int ms)
@@ -415,8 +412,6 @@ static void fail_to_start(const struct rlockd *host)
 static void pass_hours(int n_hours)
 {
     static const char line[] = "rlock run -q -w forever \"$RLOCK_SOCKET\" true";
-    (void)job_state(first, "job"); /* no write of a record is in flight during the jump */
-    (void)job_state(second, "job");
     scene_pass_ms((int64_t)n_hours * HOUR_MS);
     AWAIT(command_wait(job_start_line(first, line)) == 0);
     AWAIT(command_wait(job_start_line(second, line)) == 0);

@@ -11,7 +11,7 @@
  */
 
 #include "tests/lib/fake/preload.h"
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
@@ -322,11 +322,11 @@ START_TEST(test_step_whose_programs_end_before_they_are_examined)
 END_TEST
 
 /* Advances rlock's clock by a millisecond. Returns whether the file exists. */
-static bool job_ticks_until(struct still *still, const char *name)
+static bool job_ticks_until(struct clock_page *rlock_clock, const char *name)
 {
     char path[PATH_MAX];
     snprintf(path, sizeof(path), "%s/%s", scratch_dir(), name);
-    still->now_ms++;
+    shifted_clock_pass_ms(rlock_clock, 1);
     return access(path, F_OK) == 0;
 }
 
@@ -335,16 +335,16 @@ static bool job_ticks_until(struct still *still, const char *name)
 START_TEST(test_key_at_a_prompt_that_returns)
 {
     static const struct winsize size = {.ws_row = 33, .ws_col = 99};
-    struct still *still = still_begin(await_now_ms());
+    struct clock_page *rlock_clock = shifted_clock_begin_at(await_now_ms());
     struct command *shell = job_shell(JOB_RLOCK);
-    still_end();
+    shifted_clock_end();
     command_type(shell, "sh -c '" GO_ON_RESIZE "rlock run -t 1h k keys readline; >done; ask'\n");
-    AWAIT(job_ticks_until(still, "reading"));
+    AWAIT(job_ticks_until(rlock_clock, "reading"));
     command_expect(shell, "running.");
     command_type(shell, "\x03");
     command_expect(shell, "interrupted.");
     ck_assert_int_eq(ioctl(shell->out_fd, TIOCSWINSZ, &size), 0);
-    AWAIT(job_ticks_until(still, "done"));
+    AWAIT(job_ticks_until(rlock_clock, "done"));
     command_expect(shell, "question? ");
     command_type(shell, "fine\n");
     command_expect_status(shell, 0);

@@ -3,8 +3,8 @@
 
 /*
  * Tests the records of jobs: web1 runs them, and `rlock jobs` on web2 reports them. The clock
- * stands still. test_sentinel.c and test_resharding.c have the other topologies, and
- * test_job_script.c the rules for merging.
+ * stands still until a test lets it follow its waits. test_sentinel.c and test_resharding.c have
+ * the other topologies, and test_job_script.c the rules for merging.
  */
 
 #include "tests/lib/fixtures/scene.h"
@@ -74,16 +74,9 @@ static void open_hosts(void)
 
 static void close_hosts(void)
 {
+    scene_follow_waits();
     stop_host(web1);
     scene_close();
-}
-
-/* Returns when the daemon has seen the present time, and Redis has answered what was due. */
-static void settle(const struct rlockd *host)
-{
-    if (host->pid != 0) {
-        ck_assert_str_ne(job_state(host, "anything"), "unavailable");
-    }
 }
 
 /* In steps that let the daemons renew their leases. */
@@ -91,8 +84,6 @@ static void pass_s(int seconds)
 {
     for (; seconds > 0; seconds -= 5) {
         scene_pass_ms(1000 * (seconds < 5 ? seconds : 5));
-        settle(web1);
-        settle(web2);
     }
 }
 
@@ -101,6 +92,7 @@ static void lose_data(void)
     pass_s(1);
     probe_do(scene.probe, "FLUSHALL");
     probe_do(scene.probe, "CLIENT KILL TYPE normal");
+    scene_follow_waits(); /* the daemons pause before they reconnect */
 }
 
 static void expect_table(int status, const char *text)
@@ -197,7 +189,7 @@ START_TEST(test_a_job_whose_rlock_is_killed_is_unfinished)
     command_expect_end(job);
     ck_assert_int_eq(command_wait_signal(job), SIGKILL);
     job_await_state(web2, "k", "unfinished");
-    settle(web1);
+    idle_await();
     ck_assert_str_eq(job_state(web2, "k"), "unfinished");
 }
 END_TEST
@@ -206,21 +198,17 @@ END_TEST
 START_TEST(test_a_slow_daemon_also_records_a_killed_rlock_as_unfinished)
 {
     struct command *job =
-        job_start_line(web1, "exec rlock run --overdue 1h k -c 'echo $$ $PPID; read line'");
-    char *rest;
-    pid_t shell = (pid_t)strtol(command_line(job), &rest, 10);
-    pid_t keeper = (pid_t)strtol(rest, NULL, 10);
+        job_start_line(web1, "exec rlock run --overdue 1h k -c 'echo $$; read line'");
+    pid_t shell = (pid_t)strtol(command_line(job), NULL, 10);
     job_await_state(web2, "k", "running");
-    scene_stop_clock();
     rlockd_signal(web1, SIGSTOP);
     command_signal(job, SIGKILL);
     AWAIT(kill(shell, 0) != 0);
-    command_await_idle(keeper);
     rlockd_signal(web1, SIGCONT);
-    scene_start_clock();
+    scene_follow_waits();
     command_expect_end(job);
     ck_assert_int_eq(command_wait_signal(job), SIGKILL);
-    settle(web1);
+    idle_await();
     ck_assert_str_eq(job_state(web2, "k"), "unfinished");
 }
 END_TEST
@@ -310,7 +298,6 @@ START_TEST(test_each_host_writes_its_runs_back_after_a_data_loss)
     ck_assert_int_eq(job_run(web2, "moves", "exit 3"), 3);
     ck_assert_int_eq(rlock_status("jobs", "--forget", "retired", NULL), 0);
     change_web1(_i);
-    settle(web1);
     lose_data();
     job_await_state(web2, "stays", "ok");
     job_await_state(web2, "moves", "failed");
@@ -323,8 +310,8 @@ START_TEST(test_a_running_job_is_followed_by_the_next_daemon)
 {
     prepare_change(_i);
     struct command *job = job_start(web1, "--overdue 1h", "k");
-    settle(web1);
-    scene_start_clock(); /* rlock pauses before it reconnects */
+    idle_await();
+    scene_follow_waits(); /* rlock pauses before it reconnects */
     change_web1(_i);
     ck_assert_str_eq(job_state(web1, "k"), "running");
     job_finish(job, 0);
@@ -336,8 +323,7 @@ END_TEST
 START_TEST(test_a_job_that_ends_while_its_daemon_is_down_has_its_result)
 {
     struct command *job = job_start(web1, "--overdue 1h --at-least 1h --on-success", "k");
-    settle(web1);
-    scene_start_clock();
+    scene_follow_waits();
     kill_web1();
     command_type(job, "0\n");
     spawn_host(web1, "web1");
@@ -352,8 +338,7 @@ END_TEST
 START_TEST(test_a_result_reaches_a_daemon_that_returns_after_rlock_has_ended)
 {
     struct command *job = job_start(web1, "--overdue 1h", "k");
-    settle(web1);
-    scene_start_clock();
+    scene_follow_waits();
     kill_web1();
     command_type(job, _i == 0 ? "0\n" : "3\n");
     command_expect_end(job);
@@ -372,7 +357,7 @@ START_TEST(test_a_job_that_waits_during_a_restart_is_recorded)
     struct command *job = rlock_start("--socket", web1->socket_path, "run", "-w", "1h", "--overdue",
                                       "1h", "k", "true", NULL);
     job_await_state(web2, "k", "new");
-    scene_start_clock();
+    scene_follow_waits();
     change_web1(RESTARTED);
     client_call(holder, "unlock", "{'key':'k'}");
     ck_assert_int_eq(command_wait(job), 0);
@@ -384,7 +369,7 @@ START_TEST(test_the_state_is_unknown_in_an_outage)
 {
     ck_assert_int_eq(job_run(web1, "k", "true"), 0);
     job_await_state(web2, "k", "ok");
-    scene_start_clock();
+    scene_follow_waits();
     redis_server_kill(scene.redis);
     expect_said(rlock_says(69, "jobs", NULL), "Redis is unavailable");
     ck_assert_int_eq(rlock_status("run", "-n", "--overdue", "1h", "refused", "true", NULL), 69);
@@ -404,6 +389,7 @@ START_TEST(test_the_state_is_unknown_until_all_hosts_have_written_back)
     scene_pass_ms(1);
     probe_do(scene.probe, "FLUSHALL");
     probe_do(scene.probe, "CLIENT KILL TYPE normal");
+    scene_follow_waits(); /* the daemons pause before they reconnect */
     AWAIT(scene_stat("recovering") == 1);
     json_t *data = client_expect_error(client, client_ask(client, "jobs", "{}"), 4, "unavailable");
     ck_assert_ptr_nonnull(strstr(member_text(data, "last_error"), "might have lost data"));
@@ -415,7 +401,6 @@ END_TEST
 /* Renewals would wait behind these calls. */
 START_TEST(test_clients_that_leave_cannot_fill_the_connection_to_redis)
 {
-    settle(web2);
     scene_stop_redis();
     int64_t n_commands = scene_stat("redis_commands");
     for (int i = 0; i < 100; i++) {
@@ -435,7 +420,6 @@ END_TEST
 START_TEST(test_a_late_write_does_not_make_a_success_younger)
 {
     job_finish(job_start(web1, "--overdue 5s", "k"), 0);
-    settle(web1);
     scene_stop_redis();
     struct client *client = client_open(web1->socket_path);
     int64_t n_commands = client_stat(client, "redis_commands");
@@ -466,7 +450,7 @@ START_TEST(test_a_refused_record_fails_no_job_and_is_written_later)
     AWAIT(rlockd_log_has(web2, "Redis refuses the records of jobs, so they will be written later"));
     ck_assert_int_gt(scene_stat("jobs_unrecorded"), 0);
     probe_do(scene.probe, "DEL %s", TABLE);
-    scene_start_clock();
+    scene_follow_waits();
     job_await_state(web1, "k", "ok");
 }
 END_TEST
@@ -506,9 +490,8 @@ START_TEST(test_an_unused_record_expires_90_days_after_it_became_overdue)
 {
     job_finish(job_start(web1, "--overdue 10d", "k"), 0);
     job_finish(job_start(web1, "--overdue 400d", "yearly"), 0);
-    settle(web1);
     scene_pass_ms(100 * DAY_MS - 60000);
-    scene_start_clock();
+    scene_follow_waits();
     job_await_state(web2, "k", "overdue");
     scene_pass_ms(60000);
     job_await_state(web2, "k", "none");

@@ -9,7 +9,7 @@
  * RLOCK_TEST_ROUNDS=500 kills that often, at random.
  */
 
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 
@@ -131,36 +131,34 @@ enum { KEEPER_TOLD_MS = 50 };
 /* Returns when the first process of rlock knows of the signal, if it is going to. */
 static void keeper_signal(const struct round *round, enum keeper_who who, int signo)
 {
-    ck_assert_int_eq(kill(round->pids[who], signo), 0);
-    command_await_idle(round->pids[who]);
-    command_await_idle(round->pids[KEEPER_FRONT]);
+    idle_kill(round->pids[who], signo);
+    idle_await();
 }
 
 /* All processes get the signal, as when systemd stops a unit, or rlock alone. */
 START_TEST(test_a_signal_to_everybody_comes_once)
 {
-    struct still *still = still_begin(await_now_ms());
+    struct clock_page *rlock_clock = shifted_clock_begin_at(await_now_ms());
     struct round round = {.run = rlock_start("run", "k", "sh", "-c", KEEPER_LISTENS, NULL)};
     round.pids[KEEPER_FRONT] = round.run->pid;
     keeper_expect_up(&round);
-    still_settle(still);
+    idle_await();
     for (int i = 0; i < 3; i++) {
         keeper_signal(&round, KEEPER_FRONT, SIGTERM);
-        still_pass_ms(still, KEEPER_TOLD_MS - 1);
-        still_settle(still);
+        shifted_clock_pass_ms(rlock_clock, KEEPER_TOLD_MS - 1);
         keeper_signal(&round, KEEPER_GUARD, SIGTERM);
         keeper_signal(&round, KEEPER_KEEPER, SIGTERM);
         keeper_signal(&round, KEEPER_COMMAND, SIGTERM);
         ck_assert_str_eq(command_line(round.run), "told");
 
         keeper_signal(&round, KEEPER_FRONT, SIGINT);
-        still_pass_ms(still, KEEPER_TOLD_MS);
+        shifted_clock_pass_ms(rlock_clock, KEEPER_TOLD_MS);
         ck_assert_str_eq(command_line(round.run), "asked");
-        still_settle(still);
-        ck_assert_int_eq(still_signalled_at_ms(still, SIGTERM), -1);
+        idle_await();
+        ck_assert_int_eq(shifted_clock_signalled_at_ms(rlock_clock, SIGTERM), -1);
     }
     keeper_signal(&round, KEEPER_FRONT, SIGTERM);
-    still_pass_ms(still, KEEPER_TOLD_MS);
+    shifted_clock_pass_ms(rlock_clock, KEEPER_TOLD_MS);
     ck_assert_str_eq(command_line(round.run), "told");
     ck_assert_int_eq(kill(round.pids[KEEPER_COMMAND], SIGKILL), 0);
     ck_assert_int_eq(command_wait(round.run), 137);
@@ -232,8 +230,7 @@ START_TEST(test_slow_keeper_finds_that_the_daemon_is_down)
                                              "sh", "-c", KEEPER_LISTENS, NULL)};
     keeper_expect_up(&round);
     pid_t keeper = round.pids[KEEPER_KEEPER];
-    command_await_idle(keeper);
-    ck_assert_int_eq(kill(keeper, SIGSTOP), 0);
+    idle_kill(keeper, SIGSTOP);
     command_await_stop(keeper);
     struct client *waiter = scene_client();
     (void)client_ask_lock(waiter, "k");
@@ -265,8 +262,7 @@ START_TEST(test_keeper_does_not_wait_for_a_stopped_parent)
     for (int i = 0; i < 1000; i++) {
         ck_assert_int_eq(kill(round.pids[KEEPER_COMMAND], SIGSTOP), 0);
         command_await_stop(round.pids[KEEPER_COMMAND]);
-        command_await_idle(round.pids[KEEPER_KEEPER]);
-        ck_assert_int_eq(kill(round.pids[KEEPER_COMMAND], SIGCONT), 0);
+        idle_kill(round.pids[KEEPER_COMMAND], SIGCONT);
     }
     ck_assert_int_eq(rlock_status("force-unlock", "k", NULL), 0);
     AWAIT(kill(round.pids[KEEPER_COMMAND], 0) != 0);

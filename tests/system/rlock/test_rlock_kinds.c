@@ -7,7 +7,7 @@
  */
 
 #include "tests/lib/fake/fake_daemon.h"
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 
@@ -458,7 +458,7 @@ Suite *test_rlock_kinds_suite(void)
     tcase_add_test(tcase, test_verbose);
     tcase_add_loop_test(tcase, test_nested, 0, KINDS_COUNT(kinds_nests));
     tcase = tcase_create("looks");
-    tcase_add_checked_fixture(tcase, still_freeze, NULL);
+    tcase_add_checked_fixture(tcase, shifted_clock_freeze, NULL);
     suite_add_tcase(suite, tcase);
     tcase_add_loop_test(tcase, test_times, 0, KINDS_COUNT(kinds_times));
     tcase_add_loop_test(tcase, test_looks, 0, KINDS_COUNT(kinds_looks));

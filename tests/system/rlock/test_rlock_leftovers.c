@@ -82,7 +82,7 @@ START_TEST(test_leftover_is_named_on_all_hosts)
     expect_name_on(scene.rlockd, name);
     expect_name_on(other, name);
 
-    ck_assert_int_eq(kill(pid, SIGTERM), 0);
+    idle_kill(pid, SIGTERM);
     AWAIT(is_free());
     char *history = rlock_says(0, "history", "k", NULL);
     ck_assert_ptr_nonnull(strstr(history, "run -q k sh -c")); /* the history names the job */
@@ -106,7 +106,7 @@ START_TEST(test_command_of_a_leftover_stays_on_its_host)
     char *said = rlock_says(0, "list", "--all-hosts", "--json", NULL);
     ck_assert_ptr_null(strstr(said, "sleep"));
     free(said);
-    ck_assert_int_eq(kill(pid, SIGTERM), 0);
+    idle_kill(pid, SIGTERM);
     AWAIT(is_free());
     rlockd_free(other);
 }
@@ -120,9 +120,9 @@ START_TEST(test_name_moves_to_the_next_leftover)
     ck_assert_int_eq(command_wait(run), 0);
     AWAIT(shows("left behind"));
     int named = shows("sleep 601");
-    ck_assert_int_eq(kill(pids[named], SIGTERM), 0);
+    idle_kill(pids[named], SIGTERM);
     AWAIT(shows(named == 0 ? "sleep 601 (pid" : "sleep 600 (pid"));
-    ck_assert_int_eq(kill(pids[1 - named], SIGTERM), 0);
+    idle_kill(pids[1 - named], SIGTERM);
     AWAIT(is_free());
 }
 END_TEST
@@ -145,7 +145,7 @@ START_TEST(test_name_returns_with_another_daemon)
         ck_assert(rlockd_await_ready(scene.rlockd));
     }
     AWAIT(shows("sleep 600 (pid"));
-    ck_assert_int_eq(kill(pid, SIGTERM), 0);
+    idle_kill(pid, SIGTERM);
     AWAIT(is_free());
 }
 END_TEST
@@ -178,7 +178,7 @@ static const char *agent_socket(void)
 static void end_agent(pid_t agent)
 {
     int status;
-    ck_assert_int_eq(kill(agent, SIGALRM), 0);
+    idle_kill(agent, SIGALRM);
     AWAIT(waitpid(agent, &status, WNOHANG) == agent);
     ck_assert(WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM);
 }
@@ -191,7 +191,7 @@ START_TEST(test_agent_beside_a_leftover)
     command_expect(run, "left behind: sleep 600");
     ck_assert_int_eq(command_wait(run), 0);
     AWAIT(shows("sleep 600 (pid"));
-    ck_assert_int_eq(kill(pid, SIGTERM), 0);
+    idle_kill(pid, SIGTERM);
     AWAIT(is_free());
     end_agent(agent);
 }
@@ -204,7 +204,8 @@ START_TEST(test_agent_survives_the_keeper)
                                              "echo $guard; echo $PPID; echo $$; exec sleep 600";
     struct command *run = rlock_start("run", "k", "sh", "-c", script, agent_socket(), NULL);
     pid_t agent = read_pid(run), guard = read_pid(run), keeper = read_pid(run), job = read_pid(run);
-    if (_i == 1) {
+    idle_await();
+    if (_i == 1) { /* both die at once */
         ck_assert_int_eq(kill(guard, SIGKILL), 0);
     }
     ck_assert_int_eq(kill(keeper, SIGKILL), 0);
@@ -319,7 +320,7 @@ START_TEST(test_command_line)
     ck_assert_int_eq(command_wait(run), 0);
     int status = rlock_status("run", "-n", "k", "true", NULL);
     ck_assert_msg(status == (row->kind == WORK), "status %d beside %s", status, row->words);
-    ck_assert_int_eq(kill(pid, SIGTERM), 0);
+    idle_kill(pid, SIGTERM);
     AWAIT(is_free());
 }
 END_TEST

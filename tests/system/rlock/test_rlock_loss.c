@@ -208,7 +208,7 @@ START_TEST(test_daemon_is_told_to_stop)
     struct command *run = rlock_start(
         "run", "k", "sh", "-c", "trap 'exit 0' TERM; echo up; while :; do sleep 0.01; done", NULL);
     command_expect(run, "up");
-    shifted_clock_stop_monotonic(scene.clock); /* the daemon waits for the unlock */
+    scene_stop_clock(); /* the daemon waits for the unlock */
     rlockd_signal(scene.rlockd, SIGTERM);
     ck_assert_int_eq(command_wait(run), 75);
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);

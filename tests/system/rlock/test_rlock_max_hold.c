@@ -84,7 +84,7 @@ START_TEST(test_first_signal)
         "-c", "trap 'echo cleaned up; exit 0' INT; echo $$; while :; do sleep 0.01; done", NULL);
     pid_t pid = read_pid(run);
     if (_i == STOPPED) {
-        ck_assert_int_eq(kill(-pid, SIGSTOP), 0);
+        idle_kill(-pid, SIGSTOP);
     }
     if (_i <= STOPPED) {
         scene_pass_ms(60000);

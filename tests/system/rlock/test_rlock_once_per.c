@@ -2,11 +2,10 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests `rlock run --once-per` on two hosts, with a wall clock that the test sets. The clock stands
- * still unless a test lets it run. test_period.c tests the calendar itself.
+ * Tests `rlock run --once-per` on two hosts, with a wall clock that the test sets. The clock
+ * follows the test's waits. test_period.c tests the calendar itself.
  */
 
-#include "tests/lib/fixtures/lockstep.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 #include "tests/lib/real/job.h"
@@ -45,13 +44,11 @@ static int64_t parse_time(const char *text)
 
 static int64_t wall_ms(void)
 {
-    ck_assert_int_ne(scene.clock->stopped_realtime_ns, 0);
-    return scene.clock->stopped_realtime_ns / 1000000 + scene.clock->realtime_ms;
+    return shifted_clock_wall_ms(scene.clock);
 }
 
 static void jump_to(int64_t at_ms)
 {
-    scene_stop_clock();
     ck_assert_int_ge(at_ms, wall_ms());
     scene_pass_ms(at_ms - wall_ms());
 }
@@ -64,21 +61,13 @@ static int64_t stat_of(const struct rlockd *host, const char *name)
     return value;
 }
 
-/* Advances the stopped clock slowly, until the command prints something or ends. */
-static void await_output(const struct command *command)
-{
-    AWAIT(command_is_readable(command) || (scene_pass_ms(1), false));
-}
-
 static bool grants_locks(const struct rlockd *host)
 {
-    struct command *run =
-        rlock_start("--socket", host->socket_path, "run", "-n", host->socket_path, "true", NULL);
-    await_output(run);
-    return command_wait(run) == 0;
+    const char *path = host->socket_path;
+    return rlock_status("--socket", path, "run", "-n", path, "true", NULL) == 0;
 }
 
-/* Stops the clock at that time, or as soon after it as the daemons have registered again. */
+/* Jumps to that time, and waits until the daemons have registered again. */
 static void go_to(const char *time)
 {
     jump_to(parse_time(time));
@@ -104,6 +93,7 @@ static void once_open(void)
 {
     setenv("TZ", BERLIN, 1);
     scene_open_still(open_hosts, "");
+    scene_follow_waits();
     first = scene.rlockd;
     second = scene_add_host("");
     jump_to(parse_time(START));
@@ -111,7 +101,6 @@ static void once_open(void)
 
 static void once_close(void)
 {
-    scene_start_clock();
     rlockd_free(second);
     scene_close();
 }
@@ -135,7 +124,7 @@ static struct command *start_line_ahead(const struct rlockd *host, const char *w
     ck_assert_ptr_nonnull(path);
     snprintf(shared_path, sizeof(shared_path), "%s", path);
     struct clock_page *own = shifted_clock_begin();
-    memcpy(own, scene.clock, sizeof(*own));
+    memcpy(own, scene.clock, offsetof(struct clock_page, n_waiters));
     own->realtime_ms += ms;
     struct command *line = start_line(host, words);
     setenv(CLOCK_PAGE_VARIABLE, shared_path, 1);
@@ -178,11 +167,10 @@ static void end_long_job(struct command *line, int status)
     expect_end(line, status, "");
 }
 
-/* Lets the clock run until the daemon has refused two more requests, so their sender retries. */
+/* Waits until the daemon has refused two more requests, so their sender retries. */
 static void await_retries(const struct rlockd *host)
 {
     int64_t n_refused = stat_of(host, "request_errors");
-    scene_start_clock();
     AWAIT(stat_of(host, "request_errors") >= n_refused + 2);
 }
 
@@ -279,7 +267,6 @@ START_TEST(test_long_week_has_one_success)
     struct command *line = start_long_job(first, WEEKLY LONG_JOB);
     kill_daemon(first);
     command_type(line, "0\n");
-    scene_start_clock();
     restart_daemon(first);
     ck_assert_int_eq(command_wait(line), 0);
     go_to("25 23:30:00");
@@ -334,7 +321,6 @@ START_TEST(test_daemon_hangs_before_the_request)
 {
     rlockd_signal(first, SIGSTOP);
     struct command *line = start_line(first, late_lines[_i]);
-    command_await_idle(line->pid);
     scene_pass_ms(15 * SECOND_MS);
     rlockd_signal(first, SIGCONT);
     expect_run(line);
@@ -346,8 +332,8 @@ START_TEST(test_grant_follows_retries)
 {
     probe_do(scene.probe, "CONFIG SET maxmemory 1");
     struct command *line = start_line(first, late_lines[_i]);
-    AWAIT(stat_of(first, "request_errors") > 0 || (scene_pass_ms(10), false));
-    command_await_idle(line->pid);
+    AWAIT(stat_of(first, "request_errors") > 0);
+    idle_await();
     probe_do(scene.probe, "CONFIG SET maxmemory 0");
     scene_pass_ms(15 * SECOND_MS);
     expect_run(line);
@@ -378,7 +364,6 @@ START_TEST(test_request_for_a_long_week_survives_a_restart)
     AWAIT(stat_of(first, "claims_waiting") > 0);
     kill_daemon(first);
     scene_continue_redis();
-    scene_start_clock();
     restart_daemon(first);
     expect_run(line);
     go_to("25 23:30:00");
@@ -391,7 +376,6 @@ END_TEST
 static void expect_next_period_runs(void)
 {
     struct command *line = start_line(second, "--once-per 1h" JOB);
-    await_output(line);
     expect_run(line);
     expect_locked_until("job", "19 01:59:30");
 }
@@ -409,7 +393,7 @@ START_TEST(test_redis_hangs_until_the_next_period)
         command_suspend(line);
     }
     scene_pass_ms(310);
-    AWAIT(is_granted || stat_of(first, "claims_waiting") == 0);
+    ck_assert(is_granted || stat_of(first, "claims_waiting") == 0);
     scene_continue_redis();
     job_await_state(second, "job", is_granted ? "running" : "new");
     command_signal(line, SIGCONT);
@@ -426,7 +410,6 @@ START_TEST(test_young_start_counts_for_the_next_period)
     jump_to(parse_time("19 00:59:30") - 200);
     rlockd_signal(first, SIGSTOP);
     struct command *line = start_line(first, late_lines[_i]);
-    command_await_idle(line->pid);
     scene_pass_ms(SECOND_MS);
     rlockd_signal(first, SIGCONT);
     expect_run(line);
@@ -453,7 +436,6 @@ static void expect_run_after_expiry(const char *words)
 {
     int64_t n_refused = stat_of(second, "request_errors");
     struct command *line = start_line(second, words);
-    scene_pace_clock();
     AWAIT(stat_of(second, "request_errors") >= n_refused + 2 || command_is_readable(line));
     scene_pass_ms(4 * SECOND_MS);
     expect_run(line);
@@ -485,7 +467,6 @@ START_TEST(test_lease_of_a_dead_host_does_not_cost_a_start)
     struct command *earlier = start_long_job(first, "--once-per 1m -t 1d" LONG_JOB);
     job_await_state(second, "job", "running");
     go_to(old_leases[_i].start);
-    scene_start_clock();
     expect_skip(start_line(second, old_leases[_i].words)); /* the job still works */
     kill_daemon(first);
     probe_do(scene.probe, "PEXPIRE job 5000");
@@ -503,7 +484,6 @@ START_TEST(test_cooldown_of_unknown_age_is_not_waited_out)
     struct rlockd *host = go_to_with_host("19 01:10:00", extra);
     expect_run(start_line(host, "-n --at-least 50s" JOB));
     expect_skip(start_line(second, HOURLY JOB));
-    scene_start_clock();
     rlockd_free(host);
 }
 END_TEST
@@ -540,7 +520,6 @@ START_TEST(test_cooldown_of_the_last_period_is_waited_out)
     expect_run(start_line(first, "-n --at-least 2s" JOB));
     struct command *line = start_line(second, "--once-per 1h" JOB);
     AWAIT(stat_of(second, "request_errors") > 0);
-    scene_start_clock(); /* a jump could fall between the line's `inspect` and its reply */
     expect_run(line);
 
     go_to("19 01:10:00");
@@ -569,16 +548,15 @@ START_TEST(test_retries_end_in_time)
     rlockd_signal(second, SIGTERM);
     (void)rlockd_wait(second);
     struct command *line = start_line(second, outages[_i / 2].words);
-    command_await_idle(line->pid);
+    idle_await();
     if (!is_in_time) {
+        scene_stop_clock();
         jump_to(parse_time(outages[_i / 2].end) + SECOND_MS);
         expect_outage(line);
         return;
     }
     jump_to(parse_time(outages[_i / 2].last_retry));
-    command_await_idle(line->pid);
     restart_daemon(second);
-    await_output(line);
     expect_run(line);
 }
 END_TEST
@@ -608,7 +586,6 @@ END_TEST
 /* Without --on-success, the key is locked for the period from the grant on. */
 START_TEST(test_standby_leaves_if_the_run_counts_already)
 {
-    scene_start_clock();
     struct command *winner = start_long_job(first, "--once-per 1d -t 1h" LONG_JOB);
     expect_skip(start_line(first, "--once-per 1d -w forever" JOB));
     expect_skip(start_line(second, "--once-per 1d -w forever" JOB));
@@ -622,7 +599,6 @@ END_TEST
 /* The winner's host dies, or only its job. lock.rest_after_loss then keeps the key locked. */
 START_TEST(test_standby_takes_over_after_a_death)
 {
-    scene_start_clock();
     struct rlockd *host = scene_add_host("[lock]\nrest_after_loss = 10m\n");
     struct client *winner = client_open(host->socket_path);
     (void)client_lock(winner, "job");
@@ -679,7 +655,6 @@ START_TEST(test_standby_survives_an_outage)
         return;
     }
     go_to("19 01:10:00");
-    scene_start_clock();
     expect_skip(standby);
     end_long_job(winner, 0);
 }
@@ -709,11 +684,9 @@ START_TEST(test_standby_skips_if_the_period_ends_during_an_attempt)
     jump_to(parse_time("19 23:59:27"));
     struct command *standby = start_line(second, STANDBY " --verbose" JOB);
     command_expect(standby, "standing by");
-    command_await_idle(standby->pid);
     rlockd_signal(second, SIGSTOP);
     end_long_job(winner, 3);
-    lockstep_settle();
-    lockstep_step_ms(SECOND_MS);
+    scene_pass_ms(SECOND_MS);
     jump_to(parse_time("19 23:59:31"));
     rlockd_signal(second, SIGCONT);
     command_expect(standby, "skipping the command");
@@ -782,6 +755,10 @@ Suite *test_rlock_once_per_suite(void)
     tcase_add_loop_test(tcase, test_grant_follows_retries, 0, COUNT(late_lines));
     tcase_add_loop_test(tcase, test_grant_arrives_in_the_next_period, 0, COUNT(late_lines));
     tcase_add_test(tcase, test_cooldown_of_the_last_period_is_waited_out);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("retries and standbys");
+    tcase_add_checked_fixture(tcase, once_open, once_close);
     tcase_add_loop_test(tcase, test_retries_end_in_time, 0, 2 * COUNT(outages));
     tcase_add_loop_test(tcase, test_standby_runs_only_after_a_failure, 0, 2);
     tcase_add_test(tcase, test_standby_takes_over_after_max_hold);

@@ -34,7 +34,7 @@ static const char *lease_key = "job";
 
 static void open_at_three(const char *extra)
 {
-    int64_t wall_ms = scene.clock->stopped_realtime_ns / 1000000 + scene.clock->realtime_ms;
+    int64_t wall_ms = shifted_clock_wall_ms(scene.clock);
     scene.clock->realtime_ms += DAY_MS - wall_ms % DAY_MS + 3 * HOUR_MS;
     begin_ms = scene_now_ms();
     scene_open(extra);
@@ -45,12 +45,11 @@ static void open_hosts(void)
     setenv("TZ", "UTC0", 1);
     scene_open_still(open_at_three, "");
     other = scene.rlockd;
-    home = scene_add_host("timeout = 1m\n"); /* a step of the clock fails no command in flight */
+    home = scene_add_host("");
 }
 
 static void close_hosts(void)
 {
-    scene_start_clock();
     rlockd_free(home);
     scene_close();
 }
@@ -82,20 +81,11 @@ static bool is_renewed(int64_t ttl_ms)
     return read_lease("ttl_ms") == ttl_ms && read_lease("remaining_ms") >= ttl_ms - drift_ms;
 }
 
-/* Returns when Redis has answered the daemon's earlier commands, also those for a second key. */
-static void await_answers(void)
-{
-    struct client *client = client_open(home->socket_path);
-    (void)client_call(client, "inspect", "{'key':'never locked'}");
-    client_close(client);
-}
-
-/* Lets time pass, at least until the next ping, and waits for a renewal with this ttl. */
+/* Lets time pass, at least until the next ping, and expects a renewal with this ttl. */
 static void pass_and_renew(int64_t ms, int64_t ttl_ms)
 {
     scene_pass_ms(ms);
-    AWAIT(is_renewed(ttl_ms));
-    await_answers();
+    ck_assert(is_renewed(ttl_ms));
 }
 
 static struct command *start_with_long_ttl(const char *options)
@@ -231,7 +221,7 @@ static void expect_one_success(void)
 START_TEST(test_job_survives_an_outage)
 {
     struct command *job = start_with_long_ttl(DAILY);
-    scene_start_clock();
+    scene_follow_waits();
     outages[_i].begin();
     scene_pass_ms(8 * MINUTE_MS);
     outages[_i].end();
@@ -244,7 +234,7 @@ END_TEST
 START_TEST(test_job_succeeds_while_redis_is_down)
 {
     struct command *job = start_with_long_ttl(DAILY);
-    scene_start_clock();
+    scene_follow_waits();
     kill_redis();
     scene_pass_ms(MINUTE_MS);
     job_finish(job, 0);
@@ -269,7 +259,7 @@ static void refuse_result(void)
 START_TEST(test_result_waits_for_the_daemon_as_long_as_the_job_would)
 {
     struct command *job = start_with_long_ttl(DAILY);
-    scene_start_clock();
+    scene_follow_waits();
     kill_daemon();
     command_type(job, "0\n");
     job_expect_end(job, 0, "");
@@ -292,6 +282,7 @@ START_TEST(test_command_survives_16_seconds)
     scene_pass_ms(18 * SECOND_MS);
     command_expect(command, "at risk");
     restart_redis();
+    scene_follow_waits();
     command_expect(command, "safe again");
     job_finish(command, 0);
 }
@@ -308,8 +299,7 @@ static void work_until(int64_t end_ms)
     while (scene_now_ms() + PING_MS <= end_ms) {
         int64_t step_ms = read_lease("ttl_ms") > USUAL_TTL_MS ? 20 * SECOND_MS : PING_MS;
         scene_pass_ms(step_ms);
-        AWAIT(is_renewed(read_lease("ttl_ms")));
-        await_answers();
+        ck_assert(is_renewed(read_lease("ttl_ms")));
     }
 }
 
@@ -321,7 +311,7 @@ START_TEST(test_dead_host_does_not_cost_the_next_run)
     kill_daemon();
     scene_pass_ms(next_at_ms - scene_now_ms());
     int64_t n_refused = scene_stat("request_errors");
-    scene_start_clock();
+    scene_follow_waits();
     struct command *next = job_start_line(other, "rlock run --once-per 1h job echo ran");
     AWAIT(command_is_readable(next) || scene_stat("request_errors") >= n_refused + 2);
     if (!command_is_readable(next)) { /* it retries until the last lease has expired */
@@ -344,7 +334,7 @@ START_TEST(test_job_counts_as_running_while_it_outlives_its_daemon)
     stop_daemon();
     scene_pass_ms(LONG_TTL_MS - 14 * SECOND_MS);
     job_await_state(other, "job", "running");
-    scene_start_clock();
+    scene_follow_waits();
     ck_assert_int_eq(command_wait(job), EX_TEMPFAIL);
     scene_pass_ms(14 * SECOND_MS);
     job_await_state(other, "job", "unfinished");
@@ -363,7 +353,7 @@ END_TEST
 START_TEST(test_force_unlock_warns_of_a_job_without_a_daemon)
 {
     struct command *job = start_with_long_ttl(DAILY);
-    scene_start_clock();
+    scene_follow_waits();
     stop_daemon();
     job_expect_end(job_start_line(other, "rlock force-unlock job"), 0,
                    "*might still be working*10 minutes*if the key is still locked, add --now\n");
@@ -377,7 +367,7 @@ END_TEST
 START_TEST(test_sigterm_ends_a_job_in_an_outage)
 {
     struct command *job = start_with_long_ttl(DAILY);
-    scene_start_clock();
+    scene_follow_waits();
     outages[_i].begin();
     command_signal(job, SIGTERM);
     ck_assert_int_eq(command_wait(job), 128 + SIGTERM);

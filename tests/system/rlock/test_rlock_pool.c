@@ -2,12 +2,12 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Tests --any on two hosts, with a clock that only the test advances. test_rlock_pool_faults.c has
- * many jobs at once.
+ * Tests --any on two hosts, with a clock that follows the test's waits. test_rlock_pool_faults.c
+ * has many jobs at once.
  */
 
 #include "tests/lib/fake/fake_daemon.h"
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 
@@ -29,7 +29,6 @@ Suite *test_rlock_pool_suite(void);
 enum { LINE_CAP = 1024, QUEUE_TTL_MS = 2000, REST_MS = 3600000, ORDER_MS = 200 };
 
 static struct rlockd *here, *there;
-static bool is_first_waiter_alive = true, is_there_alive = true;
 
 /* --- hosts, time and commands ----------------------------------------------------------------- */
 
@@ -38,6 +37,7 @@ static void open_hosts(const char *options)
     char extra[LINE_CAP];
     snprintf(extra, sizeof(extra), REDIS_PATIENT "%s", options);
     scene_open_still(scene_open, extra);
+    scene_follow_waits();
     here = scene.rlockd;
     there = scene_add_host(extra);
 }
@@ -53,36 +53,8 @@ static void open_nothing(void)
 
 static void close_hosts(void)
 {
-    scene_start_clock();
     rlockd_free(there);
     scene_close();
-}
-
-static void ping(const struct rlockd *host)
-{
-    struct client *client = client_open(host->socket_path);
-    (void)client_query(client, "ping");
-    client_close(client);
-}
-
-/* Advances the clock a little, but only as fast as the daemons answer and the first waiter
- * refreshes its lease. So none of them times out on a slow machine. */
-static void tick(void)
-{
-    ping(here);
-    if (is_there_alive) {
-        ping(there);
-    }
-    int64_t left_ms = is_first_waiter_alive ? probe_ttl_ms(scene.probe, QUEUE) % REST_MS : -1;
-    if (left_ms < 0 || left_ms > QUEUE_TTL_MS / 2) {
-        scene_pass_ms(10);
-    }
-}
-
-static void pass_ms(int64_t ms)
-{
-    int64_t end_ms = scene_now_ms() + ms;
-    AWAIT((tick(), scene_now_ms() >= end_ms));
 }
 
 /* `words` follow "rlock", in the syntax of the shell. They can call $rlock. */
@@ -94,16 +66,9 @@ static struct command *start(const struct rlockd *host, const char *words)
         (const char *[]){"sh", "-c", line, rlock_program(), host->socket_path, NULL});
 }
 
-/* The next line of the output, for which time passes if necessary. NULL: the output has ended. */
-static const char *await_line(struct command *command)
-{
-    AWAIT(command->said_len > 0 || command_is_readable(command) || (tick(), false));
-    return command_line(command);
-}
-
 static void expect_line(struct command *command, const char *text)
 {
-    const char *line = await_line(command);
+    const char *line = command_line(command);
     ck_assert_msg(line != NULL && strstr(line, text) != NULL, "\"%s\" is not in: %s", text, line);
 }
 
@@ -111,13 +76,13 @@ static void expect_slot(struct command *job, const char *slot)
 {
     char expected[LINE_CAP];
     snprintf(expected, sizeof(expected), "slot %s", slot);
-    ck_assert_pstr_eq(await_line(job), expected);
+    ck_assert_pstr_eq(command_line(job), expected);
 }
 
 static void expect_end(struct command *command, int status)
 {
     command_close_input(command);
-    ck_assert_pstr_eq(await_line(command), NULL);
+    ck_assert_pstr_eq(command_line(command), NULL);
     ck_assert_int_eq(command_wait(command), status);
 }
 
@@ -153,8 +118,8 @@ static struct command *start_waiter(const struct rlockd *host, const char *words
     int64_t n_before = count_users(host, QUEUE);
     struct command *waiter = start(host, words);
     AWAIT(count_users(host, QUEUE) > n_before);
-    AWAIT(probe_has(scene.probe, QUEUE) || (tick(), false));
-    pass_ms(ORDER_MS);
+    AWAIT(probe_has(scene.probe, QUEUE));
+    scene_wait_ms(ORDER_MS);
     return waiter;
 }
 
@@ -264,7 +229,7 @@ START_TEST(test_member_is_an_ordinary_lock)
     (void)client_lock(client, "p/b");
     struct command *job = start(here, "run --any a,b,c --permits 2 --note mine -t 7s p -c "
                                       "'echo $RLOCK_KEY $RLOCK_FENCE $RLOCK_FENCES; exec cat'");
-    char *line = strdup(await_line(job));
+    char *line = strdup(command_line(job));
     long long last = member_int(client_call(client, "inspect", "{'key':'p/c'}"), "fence");
     json_t *lock = client_call(client, "inspect", "{'key':'p/a'}");
     long long first = member_int(lock, "fence");
@@ -286,8 +251,8 @@ START_TEST(test_hold_and_take)
     struct command *hold = start(here, "hold --stdin --any a,b,c,d p");
     expect_line(hold, "p/a ");
     struct command *take = start(there, "take --any a,b,c,d --permits 2 --for 1h p");
-    ck_assert_int_eq(sscanf(await_line(take), "p/b %999s", token), 1);
-    ck_assert_int_eq(sscanf(await_line(take), "p/c %999s", other), 1);
+    ck_assert_int_eq(sscanf(command_line(take), "p/b %999s", token), 1);
+    ck_assert_int_eq(sscanf(command_line(take), "p/c %999s", other), 1);
     ck_assert_str_eq(token, other);
     expect_end(take, 0);
     expect_run(here, "take --any a,b,c,d --for 1h --json p", "{\"key\":\"p/d\",", 0);
@@ -327,7 +292,7 @@ START_TEST(test_ten_tries_on_eight_members)
         jobs[i] = start(i % 2 == 0 ? here : there, "run -n -E 9 --any 0-7" JOB);
     }
     for (int i = 0; i < N_JOBS; i++) {
-        const char *line = await_line(jobs[i]);
+        const char *line = command_line(jobs[i]);
         runs[i] = strncmp(line, "slot ", 5) == 0;
         if (runs[i]) {
             ck_assert_msg(!is_used[line[5] - '0'], "%s is used twice", line);
@@ -377,7 +342,6 @@ END_TEST
 START_TEST(test_member_of_a_silent_host_is_skipped)
 {
     (void)client_lock(client_open(there->socket_path), "p/a");
-    is_there_alive = false;
     rlockd_signal(there, SIGSTOP);
     expect_end(start_job(here, "run -n --any a,b" SHORT_JOB, "b"), 0);
     ck_assert_int_eq(scene_stat("attempts_held"), 0);
@@ -406,7 +370,7 @@ END_TEST
 static bool gets_a_late_member(void)
 {
     struct command *job = start(here, "run -n --any 0-1023 p -c 'echo $RLOCK_SLOT'");
-    bool is_late = strtol(await_line(job), NULL, 10) >= 512;
+    bool is_late = strtol(command_line(job), NULL, 10) >= 512;
     expect_end(job, 0);
     return is_late;
 }
@@ -507,7 +471,6 @@ START_TEST(test_failed_waiter_loses_its_place)
     struct command *first = start_waiter(here, "run -q -w forever --any a,b" JOB);
     struct command *second = start_waiter(failed_waiters[_i].is_on_same_host ? here : there,
                                           "run -q -w forever --any a,b" JOB);
-    is_first_waiter_alive = false;
     command_signal(first, failed_waiters[_i].signo);
     if (failed_waiters[_i].signo == SIGSTOP) {
         command_await_stop(first->pid);
@@ -535,13 +498,11 @@ START_TEST(test_suspended_waiter_does_not_use_an_old_turn)
         start_waiter(there, "run -q -w forever --any a,b --permits 2" SHORT_JOB);
     command_signal(late, SIGSTOP);
     command_await_stop(late->pid);
-    is_first_waiter_alive = false;
     release(client, "p/b");
     expect_slot(first, "b");
     expect_end(first, 0);
-    AWAIT(count_users(here, QUEUE) == 0 || (tick(), false));
-    AWAIT(probe_ttl_ms(scene.probe, QUEUE) > QUEUE_TTL_MS / 2 || (tick(), false));
-    is_first_waiter_alive = true;
+    AWAIT(count_users(here, QUEUE) == 0);
+    AWAIT(probe_ttl_ms(scene.probe, QUEUE) > QUEUE_TTL_MS / 2);
     command_signal(late, SIGCONT);
     AWAIT(count_users(here, QUEUE) == 1 || command_is_readable(late));
     command_expect_silence(late);
@@ -578,14 +539,13 @@ START_TEST(test_waiter_leaves_the_queue)
         command_signal(waiter, departures[_i].signo);
     }
     if (departures[_i].does_daemon_stop) {
-        is_there_alive = false;
         rlockd_signal(there, SIGTERM);
         AWAIT(rlockd_log_has(there, "stopping"));
         scene_pass_ms(QUEUE_TTL_MS / 4); /* the next refresh */
     }
     expect_line(waiter, departures[_i].text);
     expect_end(waiter, departures[_i].status);
-    AWAIT(!probe_has(scene.probe, QUEUE) || (tick(), false));
+    AWAIT(!probe_has(scene.probe, QUEUE));
 }
 END_TEST
 
@@ -650,8 +610,6 @@ START_TEST(test_waiter_survives_a_restart)
     open_hosts(restarts[_i].extra);
     struct client *client = fill_pool(here);
     struct command *waiter = start_waiter(there, restarts[_i].words);
-    is_first_waiter_alive = false;
-    scene_start_clock();
     rlockd_signal(there, restarts[_i].signo);
     (void)rlockd_wait(there);
     rlockd_spawn(there, NULL);
@@ -673,7 +631,6 @@ START_TEST(test_waiters_give_up_on_a_dead_daemon)
     (void)fill_pool(here);
     struct command *waiters[] = {start_waiter(there, "run -q -w forever --any a,b p true"), NULL};
     waiters[1] = start_waiter(there, "take -q -w forever --for 1h --any a,b p");
-    is_first_waiter_alive = is_there_alive = false;
     rlockd_signal(there, dead_daemons[_i].signo);
     for (int i = 0; i < COUNT(waiters); i++) {
         expect_line(waiters[i], dead_daemons[_i].text);
@@ -684,7 +641,6 @@ END_TEST
 
 START_TEST(test_redis_is_down)
 {
-    is_first_waiter_alive = false;
     redis_server_kill(scene.redis);
     AWAIT(scene_stat("redis_up") == 0);
     expect_run(here, "run -n -E 0 --any a,b p true", "Redis", 69);
@@ -705,8 +661,7 @@ START_TEST(test_outage_behind_a_waiter)
 {
     (void)fill_pool(there);
     struct command *first = start_waiter(here, "run -q -w forever --any a,b p true");
-    pass_ms(QUEUE_TTL_MS);
-    is_first_waiter_alive = false;
+    scene_wait_ms(QUEUE_TTL_MS);
     redis_server_kill(scene.redis);
     expect_run(here, "run -E 0 -w 0.1 --any a,b p true", "timed out after 100ms waiting for \"p\"",
                69);
@@ -767,18 +722,18 @@ END_TEST
 /* The daemon might have granted the member before it died, so the request is not given up. */
 START_TEST(test_attempt_of_run_survives_a_long_restart)
 {
-    struct still *still = still_begin(1000000);
+    struct clock_page *rlock_clock = shifted_clock_begin_at(1000000);
     struct command *job = start_pass("run -q -w forever --connect-wait 1h --any a,b p true", FREE);
     fake_daemon_accept(&fake);
     fake_daemon_greet(&fake);
     (void)fake_daemon_expect(&fake, "\"method\":\"lock\"");
     fake_daemon_die(&fake);
     for (int i = 0; i < 20; i++) {
-        still_pass_ms(still, 1000);
+        shifted_clock_pass_ms(rlock_clock, 1000);
     }
-    still_settle(still);
+    idle_await();
     fake_daemon_start_again(&fake);
-    still_pass_ms(still, 1000);
+    shifted_clock_pass_ms(rlock_clock, 1000);
     fake_daemon_greet_again(&fake, NULL);
     (void)fake_daemon_expect(&fake, "\"method\":\"lock\"");
     command_signal(job, SIGKILL);

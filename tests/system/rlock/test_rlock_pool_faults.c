@@ -202,7 +202,7 @@ static void faults_crash_daemon(int host)
     struct rlockd *rlockd = faults.hosts[host];
     client_close(faults.clients[host]);
     faults.clients[host] = NULL;
-    rlockd_signal(rlockd, SIGKILL);
+    rlockd_signal_busy(rlockd, SIGKILL);
     ck_assert_int_eq(rlockd_wait(rlockd), 128 + SIGKILL);
     faults_advance(4);
     rlockd_spawn(rlockd, NULL);

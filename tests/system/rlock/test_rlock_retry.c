@@ -8,7 +8,7 @@
 
 #include "tests/lib/await.h"
 #include "tests/lib/fake/fake_daemon.h"
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/real/command.h"
 
 #include <signal.h>
@@ -30,7 +30,7 @@ enum { BEGIN_MS = 1000000, PAUSE_MS_MAX = 1000, CONFLICT = 9 };
 #define STATE(state, more) "\"result\":{\"key\":\"k\",\"state\":\"" state "\"" more "}"
 
 static struct fake_daemon fake;
-static struct still *still;
+static struct clock_page *rlock_clock;
 static struct command *command;
 static bool is_take; /* `take` makes each attempt on a new connection */
 
@@ -40,12 +40,12 @@ static void retry_open(void)
 {
     fake_daemon_open(&fake);
     setenv("RLOCK_SOCKET", fake.path, 1);
-    still = still_begin(BEGIN_MS);
+    rlock_clock = shifted_clock_begin_at(BEGIN_MS);
 }
 
 static void retry_close(void)
 {
-    still_end();
+    shifted_clock_end();
     fake_daemon_close(&fake);
 }
 
@@ -62,8 +62,7 @@ static void start(const char *words, const char *options)
 
 static void go(int64_t at_ms)
 {
-    still_settle(still);
-    still->now_ms = BEGIN_MS + at_ms;
+    shifted_clock_pass_until(rlock_clock, BEGIN_MS + at_ms);
 }
 
 /* Waits for a request with that method, and answers pings meanwhile. */
@@ -110,7 +109,6 @@ static void expect_end(const char *text, int status)
 static void expect_end_at(int64_t at_ms, const char *text)
 {
     go(at_ms - 1);
-    still_settle(still);
     command_expect_silence(command);
     go(at_ms);
     expect_end(text, 69);
@@ -135,7 +133,7 @@ START_TEST(test_redis_stays_away)
     fake_daemon_reply(&fake, hear_first_request(), DOWN);
     go(for_ms - 1);
     fake_daemon_reply(&fake, hear_next_request(), DOWN);
-    still_settle(still);
+    idle_await();
     command_expect_silence(command);
     go(for_ms);
     fake_daemon_reply(&fake, hear_next_request(), DOWN);
@@ -171,7 +169,7 @@ START_TEST(test_daemon_dies_for_good)
         fake_daemon_greet(&fake);
     }
     (void)hear("lock");
-    still_settle(still);
+    idle_await();
     fake_daemon_die(&fake);
     go(10000);
     expect_end_at(60000, "daemon");
@@ -200,7 +198,6 @@ START_TEST(test_pauses)
     heard.fd = fake.fd;
     for (int64_t at_ms = 0; at_ms <= 10000; at_ms += 50) {
         go(at_ms);
-        still_settle(still);
         if (poll(&heard, 1, 0) == 1) {
             fake_daemon_reply(&fake, hear("lock"), DOWN);
             n_attempts++;
@@ -335,7 +332,7 @@ START_TEST(test_request_outlasts_a_long_restart)
     for (int64_t at_ms = 1000; at_ms <= 20000; at_ms += 1000) {
         go(at_ms);
     }
-    still_settle(still);
+    idle_await();
     fake_daemon_start_again(&fake);
     go(21000);
     fake_daemon_greet_again(&fake, NULL);
@@ -411,7 +408,6 @@ START_TEST(test_outer_lock_is_found_after_a_hang)
     fake_daemon_accept(&fake);
     int64_t id = hear("hello");
     go(20000);
-    still_settle(still);
     fake_daemon_reply(&fake, id, "\"result\":{\"version\":\"0.3.0\"}");
     fake_daemon_reply(&fake, hear("inspect"), STATE("held", ",\"fence\":7"));
     expect_end("ran\n", 0);

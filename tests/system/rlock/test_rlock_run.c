@@ -7,7 +7,7 @@
  */
 
 #include "proto/version.h"
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/real/command.h"
@@ -79,7 +79,7 @@ static void run_expect_said(char *said, const char *wanted)
 
 START_TEST(test_not_to_get_it_is_said)
 {
-    still_freeze();
+    shifted_clock_freeze();
     struct command *run;
     client_lock(scene_client(), "k");
     run_expect_said(rlock_says(1, "run", "-n", "k", "true", NULL),
@@ -107,11 +107,11 @@ END_TEST
  * ever. */
 START_TEST(test_the_default_wait_is_said)
 {
-    struct still *still = still_begin(scene_now_ms());
+    struct clock_page *rlock_clock = shifted_clock_begin_at(scene_now_ms());
     client_call(scene_client(), "lock", "{'key':'k','ttl_ms':3600000}");
     struct command *run = rlock_start("run", "k", "true", NULL);
     AWAIT(scene_stat("claims_waiting") == 1);
-    still_pass_ms(still, 30000);
+    shifted_clock_pass_ms(rlock_clock, 30000);
     scene_pass_ms(30000);
     command_expect(run, "rlock: timed out after 30s waiting for \"k\": held by pid ");
     command_expect(run, " (-w sets a longer wait, such as -w forever)\n");
@@ -535,7 +535,7 @@ START_TEST(test_background_child_keeps_the_lock)
         holder = (pid_t)member_int(json_object_get(result, "holder"), "pid");
     } while (holder == pid);
     if (_i == 0) {
-        ck_assert_int_eq(kill(holder, SIGTERM), 0);
+        idle_kill(holder, SIGTERM);
     } else {
         client_call(client, "force_unlock", "{'key':'k'}");
     }
@@ -569,7 +569,7 @@ START_TEST(test_guard_has_another_name)
     struct command *run = command_start(argv);
     pid_t guard = (pid_t)atol(command_line(run));
     AWAIT(run_is_named(guard, "lock-guard"));
-    ck_assert_int_eq(kill(run->pid, SIGTERM), 0);
+    idle_kill(run->pid, SIGTERM);
     ck_assert_int_eq(command_wait(run), 128 + SIGTERM);
 }
 END_TEST
@@ -584,7 +584,8 @@ START_TEST(test_killed_keeper_ends_the_command)
                     NULL);
     pid_t guard = (pid_t)atol(command_line(run)), keeper = (pid_t)atol(command_line(run)),
           pid = (pid_t)atol(command_line(run));
-    if (_i == 1) {
+    idle_await();
+    if (_i == 1) { /* both die at once */
         ck_assert_int_eq(kill(guard, SIGKILL), 0);
     }
     ck_assert_int_eq(kill(keeper, SIGKILL), 0);
@@ -639,7 +640,7 @@ START_TEST(test_background_child_may_let_go)
     pid_t group = (pid_t)atol(command_line(run));
     ck_assert_int_eq(command_wait(run), 4);
     client_call(scene_client(), "try_lock", "{'key':'k'}");
-    ck_assert_int_eq(kill(-group, SIGKILL), 0);
+    idle_kill(-group, SIGKILL);
 }
 END_TEST
 

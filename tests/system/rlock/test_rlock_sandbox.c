@@ -9,7 +9,7 @@
  */
 
 #include "tests/lib/await.h"
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/real/command.h"
 #include "tests/lib/real/redis_program.h"
 #include "tests/lib/scratch.h"
@@ -319,24 +319,24 @@ START_TEST(test_signal_ends_a_start_that_hangs)
 }
 END_TEST
 
-static void run_clock_until_readable(struct still *still, const struct command *command)
+static void run_clock_until_readable(struct clock_page *rlock_clock, const struct command *command)
 {
-    AWAIT(((void)still->now_ms++, command_is_readable(command)));
+    AWAIT((shifted_clock_pass_ms(rlock_clock, 1), command_is_readable(command)));
 }
 
 /* The clock stands still after SIGTERM, so that SIGKILL does not interrupt the process. */
 START_TEST(test_background_processes_are_terminated_before_the_servers)
 {
-    struct still *still = still_begin(await_now_ms());
+    struct clock_page *rlock_clock = shifted_clock_begin_at(await_now_ms());
     provide("detached", "trap 'rlock run -n k echo acquired; exit' TERM; echo up\n"
                         "while :; do sleep 0.01; done 2>/dev/null");
     provide("job", "setsid detached & cat");
     struct command *rlock = script_start("exec $RLOCK sandbox -- job");
-    run_clock_until_readable(still, rlock);
+    run_clock_until_readable(rlock_clock, rlock);
     ck_assert_str_eq(command_line(rlock), "up");
     command_close_input(rlock);
     ck_assert_str_eq(command_line(rlock), "acquired");
-    run_clock_until_readable(still, rlock);
+    run_clock_until_readable(rlock_clock, rlock);
     command_expect_silence(rlock);
     ck_assert_int_eq(command_wait(rlock), 0);
 }

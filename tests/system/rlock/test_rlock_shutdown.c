@@ -6,7 +6,7 @@
  * the test gives it the jobs of each round. tests/release/service/ shuts a real systemd down.
  */
 
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/real/command.h"
@@ -57,13 +57,13 @@ static void open_stopping(void)
 }
 
 /* Returns when the first round has begun. The command's clock stands still. */
-static struct command *start_shutdown(struct still **ret_still)
+static struct command *start_shutdown(struct clock_page **ret_rlock_clock)
 {
-    struct still *still = still_begin(await_now_ms());
+    struct clock_page *rlock_clock = shifted_clock_begin_at(await_now_ms());
     struct command *shutdown = rlock_start("admin", "shutdown", NULL);
-    still_end();
-    if (ret_still != NULL) {
-        *ret_still = still;
+    shifted_clock_end();
+    if (ret_rlock_clock != NULL) {
+        *ret_rlock_clock = rlock_clock;
     }
     command_expect(shutdown, "round\n");
     return shutdown;
@@ -183,20 +183,20 @@ END_TEST
 
 START_TEST(test_units_stop_first)
 {
-    struct still *still;
+    struct clock_page *rlock_clock;
     struct command *job = start_job("k", PATIENT_JOB);
-    struct command *shutdown = start_shutdown(&still);
+    struct command *shutdown = start_shutdown(&rlock_clock);
     play_rounds(shutdown, QUIET_ROUNDS, OWN_JOBS "3 a.service stop running");
-    still->now_ms += GIVE_UP_MS; /* the units' time does not count */
+    shifted_clock_pass_ms(rlock_clock, GIVE_UP_MS); /* the units' time does not count */
     /* The gaps between jobs. */
     play_rounds(shutdown, QUIET_ROUNDS - 1, OWN_JOBS "4 b.service stop waiting");
     play_rounds(shutdown, QUIET_ROUNDS - 1, OWN_JOBS "5 c.service stop waiting");
     play_rounds(shutdown, 1, "fail");
-    ck_assert_int_eq(still->n_signals, 0);
+    ck_assert_int_eq(rlock_clock->n_signals, 0);
 
     play_rounds(shutdown, 2 * QUIET_ROUNDS, OWN_JOBS "6 network.target stop waiting");
     command_expect(job, "terminated\n");
-    ck_assert_int_eq(still->n_signals, 2); /* SIGTERM and SIGCONT, once */
+    ck_assert_int_eq(rlock_clock->n_signals, 2); /* SIGTERM and SIGCONT, once */
     ck_assert(probe_has(scene.probe, "k"));
     command_close_input(job);
     ck_assert_int_eq(finish(shutdown), 0);
@@ -211,13 +211,13 @@ END_TEST
 
 START_TEST(test_nobody_is_signalled_if_systemctl_fails)
 {
-    struct still *still;
+    struct clock_page *rlock_clock;
     struct command *job = start_job("k", PATIENT_JOB);
-    struct command *shutdown = start_shutdown(&still);
+    struct command *shutdown = start_shutdown(&rlock_clock);
     command_type(shutdown, "fail\nfail\nfail\n");
     command_expect(shutdown, "systemctl list-jobs fails");
     ck_assert_int_eq(finish(shutdown), 1);
-    ck_assert_int_eq(still->n_signals, 0);
+    ck_assert_int_eq(rlock_clock->n_signals, 0);
     end_client(job);
 }
 END_TEST
@@ -254,15 +254,15 @@ END_TEST
 START_TEST(test_each_starting_unit_has_limited_time_to_lock)
 {
     static const char second[] = POWEROFF_JOBS "102 b.service start running";
-    struct still *still;
-    struct command *shutdown = start_shutdown(&still);
+    struct clock_page *rlock_clock;
+    struct command *shutdown = start_shutdown(&rlock_clock);
     play_rounds(shutdown, QUIET_ROUNDS, POWEROFF_JOBS "101 a.service start running");
-    still->now_ms += IDLE_MS - 1;
+    shifted_clock_pass_ms(rlock_clock, IDLE_MS - 1);
     play_rounds(shutdown, QUIET_ROUNDS - 1, POWEROFF_JOBS "102 b.service start waiting");
     play_rounds(shutdown, QUIET_ROUNDS, second);
-    still->now_ms += IDLE_MS - 1;
+    shifted_clock_pass_ms(rlock_clock, IDLE_MS - 1);
     play_rounds(shutdown, 1, second);
-    still->now_ms += 1;
+    shifted_clock_pass_ms(rlock_clock, 1);
     play_last_rounds(shutdown, 1, second);
 }
 END_TEST
@@ -271,7 +271,7 @@ END_TEST
 START_TEST(test_starting_unit_keeps_its_lock)
 {
     char unit[256], jobs[PATH_MAX];
-    struct still *still;
+    struct clock_page *rlock_clock;
     FILE *file = fopen("/proc/self/cgroup", "re");
     ck_assert_ptr_nonnull(file);
     ck_assert_int_eq(fscanf(file, "%255[^/]", unit), 1);
@@ -281,25 +281,25 @@ START_TEST(test_starting_unit_keeps_its_lock)
     /* This key outlasts the unit, and is no reason for an error. */
     ck_assert_int_eq(rlock_status("take", "--for", "1h", "taken", NULL), 0);
     struct command *job = start_job("k", "echo ready; exec cat");
-    struct command *shutdown = start_shutdown(&still);
+    struct command *shutdown = start_shutdown(&rlock_clock);
     play_rounds(shutdown, QUIET_ROUNDS, jobs);
-    still->now_ms += IDLE_MS;
+    shifted_clock_pass_ms(rlock_clock, IDLE_MS);
     play_rounds(shutdown, QUIET_ROUNDS, jobs);
     command_close_input(job);
     ck_assert_int_eq(command_wait(job), 0);
     ck_assert_int_eq(finish(shutdown), 0);
-    ck_assert_int_eq(still->n_signals, 0);
+    ck_assert_int_eq(rlock_clock->n_signals, 0);
 }
 END_TEST
 
 START_TEST(test_stubborn_holder_does_not_cut_a_starting_unit_short)
 {
     static const char jobs[] = POWEROFF_JOBS "101 sync.service start running";
-    struct still *still;
+    struct clock_page *rlock_clock;
     pid_t pid = start_program("{'key':'k'}", ignore_sigterm);
-    struct command *shutdown = start_shutdown(&still);
+    struct command *shutdown = start_shutdown(&rlock_clock);
     play_rounds(shutdown, QUIET_ROUNDS, jobs);
-    still->now_ms += GIVE_UP_MS;
+    shifted_clock_pass_ms(rlock_clock, GIVE_UP_MS);
     play_rounds(shutdown, 1, jobs);
     expect_killed_by(pid, SIGKILL);
     AWAIT(!probe_has(scene.probe, "k"));
@@ -361,7 +361,7 @@ END_TEST
 START_TEST(test_all_holders_are_found)
 {
     enum { N_KEYS = 1000, N_HOLDERS = 12 };
-    struct still *still;
+    struct clock_page *rlock_clock;
     struct client *client = scene_client();
     for (int i = 0; i < N_KEYS; i++) {
         (void)client_call(client, "lock", "{'key':'a%d','at_least_ms':3600000}", i);
@@ -371,10 +371,10 @@ START_TEST(test_all_holders_are_found)
     for (int i = 0; i < N_HOLDERS; i++) {
         (void)start_program("{'key':'k','mode':'shared'}", ignore_sigterm);
     }
-    struct command *shutdown = start_shutdown(&still);
+    struct command *shutdown = start_shutdown(&rlock_clock);
     play_rounds(shutdown, QUIET_ROUNDS, "");
-    ck_assert_int_eq(still->n_signals, 2 * N_HOLDERS); /* SIGTERM and SIGCONT */
-    still->now_ms += KILL_MS;
+    ck_assert_int_eq(rlock_clock->n_signals, 2 * N_HOLDERS); /* SIGTERM and SIGCONT */
+    shifted_clock_pass_ms(rlock_clock, KILL_MS);
     ck_assert_int_eq(finish(shutdown), 0);
     ck_assert(probe_has(scene.probe, "a0")); /* a cooldown stays */
 }
@@ -402,15 +402,15 @@ END_TEST
 
 START_TEST(test_stubborn_holder_is_killed)
 {
-    struct still *still;
+    struct clock_page *rlock_clock;
     pid_t pid = start_program("{'key':'k'}", ignore_sigterm);
-    struct command *shutdown = start_shutdown(&still);
+    struct command *shutdown = start_shutdown(&rlock_clock);
     play_rounds(shutdown, QUIET_ROUNDS, "");
-    still->now_ms += KILL_MS - 1;
+    shifted_clock_pass_ms(rlock_clock, KILL_MS - 1);
     play_rounds(shutdown, 1, "");
-    ck_assert_int_eq(still_signalled_at_ms(still, SIGKILL), -1);
+    ck_assert_int_eq(shifted_clock_signalled_at_ms(rlock_clock, SIGKILL), -1);
     ck_assert(probe_has(scene.probe, "k"));
-    still->now_ms += 1;
+    shifted_clock_pass_ms(rlock_clock, 1);
     ck_assert_int_eq(finish(shutdown), 0);
     expect_killed_by(pid, SIGKILL);
 }
@@ -418,11 +418,11 @@ END_TEST
 
 START_TEST(test_stubborn_job_of_rlock_run_is_killed)
 {
-    struct still *still;
+    struct clock_page *rlock_clock;
     struct command *job = start_job("k", PATIENT_JOB);
-    struct command *shutdown = start_shutdown(&still);
+    struct command *shutdown = start_shutdown(&rlock_clock);
     play_rounds(shutdown, QUIET_ROUNDS, "");
-    still->now_ms += KILL_MS;
+    shifted_clock_pass_ms(rlock_clock, KILL_MS);
     play_rounds(shutdown, 1, "");
     /* If rlock itself were killed, its keeper would give the job more time. */
     command_expect_end(job);
@@ -434,11 +434,11 @@ END_TEST
 
 START_TEST(test_delay_is_bounded)
 {
-    struct still *still;
+    struct clock_page *rlock_clock;
     (void)start_program("{'key':'k'}", ignore_sigterm);
-    struct command *shutdown = start_shutdown(&still);
+    struct command *shutdown = start_shutdown(&rlock_clock);
     play_rounds(shutdown, QUIET_ROUNDS, "");
-    still->now_ms += GIVE_UP_MS;
+    shifted_clock_pass_ms(rlock_clock, GIVE_UP_MS);
     ck_assert_int_eq(finish(shutdown), 1);
     ck_assert(probe_has(scene.probe, "k"));
 }
@@ -447,13 +447,13 @@ END_TEST
 /* The work under these locks is done by processes that the daemon does not know. */
 START_TEST(test_take_and_hold_are_left_to_expire)
 {
-    struct still *still;
+    struct clock_page *rlock_clock;
     ck_assert_int_eq(rlock_status("take", "--for", "1h", "taken", NULL), 0);
     struct command *hold =
         rlock_start("--socket", scene.rlockd->socket_path, "hold", "--stdin", "held", NULL);
     command_expect(hold, "held ");
-    ck_assert_int_eq(finish(start_shutdown(&still)), 0);
-    ck_assert_int_eq(still->n_signals, 0);
+    ck_assert_int_eq(finish(start_shutdown(&rlock_clock)), 0);
+    ck_assert_int_eq(rlock_clock->n_signals, 0);
     ck_assert(probe_has(scene.probe, "taken"));
     ck_assert(probe_has(scene.probe, "held"));
     end_client(hold);

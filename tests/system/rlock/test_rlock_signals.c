@@ -148,7 +148,7 @@ START_TEST(test_reload_keeps_the_background_process)
     command_expect(run, "rlock: k stays locked as long as pid ");
     ck_assert_int_eq(command_wait(run), 0);
     ck_assert_int_eq(kill(server, 0), 0);
-    ck_assert_int_eq(kill(keeper, SIGINT), 0);
+    idle_kill(keeper, SIGINT);
     ck_assert_int_eq(rlock_status("run", "k", "true", NULL), 0);
     ck_assert_int_ne(kill(server, 0), 0);
 }

@@ -39,7 +39,7 @@ static void skips_open(void)
 {
     setenv("TZ", "UTC", 1);
     scene_open_still(open_at_noon, "");
-    scene_start_clock();
+    scene_follow_waits();
     first = scene.rlockd;
     second = scene_add_host("");
 }
@@ -54,7 +54,6 @@ static void skips_close(void)
 static void pass_hours(int n_hours)
 {
     static const char line[] = "rlock run -q -w forever \"$RLOCK_SOCKET\" true";
-    (void)job_state(first, "job"); /* no write of a record is in flight during the jump */
     scene_pass_ms((int64_t)n_hours * HOUR_MS);
     AWAIT(command_wait(job_start_line(first, line)) == 0);
     AWAIT(command_wait(job_start_line(second, line)) == 0);
@@ -199,7 +198,7 @@ START_TEST(test_skip_is_silent_after_the_record_of_a_run_was_refused)
     probe_do(scene.probe, "CONFIG SET min-replicas-to-write 0");
     scene_pass_ms(1000);
     job_await_state(second, "job", "running");
-    scene_start_clock();
+    scene_follow_waits();
     job_expect_end(job_start_line(second, DAILY WORK), 0, "");
     rlockd_free(host);
 }

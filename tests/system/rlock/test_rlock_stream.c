@@ -8,7 +8,7 @@
 
 #include "tests/lib/await.h"
 #include "tests/lib/fake/fake_daemon.h"
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/real/command.h"
 
 #include <signal.h>
@@ -20,18 +20,18 @@
 Suite *test_rlock_stream_suite(void);
 
 static struct fake_daemon fake;
-static struct still *still;
+static struct clock_page *rlock_clock;
 
 static void stream_open(void)
 {
     fake_daemon_open(&fake);
-    still = still_begin(await_now_ms());
+    rlock_clock = shifted_clock_begin_at(await_now_ms());
 }
 
 static void stream_close(void)
 {
     fake_daemon_close(&fake);
-    still_end();
+    shifted_clock_end();
 }
 
 /* Starts `rlock run k` with more arguments. Returns when it has connected and asked for the lock;
@@ -56,8 +56,8 @@ static int stream_pass_second(const char *holder)
 {
     int n_questions = 0;
     struct pollfd heard = {.fd = fake.fd, .events = POLLIN};
-    still_pass_ms(still, 1000);
-    for (still_settle(still); poll(&heard, 1, 0) == 1; still_settle(still)) {
+    shifted_clock_pass_ms(rlock_clock, 1000);
+    for (idle_await(); poll(&heard, 1, 0) == 1; idle_await()) {
         int64_t id = fake_daemon_hear(&fake);
         bool is_ping = strstr(fake.request, "\"ping\"") != NULL;
         fake_daemon_reply(&fake, id, is_ping ? "\"result\":\"pong\"" : holder);
@@ -99,7 +99,7 @@ static void stream_say_renewed(struct fake_daemon *daemon, int64_t id)
     (void)snprintf(notice, sizeof(notice),
                    "{\"jsonrpc\":\"2.0\",\"method\":\"renewed\",\"params\":{\"key\":\"k\","
                    "\"fence\":7,\"valid_until_ms\":%lld}}\n",
-                   (long long)still->now_ms + 100000);
+                   (long long)shifted_clock_now_ms(rlock_clock) + 100000);
     fake_daemon_say(daemon, notice);
     fake_daemon_reply(daemon, id, "\"result\":\"pong\"");
 }
@@ -133,11 +133,12 @@ START_TEST(test_reply_after_the_loss)
     int64_t id;
     run = stream_run(&fake, command_start,
                      "trap 'exit 0' TERM; echo up; while :; do sleep 0.01; done", &id);
-    fake_daemon_grant(&fake, id, 1000, still->now_ms + 10000);
+    fake_daemon_grant(&fake, id, 1000, shifted_clock_now_ms(rlock_clock) + 10000);
     command_expect(run, "up");
-    still_pass_ms(still, 100); /* a ping is due; rlock never prints anything for its first reply */
+    /* A ping is due; rlock never prints anything for its first reply. */
+    shifted_clock_pass_ms(rlock_clock, 100);
     fake_daemon_reply(&fake, fake_daemon_expect(&fake, "\"ping\""), "\"result\":\"pong\"");
-    still_pass_ms(still, 100);
+    shifted_clock_pass_ms(rlock_clock, 100);
     (void)snprintf(text, sizeof(text),
                    FAKE_DAEMON_LOST("forced") "{\"jsonrpc\":\"2.0\",\"id\":%lld,"
                                               "\"result\":\"pong\"}\n",
@@ -161,12 +162,12 @@ START_TEST(test_question_before_it_goes_on)
                      "trap 'echo told; exit' TERM; echo $$; kill -STOP $$; echo went on; sleep 60",
                      &id);
     /* so that it does not ask for other reasons soon */
-    fake_daemon_grant(&fake, id, 1000000, still->now_ms + 1000000);
+    fake_daemon_grant(&fake, id, 1000000, shifted_clock_now_ms(rlock_clock) + 1000000);
     pid = (pid_t)atol(command_line(run));
     command_await_stop(pid);
     command_signal(run, SIGCONT);
     (void)fake_daemon_expect(&fake, "\"ping\"");
-    still_settle(still);
+    idle_await();
     command_await_stop(pid);
     command_expect_silence(run);
     fake_daemon_say(&fake, FAKE_DAEMON_LOST("forced"));
@@ -183,24 +184,23 @@ END_TEST
  * is. */
 START_TEST(test_patience_before_it_goes_on)
 {
-    int64_t valid_until_ms = still->now_ms + 2000;
+    int64_t valid_until_ms = shifted_clock_now_ms(rlock_clock) + 2000;
     struct command *run;
     int64_t id;
     run = stream_run(&fake, command_start, "echo $PPID; echo $$; kill -STOP $$; echo went on", &id);
     fake_daemon_grant(&fake, id, 2000, valid_until_ms);
     pid_t keeper = (pid_t)atol(command_line(run));
     command_await_stop((pid_t)atol(command_line(run)));
-    still_settle(still);
-    ck_assert_int_eq(kill(keeper, SIGSTOP), 0);
+    idle_kill(keeper, SIGSTOP);
     command_await_stop(keeper);
-    still->now_ms = valid_until_ms + 1;
+    shifted_clock_pass_until(rlock_clock, valid_until_ms + 1);
     command_signal(run, SIGCONT);
-    ck_assert_int_eq(kill(keeper, SIGCONT), 0);
+    idle_kill(keeper, SIGCONT);
     id = fake_daemon_expect(&fake, "\"ping\"");
     for (int i = 0; i < 9; i++) { /* a busy daemon */
-        still_pass_ms(still, 100);
+        shifted_clock_pass_ms(rlock_clock, 100);
     }
-    still_settle(still);
+    idle_await();
     while (strstr(fake.request, "\"unlock\"") == NULL) {
         stream_say_renewed(&fake, id);
         id = fake_daemon_hear(&fake);

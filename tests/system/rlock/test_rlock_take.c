@@ -132,7 +132,7 @@ START_TEST(test_expired_lock_is_acquired_again)
 {
     char token[CONTEST_LINE_CAP];
     struct command *take = lose_token("", "--ttl 6s --connect-wait 15s k");
-    contest_pass_ms(take, 7000);
+    scene_wait_ms(7000);
     contest_resume_daemon();
     expect_token(take, token);
     give("k", token);
@@ -206,7 +206,7 @@ START_TEST(test_crash_behind_another_token)
     contest_stop_daemon(SIGKILL);
     contest_resume_daemon();
     contest_await_users(third, "k", 2);
-    contest_pass_ms(third, SETTLE_MS);
+    scene_wait_ms(SETTLE_MS);
     command_expect_silence(third);
     give("k", token);
     expect_token(third, token);
@@ -257,7 +257,7 @@ END_TEST
 START_TEST(test_at_least_outlasts_a_failed_output)
 {
     expect_output_error(contest_start(TAKE "--at-least 1m k >/dev/full"), "No space left*");
-    contest_pass_ms(NULL, SETTLE_MS);
+    scene_wait_ms(SETTLE_MS);
     contest_expect_locked("k");
     ck_assert_int_eq(contest_count_users("k"), 0);
     ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), MINUTE_MS / 2);
@@ -320,7 +320,7 @@ START_TEST(test_nested_semaphore_waits_for_another_holder)
     (void)client_call(contest_rival(), "lock", "{'key':'k','limit':2}");
     struct command *outer = contest_start("rlock run --limit 2 k " TAKE "--limit 2 k");
     contest_await_users(outer, "k", 2);
-    contest_pass_ms(outer, SETTLE_MS);
+    scene_wait_ms(SETTLE_MS);
     contest_release("k");
     expect_token(outer, token);
     give("k", token);
@@ -370,7 +370,7 @@ END_TEST
 START_TEST(test_extend_reads_members)
 {
     contest_expect_exit(start_with_input(inputs[_i].takes, "extend --for 1s", inputs[_i].key), 0);
-    contest_pass_ms(NULL, SETTLE_MS);
+    scene_wait_ms(SETTLE_MS);
     ck_assert_int_eq(contest_count_users("p/a"), inputs[_i].affects_a ? 0 : 1);
     ck_assert_int_eq(contest_count_users("p/b"), inputs[_i].affects_b ? 0 : 1);
 }

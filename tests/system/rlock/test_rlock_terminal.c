@@ -8,7 +8,7 @@
  * appears in their own line: u''p prints up.
  */
 
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 
@@ -216,7 +216,7 @@ static int64_t terminal_remaining_ms(struct client *client)
  * ttl. */
 START_TEST(test_lock_kept_while_stopped)
 {
-    struct still *still = still_begin(scene_now_ms());
+    struct clock_page *rlock_clock = shifted_clock_begin_at(scene_now_ms());
     struct command *shell = command_start_shell();
     struct client *client = scene_client();
     command_type(shell, "rlock run -t 1h k cat\n");
@@ -229,7 +229,7 @@ START_TEST(test_lock_kept_while_stopped)
         scene_pass_ms(20 * 60000);
         AWAIT(terminal_remaining_ms(client) > 50 * 60000);
     }
-    still->now_ms = scene_now_ms();
+    shifted_clock_pass_until(rlock_clock, scene_now_ms());
     command_type(shell, "fg\n");
     command_expect(shell, "rlock run -t 1h k cat\r\n");
     command_type(shell, "two\n" CTRL_D);

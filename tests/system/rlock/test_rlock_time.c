@@ -9,7 +9,7 @@
 
 #include "tests/lib/await.h"
 #include "tests/lib/fake/fake_daemon.h"
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/real/command.h"
 
 #include <signal.h>
@@ -24,7 +24,7 @@ enum { TIME_BEGIN_MS = 1000000, TIME_HANG_MS = 5000 };
 #define TIME_IGNORE_TERM "trap '' TERM; echo up; exec sleep 600"
 
 static struct fake_daemon fake;
-static struct still *still;
+static struct clock_page *rlock_clock;
 static struct command *command;
 static int64_t time_valid_until_ms; /* how long the daemon guarantees the lock */
 static int64_t time_told_until_ms;  /* what it has told */
@@ -33,12 +33,12 @@ static void time_open(void)
 {
     fake_daemon_open(&fake);
     setenv("RLOCK_SOCKET", fake.path, 1);
-    still = still_begin(TIME_BEGIN_MS);
+    rlock_clock = shifted_clock_begin_at(TIME_BEGIN_MS);
 }
 
 static void time_close(void)
 {
-    still_end();
+    shifted_clock_end();
     fake_daemon_close(&fake);
 }
 
@@ -64,7 +64,7 @@ static void time_reply_refreshed(int64_t id)
     (void)snprintf(
         reply, sizeof(reply),
         "\"result\":{\"key\":\"k\",\"fence\":7,\"ttl_ms\":30000,\"valid_until_ms\":%lld}",
-        (long long)still->now_ms + 29698);
+        (long long)shifted_clock_now_ms(rlock_clock) + 29698);
     fake_daemon_reply(&fake, id, reply);
 }
 
@@ -102,8 +102,8 @@ static void time_reply(void)
  * due. */
 static void time_go(int64_t at_ms)
 {
-    still->now_ms = TIME_BEGIN_MS + at_ms;
-    for (still_settle(still); time_has_heard(); still_settle(still)) {
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + at_ms);
+    for (idle_await(); time_has_heard(); idle_await()) {
         time_reply();
     }
 }
@@ -111,18 +111,17 @@ static void time_go(int64_t at_ms)
 /* The same with a daemon that hangs. */
 static void time_go_alone(int64_t at_ms)
 {
-    still->now_ms = TIME_BEGIN_MS + at_ms;
-    still_settle(still);
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + at_ms);
 }
 
 static void time_expect_signal(int signo, int64_t at_ms)
 {
-    ck_assert_int_eq(still_signalled_at_ms(still, signo) - TIME_BEGIN_MS, at_ms);
+    ck_assert_int_eq(shifted_clock_signalled_at_ms(rlock_clock, signo) - TIME_BEGIN_MS, at_ms);
 }
 
 static void time_expect_no_signal(int signo)
 {
-    ck_assert_int_eq(still_signalled_at_ms(still, signo), -1);
+    ck_assert_int_eq(shifted_clock_signalled_at_ms(rlock_clock, signo), -1);
 }
 
 /* Starts a command that only SIGKILL can end, under a lock that is valid until then. */
@@ -148,7 +147,7 @@ static void time_expect_end(int status)
 static void time_say(const char *notice)
 {
     fake_daemon_say(&fake, notice);
-    still_settle(still);
+    idle_await();
 }
 
 static void time_say_at_risk(void)
@@ -203,7 +202,7 @@ START_TEST(test_command_is_ended_in_time)
     time_expect_signal(SIGTERM, time_risks[_i].term_at_ms);
     time_go(time_risks[_i].kill_at_ms - 1);
     time_expect_no_signal(SIGKILL);
-    still->now_ms = TIME_BEGIN_MS + time_risks[_i].kill_at_ms;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + time_risks[_i].kill_at_ms);
     time_reply(); /* one last time rlock asks */
     time_expect_end(75);
     time_expect_signal(SIGKILL, time_risks[_i].kill_at_ms);
@@ -221,7 +220,7 @@ START_TEST(test_command_is_not_ended_for_nothing)
     }
     time_expect_no_signal(SIGTERM);
     time_expect_no_signal(SIGKILL);
-    still->now_ms = TIME_BEGIN_MS + time_risks[_i].valid_until_ms;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + time_risks[_i].valid_until_ms);
     time_reply();
     time_expect_end(75);
 }
@@ -236,7 +235,7 @@ START_TEST(test_command_goes_on_with_an_older_daemon)
     }
     time_expect_no_signal(SIGTERM);
     fake_daemon_hang_up(&fake);
-    still->now_ms += 30000;
+    shifted_clock_pass_ms(rlock_clock, 30000);
     time_expect_end(75);
 }
 END_TEST
@@ -250,7 +249,7 @@ static void time_run_job(const char *reply)
     time_go_alone(10);
     time_reply();
     fake_daemon_reply(&fake, fake_daemon_expect(&fake, "\"ttl_ms\":150000"), reply);
-    still_settle(still);
+    idle_await();
 }
 
 /* The signals precede the end of a long lease by the same times as with the usual ttl. */
@@ -262,7 +261,7 @@ START_TEST(test_job_uses_its_long_ttl_when_the_daemon_dies)
     time_expect_no_signal(SIGTERM);
     time_go_alone(148000 - 8700);
     time_expect_signal(SIGTERM, 148000 - 8700);
-    still->now_ms = TIME_BEGIN_MS + 148000 - 300;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + 148000 - 300);
     time_expect_end(75);
     time_expect_signal(SIGKILL, 148000 - 300);
 }
@@ -279,7 +278,7 @@ START_TEST(test_long_ttl_is_requested_again_unless_it_is_denied)
     command_expect(command, "\n");
     command_expect_silence(command);
     fake_daemon_hang_up(&fake);
-    still->now_ms = TIME_BEGIN_MS + 29698;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + 29698);
     time_expect_end(75);
 }
 END_TEST
@@ -292,7 +291,7 @@ START_TEST(test_job_ends_if_a_shorter_ttl_is_unconfirmed)
     time_run_job(TIME_LONG_TTL);
     time_valid_until_ms = TIME_BEGIN_MS + RENEWED_AT_MS + 148000;
     time_say_renewed();
-    still_settle(still);
+    idle_await();
     time_go_alone(RENEWED_AT_MS);
     time_reply();
     (void)fake_daemon_expect(&fake, "\"ttl_ms\":30000");
@@ -301,7 +300,7 @@ START_TEST(test_job_ends_if_a_shorter_ttl_is_unconfirmed)
     }
     time_expect_signal(SIGTERM, 583000);
     time_go_alone(589700);
-    still->now_ms += 150;
+    shifted_clock_pass_ms(rlock_clock, 150);
     time_expect_end(75);
     time_expect_signal(SIGKILL, 589850);
 }
@@ -319,7 +318,7 @@ START_TEST(test_command_is_ended_when_the_daemon_hangs)
     time_go_alone(29398);
     time_go_alone(29398 + 149);
     time_expect_no_signal(SIGKILL);
-    still->now_ms = TIME_BEGIN_MS + 29398 + 150;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + 29398 + 150);
     time_expect_end(75);
     time_expect_signal(SIGKILL, 29398 + 150);
 }
@@ -336,7 +335,7 @@ START_TEST(test_command_is_ended_when_the_daemon_dies_during_a_ping)
     time_expect_no_signal(SIGTERM);
     time_go_alone(20998);
     time_expect_signal(SIGTERM, 20998);
-    still->now_ms = TIME_BEGIN_MS + 29398;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + 29398);
     time_expect_end(75);
 }
 END_TEST
@@ -348,7 +347,7 @@ static void time_renew_and_fall_silent(bool dies)
     time_go_alone(10000);
     time_valid_until_ms += 10000;
     time_say_renewed();
-    still_settle(still);
+    idle_await();
     if (dies) {
         fake_daemon_hang_up(&fake);
     }
@@ -372,7 +371,7 @@ START_TEST(test_times_count_from_the_last_renewal)
     if (_i == 0) {
         time_go_alone(10000 + 29398);
     }
-    still->now_ms = TIME_BEGIN_MS + 10000 + 29398 + patience_ms;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + 10000 + 29398 + patience_ms);
     time_expect_end(75);
     time_expect_signal(SIGKILL, 10000 + 29398 + patience_ms);
 }
@@ -390,7 +389,7 @@ START_TEST(test_hold_counts_from_the_last_renewal)
     }
     time_go_alone(10000 + 29698);
     command_expect_silence(command);
-    still->now_ms += 20; /* for a last reply */
+    shifted_clock_pass_ms(rlock_clock, 20); /* for a last reply */
     command_expect(command, "lost k: the daemon does not reply\n");
     time_expect_end(75); /* at once, although the daemon does not confirm the unlock */
 }
@@ -412,7 +411,7 @@ START_TEST(test_command_goes_on_when_the_lock_is_renewed)
     time_expect_no_signal(SIGTERM);
     time_go(41000);
     time_expect_signal(SIGTERM, 41000);
-    still->now_ms = TIME_BEGIN_MS + 49399;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + 49399);
     time_reply();
     time_expect_end(75);
     time_expect_signal(SIGKILL, 49399);
@@ -448,7 +447,7 @@ START_TEST(test_one_key_stays_at_risk)
     time_expect_no_signal(SIGTERM);
     time_go(21000);
     time_expect_signal(SIGTERM, 21000);
-    still->now_ms = TIME_BEGIN_MS + 29399;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + 29399);
     time_reply();
     time_expect_end(75);
     time_expect_signal(SIGKILL, 29399);
@@ -471,7 +470,7 @@ START_TEST(test_short_lease_becomes_a_long_one)
     fake_daemon_hang_up(&fake);
     time_go_alone(1600 + 29397);
     time_expect_no_signal(SIGKILL);
-    still->now_ms = TIME_BEGIN_MS + 1600 + 29398;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + 1600 + 29398);
     time_expect_end(75);
     time_expect_signal(SIGKILL, 1600 + 29398);
 }
@@ -504,7 +503,7 @@ START_TEST(test_command_is_ended_when_the_lock_is_lost)
     time_expect_signal(SIGTERM, 1000);
     time_go_alone(time_losses[_i].kill_at_ms - 1);
     time_expect_no_signal(SIGKILL);
-    still->now_ms = TIME_BEGIN_MS + time_losses[_i].kill_at_ms;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + time_losses[_i].kill_at_ms);
     fake_daemon_hang_up(&fake); /* so that nothing is given back */
     time_expect_end(75);
     time_expect_signal(SIGKILL, time_losses[_i].kill_at_ms);
@@ -522,10 +521,10 @@ START_TEST(test_question_that_is_not_replied_to)
 {
     const char *argv[] = {rlock_program(), time_questions[_i][0], time_questions[_i][1], NULL};
     time_start(argv);
-    still_settle(still);
+    idle_await();
     time_go_alone(TIME_HANG_MS - 1);
     command_expect_silence(command);
-    still->now_ms = TIME_BEGIN_MS + TIME_HANG_MS;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + TIME_HANG_MS);
     command_expect(command, "rlock: the daemon does not reply\n");
     time_expect_end(69);
 }
@@ -537,10 +536,10 @@ START_TEST(test_call_waits_as_long_as_it_is_told)
     const char *argv[] = {rlock_program(), "call", "-w", "7.5", "x", NULL};
     time_start(argv);
     (void)fake_daemon_hear(&fake);
-    still_settle(still);
+    idle_await();
     time_go_alone(7499);
     command_expect_silence(command);
-    still->now_ms = TIME_BEGIN_MS + 7500;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + 7500);
     command_expect(command, "rlock: the daemon does not reply\n");
     time_expect_end(69);
 }
@@ -573,7 +572,7 @@ START_TEST(test_daemon_that_hangs_later)
     time_go(3 * TIME_HANG_MS);
     time_go_alone(6 * TIME_HANG_MS);
     command_expect_silence(command);
-    still->now_ms = TIME_BEGIN_MS + 7 * TIME_HANG_MS;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + 7 * TIME_HANG_MS);
     command_expect(command, "rlock: the daemon does not reply\n");
     time_expect_end(69);
 }
@@ -596,7 +595,7 @@ START_TEST(test_wait_with_a_daemon_that_hangs)
     time_go_alone(106000);
     time_go_alone(106000 + TIME_HANG_MS - 1);
     command_expect_silence(command);
-    still->now_ms = TIME_BEGIN_MS + 106000 + TIME_HANG_MS;
+    shifted_clock_pass_until(rlock_clock, TIME_BEGIN_MS + 106000 + TIME_HANG_MS);
     command_expect(command, "rlock: cannot acquire \"k\": the daemon does not reply\n");
     time_expect_end(69);
 }

@@ -78,7 +78,7 @@ START_TEST(test_ends)
     ck_assert_uint_eq(settings.c_lflag & (ECHO | ICANON), 0);
     command_type(shell, ends[_i].typed);
     if (ends[_i].signo != 0) {
-        ck_assert_int_eq(kill(-shell->pid, ends[_i].signo), 0);
+        idle_kill(-shell->pid, ends[_i].signo);
     }
     command_expect(shell, "\x1b[?1049l");
     command_expect(shell, "status=0.");

@@ -7,7 +7,7 @@
  */
 
 #include "tests/lib/fake/fake_daemon.h"
-#include "tests/lib/fake/still.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/fixtures/scene.h"
 #include "tests/lib/real/command.h"
 
@@ -229,7 +229,7 @@ Suite *test_rlock_warnings_suite(void)
     tcase_add_loop_test(tcase, test_hidden_note, 0, 3);
     tcase_add_test(tcase, test_hidden_note_without_a_terminal);
     tcase = tcase_create("fake daemon");
-    tcase_add_checked_fixture(tcase, still_freeze, NULL);
+    tcase_add_checked_fixture(tcase, shifted_clock_freeze, NULL);
     suite_add_tcase(suite, tcase);
     tcase_add_loop_test(tcase, test_daemon_is_too_old, 0, COUNT(newer_options));
     tcase_add_test(tcase, test_at_least_is_refused_after_the_success);

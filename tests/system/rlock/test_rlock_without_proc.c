@@ -92,8 +92,7 @@ START_TEST(test_a_killed_keeper_ends_the_job)
 {
     struct command *run = bare_run(LEFTOVER "echo $PPID; wait");
     pid_t keeper = bare_read_pid(run);
-    command_await_idle(keeper);
-    ck_assert_int_eq(kill(keeper, SIGKILL), 0);
+    idle_kill(keeper, SIGKILL);
     command_expect_end(run);
     ck_assert_int_eq(command_wait(run), 75);
 }

@@ -20,6 +20,7 @@ static struct rlockd *other;
 static void job_open(void)
 {
     scene.clock = shifted_clock_begin(); /* also for all later processes */
+    scene_follow_waits();
     scene_open_with_proxy("");
     other = scene_add_host("");
 }
@@ -156,7 +157,7 @@ static struct command *win_without_reply(void)
     struct command *line = start_line(scene.rlockd->socket_path);
     AWAIT(probe_has(scene.probe, "job"));
     proxy_hold_requests(scene.proxy, true); /* the release */
-    scene_start_clock();
+    scene_follow_waits();
     ck_assert_int_eq(count_runs(start_line(other->socket_path)), 0);
     return line;
 }
@@ -240,8 +241,7 @@ START_TEST(test_success_waits_for_the_daemon)
 {
     static const int signals[] = {SIGTERM, SIGKILL, SIGSTOP};
     struct command *line = rlock_start("run", "-n", "--at-least", "1d", "--on-success", "-t", "1h",
-                                       "job", "sh", "-c", "echo $PPID; echo $$; exec cat", NULL);
-    pid_t keeper = (pid_t)atol(command_line(line));
+                                       "job", "sh", "-c", "echo $$; exec cat", NULL);
     pid_t job = (pid_t)atol(command_line(line));
     rlockd_signal(scene.rlockd, signals[_i]);
     if (signals[_i] != SIGSTOP) {
@@ -249,9 +249,7 @@ START_TEST(test_success_waits_for_the_daemon)
     }
     command_close_input(line);
     AWAIT(kill(job, 0) != 0);
-    command_await_idle(keeper);
     scene_pass_ms(30 * 60000);
-    command_await_idle(keeper);
     if (signals[_i] == SIGSTOP) {
         rlockd_signal(scene.rlockd, SIGCONT);
     } else {
@@ -267,14 +265,13 @@ END_TEST
 START_TEST(test_success_without_a_daemon)
 {
     struct command *line = rlock_start("run", "-n", "--at-least", "1d", "--on-success", "-t", "1h",
-                                       "job", "sh", "-c", "echo $PPID; echo $$; exec cat", NULL);
-    pid_t keeper = (pid_t)atol(command_line(line));
+                                       "job", "sh", "-c", "echo $$; exec cat", NULL);
     pid_t job = (pid_t)atol(command_line(line));
     rlockd_signal(scene.rlockd, SIGKILL);
     (void)rlockd_wait(scene.rlockd);
     command_close_input(line);
     AWAIT(kill(job, 0) != 0);
-    command_await_idle(keeper);
+    idle_await();
     if (_i == 0) {
         scene_pass_ms(3600000);
     } else {

@@ -331,7 +331,7 @@ START_TEST(test_node_returns_elsewhere)
     client_call(client, "unlock", "{'key':'%s'}", key);
     nodes_end_process(2);
     AWAIT(scene_stat("redis_up") == 0);
-    scene.clock->boottime_ms += 60000;
+    scene_pass_ms(60000);
     nodes_return_elsewhere(2);
     (void)client_lock(client, key);
     ck_assert(probe_has(nodes.probes[2], key));
@@ -528,8 +528,16 @@ Suite *test_cluster_suite(void)
     tcase_add_test(tcase, test_keys_of_all_nodes);
     tcase_add_test(tcase, test_slot_on_its_way);
     tcase_add_test(tcase, test_renewals_of_a_slot_leave_together);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("failing nodes");
+    tcase_add_checked_fixture(tcase, nodes_start, close_all);
     tcase_add_test(tcase, test_node_is_down);
     tcase_add_test(tcase, test_node_returns_elsewhere);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("messages");
+    tcase_add_checked_fixture(tcase, nodes_start, close_all);
     tcase_add_test(tcase, test_messages_from_node_to_node);
     tcase_add_test(tcase, test_try_waits_for_each_daemon);
     tcase_add_test(tcase, test_forced_where_nobody_listens);

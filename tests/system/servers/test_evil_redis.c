@@ -34,7 +34,7 @@ static void stage_start(const char *more, const char *url_end)
 
 static void stage_pass_ms(int64_t ms)
 {
-    stage.clock->boottime_ms += ms;
+    shifted_clock_pass_ms(stage.clock, ms);
 }
 
 static bool stage_is_up(void)

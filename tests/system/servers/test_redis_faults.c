@@ -444,7 +444,7 @@ START_TEST(test_busy)
     probe_post(busy, "EVAL 'while true do end' 0");
     AWAIT(faults_is_busy());
     scene_pace_clock();
-    scene_pass_ms(20000);
+    shifted_clock_jump_ms(scene.clock, 20000); /* Redis is busy */
     client_expect_notice(client, "at_risk");
     id = client_ask_lock(waiter, "other");
     probe_do(scene.probe, "SCRIPT KILL");

@@ -329,7 +329,7 @@ END_TEST
 static void expect_service_for_a_minute(int slot)
 {
     for (int i = 0; i < 8; i++) {
-        host_clock->boottime_ms += 8000;
+        shifted_clock_pass_ms(host_clock, 8000);
         call_in_slot(&hosts[0], "refresh", "held", slot);
         expect_refused(&hosts[1], "held", slot);
         take_turns(slot);
@@ -492,8 +492,16 @@ Suite *test_resharding_suite(void)
     tcase_add_checked_fixture(tcase, open_used_cluster, close_cluster);
     tcase_add_test(tcase, test_reshard_and_rebalance);
     tcase_add_test(tcase, test_first_slot_of_a_new_master);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("work during moves");
+    tcase_add_checked_fixture(tcase, open_used_cluster, close_cluster);
     tcase_add_test(tcase, test_replacement_does_not_wait_for_a_new_master);
     tcase_add_test(tcase, test_jobs_are_recorded_while_their_slot_moves);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("faults during moves");
+    tcase_add_checked_fixture(tcase, open_used_cluster, close_cluster);
     tcase_add_test(tcase, test_abandoned_moves);
     tcase_add_test(tcase, test_move_between_roll_call_and_again);
     tcase_add_test(tcase, test_recovery_while_a_target_is_down);

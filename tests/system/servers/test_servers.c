@@ -12,7 +12,7 @@
  */
 
 #include "tests/lib/await.h"
-#include "tests/lib/fake/preload.h"
+#include "tests/lib/fake/shifted_clock.h"
 #include "tests/lib/port.h"
 #include "tests/lib/real/authority.h"
 #include "tests/lib/real/client.h"
@@ -43,10 +43,20 @@ static void begin_clock(void)
     machine_clock = shifted_clock_begin();
 }
 
+static void follow_waits(void)
+{
+    shifted_clock_follow_waits(machine_clock);
+}
+
+/* The servers outlive the test, and their fixture needs time to end them. */
+static void start_clock(void)
+{
+    shifted_clock_start(machine_clock);
+}
+
 static void pass_ms(int64_t ms)
 {
-    machine_clock->realtime_ms += ms;
-    machine_clock->boottime_ms += ms;
+    shifted_clock_pass_ms(machine_clock, ms);
 }
 
 /* --- daemons ---------------------------------------------------------------------------------- */
@@ -287,15 +297,15 @@ START_TEST(test_loss_and_recovery)
     int64_t fence = member_int(client_call(here, "lock", "{'key':'k','ttl_ms':10000}"), "fence");
     shifted_clock_stop(machine_clock);
     int id = wait_for_lock(there, here);
-    ck_assert_int_eq(kill(redis_server_pid(master), SIGSTOP), 0);
+    idle_kill(redis_server_pid(master), SIGSTOP);
     command_await_stop(redis_server_pid(master));
     pass_ms(6000);
     int64_t lost_at_ms = member_int(client_expect_notice(here, "at_risk"), "lost_at_ms");
     pass_ms(lost_at_ms - shifted_clock_now_ms(machine_clock));
     ck_assert(member_is(client_expect_notice(here, "lost"), "reason", "expired"));
     pass_ms(1000); /* by Redis's clock the lock ends a little later */
-    shifted_clock_start(machine_clock);
-    ck_assert_int_eq(kill(redis_server_pid(master), SIGCONT), 0);
+    follow_waits();
+    idle_kill(redis_server_pid(master), SIGCONT);
     int64_t next_fence = member_int(client_expect_result(there, id), "fence");
     ck_assert_int_gt(next_fence, fence);
     client_call(there, "unlock", "{'key':'k'}");
@@ -330,6 +340,7 @@ Suite *test_servers_suite(void)
             tcase_add_unchecked_fixture(tcase, begin_clock, NULL);
             tcase_add_unchecked_fixture(tcase, rows[i].open, rows[i].close);
             tcase_add_unchecked_fixture(tcase, shifted_clock_end, NULL);
+            tcase_add_checked_fixture(tcase, follow_waits, start_clock);
             tcase_add_checked_fixture(tcase, await_no_lease, NULL);
         }
         tcase_add_test(tcase, test_lock);

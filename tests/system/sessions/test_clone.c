@@ -118,6 +118,7 @@ static void set_up(void)
     cloned = NULL;
     scene_open_still(scene_open_with_proxy,
                      with_journal(scratch_path(original_journal, "journal"), conf));
+    scene_follow_waits();
 }
 
 static void stop_clone(void)
@@ -169,7 +170,6 @@ START_TEST(test_holders_lose_inherited_locks_and_waiters_go_on)
     client_call(holder, "refresh", "{'key':'k'}");
     client_expect_nothing(waiter);
     client_call(holder, "unlock", "{'key':'k'}");
-    scene_start_clock();
     ck_assert_int_gt(member_int(client_expect_result(waiter, id_of_inherited), "fence"), fence);
 }
 END_TEST
@@ -231,7 +231,6 @@ START_TEST(test_twin_that_answers_late)
     struct name name = name_of(scene.rlockd);
     start_clone_offline();
     rlockd_signal(scene.rlockd, SIGSTOP);
-    scene_start_clock();
     proxy_refuse(proxy, false);
     struct client *client = client_open(cloned->socket_path);
     (void)client_lock(client, "k");
@@ -248,7 +247,6 @@ START_TEST(test_both_connect_at_the_same_moment)
     redis_server_kill(scene.redis);
     proxy_refuse(proxy, false);
     redis_server_restart(scene.redis);
-    scene_start_clock();
     (void)client_lock(scene_client(), "a");
     (void)client_lock(client_open(cloned->socket_path), "b");
     AWAIT(!has_name(cloned, name_of(scene.rlockd)));
@@ -264,7 +262,6 @@ START_TEST(test_daemon_is_not_its_own_twin)
     struct name name = name_of(scene.rlockd);
     struct client *client = session_client(&token, SESSION_LONG_MS);
     (void)client_lock(client, "k");
-    scene_pace_clock();
     proxy_orphan(scene.proxy);
     AWAIT(count_subscribers(name) == 2);
     client_call(client, "replace", "{}");
@@ -312,7 +309,7 @@ START_TEST(test_cluster)
     for (int master = 0; master < NODES_MASTERS; master++) {
         (void)client_lock(holder, nodes_key(master, 0, key));
     }
-    scene_stop_clock(); /* the clone waits for the original's answer */
+    scene_follow_waits(); /* the clone waits for the original's answer */
     copy_journal();
     cloned = start_in_cluster(clone_journal);
     AWAIT(rlockd_log_has(cloned, RENAMED));

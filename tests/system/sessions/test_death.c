@@ -82,7 +82,7 @@ static struct victim death_bear(enum death_manner manner)
 
 static void death_kill(pid_t pid)
 {
-    ck_assert_int_eq(kill(pid, SIGKILL), 0);
+    ck_assert_int_eq(kill(pid, SIGKILL), 0); /* it might be flooding the daemon */
 }
 
 static void death_expect_handover(enum death_manner manner)

@@ -331,7 +331,7 @@ START_TEST(test_the_other_host_has_another_clock)
     struct rlockd *other;
     struct clock_page *other_clock = shifted_clock_begin();
     shifted_clock_stop(other_clock);
-    other_clock->boottime_ms = DETACHED_AHEAD_MS;
+    other_clock->slept_ms = DETACHED_AHEAD_MS;
     struct client *client = detached_open_other(&other);
     struct detached lock = detached_take("'key':'k','max_hold_ms':600000");
     const json_t *result =

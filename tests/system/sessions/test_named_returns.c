@@ -243,7 +243,7 @@ START_TEST(test_a_stopping_daemon_leaves_requests_to_the_next)
 {
     struct client *client = named_client(), *holder = scene_client();
     (void)client_lock(holder, "other");
-    shifted_clock_stop_monotonic(scene.clock); /* the shutdown waits for the holder */
+    scene_stop_clock(); /* the shutdown waits for the holder */
     rlockd_signal(scene.rlockd, SIGTERM);
     (void)client_expect_notice(holder, "lost");
     named_ask(client, 1, "lock", "{'key':'k'}");
@@ -251,7 +251,6 @@ START_TEST(test_a_stopping_daemon_leaves_requests_to_the_next)
     client_close(holder);
     client_expect_end(client);
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
-    shifted_clock_end(); /* the next daemon needs its timers */
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(rlockd_await_ready(scene.rlockd));
     (void)named_lock(named_client(), 1, "k");
@@ -266,7 +265,7 @@ START_TEST(test_without_a_grace_a_stopping_daemon_refuses)
     (void)named_lock(client, 1, "k");
     named_ask(client, 2, "lock", "{'key':'k'}");
     client_expect_nothing(client);
-    shifted_clock_stop_monotonic(scene.clock); /* the shutdown waits for the holder */
+    scene_stop_clock(); /* the shutdown waits for the holder */
     rlockd_signal(scene.rlockd, SIGTERM);
     (void)client_expect_error(client, 2, 9, "shutting_down");
     (void)client_expect_notice(client, "lost");

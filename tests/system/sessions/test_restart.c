@@ -33,9 +33,10 @@ static void restart_open(void)
 
 static const int restart_signals[] = {SIGKILL, SIGTERM};
 
+/* The clients can be busy. */
 static void restart(int signo)
 {
-    rlockd_signal(scene.rlockd, signo);
+    rlockd_signal_busy(scene.rlockd, signo);
     (void)rlockd_wait(scene.rlockd);
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(rlockd_await_ready(scene.rlockd));

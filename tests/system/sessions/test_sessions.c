@@ -252,7 +252,7 @@ static pid_t session_fork(struct token *ret, bool is_away, int grace_ms)
 static void session_kill(pid_t pid)
 {
     int status;
-    ck_assert_int_eq(kill(pid, SIGKILL), 0);
+    idle_kill(pid, SIGKILL);
     ck_assert_int_eq(waitpid(pid, &status, 0), pid);
 }
 
@@ -514,7 +514,7 @@ START_TEST(test_a_stop_ends_what_has_no_session)
     struct client *lasting = session_client(&token, SESSION_LONG_MS), *plain = scene_client();
     (void)client_lock(lasting, "k");
     (void)client_lock(plain, "m");
-    shifted_clock_stop_monotonic(scene.clock); /* the shutdown waits for the holder */
+    scene_stop_clock(); /* the shutdown waits for the holder */
     rlockd_signal(scene.rlockd, SIGTERM);
     ck_assert_str_eq(member_text(client_expect_notice(plain, "lost"), "reason"), "shutdown");
     (void)client_ask(plain, "unlock", "{'key':'m'}");

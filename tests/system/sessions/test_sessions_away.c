@@ -22,7 +22,6 @@ enum {
     AWAY_REPLIES_LEN = 1 << 19, /* ... which makes at least so many bytes */
     AWAY_KEYS = 1000,           /* a list of them is more than the socket takes */
     AWAY_STATS = 1500,          /* more than fits behind the rest of the list */
-    AWAY_NS_PER_MS = 1000000,
 };
 
 /* --- batches ---------------------------------------------------------------------------------- */
@@ -75,14 +74,10 @@ START_TEST(test_a_short_grace_behind_a_long_one)
 {
     struct token token;
     session_cut(session_client(&token, SESSION_LONG_MS));
-    shifted_clock_stop_monotonic(scene.clock);
     struct client *client = session_client(&token, AWAY_SHORT_MS);
     (void)client_lock(client, "k");
     session_cut(client);
-    scene.clock->stopped_monotonic_ns += AWAY_NS_PER_MS; /* ends the daemon's busy polling */
-    AWAIT(rlockd_is_asleep(scene.rlockd));
     scene_pass_ms(AWAY_SHORT_MS);
-    scene.clock->stopped_monotonic_ns += (int64_t)AWAY_SHORT_MS * AWAY_NS_PER_MS;
     AWAIT(!probe_has(scene.probe, "k"));
 }
 END_TEST

@@ -76,7 +76,6 @@ static void silent_expect_held(void)
     (void)client_expect_error(other, client_ask(other, "try_lock", "{'key':'k'}"), 1, "held");
 }
 
-/* The question wakes the daemon, whose timers keep real time. */
 static void silent_expect_free(void)
 {
     struct client *client = scene_client();
@@ -114,7 +113,7 @@ static pid_t silent_fork(void)
 
 static void silent_kill(pid_t pid)
 {
-    ck_assert_int_eq(kill(pid, SIGKILL), 0);
+    idle_kill(pid, SIGKILL);
     ck_assert_int_eq(waitpid(pid, NULL, 0), pid);
 }
 

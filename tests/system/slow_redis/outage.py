@@ -8,9 +8,7 @@ One host runs ten jobs, and another host waits for their keys. SETTINGS is more 
 both daemons. tests/release/manual/test_managed_redis.py passes the manual's settings.
 """
 
-import ctypes
 import json
-import mmap
 import os
 import re
 import secrets
@@ -19,12 +17,11 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable
 from enum import Enum, auto
 from pathlib import Path
 
-from clock import PATIENCE_SECONDS, SECOND, Clock, Process
+from clock import SECOND, Clock, Process
+from command import Command, await_still, settle
 from finding import Finding, expect
 from relay import Connection, Relay
 from world import Server, World
@@ -33,7 +30,6 @@ N_JOBS = 10
 OUTAGE_SECONDS = 30
 HEAD_START_SECONDS = 5  # Redis is back earlier for the waiting host
 TOKEN_BYTES = 4000
-STILL_BYTES = 4096  # at least the size of struct still
 
 
 class Network(Enum):
@@ -118,41 +114,16 @@ class Host:
         return {message["id"] for message in messages if "result" in message}
 
 
-class Job:
-    """`rlock run` with the clock of lib/fake/still.h. Its command runs until its input ends."""
+class Job(Command):
+    """`rlock run` with a command that runs until its input ends, or until rlock signals it."""
 
     def __init__(self, service: "Service", host: Host, key: str) -> None:
+        words = ["run", key, "--", "sh", "-c", "echo started; exec cat"]
+        super().__init__(service, service.build / "rlock", words, RLOCK_SOCKET=str(host.socket))
         self.key = key
-        page = service.directory / f"{key}.still"
-        page.write_bytes(bytes(STILL_BYTES))
-        with page.open("r+b") as file:
-            shared = mmap.mmap(file.fileno(), STILL_BYTES)
-        self.now_ms = ctypes.c_int64.from_buffer(shared, 0)
-        self.n_idles = ctypes.c_int64.from_buffer(shared, 8)
-        self._n_signals = ctypes.c_int.from_buffer(shared, 16)
-        self.now_ms.value = service.clock.now
-        self._output = page.with_suffix(".out")
-        environment = {
-            "LD_PRELOAD": str(service.build / "preload" / "still.so"),
-            "RLOCK_TEST_STILL": str(page),
-            "RLOCK_SOCKET": str(host.socket),
-            "ASAN_OPTIONS": "verify_asan_link_order=0",
-        }
-        with self._output.open("wb") as output:
-            self.process = subprocess.Popen(
-                [service.build / "rlock", "run", key, "--", "sh", "-c", "echo started; exec cat"],
-                env={**os.environ, **environment},
-                stdin=subprocess.PIPE,
-                stdout=output,
-                stderr=output,
-                start_new_session=True,
-            )
-
-    def output(self) -> str:
-        return self._output.read_text()
 
     def is_running(self) -> bool:
-        return self._n_signals.value == 0 and self.process.poll() is None
+        return any(thread[:2] == ["cat", "S"] for thread in self.threads().values())
 
 
 class Service(World):
@@ -177,8 +148,7 @@ class Service(World):
 
     def close(self) -> None:
         for job in self.jobs:
-            job.process.kill()
-            job.process.communicate()
+            job.kill()
         super().close()
 
     def replace_token(self) -> None:
@@ -206,31 +176,13 @@ class Service(World):
     def add_job(self, host: Host, key: str) -> None:
         job = Job(self, host, key)
         self.jobs.append(job)
-        self.await_jobs(lambda: "started" in job.output(), f"start of {key}")
-
-    def await_jobs(self, condition: Callable[[], bool], what: str) -> None:
-        """Lets everybody work while the clock stands still."""
-        hangs_at = time.monotonic() + PATIENCE_SECONDS
-        while not condition():
-            expect(time.monotonic() < hangs_at, f"no {what} in time")
-            self.until(lambda: True, "idle servers")
-            time.sleep(0.001)
+        await_still(self, job.is_running, f"start of {key}")
 
     def pass_seconds(self, n_seconds: int) -> None:
         for _ in range(n_seconds):
             self.clock.advance(SECOND)
-            for job in self.jobs:
-                job.now_ms.value = self.clock.now
             self.until(lambda: True, "idle servers")
-            self._settle_jobs()
-
-    def _settle_jobs(self) -> None:
-        """See still_settle() in tests/lib/fake/still.c."""
-        goals = [(job, job.n_idles.value + 2) for job in self.jobs]
-        self.await_jobs(
-            lambda: all(job.n_idles.value >= n or not job.is_running() for job, n in goals),
-            "idle jobs",
-        )
+            settle(self, self.jobs)
 
     def _processes(self) -> list[Process]:
         daemons = [host.process for host in self.hosts if host.process.status is None]
@@ -301,7 +253,7 @@ def run(service: Service, outage: str, settings: str) -> None:
     expect(rival.granted() == {"rival"}, f"the other host has got {rival.granted()}")
     for job in service.jobs:
         job.process.stdin.close()
-        service.await_jobs(lambda: job.process.poll() is not None, f"end of {job.key}")
+        await_still(service, job.has_ended, f"end of {job.key}")
         expect(job.process.returncode == 0, f"{job.key} has failed: {job.output()}")
         expect(job.output() == "started\n", f"{job.key} has printed {job.output()!r}")
     service.until(lambda: len(rival.granted()) == 1 + N_JOBS, "hand-over", 5 * SECOND)

@@ -56,7 +56,7 @@ class Server(Redis):
 class World:
     def __init__(self, directory: Path, build: Path, relay_class: type[Relay]) -> None:
         self.directory = directory
-        self.clock = Clock(directory, build / "preload" / "virtual_time.so")
+        self.clock = Clock(directory, build / "preload" / "clock.so")
         self.servers: list[Server] = []
         self.daemon_relays: list[Relay] = []
         self.notices: list[str] = []  # the methods of the client's notifications
@@ -123,7 +123,13 @@ class World:
     def daemon_log(self) -> str:
         return self._log.read_text() if self._log.exists() else ""
 
-    def until(self, condition: Callable[[], object], what: str, limit_ms: int = NEVER) -> None:
+    def until(
+        self,
+        condition: Callable[[], object],
+        what: str,
+        limit_ms: int = NEVER,
+        step_ms: int = STEP_MS,
+    ) -> None:
         """Advances the clock, each time when everybody is idle."""
         end = self.clock.now + limit_ms
         hangs_at = time.monotonic() + PATIENCE_SECONDS
@@ -136,14 +142,14 @@ class World:
             if any(server.is_working_aside() for server in self.servers):
                 time.sleep(0.001)
             else:
-                self.clock.advance(STEP_MS)
+                self.clock.advance(step_ms)
 
-    def pass_ms(self, ms: int) -> None:
+    def pass_ms(self, ms: int, step_ms: int = STEP_MS) -> None:
         """Waits for each second by itself, so that a long pause on a busy machine is no hang."""
         end = self.clock.now + ms
         while self.clock.now + SECOND < end:
-            self.pass_ms(SECOND)
-        self.until(lambda: self.clock.now >= end, "end of a pause")
+            self.pass_ms(SECOND, step_ms)
+        self.until(lambda: self.clock.now >= end, "end of a pause", step_ms=step_ms)
 
     def call(self, method: str, **params: object) -> Any:
         """Returns the result. An error is a finding."""

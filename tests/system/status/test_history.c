@@ -178,6 +178,7 @@ START_TEST(test_exit_status)
     ck_assert_int_eq(member_int(json_array_get(grants, 1), "exit_status"), 143);
     ck_assert_int_eq(member_int(json_array_get(grants, 2), "exit_status"), 3);
     ck_assert_int_eq(member_int(json_array_get(grants, 3), "exit_status"), 3);
+    scene_follow_waits();
     AWAIT(rlockd_log_has(scene.rlockd, " exit_status=143"));
     char *said = rlock_says(0, "history", "a", NULL);
     ck_assert_msg(strstr(said, "  exit=3  ") != NULL && strstr(said, "released") == NULL, "%s",

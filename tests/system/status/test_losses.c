@@ -118,7 +118,7 @@ START_TEST(test_shutdown_is_no_loss)
 {
     struct client *client = scene_client();
     (void)losses_lock(client, "k", "");
-    shifted_clock_stop_monotonic(scene.clock); /* the shutdown waits for the holder */
+    scene_stop_clock(); /* the shutdown waits for the holder */
     rlockd_signal(scene.rlockd, SIGTERM);
     losses_expect_lost(client, "shutdown");
     client_call(client, "unlock", "{'key':'k'}");

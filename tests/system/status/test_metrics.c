@@ -174,7 +174,7 @@ START_TEST(test_slow_ones)
     }
     client_lock(client, "a");
     ck_assert_int_le(scene_list_sockets(sockets), n_sockets + 8);
-    AWAIT(rlockd_is_asleep(scene.rlockd));
+    idle_await();
     for (int i = 0; i < METRICS_SLOW_ONES; i++) {
         close(fds[i]);
     }
@@ -413,7 +413,7 @@ END_TEST
 static int metrics_begin_suspended_scrape(void)
 {
     metrics_add_job("backup");
-    AWAIT(rlockd_is_asleep(scene.rlockd));
+    idle_await();
     proxy_hold_requests(scene.proxy, true);
     int fd = metrics_connect();
     metrics_send(fd, "GET /metrics");
@@ -430,6 +430,7 @@ static void metrics_expect_no_jobs(const char *answer)
 
 static void metrics_await_jobs(void)
 {
+    scene_follow_waits();
     AWAIT(strstr(metrics_get(), "\nrlockd_job_running{key=\"backup\"} 0\n") != NULL);
 }
 

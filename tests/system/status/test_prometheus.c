@@ -123,6 +123,7 @@ START_TEST(test_redis_is_full)
     scene_pass_ms(10000);
     prometheus_expect("ALERTS{alertname=\"RlockdRedisRefuses\"}", "reason=\"memory\"");
     probe_do(scene.probe, "CONFIG SET maxmemory 0");
+    scene_wait_ms(10000);
     prometheus_expect("absent(ALERTS{alertname=\"RlockdRedisRefuses\"})", "=> 1 ");
 }
 END_TEST

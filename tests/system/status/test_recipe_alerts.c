@@ -80,12 +80,7 @@ static void pass_minutes(int n)
             record_metrics("stats");
             record_metrics("jobs");
         }
-        /* Redis answers between the two halves, so that no command reaches its timeout. */
-        scene_pass_ms(MINUTE_MS / 2);
-        if (scraper != NULL) {
-            client_call(scraper, "jobs", "{'prometheus':true}");
-        }
-        scene_pass_ms(MINUTE_MS / 2);
+        scene_pass_ms(MINUTE_MS);
     }
 }
 

@@ -144,14 +144,14 @@ START_TEST(test_an_idle_daemon_reports_the_cause)
 {
     const struct cause *cause = &causes[_i];
     begin_refusal(cause);
-    scene_pass_ms(ROLL_CALL_MS);
+    shifted_clock_jump_ms(scene.clock, ROLL_CALL_MS); /* an endless script keeps Redis busy */
     AWAIT(scene_stat("redis_refusing") == 1);
     ck_assert_int_eq(scene_stat("attempts"), 0);
     ck_assert(rlockd_log_has(scene.rlockd, cause->error));
     expect_gauge(cause->reason);
 
     /* The daemon's registration expires if Redis rejects the roll calls. */
-    scene_pass_ms(30000);
+    shifted_clock_jump_ms(scene.clock, 30000);
     AWAIT(scene_stat("redis_up") == (cause->late_status == 0));
     expect_text(rlock_says(cause->late_status, "ping", "--redis", NULL), cause->error);
     expect_last_error(cause->late_status == 0 ? AWAIT_MS_MAX : 1, cause->error);
@@ -328,8 +328,10 @@ Suite *test_refusing_suite(void)
         N_FAULTS = sizeof(faults_of_one_key) / sizeof(faults_of_one_key[0]),
     };
     Suite *suite = suite_create("system: refusing");
-    TCase *tcase = scene_case(suite, "one server", open_scene);
+    TCase *tcase = scene_case(suite, "idle daemon", open_scene);
     tcase_add_loop_test(tcase, test_an_idle_daemon_reports_the_cause, 0, N_CAUSES);
+
+    tcase = scene_case(suite, "requests", open_scene);
     tcase_add_loop_test(tcase, test_a_failed_request_reveals_the_cause, 0, N_CAUSES);
     tcase_add_test(tcase, test_requests_name_the_error_of_the_roll_call);
     tcase_add_test(tcase, test_the_log_is_limited);

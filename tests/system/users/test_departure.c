@@ -91,6 +91,7 @@ START_TEST(test_others_are_served_in_between)
     ck_assert_int_lt(n_ended, DEPARTURE_LOCKS / 2);
     client_call(other, "try_lock", "{'key':'job/%d'}", DEPARTURE_LOCKS - 1);
     AWAIT(departure_count_in_redis() == 1);
+    scene_follow_waits();
     AWAIT(rlockd_log_count(scene.rlockd, "held key=") == DEPARTURE_LOCKS);
     ck_assert_int_eq(rlockd_log_count(scene.rlockd, row->logged), DEPARTURE_LOCKS);
 }

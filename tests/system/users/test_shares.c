@@ -208,7 +208,7 @@ static void shares_flood(struct client *client, const char *line)
         while (send(client_fd(client), line, len, MSG_NOSIGNAL | MSG_DONTWAIT) > 0) {
         }
         ck_assert_int_eq(errno, EAGAIN);
-        AWAIT(rlockd_is_asleep(scene.rlockd));
+        idle_await();
     } while (poll(&(struct pollfd){.fd = client_fd(client), .events = POLLOUT}, 1, 0) == 1);
 }
 

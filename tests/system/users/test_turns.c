@@ -83,7 +83,7 @@ START_TEST(test_floods_keep_nobody_waiting)
         client_call(other, "lock", "{'key':'k%d'}", i);
         client_call(other, "unlock", "{'key':'k%d'}", i);
     }
-    scene_pass_ms(TURNS_TTL_MS / 2);
+    shifted_clock_jump_ms(scene.clock, TURNS_TTL_MS / 2); /* the floods keep the daemon busy */
     for (int i = 0; i < TURNS_HELD; i++) {
         char key[32];
         snprintf(key, sizeof(key), "held-%d", i);

@@ -4,7 +4,8 @@
 /*
  * The test runner. It runs all suites, or the suites and folders that are named. Each test case
  * (TCase) of a suite is a job with its own process. Several jobs run side by side, because they
- * often wait for servers. Those in longest_jobs.txt begin first, so that no long job is last.
+ * often wait for servers, and more do while a processor is idle. Those in longest_jobs.txt begin
+ * first, so that no long job is last.
  *
  *     runner --+-- job --- test --- daemon, Redis, ...
  *              `-- job --- test
@@ -25,6 +26,7 @@
 #include <check.h>
 #include <glob.h>
 #include <limits.h>
+#include <poll.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -39,7 +41,14 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { JOBS_PER_CORE = 4, NAMES_MAX = 64, EXIT_USAGE = 64 };
+enum {
+    JOBS_PER_CORE = 3,
+    JOBS_PER_CORE_MAX = 6, /* while most jobs wait in real time */
+    IDLE_SAMPLE_MS = 100,
+    REAP_PAUSE_MS = 10,
+    NAMES_MAX = 64,
+    EXIT_USAGE = 64,
+};
 
 /* The result of a job, in memory that its process shares with the runner. */
 struct tally {
@@ -346,30 +355,74 @@ static void jobs_create(const struct schedule *schedule)
     }
 }
 
-static void jobs_await_one(void)
+/* Returns whether a job has ended. `options` are those of waitpid(2). */
+static bool jobs_reap_one(int options)
 {
     int status;
-    pid_t pid = wait(&status);
-    for (size_t i = 0; i < n_jobs; i++) {
+    pid_t pid = waitpid(-1, &status, options);
+    for (size_t i = 0; pid > 0 && i < n_jobs; i++) {
         if (jobs[i].pid == pid) {
             job_end(&jobs[i], status);
         }
     }
+    return pid != 0;
 }
 
-static void jobs_run(int n_at_once)
+/* The time for which the runner's processors together have been idle, in clock ticks. */
+static long long read_idle_ticks(void)
+{
+    cpu_set_t cores;
+    FILE *file =
+        sched_getaffinity(0, sizeof(cores), &cores) == 0 ? fopen("/proc/stat", "re") : NULL;
+    if (file == NULL) {
+        return 0;
+    }
+    long long sum = 0;
+    for (char line[256]; fgets(line, sizeof(line), file) != NULL && has_prefix(line, "cpu");) {
+        char *next = line + strlen("cpu");
+        if (*next == ' ' || !CPU_ISSET(strtol(next, &next, 10), &cores)) {
+            continue;
+        }
+        long long ticks = 0;
+        for (int field = 0; field < 4; field++) { /* user, nice, system, idle */
+            ticks = strtoll(next, &next, 10);
+        }
+        sum += ticks;
+    }
+    (void)fclose(file);
+    return sum;
+}
+
+/* Waits until a job has ended, and returns true, or until a processor has been partly idle. */
+static bool jobs_await_room(void)
+{
+    for (;;) {
+        long long idle_ticks = read_idle_ticks();
+        for (int ms = 0; ms < IDLE_SAMPLE_MS; ms += REAP_PAUSE_MS) {
+            if (jobs_reap_one(WNOHANG)) {
+                return true;
+            }
+            (void)poll(NULL, 0, REAP_PAUSE_MS);
+        }
+        if ((read_idle_ticks() - idle_ticks) * 1000 / sysconf(_SC_CLK_TCK) >= IDLE_SAMPLE_MS / 4) {
+            return false;
+        }
+    }
+}
+
+/* Jobs beyond `n_usual` begin only while the running ones leave a processor idle. */
+static void jobs_run(int n_usual, int n_max)
 {
     int n_running = 0;
     for (size_t i = 0; i < n_jobs; i++) {
-        if (n_running == n_at_once) {
-            jobs_await_one();
+        while (n_running >= n_usual && (n_running < n_max ? jobs_await_room() : jobs_reap_one(0))) {
             n_running--;
         }
         job_begin(&jobs[i]);
         n_running++;
     }
     for (; n_running > 0; n_running--) {
-        jobs_await_one();
+        (void)jobs_reap_one(0);
     }
 }
 
@@ -382,7 +435,7 @@ static void jobs_repeat_timeouts(void)
             jobs[i].before_repetition = *tally;
             *tally = (struct tally){0};
             job_begin(&jobs[i]);
-            jobs_await_one();
+            (void)jobs_reap_one(0);
         }
     }
 }
@@ -422,7 +475,7 @@ static bool jobs_sum_up(void)
     return n_checks + sum.n_skipped > 0 && sum.n_passed == n_checks;
 }
 
-static int jobs_wanted(void)
+static int jobs_wanted(int n_per_core)
 {
     const char *given = getenv("JOBS");
     if (given != NULL && atoi(given) > 0) {
@@ -430,9 +483,9 @@ static int jobs_wanted(void)
     }
     cpu_set_t cores;
     if (sched_getaffinity(0, sizeof(cores), &cores) != 0) {
-        return JOBS_PER_CORE;
+        return n_per_core;
     }
-    return JOBS_PER_CORE * CPU_COUNT(&cores);
+    return n_per_core * CPU_COUNT(&cores);
 }
 
 /* A developer's variables would override the options of every daemon, and could send the tests to a
@@ -487,7 +540,7 @@ int main(int argc, char **argv)
         perror("runner");
         return EXIT_FAILURE;
     }
-    jobs_run(jobs_wanted());
+    jobs_run(jobs_wanted(JOBS_PER_CORE), jobs_wanted(JOBS_PER_CORE_MAX));
     jobs_repeat_timeouts();
     (void)rmdir(reports_dir);
     return jobs_sum_up() ? EXIT_SUCCESS : EXIT_FAILURE;

@@ -17,11 +17,8 @@ Suite *test_php_suite(void);
 static glob_t php_tests;
 
 static const struct parts_split php_splits[] = {
-    {"LaravelQueueTest.php", 2},
-    {"LaravelScheduleTest.php", 4},
-    {"RestartTest.php", 5},
-    {"SymfonyTest.php", 3},
-    {NULL, 0},
+    {"ClientTest.php", 2},  {"LaravelQueueTest.php", 3}, {"LaravelScheduleTest.php", 4},
+    {"RestartTest.php", 5}, {"SymfonyTest.php", 3},      {NULL, 0},
 };
 
 START_TEST(test_php)

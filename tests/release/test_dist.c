@@ -67,7 +67,8 @@ END_TEST
 START_TEST(test_password)
 {
     dist_need_system();
-    dist_check("exec python3 -B tests/release/dist/test_password.py");
+    (void)parts_begin(_i);
+    dist_check("exec python3 -B tests/run_part.py tests/release/dist/test_password.py");
 }
 END_TEST
 
@@ -103,7 +104,7 @@ Suite *test_dist_suite(void)
     dist_add_cases(suite, test_static_daemon, 1);
     dist_add_cases(suite, test_install_script, DIST_INSTALL_PARTS);
     dist_add_cases(suite, test_deps, 1);
-    dist_add_cases(suite, test_password, 1);
+    dist_add_cases(suite, test_password, 2);
     dist_add_cases(suite, test_make, 1);
     dist_add_cases(suite, test_rpm, 1);
     return suite;

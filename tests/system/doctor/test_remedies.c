@@ -627,6 +627,8 @@ Suite *test_remedies_suite(void)
     tcase_add_test(tcase, test_no_advice_for_unused_commands);
     tcase_add_test(tcase, test_one_line_for_two_findings);
     tcase_add_test(tcase, test_some_keys_and_no_prefix);
+
+    tcase = scene_case(suite, "policies and settings", open_redis);
     tcase_add_loop_test(tcase, test_policy_of_unseen_data_stays, 0,
                         sizeof(blind_users) / sizeof(blind_users[0]));
     tcase_add_loop_test(tcase, test_policy_of_a_cache_stays, 0, sizeof(caches) / sizeof(caches[0]));

@@ -234,11 +234,27 @@ Suite *test_sentinel_suite(void)
     tcase_add_test(tcase, test_failover);
     tcase_add_test(tcase, test_the_record_of_a_job_survives_a_failover);
     tcase_add_test(tcase, test_a_promoted_replica_is_missed);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("replicas and users");
+    tcase_add_checked_fixture(tcase, sentinels_start, close_all);
     tcase_add_test(tcase, test_a_lost_replica_without_role);
     tcase_add_test(tcase, test_user_of_the_sentinels);
     tcase_add_test(tcase, test_minority);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("killed master");
+    tcase_add_checked_fixture(tcase, sentinels_start, close_all);
     tcase_add_test(tcase, test_master_is_killed);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("confirmed failover");
+    tcase_add_checked_fixture(tcase, sentinels_start, close_all);
     tcase_add_test(tcase, test_replicas_after_failover);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("refusals");
+    tcase_add_checked_fixture(tcase, sentinels_start, close_all);
     tcase_add_test(tcase, test_unknown_name);
     tcase_add_loop_test(tcase, test_sentinels_refuse_the_daemon, 0,
                         sizeof(refusals) / sizeof(refusals[0]));

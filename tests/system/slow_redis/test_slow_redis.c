@@ -60,11 +60,13 @@ Suite *test_slow_redis_suite(void)
 {
     const int n_setups = sizeof(slow_redis_setups) / sizeof(slow_redis_setups[0]);
     Suite *suite = suite_create("slow_redis");
-    TCase *tcase = tcase_create("distant");
-    tcase_add_loop_test(tcase, test_distant, 0, n_setups);
-    suite_add_tcase(suite, tcase);
-    tcase = tcase_create("busy");
-    tcase_add_loop_test(tcase, test_busy, 0, n_setups);
+    for (int i = 0; i < n_setups; i++) {
+        TCase *tcase = tcase_create(slow_redis_setups[i]);
+        tcase_add_loop_test(tcase, test_distant, i, i + 1);
+        tcase_add_loop_test(tcase, test_busy, i, i + 1);
+        suite_add_tcase(suite, tcase);
+    }
+    TCase *tcase = tcase_create("trickling");
     tcase_add_test(tcase, test_trickling);
     suite_add_tcase(suite, tcase);
     return suite;

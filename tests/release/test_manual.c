@@ -24,7 +24,7 @@ static glob_t manual_tests;
 
 static const struct parts_split manual_splits[] = {
     {"test_frameworks.py", 2},    {"test_java_spring.py", 4}, {"test_jobs.py", 4},
-    {"test_managed_redis.py", 2}, {"test_metrics.py", 2},     {NULL, 0},
+    {"test_managed_redis.py", 4}, {"test_metrics.py", 2},     {NULL, 0},
 };
 
 START_TEST(test_manual)

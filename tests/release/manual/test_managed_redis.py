@@ -31,11 +31,21 @@ def run_outage(outage, settings):
 
 
 class TestOutage(unittest.TestCase):
-    def test_jobs_survive(self):
-        for outage in ["refused", "silent", "failover", "empty"]:
-            with self.subTest(outage):
-                result = run_outage(outage, example("managed-services"))
-                self.assertEqual(result.returncode, 0, result.stderr)
+    def check_jobs_survive(self, outage):
+        result = run_outage(outage, example("managed-services"))
+        self.assertEqual(result.returncode, 0, result.stderr)
+
+    def test_jobs_survive_refused_connections(self):
+        self.check_jobs_survive("refused")
+
+    def test_jobs_survive_silence(self):
+        self.check_jobs_survive("silent")
+
+    def test_jobs_survive_a_failover(self):
+        self.check_jobs_survive("failover")
+
+    def test_jobs_survive_a_data_loss(self):
+        self.check_jobs_survive("empty")
 
     def test_no_job_survives_with_the_default_ttl(self):
         self.assertIn("\n0 of 10 jobs have survived", run_outage("refused", "").stderr)

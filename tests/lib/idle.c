@@ -20,6 +20,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 enum {
@@ -165,6 +166,17 @@ static void idle_add_roots(void)
 
 /* --- passes ----------------------------------------------------------------------------------- */
 
+/* At fork, exec and exit, gcov waits for locks on its files, which other tests' processes hold. */
+static bool idle_is_writing_coverage(const char *call)
+{
+#ifdef COVERAGE
+    return strtol(call, NULL, 10) == SYS_fcntl;
+#else
+    (void)call;
+    return false;
+#endif
+}
+
 /*
  * Both files are needed. `stat` has the state S from shortly before a thread sleeps, and also while
  * it reaps a child or waits for a processor to do so. `syscall` shows a thread as blocked while
@@ -181,7 +193,8 @@ static enum idle_finding idle_examine(struct idle_thread *thread)
         (void)snprintf(idle.last_busy, sizeof(idle.last_busy), "%.63s", stat);
         return IDLE_BUSY;
     }
-    if (strcmp(idle_read(thread, IDLE_SYSCALL), "running\n") == 0) {
+    const char *call = idle_read(thread, IDLE_SYSCALL);
+    if (strcmp(call, "running\n") == 0 || idle_is_writing_coverage(call)) {
         return IDLE_BUSY;
     }
     const char *schedstat = idle_read(thread, IDLE_SCHEDSTAT);

@@ -50,7 +50,7 @@ struct idle_thread {
 
 static struct {
     pid_t own_tid;
-    char last_busy[IDLE_LINE_CAP]; /* the beginning of that thread's `stat`, for a failure */
+    char last_busy[IDLE_LINE_CAP]; /* the last busy thread's `stat`, for a failure */
     struct idle_thread threads[IDLE_THREADS_MAX];
     int n_threads;
     struct clock_page *clocks[IDLE_CLOCKS_MAX];

@@ -50,6 +50,17 @@ START_TEST(test_time_passes_after_the_work)
 }
 END_TEST
 
+START_TEST(test_work_sees_the_time_before_the_step)
+{
+    char before[32];
+    struct clock_page *clock = shifted_clock_begin_at(HOUR_MS);
+    (void)snprintf(before, sizeof(before), "%lld", (long long)shifted_clock_wall_ms(clock) / 1000);
+    struct command *worker = start_shell(WORK " >/dev/null; date +%s");
+    shifted_clock_pass_ms(clock, HOUR_MS);
+    expect_end(worker, before);
+}
+END_TEST
+
 START_TEST(test_signal_comes_after_the_work)
 {
     struct command *worker = start_shell(WORK "; exec cat");
@@ -194,6 +205,7 @@ Suite *test_clock_suite(void)
     Suite *suite = suite_create("clock");
     TCase *tcase = tcase_create("programs");
     tcase_add_loop_test(tcase, test_time_passes_after_the_work, 0, COUNT(workers));
+    tcase_add_test(tcase, test_work_sees_the_time_before_the_step);
     tcase_add_test(tcase, test_signal_comes_after_the_work);
     tcase_add_test(tcase, test_orphan_with_the_clock_is_awaited);
     tcase_add_test(tcase, test_busy_process_is_not_idle);

@@ -502,6 +502,15 @@ static void forget_daemon_options(void)
     *kept = NULL;
 }
 
+/* Tests inherit the runner's command line, and the daemon shows it in its replies. Their lengths
+ * must not depend on how many suites are named. */
+static void forget_arguments(int argc, char **argv)
+{
+    for (int i = 1; i < argc; i++) {
+        memset(argv[i], 0, strlen(argv[i]));
+    }
+}
+
 static int complain_of(const char *name)
 {
     fprintf(stderr, "runner: there is no suite \"%s\"; there are:", name);
@@ -529,6 +538,7 @@ int main(int argc, char **argv)
     }
     schedule_begin_with(schedule, "tests/longest_jobs.txt");
     jobs_create(schedule);
+    forget_arguments(argc, argv);
 
     /* As in the daemon: writing to a closed socket is an error, and does not end the process. */
     signal(SIGPIPE, SIG_IGN);

@@ -9,12 +9,28 @@
 #include "tests/lib/skip.h"
 
 #include <check.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+/* The runner finds its processor idle, however busy the machine is. */
+FILE *__real_fopen(const char *path, const char *mode);
+FILE *__wrap_fopen(const char *path, const char *mode)
+{
+    static char text[64];
+    static int n_idle_ticks;
+    if (strcmp(path, "/proc/stat") != 0) {
+        return __real_fopen(path, mode);
+    }
+    n_idle_ticks += 100;
+    int len = snprintf(text, sizeof(text), "cpu%d 0 0 0 %d\n", sched_getcpu(), n_idle_ticks);
+    return fmemopen(text, (size_t)len, mode);
+}
 
 static bool is_first_run(const char *test)
 {
@@ -109,6 +125,20 @@ START_TEST(reads_fifo)
 }
 END_TEST
 
+/* This test does not end until four jobs have begun it. */
+START_TEST(meets_three_others)
+{
+    ck_assert_int_eq(system("mkdir met.$$; until set met.* && [ $# = 4 ]; do sleep 0.01; done"), 0);
+}
+END_TEST
+
+/* The daemon shows a client's command line in its replies. */
+START_TEST(reads_command_line)
+{
+    ck_assert_int_eq(system("[ $(tr -d '\\0' </proc/$PPID/cmdline) = ./runner ]"), 0);
+}
+END_TEST
+
 static Suite *suite_of(const TTest *first, const TTest *second)
 {
     Suite *suite = suite_create(first->name);
@@ -135,6 +165,11 @@ OUTCOME(slow_and_crashing, hangs_once, crashes_once)
 OUTCOME(unprivileged, passes, lacks_root)
 OUTCOME(bare, lacks_packages, lacks_packages)
 OUTCOME(careless, passes, ignores_a_program)
+OUTCOME(curious, passes, reads_command_line)
+OUTCOME(north, passes, meets_three_others)
+OUTCOME(east, passes, meets_three_others)
+OUTCOME(south, passes, meets_three_others)
+OUTCOME(west, passes, meets_three_others)
 
 static void add_case(Suite *suite, const TTest *test)
 {

@@ -22,7 +22,7 @@ static const char runner_script[] =
     "sed -n 's|^[A-Z_]*OUTCOME(\\([a-z_]*\\),.*|SUITE(of_\\1/inner, \\1)|p' $outcomes"
     "    >\"$1/gen/suites.h\";"
     "gcc -D_GNU_SOURCE -I. -I\"$1\" -o \"$1/runner\" tests/runner.c tests/schedule.c $outcomes"
-    "    tests/marks.c -Wl,--wrap=tcase_create,--wrap=_mark_point"
+    "    tests/marks.c -Wl,--wrap=tcase_create,--wrap=_mark_point,--wrap=fopen"
     "    $(pkg-config --cflags --libs check);"
     "cd \"$1\"; eval \"$2\"";
 
@@ -47,6 +47,11 @@ static const struct {
     /* Each test runs once, also if its suite is named twice or two test cases have one name. */
     {"./runner steady of_steady namesakes", 0, "100%: Checks: 4, Failures: 0, Errors: 0\n"},
     {"mkfifo fifo; ./runner meeting", 0, "Repeated: 0\n100%: Checks: 2, Failures: 0, Errors: 0\n"},
+    /* A fourth job begins on a single core, because that core is idle. */
+    {"taskset -c $(awk '/^Cpus_allowed_list/ { print $2 + 0 }' /proc/self/status)"
+     "    ./runner north east south west",
+     0, "Repeated: 0\n100%: Checks: 8, Failures: 0, Errors: 0\n"},
+    {"./runner steady curious", 0, "100%: Checks: 4, Failures: 0, Errors: 0\n"},
     {"./runner half_failing", 1, "50%: Checks: 2, Failures: 1, Errors: 0\n"},
     {"CK_RUN_CASE=passes ./runner half_failing", 0, "100%: Checks: 1, Failures: 0, Errors: 0\n"},
     {"mkdir tests; printf '%s\\n' '# A comment.' '' 'half_failing fails_once' 'gone passes'"

@@ -78,6 +78,12 @@ def state(key="k"):
     return rlock.call("inspect", key=key)["state"]
 
 
+def force_unlock_after_restart(key):
+    """The client might not have noticed the restart yet, and does not repeat `force_unlock`."""
+    rlock.call("ping")
+    rlock.call("force_unlock", key=key, now=True)
+
+
 def job_record(key):
     """It is empty while Redis lacks the record, or is unavailable."""
     with suppress(rlock.UnavailableError):

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 from stage import LONG, Case, FakeDaemon, ask, redis, restart, rlock, run_program, wait_until
-from stage import skip_for_lack_of
+from stage import force_unlock_after_restart, skip_for_lack_of
 from tap import TappedCase
 
 HOUR = 3600
@@ -98,7 +98,7 @@ class DaemonIsAway(Case):
         self.assert_waits(self.client.close, lambda: self.session.end)
 
     def test_exit_waits(self):
-        with mock.patch("rlock._client._sessions", [self.session]):
+        with mock.patch("rlock._client._sessions", {self.session}):
             self.assert_waits(rlock._client._at_exit, lambda: self.session.end)
 
     def test_close_is_delivered_later(self):
@@ -152,7 +152,7 @@ class DaemonIsAway(Case):
             finally:
                 self.client.close()
         ask("start")
-        rlock.call("force_unlock", key="k", now=True)
+        force_unlock_after_restart("k")
 
     def test_endings_share_one_wait(self):
         self.kill()

@@ -8,6 +8,7 @@ import sys
 import unittest
 
 from stage import LONG, Case, ask, redis, rlock, run_program, start_program, state, wait_until
+from stage import force_unlock_after_restart
 
 DAEMON_THREADS = """
 import asyncio, threading, time
@@ -92,7 +93,7 @@ import rlock, rlock.compat
 
 def free(key):
     with contextlib.suppress(rlock.NotHeldError):
-        rlock.call("force_unlock", key=key, now=True)
+        force_unlock_after_restart(key)
 
 
 class SlowExit(Case):

@@ -18,6 +18,13 @@ from world import World
 CLOCK_PAGE_SIGNAL = signal.SIGURG  # see tests/lib/fake/clock_page.h
 
 
+def is_running(folder: Path) -> bool:
+    """A thread can have the state S while it still works; see idle_examine() in idle.c."""
+    with contextlib.suppress(PermissionError):
+        return (folder / "syscall").read_text() == "running\n"
+    return False
+
+
 def read_threads(pid: int) -> dict[int, list[str]]:
     """Returns the threads of the process and of its descendants, by their ids. Each has its name,
     its state, and how often it has left a processor."""
@@ -25,7 +32,8 @@ def read_threads(pid: int) -> dict[int, list[str]]:
     with contextlib.suppress(OSError):  # the process has ended
         for folder in Path(f"/proc/{pid}/task").iterdir():
             status = (folder / "status").read_text()
-            threads[int(folder.name)] = re.findall(r"(?:Name|State|switches):\t(\S+)", status)
+            name, state, *switches = re.findall(r"(?:Name|State|switches):\t(\S+)", status)
+            threads[int(folder.name)] = [name, "R" if is_running(folder) else state, *switches]
             for child in (folder / "children").read_text().split():
                 threads |= read_threads(int(child))
     return threads

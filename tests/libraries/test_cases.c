@@ -26,6 +26,7 @@ Suite *test_cases_suite(void);
     "$(pkg-config --cflags --libs rlock jansson)"
 #define BUILD_GO "cd tests/libraries/go; GOCACHE=$BUILD/go go build -o $PROGRAM case_client.go"
 #define PYTHON "python3 -B tests/libraries/python/case_client.py"
+#define BARE_PYTHON "python3 -B tests/libraries/programs/bare_case_client.py"
 #define NODE "node tests/libraries/node/case_client.mjs"
 #define PHP "php -n tests/libraries/php/case_client.php"
 #define JAVA "tests/libraries/java/run.sh rlock.CaseClient"
@@ -34,21 +35,23 @@ Suite *test_cases_suite(void);
 enum { DAY_MS = 86400000, WEEK_MS = 7 * DAY_MS };
 
 struct case_client {
-    const char *names; /* for the lines `for` of the file; for the locks, the test case */
+    const char *names; /* for the lines `for` of the file */
     const char *needs; /* a program that must be installed */
     const char *start; /* the shell's command that runs the client */
     const char *build; /* a script that writes $PROGRAM first; NULL: none */
 };
 
-static const struct case_client lock_clients[] = {
-    {"locks c", "cc", "$PROGRAM", BUILD_C},
-    {"locks python", "python3", PYTHON, NULL},
-    {"locks", "python3", "${RLOCK_CASES:-python3 -B tests/libraries/programs/bare_case_client.py}",
-     NULL},
-    {"locks node", "node", NODE, NULL},
-    {"locks go", "go", "$PROGRAM", BUILD_GO},
-    {"locks php", "php", PHP, NULL},
-    {"locks java", "javac", JAVA, NULL},
+static const struct {
+    const char *title; /* of the test case */
+    struct case_client client;
+} lock_clients[] = {
+    {"locks c", {"locks", "cc", "$PROGRAM", BUILD_C}},
+    {"locks python", {"locks", "python3", PYTHON, NULL}},
+    {"locks", {"locks", "python3", "${RLOCK_CASES:-" BARE_PYTHON "}", NULL}},
+    {"locks node", {"locks", "node", NODE, NULL}},
+    {"locks go", {"locks", "go", "$PROGRAM", BUILD_GO}},
+    {"locks php", {"locks", "php", PHP, NULL}},
+    {"locks java", {"locks", "javac", JAVA, NULL}},
 };
 
 static const struct case_client job_clients[] = {
@@ -96,11 +99,12 @@ static void build_program(const struct case_client *client)
 START_TEST(test_locks)
 {
     char tapped[SCRATCH_PATH_CAP], script[256];
-    build_program(&lock_clients[_i]);
+    const struct case_client *client = &lock_clients[_i].client;
+    build_program(client);
     wiretap_start_at(scene.rlockd->socket_path, tapped);
     setenv("RLOCK_SOCKET", tapped, 1);
-    (void)snprintf(script, sizeof(script), "exec %s", lock_clients[_i].start);
-    cases_run("locks", script);
+    (void)snprintf(script, sizeof(script), "exec %s", client->start);
+    cases_run(client->names, script);
 }
 END_TEST
 
@@ -140,7 +144,7 @@ Suite *test_cases_suite(void)
     Suite *suite = suite_create("cases");
     TCase *tcase;
     for (int i = 0; i < COUNT(lock_clients); i++) {
-        tcase = scene_case(suite, lock_clients[i].names, scene_open_default);
+        tcase = scene_case(suite, lock_clients[i].title, scene_open_default);
         tcase_add_loop_test(tcase, test_locks, i, i + 1);
     }
 

@@ -108,11 +108,14 @@ static void servers_run_sentinel(int sentinel)
 {
     char path[SCRATCH_PATH_CAP];
     snprintf(path, sizeof(path), "%s/%d.conf", scratch_dir(), sentinel);
+    /* A Sentinel can need more than a second to see a promotion, and then aborts the failover. It
+     * does not repeat an ordered one, so the Sentinel that gets the orders waits longer. */
+    int timeout_ms = sentinel == SERVERS ? 3000 : 1000;
     FILE *conf = fopen(path, "we");
     fprintf(conf,
             "port %d\nbind 127.0.0.1\ndir %s\nsentinel monitor main 127.0.0.1 %d 2\n"
-            "sentinel down-after-milliseconds main 500\nsentinel failover-timeout main 1000\n",
-            servers.ports[sentinel], scratch_dir(), servers.ports[0]);
+            "sentinel down-after-milliseconds main 500\nsentinel failover-timeout main %d\n",
+            servers.ports[sentinel], scratch_dir(), servers.ports[0], timeout_ms);
     fclose(conf);
     servers.pids[sentinel] = rig_fork("sentinel", sentinel);
     if (servers.pids[sentinel] == 0) {

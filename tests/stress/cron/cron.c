@@ -78,6 +78,14 @@ static void pass_up_to_ms(int ms)
     (void)usleep((useconds_t)draw(ms * 1000));
 }
 
+/* Pauses between two questions to the Sentinels, and fails the test if they take too long. */
+static void pause_for_sentinels(int64_t begin_ms, const char *what)
+{
+    ck_assert_msg(await_now_ms() < begin_ms + AWAIT_MS_MAX, "night %d: still waiting for %s",
+                  cron.n_done, what);
+    (void)poll(NULL, 0, SENTINEL_POLL_MS);
+}
+
 /* --- the lines -------------------------------------------------------------------------------- */
 
 static void read_recipe(void)
@@ -277,8 +285,9 @@ static void kill_daemon(void)
 static void await_other_master(int old)
 {
     start_lines_up_to(N_HOSTS);
+    int64_t begin_ms = await_now_ms();
     for (int master = old; master < 0 || master == old; master = servers_master()) {
-        (void)poll(NULL, 0, SENTINEL_POLL_MS);
+        pause_for_sentinels(begin_ms, "another master");
     }
 }
 
@@ -304,8 +313,8 @@ static void stop_master(void)
 static void order_failover(void)
 {
     int master = servers_master();
-    while (!servers_order_failover()) {
-        (void)poll(NULL, 0, SENTINEL_POLL_MS);
+    for (int64_t begin_ms = await_now_ms(); !servers_order_failover();) {
+        pause_for_sentinels(begin_ms, "a Sentinel to begin a failover");
     }
     pass_up_to_ms(500);
     while (night.n_started < N_HOSTS) {
@@ -387,8 +396,8 @@ static const struct fault sentinel_faults[] = {
 
 static void await_calm(void)
 {
-    while (cron.redis == NULL && !servers_are_ready()) {
-        (void)poll(NULL, 0, SENTINEL_POLL_MS);
+    for (int64_t begin_ms = await_now_ms(); cron.redis == NULL && !servers_are_ready();) {
+        pause_for_sentinels(begin_ms, "a master with two replicas");
     }
     for (int i = 0; i < N_HOSTS; i++) {
         struct client *client = client_open(cron.hosts[i]->socket_path);

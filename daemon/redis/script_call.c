@@ -137,7 +137,7 @@ enum restored { RESTORED_LEASE = 0, RESTORED_ENDING_REST = 1, RESTORED_REST = 2 
 
 static enum restored script_call_restored(const struct op *op)
 {
-    if (op->kind != FX_RELEASE) {
+    if (op->command.n_permits > 0) { /* a rest has no holder */
         return RESTORED_LEASE;
     }
     return op->command.is_rest_certain ? RESTORED_REST : RESTORED_ENDING_REST;

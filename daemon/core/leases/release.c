@@ -14,6 +14,9 @@
  *
  * A key that rests (at_least_ms) stays taken after its release. The lease is kept until that is
  * over, so that the rest can be restored after a data loss (recovery.h).
+ *
+ * A holder can miss the notice that its lock has ended, and then relies on the validity that it
+ * knows. The lease is kept until then, and is restored after a data loss, too.
  */
 
 #include "daemon/core/leases/release.h"
@@ -62,23 +65,24 @@ static int64_t release_key_gone_at(const struct broker *broker, const struct lea
     return times.gone_at_ms;
 }
 
-void release_begin(struct broker *broker, struct lease *lease)
+void release_later(struct broker *broker, struct lease *lease, int64_t believed_until_ms)
 {
     struct key *key = lease->key;
     struct lease **place = lease->state == LEASE_HELD ? &key->lease : &key->acquiring;
     assert(*place == lease && (lease->state == LEASE_ACQUIRING || key->grants == NULL));
     *place = NULL;
-    if (!lease_rests(lease, broker->now_ms)) { /* a rest must still be restored */
-        recovery_unmark(lease);
-    }
     broker->stats->leases_held -= lease->state == LEASE_HELD;
     linger_end(broker, lease);
     lease->state = LEASE_RELEASING;
     lease_end_command(lease);
     lease->retry_at_ms = broker->now_ms;
     lease->release = alloc_bytes(sizeof(*lease->release));
-    *lease->release =
-        (struct lease_release){.stage = RELEASE_PENDING, .over_at_ms = DEADLINE_NEVER};
+    *lease->release = (struct lease_release){.stage = RELEASE_PENDING,
+                                             .believed_until_ms = believed_until_ms,
+                                             .over_at_ms = DEADLINE_NEVER};
+    if (!lease_keeps_key(lease, broker->now_ms)) {
+        recovery_unmark(lease);
+    }
     if (!lease_may_be_known(lease)) {
         lease->release->over_at_ms = release_key_gone_at(broker, lease);
     }
@@ -100,16 +104,20 @@ static void release_done(struct broker *broker, struct lease *lease)
     key_touch(broker, lease->key);
 }
 
-void release_later(struct broker *broker, struct lease *lease, int64_t believed_until_ms)
+void release_begin(struct broker *broker, struct lease *lease)
 {
-    release_begin(broker, lease);
-    lease->release->believed_until_ms = believed_until_ms;
+    release_later(broker, lease, RELEASE_AT_ONCE);
 }
 
 void release_leftover(struct broker *broker, struct lease *lease, int64_t believed_until_ms)
 {
     release_later(broker, lease, believed_until_ms);
-    if (!lease_may_be_known(lease)) {
+    if (lease_may_be_known(lease)) {
+        return;
+    }
+    if (lease_is_believed(lease, broker->now_ms) && !lease_rests(lease, believed_until_ms)) {
+        lease->release->over_at_ms = believed_until_ms;
+    } else {
         release_done(broker, lease);
     }
 }
@@ -138,7 +146,8 @@ void release_send(struct broker *broker, struct lease *lease)
     assert(lease->id != 0);
     /* A rest is restored at once, since the report waits for it. It replaces the lease, so it must
      * last as long as a holder might rely on the lease. */
-    if (lease->must_restore && broker->now_ms < lease->release->believed_until_ms) {
+    if (lease->must_restore && lease_has_rest(lease) &&
+        broker->now_ms < lease->release->believed_until_ms) {
         int64_t for_ms =
             timing_ttl_until(&broker->settings, broker->now_ms, lease->release->believed_until_ms);
         lease_let_rest(lease, broker->now_ms + for_ms);
@@ -179,7 +188,7 @@ static bool release_is_due(struct broker *broker, const struct lease *lease)
     if (!broker_is_due(broker, lease->retry_at_ms)) {
         return false;
     }
-    /* The recovery waits for this release, which leaves the key locked. */
+    /* The recovery waits for this command, which leaves the key locked. */
     if (lease->must_restore) {
         return true;
     }
@@ -196,6 +205,10 @@ bool release_settle(struct broker *broker, struct lease *lease)
         release_settle_rest(broker, lease);
         return false;
     }
+    /* The validity has ended before the lease could be restored. */
+    if (!has_rest_to_restore && !lease_is_believed(lease, broker->now_ms)) {
+        recovery_unmark(lease);
+    }
     /* The release found nothing, because the lock had been lost before. */
     if (lease->presence == PRESENCE_LOST) {
         pending_reply_refuse_unlocks(broker, lease, REFUSED_NOT_HELD, lease->loss, NULL);
@@ -208,7 +221,7 @@ bool release_settle(struct broker *broker, struct lease *lease)
         release_forget(broker, lease);
         return false;
     }
-    /* The key has expired in Redis. */
+    /* The key has expired in Redis, or is left to expire. */
     if (broker_is_due(broker, lease->release->over_at_ms)) {
         pending_reply_refuse_unlocks(broker, lease, REFUSED_UNAVAILABLE, 0,
                                      "no answer from Redis in time");
@@ -279,6 +292,13 @@ void release_answered(struct broker *broker, struct lease *lease, const struct e
     } else if (lease->must_restore && is_decided) { /* Redis may have forgotten the lease since */
         lease_end_command(lease);
         key_touch(broker, lease->key);
+        return;
+    }
+    /* The lease itself was restored, so its release is still to come. */
+    if (outcome->is_restore && outcome->answer == ANSWER_OURS && !lease_has_rest(lease)) {
+        if (lease_awaits(lease, outcome)) {
+            lease_end_command(lease);
+        }
         return;
     }
     arrival_on_release_answered(broker, lease, outcome);

@@ -19,7 +19,7 @@ void release_begin(struct broker *broker, struct lease *lease);
 void release_later(struct broker *broker, struct lease *lease, int64_t believed_until_ms);
 /* Like release_later(), for a lease that has ended or was never acquired. No release is sent if
  * Redis has nothing unconfirmed of the lease; the lease is then freed at once, unless its key
- * rests. */
+ * rests or a former holder might rely on it. */
 void release_leftover(struct broker *broker, struct lease *lease, int64_t believed_until_ms);
 /* Ends a RELEASING lease without pending replies at once. Later answers about it are ignored. */
 void release_forget(struct broker *broker, struct lease *lease);

@@ -514,6 +514,7 @@ void renew_lose(struct broker *broker, struct key *key, enum ending ending)
      * earlier. */
     if (ending == ENDING_TAKEN && !lease_is_exclusive(lease) && key_n_reported(key) > 0) {
         believed_until_ms = lease->times.valid_until_ms;
+        lease->use = USE_REVOKED;
     }
     grant_end_all(broker, key, ending);
     pending_reply_refuse_unlocks(broker, lease, REFUSED_NOT_HELD, ending, NULL);

@@ -20,7 +20,7 @@ bool restore_is_needed(const struct broker *broker, const struct route *route)
             return true;
         }
         KEY_FOREACH_RELEASING (key, lease) {
-            if (lease_rests(lease, broker->now_ms)) {
+            if (lease_keeps_key(lease, broker->now_ms)) {
                 return true;
             }
         }
@@ -83,7 +83,7 @@ void restore_mark_leases(struct broker *broker, struct route *route, bool must_r
             restore_mark_lease(broker, key->lease, must_restore);
         }
         KEY_FOREACH_RELEASING (key, lease) {
-            if (lease->must_restore || lease_rests(lease, broker->now_ms)) {
+            if (lease->must_restore || lease_keeps_key(lease, broker->now_ms)) {
                 restore_mark_lease(broker, lease, must_restore);
             }
         }

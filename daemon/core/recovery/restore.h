@@ -12,7 +12,7 @@
 /* Whether the daemon has a lease or a rest that it would have to restore after a data loss: at the
  * route's master, or at any master if `route` is NULL. */
 bool restore_is_needed(const struct broker *broker, const struct route *route);
-/* Marks the held leases and the rests of the route as ones to restore, or removes the marks. */
+/* Marks the leases and the rests of the route as ones to restore, or removes the marks. */
 void restore_mark_leases(struct broker *broker, struct route *route, bool must_restore);
 /* The pause after a command of the lease that did not succeed. That is `usual_ms`, unless the lease
  * has yet to be restored. */

@@ -292,6 +292,16 @@ bool lease_rests(const struct lease *lease, int64_t now_ms)
     return lease->rests_until_ms > now_ms;
 }
 
+bool lease_is_believed(const struct lease *lease, int64_t now_ms)
+{
+    return lease->use != USE_REVOKED && now_ms < lease->release->believed_until_ms;
+}
+
+bool lease_keeps_key(const struct lease *lease, int64_t now_ms)
+{
+    return lease_rests(lease, now_ms) || lease_is_believed(lease, now_ms);
+}
+
 int64_t lease_offer_ms(const struct lease *lease)
 {
     return timing_min(lease->ttl_ms, LEASE_OFFER_MS_MAX);

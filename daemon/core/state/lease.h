@@ -149,7 +149,7 @@ struct lease_release {
     enum release_stage stage;
     /* A holder might rely on the lease until this time, so the release is not sent earlier. */
     int64_t believed_until_ms;
-    /* When nothing of the lease can be left in Redis; DEADLINE_NEVER: unknown. */
+    /* When the lease needs no release any more; DEADLINE_NEVER: unknown. */
     int64_t over_at_ms;
     int64_t pause_ms;   /* the pause after the last failed release; 0: no release has failed */
     int64_t gap_ms;     /* how long the key is left free before it is offered; 0: no gap */
@@ -365,6 +365,10 @@ int64_t lease_cooldown_from(const struct lease *lease, int64_t now_ms);
 bool lease_is_for_one(const struct lease *lease);
 /* Whether the key would stay locked after a release at this time. */
 bool lease_rests(const struct lease *lease, int64_t now_ms);
+/* Whether a former holder might rely on a RELEASING lease that force_unlock has not revoked. */
+bool lease_is_believed(const struct lease *lease, int64_t now_ms);
+/* Whether a recovery must restore a RELEASING lease: it is believed, or its key rests. */
+bool lease_keeps_key(const struct lease *lease, int64_t now_ms);
 
 /* --- fencing tokens --------------------------------------------------------------------------- */
 

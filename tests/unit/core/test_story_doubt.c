@@ -48,7 +48,7 @@ START_TEST(who_waits_behind_a_lost_lease_uses_up_the_attempts)
     story_until(story, 30000);
     story_expect(story, "[ 600] 1 at_risk a fence 100 lost at 981\n"
                         "[ 981] 1 lost a fence 100 (expired)\n"
-                        "[ 981] forget value 1\n"
+                        "[ 988] forget value 1\n"
                         "[1331] 2:2 refused a unavailable (gone)\n");
     story_expect_nothing_left(story);
 }
@@ -311,7 +311,7 @@ START_TEST(a_refresh_of_what_may_be_shortened_is_worth_what_it_says)
                         "[   2] renew a #3\n"
                         "[   2] 1:3 refreshed a ttl 60000 until 99\n"
                         "[  97] 1 lost a fence 100 (ttl)\n"
-                        "[  97] forget value 1\n");
+                        "[  99] forget value 1\n");
 }
 END_TEST
 
@@ -402,8 +402,8 @@ START_TEST(what_ends_by_itself_after_the_stop_is_remembered)
     story_until(story, 1100);
     story_unlock(story, 2, 3, "a", 0);
     story_expect(story, "[   0] 2 lost a fence 101 (shutdown)\n"
-                        "[ 981] forget value 1\n"
-                        "[ 981] leave the list\n"
+                        "[ 988] forget value 1\n"
+                        "[ 988] leave the list\n"
                         "[1100] 2:3 refused a not_held (ttl)\n");
 }
 END_TEST

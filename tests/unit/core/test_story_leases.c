@@ -99,7 +99,7 @@ START_TEST(the_holder_is_told_of_the_loss_in_time)
                         "[   0] 1:1 granted a fence 100 until 988\n"
                         "[ 600] 1 at_risk a fence 100 lost at 981\n"
                         "[ 981] 1 lost a fence 100 (expired)\n"
-                        "[ 981] forget value 1\n"
+                        "[ 988] forget value 1\n"
                         "[1100] 1:3 refused a not_held (expired)\n");
 }
 END_TEST
@@ -220,8 +220,8 @@ START_TEST(who_never_heard_keeps_it_from_others_until_the_lease_is_over)
     story_expect(story, "[   0] lock a #1 ttl 1000 value 1\n"
                         "[   0] 1:1 granted a fence 100 until 988\n"
                         "[ 200] 1 lost a fence 100 (max_hold)\n"
-                        "[ 981] forget value 1\n"
                         "[ 981] lock a #2 ttl 1000 value 2\n"
+                        "[ 988] forget value 1\n"
                         "[1001] lock a #3 ttl 1000 value 2\n"
                         "[1100] 2:2 granted a fence 164 until 1989\n"
                         "[1100] 1:3 refused a not_held (max_hold)\n");
@@ -266,7 +266,7 @@ START_TEST(without_auto_refresh_it_ends_after_its_ttl)
                         "[ 900] renew a #2\n"
                         "[ 901] 1:2 refreshed a ttl 1000 until 1888\n"
                         "[1881] 1 lost a fence 100 (ttl)\n"
-                        "[1881] forget value 1\n"
+                        "[1888] forget value 1\n"
                         "[1900] 1:3 refused a not_held (ttl)\n");
     story_expect_nothing_left(story);
 }
@@ -288,7 +288,7 @@ START_TEST(without_auto_refresh_a_hand_over_is_renewed_first)
                         "[ 201] 1:3 unlocked a after 200\n"
                         "[ 201] 2:2 granted a fence 101 until 1188\n"
                         "[1181] 2 lost a fence 101 (ttl)\n"
-                        "[1181] forget value 1\n");
+                        "[1188] forget value 1\n");
 }
 END_TEST
 
@@ -624,8 +624,8 @@ START_TEST(without_auto_refresh_a_longer_lease_ends_no_later)
                         "[   0] renew a #2 shorten to 500\n"
                         "[   0] 2:2 granted a fence 101 until 493\n"
                         "[ 489] 2 lost a fence 101 (ttl)\n"
-                        "[ 489] forget value 1\n"
-                        "[ 489] lock a #3 ttl 1000 value 2\n");
+                        "[ 489] lock a #3 ttl 1000 value 2\n"
+                        "[ 493] forget value 1\n");
 }
 END_TEST
 
@@ -679,8 +679,8 @@ START_TEST(an_unlock_after_the_stop_may_come_too_late)
     story_expect(story, "[   0] lock a #1 ttl 1000 value 1\n"
                         "[   0] 1:1 granted a fence 100 until 988\n"
                         "[   0] 1 lost a fence 100 (shutdown)\n"
-                        "[ 981] forget value 1\n"
-                        "[ 981] leave the list\n"
+                        "[ 988] forget value 1\n"
+                        "[ 988] leave the list\n"
                         "[1200] 1:2 refused a not_held (expired)\n");
     story_expect_nothing_left(story);
 }
@@ -849,7 +849,7 @@ START_TEST(who_asks_for_more_time_does_not_lose_what_is_left)
                         "[ 202] 1:2 refreshed a ttl 60000 until 59598\n");
     story_until(story, 59600);
     story_expect(story, "[59448] 1 lost a fence 100 (ttl)\n"
-                        "[59448] forget value 1\n");
+                        "[59598] forget value 1\n");
 }
 END_TEST
 

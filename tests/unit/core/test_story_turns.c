@@ -475,8 +475,8 @@ START_TEST(who_may_try_once_tries_when_the_expired_lease_is_gone)
     story_until(story, 1003);
     story_answer(story, 4, ANSWER_OURS);
     story_expect(story, "[ 981] 1 lost a fence 100 (expired)\n"
-                        "[ 981] forget value 1\n"
                         "[ 981] lock a #3 ttl 1000 value 2\n"
+                        "[ 988] forget value 1\n"
                         "[1003] lock a #4 ttl 1000 value 2\n"
                         "[1003] 2:2 granted a fence 164 until 1991\n");
 }
@@ -496,6 +496,7 @@ START_TEST(who_may_try_once_outlasts_a_break_of_the_link)
     story_answer_taken(story, 2, 25);
     story_until(story, 1020);
     story_expect(story, "[ 985] lock a #2 ttl 1000 value 2\n"
+                        "[ 988] forget value 1\n"
                         "[1013] lock a #3 ttl 1000 value 2\n");
 }
 END_TEST
@@ -582,8 +583,8 @@ START_TEST(who_waits_behind_an_expired_lease_queues_and_asks_when_it_is_gone)
     story_answer_taken(story, 8, 20);
     story_until(story, 1100);
     story_expect(story, "[ 981] 1 lost a fence 100 (expired)\n"
-                        "[ 981] forget value 1\n"
                         "[ 981] lock a #8 ttl 1000 value 2\n"
+                        "[ 988] forget value 1\n"
                         "[1003] lock a #9 ttl 1000 value 2\n");
 }
 END_TEST

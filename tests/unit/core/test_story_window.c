@@ -401,7 +401,7 @@ START_TEST(test_a_lease_near_its_end_waits_for_the_recovery)
     } rows[] = {
         {24000, false, ""},
         {26000, true, ""},
-        {26000, false, "[29548] 1 lost a fence 100 (expired)\n[29548] forget value 1\n"},
+        {26000, false, "[29548] 1 lost a fence 100 (expired)\n[29698] forget value 1\n"},
     };
     story_settings(story)->split_ms = 5000;
     story_settings(story)->redis_timeout_ms = 5000;

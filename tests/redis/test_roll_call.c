@@ -335,6 +335,21 @@ START_TEST(test_an_out_of_date_daemon_waits_for_unknown_ones)
 }
 END_TEST
 
+/* A proxy delivers a roll call that A had sent long ago, when A was still up to date. */
+START_TEST(test_a_delayed_roll_call_does_not_skip_the_wait_for_unknown_daemons)
+{
+    const char *version = begin_with_both();
+    redisContext *other = listen_as(B);
+    tell("FLUSHALL");
+    call(A, (struct roll_call){.version = version});
+    call(A, (struct roll_call){.version = version, .is_out_of_date = true});
+    call(A, (struct roll_call){.version = answer.version, .is_out_of_date = true});
+    ck_assert(answer.is_recovering && answer.wait_ms <= 3000);
+    ck_assert_str_eq(answer.list, "others");
+    redisFree(other);
+}
+END_TEST
+
 /* SHORT restores its leases and is cut off before its report. Those leases outlast the recovery. */
 START_TEST(test_a_daemon_without_a_report_stays_on_the_list)
 {
@@ -580,6 +595,7 @@ Suite *test_roll_call_suite(void)
     tcase_add_test(tcase, test_a_clock_that_is_set_back_lengthens_no_wait);
     tcase_add_test(tcase, test_a_new_daemon_waits_for_unknown_ones);
     tcase_add_test(tcase, test_an_out_of_date_daemon_waits_for_unknown_ones);
+    tcase_add_test(tcase, test_a_delayed_roll_call_does_not_skip_the_wait_for_unknown_daemons);
     tcase_add_test(tcase, test_a_daemon_without_a_report_stays_on_the_list);
     tcase_add_test(tcase, test_a_late_daemon_that_ends_the_recovery_gets_another);
     tcase_add_test(tcase, test_a_report_leaves_one_entry);

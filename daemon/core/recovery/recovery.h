@@ -46,6 +46,8 @@
  *   - No lock is granted without the fencing counter, which a recovery blocks. B asks for K
  *     after FLUSHALL, before B has been notified.
  *   - A daemon reports when all its leases are restored. The recovery ends early, and B gets K.
+ *   - A lease that has ended is restored until the end of its validity. A returns just before that
+ *     end, restores nothing, and B gets K before A's holder has read the notice of its loss.
  *   - Only a command of this recovery restores a lease. Redis loses data twice, A's answer from the
  *     first recovery has waited for a replica, and A reports without K.
  *   - A host accepts the permits that it finds only within the limit (lua/parts/demand.lua). Old
@@ -62,6 +64,8 @@
  *   - A new daemon is registered by a sponsor, which then knows it. A is new, Redis restarts
  *     without data, and B reports before A is back. If no sponsor responds within three seconds, A
  *     registers itself. Time in a recovery does not count, because no sponsor is asked then.
+ *   - A daemon names a newcomer even if it has read the request too late to be its sponsor. B is
+ *     paused, A registers itself, Redis loses data, and B reports first.
  *   - A new or widened entry counts when a replica has it. A starts in a partition with the old
  *     master, and the promoted replica does not wait for A.
  *   - With Sentinels, a lease with less than five seconds left is extended only after the recovery.
@@ -69,6 +73,8 @@
  *   - A daemon whose entry has expired is out of date. It still names its peers, but a recovery
  *     also waits three seconds for daemons that it does not know. Redis is away for a minute, and B
  *     reconnects first.
+ *   - That wait begins with every recovery, and ends with the report of an up-to-date daemon. A
+ *     proxy delivers a roll call that B had sent before it went out of date.
  *   - A daemon with a lease or a rest never becomes a new daemon. Redis is away for a minute, and A
  *     does not restore the rest of a nightly job.
  *   - A daemon that stops with a rest stays on the list. Redis and A restart together, and B runs
@@ -77,6 +83,8 @@
  *     message and removes the mark, and A's permits are granted while their holder is still ending.
  *   - A daemon that missed a recovery begins an intact one, in which no value of another daemon is
  *     replaced (lua/restore.lua). A returns after its window, and takes K away from B.
+ *   - A late daemon drops a rest whose key another daemon has acquired. Redis loses data again, and
+ *     A's rest takes K away from B.
  *   - A late daemon whose own roll call ends the recovery has missed it, too. A returns after its
  *     window as the only daemon, and assumes that K is restored. B starts and gets K.
  *   - A lease whose restoring comes after the end of the recovery is renewed. B gets K, and A's

@@ -136,7 +136,7 @@ START_TEST(test_a_daemon_with_a_lease_or_a_rest_is_only_out_of_date)
 }
 END_TEST
 
-START_TEST(test_the_next_run_with_a_rest_is_only_out_of_date)
+static void restart_with_a_rest(void)
 {
     struct buf keys, masters;
     buf_init(&keys);
@@ -151,11 +151,33 @@ START_TEST(test_the_next_run_with_a_rest_is_only_out_of_date)
     restart_with(&masters);
     struct record_input in = {.at = buf_bytes(&keys), .end = buf_bytes(&keys) + keys.len};
     snapshot_read(broker, &in);
+    buf_deinit(&keys);
+    buf_deinit(&masters);
+}
+
+START_TEST(test_the_next_run_with_a_rest_is_only_out_of_date)
+{
+    restart_with_a_rest();
     const struct fx_roll_call *call = connect_at(STAY_MS);
     ck_assert_str_eq(call->version, "1");
     ck_assert(call->is_out_of_date);
-    buf_deinit(&keys);
-    buf_deinit(&masters);
+}
+END_TEST
+
+/* Redis has lost data during the restart, and the daemon is cut off before its first report. */
+START_TEST(test_the_next_run_goes_out_of_date_without_a_report)
+{
+    bool is_entry_over = _i == 1;
+    restart_with_a_rest();
+    (void)connect_at(0);
+    (void)step((struct event){.kind = EV_ROLL_CALL,
+                              .roll_call = {.route_id = ROUTE_ID_MIN,
+                                            .answer = ANSWER_OURS,
+                                            .version = VERSION + 1,
+                                            .is_listed = true,
+                                            .is_recovering = true}});
+    const struct fx_roll_call *call = connect_at(is_entry_over ? STAY_MS : STAY_MS - 1);
+    ck_assert_int_eq(call->is_out_of_date, is_entry_over);
 }
 END_TEST
 
@@ -177,6 +199,30 @@ START_TEST(test_a_late_daemon_hands_no_lock_over_with_its_old_tokens)
                                             .is_intact = is_intact}});
     story_unlock(story, 1, 3, "a", 0);
     ck_assert_uint_eq(story_stats(story)->grants, is_intact ? 1 : 2);
+}
+END_TEST
+
+/* B has registered itself while this daemon was paused, and Redis has lost its data since. The
+ * daemon reads B's request for a sponsor after it has sent its first roll call. */
+START_TEST(test_a_daemon_that_was_paused_names_a_newcomer)
+{
+    bool has_become_new = _i == 1;
+    now_ms = 1;
+    join();
+    now_ms += has_become_new ? STAY_MS : STAY_MS - 1;
+    ck_assert_ptr_nonnull(step((struct event){.kind = EV_TIME}));
+    (void)step((struct event){.kind = EV_JOIN, .join = {.member = "B 30000"}});
+    const struct fx_roll_call *call =
+        step((struct event){.kind = EV_ROLL_CALL,
+                            .roll_call = {.route_id = ROUTE_ID_MIN,
+                                          .answer = ANSWER_OURS,
+                                          .sent_at_ms = now_ms,
+                                          .version = VERSION + 1,
+                                          .is_listed = !has_become_new,
+                                          .is_recovering = true,
+                                          .wait_ms = 3000}});
+    ck_assert_ptr_nonnull(call);
+    ck_assert_pstr_eq(call->named, "A 30000\nB 30000\n");
 }
 END_TEST
 
@@ -260,7 +306,9 @@ Suite *test_story_absence_suite(void)
     tcase_add_test(tcase, test_a_daemon_without_leases_becomes_new_and_keeps_its_peers);
     tcase_add_loop_test(tcase, test_a_daemon_with_a_lease_or_a_rest_is_only_out_of_date, 0, 2);
     tcase_add_test(tcase, test_the_next_run_with_a_rest_is_only_out_of_date);
+    tcase_add_loop_test(tcase, test_the_next_run_goes_out_of_date_without_a_report, 0, 2);
     tcase_add_loop_test(tcase, test_a_late_daemon_hands_no_lock_over_with_its_old_tokens, 0, 2);
+    tcase_add_loop_test(tcase, test_a_daemon_that_was_paused_names_a_newcomer, 0, 2);
     tcase_add_test(tcase, test_a_clean_stop_keeps_the_peers);
     tcase_add_test(tcase, test_a_window_of_hours_is_not_inherited);
     tcase_add_test(tcase, test_the_wait_for_a_sponsor_begins_after_a_recovery);

@@ -76,6 +76,8 @@ local function restore_rest(stored, may_replace)
         store(stored, RESTING .. value, math.max(ttl_ms, redis.call('PTTL', LOCK)))
     elseif may_replace then
         store(stored, stored, ttl_ms) -- the value might be that of the next holder
+    else
+        return LOST -- so the caller drops the rest, and no later recovery ends the successor's lock
     end
     return restored(0)
 end

@@ -119,7 +119,7 @@ START_TEST(test_a_late_daemon_leaves_its_successors_alone)
         {OURS ":limit", 1, 0, 3, "ours permits=1", false},
         {OURS ":limit", 2, 0, 3, "taken", true},
         {OURS ":shared", 1, 0, 0, "taken", true},
-        {OURS, 0, 2, 0, "ours", true},
+        {OURS, 0, 2, 0, "taken", true},
     };
     set("rlockd:history", "doubt 7 a b intact");
     set("k", THEIR_PERMITS);

@@ -571,6 +571,19 @@ START_TEST(test_one_key_rests_among_plain_unlocks)
 }
 END_TEST
 
+/* The first host in the queue is dead. The next one would otherwise sleep past the rest's end. */
+START_TEST(test_the_first_host_that_listens_learns_of_a_rest)
+{
+    probe_do(probe, "SET k " OWN);
+    probe_do(probe, "ZADD q 1 " OTHER " 2 " WAITER);
+    ck_assert_str_eq(script_stage_call(caller, SCRIPT_UNLOCK, "3 k q " COUNTER " " OWN " 5000 200"),
+                     "ours");
+    probe_do(probe, "PUBLISH rlockd:" WAITER_INSTANCE " %s", "no more");
+    expect_message("offer", "k");
+    ck_assert_int_eq(probe_do(probe, "ZCARD q"), 2);
+}
+END_TEST
+
 START_TEST(test_a_blocked_counter_fails_locks_but_not_renewals)
 {
     static const struct {
@@ -610,6 +623,7 @@ Suite *test_script_lists_suite(void)
     tcase_add_test(tcase, test_free_keys_get_the_usual_call);
     tcase_add_loop_test(tcase, test_a_failed_write_fails_only_its_own_lock, 0, 2);
     tcase_add_test(tcase, test_one_key_rests_among_plain_unlocks);
+    tcase_add_test(tcase, test_the_first_host_that_listens_learns_of_a_rest);
     tcase_add_loop_test(tcase, test_a_blocked_counter_fails_locks_but_not_renewals, 0, 2);
     suite_add_tcase(suite, tcase);
     return suite;

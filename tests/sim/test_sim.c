@@ -88,6 +88,30 @@ START_TEST(jobs_wait_out_and_survive_outages)
 }
 END_TEST
 
+/* Worlds that are aimed at the recovery. */
+static const char *const ordeals[] = {
+    "-s 90000000000000000", /* semaphores */
+    "-s 90000000000000003", /* exclusive locks, with ttls that widen the window */
+    "-s 90000000000000008", /* scheduled jobs */
+    "-s 90000000000000016", /* shared locks; failovers */
+    "-s 90000000000000030", /* a cluster whose slots move */
+    "-s 90000000000000059", /* a cluster whose slots stay */
+};
+
+START_TEST(holders_live_through_a_data_loss_and_are_judged)
+{
+    char *summary = run_sim(ordeals[_i]);
+    const char *line = strstr(summary, "\ndata loss: ");
+    int n_tried = 0, n_living = 0, n_judged = 0;
+    ck_assert_ptr_nonnull(line);
+    ck_assert_int_eq(sscanf(line, " data loss: %d holders met one, %d lived through it, and %d",
+                            &n_tried, &n_living, &n_judged),
+                     3);
+    ck_assert(n_tried >= n_living && n_living >= n_judged && n_judged > 0);
+    free(summary);
+}
+END_TEST
+
 /* Byte for byte, in worlds with much trouble and with little. */
 START_TEST(one_seed_is_one_trace)
 {
@@ -123,6 +147,8 @@ Suite *test_sim_suite(void)
     tcase_add_loop_test(tcase, a_world_has_no_finding, 0, sizeof(worlds) / sizeof(worlds[0]));
     tcase_add_test(tcase, windows_narrow_during_the_faults);
     tcase_add_test(tcase, jobs_wait_out_and_survive_outages);
+    tcase_add_loop_test(tcase, holders_live_through_a_data_loss_and_are_judged, 0,
+                        sizeof(ordeals) / sizeof(ordeals[0]));
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("repetition");
     tcase_add_test(tcase, one_seed_is_one_trace);

@@ -35,6 +35,12 @@ static void oracle_note_restore(struct oracle *oracle, const struct sim_call *ca
     const struct model_entry *entry =
         redis_model_find(oracle->world->server->model, client_key_name(key), 1);
     int value_at = ARG_KEY + sim_call_n_keys(call);
+    enum lease_call_verdict verdict = lease_call_verdict(&(struct lease_call){0}, &call->reply);
+    if (verdict == VERDICT_OURS) {
+        oracle_note_restored(oracle, call->conn->host, key);
+    } else if (verdict == VERDICT_GONE) {
+        oracle_note_restore_refused(oracle, call->conn->host, call->conn->master);
+    }
     if (entry == NULL || memmem(entry->value, entry->value_len, call->argv[value_at],
                                 call->argv_len[value_at]) != NULL) {
         return;

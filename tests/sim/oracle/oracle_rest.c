@@ -162,7 +162,7 @@ void oracle_abandon_revoked(struct oracle *oracle, const struct host *host)
 {
     for (int key = 0; key < oracle->world->plan.n_keys; key++) {
         const struct rest *rest = &oracle->rests[key];
-        if (rest->lost_session_id != 0 && rest->is_requested && rest->daemon->host == host) {
+        if (rest->lost_session_id != 0 && rest->daemon != NULL && rest->daemon->host == host) {
             oracle_abandon_rest(oracle, key);
         }
     }

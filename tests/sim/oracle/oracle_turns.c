@@ -71,6 +71,16 @@ void oracle_judge_arrival(struct oracle *oracle, const struct ask *granted)
     }
 }
 
+/* Whether the last lease of the claim's host is so near its end that a fast clock in Redis might
+ * have ended it. The claim then still waits behind that lease, and Redis does not know of it. */
+static bool oracle_might_have_ended_early(const struct oracle *oracle, const struct ask *ask)
+{
+    const struct standing *standing = &oracle->standings[ask->host->idx][ask->key];
+    int64_t left_ms = standing->sent_at_ms + standing->ttl_ms - host_now_ms(ask->host);
+    return oracle->world->plan.trouble == TROUBLE_FAST_CLOCK && left_ms > -IDLE_GRACE_MS &&
+           left_ms * 1000 < oracle_bound_us(oracle);
+}
+
 /* The turns of a semaphore overlap, so each grant can cost the later claims of its host a turn. */
 static void oracle_count_overlap(struct oracle *oracle, const struct ask *granted)
 {
@@ -100,7 +110,8 @@ void oracle_judge_turns(struct oracle *oracle, const struct ask *granted)
     for (size_t i = 0; i < oracle->n_asks; i++) {
         struct ask *ask = &oracle->asks[i];
         if (!oracle_is_rival(oracle, ask, granted) || ask->seq > granted->seq ||
-            oracle->world->now_us - ask->asked_at_us < GAP_US) {
+            oracle->world->now_us - ask->asked_at_us < GAP_US ||
+            oracle_might_have_ended_early(oracle, ask)) {
             continue;
         }
         if (++ask->n_overtakers > (2 + ask->n_extra_turns) * n_per_round) {
@@ -291,16 +302,6 @@ int64_t oracle_stalled_until_us(const struct oracle *oracle, const struct ask *a
 {
     const struct daemon_note *daemon = oracle->current[ask->host->idx];
     return daemon->at[oracle_master_of(oracle, ask->key)].stalled_until_us;
-}
-
-/* Whether the last lease of the claim's host is so near its end that a fast clock in Redis might
- * have ended it. The claim then still waits behind that lease, and Redis does not know of it. */
-static bool oracle_might_have_ended_early(const struct oracle *oracle, const struct ask *ask)
-{
-    const struct standing *standing = &oracle->standings[ask->host->idx][ask->key];
-    int64_t left_ms = standing->sent_at_ms + standing->ttl_ms - host_now_ms(ask->host);
-    return oracle->world->plan.trouble == TROUBLE_FAST_CLOCK && left_ms > -IDLE_GRACE_MS &&
-           left_ms * 1000 < oracle_bound_us(oracle);
 }
 
 /* Whether the holder should have been told by now that this claim waits. */

@@ -106,7 +106,9 @@ void sim_slots_begin(struct sim_slots *slots, struct world *world)
         slot->task = (struct task){.run = sim_slot_on_task, .ctx = slot};
         if (world->plan.n_masters > 1 && key < world->plan.n_keys) {
             slot->owner = (int)dice_between(&world->dice, 0, SIM_MASTERS_MAX - 1);
-            world_at(world, &slot->task, dice_small(&world->dice, 1, 20000) * 1000);
+            if (!world->plan.has_steady_slots) {
+                world_at(world, &slot->task, dice_small(&world->dice, 1, 20000) * 1000);
+            }
         }
     }
 }
@@ -123,15 +125,10 @@ void sim_slots_rest(struct sim_slots *slots)
     }
 }
 
-bool sim_slots_is_unsettled(const struct sim_slots *slots, int key)
+bool sim_slots_is_unsettled(const struct sim_slots *slots, int key, const struct host *host)
 {
     const struct sim_slot *slot = &slots->list[key];
-    bool is_unsettled = slot->next >= 0;
-    for (int i = 0; i < slot->world->plan.n_hosts; i++) {
-        const struct host *host = &slot->world->hosts[i];
-        is_unsettled |= host->instance != 0 && host->server.owners[key] != slot->owner;
-    }
-    return is_unsettled;
+    return slot->next >= 0 || (host->instance != 0 && host->server.owners[key] != slot->owner);
 }
 
 /* --- redirections ----------------------------------------------------------------------------- */

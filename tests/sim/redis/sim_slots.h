@@ -20,6 +20,7 @@
 
 enum { SIM_SLOTS_MAX = 3, SIM_REFUSAL_CAP = 64 };
 
+struct host;
 struct redis_model;
 struct resp_value;
 struct sim_call;
@@ -60,8 +61,8 @@ static inline uint64_t sim_slots_run_offset(int master)
 const struct resp_value *sim_slots_run(struct sim_slots *slots, struct redis_model *model,
                                        int master, const struct sim_call *call);
 
-/* Whether it is on its way, or some daemon takes another master for its owner. */
-bool sim_slots_is_unsettled(const struct sim_slots *slots, int key);
+/* Whether the key's slot is moving, or the host's daemon has not learned of the last move. */
+bool sim_slots_is_unsettled(const struct sim_slots *slots, int key, const struct host *host);
 
 /* The number of the client's key that has the slot; -1 if none has. */
 int sim_slots_key(unsigned slot);

@@ -356,6 +356,17 @@ static void sim_server_send_back(struct sim_server *server, struct sim_call *cal
     world_at(server->world, &call->task, conn->out_us);
 }
 
+/* All calls of a path wait for the same instant, so they keep their order if its cut is
+ * prolonged. */
+static void sim_server_retransmit(struct sim_server *server, struct sim_call *call)
+{
+    struct sim_path *path = &server->paths[call->conn->host];
+    if (path->retransmit_at_us <= server->world->now_us) {
+        path->retransmit_at_us = path->cut_off_until_us;
+    }
+    world_at(server->world, &call->task, path->retransmit_at_us);
+}
+
 static void sim_server_on_call(void *ctx)
 {
     struct sim_call *call = ctx;
@@ -372,7 +383,7 @@ static void sim_server_on_call(void *ctx)
     }
     call->is_dropped = server->paths[conn->host].cut_off_until_us > server->world->now_us;
     if (call->is_dropped) {
-        world_at(server->world, &call->task, server->paths[conn->host].cut_off_until_us);
+        sim_server_retransmit(server, call);
         return;
     }
     if (call->is_back) {

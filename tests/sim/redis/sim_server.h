@@ -66,6 +66,7 @@ struct sim_call {
 struct sim_path {
     int64_t blocked_until_us, slow_until_us;
     int64_t cut_off_until_us;  /* like blocked_until_us, but no subscription opens either */
+    int64_t retransmit_at_us;  /* when the calls that a cut has dropped are sent again */
     int64_t hindered_until_us; /* the latest end of any fault of this path or its connections */
     bool is_with_former;       /* in a partition: the path leads to a master that was replaced */
 };

@@ -228,6 +228,7 @@ static void oracle_drop_asks(struct oracle *oracle, const struct host *host, uin
         const struct ask *ask = &oracle->asks[i];
         if (host != NULL ? ask->host == host : ask->session_id == session_id) {
             oracle_note_kept(oracle, ask->host, ask->key, ORPHAN_US); /* it was wanted until now */
+            oracle_note_haste(oracle, ask);
             oracle->asks[i] = oracle->asks[--oracle->n_asks];
         } else {
             i++;

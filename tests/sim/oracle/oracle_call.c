@@ -38,6 +38,9 @@ static void oracle_note_restore(struct oracle *oracle, const struct sim_call *ca
     enum lease_call_verdict verdict = lease_call_verdict(&(struct lease_call){0}, &call->reply);
     if (verdict == VERDICT_OURS) {
         oracle_note_restored(oracle, call->conn->host, key);
+        if (call->is_orphan) { /* its daemon might have given the lease up, which then expires */
+            oracle_note_left(oracle, &oracle->world->hosts[call->conn->host], key);
+        }
     } else if (verdict == VERDICT_GONE) {
         oracle_note_restore_refused(oracle, call->conn->host, call->conn->master);
     }

@@ -163,6 +163,10 @@ static bool oracle_must_count(const struct oracle *oracle, const struct host *ho
     if (call->ttl_ms <= plan->lease_ttl_ms) {
         return true;
     }
+    /* While a slot moves, the window at its former master applies. */
+    if (answered->conn->master != oracle_master_of(oracle, call->key)) {
+        return false;
+    }
     /* The daemon might wait for a replica, or for a wider window. */
     return !plan->has_replica && !call->is_restore &&
            (oracle_is_long(oracle, call->ttl_ms) ||

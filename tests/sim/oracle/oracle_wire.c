@@ -431,7 +431,7 @@ static void oracle_refreshed(struct oracle *oracle, const struct ask *ask,
 }
 
 /* Until now, attempts for the key may have had as little time as it gave them. */
-static void oracle_note_haste(struct oracle *oracle, const struct ask *ask)
+void oracle_note_haste(struct oracle *oracle, const struct ask *ask)
 {
     if (ask->kind == EV_CLAIM && ask->terms.attempt_timeout_ms < HASTE_MS) {
         oracle->hasty_at_us[ask->host->idx][ask->key] = oracle->world->now_us;

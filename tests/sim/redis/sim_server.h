@@ -128,10 +128,12 @@ void sim_server_kill_former(struct sim_server *server, const struct sim_conn *co
 /* Resets the connection. Commands that were sent are executed, or not. */
 void sim_server_cut(struct sim_server *server, struct sim_conn *conn);
 
-/* sim_server_restart.c: the end of a run of Redis. */
+/* sim_server_restart.c: the end of a run of Redis, or of its data. */
 /* All connections end; `data` NULL: the data is lost. Redis accepts connections again at
  * up_at_us. */
 void sim_server_restart(struct sim_server *server, const struct model_data *data, int64_t up_at_us);
+/* FLUSHALL: the data is lost, and the connections stay. */
+void sim_server_flush(struct sim_server *server);
 /* The replica takes over with the data in `saved`. The hosts in `staying`, a bit for each, keep
  * their connections to the former master until sim_server_end_former(). */
 void sim_server_promote(struct sim_server *server, unsigned staying);

@@ -3,7 +3,8 @@
 
 /*
  * Ends one run of the simulated Redis and begins the next: by a restart, or by a failover. In a
- * partition the replaced master keeps running for the hosts that stay with it.
+ * partition the replaced master keeps running for the hosts that stay with it. FLUSHALL loses the
+ * data within a run.
  */
 
 #include "tests/sim/hosts/host.h"
@@ -78,6 +79,14 @@ void sim_server_restart(struct sim_server *server, const struct model_data *data
     sim_server_end_former(server);
     sim_server_start_run(server, data, up_at_us);
     sim_replica_disconnect(server, up_at_us + FIRST_REPLICA_US);
+}
+
+void sim_server_flush(struct sim_server *server)
+{
+    redis_model_run(server->model, 1, (const char *[]){"FLUSHALL"}, (const size_t[]){8});
+    server->lost_data_at_us = server->world->now_us;
+    host_flushed(server->world);
+    sim_server_settle(server);
 }
 
 void sim_server_promote(struct sim_server *server, unsigned staying)

@@ -226,6 +226,25 @@ START_TEST(test_a_daemon_that_was_paused_names_a_newcomer)
 }
 END_TEST
 
+/* The daemon is killed while a roll call is in flight, before it can register B. */
+START_TEST(test_the_next_run_names_a_newcomer)
+{
+    struct buf saved;
+    buf_init(&saved);
+    now_ms = 1;
+    join();
+    (void)next_call();
+    struct event asked = {.kind = EV_JOIN, .now_ms = now_ms, .join = {.member = "B 30000"}};
+    const struct effects *effects = broker_step(broker, &asked);
+    ck_assert_uint_eq(effects->len, 1);
+    ck_assert_int_eq(effects->list[0].kind, FX_JOURNAL);
+    last_run_write(broker, &saved);
+    restart_with(&saved);
+    ck_assert_pstr_eq(connect_at(now_ms)->named, "A 30000\nB 30000\n");
+    buf_deinit(&saved);
+}
+END_TEST
+
 START_TEST(test_a_clean_stop_keeps_the_peers)
 {
     struct buf saved;
@@ -309,6 +328,7 @@ Suite *test_story_absence_suite(void)
     tcase_add_loop_test(tcase, test_the_next_run_goes_out_of_date_without_a_report, 0, 2);
     tcase_add_loop_test(tcase, test_a_late_daemon_hands_no_lock_over_with_its_old_tokens, 0, 2);
     tcase_add_loop_test(tcase, test_a_daemon_that_was_paused_names_a_newcomer, 0, 2);
+    tcase_add_test(tcase, test_the_next_run_names_a_newcomer);
     tcase_add_test(tcase, test_a_clean_stop_keeps_the_peers);
     tcase_add_test(tcase, test_a_window_of_hours_is_not_inherited);
     tcase_add_test(tcase, test_the_wait_for_a_sponsor_begins_after_a_recovery);

@@ -94,8 +94,8 @@ static const char *const ordeals[] = {
     "-s 90000000000000003", /* exclusive locks, with ttls that widen the window */
     "-s 90000000000000008", /* scheduled jobs */
     "-s 90000000000000016", /* shared locks; failovers */
-    "-s 90000000000000030", /* a cluster whose slots move */
-    "-s 90000000000000059", /* a cluster whose slots stay */
+    "-s 90000000000003004", /* a cluster whose slots move */
+    "-s 90000000000003014", /* a cluster whose slots stay */
 };
 
 START_TEST(holders_live_through_a_data_loss_and_are_judged)

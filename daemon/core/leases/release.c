@@ -196,16 +196,28 @@ static bool release_is_due(struct broker *broker, const struct lease *lease)
            !arrival_delays_release(broker, lease);
 }
 
+/* Whether this host has acquired a lease that Redis would have refused beside this one. */
+static bool release_has_successor(const struct lease *lease)
+{
+    const struct key *key = lease->key;
+    return key_has_lease(key) && (lease_is_exclusive(lease) ||
+                                  lock_kind_of(lease->limit) != lock_kind_of(key->lease->limit));
+}
+
 bool release_settle(struct broker *broker, struct lease *lease)
 {
     assert(lease->state == LEASE_RELEASING);
+    /* The lease was deleted unnoticed, and restoring it would end the lock of its successor. */
+    if (lease_is_believed(lease, broker->now_ms) && release_has_successor(lease)) {
+        lease->use = USE_REVOKED;
+    }
     /* A rest that force_unlock has ended is not restored. */
     bool has_rest_to_restore = lease->must_restore && lease_has_rest(lease);
     if (lease->release->stage == RELEASE_RESTING && !has_rest_to_restore) {
         release_settle_rest(broker, lease);
         return false;
     }
-    /* The validity has ended before the lease could be restored. */
+    /* The validity has ended, or the lease was revoked, before it could be restored. */
     if (!has_rest_to_restore && !lease_is_believed(lease, broker->now_ms)) {
         recovery_unmark(lease);
     }

@@ -511,7 +511,7 @@ void renew_lose(struct broker *broker, struct key *key, enum ending ending)
     assert(lease != NULL && ending != ENDING_EXPIRED);
     /* Redis also answers "taken" if this daemon has missed the message of a force_unlock. Redis
      * then keeps the permits so that their holders can stop, and no release must free them
-     * earlier. */
+     * earlier. They might also be another host's by now, so no recovery restores them. */
     if (ending == ENDING_TAKEN && !lease_is_exclusive(lease) && key_n_reported(key) > 0) {
         believed_until_ms = lease->times.valid_until_ms;
         lease->use = USE_REVOKED;

@@ -87,7 +87,8 @@ void last_run_recognise(struct broker *broker, struct recovery *recovery,
             return;
         }
         if (answer->is_recovering) {
-            recovery->is_up_to_date |= is_recent;
+            /* In a cluster, the recent list can be that of another master. */
+            recovery->is_up_to_date |= is_recent && broker->n_routes == 1;
             host_list_add(&recovery->known, former->known);
             recovery->known_digest = 0;
         }

@@ -16,7 +16,8 @@
  *                           v                                      |
  *                        LEASE_RELEASING <-------------------------'
  *                           |
- *                           '--> freed: Redis has confirmed the release, or has nothing to release
+ *                           '--> freed: Redis has confirmed the release, or has nothing to release,
+ *                                and no former holder relies on the lease
  *
  * acquire.c, renew.c and release.c each drive one state. renew.c says when a held lease is renewed,
  * resized and given up.
@@ -46,7 +47,8 @@ enum __attribute__((packed)) lease_state { LEASE_ACQUIRING = 1, LEASE_HELD, LEAS
 /*
  * Whether a held lease is available to claims. force_unlock can also revoke a lease whose acquire
  * is in flight. If that acquire fails, the lease is USE_ACTIVE again. A force_unlock that gives the
- * holders no time to stop revokes nothing, and ends the lease at once.
+ * holders no time to stop revokes nothing, and ends the lease at once. A RELEASING lease also
+ * counts as revoked if its key is known to have another holder.
  *
  *                  no grant and no claim is left
  *      USE_ACTIVE -------------------------------> USE_LINGERING --> given up when its time is over
@@ -58,7 +60,7 @@ enum __attribute__((packed)) lease_state { LEASE_ACQUIRING = 1, LEASE_HELD, LEAS
 enum __attribute__((packed)) lease_use {
     USE_ACTIVE = 0,
     USE_LINGERING, /* kept for the next local claim, or until a joint release (linger.h) */
-    USE_REVOKED,   /* the lease gets no more grants and no more renewals */
+    USE_REVOKED,   /* the lease gets no more grants or renewals, and is not restored */
 };
 
 /*
@@ -365,7 +367,7 @@ int64_t lease_cooldown_from(const struct lease *lease, int64_t now_ms);
 bool lease_is_for_one(const struct lease *lease);
 /* Whether the key would stay locked after a release at this time. */
 bool lease_rests(const struct lease *lease, int64_t now_ms);
-/* Whether a former holder might rely on a RELEASING lease that force_unlock has not revoked. */
+/* Whether a former holder might rely on a RELEASING lease that has not been revoked. */
 bool lease_is_believed(const struct lease *lease, int64_t now_ms);
 /* Whether a recovery must restore a RELEASING lease: it is believed, or its key rests. */
 bool lease_keeps_key(const struct lease *lease, int64_t now_ms);

@@ -172,6 +172,7 @@ static bool oracle_must_count(const struct oracle *oracle, const struct host *ho
            (oracle_is_long(oracle, call->ttl_ms) ||
             (membership->is_listed && call->ttl_ms <= membership->window_ms &&
              membership->confirmed_at_us > host->started_at_us &&
+             membership->confirmed_at_us > membership->joined_at_us &&
              membership->joined_at_us < oracle->world->now_us - REPEAT_MS * 1000));
 }
 

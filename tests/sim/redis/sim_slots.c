@@ -61,6 +61,7 @@ static void sim_slot_arrive(struct sim_slot *slot)
     TRACE(slot->world, "cluster: %s is with master %d now", client_key_name(slot->key), slot->next);
     slot->owner = slot->next;
     slot->next = -1;
+    slot->arrived_at_us = slot->world->now_us;
     oracle_routed(slot->world->oracle, slot->key);
     for (int i = 0; i < slot->world->plan.n_hosts; i++) { /* they see that the epoch has grown */
         if (slot->world->hosts[i].instance != 0) {

@@ -32,6 +32,7 @@ struct sim_slot {
     int owner, next; /* masters; next -1: the slot does not move */
     /* what has already moved: the lock; its queue and fences */
     bool has_lock_gone, have_others_gone;
+    int64_t arrived_at_us; /* when its last move has ended; 0: it has never moved */
     struct task task;
 };
 

@@ -226,6 +226,39 @@ START_TEST(test_a_daemon_that_was_paused_names_a_newcomer)
 }
 END_TEST
 
+/* The last run is still on the list, so B has asked this run. */
+START_TEST(test_a_newcomer_is_named_before_the_first_answer)
+{
+    restart_with_a_rest();
+    (void)connect_at(0);
+    (void)step((struct event){.kind = EV_JOIN, .join = {.member = "B 30000"}});
+    const struct fx_roll_call *call = step((struct event){
+        .kind = EV_ROLL_CALL, .roll_call = {.route_id = ROUTE_ID_MIN, .answer = ANSWER_UNKNOWN}});
+    ck_assert_ptr_nonnull(call);
+    ck_assert_pstr_eq(call->named, "B 30000\nA 30000\n");
+}
+END_TEST
+
+/* After a data loss, the daemon cannot tell at which master its entry was recent. */
+START_TEST(test_the_next_run_is_out_of_date_at_an_unrecognised_master_of_a_cluster)
+{
+    bool is_cluster = _i == 1;
+    restart_with_a_rest();
+    if (is_cluster) {
+        (void)step(
+            (struct event){.kind = EV_LINK, .link = {.route_id = 2, .state = LINK_CONNECTING}});
+    }
+    (void)connect_at(0);
+    (void)step((struct event){.kind = EV_ROLL_CALL,
+                              .roll_call = {.route_id = ROUTE_ID_MIN,
+                                            .answer = ANSWER_OURS,
+                                            .version = VERSION + 1,
+                                            .is_listed = true,
+                                            .is_recovering = true}});
+    ck_assert_int_eq(connect_at(0)->is_out_of_date, is_cluster);
+}
+END_TEST
+
 /* The daemon is killed while a roll call is in flight, before it can register B. */
 START_TEST(test_the_next_run_names_a_newcomer)
 {
@@ -328,6 +361,9 @@ Suite *test_story_absence_suite(void)
     tcase_add_loop_test(tcase, test_the_next_run_goes_out_of_date_without_a_report, 0, 2);
     tcase_add_loop_test(tcase, test_a_late_daemon_hands_no_lock_over_with_its_old_tokens, 0, 2);
     tcase_add_loop_test(tcase, test_a_daemon_that_was_paused_names_a_newcomer, 0, 2);
+    tcase_add_test(tcase, test_a_newcomer_is_named_before_the_first_answer);
+    tcase_add_loop_test(
+        tcase, test_the_next_run_is_out_of_date_at_an_unrecognised_master_of_a_cluster, 0, 2);
     tcase_add_test(tcase, test_the_next_run_names_a_newcomer);
     tcase_add_test(tcase, test_a_clean_stop_keeps_the_peers);
     tcase_add_test(tcase, test_a_window_of_hours_is_not_inherited);

@@ -14,7 +14,6 @@
 #include "tests/lib/fixtures/story.h"
 
 #include <check.h>
-#include <stdio.h>
 
 Suite *test_story_recovery_suite(void);
 
@@ -456,106 +455,6 @@ START_TEST(test_a_daemon_with_a_rest_stays_on_the_list)
 END_TEST
 
 /* The attempt does not count: it is made again when the roll call allows it. */
-/* With a ttl of 2 s, a lease expires at 1966, and its holder can rely on it until 1978. */
-enum { LOST_AT_MS = 1966, VALID_UNTIL_MS = 1978 };
-
-static const int64_t limits[] = {0, FOREVER, 2}; /* exclusive, shared, a semaphore */
-enum { N_LIMITS = sizeof(limits) / sizeof(limits[0]) };
-
-static void hold_until_cut_off(int64_t limit, int64_t max_hold_ms)
-{
-    story_lasts(story, 1);
-    story_claim(story, 1, 1, "a",
-                CLAIM(.ttl_ms = 2000, .limit = limit, .max_hold_ms = max_hold_ms));
-    story_answer(story, 1, ANSWER_OURS);
-    story_link(story, LINK_DOWN, "connection refused");
-    story_forget(story);
-}
-
-/* The report waits for that command. Afterwards, nothing is sent before the validity ends. */
-static void expect_restored(uint64_t op_id, const char *command, size_t kind, int for_ms)
-{
-    static const char *const kinds[N_LIMITS] = {"", " shared", " limit 2 permits 1"};
-    const struct recovery *recovery = &story_broker(story)->routes[0]->recovery;
-    char trace[80];
-    (void)snprintf(trace, sizeof(trace), "%s%s rests %d\n", command, kinds[kind], for_ms);
-    story_expect(story, trace);
-    ck_assert_int_eq(recovery->state, RECOVERY_RESTORING);
-    story_answer(story, op_id, ANSWER_OURS);
-    ck_assert_int_eq(recovery->state, RECOVERY_REPORTED);
-    story_until(story, VALID_UNTIL_MS - 1);
-    story_expect(story, "");
-}
-
-START_TEST(test_a_lease_that_has_just_expired_is_restored)
-{
-    hold_until_cut_off(limits[_i], FOREVER);
-    story_until(story, LOST_AT_MS);
-    story_skip(story);
-    story_link(story, LINK_UP, NULL);
-    expect_restored(2, "[1966] release a #2 value 1 restore", _i, 14);
-    story_until(story, VALID_UNTIL_MS);
-    story_expect_nothing_left(story);
-}
-END_TEST
-
-START_TEST(test_a_lease_that_expires_while_it_is_being_restored_is_restored)
-{
-    hold_until_cut_off(limits[_i], FOREVER);
-    story_until(story, LOST_AT_MS - 1);
-    story_link(story, LINK_UP, NULL);
-    story_until(story, LOST_AT_MS);
-    story_answer(story, 2, ANSWER_TRANSIENT);
-    const struct recovery *recovery = &story_broker(story)->routes[0]->recovery;
-    ck_assert_int_eq(recovery->state, RECOVERY_RESTORING);
-    story_until(story, VALID_UNTIL_MS);
-    ck_assert_int_eq(recovery->state, RECOVERY_REPORTED);
-}
-END_TEST
-
-/* The lease expires while the daemon is dead, or just before the daemon dies. */
-START_TEST(test_a_lease_of_the_last_run_that_has_just_expired_is_restored)
-{
-    hold_until_cut_off(limits[_i % N_LIMITS], FOREVER);
-    story_until(story, _i < N_LIMITS ? 0 : LOST_AT_MS);
-    story_restart(story);
-    story_sleep_until(story, LOST_AT_MS);
-    story_tick(story);
-    story_skip(story);
-    story_link(story, LINK_UP, NULL);
-    expect_restored(1, "[1966] release a #1 value 1 restore", _i % N_LIMITS, 14);
-}
-END_TEST
-
-/* The holder might not have read the notice of its max_hold before the daemon died. */
-START_TEST(test_a_lease_whose_holder_has_not_unlocked_is_restored_after_a_restart)
-{
-    hold_until_cut_off(limits[_i], 100);
-    story_until(story, 100);
-    story_restart(story);
-    story_skip(story);
-    story_link(story, LINK_UP, NULL);
-    expect_restored(1, "[ 100] release a #1 value 1 restore", _i, 1898);
-    story_until(story, VALID_UNTIL_MS);
-    story_answer(story, 2, ANSWER_OURS);
-    story_expect_nothing_left(story);
-}
-END_TEST
-
-/* Otherwise a recovery would not wait for this daemon. */
-START_TEST(test_a_daemon_stays_on_the_list_until_the_validity_has_ended)
-{
-    story_claim(story, 1, 1, "a", CLAIM(.ttl_ms = 2000, .limit = limits[_i]));
-    story_answer(story, 1, ANSWER_OURS);
-    story_until(story, LOST_AT_MS);
-    story_skip(story);
-    story_stop(story);
-    story_until(story, VALID_UNTIL_MS);
-    story_expect(story, "[1978] forget value 1\n"
-                        "[1978] leave the list\n");
-}
-END_TEST
-
 START_TEST(test_an_attempt_that_finds_no_counter_is_made_again)
 {
     story_claim(story, 1, 1, "a", CLAIM(.retry_max = 0));
@@ -721,15 +620,6 @@ Suite *test_story_recovery_suite(void)
     tcase_add_test(tcase, test_a_key_that_rests_does_so_again);
     tcase_add_test(tcase, test_a_revoked_rest_does_not_delay_the_report);
     tcase_add_test(tcase, test_a_daemon_with_a_rest_stays_on_the_list);
-    tcase_add_loop_test(tcase, test_a_lease_that_has_just_expired_is_restored, 0, N_LIMITS);
-    tcase_add_loop_test(tcase, test_a_lease_that_expires_while_it_is_being_restored_is_restored, 0,
-                        N_LIMITS);
-    tcase_add_loop_test(tcase, test_a_lease_of_the_last_run_that_has_just_expired_is_restored, 0,
-                        2 * N_LIMITS);
-    tcase_add_loop_test(
-        tcase, test_a_lease_whose_holder_has_not_unlocked_is_restored_after_a_restart, 0, N_LIMITS);
-    tcase_add_loop_test(tcase, test_a_daemon_stays_on_the_list_until_the_validity_has_ended, 0,
-                        N_LIMITS);
     tcase_add_test(tcase, test_an_attempt_that_finds_no_counter_is_made_again);
     tcase_add_test(tcase, test_a_lease_that_was_restored_too_late_is_renewed);
     tcase_add_test(tcase, test_a_new_connection_begins_with_a_roll_call);

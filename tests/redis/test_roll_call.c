@@ -335,6 +335,21 @@ START_TEST(test_an_out_of_date_daemon_waits_for_unknown_ones)
 }
 END_TEST
 
+/* A has restarted. Another master of its cluster has begun a recovery in the same microsecond. */
+START_TEST(test_one_of_several_versions_is_no_report)
+{
+    bool has_leases = _i == 1;
+    char versions[96];
+    const char *version = begin_with_both();
+    tell("DEL rlockd:fence");
+    call(B, (struct roll_call){.version = version});
+    report(B);
+    snprintf(versions, sizeof(versions), "7 %s%s", answer.version, has_leases ? "" : " 0");
+    call(A, (struct roll_call){.version = versions});
+    ck_assert_int_eq(answer.is_recovering, has_leases);
+}
+END_TEST
+
 /* A proxy delivers a roll call that A had sent long ago, when A was still up to date. */
 START_TEST(test_a_delayed_roll_call_does_not_skip_the_wait_for_unknown_daemons)
 {
@@ -595,6 +610,7 @@ Suite *test_roll_call_suite(void)
     tcase_add_test(tcase, test_a_clock_that_is_set_back_lengthens_no_wait);
     tcase_add_test(tcase, test_a_new_daemon_waits_for_unknown_ones);
     tcase_add_test(tcase, test_an_out_of_date_daemon_waits_for_unknown_ones);
+    tcase_add_loop_test(tcase, test_one_of_several_versions_is_no_report, 0, 2);
     tcase_add_test(tcase, test_a_delayed_roll_call_does_not_skip_the_wait_for_unknown_daemons);
     tcase_add_test(tcase, test_a_daemon_without_a_report_stays_on_the_list);
     tcase_add_test(tcase, test_a_late_daemon_that_ends_the_recovery_gets_another);

@@ -74,10 +74,11 @@ void last_run_name_known(const struct broker *broker, char **list)
 void last_run_recognise(struct broker *broker, struct recovery *recovery,
                         const struct ev_roll_call *answer)
 {
+    bool is_ambiguous = answer->is_recovering && broker->n_former > 1;
     for (size_t i = 0; i < broker->n_former; i++) {
         struct recovery *former = &broker->former[i];
         bool is_recent = !recovery_is_over(broker, former);
-        if (former->version == answer->version) {
+        if (former->version == answer->version && !is_ambiguous) {
             recovery->version = former->version;
             recovery->is_up_to_date = is_recent;
             recovery->secured_window_ms = is_recent ? former->secured_window_ms : 0;

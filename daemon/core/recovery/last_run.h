@@ -7,8 +7,9 @@
  * as the same daemon (recovery.h).
  *
  * The next run does not know which of its routes is which master of the last one. The version
- * tells: no two masters have the same. So the first roll call at each master names all versions,
- * and its answer says which one is that master's.
+ * tells: the first roll call at each master names all versions, and its answer says which one is
+ * that master's. But two masters can begin their recoveries in the same microsecond. So during a
+ * recovery, one of several versions proves nothing, and the leases are restored again.
  */
 
 #include "daemon/base/record.h"

@@ -312,6 +312,33 @@ START_TEST(test_a_window_of_hours_is_not_inherited)
 }
 END_TEST
 
+/* The running recovery can have the same version as the last one of another master. */
+START_TEST(test_the_next_run_restores_again_if_it_has_several_versions)
+{
+    int64_t n_masters = _i;
+    struct buf saved;
+    buf_init(&saved);
+    record_write_int(&saved, n_masters);
+    for (int64_t i = 0; i < n_masters; i++) {
+        record_write_int(&saved, VERSION + i);
+        record_write_int(&saved, 0); /* the time of its last roll call */
+        record_write_int(&saved, 30000);
+        record_write_bytes(&saved, peer, sizeof(peer) - 1);
+    }
+    restart_with(&saved);
+    (void)connect_at(1);
+    (void)step((struct event){.kind = EV_ROLL_CALL,
+                              .roll_call = {.route_id = ROUTE_ID_MIN,
+                                            .answer = ANSWER_OURS,
+                                            .version = VERSION,
+                                            .is_listed = true,
+                                            .is_recovering = true}});
+    ck_assert_int_eq(broker->routes[0]->recovery.state,
+                     n_masters > 1 ? RECOVERY_RESTORING : RECOVERY_REPORTED);
+    buf_deinit(&saved);
+}
+END_TEST
+
 START_TEST(test_the_wait_for_a_sponsor_begins_after_a_recovery)
 {
     (void)connect_at(0);
@@ -367,6 +394,7 @@ Suite *test_story_absence_suite(void)
     tcase_add_test(tcase, test_the_next_run_names_a_newcomer);
     tcase_add_test(tcase, test_a_clean_stop_keeps_the_peers);
     tcase_add_test(tcase, test_a_window_of_hours_is_not_inherited);
+    tcase_add_loop_test(tcase, test_the_next_run_restores_again_if_it_has_several_versions, 1, 3);
     tcase_add_test(tcase, test_the_wait_for_a_sponsor_begins_after_a_recovery);
     tcase_add_test(tcase, test_the_list_is_read_again_soon_after_a_recovery);
     tcase_add_test(tcase, test_roll_calls_are_at_most_ten_seconds_apart);

@@ -30,7 +30,7 @@ static int64_t oracle_fair_since_us(const struct oracle *oracle)
     if (!world->plan.may_kill || world->plan.has_stranger) {
         return INT64_MAX;
     }
-    /* An attempt that Redis has refused is repeated after a retry interval, which the plan bounds. */
+    /* An attempt that Redis has refused is repeated within the longest retry interval. */
     int64_t repeat_us = oracle_later(REPEAT_MS, world->plan.retry_ms_max) * 1000;
     return oracle_later(world->disturbed_until_us + repeat_us, oracle->unheard_until_us);
 }

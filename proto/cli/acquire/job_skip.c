@@ -36,7 +36,7 @@ struct job_skip {
     const struct retry *retry;
     struct rlock_client *client;
     const char *refused_key;
-    const char *key; /* the obstacle: the job's key, or `refused_key` if the job's key is free */
+    const char *key; /* the obstacle: the job's key, or a key of -K if the job's key is free */
     json_t *lock;    /* the reply to `inspect` for `key`; NULL: the call has failed */
     json_t *job;     /* the job's record; NULL: there is none, or it cannot be read */
 };
@@ -147,6 +147,24 @@ static void job_skip_load(struct job_skip *skip, json_t *lock)
     skip->job = daemon_info_find_job(skip->client, key, LINK_HANG_MS);
 }
 
+/* A rival can lock the refused key for a moment, and give it back because a later key is locked.
+ * Makes that key of -K the obstacle, and returns whether there is one. */
+static bool job_skip_find_locked_key(struct job_skip *skip)
+{
+    const char *key;
+    for (size_t i = 1; (key = args_key(skip->retry->args, i)) != NULL; i++) {
+        json_t *lock = link_lookup(skip->client, "inspect", key, LINK_HANG_MS);
+        if (lock != NULL && strcmp(reply_text(lock, "state"), "free") != 0) {
+            json_decref(skip->lock);
+            skip->key = key;
+            skip->lock = lock;
+            return true;
+        }
+        json_decref(lock);
+    }
+    return false;
+}
+
 static enum job_skip_reason job_skip_find_reason(struct job_skip *skip)
 {
     enum job_skip_reason reason = job_skip_decide(skip);
@@ -158,6 +176,9 @@ static enum job_skip_reason job_skip_find_reason(struct job_skip *skip)
         (void)poll(NULL, 0, pause_ms);
         job_skip_load(skip, /* lock= */ NULL);
         reason = job_skip_decide(skip);
+    }
+    if (job_skip_is_fault(reason) && job_skip_is_free(skip) && job_skip_find_locked_key(skip)) {
+        return job_skip_decide(skip);
     }
     if ((reason == JOB_SKIP_COOLDOWN || reason == JOB_SKIP_HOLDER) &&
         daemon_info_has_older_holder(skip->client, skip->key, "0.5.0")) {

@@ -7,6 +7,7 @@
  */
 
 #include "tests/lib/fixtures/scene.h"
+#include "tests/lib/idle.h"
 #include "tests/lib/real/job.h"
 #include "tests/lib/skip.h"
 
@@ -134,6 +135,24 @@ START_TEST(test_record_arrives_after_the_refusal)
     client_call(winner, "job", "{'key':'job'}");
     command_signal(line, SIGCONT);
     job_expect_end(line, 0, "");
+}
+END_TEST
+
+static const char *const keys_of_a_rival[] = {"job", "db"};
+
+/* A rival that is refused at a later key gives the earlier keys back. */
+START_TEST(test_skip_names_the_key_that_stays_locked)
+{
+    struct client *rival = scene_client();
+    (void)client_lock(scene_client(), "web");
+    (void)client_lock(rival, keys_of_a_rival[_i]);
+    AWAIT(job_run(second, "ready", "true") == 0);
+    scene_stop_clock();
+    struct command *line = job_start_line(second, DAILY "-K db -K web " WORK);
+    idle_await();
+    client_close(rival);
+    scene_follow_waits();
+    job_expect_end(line, 0, DUE "the key \"web\" is held by pid *does not wait for a key of -K*");
 }
 END_TEST
 
@@ -331,6 +350,8 @@ Suite *test_rlock_skips_suite(void)
     tcase_add_loop_test(tcase, test_skip, 0, COUNT(skips));
     tcase_add_loop_test(tcase, test_key_of_an_application, 0, 3);
     tcase_add_test(tcase, test_record_arrives_after_the_refusal);
+    tcase_add_loop_test(tcase, test_skip_names_the_key_that_stays_locked, 0,
+                        COUNT(keys_of_a_rival));
     tcase_add_test(tcase, test_skip_is_silent_after_records_were_refused);
     tcase_add_test(tcase, test_skip_is_silent_after_the_record_of_a_run_was_refused);
     tcase_add_test(tcase, test_winner_whose_daemon_hangs_might_still_run);

@@ -147,14 +147,18 @@ static void job_skip_load(struct job_skip *skip, json_t *lock)
     skip->job = daemon_info_find_job(skip->client, key, LINK_HANG_MS);
 }
 
-/* A rival can lock the refused key for a moment, and give it back because a later key is locked.
- * Makes that key of -K the obstacle, and returns whether there is one. */
+/* Makes the first locked key of -K the obstacle, and returns whether there is such a key.
+ * `refused_key` can be misleading: another rlock might have acquired it, and released it at once
+ * because a later key was locked. */
 static bool job_skip_find_locked_key(struct job_skip *skip)
 {
     const char *key;
     for (size_t i = 1; (key = args_key(skip->retry->args, i)) != NULL; i++) {
         json_t *lock = link_lookup(skip->client, "inspect", key, LINK_HANG_MS);
-        if (lock != NULL && strcmp(reply_text(lock, "state"), "free") != 0) {
+        if (lock == NULL) {
+            return false; /* if the daemon hangs, each further key would cost another timeout */
+        }
+        if (strcmp(reply_text(lock, "state"), "free") != 0) {
             json_decref(skip->lock);
             skip->key = key;
             skip->lock = lock;

@@ -92,6 +92,7 @@ static const struct {
     {DAILY "-K job dump" ENDS, 0, DAILY WORK, DUE "*last run: none is recorded\n*another job*"},
     /* The holder is no run of the job. */
     {"rlock run job" STAYS, 0, DAILY WORK, DUE "*held by pid *when the key is free\n"},
+    {"rlock run -K web job" STAYS, 0, DAILY "-K web " WORK, DUE "the key \"job\" is held by pid *"},
     {"rlock take --for 1h job; echo up", 0, DAILY "-w 1 " WORK, DUE "*held by a token*"},
     {DAILY "--on-success job false; rlock run -t 1d job" STAYS, 1, DAILY "--on-success " WORK,
      DUE "*last run: failed (exit=1)*"},
@@ -140,7 +141,7 @@ END_TEST
 
 static const char *const keys_of_a_rival[] = {"job", "db"};
 
-/* A rival that is refused at a later key gives the earlier keys back. */
+/* A competing rlock releases the keys that it has acquired if a later key is locked. */
 START_TEST(test_skip_names_the_key_that_stays_locked)
 {
     struct client *rival = scene_client();
@@ -153,6 +154,21 @@ START_TEST(test_skip_names_the_key_that_stays_locked)
     client_close(rival);
     scene_follow_waits();
     job_expect_end(line, 0, DUE "the key \"web\" is held by pid *does not wait for a key of -K*");
+}
+END_TEST
+
+START_TEST(test_run_that_has_just_ended_explains_the_skip)
+{
+    struct client *winner = scene_client();
+    (void)client_lock(scene_client(), "web");
+    (void)client_lock(winner, "job");
+    scene_stop_clock();
+    struct command *line = job_start_line(first, DAILY "-K web " WORK);
+    idle_await();
+    client_call(winner, "job", "{'key':'job'}");
+    client_close(winner);
+    scene_follow_waits();
+    job_expect_end(line, 0, "");
 }
 END_TEST
 
@@ -352,6 +368,7 @@ Suite *test_rlock_skips_suite(void)
     tcase_add_test(tcase, test_record_arrives_after_the_refusal);
     tcase_add_loop_test(tcase, test_skip_names_the_key_that_stays_locked, 0,
                         COUNT(keys_of_a_rival));
+    tcase_add_test(tcase, test_run_that_has_just_ended_explains_the_skip);
     tcase_add_test(tcase, test_skip_is_silent_after_records_were_refused);
     tcase_add_test(tcase, test_skip_is_silent_after_the_record_of_a_run_was_refused);
     tcase_add_test(tcase, test_winner_whose_daemon_hangs_might_still_run);

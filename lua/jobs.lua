@@ -19,7 +19,8 @@
 --     prior_fence         names the latest other successful run that a report has had
 --     run                 the last run: fence, is_shared, host, started; while it runs, alive (the
 --                         time until which its daemon vouches for it); then ended, ending, status.
---                         With is_failed_start, it had no lock, and started is its period's start
+--                         With is_failed_start, it had no lock, and started is its period's start.
+--                         With has_stopped, it has lost its lock, and its work has ended since
 --     forgotten           the last --forget, which cancels all earlier events
 --     is_announced        the metrics can name the forgotten key
 --     expires             when the record is deleted
@@ -149,6 +150,7 @@ local function merge_runs(old, new)
     if old.fence == new.fence then
         local run = (progress_of(new) > progress_of(old) or not old.ending) and new or old
         run.started, run.ended = earlier(old.started, new.started), earlier(old.ended, new.ended)
+        run.has_stopped = old.has_stopped or new.has_stopped
         return run
     end
     -- Fencing tokens order exclusive runs exactly, whereas a report's times include its delay.

@@ -188,6 +188,19 @@ START_TEST(test_reports_merge_in_any_order_and_any_number_of_times)
 }
 END_TEST
 
+START_TEST(test_a_late_report_does_not_undo_the_stop_of_a_run)
+{
+    static const char lost[] = REPORT("'requested':-9," RUN(1, "'started':-9,'ending':'max_hold'"));
+    write_report("%s", lost);
+    write_report(
+        REPORT("'requested':-9," RUN(1, "'started':-9,'ending':'max_hold','has_stopped':true")));
+    write_report("%s", lost);
+    ck_assert(member_bool(json_object_get(find("k"), "run"), "has_stopped"));
+    write_report(REPORT("'requested':-9," RUN(2, "'started':-5,'ending':'max_hold'")));
+    ck_assert_ptr_null(json_object_get(json_object_get(find("k"), "run"), "has_stopped"));
+}
+END_TEST
+
 #define SUCCESS(fence, at)                                             \
     REPORT("'requested':-9,'success':" #at ",'success_fence':'" #fence \
            "'," RUN(fence, "'started':-9,'ended':" #at ",'ending':'released','status':0"))
@@ -396,6 +409,7 @@ Suite *test_job_script_suite(void)
     tcase_add_loop_test(tcase, test_a_damaged_record_is_replaced, 0, 9);
     tcase_add_test(tcase, test_one_user_cannot_take_all_records);
     tcase_add_test(tcase, test_forgetting_makes_room_in_a_full_table);
+    tcase_add_test(tcase, test_a_late_report_does_not_undo_the_stop_of_a_run);
     tcase_add_test(tcase, test_a_report_is_superseded_by_a_later_run_and_two_later_successes);
     tcase_add_loop_test(tcase, test_a_monitored_job_displaces_its_users_oldest_unmonitored_job, 0,
                         2);

@@ -40,6 +40,7 @@ static const struct record_field job_fields[] = {
     JOB(period_end_ms),
     JOB(is_superseded),
     JOB(run.is_failed_start),
+    JOB(run.has_stopped),
 };
 
 struct job *job_new(uint64_t id, const char *key, size_t key_len)
@@ -136,6 +137,7 @@ static void job_print_run(struct print *print, const struct job_run *run, const 
     job_print_digits(print, "fence", (uint64_t)run->fence);
     print_flag(print, "is_shared", run->is_shared);
     print_flag(print, "is_failed_start", run->is_failed_start);
+    print_flag(print, "has_stopped", run->has_stopped);
     print_optional(print, "host", host);
     job_print_time(print, "started", run->started_at_ms, now_ms);
     job_print_time(print, "ended", run->ended_at_ms, now_ms);

@@ -36,6 +36,7 @@ struct job_run {
     int64_t ending;                 /* ENDED: enum ending */
     struct exit_status exit_status; /* ENDED */
     bool is_failed_start;           /* ENDED: there was no lock; see job_fail_start() */
+    bool has_stopped;               /* the run has lost its lock, and its work has ended since */
 };
 
 /* Where a job waits to be written to Redis; see job_writer.h. */

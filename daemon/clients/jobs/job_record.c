@@ -57,6 +57,7 @@ static void job_record_parse_run(const json_t *run, int64_t now_ms, struct job_r
     record->fence = number > 0 && number <= MESSAGE_FENCE_MAX ? number : 0;
     record->started_at_ms = job_record_number(run, "started", 0);
     record->ended_at_ms = job_record_number(run, "ended", 0);
+    record->has_stopped = json_is_true(json_object_get(run, "has_stopped"));
     record->is_failed_start = json_is_true(json_object_get(run, "is_failed_start"));
     if (record->is_failed_start) { /* `started` is the beginning of its period */
         record->started_at_ms = record->ended_at_ms;

@@ -34,6 +34,7 @@ struct job_record {
     /* The last run. */
     enum job_outcome outcome;
     bool is_failed_start; /* it had no lock, so it has not used up its period */
+    bool has_stopped;     /* the run has lost its lock, and its work has ended since */
     int64_t fence;
     char host[HOST_NAMES_HOST_MAX + 1]; /* "": not disclosed */
     int64_t started_at_ms, ended_at_ms;

@@ -150,6 +150,7 @@ static void job_reply_print_run(struct print *print, const struct job_record *re
     if (record->exit_status >= 0) {
         print_number(print, "exit_status", record->exit_status);
     }
+    print_flag(print, "stopped", record->has_stopped);
     print_literal(print, "}");
 }
 

@@ -172,8 +172,28 @@ static void redis_events_lose_forced(struct broker *broker, const struct ev_requ
     key_prompt(broker, key); /* the key is free for waiting claims */
 }
 
+/* The reply to a force_unlock with only_cooldown, which never ends a lease. */
+static void redis_events_ended_cooldown(struct broker *broker, const struct ev_queried *queried)
+{
+    const struct ev_request *from = &queried->from;
+    if (queried->answer != ANSWER_OURS) {
+        emit_refused(broker, from, REFUSED_NOT_HELD)->why =
+            queried->answer == ANSWER_GONE ? ENDING_DELETED : ENDING_TAKEN;
+        return;
+    }
+    struct key *key = key_find(broker, from->key, from->key_len);
+    if (key != NULL) {
+        key_prompt(broker, key); /* the key is free for waiting claims */
+    }
+    emit_reply(broker, FX_FORCED, from);
+}
+
 static void redis_events_forced(struct broker *broker, const struct ev_queried *queried)
 {
+    if (queried->only_cooldown) {
+        redis_events_ended_cooldown(broker, queried);
+        return;
+    }
     if (queried->answer == ANSWER_OURS) {
         if (!queried->is_told) { /* otherwise this daemon gets the message, too */
             redis_events_lose_forced(broker, &queried->from);

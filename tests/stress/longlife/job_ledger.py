@@ -24,6 +24,7 @@ class Run:
     ended: str | None = None
     ended_at: int | None = None  # also None if the run has ended with its daemon
     exit_status: int | None = None
+    stopped: bool | None = None
 
     @property
     def state(self) -> str:
@@ -42,6 +43,7 @@ class Run:
                 "held_ms": None if until is None else until - self.started_at,
                 "ended": self.ended,
                 "exit_status": self.exit_status,
+                "stopped": self.stopped,
             }
         )
 

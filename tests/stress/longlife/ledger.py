@@ -85,8 +85,9 @@ class Ledger:
                 f"{hold} follows a grant with the fencing token {fence}",
             )
         early_ms = past.rests_until - hold.granted_at
+        freed_at = max(hold.key.forced_at, hold.key.cooldown_ended_at)
         expect(
-            early_ms <= REST_TOLERANCE_MS or hold.key.forced_at >= request.ungranted_at,
+            early_ms <= REST_TOLERANCE_MS or freed_at >= request.ungranted_at,
             f"{hold} is granted {early_ms} ms before the end of an at_least_ms",
         )
 

@@ -55,6 +55,7 @@ class Key:
     holds: list["Hold"] = field(default_factory=list)
     ended: deque["Hold"] = field(default_factory=lambda: deque(maxlen=100))
     forced_at: int = -1  # the last force_unlock
+    cooldown_ended_at: int = -1  # the last force_unlock with only_cooldown, unless it has failed
     longest_ttl: int = 0  # since the last idle day
     free_at: int = 0  # a lease or a rest without a known holder can last until this time
 

@@ -77,6 +77,8 @@ class Oracle:
             client.until_exit |= params.get("until_exit", False)
         elif request.method == "watch" and "seen" in params:
             request.due_at += or_never(params.get("wait_ms"))
+        elif params.get("only_cooldown"):
+            pass  # no holder is affected; see Steps.end_cooldown()
         elif request.method == "force_unlock" and is_administrator(client):
             self.ledger.force(request.keys[0])
             for other in self.sessions.clients:

@@ -6,7 +6,9 @@ import os
 from typing import Callable
 
 from dice import Dice
-from model import Client, Key, State
+from finding import expect
+from model import Client, Key, Request, State
+from oracle import is_administrator
 from servers import Daemon
 from world import World
 
@@ -70,6 +72,20 @@ class Steps:
         """Sends a second hello without an id, as the libraries do."""
         self.world.notify(client, "hello", until_exit=True)
         self.world.settle()
+
+    def end_cooldown(self, client: Client, key: Key) -> Request:
+        """Unlike another force_unlock, this excuses no loss of a lock."""
+        world, params = self.world, self.dice.some(0.3, now=True, any_type=True)
+        rests_until, ended_at = key.past.rests_until, key.cooldown_ended_at
+        # A waiting request can be granted before the reply, so a failure must undo this.
+        key.past, key.cooldown_ended_at = key.past._replace(rests_until=0), world.clock.now
+        request = world.call(client, "force_unlock", key=key.name, only_cooldown=True, **params)
+        if request.error is not None:
+            key.past = key.past._replace(rests_until=max(key.past.rests_until, rests_until))
+            key.cooldown_ended_at = ended_at
+        allowed = (None, "not_held") if is_administrator(client) else ("denied",)
+        expect(request.error in allowed, f"{request} ends with {request.error or 'success'}")
+        return request
 
     def say_bye(self, client: Client) -> None:
         self.world.send(client, "bye")

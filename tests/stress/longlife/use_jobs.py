@@ -228,11 +228,16 @@ class UseJobs(Steps):
         if max_hold_ms is not None:
             world.advance(hold.hold_until - world.clock.now)
             record.run.ended, record.run.ended_at = "max_hold", world.clock.now
+            if dice.chance(0.5):
+                self._report_end(hold, stopped=True)
+                record.run.stopped = True
             world.call(client, "unlock", **hold.target, exit_status=0)
             return
         for _ in range(dice.randint(0, EVENTS_MAX)):
             self._disturb(hold, record)
             self._check_elsewhere(client.daemon)
+        if dice.chance(0.3):
+            self._end_cooldown_in_vain(hold)
         if hold.job and "on_success" not in hold.job:
             self._check_cooldown(hold, lease_ms=hold.ttl)
         self._end(hold, record)
@@ -252,6 +257,12 @@ class UseJobs(Steps):
             self._sessions.come_back(client)
             if not hold.job:
                 self._declare(client, record)
+
+    def _end_cooldown_in_vain(self, hold: Hold) -> None:
+        administrator = self.world.new_administrator(self.any_daemon())
+        request = self.end_cooldown(administrator, hold.key)
+        expect(request.error == "not_held", f"{request} succeeds during the run of {hold}")
+        self.world.hang_up(administrator)
 
     def _end(self, hold: Hold, record: Record) -> None:
         world, client, run = self.world, hold.client, record.run
@@ -381,9 +392,19 @@ class UseJobs(Steps):
             world.advance(left_ms)
             request = self._try_failing_run(client, record, hold.job)
             expect(request.error != "held", f"{request} is skipped after the cooldown")
-        elif self.dice.chance(0.8):
+        elif self.dice.chance(0.5):
+            self._rerun(client, record, hold)
+        elif self.dice.chance(0.6):
             world.ask(client, "force_unlock", key=key.name)
         world.hang_up(client)
+
+    def _rerun(self, client: Client, record: Record, hold: Hold) -> None:
+        has_cooldown = hold.key.past.rests_until > self.world.clock.now
+        request = self.end_cooldown(client, hold.key)
+        if has_cooldown:
+            expect(request.error is None, f"{request} does not end the cooldown of {hold}")
+            request = self._try_failing_run(client, record, hold.job)
+            expect(request.error != "held", f"{request} is skipped after only_cooldown")
 
     def _try_failing_run(self, client: Client, record: Record, job: Json) -> Request:
         job = {name: job[name] for name in job if name != "tick"} | {"on_success": True}

@@ -31,6 +31,7 @@ class UseLocks(Steps):
             self.set_note_of_other: 0.5,
             self.cancel: 2,
             self.force_unlock: 1,
+            self.end_any_cooldown: 1,
             self.batch: 2,
             self.cron_job: 3,
             self.many_readers: 0.1,
@@ -228,6 +229,9 @@ class UseLocks(Steps):
         request = self.world.call(client, "force_unlock", key=self.any_key().name, **params)
         allowed = (None, "not_held") if is_administrator(client) else ("denied",)
         expect(request.error in allowed, f"{request} ends with {request.error or 'success'}")
+
+    def end_any_cooldown(self) -> None:
+        self.end_cooldown(self.any_client(), self.any_key())
 
     def batch(self) -> None:
         client, calls = self.any_client(), [("ping", {})]

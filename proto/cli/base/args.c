@@ -5,6 +5,9 @@
 
 #include "proto/rlock.h"
 
+#include <stdlib.h>
+#include <string.h>
+
 enum { ARGS_CONNECT_WAIT_MS = 5000 }; /* without --connect-wait */
 
 bool args_tells_conflicts(const struct args *args)
@@ -41,4 +44,17 @@ int64_t args_patience_ms(const struct args *args)
 {
     int64_t most_ms = args_has_connect_wait(args) ? args->connect_wait_ms : ARGS_CONNECT_WAIT_MS;
     return args->wait_ms >= 0 && args->wait_ms < most_ms ? args->wait_ms : most_ms;
+}
+
+char *args_shell(void)
+{
+    static char standard[] = "/bin/sh";
+    char *shell = getenv("SHELL");
+    if (shell == NULL || shell[0] == '\0') {
+        return standard;
+    }
+    /* For a system user, sudo and systemd set $SHELL to a program that only refuses a login. */
+    const char *slash = strrchr(shell, '/');
+    const char *name = slash != NULL ? slash + 1 : shell;
+    return strcmp(name, "nologin") == 0 || strcmp(name, "false") == 0 ? standard : shell;
 }

@@ -71,3 +71,6 @@ void args_set_keys(struct args *args, const char *const *keys, size_t n_keys);
 bool args_has_connect_wait(const struct args *args);
 /* How long the daemon may be away while nothing is held. */
 int64_t args_patience_ms(const struct args *args);
+
+/* The user's shell, for -c and for `sandbox`: $SHELL, or /bin/sh if $SHELL names no real shell. */
+char *args_shell(void);

@@ -8,6 +8,7 @@
 
 #include "proto/cli/sandbox/sandbox_reaper.h"
 
+#include "proto/cli/base/args.h"
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/process/child.h"
@@ -155,20 +156,10 @@ static void sandbox_reaper_end_descendants(struct sandbox_reaper *reaper)
               (int)pid, command);
 }
 
-static char *sandbox_reaper_shell(void)
-{
-    static char standard[] = "/bin/sh";
-    char *own = getenv("SHELL");
-    if (own == NULL || own[0] == '\0') {
-        return standard;
-    }
-    return own;
-}
-
 int sandbox_reaper_run(char **argv, struct signals *signals, int rlock_fd)
 {
     struct sandbox_reaper reaper = {.is_shell = argv[0] == NULL, .signals = signals};
-    char *shell[] = {sandbox_reaper_shell(), NULL};
+    char *shell[] = {args_shell(), NULL};
     if (reaper.is_shell) {
         argv = shell;
     }

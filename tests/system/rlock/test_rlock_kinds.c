@@ -159,6 +159,19 @@ START_TEST(test_strings_for_a_shell)
 }
 END_TEST
 
+/* `sudo -u www-data` sets $SHELL to such a program, whereas cron sets /bin/sh. */
+static const char *const kinds_no_shells[] = {"/usr/sbin/nologin", "/sbin/nologin", "/bin/false",
+                                              "false"};
+
+START_TEST(test_shell_of_a_system_user_is_replaced)
+{
+    setenv("SHELL", kinds_no_shells[_i], 1);
+    kinds_expect_said(rlock_says(0, "run", "k", "-c", "echo $0", NULL), "/bin/sh\n");
+    kinds_expect_said(rlock_says(0, "run", "--once-per", "1d", "job", "-c", "echo $0", NULL),
+                      "/bin/sh\n");
+}
+END_TEST
+
 START_TEST(test_verbose)
 {
     struct command *run = rlock_start("run", "--verbose", "k", "true", NULL);
@@ -455,6 +468,8 @@ Suite *test_rlock_kinds_suite(void)
     tcase_add_test(tcase, test_several_keys);
     tcase_add_test(tcase, test_too_many_keys);
     tcase_add_test(tcase, test_strings_for_a_shell);
+    tcase_add_loop_test(tcase, test_shell_of_a_system_user_is_replaced, 0,
+                        sizeof(kinds_no_shells) / sizeof(kinds_no_shells[0]));
     tcase_add_test(tcase, test_verbose);
     tcase_add_loop_test(tcase, test_nested, 0, KINDS_COUNT(kinds_nests));
     tcase = tcase_create("looks");

@@ -154,6 +154,13 @@ START_TEST(test_descriptors_need_only_suffice_for_one_user)
 }
 END_TEST
 
+START_TEST(test_system_user_gets_a_shell)
+{
+    ck_assert_str_eq(script_says(0, "echo 'echo $0' | SHELL=/usr/sbin/nologin $RLOCK sandbox 2>&-"),
+                     "/bin/sh\n");
+}
+END_TEST
+
 START_TEST(test_first_lock_is_granted_at_once)
 {
     ck_assert_str_eq(script_says(0, "$RLOCK sandbox -- rlock run -n k printenv RLOCK_KEY"), "k\n");
@@ -461,6 +468,7 @@ Suite *test_rlock_sandbox_suite(void)
     tcase_add_checked_fixture(tcase, sandbox_setup, sandbox_teardown);
     tcase_add_test(tcase, test_output_and_status_are_the_commands);
     tcase_add_test(tcase, test_descriptors_need_only_suffice_for_one_user);
+    tcase_add_test(tcase, test_system_user_gets_a_shell);
     tcase_add_test(tcase, test_first_lock_is_granted_at_once);
     tcase_add_test(tcase, test_folder_and_redis_are_private);
     tcase_add_test(tcase, test_closed_standard_descriptors);

@@ -36,6 +36,7 @@ struct args {
     bool is_shared;
     int end_signo; /* run: the first signal with which rlock terminates the command */
     int64_t kill_after_ms;
+    int64_t cleanup_wait_ms; /* run: how long the steps of a cancelled command keep the lock */
     int64_t connect_wait_ms; /* how long the daemon may be away; or RLOCK_DEFAULT */
     int conflict_status;
     int yield_signo; /* run: signal for the command when others begin to wait; 0: none */

@@ -5,6 +5,7 @@
 
 #include "proto/cli/base/clock.h"
 #include "proto/cli/base/text.h"
+#include "proto/cli/base/value.h"
 
 #include <stdlib.h>
 #include <sys/wait.h>
@@ -66,6 +67,29 @@ int cancellation_find_forwarded(const struct cancellation *cancellation)
     return cancellation_find_among(cancellation->child, &cancellation->forwarded);
 }
 
+/* --- the steps of a cancelled job ------------------------------------------------------------- */
+
+/* Whether only the command's exit status suggests the signal. */
+static bool cancellation_is_presumed(const struct cancellation *cancellation, int signo)
+{
+    return WIFEXITED(cancellation->child->status) &&
+           sigismember(&cancellation->received, signo) != 1;
+}
+
+/* Whether the lock outlasts the command for the steps that this signal has left behind. */
+static bool cancellation_awaits_steps(const struct cancellation *cancellation, int signo)
+{
+    const struct args *args = cancellation->args;
+    if (signo == 0 || !args->lets_go) {
+        return false;
+    }
+    /* A deploy that passes on the status of a step must not have to wait for its own server. */
+    if (args->cleanup_wait_ms != 0) {
+        return !cancellation_is_presumed(cancellation, signo);
+    }
+    return args->once_per_ms != 0 || args->on_success;
+}
+
 static struct descendants_steps cancellation_select_steps(const struct cancellation *cancellation,
                                                           int signo)
 {
@@ -79,23 +103,58 @@ static struct descendants_steps cancellation_select_steps(const struct cancellat
         /* `pkill rlock` also reaches the keeper, but the parent forwards that signal. */
         .has_reached_all = sigismember(&cancellation->broadcast, signo) == 1 &&
                            sigismember(&cancellation->forwarded, signo) != 1,
-        .is_presumed = WIFEXITED(cancellation->child->status) &&
-                       sigismember(&cancellation->received, signo) != 1,
+        .spares_nohup = cancellation->args->cleanup_wait_ms != 0 ||
+                        cancellation_is_presumed(cancellation, signo),
     };
+}
+
+void cancellation_spare_servers(const struct cancellation *cancellation)
+{
+    int signo = cancellation_find_signal(cancellation);
+    if (cancellation->args->cleanup_wait_ms == 0 ||
+        !cancellation_awaits_steps(cancellation, signo)) {
+        return;
+    }
+    struct descendants_steps steps = cancellation_select_steps(cancellation, signo);
+    /* A command that ignores the signal goes on working, and its steps inherit that. */
+    if (!cancellation->child->has_ended) {
+        steps.signo = SIGTERM;
+    }
+    descendants_confine(&steps);
+}
+
+int64_t cancellation_due_at_ms(const struct cancellation *cancellation, int64_t ended_at_ms)
+{
+    int64_t wait_ms = cancellation->args->cleanup_wait_ms;
+    return cancellation->has_steps && wait_ms != 0 ? ended_at_ms + wait_ms : CLOCK_NEVER_MS;
+}
+
+static void cancellation_give_up(struct cancellation *cancellation, pid_t pid)
+{
+    const struct args *args = cancellation->args;
+    char wait[VALUE_TIME_CAP];
+    text_warn("releasing \"%s\" after %s (--cleanup-wait), although pid %d of the cancelled job "
+              "still runs",
+              args->operand, value_print_time(args->cleanup_wait_ms, wait), (int)pid);
+    cancellation->has_steps = false;
 }
 
 void cancellation_check_steps(struct cancellation *cancellation, int64_t ended_at_ms)
 {
     const struct args *args = cancellation->args;
     int signo = cancellation_find_signal(cancellation);
-    if (signo == 0 || !args->lets_go || (args->once_per_ms == 0 && !args->on_success)) {
+    if (!cancellation_awaits_steps(cancellation, signo)) {
         return;
     }
     struct descendants_steps steps = cancellation_select_steps(cancellation, signo);
     pid_t pid = descendants_find_step(&steps);
     cancellation->has_steps = pid > 0;
+    if (clock_now_ms() >= cancellation_due_at_ms(cancellation, ended_at_ms)) {
+        cancellation_give_up(cancellation, pid);
+        return;
+    }
     /* This waits, because a step that has received the signal after all might be cleaning up. */
-    if (!cancellation->has_terminated_steps &&
+    if (args->cleanup_wait_ms == 0 && !cancellation->has_terminated_steps &&
         clock_now_ms() >= ended_at_ms + args->kill_after_ms) {
         descendants_terminate_unaware_steps(&steps);
         cancellation->has_terminated_steps = true;

@@ -10,10 +10,13 @@
  * still clean up, and another host can be waiting to repeat the job. So with --once-per or
  * --on-success, the steps of a cancelled job take the command's place until they have ended.
  *
+ * --cleanup-wait does the same for a command that starts servers, such as a deploy. A server can
+ * look like a step, so that wait has a limit, and no step is terminated unless the user asks again.
+ *
  * A process is no step if it has escaped the signal by starting its own session, as a server does.
  * Nor is a process that ignores the signal but not TERM, as a shell's background processes do with
- * INT. If only the command's exit status (130, 131 or 143) suggests the signal, a process that the
- * command has started with nohup(1) is no step either.
+ * INT. A process under nohup(1) that has missed the signal is no step either, with --cleanup-wait
+ * or if only the command's exit status (130, 131 or 143) suggests the signal.
  */
 
 #include "proto/cli/base/args.h"
@@ -42,6 +45,9 @@ struct cancellation {
 struct cancellation cancellation_begin(const struct args *args, const struct child *child);
 /* Takes note of any signal that has reached the job while it was working. */
 void cancellation_note(struct cancellation *cancellation, int signo, enum cancellation_route route);
+/* With --cleanup-wait: if the job has been cancelled, its servers cease to be a part of it. So they
+ * survive a further signal, a killed rlock and a lost lock. Call this before signalling the job. */
+void cancellation_spare_servers(const struct cancellation *cancellation);
 
 /* The following functions are for a command that has ended. */
 
@@ -50,7 +56,10 @@ int cancellation_find_signal(const struct cancellation *cancellation);
 /* Like cancellation_find_signal(), but only among the forwarded signals. */
 int cancellation_find_forwarded(const struct cancellation *cancellation);
 /* Finds out whether steps of a cancelled job keep the lock despite -o, and reports a long wait.
- * After the time of -k, it terminates the steps that might have missed the signal. */
+ * For a scheduled job, it terminates the steps that might have missed the signal after the time of
+ * -k. */
 void cancellation_check_steps(struct cancellation *cancellation, int64_t ended_at_ms);
+/* When the time of --cleanup-wait ends; CLOCK_NEVER_MS: no step keeps the lock for that option. */
+int64_t cancellation_due_at_ms(const struct cancellation *cancellation, int64_t ended_at_ms);
 /* For a cancelled job that has exited with 0: reports that, if any option depends on a success. */
 void cancellation_explain(const struct cancellation *cancellation);

@@ -72,6 +72,14 @@ static void run_cancel(struct run *run, int signo, pid_t group)
     run->end.cancel = (struct run_end_cancel){.at_ms = at_ms, .signo = signo, .group = group};
 }
 
+/* A command that dies of rlock's own signal was not cancelled, so all of its processes must end. */
+static void run_spare_servers(const struct run *run)
+{
+    if (run->end.cause == RUN_END_NONE) {
+        cancellation_spare_servers(&run->cancellation);
+    }
+}
+
 /* --- what the command and the parent do ------------------------------------------------------- */
 
 /* Finds out whether the command, which has ended, has left processes of the job behind. */
@@ -85,8 +93,7 @@ static void run_look_at_leftovers(struct run *run)
     }
     int64_t pause_ms = clock_later(now_ms - run->ended_at_ms, RUN_LINGER_MS / 2);
     run->look_at_ms = now_ms + clock_earlier(pause_ms, RUN_LOOK_MS_MAX);
-    run->has_leftovers =
-        run->child.has_heirs && (scope == DESCENDANTS_ALL || !descendants_are_agents());
+    run->has_leftovers = run->child.has_heirs && !descendants_are_spared(scope);
     run->named_pid = run->has_leftovers && run->is_released ? descendants_find_child(scope) : 0;
     if (run->named_pid > 0) {
         leftover_report(&run->holder, run->named_pid);
@@ -161,6 +168,7 @@ static bool run_is_working(const struct run *run)
 
 static void run_forward(struct run *run, int signo)
 {
+    run_spare_servers(run); /* the job might have been cancelled earlier in this turn */
     child_forward(&run->child, signo);
     if (!run->child.has_ended) {
         cancellation_note(&run->cancellation, signo, CANCELLATION_FORWARDED);
@@ -343,6 +351,9 @@ static int64_t run_wake_at_ms(const struct run *run)
     if (run->has_leftovers) {
         at_ms = clock_earlier(at_ms, run->look_at_ms);
     }
+    if (run->end.cause == RUN_END_NONE) {
+        at_ms = clock_earlier(at_ms, cancellation_due_at_ms(&run->cancellation, run->ended_at_ms));
+    }
     at_ms = clock_earlier(at_ms, run->typed_by_ms);
     return clock_earlier(at_ms, max_hold_due_at_ms(&run->max_hold));
 }
@@ -373,6 +384,7 @@ static void run_turn(struct run *run)
     if (clock_now_ms() >= run->typed_by_ms) {
         run_note_end(run);
     }
+    run_spare_servers(run);
     if (run->has_leftovers && run->end.cause == RUN_END_NONE) {
         cancellation_check_steps(&run->cancellation, run->ended_at_ms);
     }

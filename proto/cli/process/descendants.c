@@ -34,6 +34,8 @@ struct family {
 };
 
 static pid_t descendants_known_group; /* see descendants_set_group(); 0: none */
+static bool descendants_is_confined;  /* see descendants_confine() */
+static struct descendants_steps descendants_confinement;
 
 /* --- finding ---------------------------------------------------------------------------------- */
 
@@ -115,6 +117,34 @@ static void descendants_spare_agents(struct family *family)
     }
 }
 
+/* A shell starts background processes with INT and QUIT ignored, and nohup(1) with HUP. A process
+ * that also ignores TERM has chosen that itself, as a cleanup does. */
+static bool descendants_is_shielded(pid_t pid, int signo)
+{
+    return proc_ignores(pid, signo) && !proc_ignores(pid, SIGTERM);
+}
+
+/* If rlock itself runs under nohup(1), all descendants ignore HUP. */
+static bool descendants_is_under_nohup(pid_t pid)
+{
+    return descendants_is_shielded(pid, SIGHUP) && !proc_ignores(getpid(), SIGHUP);
+}
+
+static bool descendants_is_step(const struct relative *one, const struct descendants_steps *steps)
+{
+    if (one->is_spared || descendants_is_shielded(one->pid, steps->signo)) {
+        return false;
+    }
+    /* A process that has received the signal might be cleaning up, however it was started. */
+    if (steps->has_reached_all || (steps->has_reached_group && getpgid(one->pid) == steps->group)) {
+        return true;
+    }
+    if (steps->spares_nohup && descendants_is_under_nohup(one->pid)) {
+        return false;
+    }
+    return getsid(one->pid) == steps->session;
+}
+
 /* The caller frees the members. */
 static struct family descendants_find(enum descendants_scope scope)
 {
@@ -127,7 +157,17 @@ static struct family descendants_find(enum descendants_scope scope)
     if (scope == DESCENDANTS_WITHOUT_AGENTS) {
         descendants_spare_agents(&family);
     }
+    for (size_t i = 0; descendants_is_confined && i < family.n; i++) {
+        struct relative *one = &family.members[i];
+        one->is_spared = !descendants_is_step(one, &descendants_confinement);
+    }
     return family;
+}
+
+void descendants_confine(const struct descendants_steps *steps)
+{
+    descendants_confinement = *steps;
+    descendants_is_confined = true;
 }
 
 pid_t descendants_find_child(enum descendants_scope scope)
@@ -149,24 +189,6 @@ static bool descendants_are_in_known_group(void)
     pid_t group = descendants_known_group;
     siginfo_t info;
     return group > 0 && waitid(P_PGID, (id_t)group, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
-}
-
-/* A shell starts background processes with INT and QUIT ignored, and nohup(1) with HUP. A process
- * that also ignores TERM has chosen that itself, as a cleanup does. */
-static bool descendants_is_shielded(pid_t pid, int signo)
-{
-    return proc_ignores(pid, signo) && !proc_ignores(pid, SIGTERM);
-}
-
-static bool descendants_is_step(const struct relative *one, const struct descendants_steps *steps)
-{
-    bool is_in_session = steps->has_reached_all || getsid(one->pid) == steps->session;
-    /* If rlock itself runs under nohup(1), all steps ignore HUP. */
-    if (steps->is_presumed && descendants_is_shielded(one->pid, SIGHUP) &&
-        !proc_ignores(getpid(), SIGHUP)) {
-        return false;
-    }
-    return !one->is_spared && is_in_session && !descendants_is_shielded(one->pid, steps->signo);
 }
 
 pid_t descendants_find_step(const struct descendants_steps *steps)
@@ -194,20 +216,23 @@ static bool descendants_is_spared(const struct family *family, pid_t pid)
 
 /* Every process of the job descends from a child of this process. That child stays listed until it
  * is reaped, so the search cannot miss a process that forks into the background meanwhile. */
-bool descendants_are_agents(void)
+bool descendants_are_spared(enum descendants_scope scope)
 {
     pid_t children[DESCENDANTS_CHILDREN_MAX];
-    struct family family = descendants_find(DESCENDANTS_WITHOUT_AGENTS);
+    if (scope == DESCENDANTS_ALL && !descendants_is_confined) {
+        return false;
+    }
+    struct family family = descendants_find(scope);
     size_t n_children = proc_own_children(children, DESCENDANTS_CHILDREN_MAX);
-    bool are_agents = family.n > 0;
+    bool are_spared = family.n > 0;
     for (size_t i = 0; i < family.n; i++) {
-        are_agents = are_agents && family.members[i].is_spared;
+        are_spared = are_spared && family.members[i].is_spared;
     }
     for (size_t i = 0; i < n_children; i++) { /* the search does not find hidden processes */
-        are_agents = are_agents && descendants_is_spared(&family, children[i]);
+        are_spared = are_spared && descendants_is_spared(&family, children[i]);
     }
     free(family.members);
-    return are_agents;
+    return are_spared;
 }
 
 /* --- signalling ------------------------------------------------------------------------------- */
@@ -233,14 +258,14 @@ static void descendants_kill_known_group(int signo)
 }
 
 /* A signal to a whole group cannot miss a process that is just being started. So its members are
- * signalled one by one only if an agent has stayed in the group, as git's credential cache does. */
+ * signalled one by one only if the group has a spared process, such as git's credential cache. */
 static void descendants_kill_group(const struct family *family, pid_t group, int signo)
 {
-    bool has_agent = false;
-    for (size_t i = 0; i < family->n && !has_agent; i++) {
-        has_agent = family->members[i].is_spared && getpgid(family->members[i].pid) == group;
+    bool has_spared = false;
+    for (size_t i = 0; i < family->n && !has_spared; i++) {
+        has_spared = family->members[i].is_spared && getpgid(family->members[i].pid) == group;
     }
-    if (!has_agent) {
+    if (!has_spared) {
         descendants_kill(-group, signo);
         return;
     }
@@ -325,7 +350,7 @@ static bool descendants_is_left(enum descendants_scope scope)
     pid_t pid;
     while ((pid = waitpid(-1, NULL, WNOHANG)) > 0) {
     }
-    return pid == 0 && (scope == DESCENDANTS_ALL || !descendants_are_agents());
+    return pid == 0 && !descendants_are_spared(scope);
 }
 
 void descendants_end_all(enum descendants_scope scope)

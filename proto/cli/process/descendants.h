@@ -45,8 +45,8 @@ void descendants_end_all(enum descendants_scope scope);
 
 /* The pid of a child; 0: none was found. */
 pid_t descendants_find_child(enum descendants_scope scope);
-/* Whether there are descendants, and DESCENDANTS_WITHOUT_AGENTS leaves out all of them. */
-bool descendants_are_agents(void);
+/* Whether there are descendants, and the scope leaves out all of them. */
+bool descendants_are_spared(enum descendants_scope scope);
 
 /* Selects the descendants that are steps of a cancelled job. A server is no step if it has escaped
  * the signal by leaving the session, or was started with the signal ignored. */
@@ -56,11 +56,13 @@ struct descendants_steps {
     int signo;              /* the signal that has cancelled the job */
     bool has_reached_group; /* the whole group is known to have received the signal */
     bool has_reached_all;   /* all descendants are known to have received the signal */
-    /* Only the command's exit status suggests the signal, so nohup(1) also marks a server. */
-    bool is_presumed;
+    bool spares_nohup;      /* a process under nohup(1) that has missed the signal is a server */
 };
 
 /* The pid of a step; 0: none is left. */
 pid_t descendants_find_step(const struct descendants_steps *steps);
+/* From now on, every scope also leaves out the descendants that are no steps. So the functions
+ * above neither signal a server nor wait for it. */
+void descendants_confine(const struct descendants_steps *steps);
 /* Sends TERM to the steps that might have missed the signal. */
 void descendants_terminate_unaware_steps(const struct descendants_steps *steps);

@@ -43,7 +43,7 @@ enum syntax_type {
 /* The release that introduced an option. An abbreviation selects the oldest option that it matches,
  * so a new option never breaks a script. An option without `.since` is one of 0.1.0. The suite
  * `abbreviations` fails unless a new option has the present version, appended to this enum. */
-enum syntax_release { SYNTAX_0_1, SYNTAX_0_2, SYNTAX_0_3, SYNTAX_0_5 };
+enum syntax_release { SYNTAX_0_1, SYNTAX_0_2, SYNTAX_0_3, SYNTAX_0_5, SYNTAX_0_8 };
 
 enum { SYNTAX_ALIASES_CAP = 3, SYNTAX_GUESSES_CAP = 7, SYNTAX_OPERANDS_MAX = 2 };
 

@@ -83,6 +83,27 @@ class TestCommands(Stage):
             self.expect_line(deploy, "the server runs")
             self.finish(deploy)
 
+    def test_the_next_deploy_waits_for_the_cleanup_of_a_cancelled_one(self):
+        """As under flock, the step keeps the lock after its script has died."""
+        self.provide("deploy", 'step "$1"; echo deployed')
+        self.provide(
+            "step",
+            "exec 2>&-; trap 'echo cleans up; cat; touch cleaned; exit' TERM; echo works; "
+            'while [ "$1" = 1 ]; do sleep .1; done; ls cleaned',
+        )
+        flock = 'flock lock ./deploy "$VERSION"'
+        for line in [example("deploy"), flock]:
+            first = self.one.start(f"VERSION=1; exec {line}")
+            self.expect_line(first, "works")
+            os.killpg(first.pid, signal.SIGTERM)
+            self.expect_line(first, "cleans up")
+            second = self.two.start(f"VERSION=2; exec {line}")
+            if line != flock:
+                self.two.await_waiters("deploy/web", 1)
+            first.stdin.close()
+            self.assertRegex(self.finish(second), "works\ncleaned\ndeployed\n$")
+            (self.directory / "cleaned").unlink()
+
     def test_a_terminated_replica_keeps_the_lock_of_its_migration(self):
         self.provide("migrate", OUTLAST_SIGTERM)
         first = self.one.start("exec " + example("migrations"))

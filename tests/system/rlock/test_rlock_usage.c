@@ -262,6 +262,8 @@ static const struct {
     {"run --once-per 1d -s k true", "--once-per needs an exclusive lock"},
     {"run --limit 1 --nested --once-per 1d k true", "--once-per needs an exclusive lock"},
     {"run --on-success k true", "needs --at-least TIME or --once-per PERIOD"},
+    {"run --cleanup-wait 5m --once-per 1d k true", "--once-per keeps its lock during a cleanup"},
+    {"run --cleanup-wait 5m --at-least 1h --on-success k true", "remove --cleanup-wait"},
     {"run --on k true", "--on-success needs"}, /* the older option keeps its abbreviation */
     {"run --every 1d k true", "try: rlock run --once-per 1d k true"},
     {"take --once-per 1d --for 1h k", "--once-per is an option of: run"},

@@ -65,6 +65,18 @@ void job_report_killed(struct job_report *report, struct link *link, const struc
     }
 }
 
+/* The reply is ignored, because a daemon before 0.8.0 refuses the call. */
+void job_report_stopped(struct job_report *report, struct link *link, const struct rlock *lock)
+{
+    if (report->key != NULL && link_is_open(link)) {
+        json_int_t fence = rlock_fence_of(lock, report->key);
+        (void)link_send(
+            link, "end_job",
+            json_pack("{s:s, s:I, s:b}", "key", report->key, "fence", fence, "stopped", true));
+        report->key = NULL;
+    }
+}
+
 /* In an outage, the daemon writes the record later, and a job without a lock has its own error. */
 void job_report_on_reply(struct job_report *report, const struct rlock_event *event)
 {

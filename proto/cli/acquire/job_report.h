@@ -40,6 +40,9 @@ bool job_report_declare_period(const struct job_report *report, struct link *lin
 void job_report_failed_start(const struct args *args, int exit_status);
 /* Marks the run as unfinished, because rlock has been killed. */
 void job_report_killed(struct job_report *report, struct link *link, const struct rlock *lock);
+/* Records that all processes of a run that has lost its lock have ended. Such a run has no exit
+ * status, from which `rlock end-cooldown` could conclude that. */
+void job_report_stopped(struct job_report *report, struct link *link, const struct rlock *lock);
 /* Handles the reply to `call_id`. */
 void job_report_on_reply(struct job_report *report, const struct rlock_event *event);
 

@@ -12,7 +12,7 @@ enum {
     STANDBY_SHORT_PAUSES = 4, /* most obstacles are gone within these */
     STANDBY_PAUSE_MS_MIN = 1000,
     STANDBY_PAUSE_MS_MAX = 60000,
-    STANDBY_COOLDOWN_PAUSE_MS_MAX = 10000, /* nothing notifies a standby of a force-unlock */
+    STANDBY_COOLDOWN_PAUSE_MS_MAX = 10000, /* no standby is notified of an ended cooldown */
     STANDBY_LAST_MS = 1000,    /* the last attempts tell an outage from a holder that has stayed */
     STANDBY_WATCH_MS = 600000, /* ends the watch of a key that is no longer the obstacle */
 };

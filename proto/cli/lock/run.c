@@ -485,6 +485,15 @@ static int run_recorded_status(const struct run *run)
     return status == EXIT_SUCCESS && signo != 0 ? 128 + signo : status;
 }
 
+/* Call this when the command has ended, or will never start. */
+static void run_report_stop(struct run *run)
+{
+    struct lock_holder *holder = &run->holder;
+    if (holder->state == HOLDER_LOST && !run->has_leftovers) {
+        job_report_stopped(&holder->job, &holder->link, holder->lock);
+    }
+}
+
 /* Runs the keeper until it ends. Returns the exit status, for the parent if that still runs. */
 static int run_keep(struct run *run)
 {
@@ -498,6 +507,7 @@ static int run_keep(struct run *run)
         job_report_keep_result(&holder->job, holder->lock, holder->granted_at_ms,
                                run_recorded_status(run));
     }
+    run_report_stop(run); /* before the release begins the cooldown */
     /* A lock that could not be renewed in time cannot be released in time either, so rlock does not
      * wait for the reply. */
     if (run->end.cause == RUN_END_RISK && holder->state == HOLDER_HELD) {
@@ -537,6 +547,7 @@ static bool run_acquire(struct lock_holder *holder, struct args *args, int *ret_
  * recorded job if the daemon is down, so that the caller need not wait for either. */
 static int run_end_keeper(struct run *run, int status)
 {
+    run_report_stop(run); /* the lock might have been lost while the unlock was in flight */
     bool is_written = text_flush_warnings(INT64_MAX);
     bool has_result = job_report_has_result(&run->holder.job) && !run->holder.is_released &&
                       run->holder.state != HOLDER_LOST;
@@ -596,6 +607,7 @@ int run_command(const struct args *args)
         }
         status = EX_OSERR;
     }
+    run_report_stop(&run);
     lock_holder_close(&run.holder);
     lock_holder_finish_warnings(&run.holder);
     if (run.holder.signals.is_interrupted) { /* while rlock waited for the lock */

@@ -17,8 +17,7 @@ enum {
 void help_print_overview(FILE *out)
 {
     fputs("usage: rlock run [OPTION]... KEY [--] COMMAND [ARG]...\n"
-          "       rlock [--socket PATH] NAME [OPTION]... [OPERAND]...\n"
-          "rlock acquires distributed locks from the rlockd of this host. Its commands:\n",
+          "       rlock [--socket PATH] NAME [OPTION]... [OPERAND]...\n",
           out);
     for (size_t i = 0; syntax_commands[i] != NULL; i++) {
         const struct syntax_command *command = syntax_commands[i];

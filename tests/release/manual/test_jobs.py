@@ -208,9 +208,59 @@ class TestScheduledJob(Stage):
         self.provide_job("backup")
         self.provide("sudo", 'exec "$@"')
         rerun = example("cron-rerun").replace("/usr/local/bin/", f"{self.directory}/")
-        self.assertRegex(self.two.run(rerun), "free now.*\nbackup --all\n$")
+        self.assertRegex(self.two.run(rerun), "ended its cooldown.*\nbackup --all\n$")
         self.await_state("backup", "ok")
         self.assertEqual(self.one.run(self.command_of(example("cron"))), "")
+
+    def test_a_rerun_that_is_typed_twice_leaves_the_first_one_alone(self):
+        self.provide("backup", "exit 3")
+        self.one.run(self.command_of(example("cron")), status=3)
+        self.provide_job("backup")
+        self.provide("sudo", 'exec "$@"')
+        rerun = example("cron-rerun").replace("/usr/local/bin/", f"{self.directory}/")
+        first = self.one.start(rerun)
+        self.assertIn("ended its cooldown", first.stdout.readline())
+        self.expect_line(first, "backup --all")
+        for host in [self.one, self.two]:
+            self.assertNotIn("backup --all\n", host.run(rerun, status=1))
+        self.finish(first)
+        self.await_state("backup", "ok")
+
+    def test_a_paused_job_is_skipped_becomes_overdue_and_resumes(self):
+        self.provide_job("backup")
+        line = self.command_of(example("cron")).replace("26h", "1s")
+        pause = self.two.start("exec " + example("cron-pause"))
+        wait_until(lambda: self.two.inspect("backup")["state"] == "held")
+        output = self.one.run(line)
+        self.assertIn('skipping the job "backup", although it is due', output)
+        self.assertIn(f"held by pid {pause.pid} ", output)
+        self.await_state("backup", "overdue")
+        pause.terminate()
+        self.finish(pause)
+        self.one.await_free("backup")
+        self.assertEqual(self.one.run(line), "backup --all\n")
+
+    def test_a_pause_lets_a_run_complete_and_precedes_the_next_one(self):
+        self.provide_job("backup")
+        line = self.command_of(example("cron"))
+        run = self.one.start(line)
+        self.expect_line(run, "backup --all")
+        self.two.start("exec " + example("cron-pause"))
+        self.two.await_waiters("backup", 1)
+        self.finish(run)
+        self.await_state("backup", "ok")
+        self.one.run("rlock end-cooldown backup")  # as the end of the period does
+        self.assertEqual(self.one.run(line), "")
+
+    def test_a_pause_that_ends_within_the_cooldown_repeats_nothing(self):
+        self.provide_job("backup")
+        line = self.command_of(example("cron"))
+        self.assertEqual(self.one.run(line), "backup --all\n")
+        pause = self.two.start("exec " + example("cron-pause"))
+        self.two.await_waiters("backup", 1)
+        pause.terminate()
+        self.finish(pause, 128 + signal.SIGTERM)
+        self.assertEqual(self.one.run(line), "")
 
     def test_the_protected_logger_outlives_a_cleanup(self):
         self.provide(
@@ -253,8 +303,7 @@ class TestScheduledJob(Stage):
         self.await_state("backup", "failed")
         self.provide_job("backup")
         self.assertEqual(self.two.run(replica), "")
-        self.one.run("rlock force-unlock backup")
-        self.two.await_free("backup")
+        self.one.run("rlock end-cooldown backup")
         self.assertEqual(self.two.run(replica), "backup --all\n")
         self.await_state("backup", "ok")
         self.assertEqual(self.one.run(replica), "")

@@ -380,6 +380,18 @@ share_their_jobs() {
     at old "$old/rlock" jobs watched | grep '^watched  *ok .* exit=0 '
 }
 
+# The old daemon must refuse the request, and never treat it as a plain force_unlock.
+ends_an_old_cooldown() {
+    start_both
+    exits 3 at old "$old/rlock" run --at-least 1h --overdue 1h rerun -- sh -c 'exit 3'
+    until_true exits 1 at new "$new/rlock" jobs rerun
+    exits 69 at old "$new/rlock" end-cooldown rerun >said 2>&1
+    grep 'needs a daemon of version 0.8.0' said
+    exits 1 at old "$old/rlock" run -n rerun -- true
+    at new "$new/rlock" end-cooldown rerun
+    at old "$old/rlock" run -n rerun -- true
+}
+
 doctor_says() {
     at warned "$new/rlock" doctor | tr -s '\n ' ' ' | grep "$1"
 }
@@ -613,6 +625,7 @@ check share_with_each_other "they count alike how many may hold a key"
 check understand_each_other "they answer each other's questions, and give back each other's locks"
 if "$old/rlock" --help | grep -q '^ *jobs '; then
     check share_their_jobs "they read and continue each other's records of jobs"
+    check ends_an_old_cooldown "end-cooldown on a new host ends the cooldown of an old host"
 else
     check runs_jobs_on_both "today's rlock runs jobs on both, and the new host records its own"
 fi

@@ -52,8 +52,9 @@ def find_python(modules: str) -> Optional[str]:
 
 
 class Host:
-    def __init__(self, stage, name, redis_url, configuration=""):
+    def __init__(self, stage, name, redis_url, configuration="", program="rlockd"):
         self._stage = stage
+        self._program = program
         self._killed = None
         self._conf = stage.directory / f"{name}.conf"
         self.socket = str(stage.directory / f"{name}.sock")
@@ -67,7 +68,7 @@ class Host:
         )
 
     def start_daemon(self):
-        self.daemon = self.start(f"exec rlockd -c {self._conf} 2>>{self._conf}.log")
+        self.daemon = self.start(f"exec {self._program} -c {self._conf} 2>>{self._conf}.log")
         self._stage.addCleanup(self._expect_no_crash, self.daemon)
 
     def _expect_no_crash(self, daemon):

@@ -6,7 +6,7 @@
 Checks that no flag of rlock can change the meaning of a released abbreviation. An abbreviation
 selects the flag with the oldest `.since`, so a released flag must keep its `.since`, and every
 other flag must have that of the present version. Each command is compared separately, because a
-flag can be old in one command and new in another.
+flag can be old in one command and new in another. A new command has no released abbreviations.
 
 flags.txt, in the folder of the last release, lists the released flags. With --print, this program
 prints that file for the present source.
@@ -96,8 +96,9 @@ def check_released_flags(present: Flags, released: Flags) -> Iterator[str]:
 def check_new_flags(present: Flags, released: Flags, newest: str) -> Iterator[str]:
     major, minor = find_one(r"^RELEASE := (\S+)", read("Makefile")).split(".")[:2]
     wanted = f"SYNTAX_{major}_{minor}"
+    released_commands = {command for command, _ in released}
     for (command, spelling), since in present.items():
-        if (command, spelling) in released:
+        if (command, spelling) in released or command not in released_commands:
             continue
         is_new = f'{spelling} of "{command}" is new'
         if wanted in released.values():

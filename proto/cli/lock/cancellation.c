@@ -116,11 +116,7 @@ void cancellation_spare_servers(const struct cancellation *cancellation)
         return;
     }
     struct descendants_steps steps = cancellation_select_steps(cancellation, signo);
-    /* A command that ignores the signal goes on working, and its steps inherit that. */
-    if (!cancellation->child->has_ended) {
-        steps.signo = SIGTERM;
-    }
-    descendants_confine(&steps);
+    descendants_spare_servers(&steps);
 }
 
 int64_t cancellation_due_at_ms(const struct cancellation *cancellation, int64_t ended_at_ms)
@@ -147,6 +143,8 @@ void cancellation_check_steps(struct cancellation *cancellation, int64_t ended_a
         return;
     }
     struct descendants_steps steps = cancellation_select_steps(cancellation, signo);
+    /* After INT, parallel steps look like servers behind `&`. A limited wait suits both. */
+    steps.includes_shielded = args->cleanup_wait_ms != 0;
     pid_t pid = descendants_find_step(&steps);
     cancellation->has_steps = pid > 0;
     if (clock_now_ms() >= cancellation_due_at_ms(cancellation, ended_at_ms)) {
@@ -161,9 +159,10 @@ void cancellation_check_steps(struct cancellation *cancellation, int64_t ended_a
     }
     if (pid > 0 && !args->is_quiet && !cancellation->has_named_step &&
         clock_now_ms() >= ended_at_ms + CANCELLATION_QUIET_MS) {
-        text_warn("\"%s\" stays locked while pid %d of the cancelled job runs; to terminate it, "
-                  "send SIGTERM to rlock, or press Ctrl-C",
-                  args->operand, (int)pid);
+        text_warn("\"%s\" stays locked while pid %d of the cancelled job runs; to %s, send SIGTERM "
+                  "to rlock, or press Ctrl-C",
+                  args->operand, (int)pid,
+                  args->cleanup_wait_ms != 0 ? "end the wait" : "terminate it");
         cancellation->has_named_step = true;
     }
 }

@@ -16,7 +16,8 @@
  * A process is no step if it has escaped the signal by starting its own session, as a server does.
  * Nor is a process that ignores the signal but not TERM, as a shell's background processes do with
  * INT. A process under nohup(1) that has missed the signal is no step either, with --cleanup-wait
- * or if only the command's exit status (130, 131 or 143) suggests the signal.
+ * or if only the command's exit status (130, 131 or 143) suggests the signal. --cleanup-wait waits
+ * for a shell's background processes, but never terminates them once the shell has ended.
  */
 
 #include "proto/cli/base/args.h"
@@ -48,11 +49,12 @@ void cancellation_note(struct cancellation *cancellation, int signo, enum cancel
 /* With --cleanup-wait: if the job has been cancelled, its servers cease to be a part of it. So they
  * survive a further signal, a killed rlock and a lost lock. Call this before signalling the job. */
 void cancellation_spare_servers(const struct cancellation *cancellation);
+/* The signal that has cancelled the job; 0: none. While the command runs, only INT, TERM and QUIT
+ * count. */
+int cancellation_find_signal(const struct cancellation *cancellation);
 
 /* The following functions are for a command that has ended. */
 
-/* The signal that has cancelled the job; 0: none. */
-int cancellation_find_signal(const struct cancellation *cancellation);
 /* Like cancellation_find_signal(), but only among the forwarded signals. */
 int cancellation_find_forwarded(const struct cancellation *cancellation);
 /* Finds out whether steps of a cancelled job keep the lock despite -o, and reports a long wait.

@@ -72,14 +72,6 @@ static void run_cancel(struct run *run, int signo, pid_t group)
     run->end.cancel = (struct run_end_cancel){.at_ms = at_ms, .signo = signo, .group = group};
 }
 
-/* A command that dies of rlock's own signal was not cancelled, so all of its processes must end. */
-static void run_spare_servers(const struct run *run)
-{
-    if (run->end.cause == RUN_END_NONE) {
-        cancellation_spare_servers(&run->cancellation);
-    }
-}
-
 /* --- what the command and the parent do ------------------------------------------------------- */
 
 /* Finds out whether the command, which has ended, has left processes of the job behind. */
@@ -133,11 +125,20 @@ static void run_look_at_child(struct run *run)
     run_look_at_leftovers(run);
 }
 
+static void run_settle_end(struct run *run)
+{
+    enum run_end_cause cause = run->end.cause;
+    run_end_settle(&run->end);
+    if (run->end.cause != cause) {
+        run->look_at_ms = 0; /* only spared servers might be left, and then no SIGCHLD comes */
+    }
+}
+
 /* Continues the stopped command; if the lock was lost meanwhile, it gets TERM first. */
 static void run_continue(struct run *run)
 {
     run_end_confirm_lock(&run->end);
-    run_end_settle(&run->end);
+    run_settle_end(run);
     child_signal(&run->child, SIGCONT);
     run->must_continue = false;
 }
@@ -168,7 +169,10 @@ static bool run_is_working(const struct run *run)
 
 static void run_forward(struct run *run, int signo)
 {
-    run_spare_servers(run); /* the job might have been cancelled earlier in this turn */
+    /* Once rlock terminates the job, a process that loses its parent must not become a server. */
+    if (signo != SIGWINCH && run->end.cause == RUN_END_NONE) {
+        cancellation_spare_servers(&run->cancellation);
+    }
     child_forward(&run->child, signo);
     if (!run->child.has_ended) {
         cancellation_note(&run->cancellation, signo, CANCELLATION_FORWARDED);
@@ -384,7 +388,6 @@ static void run_turn(struct run *run)
     if (clock_now_ms() >= run->typed_by_ms) {
         run_note_end(run);
     }
-    run_spare_servers(run);
     if (run->has_leftovers && run->end.cause == RUN_END_NONE) {
         cancellation_check_steps(&run->cancellation, run->ended_at_ms);
     }
@@ -413,7 +416,7 @@ static void run_yield(struct run *run)
 static int run_child(struct run *run)
 {
     struct lock_holder *holder = &run->holder;
-    run->end = run_end_begin(holder, &run->child);
+    run->end = run_end_begin(holder, &run->child, &run->cancellation);
     run->max_hold = max_hold_begin(holder);
     run->cancellation = cancellation_begin(holder->args, &run->child);
     run->ended_at_ms = run->typed_by_ms = CLOCK_NEVER_MS;
@@ -437,7 +440,7 @@ static int run_child(struct run *run)
             break;
         }
         max_hold_settle(&run->max_hold, holder);
-        run_end_settle(&run->end);
+        run_settle_end(run);
         if (clock_now_ms() >= run_release_parent_at_ms(run)) {
             run_release_parent(run);
         } else if (run->is_released && !run->has_left_output) {

@@ -20,10 +20,12 @@ enum {
     RUN_END_DEATH_MS = 1000, /* a process that survives KILL for this long cannot be killed */
 };
 
-struct run_end run_end_begin(struct lock_holder *holder, struct child *child)
+struct run_end run_end_begin(struct lock_holder *holder, struct child *child,
+                             const struct cancellation *cancellation)
 {
     return (struct run_end){.holder = holder,
                             .child = child,
+                            .cancellation = cancellation,
                             .parent_killed_at_ms = CLOCK_NEVER_MS,
                             .cancel.at_ms = CLOCK_NEVER_MS,
                             .killed_at_ms = CLOCK_NEVER_MS};
@@ -209,6 +211,9 @@ void run_end_settle(struct run_end *end)
     }
     if (end->cause == RUN_END_NONE) {
         end->cause = run_end_find_cause(end);
+        if (end->cancel.at_ms == CLOCK_NEVER_MS) { /* otherwise the job has been signalled */
+            cancellation_spare_servers(end->cancellation);
+        }
     }
     if (now_ms >= run_end_kill_at_ms(end)) {
         run_end_kill(end, now_ms);

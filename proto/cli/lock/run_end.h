@@ -19,6 +19,7 @@
  * lease would expire first. With `has_no_holder`, KILL is sent at once.
  */
 
+#include "proto/cli/lock/cancellation.h"
 #include "proto/cli/lock/lock_holder.h"
 #include "proto/cli/process/child.h"
 
@@ -41,6 +42,7 @@ struct run_end_cancel {
 struct run_end {
     struct lock_holder *holder;
     struct child *child;
+    const struct cancellation *cancellation;
     int64_t parent_killed_at_ms;  /* set by the caller */
     struct run_end_cancel cancel; /* set by the caller */
     /* The parent was killed while the daemon was down, so the next daemon releases the lock as
@@ -50,7 +52,8 @@ struct run_end {
     int64_t killed_at_ms;     /* when KILL was first sent */
 };
 
-struct run_end run_end_begin(struct lock_holder *holder, struct child *child);
+struct run_end run_end_begin(struct lock_holder *holder, struct child *child,
+                             const struct cancellation *cancellation);
 /* When to call run_end_settle(). */
 int64_t run_end_due_at_ms(const struct run_end *end);
 /* Sends TERM or KILL if that is due. */

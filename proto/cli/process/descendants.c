@@ -33,9 +33,8 @@ struct family {
     size_t n;
 };
 
-static pid_t descendants_known_group; /* see descendants_set_group(); 0: none */
-static bool descendants_is_confined;  /* see descendants_confine() */
-static struct descendants_steps descendants_confinement;
+static pid_t descendants_known_group;     /* see descendants_set_group(); 0: none */
+static struct family descendants_servers; /* see descendants_spare_servers() */
 
 /* --- finding ---------------------------------------------------------------------------------- */
 
@@ -117,32 +116,14 @@ static void descendants_spare_agents(struct family *family)
     }
 }
 
-/* A shell starts background processes with INT and QUIT ignored, and nohup(1) with HUP. A process
- * that also ignores TERM has chosen that itself, as a cleanup does. */
-static bool descendants_is_shielded(pid_t pid, int signo)
+static bool descendants_is_server(pid_t pid)
 {
-    return proc_ignores(pid, signo) && !proc_ignores(pid, SIGTERM);
-}
-
-/* If rlock itself runs under nohup(1), all descendants ignore HUP. */
-static bool descendants_is_under_nohup(pid_t pid)
-{
-    return descendants_is_shielded(pid, SIGHUP) && !proc_ignores(getpid(), SIGHUP);
-}
-
-static bool descendants_is_step(const struct relative *one, const struct descendants_steps *steps)
-{
-    if (one->is_spared || descendants_is_shielded(one->pid, steps->signo)) {
-        return false;
+    for (size_t i = 0; i < descendants_servers.n; i++) {
+        if (descendants_servers.members[i].pid == pid) {
+            return true;
+        }
     }
-    /* A process that has received the signal might be cleaning up, however it was started. */
-    if (steps->has_reached_all || (steps->has_reached_group && getpgid(one->pid) == steps->group)) {
-        return true;
-    }
-    if (steps->spares_nohup && descendants_is_under_nohup(one->pid)) {
-        return false;
-    }
-    return getsid(one->pid) == steps->session;
+    return false;
 }
 
 /* The caller frees the members. */
@@ -157,17 +138,12 @@ static struct family descendants_find(enum descendants_scope scope)
     if (scope == DESCENDANTS_WITHOUT_AGENTS) {
         descendants_spare_agents(&family);
     }
-    for (size_t i = 0; descendants_is_confined && i < family.n; i++) {
-        struct relative *one = &family.members[i];
-        one->is_spared = !descendants_is_step(one, &descendants_confinement);
+    for (size_t i = 0; i < family.n; i++) {
+        if (descendants_is_server(family.members[i].pid)) {
+            descendants_spare(&family, i);
+        }
     }
     return family;
-}
-
-void descendants_confine(const struct descendants_steps *steps)
-{
-    descendants_confinement = *steps;
-    descendants_is_confined = true;
 }
 
 pid_t descendants_find_child(enum descendants_scope scope)
@@ -189,6 +165,51 @@ static bool descendants_are_in_known_group(void)
     pid_t group = descendants_known_group;
     siginfo_t info;
     return group > 0 && waitid(P_PGID, (id_t)group, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+/* A shell starts background processes with INT and QUIT ignored, and nohup(1) with HUP. A process
+ * that also ignores TERM has chosen that itself, as a cleanup does. */
+static bool descendants_is_shielded(pid_t pid, int signo)
+{
+    return proc_ignores(pid, signo) && !proc_ignores(pid, SIGTERM);
+}
+
+/* If rlock itself runs under nohup(1), all descendants ignore HUP. */
+static bool descendants_is_under_nohup(pid_t pid)
+{
+    return descendants_is_shielded(pid, SIGHUP) && !proc_ignores(getpid(), SIGHUP);
+}
+
+static bool descendants_is_step(const struct relative *one, const struct descendants_steps *steps)
+{
+    bool is_shielded = descendants_is_shielded(one->pid, steps->signo);
+    if (one->is_spared || (is_shielded && !steps->includes_shielded)) {
+        return false;
+    }
+    /* A process that has received the signal might be cleaning up, however it was started. */
+    bool is_in_group = getpgid(one->pid) == steps->group;
+    if (!is_shielded && (steps->has_reached_all || (steps->has_reached_group && is_in_group))) {
+        return true;
+    }
+    if (steps->spares_nohup && descendants_is_under_nohup(one->pid)) {
+        return false;
+    }
+    return getsid(one->pid) == steps->session;
+}
+
+void descendants_spare_servers(const struct descendants_steps *steps)
+{
+    struct family family = descendants_find(steps->scope);
+    size_t n_servers = 0;
+    for (size_t i = 0; i < family.n; i++) {
+        const struct relative *one = &family.members[i];
+        bool is_orphan = one->parent == getpid() && one->pid != steps->group;
+        if (is_orphan && !descendants_is_step(one, steps)) {
+            family.members[n_servers++] = *one;
+        }
+    }
+    free(descendants_servers.members);
+    descendants_servers = (struct family){.members = family.members, .n = n_servers};
 }
 
 pid_t descendants_find_step(const struct descendants_steps *steps)
@@ -219,7 +240,7 @@ static bool descendants_is_spared(const struct family *family, pid_t pid)
 bool descendants_are_spared(enum descendants_scope scope)
 {
     pid_t children[DESCENDANTS_CHILDREN_MAX];
-    if (scope == DESCENDANTS_ALL && !descendants_is_confined) {
+    if (scope == DESCENDANTS_ALL && descendants_servers.n == 0) {
         return false;
     }
     struct family family = descendants_find(scope);

@@ -56,13 +56,15 @@ struct descendants_steps {
     int signo;              /* the signal that has cancelled the job */
     bool has_reached_group; /* the whole group is known to have received the signal */
     bool has_reached_all;   /* all descendants are known to have received the signal */
+    bool includes_shielded; /* a process that ignores the signal but not TERM is a step, too */
     bool spares_nohup;      /* a process under nohup(1) that has missed the signal is a server */
 };
 
 /* The pid of a step; 0: none is left. */
 pid_t descendants_find_step(const struct descendants_steps *steps);
-/* From now on, every scope also leaves out the descendants that are no steps. So the functions
- * above neither signal a server nor wait for it. */
-void descendants_confine(const struct descendants_steps *steps);
+/* Finds the servers, which every scope then leaves out, together with their descendants. A server
+ * is no step, and its parent has ended: a process that a step still supervises is part of the job.
+ * A process that loses its parent later becomes a server only by another call. */
+void descendants_spare_servers(const struct descendants_steps *steps);
 /* Sends TERM to the steps that might have missed the signal. */
 void descendants_terminate_unaware_steps(const struct descendants_steps *steps);

@@ -12,7 +12,6 @@
 #include "tests/lib/real/job.h"
 
 #include <stdio.h>
-#include <sysexits.h>
 
 Suite *test_rlock_cleanup_suite(void);
 
@@ -139,6 +138,18 @@ START_TEST(test_step_keeps_the_lock)
 }
 END_TEST
 
+/* A shell starts its background processes with SIGINT ignored. */
+START_TEST(test_parallel_step_keeps_the_lock_after_sigint)
+{
+    struct command *run = start_deploy("-q " OPTIONS, "./step <&0 & wait");
+    signal_rlock(run, SIGINT);
+    expect_locked();
+    command_close_input(run);
+    job_expect_end(run, 128 + SIGINT, "");
+    expect_released();
+}
+END_TEST
+
 START_TEST(test_wait_has_a_limit)
 {
     struct command *run = start_deploy("-q " OPTIONS, "./step; echo next");
@@ -183,8 +194,17 @@ START_TEST(test_plain_server_of_an_uncancelled_deploy_keeps_no_lock)
 }
 END_TEST
 
-/* The second script outlives the first signal, because Bash runs a trap only after the step. */
-static const char *const cancelled_steps[] = {"./step; echo next", "trap exit TERM; ./step"};
+static const struct {
+    const char *launcher, *steps;
+    int signo;
+} cancelled[] = {
+    {"setsid", "./step; echo next", SIGTERM},
+    {"set -m; nohup", "./step; echo next", SIGTERM},
+    /* This script outlives the signal, because Bash runs a trap only after the step. */
+    {"setsid -f", "trap exit TERM; ./step", SIGTERM},
+    /* The server keeps the lock at first, because it might be a parallel step. */
+    {"", "echo up; wait", SIGINT},
+};
 
 static void force_unlock(struct command *run, int signo)
 {
@@ -200,9 +220,10 @@ static const struct {
 
 START_TEST(test_escalation_terminates_only_the_steps)
 {
-    int escalation = _i / 4;
-    struct command *run = start_deploy_with_server(launchers[_i % 2], cancelled_steps[_i / 2 % 2]);
-    signal_rlock(run, SIGTERM);
+    int deploy = _i % COUNT(cancelled), escalation = _i / COUNT(cancelled);
+    struct command *run =
+        start_deploy_with_server(cancelled[deploy].launcher, cancelled[deploy].steps);
+    signal_rlock(run, cancelled[deploy].signo);
     expect_locked();
     escalations[escalation].cause(run, escalations[escalation].signo);
     command_expect_end(run); /* the step had the output open, too */
@@ -224,19 +245,25 @@ static const struct {
 } workers[] = {
     /* The script dies of rlock's SIGTERM, which is no cancellation. */
     {"setsid -w " IGNORES_TERM "; echo next", 0},
-    /* The deploy ignores its cancellation, and goes on working. */
+    /* These deploys go on working after their cancellation. */
+    {"trap true INT; setsid -w " IGNORES_TERM "; echo next", SIGINT},
     {"trap \"\" INT; echo up; cat; echo next", SIGINT},
 };
 
-START_TEST(test_lost_lock_ends_all_work)
+/* The output ends only when all work has ended. */
+START_TEST(test_lost_lock_or_killed_rlock_ends_all_work)
 {
-    struct command *run = start_deploy(OPTIONS, workers[_i].script);
-    if (workers[_i].signo != 0) {
-        signal_rlock(run, workers[_i].signo);
+    struct command *run = start_deploy(OPTIONS, workers[_i / 2].script);
+    if (workers[_i / 2].signo != 0) {
+        signal_rlock(run, workers[_i / 2].signo);
     }
-    force_unlock(run, 0);
+    if (_i % 2 == 0) {
+        force_unlock(run, 0);
+    } else {
+        signal_rlock(run, SIGKILL);
+    }
     scene_follow_waits();
-    job_expect_end(run, EX_TEMPFAIL, "*sent SIGTERM to the command\n*");
+    job_expect_output(run, "*sent SIGTERM to the command*");
 }
 END_TEST
 
@@ -245,14 +272,15 @@ Suite *test_rlock_cleanup_suite(void)
     Suite *suite = suite_create("rlock_cleanup");
     TCase *tcase = scene_case(suite, "steps", cleanup_open);
     tcase_add_loop_test(tcase, test_step_keeps_the_lock, 0, COUNT(steps));
+    tcase_add_test(tcase, test_parallel_step_keeps_the_lock_after_sigint);
     tcase_add_test(tcase, test_wait_has_a_limit);
-    tcase_add_loop_test(tcase, test_lost_lock_ends_all_work, 0, COUNT(workers));
+    tcase_add_loop_test(tcase, test_lost_lock_or_killed_rlock_ends_all_work, 0, 2 * COUNT(workers));
 
     tcase = scene_case(suite, "servers", cleanup_open);
     tcase_add_loop_test(tcase, test_server_keeps_no_lock, 0, COUNT(launchers));
     tcase_add_loop_test(tcase, test_plain_server_of_an_uncancelled_deploy_keeps_no_lock, 0,
                         COUNT(uncancelled));
     tcase_add_loop_test(tcase, test_escalation_terminates_only_the_steps, 0,
-                        COUNT(escalations) * COUNT(cancelled_steps) * COUNT(launchers));
+                        COUNT(escalations) * COUNT(cancelled));
     return suite;
 }

@@ -99,9 +99,11 @@ static void cooldown_explain_refusal(const struct cooldown *cooldown)
         refusal_describe(lock, text);
         text_warn("nothing was changed, because \"%s\" is %s", cooldown->key, text);
     } else {
-        text_warn("nothing was changed, because the job \"%s\" might still be working: the end of "
-                  "its last run is not recorded",
-                  cooldown->key);
+        text_warn("nothing was changed, because the job \"%s\" might still be working: %s",
+                  cooldown->key,
+                  reply_find_run(cooldown->job) != NULL
+                      ? "the end of its last run is not recorded"
+                      : "no run is recorded, which needs --once-per or --overdue");
     }
     if (cooldown->job != NULL) {
         text_warn("last run: %s", reply_last_run(cooldown->job, text));
@@ -111,6 +113,8 @@ static void cooldown_explain_refusal(const struct cooldown *cooldown)
     } else if (is_released || reply_is_silent(lock)) {
         text_warn("make sure that no process of the job is left on any host, and then run:");
         text_warn("  %s", remedy_force_unlock(cooldown->key, /* is_now= */ !is_released).text);
+    } else {
+        text_warn("repeat this command when that holder has ended");
     }
 }
 

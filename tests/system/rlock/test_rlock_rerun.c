@@ -256,8 +256,8 @@ START_TEST(test_running_job_is_left_alone)
     struct command *job = job_start(first, "--once-per 1d", "job");
     job_await_state(second, "job", "running");
     job_expect_end(job_start_line(host_of(_i), END), 1,
-                   REFUSED
-                   "\"job\" is held by pid *\nrlock: last run: running, started * on *[!:]\n");
+                   REFUSED "\"job\" is held by pid *\nrlock: last run: running, started * on *\n"
+                           "rlock: repeat this command when that holder has ended\n");
     expect_skip();
     job_finish(job, 0);
 }
@@ -341,7 +341,8 @@ END_TEST
 START_TEST(test_cooldown_without_a_record_is_left_alone)
 {
     job_expect_end(job_start_line(first, "rlock run --at-least 1h job true"), 0, "");
-    job_expect_end(job_start_line(second, END), 1, MIGHT_WORK FORCE("*[0-9] "));
+    job_expect_end(job_start_line(second, END), 1,
+                   MIGHT_WORK "no run is recorded*" FORCE("*[0-9] "));
     ck_assert(probe_has(scene.probe, "job"));
 }
 END_TEST

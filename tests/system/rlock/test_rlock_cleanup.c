@@ -12,6 +12,7 @@
 #include "tests/lib/real/job.h"
 
 #include <stdio.h>
+#include <sysexits.h>
 
 Suite *test_rlock_cleanup_suite(void);
 
@@ -218,6 +219,16 @@ static const struct {
     int signo;
 } escalations[] = {{signal_rlock, SIGTERM}, {signal_rlock, SIGKILL}, {force_unlock, 0}};
 
+/* `signo` is the second signal; 0: the lock was forced open instead. */
+static void expect_exit(struct command *run, int first_signo, int signo)
+{
+    if (signo == SIGKILL) {
+        ck_assert_int_eq(command_wait_signal(run), SIGKILL);
+    } else {
+        ck_assert_int_eq(command_wait(run), signo == 0 ? EX_TEMPFAIL : 128 + first_signo);
+    }
+}
+
 START_TEST(test_escalation_terminates_only_the_steps)
 {
     int deploy = _i % COUNT(cancelled), escalation = _i / COUNT(cancelled);
@@ -229,6 +240,7 @@ START_TEST(test_escalation_terminates_only_the_steps)
     command_expect_end(run); /* the step had the output open, too */
     idle_await();
     ck_assert_ptr_null(strstr(run->said != NULL ? run->said : "", "SIGKILL"));
+    expect_exit(run, cancelled[deploy].signo, escalations[escalation].signo);
     scene_follow_waits();
     AWAIT(!probe_has(scene.probe, "deploy"));
     expect_server_alive();
@@ -264,6 +276,7 @@ START_TEST(test_lost_lock_or_killed_rlock_ends_all_work)
     }
     scene_follow_waits();
     job_expect_output(run, "*sent SIGTERM to the command*");
+    expect_exit(run, workers[_i / 2].signo, _i % 2 == 0 ? 0 : SIGKILL);
 }
 END_TEST
 

@@ -50,6 +50,7 @@ s/command_expect\(run, "\\ntold\\n"\)/command_expect(run, "told\\n")/
 # That of 0.2.0, which lacks `sandbox`, has its own list of commands.
 /<history><top>/{N;/<sandbox>/s/<history><top>/<history><jobs><top>/}
 s/(completion_of\("admin", "", NULL\), )"<replace>"/\1"<replace><shutdown>"/
+s/<ping><force-unlock>/<ping><end-cooldown><force-unlock>/
 # No daemon answers for the made-up value of the key `lamp`.
 /"show", "lamp"/{n;s/held on another host\\n/held by an unknown daemon that does not answer/}
 # Later versions add metrics. Each released metric must still be there.
@@ -70,4 +71,9 @@ s/"run", (option, "k", "sh", "-c", TIME_IGNORE_TERM)/"run", "-n", \1/
 # A scrape sends the digest of its script instead of the text.
 s/METRICS_SCRIPT_BYTES_MIN = 4000/METRICS_SCRIPT_BYTES_MIN = 0/
 # A help page has its examples before its options, and no longer at its end.
-s/setenv\("EXAMPLES", examples, 1\);/*strstr(examples, "\\nOptions:\\n") = 0; &/
+s/setenv\("EXAMPLES", examples, 1\);/char *end = strstr(examples, "\\nOptions:\\n"); if (end) *end = 0; &/
+# Skips and `rlock show` advise end-cooldown, unless no run of the job is recorded.
+s/^(#define UNLOCK .*)force-unlock/\1end-cooldown/
+/"rlock run --at-least 7d job" ENDS/s/UNLOCK/"force-unlock --socket * job"/
+s/rerun \*force-unlock/rerun *end-cooldown/
+s/"worked\\n\*: free now; \*/"worked\\n*ended its cooldown*/

@@ -77,3 +77,5 @@ s/^(#define UNLOCK .*)force-unlock/\1end-cooldown/
 /"rlock run --at-least 7d job" ENDS/s/UNLOCK/"force-unlock --socket * job"/
 s/rerun \*force-unlock/rerun *end-cooldown/
 s/"worked\\n\*: free now; \*/"worked\\n*ended its cooldown*/
+# A record that is in flight while the clock jumps would put its run into the next period.
+/^static void block_by_longer_period/,/^}/s/jump_to\(HOUR_MS\);/job_await_state(second->rlockd, "job", "ok"); &/

@@ -26,7 +26,10 @@
 #define COURIER_HAS_THREADS true
 #endif
 
-enum { COURIER_PAUSE_MS = 20 }; /* between two attempts to connect */
+enum {
+    COURIER_PAUSE_MS = 20,      /* between two attempts to connect */
+    COURIER_EXIT_WAIT_MS = 500, /* enough to reach a daemon that has just come back */
+};
 
 struct courier {
     atomic_int n_owners; /* the thread and the handle; the last one frees the courier */
@@ -41,7 +44,6 @@ struct courier {
 static struct {
     _Atomic pid_t pid;
     atomic_int n_running;
-    atomic_int exit_wait_ms; /* of the latest courier */
 } couriers;
 
 /* An exit ends the threads, and the daemon would take a lock without its release for a crash. The
@@ -49,7 +51,7 @@ static struct {
 __attribute__((destructor)) static void courier_await_all(void)
 {
     for (int waited_ms = 0;
-         couriers.n_running > 0 && couriers.pid == getpid() && waited_ms < couriers.exit_wait_ms;
+         couriers.n_running > 0 && couriers.pid == getpid() && waited_ms < COURIER_EXIT_WAIT_MS;
          waited_ms += COURIER_PAUSE_MS) {
         (void)poll(NULL, 0, COURIER_PAUSE_MS);
     }
@@ -105,7 +107,7 @@ static bool courier_start_thread(struct courier *courier)
     return true;
 }
 
-struct courier *courier_start(const struct stream *stream, int64_t deadline_ms, int exit_wait_ms)
+struct courier *courier_start(const struct stream *stream, int64_t deadline_ms)
 {
     struct courier *courier = malloc(sizeof(*courier) + stream->out_len);
     if (courier == NULL) {
@@ -118,7 +120,6 @@ struct courier *courier_start(const struct stream *stream, int64_t deadline_ms, 
     courier->len = stream->out_len;
     memcpy(courier->lines, stream->out, stream->out_len);
     couriers.pid = courier->pid;
-    couriers.exit_wait_ms = exit_wait_ms;
     couriers.n_running++;
     if (!courier_start_thread(courier)) {
         couriers.n_running--;

@@ -14,8 +14,8 @@ struct courier;
 
 /* Starts a courier with the stream's address and queued output, which must end with `bye`. The
  * courier ends when a daemon has read all lines, or none has accepted them by `deadline_ms`. An
- * exit of the process waits for it, for up to `exit_wait_ms`. NULL: no thread could be started. */
-struct courier *courier_start(const struct stream *stream, int64_t deadline_ms, int exit_wait_ms);
+ * exit of the process waits briefly for it. NULL: no thread could be started. */
+struct courier *courier_start(const struct stream *stream, int64_t deadline_ms);
 /* Whether this process is a forked child of the one that has the thread. */
 bool courier_is_inherited(const struct courier *courier);
 /* Whether the thread still runs in this process. */

@@ -61,16 +61,6 @@ int64_t flight_longest_lease_ms(const struct flights *flights)
     return lease_ms;
 }
 
-bool flight_any_has_outcome(const struct flights *flights)
-{
-    for (const struct flight *flight = flights->all; flight != NULL; flight = flight->hh.next) {
-        if (flight->has_outcome) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void flight_set_wait(struct flight *flight, struct flight_wait *wait)
 {
     if (flight->wait != NULL) {

@@ -37,7 +37,6 @@ struct flight {
     int n_writes;             /* on how many connections it has been written */
     int64_t ttl_ms;           /* of the lock that a FLIGHT_UNLOCK ends; otherwise 0 */
     int64_t lease_ms;         /* due_lease_ms() of that lock; 0 once leave.c has waited that long */
-    bool has_outcome;         /* an unlock that carries a job's result or a cooldown */
     bool is_abandoned;        /* the program is not told the outcome */
     struct flight_wait *wait; /* NULL: an event reports the outcome */
     UT_hash_handle hh;
@@ -64,9 +63,6 @@ int64_t flight_longest_ttl_ms(const struct flights *flights);
 
 /* The longest lease_ms among the unlocks in flight. */
 int64_t flight_longest_lease_ms(const struct flights *flights);
-
-/* Whether an unlock in flight carries a job's result or a cooldown. */
-bool flight_any_has_outcome(const struct flights *flights);
 
 /* Sets the blocking call that waits for the flight's reply; NULL ends the wait. */
 void flight_set_wait(struct flight *flight, struct flight_wait *wait);

@@ -73,19 +73,11 @@ static bool leave_pause(struct rlock_client *client, int64_t deadline_ms)
     return left_ms > 0 && fds[1].revents == 0;
 }
 
-/* Whether the calls without a timeout must return, so that they do not delay an exit for long. */
-static bool leave_must_stop_closing(const struct rlock_client *client)
+/* Whether the calls without a timeout must return, so that they do not delay an exit for long. They
+ * return no earlier, because exec() and _exit() end a courier at once. */
+static bool leave_must_stop(const struct rlock_client *client)
 {
     return client->link.paused_ms >= LEAVE_STOPPING_MS && leave_might_be_stopping();
-}
-
-/* The same for rlock_free(). It waits as long only for an unlock that an exit cannot replace. */
-static bool leave_must_stop_freeing(const struct rlock_client *client)
-{
-    if (flight_any_has_outcome(&client->flights)) {
-        return leave_must_stop_closing(client);
-    }
-    return client->link.paused_ms >= LEAVE_PATIENCE_MS && leave_might_be_stopping();
 }
 
 /* How long to wait for a daemon, if a lock can be valid for `lease_ms`. */
@@ -117,8 +109,7 @@ static void leave_start_courier(struct rlock_client *client, int64_t deadline_ms
     }
     if (send_queue_end(client) == 0) {
         courier_free(client->courier);
-        int exit_wait_ms = (int)deadline_later(LEAVE_STOPPING_MS - client->link.paused_ms, 0);
-        client->courier = courier_start(&client->stream, deadline_ms, exit_wait_ms);
+        client->courier = courier_start(&client->stream, deadline_ms);
     }
     stream_hang_up(&client->stream); /* discards the queued lines */
 }
@@ -173,7 +164,7 @@ int64_t leave_await_reading(struct rlock_client *client)
     int64_t expiry_ms = deadline_add(deadline_now_ms(), patience_ms);
     while (leave_can_run(client) && !client_is_cut_off(client) &&
            leave_has_pending_unlock(client) && stream_has_unread_output(&client->stream) &&
-           leave_pause(client, expiry_ms) && !leave_must_stop_freeing(client)) {
+           leave_pause(client, expiry_ms) && !leave_must_stop(client)) {
         (void)io_run(client); /* an error ends the loop, too */
     }
     if (deadline_now_ms() >= expiry_ms) {
@@ -199,7 +190,7 @@ static void leave_await_unlocks(struct rlock_client *client, int64_t limit_ms, b
             leave_has_held_lock(client)) {
             return;
         }
-        if (!leave_pause(client, limit_ms) || (!has_timeout && leave_must_stop_freeing(client))) {
+        if (!leave_pause(client, limit_ms) || (!has_timeout && leave_must_stop(client))) {
             return;
         }
     }
@@ -235,7 +226,7 @@ void leave_hand_over_unlocks(struct rlock_client *client)
         return;
     }
     int64_t lease_ms = flight_longest_lease_ms(&client->flights);
-    if (lease_ms == 0 || !leave_must_stop_freeing(client)) {
+    if (lease_ms == 0 || !leave_must_stop(client)) {
         return;
     }
     if (client->link.state != LINK_DOWN) {
@@ -263,11 +254,10 @@ static int64_t leave_longest_lease_ms(const struct rlock_client *client)
 static bool leave_await_close(struct rlock_client *client, int64_t deadline_ms)
 {
     int r = stream_drain(&client->stream);
-    while (r == STREAM_E_MORE && leave_pause(client, deadline_ms) &&
-           !leave_must_stop_closing(client)) {
+    while (r == STREAM_E_MORE && leave_pause(client, deadline_ms) && !leave_must_stop(client)) {
         r = stream_drain(&client->stream);
     }
-    return r == STREAM_E_MORE ? !leave_must_stop_closing(client) : r == 0;
+    return r == STREAM_E_MORE ? !leave_must_stop(client) : r == 0;
 }
 
 /* `bye` alone would not report their results. */
@@ -304,8 +294,8 @@ void leave_session(struct rlock_client *client)
             return;
         }
         stream_hang_up(&client->stream);
-    } while (leave_pause(client, deadline_ms) && !leave_must_stop_closing(client));
-    if (needs_proof && leave_must_stop_closing(client)) {
+    } while (leave_pause(client, deadline_ms) && !leave_must_stop(client));
+    if (needs_proof && leave_must_stop(client)) {
         leave_start_courier(client, deadline_ms);
     }
 }

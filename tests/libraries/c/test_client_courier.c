@@ -13,7 +13,6 @@
 #include <errno.h>
 #include <glob.h>
 #include <pthread.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -23,6 +22,7 @@
 Suite *test_client_courier_suite(void);
 
 enum { LONG_MS = AWAIT_MS_MAX, HOUR_MS = 3600000, DAY_MS = 24 * HOUR_MS };
+enum { STOPPING_MS = 8000 }; /* see SIGTERM in rlock.h */
 
 enum { FREES, CLOSES, FREES_AND_CLOSES, FREES_JOB, FREES_WITH_COOLDOWN, N_WORKERS };
 
@@ -33,7 +33,7 @@ static struct worker {
     struct rlock_client *client;
     struct rlock *lock;
     pthread_t thread;
-    int rank; /* how many workers have returned from their release before this one */
+    int64_t waited_ms; /* in its release */
 } workers[N_WORKERS] = {
     [FREES] = {"freed", .frees = true},
     [CLOSES] = {"closed", .closes = true},
@@ -41,8 +41,6 @@ static struct worker {
     [FREES_JOB] = {"job", .frees = true, .once_per_ms = DAY_MS},
     [FREES_WITH_COOLDOWN] = {"cooldown", .frees = true, .rest_ms = DAY_MS},
 };
-
-static atomic_int n_returned;
 
 static void ignore_signal(int signo)
 {
@@ -83,6 +81,7 @@ static void acquire(struct worker *worker)
 static void *release(void *ctx)
 {
     struct worker *worker = ctx;
+    int64_t begun_at_ms = await_now_ms();
     if (worker->frees) {
         (void)rlock_unlock(worker->lock, 1);
         rlock_free(worker->lock);
@@ -91,7 +90,7 @@ static void *release(void *ctx)
         rlock_close(worker->client);
         worker->client = NULL;
     }
-    worker->rank = n_returned++;
+    worker->waited_ms = await_now_ms() - begun_at_ms;
     return NULL;
 }
 
@@ -147,8 +146,10 @@ START_TEST(test_an_idle_worker_keeps_no_key)
     AWAIT(probe_ttl_ms(scene.probe, "cooldown") > DAY_MS - HOUR_MS);
     job_await_state(scene.rlockd, "job", "ok");
     AWAIT(count_threads() + N_WORKERS <= n_threads);
-    /* The others wait longer, because an exit would lose what they deliver. */
-    ck_assert_int_eq(workers[FREES].rank, 0);
+    /* No worker leaves its release to the thread early, because exec() or _exit() can follow. */
+    for (int i = 0; i < N_WORKERS; i++) {
+        ck_assert_int_ge(workers[i].waited_ms, STOPPING_MS * 9 / 10);
+    }
 
     acquire(&workers[FREES]);
     ck_assert_int_eq(rlock_unlock(workers[FREES].lock, LONG_MS), 0);

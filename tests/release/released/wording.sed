@@ -79,3 +79,5 @@ s/rerun \*force-unlock/rerun *end-cooldown/
 s/"worked\\n\*: free now; \*/"worked\\n*ended its cooldown*/
 # A record that is in flight while the clock jumps would put its run into the next period.
 /^static void block_by_longer_period/,/^}/s/jump_to\(HOUR_MS\);/job_await_state(second->rlockd, "job", "ok"); &/
+# rlock_free() waits as long as in 0.6.0, so its worker is no longer the first to return.
+/ck_assert_int_eq\(workers\[FREES\].rank, 0\);/d

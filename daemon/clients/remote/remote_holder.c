@@ -259,13 +259,15 @@ void remote_holder_answer(struct client_context *context, struct rpc_id id, cons
     int64_t limit = has_lease && lease_is_counted(key->lease) ? key->lease->limit : 0;
     char json[PRINT_ROOM];
     struct print print = print_into(json, sizeof(json));
-    if (limit == 0 && !(tells_holder && (has_lease || is_watched))) {
+    /* That there is no holder is no secret. Without it, a lingering lease would look held. */
+    bool tells_seen = is_watched && (tells_holder || holder_find(key) == NULL);
+    if (limit == 0 && !tells_seen && !(tells_holder && has_lease)) {
         remote_answer(context, id, "null");
         return;
     }
     print_literal(&print, "{");
     print_number(&print, "limit", limit); /* 0: the key has no limit */
-    if (tells_holder && is_watched) {
+    if (tells_seen) {
         print_number(&print, "seen",
                      holder_seen(&context->sessions, key, context->config.tells_command));
     }

@@ -19,31 +19,34 @@
 #include "daemon/clients/remote/remote_holder.h"
 #include "daemon/clients/status/holder.h"
 #include "daemon/clients/status/refusal.h"
+#include "daemon/clients/status/stall.h"
 #include "daemon/clients/watch/watch_look.h"
 #include "daemon/core/broker.h"
+#include "daemon/core/state/route.h"
 
 #include <assert.h>
 #include <string.h>
 
 enum {
     WATCH_TURN_MAX = 128,   /* timers, and watchers, in one turn: about a millisecond */
-    WATCH_REPLY_ROOM = 256, /* for all of a reply but its id, key and holder */
+    WATCH_REPLY_ROOM = 256, /* for all of a reply but its id and its texts */
 };
 
 /* --- replies ---------------------------------------------------------------------------------- */
 
-/* `holder` is JSON. `silent_host` is the holder's host if its daemon has not answered, or NULL. */
-static void watch_reply_with_host(struct request *request, int64_t seen, const char *holder,
-                                  const char *silent_host)
+/* `holder` is JSON. `name` and `remark` are a further member, unless `remark` is NULL. */
+static void watch_reply_with_remark(struct request *request, int64_t seen, const char *holder,
+                                    const char *name, const char *remark)
 {
     struct buf *out = session_open_reply(request);
-    size_t room = WATCH_REPLY_ROOM + request->wire_id.len + 6 * request->key.len + strlen(holder);
-    struct print print = print_buf_open(out, room + 6 * (size_t)HOST_NAMES_HOST_MAX);
+    size_t text_len = request->key.len + (remark != NULL ? strlen(remark) : 0);
+    struct print print = print_buf_open(out, WATCH_REPLY_ROOM + request->wire_id.len +
+                                                 6 * text_len + strlen(holder));
     rpc_print_open(&print, request->wire_id, "result");
     print_literal(&print, "{");
     print_member(&print, "key", request->key.bytes, request->key.len);
     print_json(&print, "holder", holder);
-    print_optional(&print, "silent_host", silent_host);
+    print_optional(&print, name, remark);
     print_number(&print, "seen", seen);
     print_literal(&print, "}");
     rpc_print_close(&print);
@@ -53,7 +56,32 @@ static void watch_reply_with_host(struct request *request, int64_t seen, const c
 
 static void watch_reply(struct request *request, int64_t seen, const char *holder)
 {
-    watch_reply_with_host(request, seen, holder, /* silent_host= */ NULL);
+    watch_reply_with_remark(request, seen, holder, /* name= */ "", /* remark= */ NULL);
+}
+
+/* Why another host might hold a key whose look has found no holder; NULL: there is no reason. */
+static const char *watch_explain_uncertainty(const struct request *request,
+                                             struct stall_texts *room)
+{
+    const struct client_context *context = client_context_of(request->session);
+    const struct route *route = route_of(context->broker, request->key.bytes, request->key.len);
+    /* The look has relied on this daemon's lease, whose release might have reached Redis. */
+    if (route->state != LINK_UP) {
+        return route_why_silent(route);
+    }
+    /* The holder's daemon might not have restored the key yet. */
+    if (route->recovery.wait.is_recovery && !route->recovery.wait.is_first_contact) {
+        struct stall stall = stall_of_key(context, request->key.bytes, request->key.len);
+        return stall_describe(&stall, room) != NULL ? room->sentence : route_why_silent(route);
+    }
+    return NULL;
+}
+
+static void watch_reply_nobody(struct request *request)
+{
+    struct stall_texts texts;
+    watch_reply_with_remark(request, WATCHER_NOBODY, "null", "last_error",
+                            watch_explain_uncertainty(request, &texts));
 }
 
 static void watch_reply_here(struct request *request, int64_t seen)
@@ -134,13 +162,13 @@ static void watch_reply_sighting(struct request *request, const struct sighting 
     if (seen == 0) {
         watch_refuse(request, sighting);
     } else if (seen == WATCHER_NOBODY) {
-        watch_reply(request, seen, "null");
+        watch_reply_nobody(request);
     } else if (sighting->kind == SIGHTING_HERE) {
         watch_reply_here(request, seen);
     } else if (sighting->kind == SIGHTING_DESCRIBED) {
         watch_reply_described(request, sighting);
     } else if (sighting->kind == SIGHTING_TAKEN) {
-        watch_reply_with_host(request, seen, "{}", sighting->text);
+        watch_reply_with_remark(request, seen, "{}", "silent_host", sighting->text);
     } else {
         watch_reply(request, seen, "{}");
     }

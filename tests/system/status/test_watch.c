@@ -422,6 +422,74 @@ START_TEST(test_not_told)
 }
 END_TEST
 
+/* Returns what a client learns from one question about "k". */
+static const json_t *watch_once(struct client *client)
+{
+    return client_call(client, "watch", "{'key':'k'}");
+}
+
+static bool watch_is_certainly_free(const json_t *result)
+{
+    return json_is_null(json_object_get(result, "holder")) &&
+           json_object_get(result, "last_error") == NULL;
+}
+
+static void watch_open_lingering(void)
+{
+    watch_open_with("[lease]\ndescribe = no\nlinger = 1h\n");
+}
+
+static const char *const watch_kinds[] = {"", ",'mode':'shared'", ",'limit':3"};
+
+/* Even a host that describes no holders reports that it has none. */
+START_TEST(test_a_lingering_lease_has_no_holder)
+{
+    struct client *holder = watch_client(0), *far = watch_client(1);
+    client_call(holder, "lock", "{'key':'k'%s}", watch_kinds[_i]);
+    ck_assert(json_is_object(json_object_get(watch_once(far), "holder")));
+    client_call(holder, "unlock", "{'key':'k'}");
+    ck_assert(watch_is_certainly_free(watch_once(holder)));
+    AWAIT(watch_is_certainly_free(watch_once(far))); /* an answer can be late on a busy machine */
+    ck_assert(probe_has(scene.probe, "k"));
+}
+END_TEST
+
+/* The daemon answers from its own lease, which Redis might no longer have. */
+START_TEST(test_an_outage_makes_a_free_key_uncertain)
+{
+    struct client *client = watch_client(0);
+    client_lock(client, "k");
+    client_call(client, "unlock", "{'key':'k'}");
+    redis_server_kill(scene.redis);
+    AWAIT(client_stat(client, "redis_up") == 0);
+    ck_assert_str_ne(member_text(watch_once(client), "last_error"), "");
+    probe_close(scene.probe);
+    redis_server_restart(scene.redis);
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+}
+END_TEST
+
+/* The holder's daemon is paused, and has yet to restore the key. */
+START_TEST(test_a_data_loss_makes_a_free_key_uncertain)
+{
+    struct client *client = watch_client(0);
+    client_lock(watch_client(1), "k");
+    scene_pace_clock_without(watch_hosts[1]);
+    rlockd_signal(watch_hosts[1], SIGSTOP);
+    probe_close(scene.probe);
+    redis_server_restart(scene.redis);
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    AWAIT(client_stat(client, "recovering") == 1 && client_stat(client, "stalled") == 1);
+    ck_assert_ptr_nonnull(strstr(member_text(watch_once(client), "last_error"), "lost data"));
+
+    rlockd_signal(watch_hosts[1], SIGCONT);
+    scene_pace_clock();
+    AWAIT(client_stat(client, "recovering") == 0);
+    ck_assert(json_is_object(json_object_get(watch_once(client), "holder")));
+    ck_assert(watch_is_certainly_free(client_call(client, "watch", "{'key':'other'}")));
+}
+END_TEST
+
 static void watch_open_rules(void)
 {
     watch_open_with("[acl]\nallow = nobody mine/*\n");
@@ -460,6 +528,12 @@ Suite *test_watch_suite(void)
     tcase = tcase_create("rights");
     tcase_add_checked_fixture(tcase, watch_open_quiet, watch_close_hosts);
     tcase_add_test(tcase, test_not_told);
+    suite_add_tcase(suite, tcase);
+    tcase = tcase_create("free keys");
+    tcase_add_checked_fixture(tcase, watch_open_lingering, watch_close_hosts);
+    tcase_add_loop_test(tcase, test_a_lingering_lease_has_no_holder, 0, 3);
+    tcase_add_test(tcase, test_an_outage_makes_a_free_key_uncertain);
+    tcase_add_test(tcase, test_a_data_loss_makes_a_free_key_uncertain);
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("rules");
     tcase_add_checked_fixture(tcase, watch_open_rules, watch_close_hosts);

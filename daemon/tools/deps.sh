@@ -32,7 +32,7 @@ if [ "${1-}" = --optional ]; then
         phpunit php-redis php-symfony-lock php-symfony-framework-bundle php-symfony-yaml
         php-symfony-dotenv php-sqlite3
         php-laravel-framework uwsgi-core uwsgi-plugin-python3 gunicorn python3-gevent
-        python3-apscheduler tzdata
+        python3-apscheduler python3-freezegun tzdata
         python3-eventlet celery gpg gpg-agent dirmngr openssh-client openssh-server ansible-core
         python3-django python3-pytest-xdist
         dbus-x11 dbus-bin dbus-daemon less nano sudo time python3-pytest musl-tools runsc"

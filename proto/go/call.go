@@ -56,6 +56,33 @@ func (c *Client) Call(ctx context.Context, method string, params map[string]any,
 	}
 }
 
+// IsHeld reports whether a process on any host holds the key. It acquires nothing, so the answer
+// can change at any moment. A key in its cooldown is not held.
+//
+// In an outage, the error matches ErrUnavailable. IsHeld waits at most 5 seconds for the daemon.
+func (c *Client) IsHeld(ctx context.Context, key string) (bool, error) {
+	bounded, cancel := context.WithTimeout(ctx, replyTime)
+	defer cancel()
+	var result struct {
+		Holder    *struct{}
+		LastError string `json:"last_error"`
+	}
+	// Unlike `inspect`, `watch` tells a holder on another host from a lease that only lingers.
+	err := c.Call(bounded, "watch", map[string]any{"key": key, "wait_ms": 0}, &result)
+	switch {
+	case err == context.DeadlineExceeded && ctx.Err() != nil:
+		err = timeoutError(key, unavailableData(c.session.unreachable().Message))
+	case err == context.DeadlineExceeded:
+		err = c.session.unreachable()
+	case err != nil:
+		return false, err
+	case result.LastError != "":
+		err = &Error{Reason: "unavailable", Message: "it is unknown whether the key is held",
+			Data: map[string]any{"last_error": result.LastError}}
+	}
+	return result.Holder != nil, withKeys(err, []string{key})
+}
+
 func encodeParams(method string, params map[string]any) (json.RawMessage, error) {
 	texts := []string{method}
 	for _, value := range params {

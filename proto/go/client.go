@@ -50,7 +50,8 @@ func NewClient(socket Socket) *Client {
 	return c
 }
 
-// Options describe a lock. A zero value stands for the daemon's default.
+// Options describe a lock. A zero value stands for the daemon's default. A lock can have up to 32
+// different keys, and a repeated key counts once.
 type Options struct {
 	Keys    []string      // further keys, which are acquired together or not at all
 	TTL     time.Duration // the expiry of the lease: how long others wait if this host dies

@@ -100,6 +100,14 @@ START_TEST(test_with_apscheduler)
 }
 END_TEST
 
+START_TEST(test_with_freezegun)
+{
+    const char *python = python_with("import freezegun", "python3-freezegun");
+    guest_run(
+        (const char *[]){python, PYTHON_OPTIONS, "tests/libraries/python/frozen_clock.py", NULL});
+}
+END_TEST
+
 static void python_open_at_noon(void)
 {
     job_set_noon();
@@ -139,6 +147,8 @@ Suite *test_python_suite(void)
     tcase_add_test(tcase, test_with_django);
     tcase = scene_case(suite, "apscheduler", python_open_at_noon);
     tcase_add_test(tcase, test_with_apscheduler);
+    tcase = scene_case(suite, "freezegun", python_open_at_noon);
+    tcase_add_test(tcase, test_with_freezegun);
     tcase = scene_case(suite, "virtual_time", python_open_with_clock);
     tcase_add_test(tcase, test_virtual_time);
     tcase = scene_case(suite, "orderly_exit", python_open_resting);

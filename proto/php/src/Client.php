@@ -7,6 +7,7 @@ declare(strict_types=1);
 
 namespace Rlock;
 
+use Rlock\Internal\Keys;
 use Rlock\Internal\OutageWatch;
 use Rlock\Internal\Platform;
 use Rlock\Internal\Seconds;
@@ -44,7 +45,8 @@ final class Client
     /**
      * Waits for a lock and returns it. Null stands for the default in the daemon's configuration.
      *
-     * @param string|array<string> $key a key, or several keys that are acquired together
+     * @param string|array<string> $key a key, or up to 32 different keys that are acquired
+     *     together. A repeated key counts once.
      * @param ?float $wait how long to wait; INF waits without a limit
      * @param ?float $ttl the expiry of the lease, which is how long others wait if this host dies
      * @param bool $shared acquire a shared (read) lock
@@ -73,7 +75,8 @@ final class Client
         bool $wanted = false,
         bool $failFast = false,
     ): Lock {
-        $params = is_array($key) ? ['keys' => array_values($key)] : ['key' => $key];
+        $key = is_array($key) ? Keys::withoutRepetitions($key) : $key;
+        $params = is_array($key) ? ['keys' => $key] : ['key' => $key];
         try {
             $params += Seconds::toParams(compact('wait', 'ttl', 'atLeast', 'maxHold'));
             $params += array_filter(compact('limit', 'permits', 'note'), is_scalar(...));
@@ -159,6 +162,29 @@ final class Client
         }
         $lock->runAsJob($work);
         return true;
+    }
+
+    /**
+     * Returns whether a process on any host holds the key. This acquires nothing, so the answer can
+     * change at any moment. A key in its cooldown is not held.
+     *
+     * @throws UnavailableException if the daemon or Redis is down
+     * @throws RlockException if the daemon refuses the request
+     */
+    public function isHeld(string $key): bool
+    {
+        try {
+            // Unlike `inspect`, `watch` tells a holder on another host from a lease that lingers.
+            $result = Session::of($this->socket)->call('watch', ['key' => $key], $this->timeout);
+            $cause = $result['last_error'] ?? null;
+            if (is_string($cause)) {
+                $message = "it is unknown whether the key is held: $cause";
+                throw new UnavailableException('unavailable', $message, ['last_error' => $cause]);
+            }
+            return $result['holder'] !== null;
+        } catch (RlockException $failure) {
+            throw $failure->addKeys($key);
+        }
     }
 
     /**

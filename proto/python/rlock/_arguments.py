@@ -38,17 +38,13 @@ def check(name: str, value: Any, depth: int = 0) -> None:
 
 
 def key_params(keys: Sequence[Any]) -> Json:
-    """Returns the parameter `key` or `keys`."""
+    """Returns the parameter `key` or `keys`. A repeated key counts once."""
     for key in keys or [None]:
         if not isinstance(key, str):
             raise ArgumentError(f'a key must be a str, as in lock("a", wait=5), not {key!r}')
         check("a key", key)
-    if len(keys) == 1:
-        return {"key": keys[0]}
-    if len(set(keys)) < len(keys):
-        key = next(key for key in keys if keys.count(key) > 1)
-        raise ArgumentError(f"the key {key!r} is named twice")
-    return {"keys": keys}
+    different = tuple(dict.fromkeys(keys))
+    return {"key": keys[0]} if len(different) == 1 else {"keys": different}
 
 
 def seconds(name: str, value: Duration) -> float:

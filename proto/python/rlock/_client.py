@@ -13,8 +13,8 @@ import weakref
 from typing import TYPE_CHECKING, Any, Dict, List, Optional, Sequence, Union
 
 from rlock import _request, _warnings
-from rlock._arguments import check
-from rlock._errors import Json, UnavailableError, name_keys
+from rlock._arguments import Duration, check, key_params, seconds
+from rlock._errors import ArgumentError, Json, UnavailableError, name_keys
 from rlock._keeper import Keeper
 from rlock._session import End, Session
 from rlock._threads import program_has_other_threads
@@ -36,10 +36,25 @@ double: Optional["Sessions"] = None  # while rlock.testing is enabled, it gets a
 class Client:
     """Talks to the daemon whose socket is at `path`: by default $RLOCK_SOCKET, or the daemon of
     this host. The client connects at its first request. It disconnects at close(), or when it has
-    been collected and has no locks."""
+    been collected and has no locks.
 
-    def __init__(self, path: "Union[str, os.PathLike[str], None]" = None) -> None:
+    `timeout` is how long a request waits for a daemon that is down or does not reply, in addition
+    to its `wait`. The request then raises UnavailableError, and leaves no lock behind. The default
+    is 5 seconds, or a minute for refresh() and call(). Jobs and releases always have the default.
+    """
+
+    _timeout: Optional[float] = None  # also for a pickle of an earlier version
+
+    def __init__(
+        self,
+        path: "Union[str, os.PathLike[str], None]" = None,
+        timeout: Optional[Duration] = None,
+    ) -> None:
         self.path = os.fspath(path or os.environ.get("RLOCK_SOCKET") or "/run/rlockd/rlockd.sock")
+        if timeout is not None:
+            self._timeout = seconds("timeout", timeout)
+            if self._timeout <= 0:
+                raise ArgumentError(f"timeout must be more than 0 seconds, not {timeout!r}")
         self._session: Optional[Session] = None
         self._finalizer: Any = None
 
@@ -91,7 +106,7 @@ class Client:
                 " call rlock.testing.enable(), which locks within this process"
             )
             raise name_keys(error, keys)
-        session = Session(self.path)
+        session = Session(self.path, timeout=self._timeout)
         keeper = Keeper(session)
         _sessions.add(session)
         if self._finalizer is not None:
@@ -144,6 +159,31 @@ def call(method: str, **params: Any) -> Any:
 async def call_async(method: str, **params: Any) -> Any:
     """call() for asyncio."""
     return await default_client().call_async(method, **params)
+
+
+def is_held(key: str, client: Optional[Client] = None) -> bool:
+    """Whether a process on any host holds the key. This acquires nothing, so the answer can change
+    at any moment. A key in its cooldown is not held. An outage raises UnavailableError."""
+    request = _prepare_is_held(key)
+    return _has_holder(perform((client or default_client())._open([key]), request))
+
+
+async def is_held_async(key: str, client: Optional[Client] = None) -> bool:
+    """is_held() for asyncio."""
+    request = _prepare_is_held(key)
+    return _has_holder(await perform_async((client or default_client())._open([key]), request))
+
+
+def _prepare_is_held(key: str) -> _request.Request:
+    """Unlike `inspect`, `watch` tells a holder on another host from a lease that only lingers."""
+    return _request.Request("watch", {**key_params([key]), "wait_ms": 0}, _request.PATIENCE)
+
+
+def _has_holder(result: Json) -> bool:
+    if "last_error" in result:
+        message = f"it is unknown whether the key is held: {result['last_error']}"
+        raise name_keys(UnavailableError(message, last_error=result["last_error"]), [result["key"]])
+    return result["holder"] is not None
 
 
 class Watch:
@@ -211,6 +251,13 @@ def _list_sessions() -> List[Session]:
             return list(_sessions)
 
 
+def _has_crashed() -> bool:
+    """Whether an uncaught exception ends the program. Test runners and interactive shells also set
+    sys.last_traceback, but go on afterwards."""
+    traceback = getattr(sys, "last_traceback", None)
+    return traceback is not None and traceback.tb_frame.f_back is None and not hasattr(sys, "ps1")
+
+
 def _at_exit() -> None:
     """Also waits for a client that was closed earlier, if the end of the process is not enough."""
     sessions = [s for s in _list_sessions() if s.is_open() or (s.farewell and s.farewell.unlocks)]
@@ -221,7 +268,7 @@ def _at_exit() -> None:
         if must_release:
             session.close(End.EXIT)
         else:
-            session.exit_with_locks()
+            session.exit_with_locks(is_orderly=not _has_crashed())
     for session in sessions:
         _await_farewell(session, give_up_at)
 

@@ -38,13 +38,17 @@ class Error(Exception):
         return self.data.get("holder")
 
 
-class HeldError(Error):
-    """The lock is held, and the request does not wait."""
+class BusyError(Error):
+    """The key was taken, whether or not the request has waited for it."""
 
     reason = "held"
 
 
-class WaitTimeoutError(Error, TimeoutError):
+class HeldError(BusyError):
+    """The lock is held, and the request does not wait."""
+
+
+class WaitTimeoutError(BusyError, TimeoutError):
     """The lock did not become free in time."""
 
     reason = "timeout"

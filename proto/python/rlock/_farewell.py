@@ -4,7 +4,7 @@
 
 A daemon that restarts keeps those locks for as long as this process lives. So `bye` is sent again
 until it has a reply, or until no daemon can have the locks any more. If the locks are to end only
-with the process, announce_exit() and `ping` take the place of `bye`.
+with the process, `ping` takes the place of `bye`, after announce_exit() if the exit is orderly.
 """
 
 import contextlib
@@ -24,13 +24,18 @@ def announce_exit(connection: Connection) -> None:
 
 class Farewell:
     def __init__(
-        self, unlocks: List[Request], last: Request, sent_on: Optional[Connection]
+        self,
+        unlocks: List[Request],
+        last: Request,
+        sent_on: Optional[Connection],
+        announces_exit: bool,
     ) -> None:
         self.unlocks = unlocks  # those that do more than `bye` does
         self.is_delivered = False
         self.ended = Event()
         self._last = last
         self._connection = sent_on
+        self._announces_exit = announces_exit
 
     def deliver(self, path: str, name: str, give_up_at: float, wait: Wait) -> None:
         while not self.is_delivered and (self._connection is not None or now() < give_up_at):
@@ -45,7 +50,7 @@ class Farewell:
         if self._last.method != "bye":
             connection.keep_open()
         connection.send(0, "hello", {"name": name})
-        if self._last.method != "bye":
+        if self._announces_exit:
             announce_exit(connection)
         for request in (*self.unlocks, self._last):
             connection.send(request.id, request.method, request.params)

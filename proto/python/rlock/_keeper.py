@@ -139,7 +139,8 @@ class Keeper:
                 session.fault = self._explain(error)
                 if error.reason == "invalid_params":
                     session.daemon_seen_at = -math.inf  # this daemon has no named sessions
-                    break
+                    session.give_up(is_too_old=True)
+                    return
                 if self._has_connected:
                     session.daemon_seen_at = now()
             except PermissionError as error:

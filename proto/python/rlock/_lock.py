@@ -40,8 +40,9 @@ if TYPE_CHECKING:  # not in Python 3.8
 
 
 class Lock:
-    """A lock on one key, or on several keys that are acquired together or not at all. It is held
-    in a `with` block, during a call of a decorated function, or from acquire() to release().
+    """A lock on one key, or on up to 32 different keys that are acquired together or not at all. A
+    repeated key counts once. The lock is held in a `with` block, during a call of a decorated
+    function, or from acquire() to release().
 
     wait          how long to wait for the lock; 0: not at all; FOREVER: without a limit
     ttl           the expiry of the lease, which is how long others wait if this host dies
@@ -55,9 +56,10 @@ class Lock:
     auto_refresh  False: the lock ends `ttl` after the grant or the last refresh()
     fail_fast     fail at once while Redis is unreachable
     wanted        set the event `wanted` when others begin to wait for the lock
-    client        a Client, to use another daemon
+    client        a Client, to use another daemon or a timeout
 
-    In a decorator, a key can be a function that gets the arguments of each call.
+    In a decorator, a key can be a function. It gets the arguments that each call passes, but not
+    the default arguments of the decorated function.
 
     Threads and tasks can share an object. Each of them acquires the lock for itself. One without a
     lock of its own can use and release that of another, unless its last attempt has failed.
@@ -124,8 +126,9 @@ class Lock:
         self._tried: Optional[Claim] = None  # acquired by try_lock(), and not yet used in a block
 
     def _set_keys(self, keys: Tuple[Any, ...]) -> None:
-        self.keys: Tuple[str, ...] = keys
         self._key_params = None if any(map(callable, keys)) else key_params(keys)
+        is_known = self._key_params is not None
+        self.keys: Tuple[str, ...] = tuple(dict.fromkeys(keys)) if is_known else keys
 
     # ---- acquiring and releasing ----
 

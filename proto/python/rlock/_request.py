@@ -23,6 +23,8 @@ RETRY_MAX = 0.5  # the longest pause between two attempts to connect
 _CONFIRMATION_POLL = 0.002
 _PATIENCE_AFTER_PAUSE = 1.0  # how long the daemon can take to confirm a lock that seems expired
 _REFUSAL_OF_TICK = 'has no parameter "tick"'
+_CLOCK_REALTIME_COARSE = 5  # on Linux; the module `time` has no name for it
+_COARSE_ERROR_MAX_MS = 100
 
 # macOS has Unix sockets, but neither a daemon nor the clock by which a lock's validity is judged.
 CAN_HAVE_DAEMON = sys.platform not in ("win32", "darwin") and hasattr(time, "CLOCK_BOOTTIME")
@@ -33,12 +35,22 @@ if CAN_HAVE_DAEMON:
         """Reads the clock that the daemon uses, too."""
         return time.clock_gettime(time.CLOCK_BOOTTIME)
 
+    def wall_time_ms() -> int:
+        """Reads the daemon's date, even if a test has set another one. freezegun replaces neither
+        of these clocks, and time-machine replaces only the exact one."""
+        exact_ms = time.clock_gettime_ns(time.CLOCK_REALTIME) // 1_000_000
+        coarse_ms = time.clock_gettime_ns(_CLOCK_REALTIME_COARSE) // 1_000_000
+        return exact_ms if abs(exact_ms - coarse_ms) < _COARSE_ERROR_MAX_MS else coarse_ms
+
 else:
     # Tools such as freezegun replace time.monotonic(), also where a module has a plain alias of it.
     _monotonic = functools.partial(time.monotonic)
 
     def now() -> float:
         return _monotonic()
+
+    def wall_time_ms() -> int:
+        return time.time_ns() // 1_000_000
 
 
 def keys_in(params: Json) -> Sequence[str]:
@@ -51,6 +63,7 @@ def keys_in(params: Json) -> Sequence[str]:
 
 class Request:
     is_delayed = False  # the request has had to wait for a new connection
+    has_timeout = False  # `patience` is the timeout that the program has given to its Client
     subject: Optional["Request"] = None  # the claim that a `refresh` or `unlock` names by its id
 
     def __init__(self, method: str, params: Json, patience: float) -> None:

@@ -97,6 +97,8 @@ func main() {
 			}
 		case "job":
 			sees["ran"], err = runJob(ctx, client, c)
+		case "is_held":
+			sees["held"], err = client.IsHeld(ctx, c.Key)
 		case "valid":
 			sees["valid"] = lock.Valid()
 		case "wanted":

@@ -6,7 +6,7 @@
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 
-import { lock, runJob } from "../../../proto/node/rlock.mjs";
+import { isHeld, lock, runJob } from "../../../proto/node/rlock.mjs";
 import { enable } from "../../../proto/node/testing.mjs";
 
 const NAMES = { ttl_ms: "ttlMs", wait_ms: "waitMs", max_hold_ms: "maxHoldMs" };
@@ -37,6 +37,7 @@ const calls = {
   async job({ key, work = "returns", ...terms }) {
     return { ran: await runJob(key, toOptions(terms), works[work]) };
   },
+  is_held: async ({ key }) => ({ held: await isHeld(key) }),
   valid: () => ({ valid: held.valid() }),
   wanted: async () => ({ wanted: await happens(held.wanted) }),
   lost: async () => ({ lost: await happens(held.signal) }),

@@ -8,7 +8,7 @@ import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 
 import { Client, RlockError, call, lock, tryLock } from "../../../proto/node/rlock.mjs";
-import { runJob, watch, withLock } from "../../../proto/node/rlock.mjs";
+import { isHeld, runJob, watch, withLock } from "../../../proto/node/rlock.mjs";
 import { enable } from "../../../proto/node/testing.mjs";
 import { LONG_MS } from "./stage.mjs";
 
@@ -42,6 +42,19 @@ function fakeTimers(t) {
     nowMs = endMs;
   };
 }
+
+test("isHeld() follows the controller", async (t) => {
+  const double = enableFor(t);
+  double.makeBusy("busy");
+  await Promise.all([lock("held"), lock("lost")]);
+  double.lose("lost");
+  lock(["a", "busy"], { waitMs: Infinity }).catch(() => {});
+  const answers = await Promise.all(["busy", "held", "lost", "a"].map((key) => isHeld(key)));
+  assert.deepEqual(answers, [true, true, false, false]);
+  double.makeUnavailable();
+  assert(await isHeld("held"));
+  for (const key of ["busy", "free"]) await assert.rejects(isHeld(key), { code: "unavailable" });
+});
 
 test("clients and locks from before enable() work, and return to the daemon", async () => {
   const client = new Client();

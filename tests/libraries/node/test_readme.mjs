@@ -33,7 +33,7 @@ class Shop {
 }
 
 /** Starts the example. Returns its shop, and a function that pays and returns the HTTP status. */
-async function serve(t) {
+async function serve(t, edit = (code) => code) {
   // Only Debian's own build of Node.js searches the directory in which Debian has its modules.
   const require = createRequire(import.meta.url);
   process.env.NODE_PATH = DEBIAN_MODULES;
@@ -48,7 +48,7 @@ async function serve(t) {
     charge: async (id) => shop.charges.push(Number(id)),
   };
   const [, code] = readFileSync("proto/node/README.md", "utf8").match(EXAMPLE);
-  new Function(...Object.keys(names), code)(...Object.values(names));
+  new Function(...Object.keys(names), edit(code))(...Object.values(names));
   const server = names.app.listen(0, "127.0.0.1");
   await once(server, "listening");
   t.after(() => server.close());
@@ -88,9 +88,11 @@ async function limitsTheHold(t) {
 }
 
 async function reportsConflict(t) {
-  const { shop, pay } = await serve(t);
-  assert.equal(await withLock("order/7", () => pay(7)), 409);
-  assert.deepEqual(shop.charges, []);
+  for (const wait of ["waitMs: 2000", "waitMs: 0"]) {
+    const { shop, pay } = await serve(t, (code) => code.replace(/waitMs: \d+/, wait));
+    assert.equal(await withLock("order/7", () => pay(7)), 409, wait);
+    assert.deepEqual(shop.charges, []);
+  }
 }
 
 if (existsSync(`${DEBIAN_MODULES}/express`)) {

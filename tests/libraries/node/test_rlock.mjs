@@ -140,11 +140,21 @@ test("a text that no request can have fails that call alone", async () => {
   for (const l of await Promise.all(others)) await l.release();
 });
 
+// Effect of Client.isHeld(options)
+test("a signal ends isHeld(), whose key must be a string", async () => {
+  const client = new Client("/nowhere");
+  const controller = new AbortController();
+  const answer = client.isHeld("k", { signal: controller.signal });
+  controller.abort();
+  await assert.rejects(answer, { name: "AbortError" });
+  await assert.rejects(client.isHeld(["k"]), { name: "TypeError", message: /key/ });
+  await client.close();
+});
+
 test("an argument that is no such thing is named", async () => {
   const cases = [
     [["k", { waitMs: "1000" }], /waitMs must be a number/],
     [["k", { ttlMs: "20000" }], /ttlMs must be a number/],
-    [[["k", "j", "k"]], /the key k is named twice/],
     [["k", { waitMs: Number(undefined) }], /waitMs must be a number/],
     [["k", { ttlMs: [1] }], /ttlMs must be a number/],
     [["k", { shared: "false" }], /shared/],

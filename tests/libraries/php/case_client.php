@@ -56,6 +56,7 @@ while (($line = fgets(STDIN)) !== false) {
         $seen = match (array_shift($arguments)) {
             'lock' => ['fence' => ($lock = $client->lock(...$arguments))->fence],
             'job' => ['ran' => $client->runJob(...['work' => $work] + $arguments)],
+            'is_held' => ['held' => $client->isHeld(...$arguments)],
             'valid' => ['valid' => $lock->isValid()],
             'wanted' => ['wanted' => $until($lock->isWanted(...))],
             'lost' => ['lost' => $until(fn () => !$lock->isValid())],

@@ -25,7 +25,7 @@ static int64_t number(const json_t *call, const char *name, int64_t otherwise)
 static int take(struct rlock_client *client, const json_t *call, struct rlock **ret_lock)
 {
     const json_t *keys = json_object_get(call, "keys");
-    const char *key = json_string_value(json_object_get(call, "key")), *more[8] = {NULL};
+    const char *key = json_string_value(json_object_get(call, "key")), *more[64] = {NULL};
     struct rlock_options options = RLOCK_OPTIONS;
     for (size_t i = 0; i < json_array_size(keys); i++) {
         const char *each = json_string_value(json_array_get(keys, i));

@@ -38,6 +38,8 @@ def do(call, key=None, keys=None, work="returns", **options):
     if call == "lock":
         lock = rlock.lock(*(keys or [key]), **times, **options).acquire()
         return {"fence": lock.fence}
+    if call == "is_held":
+        return {"held": rlock.is_held(key)}
     if call == "valid":
         return {"valid": lock.valid()}
     if call == "wanted":

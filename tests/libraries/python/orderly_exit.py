@@ -10,6 +10,18 @@ from test_exit import SLOW_EXIT, free
 
 LOCK = "import os, rlock; lock = rlock.try_lock('k') or sys.exit('held'); print('works')\n"
 
+UNCAUGHT = (
+    "raise OSError",
+    "raise KeyboardInterrupt",
+    "import asyncio\nasync def main(): 1 / 0\nasyncio.run(main())",
+    "sys.excepthook = lambda *_: sys.exit(1)\n1 / 0",
+)
+
+# The program goes on after these exceptions.
+IN_THREAD = "import threading; threading.Thread(target=lambda: 1 / 0).start()"
+IN_TEST_RUNNER = "import code; code.InteractiveInterpreter().runsource('1 / 0')"
+IN_SHELL = "sys.ps1 = '>>> '; 1 / 0"
+
 
 class Exits(Case):
     def setUp(self) -> None:
@@ -24,13 +36,14 @@ class Exits(Case):
         rlock.lock("k", wait=LONG).acquire().release()
 
     def test_orderly_exits(self) -> None:
-        for ending in ("pass", "sys.exit(1)", "raise OSError", "raise KeyboardInterrupt"):
+        for ending in ("pass", "sys.exit(1)", IN_THREAD, IN_TEST_RUNNER, IN_SHELL):
             self.assertEqual(run_program(LOCK + ending).stdout, b"works\n")
             self.assertNotEqual(self.await_end(), "resting", ending)
             self.assert_next_run_gets_the_key()
 
     def test_crashes(self) -> None:
-        for ending in ("os.kill(os.getpid(), 9)", "os.kill(os.getpid(), 15)", "os._exit(0)"):
+        signals = ("os.kill(os.getpid(), 9)", "os.kill(os.getpid(), 15)")
+        for ending in (*signals, "os._exit(0)", *UNCAUGHT):
             self.assertEqual(run_program(LOCK + ending, "-u").stdout, b"works\n")
             self.assertEqual(self.await_end(), "resting", ending)
             free("k")
@@ -40,13 +53,26 @@ class Exits(Case):
         run_program(LOCK + "os.fork() or sys.exit(); os.wait(); os._exit(0)")
         self.assertEqual(self.await_end(), "resting")
 
+    def test_crash_ends_the_work_of_a_thread(self) -> None:
+        run_program(
+            f"{SLOW_EXIT}atexit.unregister(pause); in_daemon_thread(rlock.lock('k')); 1 / 0"
+        )
+        self.assertEqual(self.await_end(), "resting")
+
     def test_exit_while_the_daemon_is_away(self) -> None:
+        self.assertNotEqual(self.end_while_the_daemon_is_away("pass"), "resting")
+        self.assert_next_run_gets_the_key()
+
+    def test_crash_while_the_daemon_is_away(self) -> None:
+        self.assertEqual(self.end_while_the_daemon_is_away("1 / 0"), "resting")
+
+    def end_while_the_daemon_is_away(self, ending: str) -> str:
         program = start_program(
             f"{SLOW_EXIT}rlock._request.PATIENCE = {LONG}\n"
             'rlock.lock("k", ttl=3600).acquire()\n'
             "wait = rlock._client._await_farewell\n"
             "rlock._client._await_farewell = lambda *args: (pause(), wait(*args))\n"
-            "pause_in_finalizer()"
+            f"pause_in_finalizer(); {ending}"
         )
 
         def go_on() -> None:
@@ -65,8 +91,7 @@ class Exits(Case):
             go_on()
             self.assertEqual(state(), "held")
             program.communicate(timeout=LONG)
-        self.assertNotEqual(self.await_end(), "resting")
-        self.assert_next_run_gets_the_key()
+        return self.await_end()
 
 
 if __name__ == "__main__":

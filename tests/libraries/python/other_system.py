@@ -16,12 +16,12 @@ PRELOADED = "asyncio concurrent.futures.thread logging random tempfile unittest.
 
 # The installers of Python 3.8 for macOS have no clock_gettime(), and older systems no MSG_NOSIGNAL.
 NOT_ON_MACOS = {
-    "time": "CLOCK_BOOTTIME clock_gettime",
+    "time": "CLOCK_BOOTTIME CLOCK_REALTIME clock_gettime clock_gettime_ns",
     "select": "epoll poll",
     "socket": "MSG_NOSIGNAL SO_PEERCRED",
 }
 NOT_ON_WINDOWS = {
-    "time": "CLOCK_BOOTTIME CLOCK_MONOTONIC clock_gettime",
+    "time": "CLOCK_BOOTTIME CLOCK_MONOTONIC CLOCK_REALTIME clock_gettime clock_gettime_ns",
     "select": "epoll poll",
     "socket": "AF_UNIX MSG_NOSIGNAL SO_PEERCRED",
     "_socket": "AF_UNIX socketpair",
@@ -31,7 +31,7 @@ NOT_ON_WINDOWS = {
 
 # The names in those modules that the package uses and that both systems have.
 EVERYWHERE = {
-    "time": "monotonic sleep time_ns",
+    "time": "localtime monotonic sleep time_ns",
     "select": "select",
     "socket": "SHUT_RDWR SHUT_WR socket socketpair",
     "signal": "valid_signals",

@@ -55,6 +55,20 @@ class Double(unittest.TestCase):
         self.locks.make_free("busy")
         self.assertTrue(patient.result(LONG))
 
+    def test_is_held_follows_the_controller(self):
+        self.locks.make_busy("busy")
+        for key in ("held", "lost"):
+            rlock.lock(key).acquire()
+        self.locks.lose("lost")
+        self.threads.submit(rlock.lock("a", "busy", wait=FOREVER).acquire)
+        self.wait_for_requests(3)
+        answers = [rlock.is_held(key) for key in ("busy", "held", "lost", "a")]
+        self.assertEqual(answers, [True, True, False, False])
+        self.locks.make_unavailable()
+        self.assertTrue(asyncio.run(rlock.is_held_async("held")))
+        for key in ("busy", "free"):
+            self.assertRaises(rlock.UnavailableError, rlock.is_held, key)
+
     def test_a_wait_outlasts_a_cooldown(self):
         rlock.lock("k", at_least=1.2).acquire().release()
         self.assertTrue(rlock.lock("k").acquire())

@@ -17,6 +17,7 @@ from rlock._errors import name_keys, with_keys
 REASONS = {
     rlock.Error: "internal",
     rlock.ArgumentError: "invalid_params",
+    rlock.BusyError: "held",
     rlock.DeadlockError: "timeout",
     rlock.DeniedError: "denied",
     rlock.HeldError: "held",
@@ -43,6 +44,15 @@ class Errors(unittest.TestCase):
             for name in module.__all__:
                 if name.endswith("Error"):
                     self.assertIn(getattr(module, name), KINDS)
+
+    def test_one_class_catches_a_busy_key(self):
+        with rlock.lock("k"):
+            for wait, kind in [(0, rlock.HeldError), (0.01, rlock.WaitTimeoutError)]:
+                with self.assertRaises(rlock.BusyError) as caught:
+                    rlock.lock("k", wait=wait).acquire()
+                self.assertIs(type(caught.exception), kind)
+        self.assertTrue(issubclass(rlock.WaitTimeoutError, TimeoutError))
+        self.assertFalse(issubclass(rlock.UnavailableError, rlock.BusyError))
 
     def test_a_mock_raises_a_class(self):
         for kind in KINDS:

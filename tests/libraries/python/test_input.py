@@ -57,9 +57,21 @@ class Input(Case):
         with self.assertRaisesRegex(TypeError, "limit"):
             rlock.call("list", limit=decimal.Decimal(1))
 
+    def test_key_functions_can_return_the_same_key(self):
+        @rlock.lock(lambda a, b: f"account/{a}", lambda a, b: f"account/{b}", wait=0)
+        def transfer(a, b):
+            return rlock.is_held(f"account/{a}") and rlock.is_held(f"account/{b}")
+
+        self.assertTrue(transfer(7, 7) and transfer(7, 3))
+        self.assertEqual(rlock.lock("b", "a", "b").keys, ("b", "a"))
+
+    def test_timeout(self):
+        for timeout in (0, -1, math.nan, "1"):
+            with self.assertRaisesRegex(rlock.ArgumentError, "timeout must be"):
+                rlock.Client(timeout=timeout)
+
     def test_keys(self):
-        with self.assertRaisesRegex(TypeError, "account/7.*twice"):
-            rlock.lock("account/7", "account/3", "account/7")
+        self.assertRaisesRegex(TypeError, "key", rlock.is_held, ["k"])
         for keys in ([], [["a", "b"]], [b"k"], ["k", 10], [None]):
             with self.assertRaisesRegex(TypeError, "key"):
                 rlock.lock(*keys)

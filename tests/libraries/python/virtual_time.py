@@ -10,7 +10,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from stage import DAY, LONG, Case, ask, example, rlock, state, wait_until
+from stage import DAY, LONG, Case, FakeDaemon, ask, example, rlock, state, wait_until
 
 TTL = 60
 
@@ -122,6 +122,85 @@ class VirtualTime(Case):
         )
         self.pass_here(5.1)
         self.assertRaisesRegex(rlock.UnavailableError, "no rlockd at", tick.result, LONG)
+
+    def open_hasty_client(self, path=None, timeout=0.3):
+        client = rlock.Client(path, timeout)
+        self.addCleanup(client.close)
+        return client
+
+    def start_calls(self, client, *calls):
+        """Returns a future for each call once it waits."""
+        session, pool = client._open(), ThreadPoolExecutor(len(calls))
+        self.addCleanup(pool.shutdown, wait=False)
+        n_waiting = len(session.waiting) + len(calls)
+        futures = [pool.submit(call) for call in calls]
+        wait_until(lambda: len(session.waiting) == n_waiting)
+        return futures
+
+    def expect_failures_after(self, seconds, client, failing, waiting=()):
+        self.pass_here(seconds)
+        for future in failing:
+            self.assertRaises(rlock.UnavailableError, future.result, LONG)
+        client._open().check_deadlines()
+        self.assertEqual(len(client._open().waiting), len(waiting))
+        self.assertTrue(all(request.reply is None for request in client._open().waiting))
+
+    # Effect of Client(timeout), Effect of is_held(client)
+    def test_timeout_limits_requests_but_no_job_lock_or_release(self):
+        client = self.open_hasty_client()
+        kept = rlock.lock("kept", ttl=100 * TTL, client=client).acquire()
+        released = rlock.lock("released", ttl=100 * TTL, client=client).acquire()
+        ask("pause")
+        try:
+            *hasty, waiter, job, release = self.start_calls(
+                client,
+                rlock.lock("tried", wait=0, at_least=DAY, client=client).acquire,
+                lambda: rlock.is_held("k", client),
+                lambda: client.call("ping"),
+                kept.refresh,
+                rlock.lock("awaited", wait=2, client=client).acquire,
+                rlock.job(self.id(), once_per=DAY, client=client)(lambda: "done"),
+                released.release,
+            )
+            self.expect_failures_after(0.29, client, [], [*hasty, waiter, job, release])
+            self.expect_failures_after(0.02, client, hasty, [waiter, job, release])
+            self.expect_failures_after(2, client, [waiter], [job, release])
+        finally:
+            ask("continue")
+        self.assertEqual((job.result(LONG), release.result(LONG)), ("done", None))
+        wait_until(lambda: set(map(state, ["tried", "awaited", "released"])) == {"free"})
+        kept.release()
+
+    def test_timeout_of_a_client_that_was_never_connected(self):
+        client = self.open_hasty_client("/nowhere")
+        lock, job = self.start_calls(
+            client,
+            rlock.lock("k", wait=rlock.FOREVER, client=client).acquire,
+            rlock.job("k", once_per=DAY, client=client)(list),
+        )
+        self.expect_failures_after(0.31, client, [lock], [job])
+        self.expect_failures_after(5, client, [job])
+
+    def test_long_timeout_outlasts_the_start_of_the_daemon(self):
+        path = rlock.Client().path
+        client = self.open_hasty_client(path + ".missing", timeout=20)
+        with rlock.lock("k", ttl=100 * TTL):
+            lock = rlock.lock("k", wait=rlock.FOREVER, client=client)
+            waiter, job = self.start_calls(
+                client, lock.acquire, rlock.job("job", once_per=DAY, client=client)(list)
+            )
+            wait_until(lambda: client._open().fault)
+            self.expect_failures_after(19, client, [job], [waiter])
+            client._open().path = path
+            self.wait_for_waiters(1)
+            self.expect_failures_after(10, client, [], [waiter])
+        waiter.result(LONG).release()
+
+    def test_timeout_does_not_delay_the_refusal_of_an_old_daemon(self):
+        refusal = {"message": "no name", "data": {"reason": "invalid_params"}}
+        with FakeDaemon(lambda _: ("error", refusal)) as daemon:
+            client = self.open_hasty_client(daemon.client.path)
+            self.assertRaisesRegex(rlock.UnavailableError, "too old", rlock.is_held, "k", client)
 
     def test_short_lock_of_the_readme(self):
         def hang():

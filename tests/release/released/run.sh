@@ -30,7 +30,8 @@
 #               release needs this list.
 #
 # wording.sed puts today's wording of messages into the released tests, so that those tests still
-# check statuses and behaviour, and need no line in changed.txt. It also corrects a fake daemon.
+# check statuses and behaviour, and need no line in changed.txt. It also corrects a fake daemon,
+# and removes single rows that expect a wrong result.
 #
 # The folder can also have a patch for each language. It adapts the tests of a module that use its
 # private names or play a daemon, and says why. It changes nothing that a program could see.
@@ -62,7 +63,8 @@ unpack_released() {
     git archive "$commit" | tar -x -C "$tree"
     cd "$tree"
     "$(find daemon tests/lib -name deps.sh)"
-    find tests \( -path 'tests/system/*.c' -o -path 'tests/libraries/*.c' \) \
+    find tests \( -path 'tests/system/*.c' -o -path 'tests/libraries/*.c' \
+        -o -path '*/python/*.py' -o -name '*.mjs' -o -name '*Test.java' \) \
         -exec sed -i -E -f "$here/wording.sed" {} +
     make -s -j"$(nproc)" CFLAGS=-O0 build/librlock.so
     echo "INPUT($tree/build/librlock.so.0)" >build/librlock.a

@@ -81,3 +81,12 @@ s/"worked\\n\*: free now; \*/"worked\\n*ended its cooldown*/
 /^static void block_by_longer_period/,/^}/s/jump_to\(HOUR_MS\);/job_await_state(second->rlockd, "job", "ok"); &/
 # rlock_free() waits as long as in 0.6.0, so its worker is no longer the first to return.
 /ck_assert_int_eq\(workers\[FREES\].rank, 0\);/d
+# The libraries accept a repeated key, which they used to refuse.
+/the key k is named twice/d
+/assertRaisesRegex\(TypeError, "account\/7\.\*twice"\)/,+1d
+s/"rlockd:x", "k,k"\)/"rlockd:x")/
+# In Python, an uncaught exception is a crash, as it was in 0.6.0.
+s/("pass", "sys.exit\(1\)"), "raise OSError", "raise KeyboardInterrupt"/\1/
+# These tests list all error classes of the Python package, and all names that it uses of `time`.
+s/if name.endswith\("Error"\):/if name.endswith("Error") and name != "BusyError":/
+s/^(    "time": "monotonic sleep[a-z_ ]*)"/\1 localtime clock_gettime_ns CLOCK_REALTIME"/

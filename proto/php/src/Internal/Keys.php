@@ -7,13 +7,29 @@ declare(strict_types=1);
 
 namespace Rlock\Internal;
 
-/** @internal Writes keys for people, in the format that all libraries of rlockd share. */
+/** @internal Lists keys, and writes them in the format that all libraries of rlockd share. */
 final class Keys
 {
     private const MAX_LISTED = 5;
 
     /** No valid key is longer. */
     private const MAX_BYTES = 512;
+
+    /**
+     * Unlike array_unique(), this leaves a key that is no string for the daemon to refuse.
+     *
+     * @template T
+     * @param array<T> $keys
+     * @return list<T>
+     */
+    public static function withoutRepetitions(array $keys): array
+    {
+        $different = [];
+        foreach (array_values($keys) as $index => $key) {
+            $different[is_string($key) ? "key $key" : $index] = $key;
+        }
+        return array_values($different);
+    }
 
     /** Returns a key as JSON. It also accepts what the daemon has refused as a key. */
     public static function quote(mixed $key): string

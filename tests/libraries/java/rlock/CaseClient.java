@@ -69,6 +69,7 @@ final class CaseClient {
         return switch (name) {
             case "lock" -> Map.of("fence", lease.fence());
             case "job" -> Map.of("ran", runJob(call));
+            case "is_held" -> Map.of("held", rlock.isHeld(call.text("key")));
             case "valid" -> Map.of("valid", lease.isValid());
             case "lost", "wanted" -> Map.of(name, event.tryAcquire(5, TimeUnit.MINUTES));
             default -> Map.of();

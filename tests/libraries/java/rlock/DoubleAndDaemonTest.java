@@ -46,7 +46,7 @@ class DoubleAndDaemonTest extends Stage {
                 DEFAULT.shared().atLeast(ofHours(1)), DEFAULT.limit(1).atLeast(ofHours(1)))) {
             assertEquals(refusalOf(one.client, options, "k"), refusalOf(fake, options, "k"));
         }
-        for (String text : List.of("a\nb", "a\177", "a\205", "rlockd:x", "k,k")) {
+        for (String text : List.of("a\nb", "a\177", "a\205", "rlockd:x", "k,rlockd:x")) {
             String[] keys = text.split(",");
             assertEquals(refusalOf(one.client, DEFAULT, keys), refusalOf(fake, DEFAULT, keys));
         }

@@ -98,6 +98,22 @@ class DoubleTest extends Fixture {
         assertThrows(IllegalArgumentException.class, () -> daemon.makeBusy("a\nb"));
     }
 
+    // Effect of Rlock.isHeld(key)
+    @Test
+    void isHeldFollowsTheController() throws Exception {
+        daemon.makeBusy("busy");
+        other.acquire("held", DEFAULT);
+        other.acquire("lost", DEFAULT);
+        daemon.lose("lost");
+        awaitWaiting(spawn(() -> other.acquire(List.of("a", "busy"), FOREVER)));
+        assertEquals(List.of(true, true, false, false),
+                Stream.of("busy", "held", "lost", "a").map(client::isHeld).toList());
+        daemon.makeUnavailable();
+        assertTrue(client.isHeld("held"));
+        assertThrows(UnavailableException.class, () -> client.isHeld("busy"));
+        assertThrows(UnavailableException.class, () -> client.isHeld("free"));
+    }
+
     @Test
     void aLongCooldownEndsAWaitButAHolderDoesNot() throws Exception {
         Lease holder = client.acquire("held", DEFAULT);

@@ -7,6 +7,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.time.Duration;
 import java.util.Collection;
+import java.util.LinkedHashSet;
 import java.util.List;
 
 /** Checks of the program's arguments. They throw IllegalArgumentException. */
@@ -16,9 +17,9 @@ final class Arguments {
 
     private Arguments() { }
 
-    /** Returns a copy. */
+    /** Returns a copy, in which a repeated key counts once. */
     static List<String> checkKeys(Collection<String> keys) {
-        List<String> copy = List.copyOf(keys);
+        List<String> copy = List.copyOf(new LinkedHashSet<>(keys));
         if (copy.isEmpty() || copy.size() > KEYS_MAX) {
             throw new IllegalArgumentException(
                     "a lock must have 1 to " + KEYS_MAX + " keys, not " + copy.size());

@@ -9,6 +9,7 @@ import java.security.SecureRandom;
 import java.util.HexFormat;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.OptionalLong;
 
 /**
  * Connects a session to each daemon that comes, and knows that daemon's defaults and clock. A slow
@@ -41,6 +42,7 @@ final class Link {
 
     private final Transport transport;
     private final Listener listener;
+    private final OptionalLong timeoutMs; // the program's choice in place of REPLY_MS
     private final String name = randomName();
 
     private State state = State.DOWN;
@@ -57,9 +59,10 @@ final class Link {
     private long attemptTimeoutMs;
     private long clockAheadMs; // how far the daemon's clock is ahead of Clock, at most
 
-    Link(Transport transport, Listener listener) {
+    Link(Transport transport, Listener listener, OptionalLong timeoutMs) {
         this.transport = transport;
         this.listener = listener;
+        this.timeoutMs = timeoutMs;
     }
 
     // --- the connection ---
@@ -118,7 +121,9 @@ final class Link {
             downSinceMs = nowMs;
             expectedUntilMs = nowMs + RESTART_MS;
         }
-        retryAtMs = nowMs + Math.min(RETRY_MIN_MS + (nowMs - downSinceMs) / 4, RETRY_MAX_MS);
+        // Each request must see some attempts, even with a short timeout.
+        long spanMs = Math.min(nowMs - downSinceMs, timeoutMs.orElse(REPLY_MS));
+        retryAtMs = nowMs + Math.min(RETRY_MIN_MS + spanMs / 4, RETRY_MAX_MS);
         fault = cause;
         close();
         listener.onBreak(keepsLocks);
@@ -197,11 +202,18 @@ final class Link {
 
     /** Returns how long a reply can take that needs one attempt in Redis for each key. */
     long replyTimeMs(int keyCount) {
+        return timeoutMs.orElse(defaultReplyTimeMs(keyCount));
+    }
+
+    private long defaultReplyTimeMs(int keyCount) {
         return Math.max(REPLY_MS, (keyCount + 1) * attemptTimeoutMs);
     }
 
     /** Returns when a request for a lock fails without a reply. */
-    long giveUpAtMs(long createdMs, long waitMs, int keyCount, boolean isJob) {
+    long giveUpAtMs(long createdMs, long waitMs, int keyCount) {
+        if (timeoutMs.isPresent() && !hasConnected) {
+            return createdMs + timeoutMs.getAsLong();
+        }
         long lateAtMs = Clock.NEVER;
         if (waitMs != Clock.NEVER) {
             lateAtMs = createdMs + waitMs + replyTimeMs(keyCount);
@@ -209,11 +221,17 @@ final class Link {
         if (state != State.DOWN) {
             return lateAtMs;
         }
-        // A job waits for a missing daemon as long as for Redis, unless there has never been one.
-        if (isJob && hasConnected) {
-            return createdMs + waitMs;
+        long startedAtMs = createdMs + timeoutMs.orElse(REPLY_MS);
+        return Math.min(lateAtMs, Math.max(startedAtMs, expectedUntilMs));
+    }
+
+    /** The same for a job, to which the program's timeout does not apply. */
+    long giveUpJobAtMs(long createdMs, long waitMs) {
+        if (state != State.DOWN) {
+            return createdMs + waitMs + defaultReplyTimeMs(1);
         }
-        return Math.min(lateAtMs, Math.max(createdMs + REPLY_MS, expectedUntilMs));
+        // A job waits for a missing daemon as long as for Redis, unless there has never been one.
+        return createdMs + (hasConnected ? waitMs : REPLY_MS);
     }
 
     // --- failures ---

@@ -212,8 +212,9 @@ final class LockRequest extends Request {
     @Override
     long dueMs() {
         return switch (state) {
-            case WAITING -> session().link()
-                    .giveUpAtMs(createdMs(), waitMs(), keys().size(), options.has("job"));
+            case WAITING -> options.has("job")
+                    ? session().link().giveUpJobAtMs(createdMs(), waitMs())
+                    : session().link().giveUpAtMs(createdMs(), waitMs(), keys().size());
             case HELD -> validity.dueMs();
             // The holder can use the rest of the lease to stop. Of several keys, those that were
             // not lost stay locked until the program releases them.

@@ -9,6 +9,7 @@ import java.util.Collection;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.locks.Lock;
@@ -30,6 +31,7 @@ public final class Rlock implements AutoCloseable {
     private static final Set<Class<?>> KEY_TYPES =
             Set.of(String.class, UUID.class, Integer.class, Long.class);
     private static final String DEFAULT_SOCKET = "/run/rlockd/rlockd.sock";
+    private static final Duration TIMEOUT_MAX = Duration.ofDays(1);
 
     private final Session session;
     private final ThreadLocks threadLocks;
@@ -79,8 +81,34 @@ public final class Rlock implements AutoCloseable {
         this(new SocketTransport(socket));
     }
 
+    /**
+     * Like {@link #Rlock()}, with the timeout of {@link #Rlock(Path, Duration)}.
+     *
+     * @param timeout more than zero, and at most a day
+     */
+    public Rlock(Duration timeout) {
+        this(defaultSocket(), timeout);
+    }
+
+    /**
+     * Uses the given daemon, and limits how long a request waits for it while it is down or does
+     * not reply. That time is in addition to the wait for the lock, and is otherwise 5 seconds. The
+     * request then throws {@link UnavailableException}, and leaves no lock behind. The timeout does
+     * not apply to jobs and releases.
+     *
+     * @param socket the daemon's Unix socket
+     * @param timeout more than zero, and at most a day
+     */
+    public Rlock(Path socket, Duration timeout) {
+        this(checkTimeout(timeout), new SocketTransport(socket));
+    }
+
     Rlock(Transport transport) {
-        session = Session.start(transport);
+        this(OptionalLong.empty(), transport);
+    }
+
+    private Rlock(OptionalLong timeoutMs, Transport transport) {
+        session = Session.start(transport, timeoutMs);
         threadLocks = new ThreadLocks(session);
     }
 
@@ -101,7 +129,7 @@ public final class Rlock implements AutoCloseable {
     /**
      * Waits for several keys, which are acquired together or not at all.
      *
-     * @param keys 1 to 32 different keys, in any order
+     * @param keys 1 to 32 different keys, in any order; a repeated key counts once
      * @param options the kind of the lock, and its times
      * @return the lease, which the caller must close
      * @throws HeldException if others held a key until the end of the wait
@@ -125,6 +153,20 @@ public final class Rlock implements AutoCloseable {
         } catch (HeldException e) {
             return Optional.empty();
         }
+    }
+
+    /**
+     * Checks whether a process on any host holds the key. This acquires nothing, so the answer can
+     * change at any moment. An interrupt has no effect on this call, and stays pending.
+     *
+     * @param key the name of a lock or job
+     * @return false if the key is free, or only has a cooldown
+     * @throws UnavailableException if the daemon or Redis is down
+     */
+    public boolean isHeld(String key) {
+        HolderRequest request = new HolderRequest(session, Arguments.checkKey(key));
+        session.runLocked(() -> session.submit(request));
+        return request.awaitResult().has("holder");
     }
 
     /**
@@ -228,6 +270,14 @@ public final class Rlock implements AutoCloseable {
             Thread.currentThread().interrupt();
             throw Failure.INTERRUPTED_JOB.toException(List.of(key));
         }
+    }
+
+    private static OptionalLong checkTimeout(Duration timeout) {
+        if (timeout.isZero() || timeout.isNegative() || timeout.compareTo(TIMEOUT_MAX) > 0) {
+            throw new IllegalArgumentException(
+                    "the timeout must be more than zero, and at most a day, not " + timeout);
+        }
+        return OptionalLong.of(Math.max(1, timeout.toMillis()));
     }
 
     private static Path defaultSocket() {

@@ -10,6 +10,7 @@ import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.OptionalLong;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
@@ -49,14 +50,14 @@ final class Session implements Link.Listener {
         }
     }
 
-    private Session(Transport transport) {
+    private Session(Transport transport, OptionalLong timeoutMs) {
         this.transport = transport;
-        link = new Link(transport, this);
+        link = new Link(transport, this, timeoutMs);
     }
 
-    static Session start(Transport transport) {
+    static Session start(Transport transport, OptionalLong timeoutMs) {
         initializeClassesForLoss();
-        Session session = new Session(transport);
+        Session session = new Session(transport, timeoutMs);
         Threads.create("rlock-session", session::run).start();
         return session;
     }
@@ -184,6 +185,7 @@ final class Session implements Link.Listener {
             lock.lose(Failure.ofLoss("closed"));
             lock.release();
         }
+        list(HolderRequest.class).forEach(request -> request.refuse(Failure.CLOSED));
         isClosed = true;
         transport.wakeUp();
         return list(UnlockRequest.class).stream().filter(unlock -> !unlock.isSettled()).toList();

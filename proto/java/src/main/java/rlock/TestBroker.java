@@ -176,6 +176,7 @@ final class TestBroker {
             case "lock" -> handleLock(new Claim(caller, terms));
             case "unlock" -> handleUnlock(caller, claim, params);
             case "refresh" -> handleRefresh(caller, claim, params);
+            case "watch" -> handleWatch(caller, params.text("key"));
             default -> throw new AssertionError(request);
         }
     }
@@ -208,9 +209,25 @@ final class TestBroker {
             applyChanges(claim, params);
             caller.reply(describeValidity());
         } else {
-            caller.fail("Redis is unavailable",
-                    Map.of("reason", "unavailable", "last_error", OUTAGE));
+            reportOutage(caller);
         }
+    }
+
+    /** Like the daemon, this knows a holder of its own host even in an outage. */
+    private void handleWatch(Caller caller, String name) {
+        Key key = keys.getOrDefault(name, new Key(name));
+        boolean isHeldHere = key.holders.stream().anyMatch(claim -> claim.state == State.HELD);
+        if (!isHeldHere && !isAvailable) {
+            reportOutage(caller);
+        } else if (isHeldHere || key.blockedUntilMs == Clock.NEVER) {
+            caller.reply(Map.of("holder", Map.of()));
+        } else {
+            caller.reply(Map.of());
+        }
+    }
+
+    private static void reportOutage(Caller caller) {
+        caller.fail("Redis is unavailable", Map.of("reason", "unavailable", "last_error", OUTAGE));
     }
 
     /** Fails the request and returns false, unless the claim exists and is held. */

@@ -23,8 +23,13 @@ enum { MANUAL_LIMIT_S = 300 };
 static glob_t manual_tests;
 
 static const struct parts_split manual_splits[] = {
-    {"test_frameworks.py", 2},    {"test_java_spring.py", 4}, {"test_jobs.py", 4},
-    {"test_managed_redis.py", 4}, {"test_metrics.py", 2},     {NULL, 0},
+    {"test_frameworks.py", 2},
+    {"test_java_spring.py", 4},
+    {"test_jobs.py", 4},
+    {"test_limits.py", 2},
+    {"test_managed_redis.py", 4},
+    {"test_metrics.py", 2},
+    {NULL, 0},
 };
 
 START_TEST(test_manual)
@@ -51,7 +56,8 @@ START_TEST(test_manual)
         skip_for_packages("junit5 libspring-context-java");
     } else if (has_skipped) {
         /* The optional dependencies of the other files. */
-        skip_for_packages("celery python3-redis python3-django python3-pytest-xdist jq prometheus");
+        skip_for_packages("celery python3-redis python3-django python3-pytest-xdist jq prometheus "
+                          "gunicorn nodejs golang-go php-cli default-jdk-headless");
     }
 }
 END_TEST

@@ -117,6 +117,11 @@ class TestOrder(Shop):
             self.assertEqual(self.finish(requests), "409\n200\n")
         self.assertEqual(self.calls(), ["charge order-8"])
 
+    def test_a_view_that_does_not_wait_also_reports_a_busy_order(self) -> None:
+        (self.directory / "shop/views.py").write_text(example("order").replace("wait=2", "wait=0"))
+        with self.two.lock("order/7"):
+            self.assertEqual(self.finish(self.post(self.one, "/orders/7/pay")), "409\n")
+
     def test_nothing_is_charged_without_redis(self) -> None:
         self.redis.kill()
         self.redis.wait()

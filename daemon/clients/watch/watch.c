@@ -67,7 +67,7 @@ static const char *watch_explain_uncertainty(const struct request *request,
     const struct route *route = route_of(context->broker, request->key.bytes, request->key.len);
     /* The look has relied on this daemon's lease, whose release might have reached Redis. */
     if (route->state != LINK_UP) {
-        return route_why_silent(route);
+        return route_error(route);
     }
     /* The holder's daemon might not have restored the key yet. */
     if (route->recovery.wait.is_recovery && !route->recovery.wait.is_first_contact) {

@@ -18,9 +18,10 @@
 #include "daemon/clients/watch/watch_question.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/state/key.h"
+#include "daemon/core/state/route.h"
 #include "proto/wire/message.h"
 
-#include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -30,11 +31,11 @@ enum {
     LOOK_ANSWER_MS = 200,  /* the time that another daemon's answer has to arrive */
     LOOK_ATTEMPTS = 2,     /* a look counts as two attempts: a script and a question */
     LOOK_CATCH_UP_MS = 20, /* a user's turns are not lost if the loop is late by up to this */
+    LOOK_EMPTY_MIN = 3,    /* a shared key is vacant after so many looks without a holder */
     LOOK_US_PER_MS = 1000,
     LOOK_US_PER_SECOND = 1000000,
+    LOOK_INSTANCE_CAP = DAEMON_INSTANCE_LEN + 1,
 };
-
-static_assert(LOOK_INSTANCE_CAP == DAEMON_INSTANCE_LEN + 1, "an instance fits");
 
 static const struct key *watch_look_find_key(const struct watched *key)
 {
@@ -98,6 +99,8 @@ static void watch_look_stop(struct watched *key)
     if (look->id != 0) {
         id_map_remove(&key->set->looks, look->id);
     }
+    free(look->hosts);
+    look->hosts = NULL;
     look->id = 0;
     look->state = LOOK_PAUSED;
 }
@@ -208,6 +211,7 @@ static void watch_look_end(struct watched *key, struct sighting found)
     /* The pauses grow while nothing happens. */
     look->pause_ms = is_changed ? 0 : timing_min(2 * look->pause_ms, LOOK_PAUSE_MS_MAX);
     look->pause_ms = timing_max(look->pause_ms, LOOK_PAUSE_MS_MIN);
+    look->n_empty_looks = 0;
     found.look_id = look->id;
     found.at_ms = clock_now_ms();
     watched_set_sighting(key, &found);
@@ -375,14 +379,19 @@ static void watch_look_ask_next(struct watched *key)
 {
     struct look *look = &key->look;
     for (; look->n_hosts_passed < look->n_hosts; look->n_hosts_passed++) {
-        const char *instance = look->hosts[look->n_hosts_passed];
+        const char *instance = look->hosts + look->n_hosts_passed * LOOK_INSTANCE_CAP;
         if (strcmp(instance, key->set->context->config.instance) != 0) {
             watch_look_ask(key, instance);
             return;
         }
     }
-    if (look->n_hosts == LOOK_HOSTS_MAX) { /* there might be more than Redis has named */
+    if (look->n_hosts >= LOOK_HOSTS_MAX) { /* there might be more than Redis has named */
         watch_look_end_taken(key, WATCHER_UNKNOWN);
+    } else if (look->is_shared && key->pending != NULL && ++look->n_empty_looks < LOOK_EMPTY_MIN) {
+        /* Holders can overlap: one might have begun on a host that was not named or was already
+         * asked, before the last one ended. */
+        watch_look_stop(key);
+        watch_look_soon(key);
     } else {
         watch_look_end_vacant(key);
     }
@@ -393,21 +402,27 @@ static void watch_look_ask_next(struct watched *key)
 /* `instances` are separated by blanks. */
 static void watch_look_read_hosts(struct look *look, const char *instances)
 {
+    look->hosts = alloc_copy(instances, strlen(instances));
     look->n_hosts = 0;
     look->n_hosts_passed = 0;
-    while (look->n_hosts < LOOK_HOSTS_MAX && strcspn(instances, " ") == DAEMON_INSTANCE_LEN) {
-        memcpy(look->hosts[look->n_hosts++], instances, DAEMON_INSTANCE_LEN);
-        instances += DAEMON_INSTANCE_LEN;
-        instances += strspn(instances, " ");
+    char *rest = look->hosts;
+    while (rest != NULL && strlen(strsep(&rest, " ")) == DAEMON_INSTANCE_LEN) {
+        look->n_hosts++;
     }
 }
 
-/* The core does not ask Redis about every key that has a lease here. Unless that lease is
- * exclusive, other hosts might hold the key. */
-static bool watch_look_may_be_shared(const struct watched *watched)
+/* The core has named no daemon. If it has a lease that is not exclusive, its reply rests on that
+ * lease alone, and other hosts might hold the key. */
+static void watch_look_end_without_hosts(struct watched *watched)
 {
     const struct key *key = watch_look_find_key(watched);
-    return key != NULL && key_has_lease(key) && !lease_is_exclusive(key->lease);
+    if (key == NULL || !key_has_lease(key) || lease_is_exclusive(key->lease)) {
+        watch_look_end_vacant(watched);
+    } else if (key->grants != NULL) { /* Redis was not asked */
+        watch_look_end_taken(watched, WATCHER_UNKNOWN);
+    } else { /* Redis has not answered, or has lost the lease */
+        watch_look_end_failed(watched, &(struct fx_reply){.last_error = route_error(key->route)});
+    }
 }
 
 void watch_look_take(struct watch_set *set, enum effect_kind kind, const struct fx_reply *reply)
@@ -419,13 +434,14 @@ void watch_look_take(struct watch_set *set, enum effect_kind kind, const struct 
     watch_look_read_hosts(&key->look, reply->instance != NULL ? reply->instance : "");
     if (kind == FX_REFUSED) {
         watch_look_end_failed(key, reply);
-    } else if (!reply->elsewhere && watch_look_may_be_shared(key)) {
-        watch_look_end_taken(key, WATCHER_UNKNOWN);
-    } else if (!reply->elsewhere || reply->holding == HOLDING_RESTING) {
+    } else if (!reply->elsewhere) {
+        watch_look_end_without_hosts(key);
+    } else if (reply->holding == HOLDING_RESTING) {
         watch_look_end_vacant(key);
     } else if (key->look.n_hosts == 0) { /* a program without rlockd has the key */
         watch_look_end_taken(key, WATCHER_UNKNOWN);
     } else {
+        key->look.is_shared = reply->holding == HOLDING_SHARED || reply->holding == HOLDING_PERMITS;
         watch_look_ask_next(key);
     }
 }

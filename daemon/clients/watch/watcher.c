@@ -89,6 +89,7 @@ static void watched_free(struct watched *key)
     heap_clear(&set->timers, &key->timer);
     HASH_DEL(set->keys, key);
     free(key->sighting.text);
+    free(key->look.hosts);
     free(key);
 }
 

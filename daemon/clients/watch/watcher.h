@@ -88,10 +88,7 @@ enum look_state {
     LOOK_AWAITING,   /* another daemon is asked, and answers when its holder changes */
 };
 
-enum {
-    LOOK_HOSTS_MAX = 4,     /* as many as lua/inspect.lua names */
-    LOOK_INSTANCE_CAP = 37, /* a daemon's instance and a NUL */
-};
+enum { LOOK_HOSTS_MAX = 64 }; /* as many as lua/inspect.lua names */
 
 /* The search for a key's holder, see watch_look.h. */
 struct look {
@@ -102,9 +99,11 @@ struct look {
     bool is_needed;        /* a reply depends on a look that has not begun yet */
     bool must_confirm;     /* a reply depends on whether the key stays vacant */
     int64_t vacant_at_ms;  /* when the key was first found vacant */
+    bool is_shared;        /* Redis has the key as a shared lock or a semaphore */
+    int n_empty_looks;     /* looks since the last sighting in which no daemon had a holder */
     size_t n_hosts;        /* daemons that have the key in Redis */
     size_t n_hosts_passed; /* the first of these daemons, which have no holder */
-    char hosts[LOOK_HOSTS_MAX][LOOK_INSTANCE_CAP];
+    char *hosts;           /* their instances, each followed by a NUL */
 };
 
 /* A key with watchers. */

@@ -56,6 +56,11 @@ const char *route_why_silent(const struct route *route)
                : "Redis might have lost data: all hosts are restoring their locks";
 }
 
+const char *route_error(const struct route *route)
+{
+    return route->state == LINK_DOWN ? route->error : route_why_silent(route);
+}
+
 bool route_all_up(const struct broker *broker)
 {
     size_t n_up = 0;

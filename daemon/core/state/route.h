@@ -118,6 +118,8 @@ bool route_is_open(const struct route *route);
 #define ROUTE_FIRST_CONTACT "this daemon is new to Redis: "
 /* Why a command to it gets no answer. */
 const char *route_why_silent(const struct route *route);
+/* The error of its connection while that is down, and else route_why_silent(). */
+const char *route_error(const struct route *route);
 
 /* Whether Redis can be used: some route is up, and none is down. */
 bool route_all_up(const struct broker *broker);

@@ -434,12 +434,21 @@ static bool watch_is_certainly_free(const json_t *result)
            json_object_get(result, "last_error") == NULL;
 }
 
+#define WATCH_LINGERS "[lease]\ndescribe = no\nlinger = 1h\n"
+
 static void watch_open_lingering(void)
 {
-    watch_open_with("[lease]\ndescribe = no\nlinger = 1h\n");
+    watch_open_with(WATCH_LINGERS);
 }
 
-static const char *const watch_kinds[] = {"", ",'mode':'shared'", ",'limit':3"};
+static const char *const watch_kinds[] = {"", ",'mode':'shared'", ",'limit':9"};
+
+static void watch_leave_lease(const struct rlockd *host, const char *kind)
+{
+    struct client *client = client_open(host->socket_path);
+    client_call(client, "lock", "{'key':'k'%s}", kind);
+    client_call(client, "unlock", "{'key':'k'}");
+}
 
 /* Even a host that describes no holders reports that it has none. */
 START_TEST(test_a_lingering_lease_has_no_holder)
@@ -454,15 +463,65 @@ START_TEST(test_a_lingering_lease_has_no_holder)
 }
 END_TEST
 
+START_TEST(test_leases_linger_on_many_hosts)
+{
+    enum { N_HOSTS = 6 };
+    struct rlockd *hosts[N_HOSTS];
+    for (int i = 0; i < N_HOSTS; i++) {
+        hosts[i] = scene_add_host(WATCH_LINGERS);
+        watch_leave_lease(hosts[i], watch_kinds[_i]);
+    }
+    struct client *far = watch_client(0);
+    AWAIT(watch_is_certainly_free(watch_once(far)));
+    for (int i = 0; i < N_HOSTS; i++) {
+        rlockd_signal(hosts[i], SIGTERM);
+        ck_assert_int_eq(rlockd_wait(hosts[i]), 0);
+        rlockd_free(hosts[i]);
+    }
+}
+END_TEST
+
+/* Holders can overlap, so the key might have had a holder all the time. */
+START_TEST(test_a_holder_begins_while_another_host_is_asked)
+{
+    struct client *far = watch_client(0), *holder = watch_client(2);
+    client_lock(holder, "other");
+    watch_leave_lease(watch_hosts[1], watch_kinds[_i]);
+    scene_stop_clock();
+    rlockd_signal(watch_hosts[1], SIGSTOP);
+    int64_t n_calls = probe_script_calls(scene.probe);
+    int id = client_ask(far, "watch", "{'key':'k'}");
+    AWAIT(probe_script_calls(scene.probe) > n_calls);
+    client_call(holder, "lock", "{'key':'k'%s}", watch_kinds[_i]);
+    rlockd_signal(watch_hosts[1], SIGCONT);
+    scene_pace_clock();
+    const json_t *found = json_object_get(client_expect_result(far, id), "holder");
+    ck_assert(json_is_object(found));
+}
+END_TEST
+
+/* A shared lease says nothing about other hosts. The second call finds the connection closed. */
+START_TEST(test_a_shared_lease_does_not_hide_an_outage)
+{
+    struct client *client = watch_client(0);
+    watch_leave_lease(watch_hosts[0], watch_kinds[_i]);
+    scene_follow_waits();
+    scene_stop_redis();
+    for (int i = 0; i < 2; i++) {
+        client_expect_error(client, client_ask(client, "watch", "{'key':'k'}"), 4, "unavailable");
+    }
+    scene_continue_redis();
+}
+END_TEST
+
 /* The daemon answers from its own lease, which Redis might no longer have. */
 START_TEST(test_an_outage_makes_a_free_key_uncertain)
 {
     struct client *client = watch_client(0);
-    client_lock(client, "k");
-    client_call(client, "unlock", "{'key':'k'}");
+    watch_leave_lease(watch_hosts[0], "");
     redis_server_kill(scene.redis);
     AWAIT(client_stat(client, "redis_up") == 0);
-    ck_assert_str_ne(member_text(watch_once(client), "last_error"), "");
+    ck_assert_ptr_nonnull(strstr(member_text(watch_once(client), "last_error"), "onnect"));
     probe_close(scene.probe);
     redis_server_restart(scene.redis);
     scene.probe = probe_open(redis_server_socket(scene.redis));
@@ -532,6 +591,9 @@ Suite *test_watch_suite(void)
     tcase = tcase_create("free keys");
     tcase_add_checked_fixture(tcase, watch_open_lingering, watch_close_hosts);
     tcase_add_loop_test(tcase, test_a_lingering_lease_has_no_holder, 0, 3);
+    tcase_add_loop_test(tcase, test_leases_linger_on_many_hosts, 1, 3);
+    tcase_add_loop_test(tcase, test_a_holder_begins_while_another_host_is_asked, 1, 3);
+    tcase_add_loop_test(tcase, test_a_shared_lease_does_not_hide_an_outage, 1, 3);
     tcase_add_test(tcase, test_an_outage_makes_a_free_key_uncertain);
     tcase_add_test(tcase, test_a_data_loss_makes_a_free_key_uncertain);
     suite_add_tcase(suite, tcase);

@@ -49,6 +49,16 @@ START_TEST(test_orderly_exit)
 }
 END_TEST
 
+START_TEST(test_orderly_exit_in_uwsgi)
+{
+    if (command_wait(command_start((const char *[]){"sh", "-c", "hash uwsgi_python3", NULL})) !=
+        0) {
+        skip_for_packages("uwsgi-core uwsgi-plugin-python3");
+    }
+    python_run("tests/libraries/python/in_uwsgi.py");
+}
+END_TEST
+
 /* The first Python in PATH might not be the one for which Debian installs its packages. */
 static const char *python_with(const char *statement, const char *packages)
 {
@@ -153,5 +163,6 @@ Suite *test_python_suite(void)
     tcase_add_test(tcase, test_virtual_time);
     tcase = scene_case(suite, "orderly_exit", python_open_resting);
     tcase_add_test(tcase, test_orderly_exit);
+    tcase_add_test(tcase, test_orderly_exit_in_uwsgi);
     return suite;
 }

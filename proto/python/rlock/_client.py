@@ -39,8 +39,9 @@ class Client:
     been collected and has no locks.
 
     `timeout` is how long a request waits for a daemon that is down or does not reply, in addition
-    to its `wait`. The request then raises UnavailableError, and leaves no lock behind. The default
-    is 5 seconds, or a minute for refresh() and call(). Jobs and releases always have the default.
+    to its `wait`. Until the client has connected once, only the timeout counts. The request then
+    raises UnavailableError, and leaves no lock behind. The default is 5 seconds, or a minute for
+    refresh() and call(). Jobs and releases always have the default.
     """
 
     _timeout: Optional[float] = None  # also for a pickle of an earlier version
@@ -252,10 +253,13 @@ def _list_sessions() -> List[Session]:
 
 
 def _has_crashed() -> bool:
-    """Whether an uncaught exception ends the program. Test runners and interactive shells also set
-    sys.last_traceback, but go on afterwards."""
+    """Whether an uncaught exception ends the program. Test runners, interactive shells and servers
+    that embed Python also set sys.last_traceback, but go on afterwards."""
     traceback = getattr(sys, "last_traceback", None)
-    return traceback is not None and traceback.tb_frame.f_back is None and not hasattr(sys, "ps1")
+    if traceback is None or hasattr(sys, "ps1"):
+        return False
+    frame = traceback.tb_frame
+    return frame.f_back is None and frame.f_globals.get("__name__") in ("__main__", "runpy")
 
 
 def _at_exit() -> None:

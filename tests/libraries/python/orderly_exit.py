@@ -3,7 +3,11 @@
 """Tests which ends of a program count as a crash, for a daemon with lock.rest_after_loss."""
 
 import contextlib
+import subprocess
+import sys
+import tempfile
 import unittest
+from pathlib import Path
 
 from stage import LONG, Case, ask, rlock, run_program, start_program, state, wait_until
 from test_exit import SLOW_EXIT, free
@@ -51,6 +55,14 @@ class Exits(Case):
 
     def test_exit_of_a_child_does_not_excuse_its_parent(self) -> None:
         run_program(LOCK + "os.fork() or sys.exit(); os.wait(); os._exit(0)")
+        self.assertEqual(self.await_end(), "resting")
+
+    def test_crash_of_a_module(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            Path(directory, "tool.py").write_text(
+                f"import sys; sys.path += {sys.path}\n{LOCK}1 / 0"
+            )
+            subprocess.run([sys.executable, "-Bm", "tool"], cwd=directory, capture_output=True)
         self.assertEqual(self.await_end(), "resting")
 
     def test_crash_ends_the_work_of_a_thread(self) -> None:

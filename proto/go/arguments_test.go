@@ -231,6 +231,19 @@ func TestArgumentsOfCall(t *testing.T) {
 	}
 }
 
+// Effect of Client.IsHeld(key)
+func TestArgumentsOfIsHeld(t *testing.T) {
+	c, _ := openTapped(t)
+	acquire(t, c, "running", nil)
+	for key, expected := range map[string]bool{"running": true, "idle": false} {
+		isHeld, err := c.IsHeld(ctx, key)
+		must(t, err)
+		if isHeld != expected {
+			t.Fatalf("IsHeld(%q) is %v", key, isHeld)
+		}
+	}
+}
+
 // Effect of Client.TryLock(key, expiration)
 func TestArgumentsOfTryLock(t *testing.T) {
 	c, tap := openTapped(t)
@@ -319,6 +332,7 @@ func TestArgumentsOfAutoRefresh(t *testing.T) {
 // Effect of Client.Lock(ctx)
 // Effect of Client.SingleflightLock(ctx)
 // Effect of Client.Call(ctx)
+// Effect of Client.IsHeld(ctx)
 // Effect of Lock.Refresh(ctx)
 // Effect of Lock.SetNote(ctx)
 // Effect of Lock.Unlock(ctx)
@@ -340,6 +354,10 @@ func TestArgumentsThatAreContexts(t *testing.T) {
 			return errorOf(c.SingleflightLock(ctx, "d", long, retries(1), long))
 		}},
 		{"stats", func(ctx context.Context) error { return c.Call(ctx, "stats", nil, nil) }},
+		{"watch", func(ctx context.Context) error {
+			_, err := c.IsHeld(ctx, "held")
+			return err
+		}},
 		{"refresh", l.Refresh},
 		{"refresh", func(ctx context.Context) error { return l.SetNote(ctx, "later") }},
 		{"unlock", l.Unlock},

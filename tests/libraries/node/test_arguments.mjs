@@ -211,6 +211,15 @@ testBoth("watch", async (api, tap) => {
   assert.deepEqual(tap.sent("watch").map((params) => params.key), ["leader", "leader"]);
 });
 
+// Effect of Client.isHeld(key, options, signal)
+testBoth("isHeld", async (api, tap) => {
+  const ask = () => Promise.all([api.isHeld("running"), api.isHeld("idle")]);
+  assert.deepEqual(await api.withLock("running", ask), [true, false]);
+  const reason = new Error("enough");
+  await assert.rejects(api.isHeld("idle", { signal: AbortSignal.abort(reason) }), reason);
+  assert.deepEqual([tap.sent("watch").length, tap.sent("lock").length], [2, 1]);
+});
+
 // Effect of RlockError.constructor(message, code, data)
 test("a program can make an error of its own", () => {
   const { message, code, data } = new rlock.RlockError("taken", "held", { key: "k" });

@@ -140,8 +140,7 @@ test("a text that no request can have fails that call alone", async () => {
   for (const l of await Promise.all(others)) await l.release();
 });
 
-// Effect of Client.isHeld(options)
-test("a signal ends isHeld(), whose key must be a string", async () => {
+test("a signal ends isHeld() without a daemon, and its key must be a string", async () => {
   const client = new Client("/nowhere");
   const controller = new AbortController();
   const answer = client.isHeld("k", { signal: controller.signal });
@@ -556,7 +555,7 @@ test("all locks share one timer, and make their signals on first use", async (t)
 });
 
 test("a refused argument is caught by the handlers of every version", async () => {
-  for (const args of [[["k", "k"]], [[]], [7], ["k", { ttlMs: "20000" }], ["a\0b"]]) {
+  for (const args of [[[]], [7], ["k", { ttlMs: "20000" }], ["a\0b"]]) {
     const error = await lock(...args).catch((caught) => caught);
     assert(error instanceof RlockError && error instanceof TypeError);
     assert.deepEqual([error.code, error.data], ["invalid_params", {}]);

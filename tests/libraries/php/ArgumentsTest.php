@@ -66,6 +66,7 @@ final class ArgumentsTest extends Stage
      * Effect of Client.lock(key, ttl, note, atLeast, maxHold, wanted)
      * Effect of Client.tryLock(key, ttl, note, atLeast, maxHold, wanted)
      * Effect of Client.inspect(key)
+     * Effect of Client.isHeld(key)
      *
      * @dataProvider methods
      */
@@ -79,6 +80,7 @@ final class ArgumentsTest extends Stage
 
         $this->one->client->$method('rests', atLeast: 60)->release();
         self::assertTrue($this->two->isTaken('rests'));
+        self::assertSame([true, false], array_map($this->two->client->isHeld(...), ['a', 'rests']));
 
         $short = $this->one->client->$method('short', maxHold: 0.05);
         self::await(fn () => !$short->isValid());

@@ -6,8 +6,9 @@ tests/lint/arguments.py reads OPTIONS and the lines that begin with "Effect of".
 import asyncio
 import unittest
 from datetime import timedelta
+from unittest import mock
 
-from stage import rlock
+from stage import DAY, rlock
 from tap import TappedCase
 
 # The request without options.
@@ -148,6 +149,24 @@ class Arguments(TappedCase):
         rlock.try_lock("free", client=client).release()
         self.assertEqual(len(tap.sent("lock")), len(WAYS) + 1)
         self.assertEqual(self.tap.sent("lock"), [])
+
+    # Effect of Client(timeout)
+    def test_timeout(self):
+        """virtual_time.py checks the exact times."""
+        client = rlock.Client("/nowhere", timeout=timedelta(milliseconds=1))
+        self.addCleanup(client.close)
+        with mock.patch("rlock._request.PATIENCE", DAY):
+            lock = rlock.lock("k", wait=rlock.FOREVER, client=client)
+            self.assertRaises(rlock.UnavailableError, lock.acquire)
+
+    # Effect of is_held(key, client)
+    # Effect of is_held_async(key, client)
+    def test_is_held(self):
+        client, tap = self.open_tapped_client()
+        with rlock.lock("held"):
+            for ask in (rlock.is_held, lambda *args: asyncio.run(rlock.is_held_async(*args))):
+                self.assertEqual([ask("held", client), ask("free", client)], [True, False])
+        self.assertEqual((len(tap.sent("watch")), tap.sent("lock")), (4, []))
 
     # Effect of Lock.__call__(function)
     def test_function_gets_its_arguments(self):

@@ -145,7 +145,6 @@ class VirtualTime(Case):
         self.assertEqual(len(client._open().waiting), len(waiting))
         self.assertTrue(all(request.reply is None for request in client._open().waiting))
 
-    # Effect of Client(timeout), Effect of is_held(client)
     def test_timeout_limits_requests_but_no_job_lock_or_release(self):
         client = self.open_hasty_client()
         kept = rlock.lock("kept", ttl=100 * TTL, client=client).acquire()

@@ -84,6 +84,7 @@ s/"worked\\n\*: free now; \*/"worked\\n*ended its cooldown*/
 # The libraries accept a repeated key, which they used to refuse.
 /the key k is named twice/d
 /assertRaisesRegex\(TypeError, "account\/7\.\*twice"\)/,+1d
+s/\[\[\["k", "k"\]\], /[/
 s/"rlockd:x", "k,k"\)/"rlockd:x")/
 # In Python, an uncaught exception is a crash, as it was in 0.6.0.
 s/("pass", "sys.exit\(1\)"), "raise OSError", "raise KeyboardInterrupt"/\1/

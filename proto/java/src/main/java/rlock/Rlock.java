@@ -92,9 +92,10 @@ public final class Rlock implements AutoCloseable {
 
     /**
      * Uses the given daemon, and limits how long a request waits for it while it is down or does
-     * not reply. That time is in addition to the wait for the lock, and is otherwise 5 seconds. The
-     * request then throws {@link UnavailableException}, and leaves no lock behind. The timeout does
-     * not apply to jobs and releases.
+     * not reply. That time is in addition to the wait for the lock, and is otherwise 5 seconds.
+     * Until the client has connected once, only the timeout counts. The request then throws
+     * {@link UnavailableException}, and leaves no lock behind. The timeout does not apply to jobs
+     * and releases.
      *
      * @param socket the daemon's Unix socket
      * @param timeout more than zero, and at most a day

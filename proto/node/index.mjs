@@ -4,4 +4,14 @@
 // Generated from rlock.mjs by `make node-module`. DO NOT EDIT.
 
 // `import` gets the same classes and the same default client as `require`.
-export { Client, lock, tryLock, withLock, runJob, isHeld, watch, call, RlockError } from "./rlock.cjs";
+export {
+  Client,
+  lock,
+  tryLock,
+  withLock,
+  runJob,
+  isHeld,
+  watch,
+  call,
+  RlockError,
+} from "./rlock.cjs";

@@ -6,6 +6,16 @@
 import { restoreProcess } from "./builtins.mjs";
 
 // `import` gets the same classes and the same default client as `require`.
-export { Client, lock, tryLock, withLock, runJob, isHeld, watch, call, RlockError } from "./rlock.cjs";
+export {
+  Client,
+  lock,
+  tryLock,
+  withLock,
+  runJob,
+  isHeld,
+  watch,
+  call,
+  RlockError,
+} from "./rlock.cjs";
 
 restoreProcess();

@@ -31,7 +31,8 @@ function toCommonJs(source) {
 
 function toWrapper(source) {
   const comment = "// `import` gets the same classes and the same default client as `require`.";
-  return `${comment}\nexport { ${exportsOf(source).join(", ")} } from "./rlock.cjs";\n`;
+  const names = exportsOf(source).map((name) => `  ${name},\n`);
+  return `${comment}\nexport {\n${names.join("")}} from "./rlock.cjs";\n`;
 }
 
 function toEntry(source) {

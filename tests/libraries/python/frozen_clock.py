@@ -7,20 +7,31 @@ import unittest
 from unittest import mock
 
 import freezegun
-from stage import DAY, Case, rlock, run_program
+from stage import DAY, rlock, run_program
+from tap import TappedCase
 
 FROZEN_AT_IMPORT = f"""
 import freezegun
 with freezegun.freeze_time("2012-01-14"):
     import rlock
     print(rlock.job("imported", once_per={DAY})(lambda: "ran")())
+    print(rlock._job._read_tick()["at_ms"])
 """
 
 
-class FrozenClock(Case):
+class FrozenClock(TappedCase):
+    def setUp(self):
+        super().setUp()
+        self.began_at = time.time()
+
+    def expect_real_time(self, at_ms):
+        """The daemon corrects only a tick that is far off. Any other would name a past period."""
+        self.assertAlmostEqual(at_ms / 1000, self.began_at, delta=DAY)
+
     def expect_one_run(self, key):
         job = rlock.job(key, once_per=DAY)(lambda: "ran")
         self.assertEqual([job(), job()], ["ran", None])
+        self.expect_real_time(self.tap.last("lock")["job"]["tick"]["at_ms"])
 
     def test_freezegun(self):
         for date in ("2012-01-14", "2112-01-14"):
@@ -29,7 +40,8 @@ class FrozenClock(Case):
 
     def test_freezegun_before_the_import(self):
         done = run_program(FROZEN_AT_IMPORT, "-B")
-        self.assertEqual(done.stdout, b"ran\n", done.stderr)
+        self.assertRegex(done.stdout, rb"^ran\n", done.stderr)
+        self.expect_real_time(int(done.stdout.split()[1]))
 
     def test_time_machine(self):
         """Debian 12 lacks that package. It also replaces CLOCK_REALTIME, but no other clock."""

@@ -117,6 +117,9 @@ mix_modules() {
     local file name
     cp -r "$top/proto" "$work/modules"
     cp -r "$tree/tests" "$work/modules"
+    # A released test compares today's generated files with the output of this generator.
+    find "$work/modules/tests" -name generate.mjs \
+        -exec cp "$top/tests/libraries/node/generate.mjs" {} ';'
     # Some tests run the examples of the released manual, as its users have copied them.
     ln -s "$tree/daemon" "$work/modules/daemon"
     (cd "$tree" && find proto -name README.md -exec cp --parents -t "$work/modules" {} +)

@@ -8,8 +8,10 @@ import unittest
 
 from stage import Case, run_program
 
+# gevent handles SIGCHLD only after the first fork, and can miss a child that has ended by then.
 PATCHES = {
-    "gevent": "from gevent import monkey; monkey.patch_all()",
+    "gevent": "from gevent import get_hub, monkey; monkey.patch_all()\n"
+    "get_hub().loop.install_sigchld()",
     "eventlet": "import eventlet; eventlet.monkey_patch()",
 }
 

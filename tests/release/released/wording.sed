@@ -91,3 +91,5 @@ s/("pass", "sys.exit\(1\)"), "raise OSError", "raise KeyboardInterrupt"/\1/
 # These tests list all error classes of the Python package, and all names that it uses of `time`.
 s/if name.endswith\("Error"\):/if name.endswith("Error") and name != "BusyError":/
 s/^(    "time": "monotonic sleep[a-z_ ]*)"/\1 localtime clock_gettime_ns CLOCK_REALTIME"/
+# gevent can miss the end of a first child, so that waitpid() hangs.
+s/("gevent": "from gevent import) (monkey; monkey.patch_all\(\))"/\1 get_hub, \2; get_hub().loop.install_sigchld()"/

@@ -31,8 +31,8 @@ class Worker(Case):
                     browser.settimeout(LONG)
                     browser.connect(f"{directory}/web.sock")
                     browser.sendall(b"GET / HTTP/1.0\r\n\r\n")
-                    while browser.recv(4096):
-                        pass
+                    # A worker that is ended before it has logged its request skips `atexit`.
+                    wait_until(lambda: "GET / =>" in Path(directory, "log").read_text())
                 finally:
                     server.terminate()
             self.assertIn("ZeroDivisionError", Path(directory, "log").read_text())

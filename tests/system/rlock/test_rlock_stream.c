@@ -171,10 +171,11 @@ START_TEST(test_question_before_it_goes_on)
     command_await_stop(pid);
     command_expect_silence(run);
     fake_daemon_say(&fake, FAKE_DAEMON_LOST("forced"));
-    command_expect(run, "lost k");
-    fake_daemon_hang_up(&fake); /* so that rlock does not wait for the reply to its unlock */
+    AWAIT(command_is_readable(run)); /* rlock's message or the command's reaction, in any order */
+    fake_daemon_hang_up(&fake);      /* so that rlock does not wait for the reply to its unlock */
     command_expect_end(run);
-    ck_assert_uint_eq(stream_count(run->said, "\ntold\n"), 1);
+    ck_assert_uint_eq(stream_count(run->said, "lost k"), 1);
+    ck_assert_uint_eq(stream_count(run->said, "told\n"), 1);
     ck_assert_uint_eq(stream_count(run->said, "went on"), 0);
     ck_assert_int_eq(command_wait(run), 75);
 }

@@ -42,15 +42,17 @@ s/allowed \(RLIMIT_NOFILE\): 45 are served/RLIMIT_NOFILE allows 200, so only 45 
 s/limit of 1000 jobs/limit of 5000 jobs/
 s/"type   nothing/"remedy nothing/
 s/\^type \*/^remedy */g
+# `rlock doctor` names the command that Redis refuses.
+s/\{"-set", "no lock can be acquired: "\}/{"-set", "refuses SET, which locks and jobs need: "}/
 # The finding of a host that has never had company has the title "alone".
 s/\(strstr\(said, "wrong"\) != NULL\) ==/(strstr(said, "wrong") || strstr(said, "\\nalone  ")) ==/
 # A message of rlock can follow the command's reaction to the signal that it reports.
-s/command_expect\(run, "\\ntold\\n"\)/command_expect(run, "told\\n")/
+s/(command_expect\(run|stream_count\(run->said), "\\ntold\\n"\)/\1, "told\\n")/
 # The completion also offers the later commands, and the later actions of `rlock admin`.
 # That of 0.2.0, which lacks `sandbox`, has its own list of commands.
 /<history><top>/{N;/<sandbox>/s/<history><top>/<history><jobs><top>/}
 s/(completion_of\("admin", "", NULL\), )"<replace>"/\1"<replace><shutdown>"/
-s/<ping><force-unlock>/<ping><end-cooldown><force-unlock>/
+/<sandbox>/s/<ping><force-unlock>/<ping><end-cooldown><force-unlock>/
 # No daemon answers for the made-up value of the key `lamp`.
 /"show", "lamp"/{n;s/held on another host\\n/held by an unknown daemon that does not answer/}
 # Later versions add metrics. Each released metric must still be there.

@@ -24,6 +24,7 @@ UNCAUGHT = (
 # The program goes on after these exceptions.
 IN_THREAD = "import threading; threading.Thread(target=lambda: 1 / 0).start()"
 IN_TEST_RUNNER = "import code; code.InteractiveInterpreter().runsource('1 / 0')"
+IN_CALLBACK = "import ctypes; ctypes.pythonapi.PyRun_SimpleString(b'1 / 0')"
 IN_SHELL = "sys.ps1 = '>>> '; 1 / 0"
 
 
@@ -40,7 +41,7 @@ class Exits(Case):
         rlock.lock("k", wait=LONG).acquire().release()
 
     def test_orderly_exits(self) -> None:
-        for ending in ("pass", "sys.exit(1)", IN_THREAD, IN_TEST_RUNNER, IN_SHELL):
+        for ending in ("pass", "sys.exit(1)", IN_THREAD, IN_TEST_RUNNER, IN_CALLBACK, IN_SHELL):
             self.assertEqual(run_program(LOCK + ending).stdout, b"works\n")
             self.assertNotEqual(self.await_end(), "resting", ending)
             self.assert_next_run_gets_the_key()

@@ -528,6 +528,41 @@ START_TEST(test_an_outage_makes_a_free_key_uncertain)
 }
 END_TEST
 
+/* A new daemon waits for its handshake with Redis (0), or for the subscription that follows (1). */
+START_TEST(test_a_daemon_that_connects_reports_no_outage)
+{
+    scene_stop_clock();
+    if (_i == 0) {
+        scene_stop_redis();
+    } else {
+        probe_set_user(scene.probe, "default -subscribe");
+    }
+    struct rlockd *host = rlockd_start(redis_server_socket(scene.redis), "");
+    struct client *client = client_open(host->socket_path);
+    idle_await();
+    int id = client_ask(client, "watch", "{'key':'k'}");
+    scene_wait_ms(10);
+    if (_i == 0) {
+        scene_continue_redis();
+    }
+    scene_follow_waits();
+    ck_assert(watch_is_certainly_free(client_expect_result(client, id)));
+    rlockd_free(host);
+}
+END_TEST
+
+START_TEST(test_a_daemon_that_fails_to_connect_reports_an_outage)
+{
+    scene_follow_waits();
+    scene_stop_redis();
+    struct rlockd *host = rlockd_start(redis_server_socket(scene.redis), "");
+    struct client *client = client_open(host->socket_path);
+    client_expect_error(client, client_ask(client, "watch", "{'key':'k'}"), 4, "unavailable");
+    scene_continue_redis();
+    rlockd_free(host);
+}
+END_TEST
+
 /* The holder's daemon is paused, and has yet to restore the key. */
 START_TEST(test_a_data_loss_makes_a_free_key_uncertain)
 {
@@ -595,6 +630,8 @@ Suite *test_watch_suite(void)
     tcase_add_loop_test(tcase, test_a_holder_begins_while_another_host_is_asked, 1, 3);
     tcase_add_loop_test(tcase, test_a_shared_lease_does_not_hide_an_outage, 1, 3);
     tcase_add_test(tcase, test_an_outage_makes_a_free_key_uncertain);
+    tcase_add_loop_test(tcase, test_a_daemon_that_connects_reports_no_outage, 0, 2);
+    tcase_add_test(tcase, test_a_daemon_that_fails_to_connect_reports_an_outage);
     tcase_add_test(tcase, test_a_data_loss_makes_a_free_key_uncertain);
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("rules");

@@ -177,6 +177,7 @@ class VirtualTime(Case):
             rlock.lock("k", wait=rlock.FOREVER, client=client).acquire,
             rlock.job("k", once_per=DAY, client=client)(list),
         )
+        wait_until(lambda: client._open().fault)  # the five seconds count from the first attempt
         self.expect_failures_after(0.31, client, [lock], [job])
         self.expect_failures_after(5, client, [job])
 

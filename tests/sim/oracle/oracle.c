@@ -268,7 +268,8 @@ void oracle_peer_gone(struct oracle *oracle, uint64_t session_id)
 }
 
 /* A daemon can die between two slices of a session's end. Unless the journal has that session, the
- * next daemon cannot know that the remaining holders have gone, and lets their leases expire. */
+ * next daemon cannot know that the remaining holders have gone, and lets their leases expire. Nor
+ * does it know their rests, which only the release would have put into the journal. */
 void oracle_host_goes(struct oracle *oracle, const struct host *host)
 {
     for (int i = 0; i < oracle->world->plan.n_keys; i++) {
@@ -278,6 +279,7 @@ void oracle_host_goes(struct oracle *oracle, const struct host *host)
         DL_FOREACH (key != NULL ? key->grants : NULL, grant) {
             if (claim_is_orphan(grant) && !grant->session->is_durable) {
                 oracle_note_left(oracle, host, i);
+                oracle_note_unreleased(oracle, i, grant->fence);
             }
         }
     }

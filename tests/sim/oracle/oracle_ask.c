@@ -224,6 +224,7 @@ void oracle_read(struct oracle *oracle, struct host *host, const struct event *e
 {
     oracle_daemon_of(oracle, host);
     oracle->answer = event->kind == EV_OUTCOME ? event->outcome.answer : 0;
+    oracle->answered_lease_id = event->kind == EV_OUTCOME ? event->outcome.lease_id : 0;
     if (event_has_request(event) && event->from.lock_id != 0 &&
         oracle_read_named(oracle, host, event)) {
         return;

@@ -196,6 +196,10 @@ static bool oracle_is_own_attempt(const struct oracle *oracle, const struct ask 
         return false;
     }
     uint64_t id = lease_values_find_uuid(store_values(host->store), entry->value, entry->value_len);
+    /* Redis has answered that this lease does not have the key, so the key was offered since. */
+    if (id == oracle->answered_lease_id) {
+        return false;
+    }
     const struct lease *lease = id != 0 ? id_map_find(&host->broker->leases, id) : NULL;
     /* force_unlock clears the rest of a lease that has had a grant. */
     return lease != NULL && lease->cooldown_end_ms != 0 && !lease_has_rest(lease) &&

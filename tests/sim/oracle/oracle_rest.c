@@ -143,6 +143,13 @@ void oracle_note_abandoned(struct oracle *oracle, const struct tenure *tenure)
     }
 }
 
+void oracle_note_unreleased(struct oracle *oracle, int key, int64_t fence)
+{
+    if (oracle->rests[key].at_least_us != 0 && fence == oracle->fence_max[key]) {
+        oracle_abandon_rest(oracle, key);
+    }
+}
+
 void oracle_note_revoked(struct oracle *oracle, const struct tenure *tenure)
 {
     if (tenure->fence == oracle->fence_max[tenure->key] &&

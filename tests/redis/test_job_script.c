@@ -25,15 +25,37 @@ static struct redis_server *server;
 static struct redisContext *probe;
 static int64_t now_ms; /* of Redis, at the last find() */
 static json_t *record; /* of the last find() */
+static char *script;
 
-static void open_redis(void)
+/* Makes the script's ZRANGE fail with BYSCORE, as in Redis 6.0. */
+#define WITHOUT_BYSCORE                                                         \
+    "local real = redis\n"                                                      \
+    "local redis = {call = real.call, sha1hex = real.sha1hex}\n"                \
+    "function redis.pcall(...)\n"                                               \
+    "    local is_refused = select(5, ...) == 'BYSCORE'\n"                      \
+    "    return is_refused and {err = 'ERR syntax error'} or real.pcall(...)\n" \
+    "end\n"
+
+static void open_redis_with(const char *preamble)
 {
+    ck_assert_int_gt(asprintf(&script, "%s%s", preamble, script_jobs), 0);
     server = script_stage_start_server();
     probe = probe_open(redis_server_socket(server));
 }
 
+static void open_redis(void)
+{
+    open_redis_with("");
+}
+
+static void open_redis_6_0(void)
+{
+    open_redis_with(WITHOUT_BYSCORE);
+}
+
 static void close_redis(void)
 {
+    free(script);
     json_decref(record);
     probe_close(probe);
     redis_server_stop(server);
@@ -59,8 +81,7 @@ static enum verdict __attribute__((format(printf, 1, 2))) write_report(const cha
     for (char *at = report; (at = strchr(at, '\'')) != NULL;) {
         *at = '"';
     }
-    redisReply *reply =
-        expect_list(redisCommand(probe, "EVAL %s 1 jobs write %s", script_jobs, report));
+    redisReply *reply = expect_list(redisCommand(probe, "EVAL %s 1 jobs write %s", script, report));
     ck_assert_int_eq(reply->elements, 1);
     enum verdict verdict = (enum verdict)reply->element[0]->integer;
     freeReplyObject(reply);
@@ -81,8 +102,7 @@ static bool request_monitored(const char *owner, int number)
 
 static const json_t *find(const char *key)
 {
-    redisReply *reply =
-        expect_list(redisCommand(probe, "EVAL %s 1 jobs find %s", script_jobs, key));
+    redisReply *reply = expect_list(redisCommand(probe, "EVAL %s 1 jobs find %s", script, key));
     json_decref(record);
     record = reply->elements == 4 ? json_loads(reply->element[3]->str, 0, NULL) : NULL;
     now_ms = reply->element[0]->integer;
@@ -253,7 +273,7 @@ static void fill_table(void)
 {
     enum { N_HEAD = 5 };
     static char reports[RECORDS_MAX][80];
-    const char *argv[N_HEAD + RECORDS_MAX] = {"EVAL", script_jobs, "1", "jobs", "write"};
+    const char *argv[N_HEAD + RECORDS_MAX] = {"EVAL", script, "1", "jobs", "write"};
     for (int i = 0; i < RECORDS_MAX; i++) {
         snprintf(reports[i], sizeof(reports[i]),
                  "{\"key\":\"a%d\",\"owner\":\"%.*s\",\"first\":0,\"requested\":0}", i,
@@ -380,7 +400,7 @@ START_TEST(test_pages_are_small_and_have_each_record_once)
     do {
         size_t n_bytes = 0;
         redisReply *page =
-            expect_list(redisCommand(probe, "EVAL %s 1 jobs list %lld 200", script_jobs, next));
+            expect_list(redisCommand(probe, "EVAL %s 1 jobs list %lld 200", script, next));
         for (size_t i = 3; i < page->elements; i += 2, n_seen++) {
             json_t *job = json_loads(page->element[i]->str, 0, NULL);
             long number = strtol(member_text(job, "key"), NULL, 10);
@@ -416,6 +436,12 @@ Suite *test_job_script_suite(void)
     tcase_add_test(tcase, test_a_monitored_job_displaces_no_other_monitored_job);
     tcase_add_test(tcase, test_a_census_is_reused_for_ten_seconds);
     tcase_add_test(tcase, test_a_forgotten_key_gets_no_room_beyond_its_users_share);
+    tcase_add_test(tcase, test_expired_records_make_room_and_the_key_expires);
+    tcase_add_loop_test(tcase, test_pages_are_small_and_have_each_record_once, 0, 2);
+    suite_add_tcase(suite, tcase);
+    tcase = tcase_create("without BYSCORE");
+    tcase_set_timeout(tcase, 600);
+    tcase_add_checked_fixture(tcase, open_redis_6_0, close_redis);
     tcase_add_test(tcase, test_expired_records_make_room_and_the_key_expires);
     tcase_add_loop_test(tcase, test_pages_are_small_and_have_each_record_once, 0, 2);
     suite_add_tcase(suite, tcase);

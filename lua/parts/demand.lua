@@ -114,5 +114,5 @@ local function answer_demand(request, holders, demand)
     end
     local n_others = queue_length(request) - (is_queued and 1 or 0)
     return OURS .. field('permits', own.permits) .. field('waiting', n_others)
-        .. notify_holders(request, holders.text)
+        .. notify_holders(request, list_holders(holders.text, instance_of(request.value)))
 end

@@ -5,13 +5,6 @@
 -- its instance. If a message is lost, the other host finds out later by itself. That can change the
 -- order of grants, but never gives a key to two hosts.
 
-local UUID_VERSION_AT = #'xxxxxxxx-xxxx-' + 1
-
--- Whether the lease can outlast its holders. Then its daemon responds to inquiries.
-local function can_linger(value)
-    return string.sub(value, UUID_VERSION_AT, UUID_VERSION_AT) == '8'
-end
-
 local function channel_of(value)
     return OWN_PREFIX .. instance_of(value)
 end

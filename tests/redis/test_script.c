@@ -390,7 +390,11 @@ END_TEST
 #define C_INSTANCE "cccccccc-cccc-4ccc-8ccc-cccccccccccc"
 #define B "11111111-1111-4111-8111-111111111111/" B_INSTANCE
 #define C "22222222-2222-4222-8222-222222222222/" C_INSTANCE
-#define X "33333333-3333-4333-8333-333333333333/dddddddd-dddd-4ddd-8ddd-dddddddddddd"
+#define X_INSTANCE "dddddddd-dddd-4ddd-8ddd-dddddddddddd"
+#define X "33333333-3333-4333-8333-333333333333/" X_INSTANCE
+#define BY_B " holder=" B_INSTANCE
+#define BY_C " holder=" C_INSTANCE
+#define BY_X " holder=" X_INSTANCE
 
 static redisContext *subscription;
 
@@ -451,12 +455,12 @@ static long long queue_len(void)
 START_TEST(test_passed_on_to_who_waited_longest)
 {
     ck_assert_str_eq(call(LOCK, C, 30000, 1), "ours fence=N");
-    ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=1");
+    ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=1" BY_C);
     expect_heard(C_INSTANCE, "recall " KEY);
-    ck_assert_str_eq(call(LOCK, X, 30000, 1), "taken remaining_ms=N queued=2");
+    ck_assert_str_eq(call(LOCK, X, 30000, 1), "taken remaining_ms=N queued=2" BY_C);
     expect_heard(C_INSTANCE, "recall " KEY);
     ck_assert_str_eq(call(LOCK, B, 30000, 1),
-                     "taken remaining_ms=N queued=2"); /* again: it keeps its place */
+                     "taken remaining_ms=N queued=2" BY_C); /* again: it keeps its place */
     expect_heard(C_INSTANCE, "recall " KEY);
     ck_assert_int_eq(queue_len(), 2);
     ck_assert_str_eq(call(REFRESH, C, 30000, 0), "ours waiting=2");
@@ -485,7 +489,7 @@ START_TEST(test_nobody_barges)
     ck_assert_str_eq(call(LOCK, X, 30000, 1), "taken remaining_ms=N queued=1 foreign=1");
     ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=2 foreign=1");
     DO("DEL %s", KEY);
-    ck_assert_str_eq(call(LOCK, C, 30000, 1), "taken remaining_ms=N queued=1");
+    ck_assert_str_eq(call(LOCK, C, 30000, 1), "taken remaining_ms=N queued=1" BY_B);
     ck_assert(remaining_ms() > 0 && remaining_ms() <= 2000);
     expect_heard(B_INSTANCE, "offer " KEY);
     expect_heard(B_INSTANCE, "recall " KEY);
@@ -582,7 +586,7 @@ START_TEST(test_the_age_sets_the_place)
     call(LOCK, C, 30000, 1);
     call(LOCK, X, 30000, 1);
     script_stage_pass_ms(500);
-    ck_assert_str_eq(lock_with_age(B, _i == 0 ? 498 : 504), "taken remaining_ms=N queued=2");
+    ck_assert_str_eq(lock_with_age(B, _i == 0 ? 498 : 504), "taken remaining_ms=N queued=2" BY_C);
     expect_first(_i == 0 ? X : B);
 }
 END_TEST
@@ -633,7 +637,7 @@ START_TEST(test_the_releasing_host_is_first)
     if (_i == 0) {
         ck_assert_str_eq(call(LOCK, next, 30000, 1), "ours fence=N waiting=1");
     } else {
-        ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=1");
+        ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=1" BY_C);
     }
     expect_holder(next);
 }
@@ -673,7 +677,7 @@ START_TEST(test_no_right_to_publish)
 {
     call(LOCK, C, 30000, 1);
     DO("ACL SETUSER default resetchannels");
-    ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=1");
+    ck_assert_str_eq(call(LOCK, B, 30000, 1), "taken remaining_ms=N queued=1" BY_C);
     ck_assert_int_eq(queue_len(), 1);
     ck_assert_str_eq(call(UNLOCK, C, 0, 0), "ours offered=1");
     expect_holder(B);
@@ -867,12 +871,12 @@ static const char *try(const char *value)
 START_TEST(test_try)
 {
     DO("SET %s %s PX 30000", KEY, C);
-    ck_assert_str_eq(try(B), "taken remaining_ms=N notified=1");
+    ck_assert_str_eq(try(B), "taken remaining_ms=N notified=1" BY_C);
     expect_heard(C_INSTANCE, "try " KEY);
     ck_assert_str_eq(try("55555555-5555-4555-8555-555555555555/" C_INSTANCE),
                      "taken remaining_ms=N");
     DO("SET %s %s PX 30000", KEY, X);
-    ck_assert_str_eq(try(B), "taken remaining_ms=N");
+    ck_assert_str_eq(try(B), "taken remaining_ms=N" BY_X);
     DO("SET %s theirs PX 30000", KEY);
     ck_assert_str_eq(try(B), "taken remaining_ms=N foreign=1");
     expect_silence();
@@ -883,7 +887,8 @@ END_TEST
 /* Values of C_INSTANCE whose leases can linger, and one of a daemon that does not listen. */
 #define LINGERS "66666666-6666-8666-8666-666666666666/" C_INSTANCE
 #define LINGERS_TOO "77777777-7777-8777-8777-777777777777/" C_INSTANCE
-#define LINGERS_UNHEARD "88888888-8888-8888-8888-888888888888/dddddddd-dddd-4ddd-8ddd-dddddddddddd"
+#define LINGERS_UNHEARD "88888888-8888-8888-8888-888888888888/" X_INSTANCE
+#define NEVER_LINGERS "99999999-9999-4999-c999-999999999999/" C_INSTANCE
 #define INQUIRY "inquiry 42 " B_INSTANCE " " KEY
 
 static const struct inquiry_row {
@@ -892,23 +897,35 @@ static const struct inquiry_row {
     const char *fields; /* of the reply, after remaining_ms */
     const char *heard[2];
 } inquiry_rows[] = {
-    {LINGERS, "notify", "42", " inquired=1", {INQUIRY}},
-    {LINGERS, "queue", "42", " queued=1 inquired=1", {"recall " KEY, INQUIRY}},
-    {LINGERS, "notify", "0", " notified=1", {"try " KEY}},
-    {LINGERS, "quiet", "0", "", {NULL}},
-    {LINGERS_UNHEARD, "notify", "42", "", {NULL}},
-    {C, "notify", "42", " notified=1", {"try " KEY}},
-    {C, "queue", "42", " queued=1", {"recall " KEY}},
+    {LINGERS, "notify", "42", " inquired=1" BY_C, {INQUIRY}},
+    {LINGERS, "queue", "42", " queued=1 inquired=1" BY_C, {"recall " KEY, INQUIRY}},
+    {LINGERS, "notify", "0", " notified=1" BY_C, {"try " KEY}},
+    {LINGERS, "quiet", "0", BY_C, {NULL}},
+    {LINGERS_UNHEARD, "notify", "42", BY_X, {NULL}},
+    {C, "notify", "42", " notified=1" BY_C, {"try " KEY}},
+    {C, "queue", "42", " queued=1" BY_C, {"recall " KEY}},
+    {NEVER_LINGERS, "notify", "42", BY_C, {NULL}},
+    {NEVER_LINGERS, "notify", "0", " notified=1" BY_C, {"try " KEY}},
+    {NEVER_LINGERS, "queue", "42", " queued=1" BY_C, {"recall " KEY}},
+    {NEVER_LINGERS, "examine", "42", " inquired=1" BY_C, {INQUIRY}},
+    {"rlockd:resting/" C, "notify", "42", "", {NULL}},
+    {"rlockd:resting/" C, "examine", "42", " resting=1", {NULL}},
+    {"rlockd:resting " NEVER_LINGERS, "notify", "42", BY_C, {NULL}},
     {"rlockd:shared " LINGERS ":shared 1 1 1, " LINGERS_TOO ":shared 1 1 1,",
      "notify",
      "42",
-     " inquired=1",
+     " inquired=1" BY_C,
      {INQUIRY}},
     {"rlockd:shared " C ":shared 1 1 1, " LINGERS ":shared 1 1 1,",
      "notify",
      "42",
-     " notified=1 inquired=1",
+     " notified=1 inquired=1" BY_C,
      {"try " KEY, INQUIRY}},
+    {"rlockd:shared " B ":shared 1 1 1, " NEVER_LINGERS ":shared 1 1 1, " LINGERS ":shared 1 1 1,",
+     "notify",
+     "42",
+     " inquired=1" BY_C,
+     {INQUIRY}},
 };
 
 /* Only a daemon that will respond gets an inquiry, and only one. */

@@ -34,7 +34,9 @@ enum {
 #define WAITER_INSTANCE "bbbbbbbb-bbbb-4bbb-8bbb-bbbbbbbbbbbb"
 #define OWN "11111111-1111-4111-8111-111111111111/aaaaaaaa-aaaa-4aaa-8aaa-aaaaaaaaaaaa"
 #define WAITER "22222222-2222-4222-8222-222222222222/" WAITER_INSTANCE
-#define OTHER "33333333-3333-4333-8333-333333333333/cccccccc-cccc-4ccc-8ccc-cccccccccccc"
+#define OTHER_INSTANCE "cccccccc-cccc-4ccc-8ccc-cccccccccccc"
+#define OTHER "33333333-3333-4333-8333-333333333333/" OTHER_INSTANCE
+#define TAKEN_BY "taken remaining_ms=N holder="
 #define DOUBT "error DOUBT Redis might have lost data"
 #define NO_LOCK "error WRONGTYPE the key holds a hash, which is not a lock"
 
@@ -76,11 +78,11 @@ static const struct script_row {
      {
          [FREE] = {"ours fence=N", LEASED},
          [OWNED] = {"ours fence=N found=1", LEASED},
-         [HELD_BY_OTHER] = {"taken remaining_ms=N", UNCHANGED},
+         [HELD_BY_OTHER] = {TAKEN_BY OTHER_INSTANCE, UNCHANGED},
          [FOREIGN] = {"taken remaining_ms=N foreign=1", UNCHANGED},
          [HASH] = {NO_LOCK, UNCHANGED},
          [FOREIGN_HASH] = {"taken remaining_ms=N foreign=1", UNCHANGED},
-         [FREE_AWAITED] = {"taken remaining_ms=N", OFFERED},
+         [FREE_AWAITED] = {TAKEN_BY WAITER_INSTANCE, OFFERED},
          [OWNED_AWAITED] = {"ours fence=N found=1 waiting=1", LEASED},
          [FREE_BAD_QUEUE] = {"ours fence=N", LEASED},
          [OWNED_BAD_QUEUE] = {"ours fence=N found=1", LEASED},
@@ -124,11 +126,11 @@ static const struct script_row {
      {
          [FREE] = {"ours permits=1 fence=N", LEASED},
          [OWNED] = {"ours permits=1 fence=N found=1", LEASED},
-         [HELD_BY_OTHER] = {"taken remaining_ms=N", UNCHANGED},
+         [HELD_BY_OTHER] = {TAKEN_BY OTHER_INSTANCE, UNCHANGED},
          [FOREIGN] = {"taken remaining_ms=N foreign=1", UNCHANGED},
          [HASH] = {NO_LOCK, UNCHANGED},
          [FOREIGN_HASH] = {"taken remaining_ms=N foreign=1", UNCHANGED},
-         [FREE_AWAITED] = {"taken remaining_ms=N", OFFERED},
+         [FREE_AWAITED] = {TAKEN_BY WAITER_INSTANCE, OFFERED},
          [OWNED_AWAITED] = {"ours permits=1 waiting=1 fence=N found=1", LEASED},
          [FREE_BAD_QUEUE] = {"ours permits=1 fence=N", LEASED},
          [OWNED_BAD_QUEUE] = {"ours permits=1 fence=N found=1", LEASED},
@@ -596,7 +598,7 @@ START_TEST(test_a_blocked_counter_fails_locks_but_not_renewals)
     prepare(kinds[_i].lock, (enum before[]){FREE, FREE, HELD_BY_OTHER}, 3);
     probe_do(probe, "SET " COUNTER " %s", "doubt 5");
     ck_assert_str_eq(call(kinds[_i].lock, 2), DOUBT "\n" DOUBT);
-    ck_assert_str_eq(call(kinds[_i].lock, 3), DOUBT "\n" DOUBT "\ntaken remaining_ms=N");
+    ck_assert_str_eq(call(kinds[_i].lock, 3), DOUBT "\n" DOUBT "\n" TAKEN_BY OTHER_INSTANCE);
     ck_assert_int_eq(probe_do(probe, "EXISTS k0 k1"), 0);
 
     set_holder(kinds[_i].refresh, 0, OWN);

@@ -233,7 +233,7 @@ START_TEST(test_a_try_gets_no_part_of_its_permits)
     freeReplyObject(redisCommand(conn, "ZADD queue 1 %s", value_of(1, ":limit", waiter)));
     const char *line =
         script_stage_call(conn, SCRIPT_LOCK_SHARED, KEYS "%s 5000 64 500 quiet 0 3 9 2 2", waiter);
-    ck_assert_str_eq(line, "taken remaining_ms=N");
+    ck_assert_str_eq(line, "taken remaining_ms=N holder=00000000-aaaa-4aaa-8aaa-aaaaaaaaaaaa");
 }
 END_TEST
 

@@ -332,6 +332,63 @@ names_holder() {
     at "$1" "${!1}/rlock" show --json "$2" | grep '"elsewhere":{"host":'
 }
 
+# start_lingering NAME BUILD DURATION
+start_lingering() {
+    mkdir -p "$1.conf.d"
+    printf '[lease]\nlinger = %s\n' "$3" >"$1.conf.d/linger.conf"
+    start "$1" "$2/rlockd"
+}
+
+count_attempts() {
+    at "$1" "$new/rlock" stats | sed -n 's/^attempts  *//p'
+}
+
+# Before 0.3.0, a try can only estimate how long the release takes, so a busy machine can defeat it.
+tries_get_lingering_keys() {
+    local here there before
+    start_lingering lingering_old "$old" 1h
+    start_lingering lingering_new "$new" 1h
+    for here in old new; do
+        [ "$here" = old ] && there=new || there=old
+        at "lingering_$there" "${!there}/rlock" run -w 1m "ready-$there" -- true
+        at "lingering_$here" "${!here}/rlock" run -w 1m "left-by-$here" -- true
+        stage_ask_redis "exists left-by-$here" | grep -x 1
+        before=$(count_attempts "lingering_$there")
+        if ! at "lingering_$there" "${!there}/rlock" run -n "left-by-$here" -- true; then
+            is_release 0.1.0 || is_release 0.2.0
+            [ "$(count_attempts "lingering_$there")" = $((before + 2)) ]
+            until_true at "lingering_$there" "${!there}/rlock" run -n "left-by-$here" -- true
+        fi
+    done
+}
+
+# The value of a lease that never lingers has a mark that no release knows.
+reads_a_marked_lease() {
+    local waiter
+    start old "$old/rlockd"
+    start_lingering strict "$new" 0
+    at strict "$new/rlock" take --for 1h marked >token
+    stage_ask_redis 'get marked' | grep -E '^.{19}c'
+    exits 1 at old "$old/rlock" run -n marked -- true
+    until_true names_holder old marked
+    at old "$old/rlock" run -w 1m marked -- true &
+    waiter=$!
+    until_true waits old marked
+    at strict "$new/rlock" give marked "$(cat token)"
+    wait "$waiter"
+
+    at old "$old/rlock" take --for 1h marked >token
+    at strict "$new/rlock" run -w 1m marked -- true &
+    waiter=$!
+    until_true waits strict marked
+    at old "$old/rlock" give marked "$(cat token)"
+    wait "$waiter"
+
+    at strict "$new/rlock" take --for 1h marked >token
+    at old "$old/rlock" force-unlock marked
+    until_true nothing_is_held strict
+}
+
 # A host of 0.2.0 tells how many processes wait there, but cannot share its history.
 questions_cover_an_old_host() {
     local waiter
@@ -378,6 +435,37 @@ share_their_jobs() {
     at new "$new/rlock" run --overdue 1h watched -- true
     at new "$new/rlock" jobs watched
     at old "$old/rlock" jobs watched | grep '^watched  *ok .* exit=0 '
+}
+
+# The even jobs are still running when the other host starts them.
+run_each_job_once() {
+    local job host pid pids=()
+    local -x TZ=NOON$(($(date -u +%-H) - 12))
+    start_both
+    [ -p end ] || mkfifo end
+    exec 8<>end
+    rm -f ran ended
+    for job in $(seq 20); do
+        for host in old new; do
+            {
+                at "$host" "${!host}/rlock" run --once-per 1d "daily$job" -- \
+                    sh -c "echo $job >>ran; [ $((job % 2)) = 1 ] || cat end"
+                echo >>ended
+            } 8>&- &
+            pids+=($!)
+        done
+    done
+    until_true has_lines 30 ended
+    until_true has_lines 20 ran
+    exec 8>&-
+    for pid in "${pids[@]}"; do
+        wait "$pid"
+    done
+    sort -n ran | diff <(seq 20) -
+}
+
+has_lines() {
+    [ "$(wc -l <"$2")" = "$1" ]
 }
 
 # The old daemon must refuse the request, and never treat it as a plain force_unlock.
@@ -623,7 +711,10 @@ check exclude_each_other "an old and a new host exclude each other, with ascendi
 check starve_neither "a busy host does not keep the other one from a key"
 check share_with_each_other "they count alike how many may hold a key"
 check understand_each_other "they answer each other's questions, and give back each other's locks"
+check tries_get_lingering_keys "a try gets a key that only lingers on the other host"
+check reads_a_marked_lease "the old host understands a lease that never lingers"
 if "$old/rlock" --help | grep -q '^ *jobs '; then
+    check run_each_job_once "each job that both start at once runs exactly once"
     check share_their_jobs "they read and continue each other's records of jobs"
     check ends_an_old_cooldown "end-cooldown on a new host ends the cooldown of an old host"
 else

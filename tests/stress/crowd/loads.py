@@ -163,7 +163,7 @@ def skips(fleet, n_hosts):
     idle_share = (time.monotonic() - began) / 10
     each = {name: (cost[name] - idle[name] * idle_share) / n_jobs for name in cost}
     yield "One skip of the command: kB sent to Redis", each["bytes"] / 1000, 4
-    yield "One skip of the command: script calls", round(each["scripts"]), 6
+    yield "One skip of the command: script calls", round(each["scripts"]), 4
 
 
 def library(fleet, n_hosts):

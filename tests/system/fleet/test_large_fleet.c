@@ -10,8 +10,8 @@
 
 Suite *test_large_fleet_suite(void);
 
-static const char *const large_fleet_classes[] = {"Records", "Limits", "Commands", "Others",
-                                                  "LateRedis"};
+static const char *const large_fleet_classes[] = {"Records",  "Limits", "Skips",
+                                                  "Commands", "Others", "LateRedis"};
 
 static const struct parts_split large_fleet_splits[] = {{"Records", 6}, {NULL, 0}};
 

@@ -199,18 +199,41 @@ class Limits(FleetTest):
         self.assertEqual(host.states().get("backup"), "ok")
 
 
-class Commands(FleetTest):
-    def test_a_skip_sends_little(self):
-        first, second = self.fleet.add_hosts(2)
-        for key in KEYS[:2]:
-            self.assertEqual(self.fleet.run(first, f"{JOB} {key} true"), (0, ""))
-        self.fleet.run(second, f"{JOB} {KEYS[0]} true")  # its daemon sends the script once
-        monitor = Monitor(self.redis)
-        self.assertEqual(self.fleet.run(second, f"{JOB} {KEYS[1]} false"), (0, ""))
-        calls = script_calls(monitor.stop())
-        self.assertLessEqual(len(calls), 6)
-        self.assertLessEqual(len("".join(calls)), 4000)
+class Skips(FleetTest):
+    def setUp(self):
+        super().setUp()
+        self.winner, self.loser, *_ = self.fleet.add_hosts(N_HOSTS)
+        self.winner.tick(["ended", *KEYS], **DAILY)
+        self.winner.call("lock", key="running", job=DAILY, note="at work")
+        self.fleet.run(self.loser, f"{JOB} {KEYS[0]} true")  # its daemon sends the scripts once
+        self.fleet.pass_ms(RETURN_MS)
 
+    def calls_for(self, key, monitor):
+        return [call for call in script_calls(monitor.stop()) if key in call]
+
+    def test_a_command_needs_four_calls(self):
+        for key in "ended", "running":
+            monitor = Monitor(self.redis)
+            self.assertEqual(self.fleet.run(self.loser, f"{JOB} {key} false"), (0, ""))
+            calls = self.calls_for(key, monitor)
+            self.assertEqual(len(calls), 4, calls)
+            self.assertLessEqual(len("".join(calls)), 4000)
+
+    def test_a_library_needs_one_call_and_learns_the_holder(self):
+        for key, is_held in ("ended", False), ("running", True):
+            monitor = Monitor(self.redis)
+            error = self.loser.reply(self.loser.send("lock", key=key, job=DAILY))["error"]["data"]
+            self.assertEqual((error["reason"], "holder" in error), ("held", is_held))
+            self.assertEqual(len(self.calls_for(key, monitor)), 1)
+
+    def test_only_redis_6_0_needs_a_search_for_a_record(self):
+        monitor = Monitor(self.redis)
+        self.assertEqual(self.loser.call("jobs", key="ended")["jobs"][0]["state"], "ok")
+        n_reads = sum('lua] "ZRANGE" "rlockd:jobs' in line for line in monitor.stop())
+        self.assertEqual(n_reads > 1, "redis_version:6.0." in self.redis.call("INFO server"))
+
+
+class Commands(FleetTest):
     def test_an_explained_skip_asks_only_the_holder(self):
         hosts = self.fleet.add_hosts(N_HOSTS)
         self.fleet.run(hosts[0], "run -n --at-least 1d report true")

@@ -186,6 +186,38 @@ START_TEST(test_a_daemon_without_lingering_is_not_waited_for)
 }
 END_TEST
 
+/* Another program's values, which look like those of a daemon to the scripts. */
+static const char *const tries_lookalikes[] = {
+    "123456789012345678901234567890123456/ foreign=1 holder= and still more text",
+    "123456789012345678901234567890123456/\r\n4567890123456789012345678901234567",
+};
+
+START_TEST(test_a_lookalike_is_no_holder)
+{
+    probe_do(scene.probe, "SET k %s PX 3600000", tries_lookalikes[_i]);
+    json_t *error = client_expect_error(trier, tries_begin(trier, "'key':'k'"), TRIES_HELD, "held");
+    ck_assert_ptr_null(json_object_get(error, "holder"));
+    ck_assert_int_eq(client_stat(trier, "redis_failures"), 0);
+}
+END_TEST
+
+/* The value of a lease does not change, so neither does its mark. */
+START_TEST(test_a_lease_that_never_lingers_costs_one_attempt)
+{
+    struct client *strict = tries_add_host("[lease]\nlinger = 0\nttl = 1h\n");
+    client_call(strict, "lock", "{%s}", tries_kinds[_i].lingers);
+    rlockd_configure(hosts[1], redis_server_socket(scene.redis), TRIES_CONFIG);
+    rlockd_reload(hosts[1]);
+    scene_stop_clock(); /* a refusal waits only briefly for the name of the holder */
+    int64_t n_attempts = client_stat(trier, "attempts");
+    json_t *error = client_expect_error(trier, tries_begin(trier, "'key':'k'"), TRIES_HELD, "held");
+    ck_assert(json_is_object(json_object_get(error, "holder")));
+    ck_assert_int_eq(client_stat(trier, "attempts"), n_attempts + 1);
+    client_call(strict, "unlock", "{'key':'k'}");
+    ck_assert(!probe_has(scene.probe, "k"));
+}
+END_TEST
+
 START_TEST(test_a_dead_daemon_is_not_waited_for)
 {
     tries_let_linger(tries_add_host(TRIES_CONFIG), "'key':'k'");
@@ -220,6 +252,8 @@ Suite *test_tries_suite(void)
     tcase_add_loop_test(tcase, test_a_held_key_is_refused_at_once, 0, TRIES_KINDS);
     tcase_add_test(tcase, test_a_stopped_daemon_costs_the_bound);
     tcase_add_test(tcase, test_a_daemon_without_lingering_is_not_waited_for);
+    tcase_add_loop_test(tcase, test_a_lookalike_is_no_holder, 0, 2);
+    tcase_add_loop_test(tcase, test_a_lease_that_never_lingers_costs_one_attempt, 1, 4);
     tcase_add_test(tcase, test_a_dead_daemon_is_not_waited_for);
     tcase_add_test(tcase, test_a_daemon_without_a_subscription_does_not_wait);
     suite_add_tcase(suite, tcase);

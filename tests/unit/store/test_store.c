@@ -516,6 +516,8 @@ static const struct misfit_row {
     {FX_ACQUIRE, "error"},
     {FX_ACQUIRE, "taken remaining_ms=-2"},
     {FX_ACQUIRE, "taken inquired=4294967296"},
+    {FX_ACQUIRE, "taken holder="},
+    {FX_ACQUIRE, "taken holder=" STORE_STAGE_INSTANCE " foreign=1"},
     {FX_QUERY, "+OK\r\n"},
     {FX_QUERY, ":-3\r\n"},
     {FX_FORCE, ":2\r\n"},

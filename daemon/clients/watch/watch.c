@@ -6,7 +6,7 @@
  *
  *      start ---> decide ---> reply
  *                  ^  |-----> PENDING: the reply needs a look that begins after the request
- *                  |  '-----> SETTLED: the client has seen this
+ *                  |  '-----> SETTLED: the client has seen this, or Redis is being connected
  *                  |             |
  *                  '-- WOKEN <---'  the look has ended, the holder has changed, or wait_ms is over
  */
@@ -30,6 +30,7 @@
 enum {
     WATCH_TURN_MAX = 128,   /* timers, and watchers, in one turn: about a millisecond */
     WATCH_REPLY_ROOM = 256, /* for all of a reply but its id and its texts */
+    WATCH_CONNECT_PAUSE_MS = 10,
 };
 
 /* --- replies ---------------------------------------------------------------------------------- */
@@ -174,11 +175,36 @@ static void watch_reply_sighting(struct request *request, const struct sighting 
     }
 }
 
+/* From now on, only later looks count for the watcher, and it is woken at that time. */
+static void watch_set_bounds(struct watcher *watcher, int64_t wake_at_ms)
+{
+    struct watch_set *set = watcher->interest->key->set;
+    watcher->since_id = set->context->sessions.requests.last_id;
+    watch_set_timer(set, &watcher->timer, WATCH_DUE_WATCHER, wake_at_ms);
+}
+
+/* A connection that is being made is no outage yet, but a request without `seen` would report
+ * one. Other requests wait through an outage anyway. */
+static bool watch_awaits_connection(const struct watcher *watcher)
+{
+    const struct watched *key = watcher->interest->key;
+    struct broker *broker = key->set->context->broker;
+    return watcher->seen == 0 &&
+           clock_now_ms() < watcher->began_at_ms + broker->settings.redis_timeout_ms &&
+           route_of(broker, key->name, key->name_len)->state == LINK_CONNECTING;
+}
+
 static void watch_decide(struct watcher *watcher)
 {
     struct watched *key = watcher->interest->key;
     const struct sighting *sighting = &key->sighting;
-    bool is_current = watch_look_here(key) || sighting->look_id > watcher->since_id;
+    bool is_here = watch_look_here(key);
+    if (!is_here && watch_awaits_connection(watcher)) {
+        watch_set_bounds(watcher, clock_now_ms() + WATCH_CONNECT_PAUSE_MS);
+        watcher_move(watcher, WATCHER_SETTLED);
+        return;
+    }
+    bool is_current = is_here || sighting->look_id > watcher->since_id;
     int64_t seen_now = watch_seen_now(watcher);
     bool is_due =
         clock_now_ms() >= watcher->request->watch.until_ms || watch_is_news(watcher, seen_now);
@@ -209,16 +235,8 @@ void watch_begin(struct request *request)
                                          request->key.len, session->requests.user);
     request->watch.watcher->request = request;
     request->watch.watcher->seen = request->watch.seen;
+    request->watch.watcher->began_at_ms = clock_now_ms();
     watch_look_join(request->watch.watcher->interest);
-}
-
-/* From now on, the watcher is woken at its deadline, and only later looks count for it. */
-static void watch_set_bounds(struct request *request)
-{
-    struct client_context *context = client_context_of(request->session);
-    request->watch.watcher->since_id = context->sessions.requests.last_id;
-    watch_set_timer(&context->watches, &request->watch.watcher->timer, WATCH_DUE_WATCHER,
-                    request->watch.until_ms);
 }
 
 void watch_start(struct request *request)
@@ -226,7 +244,7 @@ void watch_start(struct request *request)
     if (request->watch.watcher == NULL) {
         return; /* it was cancelled */
     }
-    watch_set_bounds(request);
+    watch_set_bounds(request->watch.watcher, request->watch.until_ms);
     watch_decide(request->watch.watcher);
 }
 
@@ -234,7 +252,7 @@ void watch_resume(struct request *request)
 {
     watch_begin(request);
     if (request->parked == NULL) {
-        watch_set_bounds(request);
+        watch_set_bounds(request->watch.watcher, request->watch.until_ms);
         watcher_move(request->watch.watcher, WATCHER_WOKEN);
     }
 }

@@ -119,22 +119,14 @@ static struct user *watch_look_payer(const struct watched *key)
     return payer;
 }
 
-/* A replacement waits for a moment in which no command is in flight. A connection that is being
- * made is no outage yet: it soon is either up or down. */
-static bool watch_look_must_wait(const struct watched *key)
-{
-    const struct client_context *context = key->set->context;
-    return context->sessions.conns.is_paused ||
-           route_of(context->broker, key->name, key->name_len)->state == LINK_CONNECTING;
-}
-
 static void watch_look_begin(struct watched *key)
 {
     struct client_context *context = key->set->context;
     struct look *look = &key->look;
     int64_t now_ms = clock_now_ms();
     watch_look_stop(key);
-    if (watch_look_must_wait(key)) {
+    if (context->sessions.conns.is_paused) {
+        /* A replacement waits for a moment in which no command is in flight. */
         watch_set_timer(key->set, &key->timer, WATCH_DUE_KEY, now_ms + LOOK_FREE_MS);
         return;
     }

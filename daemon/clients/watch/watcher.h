@@ -153,7 +153,8 @@ struct watcher {
     struct request *request;
     struct watch_interest *interest;
     enum watcher_state state;
-    int64_t seen;       /* the request's parameter; 0: none */
+    int64_t seen; /* the request's parameter; 0: none */
+    int64_t began_at_ms;
     uint64_t since_id;  /* only a look with a larger number began after the request */
     struct timer timer; /* the request's deadline */
     struct fair_queue_item queue_item;

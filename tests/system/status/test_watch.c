@@ -551,15 +551,38 @@ START_TEST(test_a_daemon_that_connects_reports_no_outage)
 }
 END_TEST
 
+/* A library would blame the daemon after five seconds. */
 START_TEST(test_a_daemon_that_fails_to_connect_reports_an_outage)
 {
-    scene_follow_waits();
+    scene_stop_clock();
     scene_stop_redis();
-    struct rlockd *host = rlockd_start(redis_server_socket(scene.redis), "");
+    struct rlockd *host = rlockd_start(redis_server_socket(scene.redis), "connect_timeout = 1m\n");
     struct client *client = client_open(host->socket_path);
-    client_expect_error(client, client_ask(client, "watch", "{'key':'k'}"), 4, "unavailable");
+    int id = client_ask(client, "watch", "{'key':'k'}");
+    scene_wait_ms(1100);
+    client_expect_error(client, id, 4, "unavailable");
     scene_continue_redis();
     rlockd_free(host);
+}
+END_TEST
+
+START_TEST(test_a_holders_end_does_not_wait_for_a_connection)
+{
+    struct client *holder = watch_client(0);
+    int64_t fence = client_lock(holder, "k");
+    struct watching watching = watch_begin(0, "k");
+    watch_until(&watching, fence);
+    scene_stop_clock();
+    scene_stop_redis();
+    client_ask(holder, "inspect", "{'key':'other'}");
+    scene_wait_ms(1100); /* its timeout breaks the connection */
+    client_close(holder);
+    scene_wait_ms(10);
+    ck_assert(client_has_input(watching.client, 0));
+    const json_t *unknown = watch_next(&watching);
+    ck_assert(json_is_object(unknown) && json_object_size(unknown) == 0);
+    scene_continue_redis();
+    scene_follow_waits();
 }
 END_TEST
 
@@ -632,6 +655,7 @@ Suite *test_watch_suite(void)
     tcase_add_test(tcase, test_an_outage_makes_a_free_key_uncertain);
     tcase_add_loop_test(tcase, test_a_daemon_that_connects_reports_no_outage, 0, 2);
     tcase_add_test(tcase, test_a_daemon_that_fails_to_connect_reports_an_outage);
+    tcase_add_test(tcase, test_a_holders_end_does_not_wait_for_a_connection);
     tcase_add_test(tcase, test_a_data_loss_makes_a_free_key_uncertain);
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("rules");

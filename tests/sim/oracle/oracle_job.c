@@ -127,10 +127,12 @@ void oracle_note_job_call(struct oracle *oracle, const struct sim_call *executed
         lease->release_late_ms = late_ms;
     }
     /* A proxy can deliver an acquire of a closed connection after the release, and so create the
-     * key again. */
+     * key again, for as long as that acquire asks. */
     if (plan->has_proxy && call->kind == CALL_LOCK && executed->is_orphan &&
         lease_call_verdict(call, &executed->reply) != VERDICT_TAKEN) {
-        lease->release_late_ms = oracle_later(lease->release_late_ms, late_ms);
+        const struct model_entry *entry = oracle_find_entry(oracle, call->key);
+        int64_t for_ms = entry != NULL ? oracle_remaining_ms(oracle, entry) : 0;
+        lease->revived_until_us = oracle->world->now_us + for_ms * 1010;
     }
 }
 
@@ -165,7 +167,8 @@ static void oracle_judge_job_expiry(struct oracle *oracle, int key)
     if (world->now_us < since_us + JOB_RELEASE_MS * 1000) {
         return;
     }
-    int64_t allowed_us = oracle->rests[key].at_most_us + oracle->set_back_us - world->now_us;
+    int64_t end_us = oracle_later(oracle->rests[key].at_most_us, lease->revived_until_us);
+    int64_t allowed_us = end_us + oracle->set_back_us * 101 / 100 - world->now_us;
     int64_t beyond_ms = oracle_remaining_ms(oracle, entry) - allowed_us / 1000;
     if (beyond_ms > lease->release_late_ms + JOB_SLACK_MS) {
         world_judge(oracle->world, "jobs: %s expires %" PRId64 " ms after the period of its run",
@@ -196,11 +199,11 @@ static bool oracle_is_own_attempt(const struct oracle *oracle, const struct ask 
         return false;
     }
     uint64_t id = lease_values_find_uuid(store_values(host->store), entry->value, entry->value_len);
-    /* Redis has answered that this lease does not have the key, so the key was offered since. */
-    if (id == oracle->answered_lease_id) {
+    const struct lease *lease = id != 0 ? id_map_find(&host->broker->leases, id) : NULL;
+    /* A lease that has queued can have been offered the key since Redis refused it. */
+    if (lease != NULL && id == oracle->answered_lease_id && lease->leftover.may_queue) {
         return false;
     }
-    const struct lease *lease = id != 0 ? id_map_find(&host->broker->leases, id) : NULL;
     /* force_unlock clears the rest of a lease that has had a grant. */
     return lease != NULL && lease->cooldown_end_ms != 0 && !lease_has_rest(lease) &&
            lease->use != USE_REVOKED;

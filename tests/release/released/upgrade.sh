@@ -449,7 +449,7 @@ run_each_job_once() {
         for host in old new; do
             {
                 at "$host" "${!host}/rlock" run --once-per 1d "daily$job" -- \
-                    sh -c "echo $job >>ran; [ $((job % 2)) = 1 ] || cat end"
+                    sh -c "exec <end; echo $job >>ran; [ $((job % 2)) = 1 ] || cat"
                 echo >>ended
             } 8>&- &
             pids+=($!)

@@ -6,6 +6,7 @@
  * if a call fails. Redis is a fake.
  */
 
+#include "daemon/redis/answer.h"
 #include "daemon/redis/script_call.h"
 #include "tests/lib/fixtures/store_stage.h"
 
@@ -194,6 +195,24 @@ START_TEST(each_command_has_its_own_line)
 }
 END_TEST
 
+static const struct {
+    const char *line, *instance;
+} holders[] = {
+    {"taken remaining_ms=7 holder=" STORE_STAGE_INSTANCE, STORE_STAGE_INSTANCE},
+    {"taken remaining_ms=7", ""},
+    {"taken holder=another-program's-text-of-36-letters", ""},
+};
+
+START_TEST(only_an_instance_is_a_holder)
+{
+    struct redis_answer answer;
+    const char *text = holders[_i].line;
+    struct resp_value line = {.kind = RESP_TEXT, .text = text, .len = strlen(text)};
+    ck_assert(answer_of_line(FX_ACQUIRE, &line, &answer));
+    ck_assert_str_eq(answer.instance, holders[_i].instance);
+}
+END_TEST
+
 static const char *const refusals[] = {"-NOPERM no access to one of the keys\r\n",
                                        "-NOSCRIPT No matching script\r\n"};
 
@@ -279,6 +298,7 @@ Suite *test_store_calls_suite(void)
     tcase_add_test(tcase, a_call_has_a_limited_size);
     tcase_add_test(tcase, each_slot_gets_a_call);
     tcase_add_test(tcase, each_command_has_its_own_line);
+    tcase_add_loop_test(tcase, only_an_instance_is_a_holder, 0, COUNT(holders));
     tcase_add_loop_test(tcase, a_refused_call_is_repeated_for_each_key, 0, COUNT(refusals));
     tcase_add_test(tcase, a_refused_renewal_is_not_repeated_after_its_release);
     tcase_add_loop_test(tcase, a_reply_that_does_not_fit_ends_the_connection, 0, COUNT(misfits));

@@ -294,9 +294,9 @@ class Commands(FleetTest):
 class Others(FleetTest):
     def test_idle_daemons_rarely_list_the_channels(self):
         self.fleet.add_hosts(N_HOSTS)
-        self.redis.call("CONFIG RESETSTAT")
+        monitor = Monitor(self.redis)  # Redis 6.0 does not count subcommands
         self.fleet.pass_ms(2 * MINUTE)
-        self.assertIn(self.count(r"cmdstat_pubsub(?:\|channels)?:calls="), (2, 3))
+        self.assertIn(sum('"PUBSUB" "CHANNELS"' in line for line in monitor.stop()), (2, 3))
 
     def test_a_daemon_of_0_1_0_is_listed_within_a_minute_and_stays(self):
         self.fleet.add_hosts(1, "[lease]\nttl = 2m\n")

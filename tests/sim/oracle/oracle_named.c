@@ -60,14 +60,29 @@ static bool ask_waits_for(const struct ask *ask, const struct ev_request *from)
            ask->lock_id == from->lock_id;
 }
 
-static bool oracle_is_waiting(const struct oracle *oracle, const struct ev_request *from)
+/* The request that waits for this lock; 0: none does. */
+static uint64_t oracle_waiting_id(const struct oracle *oracle, const struct ev_request *from)
 {
     for (size_t i = 0; i < oracle->n_asks; i++) {
         if (ask_waits_for(&oracle->asks[i], from)) {
-            return true;
+            return oracle->asks[i].request_id;
         }
     }
-    return false;
+    return 0;
+}
+
+static bool oracle_is_waiting(const struct oracle *oracle, const struct ev_request *from)
+{
+    return oracle_waiting_id(oracle, from) != 0;
+}
+
+static void oracle_redirect(struct oracle *oracle, const struct ev_request *from, uint64_t id)
+{
+    for (size_t i = 0; i < oracle->n_asks; i++) {
+        if (ask_waits_for(&oracle->asks[i], from)) {
+            oracle->asks[i].request_id = id;
+        }
+    }
 }
 
 /* --- endings ---------------------------------------------------------------------------------- */
@@ -138,11 +153,7 @@ static bool oracle_read_claim(struct oracle *oracle, struct host *host,
 {
     const struct ev_request *from = &claim->from;
     if (oracle_is_waiting(oracle, from)) {
-        for (size_t i = 0; i < oracle->n_asks; i++) {
-            if (ask_waits_for(&oracle->asks[i], from)) {
-                oracle->asks[i].request_id = from->request_id;
-            }
-        }
+        oracle_redirect(oracle, from, from->request_id);
     } else if (view->is_held) {
         oracle->due.reply = DUE_REPEATED;
     } else if (claim->must_exist) {
@@ -198,6 +209,8 @@ bool oracle_read_named(struct oracle *oracle, struct host *host, const struct ev
         .request_id = from->request_id,
         .session_id = from->session_id,
         .lock_id = from->lock_id,
+        .event = event,
+        .waiting_id = oracle_waiting_id(oracle, from),
     };
     if (event->kind == EV_CLAIM) {
         return oracle_read_claim(oracle, host, &event->claim, &view);
@@ -208,6 +221,18 @@ bool oracle_read_named(struct oracle *oracle, struct host *host, const struct ev
         oracle_read_refresh(oracle, host, event, &view);
     }
     return true;
+}
+
+/* The daemon first ends the grants of a departed holder, which can pass the key on. */
+const struct event *oracle_take_back_event(struct oracle *oracle, const struct effect *effect)
+{
+    const struct due *due = &oracle->due;
+    if (effect->kind != FX_GRANTED || due->waiting_id == 0 ||
+        effect->reply.request_id != due->waiting_id) {
+        return NULL;
+    }
+    oracle_redirect(oracle, &due->event->from, due->waiting_id);
+    return due->event;
 }
 
 /* --- answers ---------------------------------------------------------------------------------- */
@@ -319,6 +344,7 @@ bool oracle_wrote_due(struct oracle *oracle, const struct host *host, const stru
         oracle_repeated(oracle, host, &effect->reply);
     }
     due->reply = DUE_NOTHING;
+    due->waiting_id = 0;
     return true;
 }
 

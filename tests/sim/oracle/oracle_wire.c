@@ -541,6 +541,10 @@ void oracle_wrote(struct oracle *oracle, struct host *host, const struct effect 
     } else if (probe_owns(effect->reply.session_id)) {
         probes_read(&oracle->probes, host, effect);
     } else {
+        const struct event *event = oracle_take_back_event(oracle, effect);
         oracle_answered(oracle, host, effect->kind, &effect->reply);
+        if (event != NULL) {
+            (void)oracle_read_named(oracle, host, event);
+        }
     }
 }

@@ -77,7 +77,7 @@ END_TEST
 
 START_TEST(jobs_wait_out_and_survive_outages)
 {
-    char *summary = run_sim("-s 20000000000000265");
+    char *summary = run_sim("-s 20000000000000356");
     const char *line = strstr(summary, "\njobs: ");
     int n_late = 0, n_surviving = 0;
     ck_assert_ptr_nonnull(line);

@@ -198,6 +198,9 @@ static enum idle_finding idle_examine(struct idle_thread *thread)
         return IDLE_BUSY;
     }
     const char *schedstat = idle_read(thread, IDLE_SCHEDSTAT);
+    if (schedstat[0] == '\0') {
+        return IDLE_GONE; /* its parent has reaped it since the first read */
+    }
     if (strcmp(schedstat, thread->schedstat) == 0) {
         return IDLE_ASLEEP;
     }

@@ -130,10 +130,12 @@ static void nap_begin(int64_t due_ns)
     }
 }
 
-/* Returns nap.timeout for the kernel: a duration, or an instant of its CLOCK_MONOTONIC. */
+/* Returns nap.timeout for the kernel: a duration, or an instant of its CLOCK_MONOTONIC. An expired
+ * timeout stays 0: until the present instant, the thread would sleep for its timer slack, and seem
+ * idle. */
 static struct timespec *nap_timeout(bool is_instant)
 {
-    if (is_instant) {
+    if (is_instant && to_ns(&nap.timeout) != 0) {
         struct timespec machine;
         (void)syscall(SYS_clock_gettime, CLOCK_MONOTONIC, &machine);
         nap.timeout = from_ns(to_ns(&machine) + to_ns(&nap.timeout));

@@ -9,6 +9,7 @@
 #include "tests/lib/real/command.h"
 #include "tests/lib/skip.h"
 
+#include <sched.h>
 #include <stdio.h>
 #include <sys/wait.h>
 
@@ -91,6 +92,19 @@ START_TEST(test_busy_process_is_not_idle)
     }
     ck_assert_int_eq(kill(spinner->pid, SIGKILL), 0);
     ck_assert_int_eq(command_wait_signal(spinner), SIGKILL);
+}
+END_TEST
+
+/* A child can end, and wake its parent, while its files in /proc are being read. */
+START_TEST(test_parent_of_brief_children_is_not_idle)
+{
+    struct command *worker =
+        start_shell("i=0; while [ $i -lt 3000 ]; do i=$((i + 1)); (:); done; echo worked");
+    while (!idle_is_reached()) {
+        sched_yield();
+    }
+    ck_assert(command_is_readable(worker));
+    expect_end(worker, "worked");
 }
 END_TEST
 
@@ -209,6 +223,7 @@ Suite *test_clock_suite(void)
     tcase_add_test(tcase, test_signal_comes_after_the_work);
     tcase_add_test(tcase, test_orphan_with_the_clock_is_awaited);
     tcase_add_test(tcase, test_busy_process_is_not_idle);
+    tcase_add_test(tcase, test_parent_of_brief_children_is_not_idle);
     tcase_add_loop_test(tcase, test_timeout_ends_to_the_millisecond, 0, COUNT(waits));
     tcase_add_test(tcase, test_no_step_returns_before_the_work);
     tcase_add_loop_test(tcase, test_jump_of_a_running_clock_shortens_a_timeout, 0, COUNT(waits));

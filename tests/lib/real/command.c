@@ -19,6 +19,7 @@
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
+#include <sys/ttydefaults.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -257,6 +258,10 @@ void command_expect_silence(struct command *command)
 
 void command_type(struct command *command, const char *text)
 {
+    static const char signal_keys[] = {CINTR, CQUIT, CSUSP, '\0'};
+    if (strpbrk(text, signal_keys) != NULL) {
+        idle_await();
+    }
     ck_assert_int_eq(write(command->in_fd, text, strlen(text)), (ssize_t)strlen(text));
 }
 

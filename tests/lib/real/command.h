@@ -45,6 +45,7 @@ bool command_is_readable(const struct command *command);
 /* Expects that the program has so far written nothing beyond what the test has expected. */
 void command_expect_silence(struct command *command);
 
+/* Text with a key that sends a signal, such as Ctrl-C, is typed when all processes are idle. */
 void command_type(struct command *command, const char *text);
 void command_close_input(struct command *command);
 /* Sends the signal when all processes are idle (idle.h). */

@@ -71,6 +71,19 @@ START_TEST(test_signal_comes_after_the_work)
 }
 END_TEST
 
+static const char *const signal_keys[] = {"\x03", "\x1c", "\x1a"}; /* Ctrl-C, Ctrl-\, Ctrl-Z */
+
+/* Bash is such a process after a fork: a key kills it until it has begun to wait for its child. */
+START_TEST(test_key_comes_after_the_work)
+{
+    const char *script = "ulimit -c 0; echo up; " WORK "; trap 'exit 3' INT QUIT TSTP; read -r a";
+    struct command *worker = command_start_on_terminal((const char *[]){"sh", "-c", script, NULL});
+    command_expect(worker, "up");
+    command_type(worker, signal_keys[_i]);
+    ck_assert_int_eq(command_wait(worker), 3);
+}
+END_TEST
+
 /* rlock's keeper is such an orphan after rlock was killed. */
 START_TEST(test_orphan_with_the_clock_is_awaited)
 {
@@ -221,6 +234,7 @@ Suite *test_clock_suite(void)
     tcase_add_loop_test(tcase, test_time_passes_after_the_work, 0, COUNT(workers));
     tcase_add_test(tcase, test_work_sees_the_time_before_the_step);
     tcase_add_test(tcase, test_signal_comes_after_the_work);
+    tcase_add_loop_test(tcase, test_key_comes_after_the_work, 0, COUNT(signal_keys));
     tcase_add_test(tcase, test_orphan_with_the_clock_is_awaited);
     tcase_add_test(tcase, test_busy_process_is_not_idle);
     tcase_add_test(tcase, test_parent_of_brief_children_is_not_idle);

@@ -102,10 +102,16 @@ static int64_t oracle_awaited_until_us(const struct oracle *oracle,
     int64_t until_us =
         oracle_waits_since_us(&oracle->masters[master]) + wait_ms * 1010 + STALL_SLACK_MS * 1000;
     int64_t listens_since_us = oracle_listens_since_us(oracle, daemon->host);
-    if (oracle_daemon_is_current(oracle, daemon) && listens_since_us != INT64_MAX) {
-        return oracle_earlier(until_us, listens_since_us + STALL_MS * 1000);
+    if (!oracle_daemon_is_current(oracle, daemon) || listens_since_us == INT64_MAX) {
+        return until_us;
     }
-    return until_us;
+    int64_t reports_by_us = listens_since_us + STALL_MS * 1000;
+    /* If its message was lost, the daemon learns of the recovery by its next regular roll call. */
+    if (daemon->host->subscription.deaf_until_us > began_at_us) {
+        int64_t called_by_us = began_at_us + ROLL_CALL_EVERY_MS * 1010;
+        reports_by_us = oracle_later(reports_by_us, called_by_us + STALL_SLACK_MS * 1000);
+    }
+    return oracle_earlier(until_us, reports_by_us);
 }
 
 /* A daemon that has started or widened its window since its last grant waits for the replica. */

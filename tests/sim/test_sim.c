@@ -59,6 +59,7 @@ static const char *const worlds[] = {
     "-s 5000000000000035",  /* new keys, whose releases leave together */
     "-s 20000000000000045", /* scheduled jobs */
     "-s 20000000000000052", /* scheduled jobs with short periods */
+    "-s 57991770000000319", /* a killed daemon keeps its place in a slow queue */
 };
 
 START_TEST(a_world_has_no_finding)

@@ -266,7 +266,8 @@ struct ev_claim slot_draw_claim(struct slot *slot)
     if (plan->takes_several && claim.terms.limit > 0 && dice_chance(dice, 500)) {
         claim.terms.permits = dice_between(dice, 1, claim.terms.limit);
     }
-    if (plan_has_kinds(plan) && claim.terms.limit == 0 && dice_chance(dice, 150)) {
+    if (plan_has_kinds(plan) && claim.terms.limit == 0 &&
+        dice_chance(dice, plan->rests_per_mille)) {
         claim.terms.at_least_ms = slot_draw_rest_ms(slot);
     }
     claim.terms.tells_wanted = claim.from.request_id % 2 == 0;

@@ -63,6 +63,9 @@ void host_cut_subscription(struct host *host, int64_t for_us)
 
 void host_deafen(struct host *host, int64_t until_us)
 {
+    if (host->subscription.deaf_until_us <= host->world->now_us) {
+        host->subscription.deaf_since_us = host->world->now_us;
+    }
     host->subscription.deaf_until_us = until_us;
     oracle_unheard(host->world->oracle, until_us);
 }

@@ -106,10 +106,14 @@ static int64_t oracle_awaited_until_us(const struct oracle *oracle,
         return until_us;
     }
     int64_t reports_by_us = listens_since_us + STALL_MS * 1000;
-    /* If its message was lost, the daemon learns of the recovery by its next regular roll call. */
-    if (daemon->host->subscription.deaf_until_us > began_at_us) {
-        int64_t called_by_us = began_at_us + ROLL_CALL_EVERY_MS * 1010;
-        reports_by_us = oracle_later(reports_by_us, called_by_us + STALL_SLACK_MS * 1000);
+    /* If the announcement was lost, the daemon learns of the recovery by its next roll call. */
+    const struct subscription *subscription = &daemon->host->subscription;
+    if (subscription->deaf_since_us <= began_at_us && began_at_us < subscription->deaf_until_us) {
+        int64_t learned_at_us = daemon->at[master].recovering_at_us;
+        if (learned_at_us < began_at_us) {
+            learned_at_us = began_at_us + ROLL_CALL_EVERY_MS * 1010;
+        }
+        reports_by_us = oracle_later(reports_by_us, learned_at_us + STALL_SLACK_MS * 1000);
     }
     return oracle_earlier(until_us, reports_by_us);
 }

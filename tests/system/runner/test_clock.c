@@ -73,7 +73,7 @@ END_TEST
 
 static const char *const signal_keys[] = {"\x03", "\x1c", "\x1a"}; /* Ctrl-C, Ctrl-\, Ctrl-Z */
 
-/* Bash is such a process after a fork: a key kills it until it has begun to wait for its child. */
+/* Bash dies of SIGINT if the key arrives between its fork and its wait for the child. */
 START_TEST(test_key_comes_after_the_work)
 {
     const char *script = "ulimit -c 0; echo up; " WORK "; trap 'exit 3' INT QUIT TSTP; read -r a";

@@ -119,7 +119,7 @@ def rewrite_heading(line: str) -> str:
 
 
 def rewrite_prose(prose: str, page: Page, pages: list[Page]) -> str:
-    prose = re.sub(r"(<!--.*?-->|<a id=.*></a>)\n", "", prose)
+    prose = re.sub(r"<!--.*?-->\n", "", prose)
     prose = LINK.sub(lambda link: rewrite_link(link, page, pages), prose)
     result: list[str] = []
     for is_table, lines in itertools.groupby(prose.split("\n"), lambda line: line[:1] == "|"):

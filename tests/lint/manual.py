@@ -3,9 +3,7 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """Checks the Markdown files against each other and against the source. Run it at the top.
 
-- Every link leads to a file and a heading that exist. An anchor in HTML does not count, because it
-  only serves links from outside to a heading that was renamed or moved.
-- Each anchor of the last release still exists on its page, as a heading or in HTML.
+- Every link leads to a file and a heading that exist.
 - The manual has an entry for each option, command, agent and C function, and for no others.
 - The index of the manual links every page.
 - Every code block of README.md, the tutorial and the pages with recipes has a name, by which a test
@@ -17,7 +15,6 @@ metrics.sh checks the metrics and alerts.
 
 import os
 import re
-import subprocess
 import sys
 from pathlib import Path
 
@@ -73,20 +70,6 @@ def check_links(page):
     for label in re.findall(r"^(\[.+\]): ", prose, re.MULTILINE):
         if prose.count(label) < 2:
             yield f"{page}: nothing uses the link {label}"
-
-
-def all_anchors(text):
-    return heading_anchors(text) | set(re.findall(r'<a id="(.+?)">', text))
-
-
-def check_released_anchors(page):
-    """Nothing is checked if the page is new, or if the clone lacks the history."""
-    (commit,) = find(r"^RELEASED := .* (\w+)$", "tests/tests.mk")
-    released = subprocess.run(
-        ["git", "show", f"{commit}:{page}"], capture_output=True, encoding="utf-8", check=False
-    )
-    for anchor in sorted(all_anchors(released.stdout) - all_anchors(read(page))):
-        yield f'{page}: links to #{anchor} would break; keep <a id="{anchor}"></a>'
 
 
 def check_index():
@@ -197,7 +180,6 @@ def check_all():
     for page in pages:
         if "node_modules" not in page.parts:
             yield from check_links(page)
-            yield from check_released_anchors(page)
             yield from check_examples(page, page in fully_tested)
     yield from check_index()
     yield from check_no_prefix()

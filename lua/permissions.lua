@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: MIT
 -- SPDX-FileCopyrightText: The rlockd authors
 --
--- permissions: returns the permissions of rlockd-operations(7) that the daemon's user lacks, as
+-- permissions: returns the permissions of rlockd-redis(7) that the daemon's user lacks, as
 -- words: names of commands, "own_keys", "lock_keys" and "channels". Returns nil before Redis 7.
 --
 -- The script is only for `rlock doctor`, so it is sent with EVAL each time. It runs none of the

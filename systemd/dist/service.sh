@@ -97,7 +97,7 @@ install)
     if is_systemd_running; then
         systemctl start rlockd.service
     else
-        echo "systemd is not running, so the daemon was not started; see rlockd-operations(7)."
+        echo "systemd is not running, so the daemon was not started; see rlockd-installing(7)."
     fi
     ;;
 upgrade)

@@ -37,7 +37,7 @@ static const struct cause {
     {{"LOADING "}, "nothing: Redis is still loading its data", {0}},
     {{"is migrating", "TRYAGAIN"},
      "wait until the slot has moved; if the move was abandoned, see Cluster in "
-     "rlockd-operations(7)",
+     "rlockd-redis(7)",
      {0}},
 
     /* a Redis that runs, but does not serve the daemon */
@@ -63,7 +63,7 @@ static const struct cause {
      {0}},
     {{"DENIED "},
      "Redis is in protected mode, and refuses other hosts: give it a password, as in "
-     "rlockd-operations(7)",
+     "rlockd-installing(7)",
      {0}},
     {{"which is not a lock"},
      "nothing for other locks: only the key of this test, rlock-doctor, has another program's data",
@@ -74,7 +74,7 @@ static const struct cause {
      {0}},
     {{"not allowed from script", "undeclared key"},
      "this server restricts scripts, which every lock needs: lift that restriction, or use "
-     "another Redis; see Managed services and other servers in rlockd-operations(7)",
+     "another Redis; see Managed services and other servers in rlockd-redis(7)",
      {0}},
     {{"unknown command", "unknown subcommand", "Unknown subcommand", " command called from"},
      "this server does not offer the command: remove its rename-command from redis.conf, or use a "
@@ -193,7 +193,7 @@ static const struct cause causes_of_sentinels[] = {
     {{"NOAUTH ", "WRONGPASS ", "NOPERM ", "without any password configured"},
      NULL,
      {"set [sentinel] password_file and username to a login that the Sentinels accept, or remove "
-      "both if they need none; rlockd-operations(7) lists the permissions",
+      "both if they need none; rlockd-redis(7) lists the permissions",
       CAUSES_SENTINEL_LOGIN, DOCTOR_RESTART}},
     {{"unknown command"},
      NULL,
@@ -336,7 +336,7 @@ void doctor_causes_advise_policy(struct doctor *doctor, const json_t *master)
     doctor_remedy(doctor, "at a managed service, the policy is in the provider's settings, such as "
                           "a parameter group");
     doctor_remedy(doctor, "if it is also a cache, keep the policy, or the cache's writes fail when "
-                          "it is full; see Moving to another Redis in rlockd-operations(7)");
+                          "it is full; see Moving to another Redis in rlockd-redis(7)");
 }
 
 static void causes_advise_row(struct doctor *doctor, const struct cause *cause)

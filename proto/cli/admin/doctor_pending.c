@@ -93,7 +93,7 @@ static void pending_report_restart(struct doctor *doctor, const char *names, con
                                     "for another %s, and no longer exclude them",
                  names, moves);
     doctor_remedy(doctor, "undo the change, or make it on all hosts together; see Moving to "
-                          "another Redis in rlockd-operations(7)");
+                          "another Redis in rlockd-redis(7)");
     pending_advise_check(doctor, "check the change:");
     if (strcmp(moves, "server") == 0) {
         doctor_causes_advise_restart(doctor, "only if the new setting leads to the same Redis");

@@ -19,7 +19,26 @@ enum permissions_need {
     PERMISSIONS_WITH_CLUSTER,
 };
 
-/* The commands of rlockd-operations(7). */
+/*
+ * The commands of rlockd-redis(7). Locks still work without the following permissions, with these
+ * consequences:
+ *
+ * info             A failover is unsafe. The eviction policy is unknown, so redis.strict refuses
+ *                  the server, and by default no replica confirms a long lease. A recovery begins
+ *                  whenever a daemon connects, and can begin during resharding.
+ * wait             A long lease can be granted twice in a partition; redis.replicas cannot be used.
+ * pubsub           Every recovery waits for a whole window. The alerts miss differing prefixes.
+ * select           Only database 0 can be used.
+ * client|id, kill  A command that a proxy delivers after its connection has broken can keep a key
+ *                  locked for its ttl.
+ * client|tracking  FLUSHALL is noticed only with the next command. The same is true without
+ *                  client|id or the channel __redis__:invalidate.
+ * &rlockd:*        Hosts wait longer for each other, and lose their order. `rlock give` works only
+ *                  on the lock's own host, and lease.describe has no effect. Cloned machines and
+ *                  differing prefixes are not detected.
+ *
+ * Without role, mget, exists, script|load or client|setname, locks work as usual.
+ */
 static const struct permissions_command {
     const char *name;
     enum permissions_need need;
@@ -315,7 +334,7 @@ static void permissions_advise_care(struct doctor *doctor, const char *user)
                           "login); also on the replicas, and in redis.conf or the ACL file");
     doctor_remedy(doctor,
                   "other programs that log in as %s get these permissions, too; to avoid that, "
-                  "give the daemon its own user, as in rlockd-operations(7)",
+                  "give the daemon its own user, as in rlockd-redis(7)",
                   user);
     if (doctor->setup == NULL) { /* it reports what was denied when it connected */
         doctor_remedy_literal(doctor, "then:", remedy_replace().text);
@@ -348,11 +367,11 @@ void doctor_permissions_advise(struct doctor *doctor, const json_t *master, cons
         doctor_remedy(doctor,
                       "without [lease] prefix, a lock can have any key, but %s is limited to some "
                       "keys: give the daemon a user of its own with all keys, as in "
-                      "rlockd-operations(7), or stop all jobs and set a prefix on all hosts",
+                      "rlockd-redis(7), or stop all jobs and set a prefix on all hosts",
                       user);
     } else if (!has_line) {
         doctor_remedy(doctor,
-                      "compare the permissions of the Redis user %s with rlockd-operations(7); "
+                      "compare the permissions of the Redis user %s with rlockd-redis(7); "
                       "the ACL log of Redis names what was denied",
                       user);
     }
@@ -411,7 +430,7 @@ void doctor_permissions_judge_rest(struct doctor *doctor)
                            address);
         } else {
             findings_add(&doctor->findings, FINDINGS_ADVICE, "missing_permissions",
-                         "Redis at %s denies some of the permissions that rlockd-operations(7) "
+                         "Redis at %s denies some of the permissions that rlockd-redis(7) "
                          "lists for the daemon",
                          address);
         }

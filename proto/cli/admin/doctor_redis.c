@@ -74,7 +74,7 @@ static void doctor_redis_advise_hidden(struct doctor *doctor, const json_t *mast
     if (might_be_denied) {
         doctor_permissions_advise(doctor, master, "");
     }
-    doctor_remedy(doctor, "%s hides %s, see Moving to another Redis in rlockd-operations(7)",
+    doctor_remedy(doctor, "%s hides %s, see Moving to another Redis in rlockd-redis(7)",
                   might_be_denied ? "if the server still" : "because the server", command);
 }
 

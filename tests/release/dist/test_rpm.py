@@ -63,7 +63,7 @@ class Rpm(SystemStage):
         )
 
     def test_the_manuals_commands_work_with_the_default_of_rpm_6(self) -> None:
-        manual = (TOP / "daemon/docs/operations.md").read_text()
+        manual = (TOP / "daemon/docs/installing.md").read_text()
         install, reinstall = re.findall(r"\brpm ((?:-U|--reinstall)(?: --\w+)*)", manual)
         for options in [install, reinstall]:
             self.rpm(f"{options} --nodeps --define '_pkgverify_level all' {self.package}")

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Tests "Managed services and other servers" of operations.md with imitations of services."""
+"""Tests "Managed services and other servers" of redis.md with imitations of services."""
 
 import os
 import random
@@ -52,13 +52,13 @@ class TestOutage(unittest.TestCase):
 
 
 def table_row(product):
-    lines = (TOP / "daemon/docs/operations.md").read_text("utf-8").splitlines()
+    lines = (TOP / "daemon/docs/redis.md").read_text("utf-8").splitlines()
     (row,) = (line for line in lines if line.startswith(f"| {product}"))
     return row
 
 
 def note_on(product):
-    page = (TOP / "daemon/docs/operations.md").read_text("utf-8")
+    page = (TOP / "daemon/docs/redis.md").read_text("utf-8")
     (note,) = re.findall(rf"^- \*\*{product}:\*\*(.*\n(?:  .*\n)*)", page, re.MULTILINE)
     return " ".join(note.split())
 

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Follows "Moving to another Redis" in daemon/docs/operations.md while a job holds a lock."""
+"""Follows "Moving to another Redis" in daemon/docs/redis.md while a job holds a lock."""
 
 import socket
 import unittest

@@ -59,8 +59,8 @@ int child_check_program(char **argv, bool is_shell)
     } else if (error == ENOENT && strchr(argv[0], '/') != NULL && access(argv[0], F_OK) == 0) {
         text_warn("its #! line names a missing program, or ends with a carriage return");
     } else if (error == ENOENT) {
-        text_warn("write the program's full path; a line with cd, variables, && or | needs a "
-                  "shell, so write it after the key as -c 'LINE'");
+        text_warn("write the program's full path; put a job with cd, variables, && or | into a "
+                  "script, or write it after the key as -c 'LINE'");
     }
     return child_status_of_error(error);
 }

@@ -375,7 +375,7 @@ static const struct {
     int status;
     const char *output;
 } programs[] = {
-    {RUN "cd / && echo unlocked", 127, "rlock: cannot run \"cd\": *-c 'LINE'\n"},
+    {RUN "cd / && echo unlocked", 127, "rlock: cannot run \"cd\": *into a script*-c 'LINE'\n"},
     {SCRIPT("cd", "#!/bin/sh\\n") "PATH=.:$PATH " RUN "cd / && echo unlocked", 127, "*-c 'LINE'\n"},
     {RUN "A=/b true", 127, "*-c 'LINE'\n"},
     {RUN "'echo a'", 127, "*-c 'LINE'\n"},

@@ -151,6 +151,35 @@ START_TEST(test_run_begins_with_the_common_options)
 }
 END_TEST
 
+/* The hosts that skip a job would still run anything else on its line. */
+static void check_job_examples(const char *name, char *help)
+{
+    for (char *line; (line = strsep(&help, "\n")) != NULL;) {
+        const char *job = strstr(line, "rlock run --once-per");
+        if (job != NULL) {
+            ck_assert_msg(strstr(job, " -- /") != NULL && strpbrk(job, "'\"&|;<>") == NULL,
+                          "%s: %s", name, line);
+        }
+    }
+}
+
+START_TEST(test_a_job_in_an_example_is_one_program)
+{
+    expect_output(0, "help run", "0 3 * * *  rlock run --once-per ");
+    expect_output(0, "help run", "more than one program into a script; see \"man rlockd-jobs\"");
+    for_each_help(check_job_examples);
+}
+END_TEST
+
+/* tests/system/locks/test_hosts.c shows that the key of a dead daemon is free at once. */
+START_TEST(test_force_unlock_warns_of_a_second_holder)
+{
+    expect_output(0, "help force-unlock",
+                  "if the holder's daemon\n"
+                  "is down, the key can be free at once, although the holder is still working");
+}
+END_TEST
+
 /*
  * Runs the examples with a function instead of rlock, which reports whether the real rlock accepts
  * its words. No daemon is running and no other program is found, so an example has no effect.
@@ -407,6 +436,8 @@ Suite *test_rlock_usage_suite(void)
     tcase_add_checked_fixture(tcase, open_without_daemon, NULL);
     tcase_add_test(tcase, test_every_command_has_a_page);
     tcase_add_test(tcase, test_run_begins_with_the_common_options);
+    tcase_add_test(tcase, test_a_job_in_an_example_is_one_program);
+    tcase_add_test(tcase, test_force_unlock_warns_of_a_second_holder);
     tcase_add_test(tcase, test_every_example_parses);
     tcase_add_test(tcase, test_mistakes_get_their_remedy);
     tcase_add_test(tcase, test_suggestions_are_quoted);

@@ -18,6 +18,9 @@
  * A ttl between the usual one and LONG_TTL_MS is left out, because it would widen the daemon's
  * window and so prolong stalls. The request for the lock has the usual ttl, because a long one can
  * be denied, or wait for a replica.
+ *
+ * With the default configuration, a job survives an outage that is 20 seconds shorter than its long
+ * ttl: the last renewal can be 10 seconds old, and rlock terminates its command 9 seconds early.
  */
 
 #include <stdint.h>

@@ -7,7 +7,8 @@
  *
  * cron mails any output, so a skip is silent if the job has run in this period or is running. It is
  * also silent if that cannot be ruled out, because not every run has a record. Any other reason is
- * printed. A terminal and systemd's journal get an explanation of every skip.
+ * printed, even with -q. Without -q, a terminal and systemd's journal get an explanation of every
+ * skip.
  *
  * A run cannot be ruled out in these cases:
  *

@@ -9,6 +9,8 @@
  * The pool has a connection of its own, without a session. On it, a request waits for its turn
  * (pool_queue.h), and then makes a pass over the members (pool_search.h) every 100 ms. If the
  * daemon restarts, the request joins the queue again.
+ *
+ * Waiters for the pool do not wait for a member's key, so --yield does not report them to a holder.
  */
 
 #include "proto/cli/acquire/pool_queue.h"

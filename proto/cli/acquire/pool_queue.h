@@ -17,7 +17,13 @@
  *
  * The queue is for order, never for safety. So a waiter also searches without being first: if the
  * queue is UNUSED, for example because [acl] does not allow its key; while it is BLOCKED; and once
- * at the end of the wait, to find out whether too few members are free.
+ * at the end of the wait, to find out whether too few members are free. Such a waiter can overtake
+ * the queue, as can a request with -n. [limits] and lock.rest_after_loss can also make the queue's
+ * key unavailable.
+ *
+ * HASH stands for the set of members, so requests with different lists have separate queues. The
+ * first waiter also loses its place if Redis is unreachable for the 2 seconds of its lease, and the
+ * daemon then logs a lost lock.
  */
 
 #include "proto/cli/base/members.h"

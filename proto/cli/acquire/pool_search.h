@@ -10,6 +10,9 @@
  *     UNSEEN -----------------+--------------------> FREE ------------------------> TAKEN
  *                             +--> TAKEN
  *                             '--> UNKNOWN (an error)
+ *
+ * A pass over a large pool can outlast -w if the holders' daemons hang, or hide their holders with
+ * lease.describe = no.
  */
 
 #include "proto/cli/base/members.h"

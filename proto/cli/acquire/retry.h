@@ -17,7 +17,21 @@
  *   - A request without a reply is not withdrawn before the time is over. The daemon might have
  *     granted it, and releasing that lock would begin the cooldown.
  *
+ * The period still has no run in these cases, unless --on-success lets another host repeat the job.
+ * The numbers are the exit statuses on this host.
+ *
+ *   - The host dies, or rlock is killed, after Redis has granted the lock.
+ *   - The host stays cut off from Redis, or its daemon stays down, until the retries end (69).
+ *   - The daemon dies or hangs just before it delivers the grant, and is not back within the ttl
+ *     (69 or 75). For `take`, any crash at that instant is enough.
+ *   - Redis keeps an attempt whose reply was lost, and loses the release that undoes it (69).
+ *   - The daemon crashes after the grant, and restarts without its journal (the status of -E).
+ *
+ * A permanent error, such as a wrong Redis password, ends the retries at once. A daemon that hangs
+ * prolongs them by up to 6 seconds, in which link.h detects the hang, unless the period ends first.
+ *
  * A standby (-w) also retries after a refusal, unless the key stays locked until the period ends.
+ * It exits with 69 only after a permanent error, or if an outage lasts until its time is over.
  * standby.h prolongs its pauses.
  */
 
@@ -57,7 +71,9 @@ int64_t retry_wait_until_ms(const struct retry *retry);
 /* Records that the daemon is absent, and returns when to give up on it. */
 int64_t retry_daemon_until_ms(struct retry *retry);
 
-/* Whether a key is held by a grant to this process that never arrived. If so, it sets the error. */
+/* Whether a key is held by a grant to this process that never arrived. If so, it sets the error.
+ * This works only if the daemon can see this process's pid, and lists it among the key's first 100
+ * holders on this host. Such a lock of `take` stays held for the time of --for. */
 bool retry_find_lost_grant(const struct retry *retry, struct rlock_client *client,
                            struct rlock_error *ret_error);
 

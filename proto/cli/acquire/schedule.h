@@ -12,6 +12,12 @@
  *     so that a healthy host does not fail at the boundary.
  *   - What is left of an earlier period does not cost this period's run, unless that run still
  *     works. rlock retries until such a cooldown or lease has expired.
+ *
+ * rlock recognizes such a leftover by its expiry, the job's record or the key's history. In the
+ * period's first minute, it also outwaits a short --at-least that another host has just set.
+ *
+ * A job retries for half of its period or of the time of --at-least, and never beyond the period's
+ * end, so that it leaves the next period to its own start. schedule.c has the upper limits.
  */
 
 #include "proto/cli/base/args.h"
@@ -40,7 +46,8 @@ bool schedule_confirm_period(struct schedule *schedule);
 /* The error of an instant that another host has measured. */
 int64_t schedule_slack_ms(const struct schedule *schedule);
 
-/* The cooldown that the options ask for, if the daemon grants the lock at `from_ms`. */
+/* The cooldown that the options ask for, if the daemon grants the lock at `from_ms`. With both
+ * --once-per and --at-least, the later end counts. */
 int64_t schedule_plan_cooldown_ms(const struct schedule *schedule, int64_t from_ms);
 /* The rest of the key's cooldown, according to `inspect`; 0: it has none, or that is unknown. */
 int64_t schedule_find_cooldown_ms(const struct schedule *schedule, const json_t *lock);

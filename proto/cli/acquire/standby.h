@@ -13,6 +13,9 @@
  *        '------------------------------'----------------------------' or an error
  *
  * In the state AWAKE, the pauses are those of retry.h, unless the key has a long cooldown.
+ *
+ * So a standby usually takes over within a second. Nobody notifies it if an administrator ends a
+ * cooldown, and the takeover then needs up to 10 seconds.
  */
 
 #include "proto/cli/acquire/refusal.h"

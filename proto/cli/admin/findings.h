@@ -4,6 +4,18 @@
 
 /*
  * The findings of `rlock doctor`. Each is printed at once as text, or collected for --json.
+ *
+ * Scripts rely on the ids of the findings, so an id never changes:
+ *
+ *     problem  no_daemon, old_daemon, daemon_failed, redis_unusable, redis_denies, no_messages,
+ *              lock_failed, records_failed, long_stall, eviction, no_info, sharded_address,
+ *              no_wait, replicas_uncounted, sentinels_missing, no_other_host, other_database,
+ *              other_prefix, clock_differs
+ *     advice   same_host_name, zone_differs, no_prefix, no_journal, missing_permissions,
+ *              slow_failover, exposed_password, config_warning, pending_restart, pending_reload,
+ *              pending_password, pending_error
+ *     note     sandbox, short_stall, sentinels_unchecked, lock_untested, journal_off, hosts_gone,
+ *              hosts_unchecked, new_password
  */
 
 #include "proto/cli/base/text.h"
@@ -29,7 +41,7 @@ struct findings {
     size_t n_remedy_lines; /* of the latest finding */
 };
 
-/* `id` names the kind of the finding for scripts. The manual lists the ids, which never change. */
+/* `id` names the kind of the finding for scripts. Add a new one to the list above. */
 void findings_add(struct findings *findings, enum findings_severity severity, const char *id,
                   const char *fmt, ...) __attribute__((format(printf, 4, 5)));
 /* Adds a step to the remedy of the latest finding. As text, it is wrapped at 80 columns. `literal`

@@ -16,6 +16,11 @@
  *
  * The command also lasts while a unit runs that systemd has started for the shutdown. That unit
  * gets no signal. Other clients are signalled meanwhile, because the unit might need their keys.
+ * A unit that was already starting before the shutdown is not awaited, and its clients get signals.
+ * If no unit is left to stop and no client remains, the command ends within a second.
+ *
+ * The exit status is 1 if holders remain or systemctl fails. With --json, the member `stopping`
+ * says whether the machine is shutting down.
  */
 
 #include "proto/cli/admin/systemctl.h"

@@ -4,6 +4,7 @@
 
 /*
  * The members of a pool: parses the LIST of --any, and makes the key KEY/NAME for each name.
+ * Only digits with a hyphen are a range, so gpu0-3 is one name. A range keeps its leading zeros.
  */
 
 #include <stdbool.h>

@@ -271,7 +271,9 @@ static void history_print(const struct history *history)
 
 /* --- what is left out ------------------------------------------------------------------------- */
 
-/* A stopped daemon is no failure, because its host might have been removed for good. */
+/* A stopped daemon is no failure, because its host might have been removed for good. But a
+ * daemon that has left a key locked stays registered for about a minute, and counts as a host that
+ * does not answer. */
 static void history_warn_of_gone(const json_t *gone)
 {
     size_t n_gone = json_array_size(gone);

@@ -6,6 +6,11 @@
  * Decides whether a signal has cancelled the job of `rlock run`. Many programs exit with 0 on
  * SIGTERM, so the exit status cannot show that.
  *
+ * INT, TERM and QUIT always cancel the job, HUP does so only if the command then fails, and any
+ * other signal only if it kills the command. That includes the signals of systemd and --yield.
+ * rlock cannot notice a signal that the command alone receives and handles, but the exit statuses
+ * 130, 131 and 143 count as a cancellation, too. --cleanup-wait ignores such a status.
+ *
  * With -o, the lock ends with the command. But a shell dies of a signal at once, while its steps
  * still clean up, and another host can be waiting to repeat the job. So with --once-per or
  * --on-success, the steps of a cancelled job take the command's place until they have ended.

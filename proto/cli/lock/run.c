@@ -38,7 +38,9 @@
 
 /* Background processes of most commands end at once, so the parent waits for them this long. */
 enum { RUN_LINGER_MS = 100 };
-/* How long the parent waits for a daemon that restarts, before it leaves the lock to the keeper. */
+/* How long the parent waits for a daemon that restarts, before it leaves the lock to the keeper. If
+ * the daemon is down for longer, or crashes just as the command ends, the background processes can
+ * lose the lock. The keeper then terminates them when it has reconnected. */
 enum { RUN_RESTART_MS = 3000 };
 /* A background process can change its program without a signal to the keeper. So the keeper looks
  * at these processes again after a time that doubles up to this limit. */
@@ -454,8 +456,9 @@ static int run_child(struct run *run)
     return EX_TEMPFAIL;
 }
 
-/* Releases the lock for --on-success. Warns if that was not confirmed, because the job might then
- * run again. Returns the exit status. */
+/* Releases the lock for --on-success, and waits for an absent daemon while the lock is valid. Warns
+ * if the release was not confirmed, because the job might then run again. Returns the exit
+ * status. */
 static int run_give_back_after_success(struct lock_holder *holder)
 {
     const char *reason = "the daemon does not reply";

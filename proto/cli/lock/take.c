@@ -236,6 +236,7 @@ static int take_call(struct query *query, const struct args *args, const char *m
     return code;
 }
 
+/* A key of -K that the token does not hold is an error, but the other keys are still released. */
 static int take_unlock(struct query *query, const struct args *args, const char *token)
 {
     return take_call(query, args, "unlock", request_pack_keys(args), token);
@@ -255,7 +256,8 @@ static int take_refresh(struct query *query, const struct args *args, const char
 }
 
 /* `refresh` takes only one key, so each gets a call. The replies are joined into the form that
- * `lock` and `unlock` have for several keys. After a failure, they name the extended keys. */
+ * `lock` and `unlock` have for several keys. After a failure, they name the extended keys. If the
+ * status is 69, the key at which the calls have stopped might have been extended, too. */
 static int take_extend_several(struct query *query, const struct args *args, const char *token)
 {
     json_t *grants = json_array();

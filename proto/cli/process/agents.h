@@ -6,6 +6,10 @@
  * Recognizes agents: programs such as gpg-agent, which a tool starts on demand and leaves running
  * for later calls. They do none of the job's work, and other jobs might be using them. So under
  * `rlock run` they neither keep the lock nor are terminated.
+ *
+ * The same applies to the processes that an agent starts, and to the proxy and the tunnels of ssh's
+ * master. It does not apply to `ssh -f`, to an agent that is the command itself, or while another
+ * process of the job is the agent's parent.
  */
 
 #include <stdbool.h>

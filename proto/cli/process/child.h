@@ -5,6 +5,9 @@
 /*
  * The command that `rlock run` runs, in a process group of its own, and the processes that it
  * leaves behind.
+ *
+ * The command inherits the descriptors, the signal mask and the ignored signals of rlock. It finds
+ * the path of --socket in RLOCK_SOCKET. Without --any, RLOCK_SLOT is left unchanged.
  */
 
 #include "proto/cli/process/descendants.h"

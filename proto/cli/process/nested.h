@@ -8,6 +8,13 @@
  * rlock tells each command in $RLOCK_HELD which locks are held around it: a line for each key, with
  * the fence before it. While the daemon confirms that this very grant is held, an inner rlock need
  * not wait for the key.
+ *
+ * --nested leaves the outer lock as it is, even a shared one, and ignores the inner lock options.
+ * An inner --max-hold still terminates the inner command. RLOCK_KEY and RLOCK_FENCE change only if
+ * another key is acquired.
+ *
+ * Without --nested, the inner `run`, `hold` or `take` is refused, even in the background. Only a
+ * `take` of a shared lock or a semaphore succeeds, if it fits beside the outer lock.
  */
 
 #include "proto/cli/base/args.h"
@@ -36,5 +43,5 @@ bool nested_leave_out(struct rlock_client *client, struct args *args, int *ret_s
 bool nested_is_under(pid_t pid);
 
 /* Prints that rlock would wait for its own end, whatever -q and -E say. Returns the exit status,
- * which is never 0. */
+ * which is never 0: it is 1 for -n without -E, and otherwise 64. */
 int nested_refuse(const struct args *args, const char *key);

@@ -13,7 +13,8 @@
  *
  * If another process of the job might use the terminal, as a pager does, the terminal stays with
  * rlock's group, and rlock forwards the keys. It is then lent only when the kernel has stopped the
- * command for using it.
+ * command for using it. So a program that reads from the terminal still gets it, but one that
+ * prompts only in the foreground skips its prompt. shell_job.h lists these cases.
  */
 
 #include <poll.h>

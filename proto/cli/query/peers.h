@@ -7,7 +7,8 @@
  * reasons why some of them cannot be asked.
  *
  * People know a daemon by its host name. If several daemons have the same host name, the beginning
- * of the instance tells them apart: "web1#1a2b3c4d".
+ * of the instance tells them apart: "web1#1a2b3c4d". A daemon whose host name is hidden or unknown
+ * appears as "rlockd:UUID".
  */
 
 #include <jansson.h>

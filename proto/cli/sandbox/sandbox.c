@@ -174,7 +174,8 @@ static bool sandbox_set_environment(const char *folder)
 }
 
 /* Passes the pending signals on to the command. `was_running`: the command existed when they
- * arrived, so it has received those of the terminal's keys by itself. */
+ * arrived, so it has received those of the terminal's keys by itself. A signal that a program sends
+ * to the whole process group reaches the command twice. */
 static void sandbox_pass_signals(const struct sandbox *sandbox, bool was_running)
 {
     int signo;

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Runs the examples of scheduled jobs in jobs.md, recipes.md and libraries.md on two hosts, and
+"""Runs the examples of scheduled jobs in jobs.md, deployment.md and libraries.md on two hosts, and
 checks what the text says about them. The journal and the timer are in
 tests/release/service/checks.sh."""
 
@@ -8,6 +8,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import signal
 import socket
 import time
@@ -34,7 +35,7 @@ events.get()
 """
 
 
-class TestScheduledJob(Stage):
+class JobStage(Stage):
     def setUp(self):
         super().setUp()
         # It is 3 o'clock in this time zone, so no test spans two days.
@@ -47,19 +48,21 @@ class TestScheduledJob(Stage):
         """Without logger, which would hide the output and the exit status."""
         return self.as_in_cron(crontab_line.split(maxsplit=5)[5].partition(" 2>&1 | logger ")[0])
 
-    def scheduled_commands(self):
-        """The command of each way to schedule the job."""
-        lines = [self.command_of(example(name)) for name in ["cron", "cron-standby", "cron-retry"]]
-        timer = example("timer-service").partition("ExecStart=")[2]
-        cronjob = example("cronjob").partition("[")[2].rstrip("]\n").replace(",", "")
-        return [*lines, timer, cronjob.replace(" --verbose", "")]
-
     def await_state(self, key, state):
         def has_state():
             jobs = json.loads(self.two.run(f"rlock jobs --json {key} 2>/dev/null || true"))["jobs"]
             return [job["state"] for job in jobs] == [state]
 
         wait_until(has_state)
+
+
+class TestScheduledJob(JobStage):
+    def scheduled_commands(self):
+        """The command of each way to schedule the job."""
+        lines = [self.command_of(example(name)) for name in ["cron", "cron-standby", "cron-retry"]]
+        timer = example("timer-service").partition("ExecStart=")[2]
+        cronjob = example("cronjob").partition("[")[2].rstrip("]\n").replace(",", "")
+        return [*lines, timer, cronjob.replace(" --verbose", "")]
 
     def test_one_host_runs_it_and_another_reports_it(self):
         self.provide_job("backup")
@@ -126,6 +129,7 @@ class TestScheduledJob(Stage):
         self.assertEqual(self.two.run(alert), "", "these hosts might be staging")
 
     def test_a_failure_of_redis_is_reported(self):
+        self.provide_job("backup")
         self.redis.kill()
         self.redis.wait()
         # The retries last for half of the period, up to a minute.
@@ -173,11 +177,6 @@ class TestScheduledJob(Stage):
         self.provide_job("backup")
         self.assertEqual(self.two.run(command), "backup --all\n")
         self.assertEqual(self.one.run(command), "")
-
-    def test_a_failed_dump_is_no_success(self):
-        self.provide("dump", "exit 3")
-        self.one.run(self.command_of(example("cron-pipe")), status=3)
-        self.await_state("dump", "failed")
 
     def test_each_schedule_runs_once_and_is_not_blocked_by_a_helper_of_the_job(self):
         self.provide("backup", "echo ran; exec 3<&0; cat <&3 &")
@@ -276,24 +275,40 @@ class TestScheduledJob(Stage):
             self.assertIn(b"cleaned", log.recv(1024))
         self.await_state("backup", "failed")
 
-    def test_steps_inside_the_quotes_run_once_under_the_lock(self):
-        steps = "cd / && echo $PWD $RLOCK_KEY && echo pruned"
-        command = self.command_of(example("cron").replace("/usr/local/bin/backup --all", steps))
-        self.assertEqual(self.one.run(command), "/ backup\npruned\n")
-        self.assertEqual(self.two.run(command), "")
+    def test_a_standby_database_does_not_use_up_the_day(self):
+        self.provide_job("backup")
+        self.provide("is-primary", f'test "$RLOCK_SOCKET" = {self.one.socket}')
+        command = self.command_of(example("cron-primary"))
+        self.assertEqual(self.two.run(command, status=1), "")
+        self.assertEqual(self.one.run(command), "backup --all\n")
+        self.await_state("backup", "ok")
 
-    def test_two_jobs_take_turns_on_a_database(self):
+    def test_an_endless_worker_runs_on_one_host_and_is_restarted_without_an_alert(self):
+        self.provide_job("worker")
+        command = self.command_of(example("cron-worker"))
+        worker = self.one.start(command)
+        self.expect_line(worker, "worker")
+        self.assertEqual([self.one.run(command), self.two.run(command)], ["", ""])
+        self.assertEqual(json.loads(self.two.run("rlock jobs --json"))["jobs"], [])
+        os.killpg(worker.pid, signal.SIGKILL)
+        self.two.await_free("worker")
+        self.assertEqual(self.two.run(command), "worker\n")
+
+    def test_the_nightly_job_runs_although_a_frequent_job_has_the_database(self):
+        self.provide_job("import")
         self.provide_job("vacuum")
-        self.provide_job("dump")
-        command = self.command_of(example("cron-shared"))
-        vacuum = self.one.start(command)
-        self.expect_line(vacuum, "vacuum")
-        dump = self.two.start(command.replace("vacuum", "dump"))
+        frequent, nightly = map(self.command_of, example("cron-shared").splitlines())
+        first = self.one.start(frequent)
+        self.expect_line(first, "import")
+        second = self.two.start(nightly)
         self.two.await_waiters("db", 1)
-        self.finish(vacuum)
-        self.expect_line(dump, "dump")
-        self.finish(dump)
+        self.finish(first)
+        self.expect_line(second, "vacuum")
+        self.finish(second)
         self.one.await_free("db")
+        self.await_state("import", "ok")
+        self.await_state("vacuum", "ok")
+        self.assertEqual(self.one.run(nightly), "")
 
     def test_an_application_runs_it_once_and_a_failed_run_is_repeated_by_hand(self):
         code = REPLICA.format(example("application-job"))
@@ -347,6 +362,72 @@ class TestScheduledJob(Stage):
         self.finish(scheduled)
         self.assertEqual(self.finish(by_hand), "backup --all\n")
         self.await_state("backup", "ok")
+
+
+class TestScript(JobStage):
+    """The model script, with the real borg. `notify` appends its text to the file `notices`."""
+
+    def setUp(self):
+        if not shutil.which("borg"):
+            self.skipTest("borg is not installed")
+        super().setUp()
+        self.provide("borg", f'BORG_BASE_DIR={self.directory} exec {shutil.which("borg")} "$@"')
+        self.provide("notify", f'echo "$1" >>{self.directory}/notices')
+        self.provide("dump", "echo rows")
+        for folder in ["dumps", "uploads"]:
+            (self.directory / "shop" / folder).mkdir(parents=True)
+        self.one.run("borg init -e none repository")
+        script = example("cron-script").replace("/srv/borg", f"{self.directory}/repository")
+        script = re.sub("/srv|/usr/local/bin", str(self.directory), script)
+        self.provide("backup", "")
+        (self.directory / "backup").write_text(script)
+        self.command = self.command_of(example("cron"))
+
+    def expect_outcome(self, state, n_archives, notices):
+        self.await_state("backup", state)
+        self.assertEqual(len(self.one.run("borg list --short repository").split()), n_archives)
+        path = self.directory / "notices"
+        self.assertEqual(path.read_text().splitlines() if path.exists() else [], notices)
+
+    def test_all_steps_run_on_one_host(self):
+        self.assertEqual([self.one.run(self.command), self.two.run(self.command)], ["", ""])
+        self.expect_outcome("ok", 1, ["backup: exit 0"])
+        self.assertEqual(self.one.run("zcat shop/dumps/????-??-??.gz"), "rows\n")
+
+    def test_a_failure_in_the_pipe_fails_the_job_as_without_rlockd(self):
+        self.provide("dump", "exit 3")
+        self.one.run("backup", status=3)
+        self.one.run(self.command, status=3)
+        self.expect_outcome("failed", 0, ["backup: exit 3"] * 2)
+
+    def test_a_failed_notice_does_not_hide_the_failure(self):
+        self.provide("dump", "exit 3")
+        self.provide("notify", "exit 7")
+        self.assertNotEqual(self.one.start(self.command).wait(LONG), 0)
+        self.expect_outcome("failed", 0, [])
+
+    def test_a_warning_of_borg_is_a_success(self):
+        (self.directory / "shop/uploads").rmdir()
+        self.assertIn("uploads", self.one.run(self.command))
+        self.expect_outcome("ok", 1, ["backup: exit 0"])
+
+    def test_an_error_of_borg_is_a_failure_and_a_rerun_succeeds(self):
+        repository = self.directory / "repository"
+        moved = repository.rename(self.directory / "moved")
+        self.one.run(self.command, status=1)
+        moved.rename(repository)
+        self.expect_outcome("failed", 0, ["backup: exit 1"])
+        self.provide("sudo", 'exec "$@"')
+        self.two.run(example("cron-rerun").replace("/usr/local/bin/", f"{self.directory}/"))
+        self.expect_outcome("ok", 1, ["backup: exit 1", "backup: exit 0"])
+
+    def test_a_cancelled_run_reports_no_success(self):
+        self.provide("dump", "echo began >&2; cat")
+        job = self.one.start(self.command.replace("; rlock ", "; exec rlock "))
+        self.expect_line(job, "began")
+        job.terminate()
+        self.assertEqual(job.wait(LONG), 128 + signal.SIGTERM)
+        self.expect_outcome("failed", 0, [])
 
 
 if __name__ == "__main__":

@@ -103,7 +103,7 @@ class CommandTest(unittest.TestCase):
         line = example("cron").split(maxsplit=5)[5].partition(" 2>&1 | logger ")[0]
         # The options that --once-per implies, because its cooldown would hide a held lock.
         line = re.sub(r"--once-per \S+", "-n -E 0 -o", line)
-        line = line.partition(" -c ")[0] + " -c " + shlex.quote(command)
+        line = line.partition(" -- ")[0] + " -- sh -c " + shlex.quote(command)
         home = self.new_home(host)
         self.assertEqual(home.run(line), 0)
         self.assertEqual(home.output(), "")

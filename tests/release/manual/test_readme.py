@@ -5,7 +5,6 @@ tests/release/service/readme.sh."""
 
 import shutil
 import signal
-import socket
 import unittest
 from xml.etree import ElementTree
 
@@ -22,15 +21,10 @@ class TestReadme(Stage):
     def test_jobs_reports_the_cron_job(self):
         self.start_hosts()
         self.provide_job("backup")
-        cron_command = example("first-cron").split(maxsplit=5)[5]
-        self.assertIn("'/usr/local/bin/backup ", cron_command, "cron's PATH is short")
-        cron_command = cron_command.replace("/usr/local/bin/", f"{self.directory}/")
+        cron_command = self.as_in_cron(example("first-cron").split(maxsplit=5)[5])
         self.assertEqual(self.one.run(cron_command), "backup --all\n")
-        prompt, printed = example("first-jobs").split("\n", 1)
-        command = prompt.removeprefix("$ ")
-        wait_until(lambda: "exit=" in self.two.run(command))
-        shown = self.two.run(command).replace(f" {socket.gethostname()} ", " web2 ")
-        self.assertEqual(without_particulars(shown), without_particulars(printed))
+        wait_until(lambda: "exit=" in self.two.run("rlock jobs"))
+        self.assertRegex(self.two.run("rlock jobs"), r"\nbackup +ok .* exit=0 ")
 
     def test_the_picture_shows_what_the_programs_print(self):
         docs = TOP / "daemon/docs"

@@ -9,6 +9,11 @@
 -- this key is stale and is replaced. In an intact recovery the caller is merely late, and the other
 -- daemon is its rightful successor.
 --
+-- If two hosts hold one lock when a recovery begins, both restore it. The second holder can then be
+-- the one that loses the lock, and a semaphore can stay above its limit until one host releases its
+-- permits. Likewise, a rest or a lease that has ended early without its daemon's knowledge is
+-- restored, and can end the lock of the key's new holder.
+--
 -- A call has one lock. The reply has the form that parts/reply.lua describes.
 
 -- #include "parts/probe.lua"

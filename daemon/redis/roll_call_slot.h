@@ -14,6 +14,11 @@
  * master's last answer and the list of daemons, and lua/hosts.lua continues from there if the
  * server is still the same. Without a recovery, daemons can use different slots for a moment. A
  * recovery waits until they agree.
+ *
+ * A move can therefore also stall the keys of other slots: for at most about three seconds, or for
+ * the window plus four seconds if a daemon has just died. And if the master loses data while the
+ * slot with its list of daemons moves, the locks of other slots are safe only if every daemon knows
+ * the holder's daemon.
  */
 
 #include <stdbool.h>

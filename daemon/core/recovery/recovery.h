@@ -34,6 +34,9 @@
  * last 50 seconds. A new daemon cannot tell a new Redis from one that has lost all its data, so it
  * waits at its very first start, too.
  *
+ * A daemon that misses the message that announces a recovery learns of it by its next regular roll
+ * call, and so prolongs the recovery by up to ten seconds.
+ *
  * A key that rests (at_least_ms) has no holder. The daemon that began the rest restores it like a
  * lease.
  *

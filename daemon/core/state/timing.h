@@ -17,6 +17,10 @@
  *   30.3 s      gone_at        Redis has dropped it, whichever clock is the slower one
  *
  * If Redis gets a command later than it was sent, the key only lives longer than this line says.
+ *
+ * An outage can begin just before renew_at, so a lock survives the time from there to lost_at, less
+ * the time to reconnect. That is 17 s without Redis, and 19 s without the daemon, because clients
+ * reconnect within half a second.
  */
 
 #include <stdint.h>

@@ -27,6 +27,16 @@
  *
  * Readers queue like exclusive claims, so that an exclusive claim behind a reader keeps its place,
  * but rule 3 does not apply to them. None of the rules applies to a semaphore.
+ *
+ * The tolerance of ARRIVAL_SWAP_MS grows by the time that a command takes to reach Redis, and by
+ * any difference in the rates of the clocks. Later claims can also overtake a claim in these cases:
+ *
+ *   - Its daemon restarts, so the client's repeated request is a new arrival. An upgrade in place
+ *     keeps the order, unless another host releases the key at that moment.
+ *   - Its host misses its offer, or messages between the daemons are lost or not permitted.
+ *   - Redis loses data, its clock is set forward or back, or the key's slot moves.
+ *   - The holder on the claim's own host loses the lock without a release.
+ *   - Later readers or holders of permits are served in an earlier turn of their host.
  */
 
 #include "daemon/core/state/state.h"

@@ -16,6 +16,9 @@
  * permits with which a turn began can be too few for such a claim of that turn. The lease then
  * collects more at the front of the queue of hosts, and those permits begin no new turn.
  *
+ * While a claim for permits waits, each other host has at most two turns (handoff.h), plus one for
+ * each earlier claim that is granted on the claim's own host.
+ *
  * All functions that take a key need a key with a lease, unless they say otherwise.
  */
 

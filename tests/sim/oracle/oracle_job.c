@@ -224,7 +224,7 @@ static bool oracle_has_holder(const struct host *host, const struct key *key)
            (key->grants != NULL || key->lease->granted_until_ms == host_now_ms(host));
 }
 
-/* The tolerances are those of Guarantees. */
+/* The tolerances are those of daemon/core/turns/tries.h. */
 static void oracle_judge_leftover(struct oracle *oracle, const struct ask *ask)
 {
     const struct terms *terms = &ask->terms;

@@ -127,7 +127,7 @@ void oracle_judge_try_time(struct oracle *oracle, const struct ask *refused)
     if (refused->terms.outage_wait_ms != 0 && oracle_is_hasty(oracle, refused)) {
         return;
     }
-    /* Guarantees: a job waits for what is left of an earlier period. */
+    /* Guarantees: a job waits "for a cooldown or a lease that is left from an earlier period". */
     if (refused->has_found_leftover) {
         return;
     }

@@ -19,8 +19,8 @@
  */
 enum { IDLE_GRACE_MS = 150, DEAD_MS = 100, GAP_US = 20000 };
 
-/* Guarantee 5: requests on different hosts can be swapped if they arrive within 0.1 s, plus a few
- * trips to Redis, plus the error of the clocks, which is 1% of the wait. */
+/* Guarantees: requests on different hosts can be swapped if they arrive within 0.1 s. arrival.h
+ * adds a few trips to Redis, and the error of the clocks, which is 1% of the wait. */
 enum { SWAP_US = 100000, SWAP_TRIPS_US = 10000, SWAP_DRIFT_PART = 100 };
 
 /* Since when there are no faults; INT64_MAX: there is always one. */

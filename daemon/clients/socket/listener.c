@@ -55,6 +55,13 @@ static int listener_fail(char ret_error[LISTENER_ERROR_CAP], const char *path, c
     return r;
 }
 
+/* Appends a remedy to the text of listener_fail(). */
+static void listener_add_remedy(char error[LISTENER_ERROR_CAP], const char *remedy)
+{
+    size_t len = strlen(error);
+    snprintf(error + len, LISTENER_ERROR_CAP - len, "; %s", remedy);
+}
+
 static bool listener_is_passed(const struct listener *listener)
 {
     return listener->config.passed_fd >= 0;
@@ -69,7 +76,9 @@ static int listener_lock(const char *path, char ret_error[LISTENER_ERROR_CAP])
     snprintf(lock_path, sizeof(lock_path), "%s.lock", path);
     int fd = open(lock_path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd < 0) {
-        return listener_fail(ret_error, lock_path, "cannot open the lock file");
+        int r = listener_fail(ret_error, lock_path, "cannot open the lock file");
+        listener_add_remedy(ret_error, "its directory must exist and be writable for the daemon");
+        return r;
     }
     if (flock(fd, LOCK_EX | LOCK_NB) == 0) {
         return fd;
@@ -77,6 +86,9 @@ static int listener_lock(const char *path, char ret_error[LISTENER_ERROR_CAP])
     int r = errno == EWOULDBLOCK
                 ? (errno = EADDRINUSE, listener_fail(ret_error, path, "another rlockd is running"))
                 : listener_fail(ret_error, lock_path, "cannot lock the file");
+    if (r == -EADDRINUSE) {
+        listener_add_remedy(ret_error, "stop that daemon, or set another [listen] socket");
+    }
     close(fd);
     return r;
 }
@@ -178,7 +190,10 @@ static void listener_on_pause(uv_timer_t *timer)
 static void listener_pause(struct listener *listener, int error)
 {
     log_limited(&listener->log_limit, LOG_SELDOM_MS, LOG_LEVEL_WARNING,
-                "cannot accept connections at the moment: %s", strerror(error));
+                "cannot accept connections at the moment: %s; held locks are still renewed; raise "
+                "LimitNOFILE of the service (--ulimit nofile of a container), or lower [limits] "
+                "connections",
+                strerror(error));
     uv_poll_stop(&listener->poll);
     uv_timer_start(&listener->pause, listener_on_pause, LISTENER_PAUSE_MS, /* repeat= */ 0);
 }

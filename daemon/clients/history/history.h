@@ -7,7 +7,8 @@
  *
  * The records lie in pages. The journal keeps each page, so the history survives a restart of the
  * daemon. When there are more records than the limit, the oldest page is dropped. Of its records,
- * the archive keeps those of rarely used keys (history_archive.h).
+ * the archive keeps those of rarely used keys (history_archive.h). Pages are written after a delay,
+ * so a crash loses the last 100 ms of the history (DAEMON_HISTORY_MS).
  *
  * A search costs as much as the records that it returns, however many other keys there are. A later
  * page also passes the records of the pages before it.

@@ -10,6 +10,33 @@
  * that, the session outlives its connection for a while, and another connection can resume it.
  */
 
+/*
+ * Sessions with a token are the older form of named sessions (named_session.h). Their locks outlive
+ * the connection and the daemon in the same way, but otherwise follow the rules of a connection
+ * without a name in protocol.md. `hello` has these parameters for them:
+ *
+ *     session           {"grace_ms"}, 0 to 315360000000 and at most session.grace_max: begins a
+ *                       session, which owns the locks acquired from then on, or changes its grace
+ *     resume            the token of the session to return to, 1 to 256 bytes; it must be the first
+ *                       request of the connection, and not in a batch
+ *     closes_for_good   false by default, so the locks stay for the grace unless `bye` was sent
+ *
+ * The result has "session": {"token", "grace_ms"}, unless session.grace_max is 0. With the token,
+ * any process of the same user can take the locks. `resume` closes the session's other connection,
+ * and its result also has `resumed`:
+ *
+ *     held      [{"key", "fence", "ttl_ms", "valid_until_ms"}]: all locks of the session
+ *     lost      [{"key", "fence", "reason"}]: the locks that were lost meanwhile
+ *     waiting   the ids of the `lock` requests that still wait, and get their replies here
+ *
+ * The replies and notifications that could not be delivered follow, so a grant or a loss can come
+ * twice. A reply that was sent, but not read, does not come again. A restart of the daemon keeps
+ * the locks, but drops waiting requests, unsent replies, and sessions without locks.
+ *
+ * The error `no_session` says that the session has ended, never existed, or belongs to another
+ * user. All its locks are then lost, and the connection goes on without a session.
+ */
+
 #include "daemon/clients/session/session.h"
 
 /* `set` is zeroed except for the members that its owner sets. `sinks` has only the

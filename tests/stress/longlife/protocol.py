@@ -6,21 +6,30 @@ import re
 from pathlib import Path
 
 PROTO = Path(__file__).parents[3] / "proto"
+JOBS_HEADER = PROTO.parent / "daemon/clients/jobs/own_jobs.h"
+
+
+def described_parameters(method: str) -> list[str]:
+    """The first column of the method's table, in protocol.md or else in the header for jobs."""
+    _, heading, rest = (PROTO / "protocol.md").read_text().partition(f"\n### {method}\n")
+    if heading:
+        section = rest.split("\n#")[0]
+        tables = re.findall(r"^\| parameter \|.*\n((?:\|.*\n)+)", section, re.MULTILINE)
+        return re.findall(r"^\| `(\w+)`", "".join(tables), re.MULTILINE)
+    table = re.search(rf"parameter of {method}\n((?: \* {{5}}.*\n)+)", JOBS_HEADER.read_text())
+    if table is None:
+        raise ValueError(f"neither protocol.md nor {JOBS_HEADER.name} describes {method}")
+    return re.findall(r"^ \* {5}(\w+)", table[1], re.MULTILINE)
 
 
 def methods_and_parameters() -> set[str]:
     """Returns "method" for all methods of the daemon, and "method.parameter" for all parameters
-    that the protocol's pages describe."""
+    that are described."""
     table = (PROTO / "wire" / "params.def").read_text()
     methods = re.findall(r'\[METHOD_\w+\] = \{\s*\.name = "(\w+)"', table)
-    pages = [PROTO / "protocol.md", PROTO.parent / "daemon/docs/old-protocol.md"]
-    manual = "".join(page.read_text() for page in pages)
     names = set(methods)
     for method in methods:
-        section = manual.split(f"\n### {method}\n")[1].split("\n#")[0]
-        for rows in re.findall(r"^\| parameter \|.*\n((?:\|.*\n)+)", section, re.MULTILINE):
-            parameters = re.findall(r"^\| `(\w+)`", rows, re.MULTILINE)
-            names.update(f"{method}.{parameter}" for parameter in parameters)
+        names.update(f"{method}.{parameter}" for parameter in described_parameters(method))
     if "lock.key" not in names:
         raise ValueError("cannot find the methods in params.def and protocol.md")
     return names

@@ -95,3 +95,5 @@ s/if name.endswith\("Error"\):/if name.endswith("Error") and name != "BusyError"
 s/^(    "time": "monotonic sleep[a-z_ ]*)"/\1 localtime clock_gettime_ns CLOCK_REALTIME"/
 # gevent can miss the end of a first child, so that waitpid() hangs.
 s/("gevent": "from gevent import) (monkey; monkey.patch_all\(\))"/\1 get_hub, \2; get_hub().loop.install_sigchld()"/
+# The jobs in the help name their program, and --once-per checks that this program exists.
+s|^    "eval \\"\$\{EXAMPLES|    "backup=/usr/local/bin/backup; EXAMPLES=${EXAMPLES//$backup/$RLOCK};"\n&|

@@ -184,6 +184,7 @@ END_TEST
  * Runs the examples with a function instead of rlock, which reports whether the real rlock accepts
  * its words. No daemon is running and no other program is found, so an example has no effect.
  * `sandbox` would start servers, and `top` needs a terminal, so these two only parse their words.
+ * --once-per checks that its program exists, so rlock itself stands in for that program.
  */
 static const char example_runner[] =
     "cd \"$FOLDER\" && echo secret >rig.token && exec 3>&1 >/dev/null 2>&1 </dev/null; "
@@ -198,6 +199,7 @@ static const char example_runner[] =
     "    case $? in 0 | 69) echo accepted >&3 ;; *) echo \"refused: $*\" >&3 ;; esac;"
     "    echo secret;"
     "};"
+    "backup=/usr/local/bin/backup; EXAMPLES=${EXAMPLES//$backup/$RLOCK};"
     "eval \"${EXAMPLES//'0 3 * * *'/}\"; wait";
 
 static void check_examples(const char *name, char *help)

@@ -108,6 +108,9 @@ update_manifest() {
             echo "$files" | grep -qxF -- "$file" || remove_file "$file"
         done <"$manifest"
     fi
+    list_former_pages "$prefix/share/man" | while read -r file; do
+        remove_file "$file" # left by `make install`
+    done
     echo "$files" >"$manifest.new"
     mv -f -- "$manifest.new" "$manifest"
 }
@@ -153,7 +156,7 @@ install_or_upgrade() {
     else
         "$data/service.sh" install || fail "$failure; remove the cause, and run install.sh again"
         touch "$set_up_mark"
-        echo "rlockd is installed. To connect this host to Redis, see 'man rlockd-operations'."
+        echo "rlockd is installed. To connect this host to Redis, see 'man rlockd-installing'."
     fi
 }
 

@@ -9,7 +9,8 @@
 # that it installs, without DESTDIR.
 #
 # prepare: fails if the installation would hide or overwrite another one.
-# finish:  creates the password file, and moves the units to where systemd finds them at boot.
+# finish:  creates the password file, removes the man pages of earlier versions, and moves the units
+#          to where systemd finds them at boot.
 # remove:  stops the service and removes the files, unless they belong to another installation.
 set -eu
 
@@ -80,6 +81,7 @@ finish() {
     is_foreign "$needrestart" ||
         install -D -m 644 "$here/../rlockd.needrestart" "$root$needrestart"
     add_password_file "$root$CONFDIR"
+    remove_former_pages
     if must_move_units; then
         move_units "$(choose_unit_directory)"
         ! is_systemd_running || systemctl daemon-reload
@@ -89,6 +91,13 @@ finish() {
 remove_paths() {
     for path; do
         is_foreign "$path" || rm -rf -- "$root$path"
+    done
+}
+
+# make exports MANDIR if the user has set it.
+remove_former_pages() {
+    list_former_pages "${MANDIR-$PREFIX/share/man}" | tr -s / | while read -r page; do
+        remove_paths "$page"
     done
 }
 
@@ -121,6 +130,7 @@ remove() {
     fi
     remove_units
     remove_paths "$@" "$needrestart"
+    remove_former_pages
     if is_systemd_running && provides_service; then
         systemctl daemon-reload
         restart_removed_daemons

@@ -44,6 +44,12 @@ class Install(SystemStage):
         self.assertEqual((self.root / CONFIGURATION).read_text(), "; changed\n")
         self.assertEqual(self.inside("cd /usr/local/share/rlockd; ls *.txt"), "new.txt\n")
 
+    def test_no_man_page_of_an_earlier_make_install_remains(self):
+        page = self.write("usr/local/share/man/man7/rlockd-operations.7", "old")
+        self.add_useradd()
+        self.inside(INSTALL)
+        self.assertFalse(page.exists())
+
     def test_failed_upgrade_is_reported_and_keeps_the_lock(self):
         exe = self.install_and_start()
         job = self.start_job()

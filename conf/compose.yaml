@@ -5,8 +5,12 @@
 #
 #     docker compose -f conf/compose.yaml up
 #
-# Replace the service `app` with your own. With several machines, each runs its own `rlockd`, and
-# all use one Redis; see rlockd-deployment(7).
+# Replace the service `app` with your own, and keep its volume `socket` and its `depends_on`. After a
+# reboot, Docker ignores `depends_on`, so the first request can fail while the daemon is starting.
+#
+# With several machines, run the service `rlockd` on each, and set its RLOCKD_REDIS_URL to the one
+# Redis that they share. With podman, use Compose 2 or later. With SELinux, the mounted files need
+# `:z`, and the services need the same level; see rlockd-deployment(7).
 services:
   redis:
     image: docker.io/library/redis:7-alpine

@@ -4,6 +4,9 @@
 
 /*
  * What `rlock doctor` reports about the files of a valid configuration.
+ *
+ * The secrets are the files with passwords, and a configuration file with a password in `url`. A
+ * file with environment variables is not checked.
  */
 
 #include <stddef.h>

@@ -5,6 +5,9 @@
 /*
  * Finds how the configuration's files differ from what the daemon runs with, for `rlock doctor`.
  * Any client can ask, so the result has only names, and never a value.
+ *
+ * The comparison does not cover the unit's environment variables or other credentials, the content
+ * of the files in [tls], or whether a user or group exists.
  */
 
 struct config;

@@ -10,6 +10,9 @@
  *         are applied to this process, so the kernel judges the permissions
  *     ProtectHome, PrivateTmp, InaccessiblePaths, BindPaths, LoadCredential and its relatives
  *         are only read, and service_locate() reports their effect on a path
+ *
+ * The check does not read encrypted credentials, the content of credentials for [tls], or files
+ * that the unit mounts. Other settings of a drop-in can still make the start fail.
  */
 
 #include <stdbool.h>

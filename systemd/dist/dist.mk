@@ -47,6 +47,7 @@ dist-built:
 	$(Q)$(write_sums)
 	@echo $(DISTDIR)/$(DIST_NAME).tar.gz
 
+# The RPM is not signed, so rpm 6 refuses it without --nosignature.
 rpm: dist ## build that archive, and an RPM with the same files (ARCH=aarch64: for Arm)
 	@daemon/tools/deps.sh rpm
 	@+$(MAKE) --no-print-directory rpm-built ARCH=$(MACHINE)

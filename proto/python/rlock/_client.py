@@ -65,7 +65,9 @@ class Client:
 
     def call(self, method: str, **params: Any) -> Any:
         """Calls any method of rlock-protocol(7), with its names and units. A lock that is acquired
-        in this way survives a restart of the daemon, but nothing reports its loss."""
+        in this way survives a restart of the daemon, but nothing reports its loss. A call that
+        acquires or releases a detached lock raises UnavailableError if the daemon restarts during
+        the call."""
         request = _prepare(method, params)
         return perform(self._open(request.keys), request)
 

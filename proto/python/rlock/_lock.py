@@ -62,7 +62,12 @@ class Lock:
     the default arguments of the decorated function.
 
     Threads and tasks can share an object. Each of them acquires the lock for itself. One without a
-    lock of its own can use and release that of another, unless its last attempt has failed.
+    lock of its own can use and release that of another, unless its last attempt has failed. A
+    thread of a pool counts as one caller, so create an object for each request. A copy or a pickle
+    of an object starts without a lock.
+
+    A subclass that overrides __exit__() should call super().__exit__() in a `finally` clause, or an
+    exception can leave the key locked.
     """
 
     _needs_redis = False  # see Request.needs_redis
@@ -165,7 +170,9 @@ class Lock:
         await perform_async(claim.session, _prepare_refresh(claim, ttl, note))
 
     def rest(self, at_least: Duration) -> None:
-        """Keeps the key locked for this long after the grant, even if it is released earlier."""
+        """Keeps the key locked for this long after the grant, even if it is released earlier. The
+        limit is that of at_least_ms in rlock-protocol(7). The release sets the cooldown; at a
+        normal exit, that happens after the atexit handlers."""
         claim = self._claim_to_act_on(current_owner())
         claim.unlock_params["at_least_ms"] = milliseconds("at_least", at_least)
 
@@ -181,7 +188,8 @@ class Lock:
 
     @property
     def fence(self) -> int:
-        """The fencing token of the grant. With several keys, that of the first argument."""
+        """The fencing token of the grant. With several keys, that of the first argument. Raises
+        NotHeldError before and during the wait, and KeyError after a refusal."""
         claim = self._claim_to_read()
         if not claim.fences and not claim.is_over:
             raise self._name_keys(NoFenceError(_WHILE_WAITING, "not_held", why="never"))

@@ -5,6 +5,9 @@
 If another thread holds the interpreter's lock at such a fork, or only waits for it, the child
 inherits that state without the thread, and hangs when it runs Python code or exits. The child
 cannot repair that. So in the process that forks, no thread of ours may outlast a call.
+
+That process therefore reconnects only during a call. If it keeps a lock and the daemon has
+restarted since its last call, a reload of uWSGI leaves the key locked until uWSGI stops.
 """
 
 import sys

@@ -9,7 +9,13 @@
         assert not rlock.try_lock("order/7")
 
 It does not exclude other processes, so never enable it in production. watch() and call() raise
-NotImplementedError. A forked child gets an empty double, or that error if its parent held a lock.
+NotImplementedError. A forked child gets an empty double, or that error if its parent held a lock,
+until it calls enable().
+
+The double runs in real time, with the daemon's default settings, and has no access rules, limits or
+records of jobs. It skips a job for half a period from the start of a run, or of a successful run
+with on_success. In an outage, the call of a job fails at once, and a running job has only the
+default ttl.
 """
 
 import contextlib

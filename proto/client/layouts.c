@@ -65,7 +65,12 @@ static const struct rlock_options *options_of_2fac411(const struct old_options *
 
 /* Whether the struct is the shorter one of 2fac411, so that more_keys is whatever lies behind it:
  * no array has such an address. The numbers prove nothing, because a program of cb8b0c0 can pass
- * any number, and must get the daemon's refusal. */
+ * any number, and must get the daemon's refusal.
+ *
+ * The check can miss such a program, which might then crash, or acquire an exclusive lock as a
+ * shared one. If its rlock.h had no RLOCK_OPTIONS, recompile it. Or run
+ * `patchelf --clear-symbol-version rlock_NAME PROGRAM` for lock, try, lock_start, try_start, list,
+ * inspect and list_free, so that it gets RLOCK_UNVERSIONED. */
 static bool options_are_short(const struct old_options *old)
 {
     uintptr_t more_keys = (uintptr_t)old->more_keys;

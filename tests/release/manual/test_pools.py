@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Runs the examples of daemon/docs/pools.md and the recipe for reboots, and checks their promises.
+"""Runs the examples of daemon/docs/pools.md and conf/reboot-*, and checks their promises.
 tests/release/service/checks.sh runs the unit for reboots under systemd."""
 
 import os
@@ -11,7 +11,7 @@ import subprocess
 import unittest
 from itertools import accumulate
 
-from examples import example
+from examples import TOP, example
 from hosts import LONG, Host, Stage, end_process_group, wait_until
 
 HOUR = 3600
@@ -155,6 +155,10 @@ class TestSteps(Stage):
         self.assertEqual(self.two.inspect("staging/red")["state"], "held")
 
 
+def read_recipe(name):
+    return (TOP / "conf" / name).read_text("utf-8")
+
+
 class RebootingHost(Host):
     """Has its own /run and /var/lib. Its systemctl only records the reboot in the file `events`,
     and the test then calls shut_down() and boot()."""
@@ -165,7 +169,7 @@ class RebootingHost(Host):
         self.root = stage.directory / name
         for folder in ["run", "var/lib", "usr/local/sbin"]:
             (self.root / folder).mkdir(parents=True)
-        self.install("reboot-done", example("reboot-done"))
+        self.install("reboot-done", read_recipe("reboot-done"))
         self.provide_systemctl()
         self.set_health(True)
 
@@ -187,11 +191,11 @@ class RebootingHost(Host):
         self._stage.provide(f"{self.name}/check-health", "true" if is_healthy else "false")
 
     def reboot_command(self):
-        text = example("reboot").replace("--any 1-2", f"--any {self._stage.places}")
+        text = read_recipe("reboot-start").replace("--any 1-2", f"--any {self._stage.places}")
         return self.install("reboot-start", text)
 
     def try_to_reboot(self, status=0):
-        text = without_waiting(example("reboot")).replace("1-2", self._stage.places)
+        text = without_waiting(read_recipe("reboot-start")).replace("1-2", self._stage.places)
         self.run(self.install("reboot-now", text), status)
 
     def go_down(self):
@@ -214,7 +218,8 @@ class RebootingHost(Host):
 
     def run_unit(self, status=0):
         """systemd repeats this step until its status is 0."""
-        (command,) = re.findall(r"^ExecStart=(.*)", example("reboot-service"), re.MULTILINE)
+        unit = read_recipe("reboot-done.service")
+        (command,) = re.findall(r"^ExecStart=(.*)", unit, re.MULTILINE)
         self.run(self.localize(command), status)
 
     def come_back(self):

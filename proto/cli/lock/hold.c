@@ -4,6 +4,7 @@
 /*
  * `rlock hold`: holds a lock for a script while that runs several commands. rlock has no command to
  * stop here if the lock is lost, so the script must notice itself when rlock ends.
+ * With --any, it prints a line for each member.
  */
 
 #include "proto/cli/base/clock.h"

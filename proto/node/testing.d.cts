@@ -20,5 +20,9 @@ export interface Controller {
 /**
  * Makes the functions of "rlock" and all its clients lock within this process, without a daemon.
  * It starts without locks, and disables an earlier double.
+ *
+ * Its times follow fake timers. The exception is a wait that the double shortens, as for a busy
+ * key: that wait fails even if the fake timers stand still. Child processes and worker threads do
+ * not share the double, and it does not support watch() and call().
  */
 export function enable(): Controller;

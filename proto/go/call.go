@@ -20,6 +20,9 @@ var repeatableMethods = map[string]bool{
 //
 // If the connection breaks before the reply, inspect, list, ping, refresh, stats and watch are sent
 // again. Other methods fail with the reason "disconnected".
+//
+// Pass the fence to an `unlock`. With only a key, it releases the client's oldest request for that
+// key, which can be the lock of another goroutine.
 func (c *Client) Call(ctx context.Context, method string, params map[string]any, result any) error {
 	encoded, err := encodeParams(method, params)
 	if err != nil {

@@ -19,7 +19,8 @@ const defaultSocket = "/run/rlockd/rlockd.sock"
 type Socket string
 
 // Client has one connection to a daemon, which it opens for the first request. It is safe for
-// concurrent use. Goroutines that ask for the same key exclude each other, as processes do.
+// concurrent use. Goroutines that ask for the same key exclude each other, as processes do, and are
+// served in order.
 type Client struct {
 	session *session
 
@@ -74,7 +75,8 @@ type Options struct {
 // ErrUnavailable. Acquire waits up to half a second longer for the daemon to report that cause.
 //
 // Locks are not re-entrant. If the context is that of Do or Lock.Context for a lock that excludes
-// this one, and has no deadline, Acquire fails at once with the reason "already_held".
+// this one, and has neither a deadline nor a cancellation of its own, Acquire fails at once with
+// the reason "already_held". With a deadline, the error of the timeout reports that mistake.
 func (c *Client) Acquire(ctx context.Context, key string, options *Options) (*Lock, error) {
 	if options == nil {
 		options = &Options{}

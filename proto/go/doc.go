@@ -41,6 +41,9 @@
 // Lock in the goroutine or process that does the work. A goroutine that outlives the function, or a
 // child process that outlives the program, continues without the lock.
 //
+// The package builds for macOS, Windows and FreeBSD, but is not tested there. Without a daemon, a
+// lock fails with [ErrUnavailable].
+//
 // # Replacing redis-lock
 //
 // [Client.Lock], [Client.TryLock] and [Client.SingleflightLock] are the calls of gotomicro's

@@ -53,7 +53,10 @@ type jobRun struct {
 //
 // The context of work and the other errors are those of Do. A run is a success only if work returns
 // nil while it still holds the lock, and before ctx ends. If work returns nil after ctx has ended,
-// the error is that of ctx.
+// the error is that of ctx. A panic is recorded as a failure, and continues.
+//
+// If the daemon is down when work returns, RunJob waits for it as Unlock does. The result is lost
+// if the program exits before the daemon is back.
 func (c *Client) RunJob(ctx context.Context, key string, options JobOptions,
 	work func(context.Context, *Lock) error) (ran bool, err error) {
 	if err := options.check(); err != nil {

@@ -53,6 +53,7 @@ func (l *Lock) Context() context.Context {
 }
 
 // Valid reports whether the lock is certainly held at this moment. It does not ask the daemon.
+// After a long pause of the program, it is false until the daemon has confirmed the lock.
 func (l *Lock) Valid() bool {
 	l.session.mu.Lock()
 	defer l.session.mu.Unlock()
@@ -148,7 +149,12 @@ func (l *Lock) Rest(atLeast time.Duration) {
 // Unlock waits at most 5 seconds for the daemon's reply. A context that has already ended is
 // ignored, so that a deferred Unlock reports its result. If the context ends during the wait, the
 // daemon has another half second. Without a reply, the client delivers the release in the
-// background. If the cooldown of Rest depends on that, the error matches ErrUnavailable.
+// background. If the cooldown of Rest depends on that, the error matches ErrUnavailable. Unlock
+// also fails then if the lock might have expired. The cooldown is lost if the program exits before
+// the daemon is back. The end of the process releases the lock, but syscall.Exec does not.
+//
+// Unlock does not always wait for Redis, so it can miss a key that was deleted or overwritten
+// there. Refresh reports that, and so does Unlock if the daemon has lease.linger = 0.
 func (l *Lock) Unlock(ctx context.Context) error {
 	if ctx.Err() != nil {
 		ctx = context.Background()

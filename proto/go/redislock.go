@@ -36,6 +36,9 @@ func (r *FixIntervalRetry) Next() (time.Duration, bool) {
 //
 // Unlike in redis-lock, the lock also ends with its process. To keep a key locked after the process
 // has exited, use Acquire with Options.AtLeast.
+//
+// While Redis is down, TryLock fails at once with ErrUnavailable, and so do Refresh and Unlock of
+// its lock.
 func (c *Client) TryLock(ctx context.Context, key string, expiration time.Duration) (*Lock, error) {
 	return c.try(ctx, key, expiration, 0)
 }

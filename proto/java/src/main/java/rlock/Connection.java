@@ -20,7 +20,10 @@ import java.util.Queue;
 
 /**
  * Lines on a Unix socket. The channel is non-blocking, because the JDK closes a blocking channel if
- * an interrupted thread uses it, and that would release the locks of all threads.
+ * an interrupted thread uses it, and that would release the locks of all threads. An interrupt can
+ * also come during a read or write, as from Future.cancel(true), so clearing the flag would not
+ * help. Callers write by themselves. The session's thread waits in a Selector, reads, and writes
+ * what did not fit into the socket.
  */
 final class Connection {
     /** The longest message for this library, a grant of 32 long keys, has less than 80 KiB. */

@@ -15,6 +15,12 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * <p>Each action for an event runs in a background thread, and is allowed to block or to use the
  * client. If the event has already happened, the action starts at once. An interrupt has no effect
  * on the methods of a lease, and stays pending.
+ *
+ * <p>Each blocked action occupies a thread, so keep actions short if you hold thousands of locks.
+ * The {@code System.Logger} named {@code rlock} also warns when a lease is at risk or lost. A
+ * blocked logger does not delay actions, and delays a call by at most 5 seconds for each warning.
+ *
+ * <p>Neither the garbage collector nor the end of a thread closes a lease.
  */
 public final class Lease implements AutoCloseable {
     private final Session session;
@@ -80,6 +86,10 @@ public final class Lease implements AutoCloseable {
     /**
      * Checks the lock, normally without asking the daemon. If the lease seems to have expired
      * during a pause of the program, the daemon gets about a second to confirm it.
+     *
+     * <p>Without {@code /proc/uptime} ({@code ProcSubset=pid}), the client learns that the machine
+     * has slept only from its next grant or connection. Until then, it relies on the daemon to
+     * report a loss.
      *
      * @return true if the lock is certainly held at this moment; false is final
      */
@@ -181,7 +191,8 @@ public final class Lease implements AutoCloseable {
 
     /**
      * Releases the lock, even if it throws. Further calls do nothing. If the daemon is away for
-     * more than 5 seconds, the release is delivered in the background.
+     * more than 5 seconds, the release is delivered in the background. If the JVM ends before the
+     * daemon is back, a job's result or the time of {@link #rest} is lost, and the logger warns.
      *
      * @throws LostException if the lock had been lost, so that the work was not protected
      */

@@ -16,7 +16,7 @@ import java.util.concurrent.locks.Lock;
 
 /**
  * A client of the rlockd of this host. Create one for the whole program: all threads share its
- * connection, and exclude each other as processes do.
+ * connection, exclude each other as processes do, and are served in order.
  *
  * <pre>{@code
  * try (Lease lease = rlock.acquire("order/42", Options.DEFAULT.maxHold(ofMinutes(1)))) {
@@ -26,6 +26,15 @@ import java.util.concurrent.locks.Lock;
  *
  * <p>A key has 1 to 512 bytes in UTF-8, and no control characters. Each request can fail with an
  * {@link UnavailableException}, or with another {@link RlockException} if the daemon refuses it.
+ * An invalid argument, such as a key with a lone surrogate, throws {@code
+ * IllegalArgumentException}. If only the daemon can refuse a value, the reason of the {@code
+ * RlockException} is {@code invalid_params}.
+ *
+ * <p>An {@code OutOfMemoryError} while a lock is being acquired, or in {@code Lock.unlock}, can
+ * leave the key locked. {@code -XX:+ExitOnOutOfMemoryError} frees it.
+ *
+ * <p>Virtual threads can lock while they are pinned, but then occupy their carriers while they
+ * wait. Give such threads a limited wait, so that a virtual thread that holds the key can continue.
  */
 public final class Rlock implements AutoCloseable {
     private static final Set<Class<?>> KEY_TYPES =
@@ -96,6 +105,10 @@ public final class Rlock implements AutoCloseable {
      * Until the client has connected once, only the timeout counts. The request then throws
      * {@link UnavailableException}, and leaves no lock behind. The timeout does not apply to jobs
      * and releases.
+     *
+     * <p>With many keys or a long {@code redis.timeout}, the default grows to one {@code
+     * redis.timeout} for each key, plus one. A request without a time limit waits for a daemon that
+     * hangs without a limit, too.
      *
      * @param socket the daemon's Unix socket
      * @param timeout more than zero, and at most a day
@@ -172,7 +185,7 @@ public final class Rlock implements AutoCloseable {
 
     /**
      * Returns an exclusive lock that belongs to a thread, and is reentrant. All results for one key
-     * are the same lock. It has no conditions.
+     * are the same lock. It has no conditions, options, events or fencing token.
      *
      * <p>If the lock was lost, each re-entry and the last {@code unlock} throw {@link
      * LostException}. After that {@code unlock}, the thread can acquire the lock again. In an

@@ -20,7 +20,10 @@ import java.util.function.Consumer;
  * }</pre>
  *
  * <p>It imitates all options in real time, with the daemon's default settings. But a limited wait
- * of {@code acquire} fails after a second if only a method of this class could let it succeed.
+ * of {@code acquire} fails after a second if only a method of this class could let it succeed. The
+ * wait of a timed {@code tryLock} is shortened only in an outage, and a wait without a limit never.
+ *
+ * <p>{@code new Rlock()} never falls back to the double. The double is tested only on Linux.
  */
 public final class TestDaemon implements AutoCloseable {
     private final TestBroker broker = new TestBroker();

@@ -18,6 +18,17 @@ use Rlock\Internal\Session;
  *
  * A lock lasts until it is released or the request ends, even if the program keeps neither the Lock
  * nor the Client. Clients are cheap: those with the same socket share one connection.
+ *
+ * After a fork, the locks stay with the parent, and count as lost in the child. The child can
+ * acquire its own locks, also with a Client from before the fork.
+ *
+ * A command that PHP starts can outlive the request, and then runs without the lock. It inherits
+ * the connection, however, and so can keep the locks in two cases: if PHP runs outside the daemon's
+ * PID namespace and is killed, or if PHP exhausts memory_limit in a shutdown function or a final
+ * destructor.
+ *
+ * With pcntl_async_signals(), a handler can check or release locks during a call. If it throws an
+ * exception while lock() waits, the request is cancelled.
  */
 final class Client
 {
@@ -44,6 +55,10 @@ final class Client
 
     /**
      * Waits for a lock and returns it. Null stands for the default in the daemon's configuration.
+     *
+     * Once it has reached a daemon, the call takes at most $wait plus the client's timeout, and
+     * waits at most 60 seconds for a daemon that goes down. A nested call for the same key throws
+     * at once, unless the outer lock might still end, by its $maxHold or in a signal handler.
      *
      * @param string|array<string> $key a key, or up to 32 different keys that are acquired
      *     together. A repeated key counts once.
@@ -121,6 +136,10 @@ final class Client
     /**
      * Runs a scheduled job on one host in each period, and records the result for `rlock jobs`.
      * Returns false at once if the job has run in this period, or is still running.
+     *
+     * The call waits out a short outage. If the process has never reached the daemon, as in each
+     * run of Laravel's schedule:run, it waits for the daemon only for the client's timeout. The
+     * result is lost if the daemon is down from the end of the work until the request has ended.
      *
      * @param callable(Lock): mixed $work has succeeded if it returns, with any value
      * @param float $oncePer the period: whole seconds that divide a day, or 7 days

@@ -12,7 +12,10 @@ use Rlock\Internal\Request;
 use Rlock\Internal\Seconds;
 use Rlock\Internal\Session;
 
-/** A granted lock. The daemon renews it until release() is called or the request ends. */
+/**
+ * A granted lock. The daemon renews it until release() is called or the request ends. The daemon's
+ * lock.rest_after_loss applies to each lock that ends without release().
+ */
 final class Lock
 {
     /** The daemon refuses a longer ttl. */
@@ -91,7 +94,7 @@ final class Lock
      * certain. If the daemon does not reply, a job's lock is certain until its lease might expire.
      *
      * @throws LostException if the lock was lost or released
-     * @throws UnavailableException if the daemon does not reply
+     * @throws UnavailableException if the daemon does not reply; a later check can still succeed
      */
     public function check(): float
     {
@@ -147,6 +150,25 @@ final class Lock
     /**
      * Releases the lock. It does nothing if it is called again, in a forked child, or during the
      * work of Client::runJob().
+     *
+     * If the daemon is down, a web request waits for the client's timeout, and its key is free at
+     * most 60 seconds after the restart. A script waits until the daemon is back or the lease has
+     * expired. The call then returns normally if the lock was certain until the release, and the
+     * key stays locked for $atLeast in any case.
+     *
+     * PHP has no thread that could deliver a release later. So in these cases, the key can stay
+     * locked until the script's next call or its end:
+     *
+     * - The script stops waiting: because of the client's timeout, after 8 seconds if it handles or
+     *   blocks SIGTERM or SIGINT, or by an exception from a signal handler. In the first two cases,
+     *   the client warns through error_log().
+     * - The script still holds another lock. It then waits for only 5 seconds, and the long wait
+     *   comes at the release of its last lock.
+     * - The lock shares its lease with a holder on this host that has a longer ttl, and the daemon
+     *   returns between the two ttls.
+     *
+     * The same can happen if the daemon crashes just before it delivers a grant, and the wait for
+     * the lock ends before the daemon is back.
      *
      * @throws LostException if the lock was lost, so that the work was not protected
      * @throws UnavailableException if that is unknown, because the daemon does not reply

@@ -375,6 +375,8 @@ final class LaravelScheduleTest extends LaravelStage
             app(Illuminate\Console\Scheduling\CacheEventMutex::class)->useStore("redis"));');
         $old = $this->artisan($this->one, 'schedule:run');
         $this->awaitRun(1);
+        $key = rtrim($this->findRealKey('*framework/schedule-*'));
+        self::assertStringContainsString('held', $this->two->rlock('show', $key));
         $this->schedule(self::FOREGROUND . ';');
         $this->assertSkipped($this->one);
         $this->endTask();
@@ -382,6 +384,7 @@ final class LaravelScheduleTest extends LaravelStage
         $this->artisan($this->one, 'schedule:run');
         $this->awaitRun(2);
         self::assertStringStartsWith('db_shop:framework/', $this->heldKey($this->two));
+        self::assertSame($key, $this->heldKey($this->two));
     }
 
     /** The keeper inherits only the real environment, which a loader without putenv() omits. */

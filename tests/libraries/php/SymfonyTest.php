@@ -250,6 +250,21 @@ final class SymfonyTest extends Stage
         self::assertTrue($new->isAcquired());
     }
 
+    public function testTheRealKeyHasThePrefixOfTheConnection(): void
+    {
+        self::needRedisExtension();
+        $redis = new \Redis();
+        $redis->connect("$this->directory/redis.sock");
+        $redis->setOption(\Redis::OPT_PREFIX, 'db_');
+        $old = (new LockFactory(new RedisStore($redis)))->createLock('invoice-7');
+        self::assertTrue($old->acquire());
+
+        self::assertSame("db_invoice-7\n", $this->findRealKey('*invoice-7'));
+        self::assertStringContainsString('free', $this->one->rlock('show', 'invoice-7'));
+        self::assertStringContainsString('held', $this->one->rlock('show', 'db_invoice-7'));
+        self::assertFalse($this->here->createLock('db_invoice-7')->acquire());
+    }
+
     /** Our side locks again without a pause, which is the worst case for a store that polls. */
     public function testTheTwoStoresBothGetTurns(): void
     {

@@ -21,6 +21,12 @@ use Rlock\RlockException;
 /**
  * The scheduler's mutex for withoutOverlapping(). A task can outlive the scheduler: by design if it
  * runs in the background, and otherwise if the scheduler is killed. So a Keeper holds the lock.
+ *
+ * The lock is released after the task's `after` hooks; with runInBackground(), schedule:finish does
+ * that. Laravel 8 releases the lock of a closure before its hooks. If only the scheduler is killed,
+ * the lock lasts until the task and the processes that it has started have ended.
+ *
+ * While the daemon or Redis is down, each task delays the next ones by up to about 6 seconds.
  */
 final class ScheduleMutex implements EventMutex
 {

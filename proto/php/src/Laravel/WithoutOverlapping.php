@@ -23,7 +23,8 @@ use Rlock\RlockException;
 
 /**
  * Replaces Laravel's job middleware of the same name. The lock ends with the job or its worker, so
- * expireAfter() has no effect.
+ * expireAfter() has no effect. The attempt fails with an exception if the daemon or Redis is down,
+ * or if the job's key is not a valid key. A lost lock is reported, and does not fail the job.
  */
 class WithoutOverlapping extends CacheMiddleware
 {

@@ -22,7 +22,16 @@ use Symfony\Component\Lock\Key;
 /**
  * A store for Symfony Lock. Like those of FlockStore, its locks ignore Symfony's ttl and end with
  * the request. The resource is used as the key unchanged, as in RedisStore, so the two stores
- * exclude each other.
+ * exclude each other, unless Symfony's Redis connection adds a prefix. A resource must be a valid
+ * key, so hash a name that is long or binary.
+ *
+ * isAcquired() and refresh() check the lock, and once isAcquired() has returned false, the lock has
+ * ended. release() does not throw in an outage. A blocking call waits through a restart of the
+ * daemon and through a stall, but fails when Redis has been unreachable for about 3 seconds.
+ *
+ * A lock with `autoRelease: false` also ends with the request, and serializing an acquired key
+ * throws UnserializableKeyException. So the store cannot serve lock.default.factory, whose keys
+ * Messenger's DeduplicateMiddleware sends to the worker since Symfony 7.3.
  */
 final class RlockStore implements BlockingStoreInterface, BlockingSharedLockStoreInterface
 {

@@ -113,10 +113,18 @@ abstract class Stage extends TestCase
     protected static function example(string $name): string
     {
         $manual = file_get_contents(self::TOP . '/proto/php/README.md');
-        $manual .= file_get_contents(self::TOP . '/daemon/docs/applications.md');
         $count = preg_match("/^<!-- example: $name -->\n```\w+\n(.*?)^```$/ms", $manual, $found);
         self::assertSame(1, $count, "the manual has no example $name");
         return $found[1];
+    }
+
+    /** Runs the manual's search for the real key in the private Redis, and returns its output. */
+    protected function findRealKey(string $pattern): string
+    {
+        $parts = ['-u "$REDIS_URL"', '*invoice-7'];
+        $line = str_replace($parts, ['-s redis.sock', $pattern], self::example('php-real-key'), $n);
+        self::assertSame(count($parts), $n);
+        return $this->start(['sh', '-c', $line])->finish();
     }
 
     /** Skips the test unless a file is in the include path, where Debian's packages put theirs. */

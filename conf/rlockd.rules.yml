@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 #
-# Alerts for Prometheus (rule_files). rlockd-metrics(7) explains them. The job that reads the metrics must
-# be called "rlockd", and read them at least once a minute.
+# Alerts for Prometheus (rule_files). rlockd-metrics(7) says what to do about each. The job that reads the
+# metrics must be called "rlockd", and read them at least once a minute. The dashboard's rates
+# allow for that interval, too: each point covers at least the last four minutes.
 #
 # Thresholds of durations are bounds of buckets. histogram_quantile() would interpolate within a bucket,
 # and so could take a duration for nearly twice as long as it was.
@@ -14,7 +15,8 @@ groups:
       - record: job:rlockd_redis_up:max
         expr: max by (job) (rlockd_redis_up)
 
-      # Two hosts at a time have ten minutes for a reboot, provided that another host is up.
+      # Two hosts at a time have ten minutes for a reboot, provided that another host is up. If more than
+      # two hosts of a fleet are down, or all of them, the alert fires after one minute.
       - alert: RlockdDown
         expr: |
           up{job="rlockd"} == 0
@@ -35,6 +37,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use Redis: locks that are held will be lost at the end of their ttl; `rlock ping --redis` prints the cause"
 
+      # rlockd-metrics(7) lists the reasons under rlockd_redis_refusing.
       - alert: RlockdRedisRefuses
         expr: rlockd_redis_refusing > 0
         for: 30s
@@ -55,7 +58,8 @@ groups:
       - record: instance:rlockd_sharing_daemons:max
         expr: max_over_time(rlockd_sharing_daemons[2m]) and rlockd_sharing_daemons > 0 and rlockd_uptime_seconds > 120
 
-      # A host counts fewer daemons than Prometheus does.
+      # A host counts fewer daemons than Prometheus does. The alert fires after about five minutes. Daemons
+      # that Prometheus does not scrape raise a host's count, and so can hide a split.
       - alert: RlockdHostsSplit
         expr: |
           min by (job, fleet) (instance:rlockd_sharing_daemons:max)
@@ -65,6 +69,7 @@ groups:
         annotations:
           summary: "the hosts of the job {{ $labels.job }} do not all share their locks, so work can run twice; run `rlock doctor` on the hosts whose rlockd_sharing_daemons is {{ $value }}"
 
+      # The usual cause is a replica that has not confirmed the daemon's registration.
       - alert: RlockdStalled
         expr: rlockd_stalled == 1 unless rlockd_recovering == 1
         for: 30s
@@ -72,7 +77,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: new locks have been waiting for 30 seconds, usually for a replica of Redis; `rlock ping --redis` prints the cause"
 
-      # With the default ttl, a recovery waits for a dead host for 31 seconds, or 36 with Sentinels.
+      # With the default ttl, a recovery waits for a dead host for 31 seconds, or 36 with Sentinels. So
+      # after a minute, either Redis has lost data again, or a host with a wider window does not answer.
       - alert: RlockdLongRecovery
         expr: rlockd_recovering == 1
         for: 1m
@@ -80,7 +86,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: Redis might have lost data, and new locks have been waiting for a minute; `rlock doctor` names the missing host"
 
-      # The expression stays true for two minutes after the last refusal, and `for` includes these.
+      # The expression stays true for two minutes after the last refusal, and `for` includes these. So the
+      # alert needs more than two minutes of refusals, which a single recovery does not cause. Redis refuses
+      # while rlockd:fence is missing or marked for a recovery.
       - alert: RlockdFencesUnusable
         expr: increase(rlockd_fences_unusable_total[2m]) > 0
         for: 4m
@@ -112,7 +120,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: Redis has refused the record of a job, so the job is not monitored; the daemon's log has the reason"
 
-      # A few long waits, as of deploys in a queue, are no sign of overload.
+      # A few long waits, as of deploys in a queue, are no sign of overload. So for ten minutes, more
+      # than 10% of the grants, and more than one a minute, must come after a long wait: more than 30 seconds,
+      # and more than half of the request's time limit. Requests that wait for ever or time out do not count.
       - alert: RlockdLongWaits
         expr: |
           sum by (instance) (increase(rlockd_long_waits_total[10m])) > 10
@@ -124,14 +134,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: more than one lock in ten is granted after a wait of more than 30 seconds and more than half of its time limit"
 
-      # Raise the threshold above your longest job that has no --max-hold.
+      # Raise the threshold above your longest job that has no --max-hold. If you hold no locks for long on
+      # purpose, write rlockd_oldest_lock_age_seconds instead, which covers every lock.
       - alert: RlockdLongHold
         expr: rlockd_oldest_task_age_seconds > 6 * 3600
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: a lock has been held for more than six hours, so a job might be hanging; `rlock list` shows the holder"
 
-      # A busy application lets a few requests time out on purpose, such as double clicks.
+      # A busy application lets a few requests time out on purpose, such as double clicks. So the alert needs
+      # more than about ten timeouts within ten minutes, and more than one for every 20 grants. Waits for a pool
+      # do not count.
       - alert: RlockdTimeouts
         expr: |
           increase(rlockd_request_errors_total{reason="timeout"}[10m]) > 10
@@ -148,6 +161,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: a limit has refused requests or connections"
 
+      # For five minutes, more than 1% of the renewals and notifications were more than 1.024 seconds late.
       - alert: RlockdLate
         expr: >
           sum by (instance) (rate(rlockd_delay_seconds_bucket{le="1.024"}[5m]))
@@ -168,6 +182,7 @@ groups:
   #
   # Redis can lose a job's record, or get an older one back. So each series ":kept" also reads its own last
   # value, and lasts until the job is forgotten. The range of one day bridges a downtime of Prometheus.
+  # After a longer downtime, Prometheus knows only the jobs that Redis has.
   - name: rlockd-jobs
     rules:
       - record: key:rlockd_job_forgotten_timestamp_seconds:max

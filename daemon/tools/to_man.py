@@ -10,6 +10,7 @@ Each file names its page in a comment:
 
 lowdown does the conversion. This script first rewrites what works only in a browser: links become
 references to manual pages, and tables become plain columns or, if they are too wide, lists.
+It also replaces the comment METRICS_COMMENT by the list of all metrics.
 """
 
 from __future__ import annotations
@@ -24,9 +25,12 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
+import list_metrics
+
 TABLE_WIDTH_MAX = 67  # an 80-column terminal, less the margins
 UNLABELLED_COLUMNS = {"Meaning", "Effect", "Explanation", "Action", "Purpose", "Functions"}
 
+METRICS_COMMENT = "<!-- make man inserts the list of metrics here -->"
 NAME_COMMENT = re.compile(r"^<!-- man: (\S+)\((\d)\) - (.+) -->$", re.MULTILINE)
 LINK = re.compile(r"\[((?:[^][]|\[[^][]*\])+)\]\(([^)\s]+)\)")
 CODE_BLOCK = re.compile(r"(^ *```.*?^ *```$)", re.MULTILINE | re.DOTALL)
@@ -48,6 +52,8 @@ def read_page(source: Path) -> Page:
     comment = NAME_COMMENT.search(markdown)
     if comment is None:
         sys.exit(f"to_man: {source} has no comment that names its manual page")
+    if METRICS_COMMENT in markdown:
+        markdown = markdown.replace(METRICS_COMMENT, list_metrics.as_markdown())
     return Page(source.resolve(), comment[1], comment[2], comment[3], markdown)
 
 

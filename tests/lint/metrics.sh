@@ -4,44 +4,23 @@
 #
 # usage: metrics.sh [--list]
 #
-# Checks that rlockd-metrics(7) has all metrics with their sentences, and no others, and that the
-# alerts and the dashboard use only metrics that exist. Each row of daemon/base/stats.def is a
-# metric; daemon/clients/status/metrics.h has the rules for its name. If promtool is installed, it
-# tests the alerts with the files *alerts*.yml. --list: only prints all metrics, as
-# "name sentence".
+# Checks that the alerts and the dashboard use only metrics that exist, and that each alert has a
+# row in rlockd-metrics(7) and a test. If promtool is installed, it tests the alerts with the files
+# *alerts*.yml. --list: only prints all metrics, as "name sentence".
 set -eu
 
-rows=$(sed -nE '
-    s/^STAT\((\w+)_ms, TIME, "(.*)"\)$/rlockd_\1_seconds \2/p
-    s/^STAT\((\w+), GAUGE, "(.*)"\)$/rlockd_\1 \2/p
-    s/^STAT\((\w+_total), COUNTER, "(.*)"\)$/rlockd_\1 \2/p
-    s/^STAT\((\w+), COUNTER, "(.*)"\)$/rlockd_\1_total \2/p
-    s/^PARTS\((\w+), \w+, "(.*)"\)$/rlockd_\1_total \2/p
-    s/^GAUGES\((\w+), \w+, "(.*)"\)$/rlockd_\1 \2/p
-    s/^HISTOGRAM\((\w+), "(.*)"\)$/rlockd_\1_seconds \2/p
-    s/^OF_USER\((\w+), "(.*)"\)$/rlockd_user_\1 \2/p
-    s/^USER_INFO\((\w+), "(.*)"\)$/rlockd_user_\1 \2/p
-    s/^OF_JOB\(\w+, (\w+), "(.*)"\)$/rlockd_job_\1 \2/p' daemon/base/stats.def)
+rows=$(python3 -B daemon/tools/list_metrics.py)
 if [ "${1:-}" = --list ]; then
     echo "$rows"
     exit 0
 fi
+page=daemon/docs/metrics.md
 failed=0
 
 complain() {
     echo "metrics: $*" >&2
     failed=1
 }
-
-[ "$(wc -l <<<"$rows")" = "$(grep -cE '^[A-Z_]+\(' daemon/base/stats.def)" ] ||
-    complain "a row of stats.def has another form"
-
-# In the manual, a metric is a row of a table. Its first sentence is the one in stats.def.
-page=daemon/docs/metrics.md
-explained=$(sed -nE 's/^\| .(rlockd_\w+). \| ([^.]*)\..*/\1 \l\2/p' "$page")
-while IFS= read -r row; do
-    complain "$page and stats.def disagree: $row"
-done < <(sort <(sort -u <<<"$rows") <(sort -u <<<"$explained") | uniq -u)
 
 # The alerts and the dashboard name parts of histograms.
 for file in conf/rlockd.rules.yml conf/rlockd.dashboard.json; do

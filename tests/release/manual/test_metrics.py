@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 """Follows daemon/docs/metrics.md with real hosts and a real Prometheus. Its alerts fire without
-their delays, unless $RLOCK_TEST_REAL_TIME is set. tests/lint/*alerts*.yml test these delays."""
+their delays, unless $RLOCK_TEST_REAL_TIME is set. tests/lint/*alerts*.yml test these delays.
+Also compares the list of metrics in the man page with those of a daemon."""
 
 import itertools
 import json
@@ -171,6 +172,37 @@ class TestAlertsForExclusion(PrometheusStage):
             time.sleep(25)
             host.start_daemon()
         self.assertEqual(self.alerts(f"last_over_time({self.NEW_ALERTS}[1h])"), expected)
+
+
+class TestManPage(Stage):
+    """Both functions return a (name, type, labels, help text in lower case) for each metric."""
+
+    def listed_metrics(self):
+        self.provide_make("VERSION=1.0")
+        self.finish(self.start("make man"))
+        roff = (self.directory / "build/man/rlockd-metrics.7").read_text("utf-8")
+        text = re.sub(r"\\f[A-Z]|\\&", "", roff)
+        text = re.sub(r"(?m)^\..*\n", "", text).replace("\\(aq", "'").replace("\\(cq", "'")
+        entries = re.findall(r"(?m)^(rlockd_\w+)(?:\{(.*)\})? \((\w+)\)\n+([^.]*)", text)
+        return [(name, kind, labels, words.lower()) for name, labels, kind, words in entries]
+
+    def exported_metrics(self):
+        """The gauges of jobs exist only if one job is monitored and one was forgotten."""
+        host = Host(self, "one", self.start_redis()[1])
+        host.run("rlock jobs --forget retired", status=1)
+        host.run("rlock run --overdue 1h backup true")
+        host.run("rlock jobs backup")  # waits for the record
+        text = host.run("rlock stats --prometheus")
+        metrics = []
+        for name, words, kind, sample in re.findall(r"HELP (\w+) (.*)\n# TYPE .* (.*)\n(.*)", text):
+            labels = [label for label in re.findall(r'(\w+)="', sample) if label != "le"]
+            metrics.append((name, kind, ",".join(labels), words.lower()))
+        return metrics
+
+    def test_it_lists_exactly_the_metrics_of_a_daemon(self):
+        exported = self.exported_metrics()
+        self.assertIn(("rlockd_lost_total", "counter", "reason"), [row[:3] for row in exported])
+        self.assertCountEqual(self.listed_metrics(), exported)
 
 
 unittest.main()

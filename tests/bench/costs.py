@@ -8,6 +8,8 @@ and prints a table. With words, it measures only the groups whose quantity has o
 
 It fails if a cost grows too much, if another client has to wait too long, if a run exceeds its
 limit of time or memory, or if a method or a question of other daemons has no row in costs_rows.py.
+The limits are the constants below. A wait counts in the daemon's processor time, and has no limit
+during `replace`.
 """
 
 import contextlib

@@ -4,6 +4,9 @@
 #
 # A part of run.sh: what the renewals of many running `rlock run` commands cost Redis and the
 # daemon. The command requests renewals itself, so OLD runs with the rlock of its own directory.
+#
+# The commands have distinct keys and a local Redis. They start at least 10 ms apart, and are then
+# measured for 30 seconds, in one round. The processor times include what the idle servers use.
 
 # start_master REPLICAS: like start_redis(), but also with a TCP port, which a replica needs
 start_master() {

@@ -92,7 +92,8 @@ start_daemon() {
 	[session]
 	journal = $journal
 	END
-    # The same settings as in the service.
+    # The same settings as in the service. Without them, a renewal costs the daemon more, and a
+    # replacement takes longer.
     tunables=glibc.malloc.hugetlb=$large_pages:glibc.malloc.tcache_count=2048
     start rlockd env GLIBC_TUNABLES="$tunables" "$program" -c "$dir/host$2.conf"
     await_socket "$socket"

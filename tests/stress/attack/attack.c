@@ -19,6 +19,9 @@
  * beside the good user and asks nothing of the daemon. How late it wakes up is due to the machine;
  * the good user is allowed four times that, since so many processes wake one after another until it
  * has its answer.
+ *
+ * The flood pays for the good user's short waits: if Redis is less than a millisecond away, a flood
+ * can take several times as long as it would alone.
  */
 
 #include "tests/lib/real/daemon.h"

@@ -5,6 +5,12 @@
 `make crowd`: what a large fleet costs Redis, and whether it survives faults while Redis is slow.
 Each load of loads.py runs with a new fleet of the old build, and then with one of the present.
 OLD_BUILD is "" to leave the first out. The exit status is 1 if a figure exceeds its limit.
+All loads take about half an hour, and need an otherwise idle machine.
+
+The daemons share the cores with Redis, at a lower priority. Redis gets a part of a core by being
+stopped for the rest of each 50 ms. A failover is a new replication ID with dropped connections.
+The figures in Performance include the idle cost. The starts that one core serves are computed from
+Redis's processor time in the loads `sizing` and `library`, with 300 hosts.
 """
 
 import os

@@ -1,7 +1,13 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 """The long-life test: two real daemons and a real Redis in seeded random use, in virtual time.
-tests/README.md describes what it checks."""
+No check depends on the machine's speed.
+
+Clients use every method and parameter at random, and the test fails if one is never used. They run
+as seven users if the test runs as root. The daemons are reloaded, replaced, restarted and killed.
+The test does not disturb the locks in Redis or the connections to it; `make soak` and
+`make failovers` do. An assertion, a sanitizer's report or a leak is a finding. The other checks are
+in oracle.py, progress.py, ledger.py, sessions.py, audit.py, job_ledger.py and traces.py."""
 
 import argparse
 import os

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 """What becomes of a client's locks and requests when its connection or its daemon ends, and what
-a resumed session must still have."""
+a resumed session must still have. An absent client's session must end in time, or last as long as
+its process with `until_exit`."""
 
 from clock import NEVER, Clock
 from finding import expect

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 """What use leaves behind in the daemons and in Redis. A day after the last use, all of it must be
-as it was before the first, except for the records of jobs."""
+as it was before the first, except for the records of jobs. That covers the gauges, the
+descriptors, the users' memory, the journal's size and Redis. The records must be gone 490 days
+after the end of the run."""
 
 import contextlib
 import os

@@ -4,6 +4,11 @@
 
 No other step uses these keys. Their records last for the whole life, so they pass through all
 reloads, replacements, restarts and crashes.
+
+Both daemons must report each record and its metrics exactly, and only to users who may lock its
+key. They must write the records back after the test has deleted them, and drop them in time. A lock
+with the parameter `job` keeps its key until the end of its period, and other requests skip the job
+until then. `only_cooldown` ends that cooldown, and never a run.
 """
 
 import json

@@ -8,6 +8,9 @@ replica must run the job, `rlock jobs` must report that run on every host, and a
 `rlock run --once-per` must skip it. All cases run at the same time, each with all libraries.
 Only the cases of celery_cases.py and early_ticks.py use Python alone.
 
+The schedulers are APScheduler, node-cron, robfig/cron, Quartz, Laravel's scheduler and a timer in
+C. The faults are outages and failovers of Redis, restarts of the daemons and a killed replica.
+
 A replica starts the job $KEY, whose period is $PERIOD seconds, every $TICK_MINUTES minutes. It
 prints these lines, and anything else is a failure:
 

@@ -56,8 +56,9 @@ START_TEST(test_manual)
         skip_for_packages("junit5 libspring-context-java");
     } else if (has_skipped) {
         /* The optional dependencies of the other files. */
-        skip_for_packages("celery python3-redis python3-django python3-pytest-xdist jq prometheus "
-                          "gunicorn nodejs golang-go php-cli default-jdk-headless");
+        skip_for_packages("celery python3-redis python3-django python3-django-redis jq prometheus "
+                          "python3-pytest-xdist gunicorn nodejs golang-go php-cli "
+                          "default-jdk-headless");
     }
 }
 END_TEST

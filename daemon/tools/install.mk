@@ -30,6 +30,9 @@ NODE_SRC    = $(sort $(shell find proto/node -type f ! -name '*.tgz' ! -path '*/
 PHP_SRC     = $(sort $(shell find proto/php/src -type f))
 # They are installed beside protocol.md, which links them.
 DIALOGUES  := $(sort $(wildcard proto/examples/*.jsonl))
+# The files of the recipe for rolling reboots.
+REBOOT_SCRIPTS := conf/reboot-start conf/reboot-done
+REBOOT_UNIT    := conf/reboot-done.service
 
 # Each file becomes a unit and its template: rlockd.service, rlockd@.service.
 UNITS      := $(foreach unit,rlockd rlockd@,$(unit).service $(unit).socket)
@@ -45,7 +48,7 @@ INSTALLED_MAN = $(foreach page,$(MAN_PAGES),$(call man_path,$(page)))
 # What `make install` writes, besides the units and the files in /etc.
 INSTALLED = $(SBINDIR)/rlockd $(BINDIR)/rlock $(SYSUSERSDIR)/rlockd.conf $(COMPLETIONDIR)/rlock \
     $(addprefix $(DATADIR)/,rlockd.rules.yml rlockd.dashboard.json protocol.md LICENSE NOTICES) \
-    $(DIALOGUES:proto/%=$(DATADIR)/%) \
+    $(addprefix $(DATADIR)/examples/,$(notdir $(DIALOGUES) $(REBOOT_SCRIPTS) $(REBOOT_UNIT))) \
     $(addprefix $(LIBDIR)/,librlock.a librlock.so $(SONAME)) $(INCLUDEDIR)/rlock.h \
     $(PKGCONFIGDIR)/rlock.pc $(PYTHONDIR)/rlock $(NODEDIR) $(PHPDIR) $(INSTALLED_MAN)
 
@@ -74,7 +77,8 @@ define install_programs
 	  install -D -m 644 $(BUILD)/man/$(page) $(DESTDIR)$(call man_path,$(page)) &&) true
 	sed -i 's|/usr/local/share/|$(PREFIX)/share/|' $(addprefix $(DESTDIR),$(INSTALLED_MAN))
 	install -d $(DESTDIR)$(DATADIR)/examples
-	install -m 644 $(DIALOGUES) $(DESTDIR)$(DATADIR)/examples
+	install -m 644 $(DIALOGUES) $(REBOOT_UNIT) $(DESTDIR)$(DATADIR)/examples
+	install -m 755 $(REBOOT_SCRIPTS) $(DESTDIR)$(DATADIR)/examples
 	install -m 644 conf/rlockd.rules.yml conf/rlockd.dashboard.json proto/protocol.md \
 	  LICENSE conf/NOTICES $(DESTDIR)$(DATADIR)
 	install -d $(DESTDIR)$(BINDIR) $(DESTDIR)$(COMPLETIONDIR)

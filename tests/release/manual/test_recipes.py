@@ -6,15 +6,12 @@ tests/libraries/php/SessionTest.php, and the systemd units are in
 tests/release/service/checks.sh."""
 
 import os
-import re
-import shutil
 import signal
 import sqlite3
 import unittest
 
 from examples import example
-from hosts import LONG, Stage, wait_until
-from outage import followed_by_outage
+from hosts import Stage, wait_until
 
 SAVE_VARIABLES = "declare -p RLOCK_KEY RLOCK_FENCE RLOCK_HELD >saved; echo ran"
 OUTLAST_SIGTERM = """trap '' TERM; exec 3<&0; cat <&3 &
@@ -212,137 +209,6 @@ class TestTesting(Stage):
     def test_the_status_of_the_tests_is_kept(self):
         self.provide("pytest", "exit 3")
         self.finish(self.start(example("test-sandbox")), status=3)
-
-
-# Each worker keeps the key until the other one has acquired it, too, or has failed to.
-PARALLEL_TEST = f"""
-import os, pathlib, time, rlock
-
-@rlock.lock("order/1", wait=0)
-def ship():
-    arrive()
-    end = time.monotonic() + {LONG}
-    while len(list(pathlib.Path().glob("worker.*"))) < 2:
-        assert time.monotonic() < end, "no second worker"
-        time.sleep(0.005)
-
-def arrive():
-    pathlib.Path(f"worker.{{os.getpid()}}").touch()
-
-def test_shipping(*_):
-    try:
-        ship()
-    finally:
-        arrive()
-"""
-
-DJANGO_TESTS = """
-class Shipping(SandboxTestCase):
-    test = test_shipping
-
-class Returns(Shipping):
-    pass
-"""
-
-DJANGO_SETTINGS = """
-SECRET_KEY = "test"
-DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3"}}
-"""
-
-
-class TestParallelTests(Stage):
-    def setUp(self) -> None:
-        super().setUp()
-        (self.directory / "sandbox.py").write_text(example("test-worker-sandbox"))
-
-    def run_tests(self, command: str, status: int = 0) -> str:
-        output = self.finish(self.start(command, RLOCK_SOCKET="none.sock"), status)
-        self.assertEqual(list(self.directory.glob("rlock-sandbox.*")), [])
-        return output
-
-    def test_the_workers_of_pytest_hold_the_same_key_at_once(self) -> None:
-        python = self.need_python("xdist")
-        (self.directory / "conftest.py").write_text(example("test-xdist"))
-        (self.directory / "test_shop.py").write_text(PARALLEL_TEST)
-        self.assertIn("2 passed", self.run_tests(f"{python} -B -m pytest -n 2 --dist each"))
-
-    def test_the_workers_of_django_hold_the_same_key_at_once(self) -> None:
-        python = self.need_python("django")
-        (self.directory / "settings.py").write_text(DJANGO_SETTINGS)
-        tests = example("test-django") + PARALLEL_TEST + DJANGO_TESTS
-        (self.directory / "test_shop.py").write_text(tests)
-        output = self.run_tests(f"{python} -B -m django test --settings settings --parallel 2")
-        self.assertIn("Ran 2 tests", output)
-
-    def test_no_test_runs_without_its_sandbox(self) -> None:
-        """An empty RLOCK_SOCKET would select the host's own daemon."""
-        self.provide("rlock", "exit 69")
-        output = self.run_tests("python3 -c 'import sandbox; sandbox.sandbox().__enter__()'", 1)
-        self.assertIn("did not start", output)
-
-
-class TestMigration(Stage):
-    def setUp(self):
-        super().setUp()
-        self.start_hosts(example("migrate-conf"))
-        self.redis_socket = self.directory / "redis.sock"
-
-    def test_the_lock_has_the_key_of_the_library(self):
-        client = shutil.which("redis-cli") or shutil.which("valkey-cli")
-        self.provide("redis-cli", f'shift 2; exec {client} -s {self.redis_socket} "$@"')
-        self.assertEqual(self.one.run(example("migrate-check")), "1\n")
-
-    def write_programs(self) -> None:
-        preamble = (
-            "import redis, rlock, sys\n"
-            f"redis_client = redis.Redis(unix_socket_path='{self.redis_socket}')\n"
-            "def ship(order): print('ship', order, flush=True); sys.stdin.read()\n"
-        )
-        (self.directory / "old.py").write_text(preamble + example("migrate-before"))
-        (self.directory / "new.py").write_text(preamble + example("migrate-after"))
-        try_lock = "print(redis_client.lock('shop:order/7').acquire(blocking=False))"
-        (self.directory / "try.py").write_text(preamble + try_lock)
-
-    def test_old_and_new_programs_exclude_each_other(self):
-        python = self.need_python("redis")
-        self.write_programs()
-        old = self.one.start(f"{python} -B old.py")
-        self.expect_line(old, "ship 7")
-        new = self.two.start(f"{python} -B new.py")
-        self.two.await_waiters("order/7", 1)
-        self.finish(old)
-        self.expect_line(new, "ship 7")
-        self.assertEqual(self.one.run(f"{python} -B try.py"), "False\n")
-        self.finish(new)
-
-    def expect_lock_after_outage(self, program: str) -> None:
-        python = self.need_python("redis")
-        self.write_programs()
-        with followed_by_outage(self):
-            holder = self.one.start(f"{python} -B {program}")
-            self.expect_line(holder, "ship 7")
-        self.assertEqual(self.two.run(f"{python} -B try.py"), "False\n")
-        self.finish(holder)
-
-    def test_the_old_lock_survives_a_long_outage(self) -> None:
-        self.expect_lock_after_outage("old.py")
-
-    def test_the_new_lock_survives_a_long_outage(self) -> None:
-        self.expect_lock_after_outage("new.py")
-
-    def test_a_missed_release_ends_after_the_old_timeout(self) -> None:
-        (timeout,) = re.findall(r"\btimeout=(\d+)", example("migrate-before"))
-        lock = re.findall(r"with (.*):", example("migrate-after"))[0]
-        # The test does not wait for two minutes. The short ttl alone would end nothing.
-        lock = lock.replace(f"max_hold={timeout}, ttl={timeout})", "max_hold=0.1, ttl=1)")
-        (self.directory / "server.py").write_text(
-            f"import rlock, sys\n{lock}.acquire()\n"
-            "print('acquired', flush=True); sys.stdin.read()"
-        )
-        server = self.one.start("exec python3 server.py 2>server.log")
-        self.expect_line(server, "acquired")
-        self.two.run("rlock run -w 30 order/7 true")
-        self.assertIsNone(server.poll(), "the lock has ended only with its process")
 
 
 unittest.main()

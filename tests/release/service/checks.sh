@@ -600,13 +600,11 @@ runs_the_leader_recipe() {
 
 # Removing the file in /run stands for the reboot. manual/test_pools.py tests the promise.
 runs_the_reboot_recipe() {
-    example reboot-done >/usr/local/sbin/reboot-done
-    example reboot-service >/etc/systemd/system/reboot-done.service
+    example reboot-install | sed 's|/usr/local/share/|/usr/share/|' | type_in
     printf '#!/bin/sh\ntest -e /root/healthy\n' >/usr/local/bin/check-health
-    chmod +x /usr/local/sbin/reboot-done /usr/local/bin/check-health
+    chmod +x /usr/local/bin/check-health
     [ -z "$(systemd-analyze verify reboot-done.service 2>&1)" ]
-    systemctl enable reboot-done
-    example reboot | sed 's/systemctl reboot/true/' >reboot-start
+    sed 's/systemctl reboot/true/' /usr/local/sbin/reboot-start >reboot-start
     sh -e reboot-start
     rm /run/rebooting
     systemctl start multi-user.target

@@ -36,7 +36,7 @@ if [ "${1-}" = --optional ]; then
         python3-eventlet celery gpg gpg-agent dirmngr openssh-client openssh-server ansible-core
         python3-django python3-django-redis python3-pytest-xdist
         dbus-x11 dbus-bin dbus-daemon less nano sudo time python3-pytest musl-tools runsc"
-    packages="$packages esbuild node-express jq rpm busybox-static clang-tidy"
+    packages="$packages esbuild node-express jq borgbackup rpm busybox-static clang-tidy"
     packages="$packages default-jdk-headless junit5 libquartz2-java libspring-context-java"
     shift
 fi

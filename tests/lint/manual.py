@@ -164,7 +164,7 @@ def check_examples(page, must_all_be_named):
 
 def check_no_prefix():
     """Hosts that are set up from different examples must exclude each other."""
-    pages = [DOCS / f"{name}.md" for name in ["configuration", "deployment", "installing"]]
+    pages = [DOCS / f"{name}.md" for name in ["configuration", "deployment", "installing", "redis"]]
     setting = r"^ *prefix *= *\S|RLOCKD_LEASE_PREFIX[=:,]"
     for path in [Path("README.md"), *pages, *sorted(Path("conf").glob("*.yaml"))]:
         if find(setting, path):

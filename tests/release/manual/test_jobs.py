@@ -35,6 +35,11 @@ events.get()
 """
 
 
+def command_of_cronjob():
+    words = re.search(r"command: \[(.*?)\]", example("node-cronjob"), re.DOTALL)[1]
+    return " ".join(words.replace(",", " ").split())
+
+
 class JobStage(Stage):
     def setUp(self):
         super().setUp()
@@ -61,8 +66,7 @@ class TestScheduledJob(JobStage):
         """The command of each way to schedule the job."""
         lines = [self.command_of(example(name)) for name in ["cron", "cron-standby", "cron-retry"]]
         timer = example("timer-service").partition("ExecStart=")[2]
-        cronjob = example("cronjob").partition("[")[2].rstrip("]\n").replace(",", "")
-        return [*lines, timer, cronjob.replace(" --verbose", "")]
+        return [*lines, timer, command_of_cronjob().replace(" --verbose", "")]
 
     def test_one_host_runs_it_and_another_reports_it(self):
         self.provide_job("backup")
@@ -151,9 +155,7 @@ class TestScheduledJob(JobStage):
 
     def test_the_new_pod_of_a_cronjob_waits_for_the_old_one_and_a_skip_says_why(self):
         """`make kubernetes` has the real drain."""
-        line = example("cronjob").strip()
-        self.assertIn(line, " ".join(example("node-cronjob").split()))
-        command = "exec " + line.partition("[")[2].rstrip("]").replace(",", "")
+        command = "exec " + command_of_cronjob()
         work = "trap '' TERM; exec 3<&0; cat <&3 &"
         self.provide("backup", f"{work} trap 'echo stopping' TERM; echo started; wait; wait")
         old = self.one.start(command)

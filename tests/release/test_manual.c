@@ -58,7 +58,7 @@ START_TEST(test_manual)
         /* The optional dependencies of the other files. */
         skip_for_packages("celery python3-redis python3-django python3-django-redis jq prometheus "
                           "python3-pytest-xdist gunicorn nodejs golang-go php-cli "
-                          "default-jdk-headless");
+                          "default-jdk-headless borgbackup");
     }
 }
 END_TEST

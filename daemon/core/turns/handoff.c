@@ -20,7 +20,9 @@
  * eighth of the time, which is too much for keys that only rlockd uses.
  *
  * A try or a short wait must not fail for a free key. Such an urgent claim ends a pause, and limits
- * a gap to the usual length. Only the claims of this host are known here.
+ * a gap to the usual length. Only the claims of this host are known here. So while a key is left
+ * free, a request on another host can time out, and `watch` can report no holder although clients
+ * wait. The daemons can also miss a program that holds the key for only a few milliseconds.
  */
 
 #include "daemon/core/turns/handoff.h"

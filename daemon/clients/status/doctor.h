@@ -10,7 +10,8 @@
  */
 
 /*
- * The members of the result. What does not apply is left out, and paths are absolute.
+ * The members of the result. What does not apply is left out, and paths are absolute. Names that
+ * begin with is_, has_, hides_, denies_ or refuses_ are booleans.
  *
  * server      This daemon: instance, host, version, prefix, database, time_ms (its wall clock) and
  *             utc_offset_ms (by how much its time zone is ahead of UTC).
@@ -25,7 +26,8 @@
  *     service         the daemon's systemd unit
  *     exposed_files   [{"path", "remedy"}]: the passwords that other users can read
  *     warnings        [{"text"}]: about ignored files and mistyped passwords
- *     the flags has_journal, has_tls, is_cluster and is_password_default (no option sets one)
+ *     the flags has_journal, has_tls, is_cluster and is_password_default (no option sets a
+ *         password)
  *     the options journal, password_file, ca_file, ca_path, cert_file, key_file and server_name
  * pending     How the daemon's files differ now from what it runs with.
  *     config_path             the daemon's -c
@@ -35,7 +37,8 @@
  *     password_file, sentinel_password_file
  *                             that option, if its file has a new password for the next connection
  *     password_source, password_copy
- *                             the default password's file and systemd's copy, if that is older
+ *                             the default password's file and systemd's copy, if the file was
+ *                             modified after it was copied
  * redis       address, version and user, and:
  *     data              a name for the locks, which is the same for all daemons that share them; it
  *                       changes when Redis restarts or fails over

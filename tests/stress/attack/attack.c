@@ -20,8 +20,8 @@
  * the good user is allowed four times that, since so many processes wake one after another until it
  * has its answer.
  *
- * The flood pays for the good user's short waits: if Redis is less than a millisecond away, a flood
- * can take several times as long as it would alone.
+ * The daemon keeps the good user's waits short by delaying the flood. If Redis is less than a
+ * millisecond away, a flood can therefore take several times as long as it would alone.
  */
 
 #include "tests/lib/real/daemon.h"

@@ -3,6 +3,10 @@
 
 /*
  * `rlock list`: a row for each holder of a key, on this host or on all hosts.
+ *
+ * Scripts read the columns in a file or pipe: KEY PID USER HELD WAIT COMMAND NOTE, with HOST after
+ * KEY for --all-hosts. KIND and LEFT follow if any lock has one of them. A blank in the name of a
+ * host or user is printed as _.
  */
 
 #include "proto/cli/base/args.h"

@@ -186,7 +186,8 @@ static void hold_remove_pid(const char *path)
     }
 }
 
-/* Has the kernel send TERM when the parent ends. False: it has ended already. */
+/* Has the kernel send TERM when the parent ends. False: it has ended already. For the kernel, the
+ * parent is the thread that has started rlock, even if its process continues. */
 static bool hold_follow_parent(void)
 {
     pid_t parent = getppid();

@@ -75,7 +75,8 @@ static bool take_print(const struct args *args, const json_t *result)
     return fflush(stdout) == 0 && !ferror(stdout);
 }
 
-/* Passes the token on, or else releases the lock. Returns the exit status. */
+/* Passes the token on, or else releases the lock; the time of --at-least then still applies.
+ * Returns the exit status. */
 static int take_deliver(struct query *query, const struct acquire *acquire)
 {
     const struct args *args = acquire->args;

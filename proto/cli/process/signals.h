@@ -4,7 +4,8 @@
 
 /*
  * Reads signals from a descriptor while rlock waits for a lock or holds one. The command gets the
- * signal settings that rlock had found.
+ * signal settings that rlock had found. A signal that was ignored at the start, as under nohup(1),
+ * stays ignored.
  */
 
 #include <signal.h>

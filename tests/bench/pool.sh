@@ -4,8 +4,8 @@
 #
 # A part of run.sh: the loads of `rlock run --any`, with four members and waiters on three hosts.
 #
-# Performance also has figures for a larger pool and for `lease.describe = no`. No load here has
-# them: they are the script calls of one waiter, counted for 10 seconds.
+# performance.md also has figures for a larger pool and for `lease.describe = no`. No load here
+# measures them. They are the script calls of one waiter, counted for 10 seconds.
 
 # start_job NUMBER ARG...: starts `rlock run` on the host whose turn it is, and sets $pid
 start_job() {

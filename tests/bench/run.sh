@@ -29,8 +29,10 @@
 # A limit detects a regression; it is not a goal. A limit on speed is a ratio to another program in
 # the same run. Choose it so that unchanged code meets it even in its worst round, on a fast machine
 # and on a slow one. Only a value that hardly depends on the machine has an absolute limit.
-# A replacement has a limit only beside OLD. A "no" in the table needs an explanation, but a loss of
-# less than a third can stay within the limits; to see it, pass the previous commit's daemon as OLD.
+#
+# The time of a replacement has a limit only if OLD is given. A "no" in the table marks a missed
+# limit, and needs an explanation. A slowdown of less than a third can stay within the limits; to
+# see it, pass the previous commit's daemon as OLD.
 set -eu
 
 build=${RLOCK_BUILD:-build}

@@ -8,8 +8,8 @@
 # A single client and its local servers run on different cores. In the loads with two hosts, the
 # client of rlockd sends each release together with its next acquire ("paired").
 #
-# Performance has the waits of a program that polls, which no load here measures. They are those of
-# Symfony 5.4's blocking acquire() against two clients of rlockd that lock in a loop, for 100 ms
+# performance.md has the waits of a program that polls, which no load here measures. They are those
+# of Symfony 5.4's blocking acquire() against two clients of rlockd that lock in a loop, for 100 ms
 # each time.
 
 peers='' # the installed Redis libraries that can run many clients

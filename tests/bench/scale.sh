@@ -6,9 +6,9 @@
 # a program or tool of their own.
 #
 # These loads measure the memory of waiters and of locks without a session. The other memory figures
-# in Performance are the growth of the daemon's RssAnon, of the journal's blocks and of used_memory
-# in Redis, while a Python program acquires 20,000 locks, or opens 1,500 connections and sends a
-# ping on each. For those figures, the daemon runs without huge pages.
+# in performance.md are the growth of the daemon's RssAnon, of the journal's blocks and of
+# used_memory in Redis, while a Python program acquires 20,000 locks, or opens 1,500 connections and
+# sends a ping on each. For those figures, the daemon runs without huge pages.
 
 # counter NAME: one of the numbers of the daemon at $socket
 counter() {

@@ -24,5 +24,8 @@ export interface Controller {
  * Its times follow fake timers. The exception is a wait that the double shortens, as for a busy
  * key: that wait fails even if the fake timers stand still. Child processes and worker threads do
  * not share the double, and it does not support watch() and call().
+ *
+ * It has the daemon's default settings. With `onSuccess`, only a successful run causes skips. In an
+ * outage, runJob() fails at once, and a running job has only the default ttl.
  */
 export function enable(): Controller;

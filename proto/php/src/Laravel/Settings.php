@@ -21,7 +21,11 @@ final class Settings
     /** Separates applications that share a Redis. By default, it is the prefix of their cache. */
     public readonly string $prefix;
 
-    /** The expiry of each lease in seconds, or null for the daemon's lease.ttl. */
+    /**
+     * The expiry of each lease in seconds, or null for the daemon's lease.ttl. An outage can thus
+     * end a lock sooner than Laravel's own, which by default lasts a day for a task, and never
+     * expires for a job.
+     */
     public readonly ?float $ttl;
 
     public function __construct(Repository $config)

@@ -107,8 +107,8 @@ public final class Rlock implements AutoCloseable {
      * and releases.
      *
      * <p>With many keys or a long {@code redis.timeout}, the default grows to one {@code
-     * redis.timeout} for each key, plus one. A request without a time limit waits for a daemon that
-     * hangs without a limit, too.
+     * redis.timeout} for each key, plus one. If the daemon hangs, a request without a time limit
+     * continues to wait.
      *
      * @param socket the daemon's Unix socket
      * @param timeout more than zero, and at most a day

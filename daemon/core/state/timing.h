@@ -19,8 +19,8 @@
  * If Redis gets a command later than it was sent, the key only lives longer than this line says.
  *
  * An outage can begin just before renew_at, so a lock survives the time from there to lost_at, less
- * the time to reconnect. That is 17 s without Redis, and 19 s without the daemon, because clients
- * reconnect within half a second.
+ * the time to reconnect. That is 17 s without Redis, to which the daemon reconnects within two
+ * seconds, and 19 s without the daemon, to which clients reconnect within half a second.
  */
 
 #include <stdint.h>

@@ -114,7 +114,8 @@ static void cooldown_explain_refusal(const struct cooldown *cooldown)
         text_warn("make sure that no process of the job is left on any host, and then run:");
         text_warn("  %s", remedy_force_unlock(cooldown->key, /* is_now= */ !is_released).text);
     } else {
-        text_warn("repeat this command when that holder has ended");
+        text_warn("when that holder has ended, repeat this command only if \"rlock jobs\" does not "
+                  "show a success");
     }
 }
 

@@ -257,7 +257,8 @@ START_TEST(test_running_job_is_left_alone)
     job_await_state(second, "job", "running");
     job_expect_end(job_start_line(host_of(_i), END), 1,
                    REFUSED "\"job\" is held by pid *\nrlock: last run: running, started * on *\n"
-                           "rlock: repeat this command when that holder has ended\n");
+                           "rlock: when that holder has ended, repeat this command only if \"rlock "
+                           "jobs\" does not show a success\n");
     expect_skip();
     job_finish(job, 0);
 }

@@ -235,6 +235,7 @@ class TestScheduledJob(JobStage):
         output = self.one.run(line)
         self.assertIn('skipping the job "backup", although it is due', output)
         self.assertIn(f"held by pid {pause.pid} ", output)
+        self.assertIn("storage maintenance", self.two.run("rlock show backup"))
         self.await_state("backup", "overdue")
         pause.terminate()
         self.finish(pause)
@@ -408,6 +409,11 @@ class TestScript(JobStage):
         self.assertNotEqual(self.one.start(self.command).wait(LONG), 0)
         self.expect_outcome("failed", 0, [])
 
+    def test_a_failed_notice_does_not_hide_the_success(self):
+        self.provide("notify", "exit 7")
+        self.one.run(self.command)
+        self.expect_outcome("ok", 1, [])
+
     def test_a_warning_of_borg_is_a_success(self):
         (self.directory / "shop/uploads").rmdir()
         self.assertIn("uploads", self.one.run(self.command))
@@ -416,12 +422,12 @@ class TestScript(JobStage):
     def test_an_error_of_borg_is_a_failure_and_a_rerun_succeeds(self):
         repository = self.directory / "repository"
         moved = repository.rename(self.directory / "moved")
-        self.one.run(self.command, status=1)
+        self.one.run(self.command, status=2)
         moved.rename(repository)
-        self.expect_outcome("failed", 0, ["backup: exit 1"])
+        self.expect_outcome("failed", 0, ["backup: exit 2"])
         self.provide("sudo", 'exec "$@"')
         self.two.run(example("cron-rerun").replace("/usr/local/bin/", f"{self.directory}/"))
-        self.expect_outcome("ok", 1, ["backup: exit 1", "backup: exit 0"])
+        self.expect_outcome("ok", 1, ["backup: exit 2", "backup: exit 0"])
 
     def test_a_cancelled_run_reports_no_success(self):
         self.provide("dump", "echo began >&2; cat")

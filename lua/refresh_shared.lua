@@ -4,7 +4,8 @@
 -- refresh_shared: renews shared locks and permits of semaphores.
 --
 -- A renewal can also return permits, or ask for more. It sets the end of the caller's lease even if
--- that is earlier than before, unless a later command has overtaken the renewal.
+-- that is earlier than before, unless a later command has overtaken the renewal. It visits all
+-- readers or permits of the key, so its cost grows with their number.
 --
 -- parts/call.lua describes the keys of a call, and parts/reply.lua describes the reply. The build
 -- replaces each #include by that file.

@@ -21,6 +21,7 @@
  *
  * With the default configuration, a job survives an outage that is 20 seconds shorter than its long
  * ttl: the last renewal can be 10 seconds old, and rlock terminates its command 9 seconds early.
+ * Under `rlock run`, the same times apply to an outage of the daemon.
  */
 
 #include <stdint.h>

@@ -18,7 +18,9 @@
  * A busy server gets more time instead of more connections. A handshake that has timed out can
  * still complete during the pause before the next attempt. And after a reply that took more than
  * half of its timeout, both timeouts are up to three times as long for a while. A server that does
- * not answer at all gets no extra time.
+ * not answer at all gets no extra time. If a master behind a proxy or a DNS name dies while it
+ * counts as late, the daemon needs the extra time to notice that. The time limits of clients'
+ * requests never change.
  *
  * A link with a channel subscribes to it instead of loading scripts. It takes no commands, and
  * passes on the messages of the channel.

@@ -7,9 +7,10 @@
  *     stall           a new lock is granted within the longest stall that the manual states
  *     needless loss   a lock that could have been renewed does not expire
  *
- * The longest stall is STALL_MS if every daemon can reach the master, and otherwise follows from
- * the missing daemon's window. A lock could have been renewed if its daemon could reach the master
- * throughout the last third of the ttl, and for at least RENEWAL_MS.
+ * The longest stall is STALL_MS if every daemon can reach the master, and otherwise the missing
+ * daemon's window + 2 s after the recovery began. A daemon that starts or widens its window can
+ * also wait for a sponsor and for the replica. A lock could have been renewed if its daemon could
+ * reach the master throughout the last third of the ttl, and for at least RENEWAL_MS.
  */
 
 #include "tests/sim/oracle/oracle_state.h"

@@ -10,7 +10,8 @@ All loads take about half an hour, and need an otherwise idle machine.
 The daemons share the cores with Redis, at a lower priority. Redis gets a part of a core by being
 stopped for the rest of each 50 ms. A failover is a new replication ID with dropped connections.
 The figures in Performance include the idle cost. The starts that one core serves are computed from
-Redis's processor time in the loads `sizing` and `library`, with 300 hosts.
+Redis's processor time in the loads `sizing` and `library`, with 300 hosts. Redis serves all
+waiting daemons before it answers any, so other locks wait during a burst of starts.
 """
 
 import os

@@ -220,12 +220,13 @@ class TestScheduledJob(JobStage):
         self.provide("sudo", 'exec "$@"')
         rerun = example("cron-rerun").replace("/usr/local/bin/", f"{self.directory}/")
         first = self.one.start(rerun)
-        self.assertIn("ended its cooldown", first.stdout.readline())
-        self.expect_line(first, "backup --all")
+        self.assertIn("backup --all\n", iter(first.stdout.readline, ""))
         for host in [self.one, self.two]:
-            self.assertNotIn("backup --all\n", host.run(rerun, status=1))
+            self.assertNotIn("backup --all\n", host.run(rerun))
+            host.run("rlock end-cooldown backup", status=1)
         self.finish(first)
         self.await_state("backup", "ok")
+        self.assertNotIn("backup --all\n", self.two.run(rerun))
 
     def test_a_paused_job_is_skipped_becomes_overdue_and_resumes(self):
         self.provide_job("backup")
@@ -305,8 +306,11 @@ class TestScheduledJob(JobStage):
         self.expect_line(first, "import")
         second = self.two.start(nightly)
         self.two.await_waiters("db", 1)
+        # A later waiter reports its wait, so a report of the job would be in cron's mail by now.
+        later = self.two.start("rlock run -w forever db true")
+        self.assertIn("rlock: waiting", later.stdout.readline())
         self.finish(first)
-        self.expect_line(second, "vacuum")
+        self.assertEqual(second.stdout.readline(), "vacuum\n")
         self.finish(second)
         self.one.await_free("db")
         self.await_state("import", "ok")
@@ -406,7 +410,7 @@ class TestScript(JobStage):
     def test_a_failed_notice_does_not_hide_the_failure(self):
         self.provide("dump", "exit 3")
         self.provide("notify", "exit 7")
-        self.assertNotEqual(self.one.start(self.command).wait(LONG), 0)
+        self.one.run(self.command, status=3)
         self.expect_outcome("failed", 0, [])
 
     def test_a_failed_notice_does_not_hide_the_success(self):

@@ -294,6 +294,8 @@ class TestScheduledJob(JobStage):
         self.expect_line(worker, "worker")
         self.assertEqual([self.one.run(command), self.two.run(command)], ["", ""])
         self.assertEqual(json.loads(self.two.run("rlock jobs --json"))["jobs"], [])
+        states = [host.inspect("worker")["state"] for host in [self.one, self.two]]
+        self.assertEqual(states, ["held", "elsewhere"])
         os.killpg(worker.pid, signal.SIGKILL)
         self.two.await_free("worker")
         self.assertEqual(self.two.run(command), "worker\n")

@@ -42,9 +42,10 @@ enum {
 
 #define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
 #define JOB_FOLDER "/usr/local/bin/" /* start_line() replaces it with the scratch folder */
-#define JOB " -c '" JOB_FOLDER "backup --all'"
-#define AT_LEAST_LINE "rlock run -o -n -E 0 --at-least 1h backup" JOB
-#define STANDBY_LINE "rlock run --once-per 1d --on-success -w 6h backup" JOB
+#define JOB JOB_FOLDER "backup --all"
+#define KEY " backup " /* start_line() replaces it with the night's key */
+#define AT_LEAST_LINE "rlock run -o -n -E 0 --at-least 1h" KEY "-c '" JOB "'"
+#define STANDBY_LINE "rlock run --once-per 1d --on-success -w 6h" KEY "-- " JOB
 
 static struct cron {
     int n_nights;
@@ -57,7 +58,7 @@ static struct cron {
 } cron = {.n_nights = 50};
 
 static struct night {
-    const char *line; /* its key is the word before " -c " */
+    const char *line; /* has KEY, and then JOB_FOLDER */
     char key[32];
     char runs_path
         [SCRATCH_PATH_CAP]; /* the job appends the number of its host, unless it is doomed */
@@ -138,11 +139,12 @@ static void set_time_zone(void)
 static struct command *start_line(int host)
 {
     char line[2 * LINE_CAP + SCRATCH_PATH_CAP], number[16];
-    const char *job = strstr(night.line, " -c ");
-    const char *key = memrchr(night.line, ' ', (size_t)(job - night.line));
+    const char *key = strstr(night.line, KEY);
+    ck_assert_ptr_nonnull(key);
+    const char *job = key + strlen(KEY);
     const char *folder = strstr(job, JOB_FOLDER);
     ck_assert_ptr_nonnull(folder);
-    snprintf(line, sizeof(line), "exec %.*s %s%.*s%s/%s", (int)(key - night.line), night.line,
+    snprintf(line, sizeof(line), "exec %.*s %s %.*s%s/%s", (int)(key - night.line), night.line,
              night.key, (int)(folder - job), job, scratch_dir(), folder + strlen(JOB_FOLDER));
     snprintf(number, sizeof(number), "%d", host);
     setenv("HOST", number, 1);

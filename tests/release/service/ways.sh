@@ -57,6 +57,7 @@ start_ways_system() {
     tar -c -C "$build/deb" --exclude=./{debian,build/obj,build/pic} . |
         tar -x -C "$root/root/source"
     git -C "$here/../../.." archive "$ways_old_release" | tar -x -C "$root/root/old_source"
+    make -s -C "$root/root/old_source" BUILD=build man # some of its pages no longer exist
     mv "$root/usr/local" "$root/local"
     mkdir "$root/usr/local"
     echo '/local /usr/local none bind' >>"$root/etc/fstab"

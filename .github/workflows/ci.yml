@@ -35,4 +35,7 @@ jobs:
         with:
           fetch-depth: 0 # the version counts commits, and the tests build the last release
           persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: .ci/run

@@ -9,13 +9,14 @@
 #include "daemon/base/alloc.h"
 
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-_Noreturn void alloc_failed(size_t len)
+[[noreturn]] void alloc_failed(size_t len)
 {
     char line[80];
     int line_len =
@@ -40,7 +41,7 @@ void *alloc_bytes(size_t len)
 void *alloc_zeroed(size_t count, size_t size)
 {
     size_t len;
-    if (__builtin_mul_overflow(count, size, &len)) {
+    if (ckd_mul(&len, count, size)) {
         alloc_failed(SIZE_MAX);
     }
     void *bytes = calloc(1, len > 0 ? len : 1);

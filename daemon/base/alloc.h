@@ -24,4 +24,4 @@ char *alloc_printf(const char *fmt, ...)
     __attribute__((malloc, returns_nonnull, format(printf, 1, 2)));
 
 /* Ends the process. For the hooks of the libraries. */
-_Noreturn void alloc_failed(size_t len);
+[[noreturn]] void alloc_failed(size_t len);

@@ -17,7 +17,7 @@
 
 #include <assert.h>
 #include <stdarg.h>
-#include <stdbool.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -50,7 +50,7 @@ const char *buf_bytes(const struct buf *buf)
 __attribute__((noinline)) static void buf_make_room(struct buf *buf, size_t room)
 {
     size_t needed;
-    bool is_too_much = __builtin_add_overflow(buf->len, room, &needed);
+    bool is_too_much = ckd_add(&needed, buf->len, room);
     assert(!is_too_much);
     if (buf->start >= buf->len && needed <= buf->cap && buf->data != NULL) {
         memcpy(buf->data, buf->data + buf->start, buf->len);

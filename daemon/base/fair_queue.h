@@ -15,7 +15,6 @@
  * Lanes and items are embedded in their owners. A lane or an item of all zeroes is valid and empty.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* An item in the queue. */

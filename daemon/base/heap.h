@@ -10,7 +10,6 @@
  * The element is embedded in its owner; the heap only borrows it.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

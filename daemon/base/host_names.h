@@ -14,7 +14,6 @@
  * the line of a daemon that has such a successor. Versions before 0.5.0 ignore that line.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct buf;

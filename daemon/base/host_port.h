@@ -6,7 +6,6 @@
  * A host and a port, as the configuration or another server names them.
  */
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

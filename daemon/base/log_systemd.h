@@ -7,7 +7,6 @@
  * can be searched for. Nothing here blocks.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define LOG_SYSTEMD_PATH "/run/systemd/journal/socket"

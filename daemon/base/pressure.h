@@ -11,7 +11,6 @@
  * long as it exceeds the smaller batches.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 
 #include "daemon/base/text.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 enum { TEXT_SAFE_MAX = 64, TEXT_REASON_MAX = 512 };

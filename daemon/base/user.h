@@ -18,7 +18,6 @@
 #include "daemon/base/log.h"
 #include "daemon/base/table.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

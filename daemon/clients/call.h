@@ -9,7 +9,6 @@
  * until then. Errors that are known at once take the same way, so that replies stay in order.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct rpc_call;

@@ -10,7 +10,6 @@
  * after another: they have no session in between.
  */
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -15,7 +15,6 @@
 
 #include "daemon/base/err.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

@@ -12,7 +12,6 @@
 #include "daemon/base/err.h"
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 

@@ -9,7 +9,6 @@
  * error in the configuration like any other, and a reload that finds one changes nothing.
  */
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct ssl_ctx_st; /* OpenSSL's SSL_CTX */

@@ -7,7 +7,6 @@
  * than on a machine.
  */
 
-#include <stdbool.h>
 #include <stdlib.h>
 
 /* The image sets this variable, and so do podman, LXC and systemd-nspawn. systemd does not pass it

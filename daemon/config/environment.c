@@ -14,7 +14,6 @@
 #include "daemon/config/reading.h"
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

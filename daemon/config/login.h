@@ -15,8 +15,6 @@
  * treats it as a password_file that is allowed to be missing.
  */
 
-#include <stdbool.h>
-
 struct config_password_source;
 struct config_reading;
 struct url;

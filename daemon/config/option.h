@@ -12,7 +12,6 @@
 #include "daemon/base/err.h"
 #include "proto/wire/terms.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

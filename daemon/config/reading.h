@@ -12,7 +12,6 @@
 #include "daemon/config/option.h"
 #include "daemon/config/service.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 
 enum option_name {

@@ -12,15 +12,14 @@
 #include "daemon/config/login.h"
 #include "daemon/config/reading.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
-#define RELOAD_SWAP(a, b)       \
-    do {                        \
-        __typeof__(a) kept = a; \
-        (a) = (b);              \
-        (b) = kept;             \
+#define RELOAD_SWAP(a, b)   \
+    do {                    \
+        typeof(a) kept = a; \
+        (a) = (b);          \
+        (b) = kept;         \
     } while (0)
 
 /* NULL equals "". */

@@ -10,8 +10,6 @@
 
 #include "daemon/config/option.h"
 
-#include <stdbool.h>
-
 struct config;
 struct config_redis;
 

@@ -11,7 +11,6 @@
 
 #include "daemon/base/err.h"
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* The longest password. Redis accepts no longer argument from a client that has not logged in. */

@@ -15,8 +15,6 @@
  * that the unit mounts. Other settings of a drop-in can still make the start fail.
  */
 
-#include <stdbool.h>
-
 struct service;
 
 /* Makes this process the user of the service `name`, for good. The name must need no quotes in a

@@ -16,7 +16,6 @@
 #include "daemon/base/err.h"
 #include "daemon/base/host_port.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { URL_PORT = 6379, URL_SENTINEL_PORT = 26379, URL_DB_MAX = 1000000, URL_UNIX_PATH_MAX = 107 };

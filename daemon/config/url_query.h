@@ -8,7 +8,6 @@
 
 #include "daemon/base/err.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define URL_QUERY_FAULT_ESCAPE                                                                  \

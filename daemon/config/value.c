@@ -12,7 +12,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
-#include <stdbool.h>
+#include <stdckdint.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
@@ -53,8 +53,7 @@ static int value_parse_digits(const char *text, int base, int64_t *ret, const ch
     int64_t sum = 0;
     const char *at = text;
     for (; *at >= '0' && *at < '0' + base; at++) {
-        if (__builtin_mul_overflow(sum, base, &sum) ||
-            __builtin_add_overflow(sum, *at - '0', &sum)) {
+        if (ckd_mul(&sum, sum, base) || ckd_add(&sum, sum, *at - '0')) {
             return VALUE_E_BAD;
         }
     }
@@ -152,9 +151,8 @@ static int value_parse_term(enum value_kind kind, const char **text, int64_t *re
         return VALUE_E_BAD;
     }
     int64_t fraction = number.numerator * unit->factor; /* fits, by VALUE_DECIMALS_MAX */
-    if (fraction % number.denominator != 0 ||
-        __builtin_mul_overflow(number.whole, unit->factor, ret) ||
-        __builtin_add_overflow(*ret, fraction / number.denominator, ret)) {
+    if (fraction % number.denominator != 0 || ckd_mul(ret, number.whole, unit->factor) ||
+        ckd_add(ret, *ret, fraction / number.denominator)) {
         return VALUE_E_BAD;
     }
     *text = name + name_len;
@@ -169,7 +167,7 @@ static int value_parse_terms(enum value_kind kind, const char *text, int64_t *re
     for (;;) {
         int64_t term, factor;
         if (value_parse_term(kind, &text, &term, &factor) != 0 || factor >= last_factor ||
-            __builtin_add_overflow(sum, term, &sum)) {
+            ckd_add(&sum, sum, term)) {
             return VALUE_E_BAD;
         }
         if (*text == '\0') {

@@ -21,8 +21,6 @@
 #include "daemon/core/effect.h"
 #include "daemon/core/event.h"
 
-#include <stdbool.h>
-
 struct broker;
 struct claim;
 struct session_claims;

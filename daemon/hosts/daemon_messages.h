@@ -32,7 +32,6 @@
 #include "daemon/base/id_map.h"
 #include "proto/wire/rpc.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

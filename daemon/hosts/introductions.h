@@ -24,7 +24,6 @@
 #include "daemon/base/buf.h"
 #include "daemon/hosts/lock_spaces.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

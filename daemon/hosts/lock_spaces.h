@@ -17,7 +17,6 @@
  * none, so only `rlock doctor` finds those.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

@@ -14,7 +14,6 @@
  * All other messages are the same. This file can go when 0.1.0 need not be understood any more.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct buf;

@@ -12,7 +12,6 @@
 
 #include "daemon/redis/connection/resp.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct link;

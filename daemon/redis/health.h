@@ -18,7 +18,6 @@
  * A refusal is not a stall (clients/status/stall.h): clients rely on a stall to end by itself.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <uv.h>
 

@@ -14,7 +14,6 @@
 #include "daemon/redis/topology/key_names.h"
 #include "daemon/redis/topology/replica_ack.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -14,8 +14,6 @@
 
 #include "daemon/redis/script_call.h"
 
-#include <stdbool.h>
-
 struct op;
 
 /* A struct of zeroes is empty. */

@@ -34,8 +34,6 @@
  *     the old master    it finds out
  */
 
-#include <stdbool.h>
-
 struct endpoint;
 struct op;
 struct redis_answer;

@@ -21,7 +21,6 @@
  * the holder's daemon.
  */
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct endpoint;

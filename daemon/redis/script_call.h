@@ -9,8 +9,6 @@
 
 #include "daemon/redis/connection/resp.h"
 
-#include <stdbool.h>
-
 struct op;
 
 /* Other clients of Redis wait while it executes a call: about 0.5 ms for this many locks. */

@@ -14,7 +14,6 @@
 #include "daemon/redis/connection/link.h"
 #include "daemon/redis/topology/sentinel.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct server;

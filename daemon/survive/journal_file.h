@@ -17,7 +17,6 @@
 #include "daemon/base/err.h"
 #include "daemon/survive/journal_head.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -33,7 +33,6 @@
  * This file does no I/O and reads no clock. twin_watch.h connects it to Redis.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -17,7 +17,6 @@
 #include "daemon/base/err.h"
 #include "daemon/base/stats.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

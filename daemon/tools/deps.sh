@@ -15,7 +15,12 @@ set -eu
 # A static OpenSSL needs zlib and zstd on Debian 13.
 libraries="libc6-dev libuv1-dev libhiredis-dev libjansson-dev uuid-dev libxxhash-dev
     libmicrohttpd-dev libssl-dev libncurses-dev zlib1g-dev libzstd-dev check liblua5.1-0-dev"
-packages="gcc make pkg-config uthash-dev $libraries"
+# clang_for [MACHINE]: prints Clang's package, unless GCC is new enough or $CC names a compiler.
+clang_for() {
+    [ -n "${CC-}" ] || "$(dirname "$0")/compiler.sh" "$@" | sed -n 's/^\(clang[^ ]*\).*/\1/p'
+}
+
+packages="gcc $(clang_for) make pkg-config uthash-dev $libraries"
 foreign=
 pkg_config=pkg-config
 server=${RLOCK_TEST_SERVER:-redis-server}
@@ -36,7 +41,8 @@ if [ "${1-}" = --optional ]; then
         python3-eventlet celery gpg gpg-agent dirmngr openssh-client openssh-server ansible-core
         python3-django python3-django-redis python3-pytest-xdist
         dbus-x11 dbus-bin dbus-daemon less nano sudo time python3-pytest musl-tools runsc"
-    packages="$packages esbuild node-express jq borgbackup rpm busybox-static clang-tidy"
+    packages="$packages esbuild node-express jq borgbackup rpm busybox-static"
+    packages="$packages clang-tidy-22 libclang-rt-22-dev"
     packages="$packages default-jdk-headless junit5 libquartz2-java libspring-context-java"
     shift
 fi
@@ -49,6 +55,7 @@ if [ "${1-}" = --cross ]; then
         exit 1
         ;;
     esac
+    packages="$packages $(clang_for "$2")"
     pkg_config=$2-linux-gnu-pkg-config
     shift 2
     for library in $libraries pkgconf; do

@@ -7,6 +7,7 @@
  */
 
 #include <limits.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <time.h>
 
@@ -34,7 +35,7 @@ static inline int64_t deadline_later(int64_t a_ms, int64_t b_ms)
 static inline int64_t deadline_add(int64_t at_ms, int64_t span_ms)
 {
     int64_t sum_ms;
-    if (span_ms < 0 || __builtin_add_overflow(at_ms, span_ms, &sum_ms)) {
+    if (span_ms < 0 || ckd_add(&sum_ms, at_ms, span_ms)) {
         return DEADLINE_NEVER;
     }
     return sum_ms;

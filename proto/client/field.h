@@ -9,7 +9,6 @@
 #include "proto/rlock.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* An integer; `absent` where there is none. */

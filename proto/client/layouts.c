@@ -16,7 +16,6 @@
 
 #include "proto/rlock.h"
 
-#include <stdalign.h>
 #include <stddef.h>
 #include <string.h>
 

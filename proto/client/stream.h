@@ -15,7 +15,6 @@
 #include "proto/wire/frame.h"
 
 #include <poll.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/un.h>
 

@@ -12,7 +12,7 @@ const { findKeyFault } = require("./double/params.cjs");
 
 const DOUBLE = Symbol.for("rlock.testing"); // the global in which rlock.mjs looks for the double
 
-/** @returns {Double | undefined} */
+/** @returns {InstanceType<typeof Double> | undefined} */
 const enabledDouble = () => Reflect.get(globalThis, DOUBLE);
 
 /** @returns {import("./testing.cjs").Controller} */

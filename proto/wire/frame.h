@@ -19,7 +19,6 @@
  * kept, and frame_next() goes on with it.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum {

@@ -16,7 +16,6 @@
 
 #include "proto/wire/print.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 enum {

@@ -11,7 +11,6 @@
  * of a constant is known then.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>

@@ -10,7 +10,7 @@
 # scripts that use $(BUILD) as the context.
 deb: ## build the Debian packages into $(BUILD)
 	$(if $(CROSS),$(error make deb cannot cross-compile; make dist and make rpm can))
-	@daemon/tools/deps.sh build-essential debhelper dpkg-dev dh-python python3
+	@daemon/tools/deps.sh build-essential clang-22 debhelper dpkg-dev dh-python python3
 	@pkg-config --exists systemd || \
 	  daemon/tools/deps.sh "$$(apt-cache show systemd-dev >/dev/null 2>&1 && echo systemd-dev || \
 	    echo systemd)"

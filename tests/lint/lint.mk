@@ -6,8 +6,8 @@
 SCRIPTS    := .ci/run .ci/long conf/rlock.bash-completion \
     $(call below,daemon tests systemd,*.sh) $(sort $(wildcard systemd/debian/*.p*))
 ALL_C      := $(call below,conf daemon proto systemd tests,*.[ch])
-LINTERS := clang-format clang-tidy shellcheck mandoc black mypy gofmt flake8 eslint tsc luacheck \
-    php phpcs javac javadoc checkstyle
+LINTERS := clang-format clang-tidy-22 shellcheck mandoc black mypy gofmt flake8 eslint npm \
+    luacheck php phpcs javac javadoc checkstyle
 
 # clang-tidy checks all new files. Of the old files, it checks the product's sources, and those of
 # its headers that define functions.
@@ -15,7 +15,7 @@ old_files  = $(shell grep '^[.a-z]' tests/lint/old_files.txt)
 TIDY_FILES = $(sort $(filter-out $(old_files),$(ALL_C)) \
     $(filter daemon/%.c proto/%.c,$(ALL_C)) \
     $(shell grep -l '^static inline' $(filter daemon/%.h proto/%.h,$(ALL_C))))
-TIDY_FLAGS = -std=gnu11 $(ALL_CPPFLAGS) -Iproto $(PKG_CFLAGS) $(TEST_CFLAGS)
+TIDY_FLAGS = -std=gnu23 $(ALL_CPPFLAGS) -Iproto $(PKG_CFLAGS) $(TEST_CFLAGS)
 
 .PHONY: lint lint-new lint-quick lint-tidy format node-module
 

@@ -29,7 +29,7 @@ run_tidy() {
     [ $# != 0 ] || return 0
     # shellcheck disable=SC2086 # a list
     printf '%s\n' "$@" | xargs -d '\n' -P "$(nproc)" -I FILE \
-        clang-tidy --quiet --checks="$checks" FILE -- \
+        clang-tidy-22 --quiet --checks="$checks" FILE -- \
         -x c -fno-caret-diagnostics -isystem "$here/include" ${TIDY_FLAGS-}
 }
 

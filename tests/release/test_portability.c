@@ -39,6 +39,20 @@ START_TEST(test_no_function_is_newer_than_glibc_2_28)
 }
 END_TEST
 
+/* Events and socket addresses are often initialized through a smaller member of their union. */
+START_TEST(test_initializer_zeroes_the_whole_union)
+{
+    for (int round = 0; round < 2; round++) { /* the second round finds the bytes of the first */
+        volatile union {
+            char first;
+            char bytes[64];
+        } value = {.first = 1};
+        ck_assert_int_eq(value.bytes[sizeof(value) - 1], 0);
+        value.bytes[sizeof(value) - 1] = 1;
+    }
+}
+END_TEST
+
 Suite *test_portability_suite(void)
 {
     Suite *suite = suite_create("portability");
@@ -46,6 +60,7 @@ Suite *test_portability_suite(void)
     tcase_set_timeout(tcase, 600);
     tcase_add_test(tcase, test_command_and_library_compile_with_musl);
     tcase_add_test(tcase, test_no_function_is_newer_than_glibc_2_28);
+    tcase_add_test(tcase, test_initializer_zeroes_the_whole_union);
     suite_add_tcase(suite, tcase);
     return suite;
 }

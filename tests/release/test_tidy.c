@@ -63,7 +63,7 @@ static const struct {
 START_TEST(test_findings)
 {
     skip_unless_program("git");
-    skip_unless_program("clang-tidy");
+    skip_unless_program("clang-tidy-22");
     struct command *command = command_start((const char *[]){
         "sh", "-ec", tidy_script, "sh", scratch_dir(), runs[_i].released, runs[_i].change, NULL});
     ck_assert_str_eq(command_line(command), runs[_i].result);

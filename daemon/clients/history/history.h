@@ -18,7 +18,6 @@
 #include "daemon/clients/history/history_index.h"
 #include "proto/wire/terms.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

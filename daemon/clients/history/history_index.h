@@ -10,7 +10,6 @@
  * latest first. Each costs one path through a tree.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,8 +7,6 @@
  * the label `key`. The endpoint has no authentication, so only jobs with `overdue_ms` are named.
  */
 
-#include <stdbool.h>
-
 struct buf;
 struct client_context;
 

@@ -13,7 +13,6 @@
 
 #include "daemon/base/err.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

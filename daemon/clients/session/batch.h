@@ -20,8 +20,6 @@
 #include "daemon/base/user.h"
 #include "daemon/core/event.h"
 
-#include <stdbool.h>
-
 struct request;
 
 /* A call that waits in its lane, with its event. */

@@ -11,7 +11,6 @@
  * time in a row on, the loop does not poll after the next 1, 2, 4 ... replies.
  */
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { BUSY_POLL_US = 50, BUSY_POLL_SKIPS_MAX = 256 };

@@ -31,7 +31,6 @@
 #include "daemon/clients/socket/busy_poll.h"
 #include "proto/wire/frame.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -15,7 +15,6 @@
 
 #include "daemon/base/err.h"
 
-#include <stdbool.h>
 #include <sys/types.h>
 #include <uv.h>
 

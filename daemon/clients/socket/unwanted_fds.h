@@ -14,7 +14,6 @@
  * it counts as a connection of its user.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

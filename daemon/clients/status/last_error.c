@@ -3,7 +3,6 @@
 
 #include "daemon/clients/status/last_error.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -12,7 +12,6 @@
 
 #include "daemon/clients/session/request.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

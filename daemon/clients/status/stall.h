@@ -11,7 +11,6 @@
 #include "daemon/base/host_names.h"
 #include "proto/wire/message.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -18,8 +18,6 @@
 #include "daemon/base/id_map.h"
 #include "daemon/base/table.h"
 
-#include <stdbool.h>
-
 struct asked_key;
 struct client_context;
 struct request;

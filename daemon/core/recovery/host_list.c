@@ -5,7 +5,6 @@
 
 #include "daemon/base/alloc.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -8,7 +8,6 @@
  * part, so that a thousand hosts that lose the same Redis do not come back in the same millisecond.
  */
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct backoff {

@@ -11,7 +11,6 @@
  * may be called again. Both come from the loop, never from inside dial_start() or dial_end().
  */
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -41,7 +41,6 @@
 
 #include "daemon/base/err.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

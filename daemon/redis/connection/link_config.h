@@ -9,7 +9,6 @@
 #include "daemon/base/host_port.h"
 #include "daemon/base/text.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

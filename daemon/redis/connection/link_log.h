@@ -8,8 +8,6 @@
 
 #include "daemon/base/log.h"
 
-#include <stdbool.h>
-
 struct handshake;
 struct link_config;
 

@@ -10,8 +10,6 @@
  * never logged, and is wiped before its memory is freed.
  */
 
-#include <stdbool.h>
-
 struct password {
     char *text;       /* NULL: none */
     char *path;       /* NULL: the password is not from a file */

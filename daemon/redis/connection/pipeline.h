@@ -14,7 +14,6 @@
 #include "daemon/base/err.h"
 #include "daemon/redis/connection/resp.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

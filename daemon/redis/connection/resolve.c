@@ -23,7 +23,6 @@
 #include <errno.h>
 #include <netdb.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -18,7 +18,6 @@
 
 #include <assert.h>
 #include <hiredis/hiredis.h>
-#include <stdalign.h>
 #include <stdlib.h>
 #include <string.h>
 

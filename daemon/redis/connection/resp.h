@@ -17,7 +17,6 @@
 
 #include "daemon/base/buf.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>

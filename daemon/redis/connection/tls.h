@@ -15,7 +15,6 @@
 
 #include "daemon/base/buf.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -16,7 +16,6 @@
 
 #include "daemon/base/host_port.h"
 
-#include <stdbool.h>
 #include <uv.h>
 
 struct cluster;

@@ -6,7 +6,6 @@
  * The names of keys in Redis: the lock, its queue and the counter of fences.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

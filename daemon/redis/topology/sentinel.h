@@ -13,7 +13,6 @@
 
 #include "daemon/base/host_port.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <uv.h>
 

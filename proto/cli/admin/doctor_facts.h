@@ -10,7 +10,6 @@
 #include "proto/cli/query/reply.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 
 enum { DOCTOR_FACTS_NAME_CAP = REPLY_DAEMON_CAP + sizeof("#1a2b3c4d") };
 

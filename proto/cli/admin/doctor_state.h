@@ -17,7 +17,6 @@
 #include "proto/cli/admin/findings.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 
 struct doctor {
     json_t *facts;       /* the daemon's reply; NULL: there is none */

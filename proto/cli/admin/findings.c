@@ -4,7 +4,6 @@
 #include "proto/cli/admin/findings.h"
 
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

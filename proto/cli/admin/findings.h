@@ -21,7 +21,6 @@
 #include "proto/cli/base/text.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { FINDINGS_TITLE_WIDTH = 6, FINDINGS_TEXT_CAP = 8192 };

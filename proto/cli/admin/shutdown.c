@@ -26,6 +26,7 @@
 #include "proto/cli/admin/systemctl.h"
 #include "proto/cli/base/args.h"
 #include "proto/cli/base/clock.h"
+#include "proto/cli/base/path.h"
 #include "proto/cli/base/text.h"
 #include "proto/cli/commands.h"
 #include "proto/cli/process/descendants.h"
@@ -37,7 +38,6 @@
 #include <errno.h>
 #include <fnmatch.h>
 #include <grp.h>
-#include <libgen.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
@@ -328,8 +328,7 @@ static bool shutdown_become_owner(void)
 {
     char path[PATH_MAX];
     struct stat directory;
-    snprintf(path, sizeof(path), "%s", rlock_socket_path());
-    if (stat(dirname(path), &directory) != 0) {
+    if (stat(path_directory(rlock_socket_path(), path), &directory) != 0) {
         return false;
     }
     if (directory.st_uid == 0) {

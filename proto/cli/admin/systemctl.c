@@ -16,7 +16,7 @@
 
 enum { SYSTEMCTL_NOT_RUN = 127 }; /* the exit status if systemctl cannot be executed */
 
-static _Noreturn void systemctl_exec(const char *verb, int output_fd)
+[[noreturn]] static void systemctl_exec(const char *verb, int output_fd)
 {
     /* systemctl would report its exit status there, and systemd would log a warning. */
     unsetenv("NOTIFY_SOCKET");

@@ -7,7 +7,6 @@
  */
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { SYSTEMCTL_TIMEOUT_MS = 5000 }; /* systemctl is killed after this time */

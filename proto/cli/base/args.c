@@ -3,6 +3,7 @@
 
 #include "proto/cli/base/args.h"
 
+#include "proto/cli/base/path.h"
 #include "proto/rlock.h"
 
 #include <stdlib.h>
@@ -54,7 +55,6 @@ char *args_shell(void)
         return standard;
     }
     /* For a system user, sudo and systemd set $SHELL to a program that only refuses a login. */
-    const char *slash = strrchr(shell, '/');
-    const char *name = slash != NULL ? slash + 1 : shell;
+    const char *name = path_name(shell);
     return strcmp(name, "nologin") == 0 || strcmp(name, "false") == 0 ? standard : shell;
 }

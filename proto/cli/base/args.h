@@ -8,7 +8,6 @@
 
 #include "proto/cli/base/members.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
  * Only digits with a hyphen are a range, so gpu0-3 is one name. A range keeps its leading zeros.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

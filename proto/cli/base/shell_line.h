@@ -7,7 +7,6 @@
  * control characters are written as escapes.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { SHELL_LINE_CAP = 1024 };

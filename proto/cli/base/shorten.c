@@ -11,7 +11,6 @@
 #include "proto/cli/base/text.h"
 
 #include <fnmatch.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

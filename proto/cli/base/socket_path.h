@@ -7,8 +7,6 @@
  * rlock_socket_path() returns the path itself.
  */
 
-#include <stdbool.h>
-
 /*
  * Stores the path in RLOCK_SOCKET, where librlock and any nested rlock find it. If `is_inherited`,
  * a relative path is made absolute, because the command might change its directory. Returns false

@@ -9,7 +9,6 @@
  * or pipe, scripts read the fields, so only the command is cut, to fit 200 columns.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum table_content {

@@ -6,7 +6,6 @@
  * Parses the values of options. Each parser returns false if the text is not such a value.
  */
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define VALUE_TIME_HELP \

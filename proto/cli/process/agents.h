@@ -12,7 +12,6 @@
  * process of the job is the agent's parent.
  */
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* Whether a running process is an agent. */

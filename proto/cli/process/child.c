@@ -75,8 +75,8 @@ void child_become(char **argv, const struct signals *signals)
 }
 
 /* In the new process, which might still have its parent's memory: nothing there may be changed. */
-static _Noreturn void child_begin(char **argv, const struct signals *signals, pid_t parent,
-                                  int error_fd)
+[[noreturn]] static void child_begin(char **argv, const struct signals *signals, pid_t parent,
+                                     int error_fd)
 {
     (void)setpgid(0, 0);
     (void)prctl(PR_SET_PDEATHSIG, SIGTERM);

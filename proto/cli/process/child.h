@@ -14,7 +14,6 @@
 #include "proto/cli/process/run_pipe.h"
 #include "proto/cli/process/signals.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -34,7 +33,7 @@ struct child {
 int child_check_program(char **argv, bool is_shell);
 
 /* Executes argv[0], searched in $PATH, in this process. */
-_Noreturn void child_become(char **argv, const struct signals *signals);
+[[noreturn]] void child_become(char **argv, const struct signals *signals);
 
 /*
  * Starts argv[0], searched in $PATH. If it cannot be executed, the process ends with 127

@@ -7,7 +7,6 @@
  * PR_SET_CHILD_SUBREAPER, processes remain its descendants when their parents have ended.
  */
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* The name of the process of `rlock run` that collects the command's orphans; see parent.h. */

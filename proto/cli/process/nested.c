@@ -11,7 +11,6 @@
 #include "proto/cli/process/descendants.h"
 #include "proto/cli/process/proc.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -48,8 +48,8 @@ static bool parent_weighs(int signo)
 /* Waits for the end of the keeper, and for signals. A signal that reaches the guard was sent to all
  * of rlock's processes, as a service manager does, and therefore to the command as well.
  * `keeper_fd` is the other end of the keeper's guard_fd. */
-static _Noreturn void parent_guard(const struct parent *parent, int keeper_fd,
-                                   const sigset_t *taken)
+[[noreturn]] static void parent_guard(const struct parent *parent, int keeper_fd,
+                                      const sigset_t *taken)
 {
     int held_fd = -1, is_needed = 1;
     pid_t group = 0;

@@ -13,7 +13,6 @@
 #include "proto/cli/process/terminal.h"
 
 #include <signal.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -7,7 +7,6 @@
  * returns 0, false or an empty text.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -13,11 +13,11 @@
 #include "proto/cli/process/shell_job.h"
 
 #include "proto/cli/base/clock.h"
+#include "proto/cli/base/path.h"
 #include "proto/cli/process/proc.h"
 #include "proto/cli/process/terminal_relay.h"
 
 #include <dirent.h>
-#include <libgen.h>
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
@@ -362,7 +362,7 @@ bool shell_job_has_calling_bash(void)
         char link[64], program[PATH_MAX] = ""; /* the name of the process is that of its script */
         snprintf(link, sizeof(link), "/proc/%d/exe", (int)caller.pid);
         if (caller.group == getpgrp() && readlink(link, program, sizeof(program) - 1) > 0 &&
-            strcmp(basename(program), "bash") == 0) {
+            strcmp(path_name(program), "bash") == 0) {
             return true;
         }
     }

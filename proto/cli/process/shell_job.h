@@ -7,7 +7,6 @@
  * calling scripts and wrappers, the rest of a pipeline, and other steps of a parallel make.
  */
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* Whether one of them might use the terminal while the command runs. True in case of doubt. It

@@ -12,7 +12,6 @@
 #include "proto/cli/base/text.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -18,7 +18,6 @@
  */
 
 #include <poll.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 enum terminal_policy {

@@ -8,14 +8,13 @@
  * has a controlling terminal.
  */
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #define TERMINAL_RELAY_NAME "lock-relay"
 
 /* Runs in a child of rlock: joins the command's group, and reports to the socket `fd` until rlock
  * shuts it down. If rlock is killed, it gives the terminal back to rlock's group. */
-_Noreturn void terminal_relay_run(int fd, int terminal_fd, pid_t group);
+[[noreturn]] void terminal_relay_run(int fd, int terminal_fd, pid_t group);
 
 /* The other functions take rlock's end of the socket. */
 

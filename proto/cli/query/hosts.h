@@ -14,7 +14,6 @@
 #include "proto/cli/query/peers.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { HOSTS_KEYS_MAX = 10000 }; /* of each other host; the rest is left out */

@@ -9,7 +9,6 @@
 
 #include "proto/cli/query/unit.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { NO_DAEMON_TEXT_CAP = 1536, NO_DAEMON_REMEDIES_MAX = 4 };

@@ -10,7 +10,6 @@
 #include "proto/cli/base/text.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 
 int64_t reply_int(const json_t *object, const char *name, int64_t otherwise);
 const char *reply_text(const json_t *object, const char *name); /* "" if it is absent */

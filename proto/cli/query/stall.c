@@ -8,7 +8,6 @@
 #include "proto/cli/query/reply.h"
 
 #include <poll.h>
-#include <stdbool.h>
 
 enum { STALL_PAUSE_MS = 20 };
 

@@ -7,7 +7,6 @@
  * it runs systemctl(1) and journalctl(1).
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
  *     bin/rlock    a link to this program, for the command's $PATH
  */
 
-#include <stdbool.h>
 #include <sys/un.h>
 
 #define SANDBOX_SOCKET "rlockd.sock"

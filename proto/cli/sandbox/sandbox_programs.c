@@ -8,10 +8,10 @@
 
 #include "proto/cli/sandbox/sandbox_programs.h"
 
+#include "proto/cli/base/path.h"
 #include "proto/cli/base/text.h"
 
 #include <errno.h>
-#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,10 +59,8 @@ static bool sandbox_programs_is_in_path(const char *name, char ret[PATH_MAX])
 
 static bool sandbox_programs_find_daemon(const char *rlock, char ret[PATH_MAX])
 {
-    char copy[PATH_MAX], sbin[PATH_MAX + sizeof("/../sbin")];
-    snprintf(copy, sizeof(copy), "%s", rlock);
-    const char *beside = dirname(copy);
-    snprintf(sbin, sizeof(sbin), "%s/../sbin", beside);
+    char beside[PATH_MAX], sbin[PATH_MAX + sizeof("/../sbin")];
+    snprintf(sbin, sizeof(sbin), "%s/../sbin", path_directory(rlock, beside));
     if (sandbox_programs_is_in(beside, "rlockd", ret) ||
         sandbox_programs_is_in(sbin, "rlockd", ret) || sandbox_programs_is_in_path("rlockd", ret)) {
         return true;

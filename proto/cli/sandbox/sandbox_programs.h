@@ -7,7 +7,6 @@
  */
 
 #include <limits.h>
-#include <stdbool.h>
 
 /* Absolute paths. */
 struct sandbox_programs {

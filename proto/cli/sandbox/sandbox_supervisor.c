@@ -83,7 +83,8 @@ static bool sandbox_supervisor_redirect(const struct sandbox_server *server)
            dup2(log_fd, STDERR_FILENO) >= 0;
 }
 
-static _Noreturn void sandbox_supervisor_become(const struct sandbox_server *server, pid_t parent)
+[[noreturn]] static void sandbox_supervisor_become(const struct sandbox_server *server,
+                                                   pid_t parent)
 {
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) {

@@ -11,8 +11,6 @@
  * completion need the line as it was typed.
  */
 
-#include <stdbool.h>
-
 struct syntax_command;
 struct syntax_option;
 

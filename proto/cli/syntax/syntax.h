@@ -14,7 +14,6 @@
  * of zeroes.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

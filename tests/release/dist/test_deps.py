@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""Tests that deps.sh installs what a static OpenSSL needs. Scripts play apt and dpkg."""
+"""Tests that deps.sh installs a compiler, and what a static OpenSSL needs. Scripts play apt and
+dpkg."""
 
 import unittest
 
@@ -42,6 +43,20 @@ class Deps(RootStage):
 
     def test_cross_build(self) -> None:
         self.assertIn("libjitterentropy3-dev:arm64", self.install(UBUNTU_26_04, "--cross aarch64"))
+
+    def provide_compiler(self, name: str, version: str) -> None:
+        self.write(f"bin/{name}", f"#!/bin/sh\necho {version}\n").chmod(0o755)
+
+    def test_clang_is_installed_only_if_gcc_is_too_old(self) -> None:
+        self.provide_compiler("gcc", "16.2.0")
+        self.assertNotIn("clang-22", self.install(DEBIAN_13))
+        self.provide_compiler("gcc", "14")
+        self.assertIn("clang-22", self.install(DEBIAN_13))
+
+    def test_clang_replaces_an_old_cross_compiler(self) -> None:
+        self.provide_compiler("gcc", "16")
+        self.provide_compiler("aarch64-linux-gnu-gcc", "12")
+        self.assertIn("clang-22", self.install(DEBIAN_13, "--cross aarch64"))
 
     def test_notices(self) -> None:
         self.shell(f"cd '{TOP}'; tests/lint/notices.sh /libjitterentropy.a /libz.a /libzstd.a")

@@ -5,12 +5,12 @@
 # usage: bundle_node.sh BUILD
 #
 # Installs the tarball of the module for Node.js outside the checkout, and builds programs with
-# Nitro, esbuild and Rollup. Each build is moved away from its project, and must then lock with this
-# machine's Node.js and with Node.js 18. install_node.sh runs with both, too, for Jest and tsc.
-# Bun runs a program without a build, if micromamba can install it.
+# Nitro, esbuild and Rollup. Each build is moved away from its project, and must then lock.
+# install_node.sh runs, too, with the latest Jest and tsc. Bun runs a program without a build, if
+# micromamba can install it.
 #
-# The tools come from the npm registry. Bun comes from conda-forge, as does Node.js 18 unless it is
-# this machine's. They are kept in BUILD/bundlers. Exit status 77: it cannot run here.
+# The tools come from the npm registry, and Bun from conda-forge. They are kept in BUILD/bundlers.
+# Exit status 77: it cannot run here.
 set -euo pipefail
 
 here=$(realpath "$(dirname "$0")")
@@ -37,19 +37,10 @@ quietly() {
     }
 }
 
-# Sets `runtimes` to the folders that have a program `node`.
 install_tools() {
     command -v npm >/dev/null || cannot_run npm
-    runtimes=("$(dirname "$(command -v node)")")
-    if [[ $(node --version) != v18.* ]]; then
-        command -v micromamba >/dev/null || cannot_run 'Node.js 18 or micromamba'
-        [ -x "$tools/node18/bin/node" ] ||
-            quietly micromamba create -y -p "$tools/node18" --override-channels -c conda-forge \
-                nodejs=18
-        runtimes+=("$tools/node18/bin")
-    fi
-    quietly npm install --prefix "$tools" --no-package-lock esbuild@0 jest@29 typescript@5 \
-        @types/node@18 rollup@4 @rollup/plugin-node-resolve@16
+    quietly npm install --prefix "$tools" --no-package-lock esbuild@0 jest@30 typescript@7 \
+        @types/node@26 rollup@5 @rollup/plugin-node-resolve@16
     PATH=$build:$tools/node_modules/.bin:$PATH
 }
 
@@ -123,6 +114,4 @@ check_bun() {
 install_tools
 check_bun
 build_programs
-for runtime in "${runtimes[@]}"; do
-    PATH=$build:$tools/node_modules/.bin:$runtime:$PATH check_programs
-done
+check_programs

@@ -4,9 +4,9 @@
 #
 # usage: old_glibc.sh BUILD
 #
-# Builds the programs in BUILD/old_glibc with conda-forge's packages of what RHEL 8 has: GCC 8,
-# glibc 2.28, the headers of Linux 4.18, OpenSSL 1.1.1 and libuv 1.41. The other libraries are this
-# machine's. Then takes a lock with these programs, on this machine's glibc.
+# Builds the programs in BUILD/old_glibc with conda-forge's GCC 16 and its packages of what RHEL 8
+# has: glibc 2.28, the headers of Linux 4.18, OpenSSL 1.1.1 and libuv 1.41. The other libraries are
+# this machine's. Then takes a lock with these programs, on this machine's glibc.
 # Exit status 77: it cannot run here.
 set -euo pipefail
 
@@ -18,7 +18,7 @@ build=$(realpath -m "$1/old_glibc")
 conda=$build/conda
 compiler=$conda/bin/x86_64-conda-linux-gnu-gcc
 [ -x "$compiler" ] || micromamba create -y -q -p "$conda" --override-channels -c conda-forge \
-    gcc_impl_linux-64=8 sysroot_linux-64=2.28 openssl=1.1.1 libuv=1.41 jansson=2.14 ncurses
+    gcc_impl_linux-64=16 sysroot_linux-64=2.28 openssl=1.1.1 libuv=1.41 jansson=2.14 ncurses
 
 # The compiler must not see this machine's glibc, so it gets links to the other libraries alone.
 mkdir -p "$build/host"

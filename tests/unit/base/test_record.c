@@ -112,8 +112,8 @@ START_TEST(what_is_cut_off_is_bad)
         ck_assert_int_eq(record_read_int(&in), 0);
     }
     buf_deinit(&buf);
-    static const char endless[12] = "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff";
-    struct record_input in = {.at = endless, .end = endless + sizeof(endless)};
+    static const char endless[] = "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff";
+    struct record_input in = {.at = endless, .end = endless + strlen(endless)};
     ck_assert_int_eq(record_read_int(&in), 0);
     ck_assert(in.is_bad);
 }

@@ -147,7 +147,7 @@ static void list_shorten(struct rlock_list *list, size_t from, size_t end)
                                                   &info->waiting};
         n += info->n_holders + info->n_waiting + (info->elsewhere != NULL);
         for (size_t j = 0; j < sizeof(pointers) / sizeof(pointers[0]); j++) {
-            if (*pointers[j] != NULL) {
+            if (first != NULL && *pointers[j] != NULL) {
                 *pointers[j] = (const void *)(to + size * (size_t)(*pointers[j] - first));
             }
         }

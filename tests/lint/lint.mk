@@ -15,7 +15,9 @@ old_files  = $(shell grep '^[.a-z]' tests/lint/old_files.txt)
 TIDY_FILES = $(sort $(filter-out $(old_files),$(ALL_C)) \
     $(filter daemon/%.c proto/%.c,$(ALL_C)) \
     $(shell grep -l '^static inline' $(filter daemon/%.h proto/%.h,$(ALL_C))))
-TIDY_FLAGS = -std=gnu23 $(ALL_CPPFLAGS) -Iproto $(PKG_CFLAGS) $(TEST_CFLAGS)
+# The analyzer does not know the va_start() of C23.
+TIDY_FLAGS = -std=gnu23 -D__builtin_c23_va_start=__builtin_va_start $(ALL_CPPFLAGS) -Iproto \
+    $(PKG_CFLAGS) $(TEST_CFLAGS)
 
 .PHONY: lint lint-new lint-quick lint-tidy format node-module
 

@@ -29,6 +29,7 @@ void job_set_wake_at(struct job_set *jobs, int64_t at_ms)
 void job_set_dequeue(struct job_set *jobs, struct job *job)
 {
     if (job->queue != JOB_QUEUE_NONE) {
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): the job is in that queue */
         DL_DELETE(jobs->queues[job->queue], job);
         job->queue = JOB_QUEUE_NONE;
     }

@@ -60,10 +60,11 @@ void table_add(struct table *table, const char *const *cells)
 {
     if (table->n_cells + table->n_columns > table->cells_cap) {
         table->cells_cap = table->cells_cap * 2 + table->n_columns;
-        table->cells = realloc(table->cells, table->cells_cap * sizeof(*table->cells));
-        if (table->cells == NULL) {
+        char **grown = realloc(table->cells, table->cells_cap * sizeof(*grown));
+        if (grown == NULL) {
             exit(EX_OSERR);
         }
+        table->cells = grown;
     }
     for (size_t i = 0; i < table->n_columns; i++) {
         table->cells[table->n_cells++] = table_copy(cells[i], table->columns[i].content);

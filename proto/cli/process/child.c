@@ -110,7 +110,8 @@ static pid_t child_spawn_at_gate(char **argv, const struct signals *signals,
 static pid_t child_spawn_at_once(char **argv, const struct signals *signals, int error_fd)
 {
     pid_t parent = getpid();
-    pid_t pid = vfork(); /* NOLINT(clang-analyzer-security.insecureAPI.vfork) */
+    /* NOLINTNEXTLINE(clang-analyzer-security.insecureAPI.vfork,bugprone-unsafe-functions) */
+    pid_t pid = vfork();
     if (pid == 0) {
         child_begin(argv, signals, parent, error_fd); /* NOLINT(clang-analyzer-unix.Vfork) */
     }

@@ -134,12 +134,12 @@ static void sandbox_supervisor_print_log(const struct sandbox_server *server)
     if (log == NULL) {
         return;
     }
-    if (fseek(log, -SANDBOX_LOG_TAIL, SEEK_END) == 0) {
-        (void)!getline(&line, &cap, log); /* the rest of a line */
-    }
-    while (getline(&line, &cap, log) > 0) {
+    bool is_cut = fseek(log, -SANDBOX_LOG_TAIL, SEEK_END) == 0; /* inside the first line */
+    for (; getline(&line, &cap, log) > 0; is_cut = false) {
         line[strcspn(line, "\n")] = '\0';
-        text_warn("%s: %s", server->log_file, line);
+        if (!is_cut) {
+            text_warn("%s: %s", server->log_file, line);
+        }
     }
     free(line);
     fclose(log);

@@ -10,6 +10,12 @@ cannot() {
     exit 77
 }
 
+# find_source RELEASE: prints the address and the component of this system's source for it.
+find_source() {
+    # shellcheck disable=SC2016 # apt's variables
+    apt-get indextargets --format '$(REPO_URI) $(COMPONENT)' 'Created-By: Packages' "Release: $1"
+}
+
 # debian_root DIR RELEASE PACKAGES: a small system of that release in DIR, with these packages
 # (a,b,c). Made once, and anew if it is to have others. It comes from where this system gets its
 # packages.
@@ -21,15 +27,17 @@ debian_root() {
     "$(dirname "${BASH_SOURCE[0]}")/../../../daemon/tools/deps.sh" debootstrap ||
         cannot "there is no debootstrap"
     own=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
-    # shellcheck disable=SC2016 # apt's variables
-    read -r uri component < <(apt-get indextargets --format '$(REPO_URI) $(COMPONENT)' \
-        'Created-By: Packages' "Release: $own")
+    read -r uri component < <(find_source "$own")
     echo "making a small $release in $root, once"
     rm -rf "$root"
     mkdir -p "$root"
     debootstrap --variant=minbase --components="$component" --include="$packages" "$release" \
         "$root" "$uri" >"$root.log" 2>&1 || cannot "debootstrap failed, see $root.log"
     rm -rf "$root"/var/cache/apt/archives/*.deb "$root"/var/lib/apt/lists/*
+    # Debian's installer and images have this source, too. Debian 12 has Clang 22 only there.
+    if read -r uri component < <(find_source "$own-security"); then
+        echo "deb $uri $release-security $component" >>"$root/etc/apt/sources.list"
+    fi
     echo '127.0.0.1 localhost' >>"$root/etc/hosts"
     echo "$packages" >"$root/packages"
 }

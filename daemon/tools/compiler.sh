@@ -9,10 +9,10 @@
 set -eu
 
 target=${1:+$1-linux-gnu}
-gcc=${target:+$target-}gcc
-version=$("$gcc" -dumpversion 2>/dev/null) || version=0
-if [ "${version%%.*}" -ge 16 ]; then
-    echo "$gcc"
-else
-    echo "clang-22${target:+ --target=$target}"
-fi
+for gcc in "${target:+$target-}"gcc "${target:+$target-}"gcc-16; do
+    if version=$("$gcc" -dumpversion 2>/dev/null) && [ "${version%%.*}" -ge 16 ]; then
+        echo "$gcc"
+        exit
+    fi
+done
+echo "clang-22${target:+ --target=$target}"

@@ -25,7 +25,9 @@ owners=$(list_libraries "$@" | xargs -d '\n' realpath -m |
 
 list_libraries "$@" | while read -r library; do
     if ! owner=$(grep -F ": $(realpath -m "$library")" <<<"$owners"); then
-        echo "licences: no package has $library; distribute its notices with the programs" >&2
+        # GCC's runtime library requires no notice; see conf/NOTICES.
+        [[ $library = */libgcc*.a ]] ||
+            echo "licences: no package has $library; distribute its notices with the programs" >&2
         continue
     fi
     read -r package source version < <(

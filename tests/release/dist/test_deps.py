@@ -29,7 +29,8 @@ class Deps(RootStage):
         self.installed = self.write("installed", "redis-server\n")
 
     def install(self, libs: str, options: str = "") -> list[str]:
-        self.shell(f"cd root; LIBS='{libs}' PATH=bin:$PATH '{TOP}/daemon/tools/deps.sh' {options}")
+        deps = f"'{TOP}/daemon/tools/deps.sh' {options}"
+        self.shell(f"cd root; CC= LIBS='{libs}' PATH=bin:$PATH {deps}")
         return list(self.installed.read_text().split())
 
     def test_new_machine(self) -> None:
@@ -47,15 +48,22 @@ class Deps(RootStage):
     def provide_compiler(self, name: str, version: str) -> None:
         self.write(f"bin/{name}", f"#!/bin/sh\necho {version}\n").chmod(0o755)
 
+    def hide_compiler(self, name: str) -> None:
+        self.write(f"bin/{name}", "#!/bin/sh\nexit 127\n").chmod(0o755)
+
     def test_clang_is_installed_only_if_gcc_is_too_old(self) -> None:
         self.provide_compiler("gcc", "16.2.0")
         self.assertNotIn("clang-22", self.install(DEBIAN_13))
         self.provide_compiler("gcc", "14")
+        self.provide_compiler("gcc-16", "16")
+        self.assertNotIn("clang-22", self.install(DEBIAN_13))
+        self.hide_compiler("gcc-16")
         self.assertIn("clang-22", self.install(DEBIAN_13))
 
     def test_clang_replaces_an_old_cross_compiler(self) -> None:
         self.provide_compiler("gcc", "16")
         self.provide_compiler("aarch64-linux-gnu-gcc", "12")
+        self.hide_compiler("aarch64-linux-gnu-gcc-16")
         self.assertIn("clang-22", self.install(DEBIAN_13, "--cross aarch64"))
 
     def test_notices(self) -> None:

@@ -6,6 +6,7 @@
  * stop, crash.
  */
 
+#include "tests/lib/fake/preload.h"
 #include "tests/lib/fixtures/scene.h"
 
 #include <fcntl.h>
@@ -80,6 +81,17 @@ START_TEST(test_second_stop_is_at_once)
     life_expect_lost_shutdown(client);
     rlockd_signal(scene.rlockd, SIGTERM);
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 0);
+}
+END_TEST
+
+START_TEST(test_late_signal_does_not_spoil_the_stop)
+{
+    (void)preload_begin("late_signals", "RLOCK_TEST_UNUSED", 1);
+    struct rlockd *rlockd = rlockd_start(redis_server_socket(scene.redis), "");
+    preload_end("RLOCK_TEST_UNUSED");
+    rlockd_signal(rlockd, SIGTERM);
+    ck_assert_int_eq(rlockd_wait(rlockd), 0);
+    rlockd_free(rlockd);
 }
 END_TEST
 
@@ -505,6 +517,7 @@ Suite *test_life_suite(void)
 {
     Suite *suite = suite_create("system: life");
     TCase *tcase = scene_case(suite, "life", scene_open_default);
+    tcase_add_test(tcase, test_late_signal_does_not_spoil_the_stop);
     tcase_add_test(tcase, test_stop_while_redis_is_down);
     tcase_add_test(tcase, test_crash_leaves_only_what_runs_out);
     tcase_add_test(tcase, test_second_instance_does_no_harm);

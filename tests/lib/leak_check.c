@@ -67,6 +67,8 @@ static void leak_check_prepare(void)
     sigaddset(&sigcont, SIGCONT);
     sigaction(SIGCONT, &action, NULL);
     sigprocmask(SIG_UNBLOCK, &sigcont, NULL);
+    /* The check first tries ptrace(2) in a child, and warns if it cannot wait for that child. */
+    (void)signal(SIGCHLD, SIG_DFL);
 }
 
 /* atexit() handlers run in reverse order, and the sanitizer has registered its leak check first. */

@@ -97,3 +97,5 @@ s/^(    "time": "monotonic sleep[a-z_ ]*)"/\1 localtime clock_gettime_ns CLOCK_R
 s/("gevent": "from gevent import) (monkey; monkey.patch_all\(\))"/\1 get_hub, \2; get_hub().loop.install_sigchld()"/
 # The jobs in the help name their program, and --once-per checks that this program exists.
 s|^    "eval \\"\$\{EXAMPLES|    "backup=/usr/local/bin/backup; EXAMPLES=${EXAMPLES//$backup/$RLOCK};"\n&|
+# The module of 0.2.0 can set a negative timeout, of which today's Node.js warns.
+s|"exec node (tests/node/case_client.mjs)"|"exec node --no-warnings \1"|

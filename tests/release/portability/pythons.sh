@@ -39,7 +39,8 @@ check_redis_py() {
     provide "$@" mypy
     MYPYPATH=proto/python "$environments/$1/bin/mypy" --strict --cache-dir /dev/null \
         tests/libraries/python/typed_drop_ins.py || status=1
-    "$environments/$1/bin/python3" -B tests/libraries/python/test_errors.py || status=1
+    "$build/rlock" sandbox -- \
+        "$environments/$1/bin/python3" -B tests/libraries/python/test_errors.py || status=1
 }
 
 make BUILD="$build" all runner

@@ -21,3 +21,10 @@ int gethostname(char *name, size_t len)
     memcpy(name, host, strlen(host) + 1);
     return 0;
 }
+
+/* With _FORTIFY_SOURCE, Clang and the glibc of Debian 13 call this function instead. */
+int __gethostname_chk(char *name, size_t len, size_t cap);
+int __gethostname_chk(char *name, size_t len, size_t cap)
+{
+    return gethostname(name, len < cap ? len : cap);
+}

@@ -5,7 +5,8 @@
 # usage: run.sh BUILD
 #
 # Keeps a sandbox open until Ctrl-C, and shows the log of its daemon. BUILD/run has a link to the
-# socket, and the developer's own options in rlockd.conf.d/*.conf.
+# socket, and the developer's own options in rlockd.conf.d/*.conf. A reload applies them after the
+# start and at each SIGHUP, so options that need a restart have no effect.
 set -eu
 
 build=$1

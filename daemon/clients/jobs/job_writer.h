@@ -41,5 +41,5 @@ void job_writer_find(struct client_context *context, const char *key, reply_fn o
 void job_writer_on_roll_call(struct client_context *context, const struct ev_roll_call *answer);
 /* Call this before sending a roll call that reports the leases as restored. It sends the essential
  * records first, so that no healthy job is missing or overdue when the recovery ends, unless the
- * connection breaks meanwhile. */
+ * connection breaks meanwhile, or this host has more than 1,000 essential records. */
 void job_writer_before_report(struct client_context *context, const struct fx_roll_call *report);

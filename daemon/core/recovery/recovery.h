@@ -32,7 +32,8 @@
  * daemon has just started, or has had no contact with Redis since another daemon registered. Such a
  * daemon therefore waits three seconds for unknown daemons, unless it has read the list within the
  * last 50 seconds. A new daemon cannot tell a new Redis from one that has lost all its data, so it
- * waits at its very first start, too.
+ * waits at its very first start, too. It does not wait if its window is 0, or if Redis has no TCP
+ * port and no other daemon is connected.
  *
  * A daemon that misses the message that announces a recovery learns of it by its next regular roll
  * call, and so prolongs the recovery by up to ten seconds.

@@ -90,8 +90,9 @@ final class Lock
     }
 
     /**
-     * Asks the daemon whether the lock is still held, and returns for how many seconds that is
-     * certain. If the daemon does not reply, a job's lock is certain until its lease might expire.
+     * Asks the daemon, but not Redis, whether the lock is still held, and returns for how many
+     * seconds that is certain. If the daemon does not reply, a job's lock is certain until its
+     * lease might expire.
      *
      * @throws LostException if the lock was lost or released
      * @throws UnavailableException if the daemon does not reply; a later check can still succeed

@@ -99,3 +99,6 @@ s/("gevent": "from gevent import) (monkey; monkey.patch_all\(\))"/\1 get_hub, \2
 s|^    "eval \\"\$\{EXAMPLES|    "backup=/usr/local/bin/backup; EXAMPLES=${EXAMPLES//$backup/$RLOCK};"\n&|
 # The module of 0.2.0 can set a negative timeout, of which today's Node.js warns.
 s|"exec node (tests/node/case_client.mjs)"|"exec node --no-warnings \1"|
+# A test of 0.4.0 deletes a busy key that its next holder might already have.
+s/^(  makeBusy: \(key\) => )(otherProgram\.call\("lock", \{ key \}\)),/  busyKeys: new Set(),\n\1daemon.busyKeys.add(key) \&\& \2,/
+/^  async makeFree\(key\) \{/,/^  \},/s/^    (await redis\("DEL", key\);)/    if (!daemon.busyKeys.delete(key)) \1/

@@ -27,13 +27,12 @@ class Line(Relay):
     def __init__(self, clock, name, server):
         super().__init__(clock, name)
         self._server = server
-        self._dead_until = -1
         self._delay_ms = 0
         self.attempts = []  # the times at which connections for commands were opened
 
     def set_delay(self, delay_ms):
         if self._delay_ms is None:
-            self._dead_until = self._clock.now
+            self.mark_connections_dead()
         self._delay_ms = delay_ms
 
     def add_request(self, connection, data):
@@ -47,7 +46,7 @@ class Line(Relay):
             connection.replies.add(self._clock.now + self._delay_ms, data)
 
     def _is_alive(self, connection):
-        return self._delay_ms is not None and connection.opened_at > self._dead_until
+        return self._delay_ms is not None and not connection.is_dead
 
 
 class Host:

@@ -3,6 +3,7 @@
 """The loads of `make crowd` in small. The tests count what Redis gets, in virtual time."""
 
 import re
+import select
 import socket
 import tempfile
 import unittest
@@ -351,6 +352,16 @@ class LateRedis(FleetTest):
         self.fleet.pass_ms(30 * SECOND)
         self.assertNotIn("lost", self.host.notices)
         self.assertEqual(self.host.call("inspect", key="held")["state"], "held")
+
+    def test_the_line_serves_a_connection_that_is_opened_as_the_silence_ends(self):
+        """The tests rely on this whenever a daemon's random pause is 0 ms."""
+        self.line.set_delay(None)
+        self.line.set_delay(0)
+        with socket.socket(socket.AF_UNIX) as client:
+            client.connect(str(self.line.address))
+            client.sendall(b"PING\r\n")
+            self.fleet.until(lambda: select.select([client], [], [], 0)[0], "reply", 0)
+            self.assertEqual(client.recv(16), b"+PONG\r\n")
 
     def test_a_late_server_keeps_its_connection_and_the_lock(self):
         self.line.set_delay(1500)

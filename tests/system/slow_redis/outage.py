@@ -45,7 +45,6 @@ class Gate(Relay):
         super().__init__(clock, name)
         self._server = server.path
         self._network = Network.UP
-        self._dead_until = -1  # connections that were opened until then are silent
 
     def fail(self, network: Network) -> None:
         self._network = network
@@ -58,7 +57,7 @@ class Gate(Relay):
             self.address.unlink()
             self._listener = socket.create_server(str(self.address), family=socket.AF_UNIX)
             self._listener.setblocking(False)
-        self._dead_until = self._clock.now
+        self.mark_connections_dead()
         self._network = Network.UP
         self._server = server.path
 
@@ -71,7 +70,7 @@ class Gate(Relay):
             connection.replies.add(self._clock.now, data)
 
     def _is_alive(self, connection: Connection) -> bool:
-        return self._network is Network.UP and connection.opened_at > self._dead_until
+        return self._network is Network.UP and not connection.is_dead
 
     def _accept(self) -> bool:
         return self._network is not Network.REFUSING and super()._accept()

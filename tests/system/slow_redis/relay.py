@@ -67,6 +67,7 @@ class Connection:
         self.requests = Stream(client, server)
         self.replies = Stream(server, client)
         self.opened_at = now
+        self.is_dead = False  # it stays open, but carries nothing
 
     def close(self) -> None:
         self.requests.source.close()
@@ -108,6 +109,11 @@ class Relay:
     def cut(self) -> None:
         while self._connections:
             self._connections.pop().close()
+
+    def mark_connections_dead(self) -> None:
+        """A connection that is opened afterwards works, even within the same millisecond."""
+        for connection in self._connections:
+            connection.is_dead = True
 
     def _accept(self) -> bool:
         try:

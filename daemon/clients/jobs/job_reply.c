@@ -177,7 +177,11 @@ static void job_reply_add_own_request(const struct job_set *jobs, struct job_rec
                                       int64_t now_ms)
 {
     const struct job *own = job_set_find(jobs, record->key, strlen(record->key));
-    if (own != NULL && own->queue == JOB_QUEUE_DEFERRED) {
+    if (own == NULL || own->requested_at_ms == JOB_NEVER) {
+        return;
+    }
+    /* A record that has left the deferred queue might have been written after the read. */
+    if (own->queue == JOB_QUEUE_DEFERRED || job_set_defers(jobs)) {
         int64_t requested_at_ms = now_ms - (clock_now_ms() - own->requested_at_ms);
         record->requested_at_ms = timing_max(record->requested_at_ms, requested_at_ms);
     }

@@ -58,7 +58,13 @@ static void job_writer_handle_verdict(struct client_context *context, struct job
                     "jobs: \"%s\" is not recorded, because the limit of 5000 jobs, or 900 of one "
                     "user, is reached; `rlock jobs --forget KEY` makes room",
                     text_quotable(job->key, strlen(job->key), safe));
-    } else if (job->is_superseded != (verdict == JOB_VERDICT_SUPERSEDED)) {
+        return;
+    }
+    /* The job might have run since this write. Its next write then gets the verdict. */
+    if (job->queue == JOB_QUEUE_URGENT) {
+        return;
+    }
+    if (job->is_superseded != (verdict == JOB_VERDICT_SUPERSEDED)) {
         job->is_superseded = !job->is_superseded;
         job_set_save(&context->jobs, job);
     }
@@ -203,7 +209,8 @@ struct job_search {
     struct client_context *context;
     reply_fn on_done;
     void *ctx;
-    char key[]; /* NUL-terminated */
+    bool was_deferred; /* this host's record was still deferred when the read was sent */
+    char key[];        /* NUL-terminated */
 };
 
 void job_writer_flush_for_list(struct client_context *context)
@@ -235,9 +242,12 @@ static void job_writer_on_found(void *ctx, const struct resp_value *value, const
     struct job_search *search = ctx;
     struct job_set *jobs = &search->context->jobs;
     struct job *job = job_set_find(jobs, search->key, strlen(search->key));
-    if (job != NULL && job->queue == JOB_QUEUE_DEFERRED && jobs->retry_at_ms <= clock_now_ms() &&
+    if (job != NULL && search->was_deferred && jobs->retry_at_ms <= clock_now_ms() &&
         job_writer_is_lacking(job, value)) {
-        job_writer_write_now(search->context, job);
+        /* A record that has left the queue meanwhile was sent after the first read. */
+        if (job->queue != JOB_QUEUE_NONE) {
+            job_writer_write_now(search->context, job);
+        }
         job_table_call(jobs->table, (const char *[]){"find", search->key}, 2, search->on_done,
                        search->ctx);
     } else {
@@ -250,7 +260,12 @@ void job_writer_find(struct client_context *context, const char *key, reply_fn o
 {
     struct job *job = job_set_find(&context->jobs, key, strlen(key));
     struct job_search *search = alloc_bytes(sizeof(*search) + strlen(key) + 1);
-    *search = (struct job_search){.context = context, .on_done = on_done, .ctx = ctx};
+    *search = (struct job_search){
+        .context = context,
+        .on_done = on_done,
+        .ctx = ctx,
+        .was_deferred = job != NULL && job->queue == JOB_QUEUE_DEFERRED,
+    };
     strcpy(search->key, key);
     if (job != NULL && job->queue == JOB_QUEUE_URGENT) {
         job_writer_write_now(context, job);

@@ -4,6 +4,7 @@
 
 import re
 import select
+import signal
 import socket
 import tempfile
 import unittest
@@ -94,6 +95,21 @@ class Records(FleetTest):
         self.fleet.pass_ms(MINUTE)
         self.assertEqual(n_written(self.lose_data()), 2 * len(KEYS))
 
+    def test_a_late_verdict_on_a_request_does_not_supersede_the_run_that_follows(self):
+        host, line = self.fleet.add_host_with_line()
+        self.fleet.add_hosts(N_HOSTS)
+        keys = [f"job{i}" for i in range(400)]  # their records fill the writes of the recovery
+        host.tick(keys, **DAILY)
+        line.set_delay(300)
+        host.send("job", key="backup")  # its record is written within 300 ms
+        self.fleet.pass_ms(STEP_MS)
+        host.call("lock", key="backup", job=DAILY)
+        line.set_delay(None)  # the verdict still arrives, but the record of the run is lost
+        self.fleet.pass_ms(300)
+        line.set_delay(100)
+        line.cut()
+        self.assertEqual(n_written(self.lose_data()), len(keys) + 1)
+
     def test_every_record_is_back_in_time(self):
         self.tick(self.fleet.add_hosts(N_HOSTS)[0])
         self.fleet.pass_ms(2 * RETURN_MS)
@@ -126,6 +142,45 @@ class Records(FleetTest):
             (job,) = host.call("job", key="backup", overdue_ms=overdue_ms)["jobs"]
             self.assertEqual((job["overdue_ms"], job["last_request_ms_ago"]), (overdue_ms, 0))
             self.fleet.pass_ms(SECOND)
+
+    def test_a_declaration_shows_in_each_of_two_simultaneous_replies(self):
+        host = self.fleet.add_hosts(N_HOSTS)[0]
+        with host.process.stopped():
+            numbers = [host.send("job", key="backup"), host.send("jobs", key="backup")]
+        for number in numbers:
+            self.assertEqual(len(host.reply(number)["result"]["jobs"]), 1)
+
+    def declare_from_afar(self, host, line, **job):
+        """Returns the records in the replies. Deferred writes begin during many of these reads."""
+        line.set_delay(300)
+        return [record for key in KEYS for record in host.call("job", key=key, **job)["jobs"]]
+
+    def test_a_declaration_shows_if_its_deferred_write_follows_the_read(self):
+        host, line = self.fleet.add_host_with_line()
+        self.fleet.add_hosts(N_HOSTS)
+        for overdue_ms in HOUR, DAY:
+            records = self.declare_from_afar(host, line, overdue_ms=overdue_ms)
+            self.assertEqual([record["overdue_ms"] for record in records], [overdue_ms] * len(KEYS))
+
+    def test_a_request_shows_if_its_deferred_write_follows_the_read(self):
+        host, line = self.fleet.add_host_with_line()
+        self.fleet.add_hosts(N_HOSTS)[0].tick(KEYS, **DAILY)
+        self.fleet.pass_ms(5 * SECOND)
+        records = self.declare_from_afar(host, line)
+        self.assertEqual(len(records), len(KEYS))
+        self.assertLess(max(record["last_request_ms_ago"] for record in records), SECOND)
+
+    def test_a_deferred_request_shows_after_the_fleet_has_become_small(self):
+        host, *others = self.fleet.add_hosts(N_HOSTS)
+        keys = [f"job{i}" for i in range(800)]  # their writes outlast the departure of the hosts
+        others[0].tick(keys, **DAILY)
+        self.fleet.pass_ms(5 * SECOND)
+        host.tick(keys, **DAILY)
+        for other in others[-3:]:
+            other.process.signal(signal.SIGTERM)
+        self.fleet.pass_ms(12 * SECOND)
+        (job,) = host.call("jobs", key=keys[-1])["jobs"]
+        self.assertEqual(job["last_request_ms_ago"], 12 * SECOND)
 
     def test_a_timeout_repeats_only_the_unconfirmed_record(self):
         host, line = self.fleet.add_host_with_line()
@@ -208,6 +263,9 @@ class Skips(FleetTest):
         self.winner.call("lock", key="running", job=DAILY, note="at work")
         self.fleet.run(self.loser, f"{JOB} {KEYS[0]} true")  # its daemon sends the scripts once
         self.fleet.pass_ms(RETURN_MS)
+        # The pause before a deferred write can be 0 ms. Fill the queue, so that the records of the
+        # tests' jobs are not written while their calls are counted.
+        self.loser.tick(KEYS, **DAILY)
 
     def calls_for(self, key, monitor):
         return [call for call in script_calls(monitor.stop()) if key in call]

@@ -22,7 +22,7 @@ services:
 
   rlockd:
     build: {context: .., dockerfile: conf/Containerfile}
-    image: rlockd:0.8.0
+    image: rlockd:0.9.0
     restart: unless-stopped
     environment:
       RLOCKD_REDIS_URL: redis://redis:6379

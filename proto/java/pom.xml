@@ -6,7 +6,7 @@
 
     <groupId>rlock</groupId>
     <artifactId>rlock</artifactId>
-    <version>0.8.0</version>
+    <version>0.9.0</version>
     <description>Distributed locks and scheduled jobs, from the rlockd of this host.</description>
     <licenses>
         <license>

@@ -2,6 +2,6 @@ module case_client
 
 go 1.19
 
-require rlock v0.8.0
+require rlock v0.9.0
 
 replace rlock => ../../../proto/go

@@ -42,7 +42,7 @@ check() (
     export GOMODCACHE=$dir/$1.modules
     cp "$top/proto/examples/client.go" .
     printf 'module client\ngo 1.19\n' >go.mod
-    go mod edit -require rlock@v0.8.0 -replace "rlock=$2"
+    go mod edit -require rlock@v0.9.0 -replace "rlock=$2"
     go mod tidy
     go build -o client .
     installed=$(go list -m -f '{{.Dir}}' rlock)

@@ -4,7 +4,7 @@ go 1.19
 
 require (
 	github.com/robfig/cron/v3 v3.0.1
-	rlock v0.8.0
+	rlock v0.9.0
 )
 
 replace rlock => ../../../../proto/go

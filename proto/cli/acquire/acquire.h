@@ -45,7 +45,7 @@ struct acquire {
 
     enum acquire_state state;
     int status;       /* the exit status in the state FAILED */
-    bool is_prepared; /* the daemon's version and outer locks have been checked */
+    bool is_prepared; /* outer locks have been checked */
     struct retry retry;
     struct standby standby;
     struct pool pool;

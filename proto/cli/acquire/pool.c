@@ -276,7 +276,7 @@ static int pool_find_outer_members(struct pool *pool)
         pool->n_wanted -= n_outer < args->n_members ? n_outer : args->n_members;
     }
     if (pool->n_wanted > args->members.n_keys - n_outer) {
-        return nested_refuse(args, outer_key);
+        return nested_refuse(outer_key);
     }
     /* The first waiter might need the outer member, which is released only after this request. */
     if (n_outer > 0) {

@@ -25,7 +25,7 @@ const char *refusal_begin(const char *key, char ret[REFUSAL_BEGIN_CAP]);
 int refusal_say_failure(const struct args *args, const struct rlock_error *error,
                         int64_t waited_ms);
 
-/* Whether the error has that `why` of protocol.md, or would have it if the daemon were newer. */
+/* Whether the error has that `why` of protocol.md. */
 bool refusal_has_reason(const struct rlock_error *error, const char *why);
 /* Whether the lock is taken, as opposed to an error that left this open. */
 bool refusal_is_conflict(const struct rlock_error *error);

@@ -4,8 +4,7 @@
 
 /*
  * The times of a scheduled job: its period, its cooldown, and how long it retries (retry.h). Two
- * rules apply to --once-per. The daemon has them too, for the libraries, but rlock must also work
- * with older daemons.
+ * rules apply to --once-per. The daemon has them too, for the libraries.
  *
  *   - A start counts for the period in which it was made. If that period ends before the grant, the
  *     job does not run. Only a start in the last PERIOD_PROMPT_MS can count for the next period,

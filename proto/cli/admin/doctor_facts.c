@@ -71,10 +71,7 @@ static bool doctor_facts_shares_locks(const json_t *facts, const json_t *daemon)
 
 static const char *doctor_facts_version_text(const json_t *daemon)
 {
-    if (doctor_facts_has_answered(daemon)) {
-        return reply_text(daemon, "version");
-    }
-    return strcmp(reply_text(daemon, "error"), "too_old") == 0 ? "an older version" : "no answer";
+    return doctor_facts_has_answered(daemon) ? reply_text(daemon, "version") : "no answer";
 }
 
 static void doctor_facts_print_others(const json_t *facts)

@@ -7,10 +7,10 @@
  *
  * Scripts rely on the ids of the findings, so an id never changes:
  *
- *     problem  no_daemon, old_daemon, daemon_failed, redis_unusable, redis_denies, no_messages,
- *              lock_failed, records_failed, long_stall, eviction, no_info, sharded_address,
- *              no_wait, replicas_uncounted, sentinels_missing, no_other_host, other_database,
- *              other_prefix, clock_differs
+ *     problem  no_daemon, daemon_failed, redis_unusable, redis_denies, no_messages, lock_failed,
+ *              records_failed, long_stall, eviction, no_info, sharded_address, no_wait,
+ *              replicas_uncounted, sentinels_missing, no_other_host, other_database, other_prefix,
+ *              clock_differs
  *     advice   same_host_name, zone_differs, no_prefix, no_journal, missing_permissions,
  *              slow_failover, exposed_password, config_warning, pending_restart, pending_reload,
  *              pending_password, pending_error

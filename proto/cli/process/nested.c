@@ -81,7 +81,7 @@ bool nested_leave_out(struct rlock_client *client, struct args *args, int *ret_s
     for (size_t i = 0; (key = args_key(&all, i)) != NULL; i++) {
         bool is_outer = nested_find(client, key) != 0;
         if (is_outer && !args->is_nested) {
-            *ret_status = nested_refuse(args, key);
+            *ret_status = nested_refuse(key);
             return false;
         }
         if (!is_outer && args->operand == NULL) {
@@ -112,15 +112,10 @@ bool nested_is_under(pid_t pid)
     return false;
 }
 
-int nested_refuse(const struct args *args, const char *key)
+int nested_refuse(const char *key)
 {
     text_warn("cannot acquire \"%s\": this command already runs under that lock and would wait for "
               "itself; \"rlock run --nested\" reuses the outer lock",
               key);
-    /* Scripts for version 0.2.0 expect 1 from a plain -n. The code of -E is never used, because it
-     * tells the caller that another process does the work. */
-    if (args->wait_ms == 0 && args->conflict_status == EXIT_FAILURE) {
-        return EXIT_FAILURE;
-    }
     return EX_USAGE;
 }

@@ -42,6 +42,6 @@ bool nested_leave_out(struct rlock_client *client, struct args *args, int *ret_s
  * because they might unlock before their children end. */
 bool nested_is_under(pid_t pid);
 
-/* Prints that rlock would wait for its own end, whatever -q and -E say. Returns the exit status,
- * which is never 0: it is 1 for -n without -E, and otherwise 64. */
-int nested_refuse(const struct args *args, const char *key);
+/* Prints that rlock would wait for its own end, whatever -q says, and returns EX_USAGE. The status
+ * for a held lock would tell the caller that another process does the work. */
+int nested_refuse(const char *key);

@@ -68,18 +68,14 @@ static bool peers_shares_locks(const json_t *own, const json_t *daemon)
 
 static void peers_take_other(struct peers *peers, json_t *daemon)
 {
-    const char *error = reply_text(daemon, "error");
-    if (strcmp(error, "too_old") == 0) {
-        peers_miss(peers, "%s is too old to list its locks", reply_text(daemon, "name"));
-    } else if (error[0] != '\0') {
+    if (reply_text(daemon, "error")[0] != '\0') {
         peers_miss(peers, "%s has not answered", reply_text(daemon, "name"));
     } else if (peers_shares_locks(peers->own, daemon)) {
         json_array_append(peers->others, daemon);
     }
 }
 
-/* The daemon might not know the name of a running daemon yet, and that of version 0.3.0 also lists
- * a name that several running daemons have. */
+/* The daemon might not know the name of a running daemon yet. */
 static void peers_take_gone(struct peers *peers, const json_t *gone, const json_t *daemons)
 {
     json_t *host;

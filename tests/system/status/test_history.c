@@ -153,7 +153,7 @@ START_TEST(test_rlock)
     said = rlock_says(0, "history", "nightly", NULL);
     ck_assert_ptr_nonnull(strstr(said, "ENDED"));
     ck_assert_ptr_nonnull(strstr(said, " nightly "));
-    ck_assert_ptr_nonnull(strstr(said, " released "));
+    ck_assert_ptr_nonnull(strstr(said, " exit=0 "));
     ck_assert_ptr_nonnull(strstr(said, "run nightly -- cat"));
     free(said);
     said = rlock_says(0, "history", "daily", NULL);

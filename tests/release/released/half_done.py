@@ -13,6 +13,7 @@ import subprocess
 import sys
 
 PATH, *COMMAND = sys.argv[1:]
+SESSION = {"name": "5f0c2a9e81d34b67", "closes_for_good": False}
 
 
 def connect():
@@ -23,7 +24,8 @@ def connect():
 
 
 def request(method, **params):
-    return {"jsonrpc": "2.0", "id": method, "method": method, "params": params}
+    call_id = 1 if method == "lock" else method
+    return {"jsonrpc": "2.0", "id": call_id, "method": method, "params": params}
 
 
 def send(client, message):
@@ -45,7 +47,7 @@ def wait_for(client, key, **state):
 def main():
     holder, away, line, batch, several = (connect() for _ in range(5))
     call(holder, "lock", key="busy")
-    token = call(away, "hello", session={"grace_ms": 60000})["session"]["token"]
+    call(away, "hello", **SESSION)
     fence = call(away, "lock", key="away")["fence"]
     away[1].close()
     away[0].close()
@@ -83,8 +85,9 @@ def main():
     assert results["again"]["ttl_ms"] == 40000, results
     assert results["refresh"]["ttl_ms"] == 50000, results
     client = connect()
-    assert call(client, "hello", resume=token)["resumed"]["held"][0]["fence"] == fence
-    call(client, "unlock", key="away")
+    call(client, "hello", **SESSION)
+    assert call(client, "lock", key="away", had=True)["fence"] == fence
+    call(client, "unlock", lock=1)
 
 
 main()

@@ -2,9 +2,8 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * A program as people have written it with the rlock.h of an earlier release, with the functions
- * and members that there have always been. run.sh compiles it with old headers, and runs it with
- * today's librlock.so. Its argument is what lies in memory behind the options: not theirs.
+ * Uses each struct of rlock.h. run.sh compiles and links it with the last release, and upgrade.sh
+ * runs it with today's librlock.so.
  */
 
 #include <rlock.h>
@@ -32,41 +31,24 @@ static void program_check(int is_right, const char *what, const struct rlock_cli
     }
 }
 
-#ifdef RLOCK_OPTIONS
-/* A huge number is refused. It does not make the library drop the options that follow it. */
-static void program_check_huge(void)
+int main(void)
 {
-    struct rlock_client *client = program_open();
     struct rlock_options options = RLOCK_OPTIONS;
-    struct rlock *lock;
-    options.more_keys = (const char *const[]){"second", NULL};
-    options.at_least_ms = INT64_MAX;
-    program_check(rlock_try(client, "first", &options, 5000, &lock) == RLOCK_E_INVALID_PARAMS,
-                  "a huge at_least_ms", client);
-    rlock_close(client);
-}
-#endif
-
-int main(int argc, char **argv)
-{
-    struct {
-        struct rlock_options options;
-        int64_t behind[4];
-    } a = {.options = {.ttl_ms = 5000, .wait_ms = 100, .note = "a note"}};
-    for (int i = 0; i < 4; i++) {
-        a.behind[i] = argc > 1 ? strtoll(argv[1], NULL, 0) : 0;
-    }
+    options.ttl_ms = 60000;
+    options.wait_ms = 100;
+    options.note = "a note";
     struct rlock_client *one = program_open(), *other = program_open();
     struct rlock *held, *second;
     struct rlock_list *list;
 
-    program_check(rlock_lock(one, "program", &a.options, 5000, &held) == 0, "lock", one);
-    program_check(rlock_lock(other, "program", &a.options, 5000, &second) == RLOCK_E_TIMEOUT,
+    program_check(rlock_lock(one, "program", &options, 5000, &held) == 0, "lock", one);
+    program_check(rlock_lock(other, "program", &options, 5000, &second) == RLOCK_E_TIMEOUT,
                   "a second client has got an exclusive lock", other);
-    program_check(rlock_try(other, "program", &a.options, 5000, &second) == RLOCK_E_HELD, "try",
+    program_check(rlock_try(other, "program", &options, 5000, &second) == RLOCK_E_HELD, "try",
                   other);
 
-    program_check(rlock_lock_start(other, "program", &a.options, &second) == 0, "start", other);
+    options.wait_ms = 60000;
+    program_check(rlock_lock_start(other, "program", &options, &second) == 0, "start", other);
     program_check(rlock_inspect(one, "program", 5000, &list) == 0, "inspect", one);
     const struct rlock_info *info = &list->locks[0];
     program_check(info->fence == rlock_fence(held) && info->holder->pid == getpid() &&
@@ -85,8 +67,5 @@ int main(int argc, char **argv)
     rlock_list_free(list);
     rlock_close(other);
     rlock_close(one);
-#ifdef RLOCK_OPTIONS
-    program_check_huge();
-#endif
     return EXIT_SUCCESS;
 }

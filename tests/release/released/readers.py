@@ -8,16 +8,19 @@ printed when it has succeeded for all of them. If it fails, the program ends.
 
 import json
 import resource
+import secrets
 import socket
 import sys
 
-KEY = "many"
+REQUEST = {"key": "many", "mode": "shared", "ttl_ms": 60000, "renewed": False}
+LOCK_ID = 1
 
 
 class Reader:
     def __init__(self, path):
         self.path = path
-        self.stream = self.token = self.fence = None
+        self.name = secrets.token_hex(16)
+        self.stream = self.fence = None
 
     def connect(self):
         if self.stream is not None:
@@ -26,9 +29,11 @@ class Reader:
             connection.connect(self.path)
             connection.settimeout(20)
             self.stream = connection.makefile("rw")
+        self.call("hello", name=self.name)
 
     def call(self, method, **params):
-        request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
+        call_id = LOCK_ID if method == "lock" else method
+        request = {"jsonrpc": "2.0", "id": call_id, "method": method, "params": params}
         print(json.dumps(request), file=self.stream, flush=True)
         reply = {}
         while "id" not in reply:
@@ -39,17 +44,14 @@ class Reader:
 
     def lock(self):
         self.connect()
-        self.token = self.call("hello", session={"grace_ms": 60000})["session"]["token"]
-        self.fence = self.call("lock", key=KEY, mode="shared", ttl_ms=60000)["fence"]
+        self.fence = self.call("lock", **REQUEST)["fence"]
 
     def resume(self):
         self.connect()
-        resumed = self.call("hello", resume=self.token)["resumed"]
-        held = [(lock["key"], lock["fence"]) for lock in resumed["held"]]
-        assert held == [(KEY, self.fence)], resumed
+        assert self.call("lock", **REQUEST, had=True)["fence"] == self.fence
 
     def unlock(self):
-        self.call("unlock", key=KEY)
+        self.call("unlock", lock=LOCK_ID)
 
 
 def main():

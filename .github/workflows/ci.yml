@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
 #
-# Runs .ci/run, which is the same on a developer's machine.
+# Runs .ci/run, which is the same on a developer's machine. Debian 12 has no GCC 16, so that job
+# compiles with Clang, and a second one builds everything with GCC and runs the unit tests.
 name: CI
 
 on:
@@ -39,3 +40,18 @@ jobs:
         with:
           node-version: 26
       - run: .ci/run
+
+  gcc:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container: gcc:16
+    env:
+      CC: gcc
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: git config --system --add safe.directory "$PWD"
+      - run: make deps
+      - run: make -j"$(nproc)" WERROR=1 all
+      - run: make WERROR=1 test

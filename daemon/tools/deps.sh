@@ -161,11 +161,24 @@ install_packages() {
         --no-install-recommends "$@"
 }
 
+# check_clang PACKAGE...: fails with advice if apt lacks one of Clang's packages among them.
+check_clang() {
+    for package; do
+        case $package in *clang*-22*) ;; *) continue ;; esac
+        apt-cache show "$package" >/dev/null 2>&1 && continue
+        echo "deps: apt has no package $package. Debian 12 has Clang 22 only among its security" \
+            "updates: add the suite bookworm-security to apt's sources, and try again." \
+            "To build with a GCC 16 instead, put it into PATH, or name it with CC=..." >&2
+        return 1
+    done
+}
+
 # These are lists, so word splitting is right.
 # shellcheck disable=SC2086
 {
     [ -z "$foreign" ] || $as_root dpkg --add-architecture "$foreign"
     $as_root apt-get update -qq
+    check_clang $missing
     install_packages $missing
     # On a new machine, pkg-config did not know OpenSSL until now.
     if [ -z "$extras" ]; then

@@ -14,6 +14,12 @@ if grep -E 'uses: actions/(checkout@v[1-4]|upload-artifact@v[1-5])\b' .github/wo
     exit 1
 fi
 
+# Debian's own GCC is too old, so a job in its container compiles with Clang.
+if ! grep -qE '^ +(container|image): gcc:16$' .github/workflows/ci.yml; then
+    echo "workflows: no job compiles with GCC 16" >&2
+    exit 1
+fi
+
 conda=$(realpath -m "$1/actionlint")
 PATH=$PATH:$conda/bin
 if ! command -v actionlint >/dev/null; then

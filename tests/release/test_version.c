@@ -60,7 +60,7 @@ START_TEST(test_newer_commits_have_newer_versions)
     ck_assert_str_eq(again, "9.0.0");
     ck_assert(strncmp(next, released, strlen(released)) == 0);
     ck_assert(strncmp(next + strlen(released), "+1.g", 4) == 0);
-    version_expect_newer(released, "0.1.0");
+    version_expect_newer(released, "0.8.0");
     version_expect_newer(next, released);
     version_expect_newer(tenth, next);
     version_expect_newer(again, tenth);
@@ -97,6 +97,29 @@ START_TEST(test_build_without_assertions_is_refused)
 }
 END_TEST
 
+START_TEST(test_hardening_of_a_packager_is_kept)
+{
+    char build[SCRATCH_PATH_CAP];
+    static const char script[] =
+        "unset MAKEFLAGS MFLAGS MAKELEVEL;"
+        "for name in CPPFLAGS CFLAGS; do"
+        "  make -s BUILD=$TREE SAN= CFLAGS=-O2 $name='-O2 -D_FORTIFY_SOURCE=3' $TREE/gen/flags;"
+        "  $(cat $TREE/gen/flags) -dM -E -x c /dev/null | grep -x '#define _FORTIFY_SOURCE 3';"
+        "done";
+    setenv("TREE", scratch_path(build, "build"), 1);
+    command_expect_success((const char *[]){"sh", "-euc", script, NULL});
+}
+END_TEST
+
+START_TEST(test_debian_package_requires_the_node_of_the_module)
+{
+    static const char script[] =
+        "major=$(sed -n 's/.*\"node\": \">=\\([0-9]*\\)\".*/\\1/p' proto/node/package.json);"
+        "grep -Fx \" nodejs:any (>= $major),\" systemd/debian/control";
+    command_expect_success((const char *[]){"sh", "-euc", script, NULL});
+}
+END_TEST
+
 /* A dry run fails if a prerequisite is missing, and prints the scripts that the recipes run. */
 START_TEST(test_targets_for_users_need_no_tests)
 {
@@ -126,6 +149,8 @@ Suite *test_version_suite(void)
     tcase_add_test(tcase, test_newer_commits_have_newer_versions);
     tcase_add_test(tcase, test_modules_have_the_version_of_the_release);
     tcase_add_test(tcase, test_build_without_assertions_is_refused);
+    tcase_add_test(tcase, test_hardening_of_a_packager_is_kept);
+    tcase_add_test(tcase, test_debian_package_requires_the_node_of_the_module);
     tcase_add_test(tcase, test_targets_for_users_need_no_tests);
     suite_add_tcase(suite, tcase);
     return suite;

@@ -12,6 +12,7 @@ PROGRAMS = {
     "id": "echo 0",
     "dpkg": "echo amd64",
     "dpkg-query": "sed 's/^/installed /' installed",
+    "apt-cache": '! echo "$2" | grep -qE "${UNAVAILABLE-^$}"',
     "apt-get": 'printf "%s\\n" "$@" >>installed',
     "pkg-config": 'grep -qx libssl-dev installed && echo "$LIBS"',
     "aarch64-linux-gnu-pkg-config": 'grep -qx libssl-dev:arm64 installed && echo "$LIBS"',
@@ -65,6 +66,15 @@ class Deps(RootStage):
         self.provide_compiler("aarch64-linux-gnu-gcc", "12")
         self.hide_compiler("aarch64-linux-gnu-gcc-16")
         self.assertIn("clang-22", self.install(DEBIAN_13, "--cross aarch64"))
+
+    def test_source_of_clang_is_named_if_apt_lacks_it(self) -> None:
+        self.hide_compiler("gcc-16")
+        for gcc, package in [("12", ""), ("16", "clang-tidy-22"), ("16", "libclang-rt-22-dev")]:
+            self.provide_compiler("gcc", gcc)
+            deps = f"'{TOP}/daemon/tools/deps.sh' {package}"
+            said = self.shell(f"cd root; CC= UNAVAILABLE=clang PATH=bin:$PATH {deps} 2>&1", 1)
+            self.assertRegex(said, f"(?s)no package {package or 'clang-22'}.*bookworm-security")
+            self.assertNotIn("make", self.installed.read_text().split())
 
     def test_notices(self) -> None:
         self.shell(f"cd '{TOP}'; tests/lint/notices.sh /libjitterentropy.a /libz.a /libzstd.a")

@@ -62,6 +62,11 @@ apt_install "$build"/python3-rlock_*.deb
 ls /usr/share/doc/python3-rlock/README.md* >/dev/null
 works 'Python, apt install python3-rlock' python3 "$examples/client.py"
 
+mkdir node26
+printf '#!/bin/sh\nLD_LIBRARY_PATH=%s exec %s/node "$@"\n' "$build/node" "$build/node" >node26/node
+chmod +x node26/node
+export PATH=/tmp/node26:$PATH NODE_PATH=/usr/share/nodejs # jest and tsc have their modules there
+
 node_project() {
     rm -rf project
     mkdir project
@@ -70,9 +75,13 @@ node_project() {
 }
 node_project "$checkout/proto/node"
 works 'Node.js, npm install FOLDER' node project/client.mjs
-apt_install "$build"/node-rlock_*.deb
+if apt_install "$build"/node-rlock_*.deb >/dev/null; then
+    echo "node-rlock accepts Node.js $(/usr/bin/node --version)"
+    exit 1
+fi
+dpkg-deb --extract "$build"/node-rlock_*.deb /
 node_project /usr/share/nodejs/rlock
-works 'Node.js, apt install node-rlock' node project/client.mjs
+works 'Node.js, the files of node-rlock' node project/client.mjs
 test -e project/node_modules/rlock/README.md
 
 ls /usr/share/doc/php-rlock/README.md* >/dev/null

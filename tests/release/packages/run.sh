@@ -16,5 +16,11 @@ release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 rm -rf "$build/debian/$release"
 "$here/../../lib/scripts/debian.sh" "$build" "$release" true
 "$here/image.sh" "$build" "$build/debian/$release"
+
+# Debian's Node.js is too old for the module, so the system gets a copy of this machine's.
+mkdir -p "$build/node"
+cp "$(command -v node)" "$build/node"
+ldd "$build/node/node" | grep -oE '/[^ ]*/lib(atomic|stdc\+\+|gcc_s)\.so[^ ]*' |
+    xargs -r cp -t "$build/node"
 exec "$here/../../lib/scripts/debian.sh" "$build" "$release" \
     tests/release/packages/languages.sh "$build"

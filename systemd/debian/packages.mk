@@ -6,9 +6,8 @@
 .PHONY: deb wheel
 
 # Debian's tools need debian/ at the top of the source, so they work on a copy. They put the
-# packages beside it, into $(BUILD). $(BUILD)/Containerfile builds the image from that copy, for
-# scripts that use $(BUILD) as the context. deps.sh installs the Build-Depends, and dpkg must not
-# check them, because GCC 16 need not come from a package.
+# packages beside it, into $(BUILD). deps.sh installs the Build-Depends, and dpkg must not check
+# them, because GCC 16 need not come from a package.
 deb: ## build the Debian packages into $(BUILD)
 	$(if $(CROSS),$(error make deb cannot cross-compile; make dist and make rpm can))
 	@daemon/tools/deps.sh build-essential debhelper dpkg-dev dh-python python3
@@ -24,7 +23,6 @@ deb: ## build the Debian packages into $(BUILD)
 	sed -i -e 's/@VERSION@/$(VERSION)/' -e "s/@DATE@/$$(date -R)/" $(BUILD)/deb/debian/changelog
 	sed -e 's/^$$/./' -e 's/^/ /' conf/NOTICES | \
 	  sed -i '/^Comment:$$/r /dev/stdin' $(BUILD)/deb/debian/copyright
-	sed 's/^ARG SOURCE=.*/ARG SOURCE=deb/' conf/Containerfile > $(BUILD)/Containerfile
 	cd $(BUILD)/deb && env -u MAKEFLAGS -u MAKELEVEL dpkg-buildpackage -b -uc -us --no-check-builddeps
 	! command -v lintian >/dev/null || lintian --fail-on error,warning $(BUILD)/*.changes
 

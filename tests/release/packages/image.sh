@@ -33,9 +33,6 @@ fi
 
 python3 -B tests/release/manual/examples.py "$dir/examples"
 sh -e "$dir/examples/image-build" >"$dir/build.log" 2>&1
-# The command that 0.3.0 has documented. The layers of the first build are used again.
-docker build -t from-build -f "$build/Containerfile" "$build" >"$dir/from-build.log" 2>&1
-docker run --rm from-build --version >>"$dir/from-build.log"
 
 # One image stands in for those of Python and Redis.
 python=$(sed -n 's/^ *image: \(.*python.*\)/\1/p' conf/compose.yaml)

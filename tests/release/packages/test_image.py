@@ -19,7 +19,7 @@ import yaml
 from examples import TOP, example
 from hosts import LONG, wait_until
 
-RELEASE_0_4 = "fa3cc3ea"
+RELEASED = re.search("^RELEASED := (.*)", (TOP / "tests/tests.mk").read_text(), re.MULTILINE)[1]
 IMAGE = example("image-run").split()[-1]
 # Unlike Docker and Kubernetes, podman would give a read-only container a writable /run.
 RESTRICTED = "--read-only --read-only-tmpfs=false --cap-drop all --security-opt no-new-privileges"
@@ -159,8 +159,7 @@ class TestOneLine(Stage):
         self.start_daemon()
         self.expect_lock_in_empty_container()
 
-    def test_volume_of_0_4(self):
-        """That release let `docker run` create the volume."""
+    def test_volume_that_docker_run_creates(self):
         docker("volume", "rm", "rlockd")
         self.start_redis()
         self.start_daemon()
@@ -284,11 +283,11 @@ class TestCompose(Stage):
         docker("start", *self.containers("rlockd"), *self.containers("redis"))
         docker("exec", "early", "rlock", "run", "-w", "60", "--connect-wait", "60", "job", "true")
 
-    def test_volume_of_0_4(self):
+    def test_volumes_of_the_last_release(self):
         self.need_compose_2()
         old = self.directory / "old.yaml"
-        old.write_text(output("git", "show", f"{RELEASE_0_4}:conf/compose.yaml"))
-        docker("tag", IMAGE, "rlockd:0.4.0")
+        text = output("git", "show", f"{RELEASED}:conf/compose.yaml")
+        old.write_text(re.sub(r"image: rlockd:\S+", f"image: {IMAGE}", text))
         self.up("-d", file=old)
         docker("rm", "--force", *self.containers("app"))  # with their logs
         self.up()

@@ -249,7 +249,7 @@ upgrade_follows_no_link() {
     await test -S private.sock
     as rlockd ln -sf /root/private.sock /run/rlockd@jobs/rlockd.sock
     DPKG_MAINTSCRIPT_PACKAGE=rlockd DPKG_MAINTSCRIPT_NAME=postinst \
-        /var/lib/dpkg/info/rlockd.postinst configure 0.1.0
+        /var/lib/dpkg/info/rlockd.postinst configure 0.8.0
     RLOCK_SOCKET=private.sock rlock stats --prometheus | grep -x 'rlockd_connections_total 1'
     kill $!
     wait $!

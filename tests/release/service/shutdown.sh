@@ -121,7 +121,7 @@ check_hand_overs() {
 
     verify "shut down: the leader recipe hands over within a second" finishes leader
     verify "so does the recipe with rlock take" finishes take
-    verify "so does the leader recipe of 0.4.0, with a program that stops slowly" finishes slow
+    verify "so does a leader without -k, with a program that stops slowly" finishes slow
     verify "so does a unit that stops after that one" finishes next
     verify "a cron job is terminated, and hands over within a second" finishes cron
     verify "so is a program that holds its lock itself" finishes program

@@ -53,13 +53,7 @@ dpkg -i librlock0_*.deb rlockd_*.deb
 printf '[redis]\nurl = redis://127.0.0.1:6380\n[lease]\nttl = 10s\n' |
     tee /etc/rlockd/rlockd@jobs.conf >/etc/rlockd/rlockd.conf.d/check.conf
 systemctl start rlockd@jobs
-
-# rlockd.service starts with the unit of 0.4.0, and gets the new one as in an upgrade in place.
-sed -e '/^ExecStop=/d' -e 's/^NotifyAccess=.*/NotifyAccess=main/' \
-    /lib/systemd/system/rlockd.service >$units/rlockd.service
-systemctl daemon-reload
 systemctl restart rlockd
-rm $units/rlockd.service
 
 # Stand-ins for the servers of each distribution. Each records the daemon's state when it stops.
 mkdir /mnt/servers
@@ -79,7 +73,7 @@ cp examples/leader-service $units/scheduler.service
 printf '[Service]\nReadWritePaths=/mnt\n' >>$units/scheduler.service
 cp examples/take-service $units/backup.service
 
-# The leader recipe of 0.4.0. Its program needs longer to stop than the ttl, than the daemon's
+# A leader without -k. Its program needs longer to stop than the ttl, than the daemon's
 # TimeoutStopSec, and than the time that cron jobs get.
 cat >$units/slow.service <<'END'
 [Unit]

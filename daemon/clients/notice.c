@@ -128,7 +128,7 @@ void notice_send(struct session_set *sessions, enum effect_kind kind,
         }
         return;
     }
-    if (session->state == SESSION_AWAY && notice->lock_id != 0) {
+    if (session->state == SESSION_AWAY) {
         if (kind == FX_LOST) {
             notice_log_lost(session, notice);
         }
@@ -149,9 +149,6 @@ void notice_send(struct session_set *sessions, enum effect_kind kind,
         }
     } else if (kind == FX_LOST) {
         lock.reason = trace_ending(notice->reason);
-        if (session->is_kept) {
-            print_buf_lock(&session->lost, &lock); /* for the reply to `resume` */
-        }
         lock.message = notice_losses[notice->reason].message;
         notice_log_lost(session, notice);
     }

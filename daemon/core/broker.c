@@ -516,11 +516,6 @@ int64_t broker_session_valid_until(const struct broker *broker, uint64_t session
     return until_ms;
 }
 
-int64_t broker_valid_until(const struct broker *broker, const struct claim *grant)
-{
-    return emit_valid_until(broker, grant);
-}
-
 /* Whether the daemon may stop without doing more for the key: it was given back, or the next run
  * takes over its locks. */
 static bool broker_may_leave(const struct key *key)

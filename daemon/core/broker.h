@@ -80,10 +80,6 @@ int64_t broker_needs_session_until(const struct broker *broker, uint64_t session
 int64_t broker_session_valid_until(const struct broker *broker, uint64_t session_id,
                                    int64_t now_ms);
 const struct session_claims *broker_find_session(const struct broker *broker, uint64_t session_id);
-/* Until when the grant's holder may rely on it, if it hears nothing more. The lease may last longer
- * than was asked for, but the next renewal may shorten it. Without auto_refresh, the grant's own
- * end may come first. */
-int64_t broker_valid_until(const struct broker *broker, const struct claim *grant);
 
 /* Whether this session, or any, has ended and still has claims. The next steps end those claims
  * (departure.h). */

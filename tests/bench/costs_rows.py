@@ -11,6 +11,7 @@ begins with "end" or "bye: for each".
 """
 
 import json
+import os
 import random
 import socket
 import time
@@ -85,6 +86,11 @@ def scrapes(daemon):
     return again("GET /metrics", lambda _: opener.open(url).read())
 
 
+def new_session(grace_ms: int) -> dict[str, object]:
+    """The parameters of `hello` for a session that outlives a closed connection."""
+    return {"name": os.urandom(16).hex(), "grace_ms": grace_ms, "closes_for_good": False}
+
+
 def hold(client, n, prefix="job"):
     for first in range(0, n, 1000):
         numbers = range(first, min(n, first + 1000))
@@ -111,7 +117,8 @@ def connect(daemon, n):
 def locks(stage, n):
     here, there = stage.here, stage.add_daemon()
     holder, client = here.client(), here.admin
-    token = holder.call("hello", session={"grace_ms": 60000})["session"]["token"]
+    session = new_session(60000)
+    holder.call("hello", **session)
     yield "lock: each of them", n, lambda: hold(holder, n)
     hold(holder, 1, "seen")
     yield cycles("lock, unlock", holder)
@@ -121,7 +128,7 @@ def locks(stage, n):
     yield repeated("inspect, ?holder", there.admin, key="job/0")
     yield repeated("watch", client, key="job/0")
     yield again(
-        "hello: a new grace", lambda i: holder.call("hello", session={"grace_ms": 59000 + i})
+        "hello: a new grace", lambda i: holder.call("hello", **session | {"grace_ms": 59000 + i})
     )
     yield repeated("stats", client)
     yield scrapes(here)
@@ -135,7 +142,7 @@ def locks(stage, n):
     yield "replace: for each lock", n, lambda: client.call("replace")
     holder.socket.shutdown(socket.SHUT_RDWR)
     holder = here.client()
-    yield "hello: resume, for each lock", n, lambda: holder.call("hello", resume=token)
+    yield "hello: resume, for each lock", n, lambda: holder.call("hello", **session)
     yield "bye: for each lock", n, lambda: (holder.call("bye"), here.wait_for("keys", 0))
 
 
@@ -161,15 +168,15 @@ def hang_up(clients: list[Client]) -> Callable[[], None]:
 def ends(stage: Stage, n: int) -> Iterator[Row]:
     here = stage.here
 
-    def holders(n_sessions: int, **hello: object) -> list[Client]:
+    def holders(n_sessions: int, grace_ms: int | None = None) -> list[Client]:
         clients = connect(here, n_sessions)
         for i, client in enumerate(clients):
-            client.call("hello", **hello)
+            client.call("hello", **({} if grace_ms is None else new_session(grace_ms)))
             hold(client, n // n_sessions, f"job/{i}")
         return clients
 
     yield ending("one session", n, here, hang_up(holders(1)))
-    yield ending("five sessions", n, here, hang_up(holders(5, session={"grace_ms": 1})))
+    yield ending("five sessions", n, here, hang_up(holders(5, grace_ms=1)))
     yield ending("sessions with 50 locks", n, here, hang_up(holders(n // 50)))
 
     reader = here.client()
@@ -355,7 +362,7 @@ def watches(stage, n):
 def connections(stage, n):
     here = stage.here
     for i, client in enumerate(connect(here, n)):
-        client.call("hello", session={"grace_ms": 1000})
+        client.call("hello", **new_session(1000))
         client.call("lock", key=f"job/{i}", **LONG)
 
     def visit(_):

@@ -4,6 +4,7 @@
 """The servers and clients of costs.py. They use Unix sockets or loopback only."""
 
 import contextlib
+import itertools
 import json
 import multiprocessing
 import os
@@ -56,6 +57,7 @@ class Client:
     def __init__(self, path, uid=None):
         self.socket = socket.socket(socket.AF_UNIX)
         self.rest = b""
+        self.ids = itertools.count(1)  # in a named session, each lock needs an id of its own
         own = os.geteuid()
         if uid is not None and own != 0:
             raise Skipped("needs root")
@@ -88,7 +90,7 @@ class Client:
 
     def call_all(self, method, all_params):
         """Sends one request for each set of parameters, all at once. Each must succeed."""
-        messages = [request(i, method, **params) for i, params in enumerate(all_params)]
+        messages = [request(next(self.ids), method, **params) for params in all_params]
         replies = self.exchange(messages, len(messages))
         for reply in replies:
             if b'"error":{"code"' in reply[:100]:

@@ -133,32 +133,6 @@ void lifetime_cancel_requests(struct session *session)
 
 /* --- without a connection --------------------------------------------------------------------- */
 
-/* The client resumed its session by this connection, and has left again before the reply. The reply
- * is dropped, because it is for nobody else. */
-static void lifetime_forget_return(struct session *session)
-{
-    struct request *request, *next;
-    DL_FOREACH_SAFE (session->requests.all, request, next) {
-        if (request_resumes(request)) {
-            session_end_request(request);
-        }
-    }
-}
-
-/* Keeps the unsent output for the client's return. The rest of a partly sent line is dropped, since
- * the client could not parse it. */
-static void lifetime_keep_unsent(struct session *session, bool is_mid_line)
-{
-    struct buf *out = &session->out;
-    const char *end = is_mid_line ? memchr(buf_bytes(out), '\n', out->len) : NULL;
-    if (is_mid_line) {
-        buf_consume(out, end != NULL ? (size_t)(end + 1 - buf_bytes(out)) : out->len);
-    }
-    buf_append(&session->kept, buf_bytes(out), out->len);
-    buf_deinit(out);
-    session->is_kept = true;
-}
-
 static int64_t lifetime_grace_end_ms(const struct session *session)
 {
     /* No process is left that could come back. */
@@ -177,30 +151,19 @@ enum lifetime_cause {
     LIFETIME_CUT_OFF, /* the daemon has dropped the connection */
 };
 
+/* The core keeps the claims. The requests and the unsent output are dropped, because a client that
+ * returns sends its open requests again. */
 static void lifetime_go_away(struct session *session, enum lifetime_cause cause)
 {
-    struct batch *batch, *next;
-    struct request *request;
     struct conn *conn = session->conn;
-    if (session->is_named) { /* its client sends the open requests again */
-        session_end_requests(session);
-        buf_clear(&session->out);
-    }
-    lifetime_keep_unsent(session, conn->is_mid_line);
+    session_end_requests(session);
+    rpc_close(&session->unread);
+    buf_deinit(&session->out);
+    session->is_kept = true;
     lifetime_change(session, SESSION_AWAY);
     session->conn = NULL;
     conn_abort(conn);
     rights_set_fd(&session->rights, -1);
-    lifetime_forget_return(session);
-    DL_FOREACH (session->requests.all, request) {
-        session->set->hooks.hurry(request);
-    }
-    rpc_close(&session->unread);
-    DL_FOREACH_SAFE (session->batches, batch, next) {
-        if (batch->is_open) { /* the rest of its line will not be taken in */
-            session_close_batch(session, batch);
-        }
-    }
     if (cause == LIFETIME_CUT_OFF) {
         lifetime_cut_off(session);
     } else {
@@ -234,13 +197,7 @@ void lifetime_keep_until_exit(struct session *session)
 void lifetime_extend(struct session *session, int64_t grace_ms)
 {
     int64_t max_ms = session->set->config.grace_max_ms;
-    if (session->state != SESSION_CONNECTED) {
-        return; /* `bye` came before, in the same line */
-    }
     session->grace_ms = grace_ms < max_ms ? grace_ms : max_ms;
-    if (session->token[0] == '\0' && max_ms > 0 && !session->is_named) {
-        session_set_token(session, NULL);
-    }
     if (session->token[0] != '\0') {
         session_make_durable(session); /* the journal has the grace */
     }
@@ -302,13 +259,9 @@ static void lifetime_exchange_process(struct session *session, struct session *v
     }
 }
 
-struct session *lifetime_resume(struct session *visitor, const char *token, size_t token_len)
+void lifetime_resume(struct session *session, struct session *visitor)
 {
-    struct session_set *set = visitor->set;
-    struct session *session = session_find_token(set, token, token_len, visitor->requests.user);
-    if (session == NULL || session->state == SESSION_DETACHED) {
-        return NULL;
-    }
+    struct session_set *set = session->set;
     if (session->conn != NULL) {
         lifetime_go_away(session, LIFETIME_LEFT);
     }
@@ -323,7 +276,6 @@ struct session *lifetime_resume(struct session *visitor, const char *token, size
     visitor->conn = NULL;
     lifetime_end(visitor);         /* it may have had a lock before */
     session_make_durable(session); /* records name the process that has the session */
-    return session;
 }
 
 /* --- the connection --------------------------------------------------------------------------- */

@@ -6,35 +6,9 @@
  * When sessions begin, what they do without a connection, and when they end (see the drawing in
  * session.h).
  *
- * Each connection begins with a session of its own, which ends with it. If the client asks for
- * that, the session outlives its connection for a while, and another connection can resume it.
- */
-
-/*
- * Sessions with a token are the older form of named sessions (named_session.h). Their locks outlive
- * the connection and the daemon in the same way, but otherwise follow the rules of a connection
- * without a name in protocol.md. `hello` has these parameters for them:
- *
- *     session           {"grace_ms"}, 0 to 315360000000 and at most session.grace_max: begins a
- *                       session, which owns the locks acquired from then on, or changes its grace
- *     resume            the token of the session to return to, 1 to 256 bytes; it must be the first
- *                       request of the connection, and not in a batch
- *     closes_for_good   false by default, so the locks stay for the grace unless `bye` was sent
- *
- * The result has "session": {"token", "grace_ms"}, unless session.grace_max is 0. With the token,
- * any process of the same user can take the locks. `resume` closes the session's other connection,
- * and its result also has `resumed`:
- *
- *     held      [{"key", "fence", "ttl_ms", "valid_until_ms"}]: all locks of the session
- *     lost      [{"key", "fence", "reason"}]: the locks that were lost meanwhile
- *     waiting   the ids of the `lock` requests that still wait, and get their replies here
- *
- * The replies and notifications that could not be delivered follow, so a grant or a loss can come
- * twice. A reply that was sent, but not read, does not come again. A restart of the daemon keeps
- * the locks, but drops waiting requests, unsent replies, and sessions without locks.
- *
- * The error `no_session` says that the session has ended, never existed, or belongs to another
- * user. All its locks are then lost, and the connection goes on without a session.
+ * Each connection begins with a session of its own, which ends with it. If the client names the
+ * session (named_session.h), it outlives its connection for a while, and another connection can
+ * resume it.
  */
 
 #include "daemon/clients/session/session.h"
@@ -65,7 +39,7 @@ void lifetime_begin(struct session *session, enum session_state state, int fd);
 /* Watches for the end of the session's process. `death_fd` is from creds_open_death(). */
 void lifetime_watch(struct session *session, int death_fd);
 
-/* Keeps the client's locks and requests for `grace_ms` after its connection has ended. */
+/* Keeps the client's locks for `grace_ms` after its connection has ended. */
 void lifetime_extend(struct session *session, int64_t grace_ms);
 /* Keeps them beyond the grace, for as long as the client's process is watched and lives. */
 void lifetime_keep_until_exit(struct session *session);
@@ -73,10 +47,8 @@ void lifetime_keep_until_exit(struct session *session);
  * might not have noticed that, and relies on the validity that it was told last. So the session
  * lasts until then, even if the grace is shorter. The core must have the session's grants. */
 void lifetime_cut_off(struct session *session);
-/* The session with this token gets the connection of `visitor`, whose own session ends. NULL if
- * there is no such session. The reply to the next request tells the client the state of its
- * locks. */
-struct session *lifetime_resume(struct session *visitor, const char *token, size_t token_len);
+/* Gives the connection of `visitor` to `session`, and ends `visitor`. */
+void lifetime_resume(struct session *session, struct session *visitor);
 /* The client says goodbye, or sends nothing more: its locks are released. The caller must call
  * lifetime_cancel_requests() next. */
 void lifetime_leave(struct session *session, bool has_said_bye);

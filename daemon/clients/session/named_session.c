@@ -59,10 +59,8 @@ struct session *named_session_enter(struct session *visitor, const char *name, s
         *ret_fault = "a client that returns to its session must send hello before other requests";
         return NULL;
     }
-    /* The journal does not say whether a session is named, so output might have been kept. */
-    session = lifetime_resume(visitor, token, sizeof(token));
-    session_drop_kept(session);
-    named_session_adopt(session);
+    lifetime_resume(session, visitor);
+    named_session_adopt(session); /* the journal does not say that a session is named */
     return session;
 }
 

@@ -19,9 +19,9 @@ enum {
     SESSION_JOURNAL_BYTES = 320, /* the most that its record takes, with a command line */
     SESSION_BYTES = sizeof(struct session) + sizeof(struct conn) + sizeof(struct process_watch) +
                     SESSION_JOURNAL_BYTES,
-    SESSION_KEPT_FREE = 8 * 1024,  /* buffers always allowed, so that a user can unlock */
-    SESSION_FREE_FOR_LOCK = 256,   /* allowed on top for each lock, so that a user can resume */
-    SESSION_HANG_UP_MS = 2000,     /* for the client to read the last output */
+    SESSION_KEPT_FREE = 8 * 1024, /* buffers always allowed, so that a user can unlock */
+    SESSION_FREE_FOR_LOCK = 256,  /* allowed on top for each lock, so that a client can repeat it */
+    SESSION_HANG_UP_MS = 2000,    /* for the client to read the last output */
     SESSION_END_REQUEST_COST = 64, /* see conn_set_spend() */
     SESSION_EVENT_COST = 184,      /* about the size of an event */
 };
@@ -255,8 +255,7 @@ bool session_charge(struct session *session)
     const struct user_set *users = session->set->users;
     struct user *user = session->requests.user;
     size_t input = session->conn != NULL ? frame_memory(&session->conn->frame) : 0;
-    size_t all =
-        input + session->out.cap + session->kept.cap + session->lost.cap + session->aside_cap;
+    size_t all = input + session->out.cap + session->kept.cap + session->aside_cap;
     bool is_more = all > session->n_charged;
     user_recharge(user, &session->n_charged, all);
     if (!is_more || user->n_bytes <= users->bytes_max) {
@@ -274,14 +273,10 @@ void session_printed(struct session *session)
         buf_clear(&session->kept);
         return;
     }
-    bool is_too_much = session->out.len + session->kept.len + session->lost.len + session->n_aside >
-                       set->conns.output_max;
     if (session->conn == NULL) {
+        buf_deinit(&session->kept);
         (void)!session_charge(session);
-        if (is_too_much) {
-            session_give_up(session); /* nobody can want to read all that */
-        }
-    } else if (is_too_much) {
+    } else if (session->out.len + session->kept.len + session->n_aside > set->conns.output_max) {
         conn_end(session->conn, CONN_END_OVERFLOW);
     } else {
         conn_flush_later(session->conn);
@@ -355,17 +350,11 @@ struct buf *session_open_reply(struct request *request)
     return &batch->out;
 }
 
-void session_drop_kept(struct session *session)
-{
-    buf_deinit(&session->kept);
-    buf_deinit(&session->lost);
-}
-
 void session_deliver_kept(struct session *session)
 {
     session->is_kept = false;
     buf_append(&session->out, buf_bytes(&session->kept), session->kept.len);
-    session_drop_kept(session);
+    buf_deinit(&session->kept);
 }
 
 /* Also ends a detached session that has no key left, or whose token no client was told. */
@@ -408,7 +397,6 @@ void session_clear(struct session *session)
     session_end_requests(session);
     buf_deinit(&session->out);
     buf_deinit(&session->kept);
-    buf_deinit(&session->lost);
     session_set_leftover(session, 0, NULL, 0);
     user_recharge(user, &session->n_charged, 0);
     rights_close(&session->rights);

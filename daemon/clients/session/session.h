@@ -63,7 +63,7 @@ struct session_hooks {
     void (*post)(void *ctx, const struct event *event);
     /* Sends the output of a session whose requests come from another daemon. */
     void (*answer_daemon)(void *ctx, const char *reply, size_t len);
-    /* The request's client has left or is away, so the request should not wait any longer. */
+    /* The request's client has left, so the request should not wait any longer. */
     void (*hurry)(struct request *request);
     /* Handles one of the owner's timers, which must be cleared or set to a later time. */
     void (*on_due)(void *ctx, struct timer *due);
@@ -120,15 +120,16 @@ struct session {
     size_t n_aside, aside_cap; /* replies that batches collect: their bytes, and their memory */
 
     struct buf out;   /* output that the connection sends next */
-    struct buf kept;  /* output kept for the client while it is away */
-    struct buf lost;  /* locks that it has lost meanwhile, for the reply to `resume` */
-    bool is_kept;     /* output goes to `kept`, until the reply to the `hello` that resumes */
+    struct buf kept;  /* output that must not overtake the reply to the `hello` that resumes */
+    bool is_kept;     /* output goes to `kept`: there is no connection, or that reply is pending */
     size_t n_charged; /* bytes charged to the user for input and output */
 
-    char token[SESSION_TOKEN_LEN + 1]; /* for `resume`; "": cannot be resumed */
-    int64_t grace_ms;                  /* how long it outlives its connection */
-    bool lasts_until_exit;             /* a watched process can return after the grace, too */
-    struct timer until;                /* when it ends, if that is known */
+    /* The digest of the session's name, or the secret of a detached lock; "": the session ends with
+     * its connection. */
+    char token[SESSION_TOKEN_LEN + 1];
+    int64_t grace_ms;      /* how long it outlives its connection */
+    bool lasts_until_exit; /* a watched process can return after the grace, too */
+    struct timer until;    /* when it ends, if that is known */
 
     /* A process for which the client keeps its locks, as the client has described it. It is not
      * saved, because the client repeats it. */
@@ -167,8 +168,8 @@ struct session *session_find_owner(const struct session_set *set, uint64_t id);
 /* NULL if this user has no session with the token. `user` NULL matches any user. */
 struct session *session_find_token(const struct session_set *set, const char *token, size_t len,
                                    const struct user *user);
-/* The session can be resumed with this token, or with a new one if `token` is NULL. The token alone
- * gives access, so it is a secret: it is random, never logged, and works for one user only. */
+/* Makes session_find_token() find the session by this token, or by a random one if `token` is NULL.
+ * A token gives access to the session's locks, so it is never logged. */
 void session_set_token(struct session *session, const char *token);
 void session_drop_token(struct session *session);
 void session_print_token(const unsigned char bytes[SESSION_TOKEN_LEN / 2],
@@ -214,7 +215,7 @@ void session_count_aside(struct session *session, const struct batch *batch, int
 /* The buffer for notices. Call session_printed() afterwards. */
 struct buf *session_out(struct session *session);
 /* Has the output sent at the end of the turn. A client that does not read it is dropped when there
- * is more than allowed. */
+ * is more than allowed. Output for a client that is away is discarded. */
 void session_printed(struct session *session);
 /* Charges all that is kept for the client to its user, at the end of a turn. Until then it is
  * bounded by the limit of a turn. False: the user has too much. */
@@ -234,7 +235,5 @@ void session_finish(struct session *session);
 void session_end_request(struct request *request);
 /* The same for all requests and batches of the session. */
 void session_end_requests(struct session *session);
-/* Drops the output that was kept while the client was away. */
-void session_drop_kept(struct session *session);
 /* Sends the output that was kept for the client, and keeps no more. */
 void session_deliver_kept(struct session *session);

@@ -14,7 +14,7 @@
 
 enum { SESSION_RECORD_DETACHED = -1 /* in place of grace_ms */ };
 
-/* Ends the journal's record of a session with `until_exit`. Daemons before 0.4.0 ignore it. */
+/* Ends the journal's record of a session with `until_exit`. Other records lack it. */
 struct session_record_exit {
     int64_t uptime_s; /* from process_uptime_s(), while the session's process was watched */
 };
@@ -26,7 +26,7 @@ static const struct record_field exit_fields[] = {
 void session_record_write(const struct session *session, struct buf *out)
 {
     record_write_int(out, (int64_t)session->id);
-    record_write_int(out, (int64_t)session->id); /* the format of 0.1.0 has the id twice */
+    record_write_int(out, (int64_t)session->id); /* the format has the id twice */
     record_write_int(out, session->process.creds.pid);
     record_write_int(out, session->process.creds.uid);
     record_write_int(out, session->process.creds.gid);

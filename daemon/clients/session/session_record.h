@@ -4,6 +4,10 @@
 
 /*
  * A session as bytes, for the next run of the daemon: what stays of it when its connection ends.
+ *
+ * A stored session can have a random token instead of the digest of a name, and grants without lock
+ * ids. No client can return to such a session. In every other respect it is treated like a named
+ * one, so its locks last as long as its client was told, and end with the grace or the process.
  */
 
 #include "daemon/base/record.h"
@@ -31,7 +35,6 @@ bool session_record_is_detached(const struct session_set *set, uint64_t id);
 void session_record_finish(struct session_set *set);
 
 /* The first writes the command line of a session's process, if known. The second reads all of them,
- * up to a 0 or the end. So lists can show the command of a process that has ended by the next run.
- * Older versions neither write nor read this, so it follows all that they know. */
+ * up to a 0 or the end. So lists can show the command of a process that has ended by the next run. */
 void session_record_write_command(const struct session *session, struct buf *out);
 void session_record_read_commands(struct session_set *set, struct record_input *in);

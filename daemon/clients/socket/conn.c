@@ -442,7 +442,6 @@ static void conn_write(struct conn *conn)
         len = send(conn->fd, buf_bytes(conn->out), conn->out->len, MSG_NOSIGNAL);
     }
     if (len > 0) {
-        conn->is_mid_line = buf_bytes(conn->out)[len - 1] != '\n';
         buf_consume(conn->out, (size_t)len);
     }
     if (len < 0 && errno != EAGAIN && errno != EINTR) {

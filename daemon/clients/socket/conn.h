@@ -122,9 +122,8 @@ struct conn {
     bool is_ready;         /* known to have input, so the loop does not poll for it */
     bool is_dirty;         /* in set->dirty */
     bool is_socket_full;
-    bool is_paused;   /* not read until the client reads its replies */
-    bool is_hung_up;  /* the client sends no more: its input is read, even if it was paused */
-    bool is_mid_line; /* the last byte sent did not end a line: `out` begins with its rest */
+    bool is_paused;  /* not read until the client reads its replies */
+    bool is_hung_up; /* the client sends no more: its input is read, even if it was paused */
     struct conn *prev_dirty, *next_dirty;
     struct frame frame;
 };

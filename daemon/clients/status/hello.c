@@ -3,9 +3,6 @@
 
 /*
  * Answers `hello`: version, defaults and limits of the daemon, and the client's session.
- *
- * A client that resumes its session also learns which locks it still holds, which were lost
- * meanwhile, and which of its requests still wait.
  */
 
 #include "daemon/clients/status/hello.h"
@@ -13,70 +10,9 @@
 #include "daemon/base/clock.h"
 #include "daemon/clients/client_context.h"
 #include "daemon/clients/print_buf.h"
-#include "daemon/core/broker.h"
 #include "daemon/core/state/key.h"
 
 #include <string.h>
-
-/* ,"session":{...} */
-static void hello_print_session(struct buf *out, const struct session *session)
-{
-    struct print print = print_buf_open(out, PRINT_ROOM);
-    print_literal(&print, ",\"session\":{");
-    if (!session->is_named) {
-        print_optional(&print, "token", session->token);
-    }
-    print_number(&print, "grace_ms", session->grace_ms);
-    print_literal(&print, "}");
-    print_buf_close(out, &print);
-}
-
-static void hello_print_still_held(struct buf *out, const struct broker *broker,
-                                   const struct session_claims *claims)
-{
-    const struct claim *claim = claims != NULL ? claims->claims : NULL;
-    for (; claim != NULL; claim = claim->own_next) {
-        if (claim->state == CLAIM_GRANTED) {
-            struct message_lock lock = {
-                .key = claim->key->name,
-                .key_len = claim->key->name_len,
-                .fence = claim->fence,
-                .ttl_ms = claim->terms.ttl_ms,
-                .valid_until_ms = broker_valid_until(broker, claim),
-            };
-            struct print print = print_buf_open(out, PRINT_ROOM);
-            message_print_lock(&print, &lock);
-            print_buf_close(out, &print);
-        }
-    }
-}
-
-static void hello_print_still_waiting(struct buf *out, const struct session *session)
-{
-    const struct request *request;
-    DL_FOREACH (session->requests.all, request) {
-        if (request_is_claim(request)) {
-            struct print print = print_buf_open(out, PRINT_ROOM);
-            print_comma(&print);
-            print_bytes(&print, request->wire_id.text != NULL ? request->wire_id.text : "null",
-                        request->wire_id.text != NULL ? request->wire_id.len : 4);
-            print_buf_close(out, &print);
-        }
-    }
-}
-
-/* Prints which locks the session still has, which were lost, and which requests wait. */
-static void hello_print_return(struct buf *out, const struct session *session)
-{
-    const struct broker *broker = session->set->broker;
-    print_buf_text(out, ",\"resumed\":{\"held\":[");
-    hello_print_still_held(out, broker, broker_find_session(broker, session->id));
-    print_buf_text(out, "],\"lost\":[");
-    buf_append(out, buf_bytes(&session->lost), session->lost.len);
-    print_buf_text(out, "],\"waiting\":[");
-    hello_print_still_waiting(out, session);
-    print_buf_text(out, "]}");
-}
 
 /* A number, or null if there is no bound. */
 static void hello_print_bound(struct print *print, const char *name, int64_t value)
@@ -121,7 +57,6 @@ void hello_print(struct buf *out, const struct request *request)
     hello_print_bound(&print, "retry_max", defaults->retry_max);
     print_number(&print, "attempt_timeout_ms", defaults->attempt_timeout_ms);
     hello_print_bound(&print, "max_hold_ms", defaults->max_hold_ms);
-    /* released clients accept new members here, but not in the result itself */
     print_number(&print, "now_ms", clock_now_ms());
     print_optional(&print, "describe", hello_describe(config));
     print_member(&print, "prefix", config->prefix, prefix_len);
@@ -138,15 +73,11 @@ void hello_print(struct buf *out, const struct request *request)
     print_number(&print, "output_buffer", session->set->config.output_max);
     print_number(&print, "memory_per_user", (int64_t)context->sessions.users->bytes_max);
     print_literal(&print, "}");
-    print_buf_close(out, &print);
-    bool has_session = session->token[0] != '\0' || session->is_named;
-    if (has_session && (request->hello.wants_session || request->hello.resumes)) {
-        hello_print_session(out, session);
+    if (request->hello.has_name) {
+        print_literal(&print, ",\"session\":{");
+        print_number(&print, "grace_ms", session->grace_ms);
+        print_literal(&print, "}");
     }
-    if (request->hello.resumes && !session->is_named) {
-        hello_print_return(out, session);
-    }
-    print = print_buf_open(out, PRINT_ROOM);
     print_literal(&print, "}");
     rpc_print_close(&print);
     print_buf_close(out, &print);

@@ -9,7 +9,9 @@
 
 #include "daemon/core/state/state.h"
 
-/* See broker_valid_until(). */
+/* Until when the grant's holder may rely on it, if it hears nothing more. The lease may last longer
+ * than was asked for, but the next renewal may shorten it. Without auto_refresh, the grant's own
+ * end may come first. */
 int64_t emit_valid_until(const struct broker *broker, const struct claim *grant);
 /* The same if the time is `now_ms`. */
 int64_t emit_valid_until_at(const struct broker *broker, const struct claim *grant, int64_t now_ms);

@@ -8,6 +8,7 @@
 #include "tests/sim/hosts/held.h"
 
 #include "daemon/core/broker.h"
+#include "daemon/core/state/emit.h"
 #include "daemon/core/state/key.h"
 
 #include <assert.h>
@@ -25,7 +26,7 @@ size_t held_list(const struct broker *broker, struct held ret[HELD_MAX])
                     .session_id = grant->session->id,
                     .key = key->name[0] - 'a',
                     .fence = grant->fence,
-                    .valid_until_ms = broker_valid_until(broker, grant),
+                    .valid_until_ms = emit_valid_until(broker, grant),
                 };
             }
         }

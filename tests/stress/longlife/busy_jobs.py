@@ -60,10 +60,8 @@ class BusyJobs(Steps):
         world, dice = self.world, self.dice
         ttl = max(dice.duration(), TTL_MIN_MS)
         grace = dice.spread(ttl / 20, 2 * ttl)
-        if dice.chance(0.5):
-            world.ask(job, "hello", name=f"the session of {job}", grace_ms=grace)
-        else:
-            world.ask(job, "hello", session={"grace_ms": grace})
+        params = dice.some(0.5, closes_for_good=False)
+        world.ask(job, "hello", name=job.session_name, grace_ms=grace, **params)
         if dice.chance(0.5):
             self.keep_until_exit(job)
         terms = dice.choice([{}, {}, {"mode": "shared"}, {"limit": key.limit}])

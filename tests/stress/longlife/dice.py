@@ -6,7 +6,7 @@ import math
 import random
 
 from clock import HOUR, MINUTE, SECOND
-from model import REST_AFTER_LOSS_MAX_MS, Json, Key
+from model import Client, REST_AFTER_LOSS_MAX_MS, Json, Key
 from servers import Options
 
 DURATION_MIN_MS = 500
@@ -69,9 +69,10 @@ class Dice(random.Random):
     def some(self, probability: float, **params: object) -> Json:
         return {name: value for name, value in params.items() if self.chance(probability)}
 
-    def named_hello(self, name: str) -> Json:
+    def named_hello(self, client: Client) -> Json:
         """Returns parameters for the hello of a named session."""
-        params = {"name": name, "grace_ms": self.duration(), **self.some(0.15, until_closed=True)}
+        params = {"name": client.session_name, "grace_ms": self.duration()}
+        params |= self.some(0.15, until_closed=True)
         return params | self.some(0.8, closes_for_good=False)
 
     def kind(self, key: Key) -> Json:

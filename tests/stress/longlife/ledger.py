@@ -164,7 +164,7 @@ class Ledger:
             # A daemon that was down during a force_unlock finds only its effect in Redis.
             "deleted": hold.may_be_forced,
             "taken": hold.may_be_forced,
-            "shutdown": hold.daemon.is_stopping and not (hold.client and hold.client.token),
+            "shutdown": hold.daemon.is_stopping and not (hold.client and hold.client.is_named),
         }
         expect(has_cause[reason], f"{hold} is lost without a cause; the reason given is {reason}")
         self.run_out(hold)

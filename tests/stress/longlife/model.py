@@ -210,7 +210,6 @@ class Client:
     early_losses: dict[tuple[str, int], str] = field(default_factory=dict)  # before their grant
 
     # The session.
-    token: str | None = None  # or its name
     is_named: bool = False
     locks: dict[int, Request] = field(default_factory=dict)  # by id: granted, and not yet unlocked
     grace: int = 0
@@ -221,10 +220,13 @@ class Client:
     has_outlived_daemon: bool = False
     promised: list[Hold] = field(default_factory=list)  # its locks when the daemon cut it off
     unanswered: list[Request] = field(default_factory=list)  # locks that might have been granted
-    surprises: list[str] = field(default_factory=list)  # those that were, as `resume` has shown
 
     def __str__(self) -> str:
         return self.name
+
+    @property
+    def session_name(self) -> str:
+        return f"the session of {self}"
 
     def holds_of(self, lock_id: int) -> list[Hold]:
         """Returns what is left of a lock, in the order of its keys."""

@@ -171,7 +171,7 @@ class Operate(Steps):
         names = [f"bulk/{world.ledger.round}/{number:0300}" for number in range(BULK_KEYS)]
         world.ledger.keys |= {name: Key(name, "exclusive", limit=1) for name in names}
         client = world.new_client(daemon, self.any_uid())
-        world.ask(client, "hello", session={"grace_ms": self.dice.duration()})
+        world.ask(client, "hello", **self.dice.named_hello(client))
         for first in range(0, BULK_KEYS, KEYS_PER_REQUEST):
             keys = names[first:][:KEYS_PER_REQUEST]
             world.ask(client, "try_lock", keys=keys, note=max(NOTES, key=len), ttl_ms=MINUTE)

@@ -31,7 +31,6 @@ class Oracle:
         self.ledger = Ledger(clock, keys)
         self.sessions = Sessions(clock, self.ledger)
         self.crashed_at = NEVER  # when a daemon was last killed
-        self._resumed: list[Request] = []
         self._judges: dict[str, Callable[[Request], None]] = {
             "lock": self._judge_lock,
             "try_lock": self._judge_lock,
@@ -339,19 +338,8 @@ class Oracle:
             expect(result, f"{request} fails: {request.error}")
             grace = min(params["grace_ms"], client.daemon.options["session.grace_max"])
             expect(result["session"] == {"grace_ms": grace}, f"{request}: the grace is not {grace}")
-            client.token, client.grace, client.is_named = params["name"], grace, True
+            client.grace, client.is_named = grace, True
             client.closes_for_good = params.get("closes_for_good", True)
-        elif "resume" in params and result is not None:
-            self._resumed.append(request)
-        elif "resume" in params:
-            expect(request.error == "no_session", f"{request} fails: {request.error}")
-            self.sessions.on_resume_refused(client)
-        elif "session" in params:
-            expect(result, f"{request} fails: {request.error}")
-            grace = min(params["session"]["grace_ms"], client.daemon.options["session.grace_max"])
-            expect(result["session"]["grace_ms"] == grace, f"{request}: the grace is not {grace}")
-            expect(client.token in (None, result["session"]["token"]), f"{request}: a new token")
-            client.token, client.grace = result["session"]["token"], grace
 
     def _on_notification(self, client: Client, method: str, params: Json) -> None:
         hold = client.holds.get(params["key"])
@@ -372,9 +360,6 @@ class Oracle:
 
     def close_round(self) -> None:
         """All servers are idle, and all their messages have been read."""
-        for request in self._resumed:
-            self.sessions.on_resumed(request.client, request.result)
-        self._resumed.clear()
         self.sessions.close_round()
         self.ledger.close_round()
         for request in self.pending():

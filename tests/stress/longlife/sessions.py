@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: MIT
 # SPDX-FileCopyrightText: The rlockd authors
-"""What becomes of a client's locks and requests when its connection or its daemon ends, and what
-a resumed session must still have. An absent client's session must end in time, or last as long as
-its process with `until_exit`."""
+"""What becomes of a client's locks and requests when its connection or its daemon ends. An absent
+client's session must end in time, or last as long as its process with `until_exit`."""
 
 from clock import NEVER, Clock
-from finding import expect
 from ledger import Ledger
-from model import Client, Json, Request, State
+from model import Client, Request, State
 
 
 class Sessions:
@@ -44,7 +42,7 @@ class Sessions:
 
     def on_close(self, client: Client) -> None:
         """The client has closed its connection."""
-        if client.token is None or client.closes_for_good or client.has_owner_died:
+        if not client.is_named or client.closes_for_good or client.has_owner_died:
             self.end(client)
         else:
             self.go_away(client)
@@ -55,13 +53,10 @@ class Sessions:
         client.left_at = self._clock.now
         grace_end = NEVER if client.until_exit else self._clock.now + client.grace
         client.kept_until = client.gone_by = grace_end
-        for request in client.pending.values():
-            request.may_get_no_reply |= not request.is_lock or self._is_in_flight(request)
-        if client.is_named:
-            self._keep_lock_requests(client)
+        self._keep_lock_requests(client)
 
     def _keep_lock_requests(self, client: Client) -> None:
-        """Only the requests for locks with an id outlive the connection of a named session."""
+        """Only the requests for locks with an id outlive the connection."""
         for request in list(client.pending.values()):
             request.may_get_no_reply = True
             if not request.has_lock_id:
@@ -80,15 +75,12 @@ class Sessions:
             or any(key.forced_at >= client.left_at for key in request.keys)
         )
 
-    def _is_in_flight(self, request: Request) -> bool:
-        return request.sent_round == self._ledger.round
-
     def on_daemon_end(self, client: Client, was_idle: bool) -> None:
         """The client's daemon has stopped or was killed. If it was idle, it has granted nothing
         that a connected client does not know of."""
         is_informed = was_idle and client.state is State.CONNECTED
-        if client.token is None or client.has_owner_died:
-            if client.token is None:
+        if not client.is_named or client.has_owner_died:
+            if not client.is_named:
                 self._abandon_locks(client)
             self.end(client)
             return
@@ -101,8 +93,6 @@ class Sessions:
             if request.is_lock and not is_informed:
                 self.forget(request)
                 client.unanswered.append(request)
-        if not client.is_named:  # otherwise the client sends them again
-            client.pending.clear()
 
     def _abandon_locks(self, client: Client) -> None:
         """The client might work on until valid_until_ms, so nobody else can have the keys."""
@@ -123,65 +113,9 @@ class Sessions:
                 if self._clock.now >= client.gone_by:
                     self.give_up_locks(client)
 
-    def on_resume_refused(self, client: Client) -> None:
-        expect(not client.has_certain_locks(), f"the session of {client} is over despite its locks")
-        # A restart drops a session without locks.
-        expect(
-            self._clock.now >= client.kept_until or client.has_outlived_daemon,
-            f"the session of {client} is over before the end of its grace or its process",
-        )
-        client.token = None
-
-    def on_resumed(self, client: Client, result: Json) -> None:
-        """Called when the replies and notifications that follow the result have been read."""
-        expect(self._clock.now < client.gone_by, f"the session of {client} outlives its grace")
-        expect(
-            result["session"] == {"token": client.token, "grace_ms": client.grace},
-            f"the session of {client} had a grace of {client.grace} ms: {result['session']}",
-        )
-        resumed = result["resumed"]
-        for loss in resumed["lost"]:
-            hold = client.holds.get(loss["key"])
-            if hold is not None and hold.fence == loss["fence"]:
-                self._ledger.lose(hold, loss["reason"])
-        self._compare_locks(client, {lock["key"]: lock for lock in resumed["held"]})
-        self._compare_requests(client, resumed["waiting"])
-        self.on_back(client)
-
     def on_back(self, client: Client) -> None:
         client.state = State.CONNECTED
         client.kept_until = client.gone_by = NEVER
         client.has_outlived_daemon = False
         client.promised.clear()
         client.unanswered.clear()
-
-    def _compare_locks(self, client: Client, held: dict[str, Json]) -> None:
-        for hold in list(client.holds.values()):
-            lock = held.get(hold.key.name)
-            if lock is not None and lock["fence"] == hold.fence:
-                self._ledger.confirm(hold, held.pop(hold.key.name)["valid_until_ms"])
-                continue
-            # A restart drops the undelivered `lost`, or the reply to an unlock.
-            expect(
-                hold.is_doubtful and (client.has_outlived_daemon or hold.is_released),
-                f"{hold} is neither held nor lost in the resumed session",
-            )
-            self._ledger.run_out(hold)
-
-        unanswered = client.unanswered + [
-            request for request in client.pending.values() if request.may_get_no_reply
-        ]
-        asked = {key.name for request in unanswered if request.is_lock for key in request.keys}
-        for name in held:
-            expect(name in asked, f"the resumed session of {client} has {name} without a grant")
-        client.surprises = list(held)
-
-    def _compare_requests(self, client: Client, waiting: list[int | str]) -> None:
-        for request in list(client.pending.values()):
-            if request.id in waiting:
-                request.may_get_no_reply = False
-                continue
-            expect(request.may_get_no_reply, f"{request} neither waits nor has a reply")
-            if request.is_lock:  # the reply to any other request can still come
-                self.forget(request)
-                del client.pending[request.id]

@@ -55,17 +55,15 @@ class Steps:
         client = self.world.new_client(
             daemon or self.any_daemon(), self.any_uid(), dice.chance(0.15)
         )
-        if dice.chance(0.35):
-            self.world.ask(client, "hello", **dice.named_hello(f"the session of {client}"))
-            if dice.chance(0.3):
-                self.keep_until_exit(client)
-            return client
-        params = dice.some(0.7, session={"grace_ms": dice.duration()})
-        params |= dice.some(0.15, until_closed=True, closes_for_good=True, until_exit=True)
+        params = dice.some(0.15, until_closed=True, closes_for_good=True, until_exit=True)
         params |= dice.some(0.15, exiting=True)
         params |= dice.some(0.15, leftover_pid=4711, leftover_command="sleep 600")
+        if dice.chance(0.7):
+            params |= dice.named_hello(client)
         if params:
             self.world.ask(client, "hello", **params)
+        if client.is_named and dice.chance(0.3):
+            self.keep_until_exit(client)
         return client
 
     def keep_until_exit(self, client: Client) -> None:

@@ -221,7 +221,7 @@ class UseJobs(Steps):
         return hold
 
     def _name_session(self, client: Client) -> None:
-        self.world.ask(client, "hello", name=f"the session of {client}", grace_ms=TTL_MIN_MS)
+        self.world.ask(client, "hello", name=client.session_name, grace_ms=TTL_MIN_MS)
 
     def _run(self, client: Client, record: Record) -> None:
         world, dice = self.world, self.dice
@@ -285,7 +285,7 @@ class UseJobs(Steps):
         elif way == "bye":
             self.say_bye(client)
         elif way == "close":
-            world.ask(client, "hello", name=client.token, grace_ms=SECOND, closes_for_good=True)
+            world.ask(client, "hello", name=client.session_name, grace_ms=SECOND, closes_for_good=True)
             world.hang_up(client)
         elif way == "killed":
             self._report_end(hold)

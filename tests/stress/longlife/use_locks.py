@@ -260,7 +260,7 @@ class UseLocks(Steps):
             return
         for _ in range(dice.randint(READERS_MAX // 2, READERS_MAX)):
             client = world.new_client(daemon, self.any_uid())
-            world.send(client, "hello", session={"grace_ms": dice.duration()})
+            world.ask(client, "hello", **dice.named_hello(client))
             world.send(client, "lock", key=key.name, mode="shared", note=dice.choice(NOTES))
 
     def send_many(self) -> list[Request]:

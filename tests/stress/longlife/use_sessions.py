@@ -30,7 +30,7 @@ class UseSessions(Steps):
             self._kill_owner(client)
         elif dice.chance(0.25):
             self.say_bye(client)
-        elif client.token is None and dice.chance(0.3):
+        elif not client.is_named and dice.chance(0.3):
             world.note(f"{client} half-closes its connection")
             client.connection.half_close()
             self.leave(client)
@@ -57,10 +57,8 @@ class UseSessions(Steps):
 
     def change_grace(self) -> None:
         client = self.any_client()
-        if client.is_named:
-            self.world.ask(client, "hello", **self.dice.named_hello(client.token))
-        elif client.token is not None or not (client.holds or client.pending or client.lost):
-            self.world.ask(client, "hello", session={"grace_ms": self.dice.duration()})
+        if client.is_named or not (client.holds or client.pending or client.lost):
+            self.world.ask(client, "hello", **self.dice.named_hello(client))
 
     def resume(self) -> None:
         away = self.clients(State.AWAY)
@@ -82,7 +80,7 @@ class UseSessions(Steps):
     def move(self) -> None:
         """A client resumes its session while the old connection is still open."""
         client = self.any_client()
-        if client.token is None or client.has_owner_died:
+        if not client.is_named or client.has_owner_died:
             return
         old = self.world.unlisten(client)
         self.world.sessions.go_away(client)
@@ -93,26 +91,14 @@ class UseSessions(Steps):
         world, old_owner = self.world, client.owner
         world.connect(client, has_owner=self.dice.chance(0.15))
         client.until_closed = client.closes_for_good = False
-        if client.is_named:
-            self._repeat_requests(client, old_owner)
-            return
-        flags = self.dice.some(0.15, until_closed=True, closes_for_good=True, until_exit=True)
-        request = world.call(client, "hello", resume=client.token, **flags)
-        if old_owner is not None:
-            old_owner.kill()
-        if request.error is not None:
-            world.hang_up(client)
-            return
-        # Like the libraries, the client releases locks whose grant it has missed.
-        names, client.surprises = client.surprises, []
-        world.finish([world.send(client, "unlock", key=name) for name in names])
+        self._repeat_requests(client, old_owner)
 
     def _repeat_requests(self, client: Client, old_owner: Owner | None) -> None:
-        """The client of a named session sends hello and its open requests, without waiting."""
+        """The client sends hello and its open requests, without waiting."""
         world = self.world
         is_over = world.clock.now >= client.gone_by
         waiting = list(client.pending.values())
-        world.send(client, "hello", **self.dice.named_hello(client.token))
+        world.send(client, "hello", **self.dice.named_hello(client))
         # A session keeps until_exit, but this one might have ended and begun anew.
         if client.until_exit and not client.has_certain_locks():
             world.notify(client, "hello", until_exit=True)

@@ -117,8 +117,8 @@ static void stay_connected(void)
 
 static void leave_session(void)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
     (void)client_lock(client, "k");
     session_cut(client);
 }
@@ -148,8 +148,8 @@ END_TEST
 /* A lock that outlasts the drain is kept for the next daemon, as at any other stop. */
 START_TEST(test_lock_outlasts_the_drain)
 {
-    struct token token;
-    (void)client_lock(session_client(&token, SESSION_LONG_MS), "k");
+    struct session_name name;
+    (void)session_lock(session_client(&name, SESSION_LONG_MS), 1, "k");
     begin_drain(SIGTERM);
     interrupt_drain();
     ck_assert(probe_has(scene.probe, "k"));
@@ -157,9 +157,7 @@ START_TEST(test_lock_outlasts_the_drain)
     rlockd_configure(scene.rlockd, redis_server_socket(scene.redis), "");
     rlockd_spawn(scene.rlockd, NULL);
     ck_assert(rlockd_await_ready(scene.rlockd));
-    struct client *client = scene_client();
-    (void)session_resume(client, token);
-    (void)client_call(client, "unlock", "{'key':'k'}");
+    (void)client_call(session_return(name), "unlock", "{'key':'k'}");
 }
 END_TEST
 

@@ -7,7 +7,7 @@
 
 #include "daemon/base/log_systemd.h"
 #include "tests/lib/fixtures/effect.h"
-#include "tests/lib/fixtures/session.h"
+#include "tests/lib/fixtures/named.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/skip.h"
 
@@ -116,23 +116,21 @@ static bool backlog_overflows(void)
 
 static bool session_ends_within_an_hour(void)
 {
+    struct session_name name = session_new_name(9 * HOUR_MS);
+    const char *key = effect_key();
     struct client *client = scene_client();
-    const json_t *hello = client_call(client, "hello", "{'session':{'grace_ms':%d}}", 9 * HOUR_MS);
-    struct token token;
-    (void)snprintf(token.text, sizeof(token.text), "%s",
-                   member_text(json_object_get(hello, "session"), "token"));
-    (void)client_call(client, "lock", "{'key':'%s','ttl_ms':%d}", effect_key(), 9 * HOUR_MS);
+    (void)client_call(client, "hello", SESSION_HELLO(name));
+    named_ask(client, 1, "lock", "{'key':'%s','renewed':false,'ttl_ms':%d}", key, 9 * HOUR_MS);
+    (void)client_expect_result(client, 1);
     session_cut(client);
     scene_pass_ms(HOUR_MS);
 
     client = scene_client();
     client_expect_nothing(client); /* wakes the daemon */
-    (void)client_ask(client, "hello", "{'resume':'%s'}", token.text);
-    if (strcmp(effect_read_reason(client), "no_session") == 0) {
-        return true;
-    }
+    (void)client_call(client, "hello", SESSION_HELLO(name));
+    bool has_ended = session_repeat_lock(client, 1, key) == 0;
     (void)client_query(client, "bye");
-    return false;
+    return has_ended;
 }
 
 /* Leaves a new daemon running. */
@@ -176,16 +174,18 @@ static void copy_journal(const char *from_path, const char *to_path)
 static bool session_is_in_journal(void)
 {
     char copy[SCRATCH_PATH_CAP], extra[2 * SCRATCH_PATH_CAP];
-    struct token token;
-    struct client *holder = session_client(&token, SESSION_LONG_MS);
-    (void)client_call(holder, "lock", "{'key':'%s','ttl_ms':%d}", effect_key(), HOUR_MS);
+    struct session_name name;
+    struct client *holder = session_client(&name, SESSION_LONG_MS);
+    const char *key = effect_key();
+    named_ask(holder, 1, "lock", "{'key':'%s','renewed':false,'ttl_ms':%d}", key, HOUR_MS);
+    (void)client_expect_result(holder, 1);
     copy_journal(path_of("one"), scratch_path(copy, "journal"));
 
     (void)snprintf(extra, sizeof(extra), "[session]\njournal = %s\n", copy);
     struct rlockd *successor = rlockd_start(path_of("absent"), extra);
     struct client *client = client_open(successor->socket_path);
-    (void)client_ask(client, "hello", "{'resume':'%s'}", token.text);
-    bool is_known = strcmp(effect_read_reason(client), "") == 0;
+    session_enter(client, name);
+    bool is_known = session_repeat_lock(client, 1, key) != 0;
     rlockd_free(successor);
     (void)client_query(holder, "bye");
     return is_known;

@@ -138,7 +138,6 @@ static const struct {
 } reporting[] = {
     {NULL, "", ""},
     {NULL, ",'mode':'shared'", ""},
-    {"{'session':{'grace_ms':60000}}", "", ""},
     {NAMED_HELLO, ",'auto_refresh':false", ""},
     {NAMED_HELLO, "", ",'early_reply':false"},
 };

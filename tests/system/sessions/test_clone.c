@@ -144,14 +144,15 @@ static void tear_down(void)
 
 START_TEST(test_holders_lose_inherited_locks_and_waiters_go_on)
 {
-    struct token token;
+    struct session_name session;
     struct name name = name_of(scene.rlockd);
-    struct client *holder = session_client(&token, SESSION_LONG_MS);
-    int64_t fence = client_lock(holder, "k");
+    struct client *holder = session_client(&session, SESSION_LONG_MS);
+    int64_t fence = session_lock(holder, 1, "k");
     start_clone_offline();
     struct client *heir = client_open(cloned->socket_path);
     struct client *waiter = client_open(cloned->socket_path);
-    ck_assert_uint_eq(json_array_size(json_object_get(session_resume(heir, token), "held")), 1);
+    session_enter(heir, session);
+    ck_assert_int_eq(session_repeat_lock(heir, 1, "k"), fence);
     int id_of_inherited = client_ask_lock(waiter, "k");
     int id_of_free = client_ask_lock(waiter, "free");
 
@@ -178,18 +179,18 @@ END_TEST
 START_TEST(test_clone_releases_nothing)
 {
     static const char *const kinds[] = {"", ",'mode':'shared'", ",'limit':2"};
-    struct token token;
+    struct session_name session;
     struct name name = name_of(scene.rlockd);
-    struct client *holder = session_client(&token, SESSION_LONG_MS);
-    client_call(holder, "lock", "{'key':'k'%s}", kinds[_i]);
+    struct client *holder = session_client(&session, SESSION_LONG_MS);
+    client_call(holder, "lock", "{'key':'k','renewed':false%s}", kinds[_i]);
     start_clone_offline();
     struct client *heir = client_open(cloned->socket_path);
-    (void)session_resume(heir, token);
+    session_enter(heir, session);
     client_tell(heir, "unlock", "{'key':'k'}");
     client_expect_nothing(heir);
 
     proxy_refuse(proxy, false);
-    (void)client_lock(heir, "free");
+    (void)session_lock(heir, 1, "free");
     ck_assert(is_locked_by("k", name));
     stop_clone();
     cloned = NULL;
@@ -199,13 +200,14 @@ END_TEST
 
 START_TEST(test_new_name_and_new_locks_survive_a_restart)
 {
-    struct token inherited;
-    struct token own;
-    (void)client_lock(session_client(&inherited, SESSION_LONG_MS), "k");
+    struct session_name inherited;
+    struct session_name own = session_new_name(SESSION_LONG_MS);
+    (void)session_lock(session_client(&inherited, SESSION_LONG_MS), 1, "k");
     start_clone_offline();
     struct client *client = client_open(cloned->socket_path);
-    own = session_begin(client, SESSION_LONG_MS);
-    int id = client_ask_lock(client, "own");
+    session_enter(client, own);
+    int id = client_ask(client, "lock", "{'key':'own','renewed':false}");
+    client_expect_nothing(client);
     proxy_refuse(proxy, false);
     (void)client_expect_result(client, id);
     struct name name = name_of(cloned);
@@ -217,8 +219,11 @@ START_TEST(test_new_name_and_new_locks_survive_a_restart)
     }
     restart(cloned);
     client = client_open(cloned->socket_path);
-    session_expect_none(client, inherited.text);
-    ck_assert_uint_eq(json_array_size(json_object_get(session_resume(client, own), "held")), 1);
+    session_enter(client, inherited);
+    session_expect_unknown(client, 1, "k");
+    client = client_open(cloned->socket_path);
+    session_enter(client, own);
+    ck_assert_int_gt(session_repeat_lock(client, id, "own"), 0);
     client_call(client, "refresh", "{'key':'own'}");
     ck_assert(has_name(cloned, name));
     ck_assert(!rlockd_log_has(cloned, "damaged"));
@@ -258,17 +263,16 @@ END_TEST
 /* Redis still counts the old subscriptions, and the probe of a dead run reaches its successor. */
 START_TEST(test_daemon_is_not_its_own_twin)
 {
-    struct token token;
+    struct session_name session;
     struct name name = name_of(scene.rlockd);
-    struct client *client = session_client(&token, SESSION_LONG_MS);
-    (void)client_lock(client, "k");
+    struct client *client = session_client(&session, SESSION_LONG_MS);
+    (void)session_lock(client, 1, "k");
     proxy_orphan(scene.proxy);
     AWAIT(count_subscribers(name) == 2);
     client_call(client, "replace", "{}");
     ck_assert(rlockd_await_ready(scene.rlockd));
     restart(scene.rlockd);
-    client = scene_client();
-    (void)session_resume(client, token);
+    client = session_return(session);
     (void)client_lock(client, "second");
     probe_do(scene.probe,
              "PUBLISH rlockd:%s ask%s{\"jsonrpc\":\"2.0\",\"id\":\"%s%s\",\"method\":\"probe\"}",
@@ -301,13 +305,13 @@ static struct rlockd *start_in_cluster(const char *journal)
 START_TEST(test_cluster)
 {
     char key[NODES_KEY_CAP];
-    struct token token;
+    struct session_name session;
     scene.clock = shifted_clock_begin();
     scene.rlockd = start_in_cluster(scratch_path(original_journal, "journal"));
     struct name name = name_of(scene.rlockd);
-    struct client *holder = session_client(&token, SESSION_LONG_MS);
+    struct client *holder = session_client(&session, SESSION_LONG_MS);
     for (int master = 0; master < NODES_MASTERS; master++) {
-        (void)client_lock(holder, nodes_key(master, 0, key));
+        (void)session_lock(holder, master + 1, nodes_key(master, 0, key));
     }
     scene_follow_waits(); /* the clone waits for the original's answer */
     copy_journal();

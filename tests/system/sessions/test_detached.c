@@ -75,10 +75,8 @@ START_TEST(test_tokens_that_are_none)
     wrong[0] = wrong[0] == '0' ? '1' : '0';
     detached_expect_no_token(client, wrong);
     detached_expect_no_token(client, "x");
-    lock.token[32] = '\0'; /* half of the token; and it is not the token of a session */
+    lock.token[32] = '\0'; /* half of the token */
     detached_expect_no_token(client, lock.token);
-    client_expect_error(client, client_ask(client, "hello", "{'resume':'%s'}", lock.token), 10,
-                        "no_session");
     client_expect_error(client, client_ask(client, "lock", "{'key':'m','detached':true}"), -32602,
                         "invalid_params");
     client_expect_error(
@@ -420,7 +418,6 @@ static const struct detached_last_request {
 } detached_last_requests[] = {
     {"unlock", .keys = "'key':'k'"},
     {"unlock", .keys = "'keys':['k','m']"},
-    {"unlock", "'key':'k'", .hello = "'session':{'grace_ms':60000}"},
     {"unlock", "'key':'k'", .hello = "'name':'the name of a session'"},
     {"unlock", "'key':'k'", .hello = "'name':'the name of a session','closes_for_good':false"},
     {"unlock", "'key':'k'", .is_notification = true},

@@ -6,7 +6,7 @@
  * it runs out, and which leases a crash leaves behind.
  */
 
-#include "tests/lib/fixtures/session.h"
+#include "tests/lib/fixtures/named.h"
 #include "tests/lib/real/command.h"
 
 #include <stdio.h>
@@ -51,13 +51,15 @@ static int64_t journal_len(void)
     return st.st_size;
 }
 
-/* Calls a method for the keys PREFIX0, PREFIX1 and so on. `more` are further parameters. */
+/* Calls a method for the keys PREFIX0, PREFIX1 and so on. `more` are further parameters. The ids
+ * of the requests count from 1. */
 static void journal_call_all(struct client *client, const char *method, const char *prefix,
                              const char *more)
 {
+    const char *quiet = strcmp(method, "lock") == 0 ? ",'renewed':false" : "";
     for (int first = 0; first < JOURNAL_LOCKS; first += JOURNAL_BURST) {
         for (int i = first; i < first + JOURNAL_BURST; i++) {
-            (void)client_ask(client, method, "{'key':'%s%d'%s}", prefix, i, more);
+            named_ask(client, i + 1, method, "{'key':'%s%d'%s%s}", prefix, i, quiet, more);
         }
         for (int i = 0; i < JOURNAL_BURST; i++) {
             ck_assert_ptr_nonnull(json_object_get(client_message(client), "result"));
@@ -65,20 +67,29 @@ static void journal_call_all(struct client *client, const char *method, const ch
     }
 }
 
-static size_t journal_resume(struct client *client, struct token token)
+/* How many of the first locks of journal_call_all() the session holds. */
+static int journal_count_held(struct client *client, const char *prefix, int n_locks)
 {
-    return json_array_size(json_object_get(session_resume(client, token), "held"));
+    int n_held = 0;
+    for (int i = 0; i < n_locks; i++) {
+        char key[32];
+        (void)snprintf(key, sizeof(key), "%s%d", prefix, i);
+        n_held += session_repeat_lock(client, i + 1, key) != 0;
+    }
+    return n_held;
 }
 
 /* --- any number of holders -------------------------------------------------------------------- */
 
 START_TEST(test_many_readers_survive)
 {
-    static struct token tokens[JOURNAL_READERS];
+    static struct session_name names[JOURNAL_READERS];
     static struct client *readers[JOURNAL_READERS];
     for (int i = 0; i < JOURNAL_READERS; i++) {
-        readers[i] = session_client(&tokens[i], SESSION_LONG_MS);
-        client_call(readers[i], "lock", "{'key':'k','mode':'shared','note':'reader %d'}", i);
+        readers[i] = session_client(&names[i], SESSION_LONG_MS);
+        named_ask(readers[i], 1, "lock",
+                  "{'key':'k','renewed':false,'mode':'shared','note':'reader %d'}", i);
+        (void)client_expect_result(readers[i], 1);
     }
     client_call(readers[0], "replace", "{}");
     ck_assert(rlockd_await_ready(scene.rlockd));
@@ -86,8 +97,9 @@ START_TEST(test_many_readers_survive)
     journal_restart(SIGTERM);
     for (int i = 0; i < JOURNAL_READERS; i++) {
         client_close(readers[i]);
-        readers[i] = scene_client();
-        ck_assert_uint_eq(journal_resume(readers[i], tokens[i]), 1);
+        readers[i] = session_return(names[i]);
+        named_ask(readers[i], 1, "lock", "{'key':'k','renewed':false,'mode':'shared','had':true}");
+        (void)client_expect_result(readers[i], 1);
     }
     for (int i = 0; i < JOURNAL_READERS; i++) {
         ck_assert(probe_has(scene.probe, "k"));
@@ -108,16 +120,18 @@ static void journal_open_short_history(void)
 
 START_TEST(test_the_file_grows_little_and_shrinks)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
     int64_t start_len = journal_len();
     journal_call_all(client, "lock", "row/", "");
     ck_assert_int_le(journal_len(), (int64_t)JOURNAL_LOCKS * 700);
-    (void)client_lock(client, "last"); /* its records are at the end of the file */
+    int64_t fence = session_lock(client, JOURNAL_LOCKS + 1, "last"); /* at the end of the file */
     journal_call_all(client, "unlock", "row/", "");
     AWAIT(journal_len() == start_len);
     journal_restart(SIGKILL);
-    ck_assert_uint_eq(journal_resume(scene_client(), token), 1);
+    client = session_return(name);
+    ck_assert_int_eq(session_repeat_lock(client, JOURNAL_LOCKS + 1, "last"), fence);
+    ck_assert_int_eq(journal_count_held(client, "row/", JOURNAL_LOCKS), 0);
 }
 END_TEST
 
@@ -132,8 +146,8 @@ START_TEST(test_a_grant_in_the_journal_is_charged)
 {
     enum { NOTE_LEN = 250 };
     char note[NOTE_LEN + 16];
-    struct token token;
-    struct client *plain = scene_client(), *durable = session_client(&token, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *plain = scene_client(), *durable = session_client(&name, SESSION_LONG_MS);
     (void)snprintf(note, sizeof(note), ",'note':'%0*d'", NOTE_LEN, 0);
     journal_call_all(plain, "lock", "a/", note);
     int64_t for_plain = journal_charged(plain);
@@ -161,14 +175,15 @@ static void journal_fill_up(struct client *client)
 
 START_TEST(test_missing_records_are_written_when_there_is_room)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
     journal_fill_up(client);
     journal_limit_len(RLIM_INFINITY);
     client_expect_nothing(client);
     AWAIT(rlockd_log_has(scene.rlockd, "journal: all locks are recorded again"));
     journal_restart(SIGKILL);
-    ck_assert_uint_eq(journal_resume(scene_client(), token), JOURNAL_LOCKS);
+    ck_assert_int_eq(journal_count_held(session_return(name), "row/", JOURNAL_LOCKS),
+                     JOURNAL_LOCKS);
 }
 END_TEST
 
@@ -176,13 +191,12 @@ END_TEST
  * them. */
 START_TEST(test_a_full_journal_frees_no_key)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
     journal_fill_up(client);
     journal_restart(SIGKILL);
-    client = scene_client();
-    ck_assert_uint_gt(journal_resume(client, token), 500);
-    (void)client_lock(client, "other"); /* the releases of the new daemon come before this */
+    ck_assert_int_gt(journal_count_held(session_return(name), "row/", JOURNAL_LOCKS), 500);
+    (void)client_lock(scene_client(), "other"); /* the new daemon's releases come before this */
     for (int i = 0; i < JOURNAL_LOCKS; i++) {
         char key[16];
         (void)snprintf(key, sizeof(key), "row/%d", i);
@@ -195,36 +209,37 @@ END_TEST
  * same limit on its size, so there cannot be many more. */
 START_TEST(test_a_replacement_on_a_full_disk_keeps_the_records)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
     journal_limit_len((rlim_t)journal_len());
     for (int i = 0; i < 1500; i++) {
-        client_call(client, "lock", "{'key':'%d'}", i);
+        named_ask(client, i + 1, "lock", "{'key':'%d','renewed':false}", i);
+        (void)client_expect_result(client, i + 1);
     }
     ck_assert(rlockd_log_has(scene.rlockd, "journal: cannot enlarge the file"));
     client_call(client, "replace", "{}");
     ck_assert(rlockd_await_ready(scene.rlockd));
     journal_restart(SIGKILL);
-    ck_assert_uint_ge(journal_resume(scene_client(), token), 850);
+    ck_assert_int_ge(journal_count_held(session_return(name), "", 1500), 850);
 }
 END_TEST
 
 /* --- the limit of memory ---------------------------------------------------------------------- */
 
-/* The locks are charged more than the new daemon allows, as after an upgrade from 0.2.0. */
+/* The locks are charged more than the new daemon allows, because the limit was lowered. */
 START_TEST(test_a_user_above_the_limit_can_return)
 {
     char extra[256];
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
     journal_call_all(client, "lock", "row/", "");
     (void)snprintf(extra, sizeof(extra),
                    "[limits]\nmemory_per_user = %dk\n[session]\njournal = %s\n",
                    (int)(journal_charged(client) / 1024 * 6 / 10), journal_path);
     rlockd_configure(scene.rlockd, redis_server_socket(scene.redis), extra);
     journal_restart(SIGTERM);
-    client = scene_client();
-    ck_assert_uint_eq(journal_resume(client, token), JOURNAL_LOCKS);
+    client = session_return(name);
+    ck_assert_int_eq(journal_count_held(client, "row/", JOURNAL_LOCKS), JOURNAL_LOCKS);
     journal_call_all(client, "unlock", "row/", "");
 }
 END_TEST
@@ -254,8 +269,8 @@ static void journal_open_lingering(void)
 /* In even rounds the client has a session. */
 static struct client *journal_client(int round)
 {
-    struct token token;
-    return round % 2 == 0 ? session_client(&token, SESSION_LONG_MS) : scene_client();
+    struct session_name name;
+    return round % 2 == 0 ? session_client(&name, SESSION_LONG_MS) : scene_client();
 }
 
 START_TEST(test_a_lingering_lease_is_released)

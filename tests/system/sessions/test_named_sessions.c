@@ -56,9 +56,6 @@ static const struct {
 } named_mistakes[] = {
     {"hello", "{'name':'short'}", "name must be a string of 16 to 256 bytes"},
     {"hello", "{'grace_ms':5}", "grace_ms needs name"},
-    {"hello", "{'name':'" NAMED_NAME "','resume':'x'}", "name cannot be combined with resume"},
-    {"hello", "{'name':'" NAMED_NAME "','session':{'grace_ms':1}}",
-     "cannot be combined with session"},
     {"hello", "{'name':'another-name-of-a-session'}", "already has another session"},
     {"unlock", "{'lock':1,'key':'k'}", "lock cannot be combined with key"},
     {"unlock", "{'lock':1,'keys':['k']}", "lock cannot be combined with keys, fence or token"},

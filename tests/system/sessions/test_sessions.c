@@ -6,9 +6,10 @@
  * speak the raw protocol; test_restart.c has the same with librlock.
  */
 
+#include "daemon/base/record.h"
 #include "daemon/survive/journal.h"
 #include "daemon/survive/journal_file.h"
-#include "tests/lib/fixtures/session.h"
+#include "tests/lib/fixtures/named.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/skip.h"
 
@@ -28,41 +29,47 @@ enum {
     SESSION_NONSENSE = 30,
 };
 
-static void session_expect_sizes(const json_t *resumed, size_t held, size_t lost, size_t waiting)
+/* In these tests, a session's lock of "k" has the id 1. */
+static void session_expect_ended(struct session_name name)
 {
-    ck_assert_uint_eq(json_array_size(json_object_get(resumed, "held")), held);
-    ck_assert_uint_eq(json_array_size(json_object_get(resumed, "lost")), lost);
-    ck_assert_uint_eq(json_array_size(json_object_get(resumed, "waiting")), waiting);
+    session_expect_unknown(session_return(name), 1, "k");
 }
 
-static const json_t *session_first(const json_t *resumed, const char *name)
+/* Returns to the session, which must hold "k". */
+static struct client *session_expect_held(struct session_name name)
 {
-    return json_array_get(json_object_get(resumed, name), 0);
+    struct client *client = session_return(name);
+    ck_assert_int_gt(session_repeat_lock(client, 1, "k"), 0);
+    return client;
+}
+
+static int64_t session_lock_for(struct client *client, int ttl_ms)
+{
+    named_ask(client, 1, "lock", "{'key':'k','renewed':false,'ttl_ms':%d}", ttl_ms);
+    return member_int(client_expect_result(client, 1), "fence");
 }
 
 /* --- connections that end --------------------------------------------------------------------- */
 
 START_TEST(test_a_lock_outlives_its_connection)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
-    int64_t fence = member_int(client_call(client, "lock", "{'key':'k','ttl_ms':20000}"), "fence");
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
+    int64_t fence = session_lock_for(client, 20000);
     session_cut(client);
     ck_assert(probe_has(scene.probe, "k"));
     client = scene_client();
     client_expect_error(client, client_ask(client, "try_lock", "{'key':'k'}"), 1, "held");
 
-    client = scene_client();
-    const json_t *resumed = session_resume(client, token);
-    session_expect_sizes(resumed, 1, 0, 0);
-    const json_t *held = session_first(resumed, "held");
+    client = session_return(name);
+    named_ask(client, 1, "lock", "{'key':'k','renewed':false,'had':true}");
+    const json_t *held = client_expect_result(client, 1);
     ck_assert_str_eq(member_text(held, "key"), "k");
     ck_assert_int_eq(member_int(held, "fence"), fence);
     ck_assert_int_eq(member_int(held, "ttl_ms"), 20000);
     ck_assert_int_gt(member_int(held, "valid_until_ms"), scene_now_ms());
     ck_assert_int_le(member_int(held, "valid_until_ms"), scene_now_ms() + 20000);
-    ck_assert_uint_eq(json_object_size(held), 4);
-    client_call(client, "unlock", "{'key':'k','fence':%lld}", (long long)fence);
+    client_call(client, "unlock", "{'lock':1,'early_reply':false}");
     ck_assert(!probe_has(scene.probe, "k"));
 }
 END_TEST
@@ -70,10 +77,10 @@ END_TEST
 /* The client's program has gone, although its process may go on: the session ends at once. */
 START_TEST(test_a_client_that_closes_for_good)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
     client_tell(client, "hello", "{'closes_for_good':true}");
-    (void)client_lock(client, "k");
+    (void)session_lock(client, 1, "k");
     if (_i == 0) {
         session_cut(client);
     } else {
@@ -81,28 +88,26 @@ START_TEST(test_a_client_that_closes_for_good)
         client_expect_end(client);
     }
     AWAIT(!probe_has(scene.probe, "k"));
-    session_expect_none(scene_client(), token.text);
+    session_expect_ended(name);
 }
 END_TEST
 
 /* The client waits for two locks: one is granted while it is away, the other one later. */
 START_TEST(test_replies_come_late)
 {
-    struct token token;
-    struct client *other = scene_client(), *client = session_client(&token, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *other = scene_client(), *client = session_client(&name, SESSION_LONG_MS);
     (void)client_lock(other, "early");
     (void)client_lock(other, "late");
     int early = client_ask_lock(client, "early"), late = client_ask_lock(client, "late");
     session_cut(client);
     client_call(other, "unlock", "{'key':'early'}");
 
-    client = scene_client();
-    const json_t *resumed = session_resume(client, token);
-    session_expect_sizes(resumed, 1, 0, 1);
-    int64_t fence = member_int(session_first(resumed, "held"), "fence");
-    ck_assert_int_eq(json_integer_value(session_first(resumed, "waiting")), late);
-    ck_assert_int_eq(member_int(client_expect_result(client, early), "fence"), fence);
-    client_expect_nothing(client);
+    client = session_return(name);
+    named_ask(client, late, "lock", "{'key':'late','renewed':false}");
+    named_ask(client, early, "lock", "{'key':'early','renewed':false}");
+    ck_assert_str_eq(member_text(client_expect_result(client, early), "key"), "early");
+    ck_assert_int_eq(scene_stat("claims_waiting"), 1);
     client_call(other, "unlock", "{'key':'late'}");
     ck_assert_str_eq(member_text(client_expect_result(client, late), "key"), "late");
 }
@@ -110,19 +115,15 @@ END_TEST
 
 START_TEST(test_a_loss_is_told_at_once)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
-    int64_t fence = client_lock(client, "k");
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
+    (void)session_lock(client, 1, "k");
     session_cut(client);
     client_call(scene_client(), "force_unlock", "{'key':'k'}");
 
-    client = scene_client();
-    const json_t *resumed = session_resume(client, token);
-    session_expect_sizes(resumed, 0, 1, 0);
-    ck_assert_str_eq(member_text(session_first(resumed, "lost"), "key"), "k");
-    ck_assert_int_eq(member_int(session_first(resumed, "lost"), "fence"), fence);
-    ck_assert_str_eq(member_text(session_first(resumed, "lost"), "reason"), "forced");
-    ck_assert_int_eq(member_int(client_expect_notice(client, "lost"), "fence"), fence);
+    client = session_return(name);
+    named_ask(client, 1, "lock", "{'key':'k','renewed':false,'had':true}");
+    ck_assert_str_eq(member_text(client_expect_error(client, 1, 2, "not_held"), "why"), "forced");
     client_expect_nothing(client);
 }
 END_TEST
@@ -130,10 +131,10 @@ END_TEST
 /* The client may notice a broken connection before the daemon does. */
 START_TEST(test_the_later_connection_has_it)
 {
-    struct token token;
-    struct client *first = session_client(&token, SESSION_LONG_MS), *second = scene_client();
-    int64_t fence = client_lock(first, "k");
-    session_expect_sizes(session_resume(second, token), 1, 0, 0);
+    struct session_name name;
+    struct client *first = session_client(&name, SESSION_LONG_MS);
+    int64_t fence = session_lock(first, 1, "k");
+    struct client *second = session_expect_held(name);
     client_expect_end(first);
     client_call(second, "unlock", "{'key':'k','fence':%lld}", (long long)fence);
 }
@@ -142,18 +143,19 @@ END_TEST
 /* Everything on the connection will belong to the session, so there must be no open request. */
 START_TEST(test_resume_comes_first)
 {
-    struct token token, another;
-    struct client *holder = scene_client(), *client = session_client(&token, SESSION_LONG_MS);
-    (void)client_lock(holder, "k");
+    struct session_name name, another;
+    struct client *holder = scene_client(), *client = session_client(&name, SESSION_LONG_MS);
+    (void)client_lock(holder, "m");
+    (void)session_lock(client, 1, "k");
     session_cut(client);
     client = scene_client();
-    (void)client_ask_lock(client, "k");
-    int id = client_ask(client, "hello", "{'resume':'%s'}", token.text);
+    (void)client_ask_lock(client, "m");
+    int id = client_ask(client, "hello", SESSION_HELLO(name));
     client_expect_error(client, id, -32600, "invalid_request");
     client = session_client(&another, SESSION_LONG_MS);
-    id = client_ask(client, "hello", "{'resume':'%s'}", token.text);
+    id = client_ask(client, "hello", SESSION_HELLO(name));
     client_expect_error(client, id, -32600, "invalid_request");
-    session_expect_sizes(session_resume(scene_client(), token), 0, 0, 0);
+    (void)session_expect_held(name);
 }
 END_TEST
 
@@ -175,9 +177,9 @@ END_TEST
 
 START_TEST(test_grace_ends)
 {
-    struct token token;
-    struct client *client = session_client(&token, 5000), *other = scene_client();
-    (void)client_lock(client, "k");
+    struct session_name name;
+    struct client *client = session_client(&name, 5000), *other = scene_client();
+    (void)session_lock(client, 1, "k");
     (void)client_lock(other, "m");
     (void)client_ask_lock(client, "m");
     session_cut(client);
@@ -187,7 +189,7 @@ START_TEST(test_grace_ends)
     scene_pass_ms(1000);
     AWAIT(scene_stat("claims_waiting") == 0);
     AWAIT(!probe_has(scene.probe, "k"));
-    session_expect_none(other, token.text);
+    session_expect_ended(name);
 }
 END_TEST
 
@@ -198,7 +200,7 @@ START_TEST(test_grace_has_a_maximum)
     struct client *client = scene_client();
     for (int i = 0; i < 4; i++) {
         const json_t *hello =
-            client_call(client, "hello", "{'session':{'grace_ms':%d}}", asked_ms[i]);
+            client_call(client, "hello", "{'name':'" NAMED_NAME "','grace_ms':%d}", asked_ms[i]);
         ck_assert_int_eq(member_int(json_object_get(hello, "session"), "grace_ms"), given_ms[i]);
     }
 }
@@ -222,20 +224,20 @@ static void session_close_and_wait(struct client *client)
 
 static _Noreturn void session_live(int fd, bool is_away, int grace_ms)
 {
-    struct token token;
-    struct client *client = session_client(&token, grace_ms);
-    (void)client_lock(client, "k");
+    struct session_name name;
+    struct client *client = session_client(&name, grace_ms);
+    (void)session_lock(client, 1, "k");
     if (is_away) {
         session_close_and_wait(client);
     }
-    ck_assert_int_eq(write(fd, &token, sizeof(token)), sizeof(token));
+    ck_assert_int_eq(write(fd, &name, sizeof(name)), sizeof(name));
     for (;;) {
         (void)pause();
     }
 }
 
 /* Starts a process with a session that holds "k". */
-static pid_t session_fork(struct token *ret, bool is_away, int grace_ms)
+static pid_t session_fork(struct session_name *ret, bool is_away, int grace_ms)
 {
     int fds[2];
     ck_assert_int_eq(pipe2(fds, O_CLOEXEC), 0);
@@ -259,63 +261,62 @@ static void session_kill(pid_t pid)
 /* The same with an open connection and without one. */
 START_TEST(test_the_process_ends)
 {
-    struct token token;
-    pid_t pid = session_fork(&token, _i == 1, SESSION_LONG_MS);
+    struct session_name name;
+    pid_t pid = session_fork(&name, _i == 1, SESSION_LONG_MS);
     ck_assert(probe_has(scene.probe, "k"));
     session_kill(pid);
     AWAIT(!probe_has(scene.probe, "k"));
-    session_expect_none(scene_client(), token.text);
+    session_expect_ended(name);
 }
 END_TEST
 
 /* The session belongs to the process that was connected last. */
 START_TEST(test_another_process_goes_on)
 {
-    struct token token;
-    pid_t pid = session_fork(&token, _i == 1, SESSION_LONG_MS);
-    struct client *client = scene_client();
-    session_expect_sizes(session_resume(client, token), 1, 0, 0);
+    struct session_name name;
+    pid_t pid = session_fork(&name, _i == 1, SESSION_LONG_MS);
+    struct client *client = session_expect_held(name);
     session_kill(pid);
     client_expect_nothing(client);
     session_cut(client);
-    session_expect_sizes(session_resume(scene_client(), token), 1, 0, 0);
+    (void)session_expect_held(name);
 }
 END_TEST
 
 START_TEST(test_bye)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
-    (void)client_lock(client, "k");
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
+    (void)session_lock(client, 1, "k");
     ck_assert_str_eq(json_string_value(client_query(client, "bye")), "bye");
     client_expect_end(client);
     AWAIT(!probe_has(scene.probe, "k"));
-    session_expect_none(scene_client(), token.text);
+    session_expect_ended(name);
 }
 END_TEST
 
 START_TEST(test_bye_without_an_answer)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
-    (void)client_lock(client, "k");
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
+    (void)session_lock(client, 1, "k");
     client_tell(client, "bye", "{}");
     client_expect_end(client);
     AWAIT(!probe_has(scene.probe, "k"));
-    session_expect_none(scene_client(), token.text);
+    session_expect_ended(name);
 }
 END_TEST
 
 START_TEST(test_bye_without_waiting)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
-    (void)client_lock(client, "k");
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
+    (void)session_lock(client, 1, "k");
     (void)client_ask(client, "ping", "{}"); /* its reply will not be read */
     (void)client_ask(client, "bye", "{}");
     client_close(client);
     AWAIT(!probe_has(scene.probe, "k"));
-    session_expect_none(scene_client(), token.text);
+    session_expect_ended(name);
 }
 END_TEST
 
@@ -336,11 +337,9 @@ START_TEST(test_no_session_behind_bye)
 {
     struct client *client = scene_client();
     client_send(client, "[{'jsonrpc':'2.0','id':1,'method':'bye'},{'jsonrpc':'2.0','id':2,"
-                        "'method':'hello','params':{'session':{'grace_ms':60000}}}]");
-    json_t *replies = client_message(client);
-    json_t *result = json_object_get(json_array_get(replies, 1), "result");
-    ck_assert_ptr_nonnull(json_object_get(result, "version"));
-    ck_assert_ptr_null(json_object_get(result, "session"));
+                        "'method':'hello','params':" NAMED_HELLO "}]");
+    const json_t *error = json_object_get(json_array_get(client_message(client), 1), "error");
+    ck_assert_int_eq(member_int(error, "code"), -32600);
     client_expect_end(client);
 }
 END_TEST
@@ -351,14 +350,14 @@ END_TEST
  * it. */
 START_TEST(test_back_and_bye)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS), *next = scene_client();
-    (void)client_lock(client, "k");
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS), *next = scene_client();
+    (void)session_lock(client, 1, "k");
     session_cut(client);
     client_send(next,
-                "{'jsonrpc':'2.0','id':1,'method':'hello','params':{'resume':'%s'}}\n"
+                "{'jsonrpc':'2.0','id':1,'method':'hello','params':{'name':'%s'}}\n"
                 "{'jsonrpc':'2.0','id':2,'method':'bye'}",
-                token.text);
+                name.text);
     (void)client_expect_result(next, 1);
     (void)client_expect_result(next, 2);
     client_expect_end(next);
@@ -369,43 +368,39 @@ END_TEST
 /* Two clients resume the session at once, the second before the first has its reply. */
 START_TEST(test_two_at_once)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
     struct client *one = scene_client(), *other = scene_client();
-    (void)client_lock(client, "k");
+    (void)session_lock(client, 1, "k");
     session_cut(client);
     client_expect_nothing(one);
     client_expect_nothing(other);
     rlockd_signal(scene.rlockd, SIGSTOP);
-    (void)client_ask(one, "hello", "{'resume':'%s'}", token.text);
-    (void)client_ask(other, "hello", "{'resume':'%s'}", token.text);
+    (void)client_ask(one, "hello", SESSION_HELLO(name));
+    (void)client_ask(other, "hello", SESSION_HELLO(name));
     rlockd_signal(scene.rlockd, SIGCONT);
     (void)client_line(one); /* the first one gets nothing, or everything and then the end */
     (void)client_line(other);
-    session_expect_sizes(session_resume(scene_client(), token), 1, 0, 0);
-}
-END_TEST
-
-START_TEST(test_no_such_session)
-{
-    struct client *client = scene_client();
-    session_expect_none(client, "0123456789abcdef0123456789abcdef");
-    session_expect_none(client, "x");
-    (void)client_lock(client, "k"); /* the connection still works */
+    (void)session_expect_held(name);
 }
 END_TEST
 
 START_TEST(test_a_session_of_another_user)
 {
     skip_unless_root();
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
-    (void)client_lock(client, "k");
-    session_expect_none(scene_client_as(OTHER_USER), token.text);
-    client_expect_nothing(client);
-    session_cut(client);
-    session_expect_none(scene_client_as(OTHER_USER), token.text);
-    session_expect_sizes(session_resume(scene_client(), token), 1, 0, 0);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
+    (void)session_lock(client, 1, "k");
+    for (int i = 0; i < 2; i++) {
+        struct client *stranger = scene_client_as(OTHER_USER);
+        session_enter(stranger, name);
+        session_expect_unknown(stranger, 1, "k");
+        if (i == 0) {
+            client_expect_nothing(client);
+            session_cut(client);
+        }
+    }
+    (void)session_expect_held(name);
 }
 END_TEST
 
@@ -413,18 +408,18 @@ END_TEST
 START_TEST(test_all_places_are_taken)
 {
     enum { PLACES = 3 }; /* and the watcher's */
-    struct token tokens[PLACES];
+    struct session_name names[PLACES];
     struct client *clients[PLACES];
     AWAIT(scene_stat("connections") == 1);
     for (int i = 0; i < PLACES; i++) {
-        clients[i] = session_client(&tokens[i], SESSION_LONG_MS);
+        clients[i] = session_client(&names[i], SESSION_LONG_MS);
     }
     client_expect_error_of_null(scene_client(), 7);
     for (int i = 0; i < PLACES; i++) {
         session_cut(clients[i]);
     }
     for (int i = 0; i < PLACES; i++) {
-        (void)session_resume(scene_client(), tokens[i]);
+        (void)session_return(names[i]);
     }
     AWAIT(scene_stat("connections") == PLACES + 1);
     client_expect_error_of_null(scene_client(), 7);
@@ -439,9 +434,9 @@ static void session_open_limited(void)
 START_TEST(test_no_sessions_at_all)
 {
     struct client *client = scene_client();
-    const json_t *hello = client_call(client, "hello", "{'session':{'grace_ms':1000}}");
-    ck_assert_ptr_null(json_object_get(hello, "session"));
-    (void)client_lock(client, "k");
+    const json_t *hello = client_call(client, "hello", NAMED_HELLO);
+    ck_assert_int_eq(member_int(json_object_get(hello, "session"), "grace_ms"), 0);
+    (void)session_lock(client, 1, "k");
     client_close(client);
     AWAIT(!probe_has(scene.probe, "k"));
 }
@@ -465,20 +460,21 @@ static void session_start(void)
 
 START_TEST(test_a_lock_outlives_the_daemon)
 {
-    struct token token, idle;
+    struct session_name name, idle;
     (void)session_client(&idle, SESSION_LONG_MS);
-    struct client *client = session_client(&token, SESSION_LONG_MS);
-    int64_t fence = member_int(client_call(client, "lock", "{'key':'k','ttl_ms':20000}"), "fence");
+    struct client *client = session_client(&name, SESSION_LONG_MS);
+    int64_t fence = session_lock_for(client, 20000);
     char *value = probe_get(scene.probe, "k");
     session_stop(session_signals[_i]);
     client_expect_end(client); /* and no word of a loss */
     session_start();
 
-    client = scene_client();
-    const json_t *resumed = session_resume(client, token);
-    session_expect_sizes(resumed, 1, 0, 0);
-    ck_assert_int_eq(member_int(session_first(resumed, "held"), "fence"), fence);
-    ck_assert_int_eq(member_int(session_first(resumed, "held"), "ttl_ms"), 20000);
+    client = session_return(name);
+    named_ask(client, 1, "lock", "{'key':'k','renewed':false,'had':true}");
+    const json_t *held = client_expect_result(client, 1);
+    ck_assert_int_eq(member_int(held, "fence"), fence);
+    ck_assert_int_eq(member_int(held, "ttl_ms"), 20000);
+    ck_assert_int_eq(client_stat(client, "connections"), 1); /* the idle session is gone */
     client_call(client, "refresh", "{'key':'k'}");
     char *value_now = probe_get(scene.probe, "k");
     ck_assert_str_eq(value_now, value);
@@ -487,7 +483,6 @@ START_TEST(test_a_lock_outlives_the_daemon)
     free(value_now);
 
     struct client *other = scene_client();
-    session_expect_none(other, idle.text); /* the journal has nothing about it */
     int id = client_ask_lock(other, "k");
     client_call(client, "unlock", "{'key':'k','fence':%lld}", (long long)fence);
     ck_assert_int_gt(member_int(client_expect_result(other, id), "fence"), fence);
@@ -497,22 +492,21 @@ END_TEST
 /* The journal names the process that has the session now, not the one that began it. */
 START_TEST(test_a_session_of_another_process_outlives_the_daemon)
 {
-    struct token token;
-    pid_t pid = session_fork(&token, true, SESSION_LONG_MS);
-    struct client *client = scene_client();
-    session_expect_sizes(session_resume(client, token), 1, 0, 0);
+    struct session_name name;
+    pid_t pid = session_fork(&name, true, SESSION_LONG_MS);
+    (void)session_expect_held(name);
     session_kill(pid);
     session_stop(SIGKILL);
     session_start();
-    session_expect_sizes(session_resume(scene_client(), token), 1, 0, 0);
+    (void)session_expect_held(name);
 }
 END_TEST
 
 START_TEST(test_a_stop_ends_what_has_no_session)
 {
-    struct token token;
-    struct client *lasting = session_client(&token, SESSION_LONG_MS), *plain = scene_client();
-    (void)client_lock(lasting, "k");
+    struct session_name name;
+    struct client *lasting = session_client(&name, SESSION_LONG_MS), *plain = scene_client();
+    (void)session_lock(lasting, 1, "k");
     (void)client_lock(plain, "m");
     scene_stop_clock(); /* the shutdown waits for the holder */
     rlockd_signal(scene.rlockd, SIGTERM);
@@ -527,30 +521,27 @@ END_TEST
 
 START_TEST(test_who_stays_away_has_nothing)
 {
-    struct token token;
-    int64_t fence = client_lock(session_client(&token, SESSION_SHORT_MS), "k");
+    struct session_name name;
+    int64_t fence = session_lock(session_client(&name, SESSION_SHORT_MS), 1, "k");
     session_stop(session_signals[_i]);
     session_start();
     scene_pass_ms(29700); /* the validity that the client was told */
     scene_pace_clock();
     ck_assert_int_gt(client_lock(scene_client(), "k"), fence);
-    session_expect_none(scene_client(), token.text);
+    session_expect_ended(name);
 }
 END_TEST
 
 START_TEST(test_what_was_given_back_stays_so)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
-    (void)client_lock(client, "k");
-    (void)client_lock(client, "m");
-    client_call(client, "unlock", "{'key':'m'}");
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
+    (void)session_lock(client, 1, "k");
+    (void)session_lock(client, 2, "m");
+    client_call(client, "unlock", "{'lock':2,'early_reply':false}");
     session_stop(session_signals[_i]);
     session_start();
-    client = scene_client();
-    const json_t *resumed = session_resume(client, token);
-    session_expect_sizes(resumed, 1, 0, 0);
-    ck_assert_str_eq(member_text(session_first(resumed, "held"), "key"), "k");
+    session_expect_unknown(session_expect_held(name), 2, "m");
     (void)client_lock(scene_client(), "m");
 }
 END_TEST
@@ -559,8 +550,8 @@ END_TEST
  * key, so the next daemon gives it back instead of letting it expire. */
 START_TEST(test_an_attempt_is_taken_back)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
     proxy_hold_replies(scene.proxy, true);
     (void)client_ask_lock(client, "k");
     AWAIT(probe_has(scene.probe, "k"));
@@ -580,19 +571,16 @@ static void session_open_with_proxy(void)
 /* The daemon was away for longer than the ttl, so somebody else may have had the lock. */
 START_TEST(test_a_lock_runs_out_without_a_daemon)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
-    int64_t fence = member_int(client_call(client, "lock", "{'key':'k','ttl_ms':200}"), "fence");
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
+    int64_t fence = session_lock_for(client, 200);
     session_stop(session_signals[_i]);
     scene_pass_ms(201);
     ck_assert(!probe_has(scene.probe, "k"));
     session_start();
-    client = scene_client();
-    const json_t *resumed = session_resume(client, token);
-    session_expect_sizes(resumed, 0, 1, 0);
-    ck_assert_int_eq(member_int(session_first(resumed, "lost"), "fence"), fence);
-    ck_assert_str_eq(member_text(session_first(resumed, "lost"), "reason"), "expired");
-    client_expect_notice(client, "lost");
+    client = session_return(name);
+    named_ask(client, 1, "lock", "{'key':'k','renewed':false,'had':true}");
+    ck_assert_str_eq(member_text(client_expect_error(client, 1, 2, "not_held"), "why"), "expired");
     scene_pace_clock();
     ck_assert_int_gt(client_lock(client, "k"), fence);
 }
@@ -639,19 +627,14 @@ static void session_damage(unsigned seed)
 }
 
 /* After the restart the session has only grants that the client really had. */
-static void session_expect_truth(struct token token, unsigned round, const int64_t *fences)
+static void session_expect_truth(struct session_name name, unsigned round, const int64_t *fences)
 {
-    struct client *client = scene_client();
-    (void)client_ask(client, "hello", "{'resume':'%s'}", token.text);
-    const json_t *result = json_object_get(client_message(client), "result");
-    const json_t *held = json_object_get(json_object_get(result, "resumed"), "held");
-    for (size_t i = 0; i < json_array_size(held); i++) {
-        unsigned told_round, key;
-        const json_t *lock = json_array_get(held, i);
-        ck_assert_int_eq(sscanf(member_text(lock, "key"), "%u.%u", &told_round, &key), 2);
-        ck_assert_uint_eq(told_round, round);
-        ck_assert_uint_lt(key, SESSION_KEYS);
-        ck_assert_int_eq(member_int(lock, "fence"), fences[key]);
+    struct client *client = session_return(name);
+    for (int i = 0; i < SESSION_KEYS; i++) {
+        char key[32];
+        (void)snprintf(key, sizeof(key), "%u.%d", round, i);
+        int64_t fence = session_repeat_lock(client, i + 1, key);
+        ck_assert(fence == 0 || fence == fences[i]);
     }
 }
 
@@ -659,17 +642,17 @@ static void session_expect_truth(struct token token, unsigned round, const int64
 START_TEST(test_a_damaged_journal)
 {
     for (unsigned round = 0; round < SESSION_DAMAGES; round++) {
-        struct token token;
-        struct client *client = session_client(&token, SESSION_LONG_MS);
+        struct session_name name;
+        struct client *client = session_client(&name, SESSION_LONG_MS);
         int64_t fences[SESSION_KEYS];
         for (int i = 0; i < SESSION_KEYS; i++) {
-            const json_t *grant = client_call(client, "lock", "{'key':'%u.%d'}", round, i);
-            fences[i] = member_int(grant, "fence");
+            named_ask(client, i + 1, "lock", "{'key':'%u.%d','renewed':false}", round, i);
+            fences[i] = member_int(client_expect_result(client, i + 1), "fence");
         }
         session_stop(SIGKILL);
         session_damage(round);
         session_start();
-        session_expect_truth(token, round, fences);
+        session_expect_truth(name, round, fences);
         client = scene_client();
         for (int i = 0; i < SESSION_KEYS; i++) {
             int id = client_ask(client, "try_lock", "{'key':'%u.%d'}", round, i);
@@ -701,11 +684,13 @@ START_TEST(test_records_without_sense)
 {
     static const enum journal_kind kinds[] = {JOURNAL_SESSION, JOURNAL_LEASE, JOURNAL_GRANT};
     for (int i = 0; i < SESSION_NONSENSE; i++) {
-        struct token token;
+        struct session_name name;
         struct journal_file *file;
         struct session_record record = {.kind = kinds[i % 3]};
         char instance[JOURNAL_HEAD_INSTANCE_CAP] = "", error[JOURNAL_FILE_ERROR_CAP];
-        client_call(session_client(&token, SESSION_LONG_MS), "lock", "{'key':'%d'}", i);
+        char key[16];
+        (void)snprintf(key, sizeof(key), "%d", i);
+        (void)session_lock(session_client(&name, SESSION_LONG_MS), 1, key);
         session_stop(SIGKILL);
         ck_assert_int_eq(journal_file_open(&file, session_journal, -1, instance, error), 0);
         journal_file_each(file, session_take_record, &record);
@@ -716,11 +701,71 @@ START_TEST(test_records_without_sense)
         buf_deinit(&record.bytes);
         session_start();
         ck_assert_int_eq(rlockd_log_count(scene.rlockd, "damaged or incomplete"), i + 1);
-        struct client *client = scene_client();
-        session_expect_none(client, token.text);
+        struct client *client = session_return(name);
+        session_expect_unknown(client, 1, key);
         int id = client_ask(client, "try_lock", "{'key':'%d'}", i);
         client_expect_error(client, id, 1, "held");
     }
+}
+END_TEST
+
+/* Leaves a journal whose session holds "k", and has a random token instead of a name. Its record is
+ * that of a detached lock, with a grace in place of the mark. Returns the lock's valid_until_ms. */
+static int64_t session_store_nameless(int ttl_ms, int grace_ms)
+{
+    enum { NUMBERS_BEFORE_GRACE = 5 };
+    struct journal_file *file;
+    struct session_record record = {.kind = JOURNAL_SESSION};
+    struct buf changed = {0};
+    char instance[JOURNAL_HEAD_INSTANCE_CAP] = "", error[JOURNAL_FILE_ERROR_CAP];
+    const json_t *grant =
+        client_call(scene_client(), "lock",
+                    "{'key':'k','detached':true,'max_hold_ms':86400000,'ttl_ms':%d}", ttl_ms);
+    int64_t valid_until_ms = member_int(grant, "valid_until_ms");
+    session_stop(SIGKILL);
+
+    ck_assert_int_eq(journal_file_open(&file, session_journal, -1, instance, error), 0);
+    journal_file_each(file, session_take_record, &record);
+    struct record_input in = {.at = buf_bytes(&record.bytes)};
+    in.end = in.at + record.bytes.len;
+    for (int i = 0; i < NUMBERS_BEFORE_GRACE; i++) {
+        record_write_int(&changed, record_read_int(&in));
+    }
+    ck_assert_int_eq(record_read_int(&in), -1);
+    record_write_int(&changed, grace_ms);
+    buf_append(&changed, in.at, (size_t)(in.end - in.at));
+    ck_assert_int_eq(journal_file_put(file, record.id, buf_bytes(&changed), changed.len), 0);
+    ck_assert(journal_file_commit(file));
+    file = journal_file_close(file);
+    buf_deinit(&changed);
+    buf_deinit(&record.bytes);
+    return valid_until_ms;
+}
+
+/* No client can return to such a session. It keeps its lock for the validity that its client was
+ * told, or for a longer grace, and then ends. Odd rounds also pass it through a replacement. */
+START_TEST(test_a_stored_session_without_a_name)
+{
+    enum { TTL_MS = 40000 };
+    int grace_ms = _i < 2 ? SESSION_SHORT_MS : TTL_MS + 5000;
+    int64_t valid_until_ms = session_store_nameless(TTL_MS, grace_ms);
+    int64_t end_ms = _i < 2 ? valid_until_ms : scene_now_ms() + grace_ms;
+    session_start();
+    struct client *client = scene_client();
+    if (_i % 2 == 1) {
+        (void)client_query(client, "replace");
+        ck_assert(rlockd_await_ready(scene.rlockd));
+    }
+    ck_assert_int_eq(client_stat(client, "detached"), 0);
+    ck_assert_int_eq(client_stat(client, "connections"), 2);
+    ck_assert(!rlockd_log_has(scene.rlockd, "damaged"));
+
+    scene_pass_ms(TTL_MS / 2);
+    AWAIT(probe_ttl_ms(scene.probe, "k") > TTL_MS / 2);
+    scene_pass_ms(end_ms - 1 - scene_now_ms());
+    client_expect_error(client, client_ask(client, "try_lock", "{'key':'k'}"), 1, "held");
+    scene_pass_ms(1);
+    AWAIT(client_stat(client, "connections") == 1 && !probe_has(scene.probe, "k"));
 }
 END_TEST
 
@@ -740,7 +785,6 @@ Suite *test_sessions_suite(void)
     tcase_add_test(tcase, test_bye_without_waiting);
     tcase_add_test(tcase, test_a_lock_behind_bye);
     tcase_add_test(tcase, test_no_session_behind_bye);
-    tcase_add_test(tcase, test_no_such_session);
     tcase_add_test(tcase, test_back_and_bye);
     tcase_add_test(tcase, test_two_at_once);
     tcase_add_test(tcase, test_a_session_of_another_user);
@@ -765,6 +809,7 @@ Suite *test_sessions_suite(void)
     tcase_add_test(tcase, test_a_journal_is_for_one);
     tcase_add_test(tcase, test_a_damaged_journal);
     tcase_add_test(tcase, test_records_without_sense);
+    tcase_add_loop_test(tcase, test_a_stored_session_without_a_name, 0, 4);
     tcase = scene_case(suite, "processes", scene_open_still_default);
     tcase_add_loop_test(tcase, test_the_process_ends, 0, 2);
     return suite;

@@ -45,23 +45,20 @@ static void away_send_batch(struct client *client, const char *first, const char
 }
 
 /* The client comes back on another connection while the daemon reads a batch from the old one.
- * Calls that had been started by then are answered. */
+ * The new connection gets no reply to that batch. */
 START_TEST(test_a_batch_that_was_cut_off)
 {
     static char blank[AWAY_VISITS * AWAY_VISIT_LEN];
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS), *next = scene_client();
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS), *next = scene_client();
     client_expect_nothing(next);
     memset(blank, '\n', sizeof(blank));
     rlockd_signal(scene.rlockd, SIGSTOP);
     away_send_batch(client, "{'jsonrpc':'2.0','id':'x','method':'ping'}", "ping", "{}", AWAY_PINGS);
     client_send_bytes(next, blank, sizeof(blank));
-    int id = client_ask(next, "hello", "{'resume':'%s'}", token.text);
+    int id = client_ask(next, "hello", SESSION_HELLO(name));
     rlockd_signal(scene.rlockd, SIGCONT);
     (void)client_expect_result(next, id);
-    json_t *replies = client_message(next);
-    ck_assert(json_is_array(replies));
-    ck_assert_uint_lt(json_array_size(replies), AWAY_PINGS);
     client_expect_nothing(next);
 }
 END_TEST
@@ -72,9 +69,9 @@ END_TEST
  * until something else wakes the daemon: no other timer becomes due here. */
 START_TEST(test_a_short_grace_behind_a_long_one)
 {
-    struct token token;
-    session_cut(session_client(&token, SESSION_LONG_MS));
-    struct client *client = session_client(&token, AWAY_SHORT_MS);
+    struct session_name name;
+    session_cut(session_client(&name, SESSION_LONG_MS));
+    struct client *client = session_client(&name, AWAY_SHORT_MS);
     (void)client_lock(client, "k");
     session_cut(client);
     scene_pass_ms(AWAY_SHORT_MS);
@@ -85,53 +82,39 @@ END_TEST
 /* --- half-sent lines -------------------------------------------------------------------------- */
 
 /* The socket is full in the middle of a line, and more is printed behind it. A client that comes
- * back gets whole lines, first the one behind that. */
+ * back gets nothing of either. */
 START_TEST(test_a_line_that_was_cut_off)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS), *next = scene_client();
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS), *next = scene_client();
     for (int i = 0; i < AWAY_KEYS; i++) {
         (void)client_call(next, "lock", "{'key':'%0250d'}", i);
     }
-    int id = client_ask(client, "list", "{'limit':%d}", AWAY_KEYS);
+    (void)client_ask(client, "list", "{'limit':%d}", AWAY_KEYS);
     client_query(next, "ping"); /* the list has been sent as far as the socket takes it */
     for (int i = 0; i < AWAY_STATS; i++) {
         (void)client_ask(client, "stats", "{}");
     }
     session_cut(client);
-    next = scene_client();
-    (void)session_resume(next, token);
-    for (int i = 0; i < AWAY_STATS; i++) {
-        (void)client_expect_result(next, ++id);
-    }
+    client_expect_nothing(session_return(name));
 }
 END_TEST
 
 /* --- limits ----------------------------------------------------------------------------------- */
 
-/* A client leaves a batch that cannot end, because "busy" is held. When "k" is free, the batch gets
- * a very long reply. Returns the client that gets "k" after it, and the id of that request. */
-static struct client *away_leave(struct token *ret, int *ret_id)
+/* Sends a batch that cannot end, because "busy" is held. Its other calls get very long replies. */
+static void away_send_endless_batch(struct client *client)
 {
-    struct client *holder = scene_client(), *client = session_client(ret, SESSION_LONG_MS);
-    struct client *waiter = NULL;
+    struct client *holder = scene_client();
     (void)client_lock(holder, "busy");
     (void)client_lock(holder, "k");
-    away_send_batch(client,
-                    "{'jsonrpc':'2.0','id':'b','method':'lock','params':{'key':'busy'}},"
-                    "{'jsonrpc':'2.0','id':'k','method':'lock','params':{'key':'k'}}",
-                    "inspect", "{'key':'k'}", AWAY_INSPECTS);
-    client_expect_nothing(client);
     for (int i = 0; i < AWAY_WAITERS; i++) {
-        struct client *next = scene_client();
-        int id = client_ask(next, "lock", "{'key':'k','note':'%0250d'}", i);
-        client_expect_nothing(next);
-        waiter = i == 0 ? next : waiter;
-        *ret_id = i == 0 ? id : *ret_id;
+        struct client *waiter = scene_client();
+        (void)client_ask(waiter, "lock", "{'key':'k','note':'%0250d'}", i);
+        client_expect_nothing(waiter);
     }
-    session_cut(client);
-    (void)client_call(holder, "unlock", "{'key':'k'}");
-    return waiter;
+    away_send_batch(client, "{'jsonrpc':'2.0','id':1000,'method':'lock','params':{'key':'busy'}}",
+                    "inspect", "{'key':'k'}", AWAY_INSPECTS);
 }
 
 static int64_t away_memory(struct client *client)
@@ -140,31 +123,28 @@ static int64_t away_memory(struct client *client)
     return member_int(json_array_get(users, 0), "memory");
 }
 
-/* Replies that wait for the rest of their batch are charged to the user, ... */
+/* Replies that wait for the rest of their batch are charged until the connection ends. */
 START_TEST(test_replies_are_charged)
 {
-    struct token token;
-    struct client *other = scene_client();
-    int id;
+    struct session_name name;
+    struct client *other = scene_client(), *client = session_client(&name, SESSION_LONG_MS);
     int64_t before = away_memory(other);
-    (void)away_leave(&token, &id);
+    away_send_endless_batch(client);
     AWAIT(away_memory(other) > before + AWAY_REPLIES_LEN);
-    client_call(other, "force_unlock", "{'key':'busy','now':true}");
-    other = scene_client();
-    (void)session_resume(other, token);
-    ck_assert_uint_eq(json_array_size(client_message(other)), 2 + AWAY_INSPECTS);
+    session_cut(client);
     AWAIT(away_memory(other) < before + AWAY_REPLIES_LEN);
 }
 END_TEST
 
-/* ... and when it is more than a client may leave unread, the session is over. */
+/* If they are more than a client may leave unread, the connection ends, but the session stays. */
 START_TEST(test_replies_are_limited)
 {
-    struct token token;
-    int id;
-    struct client *waiter = away_leave(&token, &id);
-    (void)client_expect_result(waiter, id);
-    session_expect_none(waiter, token.text);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
+    int64_t fence = session_lock(client, AWAY_INSPECTS, "own");
+    away_send_endless_batch(client);
+    client_expect_end(client);
+    ck_assert_int_eq(session_repeat_lock(session_return(name), AWAY_INSPECTS, "own"), fence);
 }
 END_TEST
 

@@ -19,8 +19,9 @@ Suite *test_sessions_random_suite(void);
 
 enum { RANDOM_CONNS = 8, RANDOM_STEPS = 2500, RANDOM_LINE_CAP = 2048, RANDOM_TOKEN_CAP = 80 };
 
-/* `%c` is a key, `%s` the last token that any client was told. Most calls have the id 1 or 2.
- * All waits are short, because a key can stay taken for a whole ttl after `force_unlock`. */
+/* `%c` is a key or the end of a name, `%s` the last token that any client was told. Most calls
+ * have the id 1 or 2. All waits are short, because a key can stay taken for a whole ttl after
+ * `force_unlock`. */
 static const char *const random_calls[] = {
     "\"id\":1,\"method\":\"lock\",\"params\":{\"key\":\"%c\",\"wait_ms\":200}",
     "\"id\":2,\"method\":\"lock\",\"params\":{\"key\":\"%c\",\"wait_ms\":0}",
@@ -33,8 +34,10 @@ static const char *const random_calls[] = {
     "\"id\":1,\"method\":\"force_unlock\",\"params\":{\"key\":\"%c\"}",
     "\"id\":5,\"method\":\"cancel\",\"params\":{\"id\":1}",
     "\"id\":6,\"method\":\"list\"",
-    "\"id\":7,\"method\":\"hello\",\"params\":{\"session\":{\"grace_ms\":300}}",
-    "\"id\":7,\"method\":\"hello\",\"params\":{\"session\":{\"grace_ms\":0}}",
+    ("\"id\":7,\"method\":\"hello\",\"params\":{\"name\":\"the-session-named-%c\","
+     "\"grace_ms\":300,\"closes_for_good\":false}"),
+    ("\"id\":7,\"method\":\"hello\",\"params\":{\"name\":\"the-session-named-%c\","
+     "\"grace_ms\":0}"),
     "\"id\":8,\"method\":\"bye\"",
 };
 enum { N_RANDOM_CALLS = sizeof(random_calls) / sizeof(random_calls[0]) };
@@ -61,7 +64,7 @@ static void random_send(int fd, const char *text, size_t len)
     (void)!send(fd, text, len, MSG_DONTWAIT | MSG_NOSIGNAL); /* the daemon may have closed it */
 }
 
-/* Takes the last token, of a session or of a detached lock. */
+/* Takes the last token of a detached lock. */
 static void random_read(int fd)
 {
     static const char name[] = "\"token\":\"";
@@ -106,8 +109,9 @@ static void random_resume(int fd)
     char line[RANDOM_LINE_CAP];
     int len = snprintf(line, sizeof(line),
                        "{\"jsonrpc\":\"2.0\",\"id\":9,\"method\":\"hello\","
-                       "\"params\":{\"resume\":\"%s\"}}\n",
-                       random_token);
+                       "\"params\":{\"name\":\"the-session-named-%c\",\"grace_ms\":300,"
+                       "\"closes_for_good\":false}}\n",
+                       'a' + random_below(4));
     random_send(fd, line, (size_t)len);
 }
 

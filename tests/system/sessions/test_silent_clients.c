@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/sched.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/sysinfo.h>
 #include <sys/wait.h>
@@ -137,16 +138,14 @@ START_TEST(test_a_restart_keeps_the_validity)
 }
 END_TEST
 
-/* The daemon drops the connection for a line that is too long. */
+/* The daemon drops the connection, because the client does not read its replies. */
 START_TEST(test_a_dropped_connection_keeps_the_validity)
 {
-    static char line[70000];
-    struct token token;
-    struct client *client = session_client(&token, SILENT_GRACE_MS);
-    int64_t valid_until_ms = member_int(
-        client_call(client, "lock", "{'key':'k','ttl_ms':%d}", SILENT_TTL_MS), "valid_until_ms");
-    memset(line, 'x', sizeof(line));
-    client_send_bytes(client, line, sizeof(line));
+    static const char request[] = "{\"jsonrpc\":\"2.0\",\"id\":null,\"method\":\"stats\"}\n";
+    struct client *client = scene_client();
+    int64_t valid_until_ms = silent_lock(client, /* until_exit= */ false);
+    while (send(client_fd(client), request, sizeof(request) - 1, MSG_NOSIGNAL) > 0) {
+    }
     AWAIT(scene_stat("connections_dropped") == 1);
     silent_expect_held_until(valid_until_ms);
 }

@@ -6,7 +6,7 @@
  * when the daemon is restarted or killed.
  */
 
-#include "tests/lib/fixtures/session.h"
+#include "tests/lib/fixtures/named.h"
 
 #include <stdio.h>
 
@@ -35,11 +35,6 @@ static void told_expect_held(const char *key)
     struct client *client = scene_client();
     client_expect_error(client, client_ask(client, "try_lock", "{'key':'%s'}", key), 1, "held");
     client_close(client);
-}
-
-static size_t told_count(const json_t *resumed, const char *name)
-{
-    return json_array_size(json_object_get(resumed, name));
 }
 
 /* --- the keys of one token -------------------------------------------------------------------- */
@@ -134,10 +129,12 @@ END_TEST
 
 START_TEST(test_a_longer_grace_survives)
 {
-    struct token token;
-    struct client *client = session_client(&token, 1000);
-    client_call(client, "lock", "{'key':'k','ttl_ms':20000}");
-    (void)session_begin(client, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *client = session_client(&name, 1000);
+    named_ask(client, 1, "lock", "{'key':'k','renewed':false,'ttl_ms':20000}");
+    int64_t fence = member_int(client_expect_result(client, 1), "fence");
+    name.grace_ms = SESSION_LONG_MS;
+    session_enter(client, name);
     told_restart(told_signals[_i]);
     scene_pass_ms(10000);
     client = scene_client();
@@ -145,34 +142,38 @@ START_TEST(test_a_longer_grace_survives)
                      "remaining_ms") > 10000);
     scene_pass_ms(11000); /* beyond the validity that the client was told */
     told_expect_held("k");
-    ck_assert_uint_eq(told_count(session_resume(scene_client(), token), "held"), 1);
+    ck_assert_int_eq(session_repeat_lock(session_return(name), 1, "k"), fence);
 }
 END_TEST
 
 START_TEST(test_a_shorter_grace_survives)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
-    client_call(client, "lock", "{'key':'k','ttl_ms':1500}"); /* its validity ends early, too */
-    (void)session_begin(client, 1000);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
+    named_ask(client, 1, "lock",
+              "{'key':'k','renewed':false,'ttl_ms':1500}"); /* its validity ends early, too */
+    (void)client_expect_result(client, 1);
+    name.grace_ms = 1000;
+    session_enter(client, name);
     told_restart(told_signals[_i]);
     scene_pass_ms(2000);
     client_expect_nothing(scene_client());
-    session_expect_none(scene_client(), token.text);
+    session_expect_unknown(session_return(name), 1, "k");
 }
 END_TEST
 
 /* The first key of a request is not the client's before the last one is granted. */
 START_TEST(test_some_keys_of_a_request_are_not_reported)
 {
-    struct token token;
-    struct client *client = session_client(&token, SESSION_LONG_MS);
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
     (void)client_lock(scene_client(), "b");
-    (void)client_ask(client, "lock", "{'keys':['a','b'],'wait_ms':null}");
+    named_ask(client, 1, "lock", "{'keys':['a','b'],'wait_ms':null}");
     AWAIT(scene_stat("leases_held") == 2);
-    const json_t *resumed = session_resume(scene_client(), token);
-    ck_assert_uint_eq(told_count(resumed, "held"), 0);
-    ck_assert_uint_eq(told_count(resumed, "waiting"), 1);
+    client = session_return(name);
+    named_ask(client, 1, "lock", "{'keys':['a','b'],'wait_ms':null}");
+    client_expect_nothing(client);
+    ck_assert_int_eq(scene_stat("claims_waiting"), 1);
 }
 END_TEST
 

@@ -7,7 +7,7 @@
  * it finds all of that input in one turn.
  */
 
-#include "tests/lib/fixtures/scene.h"
+#include "tests/lib/fixtures/session.h"
 
 #include <stdio.h>
 #include <sys/socket.h>
@@ -161,8 +161,8 @@ START_TEST(test_graces_that_end_together)
 {
     struct client *other = scene_client();
     for (int i = 0; i < DEPARTURE_SESSIONS; i++) {
-        struct client *client = scene_client();
-        client_call(client, "hello", "{'session':{'grace_ms':1000}}");
+        struct session_name name;
+        struct client *client = session_client(&name, 1000);
         client_call(client, "lock", "{'key':'job/%d'}", i);
         client_close(client);
     }

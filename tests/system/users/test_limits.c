@@ -129,7 +129,7 @@ START_TEST(test_descriptors)
     int64_t n_connects = scene_stat("redis_connects"); /* on the first connection */
     for (int i = 1; i < LIMITS_FOR_DESCRIPTORS; i++) {
         clients[i] = scene_client();
-        client_call(clients[i], "hello", "{'session':{'grace_ms':0}}");
+        client_call(clients[i], "hello", "{'name':'the-name-of-session-%d','grace_ms':0}", i);
     }
     for (int i = 0; i < 3; i++) {
         limits_expect_turned_away("connections");

@@ -209,9 +209,9 @@ static const char reload_all[] =
 static json_t *reload_greet(void)
 {
     struct client *client = scene_client();
-    json_t *result = json_deep_copy(client_call(client, "hello", "{'session':{'grace_ms':60000}}"));
+    json_t *result =
+        json_deep_copy(client_call(client, "hello", "{'name':'the name of a session'}"));
     ck_assert_int_eq(json_object_del(json_object_get(result, "defaults"), "now_ms"), 0);
-    ck_assert_int_eq(json_object_del(json_object_get(result, "session"), "token"), 0);
     ck_assert_int_eq(json_object_del(result, "instance"), 0);
     client_close(client);
     return result;

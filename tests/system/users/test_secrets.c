@@ -72,19 +72,17 @@ static void secrets_close(void)
 
 /* Resumes a session, renews a lock and passes it on. Then Redis forgets the scripts, and a
  * connection breaks. Returns the random part of the lock's value. */
-static char *secrets_live(struct token *ret_token)
+static char *secrets_live(struct session_name *ret_name)
 {
     struct redisContext *probe = scene.probe;
-    struct client *client = session_client(ret_token, SESSION_LONG_MS), *next = scene_client();
-    (void)client_lock(client, "parlament");
+    struct client *client = session_client(ret_name, SESSION_LONG_MS), *next = scene_client();
+    (void)session_lock(client, 1, "parlament");
     int id = client_ask_lock(next, "parlament");
     char *value = probe_get(probe, "parlament");
     value[36] = '\0';
     client_call(client, "refresh", "{'key':'parlament'}");
     session_cut(client);
-    client = scene_client();
-    (void)session_resume(client, *ret_token);
-    session_expect_none(scene_client(), "0123456789abcdef0123456789abcdef");
+    client = session_return(*ret_name);
     probe_do(probe, "SCRIPT FLUSH");
     client_call(client, "refresh", "{'key':'parlament'}");
     client_call(client, "unlock", "{'key':'parlament'}");
@@ -101,27 +99,27 @@ static const struct secrets_way {
     bool is_clear;
 } secrets_ways[] = {{"--tls-port", "rediss", false}, {"--port", "redis", true}};
 
-/* Without TLS the wiretap records everything except the token. This shows that the wiretap
+/* Without TLS the wiretap records everything except the session's name. This shows that the wiretap
  * works. */
 START_TEST(test_who_listens)
 {
     const struct secrets_way *way = &secrets_ways[_i];
-    struct token token;
+    struct session_name name;
     int port = secrets_start_redis(way->option);
     scene.probe = probe_open(redis_server_socket(scene.redis));
     probe_do(scene.probe, "AUTH probe x");
     secrets_start_daemon(way->scheme, port, SECRETS_PASSWORD);
     AWAIT(scene_stat("redis_up") == 1);
-    char *value = secrets_live(&token);
+    char *value = secrets_live(&name);
     ck_assert(rlockd_log_has(scene.rlockd, "event: "));
     ck_assert(!rlockd_log_has(scene.rlockd, SECRETS_PASSWORD));
-    ck_assert(!rlockd_log_has(scene.rlockd, token.text));
+    ck_assert(!rlockd_log_has(scene.rlockd, name.text));
     ck_assert(!rlockd_log_has(scene.rlockd, value));
     ck_assert_uint_gt(wiretap_heard_len(), 0);
     ck_assert(wiretap_heard(SECRETS_PASSWORD) == way->is_clear);
     ck_assert(wiretap_heard(value) == way->is_clear);
     ck_assert(wiretap_heard("parlament") == way->is_clear);
-    ck_assert(!wiretap_heard(token.text));
+    ck_assert(!wiretap_heard(name.text));
     free(value);
 }
 END_TEST

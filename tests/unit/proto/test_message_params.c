@@ -57,8 +57,8 @@ static const struct integer {
     {"refresh", "{'key':'a','ttl_ms':", "}", "ttl_ms", 100, 86400000, false, AT(terms.ttl_ms)},
     {"list", "{'limit':", "}", "limit", 1, 1000, false, AT(limit)},
     {"hello", "{'leftover_pid':", "}", "leftover_pid", 1, INT32_MAX, false, AT(leftover_pid)},
-    {"hello", "{'session':{'grace_ms':", "}}", "session.grace_ms", 0, INT64_C(315360000000), false,
-     AT(grace_ms)},
+    {"hello", "{'name':'0123456789abcdef','grace_ms':", "}", "grace_ms", 0, INT64_C(315360000000),
+     false, AT(grace_ms)},
     {"job", "{'key':'a','left_ms':", "}", "left_ms", 1, 615600000, false, AT(left_ms)},
     {"job", "{'key':'a','overdue_ms':", "}", "overdue_ms", 1000, INT64_C(34560000000), false,
      AT(overdue_ms)},
@@ -405,44 +405,19 @@ END_TEST
 
 START_TEST(a_session_is_asked_for)
 {
-    static const char *const never[] = {"null", "1", "true", "'x'", "[]"};
-    char params[128];
     draft_parse("hello", NULL);
     ck_assert_int_eq(draft.outcome, 0);
-    ck_assert_int_eq(draft.message.grace_ms, -1);
-    ck_assert_uint_eq(draft.message.resume_len, 0);
+    ck_assert_ptr_null(draft.message.name);
     draft_done();
-    draft_parse("hello", "{'session':{}}");
-    draft_assert_refused(
-        "session.grace_ms is missing; it must be an integer from 0 to 315360000000");
-    draft_parse("hello", "{'session':{'grace_ms':1,'token':'x'}}");
-    draft_assert_refused("session has no parameter \"token\"");
-    for (int i = 0; i < N(never); i++) {
-        snprintf(params, sizeof(params), "{'session':%s}", never[i]);
-        draft_parse("hello", params);
-        draft_assert_refused("session must be an object with grace_ms");
-    }
-}
-END_TEST
-
-START_TEST(a_session_is_gone_on_with)
-{
-    static const char *const never[] = {"''", "null", "1", "true", "{}", "[]"};
-    char params[512];
-    draft_parse("hello", "{'resume':'0123','session':{'grace_ms':5}}");
+    draft_parse("hello", "{'name':'0123456789abcdef'}");
     ck_assert_int_eq(draft.outcome, 0);
-    ck_assert_int_eq(draft.message.grace_ms, 5);
-    ck_assert_uint_eq(draft.message.resume_len, 4);
-    ck_assert_mem_eq(draft.message.resume, "0123", 4);
+    ck_assert_uint_eq(draft.message.name_len, 16);
+    ck_assert_int_eq(draft.message.grace_ms, 60000);
     draft_done();
-    for (int i = 0; i < N(never); i++) {
-        snprintf(params, sizeof(params), "{'resume':%s}", never[i]);
-        draft_parse("hello", params);
-        draft_assert_refused("resume must be a string of 1 to 256 bytes");
-    }
-    snprintf(params, sizeof(params), "{'resume':%s}", draft_quoted(257));
-    draft_parse("hello", params);
-    draft_assert_refused("resume must be a string of 1 to 256 bytes");
+    draft_parse("hello", "{'session':{'grace_ms':1}}");
+    draft_assert_refused("hello has no parameter \"session\"");
+    draft_parse("hello", "{'resume':'0123'}");
+    draft_assert_refused("hello has no parameter \"resume\"");
 }
 END_TEST
 
@@ -562,7 +537,6 @@ Suite *test_message_params_suite(void)
     tcase_add_test(tcase, several_keys);
     tcase_add_test(tcase, retry_is_an_object_of_two);
     tcase_add_test(tcase, a_session_is_asked_for);
-    tcase_add_test(tcase, a_session_is_gone_on_with);
     tcase_add_test(tcase, bye_takes_nothing);
     tcase_add_loop_test(tcase, a_flag_of_a_job_is_true_or_false, 0, N(job_flags));
     tcase_add_test(tcase, end_job_needs_only_the_key_and_the_fence);

@@ -216,11 +216,9 @@ static void introductions_on_timer(uv_timer_t *timer)
 
 /* --- lists of daemons ------------------------------------------------------------------------- */
 
-/* A daemon of version 0.1.0, whose entry ends with "old", cannot be asked. */
 static void introductions_want(struct introductions *introductions, const char *member, size_t len)
 {
-    bool is_own = strncmp(member, introductions->own->instance, HOST_NAMES_INSTANCE_LEN) == 0;
-    if (!is_own && memmem(member, len, " old", strlen(" old")) == NULL) {
+    if (strncmp(member, introductions->own->instance, HOST_NAMES_INSTANCE_LEN) != 0) {
         host_names_want(introductions->names, member, len);
     }
 }

@@ -23,7 +23,6 @@ Suite *test_roll_call_suite(void);
 #define A "aaaaaaaa-1111-8111-8111-111111111111 5000"
 #define B "bbbbbbbb-1111-8111-8111-111111111111 5000"
 #define SHORT "cccccccc-1111-8111-8111-111111111111 20"
-#define OLD "dddddddd-1111-4111-8111-111111111111" /* of version 0.1.0 */
 
 static struct redis_server *server;
 static redisContext *conn;
@@ -420,7 +419,7 @@ START_TEST(test_an_intact_recovery_ignores_out_of_date_peers)
 }
 END_TEST
 
-/* B still knows A by the window that A had before, for example as a daemon of version 0.2.0. */
+/* B still knows A by the window that A had before. */
 START_TEST(test_a_report_ends_the_wait_for_a_former_window)
 {
     const char *version = begin_with_both();
@@ -464,31 +463,61 @@ START_TEST(test_the_reply_names_the_longest_wait)
 }
 END_TEST
 
-START_TEST(test_old_daemons_are_waited_for)
+/* --- stored members that end in " old" -------------------------------------------------------- */
+
+static const char *const old_members[] = {"dddddddd-1111-4111-8111-111111111111 30000 old",
+                                          "unseen 30000 old"};
+
+static void store_old_member(const char *member)
 {
+    static const char script[] =
+        "redis.call('ZADD', 'rlockd:hosts', redis.call('TIME')[1] * 1000 + 50000, ARGV[1])";
+    redisReply *reply = redisCommand(conn, "EVAL %s 0 %s", script, member);
+    ck_assert_int_eq(reply->type, REDIS_REPLY_NIL);
+    freeReplyObject(reply);
+}
+
+/* In even rounds the member is in the data of a new master. In odd ones, a daemon names it. */
+START_TEST(test_an_old_member_is_awaited_for_one_window)
+{
+    const char *member = old_members[_i / 2];
     const char *version = begin_with_both();
-    redisContext *old = listen_as(OLD);
-    tell("FLUSHALL");
-    call(A, (struct roll_call){.version = version});
+    store_old_member(member);
+    tell(_i % 2 == 0 ? "DEL rlockd:history" : "FLUSHALL");
+    call(A, (struct roll_call){.version = version, .named = _i % 2 == 0 ? NULL : member});
     report(A);
+    report(B);
     ck_assert(answer.is_recovering && answer.wait_ms > 30000 && answer.wait_ms <= 31000);
-    redisFree(old);
+    ck_assert_str_eq(answer.list, member);
+    script_stage_pass_ms(answer.wait_ms);
+    report(A);
+    ck_assert(!answer.is_recovering);
+    ck_assert_ptr_null(strstr(answer.list, " old"));
 }
 END_TEST
 
-/* Then not every call looks for them, but the one that would end the doubt. */
-START_TEST(test_old_daemons_are_waited_for_among_very_many)
+START_TEST(test_an_old_member_expires)
 {
     const char *version = begin_with_both();
-    tell("FLUSHALL");
+    store_old_member(old_members[_i]);
     call(A, (struct roll_call){.version = version});
-    redisContext *old = listen_as(OLD);
-    freeReplyObject(redisCommand(
-        conn, "EVAL %s 0",
-        "for i = 1, 10000 do redis.call('ZADD', 'rlockd:hosts', 9e12, i .. ' 5000') end"));
-    report(A);
-    ck_assert(answer.is_recovering);
-    redisFree(old);
+    ck_assert(!answer.is_recovering && strstr(answer.list, old_members[_i]) != NULL);
+    script_stage_pass_ms(50000);
+    call(A, (struct roll_call){.version = version});
+    ck_assert(!answer.is_recovering);
+    ck_assert_str_eq(answer.list, A);
+}
+END_TEST
+
+/* Such a member does not show that the other daemons know the caller. */
+START_TEST(test_an_old_member_does_not_replace_a_sponsor)
+{
+    call(A, (struct roll_call){0});
+    redisContext *listener = listen_as(A);
+    store_old_member("bbbbbbbb-1111-8111-8111-111111111111 30000 old");
+    call(B, (struct roll_call){0});
+    ck_assert(!answer.is_listed);
+    redisFree(listener);
 }
 END_TEST
 
@@ -619,8 +648,9 @@ Suite *test_roll_call_suite(void)
     tcase_add_test(tcase, test_a_report_ends_the_wait_for_a_former_window);
     tcase_add_test(tcase, test_a_report_ends_the_waits_for_all_former_windows);
     tcase_add_test(tcase, test_the_reply_names_the_longest_wait);
-    tcase_add_test(tcase, test_old_daemons_are_waited_for);
-    tcase_add_test(tcase, test_old_daemons_are_waited_for_among_very_many);
+    tcase_add_loop_test(tcase, test_an_old_member_is_awaited_for_one_window, 0, 4);
+    tcase_add_loop_test(tcase, test_an_old_member_expires, 0, 2);
+    tcase_add_test(tcase, test_an_old_member_does_not_replace_a_sponsor);
     tcase_add_loop_test(tcase, test_a_new_daemon_is_listed_by_another, 0, 2);
     tcase_add_test(tcase, test_a_pattern_subscriber_is_no_sponsor);
     tcase_add_test(tcase, test_a_daemon_without_a_sponsor_notifies_the_others);

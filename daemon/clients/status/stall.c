@@ -34,9 +34,6 @@ static const struct {
     [STALL_HOST] = {"host", STALL_DATA_LOSS, "for "},
     [STALL_UNKNOWN_HOSTS] = {"unknown_hosts", STALL_DATA_LOSS,
                              "for unknown daemons that might hold locks"},
-    [STALL_OLD_HOSTS] = {"old_hosts", STALL_DATA_LOSS,
-                         "for hosts that do not answer roll calls (version 0.1.0), which "
-                         "cannot be ruled out without PUBSUB"},
     [STALL_RESTORING] = {"restoring", STALL_DATA_LOSS, "until all hosts have restored their locks"},
     [STALL_PAUSE] = {"pause", STALL_DATA_LOSS, "for the end of [redis] failover_pause"},
     [STALL_REGISTRATION] = {"registration", "", "for another daemon to register this daemon"},
@@ -62,8 +59,6 @@ static struct stall stall_of_recovery(const struct client_context *context,
         stall.reason = STALL_RESTORING;
     } else if (strcmp(wait->awaited, "others") == 0) {
         stall.reason = STALL_UNKNOWN_HOSTS;
-    } else if (strcmp(wait->awaited, "unseen") == 0) {
-        stall.reason = STALL_OLD_HOSTS;
     } else {
         const char *host = host_names_find(&context->host_names, wait->awaited);
         snprintf(stall.instance, sizeof(stall.instance), "%s", wait->awaited);

@@ -22,9 +22,8 @@ enum stall_reason {
     STALL_NONE = 0,
     STALL_HOST,          /* a recovery: a daemon that has not reported */
     STALL_UNKNOWN_HOSTS, /* a recovery: daemons that nobody has named */
-    STALL_OLD_HOSTS,     /* a recovery: daemons of version 0.1.0, which Redis does not reveal */
     STALL_RESTORING,     /* a recovery: this daemon's own locks */
-    STALL_PAUSE,         /* the end of a pause that a daemon of version 0.1.0 began */
+    STALL_PAUSE,         /* the end of a pause that is stored in the journal */
     STALL_REGISTRATION,  /* another daemon, which must put this one on the list */
     STALL_REPLICA,       /* a replica, which must confirm this daemon's entry on the list */
 };

@@ -38,8 +38,8 @@ struct recovery_wait {
     int64_t since_ms;  /* when this daemon learnt of the recovery */
     int64_t until_ms;  /* when the recovery ends at the latest; 0: unknown */
     int64_t n_awaited; /* the daemons that have not reported */
-    /* The instance of the daemon that is awaited longest; "others": unknown daemons; "unseen":
-     * daemons of version 0.1.0 that Redis does not reveal; "": this daemon, or none. */
+    /* The instance of the daemon that is awaited longest; "others": unknown daemons; "": this
+     * daemon, or none. */
     char awaited[HINT_INSTANCE_LEN + 1];
 };
 

@@ -51,8 +51,8 @@ static void sim_server_set_clock(struct sim_server *server)
     redis_model_set_clock(server->former, sim_server_wall_us(server));
 }
 
-/* Sets the fencing counter of daemons of version 0.1.0, so that no host has to wait for others that
- * may be there too. In a cluster the first daemons always wait. */
+/* Stores a fencing counter without a list of daemons, so that the first roll call begins no
+ * recovery. In a cluster the first daemons always wait. */
 static void sim_server_add_counter(struct sim_server *server)
 {
     sim_server_set_clock(server);

@@ -3,7 +3,6 @@
 
 /*
  * Tests the warning about daemons that have another prefix or database.
- * tests/release/released/upgrade.sh tests it with the daemons of the releases.
  */
 
 #include "tests/lib/fixtures/scene.h"
@@ -325,7 +324,6 @@ START_TEST(test_without_permissions)
 {
     skip_unless_all_rights();
     skip_unless_redis(scene.probe, 602);
-    /* Without PUBSUB, the first lock on an empty Redis would wait for 31 s. */
     spaces_lock(spaces_start("one", "\nfailover_pause = 0"));
     probe_set_user(scene.probe, "default -pubsub resetchannels");
     struct rlockd *two = spaces_start("two", "\nfailover_pause = 0\n[lease]\nprefix = b:");

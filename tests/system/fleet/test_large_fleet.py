@@ -351,23 +351,11 @@ class Commands(FleetTest):
 
 
 class Others(FleetTest):
-    def test_idle_daemons_rarely_list_the_channels(self):
+    def test_idle_daemons_never_list_the_channels(self):
         self.fleet.add_hosts(N_HOSTS)
         monitor = Monitor(self.redis)  # Redis 6.0 does not count subcommands
         self.fleet.pass_ms(2 * MINUTE)
-        self.assertIn(sum('"PUBSUB" "CHANNELS"' in line for line in monitor.stop()), (2, 3))
-
-    def test_a_daemon_of_0_1_0_is_listed_within_a_minute_and_stays(self):
-        self.fleet.add_hosts(1, "[lease]\nttl = 2m\n")
-        self.fleet.add_hosts(2)
-        member = f"{uuid.uuid4()} 30000 old"
-        with socket.socket(socket.AF_UNIX) as legacy:
-            legacy.connect(str(self.redis.path))
-            legacy.sendall(f"SUBSCRIBE rlockd:{member[:36]}\r\n".encode())
-            self.fleet.pass_ms(MINUTE + 10 * SECOND)
-            for _ in range(24):
-                self.assertIn(member, self.redis.call("ZRANGE rlockd:hosts 0 -1"))
-                self.fleet.pass_ms(5 * SECOND)
+        self.assertEqual(sum('"PUBSUB" "CHANNELS"' in line for line in monitor.stop()), 0)
 
     def doctor_among(self, n_absent):
         """The absent daemons precede the real ones on Redis's list."""

@@ -26,7 +26,8 @@ static const struct few_row {
     {"SCRIPT", "the server does not allow SCRIPT (each command carries its script)"},
     {"ROLE", NULL},
     {"SELECT", NULL},
-    {"TYPE", NULL}, /* users of the first versions have no right to it */
+    {"TYPE", NULL},
+    {"PUBSUB", NULL},
 };
 enum { FEW_ROWS = sizeof(few_rows) / sizeof(few_rows[0]) };
 
@@ -72,19 +73,6 @@ START_TEST(test_all_are_missing)
     scene.probe = probe_open(redis_server_socket(scene.redis));
     scene.rlockd = rlockd_start(redis_server_socket(scene.redis), REDIS_PATIENT);
     few_expect_locks();
-    ck_assert_int_eq(rlockd_log_count(scene.rlockd, "does not allow"), 1);
-}
-END_TEST
-
-/* Without PUBSUB there may always be hosts that cannot say which locks they have. */
-START_TEST(test_a_long_wait_is_explained)
-{
-    scene.redis = redis_server_start("--rename-command", "PUBSUB", "", NULL);
-    scene.probe = probe_open(redis_server_socket(scene.redis));
-    scene.rlockd = rlockd_start(redis_server_socket(scene.redis), "");
-    AWAIT(rlockd_log_has(scene.rlockd,
-                         "the server does not allow PUBSUB, so new locks wait for 31 s "));
-    AWAIT(rlockd_log_has(scene.rlockd, "new locks wait for hosts that do not answer"));
     ck_assert_int_eq(rlockd_log_count(scene.rlockd, "does not allow"), 1);
 }
 END_TEST
@@ -141,7 +129,6 @@ Suite *test_few_commands_suite(void)
     TCase *tcase = scene_case(suite, "few commands", NULL);
     tcase_add_loop_test(tcase, test_one_is_missing, 0, FEW_ROWS);
     tcase_add_test(tcase, test_all_are_missing);
-    tcase_add_test(tcase, test_a_long_wait_is_explained);
     tcase_add_test(tcase, test_a_replica_is_found_out);
     tcase_add_test(tcase, test_scripts_are_sent_whole);
     tcase_add_test(tcase, test_another_database);

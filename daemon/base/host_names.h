@@ -11,7 +11,7 @@
  * dropped first.
  *
  * A host gets a new daemon when it reboots or loses its journal. The line "former INSTANCE" follows
- * the line of a daemon that has such a successor. Versions before 0.5.0 ignore that line.
+ * the line of a daemon that has such a successor.
  */
 
 #include <stddef.h>

@@ -40,7 +40,7 @@ const char *secret_read_default_fd(int fd, char **ret) MUST_CHECK;
 const char *secret_open(const char *path, int *ret_fd) MUST_CHECK;
 
 /* Whether the daemon's group can read the file: clients that may use the socket are in it. Such a
- * file is accepted, since it was in earlier versions, but worth a warning. */
+ * file is accepted, so that working installations keep starting, but is worth a warning. */
 bool secret_is_open_to_clients(const char *path);
 
 /* Whether the file has content that others than root and the daemon's user can read. Its owner is

@@ -11,7 +11,7 @@
  * Asking for it costs one command after a roll call, however many daemons there are.
  *
  * A daemon that is not subscribed counts as sharing the locks, because nothing shows that it does
- * not. That includes all daemons before version 0.8.0.
+ * not.
  */
 
 #include <stdint.h>

@@ -7,11 +7,10 @@
  *
  *   - A daemon announces "name INSTANCE HOST" to all others after its first roll call, and again
  *     only if its name changes. A second line has its database and prefix (lock_spaces.h),
- *     for which daemons of version 0.4.0 would otherwise ask. Those of version 0.3.0 ignore that
- *     line, and older ones the whole message.
+ *     so that the others learn of them even if this daemon cannot subscribe.
  *   - If Redis's list has daemons whose names are unknown, they are asked one at a time, with the
  *     question `doctor`. The answer has all names that the other daemon knows, so one question is
- *     usually enough. A daemon of version 0.2.0 answers with its own name only.
+ *     usually enough.
  *   - If that answer has daemons with this daemon's own host name, they are asked, too. One that is
  *     silent ran on this host before a reboot, and "former INSTANCE" tells all others so. If one
  *     answers, several hosts share the name, and silence proves nothing. A daemon that is wrongly

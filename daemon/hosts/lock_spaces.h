@@ -13,8 +13,7 @@
  * reply cancels the others, so a space sends about two replies, whatever its size. Announcements
  * after a reconnect are delayed and cancelled in the same way.
  *
- * No lock waits for these messages, and their errors are ignored. Daemons before version 0.4.0 send
- * none, so only `rlock doctor` finds those.
+ * No lock waits for these messages, and their errors are ignored.
  */
 
 #include <stddef.h>

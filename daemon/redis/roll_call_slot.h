@@ -5,7 +5,7 @@
 /*
  * Chooses the slot in which the keys of a master's roll call lie, in a cluster.
  *
- * That is the master's first slot, which daemons of version 0.2.0 use too. But a resharding moves
+ * That is the master's first slot, on which all daemons agree. But a resharding moves
  * slots from the lowest up, so it takes the keys away again and again. Until the first slot has
  * been stable for three seconds, roll calls make a detour to the master's last slot. If that slot
  * is moving too, they try lower ones, in the same order on all hosts.

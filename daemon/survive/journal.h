@@ -33,7 +33,7 @@ enum journal_kind {
     JOURNAL_GRANT,       /* the id of its session, and the grant */
     JOURNAL_HOSTS,       /* core/recovery/last_run.h */
     JOURNAL_HISTORY,     /* a page of clients/history/history.h */
-    JOURNAL_CLOSED,      /* from 0.1.0: until when nothing new is granted after a failover */
+    JOURNAL_CLOSED,      /* from version 1: until when nothing new is granted after a failover */
     JOURNAL_NAMES,       /* the text of base/host_names.h */
     JOURNAL_ARCHIVE,     /* a record of clients/history/history_archive.h */
     JOURNAL_JOB,         /* clients/jobs/job.h */

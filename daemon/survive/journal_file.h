@@ -48,9 +48,9 @@ void journal_file_each(struct journal_file *file,
                        void *ctx);
 /* How many records were left out when the file was opened. */
 size_t journal_file_n_damaged(const struct journal_file *file);
-/* The whole file if it still has version 1 (v0_1_journal.h), or else NULL. Such a file has no
+/* The whole file if it still has version 1 (journal_v1.h), or else NULL. Such a file has no
  * records of this version. The first commit discards its content, and any change can move it. */
-const char *journal_file_v0_1(const struct journal_file *file, size_t *ret_len);
+const char *journal_file_v1(const struct journal_file *file, size_t *ret_len);
 
 /* --- writing --- */
 

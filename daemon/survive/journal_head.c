@@ -13,7 +13,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-enum { JOURNAL_HEAD_VERSION_V0_1 = 1, JOURNAL_HEAD_VERSION = 2 };
+enum { JOURNAL_HEAD_VERSION_V1 = 1, JOURNAL_HEAD_VERSION = 2 };
 
 static const char journal_head_magic[8] = "rlockd\n";
 
@@ -21,8 +21,7 @@ static const char journal_head_magic[8] = "rlockd\n";
 static uint64_t journal_head_sum(const struct journal_head *head, size_t from)
 {
     return XXH3_64bits_withSeed((const char *)head + from,
-                                offsetof(struct journal_head, released_sum) - from,
-                                JOURNAL_HEAD_SEED);
+                                offsetof(struct journal_head, v1_sum) - from, JOURNAL_HEAD_SEED);
 }
 
 /* Reads which boot of this host this is, because instants of an earlier boot mean nothing now. A
@@ -52,9 +51,8 @@ static enum journal_head_format journal_head_format(const struct journal_head *h
         head->sum == journal_head_sum(head, offsetof(struct journal_head, boot))) {
         return JOURNAL_HEAD_CURRENT;
     }
-    if (head->version == JOURNAL_HEAD_VERSION_V0_1 &&
-        head->released_sum == journal_head_sum(head, 0)) {
-        return JOURNAL_HEAD_V0_1;
+    if (head->version == JOURNAL_HEAD_VERSION_V1 && head->v1_sum == journal_head_sum(head, 0)) {
+        return JOURNAL_HEAD_V1;
     }
     return JOURNAL_HEAD_UNUSABLE;
 }

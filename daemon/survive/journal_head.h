@@ -13,21 +13,21 @@ enum { JOURNAL_HEAD_BOOT_CAP = 40, JOURNAL_HEAD_INSTANCE_CAP = 37 };
 /* The seed of the checksums in the head, and of all checksums of version 1. */
 #define JOURNAL_HEAD_SEED UINT64_C(0x726c6f636b64)
 
-/* Version 1 has the members up to `released_sum`, and zeroes after them. */
+/* Version 1 has the members up to `v1_sum`, and zeroes after them. */
 struct journal_head {
     char magic[8];
     uint64_t version;
     char boot[JOURNAL_HEAD_BOOT_CAP];
     char instance[JOURNAL_HEAD_INSTANCE_CAP];
     char unused[3];
-    uint64_t released_sum; /* version 1 only: the checksum of all members above */
-    uint64_t sum;          /* the checksum of `boot` and `instance` */
+    uint64_t v1_sum; /* version 1 only: the checksum of all members above */
+    uint64_t sum;    /* the checksum of `boot` and `instance` */
     uint64_t n_commits;
 };
 
 enum journal_head_format {
     JOURNAL_HEAD_UNUSABLE, /* new, damaged, of an earlier boot, or of an unknown version */
-    JOURNAL_HEAD_V0_1,     /* version 1 */
+    JOURNAL_HEAD_V1,       /* version 1 */
     JOURNAL_HEAD_CURRENT,  /* version 2 */
 };
 

@@ -12,7 +12,7 @@
 #include "daemon/core/save/journal_record.h"
 #include "daemon/redis/lease_values.h"
 #include "daemon/survive/journal_file.h"
-#include "daemon/survive/v0_1_journal.h"
+#include "daemon/survive/journal_v1.h"
 
 struct journal_takeover {
     struct journal *journal;
@@ -101,7 +101,7 @@ static void journal_takeover_on_record(void *ctx, uint64_t id, const char *bytes
 
 /* --- version 1 -------------------------------------------------------------------------------- */
 
-static bool journal_takeover_v0_1_key(struct journal_takeover *takeover, struct record_input *in)
+static bool journal_takeover_v1_key(struct journal_takeover *takeover, struct record_input *in)
 {
     struct journal *journal = takeover->journal;
     while (record_read_int(in) != 0) {
@@ -109,7 +109,7 @@ static bool journal_takeover_v0_1_key(struct journal_takeover *takeover, struct 
     }
     while (lease_values_read_one(journal->values, in)) {
     }
-    if (in->is_bad || !journal_record_read_v0_1_key(&takeover->reader, in)) {
+    if (in->is_bad || !journal_record_read_v1_key(&takeover->reader, in)) {
         return false;
     }
     session_record_read_commands(&journal->context->sessions, in);
@@ -125,26 +125,26 @@ static bool journal_takeover_copy(struct journal_takeover *takeover, enum journa
     return journal_takeover_record(takeover, kind, number, in);
 }
 
-static bool journal_takeover_v0_1(struct journal_takeover *takeover, struct record_input *in)
+static bool journal_takeover_v1(struct journal_takeover *takeover, struct record_input *in)
 {
     switch (record_read_int(in)) {
-    case V0_1_JOURNAL_KEY:
-        return takeover->is_replacement || journal_takeover_v0_1_key(takeover, in);
-    case V0_1_JOURNAL_CLOSED:
+    case JOURNAL_V1_KEY:
+        return takeover->is_replacement || journal_takeover_v1_key(takeover, in);
+    case JOURNAL_V1_CLOSED:
         return journal_takeover_copy(takeover, JOURNAL_CLOSED, 0, in);
-    case V0_1_JOURNAL_HOSTS:
+    case JOURNAL_V1_HOSTS:
         return journal_takeover_record(takeover, JOURNAL_HOSTS, 0, in);
-    case V0_1_JOURNAL_HISTORY:
+    case JOURNAL_V1_HISTORY:
         return journal_takeover_copy(takeover, JOURNAL_HISTORY, (uint64_t)record_read_int(in), in);
     default:
         return false;
     }
 }
 
-static void journal_takeover_on_v0_1(void *ctx, struct record_input *in)
+static void journal_takeover_on_v1(void *ctx, struct record_input *in)
 {
     struct journal_takeover *takeover = ctx;
-    takeover->n_skipped += !journal_takeover_v0_1(takeover, in);
+    takeover->n_skipped += !journal_takeover_v1(takeover, in);
 }
 
 /* --- the whole file --------------------------------------------------------------------------- */
@@ -153,9 +153,9 @@ static void journal_takeover_read(struct journal_takeover *takeover)
 {
     struct journal_file *file = takeover->journal->file;
     size_t len;
-    const char *released = journal_file_v0_1(file, &len);
-    if (released != NULL) {
-        v0_1_journal_each(released, len, journal_takeover_on_v0_1, takeover);
+    const char *v1 = journal_file_v1(file, &len);
+    if (v1 != NULL) {
+        journal_v1_each(v1, len, journal_takeover_on_v1, takeover);
     } else {
         journal_file_each(file, journal_takeover_on_record, takeover);
         takeover->n_skipped += journal_file_n_damaged(file);

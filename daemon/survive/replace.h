@@ -86,7 +86,6 @@ bool replace_holds_links(const struct replace *replace);
  * replace_take_over(). Borrowed from a mapping that stays. */
 struct replace_predecessor {
     struct record_input in;
-    int64_t version;
     char instance[37];
     char redis_run[48]; /* the run of Redis that has the leases; "": not known */
     int passed_fd, own_fd, lock_fd, journal_file_fd;

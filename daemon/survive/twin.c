@@ -2,8 +2,7 @@
 /* SPDX-FileCopyrightText: The rlockd authors */
 
 /*
- * Writes and reads probes and their answers. Both carry the probe in their JSON-RPC id, which is
- * all that a daemon of version 0.2.0 repeats:
+ * Writes and reads probes and their answers. Both carry the probe in their JSON-RPC id:
  *
  *      ask {"jsonrpc":"2.0","id":"INSTANCE 0 NONCE RUN_MS","method":"probe"}
  *      answer NOW {"jsonrpc":"2.0","id":"INSTANCE 0 NONCE RUN_MS",...}

@@ -19,8 +19,7 @@
  *
  * A daemon yields only to an answer to its current nonce, and never answers that nonce itself. So
  * neither a stale subscription nor a late probe of an earlier connection or run can cost it its
- * name. The probe has the form of a question (daemon_messages.h), so that a twin of version 0.2.0
- * answers it, too, with an error.
+ * name. The probe has the form of a question (daemon_messages.h).
  *
  * The core must not use a new connection until the probe has had its chance, or a clone would
  * release the original's locks:

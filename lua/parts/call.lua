@@ -44,7 +44,7 @@ local function no_host_waits()
     if type(count) == 'number' then
         return count == 0
     end
-    -- The ACL for version 0.2.0 does not permit EXISTS.
+    -- The Redis user might lack the permission for EXISTS.
     for i = first, last do
         if redis.call('PTTL', KEYS[i]) ~= -2 then
             return false
@@ -57,7 +57,7 @@ end
 -- another type, or cannot be read.
 local function read_texts()
     local texts = redis.pcall('MGET', unpack(KEYS, 1, N_REQUESTS))
-    -- The ACL for version 0.2.0 does not permit MGET.
+    -- The Redis user might lack the permission for MGET.
     if texts.err then
         texts = {}
         for i = 1, N_REQUESTS do

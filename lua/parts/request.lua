@@ -27,7 +27,7 @@ local function reject_data(request)
     if request.queue then -- the key might have had an expiry when the caller began to wait
         redis.pcall('ZREM', request.queue, request.value)
     end
-    -- The ACL for version 0.1.0 does not permit TYPE.
+    -- The Redis user might lack the permission for TYPE.
     local key_type = redis.pcall('TYPE', request.key).ok or 'non-string value'
     error('WRONGTYPE the key holds a ' .. key_type .. ', which is not a lock', 0)
 end

@@ -1,7 +1,8 @@
 -- SPDX-License-Identifier: MIT
 -- SPDX-FileCopyrightText: The rlockd authors
 --
--- The texts of a lock in Redis. Released daemons share these keys, so the formats must not change.
+-- The texts of a lock in Redis. Daemons of different versions share these keys during an upgrade,
+-- so the formats must not change.
 --
 --     VALUE                         one holder, or the host to which the key is offered. Other
 --                                   programs make the same with SET key value NX PX

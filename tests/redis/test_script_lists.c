@@ -420,12 +420,12 @@ START_TEST(test_one_unusual_key_among_usual_ones)
 }
 END_TEST
 
-/* The ACL for version 0.2.0 permits neither command. */
+/* A Redis user can lack the permissions for both commands. */
 START_TEST(test_without_exists_and_mget)
 {
     skip_unless_redis(probe, 600);
-    probe_set_user(probe, "old on >secret ~* &* +@all -exists -mget");
-    probe_do(caller, "AUTH old secret");
+    probe_set_user(probe, "few on >secret ~* &* +@all -exists -mget");
+    probe_do(caller, "AUTH few secret");
     check_all_states(&rows[_i]);
     check_one_among_usual(&rows[_i]);
 }

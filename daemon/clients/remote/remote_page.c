@@ -78,22 +78,12 @@ json_t *remote_page_open(struct request *request, const struct daemon_answer *an
     if (json_is_array(page) && remote_page_is_sane(answer->result, MESSAGE_KEY_MAX, 0)) {
         return page;
     }
-    switch (json_integer_value(json_object_get(answer->error, "code"))) {
-    case WIRE_DENIED:
+    if (json_integer_value(json_object_get(answer->error, "code")) == WIRE_DENIED) {
         request->why = "describe";
         remote_page_fail(request, WIRE_DENIED,
                          "that host does not disclose its locks (lease.describe = no)");
-        break;
-    case WIRE_METHOD_NOT_FOUND:
-        remote_page_fail(request, WIRE_UNAVAILABLE,
-                         request->method == METHOD_LIST
-                             ? "the daemon of that host is too old to list its locks"
-                             : "the daemon of that host is too old to share its history; run "
-                               "rlock history there");
-        break;
-    default:
+    } else {
         remote_page_fail(request, WIRE_UNAVAILABLE, "the daemon of that host does not answer");
-        break;
     }
     return NULL;
 }

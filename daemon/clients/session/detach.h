@@ -36,5 +36,5 @@ void detach_token(const struct session *session, char ret[DETACH_TOKEN_CAP]);
  * that released the lock was dropped with its connection. */
 void detach_on_ended(struct session *session);
 /* Schedules the end of each detached session that has no lock left, after a replacement has
- * restored the core and all requests. Daemons before 0.6.0 can have kept such sessions for ever. */
+ * restored the core and all requests. The saved state does not have these ends. */
 void detach_restore_ends(struct session_set *set);

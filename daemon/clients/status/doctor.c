@@ -202,11 +202,10 @@ static void doctor_on_answer(struct request *request, const struct daemon_answer
     if (json_is_object(answer->result)) {
         doctor_copy_answer(&print, answer->result, answer->took_ms);
     } else {
-        int64_t code = json_integer_value(json_object_get(answer->error, "code"));
         print_optional(
             &print, "host",
             host_names_find(&client_context_of(request->session)->host_names, answer->instance));
-        print_optional(&print, "error", code == WIRE_METHOD_NOT_FOUND ? "too_old" : "no_answer");
+        print_optional(&print, "error", "no_answer");
     }
     print_literal(&print, "}");
     print_buf_close(&request->doctor.json, &print);

@@ -17,8 +17,8 @@
  *             utc_offset_ms (by how much its time zone is ahead of UTC).
  * others      The other daemons on this Redis, except those whose host has a later one. Each has
  *             the members of `server`, with clock_ahead_ms instead of time_ms: by how much its wall
- *             clock is at least ahead. Or it has instance, host if known, and error: "too_old" or
- *             "no_answer". `host` is left out where lease.describe is `no`.
+ *             clock is at least ahead. Or it has instance, host if known, and error: "no_answer".
+ *             `host` is left out where lease.describe is `no`.
  * has_more    There are more than 2000 others.
  * gone        Up to 20 hosts whose daemon this daemon has known, and that have no daemon now.
  * setup

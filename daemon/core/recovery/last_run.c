@@ -140,7 +140,8 @@ void last_run_read(struct broker *broker, struct record_input *in)
         struct recovery former = {.version = record_read_int(in), .is_up_to_date = true};
         former.answered_at_ms = record_read_int(in);
         int64_t window_ms = record_read_int(in);
-        if (!window_is_too_wide(&broker->settings, window_ms)) { /* 0.2.0 had no limit */
+        /* A journal of version 1 can have a window of any width. */
+        if (!window_is_too_wide(&broker->settings, window_ms)) {
             former.window_ms = former.secured_window_ms = window_ms;
         }
         const char *known = record_read_bytes(in, &known_len);

@@ -142,7 +142,7 @@ void recovery_leave(struct broker *broker);
 /* The daemon has no leases, and gets another instance: it is new to every master. */
 void recovery_begin_anew(struct broker *broker);
 
-/* Nothing new is granted until then: a daemon of version 0.1.0 had said so. */
+/* Grants nothing new until then, for the pause that a journal can have stored. */
 void recovery_close_until(struct broker *broker, int64_t until_ms);
 
 void recovery_deinit(struct recovery *recovery);

@@ -221,7 +221,7 @@ bool journal_record_read_grant(struct journal_record_reader *reader, struct reco
     return journal_record_take_grant(reader, id_map_find(&reader->broker->leases, lease_id), in);
 }
 
-bool journal_record_read_v0_1_key(struct journal_record_reader *reader, struct record_input *in)
+bool journal_record_read_v1_key(struct journal_record_reader *reader, struct record_input *in)
 {
     struct journal_record_key named = journal_record_read_key(in);
     bool has_others = record_read_int(in) != 0;

@@ -56,7 +56,7 @@ struct journal_record_reader {
 bool journal_record_read_lease(struct journal_record_reader *reader, struct record_input *in);
 bool journal_record_read_grant(struct journal_record_reader *reader, struct record_input *in);
 /* Reads a key of a journal of version 1, with its leases and grants. */
-bool journal_record_read_v0_1_key(struct journal_record_reader *reader, struct record_input *in);
+bool journal_record_read_v1_key(struct journal_record_reader *reader, struct record_input *in);
 
 /* Ends the reading. In the broker's first step, grants that have expired meanwhile are lost, and
  * leases without a holder are released in Redis. */

@@ -230,8 +230,8 @@ struct lease {
         bool is_collecting;     /* the next permits continue this host's turn, and begin no other */
     } handoff;
 
-    /* The latest arrival that the lease serves if it is recalled (arrival.h). It is 0 in the state
-     * of versions before 0.5.0, so the claims of such a lease queue again, by their age. */
+    /* The latest arrival that the lease serves if it is recalled (arrival.h). It is 0 if the
+     * stored record lacks it, so the claims of such a lease queue again, by their age. */
     int64_t serves_until_ms;
 
     /* Before this time, an unlock need not wait for the release (linger.h). It is not saved,

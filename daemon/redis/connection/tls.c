@@ -77,7 +77,7 @@ static int tls_on_asked(SSL *ssl, void *ctx)
 
 #if OPENSSL_VERSION_NUMBER >= 0x40000000L
 /* OpenSSL 4 refuses to expect an unusual name. Such a name must fail only if the certificate lacks
- * it, as in earlier versions. */
+ * it, as with OpenSSL 3. */
 static int tls_accept_name(const char *name, size_t len)
 {
     (void)name, (void)len;

@@ -9,7 +9,7 @@
  * and print nothing. When the fault is over, one more host starts the line, as if its clock were
  * late. Then `rlock jobs` on another host must report that run as a success.
  *
- * A fifth as many nights are added for the line of older crontabs, which has --at-least, and as
+ * A fifth as many nights are added for a line of a crontab that has --at-least, and as
  * many for standbys. There the winner's job fails or its host dies, and one other host must finish
  * the job.
  *

@@ -420,8 +420,7 @@ static const struct {
     {"just words\n", ":1"},
 };
 
-/* Earlier versions accept these words as names of keys, so they do not keep the daemon from
- * starting. */
+/* These words are also valid names of keys, so they do not keep the daemon from starting. */
 static const struct {
     const char *keys;
     bool is_odd;

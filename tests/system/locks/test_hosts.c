@@ -431,7 +431,7 @@ START_TEST(test_the_subscription_follows_to_another_redis)
 }
 END_TEST
 
-/* The permissions that the manual of version 0.2.0 names are still enough: no command fails, and
+/* These permissions, which are fewer than the manual lists, are enough: no command fails, and
  * hosts receive each other's messages. */
 START_TEST(test_rights_that_suffice)
 {

@@ -353,7 +353,7 @@ START_TEST(test_rlock_without_an_expiry)
 }
 END_TEST
 
-/* The permissions that version 0.1.0 needed lack TYPE. */
+/* A Redis user can lack the permission for TYPE. */
 START_TEST(test_type_is_not_permitted)
 {
     struct client *client = scene_client();

@@ -177,7 +177,7 @@ START_TEST(test_a_stopped_daemon_costs_the_bound)
 }
 END_TEST
 
-/* Such a daemon is not asked, like one of an earlier version, so it need not even run. */
+/* Such a daemon is not asked, so it need not even run. */
 START_TEST(test_a_daemon_without_lingering_is_not_waited_for)
 {
     client_lock(tries_add_host("[lease]\nlinger = 0\nttl = 1h\n"), "k");

@@ -3,7 +3,7 @@
 
 /*
  * Tests that the protection against data loss adds no command to a lock, a renewal or an unlock
- * with the default ttl. The limits are the counts of version 0.2.0.
+ * with the default ttl.
  */
 
 #include "tests/lib/fixtures/fleet.h"

@@ -129,7 +129,7 @@ START_TEST(test_a_refresh_to_a_longer_ttl_loses_nothing)
 }
 END_TEST
 
-/* Users that were set up for earlier releases are not allowed to call WAIT. */
+/* A Redis user can lack the permission for WAIT. */
 START_TEST(test_without_the_right_to_wait)
 {
     probe_set_user(fleet.probe, "default -wait");

@@ -103,7 +103,7 @@ START_TEST(test_prometheus)
     prometheus_expect("rlockd_leases_held{job=\"rlockd\"}", "=> 1 ");
     prometheus_expect("rlockd_redis_up", "=> 1 ");
     prometheus_expect("histogram_quantile(0.5, rlockd_wait_seconds_bucket)", "=> 0.0");
-    /* The buckets that the alerts of this and of earlier versions name. */
+    /* The buckets that installed alerts can name. */
     prometheus_expect("rlockd_wait_seconds_bucket{le=\"32.768\"}", "=> 1 ");
     prometheus_expect("rlockd_delay_seconds_bucket{le=\"1.024\"}", "=> ");
     probe_do(scene.probe, "DEL a");

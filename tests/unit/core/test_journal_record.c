@@ -96,7 +96,7 @@ END_TEST
 
 /* --- version 1 -------------------------------------------------------------------------------- */
 
-static void write_v0_1_key(void)
+static void write_v1_key(void)
 {
     record_write_int(&record, 0); /* the user */
     record_write_bytes(&record, "a", 1);
@@ -108,13 +108,13 @@ static void write_v0_1_key(void)
     key_record_write_claim(held->grants, &record);
 }
 
-/* 0.2.0 leaves such a record if it is killed between two effects of one step. */
+/* A journal of version 1 has such a record if its writer was killed between two effects of one step. */
 START_TEST(a_lease_without_a_value_is_left_out)
 {
-    write_v0_1_key();
+    write_v1_key();
     id_without_value = held->acquiring->id;
     struct record_input in = input(record.len);
-    ck_assert(journal_record_read_v0_1_key(&reader, &in));
+    ck_assert(journal_record_read_v1_key(&reader, &in));
     journal_record_finish(&reader);
     const struct key *key = broker_find(reader.broker, "a", 1);
     ck_assert_uint_eq(key->n_grants, 1);
@@ -125,10 +125,10 @@ END_TEST
 /* Wherever the record ends, the holder's lease is not released before the end that it knows. */
 START_TEST(a_short_record_frees_no_key)
 {
-    write_v0_1_key();
+    write_v1_key();
     for (size_t len = 0; len < record.len; len++) {
         struct record_input in = input(len);
-        ck_assert(!journal_record_read_v0_1_key(&reader, &in));
+        ck_assert(!journal_record_read_v1_key(&reader, &in));
         journal_record_finish(&reader);
         const struct lease *lease = id_map_find(&reader.broker->leases, held->lease->id);
         ck_assert(lease == NULL ||

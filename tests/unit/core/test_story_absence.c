@@ -294,7 +294,7 @@ START_TEST(test_a_clean_stop_keeps_the_peers)
 }
 END_TEST
 
-/* Version 0.2.0 widened its window for any lease, and saved that window. */
+/* A journal of version 1 can have a window of any width. */
 START_TEST(test_a_window_of_hours_is_not_inherited)
 {
     struct buf saved;
@@ -353,7 +353,7 @@ START_TEST(test_the_wait_for_a_sponsor_begins_after_a_recovery)
 }
 END_TEST
 
-/* A daemon of version 0.2.0 registers itself just after a recovery, and notifies nobody. */
+/* A daemon that has started during a recovery is registered just after it. */
 START_TEST(test_the_list_is_read_again_soon_after_a_recovery)
 {
     join();

@@ -100,7 +100,7 @@ START_TEST(a_response_can_overtake_the_answer_of_redis)
 }
 END_TEST
 
-START_TEST(an_older_daemon_beside_a_new_one_gets_its_time)
+START_TEST(a_lease_without_a_mark_gets_its_time_beside_a_response)
 {
     story_claim(story, 1, 1, "a", CLAIM(.wait_ms = 0));
     story_until(story, 3);
@@ -312,7 +312,7 @@ Suite *test_story_tries_suite(void)
     tcase_add_test(tcase, a_lost_response_costs_half_of_the_timeout);
     tcase_add_test(tcase, all_daemons_must_respond);
     tcase_add_test(tcase, a_response_can_overtake_the_answer_of_redis);
-    tcase_add_test(tcase, an_older_daemon_beside_a_new_one_gets_its_time);
+    tcase_add_test(tcase, a_lease_without_a_mark_gets_its_time_beside_a_response);
     tcase_add_test(tcase, each_try_waits_for_its_own_response);
     tcase_add_test(tcase, an_attempt_that_is_older_than_a_try_does_not_refuse_it);
     tcase_add_test(tcase, the_attempt_of_a_later_claim_does_not_refuse_a_try);

@@ -10,7 +10,7 @@
 #include "daemon/survive/journal_file.h"
 #include "daemon/survive/journal_head.h"
 #include "daemon/survive/journal_space.h"
-#include "daemon/survive/v0_1_journal.h"
+#include "daemon/survive/journal_v1.h"
 #include "tests/lib/scratch.h"
 
 #include <check.h>
@@ -439,7 +439,7 @@ END_TEST
 
 /* --- version 1 -------------------------------------------------------------------------------- */
 
-static void released_put(char *page, uint64_t seq, const char *name, const char *record)
+static void v1_put(char *page, uint64_t seq, const char *name, const char *record)
 {
     uint32_t lens[2] = {(uint32_t)strlen(name), (uint32_t)strlen(record)};
     memcpy(page + 8, &seq, sizeof(seq));
@@ -450,38 +450,38 @@ static void released_put(char *page, uint64_t seq, const char *name, const char 
 }
 
 /* Writes a file of version 1 with two valid records, two outdated ones and a damaged one. */
-static void released_write(void)
+static void v1_write(void)
 {
     end();
     struct bytes bytes = read_file();
     struct journal_head *head = (void *)bytes.at;
     head->version = 1;
     head->sum = 0;
-    head->released_sum =
-        XXH3_64bits_withSeed(head, offsetof(struct journal_head, released_sum), JOURNAL_HEAD_SEED);
-    released_put(bytes.at + 1 * PAGE_LEN, 1, "a", "old,");
-    released_put(bytes.at + 2 * PAGE_LEN, 2, "a", "A,");
-    released_put(bytes.at + 3 * PAGE_LEN, 4, "b", "B,");
-    released_put(bytes.at + 4 * PAGE_LEN, 3, "b", "old,");
-    released_put(bytes.at + 5 * PAGE_LEN, 5, "c", "damaged,");
+    head->v1_sum =
+        XXH3_64bits_withSeed(head, offsetof(struct journal_head, v1_sum), JOURNAL_HEAD_SEED);
+    v1_put(bytes.at + 1 * PAGE_LEN, 1, "a", "old,");
+    v1_put(bytes.at + 2 * PAGE_LEN, 2, "a", "A,");
+    v1_put(bytes.at + 3 * PAGE_LEN, 4, "b", "B,");
+    v1_put(bytes.at + 4 * PAGE_LEN, 3, "b", "old,");
+    v1_put(bytes.at + 5 * PAGE_LEN, 5, "c", "damaged,");
     bytes.at[5 * PAGE_LEN + 26]++;
     bytes.len = 65 * PAGE_LEN;
     write_file(bytes);
     free(bytes.at);
 }
 
-static void released_take(void *text, struct record_input *in)
+static void v1_take(void *text, struct record_input *in)
 {
     strncat(text, in->at, (size_t)(in->end - in->at));
 }
 
-static void released_expect(void)
+static void v1_expect(void)
 {
     char text[64] = "";
     size_t len;
-    const char *released = journal_file_v0_1(file, &len);
-    ck_assert_ptr_nonnull(released);
-    v0_1_journal_each(released, len, released_take, text);
+    const char *v1 = journal_file_v1(file, &len);
+    ck_assert_ptr_nonnull(v1);
+    journal_v1_each(v1, len, v1_take, text);
     ck_assert_str_eq(text, "A,B,");
     ck_assert_str_eq(instance, INSTANCE);
 }
@@ -489,17 +489,17 @@ static void released_expect(void)
 START_TEST(version_1_stays_until_the_first_commit)
 {
     size_t len;
-    released_write();
+    v1_write();
     open_file();
-    released_expect();
+    v1_expect();
     ck_assert_int_eq(try_put(0, 1), 0);
     reopen();
-    released_expect();
+    v1_expect();
     put(1, 1);
     compact();
     ck_assert_uint_eq(file_len(), JOURNAL_SPACE_START_LEN);
     reopen();
-    ck_assert_ptr_null(journal_file_v0_1(file, &len));
+    ck_assert_ptr_null(journal_file_v1(file, &len));
     ck_assert_str_eq(instance, INSTANCE);
     ck_assert_int_eq(find(), 1);
 }
@@ -507,10 +507,10 @@ END_TEST
 
 START_TEST(version_1_is_converted_on_a_full_disk)
 {
-    released_write();
+    v1_write();
     limit_file_len(file_len());
     open_file();
-    released_expect();
+    v1_expect();
     put_all();
     reopen();
     ck_assert_int_eq(find(), NAMES);

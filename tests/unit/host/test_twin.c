@@ -223,7 +223,7 @@ START_TEST(test_probe_is_answered_again_after_a_reconnect)
 }
 END_TEST
 
-START_TEST(test_error_of_an_older_twin_counts)
+START_TEST(test_an_error_counts_as_an_answer)
 {
     connect_to(&first, 1);
     ck_assert_str_eq(channel[0], "ask " ID_BEGIN
@@ -359,7 +359,7 @@ Suite *test_twin_suite(void)
     tcase_add_test(tcase, test_present_age_counts);
     tcase_add_test(tcase, test_memory_snapshot);
     tcase_add_test(tcase, test_probe_is_answered_again_after_a_reconnect);
-    tcase_add_test(tcase, test_error_of_an_older_twin_counts);
+    tcase_add_test(tcase, test_an_error_counts_as_an_answer);
     tcase_add_loop_test(tcase, test_own_probes_of_earlier_connections, 0, 2);
     tcase_add_test(tcase, test_probe_of_an_earlier_run);
     tcase_add_test(tcase, test_cluster_needs_one_probe_for_each_master);

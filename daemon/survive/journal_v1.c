@@ -6,49 +6,49 @@
  * that was killed can have left two records of one name, of which the newer one counts.
  */
 
-#include "daemon/survive/v0_1_journal.h"
+#include "daemon/survive/journal_v1.h"
 
 #include "daemon/base/table.h"
 #include "daemon/survive/journal_head.h"
 
 #include <assert.h>
 
-enum { V0_1_JOURNAL_PAGE_LEN = 4096 };
+enum { JOURNAL_V1_PAGE_LEN = 4096 };
 
-struct v0_1_journal_page {
+struct journal_v1_page {
     uint64_t sum; /* of all that follows, as far as it is used; 0: the page is free */
     uint64_t seq; /* later records have larger numbers */
     uint32_t name_len, len;
-    char bytes[V0_1_JOURNAL_PAGE_LEN - 24]; /* the name, then the record */
+    char bytes[JOURNAL_V1_PAGE_LEN - 24]; /* the name, then the record */
 };
-static_assert(sizeof(struct v0_1_journal_page) == V0_1_JOURNAL_PAGE_LEN, "it fills a page");
+static_assert(sizeof(struct journal_v1_page) == JOURNAL_V1_PAGE_LEN, "it fills a page");
 
 /* The newest record of a name. */
-struct v0_1_journal_entry {
-    const struct v0_1_journal_page *page;
+struct journal_v1_entry {
+    const struct journal_v1_page *page;
     UT_hash_handle hh;
 };
 
-static bool v0_1_journal_is_whole(const struct v0_1_journal_page *page)
+static bool journal_v1_is_whole(const struct journal_v1_page *page)
 {
     if (page->sum == 0 || page->name_len > sizeof(page->bytes) ||
         page->len > sizeof(page->bytes) - page->name_len) {
         return false;
     }
     size_t len =
-        offsetof(struct v0_1_journal_page, bytes) - sizeof(page->sum) + page->name_len + page->len;
+        offsetof(struct journal_v1_page, bytes) - sizeof(page->sum) + page->name_len + page->len;
     return page->sum == (XXH3_64bits_withSeed(&page->seq, len, JOURNAL_HEAD_SEED) | 1);
 }
 
-void v0_1_journal_each(const char *file, size_t len,
-                       void (*take)(void *ctx, struct record_input *in), void *ctx)
+void journal_v1_each(const char *file, size_t len, void (*take)(void *ctx, struct record_input *in),
+                     void *ctx)
 {
-    size_t n_pages = len / V0_1_JOURNAL_PAGE_LEN;
-    struct v0_1_journal_entry *entries = alloc_zeroed(n_pages, sizeof(*entries));
-    struct v0_1_journal_entry *by_name = NULL, *entry;
+    size_t n_pages = len / JOURNAL_V1_PAGE_LEN;
+    struct journal_v1_entry *entries = alloc_zeroed(n_pages, sizeof(*entries));
+    struct journal_v1_entry *by_name = NULL, *entry;
     for (size_t i = 1; i < n_pages; i++) {
-        const struct v0_1_journal_page *page = (const void *)(file + i * V0_1_JOURNAL_PAGE_LEN);
-        if (!v0_1_journal_is_whole(page)) {
+        const struct journal_v1_page *page = (const void *)(file + i * JOURNAL_V1_PAGE_LEN);
+        if (!journal_v1_is_whole(page)) {
             continue;
         }
         HASH_FIND(hh, by_name, page->bytes, page->name_len, entry);

@@ -35,6 +35,7 @@ bool session_record_is_detached(const struct session_set *set, uint64_t id);
 void session_record_finish(struct session_set *set);
 
 /* The first writes the command line of a session's process, if known. The second reads all of them,
- * up to a 0 or the end. So lists can show the command of a process that has ended by the next run. */
+ * up to a 0 or the end. So lists can show the command of a process that has ended by the next
+ * run. */
 void session_record_write_command(const struct session *session, struct buf *out);
 void session_record_read_commands(struct session_set *set, struct record_input *in);

@@ -285,7 +285,8 @@ class UseJobs(Steps):
         elif way == "bye":
             self.say_bye(client)
         elif way == "close":
-            world.ask(client, "hello", name=client.session_name, grace_ms=SECOND, closes_for_good=True)
+            name = client.session_name
+            world.ask(client, "hello", name=name, grace_ms=SECOND, closes_for_good=True)
             world.hang_up(client)
         elif way == "killed":
             self._report_end(hold)

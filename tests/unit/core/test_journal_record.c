@@ -108,7 +108,7 @@ static void write_v1_key(void)
     key_record_write_claim(held->grants, &record);
 }
 
-/* A journal of version 1 has such a record if its writer was killed between two effects of one step. */
+/* A writer of version 1 has left such a record if it was killed between two effects of one step. */
 START_TEST(a_lease_without_a_value_is_left_out)
 {
     write_v1_key();

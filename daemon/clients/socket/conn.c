@@ -425,7 +425,7 @@ static void conn_on_poll(uv_poll_t *poll, int status, int events)
 /* --- writing ---------------------------------------------------------------------------------- */
 
 /* The client has stopped reading. Input that it sent before is still read: the last line may be
- * `bye`. Output that could not be written is kept, in case the client comes back. */
+ * `bye`. */
 static void conn_stop_writing(struct conn *conn)
 {
     conn->is_socket_full = true;

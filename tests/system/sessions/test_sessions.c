@@ -563,6 +563,23 @@ START_TEST(test_an_attempt_is_taken_back)
 }
 END_TEST
 
+/* The daemon reads the grant of Redis before it sees the end of the connection. Nobody gets the
+ * token, because no reply is kept for a client that is away. */
+START_TEST(test_a_detached_grant_for_a_client_that_has_left)
+{
+    struct client *client = _i == 0 ? scene_client() : named_client();
+    (void)client_lock(scene_client(), "warm");
+    proxy_hold_replies(scene.proxy, true);
+    (void)client_ask(client, "lock", "{'key':'k','detached':true,'max_hold_ms':60000}");
+    AWAIT(probe_has(scene.probe, "k"));
+    rlockd_signal(scene.rlockd, SIGSTOP);
+    proxy_hold_replies(scene.proxy, false);
+    client_close(client);
+    rlockd_signal(scene.rlockd, SIGCONT);
+    AWAIT(scene_stat("detached") == 0 && !probe_has(scene.probe, "k"));
+}
+END_TEST
+
 static void session_open_with_proxy(void)
 {
     scene_open_still(scene_open_with_proxy, "");
@@ -796,6 +813,7 @@ Suite *test_sessions_suite(void)
     tcase_add_loop_test(tcase, test_who_stays_away_has_nothing, 0, 2);
     tcase = scene_case(suite, "a slow Redis", session_open_with_proxy);
     tcase_add_test(tcase, test_an_attempt_is_taken_back);
+    tcase_add_loop_test(tcase, test_a_detached_grant_for_a_client_that_has_left, 0, 2);
     tcase = scene_case(suite, "time", scene_open_still_default);
     tcase_add_test(tcase, test_grace_ends);
     tcase_add_test(tcase, test_renewals_are_told);

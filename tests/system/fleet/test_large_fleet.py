@@ -293,13 +293,13 @@ class Skips(FleetTest):
 
 
 class Commands(FleetTest):
-    def test_an_explained_skip_asks_only_the_holder(self):
+    def test_an_explained_skip_asks_no_other_host(self):
         hosts = self.fleet.add_hosts(N_HOSTS)
         self.fleet.run(hosts[0], "run -n --at-least 1d report true")
         self.redis.call("CONFIG RESETSTAT")
         _, output = self.fleet.run(hosts[1], "run --once-per 1h --overdue 2h report true")
         self.assertIn("although it is due", output)
-        self.assertEqual(self.count("cmdstat_publish:calls="), 2)
+        self.assertEqual(self.count("cmdstat_publish:calls="), 0)
 
     def stand_by(self, hosts):
         """The job runs on the first host until its input has a line with its exit status."""

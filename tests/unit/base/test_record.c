@@ -90,7 +90,7 @@ START_TEST(tables_may_grow)
     record_write(&buf, thing_fields, THING_FIELDS, &things[1]);
     record_write(&buf, thing_fields, 1, &things[1]);
     struct record_input in = record_input_of(&buf);
-    record_read(&in, thing_fields, 2, &thing); /* by an older program */
+    record_read(&in, thing_fields, 2, &thing); /* by a reader with a shorter table */
     record_expect(&thing, &(struct thing){.big = 1, .small = -1});
     record_read(&in, thing_fields, THING_FIELDS, &thing); /* by a newer one */
     record_expect(&thing, &(struct thing){.big = 1, .small = -1});

@@ -46,13 +46,14 @@ START_TEST(test_only_the_same_prefix_counts)
 }
 END_TEST
 
-/* Without a count of subscribers, the prefixes are unknown. Redis's list then also has an entry
- * that stands for unknown daemons. */
+/* Without a count of subscribers, the prefixes are unknown. A stored member of Redis's list that
+ * has no instance is no daemon. */
 START_TEST(test_without_pubsub_the_database_counts)
 {
     struct host *first = fleet_add_host("");
     (void)fleet_add_host(OTHER_PREFIX);
     probe_do(fleet.probe, "ACL SETUSER default -pubsub");
+    probe_do(fleet.probe, "ZADD rlockd:hosts 9e12 %s", "unseen 30000 old");
     fleet_pass_ms(60000 + ROLL_CALL_MS);
     ck_assert_int_eq(probe_do(fleet.probe, "ZCARD rlockd:hosts"), 3);
     expect_count(first, 2);

@@ -25,8 +25,6 @@ Json = dict[str, Any]
 
 PATIENCE = 5.0  # seconds that the daemon is allowed to be late, for example while it restarts
 PAUSE = 0.05  # seconds between two attempts to connect
-# It has no id, so that rlockd 0.3.0, which does not know the parameter, ignores it.
-UNTIL_EXIT = b'{"jsonrpc":"2.0","method":"hello","params":{"until_exit":true}}\n'
 
 
 class Error(Exception):
@@ -119,14 +117,11 @@ class Session:
 
     def send(self, request: Request) -> None:
         """Without a connection it does nothing, because connect() sends the whole table."""
-        self.write(request.to_line())
-
-    def write(self, line: bytes) -> None:
         if os.getpid() != self.pid:
             raise Error("unavailable", "a child process needs a session of its own")
         try:
             if self.socket is not None:
-                self.socket.sendall(line)
+                self.socket.sendall(request.to_line())
         except (BrokenPipeError, ConnectionResetError):
             self.disconnect()
 
@@ -166,11 +161,8 @@ class Session:
             else:
                 request.is_lost = True
         elif message["id"] in (0, None) and "error" in message:
-            reason = message["error"]["data"]["reason"]
             self.disconnect()
-            if reason == "invalid_params":
-                raise Error("unavailable", "this client needs rlockd 0.3.0 or later")
-            raise Error(reason, message["error"]["message"])
+            raise Error(message["error"]["data"]["reason"], message["error"]["message"])
 
     def connect(self) -> None:
         self.socket = socket.socket(socket.AF_UNIX)
@@ -180,8 +172,7 @@ class Session:
             self.disconnect()
             time.sleep(PAUSE)
             return
-        self.send(Request(0, "hello", {"name": self.name}))
-        self.write(UNTIL_EXIT)
+        self.send(Request(0, "hello", {"name": self.name, "until_exit": True}))
         for request in self.requests.values():
             self.send(request)
 

@@ -44,7 +44,7 @@ class Client:
     refresh() and call(). Jobs and releases always have the default.
     """
 
-    _timeout: Optional[float] = None  # also for a pickle of an earlier version
+    _timeout: Optional[float] = None  # unless __init__() gets a timeout
 
     def __init__(
         self,

@@ -55,7 +55,7 @@ class WaitTimeoutError(BusyError, TimeoutError):
 
 
 class DeadlockError(WaitTimeoutError):
-    """A block waits for a lock that its own thread or task holds."""
+    """A request waits for a lock that its own thread or task holds."""
 
 
 class NotHeldError(Error):
@@ -71,13 +71,6 @@ class NotHeldError(Error):
 
 class LostError(NotHeldError):
     """The lock was taken away from its holder. data["why"] has the cause."""
-
-
-class NoFenceError(NotHeldError, KeyError):
-    """The lock is still waiting. Programs written for 0.5.0 catch this as a KeyError."""
-
-    def __str__(self) -> str:
-        return Exception.__str__(self)  # a KeyError would quote its message
 
 
 class UnavailableError(Error, ConnectionError):
@@ -130,8 +123,7 @@ def name_keys(error: Error, keys: Sequence[str]) -> Error:
     about an invalid argument names only that argument, which might be a key of any size."""
     if not keys or error.reason == "invalid_params":
         return error
-    if error.reason != "limit":  # programs written for 0.4.0 compare this message as a whole
-        error.args = (with_keys(str(error), keys),)
+    error.args = (with_keys(str(error), keys),)
     error.data.setdefault("key", keys[0])
     return error
 
@@ -143,13 +135,13 @@ def failure(message: str, reason: str, **data: Any) -> Json:
 
 def details_of(reply: Json) -> Json:
     """Returns the `data` of an error, or an empty dictionary for a result."""
-    details: Json = reply["error"].get("data", {}) if "error" in reply else {}
+    details: Json = reply["error"]["data"] if "error" in reply else {}
     return details
 
 
 def error_of(reply: Json) -> Error:
     data = dict(details_of(reply))
-    reason = data.pop("reason", "internal")
+    reason = data.pop("reason")
     message = reply["error"]["message"]
     holder = data.get("holder") or {}
     if "last_error" in data:

@@ -18,7 +18,7 @@ Wait = Callable[[float, Optional[Connection], int], None]  # seconds, connection
 
 
 def announce_exit(connection: Connection) -> None:
-    """Keeps lock.rest_after_loss from applying. Daemons before 0.7.0 ignore this."""
+    """Keeps lock.rest_after_loss from applying."""
     connection.send(None, "hello", {"exiting": True})
 
 

@@ -4,7 +4,6 @@
 no caller does, so that a loss is reported while the program is busy with other things."""
 
 import contextlib
-import math
 import threading
 from typing import Optional, Set
 
@@ -16,6 +15,8 @@ from rlock._session import End, Session
 from rlock._threads import KEEPER_NAME, start_without_signals
 
 IDLE = 0.01  # seconds without a request, after which this thread reads the connection
+
+_TRANSIENT_REFUSALS = ("limit", "shutting_down")  # after these errors, a later `hello` can succeed
 
 _orphans_on_demand: Set["Keeper"] = set()  # no thread keeps their connections open
 
@@ -136,13 +137,14 @@ class Keeper:
                 self._greet(give_up_at)
                 return
             except Error as error:
-                session.fault = self._explain(error)
-                if error.reason == "invalid_params":
-                    session.daemon_seen_at = -math.inf  # this daemon has no named sessions
-                    session.give_up(is_too_old=True)
-                    return
+                message = f"rlockd at {session.path} refuses the connection: {error}"
+                session.fault = failure(message, "unavailable", **error.data)
                 if self._has_connected:
                     session.daemon_seen_at = now()
+                if error.reason not in _TRANSIENT_REFUSALS:
+                    session.give_up(is_final=True)
+                    if not session.needs_connection:
+                        return
             except PermissionError as error:
                 # This is retried, too: a daemon that starts sets the socket's group after bind().
                 cause = f"{error.strerror} (is the user in group rlockd?)"
@@ -161,14 +163,18 @@ class Keeper:
         session = self._session
         connection = Connection(session.path)
         session.connections.append(connection)
+        params: Json = {"name": session.name, "grace_ms": int(_request.GRACE * 1000)}
+        # A session that lasts as long as its process needs a keeper that can deliver late unlocks.
+        if not _uwsgi.stops_threads():
+            params["until_exit"] = True
         asked_at = now()
-        connection.send(0, "hello", {"name": session.name, "grace_ms": int(_request.GRACE * 1000)})
+        connection.send(0, "hello", params)
         reply = None
         try:
             while reply is None and session.end is None:
                 self._wait(RETRY_MAX, connection, READ)
-                # Other messages can be skipped, because all open requests are sent again.
-                reply = next((m for m in connection.receive() if m.get("id", 1) in (0, None)), None)
+                # The messages after the reply are skipped: all open requests are sent again.
+                reply = next(iter(connection.receive()), None)
                 if reply is None and now() > asked_at + RETRY_MAX:
                     session.fault = None
                     if now() > give_up_at:
@@ -186,22 +192,12 @@ class Keeper:
         session, defaults = self._session, hello["defaults"]
         # In a container that was restored from an image, the clocks differ. The daemon has read its
         # clock between the request and now, so this is how far that clock is ahead at most.
-        read_at = defaults.get("now_ms", asked_at * 1000) / 1000
+        read_at = defaults["now_ms"] / 1000
         session.clock_ahead = 0 if asked_at - 0.001 <= read_at <= now() else read_at - asked_at
         session.defaults = defaults
         session.default_wait_ms = defaults["wait_ms"]
-        session.note_ttl(defaults.get("ttl_ms"))
-        session.has_grace = hello.get("session", {}).get("grace_ms") != 0
+        session.note_ttl(defaults["ttl_ms"])
+        session.has_grace = hello["session"]["grace_ms"] != 0
         session.fault = None
         self._has_connected = True
-        # A session that lasts as long as its process needs a keeper that can deliver late unlocks.
-        if "until_exit" in defaults and not _uwsgi.stops_threads():
-            connection.send(None, "hello", {"until_exit": True})
         session.resume(connection)
-
-    def _explain(self, error: Error) -> Json:
-        if error.reason == "invalid_params":
-            what = f"is too old: {error}; this library needs rlockd 0.3.0 or later"
-        else:
-            what = f"refuses the connection: {error}"
-        return failure(f"rlockd at {self._session.path} {what}", "unavailable", **error.data)

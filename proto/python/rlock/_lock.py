@@ -16,7 +16,7 @@ from rlock._claims import Claims
 from rlock._client import Client, default_client
 from rlock._decorator import decorate
 from rlock._errors import ArgumentError, DeadlockError, Error, HeldError, Json, LostError
-from rlock._errors import NoFenceError, NotHeldError, WaitTimeoutError, details_of, name_keys
+from rlock._errors import NotHeldError, WaitTimeoutError, details_of, name_keys
 from rlock._owner import Owner, current_owner, returns_coroutine
 from rlock._request import Claim, Request, now
 from rlock._statement import Statement, begin_block, ends_statement, watch_overrides
@@ -192,8 +192,8 @@ class Lock:
         NotHeldError before and during the wait, and KeyError after a refusal."""
         claim = self._claim_to_read()
         if not claim.fences and not claim.is_over:
-            raise self._name_keys(NoFenceError(_WHILE_WAITING, "not_held", why="never"))
-        return claim.fences[self.keys[0]]  # a KeyError after a refusal, as programs expect
+            raise self._name_keys(NotHeldError(_WHILE_WAITING, "not_held", why="never"))
+        return claim.fences[self.keys[0]]
 
     @property
     def fences(self) -> Dict[str, int]:
@@ -296,14 +296,6 @@ class Lock:
         other._reset()
         return other
 
-    def __setstate__(self, state: Union[Json, Tuple[Json, Json]]) -> None:
-        """Also loads a pickle of an earlier version, whose `_claims` is a dictionary."""
-        members, slots = state if isinstance(state, tuple) else (state, {})
-        vars(self).update(members)
-        for name, value in slots.items():
-            setattr(self, name, value)
-        self._reset()
-
     def _for_call(self, args: Tuple[Any, ...], kwargs: Json) -> "Lock":
         lock = self.__copy__()
         if self._key_params is None:
@@ -372,7 +364,7 @@ class Lock:
         if block is not None:
             block.end()
         if isinstance(error, WaitTimeoutError) and not isinstance(error, DeadlockError):
-            _nesting.check_timeout(error, claim, is_block=block is not None)
+            _nesting.check_timeout(error, claim)
 
     def _release(self, claim: Claim) -> None:
         unlock = self._end(claim)

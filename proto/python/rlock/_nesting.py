@@ -87,17 +87,15 @@ def remember(claim: Claim) -> None:
     claims.add(weakref.ref(claim, claims.discard))
 
 
-def check_timeout(error: WaitTimeoutError, inner: Claim, is_block: bool) -> None:
-    """Raises a more precise error if the caller's own locks were in the way. For acquire(), it is
-    no DeadlockError, because programs written for 0.4.0 can rely on the exact class."""
+def check_timeout(error: WaitTimeoutError, inner: Claim) -> None:
+    """Raises DeadlockError if the caller's own locks were in the way."""
     claims = [reference() for reference in list(claims_of(inner.caller))]
     own = [claim for claim in claims if claim is not None and claim.caller is inner.caller]
     held = [claim for claim in own if claim.session.path == inner.session.path and claim.is_valid()]
     for key in inner.keys:
         if _excludes([claim.params for claim in held if key in claim.fences], inner.params):
             message = f"deadlock: this thread or task already holds the lock: {error}"
-            kind = DeadlockError if is_block else WaitTimeoutError
-            raise kind(message, "timeout", **{**error.data, "key": key}) from None
+            raise DeadlockError(message, "timeout", **{**error.data, "key": key}) from None
 
 
 def _excludes(held: List[Json], wanted: Json) -> bool:

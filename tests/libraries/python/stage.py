@@ -148,7 +148,10 @@ class FakeDaemon:
     """A daemon that says what the test wants, to one connection at a time. `answer` gets the method
     of a request and returns "result" or "error", with its value; None: there is no reply yet."""
 
-    HELLO = {"defaults": {"wait_ms": None}, "session": {"grace_ms": 60000}}
+    HELLO = {
+        "defaults": {"wait_ms": None, "ttl_ms": 30000, "prefix": "", "database": 0},
+        "session": {"grace_ms": 60000},
+    }
 
     def __init__(self, answer):
         self._answer = answer
@@ -180,6 +183,10 @@ class FakeDaemon:
         self._connection.sendall(json.dumps({"jsonrpc": "2.0", **message}).encode() + b"\n")
 
     def reply(self, request_id, kind, value):
+        """Adds the present time to the result of `hello`, which always has the id 0."""
+        if request_id == 0 and "defaults" in value:
+            now_ms = int(rlock._request.now() * 1000)
+            value = {**value, "defaults": {**value["defaults"], "now_ms": now_ms}}
         self._say({"id": request_id, kind: value})
 
     def wait_for(self, method):

@@ -186,7 +186,7 @@ class Behaviour:
     def test_refusals_name_the_holder(self):
         with rlock.lock(self.a, note="old") as lock:
             lock.refresh(note="new")
-            late = self.refusal(rlock.WaitTimeoutError, rlock.lock(self.a, wait=SHORT).acquire)
+            late = self.refusal(rlock.DeadlockError, rlock.lock(self.a, wait=SHORT).acquire)
             self.assertEqual((late.reason, late.data["cause"]), ("timeout", "held"))
             for error in (late, self.assert_taken(self.a)):
                 self.assertEqual((error.data["key"], error.holder["note"]), (self.a, "new"))
@@ -195,7 +195,7 @@ class Behaviour:
     def test_a_wait_for_a_holder_lasts_for_its_whole_time(self):
         with rlock.lock(self.a):
             began_at = time.monotonic()
-            self.refusal(rlock.WaitTimeoutError, rlock.lock(self.a, wait=1.1).acquire)
+            self.refusal(rlock.DeadlockError, rlock.lock(self.a, wait=1.1).acquire)
             self.assertGreater(time.monotonic() - began_at, 1.09)
 
     def test_a_cancelled_wait_lets_the_next_one_pass(self):
@@ -243,7 +243,8 @@ class Behaviour:
             waiter = self.start_waiting(self.b, client=client)
             client.close()
             self.refusal(rlock.UnavailableError, waiter.result, LONG)
-        self.assertEqual(self.refusal(rlock.LostError, lock.release).data, {"why": "closed"})
+        data = self.refusal(rlock.LostError, lock.release).data
+        self.assertEqual(data, {"why": "closed", "key": self.a})
         self.assert_free(self.a, self.b, client=client)
         client.close()
 
@@ -255,7 +256,7 @@ class Behaviour:
         one, both = f' [key "{self.a}"]', f' [keys "{self.b}", "{self.a}"]'
         lock = rlock.lock(self.a).acquire()
         check(rlock.HeldError, rlock.lock(self.a, wait=0).acquire, one, self.a)
-        check(rlock.WaitTimeoutError, rlock.lock(self.a, wait=SHORT).acquire, one, self.a)
+        check(rlock.DeadlockError, rlock.lock(self.a, wait=SHORT).acquire, one, self.a)
         check(rlock.HeldError, rlock.lock(self.b, self.a, wait=0).acquire, both, self.a)
         self.locks.lose(self.a)
         self.assertTrue(lock.lost.wait(LONG))
@@ -395,7 +396,7 @@ class Behaviour:
             self.assertFalse(rlock.try_lock(self.a))
             began_at = time.monotonic()
             late = rlock.lock(self.a, wait=1.1, fail_fast=True)
-            self.refusal(rlock.WaitTimeoutError, late.acquire)
+            self.refusal(rlock.DeadlockError, late.acquire)
             self.assertGreater(time.monotonic() - began_at, 1.09)
             self.assertFalse(waiter.done())
         self.refusal(rlock.UnavailableError, waiter.result, LONG)

@@ -25,12 +25,15 @@ def impatiently():
 
 
 class Hello(TappedCase):
+    def until_exit_of_each_hello(self):
+        return [hello.get("until_exit") for hello in self.tap.sent("hello")]
+
     def test_until_exit_on_each_connection(self):
         client = self.open_client()
         client.call("ping")
         client._open()._change(client._open()._disconnect)
         client.call("ping")
-        self.assertEqual(self.tap.sent("hello")[1::2], [{"until_exit": True}] * 2)
+        self.assertEqual(self.until_exit_of_each_hello(), [True, True])
 
     def test_bare_client(self):
         if sys.version_info < (3, 9):
@@ -40,18 +43,34 @@ class Hello(TappedCase):
             "bare_client.Session().call('ping')",
             "-B",
         )
-        self.assertEqual((done.stderr, self.tap.last("hello")), (b"", {"until_exit": True}))
+        self.assertEqual((done.stderr, self.until_exit_of_each_hello()), (b"", [True]))
+
+    def test_refusal_of_the_bare_client(self):
+        if sys.version_info < (3, 9):
+            skip_for_lack_of("Python 3.9")
+        refusal = {"message": "no name", "data": {"reason": "invalid_params"}}
+        with FakeDaemon({"hello": ("error", refusal)}.get) as daemon:
+            done = run_program(
+                "sys.path.append('proto/examples'); import bare_client\n"
+                f"session = bare_client.Session(); session.path = {daemon.client.path!r}\n"
+                "try: session.call('ping')\n"
+                "except bare_client.Error as error: print(error.reason, error)",
+                "-B",
+            )
+        self.assertEqual((done.stderr, done.stdout), (b"", b"invalid_params no name\n"))
 
     def test_not_in_a_worker_without_threads(self):
         uwsgi = mock.Mock(worker_id=lambda: 1, has_threads=0)
         with mock.patch.dict("sys.modules", uwsgi=uwsgi):
             self.open_client().call("ping")
-        self.assertEqual(len(self.tap.sent("hello")), 1)
+        self.assertEqual(self.until_exit_of_each_hello(), [None])
 
-    def test_notification_before_the_reply(self):
+    def test_notification_about_an_unknown_lock(self):
         def answer(method):
+            if method == "hello":
+                return "result", FakeDaemon.HELLO
             daemon.notify("renewed", lock=7, key="k", fence=1, valid_until_ms=1)
-            return "result", FakeDaemon.HELLO if method == "hello" else "pong"
+            return "result", "pong"
 
         with FakeDaemon(answer) as daemon:
             self.assertEqual(daemon.client.call("ping"), "pong")

@@ -46,11 +46,12 @@ class Errors(unittest.TestCase):
                     self.assertIn(getattr(module, name), KINDS)
 
     def test_one_class_catches_a_busy_key(self):
-        with rlock.lock("k"):
-            for wait, kind in [(0, rlock.HeldError), (0.01, rlock.WaitTimeoutError)]:
-                with self.assertRaises(rlock.BusyError) as caught:
-                    rlock.lock("k", wait=wait).acquire()
-                self.assertIs(type(caught.exception), kind)
+        rlock.call("lock", key="k")
+        self.addCleanup(rlock.call, "unlock", key="k")
+        for wait, kind in [(0, rlock.HeldError), (0.01, rlock.WaitTimeoutError)]:
+            with self.assertRaises(rlock.BusyError) as caught:
+                rlock.lock("k", wait=wait).acquire()
+            self.assertIs(type(caught.exception), kind)
         self.assertTrue(issubclass(rlock.WaitTimeoutError, TimeoutError))
         self.assertFalse(issubclass(rlock.UnavailableError, rlock.BusyError))
 

@@ -81,7 +81,7 @@ class Input(Case):
             for value in ("10", math.nan, [1], 10**400):
                 with self.assertRaisesRegex(TypeError, f"{name} must be a number"):
                     rlock.lock("k", **{name: value})
-        with self.assertRaises(ValueError):  # as in version 0.1.0
+        with self.assertRaises(ValueError):
             rlock.lock("k", ttl=math.nan)
         with self.assertRaisesRegex(TypeError, "ttl must be a number"):
             self.held.refresh(ttl="10")

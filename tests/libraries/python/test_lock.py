@@ -223,16 +223,29 @@ class Lock(Case):
             with self.assertRaises(rlock.UnavailableError):
                 nowhere.call("ping")
 
-    def test_older_daemon(self):
-        """It says at once that it cannot be used."""
-        error = {"code": -32602, "message": "no session", "data": {"reason": "invalid_params"}}
-        with FakeDaemon(lambda _: ("error", error)) as daemon, mock.patch(
-            "rlock._request.PATIENCE", LONG
-        ):
-            with self.assertRaisesRegex(rlock.UnavailableError, "too old: no session.*0.3.0 or"):
-                rlock.lock("k", client=daemon.client).acquire()
+    def test_final_refusal_of_hello(self):
+        """The call fails with the daemon's message, and makes no second attempt."""
+        for reason in ("invalid_params", "invalid_request"):
+            error = {"message": "no session", "data": {"reason": reason}}
+            with FakeDaemon({"hello": ("error", error)}.get) as daemon:
+                with self.assertRaisesRegex(rlock.UnavailableError, "connection: no session"):
+                    rlock.lock("k", client=daemon.client).acquire()
+                self.assertEqual(len(daemon.requests), 1)
 
-    def test_refused_hello(self):
+    def test_final_refusal_of_hello_leaves_a_held_lock(self):
+        grant = {"fences": {"k": 7}, "valid_until_ms": 4 * 10**15}
+        replies = {"hello": ("result", FakeDaemon.HELLO), "lock": ("result", grant)}
+        replies.update(unlock=("result", {}), bye=("result", "bye"))
+        with FakeDaemon(replies.get) as daemon, rlock.lock("k", client=daemon.client) as held:
+            replies["hello"] = "error", {"message": "no", "data": {"reason": "invalid_request"}}
+            daemon.cut()
+            with self.assertRaisesRegex(rlock.UnavailableError, "refuses the connection: no"):
+                daemon.client.call("ping")
+            replies["hello"] = "result", FakeDaemon.HELLO
+            wait_until(lambda: daemon.requests[-1]["params"].get("had"))
+            self.assertTrue(held.valid())
+
+    def test_transient_refusal_of_hello(self):
         """The next attempt has a new connection, and the old one is closed."""
         error = {"code": 1, "message": "it ends", "data": {"reason": "shutting_down"}}
 

@@ -66,10 +66,9 @@ class Keys(Case):
             lock = rlock.lock("b", "a", client=daemon.client).acquire()
             for act in (lock.refresh, lock.refresh_async):
                 self.check(rlock.Error, act, 'no [keys "b", "a"]')
-            reason = "limit"  # its message names only the limit
-            with self.assertRaisesRegex(rlock.Error, "^no$") as caught:
-                lock.release()
-            self.assertEqual(caught.exception.data["key"], "b")
+            reason = "limit"
+            error = self.check(rlock.Error, lock.release, 'no [keys "b", "a"]')
+            self.assertEqual(error.data["key"], "b")
 
     def test_no_daemon(self) -> None:
         with tempfile.TemporaryDirectory() as directory, mock.patch("rlock._request.PATIENCE", 0):

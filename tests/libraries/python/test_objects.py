@@ -18,6 +18,16 @@ from unittest import mock
 
 from stage import LONG, Alone, Case, rlock, state, wait_until
 
+# rlock.lock("k", wait=60, client=rlock.Client("sock")), pickled by that version while it was held.
+PICKLE_OF_0_8_0 = (
+    b"ccopy_reg\n_reconstructor\np0\n(crlock._lock\nLock\np1\nc__builtin__\nobject\np2\nNtp3\n"
+    b"Rp4\n(dp5\nV_claims\np6\ncrlock._claims\nClaims\np7\n(tRp8\nsV_latest\np9\nc__builtin__\n"
+    b"type\np10\n(Ntp11\nRp12\n(tRp13\nsV_tried\np14\nNsV_client\np15\ng0\n(crlock._client\n"
+    b"Client\np16\ng2\nNtp17\nRp18\n(dp19\nVpath\np20\nVsock\np21\nsV_session\np22\n"
+    b"NsV_finalizer\np23\nNsbsV_key_params\np24\n(dp25\nVkey\np26\nVk\np27\nssVkeys\np28\n(g27\n"
+    b"tp29\nsV_options\np30\n(dp31\nVwait_ms\np32\nI60000\nssb."
+)
+
 
 class WithSlot(rlock.Lock):
     __slots__ = ("extra",)
@@ -257,12 +267,15 @@ class SharedObject(Case):
                 with pickle.loads(pickle.dumps(lock)) as other:
                     self.assertEqual(other.extra, 7)
 
-    def test_pickle_of_version_0_4_0(self):
-        state = {"_claims": {}, "_latest": None, "_tried": None, "_client": None, "_options": {}}
-        lock = rlock.Lock.__new__(rlock.Lock)
-        self.assertIn("Lock object", repr(lock))
-        lock.__setstate__({**state, "keys": ("k",), "_key_params": {"key": "k"}})
-        lock.acquire().release()
+    def test_pickle_of_version_0_8_0(self):
+        lock = pickle.loads(PICKLE_OF_0_8_0)
+        lock._client.path = rlock.Client().path
+        self.addCleanup(lock._client.close)
+        with lock:
+            self.assertEqual(lock.fences.keys(), {"k"})
+
+    def test_repr_without_init(self):
+        self.assertIn("Lock object", repr(rlock.Lock.__new__(rlock.Lock)))
 
     def test_copies(self):
         lock = rlock.lock("k", shared=True)
@@ -320,9 +333,8 @@ class SharedObject(Case):
             lock = rlock.lock("k", wait=LONG)
             thread.submit(lambda: lock.acquire().release())
             self.wait_for_waiters(1)
-            with self.assertRaisesRegex(rlock.NotHeldError, r'waiting \[key "k"\]$') as caught:
+            with self.assertRaisesRegex(rlock.NotHeldError, r'waiting \[key "k"\]$'):
                 lock.fence
-            self.assertIsInstance(caught.exception, KeyError)  # as up to version 0.5.0
             self.assertEqual((lock.fences, lock.valid(), lock.at_risk), ({}, False, False))
             self.assertRaises(rlock.NotHeldError, lock.refresh)
 
@@ -388,13 +400,9 @@ class Nesting(Case):
             lambda: rlock.lock("k", ttl=3600, auto_refresh=False),
             lambda: rlock.lock("k", client=self.open_client()),
         ):
-            for inner, kind in (
-                (in_block, rlock.DeadlockError),
-                (rlock.lock("k", shared=True, wait=0.01).acquire, rlock.WaitTimeoutError),
-            ):
-                with outer(), self.assertRaises(kind) as caught:
+            for inner in (in_block, rlock.lock("k", shared=True, wait=0.01).acquire):
+                with outer(), self.assertRaises(rlock.DeadlockError) as caught:
                     inner()
-                self.assertIs(type(caught.exception), kind)
                 self.assertRegex(str(caught.exception), '^deadlock.*"k"')
                 self.assertEqual(caught.exception.reason, "timeout")
                 self.assertEqual(caught.exception.data["key"], "k")

@@ -92,7 +92,7 @@ class LimitTest(Case):
 
     def test_named_once(self):
         message = "too many (limits.locks_per_user)"
-        self.assertEqual(self.refusal(message), message)
+        self.assertEqual(self.refusal(message), message + ' [key "k"]')
 
 
 if __name__ == "__main__":

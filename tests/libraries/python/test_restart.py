@@ -154,7 +154,7 @@ class Restart(Case):
                 ask("continue")
 
     def test_silent_with_the_default_wait(self):
-        hello = {**FakeDaemon.HELLO, "defaults": {"wait_ms": 10}}
+        hello = {**FakeDaemon.HELLO, "defaults": {**FakeDaemon.HELLO["defaults"], "wait_ms": 10}}
         with FakeDaemon({"hello": ("result", hello), "ping": ("result", "pong")}.get) as daemon:
             daemon.client.call("ping")
             with mock.patch.multiple("rlock._request", PATIENCE=0.02, GRACE=0.02):

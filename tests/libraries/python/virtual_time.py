@@ -196,11 +196,11 @@ class VirtualTime(Case):
             self.expect_failures_after(10, client, [], [waiter])
         waiter.result(LONG).release()
 
-    def test_timeout_does_not_delay_the_refusal_of_an_old_daemon(self):
+    def test_timeout_does_not_delay_a_final_refusal_of_hello(self):
         refusal = {"message": "no name", "data": {"reason": "invalid_params"}}
         with FakeDaemon(lambda _: ("error", refusal)) as daemon:
             client = self.open_hasty_client(daemon.client.path)
-            self.assertRaisesRegex(rlock.UnavailableError, "too old", rlock.is_held, "k", client)
+            self.assertRaisesRegex(rlock.UnavailableError, "no name", rlock.is_held, "k", client)
 
     def test_short_lock_of_the_readme(self):
         def hang():

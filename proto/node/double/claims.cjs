@@ -11,12 +11,8 @@
 "use strict";
 
 // Fake timers do not replace these. An ES module that esbuild has bundled has no require().
-/** @type {typeof import("node:timers")} */
-const { clearInterval, setInterval } =
-  Reflect.get(process, "getBuiltinModule")?.("node:timers") ?? require("node:timers");
-/** @type {typeof import("node:perf_hooks")} */
-const { performance } =
-  Reflect.get(process, "getBuiltinModule")?.("node:perf_hooks") ?? require("node:perf_hooks");
+const { clearInterval, setInterval } = process.getBuiltinModule("node:timers");
+const { performance } = process.getBuiltinModule("node:perf_hooks");
 
 const TIMER_MAX_MS = 2 ** 31 - 1;
 const AWAITED_MAX_MS = 10_000; // how long a test might wait in real time for the loss of a lock

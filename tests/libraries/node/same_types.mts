@@ -37,5 +37,5 @@ for (const api of [declared, new declared.Client()]) {
 }
 export const key: string | undefined = new declared.RlockError("", "held", options).data.key;
 
-// A mock with the parameters of version 0.4.0 still fits.
+// A mock can declare its keys as a mutable array.
 export const mock: typeof declared.tryLock = async (_keys: string | string[]) => null;

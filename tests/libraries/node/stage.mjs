@@ -89,7 +89,7 @@ export async function lastRunOf(key, callDaemon = call) {
  * returns { result } or { error }, or a promise of one; undefined: there is no reply yet.
  */
 export class FakeDaemon {
-  static hello = { defaults: {}, session: { grace_ms: LONG_MS } };
+  static hello = { defaults: { attempt_timeout_ms: 1000 }, session: { grace_ms: LONG_MS } };
   static grant = (ttlMs) => ({ ttl_ms: ttlMs, valid_until_ms: uptime() * 1000 + ttlMs });
   requests = []; // all that it has read
   #server = createServer((socket) => this.#serve(socket));

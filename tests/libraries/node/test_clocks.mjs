@@ -52,7 +52,8 @@ for (const [name, machine] of Object.entries(MACHINES)) {
     const daemon = await FakeDaemon.open((method) => {
       if (daemon.requests.at(-1).params.had) return undefined;
       if (method === "lock") return { result: { ttl_ms: 100, valid_until_ms: hostMs() + 100 } };
-      return { result: { ...FakeDaemon.hello, defaults: { now_ms: hostMs() } } };
+      const defaults = { ...FakeDaemon.hello.defaults, now_ms: hostMs() };
+      return { result: { ...FakeDaemon.hello, defaults } };
     });
     const client = new Client(daemon.client.path);
     t.after(() => client.close().then(() => daemon.close()));

@@ -145,14 +145,14 @@ testBoth("each failure names its key and its caller", async (controller, busy, k
     [key, "not_held", after((held) => held.release(), "refresh")],
     [key, "not_held", after(lose, "refresh")],
     [key, "lost", after(lose, "release")],
-    [key, "lost", after(lose, Symbol.asyncDispose ?? "release")],
+    [key, "lost", after(lose, Symbol.asyncDispose)],
     [key, "lost", () => withLock(key, lose)],
     [key, "lost", () => withLock(key, throwAtLoss)],
   ];
   for (const [name, code, action] of cases) {
     const error = await failureOf(action);
     assert.deepEqual([error.code, error.data.key], [code, name]);
-    assert.match(error.message, new RegExp(`^[^[]+ \\[key "${name}"\\][^[]*$`));
+    assert.match(error.message, new RegExp(`^[^[]+ \\[key "${name}"\\]$`));
   }
   await controller.makeFree(busy);
 });
@@ -316,14 +316,14 @@ testBoth("a busy key is refused until it is free", async (service, key) => {
 });
 
 testBoth("a lost lock reports it, and the next holder has a larger token", async (service, key) => {
-  const lost = { name: "RlockError", code: "lost", data: { why: "forced" } };
+  const lost = { name: "RlockError", code: "lost", data: { key, why: "forced" } };
   const held = await lock(key, { atLeastMs: LONG_MS });
   const { signal, atRisk } = held;
   const waiting = lock(key);
   await service.lose(key);
   assert(signal.aborted && atRisk.aborted && held.isAtRisk && !held.valid());
   assert.throws(() => signal.throwIfAborted(), lost);
-  await assert.rejects(held.refresh(), { code: "not_held", data: { why: "forced" } });
+  await assert.rejects(held.refresh(), { code: "not_held", data: { key, why: "forced" } });
   const next = await waiting;
   assert(next.fence > held.fence);
   await assert.rejects(held.release(), lost);
@@ -350,7 +350,7 @@ testBoth("a lock ends at maxHoldMs, or without a refresh", async (_, key) => {
   const limited = await lock(key, { maxHoldMs: 5 });
   await aborted(limited.signal);
   assert(!(await isFree(key)));
-  await assert.rejects(limited.release(), { code: "lost", data: { why: "max_hold" } });
+  await assert.rejects(limited.release(), { code: "lost", data: { key, why: "max_hold" } });
   const manual = await lock(key, { autoRefresh: false, ttlMs: 300 });
   await withLock(key, () => aborted(manual.signal));
   await assert.rejects(manual.release(), { code: "lost" });
@@ -375,7 +375,7 @@ testBoth("close() ends a client's locks and waits, and applies rest()", async (s
   const failed = assert.rejects(client.lock(a, { atLeastMs: LONG_MS }), { code: "unavailable" });
   await client.close();
   await failed;
-  await assert.rejects(held.release(), { code: "lost", data: { why: "closed" } });
+  await assert.rejects(held.release(), { code: "lost", data: { key: a, why: "closed" } });
   assert(!(await isFree(b)));
   await service.makeFree(b);
   await client.withLock(a, () => {});
@@ -404,12 +404,11 @@ testBoth("a lock is lost in an outage that lasts for its ttl", async (service, k
   await service.makeUnavailable();
   await aborted(held.signal);
   await service.makeAvailable();
-  await assert.rejects(held.release(), { code: "lost", data: { why: "expired" } });
+  await assert.rejects(held.release(), { code: "lost", data: { key, why: "expired" } });
   await withLock(key, () => {});
 });
 
 test("the mock timers of node:test do not affect a real lock", async (t) => {
-  if (!t.mock.timers) return t.skip("needs Node.js 18.19");
   const client = new Client();
   t.after(() => client.close());
   t.mock.timers.enable();

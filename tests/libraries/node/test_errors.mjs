@@ -90,7 +90,7 @@ test("the daemon's refusals of call() and watch() name the key, but not the toke
 
 test("a renewal without a validity, and a lost connection, name the key", async (t) => {
   const daemon = await openDaemon(t, {
-    hello: { result: { defaults: {}, session: { grace_ms: 0 } } },
+    hello: { result: { ...FakeDaemon.hello, session: { grace_ms: 0 } } },
     lock: { result: { fences: { k: 1 }, ...FakeDaemon.grant(LONG_MS) } },
     refresh: { result: {} },
   });
@@ -121,7 +121,7 @@ test("a socket that the user cannot open is blamed on the group", async (t) => {
     const { Client } = require("./proto/node/rlock.cjs");
     if (process.getuid() === 0) process.setuid(65534);
     let nowMs = 0; // a daemon gets five seconds to start
-    Object.defineProperty(performance, "now", { value: () => (nowMs += 10_000) });
+    performance.now = () => (nowMs += 10_000);
     const client = new Client(process.argv[1]);
     client.lock("k").catch(({ code, message }) => console.log(code, message));`;
   const output = execFileSync(process.execPath, ["-e", program, client.path], { timeout: LONG_MS });

@@ -6,7 +6,9 @@
 import assert from "node:assert/strict";
 import net from "node:net";
 import { StringDecoder } from "node:string_decoder";
+import { once } from "node:events";
 import { test } from "node:test";
+import { Worker } from "node:worker_threads";
 
 import { Client, lock } from "../../../proto/node/rlock.mjs";
 import { FakeDaemon, LONG_MS, aborted, ask, waitUntil } from "./stage.mjs";
@@ -66,11 +68,9 @@ test("a watch outlasts a daemon that is away for long", async (t) => {
 
 test("an error names the limit once", async (t) => {
   const data = { reason: "limit", limit: "locks_per_user" };
-  const named = "too many (limits.locks_per_user)";
-  const refusals = ["a limit is reached", named].map((message) => ({ error: { message, data } }));
-  const { client } = await replying(t, ...refusals);
-  await assert.rejects(client.lock("k"), { message: "a limit is reached: locks_per_user" });
-  await assert.rejects(client.lock("k"), { message: named });
+  const message = "too many (limits.locks_per_user)";
+  const { client } = await replying(t, { error: { message, data } });
+  await assert.rejects(client.lock("k"), { message: `${message} [key "k"]` });
 });
 
 test("a wait that ends because of Redis is not called a timeout", async (t) => {
@@ -88,7 +88,7 @@ test("a lock that the next daemon does not know is lost", async (t) => {
   daemon.socket.destroy();
   await aborted(held.signal);
   assert(daemon.requests.at(-1).params.had);
-  await assert.rejects(held.release(), { code: "lost", data: { why: "no_session" } });
+  await assert.rejects(held.release(), { code: "lost", data: { key: "k", why: "no_session" } });
 });
 
 test("an unlock that the next daemon does not know succeeds if the lock was valid", async (t) => {
@@ -157,34 +157,25 @@ test("a character can be split between two reads", async (t) => {
   assert.equal(await asked, "\u20ac".repeat(100_000));
 });
 
-test("a notification can come before the reply to hello", async (t) => {
-  const daemon = await FakeDaemon.open((method) => {
-    if (method === "lock") return { result: FakeDaemon.grant(LONG_MS) };
-    if (method === "hello") daemon.notify("wanted", { lock: 1, key: "k", fence: 7 });
-    return { result: FakeDaemon.hello };
-  });
-  t.after(() => daemon.close());
-  const held = await daemon.client.lock("k");
-  daemon.socket.destroy();
-  await daemon.client.call("ping");
-  assert(held.valid());
-});
-
-test("until_exit is the second line of each connection, if the daemon knows it", async (t) => {
-  const hello = { ...FakeDaemon.hello, defaults: { until_exit: false } };
-  const results = { hello, lock: FakeDaemon.grant(LONG_MS) };
+test("each connection has one hello, with until_exit", async (t) => {
+  const results = { hello: FakeDaemon.hello, lock: FakeDaemon.grant(LONG_MS) };
   const daemon = await FakeDaemon.open((method) => ({ result: results[method] ?? {} }));
   t.after(() => daemon.close());
-  const untilExit = { jsonrpc: "2.0", method: "hello", params: { until_exit: true } };
   await daemon.client.lock("k");
-  assert.deepEqual(daemon.requests[1], untilExit);
-  for (const isKnown of [true, false]) {
-    results.hello = isKnown ? hello : FakeDaemon.hello;
-    daemon.requests = [];
-    daemon.socket.destroy();
-    await daemon.read("lock");
-    assert.deepEqual(daemon.requests.slice(1, -1), isKnown ? [untilExit] : []);
-  }
+  daemon.socket.destroy();
+  await waitUntil(() => daemon.requests.some(({ params }) => params.had));
+  const hellos = daemon.requests.filter(({ method }) => method === "hello");
+  assert.deepEqual(hellos.map(({ params }) => params.until_exit), [true, true]);
+});
+
+test("a worker thread does not ask for until_exit", async (t) => {
+  const daemon = await FakeDaemon.open(() => ({ result: FakeDaemon.hello }));
+  t.after(() => daemon.close());
+  const program = `
+    const { Client } = require("./proto/node/rlock.cjs");
+    new Client(${JSON.stringify(daemon.client.path)}).call("ping");`;
+  await once(new Worker(program, { eval: true }), "exit");
+  assert.equal((await daemon.read("hello")).params.until_exit, false);
 });
 
 const MALFORMED_REPLIES = [

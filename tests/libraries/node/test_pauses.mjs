@@ -32,7 +32,8 @@ afterEach(() => waitUntil(isQuiet));
 test("no call waits forever for a daemon that hangs or is missing", async (t) => {
   const nowhere = new Client("/nowhere/rlockd.sock");
   t.after(() => nowhere.close());
-  const results = { hello: { ...FakeDaemon.hello, defaults: { wait_ms: 10 } }, bye: "bye" };
+  const defaults = { ...FakeDaemon.hello.defaults, wait_ms: 10 };
+  const results = { hello: { ...FakeDaemon.hello, defaults }, bye: "bye" };
   const impatient = await FakeDaemon.open((name) => results[name] && { result: results[name] });
   t.after(() => impatient.close());
   const [refreshed, released] = await Promise.all([lock("a"), lock("b")]);
@@ -56,7 +57,7 @@ test("no call waits forever for a daemon that hangs or is missing", async (t) =>
   } finally {
     await ask("continue");
   }
-  await assert.rejects(short.release(), { code: "lost", data: { why: "expired" } });
+  await assert.rejects(short.release(), { code: "lost", data: { key: "c", why: "expired" } });
   await refreshed.release();
 });
 

@@ -321,7 +321,8 @@ for (const verdict of VERDICTS) {
     const { id } = await finish(daemon.read("unlock"));
     passHere(awayMs);
     daemon.say({ id, ...refusal("not_held", why) });
-    await (lost ? assert.rejects(release, { code: "lost", data: { why: lost } }) : release);
+    const loss = { code: "lost", data: { key: "k", why: lost } };
+    await (lost ? assert.rejects(release, loss) : release);
   });
 }
 

@@ -92,7 +92,7 @@ test("a lock by hand", async () => {
   for (const waitMs of [20, 0.001]) { // which is over when the daemon hears of it
     await assert.rejects(lock("k", { waitMs }), { code: "timeout" });
   }
-  await l[Symbol.asyncDispose ?? "release"]();
+  await l[Symbol.asyncDispose]();
   await l.release(); // which is done already
 });
 
@@ -102,7 +102,8 @@ test("a refusal names the holder", async () => {
     const error = await lock("k", { waitMs }).catch((caught) => caught);
     const { pid, user, host, note } = error.data.holder;
     assert.deepEqual([pid, note], [process.pid, "nightly"]);
-    assert(error.message.endsWith(` (pid ${pid} of ${user} on ${host})`));
+    assert(error.message.includes(` (pid ${pid} of ${user} on ${host}); `));
+    assert(error.message.endsWith(' [key "k"]'));
   }
   await l.release();
 });
@@ -133,7 +134,7 @@ test("a text that no request can have fails that call alone", async () => {
     ];
     for (const each of calls) {
       await assert.rejects(each, TypeError);
-      await assert.rejects(each, { name: "RlockError", code: "invalid_params" });
+      await assert.rejects(each, { name: "TypeError", code: "invalid_params" });
     }
   }
   await withLock(["\u{1f600}", fileName, "\\u0000"], (l) => assert(l.valid()));
@@ -223,7 +224,7 @@ test("the release of a short lock without autoRefresh reports a loss", async () 
   for (const [command, why, ...value] of [["DEL", "deleted"], ["SET", "taken", "foreign"]]) {
     const held = await lock(`k/${why}`, { autoRefresh: false });
     await redis(command, `k/${why}`, ...value);
-    await assert.rejects(held.release(), { code: "lost", data: { why } });
+    await assert.rejects(held.release(), { code: "lost", data: { key: `k/${why}`, why } });
   }
 });
 
@@ -354,7 +355,7 @@ test("the daemon is away for too long", async () => {
   const l = await lock("k", { ttlMs: 300 });
   await ask("kill");
   if (!l.signal.aborted) await once(l.signal, "abort");
-  await assert.rejects(l.release(), { code: "lost", data: { why: "expired" } });
+  await assert.rejects(l.release(), { code: "lost", data: { key: "k", why: "expired" } });
   await ask("start");
 });
 
@@ -438,13 +439,30 @@ test("a worker ends with its lock, and the process goes on", async () => {
   await withLock("k", { waitMs }, () => {});
 });
 
-test("an older daemon is too old at once", async (t) => {
-  const error = { code: -32602, message: "no session", data: { reason: "invalid_params" } };
-  const daemon = await FakeDaemon.open(() => ({ error }));
+test("a final refusal of hello fails the call at once, with the daemon's message", async (t) => {
+  for (const reason of ["invalid_params", "invalid_request"]) {
+    const error = { message: "no session", data: { reason } };
+    const daemon = await FakeDaemon.open(() => ({ error }));
+    t.after(() => daemon.close());
+    const message = /refuses the connection: no session \[key "k"\]$/;
+    await assert.rejects(daemon.client.lock("k"), { code: "unavailable", message });
+    assert.equal(daemon.requests.length, 1, "it has waited for another daemon");
+  }
+});
+
+test("a final refusal of hello fails a job, and leaves a held lock", async (t) => {
+  const greeting = { result: FakeDaemon.hello };
+  const replies = { hello: greeting, lock: { result: FakeDaemon.grant(60 * LONG_MS) } };
+  const daemon = await FakeDaemon.open((method) => replies[method] ?? { result: {} });
   t.after(() => daemon.close());
-  await assert.rejects(daemon.client.lock("k"), /too old: no session.* needs rlockd 0\.3\.0/);
-  const hellos = daemon.requests.filter(({ method }) => method === "hello");
-  assert.equal(hellos.length, 1, "it has waited for another daemon");
+  const held = await daemon.client.lock("k");
+  replies.hello = { error: { message: "no", data: { reason: "invalid_request" } } };
+  daemon.socket.destroy();
+  const job = daemon.client.runJob("job", { oncePerMs: 1000 }, assert.fail);
+  await assert.rejects(job, /refuses the connection: no/);
+  replies.hello = greeting;
+  await waitUntil(() => daemon.requests.some(({ params }) => params.had));
+  assert(held.valid());
 });
 
 test("tryLock hides no error but that somebody has the lock", async () => {
@@ -554,14 +572,12 @@ test("all locks share one timer, and make their signals on first use", async (t)
   await Promise.allSettled(locks.map((l) => l.release()));
 });
 
-test("a refused argument is caught by the handlers of every version", async () => {
-  for (const args of [[[]], [7], ["k", { ttlMs: "20000" }], ["a\0b"]]) {
+test("an invalid argument is a TypeError, and no RlockError", async () => {
+  for (const args of [[[]], [7], ["k", { ttlMs: "20000" }], ["a\0b"], ["k", { ttl: 1 }]]) {
     const error = await lock(...args).catch((caught) => caught);
-    assert(error instanceof RlockError && error instanceof TypeError);
-    assert.deepEqual([error.code, error.data], ["invalid_params", {}]);
-    assert(!(error instanceof class extends RlockError {}));
+    assert(error instanceof TypeError && !(error instanceof RlockError));
+    assert.deepEqual([error.name, error.code], ["TypeError", "invalid_params"]);
   }
-  assert(!((await lock("k", { ttl: 1 }).catch((caught) => caught)) instanceof RlockError));
 });
 
 test("a refused caller cannot release the lock of another caller of its client", async () => {

@@ -14,7 +14,7 @@ const timers = new Set();
 const { readSync } = fs;
 
 export function stopClocks() {
-  Object.defineProperty(performance, "now", { value: () => nowMs }); // read-only in Node.js 18
+  performance.now = () => nowMs;
   fs.readSync = (file, buffer, ...rest) =>
     fs.readlinkSync(`/proc/self/fd/${file}`) === "/proc/uptime"
       ? buffer.write(`${nowMs / 1000}`)

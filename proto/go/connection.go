@@ -41,7 +41,7 @@ func dial(path string) (*connection, error) {
 	return &connection{socket: socket, raw: raw, reader: reader, closed: make(chan struct{})}, nil
 }
 
-// send writes a request, or a notification if the id is 0. A failure is reported by receive.
+// send writes a request. A failure is reported by receive.
 func (c *connection) send(id int64, method string, params any) {
 	line := encode(id, method, params)
 	c.mu.Lock()

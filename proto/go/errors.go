@@ -10,7 +10,6 @@ import (
 	"net"
 	"os"
 	"runtime"
-	"strings"
 )
 
 // Test for these errors with errors.Is.
@@ -44,8 +43,6 @@ var (
 		Reason:  "unavailable",
 		Message: "rlockd has not confirmed that the key stays locked after its release",
 	}
-
-	errTooOld = errors.New("this module needs rlockd 0.3.0 or later")
 )
 
 // The values of "cause" in the data of a timeout.
@@ -77,9 +74,6 @@ func (e *Error) describe() string {
 	text := "rlock: " + e.Message
 	if e.Message == "" {
 		text += e.Reason
-	}
-	if limit, ok := e.Data["limit"].(string); ok && !strings.Contains(text, limit) {
-		return text + ": " + limit
 	}
 	if last, ok := e.Data["last_error"]; ok {
 		return fmt.Sprintf("%s: %s", text, last)
@@ -171,20 +165,38 @@ func unavailableData(lastError string) map[string]any {
 	return map[string]any{"cause": causeUnavailable, "last_error": lastError}
 }
 
+// refusedHello is the failure of a connection on which the daemon's first message is an error.
+type refusedHello struct {
+	reply *Error
+}
+
+func (e *refusedHello) Error() string {
+	return e.reply.Message
+}
+
+// isFinalRefusal reports whether the daemon has refused `hello`, and would refuse a retry, too.
+func isFinalRefusal(err error) bool {
+	var refusal *refusedHello
+	if !errors.As(err, &refusal) {
+		return false
+	}
+	return refusal.reply.Reason != "limit" && refusal.reply.Reason != "shutting_down"
+}
+
 // unreachableError describes why the daemon at the path cannot be used. A nil cause means that the
 // connection works, but the daemon is silent.
 func unreachableError(path string, cause error) *Error {
 	e := &Error{Reason: "unavailable"}
-	var refusal *Error
+	var refusal *refusedHello
 	var failure *net.OpError
 	switch {
 	case cause == nil:
 		e.Message = fmt.Sprintf("rlockd at %s or its Redis does not respond", path)
-	case errors.Is(cause, errTooOld):
-		e.Message = fmt.Sprintf("rlockd at %s is too old: %s", path, cause)
-	case errors.As(cause, &refusal) && refusal.Reason == "limit":
-		e.Message = fmt.Sprintf("rlockd at %s refuses the connection: %s", path, refusal.Message)
-		e.Data = map[string]any{"limit": refusal.Data["limit"]}
+	case errors.As(cause, &refusal):
+		e.Message = fmt.Sprintf("rlockd at %s refuses the connection: %s", path, refusal)
+		if limit, ok := refusal.reply.Data["limit"]; ok {
+			e.Data = map[string]any{"limit": limit}
+		}
 	case errors.As(cause, &failure) && failure.Op == "dial":
 		e.Message = fmt.Sprintf("no rlockd at %s: %s (%s)", path, cause, dialAdvice(cause))
 	default:

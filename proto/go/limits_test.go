@@ -15,11 +15,10 @@ import (
 
 func TestErrorNamesTheLimitOnce(t *testing.T) {
 	data := map[string]any{"limit": "locks_per_user"}
-	for _, message := range []string{"a limit is reached", "too many (limits.locks_per_user)"} {
-		text := (&rlock.Error{Reason: "limit", Message: message, Data: data}).Error()
-		if strings.Count(text, "locks_per_user") != 1 {
-			t.Error(text)
-		}
+	message := "too many (limits.locks_per_user)"
+	text := (&rlock.Error{Reason: "limit", Message: message, Data: data}).Error()
+	if strings.Count(text, "locks_per_user") != 1 {
+		t.Error(text)
 	}
 }
 
@@ -28,7 +27,8 @@ func TestRefusedConnectionNamesTheLimit(t *testing.T) {
 	t.Parallel() // the client retries for five seconds
 	c := openMock(t, func(connection net.Conn) {
 		fmt.Fprintln(connection, `{"jsonrpc":"2.0","id":null,"error":{"code":7,`+
-			`"message":"a limit is reached","data":{"reason":"limit","limit":"connections"}}}`)
+			`"message":"too many (limits.connections)",`+
+			`"data":{"reason":"limit","limit":"connections"}}}`)
 	})
 	err := c.Call(ctx, "ping", nil, nil)
 	var failure *rlock.Error

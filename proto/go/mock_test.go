@@ -89,12 +89,22 @@ func mustSay(t *testing.T, err error, text string) {
 	}
 }
 
-func TestOldDaemon(t *testing.T) {
-	c := openMock(t, answering(map[string]string{"hello": mockError("invalid_params", "")}))
-	for i := 0; i < 2; i++ {
-		_, err := c.Acquire(ctx, "k", nil)
-		mustBe(t, err, rlock.ErrUnavailable)
-		mustSay(t, err, "needs rlockd 0.3.0 or later")
+func TestFinalRefusalOfHelloIsNotRetried(t *testing.T) {
+	for _, reason := range []string{"invalid_params", "invalid_request"} {
+		var connections atomic.Int64
+		refuse := answering(map[string]string{"hello": mockError(reason, "")})
+		c := openMock(t, func(client net.Conn) {
+			connections.Add(1)
+			refuse(client)
+		})
+		for calls := int64(1); calls <= 2; calls++ {
+			_, err := c.Acquire(ctx, "k", nil)
+			mustBe(t, err, rlock.ErrUnavailable)
+			mustSay(t, err, "refuses the connection: no")
+			if n := connections.Load(); n != calls {
+				t.Fatalf("%d calls have made %d connections", calls, n)
+			}
+		}
 	}
 }
 

@@ -137,7 +137,7 @@ final class Lock
                 // Without a reply, the lease can have either ttl.
                 $this->request->ttl = max($this->request->ttl, min($ttl ?? 0.0, self::MAX_TTL));
                 $lease = $this->session->call('refresh', $params, $this->request->timeout);
-                $this->request->ttl = ($lease['ttl_ms'] ?? 0) / 1000;
+                $this->request->ttl = $lease['ttl_ms'] / 1000;
             } finally {
                 if ($ttl !== null || !$this->request->isJob()) {
                     $this->request->forgetValidity(); // a shorter ttl outdates it

@@ -68,10 +68,7 @@ class RlockException extends \RuntimeException
         if ($keys === [] || !in_array($this->data['key'] ??= $keys[0], $keys, true)) {
             return $this;
         }
-        // That failure is about the socket, and programs for 0.4.0 compare its whole message.
-        if (!str_starts_with($this->message, 'cannot connect to rlockd')) {
-            $this->message = Keys::append($this->message, $keys);
-        }
+        $this->message = Keys::append($this->message, $keys);
         return $this;
     }
 

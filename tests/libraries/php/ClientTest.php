@@ -113,16 +113,15 @@ final class ClientTest extends Stage
         $say = fn (array $message) => fwrite($connection, json_encode($message) . "\n");
         fgets($connection); // hello
         $id = json_decode(fgets($connection))->id;
-        $grant = ['fence' => 7, 'fences' => ['a' => 7]];
+        $grant = ['fence' => 7, 'fences' => ['a' => 7], 'ttl_ms' => 30_000, 'valid_until_ms' => 1];
         $say(['id' => $id, 'result' => $grant + ['valid_for_ms' => 0]]);
         $say(['method' => 'at_risk', 'params' => ['lock' => $id, 'lost_at_ms' => 1]]);
-        fgets($connection); // until_exit
         self::assertTrue(json_decode(fgets($connection))->params->had);
         $say(['id' => $id, 'result' => $grant + ['valid_for_ms' => 600_000]]);
         self::assertSame('true', $script->finish());
     }
 
-    public function testANotificationCanPrecedeTheReplyToHello(): void
+    public function testANotificationAboutAnEarlierGrantIsIgnored(): void
     {
         $server = stream_socket_server("unix://$this->directory/fake.sock");
         $script = $this->one->php('$client = new Rlock\Client("fake.sock", 60);
@@ -131,9 +130,11 @@ final class ClientTest extends Stage
         $say = fn (array $message) => fwrite($connection, json_encode($message) . "\n");
         [$hello, $lock] = [json_decode(fgets($connection)), json_decode(fgets($connection))];
         $loss = ['lock' => $lock->id, 'reason' => 'forced', 'message' => 'an earlier grant'];
+        $defaults = ['wait_ms' => null, 'max_hold_ms' => null];
+        $say(['id' => $hello->id, 'result' => ['defaults' => $defaults]]);
         $say(['method' => 'lost', 'params' => $loss]);
-        $say(['id' => $hello->id, 'result' => ['defaults' => ['wait_ms' => null]]]);
-        $say(['id' => $lock->id, 'result' => ['fence' => 7, 'fences' => [], 'valid_for_ms' => 9]]);
+        $validity = ['ttl_ms' => 30_000, 'valid_until_ms' => 9, 'valid_for_ms' => 9];
+        $say(['id' => $lock->id, 'result' => ['fence' => 7, 'fences' => []] + $validity]);
         $script->expect('7');
     }
 
@@ -236,15 +237,32 @@ final class ClientTest extends Stage
     public function testAScriptGetsAllTheGraceTimeThatTheDaemonAllows(): void
     {
         $server = stream_socket_server("unix://$this->directory/fake.sock");
-        $script = $this->one->php('(new Rlock\Client("fake.sock"))->lock("a");');
+        $this->one->php('(new Rlock\Client("fake.sock"))->lock("a");');
         $connection = stream_socket_accept($server, self::LONG);
         $hello = json_decode(fgets($connection));
         self::assertGreaterThanOrEqual(24 * 3600 * 1000, $hello->params->grace_ms);
+        self::assertTrue($hello->params->until_exit);
+    }
 
-        // This is the reply of version 0.2.0.
-        $error = ['code' => -32602, 'message' => '', 'data' => ['reason' => 'invalid_params']];
-        fwrite($connection, json_encode(['id' => $hello->id, 'error' => $error]) . "\n");
-        self::assertStringContainsString('0.3.0 or later', $script->finish(255));
+    public static function refusals(): array
+    {
+        $error = ['message' => 'no name', 'data' => ['reason' => 'invalid_request']];
+        return [
+            [json_encode(['id' => 0, 'error' => $error]), 'invalid_request: no name'],
+            ['-ERR unknown command', 'unsupported: the server at fake.sock is not rlockd'],
+        ];
+    }
+
+    /** @dataProvider refusals */
+    public function testARefusedHelloFailsTheCall(string $reply, string $expected): void
+    {
+        $server = stream_socket_server("unix://$this->directory/fake.sock");
+        $script = $this->one->php('try { (new Rlock\Client("fake.sock", 60))->lock("a"); }
+            catch (Rlock\RlockException $e) { echo "$e->reason: {$e->getMessage()}\n"; }');
+        $connection = stream_socket_accept($server, self::LONG);
+        fgets($connection); // hello
+        fwrite($connection, "$reply\n");
+        $script->expect("$expected [key \"a\"]");
     }
 
     public function testTooManyConnections(): void

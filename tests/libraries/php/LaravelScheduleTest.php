@@ -236,10 +236,9 @@ final class LaravelScheduleTest extends LaravelStage
 
         $server = $this->one->replaceDaemon();
         $connection = stream_socket_accept($server, self::LONG);
-        fgets($connection); // hello
+        self::assertTrue(json_decode(fgets($connection))->params->until_exit);
         $params = json_decode(fgets($connection))->params;
         self::assertSame([$key, true], [$params->key, $params->had]);
-        self::assertTrue(json_decode(fgets($connection))->params->until_exit);
     }
 
     /** @dataProvider commands */

@@ -23,7 +23,7 @@ final class PlatformTest extends Stage
     {
         self::assertSame(
             'cannot connect to rlockd at none.sock: No such file or directory (start rlockd, or set'
-            . ' RLOCK_SOCKET to its socket; for tests, use `rlock sandbox`)',
+            . ' RLOCK_SOCKET to its socket; for tests, use `rlock sandbox`) [key "a"]',
             $this->one->php(self::IMPATIENT . self::LOCK)->finish(),
         );
     }

@@ -194,7 +194,8 @@ final class SymfonyTest extends Stage
         $answer($hiccup);
         fclose($connection);
         $connection = stream_socket_accept($server, self::LONG);
-        $answer(['result' => ['fence' => 7, 'fences' => ['a' => 7], 'valid_for_ms' => 9]]);
+        $validity = ['ttl_ms' => 30_000, 'valid_until_ms' => 9, 'valid_for_ms' => 9];
+        $answer(['result' => ['fence' => 7, 'fences' => ['a' => 7]] + $validity]);
         $script->expect('1');
     }
 

@@ -78,10 +78,9 @@ record Failure(String reason, String why, String message, JsonObject data) {
                     .replace(", or null", "");
             default -> message;
         };
-        for (String detail : List.of(data.text("limit"), data.text("last_error"))) {
-            if (!text.contains(detail)) {
-                text += ": " + detail;
-            }
+        String lastError = data.text("last_error");
+        if (!text.contains(lastError)) {
+            text += ": " + lastError;
         }
         return text + Holder.parse(data).map(holder -> " (held by " + holder + ")").orElse("");
     }

@@ -10,6 +10,7 @@ import java.util.HexFormat;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.OptionalLong;
+import java.util.Set;
 
 /**
  * Connects a session to each daemon that comes, and knows that daemon's defaults and clock. A slow
@@ -26,6 +27,9 @@ final class Link {
     private static final int NAME_BYTES = 16;
     private static final String HELLO_ID = "hello";
 
+    /** After these errors, a later hello can succeed. */
+    private static final Set<String> TRANSIENT_REFUSALS = Set.of("limit", "shutting_down");
+
     interface Listener {
         void onOpen();
 
@@ -33,6 +37,9 @@ final class Link {
 
         /** The connection has ended, or an attempt to connect has failed. */
         void onBreak(boolean keepsLocks);
+
+        /** The daemon has refused hello, and would refuse a retry, too. This follows onBreak. */
+        void onFinalRefusal(Failure cause);
     }
 
     //     DOWN --> GREETING --> OPEN
@@ -83,7 +90,9 @@ final class Link {
                     + " (" + adviseOn(e) + ")"));
             return;
         }
-        sendHello(Map.of("name", name));
+        helloSentMs = Clock.nowMs();
+        // With until_exit, a program keeps its locks if it is paused while the daemon restarts.
+        send(HELLO_ID, "hello", Map.of("name", name, "until_exit", true));
         state = State.GREETING;
     }
 
@@ -130,13 +139,12 @@ final class Link {
     }
 
     private void handle(JsonObject message) {
-        // An error without an id is about the whole connection.
-        if (message.has("method") || message.number("id") != 0) {
+        if (state == State.OPEN) {
             listener.onMessage(message);
-        } else if (!message.has("error")) {
-            handleHello(message.object("result"));
+        } else if (state == State.GREETING && message.has("error")) {
+            handleRefusal(Failure.ofReply(message));
         } else if (state == State.GREETING) {
-            handleBreak(describeRefusal(Failure.ofReply(message)));
+            handleHello(message.object("result"));
         }
     }
 
@@ -148,26 +156,24 @@ final class Link {
         return HexFormat.of().formatHex(bytes);
     }
 
-    private void sendHello(Map<String, Object> params) {
-        helloSentMs = Clock.nowMs();
-        send(HELLO_ID, "hello", params);
+    private void handleRefusal(Failure refusal) {
+        Failure cause = Failure.ofOutage(
+                "rlockd at " + transport + " refuses the connection: " + refusal.describe());
+        handleBreak(cause);
+        if (!TRANSIENT_REFUSALS.contains(refusal.reason())) {
+            listener.onFinalRefusal(cause);
+        }
     }
 
     private void handleHello(JsonObject result) {
         JsonObject defaults = result.object("defaults");
         compareClocks(defaults.number("now_ms"));
-        if (state == State.OPEN) {
-            return;
-        }
         keepsLocks = result.object("session").number("grace_ms") > 0;
         defaultWaitMs = defaults.number("wait_ms", Clock.NEVER);
         attemptTimeoutMs = defaults.number("attempt_timeout_ms");
         fault = null;
         hasConnected = true;
         state = State.OPEN;
-        // With until_exit, a program keeps its locks if it is paused while the daemon restarts. The
-        // reply also compares the clocks more exactly, if the daemon was slow to accept.
-        sendHello(defaults.has("until_exit") ? Map.of("until_exit", true) : Map.of());
         listener.onOpen();
     }
 
@@ -243,18 +249,6 @@ final class Link {
             return Failure.ofOutage("rlockd at " + transport + " does not respond");
         }
         return fault;
-    }
-
-    Failure describeTooOld(String need) {
-        return Failure.ofOutage("rlockd at " + transport + " is too old: " + need);
-    }
-
-    private Failure describeRefusal(Failure refusal) {
-        if (refusal.reason().equals("invalid_params")) {
-            return describeTooOld("this library needs rlockd 0.3.0 or later");
-        }
-        return Failure.ofOutage(
-                "rlockd at " + transport + " refuses the connection: " + refusal.describe());
     }
 
     private static String adviseOn(Exception cause) {

@@ -168,6 +168,12 @@ final class Session implements Link.Listener {
         requests.values().forEach(this::setTimerFor);
     }
 
+    @Override
+    public void onFinalRefusal(Failure cause) {
+        list(LockRequest.class).forEach(lock -> lock.refuse(cause));
+        list(HolderRequest.class).forEach(request -> request.refuse(cause));
+    }
+
     private void setTimerFor(Request request) {
         timerMs = Math.min(timerMs, request.dueMs());
     }

@@ -6,8 +6,8 @@ package rlock;
 import java.util.List;
 
 /**
- * The daemon or Redis cannot be reached or grants no locks, the daemon is too old, this user cannot
- * open its socket, or the client was closed.
+ * The daemon or Redis cannot be reached or grants no locks, the daemon refuses the connection, this
+ * user cannot open its socket, or the client was closed.
  */
 public final class UnavailableException extends RlockException {
     private static final long serialVersionUID = 1;

@@ -30,8 +30,8 @@ def returns_coroutine(function: _Function) -> _Function:
         return function
 
     class Marked:
-        """Earlier versions look only at a flag of the code, which also changes how it runs. So this
-        proxy shows a copy of the code with that flag, and calls the original."""
+        """Python before 3.12 looks only at a flag of the code, which also changes how it runs. So
+        this proxy shows a copy of the code with that flag, and calls the original."""
 
         __class__: Any = type(function)  # for isinstance()
         __call__: Any = staticmethod(function)

@@ -88,7 +88,7 @@ static bool hold_is_held(struct lock_holder *holder)
         return false;
     }
     if (holder->state == HOLDER_HELD && clock_now_ms() >= holder->valid_until_ms) {
-        lock_holder_ask(holder, HOLD_PATIENCE_MS);
+        lock_holder_ask(holder, HOLD_PATIENCE_MS, /* is_work_stopped= */ false);
     }
     if (holder->state == HOLDER_HELD && clock_now_ms() >= holder->valid_until_ms) {
         text_warn("lost %s: the daemon does not reply", key);

@@ -190,7 +190,7 @@ void run_end_confirm_lock(const struct run_end *end)
     if (!end->child->is_stopped) { /* a stopped command does no harm meanwhile */
         patience_ms = clock_earlier(run_end_kill_lead_ms(end->holder) / 2, patience_ms);
     }
-    lock_holder_ask(end->holder, patience_ms);
+    lock_holder_ask(end->holder, patience_ms, end->child->is_stopped);
 }
 
 void run_end_settle(struct run_end *end)

@@ -32,11 +32,6 @@ bool client_is_foreign(const struct rlock_client *client)
     return client->pid != getpid() && !client->is_shared;
 }
 
-bool client_has_session(const struct rlock_client *client)
-{
-    return client->session.state == SESSION_ASKED || client->session.state == SESSION_NAMED;
-}
-
 bool client_is_away(const struct rlock_client *client)
 {
     return client->link.state == LINK_DOWN || client->link.state == LINK_GREETING;

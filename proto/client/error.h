@@ -21,14 +21,12 @@ struct error_keys {
     size_t n_keys;                       /* all keys */
 };
 struct error_keys error_keys_of_lock(const struct rlock *lock);
-#define ERROR_NO_REPLY "the daemon does not reply"
-
 /* `key` can be NULL, and so can `options`. */
 struct error_keys error_keys_of_options(const char *key, const struct rlock_options *options);
 /* The keys in `key` or `keys` of a request. */
 struct error_keys error_keys_of_params(const json_t *params);
-/* Ends the message with ` [key "a"]` or ` [keys "a", "b"]`, unless it names the keys already or is
- * about the daemon or a parameter. Keys that do not fit are cut. Sets error->key if it is empty. */
+/* Ends the message with ` [key "a"]` or ` [keys "a", "b"]`, unless it has that ending already. Keys
+ * that do not fit are cut. Sets error->key if it is empty. */
 void error_name_keys(struct rlock_error *error, struct error_keys keys);
 
 /* The holder that a refusal has named. All zero: none. */

@@ -19,7 +19,7 @@ static void expiry_describe(const struct rlock_client *client, struct rlock_erro
         client_describe(client, -ECONNRESET, ret);
         return;
     }
-    error_set(ret, -ETIMEDOUT, ERROR_NO_REPLY);
+    error_set(ret, -ETIMEDOUT, "the daemon does not reply");
     strcpy(ret->reason, "timeout");
     strcpy(ret->why, "expired");
 }

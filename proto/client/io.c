@@ -45,10 +45,6 @@ static int io_take_reply(struct rlock_client *client, json_t *root, struct rlock
     if (strcmp(field_text(root, "id"), CLIENT_HELLO_ID) == 0) {
         return session_take_hello(client, result, &error, ret_end);
     }
-    if (strcmp(field_text(root, "id"), CLIENT_UNTIL_EXIT_ID) == 0) {
-        client->session.until_exit = result != NULL ? UNTIL_EXIT_YES : UNTIL_EXIT_NO;
-        return 0;
-    }
     struct flight *flight = flight_find(&client->flights, json_integer_value(id));
     if (flight == NULL) {
         return error_set(ret_end, -EPROTO, "the daemon sent a reply that matches no request");
@@ -244,18 +240,4 @@ int io_finish(struct rlock_client *client, struct flight_wait *wait, int timeout
         flight_set_wait(wait->flight, NULL);
     }
     return r;
-}
-
-void io_await_until_exit(struct rlock_client *client, int64_t deadline_ms)
-{
-    int r = 0;
-    while (r == 0 && client->end_error.code == 0 &&
-           client->session.until_exit == UNTIL_EXIT_ASKED) {
-        r = io_poll(client, deadline_ms);
-        if (r == -EINTR) {
-            rlock_interrupt(client);
-        } else if (r == 0) {
-            r = io_run(client);
-        }
-    }
 }

@@ -83,10 +83,6 @@ static bool leave_must_stop(const struct rlock_client *client)
 /* How long to wait for a daemon, if a lock can be valid for `lease_ms`. */
 static int64_t leave_patience_ms(const struct rlock_client *client, int64_t lease_ms)
 {
-    /* The end of the grace makes up for an unlock that no daemon has read. */
-    if (client->session.until_exit == UNTIL_EXIT_NO) {
-        return LEAVE_PATIENCE_MS;
-    }
     /* The program has stopped waiting for this daemon, probably because it is about to exit. */
     if (client->link.is_interrupted) {
         return LEAVE_PATIENCE_MS;
@@ -138,9 +134,12 @@ void leave_notice_break(struct rlock_client *client)
 
 static bool leave_has_pending_unlock(const struct rlock_client *client)
 {
+    /* The end of the connection releases the locks of such a session. */
+    if (!client->session.can_resume) {
+        return false;
+    }
     /* A daemon that is about to end can still accept a connection, so only a reply is proof. */
-    if (client->session.until_exit != UNTIL_EXIT_NO &&
-        flight_longest_lease_ms(&client->flights) > 0) {
+    if (flight_longest_lease_ms(&client->flights) > 0) {
         return true;
     }
     return !stream_is_usable(&client->stream) && flight_longest_ttl_ms(&client->flights) > 0;
@@ -156,8 +155,7 @@ static void leave_note_expiry(struct rlock_client *client)
 
 int64_t leave_await_reading(struct rlock_client *client)
 {
-    if (client->session.until_exit == UNTIL_EXIT_NO || client_is_cut_off(client) ||
-        leave_has_held_lock(client)) {
+    if (!client->session.can_resume || client_is_cut_off(client) || leave_has_held_lock(client)) {
         return DEADLINE_NEVER;
     }
     int64_t patience_ms = leave_patience_ms(client, flight_longest_lease_ms(&client->flights));
@@ -217,7 +215,7 @@ void leave_send_unlocks(struct rlock_client *client, int64_t limit_ms, bool has_
 static bool leave_can_hand_over(const struct rlock_client *client)
 {
     return leave_can_run(client) && client->claimed == NULL && !client->has_raw_locks &&
-           !client->is_shared && client->session.until_exit != UNTIL_EXIT_NO;
+           !client->is_shared && client->session.can_resume;
 }
 
 void leave_hand_over_unlocks(struct rlock_client *client)
@@ -270,6 +268,15 @@ static void leave_release_jobs(struct rlock_client *client)
     }
 }
 
+/* Whether the daemon has sent nothing at all on the first connection, as when it hangs or has not
+ * started yet. It has then granted no lock, and finds `bye` right after the requests. */
+static bool leave_is_unanswered(const struct rlock_client *client)
+{
+    struct pollfd socket = stream_pollfd(&client->stream);
+    return client->session.state == SESSION_ASKED && !client_is_cut_off(client) &&
+           poll(&socket, 1, 0) == 0;
+}
+
 void leave_session(struct rlock_client *client)
 {
     leave_release_jobs(client);
@@ -283,19 +290,17 @@ void leave_session(struct rlock_client *client)
         }
         return;
     }
-    if (!has_locks || !client->session.can_resume) {
+    if (!has_locks || !client->session.can_resume || leave_is_unanswered(client)) {
         (void)session_end(client);
         return;
     }
-    /* Without `until_exit`, the end of the grace makes up for a `bye` that no daemon has read. */
-    bool needs_proof = client->session.until_exit != UNTIL_EXIT_NO;
     do {
-        if (session_end(client) && (!needs_proof || leave_await_close(client, deadline_ms))) {
+        if (session_end(client) && leave_await_close(client, deadline_ms)) {
             return;
         }
         stream_hang_up(&client->stream);
     } while (leave_pause(client, deadline_ms) && !leave_must_stop(client));
-    if (needs_proof && leave_must_stop(client)) {
+    if (leave_must_stop(client)) {
         leave_start_courier(client, deadline_ms);
     }
 }

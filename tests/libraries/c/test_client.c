@@ -181,7 +181,8 @@ START_TEST(test_options)
                                 .fail_fast = true,
                                 .no_auto_refresh = true};
     ck_assert_int_eq(rlock_lock(client, "k", &bad, CLIENT_MS, &lock), RLOCK_E_INVALID_PARAMS);
-    ck_assert_str_eq(rlock_error_text(client), "ttl_ms must be an integer from 100 to 86400000");
+    ck_assert_str_eq(rlock_error_text(client),
+                     "ttl_ms must be an integer from 100 to 86400000 [key \"k\"]");
     ck_assert_int_eq(rlock_lock(client, "", NULL, CLIENT_MS, &lock), RLOCK_E_INVALID_PARAMS);
     ck_assert_int_eq(rlock_lock(client, "\xc3(", NULL, CLIENT_MS, &lock), -EINVAL);
     ck_assert_int_eq(rlock_lock(client, NULL, NULL, CLIENT_MS, &lock), -EINVAL);
@@ -387,7 +388,7 @@ START_TEST(test_daemon_is_killed)
     rlockd_signal(scene.rlockd, SIGKILL);
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 128 + SIGKILL);
     ck_assert_int_eq(rlock_lock(client, "m", NULL, CLIENT_MS, &none), -ECONNRESET);
-    ck_assert_str_eq(rlock_error_text(client), rlock_strerror(-ECONNRESET));
+    ck_assert_str_eq(rlock_error_text(client), "the daemon closed the connection [key \"m\"]");
     ck_assert_int_eq(rlock_state(lock), RLOCK_LOST);
     ck_assert_str_eq(rlock_reason(lock), "disconnected");
     ck_assert(!rlock_valid(lock));

@@ -69,8 +69,7 @@ START_TEST(test_errors_name_the_key)
     client_expect_about(client, rlock_lock(client, "k", NULL, 1, &none), -ETIMEDOUT, "k");
     r = rlock_lock(client, "own", NULL, CLIENT_MS, &none);
     client_expect_about(client, r, RLOCK_E_ALREADY_HELD, "own");
-    ck_assert_int_eq(rlock_refresh(lock, 1, CLIENT_MS), RLOCK_E_INVALID_PARAMS);
-    ck_assert_str_eq(rlock_error(client)->key, "own");
+    client_expect_about(client, rlock_refresh(lock, 1, CLIENT_MS), RLOCK_E_INVALID_PARAMS, "own");
     client_expect_about(client, rlock_set_note(lock, "\xc3(", CLIENT_MS), -EINVAL, "own");
     r = rlock_call(client, "unlock", "{\"key\":\"m\",\"token\":\"t\"}", CLIENT_MS, &result);
     client_expect_about(client, r, RLOCK_E_NO_SESSION, "m");

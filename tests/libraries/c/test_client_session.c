@@ -263,7 +263,7 @@ START_TEST(test_hanging_daemon_ends_the_wait)
     rlockd_signal(scene.rlockd, SIGSTOP);
     ck_assert_int_eq(rlock_lock_start(client, "k", NULL, &started), 0);
     ck_assert_int_eq(rlock_lock(client, "m", NULL, RLOCK_FOREVER, &none), -ETIMEDOUT);
-    ck_assert_str_eq(rlock_error_text(client), "the daemon does not reply");
+    ck_assert_str_eq(rlock_error_text(client), "the daemon does not reply [key \"m\"]");
     ck_assert_int_eq(news_expect(client, news, RLOCK_EVENT_REFUSED)->code, -ETIMEDOUT);
     ck_assert_str_eq(rlock_reason(started), "timeout");
 

@@ -150,6 +150,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
         int again = rlock_dispatch(client);
         assert(again == r);
     }
+    rlock_interrupt(client); /* nobody reads the `bye` */
     rlock_close(client);
     close(fd);
     fuzz_drain(listen_fd);

@@ -88,20 +88,43 @@ static void stream_answer_inspects(struct fake_daemon *daemon, const char *reply
 {
     char byte;
     while (recv(daemon->fd, &byte, 1, MSG_PEEK) == 1) {
-        fake_daemon_reply(daemon, fake_daemon_hear(daemon), reply);
+        int64_t id = fake_daemon_hear(daemon);
+        if (strstr(daemon->request, "\"bye\"") != NULL) {
+            fake_daemon_hang_up(daemon);
+            return;
+        }
+        fake_daemon_reply(daemon, id, reply);
     }
 }
 
-/* Grants the lock, after the notices that come before it. */
-static void stream_say_renewed(struct fake_daemon *daemon, int64_t id)
+/* Replies to the unlock, and to none of the requests before it. */
+static void stream_answer_unlock(const char *reply)
 {
-    char notice[256];
-    (void)snprintf(notice, sizeof(notice),
-                   "{\"jsonrpc\":\"2.0\",\"method\":\"renewed\",\"params\":{\"key\":\"k\","
-                   "\"fence\":7,\"valid_until_ms\":%lld}}\n",
-                   (long long)shifted_clock_now_ms(rlock_clock) + 100000);
-    fake_daemon_say(daemon, notice);
-    fake_daemon_reply(daemon, id, "\"result\":\"pong\"");
+    int64_t id;
+    do {
+        id = fake_daemon_hear(&fake);
+    } while (strstr(fake.request, "\"unlock\",\"params\":{\"lock\":1") == NULL);
+    fake_daemon_reply(&fake, id, reply);
+}
+
+#define STREAM_RELEASED "\"result\":{\"key\":\"k\",\"fence\":7,\"held_ms\":1}"
+#define STREAM_FORCED                                                                    \
+    "\"error\":{\"code\":2,\"message\":\"m\",\"data\":{\"reason\":\"not_held\",\"why\":" \
+    "\"forced\"}}"
+
+/* If the lock has expired by rlock's clock, librlock checks it, and rlock sends a ping. Returns the
+ * id of the ping. */
+static int64_t stream_expect_check_and_ping(void)
+{
+    ck_assert_int_eq(fake_daemon_expect(&fake, "\"had\":true"), fake.lock_id);
+    return fake_daemon_expect(&fake, "\"ping\"");
+}
+
+/* Replies to that check and that ping. */
+static void stream_confirm(int64_t ping_id, int64_t ttl_ms, int64_t valid_until_ms)
+{
+    fake_daemon_grant(&fake, fake.lock_id, ttl_ms, valid_until_ms);
+    fake_daemon_reply(&fake, ping_id, "\"result\":\"pong\"");
 }
 
 /* rlock names the holder once; on a terminal, again when the holder changes. */
@@ -145,7 +168,7 @@ START_TEST(test_reply_after_the_loss)
                    (long long)fake_daemon_expect(&fake, "\"ping\""));
     fake_daemon_say(&fake, text);
     command_expect(run, "lost k: sorry");
-    fake_daemon_hang_up(&fake); /* so that rlock does not wait for the reply to its unlock */
+    stream_answer_unlock(STREAM_FORCED);
     command_expect_end(run);
     ck_assert_uint_eq(stream_count(run->said, "waiting for"), 0);
     ck_assert_int_eq(command_wait(run), 75);
@@ -172,7 +195,7 @@ START_TEST(test_question_before_it_goes_on)
     command_expect_silence(run);
     fake_daemon_say(&fake, FAKE_DAEMON_LOST("forced"));
     AWAIT(command_is_readable(run)); /* rlock's message or the command's reaction, in any order */
-    fake_daemon_hang_up(&fake);      /* so that rlock does not wait for the reply to its unlock */
+    stream_answer_unlock(STREAM_FORCED);
     command_expect_end(run);
     ck_assert_uint_eq(stream_count(run->said, "lost k"), 1);
     ck_assert_uint_eq(stream_count(run->said, "told\n"), 1);
@@ -197,18 +220,45 @@ START_TEST(test_patience_before_it_goes_on)
     shifted_clock_pass_until(rlock_clock, valid_until_ms + 1);
     command_signal(run, SIGCONT);
     idle_kill(keeper, SIGCONT);
-    id = fake_daemon_expect(&fake, "\"ping\"");
+    id = stream_expect_check_and_ping();
     for (int i = 0; i < 9; i++) { /* a busy daemon */
         shifted_clock_pass_ms(rlock_clock, 100);
     }
     idle_await();
-    while (strstr(fake.request, "\"unlock\"") == NULL) {
-        stream_say_renewed(&fake, id);
-        id = fake_daemon_hear(&fake);
+    command_expect_silence(run);
+    stream_confirm(id, 2000, shifted_clock_now_ms(rlock_clock) + 100000);
+    for (id = fake_daemon_hear(&fake); strstr(fake.request, "\"unlock\"") == NULL;
+         id = fake_daemon_hear(&fake)) {
+        fake_daemon_reply(&fake, id, "\"result\":\"pong\"");
     }
-    fake_daemon_reply(&fake, id, "\"result\":{\"key\":\"k\",\"fence\":7,\"held_ms\":1}");
+    fake_daemon_reply(&fake, id, STREAM_RELEASED);
     command_expect(run, "went on");
     ck_assert_int_eq(command_wait(run), 0);
+}
+END_TEST
+
+/* That patience ends after a second. */
+START_TEST(test_stopped_command_is_killed_if_the_daemon_hangs)
+{
+    int64_t valid_until_ms = shifted_clock_now_ms(rlock_clock) + 2000;
+    int64_t id;
+    struct command *run =
+        stream_run(&fake, command_start, "echo $PPID; echo $$; kill -STOP $$; echo went on", &id);
+    fake_daemon_grant(&fake, id, 2000, valid_until_ms);
+    pid_t keeper = (pid_t)atol(command_line(run));
+    command_await_stop((pid_t)atol(command_line(run)));
+    idle_kill(keeper, SIGSTOP);
+    command_await_stop(keeper);
+    shifted_clock_pass_until(rlock_clock, valid_until_ms + 1);
+    idle_kill(keeper, SIGCONT);
+    (void)stream_expect_check_and_ping();
+    shifted_clock_pass_ms(rlock_clock, 999);
+    command_expect_silence(run);
+    shifted_clock_pass_ms(rlock_clock, 1);
+    command_expect_end(run);
+    ck_assert_int_eq(shifted_clock_signalled_at_ms(rlock_clock, SIGKILL), valid_until_ms + 1001);
+    ck_assert_uint_eq(stream_count(run->said, "went on"), 0);
+    ck_assert_int_eq(command_wait(run), 75);
 }
 END_TEST
 
@@ -219,7 +269,7 @@ START_TEST(test_grant_that_is_over)
     int64_t id;
     run = stream_run(&fake, command_start, "echo up", &id);
     fake_daemon_grant(&fake, id, 1000, 1);
-    fake_daemon_reply(&fake, fake_daemon_expect(&fake, "\"ping\""), "\"result\":\"pong\"");
+    stream_confirm(stream_expect_check_and_ping(), 1000, 1);
     command_expect_end(run);
     ck_assert(run->said == NULL || strstr(run->said, "up") == NULL);
     ck_assert_int_eq(command_wait(run), 75);
@@ -233,12 +283,10 @@ START_TEST(test_grant_that_was_renewed)
     int64_t id;
     run = stream_run(&fake, command_start, "echo up", &id);
     fake_daemon_grant(&fake, id, 1000, 1);
-    stream_say_renewed(&fake, fake_daemon_expect(&fake, "\"ping\""));
+    stream_confirm(stream_expect_check_and_ping(), 1000,
+                   shifted_clock_now_ms(rlock_clock) + 100000);
     command_expect(run, "up");
-    do { /* it may ask again before it gives back */
-        id = fake_daemon_hear(&fake);
-    } while (strstr(fake.request, "\"unlock\"") == NULL);
-    fake_daemon_reply(&fake, id, "\"result\":{\"key\":\"k\",\"fence\":7,\"held_ms\":1}");
+    stream_answer_unlock(STREAM_RELEASED);
     ck_assert_int_eq(command_wait(run), 0);
 }
 END_TEST
@@ -397,6 +445,7 @@ Suite *test_rlock_stream_suite(void)
     tcase_add_test(tcase, test_reply_after_the_loss);
     tcase_add_test(tcase, test_question_before_it_goes_on);
     tcase_add_test(tcase, test_patience_before_it_goes_on);
+    tcase_add_test(tcase, test_stopped_command_is_killed_if_the_daemon_hangs);
     tcase_add_test(tcase, test_grant_that_is_over);
     tcase_add_test(tcase, test_grant_that_was_renewed);
     tcase_add_loop_test(tcase, test_refusals, 0,

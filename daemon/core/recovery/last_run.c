@@ -12,6 +12,15 @@
 #include <inttypes.h>
 #include <string.h>
 
+/* A version is the time at which a recovery began, so no master has this one. */
+enum { LAST_RUN_UNKNOWN_VERSION = 1 };
+
+static void last_run_add(struct broker *broker, struct recovery former)
+{
+    broker->former = alloc_resize(broker->former, (broker->n_former + 1) * sizeof(former));
+    broker->former[broker->n_former++] = former;
+}
+
 static void last_run_drop(struct broker *broker, size_t i)
 {
     host_list_set(&broker->former[i].known, NULL);
@@ -147,9 +156,15 @@ void last_run_read(struct broker *broker, struct record_input *in)
         const char *known = record_read_bytes(in, &known_len);
         if (!in->is_bad) {
             former.known = known_len > 0 ? alloc_copy(known, known_len) : NULL;
-            broker->former = alloc_resize(broker->former, (broker->n_former + 1) * sizeof(former));
-            broker->former[broker->n_former++] = former;
+            last_run_add(broker, former);
         }
+    }
+}
+
+void last_run_assume_if_missing(struct broker *broker)
+{
+    if (broker->n_former == 0) {
+        last_run_add(broker, (struct recovery){.version = LAST_RUN_UNKNOWN_VERSION});
     }
 }
 

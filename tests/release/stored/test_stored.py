@@ -2,8 +2,8 @@
 # SPDX-FileCopyrightText: The rlockd authors
 """usage: test_stored.py FIXTURE [TEST...]
 
-What an earlier release has stored opens whole. Each test gives today's daemon only one kind of
-file, so that no other can make up for a reader that is missing. write.py describes the files.
+What an earlier release has stored opens whole. Today's daemon also gets each kind of file alone, so
+that no other can make up for a reader that is missing. write.py describes the files.
 """
 
 import gzip
@@ -43,7 +43,7 @@ class Stored(Past):
             self.assertEqual(job["last_run"]["exit_status"], 3)
 
     def expect_daemon_continues(self, host, has_cooldown=True):
-        """The daemon has restored its locks in an empty Redis, and knows all about them."""
+        """The daemon has its locks in Redis, and knows all about them."""
         other = PastHost(self, "other", self.url, "[session]\njournal = none\n")
         self.expect_locks(other, has_cooldown)
         lock = host.inspect("one")
@@ -73,6 +73,12 @@ class Stored(Past):
         self.restore_journal()
         # Version 1 has no record for the cooldown of a released lock.
         self.expect_daemon_continues(self.start_host(), has_cooldown=JOURNAL_VERSION > 1)
+
+    def test_journal_with_its_keys(self):
+        shutil.copyfile(FIXTURE / "dump.rdb", self.directory / "redis.rdb")
+        self.begin(60)
+        self.restore_journal()
+        self.expect_daemon_continues(self.start_host())
 
     if "descriptors" in FACTS:
 

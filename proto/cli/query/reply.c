@@ -33,15 +33,12 @@ const char *reply_number(const json_t *object, const char *name, char ret[TEXT_A
 
 size_t reply_count_holders(const json_t *lock)
 {
-    const json_t *holders = json_object_get(lock, "holders");
-    return json_is_array(holders) ? json_array_size(holders)
-                                  : json_is_object(json_object_get(lock, "holder"));
+    return json_array_size(json_object_get(lock, "holders"));
 }
 
 const json_t *reply_find_holder(const json_t *lock, size_t at)
 {
-    const json_t *holders = json_object_get(lock, "holders");
-    return json_is_array(holders) ? json_array_get(holders, at) : json_object_get(lock, "holder");
+    return json_array_get(json_object_get(lock, "holders"), at);
 }
 
 const json_t *reply_first_holder(const json_t *lock)

@@ -16,8 +16,7 @@ const char *reply_text(const json_t *object, const char *name); /* "" if it is a
 /* The number as text; "-" if it is absent or 0. Returns ret. */
 const char *reply_number(const json_t *object, const char *name, char ret[TEXT_AGE_CAP]);
 
-/* The holders on this host. Older daemons have no array, and name a holder only if it is the only
- * one. */
+/* The holders on this host. */
 size_t reply_count_holders(const json_t *lock);
 const json_t *reply_find_holder(const json_t *lock, size_t at);
 

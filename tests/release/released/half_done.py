@@ -4,7 +4,7 @@
 
 The command is run twice, and puts a program in the place of the running one. Meanwhile a session
 waits for its client, half of a line has come, a batch waits in its middle, and a lock for several
-keys has got one of them.
+keys has got one of them. A session with a token, which only the old daemon can begin, holds a lock.
 """
 
 import json
@@ -45,7 +45,9 @@ def wait_for(client, key, **state):
 
 
 def main():
-    holder, away, line, batch, several = (connect() for _ in range(5))
+    holder, away, line, batch, several, with_token = (connect() for _ in range(6))
+    call(with_token, "hello", session={"grace_ms": 60000})
+    call(with_token, "lock", key="token")
     call(holder, "lock", key="busy")
     call(away, "hello", **SESSION)
     fence = call(away, "lock", key="away")["fence"]
@@ -70,6 +72,8 @@ def main():
     for _ in range(2):
         subprocess.run(COMMAND, check=True)
 
+    call(with_token, "refresh", key="token")
+    call(with_token, "unlock", key="token")
     line[0].sendall(b'thod":"ping"}\n')
     assert json.loads(line[1].readline())["result"] == "pong"
     call(holder, "unlock", key="busy")

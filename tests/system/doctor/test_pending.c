@@ -116,11 +116,12 @@ END_TEST
 /* Any client can call doctor, so it must not be able to fill the log. */
 START_TEST(test_same_settings_in_other_words)
 {
-    configure("\ufeff# note\r\n[Lease]\r\nttl=30000ms\r\nprefix = \"\"\r\n", "");
+    configure("\ufeff# note\r\n[Lease]\r\nttl=30000ms\r\nprefix = \"\"\r\n[acl]\r\nallow =\r\n",
+              "");
     expect_report("pending_", false);
     ck_assert(!rlockd_log_has(scene.rlockd, "local.conf"));
     rlockd_reload(scene.rlockd);
-    ck_assert(rlockd_log_has(scene.rlockd, "local.conf")); /* the warning about the quotes */
+    ck_assert(rlockd_log_has(scene.rlockd, "local.conf")); /* the warning about the empty rule */
 }
 END_TEST
 

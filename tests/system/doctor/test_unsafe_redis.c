@@ -116,7 +116,7 @@ START_TEST(test_a_url_that_omits_sentinels)
 }
 END_TEST
 
-/* The rights that version 0.2.0 needed are still enough for locks. */
+/* A user without the permission to count the Sentinels still gets locks. */
 START_TEST(test_sentinels_that_cannot_be_counted)
 {
     skip_unless_redis(sentinels.asked[0], 700);

@@ -78,9 +78,9 @@ static size_t stream_count(const char *said, const char *text)
 static const char stream_refusal[] =
     "\"error\":{\"code\":3,\"message\":\"wait_ms is over\",\"data\":{\"reason\":\"timeout\"}}";
 
-#define STREAM_HELD_BY(pid)                                                             \
-    "\"result\":{\"key\":\"k\",\"state\":\"held\",\"fence\":7,\"holder\":{\"pid\":" pid \
-    ",\"uid\":0,\"gid\":0}}"
+#define STREAM_HELD_BY(pid)                                                               \
+    "\"result\":{\"key\":\"k\",\"state\":\"held\",\"fence\":7,\"holders\":[{\"pid\":" pid \
+    ",\"uid\":0,\"gid\":0}]}"
 
 /* Replies to all its questions about the lock until it ends: whether it waits for itself, and after
  * a refusal who holds the lock. */
@@ -421,8 +421,8 @@ START_TEST(test_holder_in_another_container)
     char key[256], result[512];
     struct command *look;
     (void)snprintf(key, sizeof(key),
-                   "{\"key\":\"k\",\"state\":\"held\",\"fence\":7,\"held_ms\":1000,\"holder\":"
-                   "{\"pid\":%s,\"uid\":0,\"gid\":0,\"command\":\"\",\"note\":\"n\"}}",
+                   "{\"key\":\"k\",\"state\":\"held\",\"fence\":7,\"held_ms\":1000,\"holders\":"
+                   "[{\"pid\":%s,\"uid\":0,\"gid\":0,\"command\":\"\",\"note\":\"n\"}]}",
                    stream_pids[_i]);
     (void)snprintf(result, sizeof(result), "\"result\":%s", key);
     look = stream_look("show", result);

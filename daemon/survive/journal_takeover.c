@@ -156,11 +156,11 @@ static void journal_takeover_read(struct journal_takeover *takeover)
     const char *v1 = journal_file_v1(file, &len);
     if (v1 != NULL) {
         journal_v1_each(v1, len, journal_takeover_on_v1, takeover);
-        last_run_assume_if_missing(takeover->journal->broker);
     } else {
         journal_file_each(file, journal_takeover_on_record, takeover);
         takeover->n_skipped += journal_file_n_damaged(file);
     }
+    last_run_assume_if_missing(takeover->journal->broker);
     if (takeover->n_skipped > 0 && !takeover->is_replacement) {
         log_warning("[session] journal: %zu records are damaged or incomplete, possibly because "
                     "the file system was full; their locks are lost, and will expire in Redis",

@@ -163,7 +163,7 @@ void last_run_read(struct broker *broker, struct record_input *in)
 
 void last_run_assume_if_missing(struct broker *broker)
 {
-    if (broker->n_former == 0) {
+    if (broker->n_former == 0 && broker->leases.n_items > 0) {
         last_run_add(broker, (struct recovery){.version = LAST_RUN_UNKNOWN_VERSION});
     }
 }

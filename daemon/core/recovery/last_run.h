@@ -18,8 +18,8 @@
 /* Writes what is known of all masters. */
 void last_run_write(const struct broker *broker, struct buf *out);
 void last_run_read(struct broker *broker, struct record_input *in);
-/* For a journal that can have leases without such a record. Its daemon must not pass for a new one,
- * which has nothing to restore, so it counts as having missed a recovery. */
+/* Call it after reading a journal, which can have leases without such a record. The daemon must not
+ * pass for a new one, which has nothing to restore, so it counts as having missed a recovery. */
 void last_run_assume_if_missing(struct broker *broker);
 
 /* Handles the masters at which the last run's entry has expired. Their versions matter only while

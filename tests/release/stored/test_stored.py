@@ -18,13 +18,15 @@ FIXTURE = FIXTURES / sys.argv.pop(1)
 FACTS = json.loads((FIXTURE / "facts.json").read_text())
 JOURNAL = gzip.decompress((FIXTURE / "journal.gz").read_bytes())
 JOURNAL_VERSION = JOURNAL[8]  # see struct journal_head
+# The same journal after a start of 0.8.0 that has not reached Redis. It has no recovery record.
+CONVERTED = FIXTURE / "converted.gz"
 LEASE_MS = 3600000
 
 
 class Stored(Past):
-    def restore_journal(self):
+    def restore_journal(self, content=JOURNAL):
         self.journal.touch(mode=0o600)
-        self.journal.write_bytes(JOURNAL)
+        self.journal.write_bytes(content)
 
     def expect_locks(self, host, has_cooldown=True):
         """Another host finds each key locked as it was."""
@@ -79,6 +81,13 @@ class Stored(Past):
         self.begin(60)
         self.restore_journal()
         self.expect_daemon_continues(self.start_host())
+
+    if CONVERTED.exists():
+
+        def test_journal_that_was_converted_without_redis(self):
+            self.begin(120)
+            self.restore_journal(gzip.decompress(CONVERTED.read_bytes()))
+            self.expect_daemon_continues(self.start_host(), has_cooldown=False)
 
     if "descriptors" in FACTS:
 

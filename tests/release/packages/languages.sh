@@ -35,7 +35,7 @@ works() {
 
 apt-get update -qq
 apt_install git make gcc libc6-dev pkg-config golang-go npm python3-pip python3-setuptools \
-    python3-venv python3-wheel composer php-zip redis-server jest node-typescript \
+    python3-venv python3-wheel composer php-zip redis-server node-typescript \
     default-jdk-headless maven libmaven-{compiler,install,jar,resources}-plugin-java \
     libsurefire-java \
     "$build"/rlockd_*.deb "$build"/librlock0_*.deb "$build"/php-rlock_*.deb
@@ -65,7 +65,7 @@ works 'Python, apt install python3-rlock' python3 "$examples/client.py"
 mkdir node26
 printf '#!/bin/sh\nLD_LIBRARY_PATH=%s exec %s/node "$@"\n' "$build/node" "$build/node" >node26/node
 chmod +x node26/node
-export PATH=/tmp/node26:$PATH NODE_PATH=/usr/share/nodejs # jest and tsc have their modules there
+export PATH=/tmp/node26:$build/node/node_modules/.bin:$PATH
 
 node_project() {
     rm -rf project

@@ -31,7 +31,7 @@
 enum {
     SHELL_JOB_START_MS_MAX = 2000,  /* the wait for processes that are still starting */
     SHELL_JOB_START_TICKS_MAX = 10, /* processor time after which a process has started, in 10 ms */
-    SHELL_JOB_WCHAN_TRIES_MAX = 250, /* one for each millisecond; see shell_job_doubt_caller() */
+    SHELL_JOB_WCHAN_TRIES_MAX = 250, /* one for each millisecond; see shell_job_doubt() */
 };
 
 /* Programs that work in a pipeline and never open the terminal. */
@@ -66,7 +66,7 @@ struct shell_job {
     bool stops_writers;         /* with `stty tostop`, even output needs the foreground */
     bool is_typed;              /* an interactive shell waits for rlock itself */
     struct shell_job_process busy_caller; /* an ancestor as it was when first found running */
-    int n_wchan_tries;                    /* how often the wchan of a caller was "0" */
+    int n_wchan_tries;                    /* how often the wchan of a process was "0" */
     /* Sum of pid and child_faults over the callers and the waiting subshells of the latest scan. */
     unsigned long waiters_checksum;
 };
@@ -236,12 +236,14 @@ static bool shell_job_is_harmless_peer(const struct shell_job *job,
     return job->is_typed && !job->is_raw && shell_job_sleeps_in(peer, "pipe_read");
 }
 
-/* Judges a caller whose wchan is unknown. The kernel reports "0" if rlock lacks the permission, but
- * also for a few milliseconds after a process has gone to sleep on a busy machine. */
-static enum shell_job_verdict shell_job_doubt_caller(struct shell_job *job,
-                                                     const struct shell_job_process *caller)
+/* Judges a process that is not known to be harmless. Its wchan is "0" if rlock lacks the permission
+ * to read it, but also for some milliseconds after it has gone to sleep on a busy machine. */
+static enum shell_job_verdict shell_job_doubt(struct shell_job *job,
+                                              const struct shell_job_process *process)
 {
-    if (caller->wchan[0] == '\0' || job->n_wchan_tries == SHELL_JOB_WCHAN_TRIES_MAX) {
+    bool might_change =
+        process->state == 'S' && strcmp(process->wchan, "0") == 0 && kill(process->pid, 0) == 0;
+    if (!might_change || job->n_wchan_tries == SHELL_JOB_WCHAN_TRIES_MAX) {
         return SHELL_JOB_NEEDS_TERMINAL;
     }
     job->n_wchan_tries++;
@@ -266,11 +268,9 @@ static enum shell_job_verdict shell_job_judge_callers(struct shell_job *job)
         }
         job->is_typed = false;
         shell_job_add_waiter(job, &caller);
-        if (!shell_job_is_harmless_caller(job, &caller)) {
-            return SHELL_JOB_NEEDS_TERMINAL;
-        }
-        if (!shell_job_has_wchan(&caller) && !shell_job_is_sudo(&caller)) {
-            return shell_job_doubt_caller(job, &caller);
+        bool is_known = shell_job_has_wchan(&caller) || shell_job_is_sudo(&caller);
+        if (!is_known || !shell_job_is_harmless_caller(job, &caller)) {
+            return shell_job_doubt(job, &caller);
         }
     }
     return SHELL_JOB_HARMLESS;
@@ -292,7 +292,8 @@ static enum shell_job_verdict shell_job_judge_peer(struct shell_job *job, pid_t 
         }
         shell_job_add_waiter(job, &peer);
     }
-    return shell_job_is_harmless_peer(job, &peer) ? SHELL_JOB_HARMLESS : SHELL_JOB_NEEDS_TERMINAL;
+    return shell_job_is_harmless_peer(job, &peer) ? SHELL_JOB_HARMLESS
+                                                  : shell_job_doubt(job, &peer);
 }
 
 static enum shell_job_verdict shell_job_judge(struct shell_job *job, int terminal_fd)

@@ -231,6 +231,13 @@ static const struct job_row job_polling_rows[] = {
      {ASKS}},
 };
 
+/* Another process of the job is harmless only because of what it waits for. */
+static const struct job_row job_sleeping_rows[] = {
+    {"yes | $L ask", {ASKS}},          {"yes | sh -c '$L ask; :'", {ASKS}},
+    {"$L ask | (tee log; :)", {ASKS}}, {"$L ask | while read -r a; do echo \"$a\"; done", {ASKS}},
+    {"sh -c '$L ask; :'", {ASKS}},     {"sh -c '$L ask </dev/null; :'", {ASKS}},
+};
+
 enum job_wrapper { JOB_FLOCK, JOB_RLOCK, JOB_N_WRAPPERS };
 
 /* --- dialogues -------------------------------------------------------------------------------- */
@@ -321,6 +328,13 @@ START_TEST(test_step_whose_programs_end_before_they_are_examined)
 }
 END_TEST
 
+START_TEST(test_processes_that_have_just_gone_to_sleep)
+{
+    (void)preload_begin("late_wchan", "RLOCK_TEST_UNUSED", 1);
+    job_play(&job_sleeping_rows[_i], JOB_RLOCK);
+}
+END_TEST
+
 /* Advances rlock's clock by a millisecond. Returns whether the file exists. */
 static bool job_ticks_until(struct clock_page *rlock_clock, const char *name)
 {
@@ -408,6 +422,8 @@ Suite *test_rlock_job_control_suite(void)
     tcase_add_loop_test(tcase, test_beyond_flock, 0, JOB_N(job_own_rows));
     tcase_add_loop_test(tcase, test_step_whose_programs_end_before_they_are_examined, 0,
                         JOB_N(job_polling_rows));
+    tcase_add_loop_test(tcase, test_processes_that_have_just_gone_to_sleep, 0,
+                        JOB_N(job_sleeping_rows));
     tcase_add_test(tcase, test_key_at_a_prompt_that_returns);
     return suite;
 }

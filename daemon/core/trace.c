@@ -103,8 +103,8 @@ static void trace_terms(struct buf *out, const struct terms *terms)
         buf_printf(out, " at least %" PRId64, terms->at_least_ms);
     }
     if (terms->once_per_ms != 0) {
-        buf_printf(out, " once per %" PRId32 " outage %" PRId32 " job ttl %" PRId32,
-                   terms->once_per_ms, terms->outage_wait_ms, terms->job_ttl_ms);
+        buf_printf(out, " once per %" PRId32 " outage %" PRId32, terms->once_per_ms,
+                   terms->outage_wait_ms);
     }
     buf_printf(out, "%s", terms->tells_wanted ? " tells if wanted" : "");
 }

@@ -76,15 +76,14 @@ START_TEST(windows_narrow_during_the_faults)
 }
 END_TEST
 
-START_TEST(jobs_wait_out_and_survive_outages)
+START_TEST(jobs_wait_out_outages)
 {
     char *summary = run_sim("-s 20000000000000356");
     const char *line = strstr(summary, "\njobs: ");
-    int n_late = 0, n_surviving = 0;
+    int n_late = 0;
     ck_assert_ptr_nonnull(line);
-    ck_assert_int_eq(sscanf(line, " jobs: %d waited out an outage, %d", &n_late, &n_surviving), 2);
+    ck_assert_int_eq(sscanf(line, " jobs: %d waited out an outage", &n_late), 1);
     ck_assert_int_gt(n_late, 0);
-    ck_assert_int_gt(n_surviving, 0);
     free(summary);
 }
 END_TEST
@@ -147,7 +146,7 @@ Suite *test_sim_suite(void)
     TCase *tcase = tcase_create("worlds");
     tcase_add_loop_test(tcase, a_world_has_no_finding, 0, sizeof(worlds) / sizeof(worlds[0]));
     tcase_add_test(tcase, windows_narrow_during_the_faults);
-    tcase_add_test(tcase, jobs_wait_out_and_survive_outages);
+    tcase_add_test(tcase, jobs_wait_out_outages);
     tcase_add_loop_test(tcase, holders_live_through_a_data_loss_and_are_judged, 0,
                         sizeof(ordeals) / sizeof(ordeals[0]));
     suite_add_tcase(suite, tcase);

@@ -28,7 +28,7 @@ enum {
     JOB_WRITER_CHECK_MS_MIN = 30000, /* between two writes of an unchanged, essential job */
     JOB_WRITER_RETRY_MS_MIN = 1000,
     JOB_WRITER_RETRY_MS_MAX = 8000,
-    JOB_WRITER_AWAITED_MS = 90000, /* how long other hosts can retry a job before they skip it */
+    JOB_WRITER_AWAITED_MS = 180000, /* how long other hosts can retry a job before they skip it */
     JOB_WRITER_PAUSE_MS_PER_HOST = 100, /* the longest pause between two deferred batches */
 };
 

@@ -171,11 +171,6 @@ bool rights_may_see(struct rights *rights, const char *key, size_t key_len)
            rights_find(rights, key, key_len).is_allowed;
 }
 
-int64_t rights_max_ttl_ms(struct rights *rights, const char *key, size_t key_len)
-{
-    return rights->book->has_rules ? rights_find(rights, key, key_len).max_ttl_ms : FOREVER;
-}
-
 void rights_each_keys(struct rights *rights, void (*take)(void *ctx, struct rights_keys keys),
                       void *ctx)
 {

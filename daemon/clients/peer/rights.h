@@ -55,8 +55,6 @@ void rights_close(struct rights *rights); /* frees the rules that were looked up
 bool rights_is_admin(struct rights *rights);
 /* Whether the client may see the key: it is an administrator, or may lock it. */
 bool rights_may_see(struct rights *rights, const char *key, size_t key_len);
-/* The longest ttl that the rules allow the client for the key, or FOREVER. */
-int64_t rights_max_ttl_ms(struct rights *rights, const char *key, size_t key_len);
 
 /* Keys that a client is allowed to see: one name, or all names with a prefix. */
 struct rights_keys {

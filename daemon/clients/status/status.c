@@ -119,8 +119,7 @@ static void status_print_claims(struct buf *out, struct client_context *context,
 static void status_show_lease(struct message_key *shown, const struct key *key, int64_t now_ms)
 {
     const struct lease *lease = key->lease;
-    bool has_job_ttl = key->grants != NULL && key->grants->terms.job_ttl_ms != 0;
-    shown->lease_ttl_ms = has_job_ttl ? lease->times.ttl_ms : lease->ttl_ms;
+    shown->lease_ttl_ms = lease->ttl_ms;
     shown->lease_remaining_ms = lease->times.valid_until_ms - now_ms;
     if (shown->lease_remaining_ms < 0) {
         shown->lease_remaining_ms = 0;

@@ -59,5 +59,3 @@ void grant_confirmed(struct broker *broker, struct claim *grant, const struct ev
 
 /* A refresh sets the ttl for the next renewals. */
 void grant_set_ttl(const struct broker *broker, struct claim *grant, int64_t ttl_ms);
-/* The long ttl that a job's lease would get now (job_ttl.h); 0: none. */
-int64_t grant_long_ttl_ms(const struct broker *broker, const struct claim *grant);

@@ -19,10 +19,6 @@
  * moved to now, and renew_need() decides anew. Neither ends the lease. A recall by another host
  * does not stop the renewals for a holder.
  *
- * A scheduled job is renewed at the same times, but with a long ttl (job_ttl.h). Its key is locked
- * for the cooldown anyway, so that ttl does not change the expiry in Redis, and no later renewal
- * has to shorten it.
- *
  * RESIZED. There is no separate command: each renewal of a counted lease states how many permits
  * the lease wants. renew_must_resize() says when a change justifies an early renewal, and
  * renew_set_permits() chooses the number. A shared lease does not count its readers. But when a
@@ -355,23 +351,6 @@ static int64_t renew_restored_ttl(const struct broker *broker, const struct leas
                             timing_max(times->valid_until_ms, confirmed_ms));
 }
 
-/* Whether the lease belongs to a job that can have a long ttl. */
-static bool renew_is_for_long_job(const struct key *key)
-{
-    return key->grants != NULL && key->grants->terms.job_ttl_ms != 0 &&
-           !lease_would_shorten(key->lease);
-}
-
-/* The ttl that such a lease needs beyond its usual ttl; 0: none. */
-static int64_t renew_job_ttl(const struct broker *broker, const struct key *key)
-{
-    if (key->lease->must_restore) {
-        return renew_restored_ttl(broker, key->lease);
-    }
-    int64_t ttl_ms = grant_long_ttl_ms(broker, key->grants);
-    return recovery_outlasts_entry(broker, key->route, ttl_ms) ? 0 : ttl_ms;
-}
-
 /* How many fencing tokens the renewal reserves. */
 static int32_t renew_fence_count(const struct key *key)
 {
@@ -408,8 +387,7 @@ static void renew_send(struct broker *broker, struct key *key)
     struct lease *lease = key->lease;
     int64_t ttl_ms = renew_ttl(broker, key);
     lease->ttl_ms = (int32_t)ttl_ms;
-    bool is_for_long_job = renew_is_for_long_job(key);
-    if (lease->must_restore && !is_for_long_job) {
+    if (lease->must_restore) {
         lease->ttl_ms = (int32_t)timing_max(ttl_ms, renew_restored_ttl(broker, lease));
     }
     struct lease_command *renewal = lease_begin_command(lease, COMMAND_RENEW);
@@ -425,10 +403,6 @@ static void renew_send(struct broker *broker, struct key *key)
     lease_mark_sent(lease, &broker->settings, broker->now_ms);
     /* Restoring never shortens a lease, so refreshes wait for the renewal after it. */
     pending_reply_mark_sent(lease, !lease->must_restore);
-    /* lease_mark_sent() would take a job's long ttl for an expiry that must be shortened again. */
-    if (is_for_long_job) {
-        lease->ttl_ms = (int32_t)timing_max(ttl_ms, renew_job_ttl(broker, key));
-    }
     emit_command(broker, lease);
     lease->ttl_ms = (int32_t)ttl_ms; /* a longer ttl applies to this command only */
     key_touch(broker, key);

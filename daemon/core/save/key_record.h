@@ -40,6 +40,7 @@ struct claim_record {
     int64_t timer_at_ms; /* DEADLINE_NEVER: the claim's timer is not set */
     struct claim claim;
     struct claim_wait wait;
+    int32_t job_ttl_ms; /* unused, but part of the format */
 };
 
 void key_record_write_lease(const struct lease *lease, struct buf *out);

@@ -194,7 +194,7 @@ static int64_t slot_draw_hold_us_max(struct slot *slot, int64_t ttl_ms)
     int64_t hold_us_max = world->plan.hold_ms_max * 1000;
     int64_t left_us = world->plan.run_ms * 1000 - world->now_us;
     int64_t overrun_us = slot->named.claim.terms.at_least_ms * 2000;
-    if (slot->named.claim.terms.job_ttl_ms != 0 && left_us > 0) {
+    if (slot->named.claim.terms.once_per_ms != 0 && overrun_us > 0 && left_us > 0) {
         return overrun_us < left_us ? overrun_us : left_us;
     }
     if (ttl_ms > world->plan.usual_ttl_ms_max && left_us > hold_us_max &&

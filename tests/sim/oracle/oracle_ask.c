@@ -146,7 +146,6 @@ static void oracle_note_refresh(struct oracle *oracle, struct ask *ask,
         /* less the margin for clocks */
         int64_t until_ms = ask->asked_at_ms + refresh->ttl_ms - refresh->ttl_ms / 100 - 3;
         tenure->ttl_ms = refresh->ttl_ms;
-        tenure->job_ttl_ms = 0;
         tenure->ttl_asked_at_us = ask->asked_at_us;
         tenure->ttl_seq = ask->seq;
         if (tenure->least_until_ms > until_ms) {

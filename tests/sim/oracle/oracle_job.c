@@ -8,7 +8,6 @@
  *     leftovers   no job is skipped for an unused key that expires in time
  *     cooldown    no command moves it beyond the period, so the host can die at any time
  *     expiry      after the run, Redis has the key only until the period's end
- *     long ttl    a job gets it at once, keeps it, and has it only within the cooldown
  *
  * The holder's validity is recorded like any other, so the checks of expiry and exclusion show that
  * the lock lasts that long in an outage. oracle_rest.c checks that no cooldown ends early.
@@ -24,8 +23,7 @@
 #include <string.h>
 
 enum {
-    JOB_FIRST_RENEWAL_MS = 100, /* without faults, and with a replica's confirmation */
-    JOB_RELEASE_MS = 1200,      /* the longest pause between two releases, and their way */
+    JOB_RELEASE_MS = 1200, /* the longest pause between two releases, and their way */
     JOB_SLACK_MS = 50,
 };
 
@@ -312,72 +310,5 @@ void oracle_judge_cooldown(struct oracle *oracle, const struct host *host,
     if (command->rest_ms > allowed_ms) {
         world_judge(oracle->world, "jobs: host %d locks %s for %" PRId64 " ms beyond the period",
                     host->idx, client_key_name(key), command->rest_ms - allowed_ms);
-    }
-}
-
-/* --- the long ttl ----------------------------------------------------------------------------- */
-
-/* The long ttl that fits into the rest of the job's cooldown. */
-static int64_t tenure_long_ttl_ms(const struct tenure *tenure, int64_t now_ms)
-{
-    int64_t after_loss_ms = tenure->host->world->plan.rest_after_loss_ms;
-    return oracle_earlier(tenure->job_ttl_ms, tenure->cooldown_end_ms - after_loss_ms - now_ms);
-}
-
-/* The command is judged instead of the validity, because a delayed command also ends later. */
-void oracle_judge_job_renewal(struct oracle *oracle, const struct host *host,
-                              const struct fx_command *renewal)
-{
-    for (size_t i = 0; i < oracle->n_tenures; i++) {
-        const struct tenure *tenure = &oracle->tenures[i];
-        if (tenure->job_ttl_ms == 0 || tenure->host != host || tenure->instance != host->instance ||
-            tenure->key != oracle_key(renewal->key) || tenure->is_lost || tenure->is_given_back) {
-            continue;
-        }
-        if (renewal->ttl_ms >
-            oracle_later(tenure->ttl_ms, tenure_long_ttl_ms(tenure, renewal->sent_at_ms))) {
-            world_judge(oracle->world, "jobs: the ttl of fence %" PRId64 " outlasts its cooldown",
-                        tenure->fence);
-        }
-    }
-}
-
-void oracle_job_renewed(struct oracle *oracle, struct tenure *tenure, int64_t until_ms)
-{
-    int64_t now_ms = host_now_ms(tenure->host);
-    oracle_judge_promise(oracle, tenure->host, tenure->key, until_ms);
-    /* Without auto_refresh, a new ttl applies only from the reply to its refresh on. */
-    if (!tenure->is_unrenewed &&
-        until_ms > now_ms + oracle_later(tenure->ttl_ms, tenure->job_ttl_ms)) {
-        world_judge(oracle->world, "jobs: fence %" PRId64 " is valid beyond its ttl",
-                    tenure->fence);
-    }
-    if (tenure->job_ttl_ms == 0) {
-        return;
-    }
-    if (until_ms < tenure->least_until_ms) {
-        world_judge(oracle->world, "jobs: the validity of fence %" PRId64 " has moved back",
-                    tenure->fence);
-    }
-    tenure->least_until_ms = tenure->written_until_ms = until_ms;
-}
-
-void oracle_judge_long_ttl(struct oracle *oracle, struct tenure *tenure)
-{
-    const struct host *host = tenure->host;
-    int64_t now_ms = host_now_ms(host), long_ms = tenure_long_ttl_ms(tenure, now_ms);
-    int64_t renewed_at_ms = oracle->standings[host->idx][tenure->key].sent_at_ms;
-    if (now_ms > renewed_at_ms + tenure->ttl_ms && !tenure->has_outlasted_ttl) {
-        tenure->has_outlasted_ttl = true;
-        oracle->world->tally.n_surviving_jobs++;
-    }
-    if (!oracle_is_long(oracle, long_ms) || now_ms < tenure->granted_at_ms + JOB_FIRST_RENEWAL_MS ||
-        !oracle_is_well_since(oracle, oracle->world->now_us - tenure->ttl_ms * 1000)) {
-        return;
-    }
-    /* The last renewal can be half a ttl old, and is reported only if it has added a tenth. */
-    if (tenure->least_until_ms < now_ms + long_ms * 88 / 100 - tenure->ttl_ms / 2) {
-        world_judge(oracle->world, "jobs: fence %" PRId64 " would not survive an outage",
-                    tenure->fence);
     }
 }

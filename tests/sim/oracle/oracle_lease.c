@@ -85,9 +85,6 @@ static void standing_fail_shortening(struct standing *standing, int64_t ttl_ms, 
 
 void oracle_renews(struct oracle *oracle, const struct host *host, const struct fx_command *renewal)
 {
-    if (renewal->recovery_version == 0) { /* restoring only repeats an earlier validity */
-        oracle_judge_job_renewal(oracle, host, renewal);
-    }
     if (!renewal->may_shorten || !oracle_is_client_key(renewal->key, renewal->key_len)) {
         return;
     }
@@ -484,9 +481,6 @@ void oracle_judge_leases(struct oracle *oracle)
             oracle_judge_warning(oracle, tenure);
             oracle_judge_cost(oracle, tenure);
             oracle_judge_kept_promise(oracle, tenure);
-            if (tenure->job_ttl_ms != 0) {
-                oracle_judge_long_ttl(oracle, tenure);
-            }
         }
     }
 }

@@ -260,6 +260,17 @@ static void oracle_at_risk(struct oracle *oracle, const struct host *host, struc
     oracle_judge_promise(oracle, host, tenure->key, notice->lost_at_ms);
 }
 
+static void oracle_renewed(struct oracle *oracle, const struct host *host,
+                           const struct tenure *tenure, const struct fx_notice *notice)
+{
+    oracle_judge_promise(oracle, host, tenure->key, notice->valid_until_ms);
+    /* Without auto_refresh, a new ttl applies only from the reply to its refresh on. */
+    if (!tenure->is_unrenewed && notice->valid_until_ms > host_now_ms(host) + tenure->ttl_ms) {
+        world_judge(oracle->world, "expiry: fence %" PRId64 " is valid beyond its ttl",
+                    tenure->fence);
+    }
+}
+
 static void oracle_safe(struct oracle *oracle, const struct host *host, struct tenure *tenure,
                         const struct fx_notice *notice)
 {
@@ -272,8 +283,7 @@ static void oracle_safe(struct oracle *oracle, const struct host *host, struct t
         world_judge(oracle->world, "notices: fence %" PRId64 " is said to be safe, and is at risk",
                     tenure->fence);
     }
-    if (notice->valid_until_ms >
-        host_now_ms(host) + oracle_later(tenure->ttl_ms, tenure->job_ttl_ms)) {
+    if (notice->valid_until_ms > host_now_ms(host) + tenure->ttl_ms) {
         world_judge(oracle->world,
                     "expiry: fence %" PRId64 " is said to be safe for longer than it asked for",
                     tenure->fence);
@@ -311,7 +321,7 @@ void oracle_noticed(struct oracle *oracle, struct host *host, enum effect_kind k
     } else if (kind == FX_SAFE) {
         oracle_safe(oracle, host, tenure, notice);
     } else if (kind == FX_RENEWED) {
-        oracle_job_renewed(oracle, tenure, notice->valid_until_ms);
+        oracle_renewed(oracle, host, tenure, notice);
     } else if (kind == FX_WANTED) {
         if (!tenure->tells_wanted) {
             world_judge(oracle->world, "notices: fence %" PRId64 " is told of others, unasked",

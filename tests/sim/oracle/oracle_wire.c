@@ -154,7 +154,6 @@ static void oracle_granted(struct oracle *oracle, const struct ask *ask,
         .is_unrenewed = !ask->terms.auto_refresh,
         .tells_wanted = ask->terms.tells_wanted,
         .cooldown_end_ms = ask_cooldown_end_ms(ask),
-        .job_ttl_ms = ask->terms.job_ttl_ms,
     };
 }
 
@@ -403,8 +402,7 @@ static void oracle_refreshed(struct oracle *oracle, const struct ask *ask,
 {
     struct tenure *tenure = oracle_find_tenure(oracle, ask->session_id, ask->key, reply->fence);
     int64_t least_ms = ask->asked_at_ms + ask->ttl_ms - ask->ttl_ms / 100 - 3;
-    int64_t most_ms = host_now_ms(ask->host) +
-                      oracle_later(ask->ttl_ms_max, tenure != NULL ? tenure->job_ttl_ms : 0);
+    int64_t most_ms = host_now_ms(ask->host) + ask->ttl_ms_max;
     oracle_judge_promise(oracle, ask->host, ask->key, reply->valid_until_ms);
     if (ask->fence != reply->fence || reply->valid_until_ms > most_ms ||
         (reply->valid_until_ms < least_ms &&

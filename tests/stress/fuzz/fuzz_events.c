@@ -303,7 +303,6 @@ static void terms_make_job(struct terms *terms)
     terms->outage_wait_ms = terms->fail_fast ? 0 : 700;
     if (terms->at_least_ms > 0 && terms->auto_refresh) {
         terms->at_least_ms = 400;
-        terms->job_ttl_ms = 300;
     }
 }
 

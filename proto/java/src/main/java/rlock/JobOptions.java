@@ -12,7 +12,7 @@ import java.util.Objects;
  */
 public final class JobOptions {
     /** The wait outlasts a default failover of Redis, together with its stall. */
-    private static final Options DEFAULT_LOCK = Options.DEFAULT.waitFor(Duration.ofSeconds(90));
+    private static final Options DEFAULT_LOCK = Options.DEFAULT.waitFor(Duration.ofMinutes(3));
 
     private static final Duration DAY = Duration.ofDays(1);
     private static final Duration WEEK = Duration.ofDays(7);

@@ -11,6 +11,11 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
+enum {
+    RLOCKD_TTL_MS = 120000,                /* the default of lease.ttl */
+    RLOCKD_RENEWAL_MS = RLOCKD_TTL_MS / 3, /* a default lease is renewed after this time */
+};
+
 struct rlockd {
     pid_t pid; /* 0: it has ended and was waited for */
     int notify_fd;

@@ -115,7 +115,7 @@ START_TEST(test_crash_leaves_only_what_runs_out)
     client_expect_end(client);
     ck_assert_int_eq(rlockd_wait(scene.rlockd), 128 + SIGKILL);
     ck_assert_int_gt(probe_ttl_ms(scene.probe, "k"), 0);
-    ck_assert_int_le(probe_ttl_ms(scene.probe, "k"), 30000);
+    ck_assert_int_le(probe_ttl_ms(scene.probe, "k"), RLOCKD_TTL_MS);
 
     rlockd_spawn(scene.rlockd, NULL); /* on the socket that was left behind */
     ck_assert(rlockd_await_ready(scene.rlockd));
@@ -245,7 +245,7 @@ START_TEST(test_reload)
     struct client *client = scene_client(), *holder = scene_client();
     const char *redis = redis_server_socket(scene.redis);
     (void)client_lock(holder, "k");
-    ck_assert(life_has_ttl(client, 30000));
+    ck_assert(life_has_ttl(client, RLOCKD_TTL_MS));
     rlockd_configure(scene.rlockd, redis,
                      "[lease]\nttl = 20s\n[log]\nlevel = debug\n"
                      "[limits]\nheld_per_connection = 1\n");

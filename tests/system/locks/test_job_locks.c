@@ -30,8 +30,8 @@ enum {
     HOUR_MS = 60 * MINUTE_MS,
     DAY_MS = 24 * HOUR_MS,
     LEAD_MS = 30 * SECOND_MS, /* periods begin this early */
-    TTL_MS = 30 * SECOND_MS,
-    WAIT_MS = 90 * SECOND_MS,
+    TTL_MS = RLOCKD_TTL_MS,
+    WAIT_MS = 3 * MINUTE_MS,
     CHECK_MS = 3 * SECOND_MS, /* the daemon has then checked the reason for a skip */
 };
 
@@ -556,61 +556,75 @@ static const struct {
     const char *terms;
     int64_t ttl_ms;
 } ttls[] = {
-    {HOURLY, 10 * MINUTE_MS},
-    {"'job':{'once_per_ms':1200000}", 5 * MINUTE_MS},
-    {"'job':{'once_per_ms':300000}", TTL_MS},
+    {DAILY, TTL_MS},
+    {"'job':{'once_per_ms':60000}", TTL_MS},
     {ON_SUCCESS, TTL_MS},
-    {HOURLY ",'ttl_ms':30000", TTL_MS},
+    {HOURLY ",'ttl_ms':30000", 30 * SECOND_MS},
+    {HOURLY ",'ttl_ms':600000", 10 * MINUTE_MS},
 };
 
 static void expect_ttl(struct run run, int64_t ttl_ms)
 {
     json_t *renewed = client_call(run.client, "refresh", "{'lock':%d}", run.id);
     ck_assert_int_le(member_int(renewed, "valid_for_ms"), ttl_ms);
-    ck_assert_int_gt(member_int(renewed, "valid_for_ms"), ttl_ms - TTL_MS);
+    ck_assert_int_gt(member_int(renewed, "valid_for_ms"), ttl_ms * 3 / 4);
 }
 
-START_TEST(test_ttl_follows_the_cooldown)
+START_TEST(test_run_has_the_ttl_of_any_lock)
 {
     expect_ttl(expect_grant(ask(first, ttls[_i].terms)), ttls[_i].ttl_ms);
+}
+END_TEST
+
+/* Redis loses the cooldown, so only the window of the missing daemon keeps a second run out. */
+START_TEST(test_second_run_waits_for_the_validity_of_the_first)
+{
+    struct run run = expect_grant(ask(first, _i == 0 ? DAILY : HOURLY));
+    fleet_pass_ms(TTL_MS);
+    int64_t valid_until_ms = check(run, "valid_until_ms");
+    host_freeze(first);
+    fleet_restart_master();
+    fleet_await_recovery();
+    struct run rival = ask(second, _i == 0 ? DAILY : HOURLY);
+    fleet_await_message(rival.client, FLEET_STALL_MS + FLEET_SLACK_MS);
+    expect_grant(rival);
+    ck_assert_int_gt(fleet_now_ms(), valid_until_ms);
 }
 END_TEST
 
 START_TEST(test_max_ttl_limits_the_ttl)
 {
     skip_unless_root();
-    struct host *host = fleet_add_host("[acl]\nallow = * * max_ttl=3m\n");
+    struct host *host = fleet_add_host("[acl]\nallow = * * max_ttl=1m\n");
     other_user_let_in(host->rlockd->socket_path);
     other_user_become(OTHER_USER);
     struct run run = ask(host, HOURLY);
     other_user_return();
-    expect_ttl(expect_grant(run), 3 * MINUTE_MS);
+    expect_ttl(expect_grant(run), MINUTE_MS);
 }
 END_TEST
 
-START_TEST(test_run_survives_minutes_without_its_daemon)
+START_TEST(test_run_survives_a_minute_without_its_daemon)
 {
     struct run run = expect_grant(ask(first, HOURLY));
-    AWAIT(check(run, "valid_for_ms") > 9 * MINUTE_MS);
     job_await_state(second->rlockd, "job", "running");
     host_stop(first, SIGKILL);
-    fleet_pass_ms(8 * MINUTE_MS);
+    fleet_pass_ms(MINUTE_MS);
     ck_assert_str_eq(job_state(second->rlockd, "job"), "running");
     host_start(first);
     connect_run(&run, first);
     host_await_open(first, FLEET_STALL_MS);
     connect_run(&run, first); /* without the notifications of the meantime */
-    expect_ttl(run, 10 * MINUTE_MS);
+    expect_ttl(run, TTL_MS);
     finish(run, 0);
     job_await_state(second->rlockd, "job", "ok");
 }
 END_TEST
 
-START_TEST(test_validity_never_shrinks_or_outlasts_the_cooldown)
+START_TEST(test_run_outlasts_its_period)
 {
-    jump_to(48 * MINUTE_MS);
+    jump_to(55 * MINUTE_MS);
     struct run run = expect_grant(ask(first, HOURLY));
-    AWAIT(check(run, "valid_for_ms") > 2 * MINUTE_MS);
     int64_t known_ms = 0;
     while (fleet_now_ms() < start_ms + HOUR_MS + MINUTE_MS) {
         int64_t until_ms = check(run, "valid_until_ms");
@@ -619,7 +633,7 @@ START_TEST(test_validity_never_shrinks_or_outlasts_the_cooldown)
         if (probe_ttl_ms(fleet.probe, "job") > TTL_MS) {
             expect_cooldown_until(HOUR_MS);
         }
-        fleet_pass_ms(TTL_MS);
+        fleet_pass_ms(30 * SECOND_MS);
     }
     expect_skip(ask(first, HOURLY)); /* the run of the last period continues */
     fleet_pass_ms(CHECK_MS);
@@ -633,11 +647,8 @@ START_TEST(test_hanging_replica_ends_no_run)
 {
     fleet_freeze_replica();
     struct run run = expect_grant(ask(first, HOURLY));
-    fleet_pass_ms(2 * MINUTE_MS);
-    ck_assert_int_lt(check(run, "valid_for_ms"), 2 * TTL_MS);
-    fleet_thaw_replica();
-    fleet_pass_ms(TTL_MS);
-    AWAIT(check(run, "valid_for_ms") > 9 * MINUTE_MS);
+    fleet_pass_ms(2 * TTL_MS);
+    expect_ttl(run, TTL_MS);
 }
 END_TEST
 
@@ -792,10 +803,11 @@ Suite *test_job_locks_suite(void)
     tcase_add_test(tcase, test_stall_is_waited_out);
     tcase_add_loop_test(tcase, test_lasting_outage_is_an_error, 0, COUNT(waits));
     tcase_add_test(tcase, test_permanent_error_ends_the_wait);
-    tcase_add_loop_test(tcase, test_ttl_follows_the_cooldown, 0, COUNT(ttls));
+    tcase_add_loop_test(tcase, test_run_has_the_ttl_of_any_lock, 0, COUNT(ttls));
+    tcase_add_loop_test(tcase, test_second_run_waits_for_the_validity_of_the_first, 0, 2);
     tcase_add_test(tcase, test_max_ttl_limits_the_ttl);
-    tcase_add_test(tcase, test_run_survives_minutes_without_its_daemon);
-    tcase_add_test(tcase, test_validity_never_shrinks_or_outlasts_the_cooldown);
+    tcase_add_test(tcase, test_run_survives_a_minute_without_its_daemon);
+    tcase_add_test(tcase, test_run_outlasts_its_period);
     tcase_add_loop_test(tcase, test_next_daemon_continues_the_run, 0, 2);
     tcase_add_test(fleet_case(suite, "replica", open_with_replica),
                    test_hanging_replica_ends_no_run);

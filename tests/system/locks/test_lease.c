@@ -105,10 +105,10 @@ START_TEST(test_many_are_renewed_together)
         client_lock(client, key);
     }
     int64_t n_calls = probe_script_calls(scene.probe);
-    scene_pass_ms(10000);
+    scene_pass_ms(RLOCKD_RENEWAL_MS);
     for (int i = 0; i < N_LOCKS; i++) {
         snprintf(key, sizeof(key), "k%d", i);
-        AWAIT(probe_ttl_ms(scene.probe, key) > 20000);
+        AWAIT(probe_ttl_ms(scene.probe, key) > RLOCKD_TTL_MS - RLOCKD_RENEWAL_MS);
     }
     ck_assert_int_ge(scene_stat("renewals"), N_LOCKS);
     ck_assert_int_lt(probe_script_calls(scene.probe) - n_calls, N_LOCKS / 2);
@@ -120,14 +120,14 @@ START_TEST(test_no_renewal_after_unlock)
     struct client *client = scene_client();
     int64_t renewals;
     client_lock(client, "k");
-    scene_pass_ms(10000);
+    scene_pass_ms(RLOCKD_RENEWAL_MS);
     AWAIT(scene_stat("renewals") >= 1);
     client_call(client, "unlock", "{'key':'k'}");
     ck_assert(!probe_has(scene.probe, "k"));
     renewals = scene_stat("renewals");
     /* Renewals of another lock show that this one's would have come by now. */
     client_call(client, "lock", "{'key':'m','auto_refresh':false}");
-    scene_pass_ms(30000);
+    scene_pass_ms(RLOCKD_TTL_MS);
     client_expect_notice(client, "lost");
     ck_assert_int_eq(scene_stat("renewals"), renewals);
 }
@@ -139,7 +139,7 @@ START_TEST(test_lost_taken)
     int64_t fence = client_lock(client, "k");
     char *value;
     probe_do(scene.probe, "SET k thief");
-    scene_pass_ms(10000);
+    scene_pass_ms(RLOCKD_RENEWAL_MS);
     lease_expect_lost(client, "taken", fence);
     lease_expect_not_held(client, "unlock", "taken");
     lease_expect_not_held(client, "refresh", "taken");
@@ -154,7 +154,7 @@ START_TEST(test_lost_deleted)
     struct client *client = scene_client();
     int64_t fence = client_lock(client, "k");
     probe_do(scene.probe, "DEL k");
-    scene_pass_ms(10000);
+    scene_pass_ms(RLOCKD_RENEWAL_MS);
     lease_expect_lost(client, "deleted", fence);
     lease_expect_not_held(client, "unlock", "deleted");
     lease_expect_not_held(client, "refresh", "deleted");
@@ -361,7 +361,7 @@ START_TEST(test_lost_comes_first_after_a_pause)
     rlockd_signal(scene.rlockd, SIGSTOP);
     ping = client_ask(client, "ping", "{}");
     unlock = client_ask(client, "unlock", "{'key':'k'}");
-    scene_pass_ms(30001);
+    scene_pass_ms(RLOCKD_TTL_MS + 1);
     ck_assert(!probe_has(scene.probe, "k"));
     rlockd_signal(scene.rlockd, SIGCONT);
 

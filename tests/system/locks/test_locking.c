@@ -27,12 +27,12 @@ START_TEST(test_lock_free)
     ck_assert_str_eq(member_text(grant, "key"), "k");
     ck_assert_int_gt(member_int(grant, "fence"), 0);
     ck_assert_int_lt(member_int(grant, "fence"), INT64_C(1) << 53);
-    ck_assert_int_eq(member_int(grant, "ttl_ms"), 30000);
+    ck_assert_int_eq(member_int(grant, "ttl_ms"), 120000);
     ck_assert_int_ge(member_int(grant, "waited_ms"), 0);
     /* less the drift margin of 1% and 2 ms */
-    ck_assert_int_eq(member_int(grant, "valid_until_ms"), scene_now_ms() + 30000 - 302);
+    ck_assert_int_eq(member_int(grant, "valid_until_ms"), scene_now_ms() + 120000 - 1202);
     ck_assert_uint_eq(json_object_size(grant), 5);
-    ck_assert_int_eq(probe_ttl_ms(scene.probe, "k"), 30000);
+    ck_assert_int_eq(probe_ttl_ms(scene.probe, "k"), 120000);
     ck_assert_uint_eq(strlen(value), 36 + 1 + 36);
     ck_assert_int_eq(value[36], '/');
     free(value);
@@ -290,7 +290,7 @@ START_TEST(test_force_unlock)
     ck_assert_str_eq(member_text(lost, "reason"), "forced");
     ck_assert_int_eq(member_int(lost, "fence"), fence);
     ck_assert(probe_has(scene.probe, "k")); /* the holder has until its validity ends */
-    scene_pass_ms(30001);
+    scene_pass_ms(RLOCKD_TTL_MS + 1);
     AWAIT(!probe_has(scene.probe, "k"));
 
     probe_do(scene.probe, "SET k foreign PX 600000");
@@ -327,7 +327,7 @@ START_TEST(test_inspect_and_list)
     ck_assert_int_eq(member_int(holder_shown, "uid"), getuid());
     ck_assert_str_eq(member_text(holder_shown, "note"), "nightly");
     ck_assert_uint_eq(json_array_size(json_object_get(key, "waiting")), 1);
-    ck_assert_int_eq(member_int(json_object_get(key, "lease"), "ttl_ms"), 30000);
+    ck_assert_int_eq(member_int(json_object_get(key, "lease"), "ttl_ms"), RLOCKD_TTL_MS);
 
     probe_do(scene.probe, "SET m foreign PX 600000");
     key = client_call(client, "inspect", "{'key':'m'}");

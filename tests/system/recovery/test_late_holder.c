@@ -12,17 +12,19 @@
 
 Suite *test_late_holder_suite(void);
 
+enum { OUTDATED_MS = 2 * FLEET_WINDOW_MS };
+
 /* The late daemon is still up to date after the first delay, and out of date after the second. */
-static const int delays_ms[] = {0, 60000};
+static const int delays_ms[] = {0, OUTDATED_MS};
 
 static const struct {
     const char *terms;
     int delay_ms;
 } late_locks[] = {
     {"", 0},
-    {"", 60000},
+    {"", OUTDATED_MS},
     {",'mode':'shared'", 0},
-    {",'limit':2", 60000},
+    {",'limit':2", OUTDATED_MS},
 };
 
 static void lose_data_without(struct host *late)
@@ -103,7 +105,7 @@ START_TEST(test_a_late_daemon_causes_no_second_stall)
     host_stop(dead, SIGKILL);
     lose_data_without(late);
     host_await_open(survivor, FLEET_STALL_MS);
-    fleet_pass_ms(60000);
+    fleet_pass_ms(OUTDATED_MS);
 
     host_reconnect(late);
     host_await_open(late, 3000);

@@ -10,7 +10,9 @@
 
 Suite *test_long_leases_suite(void);
 
-enum { LONG_TTL_MS = 150000 };
+enum { LONG_TTL_MS = 5 * 60000 };
+
+#define SHORT_TTL "[lease]\nttl = 30s\n" /* only the window of a shorter ttl can widen */
 
 static bool is_in_replica(const char *key)
 {
@@ -52,10 +54,10 @@ START_TEST(test_a_long_lease_waits_for_the_replica)
 }
 END_TEST
 
-/* The first lock with a ttl of two minutes widens the window, which the replica must confirm. */
+/* The first lock widens a window of less than two minutes, which the replica must confirm. */
 START_TEST(test_other_leases_do_not_wait)
 {
-    struct host *host = fleet_add_host("");
+    struct host *host = fleet_add_host(_i == 0 ? "" : SHORT_TTL);
     client_call(host->client, "lock", "{'key':'first','ttl_ms':120000}");
     fleet_freeze_replica();
     (void)client_ask(client_open(host->rlockd->socket_path), "lock", "{'key':'long','ttl_ms':%d}",
@@ -104,13 +106,16 @@ START_TEST(test_an_unconfirmed_renewal_counts_for_the_window_only)
 END_TEST
 
 /* One ttl needs a wider window, and the other makes the lease long. */
-static const int longer_ttls_ms[] = {60000, LONG_TTL_MS};
+static const struct {
+    const char *conf;
+    int ttl_ms;
+} longer_ttls[] = {{SHORT_TTL, 60000}, {"", LONG_TTL_MS}};
 
 START_TEST(test_a_refresh_to_a_longer_ttl_loses_nothing)
 {
-    struct host *host = fleet_add_host("");
+    struct host *host = fleet_add_host(longer_ttls[_i].conf);
     struct client *bystander = client_open(host->rlockd->socket_path);
-    int ttl_ms = longer_ttls_ms[_i];
+    int ttl_ms = longer_ttls[_i].ttl_ms;
     (void)client_lock(host->client, "k");
     (void)client_lock(bystander, "other");
     fleet_freeze_replica();
@@ -133,7 +138,7 @@ END_TEST
 START_TEST(test_without_the_right_to_wait)
 {
     probe_set_user(fleet.probe, "default -wait");
-    struct host *host = fleet_add_host("");
+    struct host *host = fleet_add_host(SHORT_TTL);
     client_call(host->client, "try_lock", "{'key':'k','ttl_ms':%d}", LONG_TTL_MS);
     client_call(host->client, "try_lock", "{'key':'one minute','ttl_ms':60000}");
     host_expect_holding(host, "k");
@@ -157,7 +162,7 @@ Suite *test_long_leases_suite(void)
     Suite *suite = suite_create("long leases");
     TCase *tcase = fleet_case(suite, "long leases", fleet_open_with_replica);
     tcase_add_loop_test(tcase, test_a_long_lease_waits_for_the_replica, 0, N_KINDS);
-    tcase_add_test(tcase, test_other_leases_do_not_wait);
+    tcase_add_loop_test(tcase, test_other_leases_do_not_wait, 0, 2);
     tcase_add_loop_test(tcase, test_a_stopped_replica_costs_no_held_lock, 0, 2);
     tcase_add_test(tcase, test_an_unconfirmed_renewal_counts_for_the_window_only);
     tcase_add_loop_test(tcase, test_a_refresh_to_a_longer_ttl_loses_nothing, 0, 2);

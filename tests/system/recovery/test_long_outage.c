@@ -12,7 +12,7 @@
 
 Suite *test_long_outage_suite(void);
 
-enum { OUTAGE_MS = 120000 };
+enum { OUTAGE_MS = 2 * FLEET_WINDOW_MS };
 
 static void begin_rest(struct host *host, const char *key)
 {

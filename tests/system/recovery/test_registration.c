@@ -74,7 +74,7 @@ END_TEST
 
 START_TEST(test_a_wider_window_waits_for_the_replica)
 {
-    struct host *host = fleet_add_host("");
+    struct host *host = fleet_add_host("[lease]\nttl = 30s\n");
     fleet_freeze_replica();
     expect_lock_to_wait(host, 60000);
 }

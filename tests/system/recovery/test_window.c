@@ -19,6 +19,9 @@ Suite *test_window_suite(void);
 enum { WINDOW_STALL_MAX_MS = 180000 }; /* for any ttl, unless the configuration asks for more */
 enum { WINDOW_NARROWING_MS_MAX = 16 * 60000 };
 
+#define SHORT_TTL "[lease]\nttl = 30s\n" /* only the window of a shorter ttl can widen */
+enum { SHORT_TTL_MS = 30000 };
+
 /* Kills the daemon, and makes Redis lose its data. Returns the time of the loss. */
 static int64_t lose_host_and_data(struct host *host)
 {
@@ -54,8 +57,9 @@ static const struct {
     const char *conf;
     int ttl_ms, stall_max_ms;
 } covered_leases[] = {
-    {"", 60000, WINDOW_STALL_MAX_MS},
-    {"", 120000, WINDOW_STALL_MAX_MS - FLEET_SLACK_MS},
+    {"", RLOCKD_TTL_MS, FLEET_STALL_MS},
+    {SHORT_TTL, 60000, WINDOW_STALL_MAX_MS},
+    {SHORT_TTL, 120000, WINDOW_STALL_MAX_MS - FLEET_SLACK_MS},
     {"failover_pause = 3m\n", 180000, 181000},
     {"[lease]\nttl = 3m\n", 180000, 181000},
 };
@@ -74,7 +78,7 @@ END_TEST
 
 START_TEST(test_a_lease_that_a_refresh_has_extended_is_waited_for)
 {
-    struct host *survivor = fleet_add_host(""), *victim = fleet_add_host("");
+    struct host *survivor = fleet_add_host(""), *victim = fleet_add_host(SHORT_TTL);
     (void)client_lock(victim->client, "k");
     json_t *grant = client_call(victim->client, "refresh", "{'key':'k','ttl_ms':90000}");
     int64_t valid_until_ms = member_int(grant, "valid_until_ms");
@@ -87,14 +91,14 @@ END_TEST
 /* After FLUSHALL, only the survivor's copy of the list has the victim's window. */
 START_TEST(test_a_finished_lock_stops_lengthening_the_stall)
 {
-    struct host *survivor = fleet_add_host(""), *victim = fleet_add_host("");
+    struct host *survivor = fleet_add_host(""), *victim = fleet_add_host(SHORT_TTL);
     client_call(victim->client, "lock", "{'key':'k','ttl_ms':120000}");
     client_call(victim->client, "unlock", "{'key':'k'}");
     fleet_pass_ms(WINDOW_NARROWING_MS_MAX + FLEET_SLACK_MS);
     ck_assert_int_eq(probe_do(fleet.probe, "ZCARD rlockd:hosts"), 2);
     int64_t lost_at_ms = lose_host_and_data(victim);
-    host_await_open(survivor, FLEET_STALL_MS);
-    ck_assert_int_ge(fleet_now_ms() - lost_at_ms, FLEET_WINDOW_MS);
+    host_await_open(survivor, SHORT_TTL_MS + 1000);
+    ck_assert_int_ge(fleet_now_ms() - lost_at_ms, SHORT_TTL_MS);
 }
 END_TEST
 
@@ -131,7 +135,7 @@ START_TEST(test_a_host_that_died_long_ago_is_not_waited_for)
     struct host *survivor = hosts[0], *victim = hosts[1];
     client_call(hosts[_i]->client, "lock", "{'key':'k','ttl_ms':3600000}");
     host_stop(victim, SIGKILL);
-    fleet_pass_ms(65000);
+    fleet_pass_ms(FLEET_WINDOW_MS + 35000);
     fleet_restart_master();
     host_await_open(survivor, 0);
 }

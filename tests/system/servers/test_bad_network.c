@@ -170,7 +170,7 @@ START_TEST(test_late_attempt_without_the_right_to_stop_it)
     proxy_deliver_orphans(scene.proxy);
     AWAIT(probe_has(scene.probe, "k"));
     client_expect_error(other, client_ask(other, "try_lock", "{'key':'k'}"), 1, "held");
-    scene_pass_ms(30000);
+    scene_pass_ms(RLOCKD_TTL_MS);
     (void)client_lock(other, "k"); /* once it has run out */
     client_close(other);
     rlockd_free(rlockd);
@@ -207,16 +207,16 @@ START_TEST(test_renewal_is_answered_after_the_loss)
     scene_stop_clock();
     (void)client_lock(client, "k");
     network_hold_replies(true);
-    scene_pass_ms(20000);
+    scene_pass_ms(2 * RLOCKD_RENEWAL_MS);
     client_expect_notice(client, "at_risk");
-    AWAIT(probe_ttl_ms(scene.probe, "k") > 10000); /* Redis has executed the renewal */
-    scene_pass_ms(10000);
+    AWAIT(probe_ttl_ms(scene.probe, "k") > RLOCKD_RENEWAL_MS); /* Redis has executed the renewal */
+    scene_pass_ms(RLOCKD_RENEWAL_MS);
     network_expect_lost(client, "expired");
     network_hold_replies(false);
     client_call(client, "inspect", "{'key':'another'}"); /* answered after the renewal */
     client_expect_nothing(client);
     client_expect_error(client, client_ask(client, "unlock", "{'key':'k'}"), 2, "not_held");
-    scene_pass_ms(30001);
+    scene_pass_ms(RLOCKD_TTL_MS + 1);
     AWAIT(!probe_has(scene.probe, "k")); /* nobody renews it */
 }
 END_TEST
@@ -230,7 +230,7 @@ START_TEST(test_unlock_during_a_renewal)
     client_lock(client, "k");
     network_hold_replies(true);
     renewals = scene_stat("renewals");
-    scene_pass_ms(10000);
+    scene_pass_ms(RLOCKD_RENEWAL_MS);
     AWAIT(scene_stat("renewals") > renewals);
     id = client_ask(client, "unlock", "{'key':'k'}");
     network_hold_replies(false);
@@ -238,7 +238,7 @@ START_TEST(test_unlock_during_a_renewal)
     ck_assert_int_eq(probe_do(scene.probe, "EXISTS k"), 0);
     renewals = scene_stat("renewals");
     client_call(client, "lock", "{'key':'m','auto_refresh':false}");
-    scene_pass_ms(30000);
+    scene_pass_ms(RLOCKD_TTL_MS);
     client_expect_notice(client, "lost"); /* a renewal was due in that time */
     ck_assert_int_eq(scene_stat("renewals"), renewals);
     ck_assert_int_eq(probe_do(scene.probe, "EXISTS k"), 0);
@@ -396,7 +396,7 @@ START_TEST(test_many_renewals)
     }
     renewals = scene_stat("renewals");
     for (int i = 1; i <= 4; i++) { /* more than a ttl */
-        scene_pass_ms(10000);
+        scene_pass_ms(RLOCKD_RENEWAL_MS);
         AWAIT(scene_stat("renewals") >= renewals + (int64_t)i * NETWORK_LOCKS);
         /* after the replies to all of these */
         client_call(client, "inspect", "{'key':'another'}");

@@ -279,7 +279,7 @@ START_TEST(test_renewals_of_a_slot_leave_together)
         (void)client_lock(holder, key);
     }
     int64_t n_calls = probe_script_calls(nodes.probes[1]), n_renewals = scene_stat("renewals");
-    scene_pass_ms(10000);
+    scene_pass_ms(RLOCKD_RENEWAL_MS);
     AWAIT(scene_stat("renewals") >= n_renewals + N_LOCKS);
     client_call(holder, "inspect", "{'key':'%s'}", tag); /* answered after the renewals */
     n_calls = probe_script_calls(nodes.probes[1]) - n_calls;

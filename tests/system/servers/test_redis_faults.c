@@ -164,7 +164,7 @@ START_TEST(test_held_key_becomes_another_type)
     (void)client_lock(client, "k");
     probe_do(scene.probe, "DEL k");
     probe_do(scene.probe, "LPUSH k a b c");
-    scene_pass_ms(10000);
+    scene_pass_ms(RLOCKD_RENEWAL_MS);
     ck_assert_str_eq(member_text(client_expect_notice(client, "lost"), "reason"), "taken");
     ck_assert_int_eq(probe_do(scene.probe, "LLEN k"), 3);
 }
@@ -194,7 +194,7 @@ START_TEST(test_not_enough_replicas)
     probe_do(scene.probe, "CONFIG SET min-replicas-to-write 1");
     faults_expect_unavailable("other", "NOREPLICAS");
     id = client_ask_lock(waiter, "other");
-    scene_pass_ms(20000);
+    scene_pass_ms(2 * RLOCKD_RENEWAL_MS);
     client_expect_notice(client, "at_risk"); /* its renewals fail, too */
     probe_do(scene.probe, "CONFIG SET min-replicas-to-write 0");
     client_expect_notice(client, "safe");
@@ -210,9 +210,9 @@ START_TEST(test_not_enough_replicas_for_too_long)
     scene_pace_clock();
     client_lock(client, "k");
     probe_do(scene.probe, "CONFIG SET min-replicas-to-write 1");
-    scene_pass_ms(20000);
+    scene_pass_ms(2 * RLOCKD_RENEWAL_MS);
     client_expect_notice(client, "at_risk");
-    scene_pass_ms(10000);
+    scene_pass_ms(RLOCKD_RENEWAL_MS);
     ck_assert_str_eq(member_text(client_expect_notice(client, "lost"), "reason"), "expired");
 }
 END_TEST
@@ -444,7 +444,7 @@ START_TEST(test_busy)
     probe_post(busy, "EVAL 'while true do end' 0");
     AWAIT(faults_is_busy());
     scene_pace_clock();
-    shifted_clock_jump_ms(scene.clock, 20000); /* Redis is busy */
+    shifted_clock_jump_ms(scene.clock, 2 * RLOCKD_RENEWAL_MS); /* Redis is busy */
     client_expect_notice(client, "at_risk");
     id = client_ask_lock(waiter, "other");
     probe_do(scene.probe, "SCRIPT KILL");

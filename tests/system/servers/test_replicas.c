@@ -145,13 +145,14 @@ START_TEST(test_held)
     (void)client_lock(client, "k");
     client_call(client, "unlock", "{'key':'first'}");
     scene_stop_redis();
-    scene_pass_ms(10000);
-    AWAIT(probe_ttl_ms(scene.probe, "k") > 20000); /* the master has renewed it */
-    probe_do(scene.probe, "PING");                 /* and has sent its reply */
+    scene_pass_ms(RLOCKD_RENEWAL_MS);
+    AWAIT(probe_ttl_ms(scene.probe, "k") >
+          RLOCKD_TTL_MS - RLOCKD_RENEWAL_MS); /* the master has renewed it */
+    probe_do(scene.probe, "PING");            /* and has sent its reply */
     client_expect_nothing(client);
-    scene_pass_ms(10000);
+    scene_pass_ms(RLOCKD_RENEWAL_MS);
     (void)client_expect_notice(client, "at_risk");
-    scene_pass_ms(10000);
+    scene_pass_ms(RLOCKD_RENEWAL_MS);
     ck_assert_str_eq(member_text(client_expect_notice(client, "lost"), "key"), "k");
 }
 END_TEST

@@ -26,7 +26,7 @@ enum {
     THIRD_FROM = 8292,
     N_HOSTS = 2,
     NAME_CAP = 96,
-    GRANT_WAIT_MS = 25000, /* less than a recovery waits for a daemon with the default window */
+    GRANT_WAIT_MS = 25000, /* less than a recovery waits for one of these daemons */
 };
 
 struct host {
@@ -150,7 +150,7 @@ static void open_cluster(void)
     stop_host(&pioneer);
     host_clock = shifted_clock_begin();
     for (int i = 0; i < N_HOSTS; i++) {
-        start_host(&hosts[i], "");
+        start_host(&hosts[i], "[lease]\nttl = 30s\n"); /* a window that can widen */
     }
     shifted_clock_end();
 }

@@ -380,15 +380,15 @@ START_TEST(test_several_keys)
         ck_assert_int_le(member_int(result, "valid_until_ms"),
                          member_int(json_array_get(grants, i), "valid_until_ms"));
     }
-    ck_assert_int_gt(member_int(result, "valid_for_ms"), 20000);
-    ck_assert_int_lt(member_int(result, "valid_for_ms"), 30000);
+    ck_assert_int_gt(member_int(result, "valid_for_ms"), RLOCKD_TTL_MS - 10000);
+    ck_assert_int_lt(member_int(result, "valid_for_ms"), RLOCKD_TTL_MS);
 
-    named_ask(client, 2, "refresh", "{'lock':1,'ttl_ms':100000}");
+    named_ask(client, 2, "refresh", "{'lock':1,'ttl_ms':200000}");
     (void)named_expect(client, "{'method':'renewed','params':{'lock':1}}");
     (void)named_expect(client, "{'method':'renewed','params':{'lock':1}}");
-    ck_assert_int_gt(member_int(client_expect_result(client, 2), "valid_for_ms"), 90000);
-    ck_assert_int_gt(probe_ttl_ms(scene.probe, "a"), 90000);
-    ck_assert_int_gt(probe_ttl_ms(scene.probe, "b"), 90000);
+    ck_assert_int_gt(member_int(client_expect_result(client, 2), "valid_for_ms"), 190000);
+    ck_assert_int_gt(probe_ttl_ms(scene.probe, "a"), 190000);
+    ck_assert_int_gt(probe_ttl_ms(scene.probe, "b"), 190000);
 
     named_ask(client, 3, "unlock", "{'lock':1}");
     (void)named_expect(client, "{'id':3,'result':{'grants':[{},{}]}}");

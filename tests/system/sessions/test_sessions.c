@@ -525,7 +525,7 @@ START_TEST(test_who_stays_away_has_nothing)
     int64_t fence = session_lock(session_client(&name, SESSION_SHORT_MS), 1, "k");
     session_stop(session_signals[_i]);
     session_start();
-    scene_pass_ms(29700); /* the validity that the client was told */
+    scene_pass_ms(RLOCKD_TTL_MS * 99 / 100); /* the validity that the client was told */
     scene_pace_clock();
     ck_assert_int_gt(client_lock(scene_client(), "k"), fence);
     session_expect_ended(name);

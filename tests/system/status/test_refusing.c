@@ -151,7 +151,7 @@ START_TEST(test_an_idle_daemon_reports_the_cause)
     expect_gauge(cause->reason);
 
     /* The daemon's registration expires if Redis rejects the roll calls. */
-    shifted_clock_jump_ms(scene.clock, 30000);
+    shifted_clock_jump_ms(scene.clock, RLOCKD_TTL_MS);
     AWAIT(scene_stat("redis_up") == (cause->late_status == 0));
     expect_text(rlock_says(cause->late_status, "ping", "--redis", NULL), cause->error);
     expect_last_error(cause->late_status == 0 ? AWAIT_MS_MAX : 1, cause->error);

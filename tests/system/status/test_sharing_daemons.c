@@ -54,7 +54,7 @@ START_TEST(test_without_pubsub_the_database_counts)
     (void)fleet_add_host(OTHER_PREFIX);
     probe_do(fleet.probe, "ACL SETUSER default -pubsub");
     probe_do(fleet.probe, "ZADD rlockd:hosts 9e12 %s", "unseen 30000 old");
-    fleet_pass_ms(60000 + ROLL_CALL_MS);
+    fleet_pass_ms(2 * FLEET_WINDOW_MS + ROLL_CALL_MS);
     ck_assert_int_eq(probe_do(fleet.probe, "ZCARD rlockd:hosts"), 3);
     expect_count(first, 2);
 }

@@ -621,6 +621,28 @@ START_TEST(test_run_survives_a_minute_without_its_daemon)
 }
 END_TEST
 
+/* An administrator would start a run again that looks unfinished. The daemon dies just after a
+ * renewal, which can come at any time between two writes of the record. */
+START_TEST(test_run_looks_alive_for_its_validity)
+{
+    /* Only the renewals of a daemon's first leases are in step with the record. */
+    for (int i = 0; i < 100; i++) {
+        client_call(first->client, "lock", "{'key':'other %d'}", i);
+    }
+    struct run run = expect_grant(ask(first, HOURLY));
+    int64_t first_until_ms = check(run, "valid_until_ms");
+    while (check(run, "valid_until_ms") == first_until_ms) {
+        fleet_pass_ms(SECOND_MS);
+    }
+    int64_t valid_until_ms = check(run, "valid_until_ms");
+    host_stop(first, SIGKILL);
+    fleet_skip_ms(valid_until_ms - 10 * SECOND_MS - FLEET_SLACK_MS - fleet_now_ms());
+    ck_assert_str_eq(job_state(second->rlockd, "job"), "running");
+    fleet_skip_ms(10 * SECOND_MS + 2 * FLEET_SLACK_MS);
+    job_await_state(second->rlockd, "job", "unfinished");
+}
+END_TEST
+
 START_TEST(test_run_outlasts_its_period)
 {
     jump_to(55 * MINUTE_MS);
@@ -807,6 +829,7 @@ Suite *test_job_locks_suite(void)
     tcase_add_loop_test(tcase, test_second_run_waits_for_the_validity_of_the_first, 0, 2);
     tcase_add_test(tcase, test_max_ttl_limits_the_ttl);
     tcase_add_test(tcase, test_run_survives_a_minute_without_its_daemon);
+    tcase_add_test(tcase, test_run_looks_alive_for_its_validity);
     tcase_add_test(tcase, test_run_outlasts_its_period);
     tcase_add_loop_test(tcase, test_next_daemon_continues_the_run, 0, 2);
     tcase_add_test(fleet_case(suite, "replica", open_with_replica),

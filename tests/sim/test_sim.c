@@ -78,7 +78,7 @@ END_TEST
 
 START_TEST(jobs_wait_out_outages)
 {
-    char *summary = run_sim("-s 20000000000000356");
+    char *summary = run_sim("-s 20000000000000341");
     const char *line = strstr(summary, "\njobs: ");
     int n_late = 0;
     ck_assert_ptr_nonnull(line);

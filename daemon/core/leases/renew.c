@@ -4,14 +4,14 @@
 /*
  * Decides what happens to a held lease. settle.c calls renew_settle() and then renew_pursue() after
  * each change of the key, and at each time that they have passed to broker_is_due(). Redis's last
- * confirmation sets these times, here for a ttl of 30 s (timing.h):
+ * confirmation sets these times, here for a ttl of 120 s (timing.h):
  *
- *      renew_at      7.5 to 10 s   a regular renewal is due
- *      risk_at       18 s          no more grants; holders with auto_refresh get `at_risk`, and
+ *      renew_at      30 to 40 s    a regular renewal is due
+ *      risk_at       72 s          no more grants; holders with auto_refresh get `at_risk`, and
  *                                  `safe` if a renewal succeeds later
- *      lost_at       29.5 s        holders get `lost`, and the lease expires
- *      valid_until   29.7 s        no holder relies on the lease any more
- *      gone_at       30.3 s        Redis has certainly dropped the key
+ *      lost_at       118.6 s       holders get `lost`, and the lease expires
+ *      valid_until   118.8 s       no holder relies on the lease any more
+ *      gone_at       121.2 s       Redis has certainly dropped the key
  *
  * RENEWED. renew_need() says whether a renewal is needed and how soon, and renew_pursue() lists
  * what can delay any renewal. After a renewal has failed, only `refresh` causes another during a

@@ -8,7 +8,7 @@
  *
  *     ttl of a lease     what protects the lease when Redis loses data
  *     up to lease.ttl    the window
- *     up to two minutes  the window, which is widened before the lease is acquired
+ *     up to two minutes  the window, which is widened first; only if lease.ttl is below its default
  *     longer             a replica, which must confirm the lease; the window stays as it is
  *
  * A lease in the last row is "long", unless the configuration has a longer lease.ttl or
@@ -26,10 +26,10 @@
  *
  * A widened window narrows again. Time is divided into periods of ten times lease.ttl, and of at
  * least one window. At the end of a period, the window narrows to what the ttls of the last two
- * periods need. Every validity from before them has expired, whatever became of its lease. With the
- * defaults, a ttl that is used every ten minutes keeps its window, which matters because all
- * daemons read the list after each change. The time until the window narrows begins again when the
- * daemon is restarted or replaced, and an outage or a recovery can prolong it.
+ * periods need. Every validity from before them has expired, whatever became of its lease. With a
+ * lease.ttl of 30 s, a ttl that is used every ten minutes keeps its window, which matters because
+ * all daemons read the list after each change. The time until the window narrows begins again when
+ * the daemon is restarted or replaced, and an outage or a recovery can prolong it.
  *
  * Narrowing stalls nothing. The narrower entry needs neither a sponsor nor the replica, because a
  * recovery that knows only the wider entry waits long enough.

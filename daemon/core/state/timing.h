@@ -4,23 +4,23 @@
 
 /*
  * The life of a lease on a time line: when to renew, warn and give up. All instants follow from one
- * confirmed command: the time just before it was sent, and the ttl that it carried. With ttl 30 s,
+ * confirmed command: the time just before it was sent, and the ttl that it carried. With ttl 120 s,
  * drift 1% and renew_fraction 3:
  *
  *      0 ms     sent_at        the clock was read, then the command left
- *  7.5 - 10 s   renew_at       a third of the ttl, less up to a quarter of that, which spreads the
+ *   30 - 40 s   renew_at       a third of the ttl, less up to a quarter of that, which spreads the
  *                              leases; rounded down to a tick, so that many leave in one command
- *   18.0 s      risk_at        60%: no grant on it from here on, and its holder is told
- *   29.548 s    lost_at        the holder is told that it is over, a moment before ...
- *   29.698 s    valid_until    sent_at + ttl - (1% + 2 ms): nobody may believe in it from here on
- *   30.0 s                     Redis can drop the key at the earliest
- *   30.3 s      gone_at        Redis has dropped it, whichever clock is the slower one
+ *   72.0 s      risk_at        60%: no grant on it from here on, and its holder is told
+ *  118.648 s    lost_at        the holder is told that it is over, a moment before ...
+ *  118.798 s    valid_until    sent_at + ttl - (1% + 2 ms): nobody may believe in it from here on
+ *  120.0 s                     Redis can drop the key at the earliest
+ *  121.2 s      gone_at        Redis has dropped it, whichever clock is the slower one
  *
  * If Redis gets a command later than it was sent, the key only lives longer than this line says.
  *
  * An outage can begin just before renew_at, so a lock survives the time from there to lost_at, less
- * the time to reconnect. That is 17 s without Redis, to which the daemon reconnects within two
- * seconds, and 19 s without the daemon, to which clients reconnect within half a second.
+ * the time to reconnect. That is 76 s without Redis, to which the daemon reconnects within two
+ * seconds, and 78 s without the daemon, to which clients reconnect within half a second.
  */
 
 #include <stdint.h>

@@ -337,7 +337,7 @@ class Commands(FleetTest):
         winner, (standby,) = self.stand_by(hosts)
         hosts[0].process.kill()
         winner.kill()
-        self.fleet.pass_with_commands(32 * SECOND)
+        self.fleet.pass_with_commands(122 * SECOND)
         self.assertEqual(hosts[1].call("inspect", key="backup")["state"], "held")
 
     def test_a_standby_waits_out_a_cooldown_with_few_attempts(self):

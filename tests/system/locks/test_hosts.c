@@ -490,7 +490,8 @@ START_TEST(test_taken_away)
         client_expect_error(holder, client_ask(holder, "unlock", "{'key':'k'}"), 2, "not_held");
     } else {
         ck_assert(!probe_has(scene.probe, "k"));
-        scene_pass_ms(30001); /* no message announces the deletion, so the next attempt finds it */
+        /* No message announces the deletion, so the next attempt finds it. */
+        scene_pass_ms(RLOCKD_TTL_MS + 1);
         scene_follow_waits();
     }
     (void)hosts_expect_grant(next, id);

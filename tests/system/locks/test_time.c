@@ -15,7 +15,7 @@
 
 Suite *test_time_suite(void);
 
-enum { TIME_TTL_MS = 30000, TIME_SLEEP_MS = 60000 };
+enum { TIME_TTL_MS = RLOCKD_TTL_MS, TIME_SLEEP_MS = 2 * TIME_TTL_MS };
 
 static void time_expect_lost(struct client *client, const char *reason)
 {

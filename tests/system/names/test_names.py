@@ -87,9 +87,8 @@ class Names(Stage):
         return (self.directory / "one.conf.log").read_text()
 
     def start_job(self, url, configuration=""):
-        """The long ttl keeps the job's survival independent of the machine's speed."""
         self.hosts = [self.start_host(url, configuration, name) for name in ["one", "two"]]
-        self.job = self.hosts[0].start("exec rlock run --ttl 2m backup backup")
+        self.job = self.hosts[0].start("exec rlock run backup backup")
         self.expect_line(self.job, "backup")
 
     def expect_job_holds(self):

@@ -17,13 +17,13 @@
 
 Suite *test_stall_suite(void);
 
-enum { OTHERS_MAX = 3, WINDOW_MS = 90000 };
+enum { OTHERS_MAX = 3, WINDOW_MS = 210000 };
 
-/* A stall of this length outlasts every test, and its bound begins with "1m" for half a minute. */
-#define LONG_WINDOW "[lease]\nttl = 90s\n"
+/* A stall of this length outlasts every test, and its bound begins with "3m" for half a minute. */
+#define LONG_WINDOW "[lease]\nttl = 210s\n"
 /* A new daemon need not wait for unknown daemons. */
 #define NO_PAUSE "[redis]\nfailover_pause = 0\n"
-#define WAITS_FOR(whom) "Redis might have lost data: new locks wait for " whom ", for 1m"
+#define WAITS_FOR(whom) "Redis might have lost data: new locks wait for " whom ", for 3m"
 
 static struct rlockd *others[OTHERS_MAX];
 static size_t n_others;
@@ -269,8 +269,8 @@ START_TEST(test_the_longest_name)
     AWAIT(stall_member(client, "host")[0] != '\0');
     json_t *data = client_expect_error(client, client_ask(client, "try_lock", "{'key':'k'}"), 4,
                                        "unavailable");
-    expect_text(member_text(data, "last_error"), "\\xc3\\xa9, for 1m");
-    expect_output(rlock_start("run", "-n", "k", "--", "true", NULL), "\\xc3\\xa9, for 1m", 69);
+    expect_text(member_text(data, "last_error"), "\\xc3\\xa9, for 3m");
+    expect_output(rlock_start("run", "-n", "k", "--", "true", NULL), "\\xc3\\xa9, for 3m", 69);
 }
 END_TEST
 

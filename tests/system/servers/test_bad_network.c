@@ -205,18 +205,19 @@ START_TEST(test_renewal_is_answered_after_the_loss)
 {
     struct client *client = scene_client();
     scene_stop_clock();
-    (void)client_lock(client, "k");
+    /* The lease must end before the connection times out. */
+    client_call(client, "lock", "{'key':'k','ttl_ms':30000}");
     network_hold_replies(true);
-    scene_pass_ms(2 * RLOCKD_RENEWAL_MS);
+    scene_pass_ms(20000);
     client_expect_notice(client, "at_risk");
-    AWAIT(probe_ttl_ms(scene.probe, "k") > RLOCKD_RENEWAL_MS); /* Redis has executed the renewal */
-    scene_pass_ms(RLOCKD_RENEWAL_MS);
+    AWAIT(probe_ttl_ms(scene.probe, "k") > 10000); /* Redis has executed the renewal */
+    scene_pass_ms(10000);
     network_expect_lost(client, "expired");
     network_hold_replies(false);
     client_call(client, "inspect", "{'key':'another'}"); /* answered after the renewal */
     client_expect_nothing(client);
     client_expect_error(client, client_ask(client, "unlock", "{'key':'k'}"), 2, "not_held");
-    scene_pass_ms(RLOCKD_TTL_MS + 1);
+    scene_pass_ms(30001);
     AWAIT(!probe_has(scene.probe, "k")); /* nobody renews it */
 }
 END_TEST

@@ -95,7 +95,7 @@ static void check_defaults(const struct config *config)
     ck_assert_int_eq(config->redis.reconnect_min_ms, 50);
     ck_assert_int_eq(config->redis.reconnect_max_ms, 2000);
     ck_assert(!config->redis.strict);
-    ck_assert_int_eq(config->lock.ttl_ms, 30000);
+    ck_assert_int_eq(config->lock.ttl_ms, 120000);
     ck_assert_int_eq(config->lease_renew_fraction, 3);
     ck_assert_int_eq(config->lease_drift_per_10k, 100);
     ck_assert_str_eq(config->lease_prefix, "");

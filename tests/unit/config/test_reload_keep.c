@@ -99,7 +99,7 @@ END_TEST
 static const struct words_row {
     const char *current, *next, *words;
 } words_rows[] = {
-    {"[lease]\nttl = 30s\n", "", "nothing has changed"},
+    {"[lease]\nttl = 2m\n", "", "nothing has changed"},
     {"[redis]\nurl = rediss://a\n", "[redis]\nurl = rediss://a\n",
      "the files of [tls] were read again"},
     {"[redis]\nurl = rediss://a\n", "[redis]\nurl = rediss://a\n[tls]\nserver_name = b\n",

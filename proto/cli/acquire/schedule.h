@@ -15,8 +15,9 @@
  * rlock recognizes such a leftover by its expiry, the job's record or the key's history. In the
  * period's first minute, it also outwaits a short --at-least that another host has just set.
  *
- * A job retries for half of its period or of the time of --at-least, and never beyond the period's
- * end, so that it leaves the next period to its own start. schedule.c has the upper limits.
+ * A job retries for three minutes, but at most for half of its period or of the time of --at-least,
+ * and never beyond the period's end, so that it leaves the next period to its own start. A dead
+ * host's lease that outlasts these retries costs the run, which needs a period below twice the ttl.
  */
 
 #include "proto/cli/base/args.h"

@@ -11,7 +11,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { ARGS_MORE_KEYS_MAX = 31 };
+enum {
+    ARGS_MORE_KEYS_MAX = 31,
+    ARGS_DEFAULT_TTL_MS = 120000, /* the default of the daemon's lease.ttl */
+};
 
 struct args {
     const char *operand; /* the key, prefix or method; NULL: not given */

@@ -456,9 +456,8 @@ static int run_child(struct run *run)
     return EX_TEMPFAIL;
 }
 
-/* Releases the lock for --on-success, and waits for an absent daemon while the lock is valid. Warns
- * if the release was not confirmed, because the job might then run again. Returns the exit
- * status. */
+/* Releases the lock for --on-success, and waits for an absent daemon. Warns if the release was not
+ * confirmed, because the job might then run again. Returns the exit status. */
 static int run_give_back_after_success(struct lock_holder *holder)
 {
     const char *reason = "the daemon does not reply";

@@ -69,9 +69,9 @@ static int64_t run_end_term_at_ms(const struct run_end *end)
 }
 
 /* How long before valid_until KILL is sent: the kernel needs time to end the processes. */
-static int64_t run_end_kill_lead_ms(const struct lock_holder *holder)
+static int64_t run_end_kill_lead_ms(int64_t span_ms)
 {
-    return clock_later(holder->span_ms / 100, RUN_END_KILL_LEAD_MS_MIN);
+    return clock_later(span_ms / 100, RUN_END_KILL_LEAD_MS_MIN);
 }
 
 /* When the time of -k has passed. */
@@ -91,7 +91,7 @@ static int64_t run_end_kill_at_ms(const struct run_end *end)
         return run_end_grace_until_ms(end);
     }
     return clock_earlier(run_end_grace_until_ms(end),
-                         holder->valid_until_ms - run_end_kill_lead_ms(holder));
+                         holder->valid_until_ms - run_end_kill_lead_ms(holder->span_ms));
 }
 
 /* When the next signal is due, up to the first KILL. */
@@ -188,7 +188,8 @@ void run_end_confirm_lock(const struct run_end *end)
 {
     int64_t patience_ms = RUN_END_PATIENCE_MS_MAX;
     if (!end->child->is_stopped) { /* a stopped command does no harm meanwhile */
-        patience_ms = clock_earlier(run_end_kill_lead_ms(end->holder) / 2, patience_ms);
+        int64_t span_ms = lock_holder_limit_ms(end->holder, end->holder->span_ms);
+        patience_ms = clock_earlier(run_end_kill_lead_ms(span_ms) / 2, patience_ms);
     }
     lock_holder_ask(end->holder, patience_ms, end->child->is_stopped);
 }

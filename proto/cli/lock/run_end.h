@@ -13,8 +13,7 @@
  * These instants are counted back from `valid_until`, up to which the daemon has confirmed the
  * lock, in parts of the span that ends there (lock_holder.h). The command gets TERM only if the
  * daemon has reported the lock as at risk or does not reply. If the lock is safe again in time, the
- * remaining steps are not taken. A job's long ttl does not widen the span, so by default its TERM
- * also comes about 9 seconds before its KILL.
+ * remaining steps are not taken.
  *
  * For every other cause, TERM is sent at once, and KILL after the time of -k, or earlier if the
  * lease would expire first. With `has_no_holder`, KILL is sent at once.

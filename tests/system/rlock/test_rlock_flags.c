@@ -55,7 +55,7 @@ static const struct {
     {"--wait 10m", "'wait_ms':'*int*'"},
     {"--timeout forever", "'wait_ms':null"},
     {"-t 20.5", "'ttl_ms':20500"},
-    {"--ttl 2m", "'ttl_ms':120000"},
+    {"--ttl 3m", "'ttl_ms':180000"},
     {"-s", "'mode':'shared'"},
     {"--shared", "'mode':'shared'"},
     /* The daemon refuses a limit together with a mode. */

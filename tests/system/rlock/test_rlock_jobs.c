@@ -232,11 +232,11 @@ START_TEST(test_a_job_whose_host_dies_is_unfinished_after_the_ttl)
     kill_web1();
     command_signal(job, SIGKILL);
     ck_assert_int_eq(command_wait_signal(job), SIGKILL);
-    pass_s(29);
+    pass_s(119);
     ck_assert_str_eq(job_state(web2, "k"), "running");
     pass_s(1);
     expect_table(1, "JOB  STATE       LAST RUN  HOST  TOOK  RESULT  LAST SUCCESS\n"
-                    "k    unfinished  30s ago   web1  -     gone    never\n");
+                    "k    unfinished  2m ago    web1  -     gone    never\n");
 }
 END_TEST
 

@@ -22,6 +22,11 @@ static void open_with_clock(void)
     scene_open("timeout = 1m\n[lease]\nttl = 1h\n");
 }
 
+static void open_with_drift(void)
+{
+    scene_open_still(scene_open, "[lease]\ndrift = 20%\n");
+}
+
 static pid_t read_pid(struct command *run)
 {
     return (pid_t)atol(command_line(run));
@@ -171,6 +176,24 @@ START_TEST(test_kill_after_is_longer_than_the_lease)
 }
 END_TEST
 
+/* The time of -k for a unit of systemd fits into the default ttl, even with the largest drift. */
+START_TEST(test_default_ttl_outlasts_90_seconds)
+{
+    struct command *run = rlock_start("run", "--max-hold", "23s", "-k", "90s", "k", "sh", "-c",
+                                      "trap '' TERM; echo up; cat", NULL);
+    command_expect(run, "up\n");
+    scene_wait_ms(23000);
+    command_expect(run, "sent SIGTERM to the command\n");
+    ck_assert_int_le(probe_ttl_ms(scene.probe, "k"), 120000);
+    scene_wait_ms(89999);
+    command_expect_silence(run);
+    expect_taken("k");
+    scene_follow_waits();
+    command_expect(run, "still running after 90s (-k)\n");
+    ck_assert_int_eq(command_wait(run), 75);
+}
+END_TEST
+
 /* If the lease cannot be extended, it takes precedence over -k. */
 START_TEST(test_lease_that_was_not_extended)
 {
@@ -280,5 +303,7 @@ Suite *test_rlock_max_hold_suite(void)
     tcase_add_test(tcase, test_limit_without_a_daemon);
     tcase_add_test(tcase, test_nested);
     tcase_add_test(tcase, test_limit_of_the_daemon);
+    tcase_add_test(scene_case(suite, "default_ttl", open_with_drift),
+                   test_default_ttl_outlasts_90_seconds);
     return suite;
 }

@@ -534,7 +534,7 @@ END_TEST
 static const struct {
     const char *words, *start, *last_retry, *end;
 } outages[] = {
-    {"--once-per 1d" JOB, "19 03:00:00", "19 03:01:20", "19 03:01:30"},
+    {"--once-per 1d" JOB, "19 03:00:00", "19 03:02:50", "19 03:03:00"},
     {"--once-per 1d" JOB, "19 23:59:00", "19 23:59:20", "19 23:59:30"},
     {"--once-per 1d -w 6h" JOB, "19 03:00:00", "19 08:59:40", "19 09:00:30"},
     {"--once-per 1d -w forever" JOB, "19 03:00:00", "19 23:59:10", "19 23:59:30"},

@@ -54,16 +54,15 @@ static void faults_open(void)
 
 /* --- the jobs --------------------------------------------------------------------------------- */
 
-/* On a slow machine, a daemon can be down for longer than the defaults of --connect-wait and --ttl
- * allow. */
+/* On a slow machine, a daemon can be down for longer than the default of --connect-wait allows. */
 static struct faults_job *faults_start_job(int host, int n_permits)
 {
     struct faults_job *job = &faults.jobs[faults.n_jobs++];
     *job = (struct faults_job){.state = FAULTS_WAITING, .n_permits = n_permits};
-    job->command = rlock_start("run", "--socket", faults.hosts[host]->socket_path, "-q",
-                               "--connect-wait=10m", "--ttl=2m", "-w", "forever", "--any", "0-3",
-                               "--permits", n_permits == 1 ? "1" : "2", "gpu", "sh", "-c",
-                               faults_script, faults.directory, NULL);
+    job->command =
+        rlock_start("run", "--socket", faults.hosts[host]->socket_path, "-q", "--connect-wait=10m",
+                    "-w", "forever", "--any", "0-3", "--permits", n_permits == 1 ? "1" : "2", "gpu",
+                    "sh", "-c", faults_script, faults.directory, NULL);
     faults.n_waiting++;
     return job;
 }

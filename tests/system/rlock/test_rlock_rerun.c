@@ -239,7 +239,7 @@ END_TEST
 /* A library cannot terminate the work, so the key has a cooldown while the job still runs. */
 START_TEST(test_library_might_work_after_max_hold)
 {
-    start_library_job(",'ttl_ms':120000,'max_hold_ms':60000");
+    start_library_job(",'max_hold_ms':60000");
     scene_wait_ms(3 * MINUTE_MS);
     await_cooldown();
     job_expect_end(job_start_line(host_of(_i), END), 1, MIGHT_WORK "(max_hold)*" FORCE("*[0-9] "));

@@ -260,7 +260,7 @@ START_TEST(test_show)
     ck_assert(show_says(said, "holder     pid %d (", (int)getpid()));
     ck_assert(show_says(said, "[de?frag?]"));
     ck_assert(show_says(said, "waiting    1. for "));
-    ck_assert(show_says(said, "left of 30s"));
+    ck_assert(show_says(said, "left of 2m"));
     free(said);
     said = rlock_says(0, "show", "tape", NULL);
     ck_assert(show_says(said, "state      held by another program, without rlockd\n"));

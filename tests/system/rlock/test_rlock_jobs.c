@@ -236,7 +236,7 @@ START_TEST(test_a_job_whose_host_dies_is_unfinished_after_the_ttl)
     ck_assert_str_eq(job_state(web2, "k"), "running");
     pass_s(1);
     expect_table(1, "JOB  STATE       LAST RUN  HOST  TOOK  RESULT  LAST SUCCESS\n"
-                    "k    unfinished  2m ago    web1  -     gone    never\n");
+                    "k    unfinished  2m0s ago  web1  -     gone    never\n");
 }
 END_TEST
 

@@ -61,6 +61,15 @@ int64_t flight_longest_lease_ms(const struct flights *flights)
     return lease_ms;
 }
 
+int64_t flight_longest_block_ms(const struct flights *flights)
+{
+    int64_t block_ms = 0;
+    for (const struct flight *flight = flights->all; flight != NULL; flight = flight->hh.next) {
+        block_ms = flight->block_ms > block_ms ? flight->block_ms : block_ms;
+    }
+    return block_ms;
+}
+
 void flight_set_wait(struct flight *flight, struct flight_wait *wait)
 {
     if (flight->wait != NULL) {

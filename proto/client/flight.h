@@ -37,6 +37,7 @@ struct flight {
     int n_writes;             /* on how many connections it has been written */
     int64_t ttl_ms;           /* of the lock that a FLIGHT_UNLOCK ends; otherwise 0 */
     int64_t lease_ms;         /* due_lease_ms() of that lock; 0 once leave.c has waited that long */
+    int64_t block_ms;         /* due_block_ms() of that lock; 0 once leave.c has waited that long */
     bool is_abandoned;        /* the program is not told the outcome */
     struct flight_wait *wait; /* NULL: an event reports the outcome */
     UT_hash_handle hh;
@@ -63,6 +64,8 @@ int64_t flight_longest_ttl_ms(const struct flights *flights);
 
 /* The longest lease_ms among the unlocks in flight. */
 int64_t flight_longest_lease_ms(const struct flights *flights);
+/* The longest block_ms among the unlocks in flight. */
+int64_t flight_longest_block_ms(const struct flights *flights);
 
 /* Sets the blocking call that waits for the flight's reply; NULL ends the wait. */
 void flight_set_wait(struct flight *flight, struct flight_wait *wait);

@@ -14,8 +14,8 @@
  * It must not keep a program from exiting either. SIGTERM normally ends it together with the
  * process. But a program that handles the signal releases its locks afterwards, and nothing
  * distinguishes that release from any other. So such a program waits only briefly, and a courier
- * does the rest of the waiting. Other programs do not rely on a courier, because their exit would
- * end it, and lose a job's result or a cooldown.
+ * does the rest of the waiting. Other programs rely on a courier only after due_block_ms(), because
+ * their exit would end it, and lose a job's result or a cooldown.
  */
 
 #include "proto/client/client.h"
@@ -145,11 +145,16 @@ static bool leave_has_pending_unlock(const struct rlock_client *client)
     return !stream_is_usable(&client->stream) && flight_longest_ttl_ms(&client->flights) > 0;
 }
 
-/* Later calls need not wait for these unlocks again. */
-static void leave_note_expiry(struct rlock_client *client)
+/* Later calls need not wait for these unlocks again. Only a lease that outlasts the wait is left to
+ * a courier. */
+static void leave_note_timeout(struct rlock_client *client)
 {
+    int64_t waited_ms = flight_longest_block_ms(&client->flights);
     for (struct flight *flight = client->flights.all; flight != NULL; flight = flight->hh.next) {
-        flight->lease_ms = 0;
+        flight->block_ms = 0;
+        if (flight->lease_ms <= waited_ms || client->link.is_interrupted) {
+            flight->lease_ms = 0;
+        }
     }
 }
 
@@ -158,17 +163,17 @@ int64_t leave_await_reading(struct rlock_client *client)
     if (!client->session.can_resume || client_is_cut_off(client) || leave_has_held_lock(client)) {
         return DEADLINE_NEVER;
     }
-    int64_t patience_ms = leave_patience_ms(client, flight_longest_lease_ms(&client->flights));
-    int64_t expiry_ms = deadline_add(deadline_now_ms(), patience_ms);
+    int64_t patience_ms = leave_patience_ms(client, flight_longest_block_ms(&client->flights));
+    int64_t deadline_ms = deadline_add(deadline_now_ms(), patience_ms);
     while (leave_can_run(client) && !client_is_cut_off(client) &&
            leave_has_pending_unlock(client) && stream_has_unread_output(&client->stream) &&
-           leave_pause(client, expiry_ms) && !leave_must_stop(client)) {
+           leave_pause(client, deadline_ms) && !leave_must_stop(client)) {
         (void)io_run(client); /* an error ends the loop, too */
     }
-    if (deadline_now_ms() >= expiry_ms) {
-        leave_note_expiry(client);
+    if (deadline_now_ms() >= deadline_ms) {
+        leave_note_timeout(client);
     }
-    return expiry_ms;
+    return deadline_ms;
 }
 
 static void leave_await_unlocks(struct rlock_client *client, int64_t limit_ms, bool has_timeout)
@@ -178,10 +183,9 @@ static void leave_await_unlocks(struct rlock_client *client, int64_t limit_ms, b
         if (!leave_can_run(client) || !leave_has_pending_unlock(client)) {
             return;
         }
-        int64_t patience_ms = leave_patience_ms(client, flight_longest_lease_ms(&client->flights));
-        int64_t expiry_ms = deadline_add(client->link.away_since_ms, patience_ms);
-        if (deadline_now_ms() >= expiry_ms) {
-            leave_note_expiry(client);
+        int64_t patience_ms = leave_patience_ms(client, flight_longest_block_ms(&client->flights));
+        if (deadline_now_ms() >= deadline_add(client->link.away_since_ms, patience_ms)) {
+            leave_note_timeout(client);
             return;
         }
         if (deadline_now_ms() >= client->link.away_since_ms + LEAVE_PATIENCE_MS &&
@@ -205,6 +209,9 @@ void leave_send_unlocks(struct rlock_client *client, int64_t limit_ms, bool has_
     client->is_releasing = true;
     leave_await_unlocks(client, limit_ms, has_timeout);
     client->is_releasing = false;
+    if (!has_timeout && deadline_now_ms() >= limit_ms) { /* the daemon has hung, and then died */
+        leave_note_timeout(client);
+    }
     if (client_is_away(client)) { /* the next run decides whether the client ends */
         client->due_at_ms = 0;
         (void)due_arm(client);
@@ -220,11 +227,13 @@ static bool leave_can_hand_over(const struct rlock_client *client)
 
 void leave_hand_over_unlocks(struct rlock_client *client)
 {
-    if (client->link.paused_ms == 0 || !leave_can_hand_over(client)) {
+    bool might_have_waited = client->link.paused_ms > 0 || client_is_away(client);
+    if (!might_have_waited || !leave_can_hand_over(client)) {
         return;
     }
     int64_t lease_ms = flight_longest_lease_ms(&client->flights);
-    if (lease_ms == 0 || !leave_must_stop(client)) {
+    bool has_timed_out = flight_longest_block_ms(&client->flights) == 0;
+    if (lease_ms == 0 || !(has_timed_out || leave_must_stop(client))) {
         return;
     }
     if (client->link.state != LINK_DOWN) {
@@ -247,15 +256,31 @@ static int64_t leave_longest_lease_ms(const struct rlock_client *client)
     return lease_ms;
 }
 
+static int64_t leave_longest_block_ms(const struct rlock_client *client)
+{
+    int64_t block_ms = flight_longest_block_ms(&client->flights);
+    for (const struct rlock *lock = client->locks.all; lock != NULL; lock = lock->hh.next) {
+        block_ms = deadline_later(block_ms, due_block_ms(lock));
+    }
+    return block_ms;
+}
+
+/* Whether a wait that has ended must be continued until the leases expire, at `expiry_ms`. */
+static bool leave_needs_courier(const struct rlock_client *client, int64_t deadline_ms,
+                                int64_t expiry_ms)
+{
+    return leave_must_stop(client) || (deadline_now_ms() >= deadline_ms && deadline_ms < expiry_ms);
+}
+
 /* Waits until the daemon has read `bye`. False: the connection broke before that, or the rest of
  * the wait is left to a courier. */
-static bool leave_await_close(struct rlock_client *client, int64_t deadline_ms)
+static bool leave_await_close(struct rlock_client *client, int64_t deadline_ms, int64_t expiry_ms)
 {
     int r = stream_drain(&client->stream);
     while (r == STREAM_E_MORE && leave_pause(client, deadline_ms) && !leave_must_stop(client)) {
         r = stream_drain(&client->stream);
     }
-    return r == STREAM_E_MORE ? !leave_must_stop(client) : r == 0;
+    return r == STREAM_E_MORE ? !leave_needs_courier(client, deadline_ms, expiry_ms) : r == 0;
 }
 
 /* `bye` alone would not report their results. */
@@ -280,8 +305,10 @@ static bool leave_is_unanswered(const struct rlock_client *client)
 void leave_session(struct rlock_client *client)
 {
     leave_release_jobs(client);
-    int64_t patience_ms = leave_patience_ms(client, leave_longest_lease_ms(client));
-    int64_t deadline_ms = deadline_add(deadline_now_ms(), patience_ms);
+    int64_t now_ms = deadline_now_ms();
+    int64_t block_ms = leave_longest_block_ms(client), lease_ms = leave_longest_lease_ms(client);
+    int64_t deadline_ms = deadline_add(now_ms, leave_patience_ms(client, block_ms));
+    int64_t expiry_ms = deadline_add(now_ms, leave_patience_ms(client, lease_ms));
     bool has_locks = client->claimed != NULL || flight_longest_ttl_ms(&client->flights) > 0;
     if (client->end_error.code != 0) {
         /* The client has given up on a daemon that was away, which might be back by now. */
@@ -295,12 +322,12 @@ void leave_session(struct rlock_client *client)
         return;
     }
     do {
-        if (session_end(client) && leave_await_close(client, deadline_ms)) {
+        if (session_end(client) && leave_await_close(client, deadline_ms, expiry_ms)) {
             return;
         }
         stream_hang_up(&client->stream);
     } while (leave_pause(client, deadline_ms) && !leave_must_stop(client));
-    if (leave_must_stop(client)) {
-        leave_start_courier(client, deadline_ms);
+    if (leave_needs_courier(client, deadline_ms, expiry_ms)) {
+        leave_start_courier(client, expiry_ms);
     }
 }

@@ -133,6 +133,7 @@ final class Lock
                 $params['note'] = $note;
             }
             $this->check();
+            $this->request->hasChosenTtl = $this->request->hasChosenTtl || $ttl !== null;
             try {
                 // Without a reply, the lease can have either ttl.
                 $this->request->ttl = max($this->request->ttl, min($ttl ?? 0.0, self::MAX_TTL));
@@ -152,13 +153,14 @@ final class Lock
      * Releases the lock. It does nothing if it is called again, in a forked child, or during the
      * work of Client::runJob().
      *
-     * If the daemon is down, a web request waits for the client's timeout, and its key is free at
-     * most 60 seconds after the restart. A script waits until the daemon is back or the lease has
-     * expired. The call then returns normally if the lock was certain until the release, and the
-     * key stays locked for $atLeast in any case.
+     * If the daemon is down, a web request waits for the client's timeout, and after the restart
+     * its key is free within the ttl, or within 60 seconds if that is more. A script waits for 30
+     * seconds, and then starts a PHP process that delivers the release. That process ends with the
+     * lease or the script. A script that has passed a ttl, or cannot start a process, itself waits
+     * until the lease has expired. The call then returns normally if the lock was certain until the
+     * release, and the key stays locked for $atLeast in any case.
      *
-     * PHP has no thread that could deliver a release later. So in these cases, the key can stay
-     * locked until the script's next call or its end:
+     * In these cases, the key can stay locked until the script's next call or its end:
      *
      * - The script stops waiting: because of the client's timeout, after 8 seconds if it handles or
      *   blocks SIGTERM or SIGINT, or by an exception from a signal handler. In the first two cases,
@@ -189,7 +191,7 @@ final class Lock
     }
 
     /**
-     * @internal Continues a release that has timed out, until the lease has expired.
+     * @internal Continues a release that has timed out, as if the client had no timeout.
      *
      * @param ?\Closure(): bool $isStopping as for Session::awaitUnlock()
      */

@@ -86,7 +86,7 @@ final class LaravelQueueTest extends LaravelStage
     }
 
     /** @dataProvider middlewares */
-    public function testAJobDoesNotOverlapAfterALongOutage(string $namespace): void
+    public function testAJobDoesNotOverlapAfterAnOutage(string $namespace): void
     {
         $this->reconfigure('cache', 'default', 'redis');
         $this->replaceStatement('use Rlock\Laravel\Without', "use $namespace\WithoutOverlapping;");
@@ -101,6 +101,16 @@ final class LaravelQueueTest extends LaravelStage
         self::assertStringContainsString('ShipOrder', $output, 'the worker has tried the job');
         self::assertStringNotContainsString('overlap', $output);
         self::assertSame('', $this->log());
+    }
+
+    public function testTheOptionTtl(): void
+    {
+        $this->configure('rlock', ['ttl' => 70.5]);
+        $this->dispatch('new ShipOrder(7)');
+        $this->work($this->one);
+        $this->awaitRun(1);
+        $lease = $this->one->client->inspect($this->heldKey($this->one))['lease'];
+        self::assertSame(70_500, $lease['ttl_ms']);
     }
 
     public function testAnOutageOfRedisFailsTheAttempt(): void

@@ -186,7 +186,7 @@ final class LaravelScheduleTest extends LaravelStage
     }
 
     /** @dataProvider mutexes */
-    public function testATaskDoesNotOverlapAfterALongOutage(string $mutex): void
+    public function testATaskDoesNotOverlapAfterAnOutage(string $mutex): void
     {
         self::needRedisExtension();
         $this->schedule(self::BACKGROUND . "$mutex;");
@@ -207,7 +207,6 @@ final class LaravelScheduleTest extends LaravelStage
     public function testTheOptionTtl(?string $ttl, int $expectedMs): void
     {
         $this->configure('rlock', compact('ttl'));
-        $this->classes = str_replace('?? 900', '?? null', $this->classes);
         $this->schedule(self::FOREGROUND . ';');
         $this->artisan($this->one, 'schedule:run');
         $this->awaitRun(1);
@@ -302,6 +301,7 @@ final class LaravelScheduleTest extends LaravelStage
     public function testAHostThatIsDeniedTheTtlLeavesATaskForOneServerToTheOthers(): void
     {
         self::needRedisExtension();
+        $this->configure('rlock', ['ttl' => 900]);
         $this->reconfigure('cache', 'default', 'redis');
         $this->classes .= 'Illuminate\Support\Carbon::setTestNow("2030-01-01 03:00");';
         $this->schedule('$schedule->exec("echo | tee -a runs")->onOneServer()

@@ -302,8 +302,7 @@ final class SymfonyTest extends Stage
         $this->two->awaitRelease('shop:production:invoice-7');
     }
 
-    /** Effect of RlockStore(ttl) */
-    public function testTheExamplesSurviveALongOutageLikeRedisStore(): void
+    public function testTheExamplesSurviveAnOutageLikeRedisStore(): void
     {
         self::needRedisExtension();
         $this->writeApplication();
@@ -321,12 +320,23 @@ final class SymfonyTest extends Stage
         self::assertSame($keys, array_filter($keys, $this->two->isTaken(...)));
     }
 
-    public function testAStoreWithoutATtlUsesThatOfTheDaemon(): void
+    public static function ttls(): array
     {
+        return ['its own' => [70.5, 70_500], "the daemon's" => [null, 3_600_000]];
+    }
+
+    /**
+     * Effect of RlockStore(ttl)
+     *
+     * @dataProvider ttls
+     */
+    public function testTheTtlOfAStore(?float $ttl, int $expectedMs): void
+    {
+        $factory = new LockFactory(new RlockStore($this->one->client, $ttl));
         foreach (['a' => false, 'b' => true] as $key => $blocking) {
-            $lock = $this->here->createLock($key);
+            $lock = $factory->createLock($key);
             $lock->acquire($blocking);
-            self::assertSame(3_600_000, $this->one->client->inspect($key)['lease']['ttl_ms']);
+            self::assertSame($expectedMs, $this->one->client->inspect($key)['lease']['ttl_ms']);
         }
     }
 

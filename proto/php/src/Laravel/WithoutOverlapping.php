@@ -69,7 +69,7 @@ class WithoutOverlapping extends CacheMiddleware
         }
     }
 
-    /** A worker records SIGTERM, so it can wait for the whole lease unless that has arrived. */
+    /** A worker records SIGTERM, so it can wait like any script unless that has arrived. */
     private static function awaitRelease(?Lock $lock): void
     {
         $lock?->awaitRelease(static function (): bool {

@@ -41,7 +41,7 @@ final class RlockStore implements BlockingStoreInterface, BlockingSharedLockStor
 
     /**
      * @param ?float $ttl the expiry of each lease in seconds; by default the daemon's lease.ttl. It
-     *     limits the outage that a lock survives, and is how long others wait if this host dies.
+     *     is how long others wait if this host dies.
      */
     public function __construct(
         private readonly Client $client = new Client(),

@@ -24,17 +24,18 @@ final class Host
         $this->startDaemon();
     }
 
-    public function configure(string $options, string $graceMax = '1h', string $ttl = '1h'): void
+    /** @param ?string $ttl null for the shipped default */
+    public function configure(string $options, string $graceMax = '1h', ?string $ttl = '1h'): void
     {
         $redis = "[redis]\nurl = unix://{$this->stage->directory}/redis.sock\n";
         $listen = "[listen]\nsocket = $this->socket\nmode = 0666\n";
         // Neither a lease nor a session expires while a test waits for a release.
-        $times = "[lease]\nttl = $ttl\n[session]\ngrace_max = $graceMax\n";
+        $times = "[session]\ngrace_max = $graceMax\n" . ($ttl === null ? '' : "[lease]\nttl = $ttl\n");
         $this->stage->write("$this->name.conf", $redis . $listen . $times . $options);
     }
 
     /** Changes options of the running daemon. */
-    public function reload(string $options, string $ttl = '1h'): void
+    public function reload(string $options, ?string $ttl = '1h'): void
     {
         $log = fn () => file_get_contents("{$this->stage->directory}/$this->name.log");
         $before = substr_count($log(), 'reloaded');

@@ -89,12 +89,19 @@ abstract class Stage extends TestCase
         }
     }
 
-    /** Calls $acquire, which locks on host one, and stops Redis for longer than the default ttl. */
+    /**
+     * Calls $acquire, which locks on host one, and stops Redis briefly. The locks must have the
+     * shipped default ttl, with which test_c_and_php_outages.c stops Redis for a minute.
+     */
     protected function holdThroughOutage(callable $acquire): void
     {
-        $this->one->reload('', ttl: '300ms');
+        $this->one->reload('', ttl: null);
         $acquire();
-        // The witness outlasts every lease with the default ttl, whenever the two were renewed.
+        foreach (json_decode($this->one->rlock('list', '--json'), true)['locks'] as $lock) {
+            if ($lock['state'] === 'held') {
+                self::assertSame(120_000, $lock['lease']['ttl_ms'], $lock['key']);
+            }
+        }
         $witness = $this->one->client->lock('witness', wait: self::LONG, ttl: 0.6);
         $this->redis->signal(SIGSTOP);
         self::await(fn () => !$witness->isValid());

@@ -156,6 +156,23 @@ START_TEST(test_a_release_waits_30_seconds_and_is_delivered_later)
 }
 END_TEST
 
+/* The daemon's death does not begin a new wait. */
+START_TEST(test_a_release_waits_30_seconds_for_a_daemon_that_hangs_and_dies)
+{
+    static const char *const lines[] = {C "brief_unlock free", C "close", PHP};
+    start_program(lines[_i]);
+    release_without_daemon(/* hangs= */ true);
+    pass_until(20000);
+    kill_daemon();
+    pass_until(32000);
+    ck_assert(command_is_readable(program));
+    ck_assert_pstr_eq(command_line(program), "released");
+    pass_until(45000);
+    expect_release_at_next_daemon(lines[_i]);
+    end_program();
+}
+END_TEST
+
 /* The program has chosen the ttl, or nothing could deliver the release for it. */
 static const char *const long_releases[] = {
     C "job ttl close", C "refresh free", C "share unlock free",
@@ -314,6 +331,8 @@ Suite *test_c_and_php_outages_suite(void)
     tcase_add_loop_test(scene_case(suite, "long releases", open_scene),
                         test_a_release_waits_for_the_whole_lease, 0, COUNT(long_releases));
     TCase *tcase = scene_case(suite, "couriers", open_scene);
+    tcase_add_loop_test(tcase, test_a_release_waits_30_seconds_for_a_daemon_that_hangs_and_dies, 0,
+                        3);
     tcase_add_loop_test(tcase, test_the_next_lock_outlives_the_courier, 0, COUNT(idle_programs));
     tcase_add_loop_test(tcase, test_the_courier_in_php_leaves_nothing_behind, 0, 2);
     tcase_add_loop_test(scene_case(suite, "without Redis", open_scene),

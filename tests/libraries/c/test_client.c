@@ -353,12 +353,13 @@ END_TEST
 START_TEST(test_daemon_does_not_reply)
 {
     struct rlock_client *client = client_new();
-    struct rlock *lock = client_hold(client, "k", (struct rlock_options){0}), *none = NULL;
+    struct rlock_options options = {.ttl_ms = 30000, .wait_ms = RLOCK_DEFAULT};
+    struct rlock *lock = client_hold(client, "k", options), *none = NULL;
     char *result = NULL;
     rlockd_signal(scene.rlockd, SIGSTOP);
     ck_assert_int_eq(rlock_wait(client, 0), -ETIMEDOUT);
     ck_assert_int_eq(rlock_call(client, "ping", NULL, 1, &result), -ETIMEDOUT);
-    ck_assert_int_eq(rlock_lock(client, "m", NULL, 1, &none), -ETIMEDOUT);
+    ck_assert_int_eq(rlock_lock(client, "m", &options, 1, &none), -ETIMEDOUT);
     ck_assert_int_eq(rlock_unlock(lock, 1), -ETIMEDOUT);
     ck_assert_int_eq(rlock_state(lock), RLOCK_UNLOCKING);
     ck_assert(!rlock_valid(lock));

@@ -169,10 +169,10 @@ START_TEST(test_job)
     options.on_success = true;
     (void)acquire_by(_i, "a", &options);
     expect_sent("lock", "{'job':{'once_per_ms':3600000,'overdue_ms':7200500,'on_success':true}}");
-    expect_sent("lock", "{'key':'a','wait_ms':%d}", is_try ? 0 : 90000);
+    expect_sent("lock", "{'key':'a','wait_ms':%d}", is_try ? 0 : 180000);
     options.wait_ms = 0;
     (void)acquire_by(_i, "b", &options);
-    expect_sent("lock", "{'key':'b','wait_ms':%d}", is_try ? 0 : 90000);
+    expect_sent("lock", "{'key':'b','wait_ms':%d}", is_try ? 0 : 180000);
     options.wait_ms = 70500;
     (void)acquire_by(_i, "c", &options);
     expect_sent("lock", "{'key':'c','wait_ms':%d}", is_try ? 0 : 70500);

@@ -174,8 +174,8 @@ final class SymfonyTest extends Stage
     public function testHiccupsStallsAndRestartsDoNotEndAWait(): void
     {
         $server = $this->one->replaceDaemon();
-        $script = $this->script($this->one, 'echo $factory->createLock("a", null)->acquire(true);
-            echo "\n"; fgets(STDIN);');
+        $script = $this->script($this->one, '$lock = $factory->createLock("a", null);
+            echo $lock->acquire(true), "\n"; fgets(STDIN);');
         $connection = stream_socket_accept($server, self::LONG);
         $answer = function (array $reply) use (&$connection): void {
             do {

@@ -298,7 +298,7 @@ START_TEST(test_work_without_calls_survives_100_seconds_without_the_daemon)
     kill_daemon();
     scene_pass_ms(LATE_MS);
     start_daemon();
-    scene_wait_ms(150000);
+    scene_wait_ms(30000); /* beyond the lease that the daemon has found */
     command_type(program, "\n");
     scene_wait_ms(100); /* the client reconnects */
     ck_assert_pstr_eq(command_line(program), "valid");

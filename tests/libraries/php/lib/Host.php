@@ -24,13 +24,14 @@ final class Host
         $this->startDaemon();
     }
 
-    /** @param ?string $ttl null for the shipped default */
+    /** A $ttl of null stands for the shipped default. */
     public function configure(string $options, string $graceMax = '1h', ?string $ttl = '1h'): void
     {
         $redis = "[redis]\nurl = unix://{$this->stage->directory}/redis.sock\n";
         $listen = "[listen]\nsocket = $this->socket\nmode = 0666\n";
         // Neither a lease nor a session expires while a test waits for a release.
-        $times = "[session]\ngrace_max = $graceMax\n" . ($ttl === null ? '' : "[lease]\nttl = $ttl\n");
+        $times = "[session]\ngrace_max = $graceMax\n";
+        $times .= $ttl === null ? '' : "[lease]\nttl = $ttl\n";
         $this->stage->write("$this->name.conf", $redis . $listen . $times . $options);
     }
 

@@ -191,25 +191,6 @@ START_TEST(test_a_release_waits_for_the_whole_lease)
 }
 END_TEST
 
-static const char *const idle_programs[] = {C "unlock free", PHP};
-
-/* The courier ends a session, which must not have the new lock. */
-START_TEST(test_the_next_lock_outlives_the_courier)
-{
-    start_program(idle_programs[_i]);
-    release_without_daemon(/* hangs= */ false);
-    pass_until(45000);
-    ck_assert_pstr_eq(command_line(program), "released");
-    start_daemon();
-    command_type(program, "\n");
-    scene_wait_ms(2000);
-    ck_assert_pstr_eq(command_line(program), "works");
-    command_type(program, "\n");
-    ck_assert_pstr_eq(command_line(program), "valid");
-    end_program();
-}
-END_TEST
-
 /* Returns the pid of the courier in PHP for the scene's socket, or 0. */
 static pid_t find_php_courier(void)
 {
@@ -233,6 +214,35 @@ static pid_t find_php_courier(void)
     globfree(&paths);
     return pid;
 }
+
+static const char *const idle_programs[] = {C "unlock free", PHP};
+
+/* The courier ends a session, which must not have the new lock. A script does not wait for its
+ * courier, so that process is stopped until the grant. */
+START_TEST(test_the_next_lock_outlives_the_courier)
+{
+    start_program(idle_programs[_i]);
+    release_without_daemon(/* hangs= */ false);
+    pass_until(45000);
+    ck_assert_pstr_eq(command_line(program), "released");
+    pid_t courier = find_php_courier();
+    if (courier != 0) {
+        idle_kill(courier, SIGSTOP);
+    }
+    start_daemon();
+    command_type(program, "\n");
+    scene_wait_ms(2000);
+    if (courier != 0) {
+        idle_kill(courier, SIGCONT);
+    }
+    scene_wait_ms(200);
+    ck_assert_pstr_eq(command_line(program), "works");
+    command_type(program, "\n");
+    scene_wait_ms(200);
+    ck_assert_pstr_eq(command_line(program), "valid");
+    end_program();
+}
+END_TEST
 
 /* It ends with the lease (0) or the script (1), and keeps none of the script's files open. */
 START_TEST(test_the_courier_in_php_leaves_nothing_behind)

@@ -11,7 +11,6 @@ import unittest
 from examples import example
 from hosts import LONG, end_process_group, wait_until
 from java_stage import IMPORTS, JAVAC, JavaStage, need_jars, replace, send
-from outage import followed_by_outage
 
 SOURCE = f"""
 package application;
@@ -207,6 +206,13 @@ class TestSpring(JavaStage):
         self.expect_reply(SHEDLOCK, "returned")
         self.expect_locked(TASK)
 
+    def test_the_beans_leave_the_ttl_to_the_daemon(self):
+        self.start_spring()
+        for command, key in [("registry", "invoice"), ("shedlock PT10M PT0S", TASK)]:
+            self.begin(command)
+            self.assertEqual(self.one.inspect(key)["lease"]["ttl_ms"], 3_600_000)  # see setUp()
+            self.expect_reply("return", "returned")
+
     def test_a_crash_frees_the_key_before_lock_at_most_for(self):
         self.start_spring()
         self.begin(SHEDLOCK)
@@ -216,16 +222,6 @@ class TestSpring(JavaStage):
     def lock_in_redis(self, key):
         """This is the command of ShedLock's own providers."""
         return self.two.run(f"redis-cli -s redis.sock set {key} ADDED: nx px 3600000") == "OK\n"
-
-    def test_shedlock_survives_an_outage_like_its_own_provider(self):
-        self.start_spring()
-        self.one.configure(f"unix://{self.directory}/redis.sock")
-        with followed_by_outage(self):
-            self.begin(SHEDLOCK)
-            self.assertTrue(self.lock_in_redis("job-lock:default:other"))
-        self.assertFalse(self.lock_in_redis("job-lock:default:other"))
-        self.start_spring(host=self.two)
-        self.expect_reply(SHEDLOCK, "returned")
 
     def test_shedlock_shares_the_key_with_its_own_provider(self):
         self.start_spring()

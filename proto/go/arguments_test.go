@@ -211,7 +211,7 @@ func TestArgumentsOfRunJob(t *testing.T) {
 			t.Fatalf("sent %s with a wait of %v", text, sentWait)
 		}
 	}
-	check(time.Hour, 90*time.Second, daily,
+	check(time.Hour, 3*time.Minute, daily,
 		`{"auto_refresh":true,"job":{"once_per_ms":86400000},"key":"job"}`)
 	all := rlock.JobOptions{OncePer: 7 * day, Overdue: 8 * day, OnSuccess: true,
 		TTL: time.Minute, MaxHold: time.Hour, Note: "busy"}

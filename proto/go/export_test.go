@@ -29,13 +29,6 @@ func (c *Client) PassIfWaiting(requests int, d time.Duration) bool {
 	return true
 }
 
-// TimeUntilWarning spares a test the wait for a warning of AtRisk that must not come.
-func (l *Lock) TimeUntilWarning() time.Duration {
-	l.session.mu.Lock()
-	defer l.session.mu.Unlock()
-	return l.lease.warnAt() - bootTime()
-}
-
 // UTCOffsetOfTick spares a test a change of time.Local, which other goroutines read.
 func UTCOffsetOfTick(t time.Time) int64 {
 	return tickAt(t).UTCOffsetMS

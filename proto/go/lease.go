@@ -39,10 +39,6 @@ func (l *Lock) extend(v validity) {
 	if span == 0 { // notifications have only the instant
 		span = validUntil - bootTime()
 	}
-	if l.run != nil && span > l.run.ttl {
-		// The long ttl of a job ends before its period does, which must not look like an outage.
-		span = l.run.ttl
-	}
 	if span > e.span {
 		e.span = span
 	}

@@ -27,7 +27,8 @@ type Lock struct {
 	loss      *Error        // why the lock was lost, or nil
 	grantedAt time.Duration // the bootTime at which the daemon sent the grant
 	atLeastMS int64         // set by Rest
-	run       *jobRun       // nil unless the lock was granted for a job
+
+	exitStatus int // of a job that was granted: exitFailure until its work has succeeded
 }
 
 func newLock(s *session, params *lockParams) *Lock {
@@ -91,12 +92,12 @@ func (l *Lock) Wanted() <-chan struct{} {
 }
 
 // Refresh renews the lease in Redis, and waits for the reply. The error matches ErrLockNotHold if
-// the lock was lost or released.
+// the lock was lost or released, and ErrUnavailable if there is no reply within 30 seconds.
 func (l *Lock) Refresh(ctx context.Context) error {
 	return l.publicError(l.refresh(ctx, nil))
 }
 
-// SetNote changes the text that others see in `rlock list`.
+// SetNote changes the text that others see in `rlock list`. It waits as Refresh does.
 func (l *Lock) SetNote(ctx context.Context, note string) error {
 	if err := checkTexts(note); err != nil {
 		return err
@@ -119,19 +120,26 @@ func (l *Lock) refresh(ctx context.Context, note *string) error {
 	s.mu.Unlock()
 
 	s.readBriefly(func() bool { return !r.isSent || len(reply) > 0 })
+	timer := time.NewTimer(refreshTime)
+	defer timer.Stop()
 	select {
 	case err := <-reply:
 		return err
 	case <-l.ctx.Done():
 	case <-ctx.Done():
+	case <-timer.C:
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.forget(r)
-	if l.state != lockHeld {
+	switch {
+	case l.state != lockHeld:
 		return l.whyNotHeld()
+	case ctx.Err() != nil:
+		return ctx.Err()
+	default:
+		return unreachableError(s.path, s.failure)
 	}
-	return ctx.Err()
 }
 
 // Rest keeps the key locked for atLeast after the grant, even if the lock is released earlier. It

@@ -26,6 +26,6 @@ export interface Controller {
  * not share the double, and it does not support watch() and call().
  *
  * It has the daemon's default settings. With `onSuccess`, only a successful run causes skips. In an
- * outage, runJob() fails at once, and a running job has only the default ttl.
+ * outage, runJob() fails at once.
  */
 export function enable(): Controller;

@@ -54,6 +54,29 @@ export async function waitUntil(condition) {
   }
 }
 
+/** Fakes the global timers and Date, and returns the function that advances them. */
+export function fakeTimers(t) {
+  const timers = new Set();
+  let nowMs = Date.now();
+  t.mock.method(Date, "now", () => nowMs);
+  t.mock.method(globalThis, "clearTimeout", (timer) => timers.delete(timer));
+  t.mock.method(globalThis, "setTimeout", (fire, ms) => {
+    assert(ms < 2 ** 31);
+    const timer = { fire, dueMs: nowMs + ms };
+    timers.add(timer);
+    return timer;
+  });
+  return (ms) => {
+    const endMs = nowMs + ms;
+    const next = () => [...timers].sort((a, b) => a.dueMs - b.dueMs)[0];
+    for (let timer; (timer = next())?.dueMs <= endMs; timer.fire()) {
+      timers.delete(timer);
+      nowMs = timer.dueMs;
+    }
+    nowMs = endMs;
+  };
+}
+
 /** Returns the error with which the action fails, whose stack must show the awaiting function. */
 export async function failureOf(action) {
   async function awaitingCaller() {

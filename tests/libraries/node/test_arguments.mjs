@@ -171,7 +171,7 @@ testBoth("a job", async (api, tap) => {
     const { wait_ms: waitMs, ...sent } = tap.sent("lock").at(-1);
     delete sent.job.tick; // see test_jobs.mjs
     assert.deepEqual(sent, { key, job, ...params });
-    assert(waitMs >= 90_000 - (performance.now() - beganMs) && waitMs <= 90_001, `${waitMs}`);
+    assert(waitMs >= 180_000 - (performance.now() - beganMs) && waitMs <= 180_001, `${waitMs}`);
   }
   const signal = AbortSignal.abort(new Error("enough"));
   await assert.rejects(api.runJob(newKey(), { ...DAILY, signal }, () => {}), signal.reason);

@@ -10,7 +10,7 @@ import { test } from "node:test";
 import { Client, RlockError, call, lock, tryLock } from "../../../proto/node/rlock.mjs";
 import { isHeld, runJob, watch, withLock } from "../../../proto/node/rlock.mjs";
 import { enable } from "../../../proto/node/testing.mjs";
-import { LONG_MS } from "./stage.mjs";
+import { LONG_MS, fakeTimers } from "./stage.mjs";
 
 const DAY_MS = 86_400_000;
 
@@ -18,29 +18,6 @@ function enableFor(t) {
   const double = enable();
   t.after(() => double.disable());
   return double;
-}
-
-/** Fakes the global timers and Date, and returns the function that advances them. */
-function fakeTimers(t) {
-  const timers = new Set();
-  let nowMs = Date.now();
-  t.mock.method(Date, "now", () => nowMs);
-  t.mock.method(globalThis, "clearTimeout", (timer) => timers.delete(timer));
-  t.mock.method(globalThis, "setTimeout", (fire, ms) => {
-    assert(ms < 2 ** 31);
-    const timer = { fire, dueMs: nowMs + ms };
-    timers.add(timer);
-    return timer;
-  });
-  return (ms) => {
-    const endMs = nowMs + ms;
-    const next = () => [...timers].sort((a, b) => a.dueMs - b.dueMs)[0];
-    for (let timer; (timer = next())?.dueMs <= endMs; timer.fire()) {
-      timers.delete(timer);
-      nowMs = timer.dueMs;
-    }
-    nowMs = endMs;
-  };
 }
 
 test("isHeld() follows the controller", async (t) => {
@@ -170,7 +147,7 @@ test("fake timers end a lock at its limits", async (t) => {
   enableFor(t);
   const manual = await lock("a", { autoRefresh: false });
   const limited = await lock("b", { maxHoldMs: 100 * DAY_MS });
-  pass(29_999);
+  pass(119_999);
   await manual.refresh({ ttlMs: 500 });
   pass(499);
   assert(manual.valid());
@@ -188,7 +165,7 @@ test("fake timers put a lock at risk in an outage, which it survives within its 
   const double = enableFor(t);
   const held = await lock("k");
   double.makeUnavailable();
-  pass(29_999);
+  pass(119_999);
   assert(held.isAtRisk && held.valid());
   double.makeAvailable();
   pass(DAY_MS);

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
 import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { inspect } from "node:util";
 
 import {
@@ -23,6 +24,7 @@ import {
   LONG_MS,
   aborted,
   failureOf,
+  fakeTimers,
   isQuiet,
   makeDice,
   range,
@@ -95,6 +97,26 @@ async function isFree(key, options) {
   await held?.release();
   return held !== null;
 }
+
+test("the double has the daemon's default ttl and wait", async (t) => {
+  const { defaults } = await call("hello");
+  const double = enable();
+  t.after(() => double.disable());
+  const pass = fakeTimers(t);
+  const endsAfter = async (ms, hasEnded) => {
+    await setImmediate(pass(ms - 1));
+    assert(!hasEnded());
+    await setImmediate(pass(1));
+    assert(hasEnded());
+  };
+
+  const held = await lock("k");
+  let failure;
+  lock("k").catch((error) => (failure = error));
+  await endsAfter(defaults.wait_ms, () => failure?.code === "timeout");
+  double.makeUnavailable();
+  await endsAfter(defaults.ttl_ms, () => held.signal.aborted);
+});
 
 testBoth("an exclusive lock excludes all clients", async (_, key) => {
   const other = new Client();

@@ -25,7 +25,7 @@ import {
 } from "./virtual_time.mjs";
 
 const MINUTE_MS = 60_000;
-const TTL_MS = 30_000; // the daemon's default
+const TTL_MS = 2 * MINUTE_MS; // the daemon's default
 const HOLDER = fileURLToPath(new URL("busy_holder.mjs", import.meta.url));
 
 function restartSync(how = "kill") {
@@ -108,7 +108,7 @@ test("the lock of a worker thread that ends during a restart is released", async
   askSync("kill");
   await worker.terminate();
   askSync("start");
-  blockEventLoop(2 * MINUTE_MS);
+  blockEventLoop(TTL_MS + 2000);
   assert.notEqual(await stateOf("k"), "held");
 });
 
@@ -133,7 +133,7 @@ test("a job that begins to block during an outage keeps its lock", async (t) => 
     await idle(100);
     for (const _ of range(turns)) await setImmediate();
     askSync("start");
-    blockEventLoop(MINUTE_MS + 2000);
+    blockEventLoop(TTL_MS + 2000);
     await runUntil(() => held.valid() || held.signal.aborted);
     await finish(held.release());
   }
@@ -211,7 +211,7 @@ for (const [name, prepare] of Object.entries(GIVING_UP)) {
     askSync("kill");
     await idle(100);
     giveUp?.();
-    await idle(3 * MINUTE_MS);
+    await idle(2 * TTL_MS + 2000); // a lock is lost after one ttl, and unlocked after two
     askSync("start");
     passHere(500);
     await waitUntil(async () => (await stateOf("k")) !== "held");
@@ -339,7 +339,7 @@ test("an unlock that an earlier daemon might have carried out succeeds", async (
 // --- long outages, and scheduled jobs ------------------------------------------------------------
 
 for (const awayMs of [0, 50_000, 2 * MINUTE_MS]) {
-  test(`a job waits 90 s for a daemon that has been away for ${awayMs} ms`, async (t) => {
+  test(`a job waits three minutes for a daemon that has been away for ${awayMs} ms`, async (t) => {
     const client = openClient(t);
     await client.call("ping");
     askSync("kill");
@@ -352,12 +352,12 @@ for (const awayMs of [0, 50_000, 2 * MINUTE_MS]) {
     observe(late);
     await idle(57_000);
     const endsAt62 = [hasPlainEnded(), hasEarlyEnded()];
-    await idle(27_000);
-    const endsAt89 = hasEarlyEnded();
+    await idle(117_000);
+    const endsAt179 = hasEarlyEnded();
     await idle(3000);
-    const endsAt92 = hasEarlyEnded();
+    const endsAt182 = hasEarlyEnded();
     askSync("start");
-    assert.deepEqual([endsAt62, endsAt89, endsAt92], [[true, false], false, true]);
+    assert.deepEqual([endsAt62, endsAt179, endsAt182], [[true, false], false, true]);
     await assert.rejects(early, { code: "unavailable", message: /^no rlockd at/ });
     assert.equal(await finish(late), true);
   });
@@ -378,12 +378,10 @@ test("a job waits only 5 s if its client has never been connected", async (t) =>
   assert.equal(await finish(jobs[1]), true);
 });
 
-test("a job keeps its lock through minutes without a daemon", async (t) => {
+test("a job keeps its lock without a daemon for longer than calls wait for one", async (t) => {
   const job = openClient(t).runJob("long", DAILY, async (held) => {
-    await waitUntil(async () => Number((await redis("PTTL", "long")).slice(1)) > 5 * MINUTE_MS);
-    await held.refresh(); // the module now knows the long validity
     askSync("kill");
-    await idle(3 * MINUTE_MS);
+    await idle(MINUTE_MS + 5000);
     const wasSafe = held.valid() && !held.isAtRisk;
     askSync("start");
     passHere(500);
@@ -443,15 +441,10 @@ test("a result that is refused after runJob() has returned causes a warning", as
   assert.match(warnings.calls[0].arguments[0], /has not confirmed the result of the job 'k'/);
 });
 
-test("an unanswered refresh() with a ttl ends the long validity of a job", async (t) => {
+test("an unanswered refresh() with a shorter ttl shortens the validity", async (t) => {
   const daemon = await openFake(t);
-  const job = daemon.client.runJob("k", DAILY, async (held) => {
-    daemon.replies.refresh = { result: { ttl_ms: TTL_MS, valid_until_ms: nowMs + 10 * MINUTE_MS } };
-    await held.refresh();
-    delete daemon.replies.refresh;
-    held.refresh({ ttlMs: MINUTE_MS }).catch(() => {});
-    passHere(MINUTE_MS);
-    assert(!held.valid());
-  });
-  await finish(job);
+  const held = await daemon.client.lock("k");
+  held.refresh({ ttlMs: MINUTE_MS }).catch(() => {});
+  passHere(MINUTE_MS);
+  assert(!held.valid());
 });

@@ -149,7 +149,7 @@ class FakeDaemon:
     of a request and returns "result" or "error", with its value; None: there is no reply yet."""
 
     HELLO = {
-        "defaults": {"wait_ms": None, "ttl_ms": 30000, "prefix": "", "database": 0},
+        "defaults": {"wait_ms": None, "ttl_ms": 120000, "prefix": "", "database": 0},
         "session": {"grace_ms": 60000},
     }
 

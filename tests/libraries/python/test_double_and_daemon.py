@@ -553,6 +553,13 @@ class OnDaemon(Behaviour, Case):
     def has_holder(self, key):
         return state(key) == "held"
 
+    def test_the_double_has_the_same_defaults(self):
+        """The double runs in real time, so its defaults are too long to wait for."""
+        defaults = rlock.call("hello")["defaults"]
+        self.assertEqual(rlock.testing._broker._DEFAULT_WAIT_MS, defaults["wait_ms"])
+        with rlock.testing.enable(), rlock.lock(self.a) as lock:
+            self.assertEqual(lock._latest.ttl * 1000, defaults["ttl_ms"])
+
     def test_the_double_is_used_only_while_it_is_enabled(self):
         with rlock.lock(self.a) as real:
             with rlock.testing.enable() as locks:

@@ -30,7 +30,7 @@ class Arguments(TappedCase):
     def test_defaults(self) -> None:
         rlock.job("plain", once_per=DAY)(list)()
         sent = self.tap.sent("lock")[0]
-        self.assert_nearly(sent.pop("wait_ms"), 90)
+        self.assert_nearly(sent.pop("wait_ms"), 180)
         rules = {"once_per_ms": DAY * 1000, "on_success": False, "tick": mock.ANY}
         self.assertEqual(sent, {"key": "plain", "job": rules})
 

@@ -67,11 +67,10 @@ class VirtualTime(Case):
         def work():
             session = client._open()
             (claim,) = session._held_claims()
-            wait_until(lambda: claim.valid_until > self.now + 500)
             with mock.patch.object(session, "path", session.path + ".missing"):
                 session._change(session._disconnect)
                 wait_until(lambda: session.fault)
-                self.pass_here(400)
+                self.pass_here(100)
                 session.give_up()
                 session.check_deadlines()
                 self.assertTrue(claim.is_valid())
@@ -92,18 +91,18 @@ class VirtualTime(Case):
         return futures
 
     def call_job_beyond_the_grace(self, client):
-        """Returns the future of a call that has waited for its daemon for 89 seconds."""
+        """Returns the future of a call that has waited for its daemon for 179 seconds."""
         client.call("ping")
         job = rlock.job(self.id(), once_per=DAY, client=client)(lambda: "done")
         lock = rlock.lock("k", wait=rlock.FOREVER, client=client)
         tick, other = self.call_without_daemon(client, job, lock.acquire)
         self.pass_here(61)
         self.assertRaises(rlock.UnavailableError, other.result, LONG)
-        self.pass_here(28)
+        self.pass_here(118)
         client._open().check_deadlines()
         return tick
 
-    def test_job_waits_90_seconds_for_its_daemon(self):
+    def test_job_waits_three_minutes_for_its_daemon(self):
         client = self.open_client()
         tick = self.call_job_beyond_the_grace(client)
         client._open().path = client.path

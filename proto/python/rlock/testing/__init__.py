@@ -14,8 +14,7 @@ until it calls enable().
 
 The double runs in real time, with the daemon's default settings, and has no access rules, limits or
 records of jobs. It skips a job for half a period from the start of a run, or of a successful run
-with on_success. In an outage, the call of a job fails at once, and a running job has only the
-default ttl.
+with on_success. In an outage, the call of a job fails at once.
 """
 
 import contextlib

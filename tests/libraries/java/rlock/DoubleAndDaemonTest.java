@@ -38,6 +38,15 @@ class DoubleAndDaemonTest extends Stage {
         test.accept(fake);
     }
 
+    /** The double runs in real time, so its default ttl is too long to wait for. */
+    @Test
+    void theDefaultsAreTheSame() throws Exception {
+        JsonObject defaults = one.call("hello", Map.of()).object("defaults");
+        TestTerms terms = new TestTerms(JsonObject.EMPTY);
+        assertEquals(defaults.number("ttl_ms"), terms.ttlMs());
+        assertEquals(defaults.number("wait_ms"), terms.waitMs());
+    }
+
     @Test
     void refusalsAreTheSame() {
         for (Options options : List.of(DEFAULT.ttl(ofMillis(99)), DEFAULT.maxHold(ZERO),

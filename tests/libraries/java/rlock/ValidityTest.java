@@ -10,7 +10,7 @@ import org.junit.jupiter.api.Test;
 
 /** The time line of a lock whose daemon is silent, in virtual time. */
 class ValidityTest {
-    private final Validity validity = new Validity(Clock.NEVER);
+    private final Validity validity = new Validity();
 
     @BeforeEach
     void grant() {
@@ -40,13 +40,6 @@ class ValidityTest {
         assertAdvance(40_000, Validity.Phase.ASKED, 41_000);
         assertAdvance(41_300, Validity.Phase.WARNED, 41_600);
         assertEquals(Validity.Phase.EXPIRED, validity.advance(41_900));
-    }
-
-    @Test
-    void theEndOfALongTtlIsNoOutage() {
-        Validity job = new Validity(30_000);
-        job.update(600_000, 600_000);
-        assertEquals(585_000, job.dueMs());
     }
 
     private void assertAdvance(long nowMs, Validity.Phase phase, long dueMs) {

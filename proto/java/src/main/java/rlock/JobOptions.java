@@ -68,7 +68,7 @@ public final class JobOptions {
     }
 
     /**
-     * Replaces the ttl that the daemon chooses, which lets most jobs survive a long outage.
+     * Sets the expiry of the lease.
      *
      * @param time as in {@link Options#ttl}
      * @return the changed options

@@ -14,7 +14,7 @@ import java.util.Set;
 record TestTerms(JsonObject params) {
     static final long DEFAULT_WAIT_MS = 30_000;
 
-    private static final long DEFAULT_TTL_MS = 30_000;
+    private static final long DEFAULT_TTL_MS = 120_000;
     private static final long TTL_MIN_MS = 100;
     private static final long PERMITS_MAX = 1_000_000;
     private static final String KEY_FORM = "a string of 1 to 512 bytes without control characters";

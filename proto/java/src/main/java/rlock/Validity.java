@@ -21,15 +21,10 @@ final class Validity {
 
     enum Phase { RENEWED, ASKED, WARNED, EXPIRED }
 
-    private final long spanMaxMs;
     private Phase phase = Phase.RENEWED;
     private long untilMs; // the lock is certainly held before this time
     private long spanMs; // the longest validity that the lock has had, usually about its ttl
     private long dueMs; // the end of the phase
-
-    Validity(long spanMaxMs) {
-        this.spanMaxMs = spanMaxMs;
-    }
 
     long untilMs() {
         return untilMs;
@@ -43,7 +38,7 @@ final class Validity {
     void update(long newUntilMs, long validForMs) {
         if (newUntilMs != untilMs) {
             untilMs = newUntilMs;
-            spanMs = Math.min(Math.max(spanMs, validForMs), spanMaxMs);
+            spanMs = Math.max(spanMs, validForMs);
             phase = Phase.RENEWED;
             dueMs = untilMs - spanMs / 2;
         }

@@ -88,8 +88,8 @@ awk '$1 != (NR % 2 ? "begin" : "end") || (NR % 2 ? $2 <= last : $2 != last) { ex
 say "no two turns overlapped, and each fencing token is higher than the one before"
 
 # --------------------------------------------------------------------------------------------------
-scene "A holder is killed while its lease has 30 s left"
-as ada run -t 30 printer -- sh -c 'trap "echo \"my rlock is gone, so I stop\"; exit" TERM
+scene "A holder is killed while its lease has 2 minutes left"
+as ada run printer -- sh -c 'trap "echo \"my rlock is gone, so I stop\"; exit" TERM
     echo "has the lock"; : >here-ada; while :; do sleep 0.05; done'
 ada=$!
 until_there here-ada
@@ -102,7 +102,7 @@ kill -9 "$(<ada.pid)"
 expect_status 0 "$ben"
 took_ms=$(($(now_ms) - killed_ms))
 [ "$took_ms" -lt 5000 ] || fail "ben had to wait for $took_ms ms"
-say "ben was done $took_ms ms after that: he did not have to wait for the 30 s"
+say "ben was done $took_ms ms after that: he did not have to wait for the 2 minutes"
 expect_status 137 "$ada"
 
 # --------------------------------------------------------------------------------------------------

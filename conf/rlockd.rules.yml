@@ -30,9 +30,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not report: processes there may get no locks"
 
+      # A failover under default Sentinels takes 32 seconds, and work with the default ttl survives 70. To get
+      # the alert before work ends, read the metrics and evaluate the rules every 10 seconds.
       - alert: RlockdRedisDown
         expr: rlockd_redis_up == 0
-        for: 15s
+        for: 45s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot use Redis: locks that are held will be lost at the end of their ttl; `rlock ping --redis` prints the cause"
@@ -77,14 +79,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: new locks have been waiting for 30 seconds, usually for a replica of Redis; `rlock ping --redis` prints the cause"
 
-      # With the default ttl, a recovery waits for a dead host for 31 seconds, or 36 with Sentinels. So
-      # after a minute, either Redis has lost data again, or a host with a wider window does not answer.
+      # With the default ttl, a recovery waits for a dead host for 121 seconds, or 126 with Sentinels, and
+      # at times 10 more. After that, either Redis has lost data again, or a host with a wider window does
+      # not answer. The start of a job waits for three minutes.
       - alert: RlockdLongRecovery
         expr: rlockd_recovering == 1
-        for: 1m
+        for: 2m30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: Redis might have lost data, and new locks have been waiting for a minute; `rlock doctor` names the missing host"
+          summary: "{{ $labels.instance }}: Redis might have lost data, and new locks have been waiting for more than two minutes; `rlock doctor` names the missing host"
 
       # The expression stays true for two minutes after the last refusal, and `for` includes these. So the
       # alert needs more than two minutes of refusals, which a single recovery does not cause. Redis refuses

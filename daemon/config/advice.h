@@ -24,6 +24,6 @@ struct advice {
     struct advice_secret secrets[ADVICE_MAX];
     size_t n_secrets;
     gid_t socket_group;         /* for secret_is_exposed() */
-    char *warnings[ADVICE_MAX]; /* about files that do not have their intended effect */
+    char *warnings[ADVICE_MAX]; /* about files and options that lack their intended effect */
     size_t n_warnings;
 };

@@ -35,13 +35,14 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{fleet="three"}', value: 3}, {labels: '{fleet="all"}', value: 1}]
 
-  - interval: 15s
+  # An outage of a minute, and a failover under default Sentinels.
+  - interval: 5s
     input_series:
-      - {series: 'rlockd_redis_up{instance="bad"}', values: 1 0 0}
-      - {series: 'rlockd_redis_up{instance="good"}', values: 1 1 0}
+      - {series: 'rlockd_redis_up{instance="bad"}', values: 1 0x11}
+      - {series: 'rlockd_redis_up{instance="good"}', values: 1x2 0x6 1x2}
     promql_expr_test:
-      - expr: *firing
-        eval_time: 30s
+      - expr: count by (alertname, instance) (max_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 1m
         exp_samples: [{labels: '{alertname="RlockdRedisDown", instance="bad"}', value: 1}]
 
   - interval: 15s
@@ -115,11 +116,11 @@ tests:
         eval_time: 45s
         exp_samples: [{labels: '{alertname="RlockdStalled", instance="bad"}', value: 1}]
 
-  # A recovery of a minute and a half. Or two of 45 seconds, and one that ends with a restart.
+  # A recovery of 165 seconds. Or two that wait for a dead host, and one that ends with a restart.
   - interval: 15s
     input_series:
-      - {series: 'rlockd_recovering{instance="bad"}', values: 0 1x6 0x10}
-      - {series: 'rlockd_recovering{instance="good"}', values: 0 1x3 0 1x3 0 1x2 stale}
+      - {series: 'rlockd_recovering{instance="bad"}', values: 0 1x10 0x10}
+      - {series: 'rlockd_recovering{instance="good"}', values: 0 1x9 0 1x9 0 1x9 stale}
     promql_expr_test:
       - expr: count by (alertname, instance) (max_over_time(ALERTS{alertstate="firing"}[1h]))
         eval_time: 10m

@@ -25,7 +25,7 @@
  *     config_file     the file in which to change the options for Redis, the prefix or the journal
  *     service         the daemon's systemd unit
  *     exposed_files   [{"path", "remedy"}]: the passwords that other users can read
- *     warnings        [{"text"}]: about ignored files and mistyped passwords
+ *     warnings        [{"text"}]: about ignored files, mistyped passwords and a short pause
  *     the flags has_journal, has_tls, is_cluster and is_password_default (no option sets a
  *         password)
  *     the options journal, password_file, ca_file, ca_path, cert_file, key_file and server_name

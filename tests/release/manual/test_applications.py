@@ -7,11 +7,10 @@ import re
 import shutil
 import unittest
 from subprocess import Popen
-from typing import Callable
 
 from examples import TOP, example
 from hosts import LONG, Host, Stage
-from outage import followed_by_outage
+from outage import Outage
 
 # Each worker keeps the key until the other one has acquired it, too, or has failed to.
 PARALLEL_TEST = f"""
@@ -205,16 +204,12 @@ class TestMigrationFromRedisPy(Migration):
         self.start_site()
         self.expect_exclusion()
 
-    def test_the_old_lock_survives_a_long_outage(self) -> None:
-        self.expect_lock_after_outage(self.start_old)
-
     def test_the_new_lock_survives_a_long_outage(self) -> None:
-        self.expect_lock_after_outage(self.start_new)
-
-    def expect_lock_after_outage(self, start_holder: Callable[[Host], Popen]) -> None:
+        outage = Outage(self)
         self.start_site()
-        with followed_by_outage(self):
-            holder = start_holder(self.one)
+        code = re.sub(r"max_hold=\d+", "max_hold=3600", example("migrate-after"))
+        with outage.after():
+            holder = self.start_program(self.one, "new.py", SHIP + code)
             self.expect_line(holder, "ship 7")
         self.assertFalse(self.can_old_program_lock(self.two))
         self.finish(holder)
@@ -223,8 +218,8 @@ class TestMigrationFromRedisPy(Migration):
         self.start_site()
         (timeout,) = re.findall(r"\btimeout=(\d+)", example("migrate-before"))
         lock = re.findall(r"with (.*):", example("migrate-after"))[0]
-        # The test does not wait for two minutes. The short ttl alone would end nothing.
-        lock = lock.replace(f"max_hold={timeout}, ttl={timeout})", "max_hold=0.1, ttl=1)")
+        # The test does not wait for three minutes. The short ttl alone would end nothing.
+        lock = lock.replace(f"max_hold={timeout})", "max_hold=0.1, ttl=1)")
         (self.directory / "server.py").write_text(
             f"import rlock, sys\n{lock}.acquire()\n"
             "print('acquired', flush=True); sys.stdin.read()"

@@ -16,7 +16,7 @@ from unittest import mock
 
 from examples import example
 from hosts import LONG, Host, Stage, rlock, wait_until
-from outage import followed_by_outage
+from outage import Outage
 
 DATABASE = """
 CREATE TABLE shop_order (id INTEGER PRIMARY KEY, is_paid BOOL CHECK (id != 9 OR NOT is_paid));
@@ -160,8 +160,9 @@ class TestCelery(Shop):
         return host.start(f"exec {self.python} sync.py 2>>sync.log")
 
     def test_a_task_keeps_its_account_through_a_long_outage(self) -> None:
+        outage = Outage(self)
         self.open_shop("celery, django")
-        with followed_by_outage(self):
+        with outage.after():
             self.sync_account(self.one)
             wait_until(self.calls)
         second = self.sync_account(self.two)

@@ -11,7 +11,7 @@ import sys
 import unittest
 from contextlib import suppress
 
-from examples import TOP, example
+from examples import TOP
 from hosts import Host, Stage, wait_until
 
 # The built-in access policies of Azure Cache for Redis, as `az redis access-policy list` has them.
@@ -32,7 +32,7 @@ def run_outage(outage, settings):
 
 class TestOutage(unittest.TestCase):
     def check_jobs_survive(self, outage):
-        result = run_outage(outage, example("managed-services"))
+        result = run_outage(outage, "")
         self.assertEqual(result.returncode, 0, result.stderr)
 
     def test_jobs_survive_refused_connections(self):
@@ -47,8 +47,9 @@ class TestOutage(unittest.TestCase):
     def test_jobs_survive_a_data_loss(self):
         self.check_jobs_survive("empty")
 
-    def test_no_job_survives_with_the_default_ttl(self):
-        self.assertIn("\n0 of 10 jobs have survived", run_outage("refused", "").stderr)
+    def test_no_job_survives_with_a_short_ttl(self):
+        result = run_outage("refused", "[lease]\nttl = 30s\n")
+        self.assertIn("\n0 of 10 jobs have survived", result.stderr)
 
 
 def table_row(product):

@@ -161,13 +161,14 @@ class TestAlertsForExclusion(PrometheusStage):
             self.await_result("count(rlockd_sharing_daemons > 0)", "=> 39 ")
             wait_until(lambda: self.alerts(self.NEW_ALERTS) == expected)
             return
-        # For ten minutes, one host is always down. Another dies, and then Redis loses its data.
+        # For ten minutes, one host is always down. Another dies, and then Redis loses its data
+        # three times, the second time during a recovery.
         for step, host in zip(range(24), itertools.cycle(rolling)):
             host.daemon.terminate()
             host.daemon.wait()
             if step == 8:
                 dead.kill_daemon()
-            if step >= 8 and step % 4 == 0:
+            if step in [8, 12, 18]:
                 self.finish(self.start("redis-cli -s recovery.sock flushall"))
             time.sleep(25)
             host.start_daemon()

@@ -21,7 +21,7 @@
 
 Suite *test_disabled_commands_suite(void);
 
-enum { TEXT_CAP = 1024, TTL_MS = 30000, LONGEST_STALL_MS = 40000 };
+enum { TEXT_CAP = 1024, TTL_MS = 120000, LONGEST_STALL_MS = 40000 };
 
 /* The daemons use a login and database 1, and Redis has a replica where that matters. */
 static const struct row {

@@ -116,12 +116,33 @@ END_TEST
 /* Any client can call doctor, so it must not be able to fill the log. */
 START_TEST(test_same_settings_in_other_words)
 {
-    configure("\ufeff# note\r\n[Lease]\r\nttl=30000ms\r\nprefix = \"\"\r\n[acl]\r\nallow =\r\n",
+    configure("\ufeff# note\r\n[Lease]\r\nttl=120000ms\r\nprefix = \"\"\r\n[acl]\r\nallow =\r\n",
               "");
     expect_report("pending_", false);
     ck_assert(!rlockd_log_has(scene.rlockd, "local.conf"));
     rlockd_reload(scene.rlockd);
     ck_assert(rlockd_log_has(scene.rlockd, "local.conf")); /* the warning about the empty rule */
+}
+END_TEST
+
+static const struct {
+    const char *text;
+    bool is_reported;
+} pauses[] = {
+    {"[redis]\nfailover_pause = 30s\n", true},
+    {"[redis]\nfailover_pause = 30s\n[lease]\nttl = 30s\n", false},
+    {"[redis]\nfailover_pause = 2m\n", false},
+    {"[redis]\nfailover_pause = auto\n", false},
+    {"[redis]\nfailover_pause = 0\n", false},
+};
+
+START_TEST(test_pause_below_the_ttl)
+{
+    for (size_t i = 0; i < sizeof(pauses) / sizeof(pauses[0]); i++) {
+        configure(pauses[i].text, "");
+        rlockd_reload(scene.rlockd);
+        expect_report("failover_pause: is shorter than [lease] ttl", pauses[i].is_reported);
+    }
 }
 END_TEST
 
@@ -171,6 +192,7 @@ Suite *test_pending_suite(void)
     tcase_add_loop_test(tcase, test_change, 0, sizeof(changes) / sizeof(changes[0]));
     tcase_add_test(tcase, test_group_of_the_socket);
     tcase_add_test(tcase, test_same_settings_in_other_words);
+    tcase_add_test(tcase, test_pause_below_the_ttl);
     tcase_add_test(tcase, test_invalid_file);
     tcase_add_test(tcase, test_token_rotates);
     tcase_add_test(tcase, test_pipe_is_not_read_again);

@@ -209,7 +209,7 @@ static void alerts_kill_host(struct command *hanging)
     (void)rlockd_wait(doomed);
     command_signal(hanging, SIGKILL);
     ck_assert_int_eq(command_wait_signal(hanging), SIGKILL);
-    scene_pass_ms(30000); /* the ttl */
+    scene_pass_ms(120000); /* the ttl */
 }
 
 /* The survivor writes back what it knows of "moves": an old success, and then a failure. */
@@ -220,7 +220,7 @@ static void alerts_restart_redis(void)
                      "rlockd_job_failure_timestamp_seconds > 0",
                      "moves");
     prometheus_await("rlockd_job_running", "moves");
-    scene_pass_ms(60000); /* the recovery waits for the dead host */
+    scene_pass_ms(130000); /* the recovery waits for the dead host */
 }
 
 START_TEST(test_alerts)

@@ -12,7 +12,7 @@ from django.db import connection
 
 from shop.models import Order, Payment
 
-LONG = 60  # seconds, which a good run never needs
+LONG = 120  # seconds, which a good run never needs, even with the minute of outage.py
 
 
 def wait_until(condition: Callable[[], object]) -> None:

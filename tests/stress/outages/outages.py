@@ -5,12 +5,14 @@
 `make outages`: README's cron line on three hosts, through the usual outages of Redis. Time is real,
 and all servers have their default settings. The job must finish exactly once, without output.
 
-Commands and library locks are held beside the job, and must survive if Guarantees promises it. Each
-case prints the seconds from its fault until a master accepts writes and until a new lock is
-granted, and how many holders have survived. All cases run at the same time.
+Commands, jobs with and without --on-success, and locks in each language are held beside the job.
+All must survive, and a waiter on another host must get each key only after its release. Each case
+prints the seconds from its fault until a master accepts writes and until a new lock is granted, and
+how many holders have survived. All cases run at the same time.
 """
 
 import multiprocessing
+import re
 import signal
 import socket
 import subprocess
@@ -22,27 +24,34 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "release/manual"))
 
-from examples import example  # noqa: E402
-from hosts import Host, Stage  # noqa: E402
+from case_clients import Program, build_clients  # noqa: E402
+from examples import TOP, example  # noqa: E402
+from hosts import BUILD, Host, Stage  # noqa: E402
 
 # Times are in seconds.
-TTL = 30
-COMMAND_SURVIVES = 16
-LIBRARY_SURVIVES = 17
-TIME_LIMIT = 300  # of a case; it also ends each wait
-HOLDERS = 10  # of each kind
-HOLDER_INTERVAL = 1.1  # between their starts, so that the fault meets every phase of the renewals
+TTL = 120
+TIME_LIMIT = 420  # of a case; it also ends each wait
+# Each kind of holder starts at these times before the fault. The worst moment for a fault is just
+# before a renewal, which is every 40 seconds for a library and every 12 seconds for a command.
+HOLDER_AGES = [39.5, 23.5, 1]
 
-STATUS_LOST = 75
+# The options of each kind of command.
+COMMANDS = {"command": "", "job": "--once-per 1d", "on-success": "--once-per 1d --on-success"}
+
 CLUSTER_BUS_DISTANCE = 10000
 TAG = "{backup}"  # puts a key on the same master of a cluster as the job's key
-ROW = "{:<28}{:>8}{:>11}{:>11}{:>15}  {}"
+COLUMNS = ["OUTAGE", "NEW LOCK", "COMMANDS", "JOBS", "LIBRARY LOCKS", "STILL WAITING"]
+ROW = "{:<26}{:>8}{:>10}{:>10}{:>8}{:>15}{:>15}  {}"
 
 
 def wait_until(condition):
     while not (result := condition()):
         time.sleep(0.1)
     return result
+
+
+def sleep_until(moment: float) -> None:
+    time.sleep(max(moment - time.monotonic(), 0))
 
 
 class Server:
@@ -127,16 +136,34 @@ class Outage(Stage):
         (self.successor,) = wait_until(lambda: [n for n in nodes if link in n.call("info")])
         self.start_daemons(nodes, "mode = cluster\n")
 
-    def start_holders(self):
-        self.commands, self.locks = {}, {}
-        for i in range(HOLDERS):
-            time.sleep(HOLDER_INTERVAL)
-            key = f"{TAG}command{i}"
-            self.commands[key] = self.hosts[0].start(f"exec rlock run {key} deploy")
-            self.expect_line(self.commands[key], "deploy")
-            key = f"{TAG}library{i}"
-            self.locks[key] = self.hosts[0].lock(key)
-            self.locks[key].acquire()
+    def start_holders(self, clients: dict[str, str]) -> None:
+        """Returns when the fault is due. Each key has a waiter on another host."""
+        here, there = self.hosts[:2]
+        self.commands, self.locks, self.waiters = {}, {}, {}
+        for age in HOLDER_AGES:
+            for language, client in clients.items():
+                self.locks[f"{TAG}{language}/{age}"] = Program(here, client)
+        for program in self.locks.values():  # a slow start must not delay the locks below
+            self.assertIn("fence", program.call("lock", key=f"ready/{program.process.pid}"))
+            self.assertEqual(program.call("unlock"), {})
+
+        fault_at = time.monotonic() + max(HOLDER_AGES)
+        for age in HOLDER_AGES:
+            sleep_until(fault_at - age)
+            for language in clients:
+                key = f"{TAG}{language}/{age}"
+                self.assertIn("fence", self.locks[key].call("lock", key=key))
+            for kind, options in COMMANDS.items():
+                key = f"{TAG}{kind}/{age}"
+                script = f"export TZ={self.zone}; exec rlock run {options} {key} deploy"
+                self.commands[key] = here.start(script)
+                self.expect_line(self.commands[key], "deploy")
+            for kind in [*clients, *COMMANDS]:
+                key = f"{TAG}{kind}/{age}"
+                self.waiters[key] = there.start(f"exec rlock run -q -w forever {key} true")
+        for key in self.waiters:
+            there.await_waiters(key, 1)
+        sleep_until(fault_at)
 
     def start_lines(self):
         line = self.as_in_cron(example("first-cron").split(maxsplit=5)[-1])
@@ -177,36 +204,47 @@ class Outage(Stage):
         for sentinel in self.sentinels:
             sentinel.await_reply("sentinel get-master-addr-by-name main", str(self.successor.port))
 
-    def count_survivors(self):
-        """Waits until each holder has been renewed or has lost its lock."""
-        began = time.monotonic()
+    def check_holders(self) -> None:
+        """A ttl must have passed since the fault, so that only a renewed lock is still valid."""
+        lost = {key for key, command in self.commands.items() if command.poll() is not None}
+        lost |= {key for key, lock in self.locks.items() if lock.call("valid") != {"valid": True}}
+        served = {key for key, waiter in self.waiters.items() if waiter.poll() is not None}
+        commands = {key for key in self.commands if key.startswith(f"{TAG}command/")}
+        jobs = {*self.commands} - commands
+        for keys in commands, jobs, {*self.locks}:
+            self.figures.append(f"{len(keys - lost)} of {len(keys)}")
+        self.figures.append(f"{len(self.waiters) - len(served)} of {len(self.waiters)}")
+        self.assertFalse(lost, "all holders must survive")
+        self.assertFalse(served, "all waiters must still wait")
 
-        def is_renewed(key):
-            return time.monotonic() + int(self.successor.call(f"pttl {key}")) / 1000 > began + TTL
-
-        for key, command in self.commands.items():
-            wait_until(lambda: command.poll() is not None or is_renewed(key))
-            output = command.communicate()[0]
-            self.assertIn(command.returncode, [0, STATUS_LOST], output)
         for key, lock in self.locks.items():
-            wait_until(lambda: lock.lost.is_set() or is_renewed(key))
-        n_commands = sum(command.returncode == 0 for command in self.commands.values())
-        return n_commands, sum(lock.valid() for lock in self.locks.values())
+            self.assertEqual(lock.call("unlock"), {}, key)
+        for key in commands:
+            self.finish(self.commands[key])
+        for key in jobs:
+            self.assertEqual(self.finish(self.commands[key]), "", key)
+            self.expect_success(self.hosts[1], key)
+            self.assertIsNone(self.waiters[key].poll(), f"{key} must have a cooldown")
+            self.hosts[1].run(f"rlock end-cooldown {key}")
+        for waiter in self.waiters.values():
+            self.finish(waiter)
+
+    def expect_success(self, host: Host, key: str) -> None:
+        # The result reaches Redis after the job has ended.
+        wait_until(lambda: "running" not in host.run(f"rlock jobs {key}"))
+        self.assertRegex(host.run(f"rlock jobs {key}"), rf"\n{re.escape(key)} +ok .* exit=0 ")
 
     def check_job(self, lines):
         winner = self.await_winner(lines)
         for line in lines.values():
             self.assertEqual(self.finish(line), "")
         self.assertTrue((self.directory / "finished").exists())
-        other = next(host for host in self.hosts if host is not winner)
-        # The result reaches Redis after the job has ended.
-        wait_until(lambda: "running" not in other.run("rlock jobs backup"))
-        self.assertRegex(other.run("rlock jobs backup"), r"\nbackup +ok .* exit=0 ")
+        self.expect_success(next(host for host in self.hosts if host is not winner), "backup")
         for line in self.start_lines().values():
             self.assertEqual(self.finish(line), "")
         self.assertEqual(self.runs(), [winner.socket])
 
-    def check(self, start_servers, cause_fault, fault_precedes_job=False):
+    def check(self, clients, start_servers, cause_fault, fault_precedes_job=False):
         self.zone = f"NOON{time.gmtime().tm_hour - 12:+}"  # no day ends during the test
         (self.directory / "runs").touch()
         self.provide("backup", 'echo "$RLOCK_SOCKET" >>runs; cat && touch finished')
@@ -215,7 +253,7 @@ class Outage(Stage):
         if not fault_precedes_job:
             lines = self.start_lines()
             self.await_winner(lines)
-        self.start_holders()
+        self.start_holders(clients)
 
         fault_at = time.monotonic()
         cause_fault(self)
@@ -225,18 +263,14 @@ class Outage(Stage):
         outage = time.monotonic() - fault_at
         self.hosts[0].run(f"rlock run -w forever {TAG}new true")
         stall = time.monotonic() - fault_at
-        n_commands, n_locks = self.count_survivors()
-        self.figures = [f"{outage:.1f} s", f"{stall:.1f} s"]
-        self.figures += [f"{n_commands} of {HOLDERS}", f"{n_locks} of {HOLDERS}"]
+        self.figures += [f"{outage:.1f} s", f"{stall:.1f} s"]
 
+        sleep_until(fault_at + TTL)
+        self.check_holders()
         self.check_job(lines)
-        if outage <= COMMAND_SURVIVES:
-            self.assertEqual(n_commands, HOLDERS, "all commands must survive")
-        if outage <= LIBRARY_SURVIVES:
-            self.assertEqual(n_locks, HOLDERS, "all library locks must survive")
 
 
-# The arguments of Outage.check().
+# The last arguments of Outage.check().
 CASES = {
     "restart": (Outage.start_single, lambda outage: outage.restart(downtime=0)),
     "down-15s": (Outage.start_single, lambda outage: outage.restart(downtime=15)),
@@ -249,31 +283,33 @@ CASES = {
 }
 
 
-def run_case(name):
+def run_case(name, clients):
     """Runs in a process of its own, which the servers do not outlive."""
     outage = Outage()
-    outage.figures = ["-"] * 4
+    outage.figures = []
     signal.signal(signal.SIGALRM, lambda *_: outage.fail(f"not finished after {TIME_LIMIT} s"))
     signal.alarm(TIME_LIMIT)
     outage.setUp()
     failure = ""
     try:
-        outage.check(*CASES[name])
+        outage.check(clients, *CASES[name])
     except Exception:
         failure = "\n" + traceback.format_exc()
         for log in sorted(outage.directory.glob("*.log")):
             failure += f"--- {log.name}\n{log.read_text()}"
     finally:
         has_passed = outage.doCleanups() and not failure
-    print(ROW.format(name, *outage.figures, "passed" if has_passed else "FAILED" + failure))
+    figures = outage.figures + ["-"] * (len(COLUMNS) - len(outage.figures))
+    print(ROW.format(name, *figures, "passed" if has_passed else "FAILED" + failure))
     sys.exit(0 if has_passed else 1)
 
 
 def main(names):
     if not set(names) <= set(CASES):
         sys.exit(f"outages: the cases are: {' '.join(CASES)}")
-    print(ROW.format("CASE", "OUTAGE", "NEW LOCK", "COMMANDS", "LIBRARY LOCKS", "RESULT"))
-    processes = [multiprocessing.Process(target=run_case, args=[name]) for name in names]
+    clients = build_clients(TOP, BUILD, BUILD / "outages")
+    print(ROW.format("CASE", *COLUMNS, "RESULT"), flush=True)
+    processes = [multiprocessing.Process(target=run_case, args=[name, clients]) for name in names]
     for process in processes:
         process.start()
     for process in processes:

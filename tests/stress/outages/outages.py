@@ -3,7 +3,8 @@
 """usage: outages.py [CASE...]
 
 `make outages`: README's cron line on three hosts, through the usual outages of Redis. Time is real,
-and all servers have their default settings. The job must finish exactly once, without output.
+and all servers have their default settings. The job must finish exactly once, and may print only
+the warnings of a long outage.
 
 Commands, jobs with and without --on-success, and locks in each language are held beside the job.
 All must survive, and a waiter on another host must get each key only after its release. Each case
@@ -34,6 +35,9 @@ TIME_LIMIT = 420  # of a case; it also ends each wait
 # Each kind of holder starts at these times before the fault. The worst moment for a fault is just
 # before a renewal, which is every 40 seconds for a library and every 12 seconds for a command.
 HOLDER_AGES = [39.5, 23.5, 1]
+# A longer outage can last until 60% of the ttl has passed since a command's last renewal.
+SILENT_OUTAGE_MAX = 55
+RISK_WARNING = r"rlock: .* is (at risk: .*|safe again)\n"
 
 # The options of each kind of command.
 COMMANDS = {"command": "", "job": "--once-per 1d", "on-success": "--once-per 1d --on-success"}
@@ -222,12 +226,18 @@ class Outage(Stage):
         for key in commands:
             self.finish(self.commands[key])
         for key in jobs:
-            self.assertEqual(self.finish(self.commands[key]), "", key)
+            self.finish_job(self.commands[key])
             self.expect_success(self.hosts[1], key)
             self.assertIsNone(self.waiters[key].poll(), f"{key} must have a cooldown")
             self.hosts[1].run(f"rlock end-cooldown {key}")
         for waiter in self.waiters.values():
             self.finish(waiter)
+
+    def finish_job(self, job: subprocess.Popen[str]) -> None:
+        output = self.finish(job)
+        if self.outage > SILENT_OUTAGE_MAX:
+            output = re.sub(RISK_WARNING, "", output)
+        self.assertEqual(output, "", job.args)
 
     def expect_success(self, host: Host, key: str) -> None:
         # The result reaches Redis after the job has ended.
@@ -237,7 +247,7 @@ class Outage(Stage):
     def check_job(self, lines):
         winner = self.await_winner(lines)
         for line in lines.values():
-            self.assertEqual(self.finish(line), "")
+            self.finish_job(line)
         self.assertTrue((self.directory / "finished").exists())
         self.expect_success(next(host for host in self.hosts if host is not winner), "backup")
         for line in self.start_lines().values():
@@ -260,10 +270,10 @@ class Outage(Stage):
         if fault_precedes_job:
             lines = self.start_lines()
         self.await_successor()
-        outage = time.monotonic() - fault_at
+        self.outage = time.monotonic() - fault_at
         self.hosts[0].run(f"rlock run -w forever {TAG}new true")
         stall = time.monotonic() - fault_at
-        self.figures += [f"{outage:.1f} s", f"{stall:.1f} s"]
+        self.figures += [f"{self.outage:.1f} s", f"{stall:.1f} s"]
 
         sleep_until(fault_at + TTL)
         self.check_holders()

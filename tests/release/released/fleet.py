@@ -8,9 +8,7 @@ the last, and commands take turns on one key. Once a host is upgraded, today's p
 for the locks of the next host. The programs are the clients for proto/cases.txt.
 """
 
-import json
 import os
-import select
 import shutil
 import signal
 import sys
@@ -18,12 +16,16 @@ import time
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "manual"))
+TESTS = Path(__file__).resolve().parents[2]
+sys.path[:0] = [str(TESTS / "release/manual"), str(TESTS / "stress/outages")]
 
+from case_clients import Program, build_clients  # noqa: E402
 from hosts import BUILD, LONG, TOP, Host, Stage, rlock, wait_until  # noqa: E402
 
 RELEASED = Path(os.environ["RLOCK_RELEASED"])
-DAY_MS = 86400000
+HOUR_MS = 3600000
+DAY_MS = 24 * HOUR_MS
+RELEASED_JOB_TTL_MS = 600000  # the last release gives a daily job this ttl after its start
 NOON = f"NOON{time.gmtime().tm_hour - 12}"  # a time zone in which no daily period ends soon
 
 # A failed mkdir reveals two holders, and a failed rlock a lost lock.
@@ -40,42 +42,7 @@ class Version:
 
     def __init__(self, stage, name, tree, build):
         self.rlockd, self.rlock = build / "rlockd", build / "rlock"
-        clients, built = tree / "tests/libraries", stage.directory / name
-        compile_clients = f"""
-            cc -o {built}.c -I{tree}/proto {clients}/programs/case_client.c \
-                {build}/librlock.so.0 -Wl,-rpath,{build} -ljansson
-            cd {clients}/go; GOCACHE={BUILD}/go go build -o {built}.go case_client.go
-        """
-        stage.finish(stage.start(compile_clients))
-        self.clients = {
-            "c": f"{built}.c",
-            "go": f"{built}.go",
-            "java": f"env RLOCK_BUILD={build} {clients}/java/run.sh rlock.CaseClient",
-            "node": f"node {clients}/node/case_client.mjs",
-            "php": f"php -n {clients}/php/case_client.php",
-            "python": f"env -u PYTHONPATH python3 {clients}/python/case_client.py",
-        }
-
-
-class Program:
-    """A process that gets a call in each line of its input, and prints the outcome."""
-
-    def __init__(self, host, command):
-        self.process = host.start(f"exec {command}")
-
-    def send(self, call, **arguments):
-        print(json.dumps({"call": call, **arguments}), file=self.process.stdin, flush=True)
-
-    def has_outcome(self, timeout=0):
-        return bool(select.select([self.process.stdout], [], [], timeout)[0])
-
-    def receive(self):
-        assert self.has_outcome(LONG), f"{self.process.args[-1]}: no outcome"
-        return json.loads(self.process.stdout.readline())
-
-    def call(self, call, **arguments):
-        self.send(call, **arguments)
-        return self.receive()
+        self.clients = build_clients(tree, build, stage.directory / name)
 
 
 class Machine(Host):
@@ -143,6 +110,13 @@ class Fleet(Stage):
             self.commands[key] = host.start(f"exec {self.old.rlock} run {options} {key} -- {work}")
             self.grants[key] = host, int(self.commands[key].stdout.readline())
 
+        for key in self.job_keys():
+            if self.grants[key][0] is host:
+                wait_until(lambda: host.inspect(key)["lease"]["ttl_ms"] == RELEASED_JOB_TTL_MS)
+
+    def job_keys(self) -> list[str]:
+        return [key for key in self.grants if "/job/" in key]
+
     def start_waiters(self, host, holders_host):
         for language, client in self.new.clients.items():
             key = f"{holders_host.name}/{language}"
@@ -198,11 +172,13 @@ class Fleet(Stage):
         def read_states():
             return {job["key"]: job["state"] for job in self.hosts[0].client.call("jobs")["jobs"]}
 
-        keys = [key for key in self.grants if "/job/" in key]
+        keys = self.job_keys()
         wait_until(lambda: read_states() == dict.fromkeys(keys, "ok"))
         for host in self.hosts:
             for key in keys:
                 self.assertEqual(host.run(f"rlock run -qE0 --once-per 1d {key} -- echo again"), "")
+                # The day has more than ten hours left, so no lease can pass for the cooldown.
+                self.assertGreater(host.inspect(key)["lease"]["remaining_ms"], 10 * HOUR_MS, key)
 
     def test_rolling_upgrade(self):
         (self.directory / "turns").touch()

@@ -6,7 +6,8 @@
 # daemon. The command requests renewals itself, so OLD runs with the rlock of its own directory.
 #
 # The commands have distinct keys and a local Redis. They start at least 10 ms apart, and are then
-# measured for 30 seconds, in one round. The processor times include what the idle servers use.
+# measured for one ttl, which is a multiple of each interval between renewals, in one round. The
+# processor times include what the idle servers use.
 
 # start_master REPLICAS: like start_redis(), but also with a TCP port, which a replica needs
 start_master() {
@@ -50,7 +51,7 @@ measure_running() {
         kill -0 "$pid"
         sleep 0.05
     done
-    "$build/bench/idle" 30000 "$redis" "$redis_pid" "$daemon_pid"
+    "$build/bench/idle" 120000 "$redis" "$redis_pid" "$daemon_pid"
     kill "$writer_pid"
     pids=$server_pids
     for pid in $job_pids; do wait "$pid"; done # fails if a command has lost its lock

@@ -37,7 +37,8 @@ enum {
     DOOMED_MS_MAX = 2000,   /* for a job that fails */
     SENTINEL_POLL_MS = 100, /* each question takes a new TCP connection */
     LEAD_MS_MAX = 1000,     /* how long the favoured host has for winning */
-    SILENCE_MS = 120000,    /* twice as long as rlock retries */
+    SILENCE_MS = 360000,    /* twice as long as rlock retries */
+    TTL_MS = 120000,        /* the default, for which a dead host keeps its keys */
 };
 
 #define COUNT(array) (int)(sizeof(array) / sizeof((array)[0]))
@@ -356,7 +357,10 @@ static void kill_host(void)
     (void)rlockd_wait(host);
     command_signal(winner, SIGKILL);
     ck_assert_int_eq(command_wait_signal(winner), SIGKILL);
-    AWAIT(access(night.runs_path, F_OK) == 0);
+    struct await_wait takeover = await_begin(TTL_MS + AWAIT_MS_MAX);
+    while (access(night.runs_path, F_OK) != 0) {
+        ck_assert_msg(await_pause(&takeover), "no standby takes over");
+    }
     rlockd_spawn(host, NULL);
     ck_assert(rlockd_await_ready(host));
 }

@@ -18,6 +18,7 @@ from pathlib import Path
 DAY_MS = 86_400_000
 OVERDUE_MS = 26 * 3_600_000
 ROLL_CALL_SECONDS = 10
+JOB_WAIT_SECONDS = 180  # as in the libraries
 SLICE_SECONDS = 0.05  # a slowed Redis runs for a part of each, as under a container's limit
 
 
@@ -215,13 +216,14 @@ class Fleet:
         job = {"once_per_ms": DAY_MS, "overdue_ms": OVERDUE_MS}
         calls = [JobCalls(self.directory / f"{host}.sock", keys, runs) for host in hosts if keys]
         requests = b"".join(
-            request(i + 1, "lock", key=key, wait_ms=90_000, job=job) for i, key in enumerate(keys)
+            request(i + 1, "lock", key=key, wait_ms=JOB_WAIT_SECONDS * 1000, job=job)
+            for i, key in enumerate(keys)
         )
         for call in calls:
             call.socket.sendall(requests)
             selector.register(call.socket, selectors.EVENT_READ, call)
         while selector.get_map():
-            events = selector.select(120)
+            events = selector.select(JOB_WAIT_SECONDS + 30)
             expect(events, "a call of a job has no reply")
             for selected, _ in events:
                 if selected.data.receive():

@@ -13,6 +13,7 @@ from fleet import Server, expect, until
 JOB = "rlock run --once-per 1d --overdue 26h"
 N_COMMANDS = 10
 FAULT_SECONDS = 75  # a fleet that has not recovered by then has collapsed
+COMMAND = "rlock run --ttl 30s"  # the default ttl would hide a recovery that takes a minute
 COMMAND_ENDS_SECONDS = 22  # after its last renewal
 
 # --- steps --------------------------------------------------------------------------------------
@@ -64,7 +65,7 @@ def survive(fleet, title, fault, server, share, n_jobs):
     """Commands run on ten hosts during the fault. `server` is the master afterwards."""
     hosts = [i * (len(fleet.hosts) - 1) // (N_COMMANDS - 1) for i in range(N_COMMANDS)]
     commands = [
-        fleet.shell(host, f"exec rlock run held{i} sleep 300") for i, host in enumerate(hosts)
+        fleet.shell(host, f"exec {COMMAND} held{i} sleep 300") for i, host in enumerate(hosts)
     ]
     expect(until(lambda: len(fleet.master.call("KEYS held*")) == N_COMMANDS, 30), "no grants")
     with server.slowed(share):

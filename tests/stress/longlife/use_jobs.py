@@ -32,6 +32,7 @@ WEEK_MS = 7 * DAY  # the maximum of at_least_ms
 TTL_MIN_MS = 20 * SECOND  # the lease survives the time that a daemon needs to stop
 OVERDUE_MAX_MS = 399 * DAY  # so a job expires before one that is forgotten later
 UNUSED_MAX_MS = 60 * DAY  # less than KEPT_MS by more than a period can last
+JOB_WAIT_MS = 3 * MINUTE  # how long a library lets the start of a job wait
 EVENTS_MAX = 3  # during one run
 PERIODS_MS = [10 * SECOND, 5 * MINUTE, HOUR, 4 * HOUR]  # a cooldown ends within the idle day
 
@@ -350,10 +351,10 @@ class UseJobs(Steps):
         world = self.world
         world.advance(1)
         if self.dice.chance(0.7):
-            age_ms = self.dice.choice([0, 0, self.dice.randint(1, 90 * SECOND)])
+            age_ms = self.dice.choice([0, 0, self.dice.randint(1, JOB_WAIT_MS)])
             at_ms = world.clock.booted_at + world.clock.now - age_ms
             job = job | {"tick": {"at_ms": at_ms, "utc_offset_ms": 0}}
-        request = world.call(client, "lock", key=record.key, job=job, wait_ms=90 * SECOND, **terms)
+        request = world.call(client, "lock", key=record.key, job=job, wait_ms=JOB_WAIT_MS, **terms)
         record.request(request.sent_at, job.get("overdue_ms"))
         self._used_at[record.key, client.daemon] = request.sent_at
         if request.result:

@@ -11,12 +11,10 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "outages"))
 
-from outages import Outage  # noqa: E402
+from outages import TTL, Outage  # noqa: E402
 
 from examples import example  # noqa: E402
 from hosts import wait_until  # noqa: E402
-
-DEFAULT_TTL = 30  # seconds
 
 # The step of the first deploy cleans up after a signal, until the test closes its input. The second
 # deploy prints the steps that are still running.
@@ -79,13 +77,13 @@ class TestDeploys(Outage):
         self.expect_next_deploy_and_server(second)
 
     def test_deploy_survives_a_failover(self):
-        """A command with the default ttl shows that the failover is long enough to matter."""
+        """A command with a short ttl shows that the failover is long enough to matter."""
         self.start_sentinels()
         self.provide_job("deploy")
         deploy = self.start_deploy(self.hosts[0], 1)
-        plain = self.hosts[0].start("exec rlock run -o plain deploy plain")
+        short = self.hosts[0].start("exec rlock run -o --ttl 30s short deploy short")
         self.expect_line(deploy, "deploy 1")
-        self.expect_line(plain, "deploy plain")
+        self.expect_line(short, "deploy short")
         waiter = self.start_deploy(self.hosts[1], 2)
         self.hosts[1].await_waiters("deploy/web", 1)
 
@@ -93,9 +91,9 @@ class TestDeploys(Outage):
         self.kill_master()
         self.await_successor()
         print(f"the failover took {time.monotonic() - began:.1f} s")
-        self.assertEqual(plain.wait(), 75)
-        # This expiry proves a renewal on the new master.
-        wait_until(lambda: int(self.successor.call("pttl deploy/web")) > (120 - DEFAULT_TTL) * 1000)
+        self.assertEqual(short.wait(), 75)
+        # The failover has taken more than 30 seconds, so this expiry proves a renewal after it.
+        wait_until(lambda: int(self.successor.call("pttl deploy/web")) > (TTL - 30) * 1000)
         self.assertEqual(self.hosts[1].inspect("deploy/web")["waiting_count"], 1)
         self.assertNotIn("sent SIG", self.finish(deploy))
         self.expect_line(waiter, "deploy 2")

@@ -45,7 +45,7 @@ DAY = 86400
 TIME_LIMIT = 600  # of a case; it also ends each wait
 START_TIME = 15  # at least, from the start of the schedulers to their first tick
 RECORD_TIME = 20  # at most, until `rlock jobs` shows a change
-LONG_OUTAGE = 60  # twice the default ttl
+LONG_OUTAGE = 60  # a running job survives it with the default ttl
 
 # Laravel's scheduler relies on cron, which this loop replaces.
 LARAVEL = f"""
@@ -303,7 +303,7 @@ def redis_down_at_end(app: Application) -> None:
 
 
 # The arguments of Application.check(). A request waits for at most half a period, which must
-# outlast a failover. Only a job with a long period has the ttl to survive one.
+# outlast a failover.
 REPLICA_CASES: dict[str, tuple[Step, int, Step]] = {
     "command-first": (Outage.start_single, MINUTE, command_first),
     "replica-killed": (Outage.start_single, MINUTE, workers_killed),

@@ -126,7 +126,9 @@ static void soak_open(void)
     soak.redis = (struct process){.name = "redis"};
     soak_start(&soak.redis);
     for (int i = 0; i < N_DAEMONS; i++) {
+        /* With the default ttl, one stall could last for the rest of the run. */
         soak.rlockds[i] = rlockd_prepare(soak.redis_path, "timeout = 500ms\nreconnect_max = 200ms\n"
+                                                          "[lease]\nttl = 30s\n"
                                                           "[lock]\nretry_interval = 50ms\n");
         soak.daemons[i] = (struct process){.name = "daemon", .number = i};
         soak_start(&soak.daemons[i]);

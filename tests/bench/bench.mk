@@ -11,7 +11,7 @@ BENCH_LIB := $(call obj,$(sort $(wildcard tests/bench/lib/*.c)))
 
 # OLD=PATH: measures that rlockd in the same run.
 # ROWS="redis keys": only these groups of rows; run.sh lists the groups.
-bench: all $(BENCH_BIN) ## compare the speed with programs that lock directly: 20 minutes
+bench: all $(BENCH_BIN) ## compare the speed with programs that lock directly: 25 minutes
 	@+! $(has_jdk) || $(MAKE) -s jar
 	@RLOCK_BUILD=$(BUILD) tests/bench/run.sh
 

@@ -208,7 +208,7 @@ static int acl_read_rule(const struct acl *acl, struct acl_rule *rule,
     }
     if (r == 0 && (rule->n_keys == 0 || !is_in_order)) {
         snprintf(ret_fault, ACL_FAULT_CAP,
-                 "must be WHO KEYS [max_ttl=60s] [max_locks=100], in this order");
+                 "must be WHO KEYS [max_ttl=10m] [max_locks=100], in this order");
         return ACL_E_BAD;
     }
     return r;

@@ -5,7 +5,7 @@
 /*
  * The rules of [acl]: who may lock which keys, and who administers all locks.
  *
- *     allow = WHO KEYS [max_ttl=60s] [max_locks=100]       one rule; can be repeated
+ *     allow = WHO KEYS [max_ttl=10m] [max_locks=100]       one rule; can be repeated
  *     admin = WHO...
  *
  * WHO is a user's name or uid, @group or @gid, or * for everybody. KEYS are names, or prefixes that

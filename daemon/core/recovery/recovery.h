@@ -31,7 +31,7 @@
  * The daemons know each other from their copies of the list. A daemon's copy is incomplete if the
  * daemon has just started, or has had no contact with Redis since another daemon registered. Such a
  * daemon therefore waits three seconds for unknown daemons, unless it has read the list within the
- * last 50 seconds. A new daemon cannot tell a new Redis from one that has lost all its data, so it
+ * last 140 seconds. A new daemon cannot tell a new Redis from one that has lost all its data, so it
  * waits at its very first start, too. It does not wait if its window is 0, or if Redis has no TCP
  * port and no other daemon is connected.
  *

@@ -5,7 +5,7 @@
 usage: PYTHONPATH=tests/stress/longlife outage.py OUTAGE SETTINGS
 
 One host runs ten jobs, and another host waits for their keys. SETTINGS is more configuration for
-both daemons. tests/release/manual/test_managed_redis.py passes the manual's settings.
+both daemons. tests/release/manual/test_managed_redis.py runs it.
 """
 
 import json
@@ -27,7 +27,7 @@ from relay import Connection, Relay
 from world import Server, World
 
 N_JOBS = 10
-OUTAGE_SECONDS = 30
+OUTAGE_SECONDS = 55
 HEAD_START_SECONDS = 5  # Redis is back earlier for the waiting host
 TOKEN_BYTES = 4000
 

@@ -267,7 +267,7 @@ END_TEST
     "reserved for the daemon's own keys"
 
 #define WHO "must be a user, a uid, @group, @gid or *"
-#define RULE "must be WHO KEYS [max_ttl=60s] [max_locks=100], in this order"
+#define RULE "must be WHO KEYS [max_ttl=10m] [max_locks=100], in this order"
 
 #define TO_PASSWORD                                                                            \
     "; write the password of Redis into a file, and name that file in [redis] password_file; " \

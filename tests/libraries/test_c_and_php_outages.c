@@ -128,12 +128,11 @@ static const struct {
     {.line = C "free"},
     {.line = C "close"},
     {.line = C "unlock free close"},
-    {.line = C "job unlock free"},
+    {.line = C "job on_success unlock free"},
     {.line = C "job on_success close"},
     {.line = C "brief_unlock free", .hangs = true},
     {.line = C "close", .hangs = true},
     {.line = PHP},
-    {.line = PHP "job"},
     {.line = PHP "job on_success"},
     {.line = PHP, .hangs = true},
 };
@@ -173,10 +172,19 @@ START_TEST(test_a_release_waits_30_seconds_for_a_daemon_that_hangs_and_dies)
 }
 END_TEST
 
-/* The program has chosen the ttl, or nothing could deliver the release for it. */
+/* The program has chosen the ttl, its exit would lose the result of a daily job, or nothing could
+ * deliver the release for it. */
 static const char *const long_releases[] = {
-    C "job ttl close", C "refresh free", C "share unlock free",
-    PHP "job ttl",     PHP "refresh",    PHP_WITH("-d disable_functions=proc_open"),
+    C "job on_success ttl close",
+    C "job unlock free",
+    C "job close",
+    C "refresh free",
+    C "share unlock free",
+    PHP "job on_success ttl",
+    PHP "job",
+    PHP "refresh",
+    PHP_WITH("-d disable_functions=proc_open"),
+    PHP_WITH("-d open_basedir=$PWD"), /* it cannot list the files that a courier must close */
 };
 
 START_TEST(test_a_release_waits_for_the_whole_lease)

@@ -158,7 +158,8 @@ final class Lock
      * seconds, and then starts a PHP process that delivers the release. That process ends with the
      * lease or the script. A script that has passed a ttl, or cannot start a process, itself waits
      * until the lease has expired. The call then returns normally if the lock was certain until the
-     * release, and the key stays locked for $atLeast in any case.
+     * release, and the key stays locked for $atLeast in any case. A job without $onSuccess waits
+     * for a quarter of its period instead of 30 seconds if that is longer.
      *
      * In these cases, the key can stay locked until the script's next call or its end:
      *

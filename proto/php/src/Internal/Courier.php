@@ -74,7 +74,11 @@ final class Courier
             return null;
         }
         // PHP has no close-on-exec, and the courier must not keep the script's files open.
-        $numbers = array_filter(scandir('/proc/self/fd') ?: [], is_numeric(...));
+        $files = scandir('/proc/self/fd');
+        if ($files === false) {
+            return null;
+        }
+        $numbers = array_filter($files, is_numeric(...));
         $descriptors = [$ends[1]] + array_fill_keys([1, 2, ...$numbers], ['null']);
         $program = [PHP_BINARY, '-n', __DIR__ . '/courier_main.php', ...$arguments];
         $shell = proc_open([...self::SHELL, ...$program], $descriptors, $pipes);

@@ -22,6 +22,7 @@ DAILY = {"once_per_ms": DAY, "overdue_ms": 26 * HOUR}
 JOB = "run --once-per 1d --overdue 26h"
 ALL_OK = dict.fromkeys(KEYS, "ok")
 RETURN_MS = N_HOSTS * len(KEYS) * SECOND // 200  # the manual's time for all records
+SHORT_STALL = "[lease]\nttl = 30s\n"  # each second of a large fleet's recovery is slow to play
 
 
 class FleetTest(unittest.TestCase):
@@ -45,7 +46,7 @@ class Records(FleetTest):
 
     def take_turns(self):
         """Each host runs all jobs once, and the last host runs them last."""
-        for winner in self.fleet.add_hosts(N_HOSTS):
+        for winner in self.fleet.add_hosts(N_HOSTS, SHORT_STALL):
             self.tick(winner, job={"once_per_ms": 20 * SECOND, "overdue_ms": HOUR})
             self.fleet.pass_ms(20 * SECOND, step_ms=250)
 
@@ -382,7 +383,7 @@ class LateRedis(FleetTest):
     def setUp(self):
         super().setUp()
         self.host, self.line = self.fleet.add_host_with_line()
-        self.host.call("lock", key="held")
+        self.host.call("lock", key="held", ttl_ms=30 * SECOND)  # the tests outlast this ttl
 
     def fall_silent(self):
         """Returns the pauses between a command and the next attempts to connect."""

@@ -92,7 +92,8 @@ func (l *Lock) Wanted() <-chan struct{} {
 }
 
 // Refresh renews the lease in Redis, and waits for the reply. The error matches ErrLockNotHold if
-// the lock was lost or released, and ErrUnavailable if there is no reply within 30 seconds.
+// the lock was lost or released, and ErrUnavailable if there is no reply within 30 seconds, or within
+// Options.TTL if that is longer.
 func (l *Lock) Refresh(ctx context.Context) error {
 	return l.publicError(l.refresh(ctx, nil))
 }
@@ -120,7 +121,11 @@ func (l *Lock) refresh(ctx context.Context, note *string) error {
 	s.mu.Unlock()
 
 	s.readBriefly(func() bool { return !r.isSent || len(reply) > 0 })
-	timer := time.NewTimer(refreshTime)
+	limit := time.Duration(l.params.TTLMS) * time.Millisecond
+	if limit < refreshTime {
+		limit = refreshTime
+	}
+	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {
 	case err := <-reply:

@@ -169,8 +169,8 @@ static void tally_add_result(struct tally *tally, TestResult *result)
         tally->n_timeouts += strcmp(tr_msg(result), "Test timeout expired") == 0;
     }
     if (tally->failure[0] == '\0') {
-        snprintf(tally->failure, sizeof(tally->failure), "%s:%d: %s", tr_lfile(result),
-                 tr_lno(result), tr_msg(result));
+        snprintf(tally->failure, sizeof(tally->failure), "%s:%d: %s (in %s)", tr_lfile(result),
+                 tr_lno(result), tr_msg(result), tr_tcname(result));
     }
 }
 

@@ -644,37 +644,37 @@ static void session_damage(unsigned seed)
 }
 
 /* After the restart the session has only grants that the client really had. */
-static void session_expect_truth(struct session_name name, unsigned round, const int64_t *fences)
+static void session_expect_truth(struct session_name name, const int64_t *fences)
 {
     struct client *client = session_return(name);
     for (int i = 0; i < SESSION_KEYS; i++) {
         char key[32];
-        (void)snprintf(key, sizeof(key), "%u.%d", round, i);
+        (void)snprintf(key, sizeof(key), "%d", i);
         int64_t fence = session_repeat_lock(client, i + 1, key);
         ck_assert(fence == 0 || fence == fences[i]);
     }
 }
 
-/* The client has its locks or fewer, and nobody else has any of them. */
+/* The client has its locks or fewer, and nobody else has any of them. Damage to the record of the
+ * hosts causes a recovery. Each round has its own Redis, or that recovery would wait for a daemon
+ * whose name an earlier round has destroyed. */
 START_TEST(test_a_damaged_journal)
 {
-    for (unsigned round = 0; round < SESSION_DAMAGES; round++) {
-        struct session_name name;
-        struct client *client = session_client(&name, SESSION_LONG_MS);
-        int64_t fences[SESSION_KEYS];
-        for (int i = 0; i < SESSION_KEYS; i++) {
-            named_ask(client, i + 1, "lock", "{'key':'%u.%d','renewed':false}", round, i);
-            fences[i] = member_int(client_expect_result(client, i + 1), "fence");
-        }
-        session_stop(SIGKILL);
-        session_damage(round);
-        session_start();
-        session_expect_truth(name, round, fences);
-        client = scene_client();
-        for (int i = 0; i < SESSION_KEYS; i++) {
-            int id = client_ask(client, "try_lock", "{'key':'%u.%d'}", round, i);
-            client_expect_error(client, id, 1, "held");
-        }
+    struct session_name name;
+    struct client *client = session_client(&name, SESSION_LONG_MS);
+    int64_t fences[SESSION_KEYS];
+    for (int i = 0; i < SESSION_KEYS; i++) {
+        named_ask(client, i + 1, "lock", "{'key':'%d','renewed':false}", i);
+        fences[i] = member_int(client_expect_result(client, i + 1), "fence");
+    }
+    session_stop(SIGKILL);
+    session_damage((unsigned)_i);
+    session_start();
+    session_expect_truth(name, fences);
+    client = scene_client();
+    (void)client_lock(client, "a lock means that no recovery is running");
+    for (int i = 0; i < SESSION_KEYS; i++) {
+        client_expect_error(client, client_ask(client, "try_lock", "{'key':'%d'}", i), 1, "held");
     }
 }
 END_TEST
@@ -723,6 +723,29 @@ START_TEST(test_records_without_sense)
         int id = client_ask(client, "try_lock", "{'key':'%d'}", i);
         client_expect_error(client, id, 1, "held");
     }
+}
+END_TEST
+
+/* The daemon does not know which recovery it has attended last, so it restores its leases. */
+START_TEST(test_the_record_of_the_hosts_is_lost)
+{
+    struct session_name name;
+    struct journal_file *file;
+    struct session_record record = {.kind = JOURNAL_HOSTS};
+    char instance[JOURNAL_HEAD_INSTANCE_CAP] = "", error[JOURNAL_FILE_ERROR_CAP];
+    (void)session_lock(session_client(&name, SESSION_LONG_MS), 1, "k");
+    session_stop(SIGKILL);
+    ck_assert_int_eq(journal_file_open(&file, session_journal, -1, instance, error), 0);
+    journal_file_each(file, session_take_record, &record);
+    ck_assert_int_eq(journal_file_put(file, record.id, buf_bytes(&record.bytes), 1), 0);
+    ck_assert(journal_file_commit(file));
+    file = journal_file_close(file);
+    buf_deinit(&record.bytes);
+    probe_do(scene.probe, "DEL k");
+    session_start();
+    (void)session_expect_held(name);
+    (void)client_lock(scene_client(), "another key");
+    ck_assert(probe_has(scene.probe, "k"));
 }
 END_TEST
 
@@ -825,8 +848,9 @@ Suite *test_sessions_suite(void)
     tcase_add_test(tcase, test_no_sessions_at_all);
     tcase = scene_case(suite, "journal", session_open_with_journal);
     tcase_add_test(tcase, test_a_journal_is_for_one);
-    tcase_add_test(tcase, test_a_damaged_journal);
+    tcase_add_loop_test(tcase, test_a_damaged_journal, 0, SESSION_DAMAGES);
     tcase_add_test(tcase, test_records_without_sense);
+    tcase_add_test(tcase, test_the_record_of_the_hosts_is_lost);
     tcase_add_loop_test(tcase, test_a_stored_session_without_a_name, 0, 4);
     tcase = scene_case(suite, "processes", scene_open_still_default);
     tcase_add_loop_test(tcase, test_the_process_ends, 0, 2);

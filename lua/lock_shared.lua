@@ -10,6 +10,7 @@
 -- replaces each #include by that file.
 
 -- #include "parts/probe.lua"
+-- #include "parts/check_mark.lua"
 
 -- The arguments of each request, in the order in which arguments() returns them.
 local ARGUMENTS = {

@@ -15,7 +15,7 @@ local DATABASE = ARGV[1]
 
 local OTHER_DATA, NO_OTHER_DATA, UNKNOWN = 1, 0, false -- Redis replies nil for false
 local SAMPLE_SIZE = 50
-local PERMANENT_KEYS = {'rlockd:fence', 'rlockd:history', 'rlockd:hosts'}
+local PERMANENT_KEYS = {'rlockd:fence', 'rlockd:history', 'rlockd:hosts', 'rlockd:evicted'}
 
 -- Returns the reply, or nil for an error. Redis 7 can check a permission without writing a denial
 -- to its ACL log.

@@ -10,8 +10,8 @@
 local PREFIX = ARGV[1]
 
 local OWN_KEYS = {
-    'rlockd:fence', 'rlockd:history', 'rlockd:hosts', 'rlockd:queue:{0}:' .. PREFIX,
-    'rlockd:jobs:{3560}:' .. PREFIX,
+    'rlockd:fence', 'rlockd:history', 'rlockd:hosts', 'rlockd:evicted',
+    'rlockd:queue:{0}:' .. PREFIX, 'rlockd:jobs:{3560}:' .. PREFIX,
 }
 local LOCK_KEY = PREFIX .. 'rlock-doctor'
 local CHANNELS = {'rlockd:hosts', 'rlockd:0', '__redis__:invalidate'}

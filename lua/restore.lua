@@ -3,7 +3,8 @@
 --
 -- restore: restores a lease or a rest that Redis may have lost. It works only during the recovery
 -- for which it was sent (hosts.lua), and is one script so that the recovery cannot end between the
--- check and the write.
+-- check and the write. If Redis has evicted keys since that recovery began, no lock is granted
+-- before the next recovery, so the script works until then.
 --
 -- After a data loss no lock is granted until the recovery ends, so the value of another daemon at
 -- this key is stale and is replaced. In an intact recovery the caller is merely late, and the other
@@ -24,7 +25,8 @@
 local LOCK = KEYS[1]
 local value = ARGV[1]
 local ttl_ms = math.max(tonumber(ARGV[2]), 1) -- a rest can end while it waits to be restored
-local version = ARGV[3]                -- of the recovery, as hosts.lua has returned it
+-- The version of the recovery, as hosts.lua has returned it, and " void" if its mark is void.
+local version, void = string.match(ARGV[3], '(%d+)(.*)')
 local permits = tonumber(ARGV[4])      -- of a key with several holders: the caller's permits
 local sent_ms = ARGV[5]                -- of such a key: the send time, by the caller's clock
 local is_rest = ARGV[6] ~= '0'         -- the lock was released, and stays locked for ttl_ms
@@ -127,7 +129,8 @@ local may_replace = false
 if HISTORY then
     redis.pcall('PERSIST', HISTORY) -- after one write, Redis accepts others when its memory is full
     local history = redis.pcall('GET', HISTORY) -- an error if the slot has moved
-    if type(history) ~= 'string' or string.match(history, '^doubt (%d+)') ~= version then
+    local state = void == '' and 'doubt' or '%a+'
+    if type(history) ~= 'string' or string.match(history, '^' .. state .. ' (%d+)') ~= version then
         return OVER
     end
     may_replace = not string.find(history, ' intact', 1, true)

@@ -148,8 +148,9 @@ static void trace_roll_call(struct buf *out, const struct ev_roll_call *answer)
     if (answer->answer != ANSWER_OURS) {
         buf_printf(out, "%s", trace_answers[answer->answer]);
     } else {
-        buf_printf(out, "%s %" PRId64 "%s%s", answer->is_recovering ? "recovery" : "clear",
+        buf_printf(out, "%s %" PRId64 "%s%s%s", answer->is_recovering ? "recovery" : "clear",
                    answer->version, answer->is_intact ? ", intact" : "",
+                   answer->is_evicting ? ", evicting" : "",
                    answer->is_listed ? "" : ", not on the list");
     }
 }

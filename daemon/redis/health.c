@@ -68,6 +68,7 @@ static const struct {
     enum stats_refusal refusal;
 } health_errors[] = {
     {"OOM ", STATS_REFUSAL_MEMORY},
+    {"maxmemory-policy", STATS_REFUSAL_EVICTION},
     {"MISCONF ", STATS_REFUSAL_DISK},
     {"NOREPLICAS ", STATS_REFUSAL_REPLICAS},
     {"replicas confirmed", STATS_REFUSAL_REPLICAS},
@@ -333,10 +334,10 @@ void health_on_roll_call(struct health *health, const struct ev_roll_call *answe
 {
     struct endpoint *endpoint = server_route(health->server, answer->route_id);
     struct health_master *master = health_find_or_add(health, endpoint);
-    if (answer->answer == ANSWER_OURS) {
+    if (answer->answer == ANSWER_OURS && answer->text == NULL) {
         master->is_due |= !master->has_checked || master->refusal != STATS_REFUSAL_NONE ||
                           clock_now_ms() >= master->next_check_ms;
-    } else if (answer->is_detour) {
+    } else if (answer->is_detour && answer->answer != ANSWER_OURS) {
         health_report(master, ""); /* the master's slots are leaving it, or have left */
     } else if (answer->text != NULL) {
         health_report(master, endpoint->roll_call_error);

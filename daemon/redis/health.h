@@ -6,10 +6,11 @@
  * Detects that a connected master refuses new locks, for example because it is full, and reports
  * that in the log, in the gauge `redis_refusing` and as a sentence. No decision depends on it.
  *
- * A master refuses if it rejects the roll call, or if it fails a check: a write that changes
- * nothing, which the replicas must confirm if the option `replicas` is set. A full Redis accepts
- * roll calls, so they are not enough. A check follows a regular roll call, so an idle daemon makes
- * one in about ten seconds. While a master refuses, it is checked each second.
+ * A master refuses if it rejects the roll call, if the roll call reports evictions, or if it fails
+ * a check: a write that changes nothing, which the replicas must confirm if the option `replicas`
+ * is set. A full Redis accepts roll calls, so they are not enough. A check follows a regular roll
+ * call, so an idle daemon makes one in about ten seconds. While a master fails the check, it is
+ * checked each second.
  *
  * A failed attempt to acquire a lock proves nothing, because its key can be the cause. It only
  * starts a check, which uses a key of the daemon. To test the ACL's patterns, that check also names

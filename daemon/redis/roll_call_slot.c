@@ -121,6 +121,9 @@ void roll_call_slot_carry(const struct endpoint *endpoint, char ret[ROLL_CALL_SL
 {
     const struct endpoint_slot *slot = &endpoint->slot;
     ret[0] = '\0';
+    if (endpoint->can_evict) {
+        return;
+    }
     if (slot->has_slots && slot->answer.server_id != 0 && slot->answer.tag != endpoint->tag) {
         snprintf(ret, ROLL_CALL_SLOT_CARRIED_CAP, "%s %" PRId64 " %" PRId64,
                  slot->answer.is_recovering ? "doubt" : "clear", slot->answer.version,

@@ -13,7 +13,8 @@
  * A change of the slot is no data loss. The first roll call in another slot therefore carries the
  * master's last answer and the list of daemons, and lua/hosts.lua continues from there if the
  * server is still the same. Without a recovery, daemons can use different slots for a moment. A
- * recovery waits until they agree.
+ * recovery waits until they agree. If the master can evict keys, its last answer proves nothing in
+ * a slot with another mark, so each change of the slot begins a recovery.
  *
  * A move can therefore also stall the keys of other slots: for at most about three seconds, or for
  * the window plus four seconds if a daemon has just died. And if the master loses data while the

@@ -6,7 +6,6 @@
 #include "daemon/base/clock.h"
 #include "daemon/core/event.h"
 #include "daemon/redis/connection/link.h"
-#include "daemon/redis/connection/link_log.h"
 #include "daemon/redis/topology/endpoint.h"
 #include "daemon/redis/topology/replica_ack.h"
 #include "daemon/redis/topology/server.h"
@@ -26,13 +25,13 @@ static void safety_on_memory(void *ctx, const struct resp_value *value, const ch
         return;
     }
     handshake_read_policy(value, policy);
-    /* The handshake has logged the policy that it found. */
-    bool was_safe = endpoint->safety.has_read_policy && !endpoint->safety.evicts;
-    if (was_safe && policy[0] != '\0') {
-        link_log_policy(&endpoint->safety.log_limit, policy);
+    if (policy[0] != '\0') {
+        endpoint->safety.evicts = true;
+    } else if (endpoint->safety.evicts) {
+        /* Locks might be missing. If scripts cannot call INFO, a new connection begins a
+         * recovery. */
+        link_break(endpoint->link, "Redis no longer evicts keys");
     }
-    endpoint->safety.has_read_policy = true;
-    endpoint->safety.evicts = policy[0] != '\0';
 }
 
 static void safety_on_wait(void *ctx, const struct resp_value *value, const char *text)
@@ -99,7 +98,9 @@ void safety_on_roll_call(struct server *server, const struct ev_roll_call *answe
         return;
     }
     endpoint->safety.next_check_ms = now_ms + SAFETY_PAUSE_MS;
-    (void)link_probe(endpoint->link, memory, safety_on_memory, endpoint);
+    if (endpoint->hides_evictions) {
+        (void)link_probe(endpoint->link, memory, safety_on_memory, endpoint);
+    }
     if (endpoint->has_replica) {
         (void)link_probe(endpoint->link, wait, safety_on_wait, endpoint);
     }
@@ -113,7 +114,7 @@ void safety_count(const struct server *server, uint64_t ret[STATS_PARTS_MAX])
         if (!endpoint->has_called) {
             continue;
         }
-        ret[STATS_HAZARD_EVICTION] += endpoint->safety.evicts;
+        ret[STATS_HAZARD_EVICTION] += endpoint->hides_evictions && endpoint->safety.evicts;
         ret[STATS_HAZARD_NO_INFO] += endpoint->hides_info;
         ret[STATS_HAZARD_SHARDED_ADDRESS] += endpoint->is_sharded;
         ret[STATS_HAZARD_NO_WAIT] += endpoint->has_replica && endpoint->safety.refuses_wait;

@@ -6,7 +6,8 @@
 -- script reserves fencing tokens.
 --
 --     KEYS   lock...  queue...  counter
---     ARGV   the arguments for the first lock, then those for the second lock, and so on
+--     ARGV   the arguments for the first lock, then those for the second lock, and so on;
+--            then a mark, which check_mark.lua removes
 --
 -- A renewal omits the queues if the caller knows that no host waits. While a slot moves between
 -- masters of a cluster, a call with several keys fails. A renewal or a release then names only its

@@ -89,7 +89,9 @@ static void call(const char *member, struct roll_call with)
     script_table(scripts);
     script_stage_pass_ms(1); /* a version is a time */
     redisReply *reply = redisCommand(
-        conn, "EVAL %s 3 rlockd:history rlockd:hosts rlockd:fence %s %s %lld %d %s %s %lld %d",
+        conn,
+        "EVAL %s 4 rlockd:history rlockd:hosts rlockd:fence rlockd:evicted %s %s %lld %d %s %s "
+        "%lld %d",
         scripts[SCRIPT_HOSTS].text, member, with.version != NULL ? with.version : "0",
         with.fence_end, with.is_alone ? 3 : 0, with.joining != NULL ? with.joining : "",
         with.named != NULL ? with.named : "", with.digest, with.is_out_of_date);

@@ -68,10 +68,10 @@ static struct answer call(struct roll_call with)
     }
     redisReply *reply =
         redisCommand(conn,
-                     "EVAL %s 3 rlockd:history:{%d} rlockd:hosts:{%d} rlockd:fence:{%d} %s %lld 0 "
-                     "0 %s %s 0 0 %s",
-                     scripts[SCRIPT_HOSTS].text, with.slot, with.slot, with.slot, with.caller,
-                     with.version, "", with.peers != NULL ? with.peers : "", carried);
+                     "EVAL %s 4 rlockd:history:{%d} rlockd:hosts:{%d} rlockd:fence:{%d} "
+                     "rlockd:evicted:{%d} %s %lld 0 0 %s %s 0 0 %s",
+                     scripts[SCRIPT_HOSTS].text, with.slot, with.slot, with.slot, with.slot,
+                     with.caller, with.version, "", with.peers != NULL ? with.peers : "", carried);
     ck_assert_msg(reply->type == REDIS_REPLY_ARRAY, "%s", reply->str);
     struct answer answer = {
         .state = reply->element[0]->integer,

@@ -166,6 +166,7 @@ static const char *metrics_part_of_redis_refusing(int part)
         [STATS_REFUSAL_MEMORY] = "memory",     [STATS_REFUSAL_DISK] = "disk",
         [STATS_REFUSAL_REPLICAS] = "replicas", [STATS_REFUSAL_PERMISSION] = "permission",
         [STATS_REFUSAL_BUSY] = "busy",         [STATS_REFUSAL_OTHER] = "other",
+        [STATS_REFUSAL_EVICTION] = "eviction",
     };
     return names[part];
 }

@@ -23,8 +23,9 @@ enum {
     STALL_CAUSE_CAP = STALL_SENTENCE_CAP - STALL_DURATION_CAP - 16,
 };
 
-/* `rlock doctor` recognizes a recovery by these words. */
+/* `rlock doctor` recognizes a recovery by "might have lost data". */
 #define STALL_DATA_LOSS "Redis might have lost data: "
+#define STALL_EVICTION "Redis has evicted keys, and might have lost data: "
 
 static const struct {
     const char *name;    /* in the protocol */
@@ -55,6 +56,7 @@ static struct stall stall_of_recovery(const struct client_context *context,
 {
     struct stall stall = stall_between(STALL_HOST, wait->since_ms, wait->until_ms);
     stall.is_first_contact = wait->is_first_contact;
+    stall.is_for_eviction = wait->is_for_eviction;
     if (wait->awaited[0] == '\0') {
         stall.reason = STALL_RESTORING;
     } else if (strcmp(wait->awaited, "others") == 0) {
@@ -156,13 +158,20 @@ static const char *stall_hosts(const struct stall *stall, char ret[STALL_HOSTS_C
     return ret;
 }
 
+static const char *stall_preface(const struct stall *stall)
+{
+    if (stall->is_first_contact) {
+        return ROUTE_FIRST_CONTACT;
+    }
+    return stall->is_for_eviction ? STALL_EVICTION : stall_reasons[stall->reason].preface;
+}
+
 /* The sentence without the remaining time. */
 static const char *stall_cause(const struct stall *stall, char ret[STALL_CAUSE_CAP])
 {
     char hosts[STALL_HOSTS_CAP];
     assert(stall->reason != STALL_NONE);
-    snprintf(ret, STALL_CAUSE_CAP, "%snew locks wait %s%s",
-             stall->is_first_contact ? ROUTE_FIRST_CONTACT : stall_reasons[stall->reason].preface,
+    snprintf(ret, STALL_CAUSE_CAP, "%snew locks wait %s%s", stall_preface(stall),
              stall_reasons[stall->reason].awaited, stall_hosts(stall, hosts));
     return ret;
 }

@@ -34,6 +34,7 @@ struct stall {
     int64_t waited_ms;
     int64_t remaining_ms;  /* at most */
     bool is_first_contact; /* as in struct recovery_wait */
+    bool is_for_eviction;  /* as in struct recovery_wait */
 
     /* STALL_HOST: the daemon that is awaited longest, and how many others are awaited. */
     char instance[HOST_NAMES_INSTANCE_LEN + 1];

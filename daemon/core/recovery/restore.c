@@ -93,6 +93,25 @@ void restore_mark_leases(struct broker *broker, struct route *route, bool must_r
     }
 }
 
+void restore_mark_missing(struct broker *broker, struct route *route)
+{
+    for (struct key *key = broker->keys.all; key != NULL; key = key->next) {
+        struct lease *lease;
+        if (key->route != route) {
+            continue;
+        }
+        if (key_has_lease(key) && lease_is_missing(key->lease)) {
+            restore_mark_lease(broker, key->lease, /* must_restore= */ true);
+        }
+        KEY_FOREACH_RELEASING (key, lease) {
+            if (lease_is_missing(lease) && lease_keeps_key(lease, broker->now_ms)) {
+                restore_mark_lease(broker, lease, /* must_restore= */ true);
+            }
+        }
+        restore_end_releases(broker, key);
+    }
+}
+
 int64_t restore_pause_ms(const struct broker *broker, const struct lease *lease,
                          const struct lease_command *failed, int64_t usual_ms)
 {

@@ -14,6 +14,8 @@
 bool restore_is_needed(const struct broker *broker, const struct route *route);
 /* Marks the leases and the rests of the route as ones to restore, or removes the marks. */
 void restore_mark_leases(struct broker *broker, struct route *route, bool must_restore);
+/* Marks only those that Redis has reported as missing. No lease must be marked already. */
+void restore_mark_missing(struct broker *broker, struct route *route);
 /* The pause after a command of the lease that did not succeed. That is `usual_ms`, unless the lease
  * has yet to be restored. */
 int64_t restore_pause_ms(const struct broker *broker, const struct lease *lease,

@@ -35,9 +35,10 @@ struct recovery_wait {
     bool is_recovery;
     /* This daemon has no sign of a data loss, so Redis might just be new. Only messages differ. */
     bool is_first_contact;
-    int64_t since_ms;  /* when this daemon learnt of the recovery */
-    int64_t until_ms;  /* when the recovery ends at the latest; 0: unknown */
-    int64_t n_awaited; /* the daemons that have not reported */
+    bool is_for_eviction; /* Redis has evicted keys; only messages differ */
+    int64_t since_ms;     /* when this daemon learnt of the recovery */
+    int64_t until_ms;     /* when the recovery ends at the latest; 0: unknown */
+    int64_t n_awaited;    /* the daemons that have not reported */
     /* The instance of the daemon that is awaited longest; "others": unknown daemons; "": this
      * daemon, or none. */
     char awaited[HINT_INSTANCE_LEN + 1];
@@ -69,7 +70,9 @@ struct recovery {
     bool is_calling;        /* a roll call is in flight */
     bool has_called;        /* a roll call was answered on this connection */
     bool has_questions;     /* leases wait for a roll call, see PRESENCE_QUESTIONED */
-    /* Why Redis has rejected the last roll call on this connection; "": it has not. */
+    bool is_evicting;       /* as in the answer to the last roll call */
+    /* Why Redis has rejected the last roll call on this connection, or why evictions forbid new
+     * locks between two recoveries; "": neither applies. */
     char error[LAST_ERROR_CAP];
 
     char *known;            /* the other daemons */

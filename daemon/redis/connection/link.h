@@ -140,6 +140,9 @@ int64_t link_round_trip_ms(const struct link *link);
 /* The password's file, if the next connection will find a new password in it; otherwise NULL. */
 const char *link_find_new_password(const struct link *link);
 
+/* Whether the handshake has found a policy that evicts keys. */
+bool link_can_evict(const struct link *link);
+
 /* Facts about the server, for `rlock doctor`. */
 struct link_facts {
     char place[HOST_PORT_TEXT_CAP]; /* its address; "": it is not known */

@@ -34,15 +34,6 @@ void link_log_failure(struct log_limit *limit, const struct link_config *config,
     }
 }
 
-void link_log_policy(struct log_limit *limit, const char *policy)
-{
-    char safe[TEXT_SAFE_CAP];
-    log_limited(limit, LOG_SELDOM_MS, LOG_LEVEL_WARNING,
-                "redis: the server can evict locks when its memory is full: maxmemory-policy is "
-                "%s, should be noeviction" LINK_LOG_HINT,
-                text_safe(policy, strlen(policy), safe));
-}
-
 void link_log_up(struct link_log *log, const struct link_config *config,
                  const struct handshake *handshake)
 {
@@ -55,8 +46,5 @@ void link_log_up(struct link_log *log, const struct link_config *config,
         log_limited(&log->refused, LOG_SELDOM_MS, LOG_LEVEL_NOTICE,
                     "redis: the server does not allow %s: %s" LINK_LOG_HINT, refused,
                     text_reason(handshake->refusal, error));
-    }
-    if (handshake->policy[0] != '\0') {
-        link_log_policy(&log->policy, handshake->policy);
     }
 }

@@ -14,7 +14,7 @@ struct link_config;
 /* All zeroes: nothing was logged yet. */
 struct link_log {
     struct log_limit failure; /* zero this for a new connection */
-    struct log_limit slow_lookup, refused, policy;
+    struct log_limit slow_lookup, refused;
 };
 
 /* The connection broke (`was_up`), or could not be made. `is_denied`: this needs an administrator.
@@ -24,5 +24,3 @@ void link_log_failure(struct log_limit *limit, const struct link_config *config,
 /* Connected to a server that accepts commands. */
 void link_log_up(struct link_log *log, const struct link_config *config,
                  const struct handshake *handshake);
-/* Warns of an eviction policy; see handshake_read_policy(). */
-void link_log_policy(struct log_limit *limit, const char *policy);

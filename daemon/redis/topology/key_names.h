@@ -17,9 +17,10 @@
  * In a cluster each slot has one, with its tag at the end. */
 #define KEY_NAMES_FENCES KEY_NAMES_OWN "fence"
 
-/* The keys of roll calls: whether Redis may have forgotten locks, and the list of all daemons,
- * which is also the name of a channel. In a cluster each master has its own. */
+/* The keys of roll calls: the state of the recovery, the mark that shows evictions, and the list of
+ * all daemons, which is also the name of a channel. In a cluster each master has its own. */
 #define KEY_NAMES_RECOVERY KEY_NAMES_OWN "history"
+#define KEY_NAMES_MARK KEY_NAMES_OWN "evicted"
 #define KEY_NAMES_HOSTS KEY_NAMES_OWN "hosts"
 
 /* The records of scheduled jobs. A tag and the prefix of the locks follow. */

@@ -13,7 +13,7 @@
  *              clock_differs
  *     advice   same_host_name, zone_differs, no_prefix, no_journal, missing_permissions,
  *              slow_failover, exposed_password, config_warning, pending_restart, pending_reload,
- *              pending_password, pending_error
+ *              pending_password, pending_error, eviction (while Redis has room)
  *     note     sandbox, short_stall, sentinels_unchecked, lock_untested, journal_off, hosts_gone,
  *              hosts_unchecked, new_password
  */

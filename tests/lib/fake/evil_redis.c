@@ -114,8 +114,8 @@ static void evil_answer_script(struct evil_redis *evil, struct fake_client *clie
     int script = evil_called(evil, argc, argv);
     if (script == SCRIPT_HOSTS) { /* this daemon is on the list, and no other */
         snprintf(reply, sizeof(reply),
-                 "*9\r\n:0\r\n:1\r\n:0\r\n:1\r\n:0\r\n$%zu\r\n%s\r\n:0\r\n:0\r\n:1\r\n",
-                 strlen(argv[6]), argv[6]);
+                 "*10\r\n:0\r\n:1\r\n:0\r\n:1\r\n:0\r\n$%zu\r\n%s\r\n:0\r\n:0\r\n:1\r\n$0\r\n\r\n",
+                 strlen(argv[7]), argv[7]);
     } else if (script == N_SCRIPTS) { /* one of doctor's, which finds nothing */
         snprintf(reply, sizeof(reply), "$-1\r\n");
     } else if (script == SCRIPT_INSPECT) { /* there is nothing */

@@ -32,6 +32,7 @@
  *     jobs         a job waits out an outage or a leftover; its key expires with its period
  *     stall        a probe gets an unused key within the longest stall that the manual states
  *     roll call    no replica answers one, even if it accepts writes
+ *     evictions    they restart no recovery, and begin one only 10 s after the end of the last
  *     window       a window narrows when it is unused, but never below the validity of a lock
  *     needless     no lock expires whose daemon could reach its master in the last third of the ttl
  *     progress     when faults have ended, all waiting clients are served, soon
@@ -124,6 +125,8 @@ void oracle_heard(struct oracle *oracle, const struct host *host, const struct s
 void oracle_ran_out(struct oracle *oracle, const char *key, size_t key_len);
 /* Redis forgets locks: with its next answer, all or the last ones are missing. */
 void oracle_forgot(struct oracle *oracle);
+/* The same for evictions, which a recovery can follow after a pause. */
+void oracle_evicted(struct oracle *oracle);
 /* A replica takes over. `was_confirming`: it has every write for which a daemon has waited. */
 void oracle_promoted(struct oracle *oracle, bool was_confirming);
 /* In a cluster, the key's slot moves, or a daemon hears who has it. */

@@ -65,7 +65,7 @@ void oracle_judge_rest(struct oracle *oracle)
         const struct model_entry *entry = &data->entries[i];
         bool is_own = oracle_begins(entry, KEY_NAMES_FENCES) ||
                       oracle_begins(entry, KEY_NAMES_RECOVERY) ||
-                      oracle_begins(entry, KEY_NAMES_HOSTS);
+                      oracle_begins(entry, KEY_NAMES_HOSTS) || oracle_begins(entry, KEY_NAMES_MARK);
         if (!is_own && strstr(entry->value, "resting") == NULL) {
             world_judge(world, "the end: %.*s is left in Redis", (int)entry->key_len, entry->key);
         }

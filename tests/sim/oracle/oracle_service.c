@@ -90,6 +90,15 @@ static int64_t oracle_waits_since_us(const struct master_note *master)
     return master->began_at_us + master->set_back_us;
 }
 
+/* When the last data loss happened, or when the pause that follows an eviction ends. */
+static int64_t oracle_lost_until_us(const struct master_note *master)
+{
+    if (master->void_at_us == 0 || master->void_at_us < master->recovered_at_us) {
+        return master->lost_at_us;
+    }
+    return oracle_later(master->lost_at_us, master->recovered_at_us + EVICTION_PAUSE_MS * 1010);
+}
+
 /* Until when the last recovery can keep new locks waiting for the sake of this daemon. */
 static int64_t oracle_awaited_until_us(const struct oracle *oracle,
                                        const struct daemon_note *daemon, int master)
@@ -157,7 +166,7 @@ void oracle_judge_stall(struct oracle *oracle, const struct probe *probe)
     int64_t joining_us = membership->is_listed ? 0 : UNKNOWN_WAIT_MS * 1000;
     int64_t since_us = oracle_later(probe->asked_at_us, oracle_reaches_since_us(oracle, host));
     since_us = oracle_later(since_us, oracle_waits_since_us(&oracle->masters[master]) + joining_us);
-    since_us = oracle_later(since_us, oracle->masters[master].lost_at_us);
+    since_us = oracle_later(since_us, oracle_lost_until_us(&oracle->masters[master]));
     since_us = oracle_later(since_us, membership->joined_at_us);
     since_us = oracle_later(since_us, oracle_confirmed_at_us(probe, membership));
     if (since_us > world->now_us - STALL_MS * 1000) {

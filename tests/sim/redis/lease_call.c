@@ -67,7 +67,7 @@ bool lease_call_read(const struct world *world, const struct sim_call *call, int
     }
     int key_at = WORD_FIRST_KEY + number;
     int at = WORD_FIRST_KEY + sim_call_n_keys(call) + number * script->n_arguments;
-    if (at >= call->argc) {
+    if (at + ARG_TTL >= call->argc) { /* a single word is the mark */
         return false;
     }
     *ret = (struct lease_call){

@@ -531,12 +531,34 @@ static void model_info_server(struct redis_model *model)
     model_say(model, RESP_TEXT, text);
 }
 
+static void model_info_memory(struct redis_model *model)
+{
+    char text[128];
+    snprintf(text, sizeof(text),
+             "# Memory\r\nused_memory:1000000\r\nmaxmemory:9000000\r\nmaxmemory_policy:%s\r\n",
+             model->statistics.policy);
+    model_say(model, RESP_TEXT, text);
+}
+
+static void model_info_stats(struct redis_model *model)
+{
+    char text[128];
+    snprintf(text, sizeof(text),
+             "# Stats\r\ntotal_commands_processed:%" PRId64 "\r\nevicted_keys:%" PRId64 "\r\n",
+             model->statistics.n_commands, model->statistics.n_evicted);
+    model_say(model, RESP_TEXT, text);
+}
+
 static void model_info(struct redis_model *model, const struct model_call *call)
 {
     if (model->quirks.hides_info && model->script_call != NULL) {
         model_say(model, RESP_ERROR, "ERR Unknown Redis command called from script");
     } else if (model_is_word(call, 1, "replication")) {
         model_info_replication(model);
+    } else if (model_is_word(call, 1, "memory")) {
+        model_info_memory(model);
+    } else if (model_is_word(call, 1, "stats")) {
+        model_info_stats(model);
     } else {
         model_info_server(model);
     }
@@ -631,6 +653,7 @@ void model_run(struct redis_model *model, const struct model_call *call, bool is
         model_say(model, RESP_ERROR, "READONLY You can't write against a read only replica.");
     } else {
         command->run(model, call);
+        model->statistics.n_commands++;
     }
 }
 
@@ -640,6 +663,7 @@ struct redis_model *redis_model_new(void)
 {
     struct redis_model *model = alloc_zeroed(1, sizeof(*model));
     model_open_lua(model);
+    redis_model_reset(model);
     return model;
 }
 
@@ -656,6 +680,7 @@ void redis_model_reset(struct redis_model *model)
     model->is_replica = false;
     model->wall_us = 0;
     model->identity = (struct model_identity){0};
+    model->statistics = (struct model_statistics){.policy = "noeviction"};
     model->quirks = (struct model_quirks){0};
     for (size_t i = 0; i < model->n_scripts; i++) {
         model->scripts[i].is_loaded = false;
@@ -676,6 +701,11 @@ void redis_model_set_channels(struct redis_model *model, redis_model_channel_fn 
 struct model_identity *redis_model_identity(struct redis_model *model)
 {
     return &model->identity;
+}
+
+struct model_statistics *redis_model_statistics(struct redis_model *model)
+{
+    return &model->statistics;
 }
 
 struct model_quirks *redis_model_quirks(struct redis_model *model)

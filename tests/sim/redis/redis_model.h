@@ -9,7 +9,7 @@
  *
  *     GET MGET SET [NX] [PX] DEL EXISTS TYPE PTTL PEXPIRE PERSIST TIME HSET FLUSHALL
  *     ZADD [NX | XX], ZREM, ZCARD (one member each), ZRANGE FROM TO [WITHSCORES]
- *     PUBLISH, PUBSUB CHANNELS | NUMSUB, INFO replication | server, ROLE
+ *     PUBLISH, PUBSUB CHANNELS | NUMSUB, INFO replication | server | memory | stats, ROLE
  *     EVAL EVALSHA SCRIPT LOAD | FLUSH
  */
 
@@ -80,6 +80,13 @@ struct model_identity {
     int64_t started_us; /* by its own clock */
 };
 struct model_identity *redis_model_identity(struct redis_model *model);
+
+/* What INFO says about evictions. The model evicts nothing by itself. */
+struct model_statistics {
+    const char *policy;
+    int64_t n_evicted, n_commands;
+};
+struct model_statistics *redis_model_statistics(struct redis_model *model);
 
 /* How the server differs from a plain Redis. All are false after redis_model_reset(). */
 struct model_quirks {

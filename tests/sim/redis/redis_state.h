@@ -38,6 +38,7 @@ struct redis_model {
     redis_model_channel_fn channel;
     void *publish_ctx;
     struct model_identity identity;
+    struct model_statistics statistics;
     struct model_quirks quirks;
     const struct model_call *script_call; /* the EVAL or EVALSHA that runs; NULL: none */
     int n_script_keys;

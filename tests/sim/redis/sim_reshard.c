@@ -81,6 +81,10 @@ const struct sim_move *sim_reshard_find(const struct sim_reshard *reshard, unsig
 
 bool sim_move_has_taken(const struct sim_move *move, const char *key, size_t len)
 {
+    /* The mark moves together with the first key. */
+    if (len > strlen(KEY_NAMES_MARK) && memcmp(key, KEY_NAMES_MARK, strlen(KEY_NAMES_MARK)) == 0) {
+        return (move->gone_keys & 1) != 0;
+    }
     for (int i = 0; i < RESHARD_N_KEYS; i++) {
         if (len > strlen(reshard_keys[i]) &&
             memcmp(key, reshard_keys[i], strlen(reshard_keys[i])) == 0) {

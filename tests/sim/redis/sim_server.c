@@ -72,10 +72,15 @@ static void sim_server_reset_model(struct redis_model *model, struct audience *a
                                    struct world *world)
 {
     enum variant variant = world->plan.variant;
+    static const char *const policies[] = {[POLICY_NOEVICTION] = "noeviction",
+                                           [POLICY_VOLATILE] = "volatile-lru",
+                                           [POLICY_ALLKEYS] = "allkeys-random"};
     *audience = (struct audience){.world = world, .model = model};
     redis_model_reset(model);
     redis_model_set_publish(model, host_publish, audience);
     redis_model_set_channels(model, host_channel);
+    *redis_model_statistics(model) = (struct model_statistics){
+        .policy = policies[world->plan.policy], .n_commands = SIM_OLD_COMMANDS};
     *redis_model_quirks(model) = (struct model_quirks){
         .needs_declared_keys = variant == VARIANT_DECLARED_KEYS,
         .hides_info = variant == VARIANT_NO_INFO,
@@ -274,6 +279,10 @@ static void sim_server_trace_call(const struct sim_server *server, const struct 
     }
     if (reply->kind == RESP_LIST && strcmp(call->word, "ROLE") == 0) {
         snprintf(said, sizeof(said), "%zu replicas", reply->items[2].n_items);
+    } else if (reply->kind == RESP_LIST && strcmp(call->word, "hosts") == 0) {
+        snprintf(said, sizeof(said), "%" PRId64 ", %" PRId64 ", mark \"%s\"",
+                 reply->items[0].integer, reply->items[1].integer,
+                 reply->items[reply->n_items - 1].text);
     } else if (reply->kind == RESP_LIST && reply->items[reply->n_items - 1].kind == RESP_TEXT) {
         sim_server_print_lines(call, said, sizeof(said));
     } else if (reply->kind == RESP_LIST) {

@@ -21,8 +21,9 @@ enum {
     CALL_BYTES_CAP = 8192,
     /* room for a long list of daemons: each start without a journal adds one */
     CALL_TEXT_CAP = 16384,
-    CALL_ITEMS_MAX = 9,
+    CALL_ITEMS_MAX = 10,
     SIM_DOUBT_MS = 1000,
+    SIM_OLD_COMMANDS = 1000000000, /* that a run of Redis has processed when the hosts meet it */
 };
 
 struct sim_call;
@@ -134,6 +135,8 @@ void sim_server_cut(struct sim_server *server, struct sim_conn *conn);
 void sim_server_restart(struct sim_server *server, const struct model_data *data, int64_t up_at_us);
 /* FLUSHALL: the data is lost, and the connections stay. */
 void sim_server_flush(struct sim_server *server);
+/* Evicts some keys that the policy allows, or only those of another program. */
+void sim_server_evict(struct sim_server *server, struct dice *dice);
 /* The replica takes over with the data in `saved`. The hosts in `staying`, a bit for each, keep
  * their connections to the former master until sim_server_end_former(). */
 void sim_server_promote(struct sim_server *server, unsigned staying);

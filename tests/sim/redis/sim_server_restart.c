@@ -3,8 +3,8 @@
 
 /*
  * Ends one run of the simulated Redis and begins the next: by a restart, or by a failover. In a
- * partition the replaced master keeps running for the hosts that stay with it. FLUSHALL loses the
- * data within a run.
+ * partition the replaced master keeps running for the hosts that stay with it. FLUSHALL and
+ * evictions lose data within a run.
  */
 
 #include "tests/sim/hosts/host.h"
@@ -51,6 +51,8 @@ static void sim_server_start_run(struct sim_server *server, const struct model_d
     if (data != now) {
         server->lost_data_at_us = server->world->now_us;
     }
+    redis_model_statistics(server->model)->n_evicted = 0;
+    redis_model_statistics(server->model)->n_commands = SIM_OLD_COMMANDS;
     identity->run++;
     identity->history++;
     identity->was_replica = data == &server->saved;
@@ -86,6 +88,34 @@ void sim_server_flush(struct sim_server *server)
     redis_model_run(server->model, 1, (const char *[]){"FLUSHALL"}, (const size_t[]){8});
     server->lost_data_at_us = server->world->now_us;
     host_flushed(server->world);
+    sim_server_settle(server);
+}
+
+void sim_server_evict(struct sim_server *server, struct dice *dice)
+{
+    static const int shares_per_mille[] = {0, 200, 500, 1000};
+    struct world *world = server->world;
+    struct model_data *data = redis_model_data(server->model);
+    struct model_statistics *statistics = redis_model_statistics(server->model);
+    int per_mille = shares_per_mille[dice_between(dice, 0, 3)];
+    TRACE(world, "redis: evicts keys");
+    sim_server_settle(server);
+    oracle_evicted(world->oracle);
+    statistics->n_evicted++;
+    for (size_t i = data->n_entries; i-- > 0;) {
+        struct model_entry entry = data->entries[i];
+        bool may_evict = entry.expire_at_ms != -1 || world->plan.policy == POLICY_ALLKEYS;
+        if (may_evict && dice_chance(dice, per_mille)) {
+            TRACE(world, "redis: %.*s is evicted", (int)entry.key_len, entry.key);
+            redis_model_delete(server->model, entry.key, entry.key_len);
+            statistics->n_evicted++;
+        }
+    }
+    /* Only once in a run, because a second reset soon after the first can hide an eviction. */
+    if (statistics->n_commands >= SIM_OLD_COMMANDS && dice_chance(dice, 200)) {
+        TRACE(world, "redis: CONFIG RESETSTAT");
+        statistics->n_evicted = statistics->n_commands = 0;
+    }
     sim_server_settle(server);
 }
 

@@ -176,7 +176,9 @@ static void expect_nothing_left(void)
     redisReply *keys = redisCommand(scene.probe, "KEYS *");
     for (size_t i = 0; i < keys->elements; i++) {
         const char *key = keys->element[i]->str;
-        ck_assert_msg(strstr("rlockd:fence rlockd:history rlockd:hosts", key) != NULL, "%s", key);
+        ck_assert_msg(strstr("rlockd:fence rlockd:history rlockd:hosts rlockd:evicted", key) !=
+                          NULL,
+                      "%s", key);
     }
     freeReplyObject(keys);
 }

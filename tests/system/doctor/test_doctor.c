@@ -172,8 +172,8 @@ START_TEST(test_json)
 
     probe_do(scene.probe, "CONFIG SET maxmemory-policy allkeys-lru");
     probe_do(scene.probe, "CONFIG SET maxmemory 100mb");
-    report = doctor_report(scene.rlockd->socket_path, 1);
-    doctor_expect_finding(report, "eviction", "problem");
+    report = doctor_report(scene.rlockd->socket_path, 0);
+    doctor_expect_finding(report, "eviction", "advice");
     json_decref(report);
 
     report = doctor_report("/no/such/socket\xff", 69);
@@ -199,7 +199,9 @@ START_TEST(test_eviction)
     probe_do(scene.probe, "CONFIG SET maxmemory-policy allkeys-lru");
     doctor_expect(NULL); /* without a limit, Redis evicts nothing */
     probe_do(scene.probe, "CONFIG SET maxmemory 100mb");
-    doctor_expect("maxmemory-policy is allkeys-lru\n");
+    char *said = doctor_says(scene.rlockd, 0); /* with room, it only gets advice */
+    ck_assert_msg(strstr(said, "maxmemory-policy is allkeys-lru\n") != NULL, "%s", said);
+    free(said);
 }
 END_TEST
 

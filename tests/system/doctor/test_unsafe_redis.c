@@ -156,23 +156,6 @@ START_TEST(test_scripts_without_info)
 }
 END_TEST
 
-/* The clock jumps to the next roll call. */
-START_TEST(test_a_policy_that_changes_later)
-{
-    scene_open_with_clock(scene_open, REDIS_PATIENT);
-    (void)client_lock(scene_client(), "k");
-    ck_assert_int_eq(scene_stat("redis_unsafe"), 0);
-    probe_do(scene.probe, "CONFIG SET maxmemory 100mb");
-    probe_do(scene.probe, "CONFIG SET maxmemory-policy allkeys-lru");
-    scene_pass_ms(10000);
-    AWAIT(is_unsafe("eviction"));
-    AWAIT(rlockd_log_has(scene.rlockd, "maxmemory-policy is allkeys-lru"));
-    probe_do(scene.probe, "CONFIG SET maxmemory-policy noeviction");
-    scene_pass_ms(10000);
-    AWAIT(scene_stat("redis_unsafe") == 0);
-}
-END_TEST
-
 START_TEST(test_a_replica_without_wait)
 {
     sentinels_start_pair();
@@ -254,11 +237,11 @@ START_TEST(test_every_master_of_a_cluster)
     probe_do(nodes.probes[2], "CONFIG SET maxmemory 100mb");
     probe_do(nodes.probes[2], "CONFIG SET maxmemory-policy volatile-lru");
     start_daemon("cluster", nodes.url, "");
-    AWAIT(rlockd_log_has(scene.rlockd, "maxmemory-policy is volatile-lru"));
-    snprintf(cause, sizeof(cause), "Redis at 127.0.0.1:%d can evict locks", nodes.ports[2]);
+    snprintf(cause, sizeof(cause), "advice Redis at 127.0.0.1:%d evicts keys", nodes.ports[2]);
     snprintf(remedy, sizeof(remedy), "-p %d CONFIG SET maxmemory-policy", nodes.ports[2]);
-    expect_finding(cause, remedy);
-    AWAIT(is_unsafe("eviction"));
+    char *said = rlock_says(1, "doctor", NULL);
+    ck_assert_msg(strstr(said, cause) != NULL && strstr(said, remedy) != NULL, "%s", said);
+    free(said);
 
     probe_do(nodes.probes[2], "CONFIG SET maxmemory-policy noeviction");
     expect_no_word("Redis at");
@@ -276,7 +259,6 @@ Suite *test_unsafe_redis_suite(void)
     TCase *tcase = tcase_create("one server");
     tcase_add_checked_fixture(tcase, NULL, scene_close);
     tcase_add_test(tcase, test_scripts_without_info);
-    tcase_add_test(tcase, test_a_policy_that_changes_later);
     tcase_add_test(tcase, test_wait_is_not_needed_without_a_replica);
     suite_add_tcase(suite, tcase);
 

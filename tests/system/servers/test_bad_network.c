@@ -322,19 +322,6 @@ START_TEST(test_key_vanishes)
 }
 END_TEST
 
-START_TEST(test_key_is_evicted)
-{
-    struct client *client = scene_client();
-    client_call(client, "lock", "{'key':'k','ttl_ms':60000}");
-    probe_do(scene.probe, "CONFIG SET maxmemory-policy volatile-ttl");
-    probe_do(scene.probe, "CONFIG SET maxmemory 1");
-    probe_do(scene.probe, "CONFIG SET maxmemory 0");
-    AWAIT(!probe_has(scene.probe, "k"));
-    client_ask(client, "refresh", "{'key':'k'}");
-    network_expect_lost(client, "deleted");
-}
-END_TEST
-
 /* The counter of fences is unusable: the next roll call repairs it. */
 START_TEST(test_counter_of_no_use)
 {
@@ -420,7 +407,6 @@ Suite *test_bad_network_suite(void)
     tcase_add_test(tcase, test_renewal_is_answered_after_the_loss);
     tcase_add_loop_test(tcase, test_shortest_ttl_on_a_slow_network, 0, 2);
     tcase_add_loop_test(tcase, test_key_vanishes, 0, sizeof(vanish_rows) / sizeof(vanish_rows[0]));
-    tcase_add_test(tcase, test_key_is_evicted);
     tcase_add_loop_test(tcase, test_counter_of_no_use, 0, 2);
     tcase_add_test(tcase, test_cluster_is_refused);
     tcase_add_test(tcase, test_unlock_during_a_renewal);

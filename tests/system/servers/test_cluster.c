@@ -348,7 +348,8 @@ static bool knows_holder(struct client *client, const char *key)
  * the question through another node. */
 START_TEST(test_messages_from_node_to_node)
 {
-    static const char *const of_master[] = {KEY_NAMES_RECOVERY, KEY_NAMES_HOSTS, KEY_NAMES_FENCES};
+    static const char *const of_master[] = {KEY_NAMES_RECOVERY, KEY_NAMES_HOSTS, KEY_NAMES_FENCES,
+                                            KEY_NAMES_MARK};
     char key[NODES_KEY_CAP], token[80];
     open_scene("[lease]\ndescribe = yes\n");
     struct client *here = scene_client();

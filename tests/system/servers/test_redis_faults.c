@@ -464,7 +464,6 @@ START_TEST(test_evicting_redis_when_strict)
     lenient = rlockd_start(redis_server_socket(scene.redis), "");
     client = client_open(lenient->socket_path);
     (void)client_lock(client, "k");
-    AWAIT(rlockd_log_has(lenient, "allkeys-lru"));
     strict =
         rlockd_start(redis_server_socket(scene.redis), "strict = yes\nreconnect_max = 100ms\n");
     client = client_open(strict->socket_path);

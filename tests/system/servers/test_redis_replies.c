@@ -57,8 +57,8 @@ static void replies_to_roll_call(struct fake_client *client, const char *member)
 {
     char reply[128];
     snprintf(reply, sizeof(reply),
-             "*9\r\n:0\r\n:1\r\n:0\r\n:1\r\n:0\r\n$%zu\r\n%s\r\n:0\r\n:0\r\n:1\r\n", strlen(member),
-             member);
+             "*10\r\n:0\r\n:1\r\n:0\r\n:1\r\n:0\r\n$%zu\r\n%s\r\n:0\r\n:0\r\n:1\r\n$0\r\n\r\n",
+             strlen(member), member);
     fake_reply(client, reply);
 }
 
@@ -78,7 +78,7 @@ static bool replies_on_command(void *ctx, struct fake_client *client, int argc, 
     int script = is_digest ? atoi(argv[1]) : replies_find_script(argv[1]);
     const char *word = atomic_load(&stage->words[verb_of((enum script_name)script)]);
     if (script == SCRIPT_HOSTS) {
-        replies_to_roll_call(client, argv[6]);
+        replies_to_roll_call(client, argv[7]);
         return true;
     }
     if (!word || (!is_digest && atomic_load(&stage->are_for_digests))) {

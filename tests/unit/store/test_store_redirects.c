@@ -89,8 +89,8 @@ static bool on_target_command(void *ctx, struct fake_client *client, int argc, c
         fake_reply(client, "-ERR from the target\r\n");
     } else {
         target.n_roll_calls++;
-        fake_reply(client, target.is_recovering ? "*9\r\n:1\r\n" : "*9\r\n:0\r\n");
-        fake_reply(client, ":1\r\n:0\r\n:1\r\n:0\r\n$0\r\n\r\n:0\r\n:0\r\n:1\r\n");
+        fake_reply(client, target.is_recovering ? "*10\r\n:1\r\n" : "*10\r\n:0\r\n");
+        fake_reply(client, ":1\r\n:0\r\n:1\r\n:0\r\n$0\r\n\r\n:0\r\n:0\r\n:1\r\n$0\r\n\r\n");
     }
     return true;
 }

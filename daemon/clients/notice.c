@@ -26,7 +26,7 @@ static const struct notice_loss {
     [ENDING_TAKEN] = {"another client has overwritten the key in Redis", LOG_LEVEL_WARNING,
                       "another host or another program has written the key in Redis"},
     [ENDING_DELETED] = {"the key is gone from Redis", LOG_LEVEL_WARNING,
-                        "the key was deleted or evicted, or Redis lost data"},
+                        "the key was deleted, or Redis lost data"},
     [ENDING_FORCED] =
         {"an administrator forced the lock open", LOG_LEVEL_WARNING,
          "the force_unlock line in the log of the administrator's host names the user"},

@@ -4,8 +4,9 @@
 
 /*
  * Keeps locks when Redis loses data: in a failover, in a restart without data or with old data, and
- * by FLUSHALL. The daemons together know every lock that is held. So they restore their leases, and
- * until then no host is granted a new lock. This is a recovery. Values in Redis call it "doubt".
+ * by FLUSHALL or evictions. The daemons together know every lock that is held. So they restore
+ * their leases, and until then no host is granted a new lock. This is a recovery. Values in Redis
+ * call it "doubt".
  *
  * Each master stores a list of all daemons, and its own identity, which changes with each restart
  * and each failover. If the stored identity is missing or wrong, a recovery begins. It ends when
@@ -40,6 +41,10 @@
  *
  * A key that rests (at_least_ms) has no holder. The daemon that began the rest restores it like a
  * lease.
+ *
+ * A full cache evicts keys all the time, so evictions begin a recovery only ten seconds after the
+ * last one has ended (lua/parts/evictions.lua). Until then a route stays in REPORTED, and returns
+ * to RESTORING for each lease that a command finds missing.
  *
  * The rules follow, each with what goes wrong without it. A and B are daemons, and A holds K.
  *
@@ -93,6 +98,12 @@
  *     window as the only daemon, and assumes that K is restored. B starts and gets K.
  *   - A lease whose restoring comes after the end of the recovery is renewed. B gets K, and A's
  *     holder is not notified before the next regular renewal.
+ *   - No lock is granted if Redis has evicted any key since the last recovery began
+ *     (lua/parts/mark.lua). K is evicted after A has restored it, and B gets K.
+ *   - An eviction does not restart a running recovery. A is dead, Redis stays nearly full, and the
+ *     wait for A never ends.
+ *   - A missing list or history begins a recovery at once. The list is evicted, and B reads a new
+ *     one without A.
  */
 
 #include "daemon/core/state/route.h"

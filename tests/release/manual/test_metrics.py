@@ -143,8 +143,10 @@ class TestAlertsForExclusion(PrometheusStage):
         splits = itertools.product(["prefix", "database", "server"], [1, 2])
         expected = {self.add_split_hosts(*split) for split in splits}
         _, url = self.start_redis("cache", "--port 0 --maxmemory 1g --maxmemory-policy allkeys-lru")
-        self.add_hosts("cache", 1, url)
-        expected.add("RlockdRedisUnsafe cache")
+        self.add_hosts("cache", 2, url)
+        _, url = self.start_redis("blind", "--port 0 --rename-command INFO hidden")
+        self.add_hosts("blind", 1, url)
+        expected.add("RlockdRedisUnsafe blind")
 
         _, url = self.start_redis("shared")
         rolling = self.add_hosts("rolling", 8, url)

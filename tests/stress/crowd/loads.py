@@ -134,6 +134,32 @@ def flush(fleet, n_hosts):
     ), 0
 
 
+def eviction(fleet, n_hosts):
+    """Each host holds five locks, and asks for a new one every two seconds, while a cache writes
+    200 pages a second. The policy prefers the locks, because they expire first."""
+    n_locks, seconds = 5 * n_hosts, 150
+    for setting in "maxmemory 64mb", "maxmemory-policy volatile-ttl":
+        fleet.master.call(f"CONFIG SET {setting}")
+    fleet.add_hosts(n_hosts)
+    holders = [fleet.shell(i % n_hosts, f"exec rlock hold held{i}") for i in range(n_locks)]
+    expect(until(lambda: len(fleet.master.call("KEYS held*")) == n_locks, 90), "no grants")
+    for host in range(n_hosts):
+        wanted = f"held{(host + 1) % n_hosts}"
+        fleet.shell(host, f"while sleep 2; do rlock run -n {wanted} echo >>second; done")
+    write = "EVAL \"redis.call('SET', KEYS[1], string.rep('x', 1e4), 'EX', 3600)\" 1"
+    for page in range(8000):
+        fleet.master.call(f"{write} old{page}")
+    with fleet.master.measured() as cost:
+        began = time.monotonic()
+        for page in range(200 * seconds):
+            time.sleep(max(began + page / 200 - time.monotonic(), 0))
+            fleet.master.call(f"{write} page{page}")
+    title = "A cache that stays full"
+    yield f"{title}: holders lost", sum(holder.poll() is not None for holder in holders), 0
+    yield f"{title}: second holders", fleet.read("second").count("\n"), 0
+    yield f"{title}: Redis's ms a second", cost["ms"] / (time.monotonic() - began), n_hosts
+
+
 def standbys(fleet, n_hosts):
     fleet.add_hosts(n_hosts)
     for host in range(n_hosts):
@@ -225,6 +251,7 @@ LOADS = {
     "sentinel": sentinel,
     "mixed": slowed_fault("Half of the hosts old, restart, 100 jobs", restart, 1, 100),
     "flush": flush,
+    "eviction": eviction,
     "standbys": standbys,
     "skips": skips,
     "library": library,

@@ -96,6 +96,8 @@ static const char *const ordeals[] = {
     "-s 90000000000000016", /* shared locks; failovers */
     "-s 90000000000003004", /* a cluster whose slots move */
     "-s 90000000000003014", /* a cluster whose slots stay */
+    "-s 91799500000000000", /* Redis evicts keys that expire */
+    "-s 91799500000000333", /* a cluster whose slots move evicts any keys */
 };
 
 START_TEST(holders_live_through_a_data_loss_and_are_judged)

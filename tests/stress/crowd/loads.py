@@ -146,14 +146,14 @@ def eviction(fleet, n_hosts):
     for host in range(n_hosts):
         wanted = f"held{(host + 1) % n_hosts}"
         fleet.shell(host, f"while sleep 2; do rlock run -n {wanted} echo >>second; done")
-    write = "EVAL \"redis.call('SET', KEYS[1], string.rep('x', 1e4), 'EX', 3600)\" 1"
+    rest = "x" * 10_000 + " EX 3600"
     for page in range(8000):
-        fleet.master.call(f"{write} old{page}")
+        fleet.master.call(f"SET old{page} {rest}")
     with fleet.master.measured() as cost:
         began = time.monotonic()
         for page in range(200 * seconds):
             time.sleep(max(began + page / 200 - time.monotonic(), 0))
-            fleet.master.call(f"{write} page{page}")
+            fleet.master.call(f"SET page{page} {rest}")
     title = "A cache that stays full"
     yield f"{title}: holders lost", sum(holder.poll() is not None for holder in holders), 0
     yield f"{title}: second holders", fleet.read("second").count("\n"), 0

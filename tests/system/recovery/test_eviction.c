@@ -168,6 +168,21 @@ START_TEST(test_the_lease_of_a_dead_host_lasts_for_its_ttl)
 }
 END_TEST
 
+/* The other host must not learn from a new list that it is the only host. */
+START_TEST(test_the_list_is_evicted_during_the_pause)
+{
+    start_hosts("volatile-lru");
+    int64_t valid_until_ms =
+        member_int(client_call(holder->client, "lock", "{'key':'k'}"), "valid_until_ms");
+    begin_pause();
+    host_stop(holder, SIGKILL);
+    evict();
+    probe_do(fleet.probe, "DEL rlockd:hosts");
+    (void)host_lock_within(other, "k", PAUSE_MS + FLEET_STALL_MS);
+    ck_assert_int_ge(fleet_now_ms(), valid_until_ms);
+}
+END_TEST
+
 START_TEST(test_evictions_do_not_restart_the_wait_for_a_dead_host)
 {
     start_hosts("volatile-lru");
@@ -266,6 +281,7 @@ Suite *test_eviction_suite(void)
     tcase_add_test(tcase, test_an_evicted_lock_is_released);
     tcase = fleet_case(suite, "a dead host", fleet_open);
     tcase_add_loop_test(tcase, test_the_lease_of_a_dead_host_lasts_for_its_ttl, 0, N_POLICIES);
+    tcase_add_test(tcase, test_the_list_is_evicted_during_the_pause);
     tcase_add_test(tcase, test_evictions_do_not_restart_the_wait_for_a_dead_host);
     tcase = fleet_case(suite, "refusals", fleet_open);
     tcase_add_test(tcase, test_everything_names_the_cause);

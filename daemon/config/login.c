@@ -51,9 +51,6 @@ static const char *login_find_slip(const char *password)
 {
     size_t len = strlen(password);
     unsigned char first = (unsigned char)password[0], last = (unsigned char)password[len - 1];
-    if (last == '\n') {
-        return "is followed by a blank line, which counts as part of it";
-    }
     if (strchr(password, '\n') != NULL) {
         return "has several lines, which all count";
     }
@@ -220,7 +217,7 @@ static const char *login_read_default(struct config_reading *reading, const char
     if (file.view == SERVICE_UNKNOWN) {
         *ret = login_make_placeholder();
     } else if (file.view == SERVICE_COPY) {
-        fault = file.fd >= 0 ? secret_read_default_fd(file.fd, ret) : NULL;
+        fault = file.fd >= 0 ? secret_read_fd(file.fd, ret) : NULL;
         login_check_readers(reading, file.origin, LOGIN_FOR_ROOT);
         if (fault == secret_empty && file.hides_fallback) {
             config_warn((struct config_place){.path = file.origin},

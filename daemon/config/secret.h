@@ -25,15 +25,14 @@ enum { SECRET_MAX = 16384 };
 extern const char secret_empty[];
 
 /* Returns NULL and the text, which the caller frees with secret_free(); or a constant string that
- * says what the file must be, or why it cannot be opened. One newline at the end is not part of the
- * password. */
+ * says what the file must be, or why it cannot be opened. A byte order mark, the end of the last
+ * line, and blank lines after it are not part of the password. */
 const char *secret_read(const char *path, char **ret) MUST_CHECK;
 /* The same for an open file, whatever its owner and mode are. */
 const char *secret_read_fd(int fd, char **ret) MUST_CHECK;
-/* Both again for a default password, whose file no option names. Blank lines at the end are not
- * part of the password. A missing or empty file gives secret_empty, whatever its mode is. */
+/* Like secret_read(), for a default password, whose file no option names. A missing or empty file
+ * gives secret_empty, whatever its mode is. */
 const char *secret_read_default(const char *path, char **ret) MUST_CHECK;
-const char *secret_read_default_fd(int fd, char **ret) MUST_CHECK;
 
 /* Opens a file with another secret, after the same checks: NULL and a descriptor that the caller
  * closes. */

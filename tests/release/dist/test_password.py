@@ -62,11 +62,13 @@ class Password(SystemStage):
 
     def test_file_is_used_as_people_save_it(self):
         self.redis("config set requirepass s3cret")
-        for text in ["s3cret", "s3cret\n", "s3cret\n\n", "\ufeffs3cret\r\n\r\n"]:
-            self.write_secret(PASSWORD, text)
-            self.assertEqual(self.check(), OK)
-            self.restart()
-            self.expect_locks()
+        for setting in [f"password_file = /{PASSWORD}", ""]:
+            self.write(LOCAL, f"{URL}\n{setting}\n")
+            for text in ["s3cret", "s3cret\n", "s3cret\n\n", "\ufeffs3cret\r\n \r\n"]:
+                self.write_secret(PASSWORD, text)
+                self.assertEqual(self.check(), OK)
+                self.restart()
+                self.expect_locks()
 
         self.write_secret("run/copies/redis-password", "s3cret\n")
         self.inside(f"chown root /{PASSWORD}")
@@ -128,7 +130,7 @@ class Password(SystemStage):
             ("", "s3cret \n", "white space"),
             ("", '"s3cret"\n', "in quotes"),
             ("", "# Redis\ns3cret\n", "several lines"),
-            (f"password_file = /{PASSWORD}", "s3cret\n\n", "blank line"),
+            (f"password_file = /{PASSWORD}", "s3cret \n\n", "white space"),
         ]:
             self.write(LOCAL, f"{URL}\n{setting}\n")
             self.write_secret(PASSWORD, text)

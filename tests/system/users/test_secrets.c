@@ -96,8 +96,13 @@ static char *secrets_live(struct session_name *ret_name)
 
 static const struct secrets_way {
     const char *option, *scheme;
+    const char *saved; /* the password file, before its last newline */
     bool is_clear;
-} secrets_ways[] = {{"--tls-port", "rediss", false}, {"--port", "redis", true}};
+} secrets_ways[] = {
+    {"--tls-port", "rediss", SECRETS_PASSWORD, false},
+    {"--port", "redis", SECRETS_PASSWORD, true},
+    {"--port", "redis", "\ufeff" SECRETS_PASSWORD "\r\n\r\n\r", true},
+};
 
 /* Without TLS the wiretap records everything except the session's name. This shows that the wiretap
  * works. */
@@ -108,7 +113,7 @@ START_TEST(test_who_listens)
     int port = secrets_start_redis(way->option);
     scene.probe = probe_open(redis_server_socket(scene.redis));
     probe_do(scene.probe, "AUTH probe x");
-    secrets_start_daemon(way->scheme, port, SECRETS_PASSWORD);
+    secrets_start_daemon(way->scheme, port, way->saved);
     AWAIT(scene_stat("redis_up") == 1);
     char *value = secrets_live(&name);
     ck_assert(rlockd_log_has(scene.rlockd, "event: "));
@@ -157,7 +162,7 @@ Suite *test_secrets_suite(void)
     /* These tests have their own users in Redis. */
     TCase *heard = tcase_create("heard");
     tcase_add_checked_fixture(heard, skip_unless_all_rights, secrets_close);
-    tcase_add_loop_test(heard, test_who_listens, 0, 2);
+    tcase_add_loop_test(heard, test_who_listens, 0, 3);
     suite_add_tcase(suite, heard);
     tcase_add_loop_test(scene_case(suite, "refused", skip_unless_all_rights),
                         test_a_password_is_refused, 0, 2);

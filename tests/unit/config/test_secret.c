@@ -64,25 +64,46 @@ static void read_bad(const char *name, const char *expected)
     ck_assert_ptr_null(secret);
 }
 
-START_TEST(one_newline_is_not_part_of_it)
+static const struct {
+    const char *file;
+    const char *password; /* NULL: the file counts as empty */
+} saved_files[] = {
+    {"s3cret", "s3cret"},
+    {"s3cret\n", "s3cret"},
+    {"s3cret\r\n", "s3cret"},
+    {"s3cret\r", "s3cret"},
+    {"s3cret\n\n\n", "s3cret"},
+    {"s3cret\n \t\n  ", "s3cret"},
+    {"\ufeffs3cret\r\n", "s3cret"},
+    {"\ufeffs3cret\r\n\r\n", "s3cret"},
+    /* Redis allows any text as a password. */
+    {" s3cret ", " s3cret "},
+    {" s3cret\t\n\n", " s3cret\t"},
+    {"\ns3\r\n\ncret\n\n", "\ns3\r\n\ncret"},
+    {" \n", " "},
+    {"\n\n", NULL},
+    {"\ufeff\r\n", NULL},
+};
+
+START_TEST(line_ends_and_blank_lines_are_not_part_of_it)
 {
-    write_secret("s3cret", 6, 0600);
-    read_ok(path, "s3cret");
-    write_secret("s3cret\n", 7, 0400);
-    read_ok(path, "s3cret");
-    write_secret(" s3cret \n\n", 10, 0600);
-    read_ok(path, " s3cret \n");
+    write_secret(saved_files[_i].file, strlen(saved_files[_i].file), 0400);
+    if (saved_files[_i].password != NULL) {
+        read_ok(path, saved_files[_i].password);
+    } else {
+        read_bad(path, "must name a file that is not empty");
+    }
 }
 END_TEST
 
-START_TEST(saved_on_windows)
+/* The reader must not take the beginning of a long file for all of it. */
+START_TEST(text_after_many_blank_lines_is_not_dropped)
 {
-    write_secret("s3cret\r\n", 8, 0600);
-    read_ok(path, "s3cret");
-    write_secret("\ufeffs3cret\r\n", 11, 0600);
-    read_ok(path, "s3cret");
-    write_secret("\ufeff\r\n", 5, 0600);
-    read_bad(path, "must name a file that is not empty");
+    char many[2 * SECRET_MAX];
+    memset(many, '\n', sizeof(many));
+    many[0] = many[sizeof(many) - 1] = 'x';
+    write_secret(many, sizeof(many), 0600);
+    read_bad(path, "must name a file with a password of 1 to 16384 bytes");
 }
 END_TEST
 
@@ -176,8 +197,9 @@ Suite *test_secret_suite(void)
     Suite *suite = suite_create("secret");
     TCase *tcase = tcase_create("read");
     tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_add_test(tcase, one_newline_is_not_part_of_it);
-    tcase_add_test(tcase, saved_on_windows);
+    tcase_add_loop_test(tcase, line_ends_and_blank_lines_are_not_part_of_it, 0,
+                        sizeof(saved_files) / sizeof(saved_files[0]));
+    tcase_add_test(tcase, text_after_many_blank_lines_is_not_dropped);
     tcase_add_loop_test(tcase, others_must_not_read_or_write_it, 0, 6);
     tcase_add_test(tcase, symlinks);
     tcase_add_test(tcase, a_file_of_somebody_else);

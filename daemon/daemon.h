@@ -14,3 +14,6 @@ struct config;
  * config_load(); NULL is the default file, which need not exist. `predecessor_fd` is the state that
  * an earlier program in the same process has left (replace.h), or -1. */
 int daemon_run(struct config *config, const char *config_path, int predecessor_fd);
+
+/* Notifies systemd if the errors of config_load() are about a missing redis.url. */
+void daemon_report_bad_config(const char *error);

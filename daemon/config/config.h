@@ -14,10 +14,12 @@
 #define CONFIG_DIR "/etc/rlockd"
 #define CONFIG_PATH CONFIG_DIR "/rlockd.conf"
 #define CONFIG_ERROR_CAP 4096
+/* Part of the error for a missing or empty redis.url. systemd/dist/ways.sh looks for this text. */
+#define CONFIG_URL_IS_REQUIRED "must name the Redis that all hosts share"
 
 /* Reads the file `path`, then the files PATH.d/NAME.conf in the order of their names, then the
  * variables RLOCKD_SECTION_OPTION. Each can set every option again. If `path` is NULL, it is
- * CONFIG_PATH, and need not exist, because every option has a default. Returns 0 and a
+ * CONFIG_PATH, and need not exist, because the others can set redis.url. Returns 0 and a
  * configuration that the caller frees with config_free(); or CONFIG_E_BAD, with a line for each
  * error in ret_error: file and line or variable, section, key, and what is allowed. */
 enum { CONFIG_E_BAD = 1 };

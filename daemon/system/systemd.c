@@ -62,6 +62,11 @@ void systemd_send_ready(void)
     systemd_send("READY=1");
 }
 
+void systemd_send_refusal(const char *reason)
+{
+    systemd_send("STATUS=cannot start: %s", reason);
+}
+
 void systemd_send_reloading(void)
 {
     /* systemd uses this clock to tell the reply to its signal from an earlier reload, for units of

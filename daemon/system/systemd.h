@@ -23,6 +23,9 @@
 void systemd_send_ready(void);     /* the socket accepts connections; also sent after a reload */
 void systemd_send_reloading(void); /* systemd_send_ready() must follow */
 
+/* Says why the daemon does not start. Every user can read the text, until the next start. */
+void systemd_send_refusal(const char *reason);
+
 /* How often to tell systemd from the loop that it does not hang. It is a quarter of the time that
  * systemd allows, so a pause of three quarters of that time does no harm. 0 if nobody watches. */
 int64_t systemd_watchdog_interval_ms(void);

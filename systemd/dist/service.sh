@@ -8,7 +8,8 @@
 # PREFIX/share/rlockd: after they have written the files, and before they remove them.
 # `make uninstall` runs it from the source.
 #
-# install: creates the user and the password file, and enables and starts the service.
+# install: creates the user and the password file, and enables and starts the service. Without
+#          redis.url, it starts only the socket, and says what to set.
 # upgrade: replaces the program in each running daemon, which keeps its locks. A daemon that cannot
 #          be replaced continues with the old program, and the exit status is then 1.
 # remove:  stops and disables all daemons. The user stays, so that no other user gets its number.
@@ -94,7 +95,11 @@ install)
         systemctl --quiet enable rlockd.service rlockd.socket
     fi
     upgrade # a daemon of `make install` might be running
-    if is_systemd_running; then
+    if lacks_url "$prefix/sbin/rlockd" /etc/rlockd/rlockd.conf; then
+        # A client then makes the daemon try to start, and learns the cause.
+        ! is_systemd_running || systemctl start rlockd.socket
+        ask_for_url
+    elif is_systemd_running; then
         systemctl start rlockd.service
     else
         echo "systemd is not running, so the daemon was not started; see rlockd-installing(7)."

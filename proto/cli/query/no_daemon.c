@@ -320,9 +320,22 @@ bool no_daemon_diagnose_silence(struct no_daemon_diagnosis *ret)
     return no_daemon_diagnose_failure(ret, service, &unit);
 }
 
+/* Returns false if the socket is not that of a service, or its daemon has given no reason. */
+static bool no_daemon_say_refusal(const char *what)
+{
+    char service[NO_DAEMON_SERVICE_CAP];
+    char reason[UNIT_REFUSAL_CAP];
+    no_daemon_name_service(service);
+    if (!no_daemon_is_service() || !unit_read_refusal(service, reason)) {
+        return false;
+    }
+    text_warn("%sthe service %s has failed to start: %s", what, service, reason);
+    return true;
+}
+
 void no_daemon_suggest_doctor(void)
 {
-    if (no_daemon_is_service()) {
+    if (!no_daemon_say_refusal("") && no_daemon_is_service()) {
         text_warn("if the service has failed to start, \"rlock doctor\" prints the cause");
     }
 }
@@ -330,6 +343,9 @@ void no_daemon_suggest_doctor(void)
 int no_daemon_say(const char *what, int code)
 {
     const char *origin = socket_path_origin();
+    if (code != -EACCES && no_daemon_say_refusal(what)) {
+        return EX_UNAVAILABLE;
+    }
     if (code == -EACCES) {
         struct no_daemon_diagnosis diagnosis = {0};
         no_daemon_diagnose_rights(&diagnosis);

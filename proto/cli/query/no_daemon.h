@@ -35,7 +35,8 @@ void no_daemon_diagnose(int code, struct no_daemon_diagnosis *ret);
  * connections for a daemon that cannot start. Returns whether the service has failed. */
 bool no_daemon_diagnose_silence(struct no_daemon_diagnosis *ret);
 
-/* Refers to `rlock doctor` if the socket is that of a service, which might have failed. */
+/* If the socket is that of a service, which might have failed, prints the daemon's reason, or else
+ * refers to `rlock doctor`. */
 void no_daemon_suggest_doctor(void);
 
 /* Reports a daemon that has accepted the connection but hangs. `what` begins the message. */

@@ -85,6 +85,19 @@ void unit_inspect(const char *name, struct unit *ret)
     }
 }
 
+bool unit_read_refusal(const char *name, char ret[UNIT_REFUSAL_CAP])
+{
+    char command[UNIT_COMMAND_CAP];
+    snprintf(command, sizeof(command), "systemctl show -p StatusText %s 2>/dev/null", name);
+    FILE *systemctl = popen(command, "re");
+    if (systemctl == NULL) {
+        return false;
+    }
+    bool has_refused = fscanf(systemctl, "StatusText=cannot start: %199[ -~]", ret) == 1;
+    pclose(systemctl);
+    return has_refused;
+}
+
 /* --- the journal ------------------------------------------------------------------------------ */
 
 /* The lines of one attempt. */

@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 enum { UNIT_WORD_CAP = 40, UNIT_LOG_LINES_MAX = 6, UNIT_LOG_LINE_CAP = 1024 };
+enum { UNIT_REFUSAL_CAP = 200 };
 
 /* A snapshot. What systemctl does not report is empty or 0. */
 struct unit {
@@ -33,6 +34,9 @@ struct unit_log {
 /* If the unit is starting, this waits a few seconds for the outcome. `name` must need no quotes in
  * a shell. */
 void unit_inspect(const char *name, struct unit *ret);
+
+/* Whether the daemon has told systemd why it does not start. Every user can read this reason. */
+bool unit_read_refusal(const char *name, char ret[UNIT_REFUSAL_CAP]);
 
 /* Reads why the last attempt has failed. There are no lines if the journal has none, or if this
  * user is not allowed to read them. */

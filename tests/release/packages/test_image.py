@@ -121,6 +121,12 @@ class TestOneLine(Stage):
         shared = docker("exec", "rlockd", "ls", "/run/rlockd").split()
         self.assertEqual(shared, ["rlockd.sock", "rlockd.sock.lock"])
 
+    def test_asks_for_a_url(self) -> None:
+        for variables in [[], ["-e", "RLOCKD_REDIS_URL="]]:
+            refusal = run("docker", "run", *variables, IMAGE)
+            self.assertEqual(refusal.returncode, 78)
+            self.assertIn("RLOCKD_REDIS_URL", refusal.stdout)
+
     def test_unknown_user_without_privileges(self):
         self.start_redis()
         self.start_daemon(f"--user 1000680000:0 {RESTRICTED}")

@@ -38,9 +38,12 @@ crowd() {
 installs() {
     useradd alice
     useradd bob
-    dpkg -i librlock0_*.deb rlockd_*.deb
+    dpkg -i librlock0_*.deb rlockd_*.deb >said
     usermod -aG rlockd alice
     systemctl -q is-enabled rlockd.service rlockd.socket
+    awaits_its_url said
+    use_own_redis /etc/rlockd/rlockd.conf.d/base.conf
+    systemctl restart rlockd
     systemctl -q is-active rlockd.service rlockd.socket
     [ "$(stat -c %U:%G:%a /run/rlockd/rlockd.sock)" = rlockd:rlockd:660 ]
     [ -z "$(dpkg -V rlockd)" ]
@@ -245,6 +248,7 @@ socket_follows_no_link() {
 # The link leads to a socket that only root can use. The only connection there is that of the check.
 upgrade_follows_no_link() {
     printf '%s\n' '[listen]' 'socket = /root/private.sock' 'mode = 0600' >private.conf
+    use_own_redis private.conf
     rlockd -c private.conf &
     await test -S private.sock
     as rlockd ln -sf /root/private.sock /run/rlockd@jobs/rlockd.sock
@@ -615,7 +619,7 @@ runs_the_reboot_recipe() {
 }
 
 await redis-cli ping
-check installs "installed: enabled, started, and nobody but its group may connect"
+check installs "installed: enabled, starts once it has a URL, and only its group may connect"
 check has_notices "the packages have the notices of the libraries that their programs contain"
 check units_are_clean "systemd-analyze verify finds nothing"
 check starts_by_its_socket "stopped, and started by the first client"

@@ -46,7 +46,10 @@ installs_the_archive() {
     local archive=(dist/rlockd-*-linux-"$(uname -m)".tar.gz)
     cp "${archive[0]}" .
     example install-archive |
-        sed "s/rlockd-VERSION-linux-x86_64/$(basename "${archive[0]}" .tar.gz)/" | type_in
+        sed "s/rlockd-VERSION-linux-x86_64/$(basename "${archive[0]}" .tar.gz)/" | type_in >said
+    awaits_its_url said
+    use_own_redis /etc/rlockd/rlockd.conf.d/base.conf
+    systemctl restart rlockd
     is_running
     [ -z "$(systemd-analyze verify --man=no rlockd{,@a}.{service,socket} 2>&1)" ]
 }
@@ -154,7 +157,7 @@ erases_the_rpm() {
 }
 
 await redis-cli ping
-check installs_the_archive "archive: installed with the commands of README.md, enabled and started"
+check installs_the_archive "archive: installed with the commands of README.md, and asks for a URL"
 check survives_an_old_filter "archive: the daemon works under the filter of an older systemd"
 check upgrades_the_archive "archive: upgraded while a job holds a lock, which it keeps"
 check reports_a_failed_upgrade "archive: an upgrade that fails is reported, and loses no lock"

@@ -63,6 +63,31 @@ configure() {
     printf '%s\n' "$@" >/etc/rlockd/rlockd.conf.d/check.conf
 }
 
+# use_own_redis FILE: adds the URL of this system's Redis. `configure` overrides base.conf.
+use_own_redis() {
+    printf '[redis]\nurl = redis://127.0.0.1\n' >>"$1"
+}
+
+# awaits_its_url FILE: checks a new installation, whose installer has printed this file.
+awaits_its_url() {
+    local command status
+    grep -F 'url = redis://HOST' "$1"
+    fails runs rlockd
+    fails systemctl -q is-failed rlockd.service
+    # The first client finds systemd's socket, and the later ones find none.
+    for command in 'run -w forever demo true' 'run -n demo true' ping; do
+        status=0
+        # shellcheck disable=SC2086 # several words
+        timeout 60 runuser -u nobody -g rlockd -- rlock $command 2>refusal || status=$?
+        cat refusal
+        [ "$status" = 69 ]
+        grep -F 'redis.url is not set' refusal
+    done
+    await systemctl -q is-failed rlockd.service
+    [ "$(systemctl show -P NRestarts rlockd)" = 0 ]
+    systemctl reset-failed 'rlockd*'
+}
+
 # example NAME: prints that example of the manual; see tests/release/manual/examples.py.
 example() {
     cat "/root/examples/$1"

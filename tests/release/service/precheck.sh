@@ -214,6 +214,8 @@ variables() {
     override Environment=RLOCKD_REDIS_URL=nonsense EnvironmentFile=$etc/variables
     accepted
     configure
+    override Environment=RLOCKD_REDIS_URL=
+    refused 'url: is empty'
     override "EnvironmentFile=-$etc/*.env"
     accepted
     override "EnvironmentFile=$etc/*.env"
@@ -230,8 +232,11 @@ an_instance() {
     service=rlockd@jobs
     put $etc/rlockd.password 600
     printf '[redis]\npassword_file = %s\n' $credentials/other >$etc/$service.conf
+    refused "into $etc/$service.conf.d/local.conf"
+    use_own_redis $etc/$service.conf
     refused 'rlockd@jobs.service gets no such credential'
     printf '[redis]\nusername = locks\n' >$etc/$service.conf
+    use_own_redis $etc/$service.conf
     refused $etc/$service.password
     put $etc/$service.password 600
     accepted
@@ -253,13 +258,15 @@ no_credentials() {
 installs() {
     tar -xzf dist/rlockd-*-linux-"$(uname -m)".tar.gz
     sh rlockd-*/install.sh
+    refused 'url: is not set'
+    use_own_redis $etc/rlockd.conf.d/base.conf
     cp -a $etc installed
     mkdir /run/systemd/system/rlockd.service.d
     openssl req -x509 -newkey ed25519 -nodes -subj /CN=check -keyout - >both.pem
     [ "$(rlockd -t 2>&1)" = "$etc/rlockd.conf: ok" ]
 }
 
-check installs "rlockd -t: a new installation causes no warning"
+check installs "rlockd -t: a new installation needs a URL, and then causes no warning"
 row the_shipped_credential "the credential is judged by the file that systemd will copy"
 row a_user_of_redis "a user of Redis needs a password, which can be the default one"
 row advice_for_secrets "the advice for a password or key leads to a service that starts"

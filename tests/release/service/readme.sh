@@ -104,9 +104,10 @@ sed -i s,redis://,, $conf                          |error  |local.conf:2: [redis
 sed -i s,//,//:secret@, $conf                      |error  |move the password to
 echo password_file = $etc/rlockd.password >>$conf  |error  |remove this option
 echo password = secret >>$conf                     |error  |belongs in $etc/rlockd.password
+rm $conf                                           |error  |url: is not set
 chmod 600 $conf                                    |error  |local.conf: cannot be opened
-mv $conf $conf.txt                                 |warning|local.conf.txt
-mv $conf $etc                                      |warning|$etc/local.conf: is ignored
+mv $conf $conf.txt                                 |error  |local.conf.txt
+mv $conf $etc                                      |error  |$etc/local.conf: is ignored
 mv $etc/rlockd.password $etc/rlockd.conf.d         |warning|rlockd.password
 chmod 644 $etc/rlockd.password                     |warning|other users can read the password
 chown alice $etc/rlockd.password                   |warning|other users can read the password

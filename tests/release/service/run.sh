@@ -19,6 +19,7 @@ set -eu
 build=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 base=$build/service/base
+released=$(sed -n 's/^RELEASED := //p' "$here/../../tests.mk")
 root=
 limit_s=600 # only ends checks that hang: all of them take two minutes
 
@@ -46,12 +47,15 @@ prepare() {
     debian_root "$base" "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$(list_packages)"
     "$here/../../../daemon/tools/deps.sh" systemd-container || cannot "there is no systemd-nspawn"
     "$here/../../../daemon/tools/deps.sh" redis-server || cannot "there is no redis-server"
+    git cat-file -e "$released^{commit}" || cannot "it needs a clone with the whole history"
+    "$here/../released/build.sh" "$build" "$released" build/rlockd
 }
 
 copy_system() {
     root=$(mktemp -d "$build/service/run.XXXXXX")
     cp -a --reflink=auto "$base/." "$root"
     cp "$build"/rlockd_*.deb "$build"/librlock0_*.deb "$here"/*.sh "$root/root"
+    cp "$build/released/$released/build/rlockd" "$root/root/released-rlockd"
     cp -r "$build/checked" "$root/root/dist"
     python3 -B "$here/../manual/examples.py" "$root/root/examples"
 }

@@ -28,6 +28,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
     if (ftruncate(fd, 0) != 0 || pwrite(fd, data, len, 0) != (ssize_t)len) {
         return 0;
     }
+    /* Without a URL, the checks across options would not run. */
+    static const char url[] = "\n[redis]\nurl = redis://redis.invalid\n";
+    if (memmem(data, len, "url", 3) == NULL && pwrite(fd, url, strlen(url), (off_t)len) < 0) {
+        return 0;
+    }
     if (config_load(&config, path, error) != 0) {
         assert(error[0] != '\0' && strlen(error) < sizeof(error));
         return 0;

@@ -8,6 +8,7 @@
 
 #include "tests/lib/fake/preload.h"
 #include "tests/lib/fixtures/scene.h"
+#include "tests/lib/some_url.h"
 
 #include <fcntl.h>
 #include <glob.h>
@@ -401,9 +402,13 @@ END_TEST
 static const struct {
     const char *text, *complaint;
 } life_files[] = {
-    {"", NULL},
-    {"# nothing\n; at all\n", NULL},
-    {"[lease]\nttl = 10s\nrenew_fraction = 4\n[lock]\nwait = forever\nretry_max = unlimited\n",
+    {"", "[redis] url: is not set"},
+    {"[redis]\n;url = " SOME_URL "\n", "[redis] url: is not set"},
+    {"[redis]\nmode = cluster\n", "[redis] url: is not set"},
+    {"[redis]\nurl =\n", "[redis] url: must name the Redis"},
+    {"[redis]\nurl = \"\"\n", "[redis] url: must name the Redis"},
+    {"[redis]\nurl = " SOME_URL "\n[lease]\nttl = 10s\nrenew_fraction = 4\n"
+     "[lock]\nwait = forever\nretry_max = unlimited\n",
      NULL},
     {"[redis]\nurl = redis://127.0.0.1:6379/3\n", NULL},
     {"[nonsense]\nx = 1\n", "nonsense"},
@@ -444,6 +449,7 @@ START_TEST(test_odd_keys_are_named)
     char text[128];
     snprintf(text, sizeof(text), "[acl]\nallow = root %s\n", life_keys[_i].keys);
     struct rlockd *rlockd = rlockd_prepare_text(text);
+    some_url_add(rlockd->conf_path, text);
     rlockd_spawn(rlockd, "-t");
     ck_assert_int_eq(rlockd_wait(rlockd), 0);
     char *log = rlockd_log(rlockd);

@@ -10,6 +10,7 @@
 #include "tests/lib/fake/names_page.h"
 #include "tests/lib/fake/preload.h"
 #include "tests/lib/fixtures/scene.h"
+#include "tests/lib/some_url.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -238,7 +239,7 @@ static const struct usage_row {
 START_TEST(test_usage)
 {
     const struct usage_row *row = &usage_rows[_i];
-    struct rlockd *rlockd = rlockd_prepare_text("");
+    struct rlockd *rlockd = rlockd_prepare_text("[redis]\nurl = " SOME_URL "\n");
     rlockd_spawn(rlockd, row->option);
     ck_assert_int_eq(rlockd_wait(rlockd), row->status);
     ck_assert(rlockd_log_has(rlockd, row->text));

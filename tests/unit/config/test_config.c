@@ -11,6 +11,7 @@
 #include "daemon/config/option.h"
 #include "tests/lib/other_user.h"
 #include "tests/lib/skip.h"
+#include "tests/lib/some_url.h"
 
 #include <check.h>
 #include <fcntl.h>
@@ -59,6 +60,7 @@ static struct config *load_ok(const char *text)
     struct config *config = NULL;
     char error[CONFIG_ERROR_CAP] = "";
     write_file(conf_path, text, strlen(text), 0600);
+    some_url_add(conf_path, text);
     int r = config_load(&config, conf_path, error);
     ck_assert_msg(r == 0, "refused: %s\n%s", text, error);
     return config;
@@ -70,6 +72,9 @@ static void load_bad(const char *text, size_t len, mode_t mode, const char *sent
     struct config *config = NULL;
     char error[CONFIG_ERROR_CAP] = "", expected[CONFIG_ERROR_CAP];
     write_file(conf_path, text, len, mode);
+    if (memchr(text, '\0', len) == NULL && len < CONFIG_ERROR_CAP) { /* else it is no text */
+        some_url_add(conf_path, text);
+    }
     snprintf(expected, sizeof(expected), "%s:%s", conf_path, sentence);
     ck_assert_msg(config_load(&config, conf_path, error) == CONFIG_E_BAD, "accepted: %s", text);
     ck_assert_str_eq(error, expected);
@@ -82,11 +87,7 @@ static void check_defaults(const struct config *config)
     ck_assert_int_eq(config->listen.mode, 0660);
     ck_assert(config->listen.group == (gid_t)-1);
     ck_assert_int_eq(config->listen.backlog, 4096);
-    ck_assert_str_eq(config->redis.url, "redis://127.0.0.1:6379/0");
-    ck_assert_str_eq(config->redis.hosts.list[0].host, "127.0.0.1");
-    ck_assert_ptr_null(config->redis.unix_path);
-    ck_assert_int_eq(config->redis.hosts.list[0].port, 6379);
-    ck_assert_int_eq(config->redis.db, 0);
+    ck_assert_str_eq(config->redis.url, SOME_URL);
     ck_assert_ptr_null(config->redis.username);
     ck_assert_ptr_null(config->redis.password);
     ck_assert_ptr_null(config->redis.password_file);
@@ -151,7 +152,11 @@ START_TEST(shipped_file_shows_the_defaults)
     FILE *out = open_memstream(&text, &text_len);
     while (getline(&line, &cap, shipped) >= 0) {
         n += line[0] == ';';
-        fputs(line[0] == ';' ? line + 1 : line, out);
+        if (strcmp(line, ";url =\n") == 0) {
+            fputs("url = " SOME_URL "\n", out);
+        } else {
+            fputs(line[0] == ';' ? line + 1 : line, out);
+        }
     }
     fclose(out);
     fclose(shipped);
@@ -529,6 +534,7 @@ START_TEST(a_path_is_no_pattern)
     snprintf(path, sizeof(path), "%s/[1].conf", dir);
     snprintf(path_of_more, sizeof(path_of_more), "%s/[1].conf.d", dir);
     write_file(path, "", 0, 0600);
+    some_url_add(path, "");
     write_more(0, "[redis]\ntimeout = 2s\n");
     ck_assert_int_eq(symlink(more_dir, path_of_more), 0);
     ck_assert_msg(config_load(&config, path, error) == 0, "%s", error);
@@ -557,6 +563,7 @@ START_TEST(faults_name_their_file)
     write_more(0, "[redis]\n\nreconnect_min = 3s\n");
     write_more(1, "");
     write_file(conf_path, "[redis]\nreconnect_min = 1ms\n", 28, 0600);
+    some_url_add(conf_path, "");
     snprintf(sentence, sizeof(sentence),
              "%s:3: [redis] reconnect_min: must be at most reconnect_max, which is 2s",
              more_paths[0]);
@@ -588,6 +595,7 @@ START_TEST(the_group_of_the_socket)
     config_free(load_ok(text));
     ck_assert_int_eq(chmod(dir, 0711), 0);
     write_file(conf_path, text, strlen(text), 0644);
+    some_url_add(conf_path, text);
     char error[CONFIG_ERROR_CAP];
     struct config *config;
     other_user_become(OTHER_USER);
@@ -612,7 +620,9 @@ END_TEST
 START_TEST(a_file_has_a_limit)
 {
     static char text[1024 * 1024 + 1];
+    static const char url[] = "[redis]\nurl = " SOME_URL;
     memset(text, '\n', sizeof(text));
+    memcpy(text, url, sizeof(url) - 1);
     write_file(conf_path, text, sizeof(text) - 1, 0600);
     char error[CONFIG_ERROR_CAP];
     ck_assert_int_eq(config_test(conf_path, NULL, error), 0);
@@ -793,6 +803,7 @@ START_TEST(a_credential_is_taken_on_trust_by_a_test)
              "directory");
     ck_assert_int_eq(config_test(conf_path, NULL, error), 0);
     write_file(conf_path, "[redis]\npassword_file = /nonexistent\n", 37, 0600);
+    some_url_add(conf_path, "");
     ck_assert_int_eq(config_test(conf_path, NULL, error), CONFIG_E_BAD);
 }
 END_TEST
@@ -914,7 +925,7 @@ START_TEST(garbage_does_no_harm)
     enum { N_PIECES = sizeof(pieces) / sizeof(pieces[0]) };
     uint32_t state = (uint32_t)_i;
     for (int round = 0; round < 50; round++) {
-        char text[2048], error[CONFIG_ERROR_CAP] = "";
+        char text[2048] = "", error[CONFIG_ERROR_CAP] = "";
         size_t len = 0;
         struct config *config = NULL;
         for (uint32_t n = next_random(&state) % 30; n > 0; n--) {
@@ -926,6 +937,7 @@ START_TEST(garbage_does_no_harm)
             text[next_random(&state) % len] = (char)next_random(&state);
         }
         write_file(conf_path, text, len, 0600);
+        some_url_add(conf_path, text);
         if (config_load(&config, conf_path, error) == 0) {
             config_free(config);
         } else {

@@ -9,6 +9,7 @@
 #include "daemon/base/log.h"
 #include "daemon/config/config.h"
 #include "tests/lib/scratch.h"
+#include "tests/lib/some_url.h"
 
 #include <check.h>
 #include <grp.h>
@@ -205,6 +206,7 @@ static char *show(const char *text)
     fputs(text, file);
     ck_assert_int_eq(fchmod(fileno(file), 0600), 0);
     fclose(file);
+    some_url_add(path, text);
     FILE *out = open_memstream(&shown, &len);
     int r = config_test(path, out, error);
     fclose(out);

@@ -10,6 +10,7 @@
 #include "daemon/config/environment.h"
 #include "daemon/config/reading.h"
 #include "tests/lib/scratch.h"
+#include "tests/lib/some_url.h"
 
 #include <check.h>
 #include <stdlib.h>
@@ -58,6 +59,7 @@ static void squeeze_spaces(char *text)
 static bool show(const char *file)
 {
     write_file("conf", file, 0600);
+    some_url_add("conf", file);
     int log_fd = memfd_create("log", MFD_CLOEXEC), stderr_fd = dup(STDERR_FILENO);
     shown[0] = errors[0] = '\0';
     FILE *out = fmemopen(shown, sizeof(shown), "w");
@@ -97,7 +99,7 @@ START_TEST(every_option_has_a_variable)
     for (size_t i = 0; i < N_OPTIONS; i++) {
         const char *name = environment_name(i);
         char expected[256];
-        setenv(name, config_options[i].normal, 1);
+        setenv(name, i == OPTION_IS_redis_url ? SOME_URL : config_options[i].normal, 1);
         ck_assert_msg(show(""), "%s", errors);
         snprintf(expected, sizeof(expected), "; environment: %s; restart\n", name);
         assert_contains(shown, expected);
@@ -188,7 +190,7 @@ END_TEST
 static const struct refused {
     const char *file, *variables[VARIABLES_MAX], *error;
 } refused[] = {
-    {"", {"RLOCKD_REDIS_URL="}, "RLOCKD_REDIS_URL: [redis] url: is empty, but must be redis"},
+    {"", {"RLOCKD_REDIS_URL="}, "RLOCKD_REDIS_URL: [redis] url: is empty, but must name the Redis"},
     {"", {"RLOCKD_LEASE_TTL=\n"}, "RLOCKD_LEASE_TTL: [lease] ttl: is empty, but must be a dur"},
     {"", {"RLOCKD_LEASE_TTL=30"}, "RLOCKD_LEASE_TTL: [lease] ttl: must be a duration from 100ms"},
     {"", {"RLOCKD_LEASE_PREFIX=a: # ours"}, "prefix: must not contain a comment"},

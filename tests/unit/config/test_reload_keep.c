@@ -8,6 +8,7 @@
 #include "daemon/config/config.h"
 #include "daemon/config/reload.h"
 #include "tests/lib/scratch.h"
+#include "tests/lib/some_url.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -27,6 +28,7 @@ static struct config *load(const char *text)
     ck_assert_int_ge(fputs(text, file), 0);
     ck_assert_int_eq(fchmod(fileno(file), 0600), 0); /* the file may contain a password */
     ck_assert_int_eq(fclose(file), 0);
+    some_url_add(path, text);
     ck_assert_msg(config_load(&config, path, error) == 0, "%s", error);
     return config;
 }

@@ -20,7 +20,7 @@
  *
  * A second write follows when all replies were good:
  *
- *     SCRIPT LOAD     each script that Redis lacks
+ *     SCRIPT LOAD     each script that Redis lacks. If Redis is too full, the first call loads it
  *     CLIENT KILL ID  the previous connection, if it was with the same run of the same server. None
  *                     of its late commands may come after the first one of this connection
  *

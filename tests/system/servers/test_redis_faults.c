@@ -68,6 +68,61 @@ START_TEST(test_scripts_flushed)
 }
 END_TEST
 
+/* Valkey 9.2 refuses SCRIPT LOAD while it is full. Any server does so if that command is really a
+ * write with as many arguments. */
+#define FAULTS_FULL "maxmemory 1\nrename-command SCRIPT REAL-SCRIPT\nrename-command DECRBY SCRIPT\n"
+
+static char faults_conf_path[SCRATCH_PATH_CAP];
+
+static void faults_configure_redis(const char *text)
+{
+    FILE *conf = fopen(faults_conf_path, "we");
+    ck_assert_ptr_nonnull(conf);
+    ck_assert_int_ge(fputs(text, conf), 0);
+    ck_assert_int_eq(fclose(conf), 0);
+}
+
+static void faults_open_configurable(void)
+{
+    (void)scratch_path(faults_conf_path, "redis.conf");
+    faults_configure_redis("");
+    scene.redis = redis_server_start("--include", faults_conf_path, NULL);
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    scene.rlockd = rlockd_start(redis_server_socket(scene.redis), REDIS_PATIENT);
+}
+
+/* Each kind of lock has its own scripts. */
+static const char *const faults_kinds[] = {"", ",'mode':'shared'", ",'limit':3"};
+
+START_TEST(test_full_redis_restarts_without_scripts)
+{
+    struct client *holder = scene_client();
+    client_call(holder, "lock", "{'key':'k'%s}", faults_kinds[_i]);
+    probe_do(scene.probe, "SAVE");
+    probe_close(scene.probe);
+    faults_configure_redis(FAULTS_FULL);
+    redis_server_restart(scene.redis);
+    scene.probe = probe_open(redis_server_socket(scene.redis));
+    AWAIT(scene_stat("redis_connects") == 2 && scene_stat("redis_up") == 1);
+    client_call(holder, "refresh", "{'key':'k'}");
+    AWAIT(scene_stat("recovering") == 0);
+    faults_expect_unavailable("other", "OOM ");
+
+    probe_do(scene.probe, "REAL-SCRIPT FLUSH");
+    client_call(holder, "refresh", "{'key':'k'}");
+    client_call(holder, "jobs", "{}");
+    ck_assert_str_eq(member_text(client_call(holder, "inspect", "{'key':'other'}"), "state"),
+                     "free");
+    client_call(holder, "unlock", "{'key':'k'}");
+    AWAIT(!probe_has(scene.probe, "k"));
+    ck_assert_int_eq(scene_stat("lost"), 0);
+
+    probe_do(scene.probe, "CONFIG SET maxmemory 0");
+    (void)client_lock(holder, "other");
+    ck_assert(!rlockd_log_has(scene.rlockd, "does not allow"));
+}
+END_TEST
+
 START_TEST(test_key_of_another_type)
 {
     struct client *client = scene_client();
@@ -500,5 +555,8 @@ Suite *test_redis_faults_suite(void)
     tcase_add_loop_test(tcase, test_writable_replica_is_refused, 0, 2);
     tcase_add_test(tcase, test_busy);
     tcase_add_test(tcase, test_evicting_redis_when_strict);
+    tcase = scene_case(suite, "full redis", faults_open_configurable);
+    tcase_add_loop_test(tcase, test_full_redis_restarts_without_scripts, 0,
+                        sizeof(faults_kinds) / sizeof(faults_kinds[0]));
     return suite;
 }

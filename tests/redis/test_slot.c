@@ -25,7 +25,8 @@ static const char *const keys[] = {
 /* A Redis without cluster mode also computes slots, if it may be asked. */
 START_TEST(test_slots_are_those_of_redis)
 {
-    struct redis_server *server = redis_server_start("--cluster-enabled", "yes", NULL);
+    struct redis_server *server =
+        redis_server_start("--bind", "127.0.0.1", "--cluster-enabled", "yes", NULL);
     redisContext *conn = redisConnectUnix(redis_server_socket(server));
     ck_assert_int_eq(conn->err, 0);
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {

@@ -100,7 +100,11 @@ struct redis_server *redis_server_start(const char *arg, ...)
     n_args += redis_server_add_users(server->args + n_args, REDIS_ARGS_MAX - n_args);
     va_start(args, arg);
     for (; arg != NULL; arg = va_arg(args, const char *)) {
-        ck_assert_uint_lt(n_args, REDIS_ARGS_MAX);
+        ck_assert_uint_lt(n_args + 2, REDIS_ARGS_MAX);
+        if (strcmp(arg, "--cluster-enabled") == 0 && redis_program_protects_bus()) {
+            server->args[n_args++] = REDIS_PROGRAM_BUS_OPTION;
+            server->args[n_args++] = "no";
+        }
         server->args[n_args++] = arg;
     }
     va_end(args);

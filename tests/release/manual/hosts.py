@@ -34,6 +34,12 @@ def wait_until(condition):
         time.sleep(0.005)
 
 
+def configure_cluster_node():
+    """Returns the lines of redis.conf for a node of a cluster without TLS."""
+    bus = subprocess.check_output([TOP / "tests/lib/scripts/cluster_bus.sh"], text=True)
+    return f"cluster-enabled yes\n{bus}"
+
+
 def end_process_group(process):
     with suppress(ProcessLookupError):
         os.killpg(process.pid, signal.SIGKILL)

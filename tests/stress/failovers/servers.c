@@ -99,6 +99,10 @@ static void servers_run(int server, char *const *more)
         for (char *const *arg = servers.is_cluster ? cluster : more; *arg != NULL; arg++) {
             args[argc++] = *arg;
         }
+        if (servers.is_cluster && redis_program_protects_bus()) {
+            args[argc++] = REDIS_PROGRAM_BUS_OPTION;
+            args[argc++] = "no";
+        }
         execvp(args[0], args);
         _exit(127);
     }

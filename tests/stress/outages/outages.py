@@ -27,7 +27,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "release/manual"))
 
 from case_clients import Program, build_clients  # noqa: E402
 from examples import TOP, example  # noqa: E402
-from hosts import BUILD, Host, Stage  # noqa: E402
+from hosts import BUILD, Host, Stage, configure_cluster_node  # noqa: E402
 
 # Times are in seconds.
 TTL = 120
@@ -130,7 +130,7 @@ class Outage(Stage):
         self.start_daemons(self.sentinels, "mode = sentinel\n[sentinel]\nmaster = main\n")
 
     def start_cluster(self):
-        nodes = [Server(self, "cluster-enabled yes") for _ in range(6)]
+        nodes = [Server(self, configure_cluster_node()) for _ in range(6)]
         addresses = " ".join(node.address for node in nodes)
         nodes[0].call(f"--cluster create {addresses} --cluster-replicas 1 --cluster-yes")
         for node in nodes:

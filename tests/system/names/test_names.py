@@ -14,7 +14,7 @@ from network import NameServer, start_loopback
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "release/manual"))
 
 from examples import example  # noqa: E402
-from hosts import BUILD, Host, Stage, wait_until  # noqa: E402
+from hosts import BUILD, Host, Stage, configure_cluster_node, wait_until  # noqa: E402
 
 PASSWORD = "s3cret"
 LONGEST_TIMEOUTS = "options timeout:30 attempts:5"  # a lookup without answers lasts five minutes
@@ -128,7 +128,7 @@ class Names(Stage):
     def start_cluster(self, endpoint_type):
         """Returns three masters. The fourth node is a replica of the one with the job's key."""
         options = [
-            "cluster-enabled yes",
+            configure_cluster_node(),
             "cluster-node-timeout 5000",
             f"cluster-preferred-endpoint-type {endpoint_type}",
         ]

@@ -336,7 +336,8 @@ END_TEST
 START_TEST(test_cluster_is_refused)
 {
     struct redis_server *cluster =
-        redis_server_start("--cluster-enabled", "yes", "--cluster-config-file", "nodes.conf", NULL);
+        redis_server_start("--bind", "127.0.0.1", "--cluster-enabled", "yes",
+                           "--cluster-config-file", "nodes.conf", NULL);
     struct rlockd *rlockd = rlockd_start(redis_server_socket(cluster), NETWORK_CONF);
     struct client *client = client_open(rlockd->socket_path);
     AWAIT(client_stat(client, "redis_failures") >= 2);

@@ -79,6 +79,7 @@ def sentinel(world: World) -> Setup:
 
 
 def cluster(world: World) -> Setup:
+    bus_option = subprocess.check_output(["tests/lib/scripts/cluster_bus.sh"], text=True)
     masters = []
     for slots in (range(0, 5461), range(5461, 10923), range(10923, 16384)):
         port, bus_port = world.reserve_cluster_ports()
@@ -86,6 +87,7 @@ def cluster(world: World) -> Setup:
         master = world.add_server(
             f"port {port}",
             "cluster-enabled yes",
+            bus_option,
             f"cluster-announce-port {announced}",
             f"cluster-announce-bus-port {bus_port}",
         )

@@ -64,21 +64,22 @@ static const struct cause {
     const char *repair;
     const char *error;  /* a part of the error of Redis */
     const char *reason; /* the metric's label */
-    int late_status;    /* of `ping --redis`, when the refusal has lasted */
+    bool stays_up;      /* Redis still accepts roll calls and renewals */
     int version_min;
 } causes[] = {
-    {"CONFIG SET maxmemory 1", NULL, "CONFIG SET maxmemory 0", "OOM ", "memory", 0, 0},
-    {NULL, break_saving, "CONFIG SET stop-writes-on-bgsave-error no", "MISCONF ", "disk", 69, 0},
+    {"CONFIG SET maxmemory 1", NULL, "CONFIG SET maxmemory 0", "OOM ", "memory", true, 0},
+    {NULL, break_saving, "CONFIG SET stop-writes-on-bgsave-error no", "MISCONF ", "disk", false, 0},
     {"CONFIG SET min-replicas-to-write 1", NULL, "CONFIG SET min-replicas-to-write 0",
-     "NOREPLICAS ", "replicas", 69, 700},
-    {"ACL SETUSER default -set", NULL, "ACL SETUSER default +set", " command", "permission", 0, 0},
-    {"ACL SETUSER default -time", NULL, "ACL SETUSER default +time", " command", "permission", 69,
+     "NOREPLICAS ", "replicas", false, 700},
+    {"ACL SETUSER default -set", NULL, "ACL SETUSER default +set", " command", "permission", true,
      0},
+    {"ACL SETUSER default -time", NULL, "ACL SETUSER default +time", " command", "permission",
+     false, 0},
     {"ACL SETUSER default -evalsha", NULL, "ACL SETUSER default +evalsha", "'evalsha'",
-     "permission", 69, 0},
+     "permission", false, 0},
     {"ACL SETUSER default resetkeys", NULL, "ACL SETUSER default allkeys", "NOPERM ", "permission",
-     69, 0},
-    {NULL, run_endless_script, "SCRIPT KILL", "BUSY ", "busy", 69, 0},
+     false, 0},
+    {NULL, run_endless_script, "SCRIPT KILL", "BUSY ", "busy", false, 0},
 };
 
 static void begin_refusal(const struct cause *cause)
@@ -118,6 +119,32 @@ static void expect_silent_ping(void)
     free(said);
 }
 
+static void expect_failing_ping(const char *cause)
+{
+    expect_text(rlock_says(69, "ping", "--redis", NULL), cause);
+    expect_text(rlock_says(69, "ping", "--redis", "--json", NULL), cause);
+    ck_assert_int_eq(rlock_status("ping", NULL), 0);
+}
+
+/* Runs the image's health check and the DaemonSet's readiness probe. If they fail, an orchestrator
+ * can replace the daemon, or stop an upgrade. */
+static void expect_probes(bool must_pass)
+{
+    static const char *const finders[] = {
+        "sed -n 's/^ *CMD //p' conf/Containerfile",
+        "sed -n '/readinessProbe:/{n;s/.*command: \\(.*\\)}/\\1/p}' conf/kubernetes.yaml",
+    };
+    /* Both files have the command as a list. */
+    static const char script[] = "PATH=${1%/*}:$PATH RLOCK_SOCKET=$2; export RLOCK_SOCKET; "
+                                 "eval \"$(eval \"$3\" | sed 's/^.//; s/.$//; s/, / /g')\"";
+    for (size_t i = 0; i < sizeof(finders) / sizeof(finders[0]); i++) {
+        struct command *probe =
+            command_start((const char *[]){"sh", "-c", script, "sh", rlock_program(),
+                                           scene.rlockd->socket_path, finders[i], NULL});
+        ck_assert_int_eq(command_wait(probe) == 0, must_pass);
+    }
+}
+
 static void expect_unavailable(struct client *client, const char *key)
 {
     int id = client_ask(client, "try_lock", "{'key':'%s'}", key);
@@ -152,13 +179,15 @@ START_TEST(test_an_idle_daemon_reports_the_cause)
 
     /* The daemon's registration expires if Redis rejects the roll calls. */
     shifted_clock_jump_ms(scene.clock, RLOCKD_TTL_MS);
-    AWAIT(scene_stat("redis_up") == (cause->late_status == 0));
-    expect_text(rlock_says(cause->late_status, "ping", "--redis", NULL), cause->error);
-    expect_last_error(cause->late_status == 0 ? AWAIT_MS_MAX : 1, cause->error);
+    AWAIT(scene_stat("redis_up") == cause->stays_up);
+    expect_failing_ping(cause->error);
+    expect_probes(cause->stays_up);
+    expect_last_error(cause->stays_up ? AWAIT_MS_MAX : 1, cause->error);
 
     probe_do(scene.probe, cause->repair);
     AWAIT(scene_stat("redis_refusing") == 0 && scene_stat("stalled") == 0);
     expect_silent_ping();
+    expect_probes(true);
     ck_assert_int_eq(rlockd_log_count(scene.rlockd, BEGINS), 1);
     ck_assert_int_eq(rlockd_log_count(scene.rlockd, ENDS), 1);
     ck_assert_int_eq(rlock_status("run", "job", "true", NULL), 0);
@@ -176,11 +205,13 @@ START_TEST(test_a_failed_request_reveals_the_cause)
     expect_unavailable(client, "job");
     AWAIT(scene_stat("redis_refusing") == 1);
     expect_gauge(cause->reason);
+    expect_failing_ping(cause->error);
     ck_assert(rlockd_log_has(scene.rlockd, cause->error));
 
     scene_start_clock();
     probe_do(scene.probe, cause->repair);
     AWAIT(scene_stat("redis_refusing") == 0);
+    AWAIT(rlock_status("ping", "--redis", NULL) == 0);
     ck_assert_int_eq(scene_stat("lost"), 0);
 }
 END_TEST
@@ -279,7 +310,7 @@ START_TEST(test_an_acl_without_the_keys_of_locks)
     expect_unavailable(client, "job");
     AWAIT(scene_stat("redis_refusing") == 1);
     expect_gauge("permission");
-    expect_text(rlock_says(0, "ping", "--redis", NULL), "NOPERM ");
+    expect_failing_ping("NOPERM ");
     probe_do(scene.probe, "ACL SETUSER default allkeys");
     AWAIT(scene_stat("redis_refusing") == 0);
 }
@@ -307,7 +338,7 @@ START_TEST(test_one_master_is_full)
     AWAIT(scene_stat("redis_refusing") == 1);
     (void)client_lock(client, nodes_key(1, 0, good));
     snprintf(sentence, sizeof(sentence), ":%d " BEGINS " (OOM ", nodes.ports[2]);
-    expect_text(rlock_says(0, "ping", "--redis", NULL), sentence);
+    expect_failing_ping(sentence);
 
     probe_do(nodes.probes[2], "CONFIG SET maxmemory 0");
     AWAIT(scene_stat("redis_refusing") == 0);

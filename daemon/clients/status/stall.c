@@ -202,6 +202,27 @@ const struct message_stall *stall_describe(const struct stall *stall, struct sta
     return &room->message;
 }
 
+const char *stall_explain_doubt(const struct client_context *context, const char *key,
+                                size_t key_len, struct stall_texts *room)
+{
+    const struct route *route = route_of(context->broker, key, key_len);
+    /* The answer can rest on a lease of this daemon, whose release might have reached Redis. */
+    if (route->state != LINK_UP) {
+        return route_error(route);
+    }
+    /* Only a roll call shows whether Redis has lost data. */
+    if (route->recovery.state == RECOVERY_UNSURE) {
+        return route_why_silent(route);
+    }
+    /* The holder's daemon might not have restored the key yet. That includes a first contact,
+     * because a new Redis looks like one that has lost everything. */
+    struct stall stall = stall_of_route(context, route);
+    if (route->recovery.wait.is_recovery || stall.reason == STALL_PAUSE) {
+        return stall_describe(&stall, room) != NULL ? room->sentence : route_why_silent(route);
+    }
+    return NULL;
+}
+
 /* --- the log ---------------------------------------------------------------------------------- */
 
 #define STALL_LOG_HOSTS "redis: new locks wait for hosts that do not answer, for %s at most: %s"

@@ -66,6 +66,11 @@ struct stall_texts {
  * STALL_NONE. */
 const struct message_stall *stall_describe(const struct stall *stall, struct stall_texts *room);
 
+/* Why another host might hold the key although Redis shows no holder: Redis is away, or might have
+ * lost the key. NULL: Redis can be believed. The text is in `room`, or in the key's route. */
+const char *stall_explain_doubt(const struct client_context *context, const char *key,
+                                size_t key_len, struct stall_texts *room);
+
 /* All zeroes: no stall has been logged. */
 struct stall_log {
     struct stall logged;

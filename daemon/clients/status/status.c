@@ -141,8 +141,9 @@ static void status_print_key(struct buf *out, struct client_context *context, co
     int64_t now_ms = clock_now_ms();
     char holder[PRINT_ROOM];
     struct print print = print_into(holder, sizeof(holder));
-    shown.last_error =
-        key != NULL && !scan_is_held(key) && !is_for_other ? key_why_waiting(key) : NULL;
+    if (shown.last_error == NULL && key != NULL && !scan_is_held(key) && !is_for_other) {
+        shown.last_error = key_why_waiting(key);
+    }
     /* A list explains a stall only for the keys that wait because of it. */
     struct stall_texts texts;
     if (shown.stall == NULL && shown.last_error != NULL) {
@@ -240,6 +241,7 @@ void status_print_inspect(struct buf *out, const struct request *request,
     struct client_context *context = client_context_of(request->session);
     const struct key *key = broker_find(context->broker, reply->key, reply->key_len);
     char host[HOST_NAMES_HOST_CAP];
+    struct stall_texts doubt;
     struct message_key shown = {
         .key = reply->key,
         .key_len = reply->key_len,
@@ -267,8 +269,11 @@ void status_print_inspect(struct buf *out, const struct request *request,
         shown.silence = remote->silence;
         shown.last_host = status_find_last_host(context, reply, host);
         shown.limit = remote->limit;
+    } else if (key != NULL && key->waiting != NULL) {
+        shown.state = "acquiring";
     } else {
-        shown.state = key != NULL && key->waiting != NULL ? "acquiring" : "free";
+        shown.last_error = stall_explain_doubt(context, reply->key, reply->key_len, &doubt);
+        shown.state = shown.last_error != NULL ? "unknown" : "free";
     }
     struct stall stall = stall_of_key(context, reply->key, reply->key_len);
     struct stall_texts texts;

@@ -6,7 +6,7 @@
  *
  *      start ---> decide ---> reply
  *                  ^  |-----> PENDING: the reply needs a look that begins after the request
- *                  |  '-----> SETTLED: the client has seen this, or Redis is being connected
+ *                  |  '-----> SETTLED: the client has seen this, or Redis will soon know the holder
  *                  |             |
  *                  '-- WOKEN <---'  the look has ended, the holder has changed, or wait_ms is over
  */
@@ -19,7 +19,6 @@
 #include "daemon/clients/remote/remote_holder.h"
 #include "daemon/clients/status/holder.h"
 #include "daemon/clients/status/refusal.h"
-#include "daemon/clients/status/stall.h"
 #include "daemon/clients/watch/watch_look.h"
 #include "daemon/core/broker.h"
 #include "daemon/core/state/route.h"
@@ -30,7 +29,9 @@
 enum {
     WATCH_TURN_MAX = 128,   /* timers, and watchers, in one turn: about a millisecond */
     WATCH_REPLY_ROOM = 256, /* for all of a reply but its id and its texts */
-    WATCH_CONNECT_PAUSE_MS = 10,
+    WATCH_REDIS_PAUSE_MS = 10,
+    /* Longer than a first contact with Redis, and shorter than the libraries wait for a reply. */
+    WATCH_RECOVERY_MS = 4000,
 };
 
 /* --- replies ---------------------------------------------------------------------------------- */
@@ -58,31 +59,6 @@ static void watch_reply_with_remark(struct request *request, int64_t seen, const
 static void watch_reply(struct request *request, int64_t seen, const char *holder)
 {
     watch_reply_with_remark(request, seen, holder, /* name= */ "", /* remark= */ NULL);
-}
-
-/* Why another host might hold a key whose look has found no holder; NULL: there is no reason. */
-static const char *watch_explain_uncertainty(const struct request *request,
-                                             struct stall_texts *room)
-{
-    const struct client_context *context = client_context_of(request->session);
-    const struct route *route = route_of(context->broker, request->key.bytes, request->key.len);
-    /* The look has relied on this daemon's lease, whose release might have reached Redis. */
-    if (route->state != LINK_UP) {
-        return route_error(route);
-    }
-    /* The holder's daemon might not have restored the key yet. */
-    if (route->recovery.wait.is_recovery && !route->recovery.wait.is_first_contact) {
-        struct stall stall = stall_of_key(context, request->key.bytes, request->key.len);
-        return stall_describe(&stall, room) != NULL ? room->sentence : route_why_silent(route);
-    }
-    return NULL;
-}
-
-static void watch_reply_nobody(struct request *request)
-{
-    struct stall_texts texts;
-    watch_reply_with_remark(request, WATCHER_NOBODY, "null", "last_error",
-                            watch_explain_uncertainty(request, &texts));
 }
 
 static void watch_reply_here(struct request *request, int64_t seen)
@@ -163,7 +139,7 @@ static void watch_reply_sighting(struct request *request, const struct sighting 
     if (seen == 0) {
         watch_refuse(request, sighting);
     } else if (seen == WATCHER_NOBODY) {
-        watch_reply_nobody(request);
+        watch_reply(request, seen, "null");
     } else if (sighting->kind == SIGHTING_HERE) {
         watch_reply_here(request, seen);
     } else if (sighting->kind == SIGHTING_DESCRIBED) {
@@ -183,15 +159,34 @@ static void watch_set_bounds(struct watcher *watcher, int64_t wake_at_ms)
     watch_set_timer(set, &watcher->timer, WATCH_DUE_WATCHER, wake_at_ms);
 }
 
-/* A connection that is being made is no outage yet, but a request without `seen` would report
- * one. Other requests wait through an outage anyway. */
-static bool watch_awaits_connection(const struct watcher *watcher)
+/* Whether the request waits a little longer instead of failing, because Redis is likely to know the
+ * key's holder soon. */
+static bool watch_awaits_redis(const struct watcher *watcher)
 {
     const struct watched *key = watcher->interest->key;
     struct broker *broker = key->set->context->broker;
-    return watcher->seen == 0 &&
-           clock_now_ms() < watcher->began_at_ms + broker->settings.redis_timeout_ms &&
-           route_of(broker, key->name, key->name_len)->state == LINK_CONNECTING;
+    const struct route *route = route_of(broker, key->name, key->name_len);
+    const struct recovery *recovery = &route->recovery;
+    bool is_early = clock_now_ms() < watcher->began_at_ms + broker->settings.redis_timeout_ms;
+    /* A request with `seen` waits through any outage. */
+    if (watcher->seen != 0) {
+        return false;
+    }
+    /* A connection that is being made is no outage yet. */
+    if (route->state != LINK_UP) {
+        return route->state == LINK_CONNECTING && is_early;
+    }
+    /* A holder that Redis has is reported at once, and so is Redis's error. */
+    if (!key->sighting.is_doubt || recovery->error[0] != '\0') {
+        return false;
+    }
+    /* The roll call is in flight. */
+    if (recovery->state == RECOVERY_UNSURE) {
+        return is_early;
+    }
+    /* A recovery that lasts longer waits for a missing host, which can take minutes. */
+    int64_t since_ms = timing_min(watcher->began_at_ms, recovery->wait.since_ms);
+    return recovery->wait.is_recovery && clock_now_ms() < since_ms + WATCH_RECOVERY_MS;
 }
 
 static void watch_decide(struct watcher *watcher)
@@ -199,12 +194,13 @@ static void watch_decide(struct watcher *watcher)
     struct watched *key = watcher->interest->key;
     const struct sighting *sighting = &key->sighting;
     bool is_here = watch_look_here(key);
-    if (!is_here && watch_awaits_connection(watcher)) {
-        watch_set_bounds(watcher, clock_now_ms() + WATCH_CONNECT_PAUSE_MS);
+    if (!is_here && watch_awaits_redis(watcher)) {
+        watch_set_bounds(watcher, clock_now_ms() + WATCH_REDIS_PAUSE_MS);
         watcher_move(watcher, WATCHER_SETTLED);
         return;
     }
-    bool is_current = is_here || sighting->look_id > watcher->since_id;
+    bool is_outdated = sighting->is_doubt && !watch_look_is_in_doubt(key);
+    bool is_current = is_here || (sighting->look_id > watcher->since_id && !is_outdated);
     int64_t seen_now = watch_seen_now(watcher);
     bool is_due =
         clock_now_ms() >= watcher->request->watch.until_ms || watch_is_news(watcher, seen_now);

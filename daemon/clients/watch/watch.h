@@ -14,6 +14,7 @@
  *   - A key is reported as free only if no daemon that has it in Redis has a holder. A key that is
  *     vacant for a moment between two holders is not reported as free, except during the long gap
  *     for a program that polls (core/turns/handoff.c).
+ *   - No key is reported as free while Redis might have lost it. That counts as an outage.
  *   - A holder that is known to have ended is reported as unknown until the next one is known.
  *   - A turn of the loop serves a limited number of watchers, and users take turns.
  */

@@ -27,6 +27,8 @@ void watch_look_join(struct watch_interest *interest);
 /* Updates the sighting if a holder on this host has come, changed or ended. Returns whether there
  * is such a holder. */
 bool watch_look_here(struct watched *key);
+/* Whether a look that finds no holder now would prove nothing, see stall_explain_doubt(). */
+bool watch_look_is_in_doubt(const struct watched *key);
 /* A reply depends on a new look. The pending watchers are woken when a look has ended. */
 void watch_look_soon(struct watched *key);
 /* A reply depends on whether the key stays vacant. */

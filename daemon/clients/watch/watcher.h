@@ -59,7 +59,7 @@ enum sighting_kind {
     SIGHTING_TAKEN,     /* the key is taken, and nothing is known but perhaps the host */
     SIGHTING_VACANT,    /* nobody holds the key, but it might be on its way to the next holder */
     SIGHTING_FREE,      /* the key has been vacant for longer than a hand-over takes */
-    SIGHTING_FAILED,    /* Redis could not be asked */
+    SIGHTING_FAILED,    /* Redis could not be asked, or might have lost the key */
 };
 
 struct sighting {
@@ -71,6 +71,7 @@ struct sighting {
      * FAILED: the error, or NULL. */
     char *text;
     const char *limit; /* FAILED: the limit that refused the look, or NULL */
+    bool is_doubt;     /* FAILED: no holder was found, but Redis might have lost the key */
 };
 
 /*
@@ -97,6 +98,7 @@ struct look {
     bool is_needed;        /* a reply depends on a look that has not begun yet */
     bool must_confirm;     /* a reply depends on whether the key stays vacant */
     int64_t vacant_at_ms;  /* when the key was first found vacant */
+    bool was_in_doubt;     /* Redis has answered at a time when it might have lacked the key */
     bool is_shared;        /* Redis has the key as a shared lock or a semaphore */
     int n_empty_looks;     /* looks since the last sighting in which no daemon had a holder */
     size_t n_hosts;        /* daemons that have the key in Redis */

@@ -428,10 +428,16 @@ static const json_t *watch_once(struct client *client)
     return client_call(client, "watch", "{'key':'k'}");
 }
 
+static void watch_expect_unknown(struct client *client, const char *cause)
+{
+    int id = client_ask(client, "watch", "{'key':'k'}");
+    const json_t *data = client_expect_error(client, id, 4, "unavailable");
+    ck_assert_ptr_nonnull(strstr(member_text(data, "last_error"), cause));
+}
+
 static bool watch_is_certainly_free(const json_t *result)
 {
-    return json_is_null(json_object_get(result, "holder")) &&
-           json_object_get(result, "last_error") == NULL;
+    return member_is_null(result, "holder");
 }
 
 #define WATCH_LINGERS "[lease]\ndescribe = no\nlinger = 1h\n"
@@ -521,7 +527,7 @@ START_TEST(test_an_outage_makes_a_free_key_uncertain)
     watch_leave_lease(watch_hosts[0], "");
     redis_server_kill(scene.redis);
     AWAIT(client_stat(client, "redis_up") == 0);
-    ck_assert_ptr_nonnull(strstr(member_text(watch_once(client), "last_error"), "onnect"));
+    watch_expect_unknown(client, "onnect");
     probe_close(scene.probe);
     redis_server_restart(scene.redis);
     scene.probe = probe_open(redis_server_socket(scene.redis));
@@ -597,7 +603,7 @@ START_TEST(test_a_data_loss_makes_a_free_key_uncertain)
     redis_server_restart(scene.redis);
     scene.probe = probe_open(redis_server_socket(scene.redis));
     AWAIT(client_stat(client, "recovering") == 1 && client_stat(client, "stalled") == 1);
-    ck_assert_ptr_nonnull(strstr(member_text(watch_once(client), "last_error"), "lost data"));
+    watch_expect_unknown(client, "lost data");
 
     rlockd_signal(watch_hosts[1], SIGCONT);
     scene_pace_clock();

@@ -60,6 +60,7 @@ static const char *const worlds[] = {
     "-s 20000000000000045", /* scheduled jobs */
     "-s 20000000000000052", /* scheduled jobs with short periods */
     "-s 57991770000000319", /* a killed daemon keeps its place in a slow queue */
+    "-s 91799500000000333", /* a cluster whose slots move evicts any keys */
 };
 
 START_TEST(a_world_has_no_finding)
@@ -97,7 +98,6 @@ static const char *const ordeals[] = {
     "-s 90000000000003004", /* a cluster whose slots move */
     "-s 90000000000003014", /* a cluster whose slots stay */
     "-s 91799500000000000", /* Redis evicts keys that expire */
-    "-s 91799500000000333", /* a cluster whose slots move evicts any keys */
 };
 
 START_TEST(holders_live_through_a_data_loss_and_are_judged)

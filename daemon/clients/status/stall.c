@@ -217,7 +217,8 @@ const char *stall_explain_doubt(const struct client_context *context, const char
     /* The holder's daemon might not have restored the key yet. That includes a first contact,
      * because a new Redis looks like one that has lost everything. */
     struct stall stall = stall_of_route(context, route);
-    if (route->recovery.wait.is_recovery || stall.reason == STALL_PAUSE) {
+    if (route->recovery.wait.is_recovery || route->recovery.is_evicting ||
+        stall.reason == STALL_PAUSE) {
         return stall_describe(&stall, room) != NULL ? room->sentence : route_why_silent(route);
     }
     return NULL;

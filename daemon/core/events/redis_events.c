@@ -223,6 +223,9 @@ static void redis_events_inspected(struct broker *broker, const struct ev_querie
 void redis_events_query(struct broker *broker, const struct ev_queried *queried)
 {
     throttle_answered(broker, queried->route_id, queried->sent_at_ms);
+    if (queried->has_evicted) {
+        recovery_on_eviction(broker, route_of(broker, queried->from.key, queried->from.key_len));
+    }
     const struct key *key = key_find(broker, queried->from.key, queried->from.key_len);
     bool is_known = !queried->was_force && key != NULL && key_has_lease(key);
     if (!answer_is_verdict(queried->answer) && !is_known) {

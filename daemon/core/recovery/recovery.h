@@ -121,6 +121,8 @@ void recovery_on_link(struct broker *broker, struct route *route);
 /* A lock was refused since Redis may have forgotten others: nothing is asked for before a roll
  * call. */
 void recovery_suspect(struct broker *broker, struct route *route);
+/* Redis has evicted keys since the last roll call: a missing key proves nothing until the next. */
+void recovery_on_eviction(struct broker *broker, struct route *route);
 /* Something may have happened: a roll call is made soon. */
 void recovery_ask(struct broker *broker, struct route *route);
 void recovery_ask_all(struct broker *broker);

@@ -45,6 +45,9 @@ const char *route_why_silent(const struct route *route)
     if (route->recovery.error[0] != '\0') {
         return route->recovery.error;
     }
+    if (route->recovery.is_evicting) {
+        return "Redis has evicted keys, and might have lost data";
+    }
     if (route->recovery.state == RECOVERY_CONFIRMING) {
         return "no replica of Redis has confirmed this daemon yet";
     }

@@ -70,7 +70,7 @@ struct recovery {
     bool is_calling;        /* a roll call is in flight */
     bool has_called;        /* a roll call was answered on this connection */
     bool has_questions;     /* leases wait for a roll call, see PRESENCE_QUESTIONED */
-    bool is_evicting;       /* as in the answer to the last roll call */
+    bool is_evicting;       /* Redis might have evicted locks since the last recovery began */
     /* Why Redis has rejected the last roll call on this connection, or why evictions forbid new
      * locks between two recoveries; "": neither applies. */
     char error[LAST_ERROR_CAP];

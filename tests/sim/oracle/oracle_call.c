@@ -13,10 +13,10 @@
 enum { ARG_KEY = 3 };
 enum { ITEM_IS_DELETED = 3 }; /* in the reply of lua/inspect.lua */
 
-/* A call that only inspects the key has no arguments. */
+/* A call that only inspects the key has no arguments but a mark. */
 static bool call_is_force(const struct sim_call *call)
 {
-    return strcmp(call->word, "inspect") == 0 && call->argc > ARG_KEY + 1;
+    return strcmp(call->word, "inspect") == 0 && call->argc > ARG_KEY + 2;
 }
 
 static void oracle_note_force(struct oracle *oracle, const struct sim_call *call, int key)

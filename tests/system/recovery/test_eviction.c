@@ -217,6 +217,36 @@ START_TEST(test_a_nearly_full_redis_begins_to_evict)
 }
 END_TEST
 
+/* In the first round, no roll call has noticed the eviction yet. */
+START_TEST(test_an_evicted_lock_is_not_called_free)
+{
+    start_hosts("volatile-lru");
+    (void)client_lock(holder->client, "k");
+    if (_i == 0) {
+        evict();
+    } else {
+        begin_pause();
+        expect_no_grant(other, "");
+    }
+    const json_t *shown = client_call(other->client, "inspect", "{'key':'k'}");
+    ck_assert_str_ne(member_text(shown, "state"), "free");
+    host_await_open(other, PAUSE_MS);
+    shown = client_call(other->client, "inspect", "{'key':'unused'}");
+    ck_assert_str_eq(member_text(shown, "state"), "free");
+}
+END_TEST
+
+START_TEST(test_a_watcher_finds_the_holder_of_an_evicted_lock)
+{
+    start_hosts("volatile-lru");
+    (void)client_lock(holder->client, "k");
+    evict();
+    int id = client_ask(other->client, "watch", "{'key':'k'}");
+    fleet_await_message(other->client, FLEET_SLACK_MS);
+    ck_assert(!member_is_null(client_expect_result(other->client, id), "holder"));
+}
+END_TEST
+
 /* --- the refusal ------------------------------------------------------------------------------ */
 
 static const char *await_refusal(struct host *host)
@@ -284,6 +314,8 @@ Suite *test_eviction_suite(void)
     tcase_add_test(tcase, test_the_list_is_evicted_during_the_pause);
     tcase_add_test(tcase, test_evictions_do_not_restart_the_wait_for_a_dead_host);
     tcase = fleet_case(suite, "refusals", fleet_open);
+    tcase_add_loop_test(tcase, test_an_evicted_lock_is_not_called_free, 0, 2);
+    tcase_add_test(tcase, test_a_watcher_finds_the_holder_of_an_evicted_lock);
     tcase_add_test(tcase, test_everything_names_the_cause);
     tcase_add_test(tcase, test_nothing_is_granted_if_evictions_are_hidden);
     return suite;

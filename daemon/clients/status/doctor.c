@@ -276,6 +276,7 @@ static void doctor_print_sentinels(struct print *print, const struct sentinel_ce
     print_number(print, "named", (int64_t)census->n_named);
     print_positive(print, "watching", (int64_t)census->n_watching);
     print_flag(print, "is_refused", census->is_refused);
+    print_flag(print, "hides_quorum", census->hides_quorum);
     print_literal(print, "}");
 }
 

@@ -63,7 +63,8 @@
  *             In a cluster, `redis` is the master of slot 0, and this array has the other masters,
  *             without data and is_deaf.
  * sentinels   named: how many the url names. watching: the largest number that any Sentinel
- *             reports. is_refused: one does not allow that question.
+ *             reports. is_refused: one does not allow that question. hides_quorum: the url omits
+ *             some, and one does not allow SENTINEL CKQUORUM.
  * failover    timeouts, [{"address", "timeout_ms"}]: the down-after-milliseconds of each Sentinel,
  *             or the cluster-node-timeout of each master if the cluster has a replica. Also the
  *             daemon's options ttl_ms, reconnect_max_ms and, with Sentinels, master. It is left out

@@ -5,7 +5,8 @@
 /*
  * Finds the master of Redis with the help of its Sentinels: the address that a majority of the
  * configured ones names. A minority is never believed, because it may be cut off together with an
- * old master.
+ * old master. For the same reason, a Sentinel does not count while it is cut off from most others,
+ * unless the configuration names them all.
  *
  * All are asked each second, and at once when one of them reports a failover. After some seconds
  * without a majority there is no master either: it may have been replaced unnoticed.
@@ -51,11 +52,12 @@ void sentinel_reconfigure(struct sentinel *sentinel, const struct sentinel_confi
 void sentinel_close(struct sentinel *sentinel);
 
 /* How many Sentinels there are. A majority of the named ones is not necessarily a majority of all,
- * so a daemon whose url omits some might stay with a master that has been replaced. */
+ * so a daemon whose url omits some needs SENTINEL CKQUORUM to leave a replaced master. */
 struct sentinel_census {
     size_t n_named;    /* by the url */
     size_t n_watching; /* the largest number that one of them reports; 0: none has reported */
     bool is_refused;   /* a Sentinel does not allow the question */
+    bool hides_quorum; /* a Sentinel knows more than the url names, and denies CKQUORUM */
 };
 struct sentinel_census sentinel_count(const struct sentinel *sentinel);
 /* One of the `n_named` Sentinels of the url; see sentinel_vote.h. */

@@ -97,14 +97,31 @@ static void stop_daemon(void)
     rlockd_free(scene.rlockd);
 }
 
+/* The daemon notices if its Sentinel is cut off, so the setup is safe. */
 START_TEST(test_a_url_that_omits_sentinels)
 {
+    start_with_sentinels(1);
+    char *said = rlock_says(1, "doctor", NULL);
+    ck_assert_msg(strstr(said, "\nadvice [redis] url names only 1 of the 3") != NULL, "%s", said);
+    free(said);
+    ck_assert_int_eq(scene_stat("redis_unsafe"), 0);
+    ck_assert(!rlockd_log_has(scene.rlockd, "two hosts"));
+}
+END_TEST
+
+START_TEST(test_omitted_sentinels_without_ckquorum)
+{
+    skip_unless_redis(sentinels.asked[0], 700);
+    probe_do(sentinels.asked[0], "ACL SETUSER default -sentinel|ckquorum");
     for (int n_named = 1; n_named < SENTINELS; n_named++) {
         char cause[64];
         snprintf(cause, sizeof(cause), "[redis] url names only %d of the 3 Sentinels", n_named);
         start_with_sentinels(n_named);
         AWAIT(rlockd_log_has(scene.rlockd, cause));
         expect_finding(cause, "all Sentinels in [redis] url");
+        char *said = rlock_says(1, "doctor", NULL);
+        ck_assert_msg(strstr(said, "+sentinel|ckquorum") != NULL, "%s", said);
+        free(said);
         AWAIT(is_unsafe("sentinels_missing"));
         ck_assert_int_eq(rlockd_log_count(scene.rlockd, cause), 1);
         stop_daemon();
@@ -271,6 +288,7 @@ Suite *test_unsafe_redis_suite(void)
     tcase = tcase_create("sentinels");
     tcase_add_checked_fixture(tcase, sentinels_start, close_sentinels);
     tcase_add_test(tcase, test_a_url_that_omits_sentinels);
+    tcase_add_test(tcase, test_omitted_sentinels_without_ckquorum);
     tcase_add_test(tcase, test_sentinels_that_cannot_be_counted);
     suite_add_tcase(suite, tcase);
 

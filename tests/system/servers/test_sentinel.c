@@ -12,6 +12,7 @@
 #include "tests/lib/real/sentinels.h"
 #include "tests/lib/skip.h"
 
+#include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
@@ -145,6 +146,72 @@ START_TEST(test_minority)
 }
 END_TEST
 
+static void name_only_first_sentinel(void)
+{
+    (void)snprintf(sentinels.url, sizeof(sentinels.url), "redis://127.0.0.1:%d",
+                   sentinels.ports[0]);
+}
+
+/* The first Sentinel cannot tell Sentinels that hang from those behind a partition. */
+static void cut_off_first_sentinel(void)
+{
+    for (int i = 1; i < SENTINELS; i++) {
+        ck_assert_int_eq(kill(sentinels.pids[i], SIGSTOP), 0);
+    }
+    probe_do(sentinels.asked[0], "SENTINEL SET main down-after-milliseconds 3000");
+}
+
+/* The others might have promoted the replica, so the holder must end. */
+START_TEST(test_the_named_sentinel_is_cut_off)
+{
+    name_only_first_sentinel();
+    start_daemon("main", "");
+    struct client *client = scene_client();
+    client_call(client, "lock", "{'key':'leader','ttl_ms':5000,'wait_ms':null}");
+    cut_off_first_sentinel();
+    AWAIT(scene_stat("lost") == 1);
+
+    client = scene_client();
+    int id = client_ask(client, "try_lock", "{'key':'new'}");
+    const char *error =
+        member_text(client_expect_error(client, id, 4, "unavailable"), "last_error");
+    ck_assert_msg(strstr(error, "is cut off from most Sentinels") != NULL, "%s", error);
+    const char *remedy = diagnosis_await("redis_unusable", "is cut off from most Sentinels");
+    ck_assert_msg(strstr(remedy, "SENTINEL RESET") != NULL, "%s", remedy);
+}
+END_TEST
+
+/* How often the first Sentinel has denied a command. */
+static int64_t count_denials(void)
+{
+    int64_t n_denials = 0;
+    redisReply *log = redisCommand(sentinels.asked[0], "ACL LOG");
+    for (size_t i = 0; i < log->elements; i++) {
+        n_denials += log->element[i]->element[1]->integer;
+    }
+    freeReplyObject(log);
+    return n_denials;
+}
+
+/* The permission matters only if the url omits Sentinels (`_i` is 1). */
+START_TEST(test_a_user_without_ckquorum)
+{
+    skip_unless_redis(sentinels.asked[0], 700);
+    probe_do(sentinels.asked[0], "ACL SETUSER default -sentinel|ckquorum");
+    if (_i == 1) {
+        name_only_first_sentinel();
+    }
+    scene.clock = shifted_clock_begin();
+    start_daemon("main", "");
+    (void)client_lock(scene_client(), "first");
+    scene_stop_clock();
+    scene_wait_ms(3000);
+    scene_start_clock();
+    (void)client_lock(scene_client(), "later");
+    ck_assert_int_le(count_denials(), _i * (1 + rlockd_log_count(scene.rlockd, "lost the conn")));
+}
+END_TEST
+
 START_TEST(test_master_is_killed)
 {
     start_daemon("main", "failover_pause = 0\n");
@@ -241,6 +308,12 @@ Suite *test_sentinel_suite(void)
     tcase_add_test(tcase, test_a_lost_replica_without_role);
     tcase_add_test(tcase, test_user_of_the_sentinels);
     tcase_add_test(tcase, test_minority);
+    suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("omitted Sentinels");
+    tcase_add_checked_fixture(tcase, sentinels_start, close_all);
+    tcase_add_test(tcase, test_the_named_sentinel_is_cut_off);
+    tcase_add_loop_test(tcase, test_a_user_without_ckquorum, 0, 2);
     suite_add_tcase(suite, tcase);
 
     tcase = tcase_create("killed master");

@@ -9,6 +9,7 @@
 #include "daemon/redis/topology/sentinel.h"
 #include "tests/lib/await.h"
 #include "tests/lib/fake/fake_redis.h"
+#include "tests/lib/fake/own_clock.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -28,6 +29,7 @@ static struct world {
         int n_asked;
         const char *count_reply; /* to SENTINEL MASTER; NULL: an empty list */
         int n_asked_for_count;
+        const char *quorum_reply; /* to SENTINEL CKQUORUM; NULL: all Sentinels are usable */
     } fakes[N_FAKES];
     struct sentinel *sentinel;
     char told[512]; /* the master, or why there is none */
@@ -65,6 +67,10 @@ static bool on_command(void *ctx, struct fake_client *client, int argc, char **a
     if (strcmp(argv[1], "master") == 0) {
         fake->n_asked_for_count++;
         fake_reply(client, fake->count_reply != NULL ? fake->count_reply : "*0\r\n");
+        return true;
+    }
+    if (strcmp(argv[1], "ckquorum") == 0) {
+        fake_reply(client, fake->quorum_reply != NULL ? fake->quorum_reply : "+OK 9 usable\r\n");
         return true;
     }
     ck_assert_str_eq(argv[1], "get-master-addr-by-name");
@@ -236,6 +242,86 @@ START_TEST(the_largest_count_of_sentinels_is_believed)
 }
 END_TEST
 
+/* --- a url that omits Sentinels --------------------------------------------------------------- */
+
+#define NO_QUORUM(n) "-NOQUORUM " n " usable Sentinels. Not enough available Sentinels\r\n"
+#define CUT_OFF "is cut off from most Sentinels"
+
+static void set_reach(const char *count_reply, const char *quorum_reply)
+{
+    for (int i = 0; i < N_FAKES; i++) {
+        world.fakes[i].count_reply = count_reply;
+        world.fakes[i].quorum_reply = quorum_reply;
+    }
+}
+
+/* Returns when the daemon has judged a new reply of each Sentinel. */
+static void await_new_votes(void)
+{
+    for (int i = 0; i < N_FAKES; i++) {
+        int n_asked = world.fakes[i].n_asked;
+        while (world.fakes[i].n_asked < n_asked + 2) {
+            sentinel_ask(world.sentinel);
+            (void)uv_run(&world.loop, UV_RUN_ONCE);
+        }
+    }
+}
+
+static const struct {
+    const char *count_reply, *quorum_reply, *told;
+} reaches[] = {
+    {OTHERS("6"), NO_QUORUM("3"), CUT_OFF},
+    {OTHERS("4"), NO_QUORUM("2"), CUT_OFF},
+    {OTHERS("3"), NO_QUORUM("1"), CUT_OFF},
+    {OTHERS("6"), "+OK 4 usable Sentinels.\r\n", "1.1.1.1:6379"},
+    /* The quorum is larger than the majority. */
+    {OTHERS("4"), NO_QUORUM("4"), "1.1.1.1:6379"},
+    /* All three were replaced without a reset. The missing half cannot elect a master. */
+    {OTHERS("5"), NO_QUORUM("3"), "1.1.1.1:6379"},
+    /* The url names all, so the daemon would hear of a failover. */
+    {OTHERS("2"), NO_QUORUM("1"), "1.1.1.1:6379"},
+    {OTHERS("6"), "-NOPERM this user has no permissions\r\n", "1.1.1.1:6379"},
+    {OTHERS("6"), "-ERR unknown subcommand\r\n", "1.1.1.1:6379"},
+};
+
+/* The first report counts: a daemon that starts in a partition must not use the old master. */
+START_TEST(a_sentinel_in_a_minority_is_ignored)
+{
+    set_reach(reaches[_i].count_reply, reaches[_i].quorum_reply);
+    open_all(MASTER_A, MASTER_A, MASTER_A);
+    expect_told(reaches[_i].told);
+}
+END_TEST
+
+/* The clock stands still, so the master is left without the usual delay. When the partition ends,
+ * the Sentinels reach the others before they learn of the new master. */
+START_TEST(a_sentinel_is_believed_again_when_it_is_up_to_date)
+{
+    bool has_failed_over = _i == 1;
+    own_clock_stop(0);
+    set_reach(OTHERS("6"), NULL);
+    open_all(MASTER_A, MASTER_A, MASTER_A);
+    expect_told("1.1.1.1:6379");
+    set_reach(OTHERS("6"), NO_QUORUM("3"));
+    await_new_votes();
+    expect_told(CUT_OFF);
+
+    set_reach(OTHERS("6"), NULL);
+    await_new_votes();
+    own_clock_stop(10000);
+    await_new_votes();
+    expect_told(CUT_OFF);
+    if (has_failed_over) {
+        world.fakes[0].reply = world.fakes[1].reply = MASTER_B;
+    } else {
+        own_clock_stop(20000);
+    }
+    await_new_votes();
+    expect_told(has_failed_over ? "2.2.2.2:6380" : "1.1.1.1:6379");
+    own_clock_reset();
+}
+END_TEST
+
 Suite *test_votes_suite(void)
 {
     Suite *suite = suite_create("votes");
@@ -248,6 +334,9 @@ Suite *test_votes_suite(void)
     tcase_add_test(tcase, another_master_needs_a_majority_too);
     tcase_add_test(tcase, without_a_majority_the_master_is_left_after_a_while);
     tcase_add_test(tcase, the_largest_count_of_sentinels_is_believed);
+    tcase_add_loop_test(tcase, a_sentinel_in_a_minority_is_ignored, 0,
+                        sizeof(reaches) / sizeof(reaches[0]));
+    tcase_add_loop_test(tcase, a_sentinel_is_believed_again_when_it_is_up_to_date, 0, 2);
     suite_add_tcase(suite, tcase);
     return suite;
 }

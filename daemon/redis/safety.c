@@ -122,7 +122,7 @@ void safety_count(const struct server *server, uint64_t ret[STATS_PARTS_MAX])
             safety_needs_all_replicas(endpoint) && endpoint->safety.hides_replicas;
     }
     if (server_sentinel(server) != NULL) {
-        struct sentinel_census census = sentinel_count(server_sentinel(server));
-        ret[STATS_HAZARD_SENTINELS_MISSING] = census.n_watching > census.n_named;
+        ret[STATS_HAZARD_SENTINELS_MISSING] = sentinel_count(server_sentinel(server)).hides_quorum;
     }
+    ret[STATS_HAZARD_SEVERAL_MASTERS] = server_has_several_masters(server);
 }

@@ -181,6 +181,7 @@ static const char *metrics_part_of_redis_unsafe(int part)
         [STATS_HAZARD_NO_WAIT] = "no_wait",
         [STATS_HAZARD_REPLICAS_UNCOUNTED] = "replicas_uncounted",
         [STATS_HAZARD_SENTINELS_MISSING] = "sentinels_missing",
+        [STATS_HAZARD_SEVERAL_MASTERS] = "several_masters",
     };
     return names[part];
 }

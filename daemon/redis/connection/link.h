@@ -45,6 +45,7 @@
 
 struct link;
 struct link_config;
+struct resolve_addresses;
 struct stats;
 
 /* The same values as enum link_state of core/event.h, which this folder may not include. */
@@ -63,6 +64,10 @@ struct link_sinks {
     void (*on_state)(void *ctx, int link_state, const char *text);
     /* For a link that subscribes; the text is valid until the callback returns. */
     void (*on_message)(void *ctx, const char *text, size_t len);
+    /* Optional. The handshake with this run of Redis has succeeded; `run_id` is "" if it is hidden.
+     * If the callback returns false, the link is not up before link_end_check(). `addresses` are
+     * those of the host, or NULL for a Unix socket. Both are valid until the callback returns. */
+    bool (*on_greeted)(void *ctx, const char *run_id, const struct resolve_addresses *addresses);
     void *ctx;
 };
 
@@ -93,6 +98,12 @@ void link_move(struct link *link, const struct link_config *config, const char *
 /* The server has become reachable. If the link is down, it begins a new attempt at once, unless its
  * present attempt has reached the server. Do not call this from a callback of this link. */
 void link_retry_now(struct link *link);
+
+/* Whether the link waits for link_end_check(). It stops waiting if its connection breaks. */
+bool link_awaits_check(const struct link *link);
+/* The link is up, or its attempt has failed because of `refusal` if that is not NULL. Do not call
+ * this from a callback of this link. */
+void link_end_check(struct link *link, const char *refusal);
 
 /* Queues one command, which the next link_flush() sends. 0 or LINK_E_DOWN. The caller limits how
  * much is queued. on_done is called from the loop and from link_close(), never from inside

@@ -32,6 +32,7 @@ struct link_config {
     bool is_sentinel;  /* the server is a Sentinel, and messages call it so */
     bool is_cluster;   /* the server must be a node of a cluster */
     bool is_second;    /* another link logs everything about this Redis, or this Sentinel */
+    bool is_sample;    /* the link only finds out which server answers, so its failure is no news */
     int64_t db;
     const char *username;      /* NULL: the default user */
     struct password *password; /* borrowed; read again for each connection */

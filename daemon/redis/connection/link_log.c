@@ -18,9 +18,10 @@
 void link_log_failure(struct log_limit *limit, const struct link_config *config, bool was_up,
                       bool is_denied, const char *failure)
 {
-    enum log_level level = !config->is_second      ? LOG_LEVEL_WARNING
-                           : config->guide != NULL ? LOG_LEVEL_DEBUG
-                                                   : LOG_LEVEL_INFO;
+    enum log_level level = LOG_LEVEL_WARNING;
+    if (config->is_second) {
+        level = config->guide != NULL || config->is_sample ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO;
+    }
     if (config->channel == NULL) {
         log_limited(limit, LOG_SELDOM_MS, level, "%s: %s%s",
                     config->guide != NULL ? config->guide : "redis", failure,

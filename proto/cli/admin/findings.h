@@ -9,11 +9,12 @@
  *
  *     problem  no_daemon, daemon_failed, redis_unusable, redis_denies, no_messages, lock_failed,
  *              records_failed, long_stall, eviction, no_info, sharded_address, no_wait,
- *              replicas_uncounted, sentinels_missing, no_other_host, other_database, other_prefix,
- *              clock_differs
+ *              replicas_uncounted, sentinels_missing, several_masters, no_other_host,
+ *              other_database, other_prefix, clock_differs
  *     advice   same_host_name, zone_differs, no_prefix, no_journal, missing_permissions,
  *              slow_failover, exposed_password, config_warning, pending_restart, pending_reload,
- *              pending_password, pending_error, eviction (while Redis has room)
+ *              pending_password, pending_error, eviction (while Redis has room),
+ *              sentinels_missing (if the daemon can use CKQUORUM)
  *     note     sandbox, short_stall, sentinels_unchecked, lock_untested, journal_off, hosts_gone,
  *              hosts_unchecked, new_password
  */

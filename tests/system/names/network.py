@@ -17,8 +17,9 @@ def start_loopback():
 
 
 class NameServer:
-    """Gives every name the IPv4 address in `answer`, and no other records. If `answer` is None, the
-    server is silent, like a machine that is down. No name below "invalid" exists."""
+    """Gives every name the IPv4 addresses in `answer`, which spaces separate, and no other records.
+    If `answer` is None, the server is silent, like a machine that is down. No name below "invalid"
+    exists."""
 
     def __init__(self, address):
         self.address = address
@@ -43,11 +44,12 @@ def encode(name):
     return b"".join(bytes([len(label)]) + label.encode() for label in name.split(".")) + b"\0"
 
 
-def make_reply(query, address):
+def make_reply(query, answer):
     no_error, no_such_name = 0x8180, 0x8183
     question = query[12 : query.index(0, 12) + 5]
     exists = encode("invalid") not in question
-    has_record = exists and question.endswith(b"\0\1\0\1")
-    head = struct.pack("!5H", no_error if exists else no_such_name, 1, has_record, 0, 0)
-    record = struct.pack("!3HIH", 0xC00C, 1, 1, 60, 4) + socket.inet_aton(address)
-    return query[:2] + head + question + record * has_record
+    addresses = answer.split() if exists and question.endswith(b"\0\1\0\1") else []
+    head = struct.pack("!5H", no_error if exists else no_such_name, 1, len(addresses), 0, 0)
+    record = struct.pack("!3HIH", 0xC00C, 1, 1, 60, 4)
+    records = [record + socket.inet_aton(address) for address in addresses]
+    return query[:2] + head + question + b"".join(records)

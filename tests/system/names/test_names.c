@@ -28,6 +28,7 @@ static const struct {
     {"search list", "Names.test_search_list", false},
     {"lost query", "Names.test_lost_query", false},
     {"old address", "Names.test_old_address_is_not_used", false},
+    {"two addresses", "Names.test_two_addresses", false},
     {"shutdown", "Names.test_replacement_and_shutdown_wait_for_no_lookup", false},
     {"errors", "Names.test_long_name_hides_no_error", false},
 };

@@ -225,6 +225,19 @@ class Names(Stage):
         host.run("rlock take -w 60 --for 10m moved")
         self.assertEqual([server.call("exists moved") for server in (old, new)], ["0\n", "1\n"])
 
+    def test_two_addresses(self):
+        """A master beside its replica and a dead address is fine, but a second master is not."""
+        Server(self, 6379)
+        other = Server(self, 6379, "replicaof 127.0.0.1 6379", address="127.0.0.2")
+        self.first.answer = "127.0.0.1 127.0.0.3 127.0.0.2"
+        host = self.start_host("redis://redis.test")
+        other.call("replicaof no one")
+        host.kill_daemon()
+        host.start_daemon()
+        self.assertIn("more than one master", host.run("rlock run -w 3 job true", 69))
+        other.process.kill()
+        host.await_locks()
+
     def test_replacement_and_shutdown_wait_for_no_lookup(self):
         self.configure_resolver("rlockd", [self.first, self.second], LONGEST_TIMEOUTS)
         server = Server(self, 6379)

@@ -1,10 +1,10 @@
 -- SPDX-License-Identifier: MIT
 -- SPDX-FileCopyrightText: The rlockd authors
 --
--- restore: restores a lease or a rest that Redis may have lost. It works only during the recovery
--- for which it was sent (hosts.lua), and is one script so that the recovery cannot end between the
--- check and the write. If Redis has evicted keys since that recovery began, no lock is granted
--- before the next recovery, so the script works until then.
+-- restore: restores a lease or a rest that Redis may have lost. A call for a recovery (hosts.lua)
+-- works only during that recovery. This is one script so that the recovery cannot end between the
+-- check and the write. If Redis has evicted keys since the recovery began, no lock is granted
+-- before the next recovery, so the call works until then.
 --
 -- After a data loss no lock is granted until the recovery ends, so the value of another daemon at
 -- this key is stale and is replaced. In an intact recovery the caller is merely late, and the other
@@ -33,7 +33,8 @@ local is_rest = ARGV[6] ~= '0'         -- the lock was released, and stays locke
 local is_certain = ARGV[6] == '2'      -- the rest cannot have ended by the clock of Redis
 local limit = tonumber(ARGV[7])        -- of a semaphore; 0: the key is no semaphore
 -- The history key of hosts.lua. In a cluster it lies in another slot of the same master, and so
--- cannot be declared. Shards behind one address get no history key.
+-- cannot be declared. Shards behind one address get no history key, and neither does a lease that
+-- is restored outside a recovery, because its slot has moved (daemon/core/recovery/restore.h).
 local HISTORY = KEYS[2] or ARGV[8]
 
 local LOST = {TAKEN}                   -- another holder has the key

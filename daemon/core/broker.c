@@ -53,7 +53,9 @@ struct broker *broker_new(const struct broker_settings *settings, struct user_se
 }
 
 void broker_use_routes(struct broker *broker,
-                       uint32_t (*ask_route)(void *ctx, const char *key, size_t key_len), void *ctx)
+                       uint32_t (*ask_route)(void *ctx, const char *key, size_t key_len,
+                                             int64_t *ret_moved_at_ms),
+                       void *ctx)
 {
     broker->ask_route = ask_route;
     broker->ask_route_ctx = ctx;

@@ -35,10 +35,11 @@ struct broker *broker_new(const struct broker_settings *settings, struct user_se
 struct broker *broker_free(struct broker *broker); /* returns NULL */
 
 /* Sets the function that knows the route of a key, a number from ROUTE_ID_MIN on. It is called for
- * each new key, and for all keys at EV_ROUTED, and must not call the broker. Without it there is
- * one route. */
+ * each new key, for each attempt, and for all keys at EV_ROUTED, and must not call the broker. It
+ * also reports when the key's slot was last seen to move, or 0. Without it there is one route. */
 void broker_use_routes(struct broker *broker,
-                       uint32_t (*ask_route)(void *ctx, const char *key, size_t key_len),
+                       uint32_t (*ask_route)(void *ctx, const char *key, size_t key_len,
+                                             int64_t *ret_moved_at_ms),
                        void *ctx);
 
 const struct effects *broker_step(struct broker *broker, const struct event *event);

@@ -67,6 +67,8 @@ int64_t op_keep_ms(const struct op *op);
 
 /* Whether the op restores a lease that Redis might have lost (lua/restore.lua). */
 bool op_is_restore(const struct op *op);
+/* Whether the op restores a lease in a recovery, and not after a move of its slot. */
+bool op_serves_recovery(const struct op *op);
 
 enum script_name op_script_name(const struct op *op);
 

@@ -80,7 +80,7 @@ static enum redirect redirect_turn(struct server *server, struct op *op, const c
     }
     struct endpoint *endpoint = redirect_find_target(server, op->endpoint, text, is_moved);
     /* The recovery of the old master must not wait for another master. */
-    bool can_wait = !op_is_restore(op);
+    bool can_wait = !op_serves_recovery(op);
     op->is_asking = !is_moved;
     /* The slot map will name the slot's new master, but not the target of an unfinished move. */
     if (endpoint == NULL && is_moved && can_wait) {
@@ -102,6 +102,24 @@ bool redirect_await_connection(const struct server *server, struct op *op)
     op->sent_at_ms = clock_now_ms(); /* the core also measures a query that is never sent */
     (void)redirect_wait(server, op, 0);
     return true;
+}
+
+static bool redirect_has_just_moved(const struct server *server, const struct op *op)
+{
+    int64_t moved_at_ms = server_moved_at_ms(server, op->name.slot);
+    return moved_at_ms != 0 && clock_now_ms() < fx_reopens_at_ms(moved_at_ms);
+}
+
+/* Whether the command gives away what it finds free, unless it is sent without the queue. */
+static bool redirect_can_offer(const struct op *op)
+{
+    return op_can_go_alone(op) &&
+           (op->kind == FX_RELEASE || !fx_command_is_exclusive(&op->command));
+}
+
+void redirect_spare_queue(const struct server *server, struct op *op)
+{
+    op->is_alone |= redirect_can_offer(op) && redirect_has_just_moved(server, op);
 }
 
 static bool redirect_is_ready(const struct op *op)
@@ -135,8 +153,13 @@ enum redirect redirect_resume(struct server *server, struct op *op)
     if (now_ms < op->resend_at_ms || !redirect_is_ready(op)) {
         return REDIRECT_WAIT;
     }
+    /* The key's holders might have yet to restore it. */
+    if (op->kind == FX_ACQUIRE && redirect_has_just_moved(server, op)) {
+        return REDIRECT_SKIP;
+    }
+    redirect_spare_queue(server, op);
     /* A new master begins with a recovery, during which the core would reject the lease. */
-    if (op->kind == FX_ACQUIRE && !op->is_asking && op->endpoint->slot.answer.is_recovering) {
+    if (op->kind == FX_ACQUIRE && op->endpoint->slot.answer.is_recovering) {
         return REDIRECT_SKIP;
     }
     return REDIRECT_RETRY;
@@ -154,8 +177,17 @@ enum redirect redirect_follow(struct server *server, struct op *op, const char *
     }
     /* The other master takes no part in this recovery. And if it is down, waiting for it would
      * hold up the renewal of all other leases. */
-    if (resp_begins(error, "ASK ") && op_is_restore(op)) {
+    if (resp_begins(error, "ASK ") && op_serves_recovery(op)) {
         return REDIRECT_SKIP;
+    }
+    /* The slot can arrive before the command does, and without this key. */
+    if (resp_begins(error, "ASK ") && op->kind == FX_ACQUIRE) {
+        server_set_moving(server, op->name.slot);
+        return REDIRECT_LATER;
+    }
+    if (resp_begins(error, "ASK ") && redirect_can_offer(op)) {
+        op->is_alone = true;
+        return REDIRECT_RETRY;
     }
     if (resp_begins(error, "ASK ")) {
         return redirect_turn(server, op, error + 4, /* is_moved= */ false);

@@ -9,7 +9,8 @@
  *     MOVED slot host:port   another master has the slot: the command goes there, and so do those
  *                            that follow
  *     ASK slot host:port     the slot is on its way to another master, and this key is not here any
- *                            more: the command goes there, behind ASKING, and no other one does
+ *                            more: the command goes there, behind ASKING, and no other one does.
+ *                            An attempt fails instead (core/recovery/restore.h)
  *     TRYAGAIN               likewise, but some of the command's keys are here and some are not.
  *                            The lock itself is in one place, so it is renewed and given back
  *                            alone. Nobody can get it until the slot has arrived. Up to Redis 6.2
@@ -55,6 +56,9 @@ enum redirect {
 enum redirect redirect_follow(struct server *server, struct op *op, const char *error);
 /* Begins the same wait without a redirect, and returns true, if the op's master is connecting. */
 bool redirect_await_connection(const struct server *server, struct op *op);
+/* Just after a move of its slot, lets a command go without the queue, so that it offers no key that
+ * a holder has yet to restore. */
+void redirect_spare_queue(const struct server *server, struct op *op);
 /* How to go on with an op that waits. REDIRECT_LATER: its time is over. */
 enum redirect redirect_resume(struct server *server, struct op *op);
 

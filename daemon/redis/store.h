@@ -57,7 +57,7 @@ bool store_is_idle(const struct store *store);
 struct lease_values *store_values(struct store *store);
 
 /* Which route a key has; for broker_use_routes(), with the store as ctx. */
-uint32_t store_route_id(void *ctx, const char *key, size_t key_len);
+uint32_t store_route_id(void *ctx, const char *key, size_t key_len, int64_t *ret_moved_at_ms);
 /* Publishes a message to another daemon; `instance` need not be NUL-terminated. `on_heard` is
  * called once, perhaps before this returns, with the number of receivers. */
 void store_publish(struct store *store, const char *instance, const char *text, size_t len,

@@ -95,7 +95,7 @@ static const char *const ordeals[] = {
     "-s 90000000000000003", /* exclusive locks, with ttls that widen the window */
     "-s 90000000000000008", /* scheduled jobs */
     "-s 90000000000000016", /* shared locks; failovers */
-    "-s 90000000000003004", /* a cluster whose slots move */
+    "-s 90000000000003006", /* a cluster whose slots move */
     "-s 90000000000003014", /* a cluster whose slots stay */
     "-s 91799500000000000", /* Redis evicts keys that expire */
 };

@@ -14,6 +14,7 @@
 #include "daemon/core/leases/renew_answer.h"
 #include "daemon/core/leases/throttle.h"
 #include "daemon/core/recovery/recovery.h"
+#include "daemon/core/recovery/restore.h"
 #include "daemon/core/state/emit.h"
 #include "daemon/core/state/key.h"
 #include "daemon/core/state/route.h"
@@ -62,8 +63,18 @@ static void redis_events_retry_key(struct broker *broker, struct key *key, bool 
     }
 }
 
-/* Gives the key its new route. Commands that were sent by the old one are still answered. Only keys
- * that waited for a connection there have something to do now. */
+static void redis_events_restore_moved(struct broker *broker, struct key *key)
+{
+    struct lease *lease;
+    if (key_has_lease(key)) {
+        restore_mark_moved(broker, key->lease);
+    }
+    KEY_FOREACH_RELEASING (key, lease) {
+        restore_mark_moved(broker, lease);
+    }
+}
+
+/* Gives the key its new route. Commands that were sent by the old one are still answered. */
 static void redis_events_reroute(struct broker *broker, struct key *key)
 {
     struct route *route = route_of(broker, key->name, key->name_len);
@@ -81,6 +92,9 @@ static void redis_events_reroute(struct broker *broker, struct key *key)
     }
     key->route = route;
     key_touch(broker, key);
+    if (route_moved_at_ms(broker, key) != 0) { /* otherwise this is the first slot map */
+        redis_events_restore_moved(broker, key);
+    }
     if (!was_up) {
         redis_events_retry_key(broker, key, /* is_same= */ false);
     }
@@ -125,8 +139,12 @@ void redis_events_command(struct broker *broker, const struct ev_outcome *outcom
     if (lease == NULL) {
         return; /* the lease has ended before its last answer came */
     }
-    if (outcome->by_route_id != 0 && outcome->by_route_id != lease->key->route->id) {
-        redis_events_reroute(broker, lease->key); /* the lease is where this master can forget it */
+    /* The lease is where this master can forget it. Redirects can also lead back to the key's old
+     * master, if the slot has moved twice. */
+    bool is_missing = outcome->answer == ANSWER_GONE || outcome->answer == ANSWER_TAKEN;
+    bool might_have_moved = is_missing || outcome->by_route_id != lease->key->route->id;
+    if (outcome->by_route_id != 0 && might_have_moved) {
+        redis_events_reroute(broker, lease->key);
     }
     key_touch(broker, lease->key);
     if (outcome->command == COMMAND_ACQUIRE) {

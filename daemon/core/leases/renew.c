@@ -164,7 +164,7 @@ static bool renew_must_resize(struct broker *broker, struct key *key)
     }
     /* Grow when the waiting claims' next attempt is due, unless a recovery forbids that. */
     if (permits_need_more(key)) {
-        return route_is_open(key->route) && acquire_is_due(broker, key);
+        return route_is_open_for(broker, key) && acquire_is_due(broker, key);
     }
     /* Leave the queue of hosts, because no claim needs more permits any longer. */
     return key->lease->leftover.is_queued;
@@ -185,8 +185,8 @@ static bool renew_asks_for_more(struct broker *broker, struct key *key, bool ret
     if (handoff_must_leave_front(key->lease)) {
         return false;
     }
-    /* During a recovery, Redis might have lost the permits of other hosts. */
-    if (!route_is_open(key->route)) {
+    /* During a recovery or after a move, Redis might have lost the permits of other hosts. */
+    if (key->lease->must_restore || !route_is_open_for(broker, key)) {
         return false;
     }
     /* A lease without grants exists only for the waiting claims. */

@@ -111,6 +111,11 @@ static void renew_answer_missing(struct broker *broker, struct lease *lease,
         return;
     }
     pending_reply_mark_sent(lease, false);
+    /* The slot is moving, so the roll call of the key's master cannot vouch for this answer. */
+    if (outcome->by_route_id != 0 && outcome->by_route_id != lease->key->route->id) {
+        restore_mark_moved(broker, lease);
+        return;
+    }
     recovery_question(broker, lease,
                       outcome->answer == ANSWER_TAKEN ? ENDING_TAKEN : ENDING_DELETED);
 }

@@ -40,7 +40,7 @@
  * call, and so prolongs the recovery by up to ten seconds.
  *
  * A key that rests (at_least_ms) has no holder. The daemon that began the rest restores it like a
- * lease.
+ * lease. A slot of a cluster that moves is restored without a recovery (restore.h).
  *
  * A full cache evicts keys all the time, so evictions begin a recovery only ten seconds after the
  * last one has ended (lua/parts/evictions.lua). Until then a route stays in REPORTED, and returns

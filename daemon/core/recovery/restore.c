@@ -56,7 +56,7 @@ static void restore_hurry(const struct broker *broker, struct lease *lease)
 
 static void restore_mark_lease(struct broker *broker, struct lease *lease, bool must_restore)
 {
-    lease->must_restore = must_restore;
+    lease->must_restore = lease->is_awaited = must_restore;
     if (must_restore && lease->fences.age == FENCES_CURRENT) {
         lease->fences.age = FENCES_IN_RECOVERY;
     }
@@ -110,6 +110,23 @@ void restore_mark_missing(struct broker *broker, struct route *route)
         }
         restore_end_releases(broker, key);
     }
+}
+
+void restore_mark_moved(struct broker *broker, struct lease *lease)
+{
+    bool keeps_key = lease->state == LEASE_HELD ? !lease_has_no_permits(lease)
+                                                : lease_keeps_key(lease, broker->now_ms);
+    if (!keeps_key) {
+        return;
+    }
+    lease->must_restore = true;
+    lease->fences.age = FENCES_OUTDATED; /* another host might have had the key meanwhile */
+    if (lease->presence == PRESENCE_QUESTIONED) {
+        lease->presence = PRESENCE_ASSUMED;
+    }
+    lease->key->route->recovery.last_unmoved_command_id = broker->last_command_id;
+    restore_hurry(broker, lease);
+    key_touch(broker, lease->key);
 }
 
 int64_t restore_pause_ms(const struct broker *broker, const struct lease *lease,

@@ -168,7 +168,8 @@ struct lease {
     enum lease_state state;
     enum lease_use use;
     enum lease_presence presence;
-    bool must_restore;      /* a recovery waits until this daemon has restored the lease */
+    bool must_restore;      /* Redis might have lost the lease, so the next command restores it */
+    bool is_awaited;        /* a recovery waits for that command, see n_to_restore in route.h */
     bool must_tell_redis;   /* Redis has yet to learn of returned permits, or of a rest */
     enum ending loss;       /* QUESTIONED, LOST: whether Redis reported the key as gone or taken */
     int32_t limit;          /* as in terms.h; see lease_is_exclusive() and its neighbours */

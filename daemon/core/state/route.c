@@ -27,9 +27,27 @@ struct route *route_get(struct broker *broker, uint32_t route_id)
 
 struct route *route_of(struct broker *broker, const char *name, size_t name_len)
 {
-    return route_get(broker, broker->ask_route != NULL
-                                 ? broker->ask_route(broker->ask_route_ctx, name, name_len)
-                                 : ROUTE_ID_MIN);
+    int64_t moved_at_ms;
+    if (broker->ask_route == NULL) {
+        return route_get(broker, ROUTE_ID_MIN);
+    }
+    return route_get(broker,
+                     broker->ask_route(broker->ask_route_ctx, name, name_len, &moved_at_ms));
+}
+
+int64_t route_moved_at_ms(const struct broker *broker, const struct key *key)
+{
+    int64_t moved_at_ms = 0;
+    if (broker->ask_route != NULL) {
+        (void)broker->ask_route(broker->ask_route_ctx, key->name, key->name_len, &moved_at_ms);
+    }
+    return moved_at_ms;
+}
+
+bool route_is_open_for(struct broker *broker, const struct key *key)
+{
+    return route_is_open(key->route) &&
+           broker_is_due(broker, fx_reopens_at_ms(route_moved_at_ms(broker, key)));
 }
 
 bool route_is_open(const struct route *route)

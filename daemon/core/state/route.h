@@ -60,6 +60,8 @@ struct recovery {
     struct recovery_wait wait;
     int64_t watchful_until_ms; /* roll calls stay frequent for a moment after a recovery */
 
+    uint64_t last_unmoved_command_id; /* the last command before a lease last moved to the master */
+
     /* See window.h. */
     int64_t window_ms;         /* for the next roll call */
     int64_t called_window_ms;  /* in the last roll call */
@@ -117,6 +119,11 @@ struct route *route_of(struct broker *broker, const char *name, size_t name_len)
 
 /* Whether new leases may be asked for there. */
 bool route_is_open(const struct route *route);
+/* When this daemon learnt that the key's slot has moved; 0: it has seen no move. */
+int64_t route_moved_at_ms(const struct broker *broker, const struct key *key);
+/* Whether the key's route is open, and the pause after a move of the key's slot is over. If only
+ * that pause remains, this sets the key's timer. */
+bool route_is_open_for(struct broker *broker, const struct key *key);
 /* Begins the reason for a wait if `is_first_contact`. `rlock doctor` recognizes these words. */
 #define ROUTE_FIRST_CONTACT "this daemon is new to Redis: "
 /* Why a command to it gets no answer. */

@@ -5,10 +5,11 @@
 /*
  * Knows the masters of a Redis Cluster and which slots each of them has.
  *
- * One node is asked at a time. Each second it is asked whether the cluster is well and unchanged;
- * it is asked for the slots after a change, or when a caller doubts them. If the node does not
- * answer, or says that it is cut off from the others, the next one is asked. A master that is
- * connected is asked at the address of that connection, so that slow DNS hides no failover.
+ * One node is asked at a time. Each second it is asked whether the cluster is well, and for the
+ * slots, because a slot can move without a new epoch. A map of hundreds of ranges is read that
+ * often only after a new epoch, or when a caller doubts it. If the node does not answer, or says
+ * that it is cut off from the others, the next one is asked. A master that is connected is asked at
+ * the address of that connection, so that slow DNS hides no failover.
  *
  * Masters are numbered from 0. A replica that takes over from its master gets the master's number,
  * so the route of its keys and all that is known about it stay.
@@ -52,6 +53,8 @@ void cluster_on_master_link(struct cluster *cluster, unsigned number, struct lin
 
 /* The number of the master with the slot; 0 if there is no cluster, or nothing is known yet. */
 unsigned cluster_master(const struct cluster *cluster, unsigned slot);
+/* When this daemon learnt that the slot has moved to its master; 0: it has seen no move. */
+int64_t cluster_moved_at_ms(const struct cluster *cluster, unsigned slot);
 
 /* A master has redirected a command to another node. Returns the number of that node's master.
  * `has_moved`: it has the slot from now on. Then -1 means that the master is new, and the slots

@@ -32,6 +32,7 @@ static void oracle_on_tick(void *ctx)
     struct oracle *oracle = ctx;
     oracle_note_links(oracle);
     oracle_note_returns(oracle);
+    oracle_follow_moves(oracle);
     oracle_judge_overlaps(oracle);
     oracle_judge_leases(oracle);
     oracle_judge_job_expiries(oracle);

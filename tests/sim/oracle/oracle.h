@@ -131,6 +131,8 @@ void oracle_evicted(struct oracle *oracle);
 void oracle_promoted(struct oracle *oracle, bool was_confirming);
 /* In a cluster, the key's slot moves, or a daemon hears who has it. */
 void oracle_routed(struct oracle *oracle, int key);
+/* Redis has lost the key while its slot is moving. */
+void oracle_lost_in_move(struct oracle *oracle, int key);
 /* A redirect names a master that the daemon does not know yet. */
 void oracle_misrouted(struct oracle *oracle, const struct host *host);
 void oracle_clock_stepped(struct oracle *oracle); /* forward */

@@ -42,7 +42,7 @@ enum exception {
 
     /* These apply to all leases of a key. */
     EXCEPTION_FAST_CLOCK,    /* Redis's clock runs faster than lease.drift allows */
-    EXCEPTION_MOVING_SLOT,   /* a data loss before the holder's daemon knows of a move */
+    EXCEPTION_MOVING_SLOT,   /* a move loses the key, and a daemon is away or Redis fails */
     EXCEPTION_CLUSTER_FLUSH, /* FLUSHALL in a cluster */
     EXCEPTION_SHARDS,        /* shards behind one address: FLUSHALL, or a stale value */
     EXCEPTION_SECOND_LOSS, /* another exception gave the key to two daemons, and both restore it */

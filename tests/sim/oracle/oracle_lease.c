@@ -221,7 +221,9 @@ static void oracle_heard_of(struct oracle *oracle, const struct host *host,
 void oracle_heard(struct oracle *oracle, const struct host *host, const struct sim_call *answered)
 {
     struct lease_call call;
-    if (lease_call_has_error(&answered->reply) || oracle_is_slow(host, answered)) {
+    /* While a slot moves and just afterwards, a release cannot give up a place in the queue. */
+    bool lacks_queue = resp_begins(answered->word, "unlock") && sim_call_n_keys(answered) == 1;
+    if (lease_call_has_error(&answered->reply) || oracle_is_slow(host, answered) || lacks_queue) {
         oracle->hindered_at_us[host->idx] = oracle->world->now_us;
     }
     if (oracle_is_slow(host, answered)) {

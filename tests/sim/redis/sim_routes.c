@@ -41,6 +41,21 @@ bool server_has_slot(const struct server *server, const struct endpoint *endpoin
     return server->map.masters[slot] == endpoint->id - ROUTE_ID_MIN;
 }
 
+int64_t server_moved_at_ms(const struct server *server, unsigned slot)
+{
+    int key = sim_slots_key(slot);
+    return key >= 0 ? server->moved_at_ms[key] : 0;
+}
+
+static void server_set_owner(struct server *server, int key, int master)
+{
+    oracle_routed(server->host->world->oracle, key);
+    if (server->owners[key] != master) {
+        server->owners[key] = master;
+        server->moved_at_ms[key] = host_now_ms(server->host);
+    }
+}
+
 /* Within a second, everything is as it was reported by then. */
 static void server_on_task(void *ctx)
 {
@@ -54,8 +69,7 @@ static void server_on_task(void *ctx)
         return;
     }
     for (int key = 0; key < SIM_SLOTS_MAX; key++) {
-        oracle_routed(host->world->oracle, key);
-        server->owners[key] = host->world->server->slots.list[key].owner;
+        server_set_owner(server, key, host->world->server->slots.list[key].owner);
     }
     server->map = host->world->server->slots.reshard.map;
     host_post(host, &(struct event){.kind = EV_ROUTED});
@@ -125,8 +139,7 @@ struct endpoint *server_redirect(struct server *server, const struct endpoint *f
         return NULL;
     }
     if (is_moved && key >= 0) {
-        oracle_routed(world->oracle, key);
-        server->owners[key] = master;
+        server_set_owner(server, key, master);
     } else if (is_moved) {
         server->map.masters[slot] = (uint8_t)master;
     }

@@ -19,7 +19,8 @@ struct server {
     /* The slots as the daemon knows them: those of the clients' keys, and all others. */
     int owners[SIM_SLOTS_MAX];
     struct sim_slot_map map;
-    struct task task; /* it is asking for the slots, and will tell the broker */
+    int64_t moved_at_ms[SIM_SLOTS_MAX]; /* of the clients' keys, see server_moved_at_ms() */
+    struct task task;                   /* it is asking for the slots, and will tell the broker */
 };
 
 void sim_server_view_begin(struct server *server, struct host *host);

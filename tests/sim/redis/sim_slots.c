@@ -71,6 +71,18 @@ static void sim_slot_arrive(struct sim_slot *slot)
     slot->has_lock_gone = slot->have_others_gone = false;
 }
 
+/* An atomic migration copies the expiry time, which has passed if the target's clock is ahead. */
+static void sim_slot_drop_lock(const struct sim_slot *slot)
+{
+    struct world *world = slot->world;
+    const char *name = client_key_name(slot->key);
+    if (plan_is_forgetful(&world->plan) && dice_chance(&world->dice, 300)) {
+        TRACE(world, "cluster: %s expires on arrival", name);
+        redis_model_delete(world->server->model, name, strlen(name));
+        oracle_lost_in_move(world->oracle, slot->key);
+    }
+}
+
 static void sim_slot_on_task(void *ctx)
 {
     struct sim_slot *slot = ctx;
@@ -87,6 +99,7 @@ static void sim_slot_on_task(void *ctx)
     } else if (!slot->has_lock_gone || !slot->have_others_gone) {
         slot->has_lock_gone = slot->have_others_gone = true;
     } else {
+        sim_slot_drop_lock(slot);
         sim_slot_arrive(slot);
         world_at(world, &slot->task, world->now_us + dice_small(&world->dice, 1, 20000) * 1000);
         return;

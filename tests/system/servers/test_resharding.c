@@ -7,6 +7,7 @@
  * quickly. tests/redis/test_roll_call_slots.c tests what the script does in another slot.
  */
 
+#include "daemon/base/clock.h"
 #include "daemon/redis/topology/key_names.h"
 #include "daemon/redis/topology/slot.h"
 #include "tests/lib/fixtures/scene.h"
@@ -429,6 +430,96 @@ static void expect_renewal_while_the_only_slot_moves(int slot, int from, int to)
     AWAIT(is_refreshed(&hosts[0], "held", slot));
 }
 
+/* --- keys that a move loses ------------------------------------------------------------------- */
+
+enum { LOSSY_SLOT = 8000, LOSSY_FROM = 1, LOSSY_TO = 2 };
+
+static const struct {
+    const char *name, *terms;
+    bool is_released;
+} lossy_locks[] = {
+    {"held", "", false},
+    {"shared", ",'mode':'shared'", false},
+    {"counted", ",'limit':2", false},
+    {"resting", ",'at_least_ms':3600000", true},
+};
+enum { N_LOSSY_LOCKS = sizeof(lossy_locks) / sizeof(lossy_locks[0]) };
+
+static void restart_empty(int node)
+{
+    nodes_end_process(node);
+    nodes_return_elsewhere(node);
+    take_turns(nodes.first_slots[node] + 2);
+    nodes_begin_move(LOSSY_SLOT, LOSSY_FROM, LOSSY_TO);
+}
+
+static void lose_at_target(void)
+{
+    nodes_move_keys(LOSSY_SLOT, LOSSY_FROM, LOSSY_TO);
+    restart_empty(LOSSY_TO);
+}
+
+static void lose_at_source(void)
+{
+    restart_empty(LOSSY_FROM);
+}
+
+/* The move stays unfinished for longer than the time between two renewals. */
+static void lose_and_renew(void)
+{
+    lose_at_target();
+    for (int i = 0; i < N_LOSSY_LOCKS; i++) {
+        if (!lossy_locks[i].is_released) {
+            call_in_slot(&hosts[0], "refresh", lossy_locks[i].name, LOSSY_SLOT);
+        }
+    }
+}
+
+/* An atomic migration does this if the target's clock is ahead. No master restarts. */
+static void expire_on_arrival(void)
+{
+    char key[NAME_CAP];
+    nodes_move_keys(LOSSY_SLOT, LOSSY_FROM, LOSSY_TO);
+    for (int i = 0; i < N_LOSSY_LOCKS; i++) {
+        name_in_slot(lossy_locks[i].name, LOSSY_SLOT, key);
+        probe_do(nodes.probes[LOSSY_TO], "ASKING");
+        ck_assert_int_eq(probe_do(nodes.probes[LOSSY_TO], "PEXPIREAT %s 1", key), 1);
+    }
+}
+
+static void (*const losses[])(void) = {lose_at_target, lose_at_source, lose_and_renew,
+                                       expire_on_arrival};
+
+START_TEST(test_keys_are_restored_after_a_move)
+{
+    char key[NAME_CAP];
+    for (int i = 0; i < N_LOSSY_LOCKS; i++) {
+        client_call(hosts[0].client, "lock", "{'key':'%s'%s}",
+                    name_in_slot(lossy_locks[i].name, LOSSY_SLOT, key), lossy_locks[i].terms);
+        if (lossy_locks[i].is_released) {
+            call_in_slot(&hosts[0], "unlock", lossy_locks[i].name, LOSSY_SLOT);
+        }
+    }
+    nodes_begin_move(LOSSY_SLOT, LOSSY_FROM, LOSSY_TO);
+    losses[_i]();
+    nodes_move_keys(LOSSY_SLOT, LOSSY_FROM, LOSSY_TO);
+    int64_t moved_at_ms = clock_now_ms();
+    nodes_end_move(LOSSY_SLOT, LOSSY_FROM, LOSSY_TO);
+
+    /* Another host leaves the holders time. On a busy machine they might need more. */
+    (void)lock_in_slot(&hosts[1], "other", LOSSY_SLOT);
+    ck_assert_int_ge(clock_now_ms() - moved_at_ms, 2000);
+    for (int i = 0; i < N_LOSSY_LOCKS; i++) {
+        name_in_slot(lossy_locks[i].name, LOSSY_SLOT, key);
+        AWAIT(probe_has(nodes.probes[LOSSY_TO], key));
+        expect_refused(&hosts[1], lossy_locks[i].name, LOSSY_SLOT);
+        if (!lossy_locks[i].is_released) {
+            call_in_slot(&hosts[0], "refresh", lossy_locks[i].name, LOSSY_SLOT);
+        }
+    }
+}
+END_TEST
+
 /* --- the lists -------------------------------------------------------------------------------- */
 
 /* A lock's slot can move to any master, and its replica can be promoted at any time. */
@@ -506,6 +597,13 @@ Suite *test_resharding_suite(void)
     tcase_add_test(tcase, test_move_between_roll_call_and_again);
     tcase_add_test(tcase, test_recovery_while_a_target_is_down);
     suite_add_tcase(suite, tcase);
+
+    tcase = tcase_create("keys lost in moves");
+    tcase_add_checked_fixture(tcase, open_used_cluster, close_cluster);
+    tcase_add_loop_test(tcase, test_keys_are_restored_after_a_move, 0,
+                        sizeof(losses) / sizeof(losses[0]));
+    suite_add_tcase(suite, tcase);
+
     tcase = tcase_create("lists");
     tcase_add_checked_fixture(tcase, open_cluster, close_cluster);
     tcase_add_test(tcase, test_listed_at_every_master);

@@ -18,6 +18,7 @@
 #include "daemon/redis/topology/cluster.h"
 #include "tests/lib/await.h"
 #include "tests/lib/fake/fake_redis.h"
+#include "tests/lib/fake/own_clock.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -329,6 +330,22 @@ START_TEST(test_new_epoch)
 }
 END_TEST
 
+/* A master that has the newest epoch keeps it when it gains another slot. */
+START_TEST(test_move_without_new_epoch)
+{
+    struct fake *fake = &world.fakes[0];
+    fake->slots = "0-99 a, 100-16383 b";
+    open_cluster();
+    until_told("0=a 1=b slots");
+    ck_assert_int_eq(cluster_moved_at_ms(world.cluster, 100), 0);
+    own_clock_stop(60000); /* the doubts of a new connection are over */
+    fake->slots = "0-100 a, 101-16383 b";
+    until_told("slots");
+    ck_assert_int_ne(cluster_moved_at_ms(world.cluster, 100), 0);
+    ck_assert_int_eq(cluster_moved_at_ms(world.cluster, 101), 0);
+}
+END_TEST
+
 /* --- MOVED and ASK ---------------------------------------------------------------------------- */
 
 START_TEST(test_redirects)
@@ -370,6 +387,7 @@ Suite *test_slots_suite(void)
     tcase_add_loop_test(tcase, test_rejected_map, 0,
                         sizeof(rejected_maps) / sizeof(rejected_maps[0]));
     tcase_add_test(tcase, test_new_epoch);
+    tcase_add_test(tcase, test_move_without_new_epoch);
     tcase_add_test(tcase, test_redirects);
     suite_add_tcase(suite, tcase);
     return suite;

@@ -147,9 +147,10 @@ static void expect_answer(int i, const char *part)
 
 START_TEST(ask_waits_for_the_connection)
 {
+    bool is_attempt = kinds[_i] == FX_ACQUIRE; /* it might arrive after a move has lost the key */
     order_redirected(kinds[_i], "ASK");
-    expect_answer(0, "from the target");
-    ck_assert_int_eq(target.n_askings, 1);
+    expect_answer(0, is_attempt ? "migrating" : "from the target");
+    ck_assert_int_eq(target.n_askings, !is_attempt);
 }
 END_TEST
 
@@ -165,7 +166,13 @@ START_TEST(moved_waits_for_the_slot_map_and_the_connection)
         call_roll(TARGET_ROUTE_ID);
     }
     FLUSH_UNTIL(store_is_idle(store_stage.store));
-    expect_answer(target.n_roll_calls, "from the target");
+    if (kinds[_i] == FX_ACQUIRE) { /* the core repeats it when the holders have restored the key */
+        ck_assert(store_stage_outcome(1)->needs_roll_call);
+        ck_assert_uint_eq(store_stage_outcome(1)->by_route_id, TARGET_ROUTE_ID);
+        ck_assert_int_eq(target.n_calls, 0);
+    } else {
+        expect_answer(target.n_roll_calls, "from the target");
+    }
     ck_assert_int_eq(target.n_askings, 0);
 }
 END_TEST
@@ -184,11 +191,17 @@ START_TEST(an_attempt_returns_to_the_core_during_a_recovery)
 }
 END_TEST
 
+static bool is_routed_to_target(void)
+{
+    int64_t moved_at_ms;
+    return store_route_id(store_stage.store, "key", 3, &moved_at_ms) == TARGET_ROUTE_ID;
+}
+
 START_TEST(a_query_waits_for_a_master_from_the_slot_map)
 {
     source.names_target = true;
     server_hurry(store_stage.server);
-    STORE_STAGE_UNTIL(store_route_id(store_stage.store, "key", 3) == TARGET_ROUTE_ID);
+    STORE_STAGE_UNTIL(is_routed_to_target());
     store_stage_order(FX_QUERY, 0, 2);
     expect_answer(0, "from the target");
 }
@@ -200,7 +213,7 @@ START_TEST(only_some_queries_wait)
     target.health = TARGET_SILENT;
     source.names_target = true;
     server_hurry(store_stage.server);
-    STORE_STAGE_UNTIL(store_route_id(store_stage.store, "key", 3) == TARGET_ROUTE_ID);
+    STORE_STAGE_UNTIL(is_routed_to_target());
     for (int i = 0; i < N_WAITING + 1; i++) {
         store_stage_order(FX_QUERY, 0, 2 + i);
     }

@@ -20,10 +20,9 @@
 #include <string.h>
 
 enum {
-    ADDRESS_CHECK_BATCH = 6,
+    ADDRESS_CHECK_BATCH = 10,
     /* A refused link repeats its check for hours, and must not pass by chance. */
-    ADDRESS_CHECK_THOROUGH = 4 * ADDRESS_CHECK_BATCH,
-    ADDRESS_CHECK_EVERY_MS = 15000,
+    ADDRESS_CHECK_THOROUGH = 3 * ADDRESS_CHECK_BATCH,
 };
 
 #define ADDRESS_CHECK_MOVED "its address has just led to another master"
@@ -64,11 +63,6 @@ struct address_check {
 
 static void address_check_on_timer(uv_timer_t *timer);
 
-static void address_check_arm(struct address_check *check, uint64_t in_ms)
-{
-    uv_timer_start(&check->timer, address_check_on_timer, in_ms, /* repeat= */ 0);
-}
-
 /* --- samples ---------------------------------------------------------------------------------- */
 
 static void address_check_on_sample(void *ctx, int link_state, const char *text)
@@ -85,7 +79,7 @@ static void address_check_on_sample(void *ctx, int link_state, const char *text)
         are_all_done = are_all_done && check->batch[i].is_done;
     }
     if (are_all_done || check->has_found_other) {
-        address_check_arm(check, 0);
+        uv_timer_start(&check->timer, address_check_on_timer, 0, /* repeat= */ 0);
     }
 }
 
@@ -127,13 +121,6 @@ static void address_check_end_batch(struct address_check *check)
 
 /* --- decisions -------------------------------------------------------------------------------- */
 
-static void address_check_plan_sample(struct address_check *check)
-{
-    if (check->config->unix_path == NULL) {
-        address_check_arm(check, ADDRESS_CHECK_EVERY_MS);
-    }
-}
-
 /* Returns the reason for ending the link's connection. */
 static const char *address_check_record_other(struct address_check *check)
 {
@@ -160,7 +147,6 @@ static void address_check_continue(struct address_check *check, bool has_found_o
     } else {
         check->sighting = ADDRESS_ONE_MASTER;
         memcpy(check->passed_run_id, check->run_id, sizeof(check->run_id));
-        address_check_plan_sample(check);
         link_end_check(check->link, NULL);
     }
 }
@@ -168,19 +154,10 @@ static void address_check_continue(struct address_check *check, bool has_found_o
 static void address_check_on_timer(uv_timer_t *timer)
 {
     struct address_check *check = timer->data;
-    bool has_sampled = check->n_batch > 0;
     bool has_found_other = check->has_found_other;
     address_check_end_batch(check);
     if (link_awaits_check(check->link)) {
         address_check_continue(check, has_found_other);
-    } else if (link_run_id(check->link)[0] == '\0') {
-        return; /* the link is not up, and its next connection begins anew */
-    } else if (has_found_other) {
-        address_check_on_other_master(check);
-    } else if (has_sampled) {
-        address_check_plan_sample(check);
-    } else {
-        address_check_add_sample(check, NULL);
     }
 }
 
@@ -196,7 +173,6 @@ bool address_check_begin(struct address_check *check, const char *run_id,
     /* A server that is merely overloaded must not get more connections. */
     bool is_known = addresses == NULL || strcmp(run_id, check->passed_run_id) == 0;
     if (is_known && check->sighting == ADDRESS_ONE_MASTER) {
-        address_check_plan_sample(check);
         return true;
     }
 

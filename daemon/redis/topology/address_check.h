@@ -11,18 +11,19 @@
  * the link has; a replica or a server that does not answer is no such master.
  *
  *     when                                                  samples
- *     the link reaches another run of Redis than before     6, before the link is up
- *     the link is up                                        1 every 15 seconds
- *     another master was seen since the last good check     24, before the link is up again
+ *     the link reaches another run of Redis than before     10, before the link is up
+ *     another master was seen since the last good check     30, before the link is up again
  *
- * Another master always ends the link's connection, so the daemon follows an address that moves.
- * A move explains only one such sighting. If the next check fails too, there are several masters.
- * Held locks are then not renewed either, because another host might get them from another master.
+ * An address that moves explains one sighting of another master. If the next check fails too, there
+ * are several masters, and held locks are not renewed either.
+ *
+ * A link that is up stays with its master. If each host followed the address at its own time, a
+ * lock would expire at the old master while other hosts still use that master.
  *
  * A Unix socket rarely leads to a balancer, so it is checked only after another master was seen.
  *
  * Samples prove nothing if the balancer keeps each host with one server, or if Redis denies INFO.
- * And if a balancer chooses between two masters at random, one first check in 64 passes.
+ * And if a balancer chooses between two masters at random, one first check in 1,024 passes.
  */
 
 #include <uv.h>
@@ -41,7 +42,7 @@ void address_check_close(struct address_check *check);
 /* For on_greeted of link.h: returns true if no check is needed, or calls link_end_check() later. */
 bool address_check_begin(struct address_check *check, const char *run_id,
                          const struct resolve_addresses *addresses);
-/* The link is up, and another connection of the daemon has reached another master. Accepts NULL. */
+/* The link has just come up, and the subscription has reached another master. Accepts NULL. */
 void address_check_on_other_master(struct address_check *check);
 
 /* Accepts NULL. */

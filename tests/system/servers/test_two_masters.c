@@ -9,7 +9,7 @@
 
 Suite *test_two_masters_suite(void);
 
-static const char *const two_masters_classes[] = {"Refusal", "Changes", "Later"};
+static const char *const two_masters_classes[] = {"Refusal", "Changes"};
 
 START_TEST(test_behind_a_service)
 {

@@ -153,12 +153,4 @@ class Changes(BehindService):
         self.expect_job_holds()
 
 
-class Later(BehindService):
-    def test_a_connected_daemon_finds_a_second_master(self) -> None:
-        host = self.start_host()
-        self.service.lead_to("ba")
-        wait_until(lambda: REASON in self.read_log())
-        self.expect_refusal(host)
-
-
 unittest.main()

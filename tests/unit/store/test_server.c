@@ -193,8 +193,8 @@ START_TEST(test_reconfigure)
 }
 END_TEST
 
-/* The name now leads to another server, and only the subscription reconnects. The commands must
- * not stay with the first server, because other hosts will use the second. */
+/* The name now leads to another server for one of the connections: the subscription follows the
+ * commands. */
 START_TEST(test_other_server)
 {
     open_up();
@@ -203,11 +203,13 @@ START_TEST(test_other_server)
         .command = "PING", .client = who_said(" SUBSCRIBE"), .action = HOOK_CLOSE};
     world.config.link.keepalive_ms = 20;
     server_reconfigure(world.server, &world.config);
-    LINK_STAGE_UNTIL(world.n_subscribed > 1);
-    ck_assert_str_ne(server_run_id(world.server, 1), "first");
-    LINK_STAGE_UNTIL(world.n_ups == 2);
-    ck_assert_str_eq(server_run_id(world.server, 1), "second");
-    ck_assert(!server_has_several_masters(world.server));
+    /* The subscription reaches the wrong server again and again. */
+    LINK_STAGE_UNTIL(fake_redis_n_clients(link_stage.fake) >= 5);
+    ck_assert_int_eq(world.n_subscribed, 1);
+    ck_assert_int_eq(world.n_ups, 1);
+    fake_redis_set_run_id(link_stage.fake, "first");
+    LINK_STAGE_UNTIL(world.n_subscribed == 2);
+    ck_assert_int_eq(world.n_ups, 1);
 }
 END_TEST
 

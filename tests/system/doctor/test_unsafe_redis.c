@@ -105,6 +105,7 @@ START_TEST(test_a_url_that_omits_sentinels)
     ck_assert_msg(strstr(said, "\nadvice [redis] url names only 1 of the 3") != NULL, "%s", said);
     free(said);
     ck_assert_int_eq(scene_stat("redis_unsafe"), 0);
+    ck_assert(rlockd_log_has(scene.rlockd, "url names only 1 of the 3"));
     ck_assert(!rlockd_log_has(scene.rlockd, "two hosts"));
 }
 END_TEST

@@ -194,6 +194,19 @@ START_TEST(test_an_idle_daemon_reports_the_cause)
 }
 END_TEST
 
+/* This refusal does not end by itself, so a rollout must stop at the first node. */
+START_TEST(test_hidden_evictions_fail_the_probes)
+{
+    (void)client_lock(scene_client(), "held");
+    probe_do(scene.probe, "CONFIG SET maxmemory 100mb");
+    probe_do(scene.probe, "CONFIG SET maxmemory-policy volatile-lru");
+    probe_do(scene.probe, "ACL SETUSER default -info +info|memory");
+    scene_pace_clock();
+    AWAIT(scene_stat("redis_refusing") == 1);
+    expect_probes(false);
+}
+END_TEST
+
 /* No roll call becomes due while the clock stands still. */
 START_TEST(test_a_failed_request_reveals_the_cause)
 {
@@ -361,6 +374,7 @@ Suite *test_refusing_suite(void)
     Suite *suite = suite_create("system: refusing");
     TCase *tcase = scene_case(suite, "idle daemon", open_scene);
     tcase_add_loop_test(tcase, test_an_idle_daemon_reports_the_cause, 0, N_CAUSES);
+    tcase_add_test(tcase, test_hidden_evictions_fail_the_probes);
 
     tcase = scene_case(suite, "requests", open_scene);
     tcase_add_loop_test(tcase, test_a_failed_request_reveals_the_cause, 0, N_CAUSES);

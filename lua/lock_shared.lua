@@ -10,7 +10,11 @@
 -- replaces each #include by that file.
 
 -- #include "parts/probe.lua"
--- #include "parts/check_mark.lua"
+
+-- A request has an even number of arguments. If Redis can evict keys, a mark follows the last one.
+if #ARGV % 2 == 1 then
+    -- #include "parts/check_mark.lua"
+end
 
 -- The arguments of each request, in the order in which arguments() returns them.
 local ARGUMENTS = {

@@ -104,13 +104,14 @@ bool roll_call_slot_choose_next(const struct server *server, struct endpoint *en
 /* --- carrying --------------------------------------------------------------------------------- */
 
 void roll_call_slot_remember(struct endpoint *endpoint, bool is_recovering, int64_t version,
-                             int64_t server_id)
+                             int64_t server_id, const char *mark)
 {
     struct endpoint_slot *slot = &endpoint->slot;
     bool is_same_wait =
         is_recovering && slot->answer.is_recovering && server_id == slot->answer.server_id;
     if (!is_same_wait) {
         slot->answer.version = version;
+        snprintf(slot->answer.mark, sizeof(slot->answer.mark), "%s", mark);
     }
     slot->answer.tag = endpoint->tag;
     slot->answer.is_recovering = is_recovering;
@@ -121,12 +122,9 @@ void roll_call_slot_carry(const struct endpoint *endpoint, char ret[ROLL_CALL_SL
 {
     const struct endpoint_slot *slot = &endpoint->slot;
     ret[0] = '\0';
-    if (endpoint->can_evict) {
-        return;
-    }
     if (slot->has_slots && slot->answer.server_id != 0 && slot->answer.tag != endpoint->tag) {
-        snprintf(ret, ROLL_CALL_SLOT_CARRIED_CAP, "%s %" PRId64 " %" PRId64,
+        snprintf(ret, ROLL_CALL_SLOT_CARRIED_CAP, "%s %" PRId64 " %" PRId64 " %s",
                  slot->answer.is_recovering ? "doubt" : "clear", slot->answer.version,
-                 slot->answer.server_id);
+                 slot->answer.server_id, slot->answer.mark);
     }
 }

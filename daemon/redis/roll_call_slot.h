@@ -12,9 +12,8 @@
  *
  * A change of the slot is no data loss. The first roll call in another slot therefore carries the
  * master's last answer and the list of daemons, and lua/hosts.lua continues from there if the
- * server is still the same. Without a recovery, daemons can use different slots for a moment. A
- * recovery waits until they agree. If the master can evict keys, its last answer proves nothing in
- * a slot with another mark, so each change of the slot begins a recovery.
+ * server is still the same, and has evicted no key. Without a recovery, daemons can use different
+ * slots for a moment. A recovery waits until they agree.
  *
  * A move can therefore also stall the keys of other slots: for at most about three seconds, or for
  * the window plus four seconds if a daemon has just died. And if the master loses data while the
@@ -37,7 +36,7 @@ bool roll_call_slot_is_detour(const struct endpoint *endpoint);
 
 /* Records the answer of a roll call with the endpoint's tag. */
 void roll_call_slot_remember(struct endpoint *endpoint, bool is_recovering, int64_t version,
-                             int64_t server_id);
+                             int64_t server_id, const char *mark);
 /* Writes ARGV[9] of lua/hosts.lua. That is "" unless the slot has changed since the last answer. */
-enum { ROLL_CALL_SLOT_CARRIED_CAP = 64 };
+enum { ROLL_CALL_SLOT_CARRIED_CAP = 128 };
 void roll_call_slot_carry(const struct endpoint *endpoint, char ret[ROLL_CALL_SLOT_CARRIED_CAP]);

@@ -8,6 +8,7 @@
  */
 
 #include "daemon/redis/connection/script.h"
+#include "tests/lib/await.h"
 #include "tests/lib/fixtures/script_stage.h"
 #include "tests/lib/real/probe.h"
 #include "tests/lib/real/redis.h"
@@ -32,7 +33,7 @@ static redisContext *conn;
 
 struct answer {
     long long state, version, wait_ms, is_listed, server_id;
-    char members[512];
+    char members[512], mark[64];
 };
 
 struct roll_call {
@@ -59,12 +60,12 @@ static struct answer call(struct roll_call with)
 {
     script_stage_pass_ms(1); /* a version is a time */
     struct script scripts[N_SCRIPTS];
-    char carried[64] = "";
+    char carried[128] = "";
     script_table(scripts);
     if (with.carried != NULL) {
-        snprintf(carried, sizeof(carried), "%s %lld %lld",
+        snprintf(carried, sizeof(carried), "%s %lld %lld %s",
                  with.carried->state == CLEAR ? "clear" : "doubt", with.carried->version,
-                 with.carried->server_id);
+                 with.carried->server_id, with.carried->mark);
     }
     redisReply *reply =
         redisCommand(conn,
@@ -81,6 +82,7 @@ static struct answer call(struct roll_call with)
         .server_id = reply->element[8]->integer,
     };
     snprintf(answer.members, sizeof(answer.members), "%s", reply->element[5]->str);
+    snprintf(answer.mark, sizeof(answer.mark), "%s", reply->element[9]->str);
     freeReplyObject(reply);
     return answer;
 }
@@ -116,6 +118,21 @@ START_TEST(test_a_change_is_no_recovery)
     expect_continued(&of_peer, &first);
     struct answer back = change_to(1, &second);
     expect_continued(&back, &first);
+}
+END_TEST
+
+START_TEST(test_a_change_is_a_recovery_only_after_an_eviction)
+{
+    probe_do(conn, "CONFIG SET maxmemory-policy %s", _i == 0 ? "volatile-lru" : "allkeys-lru");
+    struct answer first = begin_in(1), second = change_to(2, &first);
+    expect_continued(&second, &first);
+    probe_do(conn, "SET page text EX 3600");
+    probe_do(conn, "CONFIG SET maxmemory 1");
+    AWAIT(!probe_has(conn, "page"));
+    probe_do(conn, "CONFIG SET maxmemory 0");
+    struct answer third = change_to(3, &second);
+    ck_assert_int_ne(third.state, CLEAR);
+    ck_assert_int_gt(third.wait_ms, WAIT_MS / 2);
 }
 END_TEST
 
@@ -209,6 +226,7 @@ Suite *test_roll_call_slots_suite(void)
     TCase *tcase = tcase_create("slots");
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, test_a_change_is_no_recovery);
+    tcase_add_loop_test(tcase, test_a_change_is_a_recovery_only_after_an_eviction, 0, 2);
     tcase_add_test(tcase, test_a_change_after_a_restart_is_a_recovery);
     tcase_add_test(tcase, test_keys_of_another_master_are_replaced);
     tcase_add_test(tcase, test_an_older_version_is_replaced_and_a_newer_one_is_not);

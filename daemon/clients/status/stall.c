@@ -221,6 +221,9 @@ const char *stall_explain_doubt(const struct client_context *context, const char
         stall.reason == STALL_PAUSE) {
         return stall_describe(&stall, room) != NULL ? room->sentence : route_why_silent(route);
     }
+    if (route_has_just_moved(context->broker, key, key_len, clock_now_ms())) {
+        return ROUTE_JUST_MOVED;
+    }
     return NULL;
 }
 

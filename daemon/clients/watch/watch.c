@@ -184,6 +184,9 @@ static bool watch_awaits_redis(const struct watcher *watcher)
     if (recovery->state == RECOVERY_UNSURE) {
         return is_early;
     }
+    if (route_has_just_moved(broker, key->name, key->name_len, clock_now_ms())) {
+        return clock_now_ms() < watcher->began_at_ms + WATCH_RECOVERY_MS;
+    }
     /* A recovery that lasts longer waits for a missing host, which can take minutes. */
     int64_t since_ms = timing_min(watcher->began_at_ms, recovery->wait.since_ms);
     return recovery->wait.is_recovery && clock_now_ms() < since_ms + WATCH_RECOVERY_MS;

@@ -401,8 +401,9 @@ static void renew_send(struct broker *broker, struct key *key)
     renewal->fence_count = renew_fence_count(key);
     lease->must_tell_redis = false;
     lease_mark_sent(lease, &broker->settings, broker->now_ms);
-    /* Restoring never shortens a lease, so refreshes wait for the renewal after it. */
-    pending_reply_mark_sent(lease, !lease->must_restore);
+    /* Restoring never shortens a lease, so refreshes wait for the renewal after it. But a full
+     * Redis might have evicted the key again by then. */
+    pending_reply_mark_sent(lease, !lease->must_restore || key->route->recovery.is_evicting);
     emit_command(broker, lease);
     lease->ttl_ms = (int32_t)ttl_ms; /* a longer ttl applies to this command only */
     key_touch(broker, key);

@@ -166,7 +166,9 @@ static void renew_answer_confirmed(struct broker *broker, struct lease *lease,
     key_set_error(key, without_fences && key->grants == NULL ? "Redis did not issue a fencing token"
                                                              : NULL);
     lease->retry_at_ms = 0;
-    if (without_fences) {
+    /* An early renewal might find that Redis has evicted the key again, and so on without end. */
+    bool might_vanish = renewal != NULL && outcome->is_restore && key->route->recovery.is_evicting;
+    if (without_fences || might_vanish) {
         renew_answer_pause(broker, lease, renewal);
     }
     if (renewal != NULL && renew_answer_lacks_permits(lease, outcome)) {

@@ -44,6 +44,16 @@ int64_t route_moved_at_ms(const struct broker *broker, const struct key *key)
     return moved_at_ms;
 }
 
+bool route_has_just_moved(const struct broker *broker, const char *name, size_t name_len,
+                          int64_t now_ms)
+{
+    int64_t moved_at_ms = 0;
+    if (broker->ask_route != NULL) {
+        (void)broker->ask_route(broker->ask_route_ctx, name, name_len, &moved_at_ms);
+    }
+    return now_ms < fx_reopens_at_ms(moved_at_ms);
+}
+
 bool route_is_open_for(struct broker *broker, const struct key *key)
 {
     return route_is_open(key->route) &&

@@ -121,6 +121,10 @@ struct route *route_of(struct broker *broker, const char *name, size_t name_len)
 bool route_is_open(const struct route *route);
 /* When this daemon learnt that the key's slot has moved; 0: it has seen no move. */
 int64_t route_moved_at_ms(const struct broker *broker, const struct key *key);
+/* Whether the holders of a key in that slot might have yet to restore it after a move. */
+bool route_has_just_moved(const struct broker *broker, const char *name, size_t name_len,
+                          int64_t now_ms);
+#define ROUTE_JUST_MOVED "the key's slot has just moved to another master"
 /* Whether the key's route is open, and the pause after a move of the key's slot is over. If only
  * that pause remains, this sets the key's timer. */
 bool route_is_open_for(struct broker *broker, const struct key *key);

@@ -143,7 +143,7 @@ class TestAlertsForExclusion(PrometheusStage):
         splits = itertools.product(["prefix", "database", "server"], [1, 2])
         expected = {self.add_split_hosts(*split) for split in splits}
         _, url = self.start_redis("cache", "--port 0 --maxmemory 1g --maxmemory-policy allkeys-lru")
-        self.add_hosts("cache", 2, url)
+        self.add_hosts("cache", 1, url)
         _, url = self.start_redis("blind", "--port 0 --rename-command INFO hidden")
         self.add_hosts("blind", 1, url)
         expected.add("RlockdRedisUnsafe blind")
@@ -160,7 +160,7 @@ class TestAlertsForExclusion(PrometheusStage):
         self.start_prometheus(f"rule_files: [rlockd.rules.yml]\nscrape_configs: {json.dumps(jobs)}")
 
         if not IS_REAL_TIME:
-            self.await_result("count(rlockd_sharing_daemons > 0)", "=> 39 ")
+            self.await_result("count(rlockd_sharing_daemons > 0)", "=> 40 ")
             wait_until(lambda: self.alerts(self.NEW_ALERTS) == expected)
             return
         # For ten minutes, one host is always down. Another dies, and then Redis loses its data

@@ -144,6 +144,24 @@ START_TEST(test_a_short_lease_outlasts_constant_evictions)
 }
 END_TEST
 
+/* Data that cannot be evicted fills Redis, so each restored key is gone before the next command. A
+ * second claim makes the daemon ask for fencing tokens, too. */
+START_TEST(test_a_lock_is_refreshed_although_its_key_never_stays)
+{
+    start_hosts("volatile-lru");
+    client_call(holder->client, "lock", "{'key':'k','ttl_ms':6000,'auto_refresh':false}");
+    (void)client_ask_lock(client_open(holder->rlockd->socket_path), "k");
+    probe_do(fleet.probe, "CONFIG SET maxmemory 1");
+    int64_t n_calls = probe_script_calls(fleet.probe);
+    for (int i = 0; i < 10; i++) {
+        client_call(holder->client, "refresh", "{'key':'k','ttl_ms':%d}", 6000 - (i * _i * 100));
+        fleet_pass_ms(1000);
+    }
+    ck_assert_int_eq(client_stat(holder->pacer, "lost"), 0);
+    ck_assert_int_lt(probe_script_calls(fleet.probe) - n_calls, 500);
+}
+END_TEST
+
 /* Nobody else can have had the lock, so the release succeeds. */
 START_TEST(test_an_evicted_lock_is_released)
 {
@@ -196,6 +214,17 @@ START_TEST(test_evictions_do_not_restart_the_wait_for_a_dead_host)
 }
 END_TEST
 
+/* As after an upgrade from 0.8.0. A recovery would wait for the dead host. */
+START_TEST(test_a_missing_mark_is_no_eviction)
+{
+    start_hosts("volatile-lru");
+    host_stop(holder, SIGKILL);
+    probe_do(fleet.probe, "DEL rlockd:evicted");
+    fleet_pass_ms(PAUSE_MS);
+    host_await_open(other, 0);
+}
+END_TEST
+
 /* No roll call comes between the change of the policy and the request. */
 START_TEST(test_a_nearly_full_redis_begins_to_evict)
 {
@@ -233,6 +262,17 @@ START_TEST(test_an_evicted_lock_is_not_called_free)
     host_await_open(other, PAUSE_MS);
     shown = client_call(other->client, "inspect", "{'key':'unused'}");
     ck_assert_str_eq(member_text(shown, "state"), "free");
+}
+END_TEST
+
+/* Success would let the administrator believe that the key has no holder. */
+START_TEST(test_force_unlock_fails_for_an_evicted_lock)
+{
+    start_hosts("volatile-lru");
+    (void)client_lock(holder->client, "k");
+    evict();
+    int id = client_ask(other->client, "force_unlock", "{'key':'k'}");
+    client_expect_error(other->client, id, 4, "unavailable");
 }
 END_TEST
 
@@ -308,14 +348,17 @@ Suite *test_eviction_suite(void)
     tcase = fleet_case(suite, "the pause", fleet_open);
     tcase_add_loop_test(tcase, test_an_evicted_cooldown_lasts, 0, 2);
     tcase_add_loop_test(tcase, test_a_short_lease_outlasts_constant_evictions, 0, N_KINDS);
+    tcase_add_loop_test(tcase, test_a_lock_is_refreshed_although_its_key_never_stays, 0, 2);
     tcase_add_test(tcase, test_an_evicted_lock_is_released);
     tcase = fleet_case(suite, "a dead host", fleet_open);
     tcase_add_loop_test(tcase, test_the_lease_of_a_dead_host_lasts_for_its_ttl, 0, N_POLICIES);
+    tcase_add_test(tcase, test_a_missing_mark_is_no_eviction);
     tcase_add_test(tcase, test_the_list_is_evicted_during_the_pause);
     tcase_add_test(tcase, test_evictions_do_not_restart_the_wait_for_a_dead_host);
     tcase = fleet_case(suite, "refusals", fleet_open);
     tcase_add_loop_test(tcase, test_an_evicted_lock_is_not_called_free, 0, 2);
     tcase_add_test(tcase, test_a_watcher_finds_the_holder_of_an_evicted_lock);
+    tcase_add_test(tcase, test_force_unlock_fails_for_an_evicted_lock);
     tcase_add_test(tcase, test_everything_names_the_cause);
     tcase_add_test(tcase, test_nothing_is_granted_if_evictions_are_hidden);
     return suite;

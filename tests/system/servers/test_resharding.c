@@ -520,6 +520,29 @@ START_TEST(test_keys_are_restored_after_a_move)
 }
 END_TEST
 
+static bool is_called_free(const struct host *host, const char *key)
+{
+    return member_is(client_call(host->client, "inspect", "{'key':'%s'}", key), "state", "free");
+}
+
+/* The holder's daemon is stopped, so it cannot restore the key before the other host looks. */
+START_TEST(test_a_key_is_not_called_free_just_after_a_move)
+{
+    char key[NAME_CAP];
+    (void)lock_in_slot(&hosts[0], "held", LOSSY_SLOT);
+    nodes_begin_move(LOSSY_SLOT, LOSSY_FROM, LOSSY_TO);
+    nodes_move_keys(LOSSY_SLOT, LOSSY_FROM, LOSSY_TO);
+    rlockd_signal(hosts[0].rlockd, SIGSTOP);
+    probe_do(nodes.probes[LOSSY_TO], "ASKING");
+    probe_do(nodes.probes[LOSSY_TO], "DEL %s", name_in_slot("held", LOSSY_SLOT, key));
+    int64_t moved_at_ms = clock_now_ms();
+    nodes_end_move(LOSSY_SLOT, LOSSY_FROM, LOSSY_TO);
+    AWAIT(is_called_free(&hosts[1], key));
+    ck_assert_int_ge(clock_now_ms() - moved_at_ms, 2000);
+    rlockd_signal(hosts[0].rlockd, SIGCONT);
+}
+END_TEST
+
 /* --- the lists -------------------------------------------------------------------------------- */
 
 /* A lock's slot can move to any master, and its replica can be promoted at any time. */
@@ -602,6 +625,7 @@ Suite *test_resharding_suite(void)
     tcase_add_checked_fixture(tcase, open_used_cluster, close_cluster);
     tcase_add_loop_test(tcase, test_keys_are_restored_after_a_move, 0,
                         sizeof(losses) / sizeof(losses[0]));
+    tcase_add_test(tcase, test_a_key_is_not_called_free_just_after_a_move);
     suite_add_tcase(suite, tcase);
 
     tcase = tcase_create("lists");

@@ -110,7 +110,7 @@ static int64_t hosts_expect_grant(struct client *client, int id)
 
 static void hosts_expect_clean(void)
 {
-    AWAIT(probe_do(scene.probe, "DBSIZE") == 3); /* of the roll calls */
+    AWAIT(probe_do(scene.probe, "DBSIZE") == 4); /* of the roll calls */
     ck_assert(probe_has(scene.probe, "rlockd:fence"));
 }
 
@@ -207,7 +207,7 @@ START_TEST(test_keys_with_braces)
         client_lock(a, keys[i]);
         client_ask(b, "lock", "{'key':'%s'}", keys[i]);
     }
-    AWAIT(probe_do(scene.probe, "DBSIZE") == 3 + 2 * n);
+    AWAIT(probe_do(scene.probe, "DBSIZE") == 4 + 2 * n);
     for (int i = n - 1; i >= 0; i--) {
         client_call(a, "unlock", "{'key':'%s'}", keys[i]);
         ck_assert(member_is(json_object_get(client_message(b), "result"), "key", keys[i]));

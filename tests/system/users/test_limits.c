@@ -305,7 +305,7 @@ static void limits_meet(bool waiters_go_first)
     AWAIT(scene_stat("keys") == 0);
     ck_assert_int_eq(scene_stat("leases_held"), 0);
     ck_assert_int_eq(scene_stat("claims_waiting"), 0);
-    ck_assert_int_eq(probe_do(scene.probe, "DBSIZE"), 3); /* of the roll calls */
+    ck_assert_int_eq(probe_do(scene.probe, "DBSIZE"), 4); /* of the roll calls */
 }
 
 START_TEST(test_1000_waiting_connections_and_10000_held_keys)

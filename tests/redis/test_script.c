@@ -703,7 +703,7 @@ Suite *test_script_suite(void);
 static void expect_inspected(const char *how, const char *type, long long ttl_max, bool is_own,
                              bool is_deleted)
 {
-    redisReply *reply = run("EVAL %s 1 %s %s", scripts[SCRIPT_INSPECT].text, KEY, how);
+    redisReply *reply = run("EVAL %s 1 %s %s 0 0", scripts[SCRIPT_INSPECT].text, KEY, how);
     ck_assert_uint_eq(reply->elements, 4);
     ck_assert_str_eq(reply->element[0]->str, type);
     ck_assert_int_le(reply->element[1]->integer, ttl_max);

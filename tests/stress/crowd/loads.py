@@ -29,6 +29,12 @@ def know_jobs(fleet, n_jobs):
     time.sleep(3)  # the daemons check their skips
 
 
+def write_page(fleet, key):
+    """A cache's entry of 10 kB. Redis would parse an inline command of that size slowly."""
+    words = "SET", key, "x" * 10_000, "EX", "3600"
+    fleet.master.call(f"*{len(words)}" + "".join(f"\r\n${len(w)}\r\n{w}" for w in words))
+
+
 def fail_over(fleet):
     """What the daemons see of a failover: their connections break, and the server is another."""
     fleet.master.call("DEBUG CHANGE-REPL-ID")
@@ -146,14 +152,13 @@ def eviction(fleet, n_hosts):
     for host in range(n_hosts):
         wanted = f"held{(host + 1) % n_hosts}"
         fleet.shell(host, f"while sleep 2; do rlock run -n {wanted} echo >>second; done")
-    rest = "x" * 10_000 + " EX 3600"
     for page in range(8000):
-        fleet.master.call(f"SET old{page} {rest}")
+        write_page(fleet, f"old{page}")
     with fleet.master.measured() as cost:
         began = time.monotonic()
         for page in range(200 * seconds):
             time.sleep(max(began + page / 200 - time.monotonic(), 0))
-            fleet.master.call(f"SET page{page} {rest}")
+            write_page(fleet, f"new{page}")
     title = "A cache that stays full"
     yield f"{title}: holders lost", sum(holder.poll() is not None for holder in holders), 0
     yield f"{title}: second holders", fleet.read("second").count("\n"), 0
